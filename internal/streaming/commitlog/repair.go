@@ -14,6 +14,10 @@ import (
 // damaged batches. After different cleanings, replicas of a compacted log can differ like that.
 var ErrOtherBatches = errors.New("the copy has other batches")
 
+// ErrMayDiverge refuses a repair of batches that another leader may have replaced. The copy would put
+// its leader epochs among records of another history, and hide from the leader that the logs diverge.
+var ErrMayDiverge = errors.New("the batches are not known to be committed")
+
 // Copy reads another replica's batches from an offset on. committed is the offset below which that
 // replica knows the records to be committed. Copy returns no batches if compaction has removed all
 // of them.
@@ -75,10 +79,7 @@ func (r Repairer) Repair(damage Damage, data []byte) error {
 // the damage begins below the log start offset, those from there on.
 func (c *checker) fitting(damage Damage, data []byte) ([]byte, error) {
 	size, next := int64(0), damage.First
-	latest, anyEpoch := cluster.LeaderEpoch(math.MaxInt32), c.lowerEpochs.possible.Load()
-	if damage.Next < c.published.end {
-		latest = c.epochs.forOffset(damage.Next)
-	}
+	latest, anyEpoch := c.latestEpochBefore(damage.Next), c.lowerEpochs.possible.Load()
 	for batch, err := range record.All(data) {
 		if err == nil {
 			err = batch.Check()
@@ -111,13 +112,23 @@ func (c *checker) fitting(damage Damage, data []byte) ([]byte, error) {
 	return nil, fmt.Errorf("the copy's batches do not fill the %d bytes from offset %d to %d", damage.To-damage.From, damage.First, damage.Next)
 }
 
+// latestEpochBefore returns the latest leader epoch that a batch below an offset can have. The caller
+// holds the writer's lock.
+func (c *checker) latestEpochBefore(offset cluster.Offset) cluster.LeaderEpoch {
+	if offset >= c.published.end || c.lowerEpochs.possible.Load() {
+		return math.MaxInt32
+	}
+	return c.epochs.forOffset(offset)
+}
+
 // RepairCompacted replaces all closed segments with another replica's batches. It is for damage in
 // a compacted log if no replica has the same batches.
 //
 // Copying only the damaged batches is not enough. One of them may have been a tombstone that the
 // other replica has removed, with the records that it deleted. These records would reappear here.
 // So up to the active segment, which no cleaner changes, the whole log must come from one replica.
-func (r Repairer) RepairCompacted(read Copy) error {
+// Below agreed, both logs must be known to have the same history.
+func (r Repairer) RepairCompacted(agreed cluster.Offset, read Copy) error {
 	l := r.log
 	damages := l.Damages()
 	if len(damages) == 0 {
@@ -127,13 +138,17 @@ func (r Repairer) RepairCompacted(read Copy) error {
 	if err != nil {
 		return err
 	}
+	end := old[len(old)-1].Next
+	if end > agreed {
+		return ErrMayDiverge
+	}
 	replacement, err := newReplacement(l, old)
 	if err != nil {
 		return err
 	}
 	defer replacement.Abort()
 	replacement.copied = &producerTable{}
-	if err := r.copyInto(replacement, old[len(old)-1].Next, read); err != nil {
+	if err := r.copyInto(replacement, end, read); err != nil {
 		return err
 	}
 	// The copy may have records that the cleaner had removed here, so the cleaner must read all of
@@ -151,7 +166,7 @@ func (r Repairer) RepairCompacted(read Copy) error {
 		return l.home.fail(err)
 	}
 	l.home.dir.logger.Warn("replaced a damaged log by another replica's, up to the active segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
-		"path", damages[0].Path, "position", damages[0].From, "next", old[len(old)-1].Next, "bytes", replacement.Size())
+		"path", damages[0].Path, "position", damages[0].From, "next", end, "bytes", replacement.Size())
 	l.home.dir.figures.repaired.Add(damagedRecords, int64(len(damages)))
 	return nil
 }
@@ -183,6 +198,9 @@ func (r Repairer) closeDamaged() ([]ClosedSegment, error) {
 // copyInto appends all batches below end.
 func (r Repairer) copyInto(replacement *Replacement, end cluster.Offset, read Copy) error {
 	l := r.log
+	l.writer.Lock()
+	latest := l.checker.latestEpochBefore(end)
+	l.writer.Unlock()
 	for next := l.StartOffset(); next < end; {
 		data, committed, err := read(next)
 		if err != nil {
@@ -197,6 +215,9 @@ func (r Repairer) copyInto(replacement *Replacement, end cluster.Offset, read Co
 		for batch, err := range record.All(data) {
 			if err == nil && batch.BaseOffset() >= end {
 				return nil
+			}
+			if err == nil && batch.LeaderEpoch() > latest { // after an unclean election
+				err = ErrMayDiverge
 			}
 			if err == nil {
 				err = replacement.Append(batch)

@@ -338,7 +338,20 @@ func TestRepairFromADifferentlyCleanedReplica(t *testing.T) {
 		if len(l.Damages()) != 1 {
 			t.Fatalf("segment %d: damages %v", i, l.Damages())
 		}
-		if err := l.Repairer().RepairCompacted(read); err != nil {
+		if err := l.Repairer().RepairCompacted(l.published.active().base-1, read); !errors.Is(err, ErrMayDiverge) {
+			t.Errorf("segment %d: with a record that may not be committed: %v", i, err)
+		}
+		later := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
+			data, committed, err := read(from)
+			record.Batch(data).SetLeaderEpoch(l.LatestEpoch() + 1)
+			return data, committed, err
+		}
+		if i < len(paths)-1 { // own records follow the copy
+			if err := l.Repairer().RepairCompacted(l.EndOffset(), later); !errors.Is(err, ErrMayDiverge) {
+				t.Errorf("segment %d: with a copy of a later leader's records: %v", i, err)
+			}
+		}
+		if err := l.Repairer().RepairCompacted(l.EndOffset(), read); err != nil {
 			t.Fatal(err)
 		}
 		base := l.published.active().base

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -28,7 +29,8 @@ const (
 // repairer replaces damaged batches (commitlog.Damage) in place, with those of another replica. A
 // committed batch has the same offsets, leader epoch and bytes in every replica. So no log is
 // truncated, the ISR stays the same, and it does not matter which broker leads. The repairer reads
-// like a consumer, from any replica, and so gets only committed batches.
+// like a consumer, from any replica, and so gets only committed batches. It replaces none that may be
+// of another history: see hosted.agreed.
 //
 // Replicas of a compacted topic can differ, because each broker cleans its own log. If no replica
 // has the damaged batches as they were, the repairer copies the whole log up to the active segment.
@@ -89,7 +91,7 @@ func (r *repairer) repairAll(ctx context.Context, reported map[commitlog.Damage]
 			repaired = false
 			key := damage
 			key.Cause = nil
-			if !reported[key] && ctx.Err() == nil {
+			if !reported[key] && ctx.Err() == nil && !errors.Is(err, commitlog.ErrMayDiverge) {
 				reported[key] = true
 				r.m.logger.Error("cannot repair damaged batches yet: no other replica has returned a copy", "topic", h.tp.Topic, "partition", h.tp.Partition,
 					"path", damage.Path, "position", damage.From, "offset", damage.First, "next", damage.Next, "err", err)
@@ -101,10 +103,27 @@ func (r *repairer) repairAll(ctx context.Context, reported map[commitlog.Damage]
 
 var errNoSource = errors.New("no other replica is alive")
 
+// agreed returns up to which offset the log has the same history as the committed records of other
+// replicas, and the leader epoch in which they must be for that. For a follower, these are the records that
+// it knows to be committed: the others wait for that, or for a truncation. A leader cannot wait, because
+// the followers may need the damaged batches first. Its whole log agrees, unless it has been replaced.
+func (h *hosted) agreed() (cluster.Offset, cluster.LeaderEpoch) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.replica.IsLeader() {
+		return math.MaxInt64, h.replica.LeaderEpoch()
+	}
+	return h.replica.Readable(), cluster.NoLeaderEpoch
+}
+
 // repair uses the batches of the first replica that has matching ones.
 func (r *repairer) repair(ctx context.Context, h *hosted, damage commitlog.Damage) error {
+	agreed, epoch := h.agreed()
+	if damage.Next > agreed {
+		return commitlog.ErrMayDiverge
+	}
 	err := r.copy(ctx, h, func(ask repairFetch) error {
-		data, err := readDamaged(ask, h, damage)
+		data, err := readDamaged(ask, h, epoch, damage)
 		if err != nil {
 			return err
 		}
@@ -112,8 +131,8 @@ func (r *repairer) repair(ctx context.Context, h *hosted, damage commitlog.Damag
 	})
 	if errors.Is(err, commitlog.ErrOtherBatches) && h.log.Compacted() {
 		err = r.copy(ctx, h, func(ask repairFetch) error {
-			return h.log.Repairer().RepairCompacted(func(from cluster.Offset) ([]byte, cluster.Offset, error) {
-				return repairRecords(ask(repairRequest(h.tp, from, repairBytes)))
+			return h.log.Repairer().RepairCompacted(agreed, func(from cluster.Offset) ([]byte, cluster.Offset, error) {
+				return repairRecords(ask(repairRequest(h.tp, epoch, from, repairBytes)))
 			})
 		})
 	}
@@ -164,11 +183,11 @@ func (r *repairer) sources(h *hosted) []cluster.BrokerID {
 }
 
 // readDamaged reads the damaged batches from another broker, except those below the log start.
-func readDamaged(ask repairFetch, h *hosted, damage commitlog.Damage) ([]byte, error) {
+func readDamaged(ask repairFetch, h *hosted, epoch cluster.LeaderEpoch, damage commitlog.Damage) ([]byte, error) {
 	size := damage.To - damage.From
 	var data []byte
 	for next := max(damage.First, h.log.StartOffset()); next < damage.Next && int64(len(data)) < size; {
-		records, committed, err := repairRecords(ask(repairRequest(h.tp, next, size-int64(len(data)))))
+		records, committed, err := repairRecords(ask(repairRequest(h.tp, epoch, next, size-int64(len(data)))))
 		if err != nil {
 			return nil, err
 		}
@@ -208,7 +227,7 @@ func (r *repairer) dial(ctx context.Context, source cluster.BrokerID) (ask repai
 	}, client.Close, nil
 }
 
-func repairRequest(tp cluster.TopicPartition, from cluster.Offset, size int64) *kmsg.FetchRequest {
+func repairRequest(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, from cluster.Offset, size int64) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
 	request.SetVersion(repairFetchVersion)
 	request.ReplicaID = int32(DebugReplica) // like a consumer, but also gets batches without records
@@ -216,7 +235,7 @@ func repairRequest(tp cluster.TopicPartition, from cluster.Offset, size int64) *
 	request.SessionEpoch = -1
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition = tp.Partition
-	part.CurrentLeaderEpoch, part.LastFetchedEpoch = -1, -1
+	part.CurrentLeaderEpoch, part.LastFetchedEpoch = int32(epoch), -1
 	part.FetchOffset, part.LogStartOffset = int64(from), -1
 	part.PartitionMaxBytes = int32(min(size, repairBytes))
 	topic := kmsg.NewFetchRequestTopic()

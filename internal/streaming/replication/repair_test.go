@@ -14,9 +14,10 @@ import (
 
 	"understudy/internal/metric"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 )
 
-// damageSegment flips a bit of a stopped broker's log, in the records of its n-th batch.
+// damageSegment flips a bit at a position in the first segment of a broker's log.
 func (c *testCluster) damageSegment(id cluster.BrokerID, at int64) {
 	c.t.Helper()
 	file, err := os.OpenFile(filepath.Join(c.brokers[id].dir, "t-0", fmt.Sprintf("%020d.log", 0)), os.O_RDWR, 0)
@@ -198,4 +199,41 @@ func TestDamageWhereOtherReplicasWereCompacted(t *testing.T) {
 		}
 		return result.Err == nil && len(c.brokers[2].logs.Damaged()) == 0 && slices.Equal(c.values(2, t0), left)
 	})
+}
+
+// Broker 2 has records that were never committed, and the last one is damaged. Broker 1 has others of the
+// same size there. A copy of the last one would make the logs look the same.
+func TestRecordsOfAnotherLeaderAreNoCopy(t *testing.T) {
+	for role, leader := range map[string]cluster.BrokerID{"a follower before its first fetch": 1, "a leader that broker 1 does not follow": 2} {
+		t.Run(role, func(t *testing.T) {
+			t.Parallel()
+			c := newTestCluster(t, 2, nil)
+			c.elect(t0, 2, []cluster.BrokerID{1, 2})
+			c.mustProduce(2, t0, "both")
+			c.stopCleanly(1)
+			for _, value := range []string{"old 1", "old 2"} {
+				c.await(c.produce(2, t0, 1, value))
+			}
+			c.stopCleanly(2)
+			c.restart(1)
+			c.elect(t0, 1, []cluster.BrokerID{1})
+			c.mustProduce(1, t0, "new 1")
+			c.mustProduce(1, t0, "new 2")
+
+			c.restart(2)
+			c.damageSegment(2, int64(len(batchOf("both"))+2*len(batchOf("old 1"))-2))
+			c.elect(t0, leader, []cluster.BrokerID{1, 2}, 2)
+			if _, err := c.brokers[2].logs.Get(t0).Read(2, 1<<20, 3, true); err == nil {
+				t.Fatal("the damage is not found")
+			}
+			if c.brokers[2].manager.repairer.repairAll(t.Context(), map[commitlog.Damage]bool{}) {
+				t.Error("no damage is left")
+			}
+			c.elect(t0, 1, []cluster.BrokerID{1})
+			c.eventually("broker 2 has the leader's log", func() bool { return len(c.describe(1, t0).ISR) == 2 })
+			if got := c.values(2, t0); !slices.Equal(got, []string{"both", "new 1", "new 2"}) {
+				t.Errorf("broker 2 has %q", got)
+			}
+		})
+	}
 }
