@@ -252,7 +252,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "bounced brokers are not noticed at a controller failover",
-		Edits:   when(inController+"eligible.go", "b != nil && p.state.AsOf > 0 && b.Epoch > p.state.AsOf && slices.Contains(p.state.ISR, id)", "false"),
+		Edits:   when(inController+"eligible.go", "b != nil && p.state.Predates(b.Epoch) && slices.Contains(p.state.ISR, id)", "false"),
 		Caught:  broken,
 		Because: "a leader leads on in the same epoch with a shorter log; the first bug that this simulator found",
 	},

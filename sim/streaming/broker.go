@@ -62,7 +62,8 @@ type broker struct {
 	powerLost   cluster.BrokerEpoch // of the last incarnation that lost its power; unknown: none
 	formerEpoch cluster.BrokerEpoch // of the last incarnation before this one that was registered
 	savedOnDisk []registry.SavedSession
-	boots       int // of the machine
+	boots       int    // of the machine
+	onStart     func() // of the next process; may be nil
 
 	harmed    bool      // its files have been damaged, and are not whole again
 	stray     bool      // but only logs that are no longer assigned to it are damaged
@@ -279,6 +280,10 @@ func (b *broker) start() {
 	}
 	if w.config.durable {
 		b.every(w.Between(time.Millisecond, 60*time.Millisecond), b.rep.Sync)
+	}
+	if b.onStart != nil {
+		b.onStart()
+		b.onStart = nil
 	}
 	b.step(func() { b.loops.Go(b.boot) })
 }

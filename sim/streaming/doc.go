@@ -46,7 +46,8 @@
 // repeats the write.
 //
 // Restarts. All brokers stop soon after each other, killed or properly, or the ensemble cannot be reached
-// for a while, or both. Administrators do not wait for it.
+// for a while, or both. Administrators do not wait for it. A process can end soon after its start, whatever
+// the reason for that start was.
 //
 // Older copies. A broker's disk is replaced by a copy that was made some seconds ago, under the same
 // conditions as a loss of power. The state of the ensemble is replaced by such a copy while all brokers

@@ -134,6 +134,10 @@ var faults = engine.Faults[*world]{
 	// All brokers restart, or the ensemble, or both, one soon after the other; with Flag the brokers
 	// stop properly.
 	{Kind: "restart", Every: 3 * time.Second, Longest: time.Second, Do: func(w *world, a engine.Action) { w.restart(a) }},
+	// The next process of broker Who ends soon after its start; with Flag it stops properly.
+	{Kind: "false-start", Every: time.Second, Longest: 500 * time.Millisecond, Do: func(w *world, a engine.Action) {
+		w.broker(a).onStart = func() { w.broker(a).endAfter(a.For, a.Flag) }
+	}},
 	// The disk of broker Who, or the state of the ensemble, is replaced by a copy of now after a while.
 	{Kind: "old-disk", Every: 4 * time.Second, Longest: 3 * time.Second, Do: func(w *world, a engine.Action) { w.broker(a).restoreDisk(a.For) }},
 	{Kind: "backup", Every: 6 * time.Second, Longest: 4 * time.Second, Do: func(w *world, a engine.Action) { w.restoreEnsemble(a.For) }},
@@ -216,14 +220,19 @@ func (w *world) restart(a engine.Action) {
 		w.After(engine.Between(rng, 0, a.For), func() { w.changeTopic(rng) })
 	}
 	for _, b := range w.brokers {
-		w.After(engine.Between(rng, 0, a.For/2), func() {
-			if a.Flag && b.registered && !b.paused && !b.expired {
-				b.stop(3)
-			} else if !w.check.fragile() {
-				b.kill(false)
-			}
-		})
+		b.endAfter(engine.Between(rng, 0, a.For/2), a.Flag)
 	}
+}
+
+// endAfter stops or kills the broker after a while.
+func (b *broker) endAfter(pause time.Duration, properly bool) {
+	b.w.After(pause, func() {
+		if properly && b.registered && !b.paused && !b.expired {
+			b.stop(3)
+		} else if !b.w.check.fragile() {
+			b.kill(false)
+		}
+	})
 }
 
 func (w *world) meddle() {
@@ -237,7 +246,7 @@ func (w *world) heal() {
 	w.Calm = true
 	clear(w.network.cut)
 	for _, b := range w.brokers {
-		b.dieAt = 0
+		b.dieAt, b.onStart = 0, nil
 		b.diskFault.badSync, b.diskFault.fullUntil = false, 0
 	}
 	for _, m := range w.members {

@@ -44,6 +44,7 @@ type Broker struct {
 
 	logs       *commitlog.Manager
 	session    *sessionKeeper
+	stamps     *stamps
 	registry   *registry.Registry
 	server     *wire.Server
 	replicas   *replication.Manager
@@ -78,7 +79,6 @@ type Broker struct {
 	background sync.WaitGroup
 	stop       context.CancelFunc
 	stopping   atomic.Bool
-	outlived   atomic.Bool // the ensemble has older data than this broker has seen
 }
 
 // New returns a broker that has not done anything yet.
@@ -248,7 +248,7 @@ func (b *Broker) useLogs(logs *commitlog.Manager) {
 // joinEnsemble connects to ZooKeeper, determines the broker's id, ends the session that an
 // earlier process left, and compares the logs with the ensemble.
 func (b *Broker) joinEnsemble(ctx context.Context) error {
-	b.session = newSessionKeeper(b)
+	b.session, b.stamps = newSessionKeeper(b), &stamps{b: b, runner: b.outside.NewRunner()}
 	if err := b.session.connect(ctx); err != nil {
 		return err
 	}
@@ -447,6 +447,7 @@ func (b *Broker) startController(running context.Context) error {
 	b.authorizer.onEvent(zkclient.Event{}) // for changes since it read the lists
 	b.background.Go(func() { b.configs.Run(running) })
 	b.controller.Start()
+	b.stamps.start()
 	return nil
 }
 
@@ -515,9 +516,11 @@ func (b *Broker) teardown(ctx context.Context) error {
 		_ = b.server.Close(closing)
 		cancel()
 	}
+	if b.stamps != nil {
+		b.stamps.recordStop(ctx)
+	}
 	var err error
 	if b.logs != nil {
-		b.recordStop(ctx)
 		err = b.logs.Close(true)
 	}
 	if b.controller != nil {

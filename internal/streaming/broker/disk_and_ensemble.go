@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -41,31 +40,30 @@ func (b *Broker) compareWithEnsemble(ctx context.Context) error {
 		b.lastStop, b.forgotten = cluster.StopUnclean, latestEpoch(logs)+1
 		b.logger.Warn("the data of ZooKeeper are older than this broker's logs; leader epochs and producer ids continue above those in the logs",
 			"leaderEpochsBelow", b.forgotten)
+		b.stamps.outrun()
 	}
 	return b.skipProducerIDs(ctx, logs, older)
 }
 
 // ensembleIsOlder reports whether the ensemble has forgotten something that this broker's disk knows:
-// its last clean stop, a leader epoch, or all topics.
+// its stamp, a leader epoch, or all topics.
 func (b *Broker) ensembleIsOlder(ctx context.Context, logs []*commitlog.Log, partitions []cluster.TopicPartition, noTopics bool) (bool, error) {
-	if stopped := b.logs.Directories().LastStop(); stopped != cluster.UnknownBrokerEpoch {
-		recorded, err := b.registry.LastStop(ctx, b.id)
-		if err != nil || recorded < stopped {
-			return len(logs) > 0, err
+	olderEnsemble, olderDisk, err := b.stamps.compare(ctx)
+	if err != nil {
+		return false, err
+	}
+	if olderDisk {
+		for _, l := range logs {
+			l.DoubtTail()
 		}
-		if recorded > stopped {
-			b.lastStop = cluster.StopUnclean
-			for _, l := range logs {
-				l.DoubtTail()
-			}
-			b.logger.Warn("this broker's log directories are older than its last stop; treating their logs as incomplete", "logDirs", b.config.LogDirs)
-		}
-	} else if len(logs) > 0 {
-		// The ensemble did not record the stop, perhaps because it was lost. So nothing shows that it is the same,
-		// and the controller compares the logs.
+		b.logger.Warn("this broker's log directories are older than its last stop; treating their logs as incomplete", "logDirs", b.config.LogDirs)
+	}
+	// If the ensemble did not record the stop, nothing shows that it is the same. Then the controller compares
+	// the logs, too.
+	if olderDisk || len(logs) > 0 && b.logs.Directories().LastStop() == cluster.NoStamp {
 		b.lastStop = cluster.StopUnclean
 	}
-	if noTopics && len(logs) > 0 {
+	if olderEnsemble || noTopics && len(logs) > 0 {
 		return true, nil
 	}
 	states, err := b.registry.States(ctx, partitions)
@@ -232,22 +230,4 @@ func highestTransactional(l *commitlog.Log) int64 {
 		}
 	}
 	return highest
-}
-
-// recordStop writes the same broker epoch to the ensemble and to the mark of the clean stop. The next
-// start compares them. If the ensemble cannot be reached, neither is written. If it has forgotten
-// changes, only the disk gets the number, so that the next start notices it.
-func (b *Broker) recordStop(ctx context.Context) {
-	if b.outlived.Load() {
-		b.logs.Directories().SetStop(b.Epoch())
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	if b.registry == nil || b.Epoch() == cluster.UnknownBrokerEpoch {
-		return
-	}
-	if err := b.registry.RecordStop(ctx, b.id, b.Epoch()); err == nil {
-		b.logs.Directories().SetStop(b.Epoch())
-	}
 }

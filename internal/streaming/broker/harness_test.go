@@ -110,6 +110,16 @@ func (c *testCluster) tryStart(id int) error {
 
 func (c *testCluster) tryStartUntil(ctx context.Context, id int) error {
 	c.t.Helper()
+	b := c.newBroker(id)
+	if err := b.Start(ctx); err != nil {
+		return err
+	}
+	c.brokers[id] = b
+	return nil
+}
+
+func (c *testCluster) newBroker(id int) *Broker {
+	c.t.Helper()
 	dir := filepath.Join(c.dir, strconv.Itoa(id))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		c.t.Fatal(err)
@@ -141,12 +151,7 @@ func (c *testCluster) tryStartUntil(ctx context.Context, id int) error {
 	if c.faults != nil {
 		cfg.Faults = c.faults.Broker(id)
 	}
-	b := New(cfg)
-	if err := b.Start(ctx); err != nil {
-		return err
-	}
-	c.brokers[id] = b
-	return nil
+	return New(cfg)
 }
 
 func (c *testCluster) shutdown(id int) {

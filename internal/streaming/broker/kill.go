@@ -11,6 +11,7 @@ func (b *Broker) Kill() {
 	b.stop()
 	b.session.runner.Stop()
 	b.session.current().Abandon()
+	b.stamps.stop()
 	for _, listener := range b.listeners {
 		_ = listener.Close()
 	}

@@ -31,6 +31,8 @@ func (k *sessionKeeper) recheck(ctx context.Context, client Client) bool {
 		case errors.Is(err, zkclient.ErrSessionExpired): // the next session compares again
 			return false
 		case errors.Is(err, errOlderEnsemble):
+			k.b.stamps.outlived.Store(true)
+			k.b.stamps.outrun()
 			k.b.outside.Abandon(err)
 			return false
 		}
@@ -39,11 +41,11 @@ func (k *sessionKeeper) recheck(ctx context.Context, client Client) bool {
 	return false
 }
 
-// checkMemory returns errOlderEnsemble if the ensemble belongs to another cluster, or has an older state
-// of a partition than this broker. A topic that was deleted and created again begins with new states,
+// checkMemory returns errOlderEnsemble if the ensemble belongs to another cluster, or has an older stamp or
+// state of a partition than this broker. A topic that was deleted and created again begins with new states,
 // and has another id.
 func (b *Broker) checkMemory(ctx context.Context, client Client) error {
-	known := map[cluster.TopicPartition]cluster.PartitionEpoch{}
+	stamp, known := b.stamps.seen(), map[cluster.TopicPartition]cluster.PartitionEpoch{}
 	var partitions []cluster.TopicPartition
 	ids := map[string]cluster.TopicID{}
 	for _, l := range b.logs.All() {
@@ -59,6 +61,9 @@ func (b *Broker) checkMemory(ctx context.Context, client Client) error {
 		return err
 	} else if id != b.clusterID {
 		return fmt.Errorf("%w (the cluster id is %q, this broker's is %q)", errOlderEnsemble, id, b.clusterID)
+	}
+	if err := b.stamps.check(ctx, stamp); err != nil {
+		return err
 	}
 	states, err := b.registry.States(ctx, partitions)
 	if err != nil {
@@ -85,7 +90,6 @@ func (b *Broker) checkMemory(ctx context.Context, client Client) error {
 func (b *Broker) abandon(cause error) {
 	b.logger.Error("ZooKeeper returned with older data; stopping", "error", cause)
 	b.replicas.SuspendLeadership("the ensemble has forgotten changes")
-	b.outlived.Store(true)
 	if !b.stopping.CompareAndSwap(false, true) {
 		return
 	}

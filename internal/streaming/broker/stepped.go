@@ -78,6 +78,7 @@ func (s *Stepped) Start(ctx context.Context) error {
 	b.controller = controller.New(config)
 	b.session.follow(followers{b.controller, func(zkclient.Event) {}})
 	b.controller.Start()
+	b.stamps.start()
 	b.handle(b.newHandlers())
 	s.Groups, s.Controller = b.groups, b.controller
 	return nil
@@ -107,7 +108,7 @@ func (s *Stepped) ReportLogDirFailure(dir string) { s.broker.reportLogDirFailure
 // RecordStop does what a broker does before it closes its logs, with an ensemble that answers immediately.
 func (s *Stepped) RecordStop(ctx context.Context, ensemble *registry.Registry) {
 	s.broker.registry = ensemble
-	s.broker.recordStop(ctx)
+	s.broker.stamps.recordStop(ctx)
 }
 
 // errConnectionClosed: the handler closed the connection and sent no response.

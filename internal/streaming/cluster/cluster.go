@@ -132,6 +132,26 @@ type Broker struct {
 	Forgotten LeaderEpoch
 }
 
+// EpochReserve is how many leader epochs are left out above the forgotten ones. Replicas that return
+// later may know some that are higher.
+const EpochReserve = 1000
+
+// Above returns the epoch, or a higher one if the ensemble has forgotten some (Broker.Forgotten). An epoch
+// just above the forgotten ones rises, too: it is from elections before any broker had noticed the loss.
+func (e LeaderEpoch) Above(forgotten LeaderEpoch) LeaderEpoch {
+	if forgotten > 0 && e < forgotten+EpochReserve/2 {
+		return forgotten + EpochReserve
+	}
+	return e
+}
+
+// Stamp is a number that a broker has both on its disk and in the ensemble, and that only this broker
+// raises. If the two differ, one of them was restored from a backup.
+type Stamp int64
+
+// NoStamp is below all stamps.
+const NoStamp Stamp = -1
+
 // StopKind is how the broker's previous process ended, according to the broker's registration.
 // Unless the stop was clean, the ends of its logs may be missing. The stop also counts as unclean if
 // the logs and the ensemble are not of the same time.
@@ -174,6 +194,11 @@ type PartitionState struct {
 	// state. Newer registrations may have been made before the state was written. 0 means unknown,
 	// as in the states that Apache's controllers write.
 	AsOf BrokerEpoch
+}
+
+// Predates reports whether the state was decided before the controller knew of a registration.
+func (s *PartitionState) Predates(registration BrokerEpoch) bool {
+	return s.AsOf > 0 && registration > s.AsOf
 }
 
 // Unproven reports whether members of the ISR may lack committed records. That is so after an ensemble

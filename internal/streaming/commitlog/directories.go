@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/vfs"
 
@@ -22,7 +23,9 @@ type Directories struct {
 	// abandon makes the Manager forget the logs of a directory that fails at the start.
 	abandon func(*logDirectory)
 
-	stopEpoch atomic.Int64 // see SetStop
+	stop     atomic.Int64 // see SetStop
+	stamping sync.Mutex   // guards stamp, and its files
+	stamp    cluster.Stamp
 
 	mu       sync.Mutex
 	identity metaProperties
@@ -31,7 +34,8 @@ type Directories struct {
 // open locks the directories, and checks their identity.
 func (ds *Directories) open(config *Config, figures *figures) error {
 	ds.configured = len(config.Dirs)
-	ds.SetStop(cluster.UnknownBrokerEpoch)
+	ds.SetStop(cluster.NoStamp)
+	ds.stamp = cluster.NoStamp
 	for _, path := range config.Dirs {
 		d, err := openDirectory(config.FS, filepath.Clean(path), config.Logger, figures, config.OnDirFailure)
 		ds.all = append(ds.all, d)
@@ -39,6 +43,7 @@ func (ds *Directories) open(config *Config, figures *figures) error {
 		if err := ds.doWithout(d, err); err != nil {
 			return err
 		}
+		ds.stamp = max(ds.stamp, readStamp(d.fs, filepath.Join(d.path, stampName)))
 	}
 	return ds.identify(metaProperties{config.ClusterID, config.BrokerID})
 }

@@ -170,7 +170,7 @@ func (l *loader) fitEpochs(known bool) error {
 func (l *loader) prepareWriter(clean bool, recoveryPoint, highWatermark cluster.Offset) {
 	w, segments, end := &l.log.writer, l.published.segments, l.published.end
 	w.publishUnstable()
-	w.startHighWatermark = highWatermark
+	w.startHighWatermark.Store(int64(highWatermark))
 	w.recoveryPoint = min(recoveryPoint, end)
 	w.dirty = !clean && end > segments[0].base
 	if clean {

@@ -2,7 +2,6 @@ package commitlog
 
 import (
 	"fmt"
-	"math"
 	"sync"
 
 	"understudy/internal/streaming/cluster"
@@ -82,7 +81,7 @@ func (l *Log) LostTail() bool {
 		return true // until they are repaired
 	}
 	end := l.published.end
-	return end < l.writer.startHighWatermark || l.writer.recreatedEmpty && end == l.published.start
+	return end < cluster.Offset(l.writer.startHighWatermark.Load()) || l.writer.doubted || l.writer.recreatedEmpty && end == l.published.start
 }
 
 // DoubtTail makes LostTail return true: the log is an older copy, so records after its end may be
@@ -90,7 +89,16 @@ func (l *Log) LostTail() bool {
 func (l *Log) DoubtTail() {
 	l.writer.Lock()
 	defer l.writer.Unlock()
-	l.writer.startHighWatermark = math.MaxInt64
+	l.writer.doubted = true
+}
+
+// checkpointHighWatermark sets the offset for the next checkpoint. While the log ends below that of the
+// start, the checkpoint keeps it, so that LostTail is true for the next process, too.
+func (l *Log) checkpointHighWatermark(offset cluster.Offset) {
+	if committed := cluster.Offset(l.writer.startHighWatermark.Load()); l.EndOffset() < committed {
+		offset = committed
+	}
+	l.home.dir.highWatermarks.set(l.home.tp, offset)
 }
 
 // Secure has the log flushed and its high watermark checkpointed soon. It is for a replica that has
@@ -98,7 +106,10 @@ func (l *Log) DoubtTail() {
 func (l *Log) Secure() { l.home.background(choreSecure) }
 
 // tailIsComplete makes LostTail return false.
-func (w *writer) tailIsComplete() { w.startHighWatermark, w.recreatedEmpty = 0, false }
+func (w *writer) tailIsComplete() {
+	w.startHighWatermark.Store(0)
+	w.doubted, w.recreatedEmpty = false, false
+}
 
 // TopicID is the id in partition.metadata, zero if none is known.
 func (l *Log) TopicID() cluster.TopicID {

@@ -338,12 +338,12 @@ func (m *Manager) Damaged() (logs []*Log) {
 // Close.
 func (m *Manager) CheckpointHighWatermarks(each func(yield func(cluster.TopicPartition, cluster.Offset))) error {
 	for _, l := range m.All() {
-		l.home.dir.highWatermarks.set(l.home.tp, l.HighWatermark())
+		l.checkpointHighWatermark(l.HighWatermark())
 	}
 	if each != nil {
 		each(func(tp cluster.TopicPartition, offset cluster.Offset) {
 			if l := m.Get(tp); l != nil {
-				l.home.dir.highWatermarks.set(tp, offset)
+				l.checkpointHighWatermark(offset)
 			}
 		})
 	}
@@ -414,7 +414,7 @@ func (m *Manager) closeClean() error {
 	failures.errs = append(failures.errs, m.CheckpointHighWatermarks(nil), m.writeAllCheckpoints())
 	for d := range m.dirs.usable {
 		path := filepath.Join(d.path, cleanShutdownName)
-		err := writeFile(d.fs, path, encodeCleanMark(cluster.BrokerEpoch(m.dirs.stopEpoch.Load())), true)
+		err := writeFile(d.fs, path, encodeCleanMark(cluster.Stamp(m.dirs.stop.Load())), true)
 		if err == nil {
 			err = d.fs.SyncDir(d.path)
 		}

@@ -235,7 +235,7 @@ func TestADirectoryThatFailsAtTheStartIsOffline(t *testing.T) {
 			return config
 		}
 		m := openManager(t, broken("/a"))
-		if !slices.Equal(failed, []string{"/a"}) || len(m.All()) != 1 || m.UncleanStop() || m.Directories().LastStop() != cluster.UnknownBrokerEpoch {
+		if !slices.Equal(failed, []string{"/a"}) || len(m.All()) != 1 || m.UncleanStop() || m.Directories().LastStop() != cluster.NoStamp {
 			t.Errorf("%s: failed %v, %d logs, unclean %v, last stop %d", op, failed, len(m.All()), m.UncleanStop(), m.Directories().LastStop())
 		}
 		_, err := m.GetOrCreate(cluster.TopicPartition{Topic: "t", Partition: 0}, cluster.TopicID{}, DefaultLogConfig(), false)
@@ -568,6 +568,14 @@ func TestLostTail(t *testing.T) {
 	l = m.Get(testPartition)
 	if !m.UncleanStop() || !l.LostTail() || l.EndOffset() != 2 {
 		t.Fatalf("unclean %v, lost %v, end %d", m.UncleanStop(), l.LostTail(), l.EndOffset())
+	}
+	if err := m.Close(true); err != nil {
+		t.Fatal(err)
+	}
+	m = openManager(t, testConfig(mem, testDir))
+	l = m.Get(testPartition)
+	if !m.UncleanStop() || !l.LostTail() || l.HighWatermark() != 2 {
+		t.Fatalf("after a clean stop: unclean %v, lost %v, high watermark %d", m.UncleanStop(), l.LostTail(), l.HighWatermark())
 	}
 	if err := l.AssignEpoch(2, 2); err != nil || l.LostTail() {
 		t.Errorf("a leader's log lacks nothing: %v", err)

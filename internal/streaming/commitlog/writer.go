@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -25,8 +26,9 @@ type writer struct {
 	unflushedMs   int64 // when the first of them was appended
 	namesSynced   bool  // the partition directory's own name
 	// startHighWatermark is the checkpointed high watermark at start, if the log may end below it;
-	// see LostTail.
-	startHighWatermark cluster.Offset
+	// see LostTail. Checkpoints read it without the lock.
+	startHighWatermark atomic.Int64
+	doubted            bool // see DoubtTail
 	recreatedEmpty     bool // created although the controller knows the partition, and still empty
 	truncations        uint64
 	proven             cluster.Offset // see ProvenOffset

@@ -10,10 +10,6 @@ func (m *model) leaderOnline(p *partition) bool {
 	return p.state.Leader >= 0 && m.eligible(p)(p.state.Leader)
 }
 
-// epochReserve is how many leader epochs are left out above the forgotten ones. Replicas that return
-// later may know some that are higher.
-const epochReserve = 1000
-
 // forgotten returns the first leader epoch that no log has, as far as that is known, if the ensemble's data
 // are older than the logs. Otherwise it returns 0. If an epoch were used again, logs with different records
 // would look the same. Consumers that know a later epoch than the leader's would wait for it.
@@ -31,13 +27,9 @@ func (m *model) isBehind(p *partition) bool {
 	return m.raised(p.state.LeaderEpoch) != p.state.LeaderEpoch
 }
 
-// raised returns a new leader epoch, or a higher one if the ensemble has forgotten some. An epoch just
-// above the forgotten ones rises, too: it is from elections before any broker had noticed the loss.
+// raised returns a new leader epoch, or a higher one if the ensemble has forgotten some.
 func (m *model) raised(epoch cluster.LeaderEpoch) cluster.LeaderEpoch {
-	if next := m.forgotten(); next > 0 && epoch < next+epochReserve/2 {
-		return next + epochReserve
-	}
-	return epoch
+	return epoch.Above(m.forgotten())
 }
 
 // isUnproven reports whether the ensemble has forgotten who was in sync, or a state says so that was
@@ -93,7 +85,7 @@ func (m *model) onlySuspects(p *partition) bool {
 // would be lost. Kafka has no such check.
 func (m *model) bounced(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	return b != nil && p.state.AsOf > 0 && b.Epoch > p.state.AsOf && slices.Contains(p.state.ISR, id)
+	return b != nil && p.state.Predates(b.Epoch) && slices.Contains(p.state.ISR, id)
 }
 
 // keepsBounced reports whether the next state leaves a follower that bounced in the ISR. Then its AsOf

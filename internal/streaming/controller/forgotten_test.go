@@ -163,7 +163,7 @@ func TestAnotherBrokerNoticesTheRestoredEnsemble(t *testing.T) {
 	w.addState("t", &cluster.PartitionState{Leader: cluster.NoBroker, LeaderEpoch: 6, ISR: ids(1)})
 	w.returned(1, cluster.StopClean)
 	w.electedCore(9)
-	if got := w.state("t", 0); !got.Unproven() || !slices.Equal(got.ISR, ids(1, 2)) || got.LeaderEpoch < epochReserve {
+	if got := w.state("t", 0); !got.Unproven() || !slices.Equal(got.ISR, ids(1, 2)) || got.LeaderEpoch < cluster.EpochReserve {
 		t.Errorf("%+v", got)
 	}
 }

@@ -12,39 +12,51 @@ import (
 // A broker and its ensemble remember the same facts in two places. After the ensemble's data went
 // back in time, these functions find that out, and repair what has one right answer.
 
-// pathStops has, for each broker, the broker epoch of its last clean stop. Apache's servers and tools
-// do not know it.
-const pathStops = "/understudy/stops"
+// pathStamps has each broker's cluster.Stamp. Apache's servers and tools do not know it.
+const pathStamps = "/understudy/stops"
 
-func stopPath(id cluster.BrokerID) string { return pathStops + "/" + strconv.Itoa(int(id)) }
+func stampPath(id cluster.BrokerID) string { return pathStamps + "/" + strconv.Itoa(int(id)) }
 
-// RecordStop writes that a broker stops cleanly. The broker's disk says the same.
-func (r *Registry) RecordStop(ctx context.Context, id cluster.BrokerID, epoch cluster.BrokerEpoch) error {
-	data := []byte(strconv.FormatInt(int64(epoch), 10))
-	set := Op{Kind: OpSet, Path: stopPath(id), Data: data, Version: AnyVersion}
-	if err := r.Execute(ctx, nil, []Op{set})[0].Err; !errors.Is(err, ErrNoNode) {
-		return err
+func decodeStamp(path string, data []byte) (cluster.Stamp, error) {
+	stamp, err := strconv.ParseInt(string(data), 10, 64)
+	if err != nil {
+		return cluster.NoStamp, malformed(path, data, err)
 	}
-	results := r.Execute(ctx, nil, []Op{
-		{Kind: OpCreate, Path: pathOwn}, {Kind: OpCreate, Path: pathStops}, {Kind: OpCreate, Path: stopPath(id), Data: data},
-	})
-	return results[len(results)-1].Err
+	return cluster.Stamp(stamp), nil
 }
 
-// LastStop returns what RecordStop wrote last, or UnknownBrokerEpoch.
-func (r *Registry) LastStop(ctx context.Context, id cluster.BrokerID) (cluster.BrokerEpoch, error) {
-	result := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: stopPath(id)}})[0]
+// Stamp returns a broker's stamp, or NoStamp.
+func (r *Registry) Stamp(ctx context.Context, id cluster.BrokerID) (cluster.Stamp, error) {
+	result := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: stampPath(id)}})[0]
 	if errors.Is(result.Err, ErrNoNode) {
-		return cluster.UnknownBrokerEpoch, nil
+		return cluster.NoStamp, nil
 	}
 	if result.Err != nil {
-		return cluster.UnknownBrokerEpoch, fmt.Errorf("read %s: %w", stopPath(id), result.Err)
+		return cluster.NoStamp, fmt.Errorf("read %s: %w", stampPath(id), result.Err)
 	}
-	epoch, err := strconv.ParseInt(string(result.Data), 10, 64)
-	if err != nil {
-		return cluster.UnknownBrokerEpoch, malformed(stopPath(id), result.Data, err)
+	return decodeStamp(stampPath(id), result.Data)
+}
+
+// RaiseStamp replaces a broker's stamp by what next makes of it, and returns that.
+func (r *Registry) RaiseStamp(ctx context.Context, id cluster.BrokerID, next func(found cluster.Stamp) (cluster.Stamp, error)) (stamp cluster.Stamp, err error) {
+	path := stampPath(id)
+	err = r.amend(ctx, path, func(data []byte) ([]byte, error) {
+		found, err := decodeStamp(path, data)
+		if err == nil {
+			stamp, err = next(found)
+		}
+		return fmt.Append(nil, stamp), err
+	})
+	if !errors.Is(err, ErrNoNode) {
+		return stamp, err
 	}
-	return cluster.BrokerEpoch(epoch), nil
+	if stamp, err = next(cluster.NoStamp); err != nil {
+		return stamp, err
+	}
+	results := r.Execute(ctx, nil, []Op{
+		{Kind: OpCreate, Path: pathOwn}, {Kind: OpCreate, Path: pathStamps}, {Kind: OpCreate, Path: path, Data: fmt.Append(nil, stamp)},
+	})
+	return stamp, results[len(results)-1].Err
 }
 
 // RestoreTopicID writes a topic's id into its znode if that has lost it: tools of the time before
