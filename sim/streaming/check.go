@@ -757,13 +757,13 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 	p.states = append(p.states, state)
 }
 
-// stopIfAway ends the run if the controller knew of no registration of a replica that has everything. It
-// elects another one if all brokers in sync have lost their power, and none of them knows what it has
-// lost.
+// stopIfAway ends the run if the controller could ask no replica that has everything: it knew of no such
+// registration, or the disk has failed. It elects another one if all brokers in sync have lost their power,
+// and none of them knows what it has lost.
 func (c *checker) stopIfAway(p *partitionTruth, known cluster.BrokerEpoch) {
 	if !slices.ContainsFunc(p.replicas, func(id cluster.BrokerID) bool {
 		b := c.w.brokers[id-1]
-		return p.holds(id) && b.registered && b.epoch <= known && c.w.ensemble.sessions[b.session] != nil
+		return p.holds(id) && b.registered && !b.offline(p.tp) && b.epoch <= known && c.w.ensemble.sessions[b.session] != nil
 	}) {
 		c.w.Stop("the replicas that have everything are away for longer than the controller waits")
 	}
