@@ -81,8 +81,8 @@ func (b *Broker) ensembleIsOlder(ctx context.Context, logs []*commitlog.Log, par
 // plausible excludes leader epochs that no cluster reaches. No checksum covers an epoch in a log.
 func plausible(epoch cluster.LeaderEpoch) bool { return epoch < 1<<30 }
 
-func latestEpoch(logs []*commitlog.Log) cluster.LeaderEpoch {
-	latest := cluster.NoLeaderEpoch
+// latestEpoch returns the latest leader epoch that the logs know. Empty ones have had the first, at least.
+func latestEpoch(logs []*commitlog.Log) (latest cluster.LeaderEpoch) {
 	for _, l := range logs {
 		latest = max(latest, knownEpoch(l))
 	}

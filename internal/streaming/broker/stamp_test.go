@@ -112,6 +112,24 @@ func TestOlderEnsembleIsNoticedUntilItIsRepaired(t *testing.T) {
 	}
 }
 
+// A broker whose logs are empty knows of no leader epoch, but it still tells the controller.
+func TestBrokerWithEmptyLogsNoticesAnOlderEnsemble(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 1)
+	c.createTopic("t", 1, 1, nil)
+	c.stopAll()
+	backup := c.backup()
+	c.startAll()
+	c.awaitISR("t", 1)
+	c.stamp(1)
+	c.stopAll()
+	c.restore(backup)
+	c.startEnsemble("127.0.0.1:0")
+	if c.startUpToRegistration(1).forgotten == 0 {
+		t.Error("its registration would say nothing")
+	}
+}
+
 // The ensemble loses a topic while the broker runs. The states of its other partitions are the same.
 func TestRunningBrokerNoticesALostStamp(t *testing.T) {
 	t.Parallel()
