@@ -881,6 +881,9 @@ func (c *checker) mayBeDamaged(b *broker) bool {
 			return false
 		}
 		if !slices.Contains(state.ISR, b.id) {
+			if p.lowerEpochs && !slices.ContainsFunc(state.ISR, p.holds) {
+				return false // the ISR is that of a backup, and the broker may have the only copy
+			}
 			continue
 		}
 		if !slices.ContainsFunc(state.ISR, func(id cluster.BrokerID) bool {

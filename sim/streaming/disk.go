@@ -175,7 +175,11 @@ func (b *broker) files(dir string) (names []string) {
 // whether it is whole again. A log that a reassignment left behind while the broker was down is
 // neither repaired nor read.
 func (b *broker) repair() {
-	if !b.harmed || !b.registered || b.failed {
+	if !b.registered || b.failed {
+		return
+	}
+	if !b.harmed {
+		b.rep.Repair(b.askRecords) // damage below the log start counts again when a kill moves the start back
 		return
 	}
 	b.logs.Scrub()
