@@ -118,7 +118,8 @@ func (ps *Producers) replay(from, end cluster.Offset) error {
 			return err
 		})
 		// Also after an error: the producers' state has moved past these transactions.
-		err = cmp.Or(ps.completeTxnIndex(s, aborted), err)
+		whole := err == nil && !slices.ContainsFunc(ps.published.damages(), func(d Damage) bool { return d.Next > from })
+		err = cmp.Or(s.completeTxnIndex(from, aborted, whole), err)
 		if err != nil {
 			return err
 		}
@@ -146,37 +147,6 @@ func (ps *Producers) replayBatch(header record.Batch, position, size int64, file
 		return ended, nil
 	}
 	return completed{}, nil
-}
-
-// completeTxnIndex adds aborted transactions that a segment's index lacks: after a crash, entries may be
-// missing. While a log has damaged batches, it is not known for sure where a transaction began: its first
-// records may be among them, or the marker of the one before it. If the log is whole, the entry is
-// corrected.
-func (ps *Producers) completeTxnIndex(s *segment, aborted []abortedEntry) error {
-	if len(aborted) == 0 {
-		return nil
-	}
-	entries, err := s.abortedEntries()
-	if err != nil {
-		return err
-	}
-	stored, whole, rewrite := len(entries), len(ps.published.damages()) == 0, false
-	for _, entry := range aborted {
-		at, found := slices.BinarySearchFunc(entries, entry.last, func(e abortedEntry, last cluster.Offset) int { return cmp.Compare(e.last, last) })
-		switch {
-		case !found:
-			entries, rewrite = slices.Insert(entries, at, entry), rewrite || at < stored
-		case entries[at].first != entry.first && whole:
-			entries[at], rewrite = entry, true
-		}
-	}
-	switch {
-	case rewrite:
-		return s.writeTxnIndex(entries)
-	case len(entries) > stored:
-		return s.appendTxnIndex(entries[stored:]...)
-	}
-	return nil
 }
 
 // windowScanBytes is how far back completeWindows looks.

@@ -79,7 +79,9 @@ func TestRepairedTransactionsAreInTheIndex(t *testing.T) {
 	}
 	batches := []record.Batch{
 		transactional(t, 0), transactional(t, 1), marker(record.Abort), transactional(t, 2), marker(record.Commit),
-		transactional(t, 3), marker(record.Abort), transactional(t, 4),
+		transactional(t, 3), marker(record.Abort), transactional(t, 4), marker(record.Commit),
+		marker(record.Abort), // of a transaction without records; without the marker before, it would end that one
+		transactional(t, 5),
 	}
 	fsys := vfs.NewMem()
 	l := openLog(t, openManager(t, testConfig(fsys, testDir)), DefaultLogConfig())
@@ -96,7 +98,7 @@ func TestRepairedTransactionsAreInTheIndex(t *testing.T) {
 	}
 	want := []AbortedTransaction{{1, 0, 2}, {1, 5, 6}}
 	// While a marker may be damaged, readers of committed records stop before its transaction.
-	stableWhile := []cluster.Offset{7, 0, 0, 7, 3, 7, 5}
+	stableWhile := []cluster.Offset{10, 0, 0, 10, 3, 10, 5, 10, 7, 10}
 	for i, batch := range batches[:len(batches)-1] { // a start would cut off the last one
 		damaged := fsys.Clone()
 		paths, _ := filesOf(t, damaged, logSuffix)
@@ -114,7 +116,7 @@ func TestRepairedTransactionsAreInTheIndex(t *testing.T) {
 		if err := l.Repairer().Repair(l.Damages()[0], bytes.Clone(batch)); err != nil {
 			t.Fatal(err)
 		}
-		if aborted, err := l.AbortedTransactions(0, 7); err != nil || !slices.Equal(aborted, want) {
+		if aborted, err := l.AbortedTransactions(0, 10); err != nil || !slices.Equal(aborted, want) {
 			t.Errorf("batch %d repaired: aborted %v, %v; want %v", i, aborted, err, want)
 		}
 	}

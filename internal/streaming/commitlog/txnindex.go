@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -123,6 +124,36 @@ func (s *segment) keepTxnIndex() error {
 		s.aborted.Store(&entries)
 	}
 	return err
+}
+
+// completeTxnIndex adds the aborted transactions that a replay from an offset has found: after a crash,
+// entries may be missing.
+//
+// Damaged batches may hide the first records of a transaction, or the marker of the one before it. So entries
+// that were made meanwhile can begin at a wrong offset, or be for records that were committed. If the replay
+// has seen the whole log, its entries replace all others from that offset on.
+func (s *segment) completeTxnIndex(from cluster.Offset, aborted []abortedEntry, whole bool) error {
+	stored, err := s.abortedEntries()
+	if len(aborted) == 0 && errors.Is(err, ErrCorrupt) {
+		return nil // the next start rebuilds it
+	}
+	if err != nil {
+		return err
+	}
+	entries := slices.DeleteFunc(slices.Clone(stored), func(e abortedEntry) bool { return whole && e.last >= from })
+	for _, entry := range aborted {
+		at, found := slices.BinarySearchFunc(entries, entry.last, func(e abortedEntry, last cluster.Offset) int { return cmp.Compare(e.last, last) })
+		if !found {
+			entries = slices.Insert(entries, at, entry)
+		}
+	}
+	switch {
+	case len(entries) < len(stored) || !slices.Equal(entries[:len(stored)], stored):
+		return s.writeTxnIndex(entries)
+	case len(entries) > len(stored):
+		return s.appendTxnIndex(entries[len(stored):]...)
+	}
+	return nil
 }
 
 // truncateTxnIndex drops the transactions that end at or above an offset.
