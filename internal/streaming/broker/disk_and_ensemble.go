@@ -58,12 +58,12 @@ func (b *Broker) ensembleIsOlder(ctx context.Context, logs []*commitlog.Log, par
 		}
 		b.logger.Warn("this broker's log directories are older than its last stop; treating their logs as incomplete", "logDirs", b.config.LogDirs)
 	}
-	// If the ensemble did not record the stop, nothing shows that it is the same. Then the controller compares
-	// the logs, too.
-	if olderDisk || len(logs) > 0 && b.logs.Directories().LastStop() == cluster.NoStamp {
+	// If the ensemble did not record the stop, nothing shows that it is the same, or that the last process had
+	// no doubts. Then the controller compares the logs, too.
+	if olderDisk || b.logs.Directories().LastStop() == cluster.NoStamp {
 		b.lastStop = cluster.StopUnclean
 	}
-	if olderEnsemble || noTopics && len(logs) > 0 {
+	if (olderEnsemble || noTopics) && len(logs) > 0 {
 		return true, nil
 	}
 	states, err := b.registry.States(ctx, partitions)

@@ -52,12 +52,10 @@ func (s *stamps) compare(ctx context.Context) (olderEnsemble, olderDisk bool, er
 	s.inEnsemble.Store(int64(ensemble))
 	dirs, disk := s.b.logs.Directories(), s.onDisk()
 	switch {
-	case len(s.b.logs.All()) == 0:
-		if disk == cluster.NoStamp && ensemble != cluster.NoStamp {
-			dirs.RaiseStamp(0) // a new disk, so the next start doubts the logs that it gets now
+	case disk == cluster.NoStamp: // a new disk, or one of Apache's broker
+		if ensemble != cluster.NoStamp && len(s.b.logs.All()) == 0 {
+			dirs.RaiseStamp(0) // so that the next start doubts the logs that it gets now
 		}
-		return false, false, nil
-	case disk == cluster.NoStamp: // Apache's broker has used the disk so far
 		return false, false, nil
 	case dirs.LastStop() == disk:
 		return ensemble < disk, ensemble > disk, nil

@@ -75,6 +75,27 @@ func TestCleanStopDoesNotClearASuspect(t *testing.T) {
 	c.stamp(1) // which is possible again after the election
 }
 
+// Broker 1 is the last in sync, and gets a new disk. Its first start on that fails, and leaves the mark of a
+// clean stop.
+func TestFalseStartDoesNotClearANewDisk(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createTopic("t", 1, 2, nil)
+	c.awaitISR("t", 2)
+	c.write("t", 3)
+	c.shutdown(2)
+	c.awaitISR("t", 1)
+	c.shutdown(1)
+	if err := os.RemoveAll(c.logDir(1)); err != nil {
+		t.Fatal(err)
+	}
+	c.startUpToRegistration(1)
+	c.start(1)
+	c.start(2)
+	c.awaitISR("t", 2)
+	c.check("with the new disk", c.reader("t"))
+}
+
 // Nothing but the stamp shows the restore: the broker was killed, and has no later leader epoch. It finds
 // the ensemble older at each start, until the controller has raised the epochs.
 func TestOlderEnsembleIsNoticedUntilItIsRepaired(t *testing.T) {
