@@ -26,6 +26,12 @@ var accidentBugs = []mutant.Bug{
 		Because: "replicas that were behind may lead, and logs that differ look the same",
 	},
 	{
+		Name:    "a stop is recorded before the election that it waits for",
+		Edits:   when(inBroker+"stamp.go", "len(s.unsettled) > 0", "false"),
+		Caught:  []string{"suspect-forgotten"},
+		Because: "the broker is no longer suspect, and its short log may lead",
+	},
+	{
 		Name:    "partitions that are not known yet need no marker",
 		Edits:   when(inBroker+"transactions.go", "!image.Deleted(tp)", "false"),
 		Because: "the next transaction decides about the records of this one; one in thousands of runs shows it",

@@ -11,23 +11,27 @@ import (
 	"understudy/internal/coordination/znode"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/vfs"
 )
 
 // Operators restore copies from some seconds ago: a broker's disk, or the state of the ensemble.
 
-// restoreDisk replaces a broker's disk by a copy that is being made now. As after a loss of power, the
-// broker lacks records that it had stored, so it returns when no ISR has it.
-func (b *broker) restoreDisk(age time.Duration) {
+// restoreDisk replaces a broker's disk by a copy that is being made now, or by an empty one. As after a loss
+// of power, the broker lacks records that it had stored, so it returns when no ISR has it.
+func (b *broker) restoreDisk(age time.Duration, empty bool) {
 	w := b.w
 	if !b.up || w.config.durable || w.config.topics {
 		return // with the log of a deleted topic, an operator has to remove it, as in Kafka
 	}
 	older, session := b.disk.Clone(), b.savedOnDisk
+	if empty {
+		older, session = vfs.NewMem(), nil
+	}
 	w.After(age, func() {
 		if !b.up || w.Calm || b.deadDir != "" || !w.check.mayBeDamaged(b) || w.check.mayBeChosen(b) {
 			return
 		}
-		w.Trace("restore", "the disk of broker %d as it was %v ago", b.id, age)
+		w.Trace("restore", "the disk of broker %d as it was %v ago (empty %v)", b.id, age, empty)
 		b.kill(false)
 		b.disk, b.savedOnDisk, b.wiped, b.powerLost = older, session, true, max(b.epoch, b.formerEpoch)
 	})
@@ -121,7 +125,7 @@ func (c *checker) returned(copied *backup) {
 	}
 	for _, p := range c.parts {
 		p.states, p.leaders, p.lowerEpochs = copied.states[p], map[cluster.LeaderEpoch]cluster.BrokerID{}, true
-		p.moving = false
+		p.moving, p.suspects = false, nil
 		c.assignmentWritten(p.tp.Topic, registry.TopicPath(p.tp.Topic))
 	}
 }

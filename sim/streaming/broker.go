@@ -70,6 +70,7 @@ type broker struct {
 	diskFault diskFault // of the present process
 	failed    bool      // it has given a log directory up
 	deadDir   string    // whose disk does not work, in this process and the next; "": none
+	closed    bool      // it has closed its logs
 	opening   bool      // its logs are being opened
 
 	loops   *engine.Coroutines // of the present process
@@ -219,6 +220,9 @@ func (b *broker) finishDeath() {
 		b.powerLost = max(b.epoch, b.formerEpoch)
 	}
 	b.w.check.died(b)
+	if !b.closed {
+		b.w.check.killed(b)
+	}
 	if b.dieByPower && !b.w.config.durable {
 		for _, other := range b.w.brokers {
 			other.dieAt = 0
@@ -250,7 +254,7 @@ func (b *broker) awaitStart() {
 func (b *broker) start() {
 	w := b.w
 	b.up, b.dying, b.registered, b.expired = true, false, false, false
-	b.unconfirmed = false
+	b.unconfirmed, b.closed = false, false
 	b.believed = map[cluster.BrokerID]cluster.BrokerEpoch{}
 	b.lossSeen, b.named = false, map[cluster.TopicPartition]cluster.BrokerEpoch{}
 	b.startedAt = w.Now()
@@ -364,6 +368,7 @@ func (b *broker) pump() {
 		if epoch := b.serving.Epoch(); epoch != b.epoch {
 			b.epoch, b.expired = epoch, b.expired && b.w.ensemble.sessions[b.session] == nil
 			b.w.Trace("registered", "broker %d epoch %d session 0x%x", b.id, b.epoch, b.session)
+			b.w.check.registered(b)
 		}
 	}
 }

@@ -41,6 +41,7 @@ type partitionTruth struct {
 	doomed   bool // the topic is marked for deletion: losses no longer matter
 	gone     bool // the topic's nodes are deleted
 	replicas []cluster.BrokerID
+	suspects []cluster.BrokerID        // members of the ISR that were killed since the last election
 	trimmed  int                       // records below it may be deleted
 	moving   bool                      // a reassignment is in progress
 	target   []cluster.BrokerID        // of the last reassignment
@@ -715,6 +716,7 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 		c.w.Fail("state-node", "%s: from leader %d epoch %d to leader %d epoch %d", path, before.Leader, before.LeaderEpoch, state.Leader, state.LeaderEpoch)
 	}
 	p.join(state.ISR)
+	p.clearSuspects(&state)
 	// A restored ensemble knows who was in sync, and who was registered.
 	outdated := p.lowerEpochs && (state.Leader < 0 || !c.w.brokers[state.Leader-1].registered || c.w.brokers[state.Leader-1].epoch > state.AsOf)
 	for _, id := range state.ISR {

@@ -139,7 +139,9 @@ var faults = engine.Faults[*world]{
 		w.broker(a).onStart = func() { w.broker(a).endAfter(a.For, a.Flag) }
 	}},
 	// The disk of broker Who, or the state of the ensemble, is replaced by a copy of now after a while.
-	{Kind: "old-disk", Every: 4 * time.Second, Longest: 3 * time.Second, Do: func(w *world, a engine.Action) { w.broker(a).restoreDisk(a.For) }},
+	{Kind: "old-disk", Every: 4 * time.Second, Longest: 3 * time.Second, Do: func(w *world, a engine.Action) {
+		w.broker(a).restoreDisk(a.For, a.Other%4 == 0)
+	}},
 	{Kind: "backup", Every: 6 * time.Second, Longest: 4 * time.Second, Do: func(w *world, a engine.Action) { w.restoreEnsemble(a.For) }},
 	// A copy of broker Who starts next to it.
 	{Kind: "clone", Every: 6 * time.Second, Do: func(w *world, a engine.Action) { w.broker(a).clone() }},
@@ -332,6 +334,7 @@ func (b *broker) closeLogs() {
 		b.serving.RecordStop(context.Background(), b.w.ensemble.as(b.session))
 	}
 	_ = b.logs.Close(true)
+	b.closed = true
 }
 
 func (b *broker) stopAgain(attempts int) {
