@@ -27,8 +27,8 @@ func removeGradually(path string) error {
 	return nil
 }
 
-// onlyHolder reports whether nobody else has the file open, in any process. Only then Linux grants a lease
-// for writing.
+// onlyHolder reports whether this is the file's only open descriptor, in any process. Only then Linux grants
+// a lease for writing.
 func onlyHolder(file *os.File) bool {
 	if _, err := unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
 		return false

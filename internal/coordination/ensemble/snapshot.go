@@ -96,7 +96,7 @@ const heldLogFactor = 4
 // and would otherwise need the next snapshot by the time it has this one. A member that is so slow
 // that the log grows beyond the bound gets another snapshot.
 func (s *snapshots) compactTo(id wal.SnapshotID, size int64) uint64 {
-	if s.m.members.alone() { // nobody needs a tail, and each start would read it
+	if s.m.members.alone() { // no other member needs a tail, and each start would read it
 		return id.Index
 	}
 	index := id.Index - min(id.Index, s.m.config.KeepEntries)

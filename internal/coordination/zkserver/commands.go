@@ -63,7 +63,7 @@ func showEnvironment(r reporter) object { return objectOf(r.environment()) }
 func showConfiguration(r reporter) object {
 	c := objectOf(r.configuration())
 	return object{
-		"client_port": json.Number(portOf(r.server.clientAddress())), "data_dir": c["dataDir"], "data_log_dir": c["dataLogDir"],
+		"client_port": json.Number(reportedPort(r.server.clientAddress())), "data_dir": c["dataDir"], "data_log_dir": c["dataLogDir"],
 		"tick_time": c["tickTime"], "max_client_cnxns": c["maxClientCnxns"], "min_session_timeout": c["minSessionTimeout"],
 		"max_session_timeout": c["maxSessionTimeout"], "server_id": c["serverId"], "client_port_listen_backlog": c["clientPortListenBacklog"],
 	}
@@ -230,7 +230,7 @@ func showAddresses(m memberlist.Member, of func(memberlist.Member) string) objec
 	var all, hosts, wildcards []string
 	var ports []json.Number
 	for _, one := range m.Addresses() {
-		port := portOf(of(one))
+		port := reportedPort(of(one))
 		all, hosts, ports, wildcards = append(all, of(one)), append(hosts, one.Host), append(ports, json.Number(port)), append(wildcards, "0.0.0.0:"+port)
 	}
 	return object{"one": all[0], "empty": false, "all_addresses": all, "all_host_strings": hosts, "all_ports": ports, "wildcard_addresses": wildcards}

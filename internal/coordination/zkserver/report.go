@@ -141,7 +141,8 @@ type setting struct {
 	value any
 }
 
-func portOf(addr string) string {
+// reportedPort returns the port of an address, or -1 as ZooKeeper reports a missing one.
+func reportedPort(addr string) string {
 	if _, port, err := net.SplitHostPort(addr); err == nil {
 		return port
 	}
@@ -157,7 +158,7 @@ func (r reporter) configuration() []setting {
 	}
 	dataBytes, logBytes := r.diskUse()
 	return []setting{
-		{"clientPort", portOf(r.server.clientAddress())}, {"secureClientPort", portOf(c.SecureClientAddr)},
+		{"clientPort", reportedPort(r.server.clientAddress())}, {"secureClientPort", reportedPort(c.SecureClientAddr)},
 		{"dataDir", filepath.Join(c.DataDir, "version-2")}, {"dataDirSize", dataBytes},
 		{"dataLogDir", filepath.Join(c.DataLogDir, "version-2")}, {"dataLogSize", logBytes},
 		{"tickTime", c.TickTime.Milliseconds()}, {"maxClientCnxns", max(c.MaxClientConnections, 0)},

@@ -223,7 +223,7 @@ func (w *MarkerWriter) send(leader cluster.BrokerID, endings []*ending, done fun
 		switch code {
 		case nil:
 			markers = append(markers, Marker{e.transaction.Producer, e.transaction.Commit, epoch, e.partitions})
-		case kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress: // nobody knows yet who writes them
+		case kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress: // it is not decided yet which coordinator writes them
 			w.retry(e.transaction, e.partitions)
 		}
 		return code != nil // otherwise the next coordinator writes the markers
