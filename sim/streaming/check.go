@@ -501,7 +501,10 @@ func (c *checker) lookAtFollower(p *partitionTruth, b *broker, m *mirror, hw int
 	if p.doomed || b.wiped {
 		return
 	}
-	if hw > len(m.entries) && !c.harmed(b) && !b.offline(p.tp) {
+	if b.offline(p.tp) {
+		return // it serves nothing, and the mirror may lack a truncation
+	}
+	if hw > len(m.entries) && !c.harmed(b) {
 		c.w.Fail("hw-beyond-log", "follower %d of %v has high watermark %d and %d records", b.id, p, hw, len(m.entries))
 	}
 	if hw = min(hw, len(m.entries)); hw == 0 {
