@@ -66,6 +66,7 @@ type broker struct {
 	onStart     func() // of the next process; may be nil
 
 	harmed    bool      // its files have been damaged, and are not whole again
+	healed    bool      // they were, and are whole again
 	stray     bool      // but only logs that are no longer assigned to it are damaged
 	diskFault diskFault // of the present process
 	failed    bool      // it has given a log directory up
@@ -273,6 +274,8 @@ func (b *broker) start() {
 	if err != nil {
 		w.Fail("recovery", "broker %d cannot open its logs: %v", b.id, err)
 	}
+	// Damage returns if a loss of power undoes a truncation, or a kill moves the log start back.
+	b.harmed = b.harmed || b.healed && len(logs.Damaged()) > 0
 	b.prepare(logs)
 	b.w.check.started(b)
 	b.every(w.Between(300*time.Millisecond, 1200*time.Millisecond), b.logs.Background)

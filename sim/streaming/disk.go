@@ -179,7 +179,7 @@ func (b *broker) repair() {
 		return
 	}
 	if !b.harmed {
-		b.rep.Repair(b.askRecords) // damage below the log start counts again when a kill moves the start back
+		b.rep.Repair(b.askRecords) // damage that has returned, and that a reader has found
 		return
 	}
 	b.logs.Scrub()
@@ -206,7 +206,7 @@ func (b *broker) repair() {
 		}
 	}
 	b.w.Trace("disk", "broker %d is whole again", b.id)
-	b.harmed = false
+	b.harmed, b.healed = false, true
 }
 
 // askRecords represents a fetch on a connection of the repairer. It takes no time, but can fail.
