@@ -66,27 +66,22 @@ func (r *reassignments) start(moves []move, done func()) {
 	writes := r.topicWrites(topics)
 	r.execute(writes, func(results []registry.OpResult) {
 		moves = r.undoTooLarge(moves, writes, results)
-		var waiting, complete []*partition
-		for _, m := range moves {
+		parts, dropped := make([]*partition, len(moves)), map[*partition][]cluster.BrokerID{}
+		var waiting []*partition
+		for i, m := range moves {
 			r.log(slog.LevelInfo, "reassignment started", "topic", m.p.tp.Topic, "partition", m.p.tp.Partition,
 				"from", m.before.Replicas, "to", m.target)
-			if inSync(m.p) && m.p.assignment.Reassigning() {
-				complete = append(complete, m.p)
-			} else {
+			parts[i], dropped[m.p] = m.p, m.p.unassigned(m.before.Replicas)
+			if len(dropped[m.p]) > 0 || !inSync(m.p) || !m.p.assignment.Reassigning() {
 				waiting = append(waiting, m.p)
 			}
 		}
-		r.announce(waiting, func() {
-			for _, m := range moves {
-				for _, id := range m.before.Replicas {
-					if !m.p.has(id) {
-						r.tellStop(id, m.p, true)
-					}
-				}
-			}
-			r.complete(complete, done)
-		})
+		r.announceWithout(waiting, dropped, func() { r.complete(parts, done) })
 	})
+}
+
+func (p *partition) unassigned(replicas []cluster.BrokerID) []cluster.BrokerID {
+	return filter(replicas, func(id cluster.BrokerID) bool { return !p.has(id) })
 }
 
 // undoTooLarge reverts and refuses the moves of topics whose znodes were too large for the
@@ -242,23 +237,22 @@ func (r *reassignments) resume(started []cluster.BrokerID, done func()) {
 	var waiting, ready []*partition
 	cancelled := map[*partition][]cluster.BrokerID{}
 	r.eachPartition(func(p *partition) {
-		removed := filter(p.state.ISR, func(id cluster.BrokerID) bool { return !p.has(id) })
-		switch {
-		case p.topic.deletion != nil || !p.known:
-		case !p.assignment.Reassigning():
-			if started == nil && len(removed) > 0 {
-				waiting, cancelled[p] = append(waiting, p), removed
-			}
-		case inSync(p):
+		if p.topic.deletion != nil || !p.known {
+			return
+		}
+		moving, removed := p.assignment.Reassigning(), p.unassigned(p.state.ISR)
+		if started == nil && (len(removed) > 0 || moving && !inSync(p)) {
+			waiting, cancelled[p] = append(waiting, p), removed
+		}
+		if moving && inSync(p) {
 			ready = append(ready, p)
-		case started == nil:
-			waiting = append(waiting, p)
 		}
 	})
 	r.announceWithout(waiting, cancelled, func() { r.complete(ready, done) })
 }
 
-// announceWithout is announce, and then deletes the replicas that cancellations have left.
+// announceWithout is announce, and then deletes the replicas that cancellations have left, once they are out
+// of the ISR.
 func (r *reassignments) announceWithout(parts []*partition, cancelled map[*partition][]cluster.BrokerID, done func()) {
 	r.announce(parts, func() {
 		for _, p := range parts {
