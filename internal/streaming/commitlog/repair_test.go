@@ -259,4 +259,7 @@ func TestDamageBelowTheLogStartIsNotMissed(t *testing.T) {
 	if got := readValues(t, l, 1, 10, 1<<20); len(got) != 9 {
 		t.Errorf("%d of 9 records can be read", len(got))
 	}
+	if l := reopened(t, fsys.Clone()); l.StartOffset() != 1 || len(l.Damages()) > 0 {
+		t.Errorf("after a kill: start %d, damaged: %v", l.StartOffset(), l.Damages())
+	}
 }

@@ -301,6 +301,7 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 	if offset <= p.start {
 		return nil
 	}
+	passesDamage := slices.ContainsFunc(p.damages(), func(d Damage) bool { return d.First < offset })
 	p.Lock()
 	p.start = offset
 	l.published.setHighWatermarkLocked(max(p.highWatermark, offset))
@@ -309,6 +310,11 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 		l.home.background(choreFiles)
 	}
 	l.home.dir.starts.set(l.home.tp, offset)
+	if passesDamage { // it is not repaired, so a kill must not move the start back: no replica may have a copy then
+		if err := l.home.dir.starts.write(false); err != nil {
+			return l.home.fail(err)
+		}
+	}
 	return nil
 }
 
