@@ -23,9 +23,10 @@ type Directories struct {
 	// abandon makes the Manager forget the logs of a directory that fails at the start.
 	abandon func(*logDirectory)
 
-	stop     atomic.Int64 // see SetStop
-	stamping sync.Mutex   // guards stamp, and its files
-	stamp    cluster.Stamp
+	found    cluster.Stamp // the highest one at the start
+	stop     atomic.Int64  // see SetStop
+	stamping sync.Mutex    // guards raised, and the files with it
+	raised   cluster.Stamp
 
 	mu       sync.Mutex
 	identity metaProperties
@@ -35,7 +36,7 @@ type Directories struct {
 func (ds *Directories) open(config *Config, figures *figures) error {
 	ds.configured = len(config.Dirs)
 	ds.SetStop(cluster.NoStamp)
-	ds.stamp = cluster.NoStamp
+	ds.found, ds.raised = cluster.NoStamp, cluster.NoStamp
 	for _, path := range config.Dirs {
 		d, err := openDirectory(config.FS, filepath.Clean(path), config.Logger, figures, config.OnDirFailure)
 		ds.all = append(ds.all, d)
@@ -43,7 +44,7 @@ func (ds *Directories) open(config *Config, figures *figures) error {
 		if err := ds.doWithout(d, err); err != nil {
 			return err
 		}
-		ds.stamp = max(ds.stamp, readStamp(d.fs, filepath.Join(d.path, stampName)))
+		ds.found = max(ds.found, d.stopped, readStamp(d.fs, filepath.Join(d.path, stampName)))
 	}
 	return ds.identify(metaProperties{config.ClusterID, config.BrokerID})
 }

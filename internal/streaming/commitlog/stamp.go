@@ -53,7 +53,7 @@ func readCleanMark(fsys vfs.FS, path string) (found bool, stamp cluster.Stamp) {
 func (ds *Directories) Stamp() cluster.Stamp {
 	ds.stamping.Lock()
 	defer ds.stamping.Unlock()
-	return max(ds.stamp, ds.LastStop())
+	return max(ds.found, ds.raised)
 }
 
 // RaiseStamp writes a stamp to all usable directories, unless they have a higher one. A directory in which
@@ -61,21 +61,23 @@ func (ds *Directories) Stamp() cluster.Stamp {
 func (ds *Directories) RaiseStamp(stamp cluster.Stamp) {
 	ds.stamping.Lock()
 	defer ds.stamping.Unlock()
-	ds.stamp = max(ds.stamp, stamp)
+	ds.raised = max(ds.found, ds.raised, stamp)
 	for d := range ds.usable {
-		if err := replaceFile(d.fs, filepath.Join(d.path, stampName), fmt.Appendf(nil, "%d\n", ds.stamp), true); err != nil {
+		if err := replaceFile(d.fs, filepath.Join(d.path, stampName), fmt.Appendf(nil, "%d\n", ds.raised), true); err != nil {
 			_ = d.fail(err) // which logs and reports it
 		}
 	}
 }
 
-// LastStop returns the stamp with which the previous process stopped cleanly, or NoStamp.
+// LastStop returns the stamp with which the previous process stopped cleanly, or NoStamp. All usable
+// directories must have it: one that was out of use still has the mark of an earlier stop.
 func (ds *Directories) LastStop() cluster.Stamp {
-	last := cluster.NoStamp
-	for _, d := range ds.all {
-		last = max(last, d.stopped)
+	for d := range ds.usable {
+		if d.stopped != ds.found {
+			return cluster.NoStamp
+		}
 	}
-	return last
+	return ds.found
 }
 
 // SetStop sets the stamp for the mark of a clean stop.

@@ -49,3 +49,24 @@ func TestStampSurvivesInEachDirectory(t *testing.T) {
 		}
 	}
 }
+
+// A directory is out of use for a while, and keeps its mark of a clean stop. That says nothing of later stops.
+func TestMarkOfAnEarlierStopDoesNotCount(t *testing.T) {
+	config := testConfig(vfs.NewMem(), "/a")
+	stopWith := func(stamp cluster.Stamp, dirs ...string) (before cluster.Stamp) {
+		config.Dirs = dirs
+		m := openManager(t, config)
+		m.Directories().SetStop(stamp)
+		if err := m.Close(true); err != nil {
+			t.Fatal(err)
+		}
+		return m.Directories().LastStop()
+	}
+	stopWith(5, "/a", "/b")
+	if last := stopWith(cluster.NoStamp, "/a"); last != 5 {
+		t.Errorf("after a recorded stop: %d", last)
+	}
+	if last := stopWith(6, "/a", "/b"); last != cluster.NoStamp {
+		t.Errorf("after a stop that was not recorded: %d", last)
+	}
+}
