@@ -636,40 +636,59 @@ func TestReplicaOfAHalfCancelledReassignmentCatchesUp(t *testing.T) {
 	wantDeleted(t, w, 1)
 }
 
+func (w *world) move(replicas ...int32) {
+	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	request.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
+		Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}},
+	}}
+	w.step(alterReassignments{request})
+}
+
+// suspectsDuringAMove: t-0 moves to brokers 4 and 5. When 4 is in sync, all brokers in sync lose their power.
+func suspectsDuringAMove(t *testing.T) *world {
+	w, _ := threeBrokers(t)
+	w.register(4)
+	w.register(5)
+	w.step(brokersChanged{})
+	w.move(4, 5)
+	state := w.state("t", 0)
+	w.step(alterRequest(w, 2, state.LeaderEpoch, state.PartitionEpoch, 2, 3, 1, 4))
+	for _, id := range ids(1, 2, 3, 4) {
+		w.unregister(id)
+		w.returned(id, cluster.StopUnclean)
+	}
+	w.electedCore(3)
+	return w
+}
+
+// Broker 4 is asked where its log ends. Then the log is deleted, and the replica is added again.
+func TestAnswerAboutADeletedLogDoesNotCount(t *testing.T) {
+	w := suspectsDuringAMove(t)
+	w.move(2, 3, 1)
+	w.move(4, 5)
+	end := logEnd{epoch: 1, offset: 100}
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: end, 2: end, 3: end, 4: end}, nil)
+	if state := w.state("t", 0); state.Leader != 2 || slices.Contains(state.ISR, 4) {
+		t.Errorf("state %+v", state)
+	}
+}
+
 // A reassignment is overridden by one whose target is in sync, but that cannot complete: all brokers are
 // suspect. The replica that only the first one had added must not stay in the ISR without its log.
 func TestOverriddenReassignmentLeavesTheISR(t *testing.T) {
-	move := func(w *world, replicas ...int32) {
-		request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-		request.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
-			Topic: "t", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}},
-		}}
-		w.step(alterReassignments{request})
-	}
 	for name, override := range map[string]func(*world){
-		"by this controller": func(w *world) { move(w, 2, 3) },
+		"by this controller": func(w *world) { w.move(2, 3) },
 		"by one that has died before it wrote the state": func(w *world) {
 			node := w.nodes[registry.StatePath(cluster.TopicPartition{Topic: "t"})]
 			before := *node
-			move(w, 2, 3)
+			w.move(2, 3)
 			*node = before
 			w.sends = nil
 			w.electedCore(1)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, _ := threeBrokers(t)
-			w.register(4)
-			w.register(5)
-			w.step(brokersChanged{})
-			move(w, 4, 5)
-			state := w.state("t", 0)
-			w.step(alterRequest(w, 2, state.LeaderEpoch, state.PartitionEpoch, 2, 3, 1, 4))
-			for _, id := range ids(1, 2, 3, 4) {
-				w.unregister(id)
-				w.returned(id, cluster.StopUnclean)
-			}
-			w.electedCore(3)
+			w := suspectsDuringAMove(t)
 			override(w)
 			if state := w.state("t", 0); state.Leader >= 0 || !slices.Equal(state.ISR, ids(2, 3, 1)) {
 				t.Errorf("state %+v", state)

@@ -257,8 +257,12 @@ func (r *reassignments) announceWithout(parts []*partition, cancelled map[*parti
 	r.announce(parts, func() {
 		for _, p := range parts {
 			for _, id := range cancelled[p] {
-				if !slices.Contains(p.state.ISR, id) {
-					r.tellStop(id, p, true)
+				if slices.Contains(p.state.ISR, id) {
+					continue
+				}
+				r.tellStop(id, p, true)
+				if p.inquiry != nil {
+					p.inquiry.deleted = append(p.inquiry.deleted, id)
 				}
 			}
 		}

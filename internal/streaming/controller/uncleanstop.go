@@ -88,7 +88,10 @@ type inquiry struct {
 	// but each incarnation is asked, because an earlier one may not have made it yet.
 	begins map[cluster.BrokerID]epochBegin
 	asked  map[cluster.BrokerID]cluster.BrokerEpoch // since the last tick, so that no broker is asked twice in a row
-	logged bool                                     // logStuck has logged why there is no leader
+	// deleted are the replicas that a reassignment has dropped since the inquiry began. Their answers no longer
+	// hold, and without a leader their logs stay empty if they are added again.
+	deleted []cluster.BrokerID
+	logged  bool // logStuck has logged why there is no leader
 }
 
 // logEnd is where a replica's log ends, according to one incarnation of its broker.
@@ -316,6 +319,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 			absent = true
 			absentISR = absentISR || member
 		case b.Stop == cluster.StopUntold: // Apache's broker, outside the ISR: it is not asked
+		case slices.Contains(p.inquiry.deleted, id):
 		case !p.inquiry.knows(b): // no answer yet, or none possible: the broker does not host the replica
 			absent, silent = true, true
 			absentISR = absentISR || member
