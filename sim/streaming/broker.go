@@ -274,7 +274,7 @@ func (b *broker) start() {
 	if err != nil {
 		w.Fail("recovery", "broker %d cannot open its logs: %v", b.id, err)
 	}
-	// Damage returns if a loss of power undoes a truncation, or a kill moves the log start back.
+	// Damage returns if a loss of power undoes a truncation.
 	b.harmed = b.harmed || b.healed && len(logs.Damaged()) > 0
 	b.prepare(logs)
 	b.w.check.started(b)

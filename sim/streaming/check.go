@@ -726,7 +726,7 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 		if p.doomed || outdated {
 			break
 		}
-		if b := c.w.brokers[id-1]; b.powerLost >= c.believed[id] && !p.holds(id) {
+		if b := c.w.brokers[id-1]; b.powerLost >= c.believed[id] && (!p.holds(id) || b.lostDataSince(&state)) {
 			// It was taken in while it had everything, and has lost its power since. That is
 			// as if it had lost it a moment later, in the ISR.
 			b.wiped = b.wiped || !c.w.config.durable
@@ -834,7 +834,7 @@ func (c *checker) started(b *broker) {
 // that counts it in sync.
 func (c *checker) settleWiped(b *broker) {
 	if b.wiped && !slices.ContainsFunc(c.parts, func(p *partitionTruth) bool {
-		return p.state() != nil && !p.doomed && slices.Contains(p.state().ISR, b.id) && !p.holds(b.id)
+		return p.state() != nil && !p.doomed && slices.Contains(p.state().ISR, b.id) && (!p.holds(b.id) || b.lostDataSince(p.state()))
 	}) {
 		b.wiped = false
 	}

@@ -175,11 +175,7 @@ func (b *broker) files(dir string) (names []string) {
 // whether it is whole again. A log that a reassignment left behind while the broker was down is
 // neither repaired nor read.
 func (b *broker) repair() {
-	if !b.registered || b.failed {
-		return
-	}
-	if !b.harmed {
-		b.rep.Repair(b.askRecords) // damage that has returned, and that a reader has found
+	if !b.harmed || !b.registered || b.failed {
 		return
 	}
 	b.logs.Scrub()

@@ -37,3 +37,9 @@ func (c *checker) registered(b *broker) {
 		c.w.Fail("suspect-forgotten", "broker %d was killed, and %v has had no election since; it registers as %s", b.id, c.parts[at], data)
 	}
 }
+
+// lostDataSince reports whether a state counts on the broker's last process, which has lost data. The leader
+// may still go by that one's fetches.
+func (b *broker) lostDataSince(state *cluster.PartitionState) bool {
+	return !b.w.config.durable && b.powerLost > 0 && b.powerLost == b.formerEpoch && (b.epoch < 0 || b.epoch > state.AsOf)
+}
