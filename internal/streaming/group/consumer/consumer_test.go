@@ -109,6 +109,22 @@ func TestPartitionsMoveWhenTheirOwnerHasGivenThemUp(t *testing.T) {
 	}
 }
 
+// A third member joins while the first gives up partitions for the second. So the first has to give up more,
+// in a new epoch: the old one's commits may be for partitions that the second has by then.
+func TestEachRevocationHasItsOwnEpoch(t *testing.T) {
+	w := quietWorld(t)
+	w.ask(joining("one", "a"))
+	w.ask(joining("two", "a"))
+	r := w.ask(HeartbeatRequest{MemberID: "one", Epoch: 1, RebalanceTimeoutMs: -1})
+	w.ask(joining("three", "a"))
+	for _, want := range []int32{2, 3} {
+		r = w.ask(HeartbeatRequest{MemberID: "one", Epoch: r.Epoch, RebalanceTimeoutMs: -1, Owned: r.Assignment})
+		if r.Epoch != want {
+			t.Fatalf("the first member got %+v, not epoch %d", r, want)
+		}
+	}
+}
+
 // TestAMemberThatKeepsItsPartitionsIsRemoved: it sends heartbeats, but does not give anything up.
 func TestAMemberThatKeepsItsPartitionsIsRemoved(t *testing.T) {
 	w := quietWorld(t)

@@ -9,7 +9,7 @@
 //
 //	group epoch    grows when a subscription, a subscribed topic, or the members change
 //	target epoch   the group epoch for which the target assignment was computed
-//	member epoch   the target epoch that the member has reached
+//	member epoch   the target epoch that the member has reached, and one more for each revocation since
 //
 // A member first gives up the partitions that the target does not give it (unrevoked). When its next
 // heartbeat shows that it has, it reaches the target epoch and gets its new partitions, except those

@@ -69,6 +69,9 @@ func (g *Group) reconcile(now time.Time, m *member, owned *partitions, topics To
 	kept := m.assigned.where(target.has)
 	if revoked := m.assigned.without(kept); len(revoked) > 0 && uses(revoked) {
 		m.previousEpoch = m.epoch
+		if m.state == unrevoked { // others get what it has given up, so its late commits for that must fail
+			m.epoch = min(m.epoch+1, g.targetEpoch)
+		}
 		g.move(now, m, unrevoked, kept, revoked)
 		return
 	}
