@@ -106,7 +106,7 @@ var streamingBugs = []mutant.Bug{
 	// Roles, fetching, the right to lead, fsync.
 	{
 		Name:    "truncation by high watermark instead of epoch",
-		Edits:   when(inReplication+"roles.go", "h.log.LatestEpoch() == cluster.NoLeaderEpoch && h.log.EndOffset() > highWatermark", "h.log.EndOffset() > highWatermark"),
+		Edits:   when(inReplication+"follower.go", "h.log.LatestEpoch() == cluster.NoLeaderEpoch", "true"),
 		Caught:  broken,
 		Because: "a follower's high watermark lags, so it truncates committed records (KIP-101)",
 	},

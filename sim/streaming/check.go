@@ -53,10 +53,11 @@ type partitionTruth struct {
 	mirrors  []*mirror        // by broker, from 1
 
 	compacted      bool
-	keepsDeletions bool        // its tombstones
-	lowerEpochs    bool        // leader epochs have begun again at a lower number
-	newest         map[int]int // by producer, the serial of its newest committed record
-	fates          *fates      // of the transactional topic's records
+	keepsDeletions bool                  // its tombstones
+	lowerEpochs    bool                  // leader epochs have begun again at a lower number
+	reused         []cluster.LeaderEpoch // those that were given out twice then
+	newest         map[int]int           // by producer, the serial of its newest committed record
+	fates          *fates                // of the transactional topic's records
 	// shown are records that readers got from behind a damaged batch. The ledger has them after the repair.
 	shown []shownRecord
 }
@@ -410,7 +411,7 @@ func (c *checker) noteRecord(p *partitionTruth, b *broker, m *mirror, offset clu
 	}
 	chain := chainOf(before, epoch, value)
 	key := place{offset, epoch}
-	if known, seen := p.chains[key]; seen && known != chain && (!p.lowerEpochs || p.survives(offset, known)) {
+	if known, seen := p.chains[key]; seen && known != chain && !p.mayReuse(key, known) {
 		c.w.Fail("log-matching", "broker %d %v: the log up to offset %d of epoch %d (%s) differs from another one's", b.id, p, offset, epoch, value)
 	}
 	p.chains[key] = chain
@@ -428,11 +429,15 @@ func (c *checker) noteRecord(p *partitionTruth, b *broker, m *mirror, offset clu
 	m.entries = append(m.entries, entry{epoch, value, chain})
 }
 
-// survives reports whether a record is committed, or in some log. A restored ensemble may use the epoch of one
-// again that has left no trace.
-func (p *partitionTruth) survives(offset cluster.Offset, chain uint64) bool {
-	has := func(entries []entry) bool { return int(offset) < len(entries) && entries[offset].chain == chain }
-	return has(p.ledger) || slices.ContainsFunc(p.mirrors, func(m *mirror) bool { return m != nil && has(m.entries) })
+// mayReuse reports whether a record may take the place of another one of the same epoch. Until a broker has
+// noticed a restored ensemble, that may give out an epoch again, of which no record was committed. The logs must
+// still agree before they are in one ISR.
+func (p *partitionTruth) mayReuse(at place, before uint64) bool {
+	committed := int(at.offset) < len(p.ledger) && p.ledger[at.offset].chain == before
+	if p.lowerEpochs && !committed && !slices.Contains(p.reused, at.epoch) {
+		p.reused = append(p.reused, at.epoch)
+	}
+	return slices.Contains(p.reused, at.epoch)
 }
 
 // lookAtRole checks a replica as the leader or follower that it is.

@@ -107,7 +107,8 @@
 // # Invariants
 //
 //	one-leader-per-epoch   at most one broker leads a partition in a leader epoch
-//	log-matching           logs with the same epoch at an offset are the same up to it
+//	log-matching           logs with the same epoch at an offset are the same up to it, unless a restored
+//	                       ensemble has given the epoch out again
 //	committed-lost         every member of the ISR has all committed records: those below a leader's high
 //	                       watermark
 //	suspect-forgotten      a member of an ISR that was killed reports no clean stop before the next election

@@ -394,6 +394,7 @@ func (b *Broker) startReplication() {
 	b.replicas = replication.New(replication.Config{
 		Self:           b.id,
 		Epoch:          b.Epoch,
+		Forgotten:      b.forgottenEpochs,
 		Logs:           b.logs,
 		Metadata:       b.metadata,
 		TopicConfig:    b.dynamic.topicLog,

@@ -45,6 +45,8 @@ func (b *Broker) compareWithEnsemble(ctx context.Context) error {
 	return b.skipProducerIDs(ctx, logs, older)
 }
 
+func (b *Broker) forgottenEpochs() cluster.LeaderEpoch { return b.forgotten }
+
 // ensembleIsOlder reports whether the ensemble has forgotten something that this broker's disk knows:
 // its stamp, a leader epoch, or all topics.
 func (b *Broker) ensembleIsOlder(ctx context.Context, logs []*commitlog.Log, partitions []cluster.TopicPartition, noTopics bool) (bool, error) {

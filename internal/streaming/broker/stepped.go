@@ -25,7 +25,7 @@ import (
 type SteppedConfig struct {
 	*config.Broker
 	Surroundings
-	Replication replication.Config // Self, Epoch, Metadata and Peers are filled in
+	Replication replication.Config // Self, Epoch, Forgotten, Metadata and Peers are filled in
 	// Chunk and UncleanStopPatience are those of controller.Settings.
 	Chunk               int
 	UncleanStopPatience time.Duration
@@ -54,6 +54,7 @@ func NewStepped(cfg SteppedConfig) *Stepped {
 	b.outside, b.runner, b.advertised = cfg.Surroundings, cfg.NewRunner(), cfg.AdvertisedListeners
 	b.useLogs(cfg.Replication.Logs)
 	cfg.Replication.Self, cfg.Replication.Epoch, cfg.Replication.Metadata, cfg.Replication.Peers = b.id, b.Epoch, b.metadata, cfg.Network
+	cfg.Replication.Forgotten = b.forgottenEpochs
 	s := &Stepped{broker: b, config: cfg, Metadata: b.metadata, Replicas: replication.NewStepped(cfg.Replication, cfg.NewRunner())}
 	b.replicas, b.fetches = s.Replicas.Manager, replication.NewFetchSessions(cfg.MaxFetchSessions)
 	b.newProducerID = func(done func(int64, error)) { done(cfg.NewProducerID(), nil) }

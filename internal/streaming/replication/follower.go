@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,6 +19,32 @@ import (
 // below.
 func positionOf(log *commitlog.Log, leaderEpoch cluster.LeaderEpoch) position {
 	return position{offset: log.EndOffset(), lastEpoch: log.LatestEpochUpTo(leaderEpoch), logStart: log.StartOffset()}
+}
+
+// reusedEpochs is what a replica knew at a start that found the ensemble older than the logs. A leader that
+// was elected before any broker had noticed that may have written other records in this log's epochs.
+type reusedEpochs struct {
+	forgotten cluster.LeaderEpoch // see cluster.Broker
+	committed cluster.Offset
+}
+
+// comparableUpTo returns how much of its log a new follower keeps. Usually that is all: the leader compares
+// epochs, and answers with the offset to truncate to. If epochs are missing or may have been used twice, it
+// keeps the records that are known to be committed. In the second case, it waits for an assignment that the
+// controller has made with that knowledge: before it, this log may be the furthest. The caller holds the
+// role lock.
+func (h *hosted) comparableUpTo(assignment *partition.Assignment, highWatermark cluster.Offset) cluster.Offset {
+	keep := h.log.EndOffset()
+	if h.log.LatestEpoch() == cluster.NoLeaderEpoch {
+		keep = highWatermark
+	}
+	if r := h.reused; r != nil && assignment.LeaderEpoch.Above(r.forgotten) == assignment.LeaderEpoch {
+		if !slices.Contains(assignment.ISR, h.m.config.Self) {
+			keep = min(keep, max(r.committed, h.log.StartOffset()))
+		}
+		h.reused = nil
+	}
+	return keep
 }
 
 // hasForgotten reports whether a leader's log agrees with a follower's although the epoch cache does not

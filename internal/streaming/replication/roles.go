@@ -264,6 +264,9 @@ func (w *roleWork) hostNew(tp cluster.TopicPartition, id cluster.TopicID, isNew 
 	// The log's high watermark is the checkpointed one, limited to the log's range.
 	h := &hosted{m: m, tp: tp, log: log, minISR: int(read.config.MinInsyncReplicas), topicID: log.TopicID()}
 	h.replica = partition.New(&m.settings, log.HighWatermark(), log.ProvenOffset())
+	if m.config.Forgotten != nil && m.config.Forgotten() > 0 {
+		h.reused = &reusedEpochs{forgotten: m.config.Forgotten(), committed: log.HighWatermark()}
+	}
 	h.setDurableLocked(read.config.FlushMessages)
 	m.partitions.add(h)
 	return h, nil
@@ -303,6 +306,7 @@ func (w *roleWork) makeLeader(t *transition) {
 	if !accepted {
 		return
 	}
+	h.reused = nil
 	// Epochs without a record belong into the cache, too: later leaders need them to find where
 	// logs diverge.
 	if err := h.log.AssignEpoch(t.assignment.LeaderEpoch, end); err != nil {
@@ -372,13 +376,14 @@ func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
 	if !accepted {
 		return followOrder{}, false
 	}
-	// Usually the leader compares epochs and answers with the offset to truncate to. Without an
-	// epoch cache it cannot, so only the records that are known to be committed are kept.
-	if h.log.LatestEpoch() == cluster.NoLeaderEpoch && h.log.EndOffset() > highWatermark {
-		if err := h.log.TruncateTo(highWatermark); err != nil {
+	if keep := h.comparableUpTo(&t.assignment, highWatermark); keep < h.log.EndOffset() {
+		if err := h.log.TruncateTo(keep); err != nil {
 			*t.code = refusal.Code(err)
 			return followOrder{}, false
 		}
+		h.mu.Lock()
+		h.replica.Truncated(h.log.StartOffset(), h.log.EndOffset())
+		h.mu.Unlock()
 	}
 	if wasLeader {
 		w.notify(h, t.assignment.LeaderEpoch, false)
