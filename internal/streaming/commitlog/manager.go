@@ -228,6 +228,17 @@ func (m *Manager) GetOrCreate(tp cluster.TopicPartition, topicID cluster.TopicID
 	return l, nil
 }
 
+// Unavailable returns the error that GetOrCreate would return because of a failed directory.
+func (m *Manager) Unavailable(tp cluster.TopicPartition, isNew bool) error {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if l := m.mu.logs[tp]; l != nil {
+		return l.Failed()
+	}
+	_, err := m.dirs.choose(tp, isNew)
+	return err
+}
+
 func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, error) {
 	if m.mu.closed {
 		return nil, fmt.Errorf("commitlog: create %s: the logs are closed: %w", tp, kerr.KafkaStorageError)

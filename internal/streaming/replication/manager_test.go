@@ -115,6 +115,28 @@ func TestUnreadTopicConfigIsReadAgain(t *testing.T) {
 	c.mustProduce(1, t0, "a")
 }
 
+// The log is in a failed directory, and the topic's configuration cannot be read. The response must name the
+// first cause: the controller hears nothing of later attempts.
+func TestFailedDirectoryIsReportedWithoutAConfig(t *testing.T) {
+	c := newTestCluster(t, 1, func(config *Config) {
+		config.TopicConfig = func(string) (commitlog.LogConfig, error) {
+			return commitlog.LogConfig{}, errors.New("no connection to the ensemble")
+		}
+	})
+	log, err := c.brokers[1].logs.GetOrCreate(t0, testTopicID, c.topic, true)
+	if err == nil {
+		_, err = log.AppendLeader(batchOf("a"), commitlog.AppendOptions{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.failDisk(1)
+	c.elect(t0, 1, ids(1))
+	if code := c.tell(1, t0).Topics[0].Partitions[0].ErrorCode; code != kerr.KafkaStorageError.Code {
+		t.Errorf("answered %v", kerr.ErrorForCode(code))
+	}
+}
+
 // The topic is deleted before its configuration can be read. The late attempt must not recreate its
 // log, which would block the next topic of that name.
 func TestADeletedReplicaIsNotHostedLate(t *testing.T) {

@@ -245,11 +245,8 @@ func (w *roleWork) hostNew(tp cluster.TopicPartition, id cluster.TopicID, isNew 
 		w.configs[tp.Topic] = read
 	}
 	if read.err != nil {
-		if m.config.Logs.Get(tp) == nil && !isNew {
-			// The controller has to know of a failed directory. This broker repeats the work without it.
-			return nil, cmp.Or(m.config.Logs.Directories().MayBeOffline(tp), read.err)
-		}
-		return nil, read.err
+		// The controller has to know of a failed directory. This broker repeats the work without it.
+		return nil, cmp.Or(m.config.Logs.Unavailable(tp, isNew), read.err)
 	}
 	log, err := m.config.Logs.GetOrCreate(tp, id, read.config, isNew)
 	if err != nil {
