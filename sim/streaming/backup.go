@@ -9,6 +9,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 	"understudy/internal/coordination/znode"
+	streaming "understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/vfs"
@@ -66,6 +67,7 @@ func (w *world) restoreEnsemble(age time.Duration) {
 		}
 		w.ensemble.restore(copied)
 		w.check.returned(copied)
+		w.check.youngBackup = age < streaming.StampDelay
 		w.restartClients()
 	})
 }

@@ -26,10 +26,11 @@ type checker struct {
 	transactions *transactionTruth
 	writer       cluster.ControllerEpoch // of the broker whose write is being applied; 0: it has none
 	// believed are the incarnations of brokers on which the writer based its decision.
-	believed   map[cluster.BrokerID]cluster.BrokerEpoch
-	epoch      cluster.ControllerEpoch
-	controller *zkSession // of the broker that was elected last
-	deposed    int        // controllers that were replaced because their process had died
+	believed    map[cluster.BrokerID]cluster.BrokerEpoch
+	epoch       cluster.ControllerEpoch
+	controller  *zkSession // of the broker that was elected last
+	youngBackup bool       // the last one that was restored lacks less than the delay of a stamp
+	deposed     int        // controllers that were replaced because their process had died
 }
 
 // partitionTruth is the true state of a partition, which no process may know. A topic that is
@@ -745,6 +746,9 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 				c.w.Stop("the only broker in sync lost its power")
 			}
 			if p.lowerEpochs && !before.Unproven() { // no broker that has returned knows that the ensemble was restored
+				if c.youngBackup {
+					c.w.Stop("the restored backup is too young for a stamp to show it")
+				}
 				c.stopIfAway(p, state.AsOf)
 			}
 			if before != nil && !slices.ContainsFunc(before.ISR, func(other cluster.BrokerID) bool { return !c.w.brokers[other-1].wiped }) {

@@ -35,9 +35,9 @@ type stamps struct {
 	outlived atomic.Bool
 }
 
-// stampDelay is how long after a change of the cluster the stamp rises. Elections do not have to share
+// StampDelay is how long after a change of the cluster the stamp rises. Elections do not have to share
 // disks with it, and many changes cost one write.
-const stampDelay = time.Second
+const StampDelay = time.Second
 
 func (s *stamps) onDisk() cluster.Stamp { return s.b.logs.Directories().Stamp() }
 
@@ -92,7 +92,7 @@ func (s *stamps) stop() {
 
 // run raises the stamp after each change of the cluster's metadata.
 func (s *stamps) run(ctx context.Context) {
-	for background.Sleep(ctx, s.runner, stampDelay) {
+	for background.Sleep(ctx, s.runner, StampDelay) {
 		changed := s.b.metadata.Changed()
 		if _, err := s.raise(ctx); err != nil {
 			s.b.logger.Debug("cannot raise the stamp", "error", err)
