@@ -824,7 +824,8 @@ func (c *checker) started(b *broker) {
 			end = int(log.EndOffset())
 		}
 		// Only a restored ensemble has it in the ISR. Until a broker leads again, its records need not be synced.
-		outdated := p.lowerEpochs && (!p.holds(b.id) || len(p.leaders) == 0)
+		// An unproven ISR also has followers that had truncated their logs.
+		outdated := p.lowerEpochs && (!p.holds(b.id) || len(p.leaders) == 0 || p.state().Unproven())
 		if state := p.state(); !b.wiped && !b.harmed && !p.doomed && !outdated && end < len(m.entries) && end < len(p.ledger) && state != nil && slices.Contains(state.ISR, b.id) {
 			c.w.Fail("committed-lost", "broker %d was killed with %d records of %v, %d committed, and finds %d", b.id, len(m.entries), p, len(p.ledger), end)
 		}
