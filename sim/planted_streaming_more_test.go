@@ -6,7 +6,7 @@ import "understudy/sim/mutant"
 
 // anything are the invariants that a bug in central code can break.
 var anything = append([]string{"no-convergence", "epoch-fence", "state-node", "recovery", "read", "disk", "panic", "producer-forgotten", "hw-beyond-log",
-	"hw-goes-back", "reassignment-early", "below-min-isr", "isr-by-controller", "stale-generation"}, broken...)
+	"hw-goes-back", "reassignment-early", "below-min-isr", "isr-by-controller", "stale-generation", "suspect-forgotten"}, broken...)
 
 // These bugs are what a careless change could do.
 var moreStreamingBugs = []mutant.Bug{

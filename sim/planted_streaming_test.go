@@ -365,13 +365,13 @@ var storageBugs = []mutant.Bug{
 	{
 		Name:    "idle replicas on a failed disk take roles",
 		Edits:   call(inReplication+"roles.go", "error", "h.usableLocked()", "nil"),
-		Caught:  []string{"no-convergence", "transaction-hangs"},
+		Caught:  []string{"no-convergence", "transaction-hangs", "log-matching"},
 		Because: "the controller does not learn that they are offline",
 	},
 	{
 		Name:    "the controller takes no notice of failed disks",
 		Edits:   when(inController+"brokers.go", "answer.ErrorCode == kerr.KafkaStorageError.Code && !known", "false"),
-		Caught:  []string{"no-convergence", "transaction-hangs"},
+		Caught:  []string{"no-convergence", "transaction-hangs", "read-committed"},
 		Because: "no other leader is elected",
 	},
 	{
@@ -395,7 +395,7 @@ var storageBugs = []mutant.Bug{
 	{
 		Name:    "a deleted replica is hosted late",
 		Edits:   stmt(inReplication+"stop.go", "		m.control.forgetUnreadLocked(tp)\n", ""),
-		Caught:  []string{"no-convergence"},
+		Caught:  []string{"no-convergence", "log-matching"},
 		Because: "its log is in the way of the next topic of that name",
 	},
 	{
