@@ -737,6 +737,9 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 			// as if it had lost it a moment later, in the ISR.
 			b.wiped = b.wiped || !c.w.config.durable
 		}
+		if b := c.w.brokers[id-1]; b.healed && state.Predates(b.epoch) && !p.holds(id) {
+			b.wiped = true // the same, but damage has cost it the end of its log
+		}
 		// Without a leader, the ISR of a half cancelled reassignment stays until the next election.
 		if !slices.Contains(p.replicas, id) && (state.Leader >= 0 || before == nil || !slices.Contains(before.ISR, id)) {
 			c.w.Fail("state-node", "%s: %d of the ISR %v is not assigned %v", path, id, state.ISR, p.replicas)

@@ -100,6 +100,7 @@ func (l *links) askMetadata(topics []string, done func(*kmsg.MetadataResponse, e
 }
 
 type batch struct {
+	conn     *conn // of its last attempt
 	sequence int32
 	values   []string
 	sent     int // round of the attempt in flight; 0: none
@@ -204,6 +205,7 @@ func (c *client) send() {
 		if b := c.window[i]; b.sent != c.round {
 			b.sent = c.round
 			c.sendBatch(b, c.round)
+			b.conn = c.links.linkTo(c.leader).conn
 		}
 	}
 }
@@ -277,6 +279,9 @@ func (c *client) sendBatch(b *batch, round int) {
 }
 
 func (c *client) acknowledged(b *batch) {
+	if c.window[0].conn != b.conn {
+		return // the earlier one was lost with its connection, and both are sent again
+	}
 	c.trusted = true
 	if c.window[0] != b {
 		// An earlier one was lost on the way: it cannot be, on one connection in order.
