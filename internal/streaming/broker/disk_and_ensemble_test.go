@@ -129,6 +129,19 @@ func (c *pastCluster) awaitISR(topic string, size int) {
 	})
 }
 
+// awaitOlderEnsemble waits until a running broker stops because the ensemble has older data.
+func (c *pastCluster) awaitOlderEnsemble(id int) {
+	c.t.Helper()
+	select {
+	case err := <-c.brokers[id].Fatal():
+		if !errors.Is(err, errOlderEnsemble) {
+			c.t.Fatal(err)
+		}
+	case <-time.After(time.Minute):
+		c.t.Fatalf("the broker continues\n%s", c.log.b.String())
+	}
+}
+
 // restore replaces the data of the ensemble. All servers must have stopped.
 func (c *pastCluster) restore(backup string) {
 	c.t.Helper()
@@ -232,14 +245,7 @@ func TestEnsembleRestoredUnderARunningBroker(t *testing.T) {
 	c.awaitISR("t", 1)
 	c.write("t", 2)
 	again(address, func() { c.restore(backup) })
-	select {
-	case err := <-c.brokers[1].Fatal():
-		if !errors.Is(err, errOlderEnsemble) {
-			t.Fatal(err)
-		}
-	case <-time.After(time.Minute):
-		t.Fatalf("the broker continues\n%s", c.log.b.String())
-	}
+	c.awaitOlderEnsemble(1)
 	c.stopAll()
 	c.startAll()
 	c.awaitISR("t", 2)

@@ -129,7 +129,7 @@ func TestOlderEnsembleIsNoticedUntilItIsRepaired(t *testing.T) {
 	c.stamp(1)
 	c.crash(1)
 	if c.start(1).forgotten != 0 {
-		t.Error("the ensemble is still taken for older")
+		t.Error("the broker still reports an older ensemble")
 	}
 }
 
@@ -164,14 +164,7 @@ func TestRunningBrokerNoticesALostStamp(t *testing.T) {
 	c.stopEnsemble()
 	c.restore(backup)
 	c.startEnsemble(address)
-	select {
-	case err := <-c.brokers[1].Fatal():
-		if !errors.Is(err, errOlderEnsemble) {
-			t.Fatal(err)
-		}
-	case <-time.After(time.Minute):
-		t.Fatalf("the broker continues\n%s", c.log.b.String())
-	}
+	c.awaitOlderEnsemble(1)
 }
 
 // A snapshot of a running broker's disk has no mark of a clean stop. The stamp shows its age.
@@ -193,7 +186,7 @@ func TestRestoredSnapshotOfADisk(t *testing.T) {
 	c.stamp(1)
 	c.shutdown(1)
 	if log := c.log.b.String(); strings.Contains(log, warning) || strings.Contains(log, "ZooKeeper are older") {
-		t.Fatalf("a kill is taken for a restore\n%s", log)
+		t.Fatalf("the broker reports a restore after a kill\n%s", log)
 	}
 	if err := errors.Join(os.RemoveAll(c.logDir(1)), os.CopyFS(c.logDir(1), os.DirFS(snapshot))); err != nil {
 		t.Fatal(err)

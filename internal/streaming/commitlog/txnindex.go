@@ -130,7 +130,7 @@ func (s *segment) keepTxnIndex() error {
 // entries may be missing.
 //
 // Damaged batches may hide the first records of a transaction, or the marker of the one before it. So entries
-// that were made meanwhile can begin at a wrong offset, or be for records that were committed. If the replay
+// that the broker wrote before the repair can begin at a wrong offset, or cover committed records. If the replay
 // has seen the whole log, its entries replace all others from that offset on.
 func (s *segment) completeTxnIndex(from cluster.Offset, aborted []abortedEntry, whole bool) error {
 	stored, err := s.abortedEntries()
