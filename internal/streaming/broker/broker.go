@@ -517,8 +517,9 @@ func (b *Broker) teardown(ctx context.Context) error {
 		_ = b.server.Close(closing)
 		cancel()
 	}
-	if b.stamps != nil {
+	if b.session != nil {
 		b.stamps.recordStop(ctx)
+		b.session.stop()
 	}
 	var err error
 	if b.logs != nil {

@@ -9,7 +9,7 @@ func (b *Broker) Kill() {
 		return
 	}
 	b.stop()
-	b.session.runner.Stop()
+	b.session.stop()
 	b.session.current().Abandon()
 	b.stamps.stop()
 	for _, listener := range b.listeners {

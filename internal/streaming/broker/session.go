@@ -226,13 +226,18 @@ func (k *sessionKeeper) confirm(ctx context.Context) error {
 	return nil
 }
 
+// stop ends the keeper's work, but not the session. That work writes to the log directories, so it must
+// end before they are unlocked.
+func (k *sessionKeeper) stop() {
+	k.runner.Stop()
+	k.runner.Join()
+}
+
 // reconnectWait bounds how long close waits for a server that can end the session.
 const reconnectWait = 500 * time.Millisecond
 
-// close ends the session and with it the registration, and deletes the session file.
+// close ends the session and with it the registration, and deletes the session file. It follows stop.
 func (k *sessionKeeper) close() {
-	k.runner.Stop()
-	k.runner.Join()
 	client := k.current()
 	if client == nil {
 		return
