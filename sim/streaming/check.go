@@ -208,7 +208,8 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 	end := int(log.EndOffset())
 	if end < len(m.entries) {
 		c.w.Trace("truncated", "broker %d %v from %d to %d", b.id, p, len(m.entries), end)
-		if state := p.state(); end < len(p.ledger) && !b.wiped && !p.doomed && state != nil && slices.Contains(state.ISR, b.id) {
+		// An unproven ISR lists every replica, also one that still follows the last leader from outside its ISR.
+		if state := p.state(); end < len(p.ledger) && !b.wiped && !p.doomed && state != nil && !state.Unproven() && slices.Contains(state.ISR, b.id) {
 			c.w.Fail("committed-lost", "broker %d is in the ISR %v of %v and cut its log to %d; %d records are committed", b.id, state.ISR, p, end, len(p.ledger))
 		}
 		m.cut(end)
