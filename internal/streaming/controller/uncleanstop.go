@@ -61,7 +61,10 @@ import (
 //
 //   - As long as a suspect ISR member may have all committed records, the controller waits only for
 //     the other ISR members, and not longer than Settings.UncleanStopPatience. Most unclean stops
-//     are killed processes, which lose nothing, and the missing member may never return.
+//     are killed processes, which lose nothing, and the missing member may never return. The wait
+//     begins again with each member that returns.
+//   - It waits longer (longPatience) for a member that is registered and has not answered. A broker
+//     answers only after it has read the topic's configuration and opened its partitions.
 //   - If every ISR member that has returned knows that its log lacks committed records (commitlog's
 //     LostTail; the answer is OFFSET_NOT_AVAILABLE), or if a log outside the ISR goes further, the
 //     controller waits for all assigned replicas, without a limit. An operator can accept the loss
@@ -82,8 +85,9 @@ type inquiries struct {
 
 // inquiry has the controller's knowledge about the logs of a partition without a leader.
 type inquiry struct {
-	since time.Time
-	ends  map[cluster.BrokerID]logEnd
+	since    time.Time          // when the inquiry began, or when returned last grew
+	returned []cluster.BrokerID // the ISR members that have been asked
+	ends     map[cluster.BrokerID]logEnd
 	// begins has the replicas' notes: where an epoch began that the replica led. A note stays true,
 	// but each incarnation is asked, because an earlier one may not have made it yet.
 	begins map[cluster.BrokerID]epochBegin
@@ -176,6 +180,9 @@ func (q *inquiries) ask() {
 			if b := q.brokers[id]; q.canBeAsked(p, id) && !p.inquiry.knows(b) && p.inquiry.asked[id] != b.Epoch {
 				p.inquiry.asked[id] = b.Epoch
 				questions[id] = append(questions[id], p)
+				if slices.Contains(p.state.ISR, id) && !slices.Contains(p.inquiry.returned, id) {
+					p.inquiry.since, p.inquiry.returned = q.now, append(p.inquiry.returned, id)
+				}
 			}
 		}
 	})
@@ -196,9 +203,9 @@ func (q *inquiries) ask() {
 // together.
 const defaultUncleanStopPatience = 10 * time.Second
 
-// forgottenPatience is how many times as long the controller waits if the ensemble has forgotten which
-// replicas were in sync. Then a missing one may have the furthest log.
-const forgottenPatience = 6
+// longPatience is how many times as long the controller waits for a registered ISR member. It also waits
+// that long if the ensemble has forgotten which replicas were in sync: any of them may have the furthest log.
+const longPatience = 6
 
 // inquiryInterval is how often the controller looks again at partitions that wait for replicas.
 // Their patience may have ended, and brokers may have an answer by now.
@@ -311,7 +318,7 @@ const (
 // assess decides whether the partition's furthest log can be elected. candidates are the replicas
 // that have answered, the furthest log first. Equal logs are in the order of the assignment.
 func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdict) {
-	whole, absentISR, absent, silent := false, false, false, false
+	var whole, absent, absentISR, silent, silentISR bool
 	for _, id := range p.assignment.Replicas {
 		member := slices.Contains(p.state.ISR, id)
 		switch b := q.brokers[id]; {
@@ -322,7 +329,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		case slices.Contains(p.inquiry.deleted, id):
 		case !p.inquiry.knows(b): // no answer yet, or none possible: the broker does not host the replica
 			absent, silent = true, true
-			absentISR = absentISR || member
+			absentISR, silentISR = absentISR || member, silentISR || member
 		default:
 			candidates = append(candidates, id)
 			whole = whole || member && !p.inquiry.ends[id].lost
@@ -338,8 +345,8 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		})
 	}
 	patience := q.patience
-	if q.isUnproven(p) {
-		patience *= forgottenPatience
+	if silentISR || q.isUnproven(p) {
+		patience *= longPatience
 	}
 	patient := q.now.Sub(p.inquiry.since) < patience
 	switch {

@@ -62,6 +62,13 @@ func (w *world) tellLogEnds(ends map[cluster.BrokerID]logEnd, begins map[cluster
 	return asked
 }
 
+// waitForAnswers lets time pass in which no broker answers.
+func (w *world) waitForAnswers(d time.Duration) {
+	w.now = w.now.Add(d)
+	w.step(inquiryTicked{})
+	w.tellLogEnds(nil, nil)
+}
+
 // All in-sync replicas of a partition have stopped, some of them uncleanly.
 func TestUncleanStops(t *testing.T) {
 	type ends = map[cluster.BrokerID]logEnd
@@ -91,6 +98,7 @@ func TestUncleanStops(t *testing.T) {
 		isrThen []cluster.BrokerID
 		unclean bool
 		stuck   bool
+		silent  bool // a registered ISR member does not answer
 	}{
 		{name: "the last one in sync has stopped cleanly", isr: ids(1), back: returns{1: cluster.StopClean, 2: cluster.StopClean, 3: cluster.StopClean},
 			leader: 1, later: 1, isrThen: ids(1)},
@@ -128,6 +136,8 @@ func TestUncleanStops(t *testing.T) {
 		{name: "one of two has stopped cleanly", isr: ids(1, 2), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean},
 			leader: 2, later: 2, isrThen: ids(2)},
 		{name: "one does not answer", isr: ids(1, 2), back: returns{1: cluster.StopUnclean, 2: cluster.StopUnclean},
+			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1), silent: true},
+		{name: "one outside the isr does not answer", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean},
 			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1)},
 		{name: "it has lost records, and one does not answer", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopClean},
 			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: none, stuck: true},
@@ -205,15 +215,39 @@ func TestUncleanStops(t *testing.T) {
 				w.step(alwaysPreferred())
 				w.step(rebalanceTicked{})
 				check("preferred elections", test.leader)
-				w.now = w.now.Add(defaultUncleanStopPatience + time.Second)
-				w.step(inquiryTicked{})
-				w.tellLogEnds(nil, nil)
+				w.waitForAnswers(defaultUncleanStopPatience + time.Second)
+				if test.silent {
+					check("while the member may still answer", none)
+					w.waitForAnswers(longPatience * defaultUncleanStopPatience)
+				}
 				check("later", test.later)
 				if stuck := strings.Contains(strings.Join(w.logs, ";"), "no leader: committed records are missing"); stuck != test.stuck {
 					t.Errorf("stuck and said so: %v", stuck)
 				}
 			})
 		}
+	}
+}
+
+// The first member to return knows that it has lost records. The others return much later, one after the other.
+func TestUncleanStopsWithLateReturns(t *testing.T) {
+	w := newWorld(t)
+	w.register(9)
+	w.addTopic("t", ids(1, 2, 3))
+	tp, state := cluster.TopicPartition{Topic: "t"}, cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1, 2, 3)}
+	w.create(registry.PartitionsPath("t"), nil)
+	w.create(registry.PartitionPath(tp), nil)
+	w.create(registry.StatePath(tp), registry.EncodePartitionState(&state))
+	w.electedCore(9)
+	ends := map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 60, lost: true}, 2: {epoch: 4, offset: 70}, 3: {epoch: 4, offset: 80}}
+	for i, wait := range []time.Duration{time.Hour, defaultUncleanStopPatience / 2, 0} {
+		w.returned(cluster.BrokerID(i+1), cluster.StopUnclean)
+		w.step(brokersChanged{})
+		w.tellLogEnds(ends, nil)
+		w.waitForAnswers(wait)
+	}
+	if leader := w.state("t", 0).Leader; leader != 3 {
+		t.Errorf("broker %d leads, and broker 3 has the furthest log", leader)
 	}
 }
 
