@@ -162,7 +162,7 @@ func (s *stamps) settle(ctx context.Context) error {
 	for i := range states {
 		state := &states[i]
 		suspect := slices.Contains(state.ISR, s.b.id) && (state.Leader < 0 || state.Predates(s.b.Epoch()))
-		if suspect || state.LeaderEpoch.Above(s.b.forgotten) != state.LeaderEpoch {
+		if suspect || state.LeaderEpoch.Behind(s.b.forgotten) {
 			s.unsettled = append(s.unsettled, state.Partition)
 		}
 	}

@@ -136,10 +136,16 @@ type Broker struct {
 // later may know some that are higher.
 const EpochReserve = 1000
 
-// Above returns the epoch, or a higher one if the ensemble has forgotten some (Broker.Forgotten). An epoch
-// just above the forgotten ones rises, too: it is from elections before any broker had noticed the loss.
+// Behind reports whether the epoch has to rise because the ensemble has forgotten some (Broker.Forgotten).
+// That includes epochs just above the forgotten ones: they are from elections before any broker had noticed
+// the loss.
+func (e LeaderEpoch) Behind(forgotten LeaderEpoch) bool {
+	return forgotten > 0 && e < forgotten+EpochReserve/2
+}
+
+// Above returns the epoch, or a higher one if it is Behind.
 func (e LeaderEpoch) Above(forgotten LeaderEpoch) LeaderEpoch {
-	if forgotten > 0 && e < forgotten+EpochReserve/2 {
+	if e.Behind(forgotten) {
 		return forgotten + EpochReserve
 	}
 	return e

@@ -24,7 +24,7 @@ func (m *model) forgotten() (next cluster.LeaderEpoch) {
 
 // isBehind reports whether a partition's leader epoch must rise because logs may have a later one.
 func (m *model) isBehind(p *partition) bool {
-	return m.raised(p.state.LeaderEpoch) != p.state.LeaderEpoch
+	return p.state.LeaderEpoch.Behind(m.forgotten())
 }
 
 // raised returns a new leader epoch, or a higher one if the ensemble has forgotten some.

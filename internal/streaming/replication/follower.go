@@ -38,7 +38,7 @@ func (h *hosted) comparableUpTo(assignment *partition.Assignment, highWatermark 
 	if h.log.LatestEpoch() == cluster.NoLeaderEpoch {
 		keep = highWatermark
 	}
-	if r := h.reused; r != nil && assignment.LeaderEpoch.Above(r.forgotten) == assignment.LeaderEpoch {
+	if r := h.reused; r != nil && !assignment.LeaderEpoch.Behind(r.forgotten) {
 		if !slices.Contains(assignment.ISR, h.m.config.Self) {
 			keep = min(keep, max(r.committed, h.log.StartOffset()))
 		}
