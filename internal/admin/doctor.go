@@ -62,7 +62,7 @@ type ClusterState struct {
 	Controller  int32 // negative: none
 	Topics      []Topic
 	Settings    map[int32]map[string]kadm.Config // by broker and name
-	mistaken    []int32                          // brokers at whose address another one answers
+	unanswered  map[int32]error                  // why brokers are missing from Settings
 	Ends        *Ends                            // of all logs
 	Directories []kadm.DescribedLogDir
 	folders     []folder
@@ -98,7 +98,7 @@ func ReadBrokers(ctx context.Context, client *Client) (*ClusterState, error) {
 	if err := state.readTopics(ctx, client); err != nil {
 		return nil, err
 	}
-	state.Settings, state.mistaken, err = brokerSettings(ctx, client, state.Brokers)
+	state.Settings, state.unanswered, err = brokerSettings(ctx, client, state.Brokers)
 	if err := state.hide(err, "the settings of the brokers"); err != nil {
 		return nil, err
 	}
@@ -135,22 +135,31 @@ func (s *ClusterState) checkRights() Findings {
 // metadata.
 const brokerBound = 3 * time.Second
 
-// brokerSettings returns the settings of brokers, by their name. It leaves out brokers that do not answer,
-// and returns those at whose address another broker answers.
-func brokerSettings(ctx context.Context, client *Client, brokers []int32) (all map[int32]map[string]kadm.Config, mistaken []int32, err error) {
+// brokerSettings returns the settings of brokers, by their name. For each broker that does not answer, it
+// returns the error: INVALID_REQUEST if another broker answers at its address.
+func brokerSettings(ctx context.Context, client *Client, brokers []int32) (all map[int32]map[string]kadm.Config, unanswered map[int32]error, err error) {
 	ctx, cancel := context.WithTimeout(ctx, brokerBound)
 	defer cancel()
 	described, err := client.DescribeBrokerConfigs(ctx, brokers...)
-	if err != nil && !errors.As(err, new(*kadm.ShardErrors)) {
+	failed := &kadm.ShardErrors{}
+	if err != nil && !errors.As(err, &failed) {
 		return nil, nil, err
 	}
-	all = map[int32]map[string]kadm.Config{}
+	all, unanswered = map[int32]map[string]kadm.Config{}, map[int32]error{}
+	for _, shard := range failed.Errs {
+		if request, ok := shard.Req.(*kmsg.DescribeConfigsRequest); ok {
+			for _, resource := range request.Resources {
+				described = append(described, kadm.ResourceConfig{Name: resource.ResourceName, Err: shard.Err})
+			}
+		}
+	}
 	for _, broker := range described {
 		id, err := strconv.ParseInt(broker.Name, 10, 32)
-		if err == nil && errors.Is(broker.Err, kerr.InvalidRequest) { // "Unexpected broker id"
-			mistaken = append(mistaken, int32(id))
+		if err != nil {
+			continue
 		}
-		if err != nil || broker.Err != nil {
+		if broker.Err != nil {
+			unanswered[int32(id)] = broker.Err
 			continue
 		}
 		all[int32(id)] = map[string]kadm.Config{}
@@ -158,7 +167,7 @@ func brokerSettings(ctx context.Context, client *Client, brokers []int32) (all m
 			all[int32(id)][setting.Key] = setting
 		}
 	}
-	return all, mistaken, nil
+	return all, unanswered, nil
 }
 
 // zookeeperConnect returns where the ensemble is, with the chroot; "" in a cluster without one.
@@ -173,7 +182,8 @@ func zookeeperConnect(settings map[int32]map[string]kadm.Config) string {
 
 // Diagnose returns what is wrong with a cluster, most urgent first.
 func (s *ClusterState) Diagnose() Findings {
-	return slices.Concat(CheckEnsemble(s.Members), s.checkController(), s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkBrokers(), CheckConnections(s.unreachable), s.checkRights()).Sorted()
+	return slices.Concat(CheckEnsemble(s.Members), s.checkController(), s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
+		CheckConnections(s.unreachable), s.checkRights()).Sorted()
 }
 
 func (s *ClusterState) checkController() Findings {
@@ -293,9 +303,6 @@ var ownSettings = []string{"broker.", "node.id", "listener", "advertised.", "log
 
 func (s *ClusterState) checkBrokers() Findings {
 	var found Findings
-	if len(s.mistaken) > 0 {
-		found.add(Critical, "At the address of "+BrokerList(s.mistaken)+", another broker answers.", "Correct the name in DNS or /etc/hosts, or advertised.listeners.")
-	}
 	names := map[string]bool{}
 	for _, settings := range s.Settings {
 		for name, setting := range settings {

@@ -36,6 +36,7 @@ func TestDiagnoseCluster(t *testing.T) {
 	healthy := func() *ClusterState {
 		return &ClusterState{
 			servers: "b:9092", Brokers: []int32{1, 2, 3}, Controller: 1,
+			Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1, Host: "a", Port: 9092}, {NodeID: 2, Host: "b", Port: 9092}, {NodeID: 3, Host: "c", Port: 9092}}},
 			Topics: []Topic{{Name: "t", MinInSync: 2, Partitions: []Partition{
 				{Topic: "t", Partition: 0, Leader: 1, Replicas: []int32{1, 2, 3}, InSync: []int32{1, 2, 3}},
 				{Topic: "t", Partition: 1, Leader: 2, Replicas: []int32{2, 3, 1}, InSync: []int32{1, 2, 3}},
@@ -111,8 +112,12 @@ func TestDiagnoseCluster(t *testing.T) {
 			"critical: Partitions with damaged records, which consumers do not get: t-1.",
 		},
 		"another broker at the address": {
-			func(s *ClusterState, p *Partition) { s.mistaken = []int32{2} },
+			func(s *ClusterState, p *Partition) { s.unanswered = map[int32]error{2: kerr.InvalidRequest} },
 			"critical: At the address of broker 2, another broker answers.",
+		},
+		"an unknown host name": {
+			func(s *ClusterState, p *Partition) { s.unanswered = map[int32]error{3: errors.New("no such host")} },
+			"critical: Broker 3 does not answer this machine at c:9092, its address for clients: no such host.",
 		},
 		"folders of other topics": {
 			func(s *ClusterState, p *Partition) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"errors"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -119,6 +121,8 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 func (s *ClusterState) Renewed(survey *ClusterState) *ClusterState {
 	state := *s
 	state.Metadata, state.Brokers, state.Controller = survey.Metadata, survey.Brokers, survey.Controller
+	state.unanswered = maps.Clone(s.unanswered) // a broker that did not answer then may have restarted
+	maps.DeleteFunc(state.unanswered, func(_ int32, err error) bool { return !errors.Is(err, kerr.InvalidRequest) })
 	state.Topics = slices.Clone(survey.Topics)
 	for i := range state.Topics {
 		topic := &state.Topics[i]
