@@ -302,26 +302,29 @@ func (l *Log) roll(state hardState) error {
 	return l.beginSegment(number, frame)
 }
 
-// beginSegment creates a segment with its first frame, durable before it is used.
+// beginSegment creates a segment with its first frame. Only when that is durable does the segment join the
+// list: Compact keeps only the last one for certain, and until then the one before has the hard state.
 func (l *Log) beginSegment(number uint32, frame []byte) error {
 	path := l.segmentPath(number)
 	file, err := l.fs.Create(path)
 	if err != nil {
 		return err
 	}
-	if _, err := file.WriteAt(appendSegmentHeader(nil), 0); err != nil {
+	l.active = &segment{number: number, path: path, file: file, size: segmentHeader}
+	if _, err = file.WriteAt(appendSegmentHeader(nil), 0); err == nil {
+		err = l.writeFrame(frame)
+	}
+	if err == nil {
+		err = l.fs.SyncDir(filepath.Dir(path))
+	}
+	if err != nil {
 		_ = file.Close()
 		return err
 	}
-	s := &segment{number: number, path: path, file: file, size: segmentHeader}
-	l.active = s
 	l.mu.Lock()
-	l.mu.segments = append(l.mu.segments, s)
-	l.mu.Unlock()
-	if err := l.writeFrame(frame); err != nil {
-		return err
-	}
-	return l.fs.SyncDir(filepath.Dir(path))
+	defer l.mu.Unlock()
+	l.mu.segments = append(l.mu.segments, l.active)
+	return nil
 }
 
 func (l *Log) segmentPath(number uint32) string {
