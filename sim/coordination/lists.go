@@ -111,11 +111,8 @@ func (w *world) fewVoters(m *member) bool {
 	return few
 }
 
-// copies reports whether a member of an ensemble that can change does not have the state yet.
+// copies reports whether a member does not have the state yet: it is new, or the ensemble began without it.
 func (m *member) copies() bool {
-	if m.w.config.spare == 0 {
-		return false
-	}
 	mark, err := wal.ReadRecovery(m.disk.mem, dataDir)
 	return mark != nil || err != nil
 }

@@ -29,6 +29,7 @@ type network struct {
 type sentSnapshot struct {
 	stream *stream
 	term   uint64
+	list   uint64 // the index of the sender's list of members
 }
 
 func newNetwork(w *world) *network {
@@ -293,6 +294,7 @@ func (n *network) sendSnapshot(from, to *member, frame, file []byte, done func(e
 	fromLife, toLife := from.life, to.life
 	s := n.streams[pair{from.index, to.index}]
 	_, term := from.stepped.Leading()
+	list, _, _ := from.stepped.MemberList()
 	answered := false
 	answer := func(err error) {
 		if answered {
@@ -300,7 +302,7 @@ func (n *network) sendSnapshot(from, to *member, frame, file []byte, done func(e
 		}
 		answered = true
 		if err == nil && s != nil {
-			n.snapshots[pair{from.index, to.index}] = sentSnapshot{s, term}
+			n.snapshots[pair{from.index, to.index}] = sentSnapshot{s, term, list}
 		}
 		w.After(n.delay(), func() {
 			if from.life == fromLife {
@@ -329,13 +331,15 @@ func (n *network) sendSnapshot(from, to *member, frame, file []byte, done func(e
 // neededAgain looks at a snapshot that is being sent to a member that has one from the same leader,
 // on the same stream: the log should have kept what follows the first. But a member that was out
 // of reach then refuses the entries sent meanwhile. A refusal that arrives after the first snapshot
-// makes the leader believe that the member lacks it.
+// makes the leader believe that the member lacks it. And a member that has left the list since ignores
+// the snapshot.
 func (n *network) neededAgain(from, to *member) {
 	leads, term := from.stepped.Leading()
 	key := pair{from.index, to.index}
 	last, s := n.snapshots[key], n.streams[key]
 	backlog := n.w.Now()-to.disturbedAt < time.Second
-	if leads && last.stream == s && s != nil && !s.broken && last.term == term && !backlog && from.stepped.Log().Bytes() < 60_000 {
+	list, _, _ := from.stepped.MemberList()
+	if leads && s != nil && !s.broken && last == (sentSnapshot{s, term, list}) && !backlog && from.stepped.Log().Bytes() < 60_000 {
 		n.w.Fail("snapshot-again", "%s needs another snapshot from %s, whose log has only %d bytes", to.name, from.name, from.stepped.Log().Bytes())
 	}
 }
