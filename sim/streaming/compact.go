@@ -41,7 +41,7 @@ func (p *partitionTruth) removable(at int) bool {
 	case aborted:
 		return true
 	case committed:
-		return p.fates.newest[keyOf(value)] > at || deletes(numberOf(value)) && !p.keepsDeletions
+		return p.fates.newest[keyOf(value)] > at || deletes(numberOf(value)) && !p.keepsDeletions || p.aboutToBeReplaced(at)
 	case noRecord:
 		for _, offset := range p.fates.ended[at] {
 			if !p.removable(offset) {
@@ -50,8 +50,29 @@ func (p *partitionTruth) removable(at int) bool {
 		}
 		return true
 	default:
-		return false
+		return p.decided(at, aborted) || p.aboutToBeReplaced(at)
 	}
+}
+
+// decided reports whether the coordinator has stored an outcome for a record whose marker is not committed
+// yet. A log that has the marker acts on it; see openFrom.
+func (p *partitionTruth) decided(at int, outcome fate) bool {
+	t := p.fates.truth
+	x := t.transactionAt(p, at)
+	return slices.Contains(t.states[x.id][x.since:], outcome.prepared())
+}
+
+// aboutToBeReplaced reports whether the commit of a newer record with the same key is decided.
+func (p *partitionTruth) aboutToBeReplaced(at int) bool {
+	key := keyOf(p.ledger[at].value)
+	for _, offsets := range p.fates.open {
+		for _, offset := range offsets {
+			if offset > at && keyOf(p.ledger[offset].value) == key && p.decided(offset, committed) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // numberOf returns the number of a record that describeTransactional has described.

@@ -64,6 +64,7 @@ func (f fate) prepared() lifecycle.Status {
 
 // fates are those of a partition's records.
 type fates struct {
+	truth  *transactionTruth
 	of     []fate          // by offset
 	stable []int           // the last stable offset, by the number of committed records
 	open   map[int64][]int // by producer id, the offsets of its open transaction
@@ -78,7 +79,7 @@ func newTransactionTruth(c *checker) *transactionTruth {
 
 func (t *transactionTruth) fatesOf(tp cluster.TopicPartition) *fates {
 	if t.fates[tp] == nil {
-		t.fates[tp] = &fates{stable: []int{0}, open: map[int64][]int{}, known: map[string]bool{}, ended: map[int][]int{}, newest: map[string]int{}}
+		t.fates[tp] = &fates{truth: t, stable: []int{0}, open: map[int64][]int{}, known: map[string]bool{}, ended: map[int][]int{}, newest: map[string]int{}}
 	}
 	return t.fates[tp]
 }
