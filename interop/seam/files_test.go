@@ -52,7 +52,7 @@ type archive struct {
 
 // TestFilesPassBetween uses one directory with servers of both kinds in turn: Apache, ours, Apache;
 // first after clean stops and then after kill -9. After each change, everything must read as
-// before.
+// before. Ours begins without the transaction index, and must write the same one as Apache's did.
 func TestFilesPassBetween(t *testing.T) {
 	a := openArchive(t)
 	a.write(t)
@@ -73,6 +73,14 @@ func TestFilesPassBetween(t *testing.T) {
 		}
 		from := a.kinds[1]
 		a.verifySegments(t, !change.kill)
+		index := filepath.Join(a.node.Dir(), "data", transactionsTopic+"-0", "00000000000000000000.txnindex")
+		entries, err := os.ReadFile(index)
+		if err == nil && change.to == ours && !change.kill {
+			err = os.Remove(index)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
 		a.kinds[1] = change.to
 		a.node.Use(a.program(change.to))
 		a.restart(t, a.node)
@@ -81,6 +89,9 @@ func TestFilesPassBetween(t *testing.T) {
 		after := a.fingerprint(t)
 		if difference := differing(before, after); difference != "" {
 			t.Fatalf("after %s, %s does not serve what %s did:\n%s", how, change.to, from, difference)
+		}
+		if now, err := os.ReadFile(index); err != nil || !slices.Equal(now, entries) {
+			t.Fatalf("after %s, the transaction index of %s is %x (%v), not %x", how, change.to, now, err, entries)
 		}
 		a.checkSequences(t)
 		t.Logf("from %s to %s after %s: %d facts are the same", from, change.to, how, len(after))

@@ -14,6 +14,9 @@ type examiner struct {
 	writer    *writer
 }
 
+// examinationAttempts is how often work begins again because the log has changed under it.
+const examinationAttempts = 5
+
 // examining runs f. If f found something wrong with a segment, it examines the segment and runs f
 // again, which now knows the damage. It also runs f again whenever f met a segment that was deleted
 // or replaced since f listed the segments. f holds none of the log's locks when it returns.
@@ -39,8 +42,7 @@ func (e *examiner) examining(f func() error) error {
 // examine reads a whole segment, finds its damage, and rebuilds its indexes from the good batches.
 // It is for a segment in which a read found something wrong.
 func (e *examiner) examine(s *segment) error {
-	const attempts = 5
-	for range attempts {
+	for range examinationAttempts {
 		e.writer.Lock()
 		now, truncations := e.published.view(), e.writer.truncations
 		e.writer.Unlock()

@@ -50,6 +50,9 @@ type checker struct {
 	epochs    *epochCache
 	// gaps and lowerEpochs: offsets may be missing, and leader epochs may decrease.
 	gaps, lowerEpochs peculiarity
+	// audited has the offsets for which the transaction indexes are known to be right. Only the
+	// holder of the writer's lock resets it.
+	audited offsetRanges
 }
 
 // integrity records which bytes of a segment are known to be right. The bytes that this process has

@@ -25,6 +25,7 @@ type loader struct {
 	checker   *checker
 
 	checkpointed []epochEntry // as the epoch checkpoint was found
+	reindexed    []*segment   // these got new offset and time indexes, and no replay
 	foundNothing bool         // the folder is empty
 }
 
@@ -45,6 +46,7 @@ func (l *loader) create() error {
 	first.createdMs = l.home.nowMs()
 	l.published.segments = []*segment{first}
 	l.published.setHighWatermarkLocked(0)
+	l.checker.audited.reset(0)
 	l.log.writer.publishUnstable()
 	return nil
 }
@@ -85,7 +87,7 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 		return err
 	}
 	l.prepareWriter(clean, recoveryPoint, highWatermark)
-	return nil
+	return l.fitTxnIndexes()
 }
 
 // firstSegment returns the segment for a log without any. A bare log stays bare.
@@ -164,6 +166,29 @@ func (l *loader) fitEpochs(known bool) error {
 	l.epochs.truncateFromEnd(l.published.end)
 	l.epochs.truncateFromStart(l.published.start)
 	return l.checker.checkEpochs()
+}
+
+// fitTxnIndexes audits the transaction indexes that are visibly wrong, or may have been deleted with
+// the other indexes. Other audits can wait for a reader. These cannot: Apache's broker would rebuild
+// such a segment's indexes, and finds no reason to do so once this start has written the others.
+func (l *loader) fitTxnIndexes() error {
+	now := l.published.view()
+	audited := now.segments[0].base
+	for i, s := range now.segments {
+		entries, err := s.abortedEntries()
+		beyond := entriesBelow(entries, now.endOf(i)) < len(entries)
+		if !beyond && !errors.Is(err, ErrCorrupt) && !slices.Contains(l.reindexed, s) {
+			continue
+		}
+		if err := s.truncateTxnIndex(now.endOf(i)); err != nil {
+			return err
+		}
+		// The records of its first transactions can be in the segment before it.
+		if audited, err = l.log.examiner.auditAll(max(audited, now.segments[max(i-1, 0)].base), now.endOf(i)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // prepareWriter tells the writer how much of the published log is known to be durable.
@@ -360,12 +385,6 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 		s.index.offsets.onDisk = max(s.index.offsets.onDisk, 0)
 		damaged = damaged || s.size.Load() > 0 && s.index.times.onDisk <= 0
 		s.index.times.onDisk = max(s.index.times.onDisk, 0)
-		if _, err := s.abortedEntries(); errors.Is(err, ErrCorrupt) {
-			damaged = true
-			if err := l.dropTxnIndex(s); err != nil {
-				return nil, 0, err
-			}
-		}
 		if clean && last && !damaged {
 			if end, err = l.endOfSegment(s); err == nil && end != recoveryPoint && recoveryPoint > s.base {
 				// A clean stop leaves the recovery point at the log's end.
@@ -390,6 +409,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 				return nil, 0, err
 			}
 			if known {
+				l.reindexed = append(l.reindexed, s)
 				continue
 			}
 		}
@@ -652,12 +672,6 @@ func (l *loader) recoverOne(s *segment, trusted cluster.Offset, unclean, last bo
 	s.index.maxKnown = true
 	s.index.Unlock()
 	return end, damage != nil, s.flushIndexes(!last)
-}
-
-func (l *loader) dropTxnIndex(s *segment) error {
-	l.home.dir.logger.Warn("transaction index damaged; rebuilding it", "path", s.txnIndexPath())
-	s.hasTxnIndex.Store(false)
-	return l.home.files.fs.Remove(s.txnIndexPath())
 }
 
 // endOfSegment reads the headers after the last index entry of an intact segment. It returns where

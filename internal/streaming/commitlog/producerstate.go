@@ -55,6 +55,7 @@ func (ps *Producers) List() []ProducerState {
 // batches after it.
 func (ps *Producers) load(end cluster.Offset) error {
 	ps.producers, ps.transactions = nil, nil
+	ps.checker.audited.reset(end) // from here on, this state makes the entries
 	from := ps.published.segments[0].base
 	for len(ps.snapshots) > 0 {
 		newest := ps.snapshots[len(ps.snapshots)-1]
@@ -132,21 +133,24 @@ func (ps *Producers) replay(from, end cluster.Offset) error {
 
 // replayBatch returns the transaction that the batch ends, or the zero value.
 func (ps *Producers) replayBatch(header record.Batch, position, size int64, file io.ReaderAt, nowMs int64) (completed, error) {
-	batch := header
-	if header.Control() {
-		batch = make(record.Batch, size)
-		if n, err := file.ReadAt(batch, position); n < len(batch) {
-			return completed{}, err
-		}
-	}
-	marker, err := readMarker(batch)
+	marker, err := markerAt(header, position, size, file)
 	if err != nil {
 		return completed{}, err
 	}
-	if ended, ok := ps.note(batch, marker, nowMs); ok {
-		return ended, nil
+	ended, _ := ps.note(header, marker, nowMs)
+	return ended, nil
+}
+
+// markerAt is readMarker for a batch in a file.
+func markerAt(header record.Batch, position, size int64, file io.ReaderAt) (*record.Marker, error) {
+	if !header.Control() {
+		return nil, nil
 	}
-	return completed{}, nil
+	batch := make(record.Batch, size)
+	if n, err := file.ReadAt(batch, position); n < len(batch) {
+		return nil, err
+	}
+	return readMarker(batch)
 }
 
 // windowScanBytes is how far back completeWindows looks.

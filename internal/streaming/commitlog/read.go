@@ -78,6 +78,7 @@ func (h *positionHints) clear() {
 func (l *Log) Read(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
 	slice, err := l.readExamining(from, maxBytes, upTo, minOne)
 	if err == nil {
+		slice.examiner = &l.examiner
 		return slice, nil
 	}
 	if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.KafkaStorageError) {

@@ -193,8 +193,8 @@ func (r *Replacement) begin() error {
 		return err
 	}
 	for _, c := range r.old {
-		entries, err := c.segment.abortedEntries()
-		if err != nil && !errors.Is(err, ErrCorrupt) { // a start drops a damaged index, too
+		entries, err := c.segment.readableEntries()
+		if err != nil {
 			return err
 		}
 		r.aborts = append(r.aborts, entries...)

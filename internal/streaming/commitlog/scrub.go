@@ -16,6 +16,9 @@ import (
 // scrubPiece is how much is read at a time.
 const scrubPiece = 256 << 10
 
+// scrubAuditBytes is how much the scrubber audits at a time. Each audit reads whole transaction indexes.
+const scrubAuditBytes = 16 << 20
+
 // When the scrubber has found nothing to read, it rests for scrubRest, and for scrubRestPerLog more
 // with each log that it has to look at.
 const (
@@ -69,15 +72,28 @@ func (m *Manager) Scrub() {
 	}
 }
 
-// scrub reads the log's inactive segments, and examines those in which it finds something wrong. It
-// calls pace with the number of bytes read. pace reports whether to continue.
+// scrub reads the log's inactive segments, examines those in which it finds something wrong, and
+// audits their transaction indexes. It calls pace with the number of bytes read. pace reports whether
+// to continue.
 func (e *examiner) scrub(pace func(bytes int64) bool) {
 	segments := e.published.view().segments
+	audited := segments[0].base
 	for _, s := range segments[:len(segments)-1] {
 		if e.home.failure() != nil {
 			return
 		}
-		if err := e.checker.scrubSegment(s, pace); err != nil {
+		unaudited := int64(0)
+		err := e.checker.scrubSegment(s, func(bytes int64, next cluster.Offset, last bool) (err error) {
+			if unaudited += bytes; unaudited >= scrubAuditBytes || last {
+				unaudited = 0
+				audited, err = e.auditAll(audited, next)
+			}
+			if !pace(bytes) {
+				return errScrubStopped
+			}
+			return err
+		})
+		if err != nil {
 			if errors.Is(err, errScrubStopped) {
 				return
 			}
@@ -94,8 +110,8 @@ func (e *examiner) scrub(pace func(bytes int64) bool) {
 var errScrubStopped = errors.New("the scrubber was stopped")
 
 // scrubSegment checks the batches between the known damages, one piece at a time. A piece ends with
-// the batch in which it has become large enough.
-func (c *checker) scrubSegment(s *segment, pace func(bytes int64) bool) error {
+// the batch in which it has become large enough. After each one, it calls checked.
+func (c *checker) scrubSegment(s *segment, checked func(bytes int64, next cluster.Offset, last bool) error) error {
 	next := s.base
 	limit := s.size.Load()
 	damaged := s.integrity.damages()
@@ -104,8 +120,8 @@ func (c *checker) scrubSegment(s *segment, pace func(bytes int64) bool) error {
 		if err != nil {
 			return err
 		}
-		if !pace(to - position) {
-			return errScrubStopped
+		if err := checked(to-position, after, to >= limit); err != nil {
+			return err
 		}
 		position, next = to, after
 	}

@@ -23,6 +23,7 @@ type Slice struct {
 	apart       io.ReaderAt // has the bytes if they are not together in the file, from 0 on
 	bridge      bool        // see ReadRecords
 	segments    []*segment  // the log's, from the one that holds the slice
+	examiner    *examiner   // the log's
 }
 
 func emptySlice(at cluster.Offset) *Slice { return &Slice{first: at, next: at} }

@@ -280,6 +280,7 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	w.epochs.clear()
 	w.producers.trimSnapshots(func(cluster.Offset) bool { return true })
 	w.producers.producerTable = producerTable{}
+	w.checker.audited.reset(base)
 	w.home.background(choreFiles)
 	w.home.dir.logger.Info("log restarted", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "at", base, "start", start)
 	return nil

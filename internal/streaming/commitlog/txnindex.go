@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -13,7 +12,7 @@ import (
 
 // A .txnindex entry: int16 version 0, int64 producerId, int64 firstOffset, int64
 // lastOffset (of the abort marker), int64 lastStableOffset at that time. Only aborted
-// transactions are in it, and the file exists only if there is one.
+// transactions are in it, in the order of their markers. Without any, the file need not exist.
 const (
 	txnIndexVersion   = 0
 	txnIndexEntrySize = 34
@@ -24,6 +23,10 @@ type abortedEntry struct {
 	first, last cluster.Offset
 	lastStable  cluster.Offset
 }
+
+// stable returns the offset below which no transaction of a later entry begins. A follower of Apache's
+// can write a lastStable beyond the marker, if it got later batches in the same fetch.
+func (e abortedEntry) stable() cluster.Offset { return min(e.lastStable, e.last+1) }
 
 func (c completed) entry() abortedEntry {
 	return abortedEntry{c.producerID, c.first, c.last, c.lastStable}
@@ -51,7 +54,7 @@ func decodeTxnIndex(data []byte, base cluster.Offset) ([]abortedEntry, error) {
 		return nil, errTxnIndexSize
 	}
 	entries := make([]abortedEntry, 0, len(data)/txnIndexEntrySize)
-	for ; len(data) > 0; data = data[txnIndexEntrySize:] {
+	for previous := base - 1; len(data) > 0; data = data[txnIndexEntrySize:] {
 		if version := binary.BigEndian.Uint16(data); version != txnIndexVersion {
 			return nil, fmt.Errorf("an entry's version is %d, not %d", version, txnIndexVersion)
 		}
@@ -61,10 +64,10 @@ func decodeTxnIndex(data []byte, base cluster.Offset) ([]abortedEntry, error) {
 			last:       cluster.Offset(binary.BigEndian.Uint64(data[18:])),
 			lastStable: cluster.Offset(binary.BigEndian.Uint64(data[26:])),
 		}
-		if entry.last < base {
-			return nil, fmt.Errorf("an entry ends at %d, before the segment's base %d", entry.last, base)
+		if entry.first < 0 || entry.first > entry.last || entry.last <= previous {
+			return nil, fmt.Errorf("an entry has offsets %d to %d, but must end after %d", entry.first, entry.last, previous)
 		}
-		entries = append(entries, entry)
+		entries, previous = append(entries, entry), entry.last
 	}
 	return entries, nil
 }
@@ -113,13 +116,19 @@ func (s *segment) abortedEntries() ([]abortedEntry, error) {
 	return entries, nil
 }
 
+// readableEntries returns no entries for an index that cannot be decoded: an audit rebuilds it.
+func (s *segment) readableEntries() ([]abortedEntry, error) {
+	entries, err := s.abortedEntries()
+	if errors.Is(err, ErrCorrupt) {
+		return nil, nil
+	}
+	return entries, err
+}
+
 // keepTxnIndex keeps the content of the transaction index in memory, for readers that still use the
 // segment while its file is deleted or replaced.
 func (s *segment) keepTxnIndex() error {
-	entries, err := s.abortedEntries()
-	if errors.Is(err, ErrCorrupt) {
-		err = nil
-	}
+	entries, err := s.readableEntries()
 	if s.hasTxnIndex.Load() {
 		s.aborted.Store(&entries)
 	}
@@ -133,17 +142,13 @@ func (s *segment) keepTxnIndex() error {
 // that the broker wrote before the repair can begin at a wrong offset, or cover committed records. If the replay
 // has seen the whole log, its entries replace all others from that offset on.
 func (s *segment) completeTxnIndex(from cluster.Offset, aborted []abortedEntry, whole bool) error {
-	stored, err := s.abortedEntries()
-	if len(aborted) == 0 && errors.Is(err, ErrCorrupt) {
-		return nil // the next start rebuilds it
-	}
+	stored, err := s.readableEntries()
 	if err != nil {
 		return err
 	}
 	entries := slices.DeleteFunc(slices.Clone(stored), func(e abortedEntry) bool { return whole && e.last >= from })
 	for _, entry := range aborted {
-		at, found := slices.BinarySearchFunc(entries, entry.last, func(e abortedEntry, last cluster.Offset) int { return cmp.Compare(e.last, last) })
-		if !found {
+		if at := entriesBelow(entries, entry.last); at == len(entries) || entries[at].last != entry.last {
 			entries = slices.Insert(entries, at, entry)
 		}
 	}
@@ -158,16 +163,20 @@ func (s *segment) completeTxnIndex(from cluster.Offset, aborted []abortedEntry, 
 
 // truncateTxnIndex drops the transactions that end at or above an offset.
 func (s *segment) truncateTxnIndex(offset cluster.Offset) error {
-	entries, err := s.abortedEntries()
-	if err != nil || entries == nil {
-		return err
+	entries, err := s.readableEntries()
+	if count := entriesBelow(entries, offset); count < len(entries) {
+		return s.writeTxnIndex(entries[:count])
 	}
-	return s.writeTxnIndex(slices.DeleteFunc(entries, func(entry abortedEntry) bool { return entry.last >= offset }))
+	return err
 }
 
 // writeTxnIndex replaces the content of the transaction index, which is in the order of the markers.
 func (s *segment) writeTxnIndex(entries []abortedEntry) error {
-	return replaceFile(s.files.fs, s.txnIndexPath(), encodeTxnIndex(entries), false)
+	if err := replaceFile(s.files.fs, s.txnIndexPath(), encodeTxnIndex(entries), false); err != nil {
+		return err
+	}
+	s.hasTxnIndex.Store(true)
+	return nil
 }
 
 func (s *segment) syncTxnIndex() error {
@@ -195,14 +204,17 @@ type AbortedTransaction struct {
 // AbortedTransactions lists the aborted transactions that overlap [from, upTo).
 func (l *Log) AbortedTransactions(from, upTo cluster.Offset) ([]AbortedTransaction, error) {
 	now := l.published.view()
-	return abortedTransactions(now.segments[now.floor(from):], from, upTo)
+	return l.examiner.abortedIn(now.segments[now.floor(from):], from, upTo)
 }
 
 // AbortedTransactions lists the aborted transactions that overlap the slice's batches. It uses the
 // segments that the log had when the slice was read. Since then, compaction may have removed a
 // transaction's records and marker from the log, but not from the slice.
 func (s *Slice) AbortedTransactions() ([]AbortedTransaction, error) {
-	return abortedTransactions(s.segments, s.first, s.next)
+	if len(s.segments) == 0 {
+		return nil, nil
+	}
+	return s.examiner.abortedIn(s.segments, s.first, s.next)
 }
 
 func abortedTransactions[S segmentContent](segments []S, from, upTo cluster.Offset) ([]AbortedTransaction, error) {
@@ -216,7 +228,7 @@ func abortedTransactions[S segmentContent](segments []S, from, upTo cluster.Offs
 			if entry.last >= from && entry.first < upTo {
 				found = append(found, AbortedTransaction{entry.producerID, entry.first, entry.last})
 			}
-			if entry.lastStable >= upTo {
+			if entry.stable() >= upTo {
 				return found, nil
 			}
 		}
