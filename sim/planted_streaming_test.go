@@ -171,6 +171,12 @@ var streamingBugs = []mutant.Bug{
 		Because: "a retry is not recognised after a restart",
 	},
 	{
+		Name:    "transaction indexes are believed",
+		Edits:   when(inLog+"txnaudit.go", "err == nil && len(wrong) > 0", "err == nil && len(wrong) < 0"),
+		Caught:  append([]string{"read-committed"}, broken...),
+		Because: "after a wrong byte or a deleted file, consumers get aborted records or miss committed ones",
+	},
+	{
 		Name:    "only a producer's last batch is known",
 		Edits:   when(inLog+"producers.go", "earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence()", "earlier.lastSequence == known.lastSequence() && earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence()"),
 		Caught:  append([]string{"producer-forgotten"}, broken...),

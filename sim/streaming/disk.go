@@ -78,9 +78,9 @@ func (b *broker) dirFailed(dir string, err error) {
 	})
 }
 
-// damage changes a file of a broker that is down: it flips a bit, or overwrites a stretch with data
-// from another place. It leaves out partition.metadata: with another topic id, the log belongs to
-// another topic (INCONSISTENT_TOPIC_ID, as in Kafka) until an operator removes the file.
+// damage changes a file of a broker that is down, or deletes files that are derived from the records. It
+// leaves out partition.metadata: with another topic id, the log belongs to another topic
+// (INCONSISTENT_TOPIC_ID, as in Kafka) until an operator removes the file.
 func (b *broker) damage(rng *rand.Rand) {
 	var files []string
 	for _, dir := range b.w.config.logDirs() {
@@ -89,13 +89,27 @@ func (b *broker) damage(rng *rand.Rand) {
 	files = slices.DeleteFunc(files, func(name string) bool {
 		return path.Dir(path.Dir(name)) == "/" && !strings.Contains(name, "checkpoint") || path.Base(name) == "partition.metadata"
 	})
-	if len(files) == 0 {
+	endingWith := func(suffixes ...string) []string {
+		suffix := suffixes[rng.IntN(len(suffixes))]
+		return slices.DeleteFunc(slices.Clone(files), func(name string) bool { return !strings.HasSuffix(name, suffix) })
+	}
+	if rng.IntN(6) == 0 {
+		for _, name := range endingWith("index", ".txnindex", ".snapshot", "leader-epoch-checkpoint") {
+			_ = b.disk.Remove(name)
+			b.w.Trace("damage", "broker %d: %s is deleted", b.id, name)
+		}
 		return
 	}
-	name := files[rng.IntN(len(files))]
-	if logs := slices.DeleteFunc(slices.Clone(files), func(name string) bool { return !strings.HasSuffix(name, ".log") }); len(logs) > 0 && rng.IntN(3) > 0 {
-		name = logs[rng.IntN(len(logs))]
+	if some := endingWith(".log", ".log", ".log", ".txnindex", ""); len(some) > 0 {
+		files = some
 	}
+	if len(files) > 0 {
+		b.spoil(files[rng.IntN(len(files))], rng)
+	}
+}
+
+// spoil flips a bit of a file, or overwrites a stretch with data from another place.
+func (b *broker) spoil(name string, rng *rand.Rand) {
 	file, err := b.disk.Open(name)
 	if err != nil {
 		return
