@@ -126,8 +126,13 @@ func (c *checker) returned(copied *backup) {
 		b.epoch, b.formerEpoch, b.powerLost, b.lostEpoch = cluster.UnknownBrokerEpoch, cluster.UnknownBrokerEpoch, cluster.UnknownBrokerEpoch, 0
 	}
 	for _, p := range c.parts {
-		p.states, p.leaders, p.lowerEpochs = copied.states[p], map[cluster.LeaderEpoch]cluster.BrokerID{}, true
-		p.moving, p.suspects = false, nil
+		p.states, p.lowerEpochs = copied.states[p], true
+		for led := range p.leaders {
+			if led > p.state().LeaderEpoch {
+				p.forgotten = max(p.forgotten, led)
+			}
+		}
+		p.leaders, p.moving, p.suspects = map[cluster.LeaderEpoch]cluster.BrokerID{}, false, nil
 		c.assignmentWritten(p.tp.Topic, registry.TopicPath(p.tp.Topic))
 	}
 }

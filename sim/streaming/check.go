@@ -57,8 +57,12 @@ type partitionTruth struct {
 	keepsDeletions bool                  // its tombstones
 	lowerEpochs    bool                  // leader epochs have begun again at a lower number
 	reused         []cluster.LeaderEpoch // those that were given out twice then
-	newest         map[int]int           // by producer, the serial of its newest committed record
-	fates          *fates                // of the transactional topic's records
+	forgotten      cluster.LeaderEpoch   // the highest epoch that had a leader then, if the backup had not reached it
+	// unnoticed: a leader that was elected before the restore was noticed has committed records of its own,
+	// and older records of the same or a later epoch can outrank them.
+	unnoticed bool
+	newest    map[int]int // by producer, the serial of its newest committed record
+	fates     *fates      // of the transactional topic's records
 	// shown are records that readers got from behind a damaged batch. The ledger has them after the repair.
 	shown []shownRecord
 }
@@ -541,6 +545,7 @@ func (c *checker) noteCommitted(p *partitionTruth, b *broker, m *mirror, hw int)
 	if hw > len(p.ledger) {
 		for _, e := range m.entries[len(p.ledger):hw] {
 			p.ledger = append(p.ledger, e)
+			p.unnoticed = p.unnoticed || p.forgotten > 0 && e.epoch <= p.forgotten && p.leaders[e.epoch] != 0
 			if p.data {
 				p.newest[ownerOf(e.value)] = serialOf(e.value)
 			}
@@ -754,6 +759,9 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 					c.w.Stop("the restored backup is too young for a stamp to show it")
 				}
 				c.stopIfAway(p, state.AsOf)
+			}
+			if p.unnoticed && before.Unproven() {
+				c.w.Stop("records were committed before a registered broker had noticed the restored backup")
 			}
 			if before != nil && !slices.ContainsFunc(before.ISR, func(other cluster.BrokerID) bool { return !c.w.brokers[other-1].wiped }) {
 				c.stopIfAway(p, state.AsOf)
