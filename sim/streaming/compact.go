@@ -58,8 +58,7 @@ func (p *partitionTruth) removable(at int) bool {
 // yet. A log that has the marker acts on it; see openFrom.
 func (p *partitionTruth) decided(at int, outcome fate) bool {
 	t := p.fates.truth
-	x := t.transactionAt(p, at)
-	return slices.Contains(t.states[x.id][x.since:], outcome.prepared())
+	return t.stored(t.transactionAt(p, at), outcome)
 }
 
 // aboutToBeReplaced reports whether the commit of a newer record with the same key is decided.

@@ -202,7 +202,7 @@ func (t *transactionTruth) transactionAt(p *partitionTruth, offset int) *transac
 
 // ended: a record of a transaction has a marker, or was treated by a broker as if it had one.
 func (t *transactionTruth) ended(p *partitionTruth, x *transaction, outcome fate) {
-	if !slices.Contains(t.states[x.id][x.since:], outcome.prepared()) {
+	if !t.stored(x, outcome) {
 		t.c.w.Fail("transaction-early", "transaction %d of %s is %v in %v; its coordinator has stored only the states %v", x.number, x.id, outcome, p, t.states[x.id][x.since:])
 	}
 	if x.fate == undecided {
@@ -211,6 +211,11 @@ func (t *transactionTruth) ended(p *partitionTruth, x *transaction, outcome fate
 	if x.fate != outcome || x.told != undecided && x.told != outcome {
 		t.c.w.Fail("transaction-torn", "transaction %d of %s is %v in %v; before it was %v, and its producer was told %v", x.number, x.id, outcome, p, x.fate, x.told)
 	}
+}
+
+// stored reports whether a transaction's coordinator has stored an outcome.
+func (t *transactionTruth) stored(x *transaction, outcome fate) bool {
+	return slices.Contains(t.states[x.id][x.since:], outcome.prepared())
 }
 
 // begin makes a transaction.
@@ -227,7 +232,7 @@ func (t *transactionTruth) endAnswered(b *broker, x *transaction, outcome fate) 
 		t.c.refresh(p, b, log)
 		t.c.lookAtRole(p, b)
 	}
-	if !slices.Contains(t.states[x.id][x.since:], outcome.prepared()) {
+	if !t.stored(x, outcome) {
 		t.c.w.Fail("transaction-early", "coordinator %d says that transaction %d of %s is %v; it has stored only the states %v", b.id, x.number, x.id, outcome, t.states[x.id][x.since:])
 	}
 	if x.fate != undecided && x.fate != outcome {
@@ -289,7 +294,7 @@ func (t *transactionTruth) offsetAnswered(b *broker, id string, offset, least in
 	if offset < least {
 		t.c.w.Fail("transaction-offset", "coordinator %d says offset %d for %s; transaction %d is committed", b.id, offset, id, least)
 	}
-	if offset >= 0 && (t.all[offset].fate == aborted || t.all[offset].told == aborted || !slices.Contains(t.states[id][t.all[offset].since:], committed.prepared())) {
+	if offset >= 0 && (t.all[offset].fate == aborted || t.all[offset].told == aborted || !t.stored(t.all[offset], committed)) {
 		t.c.w.Fail("transaction-offset", "coordinator %d says offset %d for %s; that transaction is not committed", b.id, offset, id)
 	}
 }

@@ -69,6 +69,19 @@ func (w *world) waitForAnswers(d time.Duration) {
 	w.tellLogEnds(nil, nil)
 }
 
+// newStoppedWorld has a partition in leader epoch 4 whose three brokers are down, and broker 9 for a controller.
+func newStoppedWorld(t *testing.T, isr []cluster.BrokerID) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.register(9)
+	w.addTopic("t", ids(1, 2, 3))
+	tp, state := cluster.TopicPartition{Topic: "t"}, cluster.PartitionState{Leader: isr[0], LeaderEpoch: 4, ISR: isr}
+	w.create(registry.PartitionsPath("t"), nil)
+	w.create(registry.PartitionPath(tp), nil)
+	w.create(registry.StatePath(tp), registry.EncodePartitionState(&state))
+	return w
+}
+
 // All in-sync replicas of a partition have stopped, some of them uncleanly.
 func TestUncleanStops(t *testing.T) {
 	type ends = map[cluster.BrokerID]logEnd
@@ -173,13 +186,7 @@ func TestUncleanStops(t *testing.T) {
 				name += ", found by a new controller"
 			}
 			t.Run(name, func(t *testing.T) {
-				w := newWorld(t)
-				w.register(9) // the controller
-				w.addTopic("t", ids(1, 2, 3))
-				state := cluster.PartitionState{Leader: test.isr[0], LeaderEpoch: 4, ISR: test.isr}
-				w.create(registry.PartitionsPath("t"), nil)
-				w.create(registry.PartitionPath(cluster.TopicPartition{Topic: "t"}), nil)
-				w.create(registry.StatePath(cluster.TopicPartition{Topic: "t"}), registry.EncodePartitionState(&state))
+				w := newStoppedWorld(t, test.isr)
 				if test.unclean {
 					w.create(registry.TopicConfigPath("t"), []byte(`{"version":1,"config":{"`+uncleanKey+`":"true"}}`))
 				}
@@ -231,13 +238,7 @@ func TestUncleanStops(t *testing.T) {
 
 // The first member to return knows that it has lost records. The others return much later, one after the other.
 func TestUncleanStopsWithLateReturns(t *testing.T) {
-	w := newWorld(t)
-	w.register(9)
-	w.addTopic("t", ids(1, 2, 3))
-	tp, state := cluster.TopicPartition{Topic: "t"}, cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1, 2, 3)}
-	w.create(registry.PartitionsPath("t"), nil)
-	w.create(registry.PartitionPath(tp), nil)
-	w.create(registry.StatePath(tp), registry.EncodePartitionState(&state))
+	w := newStoppedWorld(t, ids(1, 2, 3))
 	w.electedCore(9)
 	ends := map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 60, lost: true}, 2: {epoch: 4, offset: 70}, 3: {epoch: 4, offset: 80}}
 	for i, wait := range []time.Duration{time.Hour, defaultUncleanStopPatience / 2, 0} {
