@@ -138,7 +138,7 @@ func (r *isrRequest) unassigned() []cluster.BrokerID {
 // check refuses changes for the same reasons as Kafka, in the same order. Two more checks follow.
 // If the request has a member's epoch, it must be that of its registration. Otherwise a replica
 // that has restarted since the leader saw its fetch could count as in sync. And a new member must be
-// assigned.
+// assigned, and not on a failed log directory: it would hold up producers until it lags.
 func (c *isrChanges) check(r *isrRequest, version int16) error {
 	if r.p == nil || !r.p.known || r.p.topic.deletion != nil {
 		return kerr.UnknownTopicOrPartition
@@ -162,7 +162,8 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	}
 	for i, id := range r.next.ISR {
 		stale := r.epochs != nil && r.epochs[i] != cluster.UnknownBrokerEpoch && c.registered(id) && r.epochs[i] != c.brokers[id].Epoch
-		if stale || !c.live(id) {
+		failed := c.logFailed(id, r.p.tp) && !slices.Contains(cached.ISR, id)
+		if stale || failed || !c.live(id) {
 			if version < 2 {
 				return kerr.OperationNotAttempted
 			}

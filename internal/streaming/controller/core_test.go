@@ -282,6 +282,12 @@ func TestAlterPartitionChecks(t *testing.T) {
 		{name: "a dead member", change: func(_ *world, r *kmsg.AlterPartitionRequest) {
 			r.Topics[0].Partitions[0].NewEpochISR[0].BrokerID = 2
 		}, want: kerr.IneligibleReplica},
+		{name: "a new member on a failed log directory", change: func(w *world, r *kmsg.AlterPartitionRequest) {
+			w.register(2)
+			w.step(brokersChanged{})
+			w.core.brokers[2].offline[cluster.TopicPartition{Topic: "t"}] = struct{}{}
+			r.Topics = alterRequest(w, 3, 1, 1, 3, 1, 2).request.Topics
+		}, want: kerr.IneligibleReplica},
 		{name: "a member's registered epoch", change: func(w *world, r *kmsg.AlterPartitionRequest) {
 			r.Topics[0].Partitions[0].NewEpochISR[0].BrokerEpoch = int64(w.epochOf(3))
 		}},
