@@ -173,8 +173,8 @@ var streamingBugs = []mutant.Bug{
 	{
 		Name:    "transaction indexes are believed",
 		Edits:   when(inLog+"txnaudit.go", "err == nil && len(wrong) > 0", "err == nil && len(wrong) < 0"),
-		Caught:  append([]string{"read-committed"}, broken...),
-		Because: "after a wrong byte or a deleted file, consumers get aborted records or miss committed ones",
+		Caught:  append([]string{"no-convergence"}, broken...),
+		Because: "after a wrong byte or a deleted file, consumers get aborted records, miss committed ones, or get errors for ever",
 	},
 	{
 		Name:    "only a producer's last batch is known",
