@@ -85,6 +85,8 @@
 //     snapshots and checkpoints. Damaged data must not be served or replicated, and must be found
 //     and repaired from other replicas. Bits are not flipped in a batch's base offset and leader
 //     epoch, which Kafka's checksum does not cover; see docs/compatibility.md.
+//   - An operator deletes all indexes of such a broker, or its transaction indexes, producer
+//     snapshots or epoch checkpoints.
 //
 // Clocks. The wall clock of a broker is off by up to minutes, and up to 5 % fast or slow.
 //
