@@ -73,6 +73,10 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 		if errors.Is(o.err, errUnassigned) {
 			cancelled[o.p] = r.unassigned()
 		}
+		// A late request may have made the log in another directory. Then the broker's answer says so.
+		if doubted := filter(r.next.ISR, func(id cluster.BrokerID) bool { return c.joinsFromFailedDirectory(o.p, id) }); len(doubted) > 0 {
+			c.tellLeader(doubted, o.p, false)
+		}
 		if o.written {
 			c.log(slog.LevelDebug, "isr changed", "topic", o.p.tp.Topic, "partition", o.p.tp.Partition,
 				"isr", o.p.state.ISR, "partitionEpoch", o.p.state.PartitionEpoch)
@@ -162,8 +166,7 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	}
 	for i, id := range r.next.ISR {
 		stale := r.epochs != nil && r.epochs[i] != cluster.UnknownBrokerEpoch && c.registered(id) && r.epochs[i] != c.brokers[id].Epoch
-		failed := c.logFailed(id, r.p.tp) && !slices.Contains(cached.ISR, id)
-		if stale || failed || !c.live(id) {
+		if stale || !c.live(id) || c.joinsFromFailedDirectory(r.p, id) {
 			if version < 2 {
 				return kerr.OperationNotAttempted
 			}
@@ -174,6 +177,10 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 		return errUnassigned
 	}
 	return nil
+}
+
+func (c *isrChanges) joinsFromFailedDirectory(p *partition, id cluster.BrokerID) bool {
+	return c.logFailed(id, p.tp) && !slices.Contains(p.state.ISR, id)
 }
 
 func answerState(answer *kmsg.AlterPartitionResponseTopicPartition, state *cluster.PartitionState) {

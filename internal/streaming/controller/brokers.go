@@ -272,7 +272,7 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 			case answer.ErrorCode == kerr.KafkaStorageError.Code && !known:
 				b.offline[p.tp] = struct{}{}
 				failed = append(failed, p)
-			case answer.ErrorCode == 0 && known:
+			case answer.ErrorCode == 0 || answer.ErrorCode == kerr.StaleControllerEpoch.Code: // it had the role already
 				delete(b.offline, p.tp)
 			}
 		}

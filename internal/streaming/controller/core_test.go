@@ -255,6 +255,34 @@ func alterRequest(w *world, broker cluster.BrokerID, leaderEpoch cluster.LeaderE
 	return alterPartition{request}
 }
 
+// A replica on a failed log directory does not join the ISR. If a leader asks for that, the broker is
+// asked again: it may have the log in another directory by now.
+func TestFailedReplicaJoinsTheISR(t *testing.T) {
+	w, id := threeBrokers(t)
+	answer := func(code int16) {
+		w.step(leaderAndISRAnswered{id: 1, epoch: w.epochOf(1), response: &kmsg.LeaderAndISRResponse{Topics: []kmsg.LeaderAndISRResponseTopic{
+			{TopicID: id, Partitions: []kmsg.LeaderAndISRResponseTopicPartition{{ErrorCode: code}}},
+		}}})
+	}
+	join := func() error {
+		w.sends = nil
+		state := w.state("t", 0)
+		replies := w.step(alterRequest(w, 2, state.LeaderEpoch, state.PartitionEpoch, 2, 3, 1))
+		return kerr.ErrorForCode(replies[0].(*kmsg.AlterPartitionResponse).Topics[0].Partitions[0].ErrorCode)
+	}
+	answer(kerr.KafkaStorageError.Code)
+	if err := join(); !errors.Is(err, kerr.IneligibleReplica) {
+		t.Fatalf("the failed replica joins: %v", err)
+	}
+	if !slices.ContainsFunc(w.sends, func(send Send) bool { return send.To == 1 && send.Request.Key() == kmsg.LeaderAndISR.Int16() }) {
+		t.Fatal("its broker is not asked again")
+	}
+	answer(kerr.StaleControllerEpoch.Code)
+	if err := join(); err != nil {
+		t.Fatalf("the replica works, and cannot join: %v", err)
+	}
+}
+
 // TestAlterPartitionChecks makes each check of KafkaController.tryProcessAlterPartition fail. The
 // state has leader 3, leader epoch 1, partition epoch 1 and ISR 3, 1. The brokers 1 and 3 are
 // alive.
@@ -281,12 +309,6 @@ func TestAlterPartitionChecks(t *testing.T) {
 		{name: "recovering", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.Topics[0].Partitions[0].LeaderRecoveryState = 1 }, want: kerr.InvalidRequest},
 		{name: "a dead member", change: func(_ *world, r *kmsg.AlterPartitionRequest) {
 			r.Topics[0].Partitions[0].NewEpochISR[0].BrokerID = 2
-		}, want: kerr.IneligibleReplica},
-		{name: "a new member on a failed log directory", change: func(w *world, r *kmsg.AlterPartitionRequest) {
-			w.register(2)
-			w.step(brokersChanged{})
-			w.core.brokers[2].offline[cluster.TopicPartition{Topic: "t"}] = struct{}{}
-			r.Topics = alterRequest(w, 3, 1, 1, 3, 1, 2).request.Topics
 		}, want: kerr.IneligibleReplica},
 		{name: "a member's registered epoch", change: func(w *world, r *kmsg.AlterPartitionRequest) {
 			r.Topics[0].Partitions[0].NewEpochISR[0].BrokerEpoch = int64(w.epochOf(3))
