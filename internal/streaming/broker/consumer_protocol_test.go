@@ -1,17 +1,20 @@
 package broker
 
 import (
+	"errors"
 	"net"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/metric"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 )
 
@@ -116,10 +119,27 @@ func TestNothingOfKafka4NextToApacheBrokers(t *testing.T) {
 		t.Errorf("next to Apache's broker: %+v", response)
 	}
 	expectTransactions(0)
+
+	// It is down, and has a replica. That is all that a broker knows which starts in that time.
+	c.createTopic("both", 1, 2, nil)
 	if err := c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.BrokerPath(9)); err != nil {
 		t.Fatal(err)
 	}
 	c.awaitAlive(1)
+	if response := join(); response.ErrorCode != kerr.UnsupportedVersion.Code {
+		t.Errorf("while Apache's broker is down: %v", kerr.ErrorForCode(response.ErrorCode))
+	}
+	late := newMixture(c.brokers[1].node, c.brokers[1].registry)
+	late.readRegistrations()
+	if _, ours := late.features(); ours {
+		t.Error("a broker that has not seen Apache's offers the transactions of Kafka 4")
+	}
+
+	moved, err := kadm.NewClient(client).AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"both": {0: {1}}})
+	if err = errors.Join(err, moved.Error()); err != nil {
+		t.Fatal(err)
+	}
+	c.await("the replica is gone", func(image *metadata.Image) bool { return len(image.Topic("both").Partitions[0].Replicas) == 1 })
 	if response := join(); response.ErrorCode != 0 {
 		t.Errorf("after Apache's broker has left: %v", kerr.ErrorForCode(response.ErrorCode))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/registry"
 )
@@ -24,6 +25,9 @@ import (
 //
 // inter.broker.protocol.version is the same for both kinds of broker, and UpdateMetadata does not tell
 // them apart. But our registrations in ZooKeeper say how the broker stopped (cluster.StopKind).
+//
+// A broker that is down counts as long as it has replicas. Otherwise clients would change their protocol
+// during its restart, and its return would break their transactions.
 type mixture struct {
 	*node
 	registry *registry.Registry
@@ -34,12 +38,17 @@ type mixture struct {
 		brokers []cluster.BrokerID // registered at that time
 		apache  cluster.BrokerID   // one of Apache's, or NoBroker
 		newest  int64              // when the last of them was registered, in ms
+		// ours says of each broker whether its last known registration was ours. For a broker that this
+		// process has never seen registered, it has true if there is a stamp, and otherwise nothing.
+		ours   map[cluster.BrokerID]bool
+		image  *metadata.Image
+		absent []cluster.BrokerID // have replicas in image, and are not alive
 	}
 }
 
 func newMixture(n *node, registry *registry.Registry) *mixture {
 	m := &mixture{node: n, registry: registry}
-	m.mu.apache = cluster.NoBroker
+	m.mu.apache, m.mu.ours = cluster.NoBroker, map[cluster.BrokerID]bool{}
 	_ = m.check() // so that the first client need not wait
 	return m
 }
@@ -73,14 +82,40 @@ func (m *mixture) check() error {
 		m.mu.reading = true
 		go m.readRegistrations()
 	}
+	apache := m.mu.apache
+	for _, id := range m.absentLocked(image) {
+		if ours, seen := m.mu.ours[id]; seen && !ours {
+			apache = id
+		}
+	}
 	switch {
 	case !known || gone || m.mu.read.IsZero():
 		return kerr.CoordinatorLoadInProgress
-	case m.mu.apache != cluster.NoBroker:
+	case apache != cluster.NoBroker:
 		return refusal.New(kerr.UnsupportedVersion, "Broker %d runs Apache Kafka in ZooKeeper mode, which does not support the consumer protocol (group.protocol=consumer). "+
-			"Use the classic protocol until all brokers run understudy.", m.mu.apache)
+			"Use the classic protocol until all brokers run understudy.", apache)
 	}
 	return nil
+}
+
+func (m *mixture) absentLocked(image *metadata.Image) []cluster.BrokerID {
+	if image == m.mu.image {
+		return m.mu.absent
+	}
+	m.mu.image, m.mu.absent = image, nil
+	for topic := range image.Topics() {
+		for _, p := range topic.Partitions {
+			if p == nil {
+				continue
+			}
+			for _, id := range p.Replicas {
+				if !image.Alive(id) && !slices.Contains(m.mu.absent, id) {
+					m.mu.absent = append(m.mu.absent, id)
+				}
+			}
+		}
+	}
+	return m.mu.absent
 }
 
 // features reports whether the cluster has the features of Kafka 4. The epoch grows with each change, so
@@ -93,13 +128,20 @@ func (m *mixture) features() (epoch int64, ours bool) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err == nil && slices.ContainsFunc(m.mu.absent, func(id cluster.BrokerID) bool { return !m.mu.ours[id] }) {
+		return -1, false // it may be Apache's, and the older transactions work with both kinds
+	}
 	return m.mu.newest, err == nil
 }
 
 func (m *mixture) readRegistrations() {
 	ctx, cancel := context.WithTimeout(context.Background(), configReadTimeout)
 	defer cancel()
+	var stamped []cluster.BrokerID
 	brokers, err := m.registry.Brokers(ctx, false)
+	if err == nil {
+		stamped, err = m.registry.StampedBrokers(ctx)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.reading = false
@@ -108,7 +150,13 @@ func (m *mixture) readRegistrations() {
 		return
 	}
 	m.mu.read, m.mu.brokers, m.mu.apache = time.Now(), nil, cluster.NoBroker
+	for _, id := range stamped {
+		if _, seen := m.mu.ours[id]; !seen {
+			m.mu.ours[id] = true
+		}
+	}
 	for i := range brokers {
+		m.mu.ours[brokers[i].ID] = brokers[i].Stop != cluster.StopUntold
 		m.mu.brokers = append(m.mu.brokers, brokers[i].ID)
 		m.mu.newest = max(m.mu.newest, brokers[i].RegisteredMs)
 		if brokers[i].Stop == cluster.StopUntold {

@@ -37,6 +37,20 @@ func (r *Registry) Stamp(ctx context.Context, id cluster.BrokerID) (cluster.Stam
 	return decodeStamp(stampPath(id), result.Data)
 }
 
+// StampedBrokers returns the brokers that have a stamp: they have run understudy at some time.
+func (r *Registry) StampedBrokers(ctx context.Context) (ids []cluster.BrokerID, err error) {
+	listing := r.Execute(ctx, nil, []Op{{Kind: OpChildren, Path: pathStamps}})[0]
+	if listing.Err != nil && !errors.Is(listing.Err, ErrNoNode) {
+		return nil, fmt.Errorf("list %s: %w", pathStamps, listing.Err)
+	}
+	for _, name := range listing.Children {
+		if id, err := strconv.ParseInt(name, 10, 32); err == nil {
+			ids = append(ids, cluster.BrokerID(id))
+		}
+	}
+	return ids, nil
+}
+
 // RaiseStamp replaces a broker's stamp by what next makes of it, and returns that.
 func (r *Registry) RaiseStamp(ctx context.Context, id cluster.BrokerID, next func(found cluster.Stamp) (cluster.Stamp, error)) (stamp cluster.Stamp, err error) {
 	path := stampPath(id)
