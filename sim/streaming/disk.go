@@ -95,7 +95,9 @@ func (b *broker) damage(rng *rand.Rand) {
 	}
 	if rng.IntN(6) == 0 {
 		for _, name := range endingWith("index", ".txnindex", ".snapshot", "leader-epoch-checkpoint") {
-			_ = b.disk.Remove(name)
+			if err := b.disk.Remove(name); err != nil {
+				b.w.Fail("recovery", "broker %d: %v", b.id, err)
+			}
 			b.w.Trace("damage", "broker %d: %s is deleted", b.id, name)
 		}
 		return

@@ -479,12 +479,8 @@ func (p *newSegmentPart) complete(l *Log) (names []string, err error) {
 	if len(p.kept) == 0 {
 		return names, nil
 	}
-	var data []byte
-	for _, entry := range p.kept {
-		data = entry.append(data)
-	}
 	transactions := offsetName(s.base, txnIndexSuffix)
-	return append(names, transactions), writeFile(l.home.files.fs, l.home.filePath(transactions+cleanedSuffix), data, true)
+	return append(names, transactions), writeFile(l.home.files.fs, l.home.filePath(transactions+cleanedSuffix), encodeTxnIndex(p.kept), true)
 }
 
 // publish is the part of a replacement that appends wait for. The caller holds maintenance.
