@@ -324,6 +324,7 @@ var brokerKeys = index([]key{
 	{"understudy.cluster.id", String, unset, nil, readOnly, supported, "The id that a new cluster gets; a random one if unset. An existing cluster keeps its id. Not a Kafka key."},
 	{"understudy.http.address", String, unset, nil, readOnly, supported, "Where the broker serves metrics and the console, for example 127.0.0.1:9091. At other than loopback addresses, the console asks for a login."},
 	{"understudy.log.scrub.bytes.per.second", Long, "1048576", atLeast(0), readOnly, supported, "How fast old segments are reread in the background to find damage early; 0: not at all."},
+	{"understudy.silence.timeout.ms", Int, "300", atLeast(0), readOnly, supported, "The shortest silence after which other brokers report a broker as unresponsive; it grows on slow links. 0 turns this off, and leaves it to the session timeout."},
 	{"understudy.zookeeper.request.max.bytes", Int, "1048575", atLeast(1024), readOnly, supported, "The ensemble's jute.maxbuffer: topics and configurations that need a larger request are refused. Not a Kafka key."},
 	{"unstable.api.versions.enable", Bool, "false", nil, readOnly, noEffect, "shows unfinished API versions; none are served"},
 	{"unstable.feature.versions.enable", Bool, "false", nil, readOnly, noEffect, "allows unfinished feature versions; there are none"},
