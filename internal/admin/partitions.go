@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/topics"
@@ -32,8 +33,12 @@ type Elected struct {
 }
 
 // ElectLeaders makes the first replica of each partition its leader. With unclean, it elects any live
-// replica for a partition that has no leader, also one that lacks records. nil: all partitions.
+// replica for a partition that has no leader, also one that lacks records. nil names all partitions, and
+// an empty list none.
 func ElectLeaders(ctx context.Context, client *Client, partitions []cluster.TopicPartition, unclean bool) ([]Elected, error) {
+	if partitions != nil && len(partitions) == 0 { // kadm would ask for all
+		return nil, nil
+	}
 	how := kadm.ElectPreferredReplica
 	if unclean {
 		how = kadm.ElectLiveReplica
@@ -88,17 +93,22 @@ func (a Assignment) Topics() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// ListMoves returns the reassignments in progress.
+// ListMoves returns the reassignments in progress. kadm cannot ask for all of them.
 func ListMoves(ctx context.Context, client *Client) (map[cluster.TopicPartition]Partition, error) {
-	listed, err := client.ListPartitionReassignments(ctx, nil)
+	request := kmsg.NewPtrListPartitionReassignmentsRequest()
+	request.TimeoutMillis = int32(Patience.Milliseconds())
+	response, err := request.RequestWith(ctx, client.Requests)
+	if err == nil {
+		err = RefusedCode(response.ErrorCode, response.ErrorMessage)
+	}
 	if err != nil {
 		return nil, err
 	}
 	moves := map[cluster.TopicPartition]Partition{}
-	for topic, partitions := range listed {
-		for number, move := range partitions {
-			moves[cluster.TopicPartition{Topic: topic, Partition: number}] = Partition{
-				Topic: topic, Partition: number, Replicas: move.Replicas, Adding: move.AddingReplicas, Removing: move.RemovingReplicas,
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			moves[cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = Partition{
+				Topic: topic.Topic, Partition: p.Partition, Replicas: p.Replicas, Adding: p.AddingReplicas, Removing: p.RemovingReplicas,
 			}
 		}
 	}

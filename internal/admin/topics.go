@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -112,38 +110,20 @@ func DeleteTopics(ctx context.Context, client *Client, names []string) error {
 	return nil
 }
 
-// ListTopics returns the names of the topics that match the pattern, sorted; "" matches all.
-func ListTopics(ctx context.Context, client *Client, pattern string, internal bool) ([]string, error) {
-	matches, err := TopicFilter(pattern)
-	if err != nil {
-		return nil, err
-	}
+// ListTopics returns the names of all topics, sorted.
+func ListTopics(ctx context.Context, client *Client, internal bool) ([]string, error) {
 	details, err := client.ListTopicsWithInternal(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var names []string
 	for name, detail := range details {
-		if (internal || !detail.IsInternal) && matches(name) {
+		if internal || !detail.IsInternal {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	return names, nil
-}
-
-// TopicFilter returns a function for the pattern that Kafka's tools take for a topic: a regular
-// expression for the whole name, in which a comma separates alternatives.
-func TopicFilter(pattern string) (func(string) bool, error) {
-	if pattern == "" {
-		return func(string) bool { return true }, nil
-	}
-	expression := strings.Trim(strings.NewReplacer(",", "|", " ", "").Replace(pattern), `"'`)
-	compiled, err := regexp.Compile("^(?:" + expression + ")$")
-	if err != nil {
-		return nil, fmt.Errorf("%s is an invalid regex", pattern)
-	}
-	return compiled.MatchString, nil
 }
 
 // DescribeTopics reads topics, with their settings and reassignments. The result has the order of

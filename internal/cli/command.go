@@ -167,5 +167,5 @@ func (t *target) complete(list func(ctx context.Context, client *admin.Client) (
 }
 
 func topicNames(ctx context.Context, client *admin.Client) ([]string, error) {
-	return admin.ListTopics(ctx, client, "", true)
+	return admin.ListTopics(ctx, client, true)
 }

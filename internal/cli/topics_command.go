@@ -104,7 +104,7 @@ func parsePairs(pairs []string) (map[string]string, error) {
 }
 
 func showTopics(ctx context.Context, s *session, internal bool) error {
-	names, err := admin.ListTopics(ctx, s.Client, "", internal)
+	names, err := admin.ListTopics(ctx, s.Client, internal)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func apiVersionsTool() *Tool {
 		Name: "kafka-broker-api-versions", About: "Print the versions of each request that the brokers support.",
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
-			{"command-config", textValue, "A file with client properties, for example for TLS.", ""},
+			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
 		},
 		run: runAPIVersions,
 	}

@@ -21,8 +21,8 @@ func clusterTool() *Tool {
 // clusterOptions follow the command.
 var clusterOptions = []option{
 	{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
-	{"config", textValue, "A file with client properties, for example for TLS.", ""},
-	{"id", numberValue, "The broker to unregister.", ""},
+	{"config", fileValue, "A file with client properties, for example for TLS.", ""},
+	{"id", intValue, "The broker to unregister.", ""},
 }
 
 func runCluster(ctx context.Context, terminal Terminal, args *arguments) error {

@@ -23,17 +23,17 @@ func configsTool() *Tool {
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
 			{"bootstrap-controller", textValue, "", "use --bootstrap-server"},
 			{"zookeeper", textValue, "", "use --bootstrap-server; start a broker first, for example to create the password of its user"},
-			{"zk-tls-config-file", textValue, "", "use --bootstrap-server"},
-			{"command-config", textValue, "A file with client properties, for example for TLS.", ""},
+			{"zk-tls-config-file", fileValue, "", "use --bootstrap-server"},
+			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
 			{"describe", noValue, "Show settings.", ""},
 			{"alter", noValue, "Change settings.", ""},
 			{"all", noValue, "Show all settings in effect.", ""},
-			{"entity-type", textValue, "topics, brokers, users, clients or ips; users and clients together for a quota of both.", ""},
-			{"entity-name", textValue, "The topic, the id of the broker, the user, the client id, or the address.", ""},
+			{"entity-type", manyValues, "topics, brokers, users, clients or ips; users and clients together for a quota of both.", ""},
+			{"entity-name", manyValues, "The topic, the id of the broker, the user, the client id, or the address.", ""},
 			{"entity-default", noValue, "The default of all brokers, users, clients or addresses.", ""},
 			{"add-config", textValue, "KEY=VALUE,KEY=[VALUE,VALUE]", ""},
-			{"add-config-file", textValue, "A properties file with settings.", ""},
-			{"delete-config", textValue, "KEY,KEY", ""},
+			{"add-config-file", fileValue, "A properties file with settings.", ""},
+			{"delete-config", manyValues, "KEY,KEY", ""},
 			{"force", noValue, "Without effect; there are no questions.", ""},
 			{"topic", textValue, "The topic.", ""},
 			{"broker", textValue, "The id of the broker.", ""},
@@ -146,7 +146,7 @@ func toolDescribesSettings(ctx context.Context, terminal Terminal, args *argumen
 		names = []string{*name}
 	case kind == "topics":
 		var err error
-		if names, err = admin.ListTopics(ctx, client, "", true); err != nil {
+		if names, err = admin.ListTopics(ctx, client, true); err != nil {
 			return err
 		}
 		hashOrder(names, 16, hashText)

@@ -2,10 +2,8 @@ package tools
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 
 	"understudy/internal/admin"
 
@@ -19,8 +17,8 @@ func deleteRecordsTool() *Tool {
 		Name: "kafka-delete-records", About: "Delete the records of partitions before an offset.",
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
-			{"command-config", textValue, "A file with client properties, for example for TLS.", ""},
-			{"offset-json-file", textValue, `A file with {"partitions":[{"topic":"a","partition":0,"offset":9}],"version":1}.`, ""},
+			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
+			{"offset-json-file", fileValue, `A file with {"partitions":[{"topic":"a","partition":0,"offset":9}],"version":1}.`, ""},
 		},
 		run: runDeleteRecords,
 	}
@@ -61,35 +59,28 @@ func runDeleteRecords(ctx context.Context, terminal Terminal, args *arguments) e
 	return nil
 }
 
-func readDeletions(path string) (partitions []cluster.TopicPartition, offsets kadm.Offsets, err error) {
-	data, err := os.ReadFile(path)
+func readDeletions(path string) ([]cluster.TopicPartition, kadm.Offsets, error) {
+	file, err := readJSON(path)
+	if err == nil {
+		err = file.checkVersion()
+	}
 	if err != nil {
 		return nil, nil, err
 	}
-	var file struct {
-		Version    *int
-		Partitions []struct {
-			Topic     *string
-			Partition *int32
-			Offset    *int64
-		}
-	}
-	if err := json.Unmarshal(data, &file); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if file.Version != nil && *file.Version != 1 {
-		return nil, nil, fmt.Errorf("Not supported version field value %d", *file.Version)
-	}
-	if file.Partitions == nil {
+	if !file.has("partitions") {
 		return nil, nil, errors.New("Missing partitions field")
 	}
-	offsets = kadm.Offsets{}
-	for _, p := range file.Partitions {
-		if p.Topic == nil || p.Partition == nil || p.Offset == nil {
-			return nil, nil, fmt.Errorf("%s: each partition needs topic, partition and offset", path)
+	entries, partitions, err := file.partitions()
+	if err != nil {
+		return nil, nil, err
+	}
+	offsets := kadm.Offsets{}
+	for i, p := range partitions {
+		offset, err := jsonField[int64](entries[i], "offset")
+		if err != nil {
+			return nil, nil, err
 		}
-		offsets.AddOffset(*p.Topic, *p.Partition, *p.Offset, -1)
-		partitions = append(partitions, cluster.TopicPartition{Topic: *p.Topic, Partition: *p.Partition})
+		offsets.AddOffset(p.Topic, p.Partition, offset, -1)
 	}
 	if repeated := duplicates(partitions); len(repeated) > 0 {
 		return nil, nil, fmt.Errorf("Offset json file contains duplicate topic partitions: %s", admin.Join(repeated, ","))

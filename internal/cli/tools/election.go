@@ -2,10 +2,8 @@ package tools
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"understudy/internal/admin"
@@ -20,12 +18,12 @@ func electionTool() *Tool {
 		Name: "kafka-leader-election", About: "Elect leaders: the preferred replicas, or any live ones.",
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
-			{"admin.config", textValue, "A file with client properties, for example for TLS.", ""},
+			{"admin.config", fileValue, "A file with client properties, for example for TLS.", ""},
 			{"election-type", textValue, "preferred, or unclean: also replicas that lack records.", ""},
 			{"topic", textValue, "The topic.", ""},
-			{"partition", numberValue, "The partition of the topic.", ""},
+			{"partition", intValue, "The partition of the topic.", ""},
 			{"all-topic-partitions", noValue, "Take all partitions.", ""},
-			{"path-to-json-file", textValue, `A file with {"partitions":[{"topic":"TOPIC","partition":0}]}.`, ""},
+			{"path-to-json-file", fileValue, `A file with {"partitions":[{"topic":"TOPIC","partition":0}]}.`, ""},
 		},
 		run: runElection,
 	}
@@ -106,28 +104,16 @@ func runElection(ctx context.Context, terminal Terminal, args *arguments) error 
 }
 
 func readPartitions(path string) ([]cluster.TopicPartition, error) {
-	data, err := os.ReadFile(path)
+	file, err := readJSON(path)
 	if err != nil {
 		return nil, err
 	}
-	var file struct {
-		Partitions []struct {
-			Topic     string
-			Partition int32
-		}
-	}
-	if err := json.Unmarshal(data, &file); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if len(file.Partitions) == 0 { // no names would mean all partitions
+	if !file.has("partitions") {
 		return nil, errors.New(`Replica election data is missing "partitions" field`)
 	}
-	var partitions []cluster.TopicPartition
-	for _, p := range file.Partitions {
-		partitions = append(partitions, cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition})
-	}
-	if repeated := duplicates(partitions); len(repeated) > 0 {
+	_, partitions, err := file.partitions()
+	if repeated := duplicates(partitions); err == nil && len(repeated) > 0 {
 		return nil, fmt.Errorf("Replica election data contains duplicate partitions: [%s]", admin.Join(repeated, ", "))
 	}
-	return partitions, nil
+	return partitions, err
 }

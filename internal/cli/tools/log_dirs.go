@@ -17,7 +17,7 @@ func logDirsTool() *Tool {
 		Name: "kafka-log-dirs", About: "Show what the log directories of brokers have, as JSON.",
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
-			{"command-config", textValue, "A file with client properties, for example for TLS.", ""},
+			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
 			{"describe", noValue, "Show the directories; the tool does nothing else.", ""},
 			{"topic-list", textValue, "Only these topics: a,b.", ""},
 			{"broker-list", textValue, "Only these brokers: 1,2.", ""},

@@ -23,7 +23,8 @@ func offsetsTool() *Tool {
 		Name: "kafka-get-offsets", About: "Print offsets of partitions, as TOPIC:PARTITION:OFFSET.",
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
-			{"command-config", textValue, "A file with client properties, for example for TLS.", ""},
+			{"broker-list", textValue, "The old name of --bootstrap-server.", ""},
+			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
 			{"topic", textValue, "A regular expression for the names of topics; default: all.", ""},
 			{"partitions", textValue, "Only these partitions: 0,1,2.", ""},
 			{"topic-partitions", textValue, "Topics with partitions: a:1,b:0-3,c,d:5-,e:-3.", ""},
@@ -42,13 +43,19 @@ func offsetsTool() *Tool {
 var offsetTimes = map[string]int64{"latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4, "latest-tiered": -5}
 
 func runOffsets(ctx context.Context, terminal Terminal, args *arguments) error {
+	if !args.has("bootstrap-server") && args.has("broker-list") {
+		args.given = append(args.given, given{"bootstrap-server", args.text("broker-list")})
+	}
 	if err := args.require("bootstrap-server"); err != nil {
 		return err
 	}
 	if args.has("topic-partitions") && (args.has("topic") || args.has("partitions")) {
 		return fmt.Errorf("--topic-partitions cannot be used with --topic or --partitions")
 	}
-	text := cmp.Or(args.text("time"), "latest")
+	text := "latest"
+	if args.has("time") {
+		text = args.text("time")
+	}
 	at, named := offsetTimes[text]
 	if !named {
 		var err error
@@ -130,7 +137,7 @@ var partitionRule = regexp.MustCompile(`^([^:,]*)(?::(?:([0-9]*)|([0-9]*)-([0-9]
 
 func partitionFilter(args *arguments) (func(cluster.TopicPartition) bool, error) {
 	if !args.has("topic-partitions") {
-		matches, err := admin.TopicFilter(args.text("topic"))
+		matches, err := args.topics()
 		if err != nil || args.text("partitions") == "" {
 			return func(p cluster.TopicPartition) bool { return matches(p.Topic) }, err
 		}
@@ -146,7 +153,7 @@ func partitionFilter(args *arguments) (func(cluster.TopicPartition) bool, error)
 		if parts == nil {
 			return nil, fmt.Errorf("Invalid rule specification: %s", text)
 		}
-		matches, err := admin.TopicFilter(parts[1])
+		matches, err := topicFilter(cmp.Or(parts[1], ".*"))
 		if err != nil {
 			return nil, err
 		}

@@ -22,9 +22,12 @@ type valueKind int
 const (
 	noValue valueKind = iota
 	textValue
-	maybeValue // the option may be followed by a value
-	numberValue
-	someValues // all words up to the next option, as if the option were repeated
+	fileValue   // a path, which is not empty
+	maybeValue  // the option may be followed by a value
+	intValue    // a number of 32 bits
+	numberValue // a number of 64 bits
+	manyValues  // the option can be repeated
+	someValues  // all words up to the next option, as if the option were repeated
 )
 
 // everyTool are the options that all tools have.
@@ -54,10 +57,10 @@ func (a *arguments) all(name string) []string {
 	return values
 }
 
-// text returns the value of an option, or "".
+// text returns the last value of an option, or "". Only has can tell an empty value from none.
 func (a *arguments) text(name string) string {
 	if values := a.all(name); len(values) > 0 {
-		return values[0]
+		return values[len(values)-1]
 	}
 	return ""
 }
@@ -133,10 +136,8 @@ func parse(options []option, takesCommand bool, args []string) (*arguments, erro
 		case option.value != maybeValue:
 			return nil, usageError(fmt.Sprintf("Option %s requires an argument", option.name))
 		}
-		if option.value == numberValue {
-			if _, err := strconv.ParseInt(value, 10, 64); err != nil {
-				return nil, usageError(fmt.Sprintf("Cannot parse argument '%s' of option %s", value, option.name))
-			}
+		if err := option.check(value); err != nil {
+			return nil, err
 		}
 		parsed.given = append(parsed.given, given{option.name, value})
 		for option.value == someValues && i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
@@ -145,6 +146,35 @@ func parse(options []option, takesCommand bool, args []string) (*arguments, erro
 		}
 	}
 	return parsed, nil
+}
+
+// check returns an error unless the option can have the value.
+func (o *option) check(value string) error {
+	switch o.value {
+	case noValue:
+		if value != "" && value != "true" { // Apache's tools take --execute=false for --execute
+			return usageError(fmt.Sprintf("Option %s takes no argument: give it alone, or leave it out", o.name))
+		}
+	case fileValue:
+		if value == "" {
+			return usageError(fmt.Sprintf("Option %s requires the name of a file, but its argument is empty", o.name))
+		}
+	case intValue, numberValue:
+		if _, err := strconv.ParseInt(value, 10, map[valueKind]int{intValue: 32, numberValue: 64}[o.value]); err != nil {
+			return usageError(fmt.Sprintf("Cannot parse argument '%s' of option %s", value, o.name))
+		}
+	}
+	return nil
+}
+
+// checkRepeated returns an error if an option that takes one value has several.
+func (a *arguments) checkRepeated(options []option) error {
+	for _, option := range options {
+		if !slices.Contains([]valueKind{noValue, manyValues, someValues}, option.value) && len(a.all(option.name)) > 1 {
+			return usageError(fmt.Sprintf("Found multiple arguments for option %s, but you asked for only one", option.name))
+		}
+	}
+	return nil
 }
 
 func findOption(options []option, name string) (*option, error) {
@@ -170,7 +200,10 @@ func usage(options []option) string {
 		if option.instead != "" {
 			continue
 		}
-		value := map[valueKind]string{textValue: " TEXT", maybeValue: " [TEXT]", numberValue: " NUMBER", someValues: " TEXT…"}[option.value]
+		value := map[valueKind]string{
+			textValue: " TEXT", fileValue: " FILE", maybeValue: " [TEXT]", intValue: " NUMBER", numberValue: " NUMBER",
+			manyValues: " TEXT", someValues: " TEXT…",
+		}[option.value]
 		fmt.Fprintf(&text, "  %-32s %s\n", "--"+option.name+value, option.about)
 	}
 	return text.String()

@@ -23,17 +23,18 @@ func producerPerformanceTool() *Tool {
 			{"topic", textValue, "The topic.", ""},
 			{"num-records", numberValue, "The number of records.", ""},
 			{"throughput", textValue, "The most records per second; -1: no limit.", ""},
-			{"record-size", numberValue, "The bytes of each record, which are random letters.", ""},
-			{"payload-file", textValue, "A file with records, which are sent in random order.", ""},
+			{"record-size", intValue, "The bytes of each record, which are random letters.", ""},
+			{"payload-file", fileValue, "A file with records, which are sent in random order.", ""},
 			{"payload-delimiter", textValue, `The text between its records; default: \n.`, ""},
 			{"payload-monotonic", noValue, "Each record is its number.", ""},
 			{"producer-props", someValues, "KEY=VALUE…, client properties, among them bootstrap.servers, acks, linger.ms and compression.type.", ""},
-			{"producer.config", textValue, "A file with client properties.", ""},
+			{"producer.config", fileValue, "A file with client properties.", ""},
 			{"print-metrics", noValue, "", "leave it out; there are no metrics of a Java client"},
 			{"transactional-id", textValue, "", "leave it out; the tool does not measure transactions"},
 			{"transaction-duration-ms", numberValue, "", "leave it out; the tool does not measure transactions"},
 		},
-		run: runProducerPerformance,
+		lastCounts: true,
+		run:        runProducerPerformance,
 	}
 }
 

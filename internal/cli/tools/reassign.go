@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -22,14 +21,14 @@ func reassignTool() *Tool {
 		Name: "kafka-reassign-partitions", About: "Move partitions to other brokers.",
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
-			{"command-config", textValue, "A file with client properties, for example for TLS.", ""},
+			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
 			{"generate", noValue, "Propose other brokers for topics. This changes nothing.", ""},
 			{"execute", noValue, "Start to move partitions.", ""},
 			{"verify", noValue, "Show how far it is; at the end, remove the limits of --throttle.", ""},
 			{"cancel", noValue, "Return to the old brokers.", ""},
 			{"list", noValue, "Show all partitions that move.", ""},
-			{"reassignment-json-file", textValue, "The file with partitions and brokers, as --generate prints it.", ""},
-			{"topics-to-move-json-file", textValue, `A file with {"topics":[{"topic":"TOPIC"}],"version":1}.`, ""},
+			{"reassignment-json-file", fileValue, "The file with partitions and brokers, as --generate prints it.", ""},
+			{"topics-to-move-json-file", fileValue, `A file with {"topics":[{"topic":"TOPIC"}],"version":1}.`, ""},
 			{"broker-list", textValue, "The brokers for --generate, for example 1,2,3.", ""},
 			{"disable-rack-aware", noValue, "Do not spread the replicas over racks.", ""},
 			{"throttle", numberValue, "Limit the traffic of the moves, in bytes per second.", ""},
@@ -120,53 +119,84 @@ func assignmentJSON(a admin.Assignment) string {
 	return string(text)
 }
 
+// readAssignment reads the file of --execute, --verify and --cancel.
 func readAssignment(path string) (admin.Assignment, error) {
-	data, err := os.ReadFile(path)
+	file, err := readJSON(path)
+	if err == nil {
+		err = file.checkVersion()
+	}
 	if err != nil {
 		return nil, err
 	}
-	file := assignmentFile{Version: 1}
-	if err := json.Unmarshal(data, &file); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	var entries []jsonObject
+	var partitions []cluster.TopicPartition
+	if file.has("partitions") {
+		if entries, partitions, err = file.partitions(); err != nil {
+			return nil, err
+		}
 	}
-	if file.Version != 1 {
-		return nil, fmt.Errorf("Not supported version field value %d", file.Version)
-	}
-	if len(file.Partitions) == 0 {
+	if len(partitions) == 0 {
 		return nil, errors.New("Partition reassignment list cannot be empty")
 	}
 	target := admin.Assignment{}
-	for _, p := range file.Partitions {
-		partition := cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}
-		if target[partition] != nil {
-			return nil, fmt.Errorf("Partition reassignment contains duplicate topic partitions: %s", partition)
+	for i, p := range partitions {
+		if target[p], err = readReplicas(entries[i], p); err != nil {
+			return nil, err
 		}
-		if len(p.Replicas) == 0 {
-			return nil, fmt.Errorf("Partition replica list cannot be empty: %s", partition)
-		}
-		if repeated := duplicates(p.Replicas); len(repeated) > 0 {
-			return nil, fmt.Errorf("Partition replica lists may not contain duplicate entries: %s contains multiple entries for %s", partition, admin.Join(repeated, ","))
-		}
-		if slices.ContainsFunc(p.LogDirs, func(dir string) bool { return dir != "any" }) {
-			return nil, fmt.Errorf("%s, partition %s: write \"any\" for each of log_dirs, or leave it out; understudy does not move replicas between log directories", path, partition)
-		}
-		target[partition] = p.Replicas
+	}
+	if repeated := duplicates(partitions); len(repeated) > 0 {
+		return nil, fmt.Errorf("Partition reassignment contains duplicate topic partitions: %s", admin.Join(repeated, ","))
 	}
 	return target, nil
 }
 
+func readReplicas(entry jsonObject, p cluster.TopicPartition) ([]int32, error) {
+	replicas, err := jsonList[int32](entry, "replicas")
+	if err != nil {
+		return nil, err
+	}
+	if entry.has("log_dirs") {
+		switch dirs, err := jsonList[string](entry, "log_dirs"); {
+		case err != nil:
+			return nil, err
+		case len(dirs) != len(replicas):
+			return nil, fmt.Errorf("Size of replicas list [%s] is different from size of log dirs list [%s] for partition %s",
+				admin.Join(replicas, ", "), strings.Join(dirs, ", "), p)
+		case slices.ContainsFunc(dirs, func(dir string) bool { return dir != "any" }):
+			return nil, fmt.Errorf(`partition %s: write "any" for each of log_dirs, or %s`, p, noMovesBetweenDirectories)
+		}
+	}
+	if len(replicas) == 0 {
+		return nil, errors.New("Partition replica list cannot be empty")
+	}
+	if repeated := duplicates(replicas); len(repeated) > 0 {
+		return nil, fmt.Errorf("Partition replica lists may not contain duplicate entries: %s contains multiple entries for %s",
+			p, admin.Join(repeated, ","))
+	}
+	return replicas, nil
+}
+
+// readTopics reads the file of --generate.
+func readTopics(path string) ([]string, error) {
+	file, err := readJSON(path)
+	if err == nil {
+		err = file.checkVersion()
+	}
+	if err != nil || !file.has("topics") {
+		return nil, err
+	}
+	entries, err := jsonList[jsonObject](file, "topics")
+	names := make([]string, len(entries))
+	for i := 0; err == nil && i < len(entries); i++ {
+		names[i], err = jsonField[string](entries[i], "topic")
+	}
+	return names, err
+}
+
 func toolProposesMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client) error {
-	data, err := os.ReadFile(args.text("topics-to-move-json-file"))
+	names, err := readTopics(args.text("topics-to-move-json-file"))
 	if err != nil {
 		return err
-	}
-	var file struct{ Topics []struct{ Topic string } }
-	if err := json.Unmarshal(data, &file); err != nil {
-		return fmt.Errorf("%s: %w", args.text("topics-to-move-json-file"), err)
-	}
-	var names []string
-	for _, topic := range file.Topics {
-		names = append(names, topic.Topic)
 	}
 	if repeated := duplicates(names); len(repeated) > 0 {
 		return fmt.Errorf("List of topics to reassign contains duplicate entries: [%s]", strings.Join(repeated, ", "))

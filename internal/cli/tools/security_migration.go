@@ -23,7 +23,7 @@ func securityMigrationTool() *Tool {
 			{"zookeeper.connect", textValue, "The coordinators, HOST:PORT,HOST:PORT/CHROOT; default localhost:2181.", ""},
 			{"zookeeper.session.timeout", numberValue, "In milliseconds; default 30000.", ""},
 			{"zookeeper.connection.timeout", numberValue, "In milliseconds; default 30000.", ""},
-			{"zk-tls-config-file", textValue, "A file with a broker's settings for TLS to ZooKeeper.", ""},
+			{"zk-tls-config-file", fileValue, "A file with a broker's settings for TLS to ZooKeeper.", ""},
 			{"enable.path.check", noValue, "Change nothing if the znodes of a cluster are missing.", ""},
 		},
 		run: runSecurityMigration,

@@ -35,7 +35,9 @@ type Tool struct {
 	options []option
 	// takesCommand: words that belong to no option follow the options.
 	takesCommand bool
-	run          func(ctx context.Context, terminal Terminal, args *arguments) error
+	// lastCounts: the last value of a repeated option counts, as in all tools that take a command. The others refuse it.
+	lastCounts bool
+	run        func(ctx context.Context, terminal Terminal, args *arguments) error
 	// failed prints an error as Apache's tool does, and returns the exit status. nil: the text goes
 	// to stderr, and the status is 1.
 	failed func(terminal Terminal, args []string, err error) int
@@ -83,6 +85,9 @@ func (t *Tool) Run(ctx context.Context, args []string, terminal Terminal) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	parsed, err := parse(t.options, t.takesCommand, args)
+	if err == nil && !t.takesCommand && !t.lastCounts {
+		err = parsed.checkRepeated(t.options)
+	}
 	if err == nil {
 		switch {
 		case len(args) == 0 && !t.takesCommand, parsed.has("help"):

@@ -22,7 +22,7 @@ func topicsTool() *Tool {
 		Name: "kafka-topics", About: "Create, delete, describe, or change topics.",
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
-			{"command-config", textValue, "A file with client properties, for example for TLS.", ""},
+			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
 			{"list", noValue, "List the topics.", ""},
 			{"create", noValue, "Create a topic.", ""},
 			{"delete", noValue, "Delete topics.", ""},
@@ -30,10 +30,10 @@ func topicsTool() *Tool {
 			{"describe", noValue, "Show topics with their partitions.", ""},
 			{"topic", textValue, "The topic; a regular expression, except with --create.", ""},
 			{"topic-id", textValue, "", "name the topic with --topic"},
-			{"config", textValue, "KEY=VALUE, a setting of the new topic; can be repeated.", ""},
+			{"config", manyValues, "KEY=VALUE, a setting of the new topic; can be repeated.", ""},
 			{"delete-config", textValue, "", movedToConfigs + " --delete-config NAME"},
-			{"partitions", numberValue, "The number of partitions.", ""},
-			{"replication-factor", numberValue, "The number of replicas of each partition.", ""},
+			{"partitions", intValue, "The number of partitions.", ""},
+			{"replication-factor", intValue, "The number of replicas of each partition.", ""},
 			{"replica-assignment", textValue, "The brokers of each partition, for example 1:2,2:3.", ""},
 			{"under-replicated-partitions", noValue, "Show only partitions with fewer in-sync replicas than replicas.", ""},
 			{"unavailable-partitions", noValue, "Show only partitions whose leader is not available.", ""},
@@ -116,9 +116,17 @@ func runTopics(ctx context.Context, terminal Terminal, args *arguments) error {
 	if args.has("create") {
 		return toolCreatesTopic(ctx, terminal, args, client)
 	}
-	names, err := admin.ListTopics(ctx, client, args.text("topic"), !args.has("exclude-internal"))
+	matches, err := args.topics()
 	if err != nil {
 		return err
+	}
+	names, err := admin.ListTopics(ctx, client, !args.has("exclude-internal"))
+	if err != nil {
+		return err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !matches(name) })
+	if args.has("topic") && args.text("topic") == "" {
+		fmt.Fprintln(terminal.Err, "WARN: --topic is empty, and matches no topic")
 	}
 	if args.has("list") {
 		fmt.Fprintln(terminal.Out, strings.Join(names, "\n"))

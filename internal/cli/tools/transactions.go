@@ -24,7 +24,7 @@ func transactionsTool() *Tool {
 		Name: "kafka-transactions", About: "List and describe transactions, and end those that hang: list, describe, describe-producers, abort, find-hanging.",
 		options: []option{
 			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT. It precedes the command.", ""},
-			{"command-config", textValue, "A file with client properties, for example for TLS.", ""},
+			{"command-config", fileValue, "A file with client properties, for example for TLS.", ""},
 		},
 		takesCommand: true,
 		run:          runTransactions,
@@ -42,14 +42,14 @@ var transactionCommands = map[string]transactionCommand{
 	"list":     {nil, nil, toolListsTransactions},
 	"describe": {[]option{{"transactional-id", textValue, "", ""}}, []string{"transactional-id"}, toolDescribesTransaction},
 	"describe-producers": {
-		[]option{{"topic", textValue, "", ""}, {"partition", numberValue, "", ""}, {"broker-id", numberValue, "", ""}}, []string{"topic", "partition"}, toolDescribesProducers,
+		[]option{{"topic", textValue, "", ""}, {"partition", intValue, "", ""}, {"broker-id", intValue, "", ""}}, []string{"topic", "partition"}, toolDescribesProducers,
 	},
 	"abort": {[]option{
-		{"topic", textValue, "", ""}, {"partition", numberValue, "", ""}, {"start-offset", numberValue, "", ""},
-		{"producer-id", numberValue, "", ""}, {"producer-epoch", numberValue, "", ""}, {"coordinator-epoch", numberValue, "", ""},
+		{"topic", textValue, "", ""}, {"partition", intValue, "", ""}, {"start-offset", numberValue, "", ""},
+		{"producer-id", numberValue, "", ""}, {"producer-epoch", intValue, "", ""}, {"coordinator-epoch", intValue, "", ""},
 	}, []string{"topic", "partition"}, toolAbortsTransaction},
 	"find-hanging": {[]option{
-		{"topic", textValue, "", ""}, {"partition", numberValue, "", ""}, {"broker-id", numberValue, "", ""}, {"max-transaction-timeout", numberValue, "", ""},
+		{"topic", textValue, "", ""}, {"partition", intValue, "", ""}, {"broker-id", intValue, "", ""}, {"max-transaction-timeout", intValue, "", ""},
 	}, nil, toolFindsHanging},
 }
 

@@ -30,7 +30,7 @@ func zkCliTool() *Tool {
 			{"timeout", numberValue, "The session timeout in milliseconds.", ""},
 			{"waitforconnection", noValue, "Without effect; it always waits.", ""},
 			{"r", noValue, "", "leave it out; the session is never read-only"},
-			{"client-configuration", textValue, "A file with the properties of ZooKeeper's client, for TLS and passwords. $CLIENT_JVMFLAGS can have them, too.", ""},
+			{"client-configuration", fileValue, "A file with the properties of ZooKeeper's client, for TLS and passwords. $CLIENT_JVMFLAGS can have them, too.", ""},
 		},
 		takesCommand: true,
 		run: func(ctx context.Context, terminal Terminal, args *arguments) error {
