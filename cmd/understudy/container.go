@@ -69,6 +69,9 @@ func runContainer(ctx context.Context, role string, log logging) error {
 			return err
 		}
 		broker.InitialUsers = plan.Users
+		if broker.ZooKeeperTLS != nil {
+			broker.ZooKeeperTLS.Keys.KeyPEM = plan.EnsembleKey
+		}
 		warn(logger, unused)
 	}
 	if plan.Member != nil {

@@ -18,24 +18,6 @@ func replacesBitnami(environment map[string]string, files fs.FS, volume string) 
 	return environment["UNDERSTUDY_IMAGE"] == "bitnami" || isMounted(files, volume)
 }
 
-// isMounted reports whether a volume is mounted at a folder, above or below it.
-func isMounted(files fs.FS, folder string) bool {
-	table, err := readFile(files, "/proc/self/mountinfo")
-	if err != nil {
-		return false
-	}
-	for line := range strings.Lines(string(table)) {
-		fields := strings.Fields(line)
-		if len(fields) < 5 || fields[4] == "/" {
-			continue
-		}
-		if point := fields[4] + "/"; strings.HasPrefix(folder+"/", point) || strings.HasPrefix(point, folder+"/") {
-			return true
-		}
-	}
-	return false
-}
-
 // isYes reads a variable as Bitnami's scripts do.
 func isYes(text string) bool {
 	return text == "1" || strings.EqualFold(text, "yes") || strings.EqualFold(text, "true")

@@ -78,7 +78,8 @@ func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, er
 	plan.Users = logins.scramUsers(values)
 	client := logins.clientProperties(values, listeners, environment)
 	plan.ClientFiles = map[string]string{bitnamiConfig + "/producer.properties": client, bitnamiConfig + "/consumer.properties": client}
-	return plan, nil
+	plan.EnsembleKey, err = bitnamiEnsembleKey(values, environment, files)
+	return plan, err
 }
 
 // bitnamiSettings returns the keys that variables set, and the defaults of the image.
@@ -210,4 +211,19 @@ func bitnamiEnsemble(values, environment map[string]string, files fs.FS) error {
 		setDefault(values, "zookeeper.ssl."+store+".password", password)
 	}
 	return nil
+}
+
+// bitnamiEnsembleKey returns the broker's certificate for ZooKeeper with its key, if these are in two PEM
+// files. The image appends one to the other.
+func bitnamiEnsembleKey(values, environment map[string]string, files fs.FS) (string, error) {
+	store, keyFile := values["zookeeper.ssl.keystore.location"], bitnamiFile(environment, files, "certs/zookeeper.keystore.key")
+	if !strings.EqualFold(environment["KAFKA_ZOOKEEPER_TLS_TYPE"], "PEM") || store == "" || keyFile == "" {
+		return "", nil
+	}
+	certificate, err := readFile(files, store)
+	if err != nil || strings.Contains(string(certificate), "PRIVATE KEY-----") {
+		return "", err
+	}
+	key, err := readFile(files, keyFile)
+	return string(certificate) + "\n" + string(key), err
 }

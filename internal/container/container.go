@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"understudy/internal/config"
@@ -19,8 +20,9 @@ import (
 type Plan struct {
 	Broker      map[string]string // the keys of its server.properties; nil: no broker
 	Member      map[string]string // the keys of its zoo.cfg; nil: no member of an ensemble
-	Warnings    []config.Warning  // settings of KRaft that were replaced
+	Warnings    []config.Warning  // settings that were replaced, or have no effect
 	Users       map[string]string // the passwords of the SCRAM users to store before the broker starts
+	EnsembleKey string            // PEM text that replaces the content of zookeeper.ssl.keystore.location
 	ClientFiles map[string]string // the files to write for the tools in the container, by their paths
 }
 
@@ -30,45 +32,48 @@ const (
 	ZooKeeper = "zookeeper"
 )
 
-// Read returns the plan for a role. Without a role, the environment decides: settings of ZooKeeper,
-// and none of Kafka, mean ZooKeeper. files is the root of the file system.
+// Read returns the plan for a role. Without a role, variables and volumes decide. files is the root of the
+// file system.
 func Read(role string, environment map[string]string, files fs.FS) (Plan, error) {
-	if role == "" {
-		role = Kafka
-		if isZooKeeper(environment, files) {
-			role = ZooKeeper
-		}
+	environment = withoutLinks(environment)
+	if role == ZooKeeper || role == "" && isZooKeeper(environment, files) {
+		return readZooKeeper(environment, files)
 	}
-	if role == Kafka {
-		return readKafka(environment, files)
-	}
-	member, err := readZooKeeper(environment, files)
-	if err != nil || !isBitnamiZooKeeper(environment, files) {
-		return Plan{Member: member}, err
-	}
-	clientFiles, err := bitnamiZooClient(environment, files)
-	return Plan{Member: member, ClientFiles: clientFiles}, err
+	return readKafka(environment, files)
 }
 
+// isZooKeeper reports whether the container replaces an image of ZooKeeper. These images ignore the
+// variables of Kafka, so only those count without which no image of Kafka serves other containers. If both
+// servers are configured, as by one file of variables for all containers, the volumes decide.
 func isZooKeeper(environment map[string]string, files fs.FS) bool {
-	if isBitnamiZooKeeper(environment, files) {
-		// Other names prove nothing: Kubernetes sets KAFKA_PORT or ZOOKEEPER_PORT for a service of that name.
-		return !has(environment, "KAFKA_CFG_", "KAFKA_ZOOKEEPER_CONNECT", "KAFKA_PROCESS_ROLES") &&
-			(has(environment, "ZOO_", "ALLOW_ANONYMOUS_LOGIN") || firstFile(files, "zoo.cfg", bitnamiZooConfigs...) != "")
+	volume := func(folder string) bool { return hasZnodes(files, folder) || onVolume(files, folder) }
+	stored := hasZnodes(files, officialData) || volume(confluentData) || volume(officialLog) || hasZnodes(files, bitnamiZooKeeper+"/data")
+	mounted := firstFile(files, "zoo.cfg", append([]string{"/conf"}, bitnamiZooConfigs...)...) != ""
+	kafka := slices.ContainsFunc([]string{"ZOOKEEPER_CONNECT", "PROCESS_ROLES", "LISTENERS", "ADVERTISED_LISTENERS"}, func(words string) bool {
+		return environment["KAFKA_"+words]+environment["KAFKA_CFG_"+words] != ""
+	}) || firstFile(files, mountedProperties, "/") != "" || firstFile(files, "server.properties", bitnamiKafka+"/config", bitnamiConfig) != ""
+	configured := mounted || hasConfluentVariables(environment) || has(environment, "ZOO_", "ALLOW_ANONYMOUS_LOGIN")
+	records := onVolume(files, kafkaDataDir) || firstFile(files, "meta.properties", kafkaDataDir, bitnamiKafka+"/data") != ""
+	if kafka {
+		return configured && stored && !records
 	}
-	settings, err := kafkaSettings(environment)
-	return err == nil && len(settings) == 0 && has(environment, "ZOO_", "ZOOKEEPER_", "ALLOW_ANONYMOUS_LOGIN")
+	if settings, err := kafkaSettings(environment); err != nil || len(settings) > 0 {
+		return configured && !records
+	}
+	return configured || stored && !records
 }
 
 func has(environment map[string]string, prefixes ...string) bool {
 	for name := range environment {
-		for _, prefix := range prefixes {
-			if strings.HasPrefix(name, prefix) {
-				return true
-			}
+		if hasPrefix(name, prefixes) {
+			return true
 		}
 	}
 	return false
+}
+
+func hasPrefix(name string, prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // readProperties reads a mounted properties file. It returns nil if there is none.

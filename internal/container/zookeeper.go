@@ -4,12 +4,19 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"maps"
 	"path"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 
 	"understudy/internal/config"
+)
+
+// The volumes of the image zookeeper.
+const (
+	officialData = "/data"
+	officialLog  = "/datalog"
 )
 
 // zooKeys are the keys that the variables of the image zookeeper set.
@@ -30,48 +37,68 @@ var zooKeys = map[string]string{
 // jvmProperty is the definition of a system property in a shell script.
 var jvmProperty = regexp.MustCompile(`-D[^\s"'\\]+`)
 
-// readZooKeeper returns the zoo.cfg of a container. A mounted file replaces all variables except
+// isOfficialVariable reports whether a variable has an effect in the image zookeeper.
+func isOfficialVariable(name string) bool {
+	return zooKeys[name] != "" || slices.Contains([]string{"ZOO_CFG_EXTRA", "ZOO_CONF_DIR", "ZOO_MY_ID", "ZOO_SERVERS"}, name)
+}
+
+func hasOfficialVariables(environment map[string]string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(environment)), isOfficialVariable)
+}
+
+// readZooKeeper plans a container with a member. A mounted zoo.cfg replaces all variables except
 // the member's number and Bitnami's logins.
-func readZooKeeper(environment map[string]string, files fs.FS) (map[string]string, error) {
+func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err error) {
 	bitnami := isBitnamiZooKeeper(environment, files)
 	dir := cmp.Or(environment["ZOO_CONF_DIR"], "/conf")
 	if mounted := firstFile(files, "zoo.cfg", bitnamiZooConfigs...); bitnami && mounted != "" {
 		dir = path.Dir(mounted)
 	}
+	number := cmp.Or(environment["ZOO_MY_ID"], environment["ZOO_SERVER_ID"], environment["ZOOKEEPER_SERVER_ID"])
 	values, err := readProperties(files, dir+"/zoo.cfg")
 	switch {
 	case err != nil || values != nil:
 	case bitnami:
 		values, err = bitnamiZoo(environment, files)
-	case has(environment, "ZOOKEEPER_"):
-		values, err = confluent(environment)
+		number = cmp.Or(environment["ZOO_SERVER_ID"], number)
+	case isConfluent(environment, files):
+		values, err = confluent(environment, files)
+		number = cmp.Or(environment["ZOOKEEPER_SERVER_ID"], number)
+		plan.Warnings = ignoredVariables(environment, values, true)
 	default:
 		values, err = official(environment)
+		if environment["ZOO_SERVERS"] == "" { // its only member has the number 1
+			number = environment["ZOO_MY_ID"]
+		}
+		plan.Warnings = ignoredVariables(environment, values, false)
 	}
 	if err != nil {
-		return nil, err
+		return Plan{}, err
 	}
 	script, err := readFile(files, dir+"/java.env") // it sets variables for the JVM
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return Plan{}, err
 	}
 	config.AddMemberOptions(values, func(name string) string {
 		return environment[name] + " " + strings.Join(jvmProperty.FindAllString(string(script), -1), " ")
 	})
-	if bitnami {
-		if err := bitnamiZooLogins(values, environment, files); err != nil {
-			return nil, err
-		}
-	}
 	if _, err := readFile(files, values["dataDir"]+"/myid"); err != nil { // a stored number stays
-		values["myid"] = cmp.Or(environment["ZOO_MY_ID"], environment["ZOO_SERVER_ID"], environment["ZOOKEEPER_SERVER_ID"], "1")
+		values["myid"] = cmp.Or(number, "1")
 	}
-	return values, nil
+	plan.Member = values
+	if !bitnami {
+		return plan, nil
+	}
+	if err := bitnamiZooLogins(values, environment, files); err != nil {
+		return Plan{}, err
+	}
+	plan.ClientFiles, err = bitnamiZooClient(environment, files)
+	return plan, err
 }
 
 // official converts the variables of the image zookeeper.
 func official(environment map[string]string) (map[string]string, error) {
-	values := map[string]string{"dataDir": "/data", "dataLogDir": "/datalog", "tickTime": "2000", "initLimit": "5", "syncLimit": "2"}
+	values := map[string]string{"dataDir": officialData, "dataLogDir": officialLog, "tickTime": "2000", "initLimit": "5", "syncLimit": "2"}
 	for name, key := range zooKeys {
 		if value := environment[name]; value != "" {
 			values[key] = value
@@ -86,35 +113,3 @@ func official(environment map[string]string) (map[string]string, error) {
 	}
 	return values, nil
 }
-
-// confluent converts the variables of the image cp-zookeeper: ZOOKEEPER_SSL_CLIENT_AUTH is
-// ssl.clientAuth, and ZOOKEEPER_SERVERS lists the members, separated by semicolons.
-func confluent(environment map[string]string) (map[string]string, error) {
-	values := map[string]string{"dataDir": "/var/lib/zookeeper/data", "dataLogDir": "/var/lib/zookeeper/log", "initLimit": "10", "syncLimit": "5"}
-	for name, value := range environment {
-		words, found := strings.CutPrefix(name, "ZOOKEEPER_")
-		provider, isProvider := strings.CutPrefix(words, "AUTH_PROVIDER_")
-		family := confluentLists[words]
-		switch {
-		case !found || words == "SERVER_ID":
-		case isProvider:
-			values["authProvider."+strings.ToLower(provider)] = value
-		case family != "":
-			for i, item := range strings.FieldsFunc(value, func(r rune) bool { return r == ';' }) {
-				values[family+strconv.Itoa(i+1)] = item
-			}
-		default:
-			words = strings.ReplaceAll(words, "OCPS", "OCSP") // the image has a typing error
-			if err := set(values, config.ZooKey(strings.ReplaceAll(words, "_", "")), name, value); err != nil {
-				return nil, err
-			}
-		}
-	}
-	if values["clientPort"] == "" && values["secureClientPort"] == "" {
-		values["clientPort"] = clientPort
-	}
-	return values, nil
-}
-
-// confluentLists are the variables with several values, and the keys that these get with a number.
-var confluentLists = map[string]string{"SERVERS": "server.", "GROUPS": "group.", "WEIGHTS": "weight."}

@@ -1,0 +1,151 @@
+package container
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// service returns the variables that Kubernetes sets for a Service.
+func service(name string) map[string]string {
+	name = strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+	return map[string]string{
+		name + "_SERVICE_HOST": "10.96.0.7", name + "_SERVICE_PORT": "2181", name + "_SERVICE_PORT_TCP_CLIENT": "2181",
+		name + "_PORT": "tcp://10.96.0.7:2181", name + "_PORT_2181_TCP": "tcp://10.96.0.7:2181", name + "_PORT_2181_TCP_PROTO": "tcp",
+		name + "_PORT_2181_TCP_PORT": "2181", name + "_PORT_2181_TCP_ADDR": "10.96.0.7", name + "_PORT_53_UDP": "udp://10.96.0.7:53",
+	}
+}
+
+// link returns the variables that Docker sets for --link.
+func link(alias string) map[string]string {
+	name := strings.ToUpper(strings.ReplaceAll(alias, "-", "_"))
+	return map[string]string{
+		name + "_NAME": "/web/" + alias, name + "_PORT": "tcp://172.17.0.2:2181", name + "_PORT_2181_TCP_ADDR": "172.17.0.2",
+		name + "_PORT_2888_TCP_PORT_START": "2888", name + "_ENV_KAFKA_BROKER_ID": "1", name + "_ENV_ZOO_MY_ID": "1",
+	}
+}
+
+func TestNeighboursChangeNothing(t *testing.T) {
+	for name, c := range plans {
+		want, err := Read(c.role, variables(c.environment), filesOf(c.files))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for neighbour := range strings.FieldsSeq(`zookeeper zookeeper-client zookeeper-secure-client zookeeper-admin-server zookeeper-headless
+			zoo zoo-cfg zoo-tls kafka kafka-zookeeper kafka-ssl kafka-cfg kafka-jmx kafka-broker-1 kafka-zookeeper-connect`) {
+			for _, environment := range []map[string]string{service(neighbour), link(neighbour)} {
+				maps.Copy(environment, variables(c.environment)) // the container's own have priority
+				if got, err := Read(c.role, environment, filesOf(c.files)); err != nil || !reflect.DeepEqual(got, want) {
+					t.Errorf("%s, next to %s: %v\n%+v, want\n%+v", name, neighbour, err, got, want)
+				}
+			}
+		}
+	}
+}
+
+// container returns the files of a container of our image. A path with a slash at its end is a mounted volume.
+func container(paths string) map[string]string {
+	files := map[string]string{}
+	table := "1 0 0:1 / / rw\n"
+	for _, point := range []string{officialData, officialLog, kafkaDataDir} {
+		table += fmt.Sprintf("2 1 8:1 /var/lib/docker/volumes/%s/_data %s rw\n", strings.Repeat("0a", 32), point)
+	}
+	for name := range strings.FieldsSeq(paths) {
+		if point, isVolume := strings.CutSuffix(name, "/"); isVolume {
+			table += "3 1 8:1 /var/lib/docker/volumes/mine/_data " + point + " rw\n"
+		} else {
+			files[name[1:]] = ""
+		}
+	}
+	files["proc/self/mountinfo"] = table
+	return files
+}
+
+func TestVariablesOfOtherImages(t *testing.T) {
+	const (
+		port     = "ZOOKEEPER_CLIENT_PORT=2182 "
+		three    = "server.1=a:1:2;2181\tserver.2=b:1:2;2181\tserver.3=c:1:2;2181"
+		ours     = "/understudy-coordinator.json "
+		apaches  = "/version-2/snapshot.0 "
+		cp       = "dataDir=/var/lib/zookeeper/data dataLogDir=/var/lib/zookeeper/log clientPort=2182 "
+		official = "dataDir=/data dataLogDir=/datalog clientPort= "
+	)
+	for name, c := range map[string]struct{ environment, files, member, warned string }{
+		"variables of no image": {"ZOO_TICK_TIME=500 ZOOKEEPER_VERSION=3.9 ZOOKEEPER_HOME=/opt", "", official + "tickTime=500", ""},
+		"variables that cp-zookeeper does not list": {
+			port + "ZOOKEEPER_DATA_DIR=/var/lib/zookeeper ZOOKEEPER_RECONFIG_ENABLED=true ZOOKEEPER_UNDERSTUDY_HTTP_ADDRESS=:1", "",
+			cp + "reconfigEnabled= understudy.http.address=:1", "ZOOKEEPER_DATA_DIR ZOOKEEPER_RECONFIG_ENABLED",
+		},
+		"cp-zookeeper's data, and a volume elsewhere": {
+			port + "ZOOKEEPER_DATA_DIR=/d ZOOKEEPER_DATA_LOG_DIR=/l", confluentData + apaches + "/d/ /l/", cp, "ZOOKEEPER_DATA_DIR ZOOKEEPER_DATA_LOG_DIR",
+		},
+		"a volume above cp-zookeeper's folders": {port + "ZOOKEEPER_DATA_DIR=/var/lib/zookeeper", "/var/lib/zookeeper/", cp, "ZOOKEEPER_DATA_DIR"},
+		"our data where the variable says": {
+			port + "ZOOKEEPER_DATA_DIR=/d", "/d" + ours + confluentLog + "/log/owner", "dataDir=/d dataLogDir=" + confluentLog, "",
+		},
+		"the only volume is where the variable says": {port + "ZOOKEEPER_DATA_DIR=/d", "/d/", "dataDir=/d dataLogDir=/d", ""},
+		"the only volume is at /data":                {port, "/data/", "dataDir=/data dataLogDir=/data clientPort=2182", ""},
+		"the same at the second start":               {port, "/data/ /data/log/owner /data" + ours, "dataDir=/data dataLogDir=/data clientPort=2182", ""},
+		"data of the image zookeeper":                {port + "ZOOKEEPER_SERVER_ID=2", "/data" + apaches, official + "myid=1", "ZOOKEEPER_CLIENT_PORT ZOOKEEPER_SERVER_ID"},
+		"both kinds, and the members of zookeeper": {
+			port + "ZOOKEEPER_SERVER_ID=1 ZOO_MY_ID=2 ZOO_SERVERS=" + three, "", official + "myid=2 server.3=c:1:2;2181", "ZOOKEEPER_CLIENT_PORT ZOOKEEPER_SERVER_ID",
+		},
+		"both kinds, and the members of cp-zookeeper": {
+			port + "ZOOKEEPER_SERVER_ID=2 ZOO_MY_ID=1 ZOOKEEPER_SERVERS=a:1:2;b:1:2", "", cp + "myid=2 server.2=b:1:2", "ZOO_MY_ID",
+		},
+		"both kinds, and the volumes of zookeeper":   {port + "ZOO_MY_ID=1", "/data/ /datalog/", official, "ZOOKEEPER_CLIENT_PORT"},
+		"both kinds, and our data in /data":          {port + "ZOO_MY_ID=1", "/data" + ours, official, "ZOOKEEPER_CLIENT_PORT"},
+		"both kinds, and the data of cp-zookeeper":   {port + "ZOO_MY_ID=1", "/data/ " + confluentData + apaches, cp, "ZOO_MY_ID"},
+		"a leftover of Kafka":                        {port + "KAFKA_BROKER_ID=1 KAFKA_HOME=/opt", "", cp, ""},
+		"no variables, and the data of zookeeper":    {"", "/data" + apaches, official, ""},
+		"one file for both, and ZooKeeper's volume":  {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", confluentData + "/", cp, ""},
+		"one file for both, and Kafka's volume":      {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", kafkaDataDir + "/", "dataDir=", ""},
+		"one file for both, and no volume":           {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", "", "dataDir=", ""},
+		"a variable for clients of ZooKeeper, alone": {"ZOOKEEPER_HOST=z", "", "dataDir=" + kafkaDataDir + "/__cluster_metadata-0", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			plan, err := Read("", variables(strings.ReplaceAll(c.environment, " ", "\n")), filesOf(container(c.files)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for setting := range strings.FieldsSeq(c.member) {
+				if key, want, _ := strings.Cut(setting, "="); plan.Member[key] != want {
+					t.Errorf("%s is %q, want %q", key, plan.Member[key], want)
+				}
+			}
+			var warned []string
+			for _, warning := range plan.Warnings {
+				warned = append(warned, warning.Key)
+			}
+			if got := strings.Join(warned, " "); got != c.warned {
+				t.Errorf("warnings name %q, want %q", got, c.warned)
+			}
+		})
+	}
+	_, err := Read("", variables(port+"\nZOOKEEPER_DATA_DIR=/d"), filesOf(container("/d"+ours+confluentData+apaches)))
+	if err == nil || !strings.Contains(err.Error(), "there are znodes in /var/lib/zookeeper/data and in ZOOKEEPER_DATA_DIR=/d") {
+		t.Errorf("with two trees: %v", err)
+	}
+}
+
+func TestMountedZooCfgAlone(t *testing.T) {
+	plan, err := Read("", variables(""), filesOf(map[string]string{"conf/zoo.cfg": "dataDir=/d"}))
+	if err != nil || plan.Broker != nil || plan.Member["dataDir"] != "/d" {
+		t.Errorf("%+v, %v", plan, err)
+	}
+}
+
+func TestBitnamiKeyForZooKeeperInTwoFiles(t *testing.T) {
+	plan, err := Read("", variables(variant+"KAFKA_CFG_ZOOKEEPER_CONNECT=z:3181\nKAFKA_ZOOKEEPER_PROTOCOL=SSL\nKAFKA_ZOOKEEPER_TLS_TYPE=PEM"),
+		filesOf(map[string]string{
+			"bitnami/kafka/config/certs/zookeeper.keystore.pem": "certificate", "bitnami/kafka/config/certs/zookeeper.keystore.key": "key",
+		}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if plan.EnsembleKey != "certificate\nkey" {
+		t.Errorf("the broker has %q", plan.EnsembleKey)
+	}
+}
