@@ -1,0 +1,46 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"understudy/internal/longtest"
+)
+
+// TestReleaseKeepsFiles asks for a system that does not exist, so that nothing is built.
+func TestReleaseKeepsFiles(t *testing.T) {
+	longtest.Require(t) // it needs bash and git
+	sums := fmt.Sprintf("%[1]x  LICENSES-OF-MODULES\n%[1]x  understudy.rb\n", sha256.Sum256([]byte("made")))
+	for name, c := range map[string]struct {
+		files   map[string]string
+		refused bool
+	}{
+		"a letter":                {map[string]string{"letter.txt": "mine"}, true},
+		"a hidden file":           {map[string]string{".profile": "mine"}, true},
+		"other checksums":         {map[string]string{"SHA256SUMS": "mine"}, true},
+		"a release and more":      {map[string]string{"SHA256SUMS": sums, "understudy.rb": "made", "understudy.log": "mine"}, true},
+		"a release with a change": {map[string]string{"SHA256SUMS": sums, "understudy.rb": "mine"}, true},
+		"a release":               {map[string]string{"SHA256SUMS": sums, "understudy.rb": "made"}, false},
+	} {
+		folder := t.TempDir()
+		for file, content := range c.files {
+			if err := os.WriteFile(filepath.Join(folder, file), []byte(content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		output, err := exec.Command("../../.ci/release", folder, "none-none").CombinedOutput()
+		if err == nil || strings.Contains(string(output), "name a new or empty folder") != c.refused {
+			t.Errorf("%s: %v\n%s", name, err, output)
+		}
+		for file, content := range c.files {
+			if got, err := os.ReadFile(filepath.Join(folder, file)); string(got) != content {
+				t.Errorf("%s: %s has %q, %v", name, file, got, err)
+			}
+		}
+	}
+}
