@@ -26,7 +26,7 @@ func brokerCommand() *cobra.Command {
 		Use:   "broker --config server.properties",
 		Short: "Start a broker with Kafka's server.properties; list and show the brokers of a cluster",
 		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return runBroker(cmd.Context(), options) },
+		RunE:  func(cmd *cobra.Command, _ []string) error { return withUnitRemedy(runBroker(cmd.Context(), options)) },
 	}
 	options.register(cmd, "a server.properties, Kafka's own (ZooKeeper mode)")
 	cmd.AddCommand(cli.BrokerCommands()...)
@@ -44,6 +44,10 @@ func runBroker(ctx context.Context, options configured) error {
 		return err
 	}
 	warn(logger, warnings)
+	if err := checkUnitFolders("log.dirs", settings.LogDirs, logger); err != nil {
+		return err
+	}
+	showStatus("checks its logs, and connects to the ensemble")
 	return serveBroker(ctx, stop, settings, nil, logger)
 }
 

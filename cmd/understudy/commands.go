@@ -10,12 +10,14 @@ import (
 	"understudy/internal/cli"
 )
 
+const serverGroup = "Run servers:"
+
 // groups are the headings in the list of commands, with the commands below each.
 var groups = []struct {
 	title string
 	names []string
 }{
-	{"Run servers:", []string{"start", "broker", "coordinator", "container", "demo"}},
+	{serverGroup, []string{"start", "broker", "coordinator", "container", "demo"}},
 	{"See how a cluster is:", []string{"console", "cluster", "doctor", "explain", "verify"}},
 	{"Work with a cluster:", []string{"topic", "partition", "group", "config", "produce", "consume", "znode", "roll"}},
 	{"Other commands:", []string{"tool", "completion", "help"}},
@@ -42,9 +44,14 @@ func command() *cobra.Command {
 		}
 	}
 	for _, cmd := range root.Commands() {
-		if cmd.Name() == "help" {
+		switch {
+		case cmd.GroupID == serverGroup:
+			cmd.PreRunE = prepareServers
+		case cmd.Name() == "console":
+			cmd.PreRun = func(*cobra.Command, []string) { outliveLogReader() }
+		case cmd.Name() == "help":
 			cmd.RunE = help
-		} else if cmd.HasSubCommands() && !cmd.Runnable() {
+		case cmd.HasSubCommands() && !cmd.Runnable():
 			cmd.RunE, cmd.DisableFlagsInUseLine = runGroup, true
 		}
 	}

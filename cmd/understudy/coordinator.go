@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,7 +23,7 @@ func coordinatorCommand() *cobra.Command {
 		Short: "Start a coordinator, a member of an ensemble, with ZooKeeper's zoo.cfg",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return runCoordinator(cmd.Context(), options)
+			return withUnitRemedy(runCoordinator(cmd.Context(), options))
 		},
 	}
 	options.register(cmd, "a zoo.cfg, ZooKeeper's own")
@@ -41,6 +42,14 @@ func runCoordinator(ctx context.Context, options configured) error {
 		return err
 	}
 	warn(logger, warnings)
+	if err := checkUnitFolders("dataDir", []string{settings.DataDir}, logger); err != nil {
+		return err
+	}
+	if settings.DataLogDir != "" && settings.DataLogDir != settings.DataDir {
+		if err := checkUnitFolders("dataLogDir", []string{settings.DataLogDir}, logger); err != nil {
+			return err
+		}
+	}
 	return serveMember(ctx, stop, settings, logger)
 }
 
@@ -60,7 +69,10 @@ func serveMember(ctx context.Context, stop <-chan os.Signal, settings *config.Zo
 	if serving, err = addPage(serving, settings.MetricsAddress, zkclient.Config{}, nil, web.Monitoring(nil, running), logger); err != nil {
 		return err
 	}
-	if err := running.AwaitServing(starting); err != nil {
+	waiting := time.AfterFunc(majorityPatience, func() { reportStarted("serves no clients yet: it waits for the other coordinators") })
+	err = running.AwaitServing(starting)
+	waiting.Stop()
+	if err != nil {
 		if starting.Err() == nil {
 			return err
 		}

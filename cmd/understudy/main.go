@@ -35,8 +35,7 @@ type exitStatus = tools.ExitStatus
 
 // ready prints the one line on stdout that reports that a server is serving. It also tells systemd.
 func ready(format string, args ...any) {
-	fmt.Printf("%s %s\n", fleet.ReadyPrefix, fmt.Sprintf(format, args...))
-	if err := notifySystemd(); err != nil {
-		fmt.Fprintln(os.Stderr, "understudy:", err)
-	}
+	status := fmt.Sprintf(format, args...)
+	fmt.Printf("%s %s\n", fleet.ReadyPrefix, status)
+	reportStarted(status)
 }

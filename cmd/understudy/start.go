@@ -25,7 +25,7 @@ func startCommand() *cobra.Command {
 			if options.Properties, err = properties(overrides); err != nil {
 				return err
 			}
-			return runStart(cmd.Context(), options, log, page)
+			return withUnitRemedy(runStart(cmd.Context(), options, log, page))
 		},
 	}
 	log.register(cmd)
@@ -61,6 +61,9 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 	options.Logger = logger
 	if options.Brokers < 1 {
 		return fmt.Errorf("--brokers %d: give 1 or more", options.Brokers)
+	}
+	if err := checkUnitFolders("--data", []string{options.Data}, logger); err != nil {
+		return err
 	}
 	starting, stop, cancel := interruptible(ctx, stop)
 	defer cancel()

@@ -1,30 +1,21 @@
-//go:build unix
-
 package main
 
 import (
-	"net"
-	"path/filepath"
 	"testing"
+	"time"
 )
 
-func TestNotifySystemd(t *testing.T) {
-	t.Setenv("NOTIFY_SOCKET", "")
-	if err := notifySystemd(); err != nil {
-		t.Fatal(err)
-	}
-	socket := filepath.Join(t.TempDir(), "notify")
-	systemd, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer systemd.Close()
-	t.Setenv("NOTIFY_SOCKET", socket)
-	if err := notifySystemd(); err != nil {
-		t.Fatal(err)
-	}
-	message := make([]byte, 100)
-	if n, err := systemd.Read(message); err != nil || string(message[:n]) != "READY=1" {
-		t.Errorf("got %q, %v", message[:n], err)
+func TestWatchdogInterval(t *testing.T) {
+	for _, c := range []struct {
+		microseconds, pid string
+		want              time.Duration
+	}{
+		{"", "", 0}, {"soon", "", 0}, {"0", "7", 0}, {"2000000", "8", 0}, {"18446744073709551615", "7", 0},
+		{"2000000", "7", 250 * time.Millisecond}, {"2000000", "", 250 * time.Millisecond},
+	} {
+		environment := map[string]string{"WATCHDOG_USEC": c.microseconds, "WATCHDOG_PID": c.pid}
+		if got := watchdogInterval(func(name string) string { return environment[name] }, 7); got != c.want {
+			t.Errorf("%v: %v, want %v", environment, got, c.want)
+		}
 	}
 }
