@@ -61,7 +61,7 @@ func (c *console) changeRoutes(mux *http.ServeMux) {
 				c.fail(w, r, viewer, err)
 				return
 			}
-			viewer.survey.expire()
+			viewer.snapshot.expire()
 			viewer.groups.expire()
 			http.Redirect(w, r, next, http.StatusSeeOther)
 		})

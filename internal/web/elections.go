@@ -25,7 +25,7 @@ func showElections(ctx context.Context, r *request) (*page, error) {
 	return &page{Title: "Elections", Section: "elections", Live: true, Body: r.timeline(ctx, found, r.URL.Query().Get("q"), eventsMax)}, nil
 }
 
-func (r *request) timeline(ctx context.Context, found *survey, query string, most int) timeline {
+func (r *request) timeline(ctx context.Context, found *clusterSnapshot, query string, most int) timeline {
 	past, err := r.ensemble.history.get(ctx)
 	matches := search(query)
 	events := past.events(r.viewer.sees(ctx, found), most+1, func(e *event) bool {
@@ -46,7 +46,7 @@ func (r *request) timeline(ctx context.Context, found *survey, query string, mos
 }
 
 // sees returns which topics the user may know of; nil: all, including deleted ones.
-func (v *viewer) sees(ctx context.Context, found *survey) func(topic string) bool {
+func (v *viewer) sees(ctx context.Context, found *clusterSnapshot) func(topic string) bool {
 	if found.partial {
 		return nil
 	}

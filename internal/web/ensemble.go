@@ -20,11 +20,11 @@ import (
 // session only while a page is in use.
 type ensemble struct {
 	pace       pace
-	config     shared[zkclient.Config]
-	registered shared[[]kafka.Broker]
-	overview   shared[*journal.Overview]
-	history    shared[*history]
-	members    shared[[]admin.MemberState]
+	config     cache[zkclient.Config]
+	registered cache[[]kafka.Broker]
+	overview   cache[*journal.Overview]
+	history    cache[*history]
+	members    cache[[]admin.MemberState]
 	alive      context.Context
 	end        context.CancelFunc
 
@@ -44,14 +44,14 @@ var errSilentEnsemble = &problem{http.StatusServiceUnavailable, "The coordinator
 func newEnsemble(find func(ctx context.Context) (zkclient.Config, error)) *ensemble {
 	e := &ensemble{}
 	e.alive, e.end = context.WithCancel(context.Background())
-	e.config = shared[zkclient.Config]{rest: every[zkclient.Config](time.Hour), patience: readBound,
+	e.config = cache[zkclient.Config]{ttl: fixedTTL[zkclient.Config](time.Hour), maxWait: readBound,
 		read: func(ctx context.Context, _ zkclient.Config) (zkclient.Config, error) { return find(ctx) }}
-	e.registered = shared[[]kafka.Broker]{read: e.readRegistered, rest: every[[]kafka.Broker](leastRest), patience: readBound}
-	e.overview = shared[*journal.Overview]{read: e.readOverview, patience: readBound,
-		rest: func(last *journal.Overview) time.Duration { return e.pace.rest(len(last.States), thoroughRest) }}
-	e.history = shared[*history]{read: e.readHistory, patience: time.Second,
-		rest: func(*history) time.Duration { return e.pace.rest(journal.WavesMax, waveRest) }}
-	e.members = shared[[]admin.MemberState]{read: e.readMembers, rest: every[[]admin.MemberState](2 * time.Second), patience: time.Second}
+	e.registered = cache[[]kafka.Broker]{read: e.readRegistered, ttl: fixedTTL[[]kafka.Broker](minTTL), maxWait: readBound}
+	e.overview = cache[*journal.Overview]{read: e.readOverview, maxWait: readBound,
+		ttl: func(last *journal.Overview) time.Duration { return e.pace.ttl(len(last.States), thoroughTTL) }}
+	e.history = cache[*history]{read: e.readHistory, maxWait: time.Second,
+		ttl: func(*history) time.Duration { return e.pace.ttl(journal.WavesMax, waveTTL) }}
+	e.members = cache[[]admin.MemberState]{read: e.readMembers, ttl: fixedTTL[[]admin.MemberState](2 * time.Second), maxWait: time.Second}
 	return e
 }
 
@@ -161,7 +161,7 @@ func (e *ensemble) readMembers(ctx context.Context, _ []admin.MemberState) ([]ad
 
 // firstChange returns the oldest of the times at which partitions last changed; zero: it is not known.
 func (e *ensemble) firstChange(ctx context.Context, partitions []kafka.TopicPartition) time.Time {
-	if _, err := e.history.get(ctx); err != nil { // the ensemble would keep the survey waiting
+	if _, err := e.history.get(ctx); err != nil { // the ensemble would keep the snapshot waiting
 		return time.Time{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -62,17 +62,17 @@ type reading struct {
 	Span      time.Duration
 }
 
-// rest is short after the first sample, because rates need two.
-func (f *flow) rest() time.Duration {
+// ttl is short after the first sample, because rates need two.
+func (f *flow) ttl() time.Duration {
 	if len(f.times) < 2 {
 		return samplePause
 	}
-	return max(samplePause, time.Duration(f.size)*flowRest)
+	return max(samplePause, time.Duration(f.size)*flowTTL)
 }
 
 // outdated reports whether the flow says nothing about the present any more. f may be nil.
 func (f *flow) outdated() bool {
-	return f == nil || time.Since(f.times[len(f.times)-1]) > f.rest()+idleAfter
+	return f == nil || time.Since(f.times[len(f.times)-1]) > f.ttl()+idleAfter
 }
 
 // measured returns the latest flow, which is empty before the first sample.
@@ -89,7 +89,7 @@ func (v *viewer) readFlow(ctx context.Context, last *flow) (*flow, error) {
 	if err != nil {
 		return nil, err
 	}
-	state, err := v.survey.get(ctx)
+	state, err := v.snapshot.get(ctx)
 	if err != nil {
 		return nil, err
 	}

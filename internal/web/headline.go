@@ -45,7 +45,7 @@ func (v *viewer) headline(ctx context.Context) *headline {
 }
 
 // headline takes the findings that are not from the brokers, and the elections that may have lost records.
-func (s *survey) headline(more admin.Findings, lossy []event) *headline {
+func (s *clusterSnapshot) headline(more admin.Findings, lossy []event) *headline {
 	var losses admin.Findings
 	for _, e := range lossy {
 		losses = append(losses, admin.Finding{
@@ -83,7 +83,7 @@ func (s *survey) headline(more admin.Findings, lossy []event) *headline {
 }
 
 // summary counts the partitions that are not well.
-func (s *survey) summary() string {
+func (s *clusterSnapshot) summary() string {
 	switch all := count(s.partitions); {
 	case s.partitions == 0:
 		return "There are no topics yet."
@@ -97,7 +97,7 @@ func (s *survey) summary() string {
 }
 
 // outage says since when brokers are down, and what that means for the records.
-func (s *survey) outage(down []int32, lossy bool) string {
+func (s *clusterSnapshot) outage(down []int32, lossy bool) string {
 	is, less := " is down", " a copy less."
 	if len(down) > 1 {
 		is, less = " are down", " fewer copies."

@@ -46,8 +46,8 @@ func (v *viewer) readHealth(ctx context.Context, _ *health) (*health, error) {
 	return newHealth(state), nil
 }
 
-func (v *viewer) healthRest(last *health) time.Duration {
-	return max(5*time.Second, v.ensemble.pace.rest(partitionsIn(last.ClusterState), thoroughRest))
+func (v *viewer) healthTTL(last *health) time.Duration {
+	return max(5*time.Second, v.ensemble.pace.ttl(partitionsIn(last.ClusterState), thoroughTTL))
 }
 
 // topicBytes returns the size of all replicas of a topic, or -1 if that is not known. h may be nil.

@@ -63,7 +63,7 @@ func showOverview(ctx context.Context, r *request) (*page, error) {
 	return &page{Title: "Overview", Section: "overview", Live: true, Body: o}, nil
 }
 
-func (s *survey) mapped(topic *admin.Topic) mappedTopic {
+func (s *clusterSnapshot) mapped(topic *admin.Topic) mappedTopic {
 	m := mappedTopic{Name: topic.Name, Count: len(topic.Partitions), Trouble: s.troubles[topic.Name]}
 	for _, p := range topic.Partitions[:min(m.Count, mappedCells)] {
 		class := "insync"

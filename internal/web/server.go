@@ -3,8 +3,8 @@
 // cluster, and keeps nothing but the samples of its charts. The pages are made here and work without JavaScript; with
 // it, they follow every change. Their files are part of the program, so they load nothing from the network.
 //
-// A viewer asks the cluster as one user. What pages read together is a shared value, which rests after each
-// reading. The larger the cluster, the longer the rest: see pace.
+// A viewer asks the cluster as one user. Its pages share caches. The larger the cluster, the longer their ttl:
+// see pace.
 //
 // Other packages add their own paths with Config.Routes.
 package web

@@ -36,7 +36,7 @@ type topicPage struct {
 	Groups     []slowGroup // that read it
 }
 
-// topic returns the topic that the address names. It asks a broker, because the survey of a large cluster is old.
+// topic returns the topic that the address names. It asks a broker, because the snapshot of a large cluster is old.
 func (r *request) topic(ctx context.Context) (*admin.ClusterState, *admin.Topic, error) {
 	found, err := r.viewer.current(ctx)
 	if err != nil {

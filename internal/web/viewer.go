@@ -18,23 +18,23 @@ type viewer struct {
 	quick, bulk link
 	end         context.CancelFunc
 
-	pulse  shared[*admin.ClusterState] // the running brokers, without topics
-	survey shared[*survey]
-	health shared[*health]
-	flow   shared[*flow]
-	groups shared[[]admin.ListedGroup]
-	rights shared[bool] // whether the user may alter the cluster
+	liveBrokers cache[*admin.ClusterState] // the running brokers, without topics
+	snapshot    cache[*clusterSnapshot]
+	health      cache[*health]
+	flow        cache[*flow]
+	groups      cache[[]admin.ListedGroup]
+	rights      cache[bool] // whether the user may alter the cluster
 }
 
 func newViewer(user string, ensemble *ensemble, route route) *viewer {
 	alive, end := context.WithCancel(context.Background())
 	v := &viewer{user: user, ensemble: ensemble, quick: link{route: route, alive: alive}, bulk: link{route: route, alive: alive}, end: end}
-	v.pulse = shared[*admin.ClusterState]{read: v.readPulse, rest: every[*admin.ClusterState](leastRest), patience: readBound}
-	v.survey = shared[*survey]{read: v.readSurvey, rest: v.surveyRest, patience: readBound}
-	v.health = shared[*health]{read: v.readHealth, rest: v.healthRest, patience: hurry, relief: time.Minute}
-	v.flow = shared[*flow]{read: v.readFlow, rest: (*flow).rest, patience: hurry}
-	v.groups = shared[[]admin.ListedGroup]{read: v.readGroups, rest: v.groupsRest, patience: readBound}
-	v.rights = shared[bool]{read: v.readRights, rest: every[bool](10 * time.Second), patience: readBound}
+	v.liveBrokers = cache[*admin.ClusterState]{read: v.readLiveBrokers, ttl: fixedTTL[*admin.ClusterState](minTTL), maxWait: readBound}
+	v.snapshot = cache[*clusterSnapshot]{read: v.readSnapshot, ttl: v.snapshotTTL, maxWait: readBound}
+	v.health = cache[*health]{read: v.readHealth, ttl: v.healthTTL, maxWait: staleWait, timeoutBackoff: time.Minute}
+	v.flow = cache[*flow]{read: v.readFlow, ttl: (*flow).ttl, maxWait: staleWait}
+	v.groups = cache[[]admin.ListedGroup]{read: v.readGroups, ttl: v.groupsTTL, maxWait: readBound}
+	v.rights = cache[bool]{read: v.readRights, ttl: fixedTTL[bool](10 * time.Second), maxWait: readBound}
 	return v
 }
 
@@ -47,17 +47,17 @@ func (v *viewer) close() {
 // client returns the connection for the questions of one page.
 func (v *viewer) client(ctx context.Context) (*admin.Client, error) { return v.clientOf(ctx, &v.quick) }
 
-// clientOf fails immediately while no broker answers: the pulse finds out when one does again.
+// clientOf fails immediately while no broker answers: readLiveBrokers finds out when one does again.
 func (v *viewer) clientOf(ctx context.Context, l *link) (*admin.Client, error) {
-	running, err := v.pulse.get(ctx)
+	running, err := v.liveBrokers.get(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return l.client(ctx, running)
 }
 
-// readPulse asks which brokers run. That costs the same in a cluster of any size.
-func (v *viewer) readPulse(ctx context.Context, _ *admin.ClusterState) (*admin.ClusterState, error) {
+// readLiveBrokers asks which brokers run. That costs the same in a cluster of any size.
+func (v *viewer) readLiveBrokers(ctx context.Context, _ *admin.ClusterState) (*admin.ClusterState, error) {
 	client, err := v.quick.client(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -91,8 +91,8 @@ func (v *viewer) readGroups(ctx context.Context, _ []admin.ListedGroup) ([]admin
 	return admin.ListGroups(ctx, client)
 }
 
-func (v *viewer) groupsRest(last []admin.ListedGroup) time.Duration {
-	return v.ensemble.pace.rest(len(last), groupsRest)
+func (v *viewer) groupsTTL(last []admin.ListedGroup) time.Duration {
+	return v.ensemble.pace.ttl(len(last), groupsTTL)
 }
 
 func (v *viewer) readRights(ctx context.Context, _ bool) (bool, error) {

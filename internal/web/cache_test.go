@@ -10,7 +10,7 @@ import (
 func TestSlowReadingKeepsOnlyTheFirstReaderWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow = 3 * time.Second
-		s := shared[int]{rest: every[int](time.Second), patience: readBound, read: func(_ context.Context, last int) (int, error) {
+		s := cache[int]{ttl: fixedTTL[int](time.Second), maxWait: readBound, read: func(_ context.Context, last int) (int, error) {
 			time.Sleep(slow)
 			return last + 1, nil
 		}}
@@ -24,29 +24,29 @@ func TestSlowReadingKeepsOnlyTheFirstReaderWaiting(t *testing.T) {
 		expect(1, slow)
 		expect(1, 0)
 		time.Sleep(time.Second)
-		expect(1, hurry)
+		expect(1, staleWait)
 		time.Sleep(slow)
 		expect(2, 0)
 		s.expire()
 		expect(3, slow)
-		time.Sleep(absence)
+		time.Sleep(staleAfter)
 		expect(4, slow)
 	})
 }
 
-func TestRestsAreShortAfterABrokerHasGone(t *testing.T) {
+func TestTTLsAreShortAfterABrokerHasGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pace
 		expect := func(want time.Duration) {
 			t.Helper()
-			if got := p.rest(20_000, surveyRest); got != want {
-				t.Errorf("the rest is %v, want %v", got, want)
+			if got := p.ttl(20_000, snapshotTTL); got != want {
+				t.Errorf("the ttl is %v, want %v", got, want)
 			}
 		}
 		p.note([]int32{1, 2})
 		expect(time.Minute)
 		p.note([]int32{1})
-		expect(time.Minute / eagerness)
+		expect(time.Minute / speedup)
 		time.Sleep(2 * time.Minute)
 		expect(time.Minute)
 	})

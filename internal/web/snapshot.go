@@ -14,8 +14,8 @@ import (
 	"understudy/internal/streaming/journal"
 )
 
-// survey is the state of all partitions, with what the pages derive from it.
-type survey struct {
+// clusterSnapshot is the state of all partitions, with what the pages derive from it.
+type clusterSnapshot struct {
 	*admin.ClusterState
 	health     *health           // that is part of it; nil: none
 	partial    bool              // it is from the ensemble
@@ -35,27 +35,27 @@ type survey struct {
 // trouble counts partitions that are not well.
 type trouble struct{ Leaderless, Behind int }
 
-// current returns the newest survey. The pulse tells whether it is time for another one.
-func (v *viewer) current(ctx context.Context) (*survey, error) {
-	_, silence := v.pulse.get(ctx)
+// current returns the newest snapshot. The list of live brokers decides whether it is time for another one.
+func (v *viewer) current(ctx context.Context) (*clusterSnapshot, error) {
+	_, silence := v.liveBrokers.get(ctx)
 	if silence != nil && v.user == "" {
 		v.ensemble.registered.begin(ctx) // which sets the pace instead
 	}
-	return v.survey.get(ctx)
+	return v.snapshot.get(ctx)
 }
 
-func (v *viewer) surveyRest(last *survey) time.Duration {
-	_, silence := v.pulse.peek()
+func (v *viewer) snapshotTTL(last *clusterSnapshot) time.Duration {
+	_, silence := v.liveBrokers.peek()
 	health, _ := v.health.peek()
 	overview, _ := v.ensemble.overview.peek()
 	if (silence != nil) != last.silent || last.partial && overview != last.overview || !last.partial && health != last.health {
-		return leastRest
+		return minTTL
 	}
-	return v.ensemble.pace.rest(last.partitions, surveyRest)
+	return v.ensemble.pace.ttl(last.partitions, snapshotTTL)
 }
 
-func (v *viewer) readSurvey(ctx context.Context, last *survey) (*survey, error) {
-	s := &survey{}
+func (v *viewer) readSnapshot(ctx context.Context, last *clusterSnapshot) (*clusterSnapshot, error) {
+	s := &clusterSnapshot{}
 	client, err := v.clientOf(ctx, &v.bulk)
 	if err == nil {
 		s.ClusterState, err = askAny(ctx, func(ctx context.Context) (*admin.ClusterState, error) { return admin.Survey(ctx, client) })
@@ -63,7 +63,7 @@ func (v *viewer) readSurvey(ctx context.Context, last *survey) (*survey, error) 
 	if v.user == "" && (err != nil || v.seesNothing(ctx, s.ClusterState)) {
 		overview, failure := v.ensemble.overview.get(ctx)
 		if failure == nil {
-			s, err = &survey{ClusterState: surveyOf(overview), overview: overview, partial: true, silent: err != nil}, nil
+			s, err = &clusterSnapshot{ClusterState: stateOf(overview), overview: overview, partial: true, silent: err != nil}, nil
 		} else if errors.Is(err, errPrivate) {
 			err = failure
 		}
@@ -94,7 +94,7 @@ func (v *viewer) seesNothing(ctx context.Context, state *admin.ClusterState) boo
 }
 
 // derive fills in what follows from the state of the cluster.
-func (s *survey) derive() {
+func (s *clusterSnapshot) derive() {
 	s.at, s.partitions, s.troubles = time.Now(), partitionsIn(s.ClusterState), map[string]trouble{}
 	var ranks [2][3][]*admin.Topic
 	for i := range s.Topics {
@@ -112,11 +112,11 @@ func (s *survey) derive() {
 	s.findings, s.brokers = s.Diagnose(), brokerRows(s.ClusterState)
 }
 
-// date finds out since when brokers are down. Later changes of partitions blur that, so it keeps what the last survey
+// date finds out since when brokers are down. Later changes of partitions blur that, so it keeps what the last snapshot
 // knew, unless a broker can have returned in between without being seen.
-func (s *survey) date(ctx context.Context, e *ensemble, last *survey) {
+func (s *clusterSnapshot) date(ctx context.Context, e *ensemble, last *clusterSnapshot) {
 	s.downSince = map[int32]time.Time{}
-	watched := last != nil && s.at.Sub(last.at) < absence+time.Duration(last.partitions)*surveyRest
+	watched := last != nil && s.at.Sub(last.at) < staleAfter+time.Duration(last.partitions)*snapshotTTL
 	for _, id := range s.down() {
 		if watched && !last.downSince[id].IsZero() {
 			s.downSince[id] = last.downSince[id]
@@ -127,7 +127,7 @@ func (s *survey) date(ctx context.Context, e *ensemble, last *survey) {
 }
 
 // down returns the brokers that have replicas and do not run.
-func (s *survey) down() []int32 {
+func (s *clusterSnapshot) down() []int32 {
 	var down []int32
 	for _, b := range s.brokers {
 		if !b.Running {
@@ -138,7 +138,7 @@ func (s *survey) down() []int32 {
 }
 
 // missing returns some partitions whose state the controller has changed because a broker went down.
-func (s *survey) missing(broker int32) []kafka.TopicPartition {
+func (s *clusterSnapshot) missing(broker int32) []kafka.TopicPartition {
 	const enough = 100
 	var found []kafka.TopicPartition
 	for i := range s.Topics {
@@ -170,8 +170,8 @@ func partitionsIn(state *admin.ClusterState) (count int) {
 	return count
 }
 
-// surveyOf returns the state of the cluster as the ensemble knows it, in the form that brokers answer.
-func surveyOf(o *journal.Overview) *admin.ClusterState {
+// stateOf returns the state of the cluster as the ensemble knows it, in the form that brokers answer.
+func stateOf(o *journal.Overview) *admin.ClusterState {
 	state := &admin.ClusterState{Controller: int32(o.Controller)}
 	state.Metadata.Controller = state.Controller
 	for _, b := range o.Brokers {
