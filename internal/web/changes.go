@@ -70,14 +70,14 @@ func (c *console) changeRoutes(mux *http.ServeMux) {
 
 func topicURL(name string) string { return "/topics/" + url.PathEscape(name) }
 
-// number reads a field of a form. An empty one is 0.
+// number reads a positive number from a form. An empty field is 0.
 func (r *request) number(field string, bits int) (int64, error) {
 	text := strings.TrimSpace(r.PostFormValue(field))
 	if text == "" {
 		return 0, nil
 	}
 	value, err := strconv.ParseInt(text, 10, bits)
-	if err != nil || value < 0 {
+	if err != nil || value < 1 {
 		return 0, mistaken("%s: %q is no number that fits.", field, text)
 	}
 	return value, nil
@@ -121,6 +121,15 @@ func deleteTopic(ctx context.Context, r *request, client *admin.Client) (string,
 	name := r.PathValue("topic")
 	if r.PostFormValue("name") != name {
 		return "", mistaken("To delete the topic, write its name: %s.", name)
+	}
+	if id := r.PostFormValue("topicId"); id != "" {
+		_, topic, err := r.topic(ctx)
+		if err != nil {
+			return "", err
+		}
+		if topic.ID != id {
+			return "", &problem{http.StatusConflict, "The topic was created again since the preview. Look at it again."}
+		}
 	}
 	err := admin.DeleteTopics(ctx, client, []string{name})
 	if err == nil {
@@ -172,36 +181,4 @@ func electLeaders(ctx context.Context, r *request, client *admin.Client) (string
 		}
 	}
 	return topicURL(topic.Name) + "?done=elected", err
-}
-
-func resetOffsets(ctx context.Context, r *request, client *admin.Client) (string, error) {
-	group, topic := r.PostFormValue("id"), r.PostFormValue("topic")
-	to := admin.Position{Name: r.PostFormValue("to")}
-	switch to.Name {
-	case "earliest", "latest":
-	case "time":
-		at, err := parseTime(r.PostFormValue("at"))
-		if err != nil {
-			return "", err
-		}
-		to.Number = at.UnixMilli()
-	default:
-		return "", mistaken("Choose where the group is to continue.")
-	}
-	described, err := admin.DescribeGroup(ctx, client, group, false)
-	if err != nil {
-		return "", err
-	}
-	if len(described.Members) > 0 {
-		return "", &problem{http.StatusConflict, "The group has members. Stop them first: they would go on from where they are."}
-	}
-	assigned, err := admin.CurrentAssignment(ctx, client, []string{topic})
-	if err != nil {
-		return "", err
-	}
-	offsets, err := admin.NewOffsets(ctx, client, group, assigned.Sorted(), to)
-	if err != nil {
-		return "", err
-	}
-	return "/group?done=reset&id=" + url.QueryEscape(group), admin.CommitOffsets(ctx, client, group, offsets)
 }

@@ -82,16 +82,19 @@ func (c *console) routes(mux *http.ServeMux) {
 		template string
 		show     func(ctx context.Context, r *request) (*page, error)
 	}{
-		"GET /{$}":                    {"overview", showOverview},
-		"GET /topics":                 {"topics", showTopics},
-		"GET /topics/{topic}":         {"topic", showTopic},
-		"GET /topics/{topic}/records": {"records", showRecords},
-		"GET /groups":                 {"groups", showGroups},
-		"GET /group":                  {"group", showGroup},
-		"GET /brokers":                {"brokers", showBrokers},
-		"GET /brokers/{broker}":       {"broker", showBroker},
-		"GET /elections":              {"elections", showElections},
-		"GET /znodes/{path...}":       {"znodes", showZnode},
+		"GET /{$}":                     {"overview", showOverview},
+		"GET /topics":                  {"topics", showTopics},
+		"GET /topics/{topic}":          {"topic", showTopic},
+		"GET /topics/{topic}/records":  {"records", showRecords},
+		"GET /topics/{topic}/delete":   {"delete", showDeletion},
+		"GET /topics/{topic}/settings": {"setting", showSettingChange},
+		"GET /group/reset":             {"reset", showReset},
+		"GET /groups":                  {"groups", showGroups},
+		"GET /group":                   {"group", showGroup},
+		"GET /brokers":                 {"brokers", showBrokers},
+		"GET /brokers/{broker}":        {"broker", showBroker},
+		"GET /elections":               {"elections", showElections},
+		"GET /znodes/{path...}":        {"znodes", showZnode},
 	} {
 		mux.HandleFunc(pattern, c.serve(layoutOf(show.template), show.show))
 	}

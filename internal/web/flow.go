@@ -203,6 +203,11 @@ type slowGroup struct {
 	reading
 }
 
+// readersOf returns the slowest groups that read a topic.
+func (f *flow) readersOf(topic string) []slowGroup {
+	return f.readers(rowsMax, func(group reading) bool { return slices.Contains(group.Topics, topic) })
+}
+
 // readers returns the slowest of some groups.
 func (f *flow) readers(most int, wanted func(reading) bool) []slowGroup {
 	var groups []slowGroup

@@ -149,21 +149,6 @@ func (p *recordsPage) query(topic *admin.Topic, next string) (*admin.RecordQuery
 	return q, readNext(next, q)
 }
 
-// parseTime reads a time in UTC, as the browser's field for it writes it or with more precision.
-func parseTime(text string) (time.Time, error) {
-	text = strings.Replace(strings.TrimSpace(text), " ", "T", 1)
-	for _, layout := range []string{"2006-01-02T15:04", "2006-01-02"} {
-		if at, err := time.Parse(layout, text); err == nil {
-			return at, nil
-		}
-	}
-	at, err := admin.ParseTime(text)
-	if err != nil {
-		return at, mistaken("%q is no time: write 2026-12-24 18:30:00, in UTC.", text)
-	}
-	return at, nil
-}
-
 // readNext reads PARTITION-OFFSET,PARTITION-OFFSET from an address.
 func readNext(text string, q *admin.RecordQuery) error {
 	if text == "" {

@@ -15,7 +15,7 @@ import (
 var functions = template.FuncMap{
 	"bytes": bytesText, "chart": chart, "clock": clock, "count": countOf, "peak": peak, "plain": visibleText, "plural": pluralOf,
 	"rate": rateText, "span": spanText, "dict": dict, "last": series.last, "long": long, "role": func(class string) string { return roles[class] },
-	"sections": func() []section { return sections }, "text": func(value any) string { return fmt.Sprint(value) },
+	"known": known, "sections": func() []section { return sections }, "text": func(value any) string { return fmt.Sprint(value) },
 }
 
 // section is a part of the console in its navigation.
@@ -36,6 +36,14 @@ func long(number any) int64 {
 }
 
 func countOf(number any) string { return count(long(number)) }
+
+// known writes a number, or a dash for a negative one, which is not known.
+func known(number int64) string {
+	if number < 0 {
+		return "–"
+	}
+	return count(number)
+}
 
 func pluralOf(number any) string { return admin.Plural(int(long(number))) }
 

@@ -66,7 +66,7 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 	t := topicPage{
 		Name: topic.Name, Internal: topic.Internal, Traffic: flow.topic(topic.Name), Trouble: troubleOf(state, topic),
 		Bytes: health.topicBytes(topic.Name), Replicas: replicasOf(topic),
-		Groups: flow.readers(rowsMax, func(group reading) bool { return slices.Contains(group.Topics, topic.Name) }),
+		Groups: flow.readersOf(topic.Name),
 	}
 	// The replicas are shown even if a broker does not answer for the rest.
 	ctx, cancel := context.WithTimeout(ctx, dialBound)
