@@ -70,6 +70,7 @@ type Broker struct {
 	LeaderImbalanceCheckInterval  time.Duration
 	ControllerSocketTimeout       time.Duration
 	SilenceTimeout                time.Duration // 0: silent brokers are not reported
+	ElectionReplicaWait           time.Duration
 	Replication                   Replication
 	RackAwareReads                bool // replica.selector.class is Kafka's RackAwareReplicaSelector
 	QuotaSamples                  int  // of clients
@@ -317,6 +318,7 @@ func (s *settings) topics(b *Broker) {
 func (s *settings) replication(b *Broker) {
 	b.ControllerSocketTimeout = s.ms("controller.socket.timeout.ms")
 	b.SilenceTimeout = s.ms("understudy.silence.timeout.ms")
+	b.ElectionReplicaWait = s.ms("understudy.election.replica.wait.ms")
 	b.Replication.ReplicaLagTimeMax = s.ms("replica.lag.time.max.ms")
 	b.Replication.FetchMaxBytes = int32(s.nonZero("replica.fetch.max.bytes"))
 	b.Replication.FetchResponseMaxBytes = int32(s.nonZero("replica.fetch.response.max.bytes"))

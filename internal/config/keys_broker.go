@@ -322,6 +322,7 @@ var brokerKeys = index([]key{
 	{"unclean.leader.election.enable", Bool, "false", nil, inBroker, supported, "Whether a replica that is not in sync may lead when no other is left: availability over data."},
 	{"unclean.leader.election.interval.ms", Long, "300000", atLeast(1), readOnly, noEffect, "belongs to KRaft; this is ZooKeeper mode"},
 	{"understudy.cluster.id", String, unset, nil, readOnly, supported, "The id that a new cluster gets; a random one if unset. An existing cluster keeps its id. Not a Kafka key."},
+	{"understudy.election.replica.wait.ms", Int, "10000", atLeast(1), readOnly, supported, "How long the controller waits for missing replicas after all in-sync replicas of a partition have restarted."},
 	{"understudy.http.address", String, unset, nil, readOnly, supported, "Where the broker serves metrics and the console, for example 127.0.0.1:9091. At other than loopback addresses, the console asks for a login."},
 	{"understudy.log.scrub.bytes.per.second", Long, "1048576", atLeast(0), readOnly, supported, "How fast old segments are reread in the background to find damage early; 0: not at all."},
 	{"understudy.silence.timeout.ms", Int, "300", atLeast(0), readOnly, supported, "The shortest silence after which other brokers report a broker as unresponsive; it grows on slow links. 0 turns this off, and leaves it to the session timeout."},
