@@ -16,6 +16,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"understudy/sim/coordination"
@@ -34,6 +35,7 @@ func main() {
 	workers := flag.Int("workers", 2, "how many runs at the same time")
 	scale := flag.Float64("scale", 1, "how long a run is")
 	keepGoing := flag.Bool("keep-going", false, "run all seeds even if some fail")
+	only := flag.String("only", "", "mute all invariants but this one")
 	flag.Parse()
 	if *name == "" {
 		*name = "streaming"
@@ -46,16 +48,17 @@ func main() {
 		if *name != world.Name && *name != "all" {
 			continue
 		}
-		known = true
+		known, world.Only = true, *only
 		switch {
 		case *seeds > 0:
 			began := time.Now()
 			report := world.Many(*from, *seeds, *workers, *scale, *keepGoing)
-			for _, failure := range report.Failures {
+			faults := slices.Concat(report.Failures, report.Excesses)
+			for _, failure := range faults {
 				fmt.Println(failure)
 			}
 			fmt.Printf("%s from %d: %v, %v\n", world.Name, *from, &report, time.Since(began).Round(time.Millisecond))
-			ok = ok && len(report.Failures) == 0
+			ok = ok && len(faults) == 0
 		default:
 			ok = one(world, *seed, *scale, *shrink) && ok
 		}

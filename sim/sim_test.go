@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"understudy/internal/longtest"
@@ -33,7 +34,7 @@ func TestSeeds(t *testing.T) {
 			count = seeds[world.Name].long
 		}
 		report := world.Many(longtest.Seed(t), count, 2, 1, true)
-		for _, failure := range report.Failures {
+		for _, failure := range slices.Concat(report.Failures, report.Excesses) {
 			t.Error(failure)
 		}
 		t.Log(&report)

@@ -15,6 +15,7 @@ type Report struct {
 	Runs, Steps int
 	Counts      map[string]int
 	Failures    []string // as they are printed, ordered by seed
+	Excesses    []string // the reasons for which too many runs have ended early
 }
 
 func (r *Report) String() string {
@@ -64,7 +65,20 @@ func (w *World) Many(from uint64, count, workers int, scale float64, keepGoing b
 	for _, f := range failures {
 		report.Failures = append(report.Failures, w.Describe(f.seed, scale, f.Result))
 	}
+	report.Excesses = w.excesses(&report)
 	return report
+}
+
+// excesses compares the early ends with their limits. Chance is allowed two more.
+func (w *World) excesses(report *Report) (found []string) {
+	for _, what := range slices.Sorted(maps.Keys(report.Counts)) {
+		why, early := strings.CutPrefix(what, endedEarly)
+		limit, known := w.EarlyEnds[why]
+		if n := report.Counts[what]; early && (!known || n > 2+limit*report.Runs/1000) {
+			found = append(found, fmt.Sprintf("too many early ends: %d of %d runs, and %d of 1000 may: %s", n, report.Runs, limit, why))
+		}
+	}
+	return found
 }
 
 // Describe is the outcome of a run in words, with the commands that repeat a failure. Package

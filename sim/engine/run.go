@@ -35,6 +35,7 @@ type Run struct {
 	steps atomic.Int64
 	out   io.Writer // the trace; nil: none
 
+	only      string // World.Only
 	processes []*Coroutines
 }
 
@@ -63,6 +64,9 @@ type Result struct {
 	Steps   int
 	Counts  map[string]int
 }
+
+// endedEarly begins the names of the counts of Stop.
+const endedEarly = "ended early: "
 
 // stopped ends a run before its time, without a failure.
 type stopped struct{}
@@ -119,16 +123,19 @@ func (r *Run) Advance(until time.Duration, idle func() bool) {
 	r.now = until
 }
 
-// Fail ends the run: an invariant is broken.
+// Fail ends the run: an invariant is broken. It only returns if World.Only mutes the invariant.
 func (r *Run) Fail(invariant, format string, args ...any) {
+	if r.only != "" && invariant != r.only && invariant != NoProgress {
+		return
+	}
 	panic(&Failure{invariant, fmt.Sprintf(format, args...), r.now, r.Steps()})
 }
 
 // Stop ends the run without a failure, because the fault model says nothing about the state that
-// the run has reached.
+// the run has reached. The reason must be in World.EarlyEnds.
 func (r *Run) Stop(why string) {
 	r.Trace("stop", "%s", why)
-	r.Counts["ended early"]++
+	r.Counts[endedEarly+why]++
 	panic(stopped{})
 }
 

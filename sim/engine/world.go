@@ -16,6 +16,11 @@ type World struct {
 	// Live builds a system, does what the schedule says, and ends all faults. Then the system must
 	// recover.
 	Live func(*Run)
+	// EarlyEnds has the reasons for Run.Stop, and in how many runs of a thousand each may occur.
+	EarlyEnds map[string]int
+	// Only, if set, is the only invariant that can fail a run. It shows that an invariant finds a planted
+	// bug which others find earlier.
+	Only string
 }
 
 // Action is one thing that happens to a system: a fault, or something that a client or an
@@ -72,7 +77,11 @@ func (w *World) Run(seed uint64, o Options) Result {
 	}
 	r := &Run{
 		Seed: seed, Scale: o.Scale, Schedule: o.Schedule, Rand: rand.New(rand.NewPCG(seed, 0x5eed)),
-		Counts: map[string]int{}, end: o.End, out: o.Trace,
+		Counts: map[string]int{}, end: o.End, out: o.Trace, only: w.Only,
 	}
-	return r.watch(func() Result { return r.live(w) })
+	result := r.watch(func() Result { return r.live(w) })
+	if w.Only != "" && result.Failure != nil && result.Failure.Invariant != w.Only {
+		result.Failure = nil // a run that continues after a broken invariant may panic or spin
+	}
+	return result
 }

@@ -9,7 +9,6 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 	"understudy/internal/coordination/znode"
-	streaming "understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/vfs"
@@ -18,7 +17,8 @@ import (
 // Operators restore copies from some seconds ago: a broker's disk, or the state of the ensemble.
 
 // restoreDisk replaces a broker's disk by a copy that is being made now, or by an empty one. As after a loss
-// of power, the broker lacks records that it had stored, so it returns when no ISR has it.
+// of power, the broker lacks records that it had stored, so it returns when no leader counts on it. It may be the
+// last one in sync.
 func (b *broker) restoreDisk(age time.Duration, empty bool) {
 	w := b.w
 	if !b.up || w.config.durable || w.config.topics {
@@ -29,7 +29,7 @@ func (b *broker) restoreDisk(age time.Duration, empty bool) {
 		older, session = vfs.NewMem(), nil
 	}
 	w.After(age, func() {
-		if !b.up || w.Calm || b.deadDir != "" || !w.check.mayBeDamaged(b) || w.check.mayBeChosen(b) {
+		if !b.up || w.Calm || b.deadDir != "" || !w.check.survivesElsewhere(b) || w.check.mayBeChosen(b) {
 			return
 		}
 		w.Trace("restore", "the disk of broker %d as it was %v ago (empty %v)", b.id, age, empty)
@@ -67,7 +67,6 @@ func (w *world) restoreEnsemble(age time.Duration) {
 		}
 		w.ensemble.restore(copied)
 		w.check.returned(copied)
-		w.check.youngBackup = age < streaming.StampDelay
 		w.restartClients()
 	})
 }
@@ -126,13 +125,13 @@ func (c *checker) returned(copied *backup) {
 		b.epoch, b.formerEpoch, b.powerLost, b.lostEpoch = cluster.UnknownBrokerEpoch, cluster.UnknownBrokerEpoch, cluster.UnknownBrokerEpoch, 0
 	}
 	for _, p := range c.parts {
-		p.states, p.lowerEpochs = copied.states[p], true
-		for led := range p.leaders {
-			if led > p.state().LeaderEpoch {
-				p.forgotten = max(p.forgotten, led)
-			}
-		}
-		p.leaders, p.moving, p.suspects = map[cluster.LeaderEpoch]cluster.BrokerID{}, false, nil
+		p.states, p.outdated, p.leaderlessSince = copied.states[p], true, c.w.Now()
+		p.leaders, p.moving = map[cluster.LeaderEpoch]cluster.BrokerID{}, false
+		maps.DeleteFunc(p.chains, func(at place, chain uint64) bool { // an epoch without a trace can be used again
+			return !slices.ContainsFunc(p.mirrors, func(m *mirror) bool {
+				return m != nil && int(at.offset) < len(m.entries) && m.entries[at.offset].chain == chain
+			})
+		})
 		c.assignmentWritten(p.tp.Topic, registry.TopicPath(p.tp.Topic))
 	}
 }

@@ -71,7 +71,6 @@ type broker struct {
 	diskFault diskFault // of the present process
 	failed    bool      // it has given a log directory up
 	deadDir   string    // whose disk does not work, in this process and the next; "": none
-	closed    bool      // it has closed its logs
 	opening   bool      // its logs are being opened
 
 	loops   *engine.Coroutines // of the present process
@@ -221,9 +220,6 @@ func (b *broker) finishDeath() {
 		b.powerLost = max(b.epoch, b.formerEpoch)
 	}
 	b.w.check.died(b)
-	if !b.closed {
-		b.w.check.killed(b)
-	}
 	if b.dieByPower && !b.w.config.durable {
 		for _, other := range b.w.brokers {
 			other.dieAt = 0
@@ -255,7 +251,7 @@ func (b *broker) awaitStart() {
 func (b *broker) start() {
 	w := b.w
 	b.up, b.dying, b.registered, b.expired = true, false, false, false
-	b.unconfirmed, b.closed = false, false
+	b.unconfirmed = false
 	b.believed = map[cluster.BrokerID]cluster.BrokerEpoch{}
 	b.lossSeen, b.named = false, map[cluster.TopicPartition]cluster.BrokerEpoch{}
 	b.startedAt = w.Now()
@@ -275,7 +271,7 @@ func (b *broker) start() {
 		w.Fail("recovery", "broker %d cannot open its logs: %v", b.id, err)
 	}
 	// Damage returns if a loss of power undoes a truncation.
-	b.harmed = b.harmed || b.healed && len(logs.Damaged()) > 0
+	b.harmed = b.harmed || b.healed && b.hasBadBatch()
 	b.prepare(logs)
 	b.w.check.started(b)
 	b.every(w.Between(300*time.Millisecond, 1200*time.Millisecond), b.logs.Background)
@@ -371,7 +367,6 @@ func (b *broker) pump() {
 		if epoch := b.serving.Epoch(); epoch != b.epoch {
 			b.epoch, b.expired = epoch, b.expired && b.w.ensemble.sessions[b.session] == nil
 			b.w.Trace("registered", "broker %d epoch %d session 0x%x", b.id, b.epoch, b.session)
-			b.w.check.registered(b)
 		}
 	}
 }

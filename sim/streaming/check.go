@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -26,11 +27,10 @@ type checker struct {
 	transactions *transactionTruth
 	writer       cluster.ControllerEpoch // of the broker whose write is being applied; 0: it has none
 	// believed are the incarnations of brokers on which the writer based its decision.
-	believed    map[cluster.BrokerID]cluster.BrokerEpoch
-	epoch       cluster.ControllerEpoch
-	controller  *zkSession // of the broker that was elected last
-	youngBackup bool       // the last one that was restored lacks less than the delay of a stamp
-	deposed     int        // controllers that were replaced because their process had died
+	believed   map[cluster.BrokerID]cluster.BrokerEpoch
+	epoch      cluster.ControllerEpoch
+	controller *zkSession // of the broker that was elected last
+	deposed    int        // controllers that were replaced because their process had died
 }
 
 // partitionTruth is the true state of a partition, which no process may know. A topic that is
@@ -42,7 +42,6 @@ type partitionTruth struct {
 	doomed   bool // the topic is marked for deletion: losses no longer matter
 	gone     bool // the topic's nodes are deleted
 	replicas []cluster.BrokerID
-	suspects []cluster.BrokerID        // members of the ISR that were killed since the last election
 	trimmed  int                       // records below it may be deleted
 	moving   bool                      // a reassignment is in progress
 	target   []cluster.BrokerID        // of the last reassignment
@@ -54,16 +53,14 @@ type partitionTruth struct {
 	mirrors  []*mirror        // by broker, from 1
 
 	compacted      bool
-	keepsDeletions bool                  // its tombstones
-	lowerEpochs    bool                  // leader epochs have begun again at a lower number
-	reused         []cluster.LeaderEpoch // those that were given out twice then
-	forgotten      cluster.LeaderEpoch   // the highest epoch that had a leader then, if the backup had not reached it
-	// unnoticed: a leader that was elected before the restore was noticed has committed records of its own,
-	// and older records of the same or a later epoch can outrank them.
-	unnoticed bool
-	newest    map[int]int // by producer, the serial of its newest committed record
-	fates     *fates      // of the transactional topic's records
-	// shown are records that readers got from behind a damaged batch. The ledger has them after the repair.
+	keepsDeletions bool // its tombstones
+	// outdated: the state is that of a restored backup, or follows from it. No process has been elected since.
+	outdated        bool
+	fromBackup      bool // the same for the state before the one that is being checked
+	leaderlessSince time.Duration
+	newest          map[int]int // by producer, the serial of its newest committed record
+	fates           *fates      // of the transactional topic's records
+	// shown are records that clients got, or had acknowledged, from behind a damaged batch. The ledger has them after the repair.
 	shown []shownRecord
 }
 
@@ -212,8 +209,7 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 	end := int(log.EndOffset())
 	if end < len(m.entries) {
 		c.w.Trace("truncated", "broker %d %v from %d to %d", b.id, p, len(m.entries), end)
-		// An unproven ISR lists every replica, also one that still follows the last leader from outside its ISR.
-		if state := p.state(); end < len(p.ledger) && !b.wiped && !p.doomed && state != nil && !state.Unproven() && slices.Contains(state.ISR, b.id) {
+		if state := p.state(); end < len(p.ledger) && !b.wiped && !p.doomed && state != nil && slices.Contains(state.ISR, b.id) {
 			c.w.Fail("committed-lost", "broker %d is in the ISR %v of %v and cut its log to %d; %d records are committed", b.id, state.ISR, p, end, len(p.ledger))
 		}
 		m.cut(end)
@@ -346,13 +342,13 @@ func (c *checker) lookInside(p *partitionTruth, b *broker, log *commitlog.Log, m
 		return // there is damage
 	}
 	start := int(log.StartOffset())
-	if end := len(m.entries); end > start && !p.lowerEpochs {
+	if end := len(m.entries); end > start {
 		at := end - 1 - c.w.look(min(end-start, 200))
 		if got := log.EpochForOffset(cluster.Offset(at)); got != m.entries[at].epoch && !p.replaced(at, at+1) {
 			c.w.Fail("epoch-cache", "broker %d %v: offset %d is of epoch %d; the cache says %d", b.id, p, at, m.entries[at].epoch, got)
 		}
 	}
-	if latest := log.LatestEpoch(); len(m.entries) > start && !p.lowerEpochs && latest < m.entries[len(m.entries)-1].epoch {
+	if latest := log.LatestEpoch(); len(m.entries) > start && latest < m.entries[len(m.entries)-1].epoch {
 		c.w.Fail("epoch-cache", "broker %d %v: the last record is of epoch %d; the cache ends with %d", b.id, p, m.entries[len(m.entries)-1].epoch, latest)
 	}
 	if !p.data || log.Compacted() && len(m.entries) < len(p.ledger) {
@@ -402,7 +398,7 @@ func (c *checker) noteRecord(p *partitionTruth, b *broker, m *mirror, offset clu
 	if int(offset) != len(m.entries) {
 		c.w.Fail("log-matching", "broker %d %v has offset %d after %d records", b.id, p, offset, len(m.entries))
 	}
-	if offset > 0 && epoch < m.entries[offset-1].epoch && !p.lowerEpochs {
+	if offset > 0 && epoch < m.entries[offset-1].epoch {
 		c.w.Fail("log-matching", "broker %d %v: epoch %d at offset %d after %d", b.id, p, epoch, offset, m.entries[offset-1].epoch)
 	}
 	// A follower cannot compare its log with what its leader has deleted. So it can keep records there
@@ -417,7 +413,7 @@ func (c *checker) noteRecord(p *partitionTruth, b *broker, m *mirror, offset clu
 	}
 	chain := chainOf(before, epoch, value)
 	key := place{offset, epoch}
-	if known, seen := p.chains[key]; seen && known != chain && !p.mayReuse(key, known) {
+	if known, seen := p.chains[key]; seen && known != chain {
 		c.w.Fail("log-matching", "broker %d %v: the log up to offset %d of epoch %d (%s) differs from another one's", b.id, p, offset, epoch, value)
 	}
 	p.chains[key] = chain
@@ -435,17 +431,6 @@ func (c *checker) noteRecord(p *partitionTruth, b *broker, m *mirror, offset clu
 	m.entries = append(m.entries, entry{epoch, value, chain})
 }
 
-// mayReuse reports whether a record may take the place of another one of the same epoch. Until a broker has
-// noticed a restored ensemble, that may give out an epoch again, of which no record was committed. The logs must
-// still agree before they are in one ISR.
-func (p *partitionTruth) mayReuse(at place, before uint64) bool {
-	committed := int(at.offset) < len(p.ledger) && p.ledger[at.offset].chain == before
-	if p.lowerEpochs && !committed && !slices.Contains(p.reused, at.epoch) {
-		p.reused = append(p.reused, at.epoch)
-	}
-	return slices.Contains(p.reused, at.epoch)
-}
-
 // lookAtRole checks a replica as the leader or follower that it is.
 func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 	d, hosted := b.rep.Describe(p.tp)
@@ -458,6 +443,9 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 		m.led = -1
 		c.lookAtFollower(p, b, m, int(d.HighWatermark))
 		return
+	}
+	if p.outdated {
+		c.w.Fail("isr-by-controller", "broker %d leads %v in epoch %d by the state of a backup", b.id, p, d.LeaderEpoch)
 	}
 	if other, seen := p.leaders[d.LeaderEpoch]; seen && other != b.id {
 		c.w.Fail("one-leader-per-epoch", "brokers %d and %d lead %v in epoch %d", other, b.id, p, d.LeaderEpoch)
@@ -545,7 +533,6 @@ func (c *checker) noteCommitted(p *partitionTruth, b *broker, m *mirror, hw int)
 	if hw > len(p.ledger) {
 		for _, e := range m.entries[len(p.ledger):hw] {
 			p.ledger = append(p.ledger, e)
-			p.unnoticed = p.unnoticed || p.forgotten > 0 && e.epoch <= p.forgotten && p.leaders[e.epoch] != 0
 			if p.data {
 				p.newest[ownerOf(e.value)] = serialOf(e.value)
 			}
@@ -731,68 +718,18 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 		c.w.Fail("state-node", "%s: from leader %d epoch %d to leader %d epoch %d", path, before.Leader, before.LeaderEpoch, state.Leader, state.LeaderEpoch)
 	}
 	p.join(state.ISR)
-	p.clearSuspects(&state)
-	// A restored ensemble knows who was in sync, and who was registered.
-	outdated := p.lowerEpochs && (state.Leader < 0 || !c.w.brokers[state.Leader-1].registered || c.w.brokers[state.Leader-1].epoch > state.AsOf)
-	for _, id := range state.ISR {
-		if p.doomed || outdated {
-			break
-		}
-		if b := c.w.brokers[id-1]; b.powerLost >= c.believed[id] && (!p.holds(id) || b.lostDataSince(&state)) {
-			// It was taken in while it had everything, and has lost its power since. That is
-			// as if it had lost it a moment later, in the ISR.
-			b.wiped = b.wiped || !c.w.config.durable
-		}
-		if b := c.w.brokers[id-1]; b.healed && state.Predates(b.epoch) && !p.holds(id) {
-			b.wiped = true // the same, but damage has cost it the end of its log
-		}
-		// Without a leader, the ISR of a half cancelled reassignment stays until the next election.
-		if !slices.Contains(p.replicas, id) && (state.Leader >= 0 || before == nil || !slices.Contains(before.ISR, id)) {
-			c.w.Fail("state-node", "%s: %d of the ISR %v is not assigned %v", path, id, state.ISR, p.replicas)
-		}
-		if !c.w.brokers[id-1].wiped && !c.w.brokers[id-1].harmed && !p.holds(id) {
-			if !slices.ContainsFunc(p.replicas, p.holds) && slices.ContainsFunc(p.replicas, func(other cluster.BrokerID) bool { return c.w.brokers[other-1].wiped }) {
-				c.w.Stop("the only broker in sync lost its power")
-			}
-			if p.lowerEpochs && !before.Unproven() { // no broker that has returned knows that the ensemble was restored
-				if c.youngBackup {
-					c.w.Stop("the restored backup is too young for a stamp to show it")
-				}
-				c.stopIfAway(p, state.AsOf)
-			}
-			if p.unnoticed && before.Unproven() {
-				c.w.Stop("records were committed before a registered broker had noticed the restored backup")
-			}
-			if before != nil && !slices.ContainsFunc(before.ISR, func(other cluster.BrokerID) bool { return !c.w.brokers[other-1].wiped }) {
-				c.stopIfAway(p, state.AsOf)
-			}
-			c.w.Fail("committed-lost", "%s: broker %d comes into the ISR %v (leader %d, epoch %d) and does not have all of %d committed records", path, id, state.ISR, state.Leader, state.LeaderEpoch, len(p.ledger))
-		}
+	p.fromBackup = p.outdated
+	if state.Leader >= 0 && c.w.brokers[state.Leader-1].hasRegisteredBy(state.AsOf) { // not a registration from a backup
+		p.outdated = false
 	}
-	if !p.doomed && !outdated && state.Leader >= 1 && c.w.brokers[state.Leader-1].wiped && !c.w.brokers[state.Leader-1].harmed && (before == nil || before.Leader != state.Leader) && !p.holds(state.Leader) {
-		if c.w.brokers[state.Leader-1].powerLost >= c.believed[state.Leader] {
-			c.w.Stop("the new leader lost its power while its election was being written")
-		}
-		c.stopIfAway(p, state.AsOf)
-		c.w.Fail("committed-lost", "%s: broker %d is elected and has lost committed records with its power", path, state.Leader)
+	if !p.doomed && !p.outdated {
+		c.checkISR(p, before, &state)
 	}
-	if !p.doomed && !slices.ContainsFunc(state.ISR, func(id cluster.BrokerID) bool { return !c.w.brokers[id-1].wiped }) {
-		c.w.Stop("every broker in sync lost its power")
+	if state.Leader < 0 && (before == nil || before.Leader >= 0) {
+		p.leaderlessSince = c.w.Now()
 	}
 	state.PartitionEpoch = cluster.PartitionEpoch(stat.Version)
 	p.states = append(p.states, state)
-}
-
-// stopIfAway ends the run if the controller could ask no replica that has everything: it knew of no such
-// registration, or the disk has failed. It elects another one if all brokers in sync have lost their power,
-// and none of them knows what it has lost.
-func (c *checker) stopIfAway(p *partitionTruth, known cluster.BrokerEpoch) {
-	if !slices.ContainsFunc(p.replicas, func(id cluster.BrokerID) bool {
-		b := c.w.brokers[id-1]
-		return p.holds(id) && b.registered && !b.offline(p.tp) && b.epoch <= known && c.w.ensemble.sessions[b.session] != nil
-	}) {
-		c.w.Stop("the replicas that have everything are away for longer than the controller waits")
-	}
 }
 
 // controllerElected: a broker has written the next controller epoch. If it has deposed a controller, that
@@ -835,10 +772,8 @@ func (c *checker) started(b *broker) {
 		if log != nil {
 			end = int(log.EndOffset())
 		}
-		// Only a restored ensemble has it in the ISR. Until a broker leads again, its records need not be synced.
-		// An unproven ISR also has followers that had truncated their logs.
-		outdated := p.lowerEpochs && (!p.holds(b.id) || len(p.leaders) == 0 || p.state().Unproven())
-		if state := p.state(); !b.wiped && !b.harmed && !p.doomed && !outdated && end < len(m.entries) && end < len(p.ledger) && state != nil && slices.Contains(state.ISR, b.id) {
+		// If only a restored ensemble has it in the ISR, its records need not be synced.
+		if state := p.state(); !b.wiped && !b.harmed && !p.doomed && !p.outdated && end < len(m.entries) && end < len(p.ledger) && state != nil && slices.Contains(state.ISR, b.id) {
 			c.w.Fail("committed-lost", "broker %d was killed with %d records of %v, %d committed, and finds %d", b.id, len(m.entries), p, len(p.ledger), end)
 		}
 		// Everything is read again: what recovery made of the files is to be seen.
@@ -894,7 +829,6 @@ func (c *checker) mayLosePower(b *broker) bool { return c.w.config.durable || c.
 // mayBeDamaged: another member of each ISR that the broker is in has everything, is up and will
 // stay so. A member that has registered since the state was decided does not count: the controller
 // may elect the broker over it, whose log is longer, and then no replica has a copy of the damage.
-// Nor does one that has no log yet: after a restart it cannot tell whether it has lost one.
 func (c *checker) mayBeDamaged(b *broker) bool {
 	if c.fragile() || c.w.ensemble.sessions[b.session] == nil && b.session != 0 {
 		return false
@@ -908,14 +842,14 @@ func (c *checker) mayBeDamaged(b *broker) bool {
 			return false
 		}
 		if !slices.Contains(state.ISR, b.id) {
-			if p.lowerEpochs && !slices.ContainsFunc(state.ISR, p.holds) {
+			if p.outdated {
 				return false // the ISR is that of a backup, and the broker may have the only copy
 			}
 			continue
 		}
 		if !slices.ContainsFunc(state.ISR, func(id cluster.BrokerID) bool {
 			other := c.w.brokers[id-1]
-			return other != b && other.registered && p.logOf(other) != nil && other.epoch <= state.AsOf && !other.failed && !other.harmed && !other.diskFault.badSync && !other.paused && !other.expired && !other.wiped && p.holds(id) && !c.w.network.isolated(node(id))
+			return other != b && other.registered && other.epoch <= state.AsOf && !other.failed && !other.harmed && !other.diskFault.badSync && !other.paused && !other.expired && !other.wiped && p.holds(id) && !c.w.network.isolated(node(id))
 		}) {
 			return false
 		}
@@ -951,12 +885,16 @@ func (c *checker) acknowledged(client *client, b *batch, by cluster.BrokerID, id
 	if p == nil {
 		c.w.Fail("ack-uncommitted", "broker %d acknowledged %v for a topic %v that there has never been", by, b.values, id)
 	}
-	if p.doomed || c.w.brokers[by-1].harmed { // records that it appended after damage cannot be read yet
+	if p.doomed {
 		return
 	}
 	c.w.Trace("acked", "client %d batch %d by broker %d at %d", client.node, b.sequence, by, first)
 	for i, value := range b.values {
 		at := int(first) + i
+		if at >= len(p.ledger) && c.w.brokers[by-1].harmed { // records after damage cannot be read yet
+			p.shown = append(p.shown, shownRecord{by, cluster.Offset(at), value, "ack-uncommitted"})
+			continue
+		}
 		if at >= len(p.ledger) || at < 0 {
 			c.w.Fail("ack-uncommitted", "%s was acknowledged by broker %d at %d; %d records are committed", value, by, at, len(p.ledger))
 		}
@@ -998,23 +936,24 @@ func (c *checker) wasRead(tp cluster.TopicPartition, id cluster.TopicID, from cl
 		c.w.Fail("reader-goes-on", "broker %d showed %s at offset %d of %v for a topic %v that there has never been", from, value, offset, tp, id)
 	}
 	if int(offset) >= len(p.ledger) && c.w.brokers[from-1].harmed {
-		p.shown = append(p.shown, shownRecord{from, offset, value})
+		p.shown = append(p.shown, shownRecord{from, offset, value, "reader-goes-on"})
 		return
 	}
-	c.checkShown(p, shownRecord{from, offset, value})
+	c.checkShown(p, shownRecord{from, offset, value, "reader-goes-on"})
 }
 
-// shownRecord is a record that a broker has shown to a reader.
+// shownRecord is a record that a broker has shown to a reader, or acknowledged.
 type shownRecord struct {
-	by     cluster.BrokerID
-	offset cluster.Offset
-	value  string
+	by        cluster.BrokerID
+	offset    cluster.Offset
+	value     string
+	invariant string // that is broken if the record is not committed
 }
 
 // checkShown fails unless the record is committed.
 func (c *checker) checkShown(p *partitionTruth, r shownRecord) {
 	if !p.doomed && (int(r.offset) >= len(p.ledger) || p.ledger[r.offset].value != r.value) {
-		c.w.Fail("reader-goes-on", "broker %d showed %s at offset %d of %v, which is not committed there", r.by, r.value, r.offset, p.tp)
+		c.w.Fail(r.invariant, "broker %d vouched for %s at offset %d of %v, which is not committed there", r.by, r.value, r.offset, p.tp)
 	}
 }
 
@@ -1085,6 +1024,9 @@ func (c *checker) final() {
 	for _, p := range c.parts {
 		if p.gone {
 			continue
+		}
+		for _, r := range p.shown {
+			c.checkShown(p, r)
 		}
 		for _, id := range p.replicas {
 			if c.w.brokers[id-1].offline(p.tp) {

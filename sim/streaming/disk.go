@@ -234,3 +234,21 @@ func (b *broker) askRecords(source cluster.BrokerID, request *kmsg.FetchRequest)
 	})
 	return answer, err
 }
+
+// hasBadBatch reports whether a segment on the broker's disk has a batch with a wrong frame or checksum.
+func (b *broker) hasBadBatch() bool {
+	for _, dir := range b.w.config.logDirs() {
+		for _, name := range b.files(dir) {
+			if !strings.HasSuffix(name, ".log") || strings.HasSuffix(path.Dir(name), "-delete") {
+				continue
+			}
+			data, _ := vfs.ReadFile(b.disk, name)
+			for batch, err := range record.All(data) {
+				if err != nil || batch.Check() != nil {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}

@@ -262,6 +262,7 @@ func (w *world) heal() {
 		}
 	}
 	w.After(time.Second, w.repairWhereNeeded)
+	w.acceptLosses(map[*partitionTruth]int{})
 }
 
 // move asks for a partition's replicas in another order or at other brokers.
@@ -329,13 +330,7 @@ func (b *broker) stop(attempts int) {
 }
 
 // closeLogs leaves the marks of a clean stop.
-func (b *broker) closeLogs() {
-	if !b.w.network.split(node(b.id), ensembleNode) {
-		b.serving.RecordStop(context.Background(), b.w.ensemble.as(b.session))
-	}
-	_ = b.logs.Close(true)
-	b.closed = true
-}
+func (b *broker) closeLogs() { _ = b.logs.Close(true) }
 
 func (b *broker) stopAgain(attempts int) {
 	if b.registered && !b.paused {

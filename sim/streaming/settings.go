@@ -41,7 +41,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 			Connect:   b.connect, CloseSession: b.closeSession, Sessions: sessionFile{b}, Network: peersOf{b},
 			Abandon: func(cause error) { w.Fail("session-life", "broker %d gives up without a reason: %v", b.id, cause) },
 		},
-		Replication: b.replicationConfig(), Chunk: w.config.chunk, UncleanStopPatience: 3 * time.Second, ReadTime: 12 * time.Millisecond,
+		Replication: b.replicationConfig(), Chunk: w.config.chunk, MinISR: w.config.minISR, ReplicaWait: replicaWait, ReadTime: 12 * time.Millisecond,
 		NewProducerID: func() int64 {
 			w.producerIDs++
 			return w.producerIDs

@@ -17,6 +17,8 @@ var World = engine.World{
 	Name: "streaming",
 	Draw: func(seed uint64, scale float64) []engine.Action { _, schedule := draw(seed, scale); return schedule },
 	Live: func(r *engine.Run) { newWorld(r).live() },
+
+	EarlyEnds: earlyEnds,
 }
 
 // world is one simulated cluster.

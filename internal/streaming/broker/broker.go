@@ -38,13 +38,14 @@ type Broker struct {
 	*node
 	outside   Surroundings
 	clusterID string
-	lastStop  cluster.StopKind
-	forgotten cluster.LeaderEpoch // see cluster.Broker
-	epoch     atomic.Int64        // cluster.BrokerEpoch of the present registration
+	epoch     atomic.Int64 // cluster.BrokerEpoch of the present registration
+	// These are for the registration; see cluster.Broker. Only register uses firstEpoch.
+	firstEpoch      cluster.BrokerEpoch
+	forgotten       cluster.LeaderEpoch
+	forgottenTopics []cluster.TopicID
 
 	logs       *commitlog.Manager
 	session    *sessionKeeper
-	stamps     *stamps
 	registry   *registry.Registry
 	server     *wire.Server
 	replicas   *replication.Manager
@@ -233,22 +234,15 @@ func (b *Broker) openLogs() error {
 	if err != nil {
 		return err
 	}
-	b.useLogs(logs)
+	b.logs = logs
 	b.checkDescriptors(len(logs.All()))
 	return nil
-}
-
-func (b *Broker) useLogs(logs *commitlog.Manager) {
-	b.logs, b.lastStop = logs, cluster.StopClean
-	if logs.UncleanStop() {
-		b.lastStop = cluster.StopUnclean
-	}
 }
 
 // joinEnsemble connects to ZooKeeper, determines the broker's id, ends the session that an
 // earlier process left, and compares the logs with the ensemble.
 func (b *Broker) joinEnsemble(ctx context.Context) error {
-	b.session, b.stamps = newSessionKeeper(b), &stamps{b: b, runner: b.outside.NewRunner()}
+	b.session = newSessionKeeper(b)
 	if err := b.session.connect(ctx); err != nil {
 		return err
 	}
@@ -274,11 +268,15 @@ func (b *Broker) joinEnsemble(ctx context.Context) error {
 	if b.config.ID == cluster.NoBroker {
 		b.logger = loggerOf(b.config.Logger, b.id)
 	}
+	unbound := b.logs.Directories().ClusterID() == ""
 	if err := b.logs.Directories().BindCluster(b.clusterID, b.id); err != nil {
 		return err
 	}
 	b.session.closePrevious(ctx)
-	return b.compareWithEnsemble(ctx)
+	if err := b.registry.MarkOurs(ctx, b.id); err != nil {
+		return err
+	}
+	return b.compareWithEnsemble(ctx, unbound)
 }
 
 // checkPorts finds ports in use before the broker touches anything. It does not keep them: until
@@ -368,7 +366,8 @@ func (b *Broker) bind() error {
 func (b *Broker) register(ctx context.Context) error {
 	epoch, err := b.registry.RegisterBroker(ctx, registry.Registration{
 		Broker: cluster.Broker{
-			ID: b.id, Endpoints: b.advertised, Rack: b.config.Rack, Stop: b.lastStop, Forgotten: b.forgotten,
+			ID: b.id, Endpoints: b.advertised, Rack: b.config.Rack, Ours: true,
+			FirstEpoch: b.firstEpoch, Forgotten: b.forgotten, ForgottenTopics: b.forgottenTopics,
 		},
 		NowMs:         b.runner.Now().UnixMilli(),
 		Previous:      b.session.previous(),
@@ -380,6 +379,9 @@ func (b *Broker) register(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if b.firstEpoch == 0 {
+		b.firstEpoch = epoch
 	}
 	b.incarnations.brokerRegistered(b.id, epoch)
 	b.epoch.Store(int64(epoch))
@@ -394,7 +396,6 @@ func (b *Broker) startReplication() {
 	b.replicas = replication.New(replication.Config{
 		Self:           b.id,
 		Epoch:          b.Epoch,
-		Forgotten:      b.forgottenEpochs,
 		Logs:           b.logs,
 		Metadata:       b.metadata,
 		TopicConfig:    b.dynamic.topicLog,
@@ -422,6 +423,7 @@ func (b *Broker) controllerConfig() controller.Config {
 			LeaderImbalanceInterval: b.config.LeaderImbalanceCheckInterval,
 			UncleanLeaderElection:   b.config.UncleanLeaderElection,
 			DeleteTopics:            b.config.DeleteTopics,
+			MinISR:                  func() int { return int(b.dynamic.topicDefaults().MinInsyncReplicas) },
 			SocketTimeout:           b.config.ControllerSocketTimeout,
 			RequestTimeout:          b.config.RequestTimeout,
 		},
@@ -448,7 +450,6 @@ func (b *Broker) startController(running context.Context) error {
 	b.authorizer.onEvent(zkclient.Event{}) // for changes since it read the lists
 	b.background.Go(func() { b.configs.Run(running) })
 	b.controller.Start()
-	b.stamps.start()
 	return nil
 }
 
@@ -518,7 +519,6 @@ func (b *Broker) teardown(ctx context.Context) error {
 		cancel()
 	}
 	if b.session != nil {
-		b.stamps.recordStop(ctx)
 		b.session.stop()
 	}
 	var err error

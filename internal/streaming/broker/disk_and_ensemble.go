@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/txn"
@@ -16,13 +17,18 @@ import (
 
 // compareWithEnsemble compares this broker's logs with what the ensemble knows of them. It runs before
 // the broker is registered, because from then on ids and leader epochs are given out. It repairs what has
-// one right answer, and logs the rest. docs/disk-and-ensemble.md lists all cases.
-func (b *Broker) compareWithEnsemble(ctx context.Context) error {
+// one right answer, and logs the rest. docs/disk-and-ensemble.md lists all cases. unbound means that
+// no meta.properties had a cluster id.
+func (b *Broker) compareWithEnsemble(ctx context.Context, unbound bool) error {
 	logs := b.logs.All()
 	topics, partitions := map[string][]*commitlog.Log{}, make([]cluster.TopicPartition, len(logs))
 	for i, l := range logs {
 		partitions[i] = l.TopicPartition()
 		topics[partitions[i].Topic] = append(topics[partitions[i].Topic], l)
+	}
+	states, err := b.registry.States(ctx, partitions) // before the ids: a topic may be replaced in between
+	if err != nil {
+		return err
 	}
 	known, err := b.registry.TopicAssignments(ctx, slices.Sorted(maps.Keys(topics)), false)
 	if err != nil {
@@ -32,56 +38,59 @@ func (b *Broker) compareWithEnsemble(ctx context.Context) error {
 		return err
 	}
 	b.reportUnassigned(logs, known)
-	older, err := b.ensembleIsOlder(ctx, logs, partitions, len(known) == 0)
-	if err != nil {
-		return err
-	}
+	older := unbound && len(logs) > 0 && len(known) == 0 || b.ensembleIsOlder(logs, known, states)
 	if older {
-		b.lastStop, b.forgotten = cluster.StopUnclean, latestEpoch(logs)+1
+		b.forgotten, b.forgottenTopics = latestEpoch(logs)+1, unknownTopics(logs, known)
 		b.logger.Warn("the data of ZooKeeper are older than this broker's logs; leader epochs and producer ids continue above those in the logs",
 			"leaderEpochsBelow", b.forgotten)
-		b.stamps.outrun()
 	}
 	return b.skipProducerIDs(ctx, logs, older)
 }
 
-func (b *Broker) forgottenEpochs() cluster.LeaderEpoch { return b.forgotten }
-
-// ensembleIsOlder reports whether the ensemble has forgotten something that this broker's disk knows:
-// its stamp, a leader epoch, or all topics.
-func (b *Broker) ensembleIsOlder(ctx context.Context, logs []*commitlog.Log, partitions []cluster.TopicPartition, noTopics bool) (bool, error) {
-	olderEnsemble, olderDisk, err := b.stamps.compare(ctx)
-	if err != nil {
-		return false, err
-	}
-	if olderDisk {
-		for _, l := range logs {
-			l.DoubtTail()
-		}
-		b.logger.Warn("this broker's log directories are older than its last stop; treating their logs as incomplete", "logDirs", b.config.LogDirs)
-	}
-	// If the ensemble did not record the stop, nothing shows that it is the same, or that the last process had
-	// no doubts. Then the controller compares the logs, too.
-	if olderDisk || b.logs.Directories().LastStop() == cluster.NoStamp {
-		b.lastStop = cluster.StopUnclean
-	}
-	if (olderEnsemble || noTopics) && len(logs) > 0 {
-		return true, nil
-	}
-	states, err := b.registry.States(ctx, partitions)
-	if err != nil {
-		return false, err
-	}
+// ensembleIsOlder reports whether the ensemble has forgotten a partition or a leader epoch of a topic that
+// it knows. Elections do not depend on the answer: it only keeps numbers from being used again.
+//
+// A topic is its id. A folder with another id is left over from a topic that was deleted, and says nothing
+// about the ensemble. A folder without an id belongs to the topic if the partition is assigned to this broker.
+func (b *Broker) ensembleIsOlder(logs []*commitlog.Log, known map[string]registry.TopicAssignment, states []journal.State) bool {
+	epochs := make(map[cluster.TopicPartition]cluster.LeaderEpoch, len(states))
 	for i := range states {
-		if l := b.logs.Get(states[i].Partition); l != nil && knownEpoch(l) > states[i].LeaderEpoch {
-			return true, nil
-		}
+		epochs[states[i].Partition] = states[i].LeaderEpoch
 	}
-	return false, nil
+	return slices.ContainsFunc(logs, func(l *commitlog.Log) bool {
+		tp, id := l.TopicPartition(), l.TopicID()
+		topic, found := known[tp.Topic]
+		assignment, exists := topic.Partitions[tp.Partition]
+		switch {
+		case !found:
+			return false
+		case id.IsZero() || topic.ID.IsZero():
+			if !slices.Contains(assignment.Replicas, b.id) {
+				return false
+			}
+		case id != topic.ID:
+			return false
+		}
+		epoch, led := epochs[tp]
+		return !exists || led && knownEpoch(l) > epoch
+	})
 }
 
-// plausible excludes leader epochs that no cluster reaches. No checksum covers an epoch in a log.
-func plausible(epoch cluster.LeaderEpoch) bool { return epoch < 1<<30 }
+// unknownTopicsMax keeps a registration far below the size that a znode can have.
+const unknownTopicsMax = 10_000
+
+// unknownTopics returns cluster.Broker.ForgottenTopics.
+func unknownTopics(logs []*commitlog.Log, known map[string]registry.TopicAssignment) (ids []cluster.TopicID) {
+	for _, l := range logs {
+		if _, exists := known[l.TopicPartition().Topic].Partitions[l.TopicPartition().Partition]; !exists {
+			ids = append(ids, l.TopicID())
+		}
+	}
+	if ids = slices.Compact(ids); len(ids) > unknownTopicsMax {
+		return []cluster.TopicID{{}}
+	}
+	return ids
+}
 
 // latestEpoch returns the latest leader epoch that the logs know. Empty ones have had the first, at least.
 func latestEpoch(logs []*commitlog.Log) (latest cluster.LeaderEpoch) {
@@ -95,7 +104,7 @@ func latestEpoch(logs []*commitlog.Log) (latest cluster.LeaderEpoch) {
 // without records. If the epoch were given out again, the old note would make a short log win an election.
 func knownEpoch(l *commitlog.Log) cluster.LeaderEpoch {
 	begin, _ := l.EpochBegin()
-	if epoch := l.LatestEpoch(); plausible(epoch) {
+	if epoch := l.LatestEpoch(); epoch.Plausible() {
 		return max(epoch, begin.Epoch)
 	}
 	return begin.Epoch

@@ -11,7 +11,6 @@ func (b *Broker) Kill() {
 	b.stop()
 	b.session.stop()
 	b.session.current().Abandon()
-	b.stamps.stop()
 	for _, listener := range b.listeners {
 		_ = listener.Close()
 	}

@@ -24,7 +24,7 @@ import (
 //     transaction.version 2, and then rely on every broker.
 //
 // inter.broker.protocol.version is the same for both kinds of broker, and UpdateMetadata does not tell
-// them apart. But our registrations in ZooKeeper say how the broker stopped (cluster.StopKind).
+// them apart. But our registrations in ZooKeeper have a mark (cluster.Broker.Ours).
 //
 // A broker that is down counts as long as it has replicas. Otherwise clients would change their protocol
 // during its restart, and its return would break their transactions.
@@ -39,7 +39,7 @@ type mixture struct {
 		apache  cluster.BrokerID   // one of Apache's, or NoBroker
 		newest  int64              // when the last of them was registered, in ms
 		// ours says of each broker whether its last known registration was ours. For a broker that this
-		// process has never seen registered, it has true if there is a stamp, and otherwise nothing.
+		// process has never seen registered, it has true if the ensemble has its mark, and otherwise nothing.
 		ours   map[cluster.BrokerID]bool
 		image  *metadata.Image
 		absent []cluster.BrokerID // have replicas in image, and are not alive
@@ -137,10 +137,10 @@ func (m *mixture) features() (epoch int64, ours bool) {
 func (m *mixture) readRegistrations() {
 	ctx, cancel := context.WithTimeout(context.Background(), configReadTimeout)
 	defer cancel()
-	var stamped []cluster.BrokerID
+	var marked []cluster.BrokerID
 	brokers, err := m.registry.Brokers(ctx, false)
 	if err == nil {
-		stamped, err = m.registry.StampedBrokers(ctx)
+		marked, err = m.registry.MarkedOurs(ctx)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -150,16 +150,16 @@ func (m *mixture) readRegistrations() {
 		return
 	}
 	m.mu.read, m.mu.brokers, m.mu.apache = time.Now(), nil, cluster.NoBroker
-	for _, id := range stamped {
+	for _, id := range marked {
 		if _, seen := m.mu.ours[id]; !seen {
 			m.mu.ours[id] = true
 		}
 	}
 	for i := range brokers {
-		m.mu.ours[brokers[i].ID] = brokers[i].Stop != cluster.StopUntold
+		m.mu.ours[brokers[i].ID] = brokers[i].Ours
 		m.mu.brokers = append(m.mu.brokers, brokers[i].ID)
 		m.mu.newest = max(m.mu.newest, brokers[i].RegisteredMs)
-		if brokers[i].Stop == cluster.StopUntold {
+		if !brokers[i].Ours {
 			m.mu.apache = brokers[i].ID
 		}
 	}

@@ -31,8 +31,6 @@ func (k *sessionKeeper) recheck(ctx context.Context, client Client) bool {
 		case errors.Is(err, zkclient.ErrSessionExpired): // the next session compares again
 			return false
 		case errors.Is(err, errOlderEnsemble):
-			k.b.stamps.outlived.Store(true)
-			k.b.stamps.outrun()
 			k.b.outside.Abandon(err)
 			return false
 		}
@@ -41,16 +39,15 @@ func (k *sessionKeeper) recheck(ctx context.Context, client Client) bool {
 	return false
 }
 
-// checkMemory returns errOlderEnsemble if the ensemble belongs to another cluster, or has an older stamp or
-// state of a partition than this broker. A topic that was deleted and created again begins with new states,
-// and has another id.
+// checkMemory returns errOlderEnsemble if the ensemble belongs to another cluster, or has an older state of
+// a partition than this broker. A topic that was deleted and created again begins with new states, and has
+// another id. The broker may have partitions of both.
 func (b *Broker) checkMemory(ctx context.Context, client Client) error {
-	stamp, known := b.stamps.seen(), map[cluster.TopicPartition]cluster.PartitionEpoch{}
+	known, ids := map[cluster.TopicPartition]cluster.PartitionEpoch{}, map[cluster.TopicPartition]cluster.TopicID{}
 	var partitions []cluster.TopicPartition
-	ids := map[string]cluster.TopicID{}
 	for _, l := range b.logs.All() {
 		if hosted, ok := b.replicas.Describe(l.TopicPartition()); ok && !hosted.TopicID.IsZero() {
-			known[hosted.TP], ids[hosted.TP.Topic] = hosted.PartitionEpoch, hosted.TopicID
+			known[hosted.TP], ids[hosted.TP] = hosted.PartitionEpoch, hosted.TopicID
 			partitions = append(partitions, hosted.TP)
 		}
 	}
@@ -61,9 +58,6 @@ func (b *Broker) checkMemory(ctx context.Context, client Client) error {
 		return err
 	} else if id != b.clusterID {
 		return fmt.Errorf("%w (the cluster id is %q, this broker's is %q)", errOlderEnsemble, id, b.clusterID)
-	}
-	if err := b.stamps.check(ctx, stamp); err != nil {
-		return err
 	}
 	states, err := b.registry.States(ctx, partitions)
 	if err != nil {
@@ -78,7 +72,7 @@ func (b *Broker) checkMemory(ctx context.Context, client Client) error {
 		if err != nil {
 			return err
 		}
-		if topics[tp.Topic].ID == ids[tp.Topic] {
+		if topics[tp.Topic].ID == ids[tp] {
 			return fmt.Errorf("%w (the state of %v has version %d, and had %d)", errOlderEnsemble, tp, states[i].PartitionEpoch, known[tp])
 		}
 	}

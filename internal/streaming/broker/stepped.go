@@ -15,7 +15,6 @@ import (
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/statemachine/host"
 	"understudy/internal/streaming/wire"
@@ -25,14 +24,15 @@ import (
 type SteppedConfig struct {
 	*config.Broker
 	Surroundings
-	Replication replication.Config // Self, Epoch, Forgotten, Metadata and Peers are filled in
-	// Chunk and UncleanStopPatience are those of controller.Settings.
-	Chunk               int
-	UncleanStopPatience time.Duration
-	ReadTime            time.Duration // of each read with which a coordinator loads a partition
-	NewProducerID       func() int64
-	UUID                func() [16]byte
-	Logger              *slog.Logger
+	Replication replication.Config // Self, Epoch, Metadata and Peers are filled in
+	// Chunk, MinISR and ReplicaWait are those of controller.Settings.
+	Chunk         int
+	MinISR        int
+	ReplicaWait   time.Duration
+	ReadTime      time.Duration // of each read with which a coordinator loads a partition
+	NewProducerID func() int64
+	UUID          func() [16]byte
+	Logger        *slog.Logger
 }
 
 // Stepped is a broker without sockets and goroutines, for the simulator (sim/), which carries the
@@ -52,9 +52,8 @@ type Stepped struct {
 func NewStepped(cfg SteppedConfig) *Stepped {
 	b := New(Config{Broker: cfg.Broker, Logger: cfg.Logger, stepped: true})
 	b.outside, b.runner, b.advertised = cfg.Surroundings, cfg.NewRunner(), cfg.AdvertisedListeners
-	b.useLogs(cfg.Replication.Logs)
+	b.logs = cfg.Replication.Logs
 	cfg.Replication.Self, cfg.Replication.Epoch, cfg.Replication.Metadata, cfg.Replication.Peers = b.id, b.Epoch, b.metadata, cfg.Network
-	cfg.Replication.Forgotten = b.forgottenEpochs
 	s := &Stepped{broker: b, config: cfg, Metadata: b.metadata, Replicas: replication.NewStepped(cfg.Replication, cfg.NewRunner())}
 	b.replicas, b.fetches = s.Replicas.Manager, replication.NewFetchSessions(cfg.MaxFetchSessions)
 	b.newProducerID = func(done func(int64, error)) { done(cfg.NewProducerID(), nil) }
@@ -75,11 +74,11 @@ func (s *Stepped) Start(ctx context.Context) error {
 		return err
 	}
 	config := b.controllerConfig()
-	config.Settings.Chunk, config.Settings.UncleanStopPatience = s.config.Chunk, s.config.UncleanStopPatience
+	config.Settings.Chunk, config.Settings.ReplicaWait = s.config.Chunk, s.config.ReplicaWait
+	config.Settings.MinISR = func() int { return s.config.MinISR }
 	b.controller = controller.New(config)
 	b.session.follow(followers{b.controller, func(zkclient.Event) {}})
 	b.controller.Start()
-	b.stamps.start()
 	b.handle(b.newHandlers())
 	s.Groups, s.Controller = b.groups, b.controller
 	return nil
@@ -105,12 +104,6 @@ func (s *Stepped) ConfirmSession(ctx context.Context) error { return s.broker.se
 
 // ReportLogDirFailure returns when the ensemble has stored the report. A loop calls it.
 func (s *Stepped) ReportLogDirFailure(dir string) { s.broker.reportLogDirFailure(dir) }
-
-// RecordStop does what a broker does before it closes its logs, with an ensemble that answers immediately.
-func (s *Stepped) RecordStop(ctx context.Context, ensemble *registry.Registry) {
-	s.broker.registry = ensemble
-	s.broker.stamps.recordStop(ctx)
-}
 
 // errConnectionClosed: the handler closed the connection and sent no response.
 var errConnectionClosed = errors.New("the broker closed the connection")

@@ -122,7 +122,11 @@ type Broker struct {
 	Epoch     BrokerEpoch // UnknownBrokerEpoch if the source does not have it (UpdateMetadata)
 	Endpoints []Endpoint
 	Rack      string // "" if none
-	Stop      StopKind
+	// Ours is set if the broker runs understudy. Only a registration says so.
+	Ours bool
+	// FirstEpoch is the epoch of the first registration of the broker's process, if this is a later one:
+	// the session had expired. Otherwise it is 0.
+	FirstEpoch BrokerEpoch
 	// RegisteredMs is when the registration was created, by the ensemble's clock; 0 if the source does
 	// not have it.
 	RegisteredMs int64
@@ -130,11 +134,17 @@ type Broker struct {
 	// backup or a lost ensemble. Then the logs have leader epochs below it that the ensemble does not
 	// know of.
 	Forgotten LeaderEpoch
+	// ForgottenTopics are then the topics of which the broker has partitions that the ensemble does not
+	// know. The zero id represents any topic.
+	ForgottenTopics []TopicID
 }
 
-// EpochReserve is how many leader epochs are left out above the forgotten ones. Replicas that return
-// later may know some that are higher.
+// EpochReserve is how many leader epochs are left out above those that the logs show. Replicas that
+// return later, and clients, may know some that are higher.
 const EpochReserve = 1000
+
+// Plausible excludes leader epochs that no cluster reaches. No checksum covers an epoch in a log.
+func (e LeaderEpoch) Plausible() bool { return e < 1<<30 }
 
 // Behind reports whether the epoch has to rise because the ensemble has forgotten some (Broker.Forgotten).
 // That includes epochs just above the forgotten ones: they are from elections before any broker had noticed
@@ -150,24 +160,6 @@ func (e LeaderEpoch) Above(forgotten LeaderEpoch) LeaderEpoch {
 	}
 	return e
 }
-
-// Stamp is a number that a broker has both on its disk and in the ensemble, and that only this broker
-// raises. If the two differ, one of them was restored from a backup.
-type Stamp int64
-
-// NoStamp is below all stamps.
-const NoStamp Stamp = -1
-
-// StopKind is how the broker's previous process ended, according to the broker's registration.
-// Unless the stop was clean, the ends of its logs may be missing. The stop also counts as unclean if
-// the logs and the ensemble are not of the same time.
-type StopKind uint8
-
-const (
-	StopUntold StopKind = iota // not reported, as by Apache's brokers
-	StopClean
-	StopUnclean
-)
 
 // Endpoint returns the broker's endpoint for a listener name.
 func (b *Broker) Endpoint(listener string) (Endpoint, bool) {
@@ -206,12 +198,6 @@ type PartitionState struct {
 func (s *PartitionState) Predates(registration BrokerEpoch) bool {
 	return s.AsOf > 0 && registration > s.AsOf
 }
-
-// Unproven reports whether members of the ISR may lack committed records. That is so after an ensemble
-// has forgotten who was in sync, until a leader has been elected. The state must outlive the
-// controller and the brokers that noticed it. Kafka has no such state, but its controllers and brokers
-// read it as that of a partition that has lost its leader after an unclean election.
-func (s *PartitionState) Unproven() bool { return s.Leader < 0 && s.Recovery == Recovering }
 
 // JavaStringHash is Java's String.hashCode over UTF-16 units. It decides the coordinator
 // partition of a group or transactional id and the fetcher of a partition, so it must agree

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/vfs"
@@ -23,11 +22,6 @@ type Directories struct {
 	// abandon makes the Manager forget the logs of a directory that fails at the start.
 	abandon func(*logDirectory)
 
-	found    cluster.Stamp // the highest one at the start
-	stop     atomic.Int64  // see SetStop
-	stamping sync.Mutex    // guards raised, and the files with it
-	raised   cluster.Stamp
-
 	mu       sync.Mutex
 	identity metaProperties
 }
@@ -35,8 +29,6 @@ type Directories struct {
 // open locks the directories, and checks their identity.
 func (ds *Directories) open(config *Config, figures *figures) error {
 	ds.configured = len(config.Dirs)
-	ds.SetStop(cluster.NoStamp)
-	ds.found, ds.raised = cluster.NoStamp, cluster.NoStamp
 	for _, path := range config.Dirs {
 		d, err := openDirectory(config.FS, filepath.Clean(path), config.Logger, figures, config.OnDirFailure)
 		ds.all = append(ds.all, d)
@@ -44,7 +36,6 @@ func (ds *Directories) open(config *Config, figures *figures) error {
 		if err := ds.doWithout(d, err); err != nil {
 			return err
 		}
-		ds.found = max(ds.found, d.stopped, readStamp(d.fs, filepath.Join(d.path, stampName)))
 	}
 	return ds.identify(metaProperties{config.ClusterID, config.BrokerID})
 }

@@ -46,7 +46,6 @@ type logDirectory struct {
 	}
 
 	cleanShutdown bool                              // the mark was there at start
-	stopped       cluster.Stamp                     // according to the mark; see Directories.LastStop
 	found         map[cluster.TopicPartition]string // partition directories found at start
 	logs          int                               // hosted logs; under Manager.mu
 	deletions     atomic.Bool                       // logs were deleted since the names were synced
@@ -59,7 +58,7 @@ type logDirectory struct {
 // openDirectory locks a log directory and reads the files that describe it. After an error nothing
 // stays locked, and Directories.doWithout can use the directory that is returned.
 func openDirectory(fsys vfs.FS, path string, logger *slog.Logger, figures *figures, onFailure func(string, error)) (*logDirectory, error) {
-	d := &logDirectory{path: path, fs: fsys, logger: logger.With("dir", path), figures: figures, onFailure: onFailure, found: make(map[cluster.TopicPartition]string), stopped: cluster.NoStamp}
+	d := &logDirectory{path: path, fs: fsys, logger: logger.With("dir", path), figures: figures, onFailure: onFailure, found: make(map[cluster.TopicPartition]string)}
 	if err := d.make(); err != nil {
 		return d, fmt.Errorf("cannot create log directory %s: %w", path, err)
 	}
@@ -128,7 +127,8 @@ func (d *logDirectory) read() error {
 		checkpoint.of.fs, checkpoint.of.path, checkpoint.of.offsets = d.fs, path, offsets
 		checkpoint.of.written = maps.Clone(offsets)
 	}
-	d.cleanShutdown, d.stopped = readCleanMark(d.fs, filepath.Join(d.path, cleanShutdownName))
+	_, missing := d.fs.Stat(filepath.Join(d.path, cleanShutdownName))
+	d.cleanShutdown = missing == nil
 	return d.list()
 }
 

@@ -13,7 +13,7 @@ import (
 
 // EpochBegin says where in this log a leader epoch began that this broker led: at Start, right
 // after a record of epoch Before. The leader notes it before it commits records that earlier
-// leaders have left (partition.Replica.PendingEpochBegin). After unclean stops, it shows the
+// leaders have left (partition.Replica.PendingEpochBegin). After restarts, it shows the
 // controller which logs have the same records as that leader's. It does not describe the current
 // log, so it stays true: truncation and recovery do not change it.
 //

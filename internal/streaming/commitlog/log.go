@@ -26,6 +26,7 @@ type Log struct {
 	examiner  examiner  // finds the damage in a suspected segment
 
 	begin   epochBegin
+	removed truncations
 	topicID topicID
 
 	// replacing is held by one Replacement from its beginning to its end. It is taken first.
@@ -80,16 +81,7 @@ func (l *Log) LostTail() bool {
 	if len(l.Damages()) > 0 {
 		return true // until they are repaired
 	}
-	end := l.published.end
-	return end < cluster.Offset(l.writer.startHighWatermark.Load()) || l.writer.doubted || l.writer.recreatedEmpty && end == l.published.start
-}
-
-// DoubtTail makes LostTail return true: the log is an older copy, so records after its end may be
-// missing.
-func (l *Log) DoubtTail() {
-	l.writer.Lock()
-	defer l.writer.Unlock()
-	l.writer.doubted = true
+	return l.published.end < cluster.Offset(l.writer.startHighWatermark.Load())
 }
 
 // checkpointHighWatermark sets the offset for the next checkpoint. While the log ends below that of the
@@ -106,10 +98,7 @@ func (l *Log) checkpointHighWatermark(offset cluster.Offset) {
 func (l *Log) Secure() { l.home.background(choreSecure) }
 
 // tailIsComplete makes LostTail return false.
-func (w *writer) tailIsComplete() {
-	w.startHighWatermark.Store(0)
-	w.doubted, w.recreatedEmpty = false, false
-}
+func (w *writer) tailIsComplete() { w.startHighWatermark.Store(0) }
 
 // TopicID is the id in partition.metadata, zero if none is known.
 func (l *Log) TopicID() cluster.TopicID {

@@ -137,17 +137,6 @@ func (m *Manager) abandon(d *logDirectory) {
 // Directories returns the log directories.
 func (m *Manager) Directories() *Directories { return &m.dirs }
 
-// UncleanStop reports whether unsynced records may be missing because the last process did not
-// close these logs cleanly, or whether a log is known to have lost records.
-func (m *Manager) UncleanStop() bool {
-	for _, d := range m.dirs.all {
-		if !d.cleanShutdown && d.failure() == nil { // the replicas in a failed one are offline
-			return true
-		}
-	}
-	return slices.ContainsFunc(m.All(), (*Log).LostTail)
-}
-
 // loadAll loads the logs of a directory with several threads. It removes the mark of a clean
 // shutdown before it changes anything, so that the next start checks everything again after a
 // crash.
@@ -265,7 +254,9 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if err != nil {
 		return nil, best.fail(err)
 	}
-	l.writer.recreatedEmpty = !isNew
+	if !isNew { // the partition may have records; as a high watermark, the doubt outlives this process
+		l.writer.startHighWatermark.Store(1)
+	}
 	m.mu.logs[tp] = l
 	m.mu.ordered.Set(tp, l)
 	best.logs++
@@ -394,6 +385,9 @@ func (m *Manager) Close(clean bool) error {
 	return failure
 }
 
+// cleanMark is the content of .kafka_cleanshutdown, as Apache's broker writes it in ZooKeeper mode.
+const cleanMark = `{"version":0,"brokerEpoch":-1}`
+
 // closingThreads is how many logs a clean close flushes at the same time. Flushes wait for the
 // disk, not for the processor, and file systems commit concurrent fsyncs together.
 const closingThreads = 32
@@ -425,7 +419,7 @@ func (m *Manager) closeClean() error {
 	failures.errs = append(failures.errs, m.CheckpointHighWatermarks(nil), m.writeAllCheckpoints())
 	for d := range m.dirs.usable {
 		path := filepath.Join(d.path, cleanShutdownName)
-		err := writeFile(d.fs, path, encodeCleanMark(cluster.Stamp(m.dirs.stop.Load())), true)
+		err := writeFile(d.fs, path, []byte(cleanMark), true)
 		if err == nil {
 			err = d.fs.SyncDir(d.path)
 		}

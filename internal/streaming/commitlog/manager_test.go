@@ -235,8 +235,8 @@ func TestADirectoryThatFailsAtTheStartIsOffline(t *testing.T) {
 			return config
 		}
 		m := openManager(t, broken("/a"))
-		if !slices.Equal(failed, []string{"/a"}) || len(m.All()) != 1 || m.UncleanStop() || m.Directories().LastStop() != cluster.NoStamp {
-			t.Errorf("%s: failed %v, %d logs, unclean %v, last stop %d", op, failed, len(m.All()), m.UncleanStop(), m.Directories().LastStop())
+		if !slices.Equal(failed, []string{"/a"}) || len(m.All()) != 1 {
+			t.Errorf("%s: failed %v, %d logs", op, failed, len(m.All()))
 		}
 		_, err := m.GetOrCreate(cluster.TopicPartition{Topic: "t", Partition: 0}, cluster.TopicID{}, DefaultLogConfig(), false)
 		wantCode(t, err, kerr.KafkaStorageError)
@@ -526,9 +526,6 @@ func TestIdlePartitionsAreCheap(t *testing.T) {
 func TestLostTail(t *testing.T) {
 	mem := vfs.NewMem()
 	m := openManager(t, testConfig(mem, testDir))
-	if !m.UncleanStop() {
-		t.Error("an empty disk is not what a clean stop leaves")
-	}
 	l := openLog(t, m, DefaultLogConfig())
 	for range 3 {
 		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "v"))
@@ -542,7 +539,7 @@ func TestLostTail(t *testing.T) {
 	}
 
 	m = openManager(t, testConfig(mem, testDir))
-	if m.UncleanStop() || m.Get(testPartition).LostTail() {
+	if m.Get(testPartition).LostTail() {
 		t.Error("a clean stop is taken for an unclean one")
 	}
 	if err := m.Close(false); err != nil {
@@ -566,16 +563,16 @@ func TestLostTail(t *testing.T) {
 	cut(whole.Size() - 1)
 	m = openManager(t, testConfig(mem, testDir))
 	l = m.Get(testPartition)
-	if !m.UncleanStop() || !l.LostTail() || l.EndOffset() != 2 {
-		t.Fatalf("unclean %v, lost %v, end %d", m.UncleanStop(), l.LostTail(), l.EndOffset())
+	if !l.LostTail() || l.EndOffset() != 2 {
+		t.Fatalf("lost %v, end %d", l.LostTail(), l.EndOffset())
 	}
 	if err := m.Close(true); err != nil {
 		t.Fatal(err)
 	}
 	m = openManager(t, testConfig(mem, testDir))
 	l = m.Get(testPartition)
-	if !m.UncleanStop() || !l.LostTail() || l.HighWatermark() != 2 {
-		t.Fatalf("after a clean stop: unclean %v, lost %v, high watermark %d", m.UncleanStop(), l.LostTail(), l.HighWatermark())
+	if !l.LostTail() || l.HighWatermark() != 2 {
+		t.Fatalf("after a clean stop: lost %v, high watermark %d", l.LostTail(), l.HighWatermark())
 	}
 	if err := l.AssignEpoch(2, 2); err != nil || l.LostTail() {
 		t.Errorf("a leader's log lacks nothing: %v", err)

@@ -36,7 +36,6 @@ const (
 	lockName                = ".lock"
 	metaPropertiesName      = "meta.properties"
 	cleanShutdownName       = ".kafka_cleanshutdown"
-	stampName               = "ensemble-stamp" // ours: see cluster.Stamp
 	recoveryPointName       = "recovery-point-offset-checkpoint"
 	logStartName            = "log-start-offset-checkpoint"
 	highWatermarkName       = "replication-offset-checkpoint"

@@ -28,8 +28,6 @@ type writer struct {
 	// startHighWatermark is the checkpointed high watermark at start, if the log may end below it;
 	// see LostTail. Checkpoints read it without the lock.
 	startHighWatermark atomic.Int64
-	doubted            bool // see DoubtTail
-	recreatedEmpty     bool // created although the controller knows the partition, and still empty
 	truncations        uint64
 	proven             cluster.Offset // see ProvenOffset
 	dirty              bool           // a clean close would change the files

@@ -21,9 +21,11 @@ type Settings struct {
 	LeaderImbalanceInterval time.Duration // leader.imbalance.check.interval.seconds
 	UncleanLeaderElection   bool          // unclean.leader.election.enable of this broker
 	DeleteTopics            bool          // delete.topic.enable
-	// UncleanStopPatience is how long a partition waits for missing ISR members if all others have
-	// stopped uncleanly; 0 means 10 s. See uncleanstop.go.
-	UncleanStopPatience time.Duration
+	// MinISR returns min.insync.replicas of a topic without that setting. nil means 1.
+	MinISR func() int
+	// ReplicaWait is how long a partition waits for missing replicas after its whole ISR has restarted;
+	// 0 means 10 s. See inquiry.go.
+	ReplicaWait time.Duration
 	// Chunk is how many conditional writes are in flight together; 0 means 1000. The brokers learn the
 	// result after each chunk. So after the loss of a broker with ten thousand partitions, the first
 	// clients wait for one chunk and not for all writes.

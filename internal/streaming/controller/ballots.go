@@ -82,7 +82,7 @@ func (e *electionRecords) ruleOf(p *partition, next *cluster.PartitionState) jou
 	case next.Leader < 0:
 		return journal.NoRule
 	case p.inquiry != nil && e.onlySuspects(p):
-		if p.inquiry.ends[next.Leader].lost {
+		if p.inquiry.incomplete(next.Leader) {
 			return journal.Incomplete
 		}
 		return journal.Furthest

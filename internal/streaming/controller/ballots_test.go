@@ -95,12 +95,12 @@ func TestElectionsAreExplained(t *testing.T) {
 		}, "2 > 3 lost unclean 2:gone 3:behind 1:gone", journal.Lost},
 		{"the furthest log", func(w *world) {
 			lose(w, 2, 3, 1)
-			w.returned(1, cluster.StopUnclean)
-			w.returned(2, cluster.StopClean)
-			w.returned(3, cluster.StopClean)
+			w.returned(1)
+			w.returned(2)
+			w.returned(3)
 			w.sends = nil
 			w.step(brokersChanged{})
-			w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 2, offset: 60, lost: true}, 2: {epoch: 2, offset: 70}, 3: {epoch: 2, offset: 80}}, nil)
+			w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 2, offset: 60}, 2: {epoch: 2, offset: 70}, 3: {epoch: 2, offset: 80}}, nil)
 		}, "-1 > 3 leaderless furthest 2:behind 3:behind 1:suspect", journal.Restarted},
 		{"a change of the ISR alone", func(w *world) { lose(w, 3) }, "", journal.Lost},
 	} {

@@ -155,10 +155,7 @@ func (m *membership) onRefused(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
 // onAnswered reverses onRefused: the process is alive after all.
 func (m *membership) onAnswered(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
 	b := m.brokers[id]
-	if b == nil || b.Epoch != epoch {
-		return
-	}
-	if b.answered = true; !b.suspected {
+	if b == nil || b.Epoch != epoch || !b.suspected {
 		return
 	}
 	b.suspected = false

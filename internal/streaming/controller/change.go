@@ -89,7 +89,7 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 			next.LeaderEpoch = w.raised(next.LeaderEpoch)
 		}
 		next.ControllerEpoch, next.AsOf = w.epoch, newest
-		if w.keepsBounced(p, &next) {
+		if w.keepsAsOf(p, &next) {
 			next.AsOf = p.state.AsOf
 		}
 		wanted[p] = next

@@ -50,8 +50,11 @@ type shared struct {
 // Elected.
 func NewCore(config CoreConfig) *Core {
 	settings := config.Settings
-	if settings.UncleanStopPatience <= 0 {
-		settings.UncleanStopPatience = defaultUncleanStopPatience
+	if settings.ReplicaWait <= 0 {
+		settings.ReplicaWait = defaultReplicaWait
+	}
+	if settings.MinISR == nil {
+		settings.MinISR = func() int { return 1 }
 	}
 	if settings.Chunk <= 0 {
 		settings.Chunk = defaultChunk
@@ -60,10 +63,10 @@ func NewCore(config CoreConfig) *Core {
 	s.outbox = &outbox{model: s.model, engine: s.engine, self: config.Self, epoch: config.Epoch, listener: config.Listener}
 	c := &Core{shared: s}
 	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk}
-	c.elections = &elections{shared: s, states: c.states, uncleanDefault: settings.UncleanLeaderElection}
+	c.elections = &elections{shared: s, states: c.states, uncleanDefault: settings.UncleanLeaderElection, minISR: settings.MinISR}
 	c.reassignments = &reassignments{shared: s, states: c.states}
 	c.inquiries = &inquiries{
-		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments, patience: settings.UncleanStopPatience,
+		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments, wait: settings.ReplicaWait,
 	}
 	c.requested = &requestedElections{shared: s, elections: c.elections, inquiries: c.inquiries, imbalancePercent: settings.LeaderImbalancePercent}
 	c.topicNodes = &topicNodes{shared: s, elections: c.elections, inquiries: c.inquiries, idOf: config.TopicID}

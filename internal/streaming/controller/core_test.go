@@ -683,7 +683,7 @@ func suspectsDuringAMove(t *testing.T) *world {
 	w.step(alterRequest(w, 2, state.LeaderEpoch, state.PartitionEpoch, 2, 3, 1, 4))
 	for _, id := range ids(1, 2, 3, 4) {
 		w.unregister(id)
-		w.returned(id, cluster.StopUnclean)
+		w.returned(id)
 	}
 	w.electedCore(3)
 	return w

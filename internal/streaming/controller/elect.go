@@ -20,9 +20,6 @@ func electOffline(assigned []cluster.BrokerID, state *cluster.PartitionState, on
 		if online(id) && slices.Contains(state.ISR, id) {
 			next.Leader = id
 			next.ISR = filter(state.ISR, online)
-			if state.Unproven() {
-				next.ISR = []cluster.BrokerID{id}
-			}
 			return next, false, true
 		}
 	}

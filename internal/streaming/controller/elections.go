@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,13 +13,17 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
-const uncleanKey = "unclean.leader.election.enable"
+const (
+	uncleanKey = "unclean.leader.election.enable"
+	minISRKey  = "min.insync.replicas"
+)
 
 // elections adapts leaders and ISRs to which brokers are live.
 type elections struct {
 	shared
 	states         *stateWriter
-	uncleanDefault bool // unclean.leader.election.enable of this broker
+	uncleanDefault bool       // unclean.leader.election.enable of this broker
+	minISR         func() int // Settings.MinISR
 }
 
 // adjust adapts partitions to which brokers are live. New partitions get their first leader,
@@ -36,8 +41,8 @@ func (e *elections) adjust(parts []*partition, reason string, done func(electedF
 		}
 	}
 	electedFrom := map[cluster.BrokerID]int{}
-	e.readUncleanIfNeeded(known, func(unclean map[*topic]bool) {
-		decide := func(p *partition) (cluster.PartitionState, bool, error) { return e.decide(p, unclean[p.topic]) }
+	e.readUncleanIfNeeded(known, func(rules map[*topic]topicRules) {
+		decide := func(p *partition) (cluster.PartitionState, bool, error) { return e.decide(p, rules[p.topic].unclean) }
 		e.states.change(e.electionsFirst(known), decide, func(o outcome) {
 			e.adjusted(o, reason)
 			if o.written && o.p.state.Leader >= 0 && o.before.Leader != o.p.state.Leader {
@@ -68,12 +73,6 @@ func (e *elections) decide(p *partition, unclean bool) (cluster.PartitionState, 
 	next, write, err := e.decideLeader(p, unclean)
 	if err != nil || !e.isBehind(p) {
 		return next, write, err
-	}
-	if b := e.brokers[next.Leader]; b != nil && !b.answered && b.Stop != cluster.StopUntold && len(p.assignment.Replicas) > 1 {
-		next.Leader = cluster.NoBroker // the backup also has registrations, of processes that have ended since
-	}
-	if next.Leader < 0 { // any replica may have what the ensemble has forgotten
-		next.ISR, next.Recovery = p.assignment.Replicas, cluster.Recovering
 	}
 	next.LeaderEpoch = max(next.LeaderEpoch, p.state.LeaderEpoch+1) // which raises it
 	return next, true, nil
@@ -135,8 +134,8 @@ func (e *elections) adjusted(o outcome, reason string) {
 
 // readUncleanIfNeeded reads the configuration of topics that have a partition which only an unclean
 // election can give a leader.
-func (e *elections) readUncleanIfNeeded(parts []*partition, then func(map[*topic]bool)) {
-	e.readUnclean(topicsOf(filterPartitions(parts, e.needsUnclean)), then)
+func (e *elections) readUncleanIfNeeded(parts []*partition, then func(map[*topic]topicRules)) {
+	e.readRules(topicsOf(filterPartitions(parts, e.needsUnclean)), then)
 }
 
 func (e *elections) needsUnclean(p *partition) bool {
@@ -153,7 +152,7 @@ func (e *elections) needsUnclean(p *partition) bool {
 
 // initialise gives partitions without a state znode their first leader: the first replica that is
 // online. All online replicas form the ISR. Without any, the partition stays new. If the ensemble has
-// forgotten logs, there may be some of this partition. Then it has no leader until an inquiry has found
+// forgotten logs that may be this partition's, it has no leader until an inquiry has found
 // the furthest log.
 func (e *elections) initialise(parts []*partition, done func()) {
 	var starting []*partition
@@ -167,13 +166,16 @@ func (e *elections) initialise(parts []*partition, done func()) {
 		p.state = cluster.PartitionState{
 			Leader: replicas[0], LeaderEpoch: e.raised(0), ISR: replicas, ControllerEpoch: e.states.epoch, AsOf: asOf,
 		}
-		if len(p.assignment.Replicas) > 1 && e.forgotten() > 0 {
-			p.state.Leader, p.state.ISR, p.state.Recovery = cluster.NoBroker, p.assignment.Replicas, cluster.Recovering
+		if len(p.assignment.Replicas) > 1 && e.mayHaveLogs(p) {
+			p.state.Leader, p.state.ISR, p.state.AsOf = cluster.NoBroker, p.assignment.Replicas, beforeAllRegistrations
 		}
 		starting = append(starting, p)
 	}
 	e.initialiseChunk(starting, done)
 }
+
+// beforeAllRegistrations is the AsOf of a state that vouches for no process.
+const beforeAllRegistrations cluster.BrokerEpoch = 1
 
 func (e *elections) initialiseChunk(parts []*partition, done func()) {
 	if len(parts) == 0 {
@@ -271,22 +273,31 @@ func assigned(p *partition) []cluster.BrokerID { return p.assignment.Replicas }
 
 func isExists(err error) bool { return errors.Is(err, registry.ErrNodeExists) }
 
-// readUnclean reads which topics allow unclean election.
-func (e *elections) readUnclean(topics []*topic, then func(map[*topic]bool)) {
+// topicRules are the settings of a topic that elections depend on.
+type topicRules struct {
+	unclean bool
+	minISR  int
+}
+
+func (e *elections) readRules(topics []*topic, then func(map[*topic]topicRules)) {
 	ops := make([]registry.Op, len(topics))
 	for i, t := range topics {
 		ops[i] = registry.Op{Kind: registry.OpGet, Path: registry.TopicConfigPath(t.name)}
 	}
 	e.execute(ops, func(results []registry.OpResult) {
-		unclean := map[*topic]bool{}
+		all := map[*topic]topicRules{}
 		for i, t := range topics {
-			unclean[t] = e.uncleanDefault
-			config, err := registry.DecodeConfig(ops[i].Path, results[i].Data)
-			if value, ok := config[uncleanKey]; err == nil && ok {
-				unclean[t] = strings.EqualFold(strings.TrimSpace(value), "true")
+			rules := topicRules{unclean: e.uncleanDefault, minISR: e.minISR()}
+			config, _ := registry.DecodeConfig(ops[i].Path, results[i].Data) // the brokers report an unreadable one
+			if value, ok := config[uncleanKey]; ok {
+				rules.unclean = strings.EqualFold(strings.TrimSpace(value), "true")
 			}
+			if value, err := strconv.Atoi(strings.TrimSpace(config[minISRKey])); err == nil {
+				rules.minISR = value
+			}
+			all[t] = rules
 		}
-		then(unclean)
+		then(all)
 	})
 }
 

@@ -32,9 +32,15 @@ func (m *model) raised(epoch cluster.LeaderEpoch) cluster.LeaderEpoch {
 	return epoch.Above(m.forgotten())
 }
 
-// isUnproven reports whether the ensemble has forgotten who was in sync, or a state says so that was
-// written since.
-func (m *model) isUnproven(p *partition) bool { return m.forgotten() > 0 || p.state.Unproven() }
+// mayHaveLogs reports whether brokers have reported folders that may belong to a new partition.
+func (m *model) mayHaveLogs(p *partition) bool {
+	for _, b := range m.brokers {
+		if slices.Contains(b.ForgottenTopics, p.topic.id) || slices.Contains(b.ForgottenTopics, cluster.TopicID{}) {
+			return true
+		}
+	}
+	return false
+}
 
 func (m *model) certainlyGone(p *partition, id cluster.BrokerID) bool {
 	return !m.registered(id) || m.logFailed(id, p.tp)
@@ -46,15 +52,17 @@ func (m *model) needsAdjusting(p *partition) bool {
 		slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return !m.online(p.tp)(id) || m.bounced(p, id) })
 }
 
-// suspect reports whether an ISR member may have lost the end of its log since the partition last
-// had a leader. Its broker must have stopped uncleanly, or the ensemble has forgotten who was in sync.
-// If the partition has no leader, then no member could lead when that was written, so every member that
-// is here now has returned since.
+// suspect reports whether an ISR member may not be the process that was in sync. Then nothing is known
+// about its log. Apache's brokers cannot be asked about theirs, and a single replica has no rival.
 func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	return b != nil && len(p.assignment.Replicas) > 1 &&
-		(b.Stop == cluster.StopUnclean || b.Stop == cluster.StopClean && m.isUnproven(p)) &&
-		slices.Contains(p.state.ISR, id) && (p.state.Leader < 0 || m.bounced(p, id))
+	if b == nil || !b.Ours || len(p.assignment.Replicas) < 2 || !slices.Contains(p.state.ISR, id) {
+		return false
+	}
+	if m.bounced(p, id) { // a new session of the same process is no restart
+		return b.FirstEpoch == 0 || p.state.Predates(b.FirstEpoch)
+	}
+	return p.state.Leader < 0 // it was registered when the partition lost its leader, and could not lead
 }
 
 // eligible returns a function that reports whether a replica can be elected: it is online and not
@@ -75,7 +83,7 @@ func (m *model) onlySuspects(p *partition) bool {
 		!slices.ContainsFunc(p.state.ISR, eligible)
 }
 
-// bounced reports whether an ISR member has restarted since the partition's state was decided: its
+// bounced reports whether an ISR member has registered again since the partition's state was decided: its
 // registration is newer than the newest one that the controller knew then (AsOf).
 //
 // It may have returned while there was no controller, or while it could not leave the ISR, because
@@ -88,11 +96,12 @@ func (m *model) bounced(p *partition, id cluster.BrokerID) bool {
 	return b != nil && p.state.Predates(b.Epoch) && slices.Contains(p.state.ISR, id)
 }
 
-// keepsBounced reports whether the next state leaves a follower that bounced in the ISR. Then its AsOf
-// must stay the same: only a change of the leader or of the ISR settles that.
-func (m *model) keepsBounced(p *partition, next *cluster.PartitionState) bool {
-	bounced := func(id cluster.BrokerID) bool { return m.bounced(p, id) }
-	return next.Leader >= 0 && next.Leader == p.state.Leader && !bounced(next.Leader) && slices.ContainsFunc(next.ISR, bounced)
+// keepsAsOf reports whether the next state has ISR members whose present process is not known to be in
+// sync: it has no leader, or it keeps its leader and a follower that has bounced or is gone. Then its AsOf
+// must stay the same, or a restarted member would pass for the process that was in sync.
+func (m *model) keepsAsOf(p *partition, next *cluster.PartitionState) bool {
+	unknown := func(id cluster.BrokerID) bool { return !m.registered(id) || m.bounced(p, id) }
+	return next.Leader < 0 || next.Leader == p.state.Leader && !m.bounced(p, next.Leader) && slices.ContainsFunc(next.ISR, unknown)
 }
 
 // newestRegistration returns the AsOf of states that are decided now.
@@ -104,5 +113,5 @@ func (m *model) newestRegistration() (newest cluster.BrokerEpoch) {
 }
 
 func (m *model) canBeAsked(p *partition, id cluster.BrokerID) bool {
-	return m.online(p.tp)(id) && m.brokers[id].Stop != cluster.StopUntold
+	return m.online(p.tp)(id) && m.brokers[id].Ours
 }

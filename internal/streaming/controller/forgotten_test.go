@@ -3,18 +3,15 @@ package controller
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )
 
 // remembers registers a broker whose logs have leader epochs that the ensemble has forgotten.
-func (w *world) remembers(id cluster.BrokerID, below cluster.LeaderEpoch) {
-	broker := cluster.Broker{
-		ID: id, Stop: cluster.StopUnclean, Forgotten: below,
-		Endpoints: []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "h", Port: 9000 + int32(id)}},
-	}
-	w.create(registry.BrokerPath(id), registry.EncodeBroker(&broker, 0))
+func (w *world) remembers(id cluster.BrokerID, below cluster.LeaderEpoch, topics ...cluster.TopicID) {
+	w.registerOurs(cluster.Broker{ID: id, Forgotten: below, ForgottenTopics: topics})
 }
 
 func (w *world) addState(topic string, state *cluster.PartitionState) {
@@ -80,7 +77,7 @@ func TestRestartBeforeTheLogsAreCompared(t *testing.T) {
 	w.electedCore(9)
 	for _, id := range ids(1, 2, 3) {
 		w.unregister(id)
-		w.returned(id, cluster.StopClean)
+		w.returned(id)
 	}
 	w.electedCore(9)
 	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 300}, 2: {epoch: 8, offset: 900}, 3: {epoch: 8, offset: 900}}, nil)
@@ -94,10 +91,9 @@ func TestRestartBeforeTheLogsAreCompared(t *testing.T) {
 func TestBrokerRemembersMoreThanTheLeader(t *testing.T) {
 	w := newWorld(t)
 	w.register(9)
-	w.returned(1, cluster.StopClean)
+	w.returned(1)
 	w.addTopic("t", ids(1, 2))
 	w.electedCore(9)
-	w.step(brokerAnswered{1, w.epochOf(1)})
 	w.remembers(2, 9)
 	w.step(brokersChanged{})
 	first := w.state("t", 0)
@@ -115,11 +111,15 @@ func TestTopicCreatedOverForgottenLogs(t *testing.T) {
 	w := newWorld(t)
 	w.register(9)
 	for id := cluster.BrokerID(1); id <= 3; id++ {
-		w.remembers(id, 9)
+		w.remembers(id, 9, cluster.TopicID{2, 0, 1})
 	}
 	w.electedCore(9)
 	w.addTopic("t", ids(1, 2, 3))
+	w.addTopic("new", ids(4, 2, 1))
 	w.step(topicsChanged{})
+	if got := w.state("new", 0); got.Leader != 2 {
+		t.Errorf("a topic with a new id waits: %+v", got)
+	}
 	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: -1}, 2: {epoch: 7, offset: 40}, 3: {epoch: 8, offset: 30}}, nil)
 	if got := w.state("t", 0); got.Leader != 3 || !slices.Equal(got.ISR, ids(3)) || got.LeaderEpoch < 9 {
 		t.Errorf("leader %d, epoch %d, isr %v", got.Leader, got.LeaderEpoch, got.ISR)
@@ -154,16 +154,17 @@ func TestLostTopicIDComesBack(t *testing.T) {
 	check("by a new controller whose broker knows the id")
 }
 
-// Only a broker without the partition notices the restored ensemble, and elections have passed its epochs
-// by then. The ISR is distrusted all the same.
-func TestAnotherBrokerNoticesTheRestoredEnsemble(t *testing.T) {
+// A broker reports an older ensemble, rightly or not. A partition still waits for its only replica in sync.
+func TestReportOfAnOlderEnsembleElectsNoOtherReplica(t *testing.T) {
 	w := newWorld(t)
 	w.remembers(9, 3)
 	w.addTopic("t", ids(1, 2))
-	w.addState("t", &cluster.PartitionState{Leader: cluster.NoBroker, LeaderEpoch: 6, ISR: ids(1)})
-	w.returned(1, cluster.StopClean)
+	w.addState("t", &cluster.PartitionState{Leader: cluster.NoBroker, LeaderEpoch: 6, ISR: ids(2)})
+	w.returned(1)
 	w.electedCore(9)
-	if got := w.state("t", 0); !got.Unproven() || !slices.Equal(got.ISR, ids(1, 2)) || got.LeaderEpoch < cluster.EpochReserve {
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 100}}, nil)
+	w.waitForAnswers(time.Hour)
+	if got := w.state("t", 0); got.Leader >= 0 || !slices.Equal(got.ISR, ids(2)) || got.LeaderEpoch < cluster.EpochReserve {
 		t.Errorf("%+v", got)
 	}
 }
@@ -171,12 +172,16 @@ func TestAnotherBrokerNoticesTheRestoredEnsemble(t *testing.T) {
 // The backup has the registration of the leader of that time. It does not make the old ISR true.
 func TestRegistrationFromTheBackup(t *testing.T) {
 	w := newWorld(t)
-	w.returned(1, cluster.StopClean)
+	w.returned(1)
 	w.addTopic("t", ids(1, 2))
 	w.addState("t", &cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1)})
-	w.remembers(2, 9)
+	w.returned(2)
 	w.electedCore(2)
-	if got := w.state("t", 0); !got.Unproven() || !slices.Equal(got.ISR, ids(1, 2)) {
+	w.unregister(1)
+	w.returned(1)
+	w.step(brokersChanged{})
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 300}, 2: {epoch: 8, offset: 900}}, nil)
+	if got := w.state("t", 0); got.Leader != 2 || got.LeaderEpoch <= 8 {
 		t.Errorf("%+v", got)
 	}
 }

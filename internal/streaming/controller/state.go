@@ -25,7 +25,7 @@ type partition struct {
 	assignment registry.Assignment
 	state      cluster.PartitionState
 	known      bool
-	inquiry    *inquiry // set while all replicas that could lead are suspect; see uncleanstop.go
+	inquiry    *inquiry // set while all replicas that could lead are suspect; see inquiry.go
 	status     status
 }
 
@@ -70,7 +70,6 @@ type broker struct {
 	cluster.Broker
 	shuttingDown bool
 	suspected    bool
-	answered     bool                                // this controller, so its process has run in this term
 	offline      map[cluster.TopicPartition]struct{} // replicas whose log directory has failed
 }
 

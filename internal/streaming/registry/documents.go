@@ -70,9 +70,17 @@ type brokerDocument struct {
 	Version     int32             `json:"version"`
 	Timestamp   string            `json:"timestamp"`
 	Rack        *string           `json:"rack,omitempty"`
-	// Not in Kafka's document; see cluster.Broker.
-	UncleanStop *bool               `json:"unclean_stop,omitempty"`
-	Forgotten   cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
+	brokerExtension
+}
+
+// brokerExtension is what Kafka's document lacks; see cluster.Broker.
+type brokerExtension struct {
+	// UncleanStop marks a broker of understudy, whatever its value. It is written as true, so that the
+	// controllers of earlier versions compare the logs after every restart, too.
+	UncleanStop     *bool               `json:"unclean_stop,omitempty"`
+	FirstEpoch      cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
+	Forgotten       cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
+	ForgottenTopics []string            `json:"forgotten_topic_ids,omitempty"`
 }
 
 // EncodeBroker returns a broker's registration, in version 5.
@@ -95,10 +103,12 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 	if broker.Rack != "" {
 		doc.Rack = &broker.Rack
 	}
-	doc.Forgotten = broker.Forgotten
-	if broker.Stop != cluster.StopUntold {
-		unclean := broker.Stop == cluster.StopUnclean
-		doc.UncleanStop = &unclean
+	doc.FirstEpoch, doc.Forgotten = broker.FirstEpoch, broker.Forgotten
+	for _, id := range broker.ForgottenTopics {
+		doc.ForgottenTopics = append(doc.ForgottenTopics, id.String())
+	}
+	if broker.Ours {
+		doc.UncleanStop = &broker.Ours
 	}
 	return mustMarshal(doc)
 }
@@ -112,26 +122,26 @@ func formatEndpoint(endpoint cluster.Endpoint) string {
 func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 	broker := cluster.Broker{ID: id, Epoch: cluster.UnknownBrokerEpoch}
 	var doc struct {
-		Version     int32               `json:"version"`
-		Host        string              `json:"host"`
-		Port        int32               `json:"port"`
-		Endpoints   []string            `json:"endpoints"`
-		Rack        string              `json:"rack"`
-		ProtocolMap map[string]string   `json:"listener_security_protocol_map"`
-		UncleanStop *bool               `json:"unclean_stop"`
-		Forgotten   cluster.LeaderEpoch `json:"forgotten_leader_epochs"`
+		Version     int32             `json:"version"`
+		Host        string            `json:"host"`
+		Port        int32             `json:"port"`
+		Endpoints   []string          `json:"endpoints"`
+		Rack        string            `json:"rack"`
+		ProtocolMap map[string]string `json:"listener_security_protocol_map"`
+		brokerExtension
 	}
 	what := BrokerPath(id)
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return broker, malformed(what, data, err)
 	}
-	broker.Rack, broker.Forgotten = doc.Rack, doc.Forgotten
-	switch {
-	case doc.UncleanStop == nil:
-	case *doc.UncleanStop:
-		broker.Stop = cluster.StopUnclean
-	default:
-		broker.Stop = cluster.StopClean
+	broker.Rack, broker.Ours = doc.Rack, doc.UncleanStop != nil
+	broker.FirstEpoch, broker.Forgotten = doc.FirstEpoch, doc.Forgotten
+	for _, text := range doc.ForgottenTopics {
+		topic, err := cluster.ParseTopicID(text)
+		if err != nil {
+			return broker, malformed(what, data, err)
+		}
+		broker.ForgottenTopics = append(broker.ForgottenTopics, topic)
 	}
 	if doc.Version < 1 {
 		return broker, malformed(what, data, "no version")

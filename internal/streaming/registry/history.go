@@ -4,74 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"understudy/internal/streaming/cluster"
 )
 
 // A broker and its ensemble remember the same facts in two places. After the ensemble's data went
 // back in time, these functions find that out, and repair what has one right answer.
-
-// pathStamps has each broker's cluster.Stamp. Apache's servers and tools do not know it.
-const pathStamps = "/understudy/stops"
-
-func stampPath(id cluster.BrokerID) string { return pathStamps + "/" + strconv.Itoa(int(id)) }
-
-func decodeStamp(path string, data []byte) (cluster.Stamp, error) {
-	stamp, err := strconv.ParseInt(string(data), 10, 64)
-	if err != nil {
-		return cluster.NoStamp, malformed(path, data, err)
-	}
-	return cluster.Stamp(stamp), nil
-}
-
-// Stamp returns a broker's stamp, or NoStamp.
-func (r *Registry) Stamp(ctx context.Context, id cluster.BrokerID) (cluster.Stamp, error) {
-	result := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: stampPath(id)}})[0]
-	if errors.Is(result.Err, ErrNoNode) {
-		return cluster.NoStamp, nil
-	}
-	if result.Err != nil {
-		return cluster.NoStamp, fmt.Errorf("read %s: %w", stampPath(id), result.Err)
-	}
-	return decodeStamp(stampPath(id), result.Data)
-}
-
-// StampedBrokers returns the brokers that have a stamp: they have run understudy at some time.
-func (r *Registry) StampedBrokers(ctx context.Context) (ids []cluster.BrokerID, err error) {
-	listing := r.Execute(ctx, nil, []Op{{Kind: OpChildren, Path: pathStamps}})[0]
-	if listing.Err != nil && !errors.Is(listing.Err, ErrNoNode) {
-		return nil, fmt.Errorf("list %s: %w", pathStamps, listing.Err)
-	}
-	for _, name := range listing.Children {
-		if id, err := strconv.ParseInt(name, 10, 32); err == nil {
-			ids = append(ids, cluster.BrokerID(id))
-		}
-	}
-	return ids, nil
-}
-
-// RaiseStamp replaces a broker's stamp by what next makes of it, and returns that.
-func (r *Registry) RaiseStamp(ctx context.Context, id cluster.BrokerID, next func(found cluster.Stamp) (cluster.Stamp, error)) (stamp cluster.Stamp, err error) {
-	path := stampPath(id)
-	err = r.amend(ctx, path, func(data []byte) ([]byte, error) {
-		found, err := decodeStamp(path, data)
-		if err == nil {
-			stamp, err = next(found)
-		}
-		return fmt.Append(nil, stamp), err
-	})
-	if !errors.Is(err, ErrNoNode) {
-		return stamp, err
-	}
-	if stamp, err = next(cluster.NoStamp); err != nil {
-		return stamp, err
-	}
-	results := r.Execute(ctx, nil, []Op{
-		{Kind: OpCreate, Path: pathOwn}, {Kind: OpCreate, Path: pathStamps}, {Kind: OpCreate, Path: path, Data: fmt.Append(nil, stamp)},
-	})
-	return stamp, results[len(results)-1].Err
-}
 
 // RestoreTopicID writes a topic's id into its znode if that has lost it: tools of the time before
 // Kafka 2.8 replace the whole document.

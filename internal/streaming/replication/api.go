@@ -28,11 +28,9 @@ const (
 type Config struct {
 	Self cluster.BrokerID
 	// Epoch returns the czxid of the current registration, UnknownBrokerEpoch before it.
-	Epoch func() cluster.BrokerEpoch
-	// Forgotten returns cluster.Broker.Forgotten. It may be nil.
-	Forgotten func() cluster.LeaderEpoch
-	Logs      *commitlog.Manager
-	Metadata  *metadata.Cache
+	Epoch    func() cluster.BrokerEpoch
+	Logs     *commitlog.Manager
+	Metadata *metadata.Cache
 	// TopicConfig returns the effective configuration of a topic; it reads /config/topics/T.
 	// Several goroutines call it when partitions are hosted, and UpdateTopicConfig does. No
 	// request of a client waits for it.

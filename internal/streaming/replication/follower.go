@@ -3,7 +3,6 @@ package replication
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,32 +18,6 @@ import (
 // below.
 func positionOf(log *commitlog.Log, leaderEpoch cluster.LeaderEpoch) position {
 	return position{offset: log.EndOffset(), lastEpoch: log.LatestEpochUpTo(leaderEpoch), logStart: log.StartOffset()}
-}
-
-// reusedEpochs is what a replica knew at a start that found the ensemble older than the logs. A leader that
-// was elected before any broker had noticed that may have written other records in this log's epochs.
-type reusedEpochs struct {
-	forgotten cluster.LeaderEpoch // see cluster.Broker
-	committed cluster.Offset
-}
-
-// comparableUpTo returns how much of its log a new follower keeps. Usually that is all: the leader compares
-// epochs, and answers with the offset to truncate to. If epochs are missing or may have been used twice, it
-// keeps the records that are known to be committed. In the second case, it waits for an assignment that the
-// controller has made with that knowledge: before it, this log may be the furthest. The caller holds the
-// role lock.
-func (h *hosted) comparableUpTo(assignment *partition.Assignment, highWatermark cluster.Offset) cluster.Offset {
-	keep := h.log.EndOffset()
-	if h.log.LatestEpoch() == cluster.NoLeaderEpoch {
-		keep = highWatermark
-	}
-	if r := h.reused; r != nil && !assignment.LeaderEpoch.Behind(r.forgotten) {
-		if !slices.Contains(assignment.ISR, h.m.config.Self) {
-			keep = min(keep, max(r.committed, h.log.StartOffset()))
-		}
-		h.reused = nil
-	}
-	return keep
 }
 
 // hasForgotten reports whether a leader's log agrees with a follower's although the epoch cache does not
@@ -156,6 +129,9 @@ func (h *hosted) truncateFollower(state *fetchState, to cluster.Offset, fully bo
 	}
 	h.m.logger.Info("log truncated", "topic", h.tp.Topic, "partition", h.tp.Partition, "leaderEpoch", state.epoch,
 		"from", h.log.EndOffset(), "to", to, "highWatermark", highWatermark, "fully", fully)
+	if err := h.log.BeforeTruncation(to, highWatermark); err != nil {
+		return state.next, err
+	}
 	if fully {
 		err = h.log.TruncateFullyAndStartAt(to)
 	} else {

@@ -24,8 +24,6 @@ type hosted struct {
 	// Appends hold role shared, from the check of the replica's role until the batch is in the log.
 	// A change of role and a truncation hold it exclusively.
 	role sync.RWMutex
-	// reused is set after a restored ensemble, until comparableUpTo has used it. role guards it.
-	reused *reusedEpochs
 
 	// confirmedLoss is the last lost session (leadershipRight.losses) after which the controller
 	// has named this broker the leader again.

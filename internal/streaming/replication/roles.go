@@ -261,9 +261,6 @@ func (w *roleWork) hostNew(tp cluster.TopicPartition, id cluster.TopicID, isNew 
 	// The log's high watermark is the checkpointed one, limited to the log's range.
 	h := &hosted{m: m, tp: tp, log: log, minISR: int(read.config.MinInsyncReplicas), topicID: log.TopicID()}
 	h.replica = partition.New(&m.settings, log.HighWatermark(), log.ProvenOffset())
-	if m.config.Forgotten != nil && m.config.Forgotten() > 0 {
-		h.reused = &reusedEpochs{forgotten: m.config.Forgotten(), committed: log.HighWatermark()}
-	}
 	h.setDurableLocked(read.config.FlushMessages)
 	m.partitions.add(h)
 	return h, nil
@@ -303,7 +300,10 @@ func (w *roleWork) makeLeader(t *transition) {
 	if !accepted {
 		return
 	}
-	h.reused = nil
+	if !wasLeader && len(t.assignment.Replicas) == 1 && t.assignment.LeaderEpoch > 0 && h.log.LostTail() { // no controller has asked
+		m.logger.Warn("leading with a log that may lack committed records; the partition has no other replica",
+			"topic", h.tp.Topic, "partition", h.tp.Partition, "logEnd", end, "folder", h.log.Path())
+	}
 	// Epochs without a record belong into the cache, too: later leaders need them to find where
 	// logs diverge.
 	if err := h.log.AssignEpoch(t.assignment.LeaderEpoch, end); err != nil {
@@ -373,8 +373,10 @@ func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
 	if !accepted {
 		return followOrder{}, false
 	}
-	if keep := h.comparableUpTo(&t.assignment, highWatermark); keep < h.log.EndOffset() {
-		if err := h.log.TruncateTo(keep); err != nil {
+	// Usually the leader compares epochs, and answers with the offset to truncate to. A log without epochs
+	// keeps the records that are known to be committed.
+	if h.log.LatestEpoch() == cluster.NoLeaderEpoch && highWatermark < h.log.EndOffset() {
+		if err := h.log.TruncateTo(highWatermark); err != nil {
 			*t.code = refusal.Code(err)
 			return followOrder{}, false
 		}

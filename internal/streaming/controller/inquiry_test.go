@@ -10,16 +10,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
 
-// returned registers a broker that reports how it stopped.
-func (w *world) returned(id cluster.BrokerID, stop cluster.StopKind) {
-	broker := cluster.Broker{
-		ID: id, Stop: stop,
-		Endpoints: []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "h", Port: 9000 + int32(id)}},
-	}
-	w.create(registry.BrokerPath(id), registry.EncodeBroker(&broker, 0))
+// returned registers a new process of understudy.
+func (w *world) returned(id cluster.BrokerID) { w.registerOurs(cluster.Broker{ID: id}) }
+
+func (w *world) registerOurs(broker cluster.Broker) {
+	broker.Ours = true
+	broker.Endpoints = []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "h", Port: 9000 + int32(broker.ID)}}
+	w.create(registry.BrokerPath(broker.ID), registry.EncodeBroker(&broker, 0))
 }
 
 // tellLogEnds answers the requests for the log ends of "t"-0, and for where epochs began. It
@@ -82,11 +83,10 @@ func newStoppedWorld(t *testing.T, isr []cluster.BrokerID) *world {
 	return w
 }
 
-// All in-sync replicas of a partition have stopped, some of them uncleanly.
-func TestUncleanStops(t *testing.T) {
+// All in-sync replicas of a partition have restarted.
+func TestRestarts(t *testing.T) {
 	type ends = map[cluster.BrokerID]logEnd
 	type begins = map[cluster.BrokerID]epochBegin
-	type returns = map[cluster.BrokerID]cluster.StopKind
 	const none = cluster.NoBroker
 	at := func(epoch cluster.LeaderEpoch, offset cluster.Offset) logEnd {
 		return logEnd{epoch: epoch, offset: offset}
@@ -103,7 +103,9 @@ func TestUncleanStops(t *testing.T) {
 	tests := []struct {
 		name    string
 		isr     []cluster.BrokerID // when the last member stopped
-		back    returns
+		back    []cluster.BrokerID
+		apache  []cluster.BrokerID // are back, too
+		minISR  string
 		ends    ends
 		begins  begins
 		leader  cluster.BrokerID // elected immediately
@@ -111,72 +113,81 @@ func TestUncleanStops(t *testing.T) {
 		isrThen []cluster.BrokerID
 		unclean bool
 		stuck   bool
-		silent  bool // a registered ISR member does not answer
+		long    bool // the controller waits longer
 	}{
-		{name: "the last one in sync has stopped cleanly", isr: ids(1), back: returns{1: cluster.StopClean, 2: cluster.StopClean, 3: cluster.StopClean},
-			leader: 1, later: 1, isrThen: ids(1)},
-		{name: "Apache's does not say", isr: ids(1), back: returns{1: cluster.StopUntold}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "it is the furthest", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopClean},
+		{name: "no member is back", isr: ids(1), back: ids(2, 3), ends: ends{2: at(4, 80), 3: at(4, 80)}, leader: none, later: none},
+		{name: "Apache's is not asked", isr: ids(1), apache: ids(1), leader: 1, later: 1, isrThen: ids(1)},
+		{name: "it is the furthest", isr: ids(1), back: ids(1, 2, 3),
 			ends: ends{1: at(4, 90), 2: at(4, 80), 3: at(4, 70)}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "it is alone, and not known to lack anything", isr: ids(1), back: returns{1: cluster.StopUnclean},
-			ends: ends{1: at(4, 90)}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "it is alone, and has lost records", isr: ids(1), back: returns{1: cluster.StopUnclean},
+		{name: "it is alone, and not known to lack anything", isr: ids(1), back: ids(1),
+			ends: ends{1: at(4, 90)}, leader: none, later: 1, isrThen: ids(1)},
+		{name: "it is alone, and has lost records", isr: ids(1), back: ids(1),
 			ends: ends{1: short(4, 60)}, leader: none, later: none, stuck: true},
-		{name: "it is alone, has lost records, and that is accepted", isr: ids(1), back: returns{1: cluster.StopUnclean},
+		{name: "it is alone, has lost records, and that is accepted", isr: ids(1), back: ids(1),
 			ends: ends{1: short(4, 60)}, leader: none, later: 1, isrThen: ids(1), unclean: true},
-		{name: "it has lost records, and one of two others is there", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean},
+		{name: "it has lost records that it may have committed alone", isr: ids(1), back: ids(1, 2, 3),
+			ends: ends{1: short(-1, 0), 2: at(4, 80), 3: at(4, 80)}, leader: none, later: none, stuck: true},
+		{name: "it has lost records that it may have committed alone, and that is accepted", isr: ids(1), back: ids(1, 2, 3),
+			ends: ends{1: short(-1, 0), 2: at(4, 70), 3: at(4, 80)}, leader: 3, later: 3, isrThen: ids(3), unclean: true},
+		{name: "two have lost records that two had", isr: ids(1), back: ids(1, 2, 3), minISR: "2",
+			ends: ends{1: short(-1, 0), 2: short(4, 60), 3: at(4, 70)}, leader: none, later: none, stuck: true},
+		{name: "all are in sync, and have lost records", isr: ids(1, 2, 3), back: ids(1, 2, 3),
+			ends: ends{1: short(4, 50), 2: short(4, 60), 3: short(4, 55)}, leader: 2, later: 2, isrThen: ids(2)},
+		{name: "it is damaged, and the others have copies", isr: ids(1), back: ids(1, 2, 3),
+			ends: ends{1: damaged(4, 80, 60), 2: at(4, 70), 3: at(4, 70)}, leader: 1, later: 1, isrThen: ids(1)},
+		{name: "it has lost records, and one of two others is there", isr: ids(1), back: ids(1, 2),
 			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: none, stuck: true},
-		{name: "it has lost records, and all are there", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopClean},
+		{name: "it has lost records that two had, and all are there", isr: ids(1), back: ids(1, 2, 3), minISR: "2",
 			ends: ends{1: short(4, 60), 2: at(4, 80), 3: at(4, 80)}, leader: 2, later: 2, isrThen: ids(2, 3)},
-		{name: "one outside the isr goes further, and the third may go further still", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean},
-			ends: ends{1: at(4, 60), 2: at(4, 80)}, leader: none, later: none, stuck: true},
-		{name: "of equals the one without a loss", isr: ids(1, 2), back: returns{1: cluster.StopUnclean, 2: cluster.StopUnclean, 3: cluster.StopClean},
+		{name: "one outside the isr goes further, and the third may go further still", isr: ids(1), back: ids(1, 2),
+			ends: ends{1: at(4, 60), 2: at(4, 80)}, leader: none, later: 2, isrThen: ids(2), long: true},
+		{name: "of equals the one without a loss", isr: ids(1, 2), back: ids(1, 2, 3),
 			ends: ends{1: short(4, 80), 2: at(4, 80), 3: at(4, 70)}, leader: 2, later: 2, isrThen: ids(2)},
-		{name: "the furthest is damaged, and another has a copy", isr: ids(1, 2), back: returns{1: cluster.StopUnclean, 2: cluster.StopUnclean, 3: cluster.StopClean},
+		{name: "the furthest is damaged, and another has a copy", isr: ids(1, 2), back: ids(1, 2, 3),
 			ends: ends{1: damaged(4, 80, 60), 2: at(4, 70), 3: at(4, 50)}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "the furthest is damaged beyond all the others", isr: ids(1, 2), back: returns{1: cluster.StopUnclean, 2: cluster.StopUnclean, 3: cluster.StopClean},
+		{name: "the furthest is damaged beyond all the others", isr: ids(1, 2), back: ids(1, 2, 3),
 			ends: ends{1: damaged(4, 80, 75), 2: at(4, 70), 3: at(4, 50)}, leader: 2, later: 2, isrThen: ids(2)},
-		{name: "the furthest is damaged beyond all the others, none of them whole", isr: ids(1, 2), back: returns{1: cluster.StopUnclean, 2: cluster.StopUnclean, 3: cluster.StopClean},
+		{name: "the furthest is damaged beyond all the others, none of them whole", isr: ids(1, 2), back: ids(1, 2, 3),
 			ends: ends{1: damaged(4, 80, 75), 2: short(4, 70), 3: at(4, 50)}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "it alone is in sync, and damaged, though it does not say that it has lost anything", isr: ids(1), back: returns{1: cluster.StopUnclean},
-			ends: ends{1: {epoch: 4, offset: 80, damagedTo: 75}}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "a longer log of an earlier epoch is not further", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopClean},
+		{name: "it alone is in sync, and damaged, though it does not say that it has lost anything", isr: ids(1), back: ids(1),
+			ends: ends{1: {epoch: 4, offset: 80, damagedTo: 75}}, leader: none, later: 1, isrThen: ids(1)},
+		{name: "a longer log of an earlier epoch is not further", isr: ids(1), back: ids(1, 2, 3),
 			ends: ends{1: at(5, 60), 2: at(4, 80), 3: at(4, 90)}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "all lost power, all are back", isr: ids(1, 2, 3), back: returns{1: cluster.StopUnclean, 2: cluster.StopUnclean, 3: cluster.StopUnclean},
+		{name: "all lost power, all are back", isr: ids(1, 2, 3), back: ids(1, 2, 3),
 			ends: ends{1: at(4, 60), 2: at(4, 80), 3: at(4, 70)}, leader: 2, later: 2, isrThen: ids(2)},
-		{name: "all lost power, one is missing", isr: ids(1, 2, 3), back: returns{1: cluster.StopUnclean, 2: cluster.StopUnclean},
+		{name: "all lost power, one is missing", isr: ids(1, 2, 3), back: ids(1, 2),
 			ends: ends{1: at(4, 80), 2: at(4, 80)}, leader: none, later: 1, isrThen: ids(1, 2)},
-		{name: "one of two has stopped cleanly", isr: ids(1, 2), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean},
+		{name: "one of two is Apache's", isr: ids(1, 2), back: ids(1), apache: ids(2),
 			leader: 2, later: 2, isrThen: ids(2)},
-		{name: "one does not answer", isr: ids(1, 2), back: returns{1: cluster.StopUnclean, 2: cluster.StopUnclean},
-			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1), silent: true},
-		{name: "one outside the isr does not answer", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean},
+		{name: "one does not answer", isr: ids(1, 2), back: ids(1, 2),
+			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1), long: true},
+		{name: "one outside the isr does not answer", isr: ids(1), back: ids(1, 2),
 			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1)},
-		{name: "it has lost records, and one does not answer", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopClean},
+		{name: "it has lost records, and one does not answer", isr: ids(1), back: ids(1, 2, 3),
 			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: none, stuck: true},
 
 		// A leader committed records of earlier leaders, and appended none of its own.
-		{name: "a leader in between has records that no other log has", isr: ids(3), back: returns{1: cluster.StopClean, 2: cluster.StopClean, 3: cluster.StopUnclean},
+		{name: "a leader in between has records that no other log has", isr: ids(3), back: ids(1, 2, 3),
 			ends: ends{1: at(0, 70), 2: at(1, 90), 3: at(0, 86)}, begins: begins{3: began(2, 0, 86)}, leader: 3, later: 3, isrThen: ids(3)},
-		{name: "a leader between, and the third is missing", isr: ids(3), back: returns{2: cluster.StopClean, 3: cluster.StopUnclean},
-			ends: ends{2: at(1, 90), 3: at(0, 86)}, begins: begins{3: began(2, 0, 86)}, leader: 3, later: 3, isrThen: ids(3)},
-		{name: "a leader between, and nothing was noted: it may have been the last", isr: ids(3), back: returns{1: cluster.StopClean, 2: cluster.StopClean, 3: cluster.StopUnclean},
+		{name: "a leader between, and the third is missing", isr: ids(3), back: ids(2, 3),
+			ends: ends{2: at(1, 90), 3: at(0, 86)}, begins: begins{3: began(2, 0, 86)}, leader: none, later: 3, isrThen: ids(3)},
+		{name: "a leader between, and nothing was noted: it may have been the last", isr: ids(3), back: ids(1, 2, 3),
 			ends: ends{1: at(0, 70), 2: at(1, 90), 3: at(0, 86)}, leader: 2, later: 2, isrThen: ids(2)},
-		{name: "a leader between noted its epoch, too", isr: ids(3), back: returns{1: cluster.StopClean, 2: cluster.StopClean, 3: cluster.StopUnclean},
+		{name: "a leader between noted its epoch, too", isr: ids(3), back: ids(1, 2, 3),
 			ends: ends{1: at(0, 70), 2: at(1, 90), 3: at(0, 86)}, begins: begins{2: began(1, 0, 83), 3: began(2, 0, 86)}, leader: 3, later: 3, isrThen: ids(3)},
-		{name: "a follower that has what its leader began with stays in sync", isr: ids(3, 1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopUnclean},
+		{name: "a follower that has what its leader began with stays in sync", isr: ids(3, 1), back: ids(1, 2, 3),
 			ends: ends{1: at(0, 86), 2: at(1, 90), 3: at(0, 86)}, begins: begins{3: began(2, 0, 86)}, leader: 1, later: 1, isrThen: ids(1, 3)},
-		{name: "its leader has lost what it began with", isr: ids(3, 1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopUnclean},
+		{name: "its leader has lost what it began with", isr: ids(3, 1), back: ids(1, 2, 3),
 			ends: ends{1: at(0, 86), 2: at(1, 90), 3: at(0, 50)}, begins: begins{3: began(2, 0, 86)}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "a follower has the leader's own records, another one old ones", isr: ids(3, 1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopUnclean},
+		{name: "a follower has the leader's own records, another one old ones", isr: ids(3, 1), back: ids(1, 2, 3),
 			ends: ends{1: at(2, 87), 2: at(0, 90), 3: at(0, 50)}, begins: begins{3: began(2, 0, 86)}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "one outside has noted a newer epoch, and no more records", isr: ids(1), back: returns{1: cluster.StopUnclean, 3: cluster.StopClean},
-			ends: ends{1: at(4, 86), 3: at(4, 86)}, begins: begins{3: began(4, 3, 80)}, leader: 1, later: 1, isrThen: ids(1, 3)},
-		{name: "one outside has noted a newer epoch, and fewer records", isr: ids(1), back: returns{1: cluster.StopUnclean, 3: cluster.StopClean},
-			ends: ends{1: at(3, 88), 3: at(3, 86)}, begins: begins{3: began(4, 3, 86)}, leader: 1, later: 1, isrThen: ids(1)},
-		{name: "one outside has noted a newer epoch, and the others have lost what it began with", isr: ids(1), back: returns{1: cluster.StopUnclean, 3: cluster.StopClean},
-			ends: ends{1: at(3, 70), 3: at(3, 86)}, begins: begins{3: began(4, 3, 86)}, leader: none, later: none, stuck: true},
-		{name: "a note of an epoch that there has not been", isr: ids(1), back: returns{1: cluster.StopUnclean, 2: cluster.StopClean, 3: cluster.StopClean},
+		{name: "one outside has noted a newer epoch, and no more records", isr: ids(1), back: ids(1, 3),
+			ends: ends{1: at(4, 86), 3: at(4, 86)}, begins: begins{3: began(4, 3, 80)}, leader: none, later: 1, isrThen: ids(1, 3)},
+		{name: "one outside has noted a newer epoch, and fewer records", isr: ids(1), back: ids(1, 3),
+			ends: ends{1: at(3, 88), 3: at(3, 86)}, begins: begins{3: began(4, 3, 86)}, leader: none, later: 1, isrThen: ids(1)},
+		{name: "one outside has noted a newer epoch, and the others have lost what it began with", isr: ids(1), back: ids(1, 3),
+			ends: ends{1: at(3, 70), 3: at(3, 86)}, begins: begins{3: began(4, 3, 86)}, leader: none, later: 3, isrThen: ids(3), long: true},
+		{name: "a note of an epoch that there has not been", isr: ids(1), back: ids(1, 2, 3),
 			ends: ends{1: at(4, 90), 2: at(4, 80), 3: at(3, 70)}, begins: begins{3: began(9, 3, 70)}, leader: 1, later: 1, isrThen: ids(1)},
 	}
 	for _, test := range tests {
@@ -190,19 +201,26 @@ func TestUncleanStops(t *testing.T) {
 				if test.unclean {
 					w.create(registry.TopicConfigPath("t"), []byte(`{"version":1,"config":{"`+uncleanKey+`":"true"}}`))
 				}
-				if failover { // they stopped and returned while there was no controller
-					for id, stop := range test.back {
-						w.returned(id, stop)
+				if test.minISR != "" {
+					w.create(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{minISRKey: test.minISR}))
+				}
+				comeBack := func() {
+					for _, id := range test.back {
+						w.returned(id)
 					}
+					for _, id := range test.apache {
+						w.register(id)
+					}
+				}
+				if failover { // they stopped and returned while there was no controller
+					comeBack()
 					w.electedCore(9)
 				} else {
 					w.electedCore(9)
 					if got := w.state("t", 0); got.Leader != none && !test.unclean {
 						t.Fatalf("%d leads from its grave", got.Leader)
 					}
-					for id, stop := range test.back {
-						w.returned(id, stop)
-					}
+					comeBack()
 					w.step(brokersChanged{})
 				}
 				for asked := []cluster.BrokerID{0}; len(asked) > 0; {
@@ -222,10 +240,12 @@ func TestUncleanStops(t *testing.T) {
 				w.step(alwaysPreferred())
 				w.step(rebalanceTicked{})
 				check("preferred elections", test.leader)
-				w.waitForAnswers(defaultUncleanStopPatience + time.Second)
-				if test.silent {
-					check("while the member may still answer", none)
-					w.waitForAnswers(longPatience * defaultUncleanStopPatience)
+				w.waitForAnswers(defaultReplicaWait + time.Second)
+				if test.long {
+					check("after the usual wait", none)
+				}
+				if test.long || test.later == none {
+					w.waitForAnswers(longWait * defaultReplicaWait)
 				}
 				check("later", test.later)
 				if stuck := strings.Contains(strings.Join(w.logs, ";"), "no leader: committed records are missing"); stuck != test.stuck {
@@ -237,12 +257,12 @@ func TestUncleanStops(t *testing.T) {
 }
 
 // The first member to return knows that it has lost records. The others return much later, one after the other.
-func TestUncleanStopsWithLateReturns(t *testing.T) {
+func TestRestartsWithLateReturns(t *testing.T) {
 	w := newStoppedWorld(t, ids(1, 2, 3))
 	w.electedCore(9)
 	ends := map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 60, lost: true}, 2: {epoch: 4, offset: 70}, 3: {epoch: 4, offset: 80}}
-	for i, wait := range []time.Duration{time.Hour, defaultUncleanStopPatience / 2, 0} {
-		w.returned(cluster.BrokerID(i+1), cluster.StopUnclean)
+	for i, wait := range []time.Duration{time.Hour, defaultReplicaWait / 2, 0} {
+		w.returned(cluster.BrokerID(i + 1))
 		w.step(brokersChanged{})
 		w.tellLogEnds(ends, nil)
 		w.waitForAnswers(wait)
@@ -256,7 +276,7 @@ func alwaysPreferred() Event { return electLeaders{kmsg.NewPtrElectLeadersReques
 
 // Answers of an earlier incarnation do not count. A new controller continues to wait for the
 // partition.
-func TestUncleanStopsAcrossIncarnations(t *testing.T) {
+func TestRestartsAcrossIncarnations(t *testing.T) {
 	w := newWorld(t)
 	w.register(9)
 	for id := cluster.BrokerID(1); id <= 3; id++ {
@@ -268,7 +288,7 @@ func TestUncleanStopsAcrossIncarnations(t *testing.T) {
 		w.unregister(id)
 	}
 	w.step(brokersChanged{})
-	w.returned(1, cluster.StopUnclean)
+	w.returned(1)
 	w.step(brokersChanged{})
 	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 1, offset: 10}}, nil)
 	w.electedCore(9)
@@ -277,9 +297,9 @@ func TestUncleanStopsAcrossIncarnations(t *testing.T) {
 	}
 	w.sends = nil
 	w.unregister(1)
-	w.returned(1, cluster.StopUnclean)
-	w.returned(2, cluster.StopUnclean)
-	w.returned(3, cluster.StopUnclean)
+	w.returned(1)
+	w.returned(2)
+	w.returned(3)
 	w.step(brokersChanged{})
 	asked := w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 1, offset: 5}, 2: {epoch: 1, offset: 7}, 3: {epoch: 1, offset: 6}}, nil)
 	if !slices.Equal(asked, ids(1, 2, 3)) {
@@ -297,7 +317,7 @@ func TestUncleanStopsAcrossIncarnations(t *testing.T) {
 // A write that adds a broker to the ISR takes effect late. Its controller has died since then, and
 // the broker has stopped uncleanly and returned. The state says which registrations its controller
 // knew.
-func TestUncleanStopBeforeALateWrite(t *testing.T) {
+func TestRestartBeforeALateWrite(t *testing.T) {
 	w := newWorld(t)
 	for _, id := range ids(9, 1, 2) {
 		w.register(id)
@@ -309,10 +329,10 @@ func TestUncleanStopBeforeALateWrite(t *testing.T) {
 		t.Fatalf("%+v", state)
 	}
 	w.unregister(2)
-	w.returned(2, cluster.StopUnclean)
+	w.returned(2)
 	w.set(registry.StatePath(cluster.TopicPartition{Topic: "t"}), registry.EncodePartitionState(&state), registry.AnyVersion)
 	w.unregister(1)
-	w.returned(1, cluster.StopUnclean)
+	w.returned(1)
 	w.sends = nil
 	w.electedCore(9)
 	if got := w.state("t", 0); got.Leader == 2 {
@@ -324,10 +344,10 @@ func TestUncleanStopBeforeALateWrite(t *testing.T) {
 	}
 }
 
-// TestUncleanStopBeforeTheLeadersSessionEnds: the controller that led the partition dies while a
+// TestRestartBeforeTheLeadersSessionEnds: the controller that led the partition dies while a
 // follower is back from a power loss. Its successor finds the dead controller's registration, which
 // ends later.
-func TestUncleanStopBeforeTheLeadersSessionEnds(t *testing.T) {
+func TestRestartBeforeTheLeadersSessionEnds(t *testing.T) {
 	w := newWorld(t)
 	for _, id := range ids(9, 1, 2) {
 		w.register(id)
@@ -335,7 +355,7 @@ func TestUncleanStopBeforeTheLeadersSessionEnds(t *testing.T) {
 	w.addTopic("t", ids(1, 2))
 	w.electedCore(1)
 	w.unregister(2)
-	w.returned(2, cluster.StopUnclean)
+	w.returned(2)
 	w.startCore(9, elected{deposed: w.epochOf(1)})
 	w.unregister(1)
 	w.sends = nil
@@ -344,10 +364,82 @@ func TestUncleanStopBeforeTheLeadersSessionEnds(t *testing.T) {
 		t.Fatalf("broker %d leads, and may have lost what it had", got.Leader)
 	}
 	w.tellLogEnds(map[cluster.BrokerID]logEnd{2: {offset: 10, lost: true}}, nil)
-	w.returned(1, cluster.StopUnclean)
+	w.returned(1)
 	w.step(brokersChanged{})
 	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 20}, 2: {offset: 10, lost: true}}, nil)
 	if got := w.state("t", 0); got.Leader != 1 || !slices.Equal(got.ISR, ids(1)) {
 		t.Errorf("leader %d, isr %v", got.Leader, got.ISR)
+	}
+}
+
+// The sessions of all brokers end. Only broker 1 registers again, at once or after the partition has lost its leader.
+func TestNewSessionIsNoRestart(t *testing.T) {
+	for _, test := range []struct {
+		name               string
+		leaderless, unseen bool
+	}{
+		{name: "found by a new controller"},
+		{name: "without a leader", leaderless: true},
+		{name: "but a process that has started since is one", leaderless: true, unseen: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			w := newWorld(t)
+			for _, id := range ids(9, 1, 2, 3) {
+				w.returned(id)
+			}
+			w.addTopic("t", ids(2, 1, 3))
+			w.electedCore(9)
+			first := w.epochOf(1)
+			for _, id := range ids(1, 2, 3) {
+				w.unregister(id)
+			}
+			if test.unseen { // the controller misses its first registration, and knows a later one
+				w.returned(1)
+				first = w.epochOf(1)
+				w.unregister(1)
+				w.returned(8)
+			}
+			if test.leaderless {
+				w.electedCore(9)
+			}
+			w.registerOurs(cluster.Broker{ID: 1, FirstEpoch: first})
+			w.electedCore(9)
+			if got := w.state("t", 0); (got.Leader == 1) == test.unseen {
+				t.Errorf("%+v", got)
+			}
+		})
+	}
+}
+
+// The same state of a backup is used twice, with a replica missing that has records of the first time.
+func TestEpochsDifferIfAReplicaIsMissing(t *testing.T) {
+	var epochs []cluster.LeaderEpoch
+	for _, later := range []time.Duration{0, 1234 * time.Millisecond} {
+		w := newStoppedWorld(t, ids(1))
+		w.now = w.now.Add(later)
+		w.returned(1)
+		w.electedCore(9)
+		w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 7000, offset: 10}}, nil)
+		w.waitForAnswers(defaultReplicaWait)
+		epochs = append(epochs, w.state("t", 0).LeaderEpoch)
+	}
+	if epochs[0] == epochs[1] || slices.Min(epochs) < 7000+cluster.EpochReserve {
+		t.Errorf("leader epochs %v", epochs)
+	}
+}
+
+// The last replica in sync has an empty disk. An operator accepts the loss, and gets the furthest log.
+func TestOperatorAcceptsALoss(t *testing.T) {
+	w := newStoppedWorld(t, ids(1))
+	for _, id := range ids(1, 2, 3) {
+		w.returned(id)
+	}
+	w.electedCore(9)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: -1, lost: true}, 2: {epoch: 4, offset: 70}, 3: {epoch: 4, offset: 80}}, nil)
+	request := kmsg.NewPtrElectLeadersRequest()
+	request.Version, request.ElectionType = 1, electionUnclean
+	w.step(electLeaders{request})
+	if got := w.core.Elections(); len(got) != 1 || got[0].To != 3 || got[0].Rule != journal.Incomplete {
+		t.Errorf("%+v", got)
 	}
 }

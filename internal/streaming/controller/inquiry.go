@@ -12,22 +12,16 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// The same holds for brokers whose logs and ensemble are not of the same time, because one of them was
-// restored from a backup: the ISR that the ensemble knows says little about the logs. Such a broker
-// registers as after an unclean stop.
+// A new process of a broker may lack records that the last one had: the machine has lost power, or the
+// disk was replaced or restored. And after a restore of the ensemble, the ISR is that of the backup. If
+// another in-sync replica has kept running, that one leads. Otherwise Kafka's ZooKeeper mode elects the
+// in-sync replica that returns first, however short its log is, and the others truncate to match it.
 //
-// A broker that stopped uncleanly may have lost the ends of its logs: the records that were not
-// synced when its machine lost power. If another in-sync replica stayed alive, that one leads, and
-// the returned broker copies the missing records. But the last in-sync replica may stop uncleanly,
-// or all of them may stop at the same time. Then Kafka's ZooKeeper mode elects the in-sync replica
-// that returns first, however short its log is. The others truncate their logs to match it. So
-// records are lost although other disks still have them.
-//
-// Here, an ISR member that returns from an unclean stop is suspect until a leader has been elected.
-// If only suspects could lead, the controller asks every replica where its log ends, and elects the
-// furthest log. That log has every committed record that any of the asked logs has, so its replica
-// need not be in the ISR. The new ISR is the replicas whose logs end in the same place. The others
-// rejoin it by copying.
+// This controller does not try to detect such accidents. An ISR member that has restarted is suspect until
+// a leader has been elected. If only suspects could lead, the controller asks every replica where its log
+// ends, and elects the furthest log, in a leader epoch well above all answers. That log has every
+// committed record that any of the asked logs has, so its replica need not be in the ISR. The new ISR is
+// the replicas whose logs end in the same place. The others rejoin it by copying.
 //
 // # The furthest log
 //
@@ -57,21 +51,21 @@ import (
 // leader began with, and the longer they are, the more of its records. If there are none, then
 // everything committed is what the leader began with, and all these logs have it.
 //
-// # How long to wait for missing replicas
+// # Missing replicas, and lost records
 //
-//   - As long as a suspect ISR member may have all committed records, the controller waits only for
-//     the other ISR members, and not longer than Settings.UncleanStopPatience. Most unclean stops
-//     are killed processes, which lose nothing, and the missing member may never return. The wait
-//     begins again with each member that returns.
-//   - It waits longer (longPatience) for a member that is registered and has not answered. A broker
-//     answers only after it has read the topic's configuration and opened its partitions.
-//   - If every ISR member that has returned knows that its log lacks committed records (commitlog's
-//     LostTail; the answer is OFFSET_NOT_AVAILABLE), or if a log outside the ISR goes further, the
-//     controller waits for all assigned replicas, without a limit. An operator can accept the loss
-//     with an unclean election (unclean.leader.election.enable, or kafka-leader-election).
+//   - Nothing is elected before a member of the ISR has answered.
+//   - The controller waits for missing replicas for Settings.ReplicaWait. Most restarts lose nothing, and
+//     the missing replica may never return. The wait begins again with each replica that returns.
+//   - It waits longer (longWait) for an ISR member that is registered and has not answered: a broker
+//     answers only after it has opened its partitions. It also waits longer if the ISR seems outdated,
+//     because a log outside it goes further or a broker knows later epochs than the ensemble.
+//   - If every ISR member that has answered knows that its log lacks committed records (commitlog's
+//     LostTail; the answer is OFFSET_NOT_AVAILABLE), it waits for all replicas, without a limit. Even
+//     then, one outside the ISR is only elected if it must have all committed records (survives).
+//     Otherwise an operator has to accept the loss with an unclean election.
 //
 // The idea is from KIP-966. Its eligible leader replicas have no place in Kafka's znodes. Apache's
-// brokers do not report how they stopped. They are elected as in Kafka, and are not asked.
+// brokers cannot say where their logs end. They are elected as in Kafka, and are not asked.
 
 // inquiries asks where logs end if only suspects could lead a partition, and elects the furthest
 // log.
@@ -80,13 +74,13 @@ type inquiries struct {
 	states        *stateWriter
 	elections     *elections
 	reassignments *reassignments
-	patience      time.Duration // Settings.UncleanStopPatience
+	wait          time.Duration // Settings.ReplicaWait
 }
 
 // inquiry has the controller's knowledge about the logs of a partition without a leader.
 type inquiry struct {
 	since    time.Time          // when the inquiry began, or when returned last grew
-	returned []cluster.BrokerID // the ISR members that have been asked
+	returned []cluster.BrokerID // the replicas that have been asked
 	ends     map[cluster.BrokerID]logEnd
 	// begins has the replicas' notes: where an epoch began that the replica led. A note stays true,
 	// but each incarnation is asked, because an earlier one may not have made it yet.
@@ -96,7 +90,12 @@ type inquiry struct {
 	// hold, and without a leader their logs stay empty if they are added again.
 	deleted []cluster.BrokerID
 	logged  bool // logStuck has logged why there is no leader
+	// vouched is set if, according to the last assessment, the furthest log has all committed records.
+	vouched bool
 }
+
+// incomplete reports whether the elected log lacks committed records, or may lack some.
+func (q *inquiry) incomplete(leader cluster.BrokerID) bool { return !q.vouched || q.ends[leader].lost }
 
 // logEnd is where a replica's log ends, according to one incarnation of its broker.
 type logEnd struct {
@@ -180,7 +179,7 @@ func (q *inquiries) ask() {
 			if b := q.brokers[id]; q.canBeAsked(p, id) && !p.inquiry.knows(b) && p.inquiry.asked[id] != b.Epoch {
 				p.inquiry.asked[id] = b.Epoch
 				questions[id] = append(questions[id], p)
-				if slices.Contains(p.state.ISR, id) && !slices.Contains(p.inquiry.returned, id) {
+				if !slices.Contains(p.inquiry.returned, id) {
 					p.inquiry.since, p.inquiry.returned = q.now, append(p.inquiry.returned, id)
 				}
 			}
@@ -199,16 +198,14 @@ func (q *inquiries) ask() {
 	q.effects.WakeAfter = inquiryInterval
 }
 
-// defaultUncleanStopPatience is roughly the time between the starts of brokers that stopped
-// together.
-const defaultUncleanStopPatience = 10 * time.Second
+// defaultReplicaWait is roughly the time between the starts of brokers that stopped together.
+const defaultReplicaWait = 10 * time.Second
 
-// longPatience is how many times as long the controller waits for a registered ISR member. It also waits
-// that long if the ensemble has forgotten which replicas were in sync: any of them may have the furthest log.
-const longPatience = 6
+// longWait is a multiple of Settings.ReplicaWait.
+const longWait = 6
 
 // inquiryInterval is how often the controller looks again at partitions that wait for replicas.
-// Their patience may have ended, and brokers may have an answer by now.
+// Their wait may have ended, and brokers may have an answer by now.
 const inquiryInterval = 500 * time.Millisecond
 
 func (q *inquiry) knows(b *broker) bool {
@@ -310,54 +307,64 @@ func (q *inquiries) onTick() {
 type verdict uint8
 
 const (
-	waitOn    verdict = iota // wait for answers or replicas
-	ifUnclean                // elect it if the topic allows unclean election
+	waitOn     verdict = iota // wait for answers or replicas
+	ifUnclean                 // elect the furthest log if the topic allows unclean election
+	ifSurvives                // the same, or if enough replicas have kept their records
 	elect
 )
 
 // assess decides whether the partition's furthest log can be elected. candidates are the replicas
 // that have answered, the furthest log first. Equal logs are in the order of the assignment.
 func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdict) {
-	var whole, absent, absentISR, silent, silentISR bool
+	var whole, absent, silentISR bool
 	for _, id := range p.assignment.Replicas {
 		member := slices.Contains(p.state.ISR, id)
 		switch b := q.brokers[id]; {
 		case b == nil || !q.online(p.tp)(id):
 			absent = true
-			absentISR = absentISR || member
-		case b.Stop == cluster.StopUntold: // Apache's broker, outside the ISR: it is not asked
+		case !b.Ours: // Apache's broker, outside the ISR: it is not asked
 		case slices.Contains(p.inquiry.deleted, id):
 		case !p.inquiry.knows(b): // no answer yet, or none possible: the broker does not host the replica
-			absent, silent = true, true
-			absentISR, silentISR = absentISR || member, silentISR || member
+			absent, silentISR = true, silentISR || member
 		default:
 			candidates = append(candidates, id)
 			whole = whole || member && !p.inquiry.ends[id].lost
 		}
 	}
-	slices.SortStableFunc(candidates, func(a, b cluster.BrokerID) int {
-		return p.inquiry.preferred(a, b)
-	})
-	candidates = p.withoutUnrepairable(candidates)
-	if whole { // a log outside the ISR that goes further shows that the logs in the ISR lack records
-		whole = slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool {
-			return slices.Contains(p.state.ISR, id) && p.inquiry.preferred(id, candidates[0]) == 0
-		})
-	}
-	patience := q.patience
-	if silentISR || q.isUnproven(p) {
-		patience *= longPatience
-	}
-	patient := q.now.Sub(p.inquiry.since) < patience
-	switch {
-	case len(candidates) == 0, silent && patient:
+	if len(candidates) == 0 {
 		return nil, waitOn
-	case !absent, whole && !absentISR, whole && !patient:
+	}
+	slices.SortStableFunc(candidates, p.inquiry.preferred)
+	candidates = p.withoutUnrepairable(candidates)
+	furthestInSync := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool {
+		return slices.Contains(p.state.ISR, id) && p.inquiry.preferred(id, candidates[0]) == 0
+	})
+	wait := q.wait
+	if silentISR || !furthestInSync || q.forgotten() > 0 {
+		wait *= longWait
+	}
+	switch {
+	case absent && q.now.Sub(p.inquiry.since) < wait:
+		return candidates, waitOn
+	case whole:
 		return candidates, elect
-	case !patient:
+	case absent:
 		return candidates, ifUnclean
 	}
-	return candidates, waitOn
+	return candidates, ifSurvives
+}
+
+// survives reports whether the furthest log has all committed records, although no member of the ISR is
+// whole and all replicas have answered. The high watermark only moves while the ISR has minISR members. So
+// that many logs had each record, and it survives if fewer have lost their ends. Damaged batches are no
+// lost end: they are repaired from the other logs.
+func (p *partition) survives(minISR int) bool {
+	short := filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
+		end, answered := p.inquiry.ends[id]
+		return !answered || slices.Contains(p.inquiry.deleted, id) || end.lost && end.damagedTo <= 0
+	})
+	kept := func(id cluster.BrokerID) bool { return p.has(id) && !slices.Contains(short, id) }
+	return slices.ContainsFunc(p.state.ISR, kept) || len(short) < min(minISR, len(p.assignment.Replicas))
 }
 
 // withoutUnrepairable leaves out damaged logs if no other log goes beyond the damage, and if an ISR
@@ -380,21 +387,26 @@ func (p *partition) withoutUnrepairable(candidates []cluster.BrokerID) []cluster
 
 // electFurthest elects the furthest logs of the partitions where assess allows it.
 func (q *inquiries) electFurthest(parts []*partition, done func()) {
-	var ready, unclean []*partition
+	var ready, doubtful []*partition
+	verdicts := map[*partition]verdict{}
 	for _, p := range parts {
 		if p.inquiry == nil || !q.onlySuspects(p) {
 			continue
 		}
-		switch _, v := q.assess(p); v {
-		case elect:
+		_, v := q.assess(p)
+		verdicts[p], p.inquiry.vouched = v, v == elect
+		if v == elect {
 			ready = append(ready, p)
-		case ifUnclean:
-			unclean = append(unclean, p)
+		} else if v != waitOn {
+			doubtful = append(doubtful, p)
 		}
 	}
-	q.elections.readUnclean(topicsOf(unclean), func(allowed map[*topic]bool) {
-		for _, p := range unclean {
-			if allowed[p.topic] {
+	q.elections.readRules(topicsOf(doubtful), func(rules map[*topic]topicRules) {
+		for _, p := range doubtful {
+			allAnswered := verdicts[p] == ifSurvives
+			p.inquiry.vouched = allAnswered && p.survives(rules[p.topic].minISR)
+			// If all replicas are in sync, none is behind, and none is left for an operator to wait for.
+			if p.inquiry.vouched || rules[p.topic].unclean || allAnswered && len(p.state.ISR) == len(p.assignment.Replicas) {
 				ready = append(ready, p)
 			} else {
 				q.logStuck(p)
@@ -412,7 +424,7 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 				q.logFurthest(o)
 				o.p.inquiry = nil
 			}
-			q.elections.adjusted(o, "furthest log after unclean stops")
+			q.elections.adjusted(o, "furthest log")
 		}, func() {
 			// A reassignment may have waited for members of the new ISR. Replicas that join the ISR
 			// later would complete it, but there may be none.
@@ -429,13 +441,30 @@ func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool
 	}
 	next = p.state
 	next.Leader = candidates[0]
-	for _, end := range p.inquiry.ends { // all are higher only if the ensemble has forgotten them
-		next.LeaderEpoch = max(next.LeaderEpoch, end.epoch)
-	}
-	next.LeaderEpoch++
+	next.LeaderEpoch = q.nextEpoch(p, len(candidates) < len(p.assignment.Replicas))
 	next.Recovery = cluster.Recovered
 	next.ISR = filter(candidates, func(id cluster.BrokerID) bool { return p.inquiry.preferred(id, next.Leader) == 0 })
 	return next, true
+}
+
+// nextEpoch returns a leader epoch well above the state's and all answers. If the ensemble has forgotten
+// epochs, a client or a missing replica may know later ones. That replica may even have records of the epoch
+// that this same calculation gave before the restore, and logs with different records would look the same.
+// So the clock varies the distance.
+func (q *inquiries) nextEpoch(p *partition, missing bool) cluster.LeaderEpoch {
+	epoch := p.state.LeaderEpoch
+	for _, end := range p.inquiry.ends {
+		if end.epoch.Plausible() {
+			epoch = max(epoch, end.epoch)
+		}
+	}
+	switch {
+	case !epoch.Plausible(): // there is no room left for gaps
+		return epoch + 1
+	case missing:
+		return epoch + cluster.EpochReserve + cluster.LeaderEpoch(q.now.UnixMilli()%(10*cluster.EpochReserve))
+	}
+	return epoch + cluster.EpochReserve
 }
 
 // logStuck logs once why a partition has no leader.
@@ -445,7 +474,8 @@ func (q *inquiries) logStuck(p *partition) {
 	}
 	p.inquiry.logged = true
 	q.log(slog.LevelError, "no leader: committed records are missing from every in-sync replica that is back; "+
-		"start the other replicas' brokers, or accept the loss with unclean.leader.election.enable or kafka-leader-election --election-type unclean",
+		"return its disk, start the absent brokers, or accept the loss "+
+		"with unclean.leader.election.enable or kafka-leader-election --election-type unclean",
 		"topic", p.tp.Topic, "partition", p.tp.Partition, "replicas", p.assignment.Replicas, "isr", p.state.ISR,
 		"absent", filter(p.assignment.Replicas, func(id cluster.BrokerID) bool { return !q.online(p.tp)(id) }))
 }
@@ -453,9 +483,9 @@ func (q *inquiries) logStuck(p *partition) {
 func (q *inquiries) logFurthest(o outcome) {
 	p := o.p
 	end := p.inquiry.ends[p.state.Leader]
-	level, message := slog.LevelInfo, "elected the furthest log after unclean stops"
-	if end.lost {
-		level, message = slog.LevelError, "elected the furthest log after unclean stops, though committed records are missing from it"
+	level, message := slog.LevelInfo, "elected the furthest log"
+	if p.inquiry.incomplete(p.state.Leader) {
+		level, message = slog.LevelError, "elected the furthest log, though committed records may be missing from it"
 	}
 	q.log(level, message, "topic", p.tp.Topic, "partition", p.tp.Partition, "leader", p.state.Leader,
 		"effectiveEpoch", p.inquiry.effectiveEpoch(end), "lastEpoch", end.epoch, "logEnd", end.offset, "isrBefore", o.before.ISR, "asked", len(p.inquiry.ends))

@@ -1,0 +1,258 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/registry"
+)
+
+// crashAll ends all servers so that no election follows.
+func (c *pastCluster) crashAll() {
+	c.stopEnsemble()
+	for id := range c.brokers {
+		c.crash(id)
+	}
+}
+
+// startUpToRegistration runs a process that ends after it has compared its logs with the ensemble.
+func (c *pastCluster) startUpToRegistration(id int) *Broker {
+	c.t.Helper()
+	b := c.newBroker(id)
+	if err := errors.Join(b.openLogs(), b.joinEnsemble(c.t.Context()), b.teardown(c.t.Context())); err != nil {
+		c.t.Fatal(err)
+	}
+	return b
+}
+
+func (c *pastCluster) logDir(id int) string { return filepath.Join(c.dir, strconv.Itoa(id), "log") }
+
+// Both replicas are in sync when the power fails, and broker 1 loses its records. It starts, and is restarted
+// while the partition waits for broker 2.
+func TestCleanStopDoesNotClearASuspect(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createTopic("t", 1, 2, nil)
+	c.awaitISR("t", 2)
+	c.write("t", 3)
+	c.crashAll()
+	err := errors.Join(os.Truncate(filepath.Join(c.logDir(1), "t-0", fmt.Sprintf("%020d.log", 0)), 0),
+		os.RemoveAll(filepath.Join(c.logDir(1), "replication-offset-checkpoint")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.startEnsemble("127.0.0.1:0")
+	c.start(1)
+	c.await("no leader", func(image *metadata.Image) bool {
+		state, found := image.Partition(cluster.TopicPartition{Topic: "t"})
+		return found && state.Leader < 0
+	})
+	c.shutdown(1)
+	c.start(1)
+	c.start(2)
+	c.awaitISR("t", 2)
+	c.check("after the power failure", c.reader("t"))
+}
+
+// electUncleanly accepts the loss of records, as an operator does.
+func (c *pastCluster) electUncleanly(topic string) {
+	c.t.Helper()
+	set := kadm.TopicsSet{}
+	set.Add(topic, 0)
+	results, err := kadm.NewClient(c.client()).ElectLeaders(c.t.Context(), kadm.ElectLiveReplica, set)
+	if err = errors.Join(err, results[topic][0].Err); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *pastCluster) awaitLine(text string) {
+	c.t.Helper()
+	for deadline := time.Now().Add(time.Minute); !strings.Contains(c.log.b.String(), text); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			c.t.Fatalf("no line with %q\n%s", text, c.log.b.String())
+		}
+	}
+}
+
+// Broker 1 is the last in sync, and stops cleanly. Then one of its disks is taken out of log.dirs.
+func TestMissingFolderEmptiesNoReplica(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 3)
+	c.createTopic("t", 1, 3, map[string]*string{"min.insync.replicas": new("2")})
+	c.awaitISR("t", 3)
+	c.write("t", 3)
+	for id := 3; id >= 1; id-- {
+		c.shutdown(id)
+	}
+	if err := os.RemoveAll(filepath.Join(c.logDir(1), "t-0")); err != nil {
+		t.Fatal(err)
+	}
+	for id := 3; id >= 1; id-- {
+		c.start(id)
+	}
+	c.awaitISR("t", 3)
+	c.check("without the folder", c.reader("t"))
+}
+
+// Broker 1 has committed records alone, and returns with an empty disk. A second start does not hide that.
+func TestOperatorDecidesAfterALostDisk(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createTopic("t", 1, 2, nil)
+	c.awaitISR("t", 2)
+	c.write("t", 3)
+	c.shutdown(2)
+	c.awaitISR("t", 1)
+	c.write("t", 1)
+	c.shutdown(1)
+	if err := os.RemoveAll(c.logDir(1)); err != nil {
+		t.Fatal(err)
+	}
+	tp := cluster.TopicPartition{Topic: "t"}
+	first := c.start(1)
+	c.await("the empty log", func(*metadata.Image) bool { return first.logs.Get(tp) != nil })
+	c.shutdown(1)
+	c.start(1)
+	c.start(2)
+	c.awaitLine("no leader: committed records are missing")
+	c.electUncleanly("t")
+	c.awaitISR("t", 2)
+	c.written = c.written[:3]
+	c.check("after the unclean election", c.reader("t"))
+}
+
+// An unclean election lets a replica lead that is behind. The other one keeps what it has to truncate.
+func TestCommittedRecordsAreKeptAside(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createTopic("t", 1, 2, map[string]*string{"unclean.leader.election.enable": new("true")})
+	c.awaitISR("t", 2)
+	c.write("t", 3)
+	c.shutdown(2)
+	c.awaitISR("t", 1)
+	c.write("t", 2)
+	c.shutdown(1)
+	c.start(2)
+	c.awaitISR("t", 1)
+	c.start(1)
+	c.awaitISR("t", 2)
+	c.awaitLine("committed records are truncated")
+	c.shutdown(1)
+	got := c.start(1).logs.Get(cluster.TopicPartition{Topic: "t"}).Truncations()
+	if len(got) != 1 || got[0].From != 3 || got[0].Committed != 5 || got[0].End != 5 {
+		t.Fatalf("%+v", got)
+	}
+	data, err := os.ReadFile(filepath.Join(got[0].Path, fmt.Sprintf("%020d.log", 3)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var kept []string
+	for batch := range record.All(data) {
+		for r := range batch.Records(1 << 20) {
+			kept = append(kept, string(r.Value))
+		}
+	}
+	if !slices.Equal(kept, c.written[3:]) {
+		t.Errorf("kept %q", kept)
+	}
+}
+
+// A folder is left over from a topic that has been deleted, and perhaps created again.
+func TestLeftoverFolderIsNoRestore(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 1)
+	c.createTopic("t", 1, 1, nil)
+	c.write("t", 1)
+	old := c.brokers[1].logs.Get(cluster.TopicPartition{Topic: "t"}).TopicID()
+	c.shutdown(1)
+	leave := func(tp cluster.TopicPartition, id cluster.TopicID) {
+		b := c.newBroker(1)
+		if err := b.openLogs(); err != nil {
+			t.Fatal(err)
+		}
+		l, err := b.logs.GetOrCreate(tp, id, commitlog.DefaultLogConfig(), true)
+		if err == nil {
+			err = l.NoteEpochBegin(commitlog.EpochBegin{Epoch: 9}, true)
+		}
+		if err = errors.Join(err, b.teardown(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.RemoveAll(filepath.Join(c.logDir(1), "t-0")); err != nil {
+		t.Fatal(err)
+	}
+	for _, topic := range []string{"deleted", "t"} {
+		leave(cluster.TopicPartition{Topic: topic}, cluster.TopicID{7})
+		if c.startUpToRegistration(1).forgotten != 0 {
+			t.Errorf("the folder of topic %s counts as a sign of a restore", topic)
+		}
+	}
+	leave(cluster.TopicPartition{Topic: "t", Partition: 1}, old)
+	if b := c.startUpToRegistration(1); b.forgotten == 0 || !slices.Contains(b.forgottenTopics, old) {
+		t.Error("a forgotten partition of a known topic is not reported")
+	}
+}
+
+// A running broker still hosts a partition of a deleted topic, and one of the next topic of that name.
+func TestRunningBrokerComparesByTopicID(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	create := kmsg.NewPtrCreateTopicsRequest()
+	create.Topics = []kmsg.CreateTopicsRequestTopic{{
+		Topic: "t", NumPartitions: -1, ReplicationFactor: -1,
+		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}, {Partition: 1, Replicas: []int32{2}}},
+	}}
+	if _, err := create.RequestWith(t.Context(), c.client()); err != nil {
+		t.Fatal(err)
+	}
+	b := c.brokers[2]
+	c.await("the new partition", func(*metadata.Image) bool {
+		_, hosted := b.replicas.Describe(cluster.TopicPartition{Topic: "t", Partition: 1})
+		return hosted
+	})
+	leftover := kmsg.NewPtrLeaderAndISRRequest()
+	leftover.Version, leftover.ControllerEpoch, leftover.BrokerEpoch = 7, 1, int64(b.Epoch())
+	leftover.TopicStates = []kmsg.LeaderAndISRRequestTopicState{{
+		Topic: "t", TopicID: [16]byte{7},
+		PartitionStates: []kmsg.LeaderAndISRRequestTopicPartition{{Leader: 2, LeaderEpoch: 9, ZKVersion: 9, ISR: []int32{2}, Replicas: []int32{2}}},
+	}}
+	b.replicas.LeaderAndISR(leftover)
+	if hosted, _ := b.replicas.Describe(cluster.TopicPartition{Topic: "t"}); hosted.PartitionEpoch != 9 {
+		t.Fatalf("the leftover is not hosted: %+v", hosted)
+	}
+	if err := b.checkMemory(t.Context(), b.session.current()); err != nil {
+		t.Error(err)
+	}
+}
+
+// A broker that registers again says that it is the same process.
+func TestSecondRegistrationNamesTheFirst(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 1)
+	b := c.brokers[1]
+	first := b.Epoch()
+	if err := b.session.current().Do(t.Context(), zkclient.Delete(registry.BrokerPath(1), registry.AnyVersion)).Err; err != nil {
+		t.Fatal(err)
+	}
+	if err := b.register(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := b.registry.Brokers(t.Context(), false); err != nil || len(got) != 1 || got[0].FirstEpoch != first || got[0].Epoch <= first {
+		t.Errorf("%+v, %v; the first epoch was %d", got, err, first)
+	}
+}

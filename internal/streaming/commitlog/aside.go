@@ -1,0 +1,152 @@
+package commitlog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// Truncation describes records that a follower has removed because its leader does not have them.
+//
+// Committed records are copied first, to a folder in the partition's folder. Its files are segments
+// without indexes. Apache's brokers ignore it. It stays until an operator deletes it, or the replica is
+// deleted. The name has the fields:
+//
+//	truncated-<TimeMs>-<From>-<Committed>-<End>
+type Truncation struct {
+	From, End cluster.Offset // End is exclusive
+	Committed cluster.Offset // the replica knew that the records below it were committed
+	TimeMs    int64
+	Path      string // of the folder; "" if no record was known to be committed
+}
+
+const (
+	truncationFormat = "truncated-%d-%d-%d-%d"
+	unfinishedCopy   = "truncated.tmp"
+	// uncommittedMax is how many truncations without a folder a log remembers.
+	uncommittedMax = 4
+)
+
+// truncations caches a log's folders, and has the latest other truncations of this process.
+type truncations struct {
+	sync.Mutex
+	listed      bool // kept is up to date
+	kept        []Truncation
+	uncommitted []Truncation
+}
+
+// Truncations returns the truncations that have a folder, and the latest others, the oldest first.
+func (l *Log) Truncations() []Truncation {
+	r := &l.removed
+	r.Lock()
+	defer r.Unlock()
+	if !r.listed {
+		entries, err := l.home.files.fs.List(l.home.path)
+		r.listed, r.kept = err == nil, nil
+		for _, entry := range entries {
+			t := Truncation{Path: l.home.filePath(entry.Name())}
+			if _, err := fmt.Sscanf(entry.Name(), truncationFormat, &t.TimeMs, &t.From, &t.Committed, &t.End); err == nil {
+				r.kept = append(r.kept, t)
+			}
+		}
+	}
+	all := slices.Concat(r.kept, r.uncommitted)
+	slices.SortStableFunc(all, func(a, b Truncation) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+	return all
+}
+
+// BeforeTruncation records that a follower is about to remove the records from an offset on. If some of
+// them are below committed, it copies all of them to a folder, and logs that. After an error, the caller
+// must not truncate. The caller excludes appends.
+func (l *Log) BeforeTruncation(from, committed cluster.Offset) error {
+	t := Truncation{From: max(from, l.StartOffset()), End: l.EndOffset(), Committed: committed, TimeMs: l.home.nowMs()}
+	if t.From >= t.End {
+		return nil
+	}
+	if t.From < committed {
+		t.Path = l.home.filePath(fmt.Sprintf(truncationFormat, t.TimeMs, t.From, t.Committed, t.End))
+		if err := l.examiner.examining(func() error { return l.keepAside(&t) }); err != nil {
+			return fmt.Errorf("keep the committed records from offset %d on in %s: %w", t.From, t.Path, err)
+		}
+		l.home.dir.logger.Error("committed records are truncated; they are kept in a folder", "topic", l.home.tp.Topic,
+			"partition", l.home.tp.Partition, "from", t.From, "committed", t.Committed, "logEnd", t.End, "folder", t.Path)
+	}
+	r := &l.removed
+	r.Lock()
+	defer r.Unlock()
+	if t.Path != "" {
+		r.listed = false
+		return nil
+	}
+	r.uncommitted = append(r.uncommitted[max(0, len(r.uncommitted)+1-uncommittedMax):], t)
+	return nil
+}
+
+// keepAside makes a truncation's folder. The folder gets its name when it is complete.
+func (l *Log) keepAside(t *Truncation) error {
+	l.maintenance.Lock() // so that the segments stay
+	defer l.maintenance.Unlock()
+	if err := l.Failed(); err != nil {
+		return err
+	}
+	l.writer.Lock()
+	segments, activeSize := l.published.segments, l.published.activeSize
+	from := max(l.writer.cutBeforeDamage(t.From), segments[0].base)
+	segments = segments[view{segments: segments}.floor(from):]
+	position, base, err := l.writer.findCut(segments[0], len(segments) == 1, from)
+	l.writer.Unlock()
+	if err != nil {
+		return l.home.lookError(err)
+	}
+	fsys, folder := l.home.files.fs, l.home.filePath(unfinishedCopy)
+	err = errors.Join(fsys.RemoveAll(folder), fsys.MkdirAll(folder))
+	for i := 0; i < len(segments) && err == nil; i++ {
+		size := segments[i].size.Load()
+		if i == len(segments)-1 {
+			size = activeSize
+		}
+		if i > 0 {
+			position, base = 0, segments[i].base
+		}
+		err = segments[i].copyTo(filepath.Join(folder, offsetName(base, logSuffix)), position, size)
+	}
+	if err == nil {
+		err = fsys.SyncDir(folder)
+	}
+	if err == nil {
+		err = fsys.Rename(folder, t.Path)
+	}
+	if err == nil {
+		err = fsys.SyncDir(l.home.path)
+	}
+	if err != nil {
+		return l.home.storageError(errors.Join(err, fsys.RemoveAll(folder)))
+	}
+	return nil
+}
+
+// copyTo writes the bytes between two positions to a new file, and syncs it.
+func (s *segment) copyTo(path string, from, to int64) error {
+	if from >= to {
+		return nil
+	}
+	source, err := s.files.acquire(&s.log)
+	if err != nil {
+		return err
+	}
+	defer s.files.release(&s.log)
+	target, err := s.files.fs.Create(path)
+	if err != nil {
+		return err
+	}
+	if _, err = io.CopyN(target, io.NewSectionReader(source, from, to-from), to-from); err == nil {
+		err = target.Sync()
+	}
+	return errors.Join(err, target.Close())
+}
