@@ -28,12 +28,12 @@ const (
 	inSession  = "internal/coordination/session/"
 )
 
-// TestMutations plants bugs into the product, one at a time, and runs the simulator until an
-// invariant finds the bug. See package mutant and docs/internals/simulator.md.
+// TestMutations plants bugs into the product, one at a time, and fails unless the simulator or
+// a named test finds each. See package mutant and docs/internals/simulator.md.
 func TestMutations(t *testing.T) {
 	mutant.Catch(t, "..", "testdata/caught.txt",
-		mutant.List{World: "streaming", Least: 108, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs, storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, loopBugs)},
-		mutant.List{World: "coordination", Least: 78, Bugs: slices.Concat(coordinationBugs, moreCoordinationBugs, memberBugs)})
+		mutant.List{World: "streaming", Proofs: streamingProofs, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs, storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, loopBugs)},
+		mutant.List{World: "coordination", Proofs: coordinationProofs, Bugs: slices.Concat(coordinationBugs, moreCoordinationBugs, memberBugs)})
 }
 
 // The helpers name the file, the text in it, and the text that replaces it.

@@ -6,7 +6,7 @@ import "understudy/sim/mutant"
 
 // anything are the invariants that a bug in central code can break.
 var anything = append([]string{"no-convergence", "epoch-fence", "state-node", "recovery", "read", "disk", "panic", "producer-forgotten", "hw-beyond-log",
-	"hw-goes-back", "reassignment-early", "below-min-isr", "isr-by-controller", "stale-generation", "suspect-forgotten"}, broken...)
+	"hw-goes-back", "reassignment-early", "below-min-isr", "isr-by-controller", "stale-generation"}, broken...)
 
 // These bugs are what a careless change could do.
 var moreStreamingBugs = []mutant.Bug{
@@ -152,14 +152,14 @@ var moreStreamingBugs = []mutant.Bug{
 		Because: "it has lost its roles",
 	},
 	{
-		Name:    "the nearest log is elected after unclean stops",
-		Edits:   expr(inController+"uncleanstop.go", "cmp.Or(cmp.Compare(q.effectiveEpoch(other), q.effectiveEpoch(one)), cmp.Compare(other.epoch, one.epoch), cmp.Compare(other.offset, one.offset))", "cmp.Or(cmp.Compare(one.epoch, other.epoch), cmp.Compare(one.offset, other.offset))"),
+		Name:    "the nearest log is elected after restarts",
+		Edits:   expr(inController+"inquiry.go", "cmp.Or(cmp.Compare(q.effectiveEpoch(other), q.effectiveEpoch(one)), cmp.Compare(other.epoch, one.epoch), cmp.Compare(other.offset, one.offset))", "cmp.Or(cmp.Compare(one.epoch, other.epoch), cmp.Compare(one.offset, other.offset))"),
 		Caught:  anything,
 		Because: "the others cut theirs to match",
 	},
 	{
-		Name:    "the longest log is elected after unclean stops",
-		Edits:   expr(inController+"uncleanstop.go", "cmp.Or(cmp.Compare(q.effectiveEpoch(other), q.effectiveEpoch(one)), cmp.Compare(other.epoch, one.epoch), cmp.Compare(other.offset, one.offset))", "cmp.Compare(other.offset, one.offset)"),
+		Name:    "the longest log is elected after restarts",
+		Edits:   expr(inController+"inquiry.go", "cmp.Or(cmp.Compare(q.effectiveEpoch(other), q.effectiveEpoch(one)), cmp.Compare(other.epoch, one.epoch), cmp.Compare(other.offset, one.offset))", "cmp.Compare(other.offset, one.offset)"),
 		Caught:  anything,
 		Because: "length says nothing across epochs",
 	},

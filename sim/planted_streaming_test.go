@@ -233,7 +233,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name: "leader elected outside of the ISR",
-		Edits: stmt(inController+"elect.go", "		if online(id) && slices.Contains(state.ISR, id) {\n			next.Leader = id\n			next.ISR = filter(state.ISR, online)\n			if state.Unproven() {\n				next.ISR = []cluster.BrokerID{id}\n			}\n			return next, false, true\n		}\n",
+		Edits: stmt(inController+"elect.go", "		if online(id) && slices.Contains(state.ISR, id) {\n			next.Leader = id\n			next.ISR = filter(state.ISR, online)\n			return next, false, true\n		}\n",
 			"		if online(id) {\n			next.Leader = id\n			next.ISR = append(filter(state.ISR, func(member cluster.BrokerID) bool { return member != id && online(member) }), id)\n			return next, false, true\n		}\n"),
 		Caught:  broken,
 		Because: "it lacks committed records",
@@ -342,7 +342,7 @@ var streamingBugs = []mutant.Bug{
 var noteBugs = []mutant.Bug{
 	{
 		Name:    "the controller ignores epoch begin notes",
-		Edits:   when(inController+"uncleanstop.go", "begin.within(end)", "false"),
+		Edits:   when(inController+"inquiry.go", "begin.within(end)", "false"),
 		Caught:  broken,
 		Because: "a log with a newer record that no other replica has is elected over the last leader's committed records",
 	},
@@ -354,7 +354,7 @@ var noteBugs = []mutant.Bug{
 	},
 	{
 		Name:    "an epoch begin note counts for every log",
-		Edits:   when(inController+"uncleanstop.go", "end.epoch == b.before && end.offset >= b.start", "true"),
+		Edits:   when(inController+"inquiry.go", "end.epoch == b.before && end.offset >= b.start", "true"),
 		Caught:  broken,
 		Because: "a longer log with other records, or a shorter one, counts as the last leader's",
 	},

@@ -1,8 +1,8 @@
 package mutant
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -17,11 +17,12 @@ import (
 	"time"
 )
 
-// Bug is a planted bug. The name says what is wrong.
+// Bug is a planted bug. The name says what is wrong. It needs Caught, Test, or both.
 type Bug struct {
 	Name    string
 	Edits   []Edit
-	Caught  []string // the invariants that may find it; nil: no seed is known that shows it
+	Caught  []string // the invariants that may find it; nil: the simulator does not try
+	Test    string   // a test that fails with it: its folder in the module, a dot, and its name
 	Because string   // why it is a bug
 }
 
@@ -29,68 +30,55 @@ type Bug struct {
 type List struct {
 	World string
 	Bugs  []Bug
-	// Least is how many bugs must be caught. A change of the simulator's schedule gives every seed
-	// another meaning, and a few bugs are then missed for a while. Fewer than this means that the
-	// simulator has become weaker.
-	Least int
+	// Proofs shows that each invariant of the world can fail. It has the name of a bug that breaks the
+	// invariant if all others are muted, or "" if none is known.
+	Proofs map[string]string
 }
 
 const (
-	// seedsUsual is how many seeds are tried for a bug; seedsVariable changes that.
-	seedsUsual    = 200
+	// seedsUsual is how many seeds a search tries; seedsVariable changes that.
+	seedsUsual    = 400
 	seedsVariable = "SIM_MUTATION_SEEDS"
 	// fromVariable is the first seed, instead of 1. Then the file of seeds is not read.
 	fromVariable = "SIM_MUTATION_FROM"
-	// missedVariable has bugs searched that are marked as not caught.
-	missedVariable = "SIM_MUTATION_MISSED"
 	// writeVariable has the file of seeds updated.
 	writeVariable = "SIM_MUTATION_WRITE"
 	// patience is several times what a thousand seeds take on one processor.
-	patience = 10 * time.Minute
+	patience = 20 * time.Minute
 )
 
-var failureLine = regexp.MustCompile(`(?m)^seed (\d+) commit \S+: ([a-z-]+): (.*)$`)
+var (
+	failureLine   = regexp.MustCompile(`(?m)^seed (\d+) commit \S+: ([a-z-]+): (.*)$`)
+	invariantCall = regexp.MustCompile(`\.Fail\("([a-z-]+)"`)
+)
 
-// Catch plants the bugs into the module at root, and runs the simulator with each of them until an
-// invariant finds it: several at a time, each in a process of its own. At the end it reports how
-// many were caught. A bug without Caught counts as missed.
+// Catch plants the bugs into the module at root, and fails for each one that is not caught. It tries
+// several at a time, each in a process of its own.
 //
-// The file seen has the seed that caught each bug last. That seed is tried first, then the others
-// from 1 on. A bug without a seed counts as missed, unless a variable asks for a search.
+// The file seen has the seed that caught each bug last. That seed is tried first. Every change of the
+// product or the simulator can give it another meaning, so the bug's test comes next, and then a search.
 func Catch(t *testing.T, root, seen string, lists ...List) {
 	absolute, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &catcher{seen: seen, from: number(t, fromVariable, 1), seeds: number(t, seedsVariable, seedsUsual), caught: map[string]catch{}}
+	c := &catcher{
+		root: absolute, dir: t.TempDir(), from: number(t, fromVariable, 1), seeds: number(t, seedsVariable, seedsUsual),
+		programs: map[string]func() (string, error){}, known: readSeeds(t, seen),
+	}
+	var hunts []hunt
 	for _, list := range lists {
-		c.bugs = append(c.bugs, list.Bugs...)
+		hunts = append(hunts, c.add(t, list)...)
 	}
-	for i, bug := range c.bugs {
-		if slices.ContainsFunc(c.bugs[:i], func(other Bug) bool { return other.Name == bug.Name }) {
-			t.Fatalf("two bugs have the name %q", bug.Name)
-		}
-	}
-	c.program = compile(t, absolute, c.bugs)
-	if os.Getenv(fromVariable) == "" {
-		c.known = readSeen(t, seen)
-	}
+	c.overlay = plant(t, absolute, c.bugs)
 	if os.Getenv(writeVariable) != "" {
-		t.Cleanup(func() { c.writeSeen(t) }) // after the last bug
+		t.Cleanup(func() { c.writeSeeds(t, seen, hunts) }) // after the last bug
 	}
-	first := 0
-	for _, list := range lists {
-		planted := 0
-		for i := range list.Bugs {
-			number := first + i // before the subtests run in parallel
-			t.Run(strings.ReplaceAll(list.Bugs[i].Name, " ", "-"), func(t *testing.T) {
-				planted++
-				t.Parallel()
-				c.one(t, list.World, number)
-			})
-		}
-		t.Cleanup(func() { c.report(t, list, planted) })
-		first += len(list.Bugs)
+	for _, h := range hunts {
+		t.Run(strings.ReplaceAll(h.name, " ", "-"), func(t *testing.T) {
+			t.Parallel()
+			c.pursue(t, h)
+		})
 	}
 }
 
@@ -109,32 +97,20 @@ func number(t *testing.T, variable string, otherwise uint64) uint64 {
 }
 
 type catcher struct {
-	bugs    []Bug // of all lists
-	program string
-	from    uint64
-	seeds   uint64
-	seen    string
-	known   map[string]uint64 // seeds of the last time, by the bug's name
+	root, dir, overlay string
+	bugs               []Bug // of all lists
+	from, seeds        uint64
 
-	mu     sync.Mutex
-	caught map[string]catch
+	mu       sync.Mutex
+	programs map[string]func() (path string, err error) // by folder
+	known    map[string]catch                           // by the name of the hunt
 }
 
-// report counts the bugs of a list that were caught. A test that runs some of them only does not
-// fail.
-func (c *catcher) report(t *testing.T, list List, planted int) {
-	caught := 0
-	for _, bug := range list.Bugs {
-		if _, ok := c.caught[bug.Name]; ok {
-			caught++
-		}
-	}
-	if planted > 0 {
-		t.Logf("%s: caught %d of %d planted bugs", list.World, caught, planted)
-	}
-	if planted == len(list.Bugs) && caught < list.Least {
-		t.Errorf("%d must be caught: look for what the simulator no longer does", list.Least)
-	}
+// hunt is the search for one bug: by any means, or by one invariant alone.
+type hunt struct {
+	name, world string
+	bug         int
+	only        string
 }
 
 type catch struct {
@@ -142,58 +118,144 @@ type catch struct {
 	invariant, text string
 }
 
-// one searches for a bug.
-func (c *catcher) one(t *testing.T, world string, number int) {
-	bug := &c.bugs[number]
-	missed := bug.Caught == nil
-	if missed && os.Getenv(missedVariable) == "" {
-		t.Skipf("not caught yet: %s", bug.Because)
+// add returns the hunts of a list.
+func (c *catcher) add(t *testing.T, list List) (hunts []hunt) {
+	find := func(name string) int { return slices.IndexFunc(c.bugs, func(b Bug) bool { return b.Name == name }) }
+	for _, bug := range list.Bugs {
+		if find(bug.Name) >= 0 {
+			t.Fatalf("two bugs have the name %q", bug.Name)
+		}
+		hunts, c.bugs = append(hunts, hunt{name: bug.Name, world: list.World, bug: len(c.bugs)}), append(c.bugs, bug)
 	}
-	if c.known != nil && c.known[bug.Name] == 0 && os.Getenv(writeVariable)+os.Getenv(seedsVariable)+os.Getenv(missedVariable) == "" {
-		t.Skipf("no seed is known (%s=1 searches): %s", writeVariable, bug.Because)
+	for _, invariant := range invariants(t, filepath.Join(c.root, "sim", list.World)) {
+		switch name, listed := list.Proofs[invariant]; {
+		case !listed || name != "" && find(name) < 0:
+			t.Errorf("%s: Proofs names no bug that breaks the invariant %s", list.World, invariant)
+		case name == "":
+			t.Logf("%s: no bug is known that breaks the invariant %s", list.World, invariant)
+		default:
+			hunts = append(hunts, hunt{"invariant " + invariant + " of " + list.World, list.World, find(name), invariant})
+		}
 	}
-	began := time.Now()
-	found, ok := catch{}, false
-	if seed := c.known[bug.Name]; seed > 0 {
-		found, ok = c.run(t, world, number, seed, 1)
-	}
-	if !ok {
-		found, ok = c.run(t, world, number, c.from, c.seeds)
-	}
-	if !ok {
-		t.Skipf("not caught within %d seeds from %d: %s", c.seeds, c.from, bug.Because)
-	}
-	if missed {
-		t.Errorf("marked as not caught, but %s catches it: name that invariant in the list", found.invariant)
-	} else if !slices.Contains(bug.Caught, found.invariant) {
-		t.Errorf("caught by %s instead of one of %v: %s", found.invariant, bug.Caught, found.text)
-	}
-	t.Logf("caught by %s, seed %d, %v: %s", found.invariant, found.seed, time.Since(began).Round(time.Millisecond), found.text)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.caught[bug.Name] = found
+	return hunts
 }
 
-// run runs seeds with a bug until one fails.
-func (c *catcher) run(t *testing.T, world string, bug int, from, count uint64) (found catch, ok bool) {
+// invariants returns the names of those that a world's source checks.
+func invariants(t *testing.T, folder string) (names []string) {
+	files, _ := filepath.Glob(filepath.Join(folder, "*.go")) // the pattern is valid
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, call := range invariantCall.FindAllSubmatch(source, -1) {
+			names = append(names, string(call[1]))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// pursue fails unless the bug is caught.
+func (c *catcher) pursue(t *testing.T, h hunt) {
+	bug := &c.bugs[h.bug]
+	simulated := bug.Caught != nil || h.only != ""
+	c.mu.Lock()
+	last := c.known[h.name].seed
+	delete(c.known, h.name)
+	c.mu.Unlock()
+	found, ok := catch{}, false
+	if simulated && last > 0 && os.Getenv(fromVariable) == "" {
+		found, ok = c.simulate(t, h, last, 1)
+	}
+	if !ok && h.only == "" && bug.Test != "" {
+		c.test(t, h)
+		return
+	}
+	if !ok && simulated {
+		found, ok = c.simulate(t, h, c.from, c.seeds)
+	}
+	if !ok {
+		t.Fatalf("%q is not caught (%s): name a test that fails with it, or try more than %d seeds with %s and %s=1",
+			bug.Name, bug.Because, c.seeds, seedsVariable, writeVariable)
+	}
+	if h.only == "" && !slices.Contains(bug.Caught, found.invariant) {
+		t.Errorf("caught by %s instead of one of %v: %s", found.invariant, bug.Caught, found.text)
+	}
+	t.Logf("caught by %s, seed %d: %s", found.invariant, found.seed, found.text)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.known[h.name] = found
+}
+
+// program builds the program in a folder, or its tests, once.
+func (c *catcher) program(t *testing.T, folder string, verb ...string) string {
+	t.Helper()
+	c.mu.Lock()
+	if c.programs[folder] == nil {
+		path := filepath.Join(c.dir, strconv.Itoa(len(c.programs))+".exe")
+		c.programs[folder] = sync.OnceValues(func() (string, error) {
+			command := exec.Command("go", append(verb, "-overlay", c.overlay, "-o", path, "./"+folder)...)
+			command.Dir = c.root
+			if out, err := command.CombinedOutput(); err != nil {
+				return "", fmt.Errorf("the mutants do not compile: %w\n%s", err, out)
+			}
+			return path, nil
+		})
+	}
+	build := c.programs[folder]
+	c.mu.Unlock()
+	path, err := build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// run runs a program with a bug; -1 is none. failed reports its exit status.
+func (c *catcher) run(t *testing.T, bug int, folder, program string, args ...string) (out string, failed bool) {
 	t.Helper()
 	bounded, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	command := exec.CommandContext(bounded, c.program, "-world", world, "-workers", "1",
-		"-from", strconv.FormatUint(from, 10), "-seeds", strconv.FormatUint(count, 10))
+	command := exec.CommandContext(bounded, program, args...)
+	command.Dir = filepath.Join(c.root, folder)
 	command.Env = append(os.Environ(), variable+"="+strconv.Itoa(bug), "GOGC=400") // there is memory, and little time
-	var stderr strings.Builder
-	command.Stderr = &stderr
-	out, err := command.Output()
+	text, err := command.CombinedOutput()
 	if bounded.Err() != nil {
-		t.Fatalf("not caught in %v from seed %d", patience, from)
+		t.Fatalf("no result in %v", patience)
 	}
-	if err == nil {
-		return catch{}, false
+	if err != nil && !errors.As(err, new(*exec.ExitError)) {
+		t.Fatal(err)
 	}
-	line := failureLine.FindStringSubmatch(string(out))
+	return string(text), err != nil
+}
+
+// test fails unless the bug's test fails with the bug, and passes without it.
+func (c *catcher) test(t *testing.T, h hunt) {
+	bug := &c.bugs[h.bug]
+	folder, name, _ := strings.Cut(bug.Test, ".")
+	program := c.program(t, folder, "test", "-c", "-vet=off")
+	args := []string{"-test.run", "^" + name + "$", "-test.failfast", "-test.timeout", "2m"}
+	if out, failed := c.run(t, -1, folder, program, args...); failed {
+		t.Fatalf("%s fails without the bug:\n%s", bug.Test, out)
+	}
+	if out, failed := c.run(t, h.bug, folder, program, args...); !failed {
+		t.Fatalf("%s passes with the bug (%s):\n%s", bug.Test, bug.Because, out)
+	}
+	t.Logf("caught by %s", bug.Test)
+}
+
+// simulate runs seeds with a bug until one fails.
+func (c *catcher) simulate(t *testing.T, h hunt, from, count uint64) (found catch, ok bool) {
+	t.Helper()
+	out, failed := c.run(t, h.bug, "sim", c.program(t, "sim", "build"), "-world", h.world, "-only", h.only, "-workers", "1",
+		"-from", strconv.FormatUint(from, 10), "-seeds", strconv.FormatUint(count, 10))
+	line := failureLine.FindStringSubmatch(out)
 	if line == nil {
-		t.Fatalf("unexpected output: %v\n%s\n%s", err, out, stderr.String())
+		if failed && !strings.Contains(out, "too many early ends") {
+			t.Fatalf("unexpected output:\n%s", out)
+		}
+		return catch{}, false
 	}
 	seed, err := strconv.ParseUint(line[1], 10, 64)
 	if err != nil {
@@ -202,47 +264,32 @@ func (c *catcher) run(t *testing.T, world string, bug int, from, count uint64) (
 	return catch{seed, line[2], line[3]}, true
 }
 
-// readSeen reads lines of a seed, an invariant and a bug's name.
-func readSeen(t *testing.T, path string) map[string]uint64 {
+// readSeeds reads lines of a seed, an invariant and the name of a hunt.
+func readSeeds(t *testing.T, path string) map[string]catch {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Logf("no seed is known: %v", err)
 	}
-	known := map[string]uint64{}
+	known := map[string]catch{}
 	for line := range strings.Lines(string(data)) {
-		number, rest, _ := strings.Cut(line, " ")
-		_, name, _ := strings.Cut(rest, " ")
+		number, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		invariant, name, _ := strings.Cut(rest, " ")
 		if seed, err := strconv.ParseUint(number, 10, 64); err == nil {
-			known[strings.TrimSpace(name)] = seed
+			known[name] = catch{seed: seed, invariant: invariant}
 		}
 	}
 	return known
 }
 
-// writeSeen writes the seeds for the next time. Bugs that were not searched keep theirs.
-func (c *catcher) writeSeen(t *testing.T) {
+// writeSeeds writes the seeds for the next time. Hunts that have not run keep theirs.
+func (c *catcher) writeSeeds(t *testing.T, path string, hunts []hunt) {
 	t.Helper()
-	lines := map[string]string{}
-	data, err := os.ReadFile(c.seen)
-	if err != nil {
-		t.Logf("writing the file of seeds for the first time: %v", err)
-	}
-	for line := range strings.Lines(string(data)) {
-		if fields := strings.SplitN(strings.TrimSpace(line), " ", 3); len(fields) == 3 {
-			lines[fields[2]] = fields[0] + " " + fields[1]
-		}
-	}
-	for name, found := range c.caught {
-		lines[name] = fmt.Sprintf("%d %s", found.seed, found.invariant)
-	}
 	var out strings.Builder
-	for _, name := range slices.SortedFunc(maps.Keys(lines), cmp.Compare) {
-		if slices.ContainsFunc(c.bugs, func(b Bug) bool { return b.Name == name && b.Caught != nil }) {
-			fmt.Fprintf(&out, "%s %s\n", lines[name], name)
+	for _, name := range slices.Sorted(maps.Keys(c.known)) {
+		if slices.ContainsFunc(hunts, func(h hunt) bool { return h.name == name }) {
+			fmt.Fprintf(&out, "%d %s %s\n", c.known[name].seed, c.known[name].invariant, name)
 		}
 	}
-	if err := os.WriteFile(filepath.Clean(c.seen), []byte(out.String()), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	write(t, path, []byte(out.String()))
 }

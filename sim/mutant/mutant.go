@@ -1,4 +1,4 @@
-// Package mutant plants bugs into the product, to test whether the simulator finds them. It changes
+// Package mutant plants bugs into the product, to test whether the simulator or a test finds them. It changes
 // copies of source files, and has the build use the copies (go build -overlay). So the product
 // itself has no hooks. One program contains all bugs; an environment variable selects one.
 package mutant
@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -52,9 +51,9 @@ type place struct {
 	new string
 }
 
-// compile builds the simulator with all bugs and returns the program's path. It fails if the text
+// plant returns the path of an overlay with all bugs, for go build. It fails if the text
 // of an edit is not found: then the edit must be updated.
-func compile(t *testing.T, root string, bugs []Bug) (program string) {
+func plant(t *testing.T, root string, bugs []Bug) (overlay string) {
 	t.Helper()
 	sites := map[string][]*site{}
 	for i, bug := range bugs {
@@ -83,7 +82,7 @@ func compile(t *testing.T, root string, bugs []Bug) (program string) {
 	if t.Failed() {
 		t.FailNow() // after all outdated quotes were named
 	}
-	return build(t, root, texts)
+	return writeOverlay(t, root, texts)
 }
 
 // mutated applies all edits to a file's text.
@@ -158,8 +157,8 @@ func plantedOr[T any](bug string, is, else_ T) T {
 `
 }
 
-// build compiles the simulator with changed and added files.
-func build(t *testing.T, root string, texts map[string]string) (program string) {
+// writeOverlay stores changed and added files.
+func writeOverlay(t *testing.T, root string, texts map[string]string) (path string) {
 	t.Helper()
 	dir := t.TempDir()
 	replace := map[string]string{}
@@ -172,14 +171,9 @@ func build(t *testing.T, root string, texts map[string]string) (program string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(dir, "overlay.json"), overlay)
-	program = filepath.Join(dir, "program")
-	command := exec.Command("go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program, "./sim")
-	command.Dir = root
-	if out, err := command.CombinedOutput(); err != nil {
-		t.Fatalf("the mutants do not compile: %v\n%s", err, out)
-	}
-	return program
+	path = filepath.Join(dir, "overlay.json")
+	write(t, path, overlay)
+	return path
 }
 
 func write(t *testing.T, path string, data []byte) {
