@@ -1,0 +1,192 @@
+package schemaregistry
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bufbuild/protocompile/parser"
+	"github.com/bufbuild/protocompile/reporter"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	// Schemas import these without a reference.
+	_ "google.golang.org/protobuf/types/known/anypb"
+	_ "google.golang.org/protobuf/types/known/durationpb"
+	_ "google.golang.org/protobuf/types/known/emptypb"
+	_ "google.golang.org/protobuf/types/known/fieldmaskpb"
+	_ "google.golang.org/protobuf/types/known/structpb"
+	_ "google.golang.org/protobuf/types/known/timestamppb"
+	_ "google.golang.org/protobuf/types/known/wrapperspb"
+)
+
+// builtIn has further files that Confluent's registry knows without a reference. Kafka Connect uses them.
+var builtIn = map[string]string{
+	"confluent/type/decimal.proto": "package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
+	"google/type/date.proto":       "package google.type; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
+	"google/type/latlng.proto":     "package google.type; message LatLng { double latitude = 1; double longitude = 2; }",
+	"google/type/money.proto":      "package google.type; message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
+	"google/type/timeofday.proto": "package google.type; " +
+		"message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
+}
+
+// parseProtobuf parses the last of some files, which may import those before it.
+//
+// It uses only the parser of protocompile. The whole compiler would also interpret options, which do not change
+// how data are read, and it builds its standard imports at every start of the program.
+func parseProtobuf(sources []source) (*schema, error) {
+	files := new(protoregistry.Files)
+	var file protoreflect.FileDescriptor
+	for _, one := range sources {
+		var err error
+		if file, err = addFile(files, cmp.Or(one.Name, "(schema)"), one.Text); err != nil {
+			return nil, fmt.Errorf("it cannot be read: %w", err)
+		}
+	}
+	types := dynamicpb.NewTypes(files)
+	return &schema{"Protobuf", func(data []byte) ([]byte, error) { return decodeProtobuf(file, types, data) }}, nil
+}
+
+func addFile(files *protoregistry.Files, name, text string) (protoreflect.FileDescriptor, error) {
+	if known := importFile(files, name, false); known != nil {
+		return known, nil
+	}
+	parsed, err := parseFile(name, text)
+	if err != nil {
+		return nil, err
+	}
+	// A file that only defines options may be missing. If a field needs a missing file, NewFile says so.
+	imports, public := parsed.Dependency, parsed.PublicDependency
+	parsed.Name, parsed.Dependency, parsed.PublicDependency = &name, nil, nil
+	for i, imported := range imports {
+		if importFile(files, imported, true) == nil {
+			continue
+		}
+		if slices.Contains(public, int32(i)) {
+			parsed.PublicDependency = append(parsed.PublicDependency, int32(len(parsed.Dependency)))
+		}
+		parsed.Dependency = append(parsed.Dependency, imported)
+	}
+	file, err := protodesc.NewFile(parsed, files)
+	if err != nil {
+		return nil, err
+	}
+	return file, files.RegisterFile(file)
+}
+
+// importFile returns a file that was added before, or adds a standard file. It returns nil if there is none.
+func importFile(files *protoregistry.Files, name string, withBuiltIn bool) protoreflect.FileDescriptor {
+	if file, err := files.FindFileByPath(name); err == nil {
+		return file
+	}
+	if file, err := protoregistry.GlobalFiles.FindFileByPath(name); err == nil && strings.HasPrefix(name, "google/protobuf/") {
+		_ = files.RegisterFile(file) // after a conflict of names, the file that imports it fails
+		return file
+	}
+	if text, found := builtIn[name]; found && withBuiltIn {
+		file, _ := addFile(files, name, `syntax = "proto3"; `+text) // likewise
+		return file
+	}
+	return nil
+}
+
+// parseFile reads the text of a .proto file, or a FileDescriptorProto in base64, which some registries return as
+// the clients have sent it.
+func parseFile(name, text string) (*descriptorpb.FileDescriptorProto, error) {
+	if serialized, err := base64.StdEncoding.DecodeString(text); err == nil {
+		parsed := new(descriptorpb.FileDescriptorProto)
+		return parsed, proto.Unmarshal(serialized, parsed)
+	}
+	handler := reporter.NewHandler(nil)
+	tree, err := parser.Parse(name, strings.NewReader(text), handler)
+	if err != nil {
+		return nil, err
+	}
+	result, err := parser.ResultFromAST(tree, false, handler)
+	if err != nil {
+		return nil, err
+	}
+	return result.FileDescriptorProto(), nil
+}
+
+func decodeProtobuf(file protoreflect.FileDescriptor, types *dynamicpb.Types, data []byte) ([]byte, error) {
+	indexes, data, err := cutIndexes(data)
+	if err != nil {
+		return nil, err
+	}
+	// Java's serializer does not count the messages that the compiler makes for maps. Others do.
+	descriptor := cmp.Or(messageAt(file, indexes, false), messageAt(file, indexes, true))
+	if descriptor == nil {
+		return nil, fmt.Errorf("it has no message with the indexes %v", indexes)
+	}
+	const depthMax = 100 // as in Java
+	message := dynamicpb.NewMessage(descriptor)
+	if err := (proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax}).Unmarshal(data, message); err != nil {
+		return nil, err
+	}
+	// JSON would leave unknown fields out, without a trace.
+	if err := (protorange.Options{Resolver: types}).Range(message, func(values protopath.Values) error {
+		if nested, ok := values.Index(-1).Value.Interface().(protoreflect.Message); ok && len(nested.GetUnknown()) > 0 {
+			return fmt.Errorf("they have fields that %s lacks", nested.Descriptor().FullName())
+		}
+		return nil
+	}, nil); err != nil {
+		return nil, err
+	}
+	asJSON, err := protojson.MarshalOptions{Resolver: types, UseProtoNames: true, EmitDefaultValues: true}.Marshal(message)
+	if err != nil {
+		return nil, err
+	}
+	return decodeJSON(asJSON) // protojson adds spaces at random
+}
+
+func cutIndexes(data []byte) (indexes []int, rest []byte, err error) {
+	const indexesMax = 100
+	next := func() int {
+		value, size := binary.Varint(data)
+		if size <= 0 || value < 0 || value > 1<<20 {
+			err = errors.New("they do not begin with message indexes")
+			return 0
+		}
+		data = data[size:]
+		return int(value)
+	}
+	for range min(next(), indexesMax) {
+		indexes = append(indexes, next())
+	}
+	if indexes == nil {
+		indexes = []int{0}
+	}
+	return indexes, data, err
+}
+
+// messageAt follows indexes through nested messages. It returns nil if they lead to none.
+func messageAt(file protoreflect.FileDescriptor, indexes []int, countMaps bool) (found protoreflect.MessageDescriptor) {
+	messages := file.Messages()
+	for _, index := range indexes {
+		found = nil
+		for i := 0; i < messages.Len() && found == nil; i++ {
+			if message := messages.Get(i); countMaps || !message.IsMapEntry() {
+				if index--; index < 0 {
+					found = message
+				}
+			}
+		}
+		if found == nil {
+			return nil
+		}
+		messages = found.Messages()
+	}
+	return found
+}
