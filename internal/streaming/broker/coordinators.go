@@ -38,6 +38,7 @@ func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
 		b.runner.Do(func() { size.readOnce(b.running) }) // so that the number is known when the topic is announced
 	}
 	defaults := config.DefaultBroker() // for the keys whose value 0 means their default
+	runner := b.outside.NewRunner()    // ends with the group coordinator
 	b.groups = group.New(group.Config{
 		Log:        log,
 		Partitions: b.sizes[group.Topic].partitions,
@@ -64,9 +65,11 @@ func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
 		ExpiryInterval:  b.config.OffsetsRetentionCheckInterval,
 		MessageMaxBytes: cmp.Or(b.config.MessageMaxBytes, defaults.MessageMaxBytes),
 		Logger:          b.logger,
-		Runner:          b.outside.NewRunner(),
+		Runner:          runner,
 		UUID:            uuid,
 	})
+	check := &offsetsCheck{b.logs, b.sizes[group.Topic].partitions, runner, b.logger, map[int32]*checkedReplica{}}
+	runner.Loop(check.run)
 	b.replicas.OnRoleChange(group.Topic, b.groups.OnRoleChange)
 	b.startTransactions(log)
 }

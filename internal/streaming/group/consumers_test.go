@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"testing"
@@ -32,6 +33,7 @@ func (oneTopic) Topic(name string) (cluster.TopicID, int) {
 func startConsumers(t *testing.T, log *memoryLog) *Coordinator {
 	t.Helper()
 	config := testConfig(log)
+	config.MessageMaxBytes = cmp.Or(log.messageMaxBytes, config.MessageMaxBytes)
 	config.Consumer = consumer.Settings{
 		SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second, MaxSize: 10, Assignors: consumer.Assignors(),
 		Topics: func() consumer.Topics { return oneTopic{} },

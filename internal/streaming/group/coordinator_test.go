@@ -31,6 +31,8 @@ type memoryLog struct {
 	appends int
 	reading chan struct{} // if not nil, reads wait for it
 	paused  atomic.Bool   // another broker may lead by now
+
+	messageMaxBytes int32 // 0: the default
 }
 
 func newMemoryLog() *memoryLog {
@@ -42,7 +44,7 @@ func (l *memoryLog) Append(tp cluster.TopicPartition, data []byte, _ uint64, ack
 	defer l.mu.Unlock()
 	l.appends++
 	err := l.fail
-	if err == nil {
+	if err == nil || errors.Is(err, kerr.RequestTimedOut) { // then only the replication has failed
 		batch := record.Batch(data)
 		batch.SetBaseOffset(l.end[tp.Partition])
 		l.batches[tp.Partition] = append(l.batches[tp.Partition], batch)

@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -31,10 +32,14 @@ type image struct {
 }
 
 type groupImage struct {
-	// A group has at most one of these. If the log has both, for example because one of Apache's
-	// brokers was the coordinator for a while, the later one counts.
-	metadata *kmsg.GroupMetadataValue
-	consumer *consumer.Image
+	// The log can have records of both protocols, for example because one of Apache's brokers was the
+	// coordinator for a while. The later group counts, and replaces all these records.
+	metadata *kmsg.GroupMetadataValue // nil: none, or deleted
+	consumer consumer.Image
+	mixed    bool // a record of the consumer protocol follows a classic group without a tombstone
+	// deleted is the classic group before its tombstone. It counts if the group that was to continue it is
+	// incomplete: its members still use their partitions.
+	deleted *kmsg.GroupMetadataValue
 
 	offsets *offsets.Table
 }
@@ -74,9 +79,10 @@ func (i *image) Replay(batch record.Batch, r *record.Record) error {
 	switch key.Kind {
 	case records.GroupKey:
 		g := i.group(key.Group)
-		g.metadata = nil
+		g.consumer.ReplayClassic(value)
+		g.metadata, g.deleted, g.mixed = nil, cmp.Or(g.metadata, g.deleted), false
 		if value != nil {
-			g.consumer = nil
+			g.deleted = nil
 			g.metadata, err = records.DecodeGroup(value)
 		}
 		return err
@@ -85,11 +91,9 @@ func (i *image) Replay(batch record.Batch, r *record.Record) error {
 		return nil
 	default:
 		g := i.group(key.Group)
+		g.mixed = g.mixed || g.metadata != nil
 		if key.Kind == records.ConsumerGroupKey && value != nil {
-			g.metadata = nil
-		}
-		if g.consumer == nil {
-			g.consumer = &consumer.Image{}
+			g.metadata, g.deleted = nil, nil
 		}
 		return g.consumer.Replay(&key, value)
 	}
@@ -156,8 +160,12 @@ func (i *image) Machines(now time.Time) iter.Seq[*Group] {
 func (i *image) restore(id string, now time.Time) *Group {
 	g := i.groups[id]
 	switch {
-	case g.consumer != nil && g.consumer.Exists():
-		return &Group{g.consumer.Restore(id, i.consumer, g.offsets, now)}
+	case g.consumer.Exists():
+		return &Group{g.consumer.Restore(id, i.consumer, g.offsets, g.mixed, now)}
+	case g.consumer.Remains() || g.mixed:
+		restored := classic.Restore(id, i.settings, cmp.Or(g.metadata, g.deleted), g.offsets, now)
+		restored.Supersede(g.consumer.Tombstones(id), now)
+		return &Group{restored}
 	case g.metadata == nil && g.offsets.Empty():
 		return nil
 	}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group/classic"
 	"understudy/internal/streaming/group/consumer"
@@ -150,43 +152,62 @@ func (m *migration) oldLife(name string, until time.Time) {
 	_, _ = m.current().Leave("g", []classic.LeaveRequest{{MemberID: joined.MemberID}})
 }
 
-// TestRandomMigrations checks that no partition ever has two readers, and that each has one in the end.
+// TestRandomMigrations checks that no partition ever has two readers, that each has one in the end, and that
+// Kafka 4 loads the log however far it is compacted.
 func TestRandomMigrations(t *testing.T) {
-	for seed := range uint64(5) {
-		synctest.Test(t, func(t *testing.T) {
-			m := &migration{t: t, log: newMemoryLog(), end: time.Now().Add(10 * time.Minute), readers: map[int32]string{}}
-			m.takeOver(1)
-			var members sync.WaitGroup
-			for i := range 4 {
-				members.Go(func() {
-					rng := rand.New(rand.NewPCG(seed, uint64(i)))
-					for life := 0; time.Now().Before(m.end); life++ {
-						until, run := time.Now().Add(time.Duration(rng.IntN(90_000))*time.Millisecond), m.oldLife
-						if until.After(m.end) {
-							until = m.end.Add(10 * time.Minute)
-						}
-						if rng.IntN(2) == 0 {
-							run = m.newLife
-						}
-						run(fmt.Sprintf("seed %d: %d-%d", seed, i, life), until)
-					}
-				})
+	for seed := range uint64(6) {
+		h := migrate(t, seed)
+		step := 1 + len(h)/20
+		if longtest.Enabled() {
+			step = 1
+		}
+		for count := len(h); count >= 0; count -= step {
+			if err := errors.Join(h.compacted(count, false).refusal(), h.compacted(count, true).refusal()); err != nil {
+				t.Fatalf("seed %d, %d batches compacted: %v", seed, count, err)
 			}
-			rng := rand.New(rand.NewPCG(seed, 100))
-			for epoch := cluster.LeaderEpoch(2); time.Now().Before(m.end); epoch++ {
-				time.Sleep(time.Duration(rng.IntN(60_000)) * time.Millisecond)
-				m.log.setFail(kerr.NotEnoughReplicas)
-				time.Sleep(time.Duration(rng.IntN(2000)) * time.Millisecond)
-				m.log.setFail(nil)
-				m.takeOver(epoch)
-			}
-			time.Sleep(time.Until(m.end.Add(5 * time.Minute)))
-			m.mu.Lock()
-			if len(m.readers) != 3 {
-				t.Errorf("seed %d: readers %v after %d rebalances", seed, m.readers, m.rebalanced)
-			}
-			m.mu.Unlock()
-			members.Wait()
-		})
+		}
 	}
+}
+
+// migrate runs a migration and returns its log. With an odd seed, the records of an event need several batches.
+func migrate(t *testing.T, seed uint64) (h history) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &migration{t: t, log: newMemoryLog(), end: time.Now().Add(10 * time.Minute), readers: map[int32]string{}}
+		m.log.messageMaxBytes = int32(seed%2) * 400
+		m.takeOver(1)
+		commitFirst(t, m.current())
+		var members sync.WaitGroup
+		for i := range 4 {
+			members.Go(func() {
+				rng := rand.New(rand.NewPCG(seed, uint64(i)))
+				for life := 0; time.Now().Before(m.end); life++ {
+					until, run := time.Now().Add(time.Duration(rng.IntN(90_000))*time.Millisecond), m.oldLife
+					if until.After(m.end) {
+						until = m.end.Add(10 * time.Minute)
+					}
+					if rng.IntN(2) == 0 {
+						run = m.newLife
+					}
+					run(fmt.Sprintf("seed %d: %d-%d", seed, i, life), until)
+				}
+			})
+		}
+		rng := rand.New(rand.NewPCG(seed, 100))
+		for epoch := cluster.LeaderEpoch(2); time.Now().Before(m.end); epoch++ {
+			time.Sleep(time.Duration(rng.IntN(60_000)) * time.Millisecond)
+			m.log.setFail([]error{kerr.NotEnoughReplicas, kerr.RequestTimedOut}[rng.IntN(2)])
+			time.Sleep(time.Duration(rng.IntN(2000)) * time.Millisecond)
+			m.log.setFail(nil)
+			m.takeOver(epoch)
+		}
+		time.Sleep(time.Until(m.end.Add(5 * time.Minute)))
+		m.mu.Lock()
+		if len(m.readers) != 3 {
+			t.Errorf("seed %d: readers %v after %d rebalances", seed, m.readers, m.rebalanced)
+		}
+		m.mu.Unlock()
+		members.Wait()
+		h = m.log.history(t)
+	})
+	return h
 }

@@ -63,7 +63,8 @@ type Group struct {
 	sync    syncPhase
 	offsets *offsets.Table
 
-	superseded []Record // see Continue
+	superseded []Record  // see Continue
+	rewrite    time.Time // see Supersede; zero: none
 	wake       time.Time
 }
 
@@ -171,7 +172,8 @@ func (g *Group) Tick(now time.Time, out *Effects) {
 	if (g.state == CompletingRebalance || g.state == Stable) && due(g.sync.deadline, now) {
 		g.syncPhaseOver(now, out)
 	}
-	g.wake = time.Time{}
+	g.maybeRewrite(now, out)
+	g.wake = g.rewrite
 	for _, id := range sortedKeys(g.members.pending) {
 		g.schedule(g.members.pending[id])
 	}
@@ -202,6 +204,7 @@ func (g *Group) Postpone(d time.Duration) {
 	}
 	move(&g.join.deadline)
 	move(&g.sync.deadline)
+	move(&g.rewrite)
 	move(&g.wake)
 }
 
@@ -212,7 +215,7 @@ func due(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.
 func (g *Group) metadataRecords(assignments map[string][]byte) []Record {
 	value := kmsg.GroupMetadataValue{
 		Version: records.GroupValueVersion, ProtocolType: g.protocolType, Generation: g.generation,
-		CurrentStateTimestamp: g.stateSince.UnixMilli(),
+		CurrentStateTimestamp: max(g.stateSince.UnixMilli(), records.NoTimestamp),
 	}
 	if len(g.members.all) > 0 {
 		protocol, leader := g.protocol, g.members.leader

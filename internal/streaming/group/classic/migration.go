@@ -52,7 +52,37 @@ func Continue(id string, settings *Settings, generation int32, moved []MovedMemb
 	return g
 }
 
-// Superseded are the tombstones that Continue was given, until they are durable.
+// Supersede makes a restored group write its record again, after these tombstones. A group that has only offsets
+// gets a record, too: Kafka 4 would hide the offsets after a tombstone of their group.
+func (g *Group) Supersede(tombstones []Record, now time.Time) {
+	g.generation, g.superseded, g.rewrite = max(g.generation, 1), tombstones, now
+	g.schedule(now)
+}
+
+// maybeRewrite writes what Supersede has asked for, until it is durable. A rebalance ends with such a write anyway.
+func (g *Group) maybeRewrite(now time.Time, out *Effects) {
+	if g.superseded == nil {
+		g.rewrite = time.Time{}
+	}
+	if !due(g.rewrite, now) {
+		return
+	}
+	g.rewrite = now.Add(records.RewriteRetry)
+	if g.state != Stable && g.state != Empty {
+		return
+	}
+	assignments := make(map[string][]byte, len(g.members.all))
+	for _, m := range g.members.all {
+		assignments[m.id] = m.assignment
+	}
+	out.Write(Write{Records: g.metadataRecords(assignments), Acknowledged: true, OnComplete: func(_ time.Time, err error, _ *Effects) {
+		if err == nil {
+			g.superseded = nil
+		}
+	}})
+}
+
+// Superseded are the tombstones that Continue or Supersede was given, until they are durable.
 func (g *Group) Superseded() []Record { return g.superseded }
 
 // tombstones delete the group's record, and those of the group that it continues.

@@ -41,9 +41,7 @@ func Continue(was *classic.Group, settings *Settings, now time.Time) *Group {
 			g.journal.note(kind, m.id)
 		}
 	}
-	g.journal.note(records.ConsumerGroupKey, "")
-	g.journal.note(records.TargetEpochKey, "")
-	g.journal.note(records.GroupKey, "")
+	g.journal.open()
 	for _, tombstone := range was.Superseded() {
 		if key, err := records.DecodeKey(tombstone.Key); err == nil { // it is our own
 			g.journal.note(key.Kind, key.Name)
@@ -73,6 +71,8 @@ func (g *Group) BecomeClassic(settings *classic.Settings, now time.Time, out *Ef
 		}})
 	}
 	generation := max(g.targetEpoch, 1) // the last epoch that members have reached
+	// The classic group may write the tombstones again after its own record.
+	g.journal.note(records.GroupKey, "")
 	return classic.Continue(g.id, settings, generation, moved, recordsOf(g.dissolve(out)), g.offsets, now, out)
 }
 

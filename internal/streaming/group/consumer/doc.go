@@ -21,4 +21,6 @@
 // together with those of other events, and the answer waits for them. An answer without changes waits
 // for earlier writes, as it may show their result. If a write fails, the group keeps its state, and
 // the next write has the same records again.
+//
+// Kafka 4 loads the records after every write, also after a part of a flight; package kafka4 has its rules.
 package consumer

@@ -17,6 +17,9 @@ type Image struct {
 	members map[string]*memberImage
 	regexes map[string]*records.Regex
 	records int // read so far
+	// live has the records that no tombstone has deleted, and whether Kafka 4 counts them: it forgets them at
+	// every record of a classic group.
+	live map[recordName]bool
 }
 
 type memberImage struct {
@@ -29,6 +32,13 @@ type memberImage struct {
 // Replay takes the next record of the group.
 func (i *Image) Replay(key *records.Key, value []byte) error {
 	i.records++
+	if i.live == nil {
+		i.live = map[recordName]bool{}
+	}
+	name := recordName{key.Kind, key.Name}
+	if i.live[name] = true; value == nil {
+		delete(i.live, name)
+	}
 	switch key.Kind {
 	case records.ConsumerGroupKey:
 		i.group = nil
@@ -69,6 +79,17 @@ func (i *Image) Replay(key *records.Key, value []byte) error {
 	return nil
 }
 
+// ReplayClassic takes the next record of the classic group with the same id. A value ends this group. A
+// tombstone does not: some logs have it after the records of the group that continues the classic one.
+func (i *Image) ReplayClassic(value []byte) {
+	for name := range i.live { // any order: each is independent
+		i.live[name] = false
+	}
+	if value != nil {
+		*i = Image{live: i.live}
+	}
+}
+
 // decode reads a value, unless the record is a tombstone.
 func decode(value []byte, m records.Message) error {
 	if value == nil {
@@ -90,8 +111,48 @@ func (i *Image) member(id string) *memberImage {
 // Exists reports whether the log has such a group.
 func (i *Image) Exists() bool { return i.group != nil }
 
+// Remains reports whether the log has any record of such a group.
+func (i *Image) Remains() bool { return len(i.live) > 0 }
+
+// Tombstones delete all that the log has under the group's id.
+func (i *Image) Tombstones(id string) []Record {
+	g := &Group{id: id, dead: true}
+	i.noteAll(g)
+	return recordsOf(g.takeChanges())
+}
+
+// noteAll makes the group's next flight write or delete every record that the log has.
+func (i *Image) noteAll(g *Group) {
+	g.journal.open()
+	for _, name := range slices.SortedFunc(maps.Keys(i.live), func(a, b recordName) int {
+		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.name, b.name))
+	}) {
+		g.journal.note(name.kind, name.name)
+	}
+}
+
 // Restore makes the group of an Image. The sessions of the members begin again.
-func (i *Image) Restore(id string, settings *Settings, table *offsets.Table, now time.Time) *Group {
+//
+// If Kafka 4 would find another group in the log, the group writes all its records again. classicRemains says
+// that the log has a classic group of the same id, without a tombstone.
+func (i *Image) Restore(id string, settings *Settings, table *offsets.Table, classicRemains bool, now time.Time) *Group {
+	g := i.restore(id, settings, table, now)
+	differs := classicRemains || len(g.journal.changed) > 0
+	for name, counted := range i.live { // any order: one is enough
+		differs = differs || !counted || g.content(name) == nil
+	}
+	if differs {
+		for _, m := range g.members { // any order: the largest counts
+			g.epoch = max(g.epoch, m.epoch)
+		}
+		g.epoch = max(g.epoch, g.targetEpoch) + 1 // the log may have a part of a later target
+		i.noteAll(g)
+		g.schedule(now)
+	}
+	return g
+}
+
+func (i *Image) restore(id string, settings *Settings, table *offsets.Table, now time.Time) *Group {
 	g := New(id, settings, table)
 	g.epoch, g.metadataHash, g.targetEpoch = i.group.Epoch, i.group.MetadataHash, i.target.Epoch
 	ids := slices.SortedFunc(maps.Keys(i.members), func(a, b string) int {

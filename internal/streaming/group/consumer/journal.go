@@ -18,6 +18,12 @@ type journal struct {
 	noted   map[recordName]bool
 	waiting []answer // for a flight with all changes until now
 	flight  *flight  // nil: none is in progress
+
+	// released are the partitions that a member may have given up since the last flight began. The log can
+	// still name that member as their owner, so no other gets them: Kafka 4 does not load a partition with
+	// two owners.
+	released map[partition]bool
+	opening  bool // from open until all records are durable
 }
 
 // recordName names a record of the group. Its content follows from the group's state.
@@ -38,6 +44,26 @@ func (j *journal) note(kind records.KeyKind, name string) {
 	j.changed = append(j.changed, record)
 }
 
+// open makes the next flight replace whatever the log has under the group's id. The caller notes all records.
+func (j *journal) open() {
+	j.opening = true
+	j.note(records.GroupKey, "")
+	j.note(records.ConsumerGroupKey, "")
+	j.note(records.TargetEpochKey, "")
+}
+
+func (j *journal) release(one partition) {
+	if j.released == nil {
+		j.released = map[partition]bool{}
+	}
+	j.released[one] = true
+}
+
+// releasing reports whether the log may still have an earlier owner of a partition.
+func (j *journal) releasing(one partition) bool {
+	return j.released[one] || j.flight != nil && j.flight.released[one]
+}
+
 // again notes changes whose write has failed, or may still fail.
 func (j *journal) again(parts ...[]change) {
 	for _, part := range parts {
@@ -49,8 +75,9 @@ func (j *journal) again(parts ...[]change) {
 
 // flight is a set of changes that is being written, in parts.
 type flight struct {
-	parts   [][]change // the first one is being written
-	answers []answer
+	parts    [][]change // the first one is being written
+	answers  []answer
+	released map[partition]bool // see journal
 }
 
 type change struct {
@@ -83,17 +110,19 @@ func (g *Group) finish(to Token, body any, refuse func(*kerr.Error) any, out *Ef
 
 // launch writes what has changed.
 func (g *Group) launch(out *Effects) {
-	f := &flight{answers: g.journal.waiting}
+	f := &flight{answers: g.journal.waiting, released: g.journal.released}
 	size := 0
+	headless := g.journal.noted[recordName{kind: records.GroupKey}] // the log would have no group after this part
 	for _, c := range g.takeChanges() {
 		added := len(c.record.Key) + len(c.record.Value)
-		if len(f.parts) == 0 || size+added > g.settings.WriteBytes {
+		if len(f.parts) == 0 || size+added > g.settings.WriteBytes && !headless {
 			f.parts, size = append(f.parts, nil), 0
 		}
 		last := len(f.parts) - 1
 		f.parts[last], size = append(f.parts[last], c), size+added
+		headless = headless && c.record.Value == nil
 	}
-	g.journal.flight, g.journal.waiting = f, nil
+	g.journal.flight, g.journal.waiting, g.journal.released = f, nil, nil
 	g.writePart(out)
 }
 
@@ -101,21 +130,30 @@ func (g *Group) launch(out *Effects) {
 // only after its assignments. If a coordinator dies after some parts, the next one must compute the
 // rest again: so the group's epoch comes before the target's, and members reach only a complete
 // target.
+//
+// The classic group's tombstone comes first. Kafka 4 refuses every other record while it has a classic group,
+// and at the tombstone it forgets the group, whatever its protocol. In an opening flight the group's own record
+// follows those of its members: until then, the classic group counts for the next coordinator. The target's epoch
+// still follows the group's, or compaction could leave an earlier group's tombstone without that of its target.
 var (
 	deletions = []records.KeyKind{
-		records.CurrentMemberKey, records.TargetMemberKey, records.ConsumerMemberKey, records.RegexKey,
+		records.GroupKey, records.CurrentMemberKey, records.TargetMemberKey, records.ConsumerMemberKey, records.RegexKey,
 		records.TargetEpochKey, records.PartitionMetadataKey, records.ConsumerGroupKey,
 	}
 	updates = []records.KeyKind{
 		records.ConsumerMemberKey, records.RegexKey, records.ConsumerGroupKey,
 		records.TargetMemberKey, records.TargetEpochKey, records.CurrentMemberKey,
-		records.GroupKey, // only to delete the classic group that this one continues
 	}
 )
 
-func (c *change) rank() int {
-	if rank := slices.Index(deletions, c.name.kind); rank >= 0 && c.record.Value == nil {
-		return rank
+func (j *journal) rank(c *change) int {
+	switch {
+	case c.record.Value == nil:
+		return slices.Index(deletions, c.name.kind)
+	case c.name.kind == records.ConsumerGroupKey && j.opening:
+		return len(deletions) + len(updates)
+	case c.name.kind == records.TargetEpochKey && j.opening:
+		return len(deletions) + len(updates) + 1
 	}
 	return len(deletions) + slices.Index(updates, c.name.kind)
 }
@@ -128,7 +166,7 @@ func (g *Group) takeChanges() []change {
 	for i, name := range names {
 		changes[i] = change{name, Record{Key: records.EncodeConsumerKey(name.kind, g.id, name.name), Value: g.content(name)}}
 	}
-	slices.SortStableFunc(changes, func(a, b change) int { return cmp.Compare(a.rank(), b.rank()) })
+	slices.SortStableFunc(changes, func(a, b change) int { return cmp.Compare(g.journal.rank(&a), g.journal.rank(&b)) })
 	return changes
 }
 
@@ -156,15 +194,15 @@ func recordsOf(changes []change) []Record {
 
 func (g *Group) writePart(out *Effects) {
 	f := g.journal.flight
-	out.Write(Write{Records: recordsOf(f.parts[0]), Acknowledged: true, OnComplete: func(_ time.Time, err error, out *Effects) {
+	out.Write(Write{Records: recordsOf(f.parts[0]), Acknowledged: true, OnComplete: func(now time.Time, err error, out *Effects) {
 		if g.journal.flight == f {
-			g.partWritten(err, out)
+			g.partWritten(now, err, out)
 		}
 	}})
 }
 
 // partWritten is called when the first part of the flight is durable or has failed.
-func (g *Group) partWritten(err error, out *Effects) {
+func (g *Group) partWritten(now time.Time, err error, out *Effects) {
 	j := &g.journal
 	f := j.flight
 	if err == nil && len(f.parts) > 1 {
@@ -181,6 +219,12 @@ func (g *Group) partWritten(err error, out *Effects) {
 	}
 	if err != nil {
 		j.again(f.parts...)
+		for one := range f.released { // any order: a set
+			j.release(one)
+		}
+	}
+	if j.opening = j.opening && err != nil; j.opening {
+		g.schedule(now.Add(records.RewriteRetry)) // a group without members has no other events
 	}
 	if len(j.waiting) > 0 || err == nil && len(j.changed) > 0 {
 		g.launch(out) // after a failure, it waits for the next event

@@ -113,6 +113,7 @@ func (g *Group) disown(m *member) {
 	for _, one := range slices.Concat(m.assigned, m.revoking) {
 		if g.owners[one] == m {
 			delete(g.owners, one)
+			g.journal.release(one)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"understudy/internal/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group/classic"
+	"understudy/internal/streaming/group/kafka4"
 	"understudy/internal/streaming/group/offsets"
 	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/refusal"
@@ -55,6 +56,7 @@ type world struct {
 	settings Settings
 	g        *Group
 	log      []Record
+	kafka4   kafka4.Loader
 	writes   []Write // in progress
 	clients  []*client
 	serial   int
@@ -304,9 +306,19 @@ func (w *world) complete(failed bool) {
 		err = kerr.RequestTimedOut
 	}
 	if !failed || w.rng.IntN(2) == 0 {
-		w.log = append(w.log, write.Records...)
+		w.append(write.Records)
 	}
 	w.event(func(out *Effects) { write.Complete(w.now, err, out) })
+}
+
+// append adds records to the log, which Kafka 4 must be able to load.
+func (w *world) append(added []Record) {
+	for _, record := range added {
+		if err := w.kafka4.Record(cluster.Offset(len(w.log)), record.Key, record.Value); err != nil {
+			w.fail("Kafka 4: %v", err)
+		}
+		w.log = append(w.log, record)
+	}
 }
 
 func (w *world) pass(d time.Duration) {
@@ -324,7 +336,9 @@ func (w *world) replay() *Group {
 	var image Image
 	for _, record := range w.log {
 		key, err := records.DecodeKey(record.Key)
-		if err == nil {
+		if key.Kind == records.GroupKey {
+			image.ReplayClassic(record.Value)
+		} else if err == nil {
 			err = image.Replay(&key, record.Value)
 		}
 		if err != nil {
@@ -332,9 +346,12 @@ func (w *world) replay() *Group {
 		}
 	}
 	if !image.Exists() {
+		if image.Remains() {
+			w.append(image.Tombstones("g")) // as the classic group does
+		}
 		return New("g", &w.settings, offsets.New("g"))
 	}
-	return image.Restore("g", &w.settings, offsets.New("g"), w.now)
+	return image.Restore("g", &w.settings, offsets.New("g"), false, w.now)
 }
 
 // takeOver continues with another coordinator, which has only the log. Requests in flight are lost.

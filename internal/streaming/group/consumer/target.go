@@ -87,9 +87,11 @@ func (g *Group) reconcile(now time.Time, m *member, owned *partitions, topics To
 	g.move(now, m, next, kept.and(free), nil)
 }
 
-// free returns those partitions that no other member has.
+// free returns those partitions that no other member has, neither now nor in the log.
 func (g *Group) free(m *member, p partitions) partitions {
-	return p.where(func(one partition) bool { return g.owners[one] == nil || g.owners[one] == m })
+	return p.where(func(one partition) bool {
+		return g.owners[one] == m || g.owners[one] == nil && !g.journal.releasing(one)
+	})
 }
 
 // move changes which partitions a member has.

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -47,6 +48,9 @@ func TopicIDOf(headers []record.Header) (id cluster.TopicID) {
 	}
 	return id
 }
+
+// RewriteRetry is the pause after a group has failed to replace its records.
+const RewriteRetry = 5 * time.Second
 
 // NoTimestamp means that an offset has no expiry of its own.
 const NoTimestamp int64 = -1

@@ -1,0 +1,66 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/group/records"
+	"understudy/internal/streaming/record"
+)
+
+// Two groups have changed their protocol in an order that Kafka 4 refuses. The tombstone of one is last, and that
+// of the other is missing. After a restart, Kafka 4 can load every replica, and the offsets are still there.
+func TestOffsetsAreRepairedForKafka4(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, map[string]string{"offsets.topic.num.partitions": "1", "offsets.topic.replication.factor": "2"})
+	c.createTopic("t", 1, 1, nil)
+	groups, offsets := []string{"late", "missing"}, kadm.Offsets{}
+	offsets.AddOffset("t", 0, 42, -1)
+	builder := record.NewBuilder(record.DefaultOptions())
+	for _, id := range groups {
+		if err := kadm.NewClient(c.client()).CommitAllOffsets(t.Context(), id, offsets); err != nil {
+			t.Fatal(err)
+		}
+		classic, now := kmsg.GroupMetadataValue{Version: 3, ProtocolType: "consumer", Generation: 2}, time.Now().UnixMilli()
+		builder.Append(now, records.EncodeGroupKey(id), classic.AppendTo(nil))
+		builder.Append(now, records.EncodeConsumerKey(records.ConsumerGroupKey, id, ""), records.Encode(&records.ConsumerGroup{Epoch: 3}))
+		builder.Append(now, records.EncodeConsumerKey(records.TargetEpochKey, id, ""), records.Encode(&records.TargetEpoch{Epoch: 3}))
+	}
+	builder.Append(time.Now().UnixMilli(), records.EncodeGroupKey("late"), nil)
+	batch, err := builder.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	tp, written := cluster.TopicPartition{Topic: group.Topic}, make(chan error, 1)
+	internalTopicLog{c.brokers[c.leader(group.Topic, 0)].replicas}.Append(tp, batch, 0, -1, time.Minute, func(err error) { written <- err })
+	if err := <-written; err != nil {
+		t.Fatal(err)
+	}
+	loads := func(id int) bool {
+		r := checkedReplica{log: c.brokers[id].logs.Get(tp)}
+		return r.follow(t.Context()) && r.refused == nil && r.next == r.log.EndOffset()
+	}
+	if loads(1) || loads(2) {
+		t.Fatal("the records are not refused")
+	}
+	c.shutdown(1)
+	c.shutdown(2)
+	c.start(1)
+	c.start(2)
+	for deadline := time.Now().Add(2 * time.Minute); !loads(1) || !loads(2); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("Kafka 4 can load the replicas: %v, %v", loads(1), loads(2))
+		}
+	}
+	for _, id := range groups {
+		fetched, err := kadm.NewClient(c.client()).FetchOffsets(t.Context(), id)
+		if got, _ := fetched.Lookup("t", 0); err != nil || got.At != 42 {
+			t.Errorf("%s: offset %d, %v", id, got.At, err)
+		}
+	}
+}
