@@ -42,6 +42,7 @@ type (
 		early    earlyBatches
 		fetches  *replication.FetchSessions
 		verifier *transactionVerifier
+		mixture  *mixture
 	}
 
 	// clusterHandlers tell clients where brokers, leaders and coordinators are.
@@ -122,7 +123,7 @@ func (b *Broker) newHandlers() *handlers {
 	topics := &topicAdmin{node: b.node, registry: b.registry, dynamic: b.dynamic, controller: b.controller, newID: b.idForNewTopic, placing: make(chan struct{}, placingMax)}
 	created := newAutoCreator(topics)
 	return &handlers{
-		partitions: &partitionHandlers{node: b.node, logs: b.logs, replicas: b.replicas, failed: &b.failed, fetches: b.fetches, verifier: b.verifier},
+		partitions: &partitionHandlers{node: b.node, logs: b.logs, replicas: b.replicas, failed: &b.failed, fetches: b.fetches, verifier: b.verifier, mixture: mixture},
 		groups:     &groupHandlers{node: b.node, groups: b.groups, replicas: b.replicas, logs: b.logs, mixture: mixture, registry: b.registry},
 		sasl:       &saslHandlers{node: b.node, authenticator: b.authenticator},
 		users:      &userHandlers{node: b.node, registry: b.registry, active: b.controller.Active},
