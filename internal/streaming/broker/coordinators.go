@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/group"
@@ -35,13 +37,14 @@ func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
 		b.sizes[topic] = size
 		b.runner.Do(func() { size.readOnce(b.running) }) // so that the number is known when the topic is announced
 	}
-	runner := b.outside.NewRunner() // ends with the group coordinator
+	defaults := config.DefaultBroker() // for the keys whose value 0 means their default
+	runner := b.outside.NewRunner()    // ends with the group coordinator
 	b.groups = group.New(group.Config{
 		Log:        log,
 		Partitions: b.sizes[group.Topic].partitions,
 		Settings: classic.Settings{
 			MinSessionTimeout:     max(b.config.GroupMinSessionTimeout, 1),
-			MaxSessionTimeout:     b.config.GroupMaxSessionTimeout,
+			MaxSessionTimeout:     cmp.Or(b.config.GroupMaxSessionTimeout, defaults.GroupMaxSessionTimeout),
 			InitialRebalanceDelay: b.config.GroupInitialRebalanceDelay,
 			MaxSize:               b.config.GroupMaxSize,
 			MaxOffsetMetadata:     b.config.OffsetMetadataMaxBytes,
@@ -55,12 +58,12 @@ func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
 			RegexRefresh:      regexRefresh,
 			Topics:            func() consumer.Topics { return groupTopics{b.metadata.Image()} },
 		},
-		CommitAcks:      b.config.OffsetsCommitRequiredAcks,
+		CommitAcks:      cmp.Or(b.config.OffsetsCommitRequiredAcks, defaults.OffsetsCommitRequiredAcks),
 		CommitTimeout:   b.config.OffsetsCommitTimeout,
 		Codec:           record.Codec(b.config.OffsetsTopicCompressionCodec),
 		LoadBufferBytes: b.config.OffsetsLoadBufferBytes,
 		ExpiryInterval:  b.config.OffsetsRetentionCheckInterval,
-		MessageMaxBytes: b.config.MessageMaxBytes,
+		MessageMaxBytes: cmp.Or(b.config.MessageMaxBytes, defaults.MessageMaxBytes),
 		Logger:          b.logger,
 		Runner:          runner,
 		UUID:            uuid,
