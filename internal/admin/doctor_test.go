@@ -146,7 +146,9 @@ func TestDiagnoseCluster(t *testing.T) {
 // ensemble returns three healthy members.
 func ensemble() []MemberState {
 	return []MemberState{
-		{"a:2181", true, false, true, "leader", "3.9"}, {"b:2181", true, false, true, "follower", "3.9"}, {"c:2181", true, false, true, "follower", "3.9"},
+		{Address: "a:2181", Reached: true, Serving: true, Mode: "leader", version: "3.9"},
+		{Address: "b:2181", Reached: true, Serving: true, Mode: "follower", version: "3.9"},
+		{Address: "c:2181", Reached: true, Serving: true, Mode: "follower", version: "3.9"},
 	}
 }
 
