@@ -27,6 +27,7 @@ type Broker struct {
 	IDGeneration        bool
 	ReservedBrokerMaxID int32
 	Rack                string
+	HideKafka4          bool // understudy.hide.kafka4
 
 	Listeners           []cluster.Endpoint // to bind; an empty host means every interface
 	AdvertisedListeners []cluster.Endpoint // to register; an empty host means this machine's name
@@ -232,6 +233,7 @@ func (s *settings) identity(b *Broker) {
 		s.warnings = append(s.warnings, Warning{"inter.broker.protocol.version", b.InterBrokerProtocol, "only 3.9 is spoken between brokers: it is taken as 3.9"})
 	}
 	b.InterBrokerProtocol = "3.9-IV0"
+	b.HideKafka4 = s.bool("understudy.hide.kafka4")
 }
 
 func (s *settings) zookeeper(b *Broker) {
