@@ -19,6 +19,8 @@ type fileCache struct {
 	fs  vfs.FS
 	max int
 
+	offered sync.Once // its idle files, for connections
+
 	mu struct {
 		sync.Mutex
 		open int
@@ -76,13 +78,26 @@ func (c *fileCache) acquire(f *cachedFile) (vfs.File, error) {
 	f.file, f.holders = file, 1
 	c.mu.open++
 	keep := c.max
-	if os := file.OSFile(); os != nil && descriptors.Scarce(os) {
+	os := file.OSFile()
+	if os != nil && descriptors.Scarce(os) {
 		keep = 0
 	}
 	victims := c.evictLocked(keep)
 	c.mu.Unlock()
 	closeFiles(victims)
+	if os != nil {
+		c.offered.Do(func() { descriptors.Offer(c, (*fileCache).closeIdle) })
+	}
 	return file, nil
+}
+
+// closeIdle closes the files that no caller holds, and returns their number.
+func (c *fileCache) closeIdle() int {
+	c.mu.Lock()
+	victims := c.evictLocked(0)
+	c.mu.Unlock()
+	closeFiles(victims)
+	return len(victims)
 }
 
 // hold returns the file if it is open.
