@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"encoding/binary"
 	"errors"
 	"time"
 
@@ -11,7 +10,6 @@ import (
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
-	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/refusal"
@@ -41,11 +39,14 @@ type produce struct {
 	body    *kmsg.ProduceRequest
 	parts   []replication.AppendPart
 	refused map[cluster.TopicPartition]error
+	batches []record.Batch // for each part of a transactional request, as in produced
 }
 
 func (h *partitionHandlers) handleProduce(request *wire.Request) {
 	p := &produce{h: h, request: request, body: request.Body.(*kmsg.ProduceRequest)}
-	if err := p.corrupt(); err != nil {
+	var few [4]produced
+	frames, err := p.cut(few[:0])
+	if err != nil {
 		p.refuseAll(err)
 		return
 	}
@@ -55,18 +56,21 @@ func (h *partitionHandlers) handleProduce(request *wire.Request) {
 			return
 		}
 	}
-	p.body.Topics = mergeProduced(p.body.Topics)
 	image := h.metadata.Image()
 	for i := range p.body.Topics {
 		topic := &p.body.Topics[i]
 		for j := range topic.Partitions {
 			tp := cluster.TopicPartition{Topic: topic.Topic, Partition: topic.Partitions[j].Partition}
-			records := topic.Partitions[j].Records
-			if err := h.keepOrder(tp, records, p.refuse(image, tp, records)); err != nil {
+			records := &frames[0]
+			frames = frames[1:]
+			if err := h.keepOrder(tp, records.batch(), p.refuse(image, tp, records)); err != nil {
 				p.noteRefusal(tp, err)
 				continue
 			}
-			p.parts = append(p.parts, replication.AppendPart{TP: tp, Records: wholeBatches(records)})
+			p.parts = append(p.parts, replication.AppendPart{TP: tp, Records: records.whole})
+			if p.body.TransactionID != nil {
+				p.batches = append(p.batches, records.batch())
+			}
 		}
 	}
 	if verify := p.beginVerification(); verify != nil {
@@ -91,60 +95,30 @@ func (p *produce) append() {
 	p.request.ReleaseBytes() // the response may wait until all replicas have the records
 }
 
-// Offsets in a batch header (DefaultRecordBatch) of the fields that the handler checks itself.
-const (
-	magicAt          = 16
-	attributesAt     = 21
-	codecMask        = 0x07
-	codecZstd        = 4
-	transactionalBit = 0x10
-)
-
-// checkProduced checks the frames of a partition's records. From version 3 on they must be one
-// batch of format 2 (ProduceRequest.validateRecords). Before, there may be several batches.
-func checkProduced(version int16, records []byte) error {
-	if version < 3 {
-		batch, rest, err := cutBatch(records)
-		for err == nil && batch != nil {
-			batch, rest, err = cutBatch(rest)
-		}
-		if err != nil {
-			return kerr.CorruptMessage
-		}
-		return nil
+// cut appends the frames of each partition's records, and merges repeated topics and partitions. An
+// invalid first frame fails the whole request, because Apache's broker looks at these batches first
+// (RequestUtils.hasTransactionalRecords). Later invalid frames fail only their partition.
+func (p *produce) cut(frames []produced) ([]produced, error) {
+	asked := p.body.Topics
+	p.body.Topics = mergeProduced(asked)
+	frames, err := cutAll(frames, asked)
+	if err == nil && len(p.body.Topics) > 0 && &p.body.Topics[0] != &asked[0] {
+		return cutAll(frames[:0], p.body.Topics)
 	}
-	first, rest, err := cutBatch(records)
-	switch {
-	case err != nil:
-		return err
-	case first == nil:
-		return refusal.New(kerr.InvalidRecord, "Produce requests with version %d must have at least one record batch per partition", version)
-	case first[magicAt] != record.CurrentMagic:
-		return refusal.New(kerr.InvalidRecord, "Produce requests with version %d are only allowed to contain record batches with magic version 2", version)
-	case len(first) > attributesAt+1 && first[attributesAt+1]&codecMask == codecZstd && version < 7:
-		return refusal.New(kerr.UnsupportedCompressionType, "Produce requests with version %d are not allowed to use ZStandard compression", version)
-	}
-	switch second, _, err := cutBatch(rest); {
-	case err != nil:
-		return kerr.CorruptMessage
-	case second != nil:
-		return refusal.New(kerr.InvalidRecord, "Produce requests with version %d are only allowed to contain exactly one record batch per partition", version)
-	}
-	return nil
+	return frames, err
 }
 
-// corrupt checks the frame of each partition's first batch. An invalid one fails the whole request,
-// because Apache's broker looks at these batches first (RequestUtils.hasTransactionalRecords).
-// Later invalid batches fail only their partition.
-func (p *produce) corrupt() error {
-	for i := range p.body.Topics {
-		for j := range p.body.Topics[i].Partitions {
-			if _, _, err := cutBatch(p.body.Topics[i].Partitions[j].Records); err != nil {
-				return err
+func cutAll(frames []produced, topics []kmsg.ProduceRequestTopic) ([]produced, error) {
+	for i := range topics {
+		for j := range topics[i].Partitions {
+			records, err := cutProduced(topics[i].Partitions[j].Records)
+			if err != nil {
+				return nil, err
 			}
+			frames = append(frames, records)
 		}
 	}
-	return nil
+	return frames, nil
 }
 
 // noteRefusal remembers why the records of a partition are not appended.
@@ -155,50 +129,15 @@ func (p *produce) noteRefusal(tp cluster.TopicPartition, err error) {
 	p.refused[tp] = err
 }
 
-// wholeBatches removes an incomplete batch at the end, which Kafka ignores.
-func wholeBatches(records []byte) []byte {
-	_, rest, err := cutBatch(records)
-	for err == nil && len(rest) > 0 {
-		var batch, left []byte
-		if batch, left, err = cutBatch(rest); batch == nil {
-			return records[:len(records)-len(rest)]
-		}
-		rest = left
-	}
-	return records
-}
-
 // refuseAll answers every partition with one error (ProduceRequest.getErrorResponse).
 func (p *produce) refuseAll(err error) {
-	p.body.Topics, p.refused = mergeProduced(p.body.Topics), map[cluster.TopicPartition]error{}
+	p.refused = map[cluster.TopicPartition]error{}
 	for i := range p.body.Topics {
 		for j := range p.body.Topics[i].Partitions {
 			p.refused[cluster.TopicPartition{Topic: p.body.Topics[i].Topic, Partition: p.body.Topics[i].Partitions[j].Partition}] = err
 		}
 	}
 	p.answer(nil)
-}
-
-// cutBatch returns the first batch and the bytes after it. It reads only the frame. The batch is
-// nil if it is incomplete (ByteBufferLogInputStream).
-func cutBatch(records []byte) (batch, rest []byte, err error) {
-	const leastOverhead = 14 // of a message of format 0
-	if len(records) < record.LengthOverhead {
-		return nil, nil, nil
-	}
-	size := int32(binary.BigEndian.Uint32(records[record.LengthOverhead-4:]))
-	switch {
-	case size < leastOverhead:
-		return nil, nil, refusal.New(kerr.CorruptMessage, "Record size %d is less than the minimum record overhead (%d)", size, leastOverhead)
-	case len(records) <= magicAt:
-		return nil, nil, nil
-	case records[magicAt] > record.CurrentMagic:
-		return nil, nil, refusal.New(kerr.CorruptMessage, "Invalid magic found in record: %d", int8(records[magicAt]))
-	case int64(size) > int64(len(records)-record.LengthOverhead):
-		return nil, nil, nil
-	}
-	end := record.LengthOverhead + int(size)
-	return records[:end], records[end:], nil
 }
 
 // mergeProduced: see merged.
@@ -210,14 +149,14 @@ func mergeProduced(topics []kmsg.ProduceRequestTopic) []kmsg.ProduceRequestTopic
 
 // refuse returns the error for records that are not given to the log, or nil. The checks have the
 // order of KafkaApis.handleProduceRequest.
-func (p *produce) refuse(image *metadata.Image, tp cluster.TopicPartition, records []byte) error {
+func (p *produce) refuse(image *metadata.Image, tp cluster.TopicPartition, records *produced) error {
 	if err := p.h.may(p.request, access.Write, access.Topic(tp.Topic)); err != nil {
 		return err
 	}
 	if !known(image, tp) {
 		return kerr.UnknownTopicOrPartition
 	}
-	if err := checkProduced(p.request.Version, records); err != nil {
+	if err := records.check(p.request.Version); err != nil {
 		return err
 	}
 	switch {
@@ -225,7 +164,7 @@ func (p *produce) refuse(image *metadata.Image, tp cluster.TopicPartition, recor
 		return kerr.InvalidRequiredAcks
 	case isInternalTopic(tp.Topic) && p.request.ClientID != adminClientID:
 		return kerr.InvalidTopicException
-	case p.body.TransactionID == nil && len(records) > attributesAt+1 && !messageset.Holds(records) && records[attributesAt+1]&transactionalBit != 0:
+	case p.body.TransactionID == nil && records.batch() != nil && records.batch().Transactional():
 		return kerr.TransactionalIDAuthorizationFailed
 	}
 	return nil
@@ -298,12 +237,14 @@ func (p *produce) fill(answer *kmsg.ProduceResponseTopicPartition, tp cluster.To
 	}
 }
 
-// message returns the text that goes with an error code. Apache's broker sends one only if it names
-// the records that it refused, and logs the others.
+// message returns the text that goes with an error code: what is wrong with a frame, or with records.
 func (p *produce) message(err error) *string {
 	var told *refusal.Refusal
 	if errors.As(err, &told) && errors.Is(err, kerr.CorruptMessage) {
 		return refusal.Message(told)
+	}
+	if wrong, ok := errors.AsType[*record.Error](err); ok && (wrong.Code == kerr.InvalidRecord || wrong.Code == kerr.InvalidTimestamp) {
+		return &wrong.Reason
 	}
 	return nil
 }

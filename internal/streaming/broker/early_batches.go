@@ -66,9 +66,8 @@ func (e *earlyBatches) overtakes(at producerAt, sequence int32, leads bool, nowM
 
 // keepOrder returns an error for a batch that would overtake an early one. refused is why the batch is
 // refused anyway, or nil.
-func (h *partitionHandlers) keepOrder(tp cluster.TopicPartition, records []byte, refused error) error {
-	batch, _, err := record.Next(records)
-	if err != nil || batch.ProducerID() < 0 || refused != nil && !errors.Is(refused, kerr.UnknownTopicOrPartition) {
+func (h *partitionHandlers) keepOrder(tp cluster.TopicPartition, batch record.Batch, refused error) error {
+	if batch == nil || batch.ProducerID() < 0 || refused != nil && !errors.Is(refused, kerr.UnknownTopicOrPartition) {
 		return refused
 	}
 	leads, nowMs := refused == nil && h.replicas.MayLead(tp), h.runner.Now().UnixMilli()

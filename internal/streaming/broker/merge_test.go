@@ -74,7 +74,10 @@ func TestCheckProduced(t *testing.T) {
 		{"zstd too early", 6, edited(func(b []byte) { b[22] |= 4 }), kerr.UnsupportedCompressionType},
 		{"zstd", 7, edited(func(b []byte) { b[22] |= 4 }), nil},
 	} {
-		err := checkProduced(test.version, test.records)
+		frames, err := cutProduced(test.records)
+		if err == nil {
+			err = frames.check(test.version)
+		}
 		if test.want == nil && err != nil || test.want != nil && !errors.Is(err, test.want) {
 			t.Errorf("%s: %v, want %v", test.name, err, test.want)
 		}

@@ -7,7 +7,6 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
-	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/txn/lifecycle"
 )
@@ -28,13 +27,12 @@ func (p *produce) beginVerification() (verify func()) {
 	var partitions, unhosted []cluster.TopicPartition
 	questions := map[cluster.TopicPartition]question{}
 	for i := range p.parts {
-		part := &p.parts[i]
-		batch, _, err := record.Next(part.Records)
+		part, batch := &p.parts[i], p.batches[i]
 		log := p.h.logs.Get(part.TP)
 		if log == nil {
 			unhosted = append(unhosted, part.TP)
 		}
-		if err != nil || log == nil || !batch.Transactional() {
+		if batch == nil || log == nil || !batch.Transactional() {
 			continue // the append returns the error
 		}
 		producer = lifecycle.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch()}

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -62,23 +63,24 @@ func (e *UnexpectedOffsetError) Error() string {
 // in place and keeps no reference to it. Errors are kerr errors, wrapped. After an error nothing
 // has been appended, except that after KAFKA_STORAGE_ERROR it is unknown.
 func (l *Log) AppendLeader(data []byte, options AppendOptions) (AppendInfo, error) {
-	if err := l.Failed(); err != nil {
+	return l.AppendValidated(l.Validate(data, options.Origin, options.NowMs), options)
+}
+
+// AppendValidated is the rest of AppendLeader after Validate.
+func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInfo, error) {
+	if err := cmp.Or(l.Failed(), valid.err); err != nil {
 		return AppendInfo{}, err
 	}
-	config := l.home.config.Load()
-	data, facts, err := validate(data, config, options)
-	if err != nil {
-		return AppendInfo{}, fmt.Errorf("commitlog: append to %s: %w", l.home.tp, err)
-	}
+	data, config := valid.data, valid.config
 	l.writer.Lock()
 	defer l.writer.Unlock()
-	if facts.producer {
+	if valid.producer {
 		if info, done, err := l.writer.checkProducer(record.Batch(data), config, options); done || err != nil {
 			return info, err
 		}
 	}
 	next := l.published.end
-	info := AppendInfo{First: next, LogAppendTimeMs: record.NoTimestamp, MaxTimestampMs: facts.maxTimestamp,
+	info := AppendInfo{First: next, LogAppendTimeMs: record.NoTimestamp, MaxTimestampMs: valid.maxTimestamp,
 		LogStart: l.published.start, LastLeaderEpoch: options.LeaderEpoch}
 	if config.TimestampType == record.LogAppendTime {
 		info.LogAppendTimeMs = options.NowMs
@@ -88,7 +90,7 @@ func (l *Log) AppendLeader(data []byte, options AppendOptions) (AppendInfo, erro
 		if err != nil {
 			panic(fmt.Sprintf("commitlog: validated batch does not parse: %v", err))
 		}
-		if next > math.MaxInt64-cluster.Offset(facts.offsets) {
+		if next > math.MaxInt64-cluster.Offset(valid.offsets) {
 			return AppendInfo{}, fmt.Errorf("commitlog: %s: no offsets are left: %w", l.home.tp, kerr.InvalidRecord)
 		}
 		batch.SetBaseOffset(next)
@@ -97,10 +99,10 @@ func (l *Log) AppendLeader(data []byte, options AppendOptions) (AppendInfo, erro
 		rest = after
 	}
 	info.Last = next - 1
-	if err := l.writer.write(data, info.Last, facts.maxTimestamp, config, options.NowMs); err != nil {
+	if err := l.writer.write(data, info.Last, valid.maxTimestamp, config, options.NowMs); err != nil {
 		return AppendInfo{}, err
 	}
-	if facts.producer {
+	if valid.producer {
 		l.producers.marked(record.Batch(data), options.Connection)
 	}
 	return info, nil
@@ -326,145 +328,6 @@ func readMarker(batch record.Batch) (*record.Marker, error) {
 		return nil, err
 	}
 	return &marker, nil
-}
-
-// facts are what validate learns about the batches of an append.
-type facts struct {
-	offsets      int64 // how many they take
-	maxTimestamp int64
-	producer     bool // it is one batch of an idempotent producer
-}
-
-// validate checks a leader's append against the format and the topic's configuration (Kafka:
-// UnifiedLog.analyzeAndValidateRecords and LogValidator). It brings the batches into the form in
-// which they are stored, except for the parts that depend on the log's state. It returns data, or a
-// copy if the codec or the format changes.
-func validate(data []byte, config *LogConfig, options AppendOptions) ([]byte, facts, error) {
-	found := facts{maxTimestamp: record.NoTimestamp}
-	if len(data) == 0 {
-		return nil, found, refuse(kerr.InvalidRecord, "there is no batch")
-	}
-	if options.Origin == Client && messageset.Holds(data) {
-		batch, err := messageset.Upgrade(data, int(config.MaxMessageBytes), DecompressedMax)
-		if err != nil {
-			return nil, found, err
-		}
-		data = batch
-	}
-	var converted []byte
-	batches := 0
-	for rest := data; len(rest) > 0; batches++ {
-		batch, after, err := record.Next(rest)
-		if errors.Is(err, record.ErrIncomplete) {
-			return nil, found, refuse(kerr.CorruptMessage, "the last batch is incomplete")
-		}
-		if err != nil {
-			return nil, found, err
-		}
-		if batches > 0 && (options.Origin == Client || found.producer || batch.ProducerID() >= 0) {
-			return nil, found, refuse(kerr.InvalidRecord, "there is more than one batch")
-		}
-		stored, err := validateBatch(batch, config, options)
-		if err != nil {
-			return nil, found, err
-		}
-		if converted != nil || &stored[0] != &batch[0] {
-			if converted == nil {
-				converted = append(make([]byte, 0, len(data)), data[:len(data)-len(rest)]...)
-			}
-			converted = append(converted, stored...)
-		}
-		found.offsets += int64(batch.LastOffsetDelta()) + 1
-		found.maxTimestamp = max(found.maxTimestamp, stored.MaxTimestamp())
-		found.producer = batch.ProducerID() >= 0
-		rest = after
-	}
-	if converted != nil {
-		data = converted
-	}
-	if int64(len(data)) > config.SegmentBytes {
-		return nil, found, refuse(kerr.RecordListTooLarge, "%d bytes do not fit into a segment of %d", len(data), config.SegmentBytes)
-	}
-	return data, found, nil
-}
-
-func refuse(code *kerr.Error, format string, args ...any) error {
-	return &record.Error{Code: code, Reason: fmt.Sprintf(format, args...)}
-}
-
-// DecompressedMax bounds the size of a batch's records when the log has to decompress them.
-const DecompressedMax = 256 << 20
-
-func validateBatch(batch record.Batch, config *LogConfig, options AppendOptions) (record.Batch, error) {
-	if len(batch) > int(config.MaxMessageBytes) {
-		return nil, refuse(kerr.MessageTooLarge, "batch of %d bytes exceeds max.message.bytes %d", len(batch), config.MaxMessageBytes)
-	}
-	if err := batch.Check(); err != nil {
-		return nil, err
-	}
-	if options.Origin == Client {
-		if err := batch.CheckProduced(); err != nil {
-			return nil, err
-		}
-	}
-	if err := batch.CheckFraming(); err != nil {
-		return nil, err
-	}
-	if config.TimestampType == record.CreateTime && !batch.Control() {
-		if err := checkTimestamps(batch, config, options.NowMs); err != nil {
-			return nil, err
-		}
-	}
-	if config.Compact && !batch.Control() {
-		if err := checkKeys(batch); err != nil {
-			return nil, err
-		}
-	}
-	if config.Compression != nil && *config.Compression != batch.Codec() && !batch.Control() {
-		var err error
-		if batch, err = batch.Recompress(*config.Compression, config.CompressionLevel, DecompressedMax); err != nil {
-			return nil, err
-		}
-		if len(batch) > int(config.MaxMessageBytes) {
-			return nil, refuse(kerr.MessageTooLarge, "batch of %d bytes, recompressed, exceeds max.message.bytes %d", len(batch), config.MaxMessageBytes)
-		}
-	}
-	if config.TimestampType == record.LogAppendTime {
-		batch.SetLogAppendTime(options.NowMs)
-	}
-	return batch, nil
-}
-
-// checkTimestamps compares the producer's timestamps with the clock. The header's maximum shows how
-// far they are ahead. Only a limit on their age needs each timestamp.
-func checkTimestamps(batch record.Batch, config *LogConfig, nowMs int64) error {
-	if ahead := batch.MaxTimestamp() - nowMs; batch.MaxTimestamp() >= 0 && ahead > config.TimestampAfterMs {
-		return refuse(kerr.InvalidTimestamp, "timestamp %d is %d ms ahead of the broker's clock, more than message.timestamp.after.max.ms", batch.MaxTimestamp(), ahead)
-	}
-	if config.TimestampBeforeMs == math.MaxInt64 {
-		return nil
-	}
-	for found, err := range batch.Records(DecompressedMax) {
-		if err != nil {
-			return err
-		}
-		if found.TimestampMs >= 0 && nowMs-found.TimestampMs > config.TimestampBeforeMs {
-			return refuse(kerr.InvalidTimestamp, "timestamp %d is older than message.timestamp.before.max.ms allows", found.TimestampMs)
-		}
-	}
-	return nil
-}
-
-func checkKeys(batch record.Batch) error {
-	for found, err := range batch.Records(DecompressedMax) {
-		if err != nil {
-			return err
-		}
-		if found.Key == nil {
-			return refuse(kerr.InvalidRecord, "a compacted topic takes no record without a key")
-		}
-	}
-	return nil
 }
 
 // validateReplicated checks a leader's batches. valid is the number of bytes in complete batches.

@@ -326,6 +326,7 @@ func (l *loader) findSegments(entries []fs.DirEntry) ([]*segment, error) {
 			}
 			s := newSegment(l.home, base)
 			s.size.Store(info.Size())
+			s.inherited = info.Size() > 0
 			s.integrity.startFound(info.Size())
 			// -1: no such file, until it is met below.
 			s.index.offsets.onDisk, s.index.times.onDisk = -1, -1
@@ -381,10 +382,10 @@ func (l *loader) findOther(entry fs.DirEntry, found map[cluster.Offset]*segment)
 func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint cluster.Offset) (kept []*segment, end cluster.Offset, err error) {
 	for i, s := range segments {
 		last := i == len(segments)-1
-		damaged := s.index.offsets.onDisk < 0
-		s.index.offsets.onDisk = max(s.index.offsets.onDisk, 0)
-		damaged = damaged || s.size.Load() > 0 && s.index.times.onDisk <= 0
-		s.index.times.onDisk = max(s.index.times.onDisk, 0)
+		damaged, err := s.lacksIndexes()
+		if err != nil {
+			return nil, 0, err
+		}
 		if clean && last && !damaged {
 			if end, err = l.endOfSegment(s); err == nil && end != recoveryPoint && recoveryPoint > s.base {
 				// A clean stop leaves the recovery point at the log's end.
@@ -447,6 +448,33 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 		}
 	}
 	return segments, end, nil
+}
+
+// lacksIndexes reports whether a segment that was found at the start has lost an index. An empty one
+// needs none: a reader of a bare log creates only the .log file. The time index of batches without
+// timestamps is empty; the first batch and those after the last index entry stand for all.
+func (s *segment) lacksIndexes() (bool, error) {
+	size, missing := s.size.Load(), s.index.offsets.onDisk < 0 || s.index.times.onDisk < 0
+	s.index.offsets.onDisk, s.index.times.onDisk = max(s.index.offsets.onDisk, 0), max(s.index.times.onDisk, 0)
+	if size == 0 || missing || s.index.times.onDisk > 0 {
+		return size > 0 && missing, nil
+	}
+	tail, err := s.lookupPosition(size)
+	if err != nil {
+		return false, err
+	}
+	timed := false
+	err = scan(s, size, func(scanner *headerScanner) error {
+		first, _, err := scanner.find(0, func(record.Batch) bool { return true })
+		if timed = first.maxTimestamp >= 0; err == nil && !timed {
+			_, timed, err = scanner.find(min(tail.position, size), func(header record.Batch) bool { return header.MaxTimestamp() >= 0 })
+		}
+		return err
+	})
+	if errors.Is(err, ErrCorrupt) {
+		return true, nil
+	}
+	return timed, err
 }
 
 // follows reports whether a segment can begin at next if the one before it ends at end. It can

@@ -19,13 +19,23 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 		return nil
 	}
 	config := l.home.config.Load()
+	// A first count without locks reads the records that the second one needs. The log may change under it.
+	l.writer.Lock()
+	truncations := l.writer.truncations
+	l.writer.Unlock()
+	if count, err := l.published.countOld(config, nowMs, truncations); count == 0 && err == nil {
+		return nil
+	}
 	l.maintenance.Lock() // a replacement in progress would bring deleted segments back
 	defer l.maintenance.Unlock()
 	l.writer.Lock()
 	defer l.writer.Unlock()
-	count, err := l.writer.countOld(config, nowMs)
-	if err != nil || count == 0 {
-		return err
+	count, err := l.published.countOld(config, nowMs, l.writer.truncations)
+	if err != nil {
+		return l.home.lookError(err)
+	}
+	if count == 0 {
+		return nil
 	}
 	segments := l.published.segments
 	if count == len(segments) {
@@ -62,11 +72,11 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 
 // countOld returns how many segments may be removed, from the first on. It counts the active one
 // only if it is not empty.
-func (w *writer) countOld(config *LogConfig, nowMs int64) (int, error) {
-	now := w.published.view()
-	w.published.RLock()
-	highWatermark := w.published.highWatermark
-	w.published.RUnlock()
+func (set *segmentSet) countOld(config *LogConfig, nowMs int64, truncations uint64) (int, error) {
+	now := set.view()
+	set.RLock()
+	highWatermark := set.highWatermark
+	set.RUnlock()
 	excess := int64(-1)
 	if config.Delete && config.RetentionBytes >= 0 {
 		excess = -config.RetentionBytes
@@ -85,11 +95,10 @@ func (w *writer) countOld(config *LogConfig, nowMs int64) (int, error) {
 			old = true
 		}
 		if !old && config.Delete && config.RetentionMs >= 0 {
-			age, err := s.age(nowMs)
-			if err != nil {
-				return 0, w.home.lookError(err)
+			var err error
+			if old, err = s.olderThan(nowMs-config.RetentionMs, size, truncations); err != nil {
+				return 0, err
 			}
-			old = age > config.RetentionMs
 		}
 		if !old {
 			break
@@ -100,21 +109,19 @@ func (w *writer) countOld(config *LogConfig, nowMs int64) (int, error) {
 	return count, nil
 }
 
-// age returns the time since the segment's largest timestamp, or without timestamps, since
-// the file was last written.
-func (s *segment) age(nowMs int64) (int64, error) {
-	timestamp, err := s.largestTimestamp()
-	if err != nil {
-		return 0, err
+// olderThan reports whether the segment's largest timestamp is before a time, or without timestamps,
+// the last write of its file. If the file is newer, the headers of the batches are not believed.
+func (s *segment) olderThan(timeMs, size int64, truncations uint64) (bool, error) {
+	stated, err := s.largestTimestamp()
+	if err != nil || stated >= max(timeMs, 0) {
+		return false, err
 	}
-	if timestamp >= 0 {
-		return nowMs - timestamp, nil
+	written, err := s.writtenMs()
+	if err != nil || written < timeMs || stated < 0 {
+		return written < timeMs, err
 	}
-	info, err := s.files.fs.Stat(s.log.path())
-	if err != nil {
-		return 0, err
-	}
-	return nowMs - info.ModTime().UnixMilli(), nil
+	largest, err := s.largestOfRecords(size, truncations)
+	return largest < timeMs, err
 }
 
 func isForgotten(err error) bool { return errors.Is(err, errForgotten) }

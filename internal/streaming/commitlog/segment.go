@@ -30,6 +30,8 @@ type segment struct {
 	integrity integrity
 	// timesChecked reports that this process made the time index.
 	timesChecked atomic.Bool
+	inherited    bool                        // it had batches at the start
+	recordTimes  atomic.Pointer[recordTimes] // see largestOfRecords
 
 	// For the writer, under the log's writer lock.
 	sinceEntry     int64 // bytes appended since the last offset index entry

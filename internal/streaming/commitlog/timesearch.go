@@ -32,10 +32,14 @@ func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOff
 	for i := now.floor(now.start); i < len(now.segments); i++ {
 		s := now.segments[i]
 		largest, err := s.largestTimestamp()
+		look := largest >= timestampMs
+		if err == nil && !look {
+			look, err = s.mayHide(timestampMs)
+		}
 		if err != nil {
 			return found, false, set.home.lookError(err)
 		}
-		if largest < timestampMs {
+		if !look {
 			continue
 		}
 		found, ok, err = set.searchSegment(s, now, i, timestampMs)
@@ -117,7 +121,7 @@ func (set *segmentSet) searchSegment(s segmentContent, now view, i int, timestam
 		}
 		for !ok {
 			candidate, more, err := scanner.find(position, func(header record.Batch) bool {
-				return header.MaxTimestamp() >= timestampMs && header.LastOffset() >= now.start
+				return (header.MaxTimestamp() >= timestampMs || hidesTimestamps(header)) && header.LastOffset() >= now.start
 			})
 			if err != nil || !more {
 				return err

@@ -64,7 +64,7 @@ func TestThereAndBack(t *testing.T) {
 				}
 				back, err := Upgrade(set, limit, limit)
 				if err == nil {
-					err = errors.Join(back.Check(), back.CheckProduced(), back.CheckFraming())
+					err = errors.Join(back.Check(), back.CheckProduced(), inspect(back))
 				}
 				if err != nil {
 					t.Fatal(err)
@@ -235,7 +235,7 @@ func TestModernize(t *testing.T) {
 	got := ""
 	for b, err := range record.All(converted) {
 		if err == nil {
-			err = errors.Join(b.Check(), b.CheckFraming())
+			err = errors.Join(b.Check(), inspect(b))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -272,7 +272,7 @@ func FuzzModernize(f *testing.F) {
 		}
 		first, _, err := record.Next(converted) // the others may have been batches
 		if err == nil && first.BaseOffset() >= 0 {
-			err = errors.Join(first.Check(), first.CheckFraming())
+			err = errors.Join(first.Check(), inspect(first))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -303,7 +303,7 @@ func FuzzUpgrade(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := errors.Join(upgraded.Check(), upgraded.CheckFraming()); err != nil {
+		if err := errors.Join(upgraded.Check(), inspect(upgraded)); err != nil {
 			t.Fatalf("invalid batch: %v", err)
 		}
 		magic := int8(set[magicAt])
@@ -383,4 +383,9 @@ func watchHeap() func() uint64 {
 		}
 	}()
 	return func() uint64 { close(end); return <-most }
+}
+
+func inspect(batch record.Batch) error {
+	_, err := batch.Inspect(1 << 28)
+	return err
 }

@@ -194,6 +194,11 @@ func (b Batch) SetLeaderEpoch(epoch cluster.LeaderEpoch) {
 // SetLogAppendTime sets the append time, which applies to all records, and renews the checksum.
 func (b Batch) SetLogAppendTime(timestampMs int64) {
 	binary.BigEndian.PutUint16(b[attributesAt:], uint16(b.Attributes()|appendTimeBit))
+	b.SetMaxTimestamp(timestampMs)
+}
+
+// SetMaxTimestamp sets the largest timestamp of the records, and renews the checksum.
+func (b Batch) SetMaxTimestamp(timestampMs int64) {
 	binary.BigEndian.PutUint64(b[maxTimestampAt:], uint64(timestampMs))
 	b.RenewCRC()
 }

@@ -1,11 +1,7 @@
 package record
 
-import (
-	"encoding/binary"
-)
-
 // Check verifies a batch that Next returned: the checksum, and that the header's fields agree with
-// each other. CheckFraming verifies the records. Followers and recovery use Check for batches that
+// each other. Inspect verifies the records. Followers and recovery use Check for batches that
 // a leader has stored. Compaction may have removed all their records, so a count of zero is valid.
 func (b Batch) Check() error {
 	if computed := b.computeCRC(); computed != b.CRC() {
@@ -51,27 +47,6 @@ func (b Batch) CheckProduced() error {
 		return invalid("base sequence %d of producer %d is negative", b.BaseSequence(), b.ProducerID())
 	case b.ProducerID() >= 0 && b.ProducerEpoch() < 0:
 		return invalid("epoch %d of producer %d is negative", b.ProducerEpoch(), b.ProducerID())
-	}
-	return nil
-}
-
-// CheckFraming verifies that the records of an uncompressed batch fill its payload exactly, and
-// that their number is the one in the header. It reads only their length fields. It accepts
-// compressed batches, whose records are stored as they arrived.
-func (b Batch) CheckFraming() error {
-	if b.Codec() != None {
-		return nil
-	}
-	payload := b.Payload()
-	for i := range b.Count() {
-		length, width := binary.Varint(payload)
-		if width <= 0 || length < minimumRecordLength || length > int64(len(payload)-width) {
-			return invalid("record %d of %d does not fit into its batch", i, b.Count())
-		}
-		payload = payload[width+int(length):]
-	}
-	if len(payload) != 0 {
-		return invalid("%d bytes follow the batch's %d records", len(payload), b.Count())
 	}
 	return nil
 }

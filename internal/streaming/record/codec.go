@@ -54,15 +54,26 @@ func ParseCodec(name string) (Codec, error) {
 // Decompress appends the decompressed content of src to dst. It refuses content of more than limit
 // bytes, because a few bytes can expand to any size.
 func (c Codec) Decompress(dst, src []byte, limit int) ([]byte, error) {
+	return decompressor{Codec: c}.decompress(dst, src, limit)
+}
+
+// decompressor is a codec with the choices of one caller.
+type decompressor struct {
+	Codec
+	strict bool // it refuses the extensions of snappy that only S2 reads
+	pooled bool // the caller keeps nothing of the content, so its memory is used again
+}
+
+func (c decompressor) decompress(dst, src []byte, limit int) ([]byte, error) {
 	var err error
-	switch c {
+	switch c.Codec {
 	case None:
 		if len(src) > limit {
 			return dst, tooLarge(limit)
 		}
 		return append(dst, src...), nil
 	case Snappy:
-		dst, err = decompressSnappy(dst, src, limit)
+		dst, err = decompressSnappy(dst, src, limit, c.strict)
 	default:
 		var reader io.Reader
 		var release func()
@@ -91,6 +102,9 @@ const inflatedUsual = 16 << 20
 var (
 	inflating     = make(chan struct{}, runtime.GOMAXPROCS(0))
 	inflatingMuch sync.Mutex
+	// contentBuffers are held only with a place in inflating. New memory for each batch would cost more
+	// than its decompression.
+	contentBuffers = sync.Pool{New: func() any { return new([]byte) }}
 )
 
 // Inflate decompresses a batch's records. The caller calls done when it no longer uses them, nor
@@ -99,17 +113,34 @@ var (
 // limited to the number of processors, plus one batch of more than inflatedUsual. A caller that has
 // one open must not open another.
 func (c Codec) Inflate(src []byte, limit int) (records []byte, done func(), err error) {
-	if c == None {
+	return decompressor{Codec: c}.inflate(src, limit)
+}
+
+func (c decompressor) inflate(src []byte, limit int) (records []byte, done func(), err error) {
+	if c.Codec == None {
 		return src, func() {}, nil
 	}
 	inflating <- struct{}{}
-	records, err = c.Decompress(nil, src, min(limit, inflatedUsual))
-	if limit <= inflatedUsual || !errors.Is(err, kerr.InvalidRecord) {
-		return records, func() { <-inflating }, err
+	var buffer *[]byte
+	if c.pooled {
+		buffer = contentBuffers.Get().(*[]byte)
+		records = (*buffer)[:0]
 	}
-	<-inflating
+	records, err = c.decompress(records, src, min(limit, inflatedUsual))
+	usual := records
+	done = func() {
+		if buffer != nil {
+			*buffer = usual
+			contentBuffers.Put(buffer)
+		}
+		<-inflating
+	}
+	if limit <= inflatedUsual || !errors.Is(err, kerr.InvalidRecord) {
+		return records, done, err
+	}
+	done()
 	inflatingMuch.Lock()
-	records, err = c.Decompress(nil, src, limit)
+	records, err = c.decompress(nil, src, limit)
 	return records, inflatingMuch.Unlock, err
 }
 
@@ -117,7 +148,11 @@ func (c Codec) Inflate(src []byte, limit int) (records []byte, done func(), err 
 // instead, which reads it without having all of it in memory. Only one caller at a time does that.
 // pieces has to count the bytes itself: the limit is only for each allocation of the codec.
 func (c Codec) Read(src []byte, limit int, whole func([]byte), pieces func(*bufio.Reader) error) error {
-	content, done, err := c.Inflate(src, min(limit, inflatedUsual))
+	return decompressor{Codec: c}.read(src, limit, whole, pieces)
+}
+
+func (c decompressor) read(src []byte, limit int, whole func([]byte), pieces func(*bufio.Reader) error) error {
+	content, done, err := c.inflate(src, min(limit, inflatedUsual))
 	if limit <= inflatedUsual || !errors.Is(err, kerr.InvalidRecord) {
 		defer done()
 		if err == nil {
@@ -239,8 +274,8 @@ var (
 )
 
 // open returns a reader of the decompressed content of src. The caller calls release at the end.
-func (c Codec) open(src []byte, limit int) (reader io.Reader, release func(), err error) {
-	switch c {
+func (c decompressor) open(src []byte, limit int) (reader io.Reader, release func(), err error) {
+	switch c.Codec {
 	case Gzip:
 		reader, _ := gzipReaders.Get().(*gzip.Reader)
 		if reader == nil {
@@ -253,7 +288,7 @@ func (c Codec) open(src []byte, limit int) (reader io.Reader, release func(), er
 		}
 		return reader, func() { gzipReaders.Put(reader) }, nil
 	case Snappy:
-		return &snappyReader{rest: src, limit: limit}, func() {}, nil
+		return &snappyReader{rest: src, limit: limit, strict: c.strict}, func() {}, nil
 	case LZ4:
 		reader := lz4Readers.Get().(*lz4.Reader)
 		reader.Reset(bytes.NewReader(src))
@@ -272,7 +307,7 @@ func (c Codec) open(src []byte, limit int) (reader io.Reader, release func(), er
 		}
 		return decoder, release, nil
 	}
-	return nil, nil, fmt.Errorf("compression codec %d is unknown", int8(c))
+	return nil, nil, fmt.Errorf("compression codec %d is unknown", int8(c.Codec))
 }
 
 const (

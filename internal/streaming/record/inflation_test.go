@@ -39,6 +39,7 @@ func TestSmallBatchesTakeLittleMemory(t *testing.T) {
 						}
 						return nil
 					},
+					"inspect":    func() error { _, err := batch.Inspect(limit); return err },
 					"recompress": func() error { _, err := batch.Recompress(None, 0, limit); return err },
 					"compact":    func() error { _, err := batch.Clean(limit, func(Record) bool { return true }, 0); return err },
 				} {

@@ -22,6 +22,9 @@ func TestLargeBatchesTakeLittleMemory(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			if summary, err := batch.Inspect(1 << 30); err != nil || summary != (Summary{MaxTimestamp: records - 1}) {
+				t.Fatalf("inspected: %+v, %v", summary, err)
+			}
 			check := func(r Record) {
 				if r.Key[0]%32 != 1 { // it takes long
 					return

@@ -52,7 +52,7 @@ func TestRoundTrip(t *testing.T) {
 			if err != nil || len(rest) != 3 || !bytes.Equal(cut, batch) {
 				t.Fatalf("cut off: %v, %d left", err, len(rest))
 			}
-			if err := errors.Join(batch.Check(), batch.CheckFraming()); err != nil {
+			if err := errors.Join(batch.Check(), inspect(batch)); err != nil {
 				t.Fatal(err)
 			}
 			if batch.BaseOffset() != 100 || batch.LastOffset() != 105 || batch.NextOffset() != 106 || batch.LeaderEpoch() != 7 ||
@@ -130,8 +130,8 @@ func TestRefused(t *testing.T) {
 		"negative offset":    {func(b Batch) { b.SetBaseOffset(-1) }, Batch.Check, kerr.CorruptMessage},
 		"count over offsets": {func(b Batch) { b[recordCountAt+3] = 90; b.RenewCRC() }, Batch.Check, kerr.CorruptMessage},
 		"unknown codec":      {func(b Batch) { b[attributesAt+1] |= 7; b.RenewCRC() }, Batch.Check, kerr.CorruptMessage},
-		"count":              {func(b Batch) { b[recordCountAt+3] = 2; b.RenewCRC() }, Batch.CheckFraming, kerr.InvalidRecord},
-		"record length":      {func(b Batch) { b[HeaderSize] = 0x7f; b.RenewCRC() }, Batch.CheckFraming, kerr.InvalidRecord},
+		"count":              {func(b Batch) { b[recordCountAt+3] = 2; b.RenewCRC() }, inspect, kerr.InvalidRecord},
+		"record length":      {func(b Batch) { b[HeaderSize] = 0x7f; b.RenewCRC() }, inspect, kerr.InvalidRecord},
 		"holes":              {func(b Batch) {}, Batch.CheckProduced, kerr.InvalidRecord},
 		"append time":        {func(b Batch) { b.SetLogAppendTime(1) }, Batch.CheckProduced, kerr.InvalidRecord},
 	}
@@ -236,7 +236,7 @@ func FuzzBatch(f *testing.F) {
 			}
 			_ = batch.Check()
 			_ = batch.CheckProduced()
-			framing := batch.CheckFraming()
+			summary, err := batch.Inspect(1 << 16)
 			count, failed := int32(0), false
 			for _, err := range batch.Records(1 << 16) {
 				if err != nil {
@@ -248,8 +248,8 @@ func FuzzBatch(f *testing.F) {
 			if !failed && batch.Count() >= 0 && count != batch.Count() {
 				t.Fatalf("%d records of %d without an error", count, batch.Count())
 			}
-			if framing != nil && !failed && batch.Count() >= 0 {
-				t.Fatalf("all records were read where the framing is wrong: %v", framing)
+			if err == nil && failed && !summary.Misnumbered {
+				t.Fatal("a batch passes the inspection, and its records cannot be read")
 			}
 			_, _, _ = batch.Marker()
 		}
@@ -311,7 +311,7 @@ func BenchmarkCheck(b *testing.B) {
 	}
 	b.SetBytes(int64(len(batch)))
 	for b.Loop() {
-		if err := errors.Join(batch.Check(), batch.CheckFraming()); err != nil {
+		if err := errors.Join(batch.Check(), inspect(batch)); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -28,9 +28,9 @@ const (
 
 var errXerialBlock = errors.New("block length does not fit")
 
-func decompressSnappy(dst, src []byte, limit int) ([]byte, error) {
+func decompressSnappy(dst, src []byte, limit int, strict bool) ([]byte, error) {
 	if !bytes.HasPrefix(src, xerialMagic) {
-		return appendSnappyBlock(dst, src, limit)
+		return appendSnappyBlock(dst, src, limit, strict)
 	}
 	if len(src) < xerialHeaderSize {
 		return dst, errXerialBlock
@@ -41,7 +41,7 @@ func decompressSnappy(dst, src []byte, limit int) ([]byte, error) {
 			return dst, nil
 		}
 		if err == nil {
-			dst, err = appendSnappyBlock(dst, block, limit-(len(dst)-start))
+			dst, err = appendSnappyBlock(dst, block, limit-(len(dst)-start), strict)
 		}
 		if err != nil {
 			return dst[:start], err
@@ -70,6 +70,7 @@ func cutSnappyBlock(src []byte) (block, rest []byte, err error) {
 type snappyReader struct {
 	rest, block []byte // compressed, and decompressed but not read
 	limit       int    // of a block
+	strict      bool
 }
 
 func (r *snappyReader) Read(p []byte) (int, error) {
@@ -82,7 +83,7 @@ func (r *snappyReader) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if err == nil {
-			r.block, err = appendSnappyBlock(r.block[:0], block, r.limit)
+			r.block, err = appendSnappyBlock(r.block[:0], block, r.limit, r.strict)
 		}
 		if err != nil {
 			return 0, err
@@ -94,7 +95,7 @@ func (r *snappyReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func appendSnappyBlock(dst, block []byte, limit int) ([]byte, error) {
+func appendSnappyBlock(dst, block []byte, limit int, strict bool) ([]byte, error) {
 	size, err := snappy.DecodedLen(block)
 	if err != nil {
 		return dst, err
@@ -109,7 +110,11 @@ func appendSnappyBlock(dst, block []byte, limit int) ([]byte, error) {
 	}
 	start := len(dst)
 	dst = slices.Grow(dst, size)
-	if _, err := snappy.Decode(dst[start:start+size], block); err != nil {
+	decode := snappy.Decode
+	if strict {
+		decode = snappy.DecodeStrict
+	}
+	if _, err := decode(dst[start:start+size], block); err != nil {
 		return dst[:start], err
 	}
 	return dst[:start+size], nil

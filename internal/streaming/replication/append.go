@@ -104,8 +104,9 @@ func (m *Manager) notHosted(tp cluster.TopicPartition) error {
 }
 
 // appendPart appends one part. The role lock ensures that the leader epoch in the batch does not
-// end before the batch is in the log.
+// end before the batch is in the log. Decompression comes first, so that no election waits for it.
 func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effects) {
+	batches := h.log.Validate(op.request.Parts[part].Records, op.request.Origin, nowMs)
 	h.role.RLock()
 	defer h.role.RUnlock()
 
@@ -128,7 +129,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		return
 	}
 
-	info, err := h.log.AppendLeader(op.request.Parts[part].Records, commitlog.AppendOptions{
+	info, err := h.log.AppendValidated(batches, commitlog.AppendOptions{
 		LeaderEpoch: epoch, Origin: op.request.Origin, NowMs: nowMs, Repairable: repairable, Guard: op.request.Parts[part].Guard,
 		Connection: op.request.Connection,
 	})

@@ -28,6 +28,9 @@ var accepted = []acceptance{
 	{"Which records of a batch were refused", func(x *sent, d difference) bool {
 		return x.step.key == keyProduce && d.candidate == "null" && (strings.HasSuffix(d.place(), ".ErrorMessage") || strings.HasSuffix(d.place(), ".ErrorRecords"))
 	}},
+	{"What is wrong with a refused batch", func(x *sent, d difference) bool {
+		return x.step.key == keyProduce && d.reference == "null" && strings.HasSuffix(d.place(), ".ErrorMessage")
+	}},
 	{"Which of CORRUPT_MESSAGE and INVALID_RECORD", func(x *sent, d difference) bool {
 		refused := func(code string) bool { return code == "2" || code == "87" || code == "-1" }
 		switch {
