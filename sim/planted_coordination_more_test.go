@@ -252,7 +252,7 @@ var moreCoordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a replaced disk looks like a first start",
-		Edits:   when(inEnsemble+"recovery.go", "a.ensemble != 0 || a.state == stateRecovering", "false"),
+		Edits:   when(inEnsemble+"blank.go", "a.ensemble != 0 || a.state == stateRecovering", "false"),
 		Caught:  append([]string{"one-vote-per-term", "one-leader-per-term", "majority-durable"}, anyStateBug...),
 		Because: "the others have the ensemble's state",
 	},
@@ -264,7 +264,7 @@ var moreCoordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a snapshot does not bring the ensemble's id",
-		Edits:   call(inEnsemble+"snapshot.go", "error", "s.m.join(a.ensemble)", "error(nil)"),
+		Edits:   call(inEnsemble+"snapshot.go", "error", `s.m.join(a.ensemble, ".joined")`, "error(nil)"),
 		Caught:  anyStateBug,
 		Because: "the entry that names the ensemble is before the end of the snapshot",
 	},
@@ -288,7 +288,7 @@ var moreCoordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a member with a hung disk campaigns",
-		Edits:   when(inEnsemble+"loop.go", "!l.recovery.active && !l.disk.hung()", "!l.recovery.active"),
+		Edits:   when(inEnsemble+"loop.go", "l.conduct().votes && !l.disk.hung()", "l.conduct().votes"),
 		Because: "the others would elect it",
 	},
 	{

@@ -7,18 +7,26 @@ import (
 
 	"understudy/internal/config"
 	"understudy/internal/coordination/member"
+	"understudy/internal/server"
 )
+
+// firstMembers says with which members a new ensemble begins, if there are two lists.
+func firstMembers(settings *config.Zoo) string {
+	converted := server.Member(settings, nil)
+	return converted.FirstMembers(settings.Members)
+}
 
 func newEnsembleCommand() *cobra.Command {
 	var options configured
 	cmd := &cobra.Command{
-		Use:   "new-ensemble keep|copy|import --config zoo.cfg",
+		Use:   "new-ensemble keep|copy|import|empty --config zoo.cfg",
 		Short: "Let stopped coordinators begin a new ensemble with the state of one of them",
 		Long: `Prepares the dataDir of a stopped coordinator for a new ensemble, which has an id of its own.
 
   keep   the ensemble begins with this member's state
   copy   this member copies the state of the others, and does not begin without it
   import the ensemble begins with the folder import or version-2 in this member's dataDir
+  empty  a first start without some listed members, none of which has data; run it on each member that starts
 
 Stop all members. Run it with keep on one member, and with copy on each other one. Then start all of them.
 
@@ -31,17 +39,21 @@ Stop all members. Run it with keep on one member, and with copy on each other on
 
 The files from before are kept in the folder replaced-TIME.`,
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
-		ValidArgs: []string{"keep", "copy", "import"},
+		ValidArgs: []string{"keep", "copy", "import", "empty"},
 		RunE: func(_ *cobra.Command, args []string) error {
 			settings, _, err := config.LoadZoo(options.file, options.overrides, options.strict)
 			if err != nil {
 				return err
 			}
+			members := firstMembers(settings)
 			aside, err := member.BeginAgain(settings.DataDir, member.Part(args[0]))
 			if err != nil {
 				return err
 			}
-			fmt.Printf("%s is ready for a new ensemble; the files from before are in %s\n", settings.DataDir, aside)
+			if aside != "" {
+				aside = "; the files from before are in " + aside
+			}
+			fmt.Printf("%s is ready for a new ensemble%s\n%s", settings.DataDir, aside, members)
 			return nil
 		},
 	}

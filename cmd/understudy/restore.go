@@ -29,11 +29,13 @@ the folder replaced-TIME.`,
 			if err != nil {
 				return err
 			}
+			members := firstMembers(settings)
 			state, aside, err := member.Restore(settings.DataDir, backup)
 			if err != nil {
 				return err
 			}
 			fmt.Printf("%s begins with %d znodes, up to zxid %#x; the files from before are in %s\n", settings.DataDir, state.NodeCount(), int64(state.LastZxid()), aside)
+			fmt.Print(members)
 			return nil
 		},
 	}

@@ -32,11 +32,11 @@ func rollCommand() *cobra.Command {
 each, it waits until the broker has registered again and all its replicas are in sync. It stops at the first error.
 
 The command restarts one broker. It finds its id in $BROKER_ID and its host in $BROKER_HOST:
-    understudy roll --run 'ssh "$BROKER_HOST" systemctl restart kafka'
+    understudy roll --run 'ssh "$BROKER_HOST" systemctl restart understudy-broker'
 
 With --coordinators, it restarts the coordinators, the leader last. Each must be in sync before the next. The command finds its
 host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
-    understudy roll --coordinators --run 'ssh "$COORDINATOR_HOST" systemctl restart zookeeper'`,
+    understudy roll --coordinators --run 'ssh "$COORDINATOR_HOST" systemctl restart understudy-coordinator'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r.progress = cmd.ErrOrStderr()
 			run := func(ctx context.Context, variables ...string) error {

@@ -44,7 +44,7 @@ var zooKeys = index(sorted(zooTLSKeys("ssl.", "clients"), zooTLSKeys("ssl.quorum
 	{"digest.enabled", Bool, "true", nil, readOnly, noEffect, "compares digests of the tree; members compare a checksum of their own"},
 	{"dynamicConfigFile", String, unset, nil, readOnly, supported, "The file with the server.N lines, if they are not in zoo.cfg: what Apache ZooKeeper writes with reconfigEnabled. It is read at the start."},
 	{"electionAlg", Int, "3", oneOf("3"), readOnly, noEffect, "chooses the election; raft elects"},
-	{"electionPortBindRetry", Int, "3", nil, readOnly, noEffect, "says how often binding the election port is tried; that port is not used"},
+	{"electionPortBindRetry", Int, "3", nil, readOnly, noEffect, "says how often binding the election port is tried; that port is not used, and a member waits for its own name without a limit"},
 	{"enableEagerACLCheck", Bool, "false", nil, readOnly, noEffect, "checks ACLs before the leader does"},
 	{"enforce.auth.enabled", Bool, "false", nil, readOnly, supported, "Whether clients must have an identity of one of enforce.auth.schemes."},
 	{"enforce.auth.schemes", List, "", nil, readOnly, supported, "The schemes of which a client needs one: sasl, x509, digest or ip."},

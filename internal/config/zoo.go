@@ -51,6 +51,7 @@ type Zoo struct {
 	SeveralAddresses      bool // a member can have them
 	Standalone            bool // a single member is no ensemble
 
+	File    string          // that the keys were read from; "" if there is none
 	MyID    uint64          // 1 when standalone without a server line
 	Members memberlist.List // empty or one: standalone
 
@@ -88,7 +89,9 @@ func LoadZoo(path string, overrides []string, strict bool) (*Zoo, []Warning, err
 		return nil, nil, err
 	}
 	AddMemberOptions(values, os.Getenv)
-	return ParseZoo(values, strict)
+	settings, warnings, err := ParseZoo(values, strict)
+	settings.File = path
+	return settings, warnings, err
 }
 
 // ParseZoo checks the keys of a zoo.cfg. It reads dataDir/myid if there are several

@@ -20,10 +20,37 @@ func (m *membership) addresses(id znode.MemberID, first string) []string {
 	return append([]string{first}, line.QuorumAddresses()[1:]...)
 }
 
-// isHost reports whether a member of the list, or of the configuration, is on a host.
+// spare returns where else a member may be, if a reconfig and the configuration disagree about it. Either can
+// be the later one.
+func (m *membership) spare(id znode.MemberID, first string) (addresses []string) {
+	r := m.roster()
+	if r.Order == 0 {
+		return nil
+	}
+	for _, p := range slices.Concat(m.configured, r.listed()) {
+		if p.ID == id && p.Address != first && reachable(p.Address) && !r.ended(id, p.Address) {
+			addresses = append(addresses, p.Address)
+		}
+	}
+	return addresses
+}
+
+// vouchedAddresses are those that the operator has given a member: in the configuration, or in a reconfig.
+func (m *membership) vouchedAddresses(id znode.MemberID) []string {
+	first := m.address(id)
+	addresses := slices.Concat(m.addresses(id, first), m.spare(id, first))
+	for _, r := range []*roster{{Peers: m.configured}, m.invited.Load()} {
+		if p, found := r.peer(id); found && (first == "" || !m.roster().ended(id, p.Address)) {
+			addresses = append(addresses, p.Address)
+		}
+	}
+	return addresses
+}
+
+// isHost reports whether a member of the list, of the configuration or of a reconfig is on a host.
 func (m *membership) isHost(host string) bool {
-	return slices.ContainsFunc(slices.Concat(m.configured, m.roster().listed()), func(p Peer) bool {
-		return slices.ContainsFunc(m.addresses(p.ID, m.address(p.ID)), func(addr string) bool { return strings.EqualFold(hostOf(addr), host) })
+	return slices.ContainsFunc(slices.Concat(m.configured, m.roster().Peers, m.invited.Load().Peers), func(p Peer) bool {
+		return slices.ContainsFunc(m.vouchedAddresses(p.ID), func(addr string) bool { return strings.EqualFold(hostOf(addr), host) })
 	})
 }
 
@@ -100,6 +127,11 @@ func (t *transport) dial(to znode.MemberID, first string, why purpose) (conn net
 		}
 		if failed == nil || errors.Is(failed, syscall.ECONNREFUSED) {
 			failed = err
+		}
+	}
+	for _, addr := range t.members.spare(to, first) {
+		if conn, answer, err := t.dialAt(to, addr, why); err == nil {
+			return conn, answer, nil
 		}
 	}
 	return nil, hello{}, failed

@@ -14,14 +14,21 @@ import (
 type admission struct {
 	members *membership
 	dir     string
-	wish    wish // of this member
+	noted   *roster // see note; nil: there is none
+	wish    wish    // of this member
 }
 
-// admit takes the list on which the ensemble has agreed from the directory, and that of the
-// configuration if the directory has none.
+// admit decides which list counts: the one on which the ensemble has agreed, if the directory has it; else
+// that of a note; else that of the configuration.
 func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 	configured := a.members.configured
 	a.wish = wish{List: configured}
+	if a.noted != nil && found.Agreed == nil && found.Ensemble == 0 {
+		a.members.agreed.Store(a.noted)
+		a.wish.Since = overruled
+		store.Configured = a.wish.encode()
+		return store, nil
+	}
 	agreed := &roster{Peers: a.listOf(found.Identity)}
 	began := found.Ensemble != 0 || len(agreed.Peers) == 1
 	if found.Identity.Member == 0 || found.Agreed == nil && !began {
@@ -43,6 +50,7 @@ func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 	}
 	a.members.agreed.Store(agreed)
 	a.members.provisional = false
+	a.wish.Order = last.Order
 	if sameList(last.List, configured) {
 		a.wish.Since, a.wish.New = last.Since, last.New
 		return store, nil

@@ -142,7 +142,7 @@ func (a *applier) apply(e *pb.Entry) error {
 	}
 	if has {
 		a.applyBatch(e.GetTerm(), &batch)
-		if err := a.m.join(ensembleOf(&batch)); err != nil {
+		if err := a.m.join(ensembleOf(&batch), ".applied"); err != nil {
 			return err
 		}
 		a.entries.Add(1)

@@ -34,6 +34,7 @@ type changes struct {
 	found bool
 
 	wish   wish
+	served bool      // this process has caught up once
 	asked  time.Time // when a change was proposed
 	warned time.Time // that one has to wait
 	// What this member has told when it introduced itself last, and when.
@@ -51,6 +52,9 @@ type introduction struct {
 	// Roster is the latest that it knows; nil: it does not know the ensemble yet.
 	Roster *roster `json:"roster,omitempty"`
 	Wish   wish    `json:"wish"`
+	// Stored is how far its disk is.
+	Stored stored      `json:"stored"`
+	Held   *heldAnswer `json:"held,omitempty"`
 	// Asks: the other member is to introduce itself, too.
 	Asks bool `json:"asks,omitempty"`
 }
@@ -63,6 +67,17 @@ type wish struct {
 	Since uint64 `json:"since"` // Listed of the roster at that time
 	// New: this member was configured anew, and has not caught up with the ensemble since then.
 	New bool `json:"new,omitempty"`
+	// Order is the last reconfig whose list this member was started with. A reconfig rewrites no file, so
+	// nothing else shows that a file is not older than the reconfig.
+	Order uint64 `json:"order,omitempty"`
+}
+
+// overruled is the Since of a wish that counts against no list.
+const overruled = ^uint64(0)
+
+// changes reports whether the wish is to replace the list of a roster.
+func (w wish) changes(r *roster) bool {
+	return !w.New && w.Since == r.Listed && (!r.reconfigured() || w.Order == r.Order) && !sameList(w.List, r.listed())
 }
 
 const (
@@ -102,12 +117,12 @@ func parseIntroduction(payload []byte, from znode.MemberID) (*introduction, erro
 	return in, (&roster{Peers: in.Wish.List}).check()
 }
 
-// introduce tells a member that was just connected about this one.
-func (c *changes) introduce(to znode.MemberID, asks bool) {
+// introduce tells a member that was just connected about this one. in has Held and Asks.
+func (c *changes) introduce(to znode.MemberID, in introduction) {
 	if !c.members.link(to).introduces {
 		return
 	}
-	in := introduction{Ready: !c.m.lacksState.Load(), Wish: c.wish, Asks: asks}
+	in.Ready, in.Wish, in.Stored = !c.m.lacksState.Load(), c.wish, c.stored()
 	in.Self, _ = (&roster{Peers: c.members.configured}).peer(c.members.self)
 	if c.log.Ensemble() != 0 {
 		in.Roster = c.members.roster()
@@ -118,11 +133,14 @@ func (c *changes) introduce(to znode.MemberID, asks bool) {
 // introduced handles another member's introduction.
 func (c *changes) introduced(from znode.MemberID, in *introduction) {
 	c.met[from] = in
+	if in.Held != nil {
+		c.m.loop.recovery.held[from] = in.Held
+	}
 	c.hear(in.Roster)
 	c.follow()
 	c.reach()
 	if in.Asks {
-		c.introduce(from, false)
+		c.introduce(from, introduction{})
 	}
 }
 
@@ -233,7 +251,7 @@ func (c *changes) tell() {
 	c.told.roster, c.told.ready, c.told.at = r, ready, c.now
 	for _, id := range slices.Sorted(maps.Keys(c.members.links)) {
 		if c.members.connected(id) && (changed || c.leader == 0 || id == c.leader) {
-			c.introduce(id, c.leader == 0)
+			c.introduce(id, introduction{Asks: c.leader == 0})
 		}
 	}
 }
@@ -241,10 +259,27 @@ func (c *changes) tell() {
 // caughtUp notes which list the ensemble has at the first time that this member serves after it was
 // configured anew. Until then, its wish may be older than what it did not know.
 func (c *changes) caughtUp() {
-	if !c.wish.New {
+	if c.served {
 		return
 	}
-	c.wish.New, c.wish.Since = false, c.members.roster().Listed
+	c.served = true
+	r, before := c.members.roster(), c.wish
+	if c.wish.New {
+		c.wish.New, c.wish.Since = false, r.Listed
+	}
+	switch {
+	case sameList(c.wish.List, r.listed()):
+		c.wish.Order = r.Order
+	case c.wish.changes(r):
+		c.m.logger.Warn("zoo.cfg has another list of members than the ensemble; it counts once a majority of the members have it",
+			"ensemble", r.String())
+	case r.votes(c.members.self):
+		c.m.logger.Warn("the server.N lines in zoo.cfg are out of date, and do not count; copy them from /zookeeper/config",
+			"ensemble", r.String())
+	}
+	if !before.New && before.Order == c.wish.Order {
+		return
+	}
 	c.told.roster = nil // tell the others
 	data := c.wish.encode()
 	c.m.runAsync(func() {
@@ -257,8 +292,7 @@ func (c *changes) caughtUp() {
 // awaitsOthers reports whether a server that was alone has been configured as one of several. It serves
 // no client before they have joined: each of them may have been alone, with a state of its own.
 func (c *changes) awaitsOthers() bool {
-	r := c.members.roster()
-	return !c.members.alone() && c.members.decidesAlone() && c.wish.Since == r.Listed && len(c.wish.List) > 1 && !sameList(c.wish.List, r.listed())
+	return len(c.wish.List) > 1 && c.members.decidesAlone() && c.wish.changes(c.members.roster())
 }
 
 func (w wish) encode() []byte {
@@ -309,10 +343,8 @@ func (c *changes) next() *roster {
 	if r.changing() {
 		return c.end(r)
 	}
-	for _, id := range r.everyone() {
-		if c.members.connected(id) && c.met[id] == nil {
-			return nil // an older version, which does not know changes
-		}
+	if c.hasOlderVersion() {
+		return nil
 	}
 	if next := c.ordered(r); next != nil {
 		return next
@@ -320,7 +352,9 @@ func (c *changes) next() *roster {
 	if list := c.wanted(r); list != nil {
 		voters, inSync := electorateOf(list), c.inSync()
 		if voters.majority(inSync) {
-			return c.begin(r, list)
+			next := c.begin(r, list)
+			next.ByLines = r.Order != 0
+			return next
 		}
 		if c.now.Sub(c.warned) > recoveryTellInterval {
 			c.warned = c.now
@@ -328,6 +362,11 @@ func (c *changes) next() *roster {
 		}
 	}
 	return c.withGuests(r)
+}
+
+// hasOlderVersion reports whether a member may be of a version that does not know changes.
+func (c *changes) hasOlderVersion() bool {
+	return slices.ContainsFunc(c.members.ids(), func(id znode.MemberID) bool { return c.members.connected(id) && c.met[id] == nil })
 }
 
 // ordered is the first step of a client's reconfig; nil if none is due.
@@ -396,6 +435,9 @@ func (c *changes) withGuests(r *roster) *roster {
 	for id, in := range c.met {
 		if _, known := r.peer(id); !known && c.members.connected(id) {
 			p := in.Self
+			if invited, found := c.members.invited.Load().peer(id); found {
+				p = invited // its own line may not have the name in its certificate
+			}
 			p.Role = guest
 			next.Peers = append(next.Peers, p)
 		}
@@ -431,7 +473,7 @@ func (c *changes) wanted(r *roster) []Peer {
 			}
 			w = c.met[id].Wish
 		}
-		if !w.New && w.Since == r.Listed && !sameList(w.List, r.listed()) {
+		if w.changes(r) {
 			wishes[id] = w
 		}
 	}

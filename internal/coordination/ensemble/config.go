@@ -33,8 +33,13 @@ type Config struct {
 	Seats map[znode.MemberID]memberlist.Seat
 	// Lines are what clients read of the Peers, see Peer.Line.
 	Lines map[znode.MemberID]string
-	// Joinable makes a single member an ensemble that others can join.
+	// Joinable: a reconfig can add members. It makes a single member an ensemble.
 	Joinable bool
+	// Notes are results of Member.Note from earlier starts, as far as they have outlived the member's data.
+	Notes [][]byte
+	// FirstStart is the operator's word that no listed member has data. An empty majority then begins an
+	// ensemble after InitLimit. Otherwise all participants must answer.
+	FirstStart bool
 	// Dir is the data directory; it is created if missing, and locked.
 	Dir string
 	// FS is the file system; nil is the operating system's.
@@ -193,6 +198,9 @@ const (
 func (c *Config) followerPatience() time.Duration {
 	return max(time.Second, time.Duration(c.SyncLimit)*c.TickTime)
 }
+
+// initPatience is initLimit.
+func (c *Config) initPatience() time.Duration { return time.Duration(c.InitLimit) * c.TickTime }
 
 // reportInterval is how often a member reports the heartbeats of its sessions to the leader.
 func (c *Config) reportInterval() time.Duration { return min(c.TickTime/2, reportIntervalMax) }

@@ -35,6 +35,8 @@ type election struct {
 	due   time.Time // of the next attempt; zero: none is planned
 	idle  bool      // no majority is connected, so no attempt is planned
 	votes int       // asked for and given since there was a leader
+
+	leaderHeard time.Time // when the last message came that only a leader sends
 }
 
 func (e *election) retryDelay() time.Duration {
@@ -113,10 +115,20 @@ func (e *election) leaderDied(id znode.MemberID) {
 	e.planIn(time.Duration(e.random.Int64N(int64(15 * time.Millisecond))))
 }
 
-// watchLeader makes an observer forget a leader that is silent for as long as any voter waits. Raft lets
-// only a campaign do that. Without it, an observer would serve old data for as long as there is no quorum.
+// heard notes a message that raft has received.
+func (e *election) heard(m *pb.Message) {
+	switch m.GetType() {
+	case pb.MsgHeartbeat, pb.MsgApp, pb.MsgSnap:
+		if m.GetTerm() >= e.term {
+			e.leaderHeard = e.now
+		}
+	}
+}
+
+// watchLeader makes a member that does not campaign forget a leader that is silent for as long as any voter
+// waits. Raft lets only a campaign do that. Without it, the member would serve old data while there is no quorum.
 func (e *election) watchLeader() {
-	if e.leader != 0 && e.members.roster().observes(e.members.self) && e.now.Sub(e.members.link(e.leader).heard) > 2*electionTicks*raftTick {
+	if e.leader != 0 && !e.mayLead() && e.now.Sub(e.leaderHeard) > 2*electionTicks*raftTick {
 		e.leaderDied(e.leader)
 	}
 }

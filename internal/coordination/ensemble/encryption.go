@@ -36,13 +36,11 @@ func (s *Security) start(logger *slog.Logger) (*encryption, error) {
 }
 
 func (e *encryption) dial(ctx context.Context, addr string) (net.Conn, error) {
-	if e == nil || e.DialPlain {
-		dialer := net.Dialer{Timeout: dialTimeout}
-		return dialer.DialContext(ctx, "tcp", addr)
+	dial, patience := new(net.Dialer).DialContext, dialTimeout
+	if e != nil && !e.DialPlain {
+		dial, patience = e.endpoint.Dial, dialTimeout+helloTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout+helloTimeout)
-	defer cancel()
-	return e.endpoint.Dial(ctx, "tcp", addr)
+	return dialWithin(ctx, patience, func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) })
 }
 
 // accepting is the security of accepted connections.

@@ -91,7 +91,7 @@ func (s helloStatus) String() string {
 	case helloCopiedDirectory:
 		return "one of the two members has a copied data directory: an older one, or that of a cloned ensemble. Start that member with an empty one that has only myid, and it copies the others' state; for a clone, see understudy coordinator new-ensemble --help"
 	case helloOtherHost:
-		return "its certificate is for another host than its server.N line"
+		return "its certificate is for another host than its server.N line, or neither zoo.cfg nor a reconfig has named it yet"
 	}
 	return fmt.Sprintf("unknown status %d", uint8(s))
 }

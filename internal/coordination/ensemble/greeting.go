@@ -3,6 +3,7 @@ package ensemble
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -14,6 +15,7 @@ type greeter struct {
 	incarnation uint64
 	ensemble    func() uint64 // the id of the ensemble, see wal.Log.Ensemble
 	strangers   sync.Map      // the incarnations of processes with copied directories
+	claimedBy   atomic.Uint32 // a member of another ensemble that has dialled this one as its own
 }
 
 func (g *greeter) hello(to znode.MemberID, why purpose, status helloStatus) hello {
@@ -34,6 +36,9 @@ func (g *greeter) check(h hello) helloStatus {
 	case (h.members != g.members.hash() || !slices.Contains(g.members.ids(), h.from)) && !g.mayDiffer(h, mine) || h.from == g.members.self || h.from == 0:
 		return helloOtherMembers
 	case h.ensemble > wal.UnnamedEnsemble && mine > wal.UnnamedEnsemble && h.ensemble != mine:
+		if h.to == g.members.self {
+			g.claimedBy.Store(uint32(h.from))
+		}
 		return helloOtherEnsemble
 	case h.to != g.members.self:
 		return helloNotMe
@@ -93,9 +98,14 @@ func (t *transport) dropImpostors(member znode.MemberID, incarnation uint64) {
 }
 
 // join stores the ensemble's id, which comes from the log or with a snapshot.
-func (m *Member) join(ensemble uint64) error {
+func (m *Member) join(ensemble uint64, by string) error {
 	if ensemble == 0 || m.log.Ensemble() > wal.UnnamedEnsemble {
 		return nil
+	}
+	if r := m.members.roster(); r.Index == 0 && r.Order != 0 { // from a note: the identity has another list
+		if err := m.storeRoster(r, by); err != nil {
+			return err
+		}
 	}
 	if err := m.log.JoinEnsemble(ensemble); err != nil {
 		return err

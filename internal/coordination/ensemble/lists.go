@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"understudy/internal/coordination/memberlist"
+	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
+	"understudy/internal/vfs"
 )
 
 // memberZero represents server.0, with which some configurations begin. Raft has no member 0, so it gets
@@ -33,11 +35,35 @@ func PeersOf(list memberlist.List) (peers []Peer) {
 
 func byID(a, b Peer) int { return cmp.Compare(a.ID, b.ID) }
 
+// Decides reports whether the members of a list of which has is true are a majority, by groups and weights.
+func Decides(list memberlist.List, has func(number uint64) bool) bool {
+	return electorateOf(PeersOf(list)).majority(func(id znode.MemberID) bool { return has(NumberOf(id)) })
+}
+
+// ReadMembers returns the list on which the ensemble of a directory has agreed; nil if it has never changed.
+func ReadMembers(fsys vfs.FS, dir string) (memberlist.List, error) {
+	found, err := wal.ReadMembers(fsys, dir)
+	if err != nil || found.Agreed == nil {
+		return nil, err
+	}
+	r, err := parseRoster(found.Agreed)
+	if err != nil || r.Index == 0 && r.Order == 0 {
+		return nil, err
+	}
+	return Members{Peers: r.listed()}.List(), nil
+}
+
+// SameMembers reports whether two lists have the same members in the same roles, groups and weights.
+func SameMembers(a, b memberlist.List) bool { return sameList(PeersOf(a), PeersOf(b)) }
+
 // Members is the list of members at one moment.
 type Members struct {
 	Peers    []Peer // ascending; nil for a server that no other can join
 	Changing bool   // the list before still counts, too
-	listed   uint64
+	// ACLVersion is for Reconfigure: the version of the ACL of /zookeeper/config that has permitted the change.
+	// nil: the ACL does not count.
+	ACLVersion *int32
+	listed     uint64
 }
 
 // List returns the server.N lines of those members that have one.

@@ -35,6 +35,8 @@ type loop struct {
 	elections metric.Distribution // times without a leader
 	ledSince  time.Time           // if this member leads
 
+	contestedUntil time.Time // see watchClaims
+
 	hearsQuorum bool                    // the last value given to the sessions' clock
 	unreachable map[znode.MemberID]bool // members to which a message was dropped in this round
 	beforeTick  func()                  // Stepped's, else nil
@@ -66,7 +68,7 @@ func newLoop(m *Member, node *raft.RawNode) *loop {
 	l.changes = &changes{consensus: c, m: m, orders: &orders{consensus: c, m: m}, met: make(map[znode.MemberID]*introduction)}
 	l.serving = &serving{
 		consensus: c, barriers: l.barriers, disk: l.disk, diskPatience: m.config.followerPatience(),
-		events: m.events, announce: m.announcer.changes, changes: l.changes,
+		events: m.events, announce: m.announcer.changes, changes: l.changes, conduct: l.conduct,
 	}
 	l.handover = &handover{consensus: c}
 	l.delegates = &delegates{consensus: c}
@@ -127,8 +129,10 @@ func (l *loop) round(ticked bool, first *inbound) {
 	l.barriers.next()
 	l.election.campaignIfDue()
 	l.proposer.nameEnsemble()
+	l.noteState()
 	l.cursor.advance()
 	l.ready()
+	l.noteLeader()
 }
 
 // raftFailure is what raft's logger panics with: a broken log, or stored state that breaks an
@@ -151,7 +155,7 @@ func (l *loop) recoverRaft() {
 
 // mayLead reports whether this member could do a leader's work.
 func (l *loop) mayLead() bool {
-	return l.members.votes(l.members.self) && !l.recovery.active && !l.disk.hung() && !l.recovery.awaitsState()
+	return l.conduct().votes && !l.disk.hung() && !l.recovery.awaitsState()
 }
 
 // wait is how long until something is due by time alone. Ticks are not included.
@@ -198,6 +202,7 @@ func (l *loop) tick() {
 		l.node.Tick() // on other members, raft's clock could only start a campaign
 	}
 	l.election.watchLeader()
+	l.watchClaims()
 	if l.disk.tick() {
 		l.serving.resume()
 	}
@@ -259,6 +264,7 @@ func (l *loop) step(m *pb.Message) {
 		l.changes.arrives(m)
 	}
 	l.delegates.heard(m)
+	l.election.heard(m)
 	if err := l.node.Step(m); err != nil && !errors.Is(err, raft.ErrProposalDropped) {
 		l.m.logger.Debug("raft message ignored", "type", m.GetType().String(), "from", m.GetFrom(), "error", err)
 	}

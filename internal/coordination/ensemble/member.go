@@ -32,6 +32,9 @@ type Member struct {
 	lacksState  atomic.Bool    // recovery.active, for other goroutines
 	keeps       atomic.Uint64  // above the Index of the latest roster that is durable
 
+	deaf    bool // it does not listen yet; the raft loop's, once that runs
+	started time.Time
+
 	// The parts. Each runs on its own goroutine, except for forward and snapshots.
 	loop      *loop
 	writer    *logWriter
@@ -51,6 +54,8 @@ type Member struct {
 	events   *queue.Mailbox[event]
 	barriers *queue.Mailbox[func(bool)]
 	view     atomic.Pointer[raftView] // from it
+	state    atomic.Value             // of type state, from it
+	ledAt    atomic.Int64             // from it: the time from started to the last evidence of a leader
 	// entryVersion is membership.entryVersion, from it.
 	entryVersion atomic.Int32
 	listChanged  atomic.Pointer[chan struct{}] // it closes the channel with the next roster
@@ -130,7 +135,7 @@ func (m *Member) listen() (net.Listener, error) {
 		return m.config.Listener, nil
 	}
 	listener, err := m.listenAtAll()
-	if err != nil {
+	if m.deaf = IsLate(m.config.Peers[m.config.ID], err); err != nil && !m.deaf {
 		return nil, fmt.Errorf("ensemble: member %d cannot listen on its raft address %s: %w; free the port or change server.%d", m.config.ID, m.config.Peers[m.config.ID], err, m.config.ID)
 	}
 	return listener, nil
@@ -138,7 +143,8 @@ func (m *Member) listen() (net.Listener, error) {
 
 // recover opens the log, restores the newest snapshot, and connects the parts.
 func (m *Member) recover() (err error) {
-	admission := &admission{members: m.members, dir: m.config.Dir}
+	m.started = m.config.now()
+	admission := &admission{members: m.members, dir: m.config.Dir, noted: m.config.noted()}
 	var mark *wal.Recovery
 	m.log, mark, err = openLog(wal.Options{
 		Dir: m.config.Dir, FS: m.config.FS, Identity: m.config.Identity(), Admit: admission.admit,
@@ -147,9 +153,6 @@ func (m *Member) recover() (err error) {
 	}, m.members)
 	if err != nil {
 		return err
-	}
-	if admission.wish.New {
-		m.logger.Warn("zoo.cfg has another list of members than the ensemble; it counts once a majority of the members have it", "ensemble", m.members.roster().String())
 	}
 	m.log.UseMembers(m.members.confState())
 	if mark == nil {
@@ -199,18 +202,22 @@ func (m *Member) recover() (err error) {
 	m.loop = newLoop(m, node)
 	m.loop.changes.wish = admission.wish
 	m.loop.recovery.begin(mark)
+	m.loop.noteState()
 	return nil
 }
 
 func (m *Member) start(listener net.Listener) {
+	deaf := m.deaf
 	m.wg.Go(func() { m.loop.run(m.stopping) })
 	m.wg.Go(func() { m.writer.run(m.stopping) })
 	m.wg.Go(func() { m.applier.run(m.stopping) })
 	m.wg.Go(func() { m.sessions.run(m.stopping) })
 	quit, announced := make(chan struct{}), make(chan struct{})
 	go func() { defer close(announced); m.announcer.run(quit) }()
-	m.transport.start(listener)
-	m.transport.wg.Go(m.followQuorumPorts)
+	if !deaf {
+		m.transport.start(listener)
+	}
+	m.transport.wg.Go(func() { m.connect(deaf) })
 	go m.finish(quit, announced)
 }
 
@@ -294,18 +301,7 @@ func (m *Member) Status() Status {
 	_, s.Pending = m.forward.oldest()
 	m.View(func(machine *znode.Machine) { s.AppliedZxid = machine.LastZxid() })
 	m.askLoop(&s)
-	switch {
-	case !m.Serving():
-		s.Mode = ModeLooking
-	case m.members.alone():
-		s.Mode = ModeStandalone
-	case view.leader == m.config.ID:
-		s.Mode = ModeLeader
-	case members.observes(m.config.ID) && !members.weightless(m.config.ID):
-		s.Mode = ModeObserver
-	default:
-		s.Mode = ModeFollower
-	}
+	s.Mode = m.mode()
 	return s
 }
 
@@ -365,7 +361,12 @@ func (m *Member) Err() error {
 
 // Addr is the raft listener's address, "" when standalone.
 func (m *Member) Addr() string {
-	if m.transport == nil || m.transport.listener == nil {
+	if m.transport == nil {
+		return ""
+	}
+	m.transport.mu.Lock()
+	defer m.transport.mu.Unlock()
+	if m.transport.listener == nil {
 		return ""
 	}
 	return m.transport.listener.Addr().String()

@@ -23,12 +23,14 @@ type membership struct {
 	provisional bool
 	configured  []Peer // by this member's configuration, ascending
 	agreed      atomic.Pointer[roster]
+	invited     atomic.Pointer[roster]   // the list of the last reconfig that this member was asked for as the leader
 	links       map[znode.MemberID]*link // to other members, and to those that want to join
 }
 
 func newMembership(config *Config) *membership {
 	m := &membership{self: config.ID, standalone: len(config.Peers) == 1 && !config.Joinable, configured: config.list(), links: make(map[znode.MemberID]*link)}
 	m.agreed.Store(&roster{Peers: m.configured})
+	m.invited.Store(&roster{})
 	m.provisional = !m.standalone
 	return m
 }
@@ -77,14 +79,14 @@ func (m *membership) canReplace() bool {
 	return m.roster().majority(func(id znode.MemberID) bool { return id != m.self })
 }
 
-// isIrreplaceable reports whether groups or weights let this member be the only one that has a committed
-// entry for sure, so that it must not take part with an empty directory. That is not so if the others are a
+// isIrreplaceable reports whether this member can be the only one that has a committed
+// entry, so that it must not take part with an empty directory. That is not so if the others are a
 // majority, or if one of them is in every majority, as in an ensemble of two.
 func (m *membership) isIrreplaceable() bool {
 	return slices.ContainsFunc(m.roster().electorates(), func(e electorate) bool {
 		needs := func(v voter) bool { return !e.majority(func(id znode.MemberID) bool { return id != v.id }) }
 		needed := slices.DeleteFunc(slices.Clone(e), func(v voter) bool { return !needs(v) })
-		return e.hasGroups() && len(needed) == 1 && needed[0].id == m.self
+		return len(needed) == 1 && needed[0].id == m.self
 	})
 }
 
@@ -98,11 +100,15 @@ func (m *membership) hash() uint64 { return m.roster().hash() }
 func (m *membership) address(id znode.MemberID) string { return m.describe(m.roster(), id).Address }
 
 // describe returns a member with its address. The configuration counts first, as the same member may be
-// known by several addresses, unless a reconfig has ended that one.
+// known by several addresses, unless a reconfig has moved the member.
 func (m *membership) describe(r *roster, id znode.MemberID) Peer {
 	p, _ := (&roster{Peers: m.configured}).peer(id)
-	if p.Address == "" || slices.Contains(r.Retired, Peer{ID: id, Address: p.Address}) {
-		p, _ = r.peer(id)
+	listed, _ := r.peer(id)
+	if p.Address == "" || r.ended(id, p.Address) || r.moved(id) && reachable(listed.Address) {
+		p = listed
+	}
+	if invited, found := m.invited.Load().peer(id); found && id != m.self && !reachable(p.Address) {
+		return invited
 	}
 	return p
 }

@@ -3,6 +3,9 @@ package ensemble
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"understudy/internal/coordination/jute"
@@ -13,10 +16,10 @@ import (
 var ErrOutcomeUnknown = errors.New("ensemble: the outcome of the reconfig is not known")
 
 // Reconfigure replaces the list from with another one, which is ascending. It calls done once, unless the
-// member stops: with nil when the change is over and this member's tree shows it, with a jute.Code if it
+// member stops: with nil when the change is over and this member's tree shows it, with an error that wraps a jute.Code if it
 // will never happen, or with ErrOutcomeUnknown. done must not wait.
 func (m *Member) Reconfigure(from Members, to []Peer, done func(error)) {
-	o := &order{Since: from.listed, List: to, Retired: retire(from.Peers, to)}
+	o := &order{Since: from.listed, List: to, Retired: retire(from.Peers, to), ACLVersion: from.ACLVersion}
 	m.events.Put(func(l *loop) { l.changes.orders.give(o, done) })
 }
 
@@ -37,7 +40,7 @@ type orders struct {
 	taken struct {
 		order
 		from     znode.MemberID
-		term     uint64
+		term     uint64 // of the proposal
 		at       time.Time
 		open     bool
 		proposed bool // it may be in the log, and cannot be refused any longer
@@ -46,17 +49,21 @@ type orders struct {
 
 // order is the content of a frameOrder: a new list for the leader, or its refusal.
 type order struct {
-	ID      uint64    `json:"id"`
-	Since   uint64    `json:"since"` // Listed of the roster that it replaces
-	List    []Peer    `json:"list,omitempty"`
-	Retired []Peer    `json:"retired,omitempty"`
-	Refused jute.Code `json:"refused,omitempty"`
+	ID         uint64    `json:"id"`
+	Since      uint64    `json:"since"` // Listed of the roster that it replaces
+	List       []Peer    `json:"list,omitempty"`
+	Retired    []Peer    `json:"retired,omitempty"`
+	ACLVersion *int32    `json:"acl_version,omitempty"` // see Members
+	Refused    jute.Code `json:"refused,omitempty"`
+	Cause      string    `json:"cause,omitempty"` // of the refusal
 }
 
 const (
 	// orderPatience is how long a leader waits for a majority of the new list. The client gets no
 	// answers to its pings in the meantime.
 	orderPatience = time.Second
+	// joinPatience replaces it while a member of the new list is connected and copies the state.
+	joinPatience = 2500 * time.Millisecond
 	// outcomePatience is how long a member waits for the end of a change, on top of syncLimit.
 	outcomePatience = 10 * time.Second
 	retiredMax      = 255
@@ -76,14 +83,14 @@ func parseOrder(payload []byte) (*order, error) {
 func (s *orders) give(o *order, done func(error)) {
 	switch {
 	case s.given.done != nil:
-		done(jute.ReconfigInProgress)
+		done(fmt.Errorf("%w: this member waits for the end of another reconfig", jute.ReconfigInProgress))
 	case (&roster{Peers: o.List}).check() != nil:
-		done(jute.BadArguments)
+		done(fmt.Errorf("%w: %w", jute.BadArguments, errRoster))
 	default:
 		o.ID = s.random.Uint64() | 1
 		s.given.id, s.given.at, s.given.done = o.ID, s.now, done
 		if s.leader == 0 || !s.send(s.leader, o) {
-			s.finish()(jute.NewConfigNoQuorum)
+			s.finish()(fmt.Errorf("%w: this member does not reach a leader", jute.NewConfigNoQuorum))
 		}
 	}
 }
@@ -106,16 +113,17 @@ func (s *orders) receive(from znode.MemberID, o *order) {
 	switch r := s.members.roster(); {
 	case o.Refused != jute.OK:
 		if s.given.done != nil && s.given.id == o.ID {
-			s.finish()(o.Refused)
+			s.finish()(fmt.Errorf("%w: %s", o.Refused, o.Cause))
 		}
 	case o.ID == s.taken.ID: // a duplicate
 	case !s.leads():
-		s.send(from, &order{ID: o.ID, Refused: jute.NewConfigNoQuorum})
+		s.send(from, &order{ID: o.ID, Refused: jute.NewConfigNoQuorum, Cause: "the leader has changed; try again"})
 	case s.taken.open || r.changing() || r.Listed != o.Since:
-		s.send(from, &order{ID: o.ID, Refused: jute.ReconfigInProgress})
+		s.send(from, &order{ID: o.ID, Refused: jute.ReconfigInProgress, Cause: "another change of the members came first"})
 	default:
 		t := &s.taken
-		t.order, t.from, t.term, t.at, t.open, t.proposed = *o, from, s.term, s.now, true, false
+		t.order, t.from, t.at, t.open, t.proposed = *o, from, s.now, true, false
+		s.members.invited.Store(&roster{Peers: o.List})
 	}
 }
 
@@ -125,17 +133,63 @@ func (s *orders) due(ready func(znode.MemberID) bool) *order {
 	if !s.taken.open || !electorateOf(s.taken.List).majority(ready) {
 		return nil
 	}
+	if !s.taken.proposed && !s.permitted() {
+		s.taken.open = false
+		s.send(s.taken.from, &order{ID: s.taken.ID, Refused: jute.NoAuth, Cause: "the ACL of " + jute.ConfigPath + " has changed since the request"})
+		return nil
+	}
 	s.taken.proposed = true
+	s.taken.term = s.term
 	return &s.taken.order
+}
+
+// permitted reports whether the ACL that has permitted the taken order is still in force. This member's tree may
+// be behind that of the client's member.
+func (s *orders) permitted() (same bool) {
+	s.m.View(func(machine *znode.Machine) {
+		stat, _ := machine.Exists(jute.ConfigPath)
+		same = s.taken.ACLVersion == nil || stat.Aversion <= *s.taken.ACLVersion
+	})
+	return same
+}
+
+// patience is how long the taken order may wait.
+func (s *orders) patience() time.Duration {
+	joins := func(p Peer) bool { return s.members.connected(p.ID) && !s.members.votes(p.ID) }
+	if !s.taken.proposed && slices.ContainsFunc(s.taken.List, joins) {
+		return joinPatience
+	}
+	return orderPatience
+}
+
+// obstacle says why the taken order was not proposed.
+func (s *orders) obstacle() string {
+	c := s.m.loop.changes
+	switch {
+	case !s.leads() || s.members.roster().Listed != s.taken.Since:
+		return "the leader or the list has changed; try again"
+	case c.hasOlderVersion():
+		return "a member runs a version that cannot change the members; upgrade it"
+	}
+	causes := []string{"a majority of the new list must have the data"}
+	for _, id := range slices.DeleteFunc(electorateOf(s.taken.List).ids(), c.inSync()) {
+		what := "is not connected to the leader"
+		if s.members.connected(id) {
+			what = "still copies the state"
+		}
+		causes = append(causes, fmt.Sprintf("server.%d %s", NumberOf(id), what))
+	}
+	return strings.Join(causes, "; ")
 }
 
 // check ends the orders that are fulfilled, overtaken or too old. It is called with each tick and each
 // new roster.
 func (s *orders) check() {
 	r, t := s.members.roster(), &s.taken
-	if t.open && (r.Listed != t.Since || s.term != t.term || s.now.Sub(t.at) > orderPatience) {
+	// A member that joins begins a new term. That does not end an order which waits for it.
+	if t.open && (r.Listed != t.Since || t.proposed && s.term != t.term || s.now.Sub(t.at) > s.patience()) {
 		if t.open = false; !t.proposed {
-			s.send(t.from, &order{ID: t.ID, Refused: jute.NewConfigNoQuorum})
+			s.send(t.from, &order{ID: t.ID, Refused: jute.NewConfigNoQuorum, Cause: s.obstacle()})
 		}
 	}
 	switch {

@@ -1,7 +1,6 @@
 package ensemble
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -20,7 +19,7 @@ import (
 // DESIGN.md has the argument. In short:
 //
 //	blank      The directory is empty: this is the ensemble's first start, or a replaced disk. The
-//	           other members know which.
+//	           other members know which (blank.go).
 //	asking     The member exchanges no messages of raft until enough others have reported their terms.
 //	following  In a term above all of those, the member accepts and acknowledges entries. It does not
 //	           vote and does not campaign, until an entry of such a term has been applied here and
@@ -36,6 +35,7 @@ type recovery struct {
 	blank   bool                          // see above
 	mark    wal.Recovery                  // its Term is 0 until the member follows
 	answers map[znode.MemberID]termAnswer // of the others, to the question of this process
+	held    map[znode.MemberID]*heldAnswer
 	since   time.Time
 	askedAt time.Time
 	toldAt  time.Time // when the log last said what the member waits for
@@ -81,7 +81,7 @@ func openLog(options wal.Options, members *membership) (*wal.Log, *wal.Recovery,
 		return nil, nil, err
 	}
 	mark, err := wal.ReadRecovery(options.FS, options.Dir)
-	if err == nil && mark != nil && !members.provisional && !members.canReplace() {
+	if err == nil && mark != nil && !members.provisional && members.isIrreplaceable() {
 		err = fmt.Errorf("ensemble: %s was damaged and set aside (%s), and there are too few members to recover from: restore a backup, or put the damaged files back, or delete recovering.json to start with an empty tree",
 			options.Dir, mark.Cause)
 	}
@@ -103,8 +103,11 @@ func (r *recovery) begin(mark *wal.Recovery) {
 	if r.m.imported != nil {
 		r.own, r.offer, r.m.imported = r.m.imported, r.m.config.offerOf(r.m.imported), nil
 	}
-	r.answers = make(map[znode.MemberID]termAnswer)
+	r.answers, r.held = make(map[znode.MemberID]termAnswer), make(map[znode.MemberID]*heldAnswer)
 	r.since, r.askedAt, r.toldAt = r.now, r.now, r.now
+	if r.blank {
+		r.toldAt = r.now.Add(firstTell - recoveryTellInterval)
+	}
 }
 
 func (r *recovery) setActive(on bool) {
@@ -152,7 +155,7 @@ func (r *recovery) admits(m *pb.Message) bool {
 	}
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:
-		return false
+		return r.mayVoteFor(m)
 	}
 	return true
 }
@@ -165,11 +168,17 @@ func (r *recovery) tick() {
 	if !r.active {
 		return
 	}
-	if r.now.Sub(r.askedAt) >= recoveryAskInterval {
+	if r.blank && r.now.Sub(r.toldAt) >= recoveryTellInterval {
+		r.toldAt = r.now
+		r.tellBlank()
+	}
+	switch {
+	case r.now.Sub(r.askedAt) < recoveryAskInterval:
+	case r.blank:
 		r.askedAt = r.now
-		if r.blank {
-			clear(r.answers) // the answers change while an ensemble starts
-		}
+		r.askAll()
+	default:
+		r.askedAt = r.now
 		for _, id := range r.membersWithoutTerm() {
 			r.askTerm(id)
 		}
@@ -198,9 +207,10 @@ func (r *recovery) membersWithoutTerm() (missing []znode.MemberID) {
 
 // advance takes the next step if its condition holds.
 func (r *recovery) advance() {
-	if r.storing {
+	if r.storing || !r.active {
 		return
 	}
+	r.useHeldAnswers()
 	if r.blank {
 		r.leaveBlank()
 		return
@@ -217,82 +227,15 @@ func (r *recovery) advance() {
 	if r.node.BasicStatus().GetTerm() < needed {
 		r.enterTerm(needed)
 	}
-	// An applied entry is durable here, and so is its term.
-	if len(r.membersWithoutTerm()) == 0 && r.applier.term.Load() >= needed && r.log.Ensemble() != 0 {
+	// An applied entry is durable here, and so is its term. A member that has no vote by then gets one only
+	// through a later entry, which no candidate of its past has.
+	if (len(r.membersWithoutTerm()) == 0 || !r.members.votes(r.members.self)) && r.applier.term.Load() >= needed && r.log.Ensemble() != 0 {
 		r.storing = true
 		r.m.runAsync(func() {
 			err := wal.EndRecovery(r.m.config.FS, r.m.config.Dir)
 			r.m.events.Put(func(*loop) { r.end(err) })
 		})
 	}
-}
-
-var errIrreplaceable = errors.New("ensemble: the data directory is empty, and by group.N and weight.N no decision is made without this member, " +
-	"so the others may lack what it had; put its files back, or see understudy coordinator new-ensemble --help")
-
-// leaveBlank decides what the empty directory means. If another member has state, this one may have
-// lost its disk, and recovers. If no member has, this is the ensemble's first start. After
-// initLimit a majority starts without the members that do not answer, as in ZooKeeper.
-func (r *recovery) leaveBlank() {
-	from := r.memberWithState()
-	if err := cmp.Or(r.refusal, r.contradiction(from)); err != nil {
-		r.refuse(err)
-		return
-	}
-	if from != 0 && r.members.canReplace() {
-		r.storeMark(wal.Recovery{Cause: fmt.Sprintf("the data directory is empty, and member %d has the ensemble's state", from)})
-		return
-	}
-	if from != 0 && r.members.isIrreplaceable() {
-		r.refuse(errIrreplaceable)
-		return
-	}
-	if from == 0 && (r.beginsWithout() || r.own != nil && !r.members.votes(r.members.self)) {
-		return // until it has an id
-	}
-	missing := r.membersWithoutTerm()
-	late := r.now.Sub(r.since) > time.Duration(r.m.config.InitLimit)*r.m.config.TickTime
-	switch {
-	case len(missing) == 0:
-		r.m.logger.Info("every member answers; this one takes part", "ensemble", r.log.Ensemble())
-	case late && r.members.majority(func(id znode.MemberID) bool { return !slices.Contains(missing, id) }):
-		r.m.logger.Warn("a new ensemble begins without the members that do not answer; if one of them has the state of an older one, stop this member now", "missing", missing)
-	default:
-		return
-	}
-	if from != 0 {
-		r.own = nil
-		r.takePart(from)
-		return
-	}
-	if r.copies, r.offer = r.bestOffer(); r.copies == 0 && r.own != nil {
-		r.install(func() { r.takePart(0) })
-		return
-	}
-	r.own = nil
-	r.takePart(0)
-}
-
-// takePart ends the blank state. from is the member with the ensemble's state, if there is one.
-func (r *recovery) takePart(from znode.MemberID) {
-	r.setActive(false)
-	if from != 0 {
-		// Of two members, the other one has everything that was committed, and only it can be
-		// elected. It must be elected again: within a term, a leader does not send what was
-		// acknowledged before.
-		r.enterTerm(r.highestTerm() + 1)
-	}
-	r.election.planIn(r.election.retryDelay())
-}
-
-// memberWithState is a member whose ensemble has started, 0 if no answer comes from one.
-func (r *recovery) memberWithState() (member znode.MemberID) {
-	for id, a := range r.answers {
-		if (a.ensemble != 0 || a.state == stateRecovering) && (member == 0 || id < member) {
-			member = id
-		}
-	}
-	return member
 }
 
 // storeMark writes the mark of the next step. The step begins once the mark is durable.
@@ -340,10 +283,11 @@ func (r *recovery) askTerm(of znode.MemberID) {
 
 // reportTerm answers the question of a member's process.
 func (r *recovery) reportTerm(to znode.MemberID, incarnation uint64) {
-	r.m.loop.changes.introduce(to, false) // first: the answer means something to those who know the list
 	if r.log.MembersEntry() > max(r.members.roster().Index, r.applier.applied.Load()) {
+		r.m.loop.changes.introduce(to, introduction{Held: r.holdAnswer(incarnation)})
 		return // it may be a list that counts, and that the other member has to know; it asks again
 	}
+	r.m.loop.changes.introduce(to, introduction{}) // first: the answer means something to those who know the list
 	a := termAnswer{term: r.node.BasicStatus().GetTerm(), ensemble: r.log.Ensemble(), state: stateVoter, offer: offer{checksum: r.applier.imported.Load()}}
 	if r.own != nil || r.awaitsState() {
 		a.offer = r.offer
@@ -359,7 +303,10 @@ func (r *recovery) reportTerm(to znode.MemberID, incarnation uint64) {
 
 // termReported handles an answer, if it is one to this process's question.
 func (r *recovery) termReported(from znode.MemberID, incarnation uint64, a termAnswer) {
-	if !r.active || incarnation != r.log.Incarnation() || !r.m.loop.changes.knows(from) || !slices.Contains(r.membersWithoutTerm(), from) {
+	if !r.active || incarnation != r.log.Incarnation() || !r.m.loop.changes.knows(from) {
+		return
+	}
+	if !r.blank && !slices.Contains(r.membersWithoutTerm(), from) {
 		return
 	}
 	r.answers[from] = a

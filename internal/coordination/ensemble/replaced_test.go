@@ -103,11 +103,11 @@ func TestTwoReplacedDisksNeedAHand(t *testing.T) {
 	}
 }
 
-// An ensemble begins without a member that does not answer, but only after initLimit. A third
+// An ensemble begins without a member that does not answer, but only on the operator's word. A third
 // member that starts later looks like one with a replaced disk, so it recovers.
 func TestFirstStartWithoutAMember(t *testing.T) {
 	c := newSteppedCluster(t)
-	c.config.InitLimit, c.config.TickTime = 5, time.Second
+	c.config.InitLimit, c.config.TickTime, c.config.FirstStart = 5, time.Second, true
 	for id := range znode.MemberID(3) {
 		c.replaceDisk(id + 1)
 	}

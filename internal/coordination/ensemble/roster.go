@@ -53,6 +53,8 @@ type roster struct {
 
 	// Order identifies the last reconfig; 0: there has been none.
 	Order uint64 `json:"order,omitempty"`
+	// ByLines: the members' configurations have changed the list since then.
+	ByLines bool `json:"by_lines,omitempty"`
 	// Retired are members with an address or a line that a reconfig has ended. Configurations may still
 	// have them.
 	Retired []Peer `json:"retired,omitempty"`
@@ -128,6 +130,19 @@ func (r *roster) follows(before electorate) {
 			r.SeatsBefore[v.id] = v.Seat
 		}
 	}
+}
+
+// reconfigured reports whether a reconfig has made the list.
+func (r *roster) reconfigured() bool { return r.Order != 0 && !r.ByLines }
+
+// ended reports whether a reconfig has ended an address of a member.
+func (r *roster) ended(id znode.MemberID, address string) bool {
+	return slices.Contains(r.Retired, Peer{ID: id, Address: address})
+}
+
+// moved reports whether a reconfig has ended any, under whatever name.
+func (r *roster) moved(id znode.MemberID) bool {
+	return slices.ContainsFunc(r.Retired, func(p Peer) bool { return p.ID == id && p.Address != "" })
 }
 
 // changing reports whether the majorities of two lists count.

@@ -20,6 +20,7 @@ type serving struct {
 	events       *queue.Mailbox[event]
 	announce     *queue.Mailbox[bool] // to the announcer
 	changes      *changes
+	conduct      func() conduct
 
 	on      bool
 	attempt int // changes with the leader
@@ -60,7 +61,7 @@ func (s *serving) caughtUp(attempt int) {
 		return
 	}
 	s.changes.caughtUp()
-	if !s.changes.awaitsOthers() {
+	if s.conduct().serves {
 		s.set(true)
 	}
 }
@@ -68,7 +69,7 @@ func (s *serving) caughtUp(attempt int) {
 // tick ends serving if its time has come.
 func (s *serving) tick() {
 	leaderless := !s.leaderlessSince.IsZero() && s.now.Sub(s.leaderlessSince) > servingPatience
-	if s.on && (leaderless || !s.members.alone() && s.disk.hungFor() > s.diskPatience) {
+	if s.on && (leaderless || !s.conduct().serves || !s.members.alone() && s.disk.hungFor() > s.diskPatience) {
 		s.set(false)
 		s.barriers.fail()
 	}

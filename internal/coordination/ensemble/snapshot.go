@@ -210,7 +210,7 @@ func (s *snapshots) receive(a arrivingSnapshot, body io.Reader) error {
 	}
 	// The snapshot may include the entry that names the ensemble. The id is stored first: after a
 	// crash in between, nothing would bring it again.
-	if err := s.m.join(a.ensemble); err != nil {
+	if err := s.m.join(a.ensemble, ".joined"); err != nil {
 		return err
 	}
 	return s.m.log.ReceiveSnapshot(id, a.size, body)

@@ -23,9 +23,11 @@ type steppedCluster struct {
 	latency time.Duration // of each frame
 	members []*Stepped    // by id, from 1; nil: it does not run
 	disks   []*vfs.Mem
-	hangs   map[znode.MemberID]bool // members whose disks do not answer
-	config  Config                  // of all members, without their ids
-	carry   func(deliver func())    // delivers a snapshot; nil: immediately
+	hangs   map[znode.MemberID]bool                          // members whose disks do not answer
+	config  Config                                           // of all members, without their ids
+	adjust  func(*Config)                                    // changes that of a member that starts
+	loses   func(from, to znode.MemberID, label string) bool // frames; nil: none
+	carry   func(deliver func())                             // delivers a snapshot; nil: immediately
 	imports map[znode.MemberID]func() (*znode.Machine, error)
 	found   map[znode.MemberID]uint64 // epochs of imports that were found
 	slow    time.Duration             // how much the wall clock of a member that starts is slow
@@ -56,6 +58,9 @@ func (c *steppedCluster) start(t *testing.T, id znode.MemberID) *Stepped {
 	config, slow := c.config, c.slow
 	config.ID, config.Peers, config.Dir, config.FS = id, map[znode.MemberID]string{1: "", 2: "", 3: ""}, "/data", c.disks[id-1]
 	config.Import = c.imports[id]
+	if c.adjust != nil {
+		c.adjust(&config)
+	}
 	if epoch, found := c.found[id]; found {
 		config.Found = func() (uint64, bool) { return epoch, true }
 	}
@@ -77,7 +82,7 @@ func (c *steppedCluster) start(t *testing.T, id znode.MemberID) *Stepped {
 			}
 			c.trace = append(c.trace, fmt.Sprintf("%d->%d %s", id, to, label))
 			c.frames = append(c.frames, steppedFrame{c.now.Add(c.latency), func() {
-				if c.members[to-1] == nil {
+				if c.members[to-1] == nil || c.loses != nil && c.loses(id, to, label) {
 					return
 				}
 				if err := c.members[to-1].Receive(id, frame); err != nil {

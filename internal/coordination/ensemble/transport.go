@@ -40,7 +40,7 @@ const (
 type transport struct {
 	*greeter
 	logger     *slog.Logger
-	listener   net.Listener
+	listener   net.Listener // under mu
 	gate       *gate.Gate
 	handler    transportHandler
 	peers      atomic.Pointer[map[znode.MemberID]*peer] // changed by reach
@@ -148,13 +148,12 @@ func (t *transport) reach(addresses map[znode.MemberID]string) {
 func (t *transport) peer(id znode.MemberID) *peer { return (*t.peers.Load())[id] }
 
 func (t *transport) start(listener net.Listener) {
-	t.listener = listener
 	for _, l := range eachListener(listener) {
 		t.serveAt(l)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.started = true
+	t.listener, t.mu.started = listener, true
 	for _, p := range *t.peers.Load() {
 		t.wg.Go(p.run)
 	}
@@ -464,7 +463,7 @@ func (t *transport) serve(conn net.Conn) error {
 		return err
 	}
 	status := t.check(h)
-	if status == helloWelcome && !t.encryption.permits(conn, t.members.addresses(h.from, t.members.address(h.from))...) {
+	if status == helloWelcome && !t.encryption.permits(conn, t.members.vouchedAddresses(h.from)...) {
 		status = helloOtherHost
 	}
 	if status == helloWelcome && h.purpose != purposeWho && !t.peer(h.from).confirm(h.incarnation) {

@@ -286,11 +286,12 @@ func TestStartIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer running.kill()
-	alone, err := Start(context.Background(), Config{Dir: filepath.Join(dir, "alone")})
+	pair := map[znode.MemberID]string{1: "127.0.0.1:0", 2: "127.0.0.1:0"}
+	first, err := Start(context.Background(), Config{ID: 1, Dir: filepath.Join(dir, "first"), Peers: pair})
 	if err != nil {
 		t.Fatal(err)
 	}
-	alone.kill()
+	first.kill()
 	tests := []struct {
 		name, message string
 		config        Config
@@ -298,7 +299,7 @@ func TestStartIsRefused(t *testing.T) {
 		{"no directory", "no data directory", Config{}},
 		{"not a member", "check myid", Config{ID: 4, Dir: dir, Peers: map[znode.MemberID]string{1: "a:1", 2: "b:1"}}},
 		{"port in use", "free the port", Config{ID: 1, Dir: dir, Peers: map[znode.MemberID]string{1: busy.Addr().String(), 2: "127.0.0.1:1"}}},
-		{"another member's data", "check dataDir and myid", Config{ID: 2, Dir: filepath.Join(dir, "alone"), Peers: map[znode.MemberID]string{1: "127.0.0.1:1", 2: "127.0.0.1:0"}}},
+		{"another member's data", "check dataDir, myid", Config{ID: 2, Dir: filepath.Join(dir, "first"), Peers: pair}},
 		{"directory in use", "in use by another process", Config{Dir: filepath.Join(dir, "taken")}},
 	}
 	for _, test := range tests {

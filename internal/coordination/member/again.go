@@ -20,6 +20,7 @@ type Part string
 const (
 	KeepState   Part = "keep"   // its own state, which becomes its folder import
 	CopyState   Part = "copy"   // nothing: it copies the state of another member, and does not begin without it
+	NoState     Part = "empty"  // nothing, and no other member has anything: a majority begins without the rest
 	ImportState Part = "import" // what is in its folder import, or what Apache ZooKeeper has left in version-2
 )
 
@@ -39,6 +40,12 @@ func BeginAgain(dataDir string, part Part) (aside string, err error) {
 	if sources, err := c.sources(); part == ImportState && (err != nil || len(sources) == 0) {
 		return "", errors.Join(err, fmt.Errorf("%s has neither a folder import nor version-2 that an ensemble could begin with", dataDir))
 	}
+	if part == NoState {
+		if err := c.checkEmpty(); err != nil {
+			return "", err
+		}
+		return "", c.note(map[string]string{firstStart: "all members"})
+	}
 	if part == KeepState {
 		if err := copyState(dataDir, folder); err != nil {
 			return "", err
@@ -52,6 +59,27 @@ func BeginAgain(dataDir string, part Part) (aside string, err error) {
 		return aside, nil
 	}
 	return aside, c.note(map[string]string{copyFrom: "the others"})
+}
+
+// checkEmpty returns an error if the member has a state, or knows that others have.
+func (c *Config) checkEmpty() error {
+	sources, err := c.sources()
+	if err != nil {
+		return err
+	}
+	mark, err := wal.ReadRecovery(vfs.OS(), c.DataDir)
+	if err != nil {
+		return err
+	}
+	has := len(sources) > 0 || mark != nil
+	if !has && wal.IsDirectory(vfs.OS(), c.DataDir) {
+		machine, err := ensemble.ReadState(vfs.OS(), c.DataDir)
+		has = err != nil || machine.LastZxid() != 0
+	}
+	if has {
+		return fmt.Errorf("%s has data, or belongs to an ensemble that has begun: this is no first start", c.DataDir)
+	}
+	return nil
 }
 
 func lockStopped(dataDir string) (io.Closer, error) {
@@ -106,7 +134,7 @@ func setAside(dataDir, folder string) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err == nil && info.Mode()&fs.ModeSymlink != 0 {
+		if err == nil && info.Mode()&fs.ModeSymlink != 0 && !dangles(path) {
 			var log string
 			if log, err = filepath.EvalSymlinks(path); err == nil {
 				moved := log + "." + filepath.Base(folder)

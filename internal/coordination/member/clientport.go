@@ -2,9 +2,13 @@ package member
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"log/slog"
 	"net"
+	"time"
 
+	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/gate"
 	"understudy/internal/keystore"
 	"understudy/internal/port"
@@ -24,6 +28,24 @@ func (l *listener) open(key, address string) (err error) {
 	return err
 }
 
+// await is open for a member of an ensemble, whose name may be known only some time after its start.
+func (l *listener) await(ctx context.Context, key, address string, logger *slog.Logger) error {
+	for attempt := 0; ; attempt++ {
+		err := l.open(key, address)
+		if !ensemble.IsLate(address, err) {
+			return err
+		}
+		if attempt%10 == 0 {
+			logger.Warn("this member cannot listen on its own name yet", "error", err)
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
 func (l *listener) address() string {
 	if l.Listener == nil {
 		return ""
@@ -38,7 +60,7 @@ func (l *listener) close() {
 }
 
 // listen opens the client ports.
-func (c *Server) listen(config Config) error {
+func (c *Server) listen(ctx context.Context, config Config) error {
 	if config.TLS != nil {
 		endpoint, err := keystore.NewEndpoint(*config.TLS, config.Logger)
 		if err != nil {
@@ -49,10 +71,16 @@ func (c *Server) listen(config Config) error {
 			c.plain.security = &gate.Security{Endpoint: endpoint, Optional: true}
 		}
 	}
-	if err := c.plain.open("clientPort", config.ClientAddr); err != nil {
+	open := func(l *listener, key, address string) error {
+		if len(config.Members) == 0 {
+			return l.open(key, address)
+		}
+		return l.await(ctx, key, address, config.Logger)
+	}
+	if err := open(&c.plain, "clientPort", config.ClientAddr); err != nil {
 		return err
 	}
-	return c.secure.open("secureClientPort", config.SecureClientAddr)
+	return open(&c.secure, "secureClientPort", config.SecureClientAddr)
 }
 
 func (c *Server) serve(l listener) {

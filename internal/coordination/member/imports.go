@@ -30,6 +30,8 @@ const (
 	beginningFile = "understudy-beginning.json"
 	// copyFrom is in beginningFile if the server must not begin without the state of another member.
 	copyFrom = "copy"
+	// firstStart is in beginningFile if the operator has said that no listed member has data.
+	firstStart = "empty"
 )
 
 // source is data of another server that this one could begin with.
@@ -160,8 +162,10 @@ func (c *Config) noteSources(sources []source) error {
 		noted[s.place] = s.until
 	}
 	before, known := c.notedSources()
-	if before[copyFrom] != "" {
-		noted[copyFrom] = before[copyFrom]
+	for _, word := range []string{copyFrom, firstStart} {
+		if before[word] != "" {
+			noted[word] = before[word]
+		}
 	}
 	if known && maps.Equal(before, noted) {
 		return nil

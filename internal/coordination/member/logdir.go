@@ -15,6 +15,11 @@ import (
 // into dataDir. So later starts find the log, whatever their configuration is, and the server does
 // not start with an empty log if the other disk is not mounted. An existing log is not moved.
 func placeLog(dataDir, logDir string, logger *slog.Logger) error {
+	place := filepath.Join(dataDir, "log")
+	if at, err := os.Readlink(place); err == nil && dangles(place) {
+		return fmt.Errorf("dataLogDir: the log of %s was in %s, which is gone. Mount that disk. If it is lost: a member of an ensemble "+
+			"copies the others' state after understudy coordinator new-ensemble copy, and a single server needs understudy coordinator restore", dataDir, at)
+	}
 	if logDir == "" || filepath.Clean(logDir) == filepath.Clean(dataDir) {
 		return nil
 	}
@@ -22,7 +27,6 @@ func placeLog(dataDir, logDir string, logger *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	place := filepath.Join(dataDir, "log")
 	if _, err := os.Lstat(place); err == nil {
 		if at, err := filepath.EvalSymlinks(place); err == nil && !sameFile(at, target) {
 			logger.Warn("dataLogDir is not used: the log exists in another place, and stays there; to move it, stop the server, "+
@@ -40,6 +44,12 @@ func placeLog(dataDir, logDir string, logger *slog.Logger) error {
 		return fmt.Errorf("dataLogDir: %w", err)
 	}
 	return vfs.OS().SyncDir(dataDir)
+}
+
+// dangles reports whether a symbolic link leads nowhere.
+func dangles(link string) bool {
+	_, err := os.Stat(link)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 func sameFile(a, b string) bool {

@@ -40,6 +40,9 @@ type Config struct {
 	// MemberLogin makes the members log in to each other; nil does not.
 	MemberLogin *ensemble.Login
 
+	// File is the zoo.cfg, next to which the member notes the list of a reconfig; "" if there is none.
+	File string
+
 	DataDir string
 	LogDir  string // dataLogDir; "" is DataDir. It is not used with an FS
 	FS      vfs.FS // nil is the operating system's
@@ -98,7 +101,7 @@ func Start(ctx context.Context, config Config) (*Server, error) {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
 	c := &Server{}
-	err := c.listen(config)
+	err := c.listen(ctx, config)
 	if err == nil {
 		err = c.start(ctx, config)
 	}
@@ -119,20 +122,26 @@ func (c *Config) maxUnfinished() int {
 	return c.GlobalOutstandingLimit
 }
 
+func (c *Config) ofEnsemble() ensemble.Config {
+	noted, _ := c.notedSources()
+	return ensemble.Config{
+		ID: c.ID, Peers: c.Members, Observers: c.Observers, Seats: c.Seats, Lines: c.MemberLines,
+		Joinable: len(c.Members) > 0 && c.Reconfig.Enabled, Notes: c.readNotes(), FirstStart: noted[firstStart] != "",
+		OnAllInterfaces: c.QuorumOnAllInterfaces, Security: c.MemberSecurity, Login: c.MemberLogin,
+		Dir: c.DataDir, FS: c.FS, Import: c.firstState, Found: c.found, CheckImport: c.checkSources,
+		TickTime: c.TickTime, InitLimit: c.InitLimit, SyncLimit: c.SyncLimit,
+		SnapshotEntries: c.SnapshotEntries, ContainerCheckInterval: c.ContainerCheckInterval, Logger: c.Logger,
+	}
+}
+
 func (c *Server) start(ctx context.Context, config Config) error {
 	if config.FS == nil {
 		if err := placeLog(config.DataDir, config.LogDir, config.Logger); err != nil {
 			return err
 		}
 	}
-	member, err := ensemble.Start(ctx, ensemble.Config{
-		ID: config.ID, Peers: config.Members, Observers: config.Observers, Seats: config.Seats, Lines: config.MemberLines,
-		Joinable: len(config.Members) == 1 && config.Reconfig.Enabled, OnAllInterfaces: config.QuorumOnAllInterfaces, Security: config.MemberSecurity,
-		Login: config.MemberLogin,
-		Dir:   config.DataDir, FS: config.FS, Import: config.firstState, Found: config.found, CheckImport: config.checkSources,
-		TickTime: config.TickTime, InitLimit: config.InitLimit, SyncLimit: config.SyncLimit,
-		SnapshotEntries: config.SnapshotEntries, ContainerCheckInterval: config.ContainerCheckInterval, Logger: config.Logger,
-	})
+	config.tellNoted()
+	member, err := ensemble.Start(ctx, config.ofEnsemble())
 	if err != nil {
 		return err
 	}
@@ -142,6 +151,7 @@ func (c *Server) start(ctx context.Context, config Config) error {
 	}
 	server, err := zkserver.New(zkserver.Config{
 		Member: member, ClientAddr: c.plain.address(), SecureClientAddr: c.secure.address(), TickTime: config.TickTime,
+		InitLimit: config.InitLimit, SyncLimit: config.SyncLimit,
 		MinSessionTimeout: config.MinSessionTimeout, MaxSessionTimeout: config.MaxSessionTimeout,
 		MaxClientConnections: maxPerClient, MaxConnections: config.MaxConnections, MaxFrameBytes: config.MaxFrameBytes,
 		MaxUnfinished: config.maxUnfinished(), LocalSessions: config.LocalSessions,
@@ -161,6 +171,7 @@ func (c *Server) start(ctx context.Context, config Config) error {
 	move := func() error { return c.moveClientPort(&config) }
 	_ = move() // before anybody asks for Addr; FollowList reports a failure
 	c.serving.Go(func() { member.FollowList(move) })
+	c.serving.Go(func() { config.keepNotes(member) })
 	return nil
 }
 
@@ -211,14 +222,9 @@ func (c *Server) Password(id jute.SessionID) (password []byte, found bool) {
 // Metrics are the member's figures, under ZooKeeper's names.
 func (c *Server) Metrics() []metric.Metric { return c.server.Metrics() }
 
-// Ready reports whether clients are served: a member without a majority serves no client, although
-// it still answers the four-letter word ruok with imok.
-func (c *Server) Ready() (ready bool, reason string) {
-	if status := c.member.Status(); status.Leader == 0 {
-		return false, fmt.Sprintf("there is no leader; this member is connected to %d of %d others", len(status.Peers), max(status.Members-1, 0))
-	}
-	return true, "ready"
-}
+// Ready reports whether clients should use this member, and the next one may be restarted. A member that is
+// not ready still answers the four-letter word ruok with imok.
+func (c *Server) Ready() (ready bool, reason string) { return c.member.Ready() }
 
 // Done is closed when the member ended by itself, because its disk failed.
 func (c *Server) Done() <-chan struct{} { return c.member.Done() }

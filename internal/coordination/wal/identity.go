@@ -106,8 +106,15 @@ func claimDirectory(fsys vfs.FS, dir string, want Identity, now time.Time) (clai
 		}
 	case err != nil:
 		return claim{}, err
+	case found.Member != want.Member && wasAlone(fsys, dir, found):
+		// The id goes, too: copies of one directory must not take each other for members of one ensemble.
+		found.Format, found.Member, found.Members, found.Ensemble = identityVersion, want.Member, []uint64{want.Member}, 0
+		if err := writeIdentity(fsys, dir, found); err != nil {
+			return claim{}, err
+		}
 	case found.Member != want.Member:
-		return claim{}, fmt.Errorf("wal: %s belongs to member %d and this is member %d; check dataDir and myid. A new member begins with an empty dataDir that has only myid: it copies the state of the others", dir, found.Member, want.Member)
+		return claim{}, fmt.Errorf("wal: %s belongs to member %d and this is member %d; check dataDir, myid and the server.N lines. "+
+			"If it is a copy for a new member, use an empty dataDir that has only myid instead", dir, found.Member, want.Member)
 	}
 	incarnation := max(found.Incarnation+1, uint64(now.UnixNano()))
 	record := identityRecord{Format: identityVersion, Member: want.Member, Members: want.Members, Observers: want.Observers, Seats: want.Seats, Incarnation: incarnation, Ensemble: found.Ensemble}
@@ -119,6 +126,13 @@ func claimDirectory(fsys vfs.FS, dir string, want Identity, now time.Time) (clai
 	known := err == nil
 	record.Log, err = checkOwner(fsys, dir, found.Log, incarnation)
 	return claim{fs: fsys, dir: dir, known: known, before: Identity{found.Member, found.Members, found.Observers, found.Seats}, record: record}, err
+}
+
+// wasAlone reports whether a directory has only ever been that of a single server. No other has seen its number,
+// so it can get another one.
+func wasAlone(fsys vfs.FS, dir string, found identityRecord) bool {
+	_, err := fsys.Stat(filepath.Join(dir, MembersFolder))
+	return len(found.Members) == 1 && len(found.Met) == 0 && errors.Is(err, fs.ErrNotExist)
 }
 
 func identityPath(dir string) string { return filepath.Join(dir, IdentityFile) }

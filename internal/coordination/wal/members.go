@@ -32,7 +32,8 @@ type Members struct {
 	Configured []byte
 }
 
-func readMembers(fsys vfs.FS, dir string) (m Members, err error) {
+// ReadMembers reads Agreed and Configured. It changes nothing.
+func ReadMembers(fsys vfs.FS, dir string) (m Members, err error) {
 	folder := filepath.Join(dir, MembersFolder)
 	indexes, err := listMembers(fsys, folder)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -117,7 +118,7 @@ func readSummed(fsys vfs.FS, path string) ([]byte, error) {
 }
 
 func (l *Log) admit(admit func(Members) (Members, error), c claim) error {
-	members, err := readMembers(l.fs, l.dir)
+	members, err := ReadMembers(l.fs, l.dir)
 	if err != nil {
 		return err
 	}

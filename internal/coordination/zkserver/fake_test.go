@@ -122,6 +122,8 @@ func (m *fakeMember) Serving() bool {
 	return m.serving
 }
 
+func (m *fakeMember) Outlasted(time.Duration) bool { return false }
+
 func (m *fakeMember) HasLeader() bool { return !m.leaderless.Load() }
 
 func (m *fakeMember) CanApply(int) bool { return !m.upgrading.Load() }

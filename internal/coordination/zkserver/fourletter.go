@@ -28,7 +28,7 @@ var words = map[string]word{
 	"srvr": {answer: printSRVR},
 	"stat": {answer: printSTAT},
 	"mntr": {answer: printMNTR},
-	"conf": {answer: func(r reporter, b *strings.Builder) { printSettings(b, r.configuration()) }},
+	"conf": {answer: printCONF},
 	"cons": {answer: printCONS},
 	"crst": {answer: resetConnections},
 	"srst": {answer: resetServer},

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
@@ -54,7 +55,7 @@ func (c *conn) changeMembers() error {
 	if err := c.catchUp(); err != nil { // a member can know a list before its tree has the version
 		return err
 	}
-	to, err := c.server.checkReconfig(from, &request, c.current.auth)
+	to, err := c.server.checkReconfig(&from, &request, c.current.auth)
 	if err != nil {
 		return err
 	}
@@ -68,8 +69,9 @@ func (c *conn) changeMembers() error {
 	}
 }
 
-// checkReconfig makes ZooKeeper's checks in ZooKeeper's order, and returns the new list.
-func (s *Server) checkReconfig(from ensemble.Members, request *jute.ReconfigRequest, auth []jute.ID) (memberlist.List, error) {
+// checkReconfig makes ZooKeeper's checks in ZooKeeper's order, and returns the new list. It sets
+// from.ACLVersion.
+func (s *Server) checkReconfig(from *ensemble.Members, request *jute.ReconfigRequest, auth []jute.ID) (memberlist.List, error) {
 	rules := &s.config.Reconfig
 	version, permitted, votersMin := rules.FirstVersion, rules.ByAnyone, 2
 	if rules.ToOne {
@@ -79,8 +81,9 @@ func (s *Server) checkReconfig(from ensemble.Members, request *jute.ReconfigRequ
 		if latest, shown := m.MembersVersion(); shown {
 			version = latest
 		}
-		acl, _, _ := m.GetACL(jute.ConfigPath)
-		permitted = permitted || znode.Permitted(acl, jute.PermWrite, auth)
+		if acl, stat, _ := m.GetACL(jute.ConfigPath); !permitted {
+			permitted, from.ACLVersion = znode.Permitted(acl, jute.PermWrite, auth), &stat.Aversion
+		}
 	})
 	list := from.List()
 	to, err := list.Change(request, votersMin)
@@ -88,17 +91,46 @@ func (s *Server) checkReconfig(from ensemble.Members, request *jute.ReconfigRequ
 	case from.Peers == nil:
 		return nil, fmt.Errorf("%w: this server runs alone; set standaloneEnabled=false and its server.N line", jute.Unimplemented)
 	case from.Changing, len(list) < len(from.Peers): // this member has restarted with a shorter list, which does not count yet
-		return nil, jute.ReconfigInProgress
+		return nil, fmt.Errorf("%w: a change of the members has not ended", jute.ReconfigInProgress)
 	case request.CurrentConfigID != -1 && request.CurrentConfigID != version:
-		return nil, jute.BadVersion
+		return nil, fmt.Errorf("%w: the list has version %x", jute.BadVersion, version)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", jute.BadArguments, err)
 	case to.HasSeveralAddresses() && !rules.SeveralAddresses:
 		return nil, fmt.Errorf("%w: several addresses of a member need multiAddress.enabled", jute.BadArguments)
 	case !permitted:
-		return nil, jute.NoAuth
+		return nil, fmt.Errorf("%w: the client may not write %s", jute.NoAuth, jute.ConfigPath)
 	}
 	return to, nil
+}
+
+// printCONF prints the settings, and those of a member of an ensemble as QuorumZooKeeperServer.dumpConf does.
+func printCONF(r reporter, b *strings.Builder) {
+	s := r.server
+	printSettings(b, r.configuration())
+	list := s.member.Members().List()
+	if len(list) == 0 {
+		return
+	}
+	own, listed := list[ensemble.NumberOf(s.member.Status().ID)]
+	var election, quorum []string
+	for _, one := range own.Addresses() {
+		election, quorum = append(election, fmt.Sprint(one.ElectionPort)), append(quorum, fmt.Sprint(one.QuorumPort))
+	}
+	peerType, version := 0, s.config.Reconfig.FirstVersion
+	if own.Observer || !listed {
+		peerType = 1
+	}
+	s.member.View(func(m *znode.Machine) {
+		if latest, shown := m.MembersVersion(); shown {
+			version = latest
+		}
+	})
+	printSettings(b, []setting{
+		{"initLimit", s.config.InitLimit}, {"syncLimit", s.config.SyncLimit}, {"electionAlg", 3},
+		{"electionPort", strings.Join(election, "|")}, {"quorumPort", strings.Join(quorum, "|")}, {"peerType", peerType},
+	})
+	fmt.Fprintf(b, "membership: \n%sversion=%x", list.Lines(), version)
 }
 
 // withMembers completes the reply to a read of /zookeeper/config. Until the first reconfig the list is

@@ -36,6 +36,7 @@ type Member interface {
 	Status() ensemble.Status
 	Serving() bool
 	HasLeader() bool
+	Outlasted(timeout time.Duration) bool
 	CanApply(entryVersion int) bool
 	OnServing(f func(bool))
 	Freeze() *znode.Snapshot
@@ -61,6 +62,7 @@ type Config struct {
 	// "". conf shows them.
 	ClientAddr, SecureClientAddr string
 	TickTime                     time.Duration // default 2 s
+	InitLimit, SyncLimit         int           // conf shows them
 	// MinSessionTimeout and MaxSessionTimeout bound the timeouts of sessions; default 2 and 20
 	// ticks.
 	MinSessionTimeout, MaxSessionTimeout time.Duration

@@ -1,0 +1,143 @@
+package ensemble
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"understudy/internal/coordination/wal"
+	"understudy/internal/coordination/znode"
+)
+
+// strangerPatience is how long an empty member listens before it begins an ensemble, if a reconfig can have
+// added members that its configuration lacks. Those dial it four times in this time.
+const strangerPatience = 4 * redialMax
+
+var errIrreplaceable = errors.New("ensemble: the data directory is empty, and the ensemble makes no decision without this member, " +
+	"so the others may lack what it had; put its files back, or see understudy coordinator new-ensemble --help")
+
+// leaveBlank decides what the empty directory means. If another member has state, this one may have
+// lost its disk, and recovers. Otherwise this may be the ensemble's first start.
+func (r *recovery) leaveBlank() {
+	from := r.memberWithState()
+	if err := cmp.Or(r.refusal, r.contradiction(from)); err != nil {
+		r.refuse(err)
+		return
+	}
+	switch {
+	case from == 0:
+		r.beginEnsemble()
+	case r.members.isIrreplaceable():
+		r.refuse(errIrreplaceable)
+	case r.members.canReplace() || r.members.roster().changing() || len(r.members.otherVoters()) > 1:
+		r.storeMark(wal.Recovery{Cause: fmt.Sprintf("the data directory is empty, and member %d has the ensemble's state", from)})
+	case len(r.membersWithoutTerm()) == 0:
+		// Of two members, the other one has everything that was committed, and only it can be
+		// elected. It must be elected again: within a term, a leader does not send what was
+		// acknowledged before.
+		if other := r.answers[r.members.otherVoters()[0]]; other.state == stateVoter {
+			r.own = nil
+			r.enterTerm(r.highestTerm() + 1)
+			r.takePart()
+		}
+	}
+}
+
+// beginEnsemble takes part in a new ensemble, if there is evidence that no other exists.
+func (r *recovery) beginEnsemble() {
+	if r.beginsWithout() || r.own != nil && !r.members.votes(r.members.self) {
+		return // until it has an id
+	}
+	if r.m.loop.changes.heard != nil || r.members.roster().Index > 0 {
+		return // a member with state has told its list
+	}
+	waited := r.now.Sub(r.since)
+	if r.m.deaf || r.m.config.Joinable && waited < strangerPatience {
+		return
+	}
+	missing := r.membersWithoutTerm()
+	switch {
+	case len(missing) == 0 && (len(r.silentMembers()) == 0 || waited > r.m.config.followerPatience()):
+		r.m.logger.Info("every participant answers that it is empty; a new ensemble begins")
+	case waited > r.m.config.initPatience() && r.vouchedFor() && r.members.majority(r.answered):
+		r.m.logger.Warn("a new ensemble begins without the members that do not answer", "missing", missing)
+	default:
+		return
+	}
+	if r.copies, r.offer = r.bestOffer(); r.copies == 0 && r.own != nil {
+		r.install(r.takePart)
+		return
+	}
+	r.own = nil
+	r.takePart()
+}
+
+// vouchedFor reports whether a majority may begin without the rest: the operator has said so, or has chosen
+// a state to begin with, or a majority has found the data of its servers of Apache ZooKeeper.
+func (r *recovery) vouchedFor() bool {
+	_, best := r.bestOffer()
+	if !best.found {
+		return best.checksum != 0 || r.m.config.FirstStart
+	}
+	return r.members.roster().majority(func(id znode.MemberID) bool {
+		return id == r.members.self && r.own != nil || r.answers[id].offer.checksum != 0
+	})
+}
+
+func (r *recovery) answered(id znode.MemberID) bool { return r.answers[id].state != 0 }
+
+// silentMembers are the others that have not answered, observers included.
+func (r *recovery) silentMembers() []znode.MemberID {
+	return slices.DeleteFunc(r.members.others(), r.answered)
+}
+
+// askAll forgets the answers, which change while an ensemble starts, and asks every process that is connected.
+func (r *recovery) askAll() {
+	clear(r.answers)
+	for _, id := range slices.Sorted(maps.Keys(r.members.links)) {
+		if r.members.connected(id) {
+			r.askTerm(id)
+		}
+	}
+}
+
+// takePart ends the blank state.
+func (r *recovery) takePart() {
+	r.setActive(false)
+	r.election.planIn(r.election.retryDelay())
+}
+
+// memberWithState is a member whose ensemble has started, 0 if no answer comes from one.
+func (r *recovery) memberWithState() (member znode.MemberID) {
+	for id, a := range r.answers {
+		if (a.ensemble != 0 || a.state == stateRecovering) && (member == 0 || id < member) {
+			member = id
+		}
+	}
+	return member
+}
+
+// tellBlank logs whom an empty member waits for.
+func (r *recovery) tellBlank() {
+	var missing []string
+	for _, id := range r.membersWithoutTerm() {
+		what := "does not answer"
+		if r.members.link(id).refuses(r.now) {
+			what = "refuses connections"
+		}
+		missing = append(missing, fmt.Sprintf("server.%d at %s %s", NumberOf(id), r.members.address(id), what))
+	}
+	hint := "start them; a single server that is to grow needs a restart with the new server.N lines. " +
+		"For a first start without them, see: understudy coordinator new-ensemble --help"
+	if len(missing) == 0 {
+		hint = "start the member that has the ensemble's state"
+	}
+	r.m.logger.Warn("this member is empty, and waits for members that may have data", "waitsFor", strings.Join(missing, "; "), "hint", hint)
+}
+
+// firstTell is how long an empty member waits before it says so.
+const firstTell = 3 * time.Second

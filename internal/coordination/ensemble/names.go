@@ -1,0 +1,129 @@
+package ensemble
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http/httptrace"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// lookupTimeout lets the system's resolver get past name servers that are down.
+const lookupTimeout = 30 * time.Second
+
+// dialWithin calls dial, which has patience from the moment at which the name is resolved.
+func dialWithin(ctx context.Context, patience time.Duration, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timer := time.AfterFunc(lookupTimeout, cancel)
+	defer timer.Stop()
+	// The trace reaches every net.Dialer, not only those of HTTP.
+	conn, err := dial(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectStart: func(_, _ string) { timer.Reset(patience) }}))
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("no answer in time: %w", err)
+	}
+	return conn, err
+}
+
+// IsLate reports whether listening on an address has failed because its name is not known yet, or still leads
+// to another machine. That is usual in the first seconds of a container.
+func IsLate(address string, err error) bool {
+	return net.ParseIP(hostOf(address)) == nil && !errors.Is(err, syscall.EADDRINUSE) &&
+		(errors.As(err, new(*net.DNSError)) || errors.Is(err, syscall.EADDRNOTAVAIL))
+}
+
+// connect opens the ports that come after the start. A deaf member first waits for its name, and only then starts
+// the transport: it does not dial the others before, because it may be a clone on another machine.
+func (m *Member) connect(deaf bool) {
+	if deaf {
+		listener := m.awaitListener()
+		if listener == nil {
+			return
+		}
+		m.transport.start(listener)
+		m.events.Put(func(l *loop) { m.deaf, l.recovery.since = false, l.now })
+	}
+	if !m.members.alone() && !m.config.OnAllInterfaces && m.config.Listener == nil {
+		m.transport.wg.Go(m.listenBeyondLoopback)
+	}
+	m.followQuorumPorts()
+}
+
+// awaitListener returns nil if the member stops.
+func (m *Member) awaitListener() net.Listener {
+	for attempt := 0; m.pause(portRetry); attempt++ {
+		listener, err := m.listenAtAll()
+		if err == nil {
+			return listener
+		}
+		if attempt%10 == 0 {
+			m.logger.Warn("this member cannot listen on its own name yet", "error", err,
+				"hint", fmt.Sprintf("check server.%d, or set quorumListenOnAllIPs=true", NumberOf(m.config.ID)))
+		}
+	}
+	return nil
+}
+
+// pause returns false if the member stops.
+func (m *Member) pause(length time.Duration) bool {
+	select {
+	case <-time.After(length):
+		return true
+	case <-m.stopping:
+		return false
+	}
+}
+
+// listenBeyondLoopback also listens where the others reach this machine, if its own name is a loopback address
+// only here. Debian and Ubuntu have "127.0.1.1 HOSTNAME" in /etc/hosts.
+func (m *Member) listenBeyondLoopback() {
+	own := m.config.Peers[m.config.ID]
+	var others []string
+	for _, id := range m.members.others() {
+		others = append(others, m.members.address(id))
+	}
+	routes, err := BeyondLoopback(m.transport.ctx, own, others)
+	for err != nil && len(routes) == 0 && m.pause(portRetry) {
+		routes, err = BeyondLoopback(m.transport.ctx, own, others)
+	}
+	for _, host := range routes {
+		address := net.JoinHostPort(host, portOf(own))
+		listener, err := net.Listen("tcp", address)
+		if err == nil {
+			m.transport.serveAt(listener)
+		}
+		m.logger.Warn("this member's own name is a loopback address, which the others cannot reach", "name", hostOf(own),
+			"alsoListensOn", address, "error", err, "hint", "correct /etc/hosts, or set quorumListenOnAllIPs=true")
+	}
+}
+
+// BeyondLoopback returns the addresses from which this machine reaches other members, if the name in own is a
+// loopback address and theirs are not. It sends nothing to them. An error means that a name or a route is unknown.
+func BeyondLoopback(ctx context.Context, own string, others []string) (routes []string, failed error) {
+	host := hostOf(own)
+	if host == "" || host == "localhost" || net.ParseIP(host) != nil {
+		return nil, nil
+	}
+	found, err := net.DefaultResolver.LookupIP(ctx, "ip", host)
+	if err != nil || !slices.ContainsFunc(found, net.IP.IsLoopback) {
+		return nil, err
+	}
+	for _, other := range others {
+		if !reachable(other) {
+			continue
+		}
+		conn, err := new(net.Dialer).DialContext(ctx, "udp", other)
+		if err != nil {
+			failed = err
+			continue
+		}
+		if from, ok := conn.LocalAddr().(*net.UDPAddr); ok && !from.IP.IsLoopback() && !slices.Contains(routes, from.IP.String()) {
+			routes = append(routes, from.IP.String())
+		}
+		_ = conn.Close()
+	}
+	return routes, failed
+}

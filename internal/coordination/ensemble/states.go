@@ -1,0 +1,141 @@
+package ensemble
+
+import (
+	"fmt"
+	"time"
+)
+
+// state is what a member is to its ensemble. It is never stored: it follows from the list of members and
+// from the directory (loop.state).
+type state string
+
+const (
+	stateAlone     state = "alone"      // a single server that no other can join
+	stateEmpty     state = "empty"      // it has no data, and does not know yet whether others have
+	stateCopying   state = "recovering" // it copies the data that it has lost, or never had
+	stateGuest     state = "guest"      // it has the data, and is not on the list: not added yet, or removed
+	stateObserving state = "observer"
+	stateVoting    state = "participant"
+	stateGrowing   state = "growing"   // it was alone, and waits for the others of a longer list
+	stateContested state = "contested" // it is alone, and another ensemble counts it as a member
+)
+
+// conduct is what a member does in a state. In every state but stateAlone it connects to the others, and
+// stops serving when it loses the leader.
+type conduct struct {
+	serves  bool   // clients
+	votes   bool   // and may lead; for one exception, see needed.go
+	mode    Mode   // what it reports while it serves, unless it leads
+	unready string // why the next member must not be restarted now; "": it may be
+}
+
+var conducts = map[state]conduct{
+	stateAlone:     {serves: true, votes: true, mode: ModeStandalone},
+	stateEmpty:     {unready: "this member has no data, and waits for the other members"},
+	stateCopying:   {serves: true, mode: ModeObserver, unready: "this member copies the others' state, and does not vote yet"},
+	stateGuest:     {serves: true, mode: ModeObserver},
+	stateObserving: {serves: true, mode: ModeObserver},
+	stateVoting:    {serves: true, votes: true, mode: ModeFollower},
+	stateGrowing:   {votes: true, unready: "this server was alone, and waits until a majority of its new list has the data"},
+	stateContested: {votes: true, unready: "another ensemble counts this server as its member"},
+}
+
+func (l *loop) state() state {
+	switch self := l.members.self; {
+	case l.members.alone():
+		return stateAlone
+	case l.recovery.active && l.recovery.blank:
+		return stateEmpty
+	case l.recovery.active:
+		return stateCopying
+	case l.now.Before(l.contestedUntil):
+		return stateContested
+	case l.changes.awaitsOthers():
+		return stateGrowing
+	case l.members.votes(self):
+		return stateVoting
+	case l.members.roster().observes(self):
+		return stateObserving
+	}
+	return stateGuest
+}
+
+func (l *loop) conduct() conduct { return conducts[l.state()] }
+
+// noteState publishes a change of the state.
+func (l *loop) noteState() {
+	now := l.state()
+	before, known := l.m.state.Swap(now).(state)
+	if !known || now == before {
+		return
+	}
+	l.m.logger.Info("state of this member", "from", string(before), "to", string(now))
+	if !conducts[before].serves {
+		l.serving.resume()
+	}
+}
+
+// watchClaims stops a server from serving that has begun alone, while members of another ensemble dial it as
+// one of theirs. Its configuration is older than that ensemble's list, and its disk was replaced while they
+// could not reach it.
+func (l *loop) watchClaims() {
+	by := l.m.greeter.claimedBy.Swap(0)
+	if by == 0 || !l.members.decidesAlone() || l.members.roster().Listed != 0 {
+		return
+	}
+	if !l.now.Before(l.contestedUntil) {
+		l.m.logger.Error("another ensemble counts this server as its member; it serves no clients while that lasts", "member", by,
+			"hint", "to join that ensemble, stop this server, write all server.N lines into zoo.cfg, and run: understudy coordinator new-ensemble copy")
+	}
+	l.contestedUntil = l.now.Add(l.m.config.initPatience())
+}
+
+// noteLeader publishes when this member had evidence of a leader with a majority.
+func (l *loop) noteLeader() {
+	at := l.election.leaderHeard
+	if l.leads() && l.hearsQuorum {
+		at = l.now
+	}
+	if since := int64(at.Sub(l.m.started)); since > l.m.ledAt.Load() {
+		l.m.ledAt.Store(since)
+	}
+}
+
+// Outlasted reports whether this member has been without a leader for longer than a session's timeout. The
+// other members may have ended that session.
+func (m *Member) Outlasted(timeout time.Duration) bool {
+	without := m.config.now().Sub(m.started) - time.Duration(m.ledAt.Load())
+	return without > max(timeout, electionTicks*raftTick) && !m.members.decidesAlone()
+}
+
+func (m *Member) conduct() conduct {
+	now, _ := m.state.Load().(state)
+	return conducts[now]
+}
+
+// mode is the role that this member reports.
+func (m *Member) mode() Mode {
+	switch c := m.conduct(); {
+	case !m.Serving() || !c.serves:
+		return ModeLooking
+	case c.mode != ModeStandalone && m.view.Load().leader == m.config.ID:
+		return ModeLeader
+	case c.unready == "" && m.members.roster().weightless(m.config.ID):
+		return ModeFollower
+	default:
+		return c.mode
+	}
+}
+
+// Ready reports whether clients should use this member, and the next one may be restarted.
+func (m *Member) Ready() (ready bool, reason string) {
+	switch status := m.Status(); {
+	case m.conduct().unready != "":
+		return false, m.conduct().unready
+	case status.Leader == 0:
+		return false, fmt.Sprintf("there is no leader; this member is connected to %d of %d others", len(status.Peers), max(status.Members-1, 0))
+	case status.Mode == ModeLooking:
+		return false, "this member has not caught up with the leader"
+	}
+	return true, "ready"
+}

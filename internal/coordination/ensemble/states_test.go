@@ -1,0 +1,348 @@
+package ensemble
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/znode"
+	"understudy/internal/vfs"
+)
+
+type ids = []znode.MemberID
+
+// newMachines makes five empty machines, on which nothing runs.
+func newMachines() *steppedCluster {
+	c := &steppedCluster{config: Config{TickTime: 200 * time.Millisecond}, now: time.Unix(1_700_000_000, 0), members: make([]*Stepped, 5)}
+	for range c.members {
+		c.disks = append(c.disks, vfs.NewMem())
+	}
+	return c
+}
+
+// startWith starts or restarts members with a list in their configuration.
+func (c *steppedCluster) startWith(t *testing.T, list ids, who ...znode.MemberID) {
+	t.Helper()
+	c.adjust = func(config *Config) {
+		config.Peers = map[znode.MemberID]string{}
+		for _, id := range list {
+			config.Peers[id] = ""
+		}
+	}
+	for _, id := range who {
+		if c.members[id-1] != nil {
+			c.kill(id)
+		}
+		c.start(t, id)
+	}
+}
+
+// begun returns machines on which an ensemble of these members has session 1.
+func begun(t *testing.T, list ...znode.MemberID) *steppedCluster {
+	t.Helper()
+	c := newMachines()
+	c.config.Joinable = true
+	c.startWith(t, list, list...)
+	c.write(t, c.awaitLeader(t), 1)
+	return c
+}
+
+func peersOf(voters ...znode.MemberID) (list []Peer) {
+	for _, id := range voters {
+		list = append(list, Peer{ID: id, Role: Voter})
+	}
+	return list
+}
+
+// reconfig orders a list at a member, and returns the outcome.
+func (c *steppedCluster) reconfig(t *testing.T, m *Stepped, from Members, list []Peer) (err error) {
+	t.Helper()
+	answered := false
+	m.Reconfigure(from, list, func(outcome error) { err, answered = outcome, true })
+	if !c.run(t, func() bool { return answered }) {
+		t.Fatal("the reconfig is not answered")
+	}
+	return err
+}
+
+func (c *steppedCluster) change(t *testing.T, list []Peer) {
+	t.Helper()
+	leader := c.awaitLeader(t)
+	if err := c.reconfig(t, leader, leader.Members(), list); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (c *steppedCluster) awaitState(t *testing.T, id znode.MemberID, want state) *Stepped {
+	t.Helper()
+	m := c.members[id-1]
+	if !c.run(t, func() bool { return m.loop.state() == want && m.Serving() == conducts[want].serves }) {
+		t.Fatalf("member %d is %s and serves: %v; want %s", id, m.loop.state(), m.Serving(), want)
+	}
+	return m
+}
+
+func (c *steppedCluster) haveVoters(voters ...znode.MemberID) func() bool {
+	return func() bool {
+		return c.all(func(m *Stepped) bool {
+			r := m.members.roster()
+			return slices.Equal(r.voters(), voters) && !r.changing()
+		})
+	}
+}
+
+func (c *steppedCluster) anyServes() bool {
+	return !c.all(func(m *Stepped) bool { return !m.Serving() })
+}
+
+// claim lets a member of another ensemble dial a member as one of its own.
+func claim(m *Stepped) error {
+	return m.Check(hello{version: helloVersion, purpose: purposeStream, status: helloMembers, from: 5, to: m.config.ID, ensemble: 99}.append(nil))
+}
+
+// TestStates leads member 3 into each state and out of it. In between it checks what the member reports, and
+// that it neither serves nor is elected where it must not.
+func TestStates(t *testing.T) {
+	type step = func(*testing.T, *steppedCluster)
+	add := func(t *testing.T, c *steppedCluster) { c.change(t, peersOf(1, 2, 3)) }
+	shown := map[state]bool{}
+	for _, test := range []struct {
+		name  string
+		first ids
+		enter step
+		state state
+		mode  Mode
+		ready bool
+		leave step // to a participant
+	}{
+		{"single", nil, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{3}, 3) }, stateAlone, ModeStandalone, true,
+			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3, 1, 2) }},
+		{"first start", nil, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 2, 3) }, stateEmpty, ModeLooking, false,
+			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 1) }},
+		{"new disk", ids{1, 2, 3, 4, 5}, func(t *testing.T, c *steppedCluster) { c.kill(5); c.replaceDisk(3); c.start(t, 3) },
+			stateCopying, ModeObserver, false, func(t *testing.T, c *steppedCluster) { c.start(t, 5) }},
+		{"not added", ids{1, 2}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateGuest, ModeObserver, true, add},
+		{"removed", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) { c.change(t, peersOf(1, 2)) }, stateGuest, ModeObserver, true, add},
+		{"observer", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) { c.change(t, append(peersOf(1, 2), Peer{ID: 3, Role: Observer})) },
+			stateObserving, ModeObserver, true, add},
+		{"participant", ids{1, 2, 3}, func(*testing.T, *steppedCluster) {}, stateVoting, ModeFollower, true, func(*testing.T, *steppedCluster) {}},
+		{"longer list", ids{3}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateGrowing, ModeLooking, false,
+			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 1) }},
+		{"claimed", ids{3}, func(t *testing.T, c *steppedCluster) {
+			if claim(c.members[2]) == nil {
+				t.Error("a member of another ensemble is let in")
+			}
+		}, stateContested, ModeLooking, false, func(*testing.T, *steppedCluster) {}},
+	} {
+		shown[test.state] = true
+		t.Run(test.name, func(t *testing.T) {
+			c := newMachines()
+			if test.first != nil {
+				c = begun(t, test.first...)
+			}
+			test.enter(t, c)
+			m := c.awaitState(t, 3, test.state)
+			if conducts[test.state].serves {
+				c.awaitLeader(t)
+			}
+			mode := m.Status().Mode
+			if ready, why := m.Ready(); ready != test.ready || why == "" || mode != test.mode && (mode != ModeLeader || test.state != stateVoting) {
+				t.Errorf("mode %s, ready: %v, %q", mode, ready, why)
+			}
+			if len(m.members.otherVoters()) > 0 {
+				checkWithoutLeader(t, c, m)
+			}
+			test.leave(t, c)
+			c.awaitState(t, 3, stateVoting)
+		})
+	}
+	if len(shown) != len(conducts) {
+		t.Errorf("only %v are tested", shown)
+	}
+}
+
+// checkWithoutLeader lets only the frames of elections through, and then none of member 3.
+func checkWithoutLeader(t *testing.T, c *steppedCluster, m *Stepped) {
+	t.Helper()
+	votes := m.loop.conduct().votes
+	c.loses = func(from, _ znode.MemberID, label string) bool {
+		if from == m.config.ID && strings.Contains(label, "Vote") && !votes {
+			t.Errorf("it sends %s", label)
+		}
+		return label != "MsgPreVote"
+	}
+	if !c.run(t, func() bool { return !m.Serving() }) || c.run(t, m.Serving) {
+		t.Error("it serves without a leader")
+	}
+	if ready, _ := m.Ready(); ready || !m.Outlasted(time.Second) {
+		t.Error("it does not know that it has no leader")
+	}
+	c.loses = nil
+}
+
+// TestSessionIsOutlastedBeforeServingEnds: a short session ends on the others sooner than a member gives up.
+func TestSessionIsOutlastedBeforeServingEnds(t *testing.T) {
+	c := begun(t, 1, 2, 3)
+	outlasted := func(m *Stepped) bool { return m.Outlasted(time.Second) }
+	if c.run(t, func() bool { return slices.ContainsFunc(c.members[:3], outlasted) }) {
+		t.Fatal("a session is outlasted next to a leader")
+	}
+	c.loses = func(_, _ znode.MemberID, _ string) bool { return true }
+	if !c.run(t, func() bool { return c.all(outlasted) }) || !c.all((*Stepped).Serving) {
+		t.Error("the sessions are served until the members give up")
+	}
+}
+
+// TestNoEnsembleBeginsNextToASingleServer grows it with the new members first.
+func TestNoEnsembleBeginsNextToASingleServer(t *testing.T) {
+	c := newMachines()
+	c.startWith(t, ids{1}, 1)
+	c.write(t, c.awaitLeader(t), 1)
+	c.kill(1)
+	c.startWith(t, ids{1, 2, 3}, 2, 3)
+	if c.run(t, c.anyServes) {
+		t.Fatal("two empty members begin an ensemble")
+	}
+	c.start(t, 1)
+	if !c.run(t, c.haveVoters(1, 2, 3)) || !c.run(t, func() bool { return c.all(func(m *Stepped) bool { return hasSession(m, 1) }) }) {
+		t.Error("the ensemble does not have the single server's data")
+	}
+}
+
+// TestOneFoundStateIsNoMajority: the missing server of Apache ZooKeeper may have more than the one that is there.
+func TestOneFoundStateIsNoMajority(t *testing.T) {
+	c := newMachines()
+	c.imports, c.found = map[znode.MemberID]importer{1: importing("x")}, map[znode.MemberID]uint64{1: 1}
+	c.startWith(t, ids{1, 2, 3}, 1, 2)
+	if c.run(t, c.anyServes) {
+		t.Fatal("an ensemble begins with the data of one of three servers")
+	}
+	c.imports[2], c.found[2] = importing("x"), 1
+	c.startWith(t, ids{1, 2, 3}, 2)
+	c.awaitLeader(t)
+}
+
+// TestOnlyVoterWithAnEmptyDisk: only a member without a vote knows that the ensemble has begun.
+func TestOnlyVoterWithAnEmptyDisk(t *testing.T) {
+	c := begun(t, 1, 2)
+	c.change(t, peersOf(1))
+	c.awaitState(t, 2, stateGuest)
+	c.replaceDisk(1)
+	c.startWith(t, ids{1}, 1)
+	if m := c.members[0]; !c.run(t, m.Ended) || !errors.Is(m.failure, errIrreplaceable) {
+		t.Errorf("it is %s: %v", m.loop.state(), m.failure)
+	}
+}
+
+// TestFilesAfterAReconfig: an edited configuration may be older than a reconfig.
+func TestFilesAfterAReconfig(t *testing.T) {
+	c := begun(t, 1, 2)
+	roll := func(list ids, who ...znode.MemberID) {
+		for _, id := range who {
+			c.startWith(t, list, id)
+			c.awaitLeader(t)
+		}
+	}
+	roll(ids{1, 2, 3, 4, 5}, 3, 4, 5)
+	c.change(t, peersOf(1, 2, 4))
+	roll(ids{1, 2, 3}, 1, 2)
+	if c.run(t, func() bool { return !c.haveVoters(1, 2, 4)() && c.members[0].members.votes(3) }) {
+		t.Fatal("a restart undoes the reconfig")
+	}
+	roll(ids{1, 2, 4}, 1, 2)
+	roll(ids{1, 2, 3, 4, 5}, 1, 2)
+	if !c.run(t, c.haveVoters(1, 2, 3, 4, 5)) {
+		t.Fatal("files that have caught up with the reconfig do not count")
+	}
+	roll(ids{3, 4, 5}, 3, 4, 5)
+	if !c.run(t, c.haveVoters(3, 4, 5)) {
+		t.Error("the files of later members do not count")
+	}
+}
+
+func TestAddWhileAMemberIsDead(t *testing.T) {
+	c := begun(t, 1, 2, 3)
+	c.kill(3)
+	leader := c.awaitLeader(t)
+	err := c.reconfig(t, leader, leader.Members(), peersOf(1, 2, 3, 4))
+	if !errors.Is(err, jute.NewConfigNoQuorum) || !strings.Contains(fmt.Sprint(err), "server.3 is not connected to the leader; server.4 is not") {
+		t.Errorf("before the new member runs: %v", err)
+	}
+	c.startWith(t, ids{1, 2, 3, 4}, 4)
+	c.awaitState(t, 4, stateGuest)
+	c.change(t, peersOf(1, 2, 3, 4))
+}
+
+// TestReconfigLosesItsPermission: the ACL changes while the order waits for its new member.
+func TestReconfigLosesItsPermission(t *testing.T) {
+	c := begun(t, 1)
+	m := c.members[0]
+	from := m.Members()
+	stat, _ := m.applier.machine.Exists(jute.ConfigPath)
+	from.ACLVersion = &stat.Aversion
+	var outcome error
+	m.Reconfigure(from, peersOf(1, 2), func(err error) { outcome = err })
+	c.run(t, func() bool { return m.loop.changes.orders.taken.open })
+	session, _ := m.applier.machine.Session(1)
+	revoke := jute.SetACLRequest{Path: jute.ConfigPath, ACL: jute.OpenACL, Version: -1}
+	m.Submit(znode.Request{
+		Kind: znode.KindOp, Session: 1, Generation: session.Generation, Op: jute.OpSetACL, Body: revoke.Append(nil), Auth: []jute.ID{{Scheme: "super"}},
+	}, nil)
+	c.startWith(t, ids{1, 2}, 2)
+	if c.run(t, func() bool { return outcome != nil }); !errors.Is(outcome, jute.NoAuth) || m.members.votes(2) {
+		t.Errorf("the outcome is %v, and the list %v", outcome, m.members.roster())
+	}
+}
+
+// TestShrinkToTwoWithALostDisk replaces a disk at each moment of the change.
+func TestShrinkToTwoWithALostDisk(t *testing.T) {
+	for moment := range 40 {
+		c := begun(t, 1, 2, 3)
+		leader := c.leader()
+		lost := znode.MemberID(1 + moment%2)
+		c.latency = 5 * time.Millisecond
+		c.write(t, leader, 2)
+		leader.Reconfigure(leader.Members(), peersOf(1, 2), func(error) {})
+		steps := moment / 2 * 2
+		c.run(t, func() bool { steps--; return steps < 0 })
+		c.replaceDisk(lost)
+		m := c.start(t, lost)
+		if !c.run(t, func() bool {
+			return c.leader() != nil && !m.Recovering() && !m.members.roster().changing() && hasSession(m, 2)
+		}) {
+			t.Fatalf("moment %d: member %d is %s, with the list %v", moment, lost, m.loop.state(), m.members.roster())
+		}
+	}
+}
+
+// TestRecoveringMemberElectsTheMostRecentLog: member 1 lacks an entry that 2 and 3 have committed. 2 loses its
+// disk, and no leader is elected without it.
+func TestRecoveringMemberElectsTheMostRecentLog(t *testing.T) {
+	c := begun(t, 1, 2, 3)
+	for c.leader().config.ID != 3 {
+		c.leader().loop.node.TransferLeader(3)
+		c.run(t, func() bool { return c.leader() == c.members[2] })
+	}
+	leader := c.members[2]
+	c.loses = func(_, to znode.MemberID, label string) bool { return to == 1 && label == "MsgApp" }
+	leader.Submit(znode.Request{Kind: znode.KindCreateSession, Session: 2, Password: testPassword, TimeoutMs: 1_000_000, Owner: 3}, nil)
+	c.run(t, func() bool { return hasSession(leader, 2) })
+	leader.loop.changes.propose(leader.loop.changes.begin(leader.members.roster(), peersOf(1, 2)))
+	if !c.run(t, func() bool { return c.members[0].members.roster().changing() }) || hasSession(c.members[0], 2) {
+		t.Fatal("member 1 is not behind in the middle of the change")
+	}
+	c.replaceDisk(2)
+	c.kill(3)
+	c.loses = nil
+	c.start(t, 2)
+	c.start(t, 3)
+	if !c.run(t, func() bool {
+		return c.haveVoters(1, 2)() && c.all(func(m *Stepped) bool { return hasSession(m, 2) && !m.Ended() })
+	}) {
+		t.Error("the change does not end, or the entry is lost")
+	}
+}
