@@ -50,10 +50,11 @@
 // the reason for that start was.
 //
 // Older copies. A broker's disk is replaced by an empty one, or by a copy that was made some seconds ago,
-// under the same conditions as a loss of power. The state of the ensemble is replaced by such a copy while
-// all brokers are down. Then the epochs of controllers and leaders, and the versions of partition states,
-// begin again at lower numbers, and the ISRs are out of date. Clients forget which epochs they have seen. A
-// copy of a running broker starts next to it.
+// while another replica has all committed records. It may be the last one in sync: then an operator asks
+// for an unclean election in the end, which must lose nothing. The state of the ensemble is replaced by
+// such a copy while all brokers are down. Then the epochs of controllers and leaders, and the versions of
+// partition states, begin again at lower numbers, and the ISRs are out of date. Clients forget which
+// epochs they have seen. A copy of a running broker starts next to it.
 //
 // Processes. A broker can be killed at any time, also between two disk operations in the middle of a
 // step. Its files then have everything that was written, because the page cache survives. A broker can
@@ -106,14 +107,14 @@
 // Not simulated: retention, compaction of the coordinators' topics, groups that change between the
 // classic and the consumer protocol, and a power loss of all brokers without flush.messages.
 //
+// A run ends early only in the states that elections.go names.
+//
 // # Invariants
 //
 //	one-leader-per-epoch   at most one broker leads a partition in a leader epoch
-//	log-matching           logs with the same epoch at an offset are the same up to it, unless a restored
-//	                       ensemble has given the epoch out again
+//	log-matching           logs with the same epoch at an offset are the same up to it
 //	committed-lost         every member of the ISR has all committed records: those below a leader's high
 //	                       watermark
-//	suspect-forgotten      a member of an ISR that was killed reports no clean stop before the next election
 //	hw-beyond-isr          a leader's high watermark is not above the log end of a member of the ISR
 //	hw-beyond-log          a follower's high watermark is not above its own log end
 //	hw-goes-back           a leader's high watermark does not move back

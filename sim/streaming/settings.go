@@ -27,9 +27,10 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 			ZooKeeperSessionTimeout: w.config.sessionTimeout, ZooKeeperConnectionTimeout: 5 * time.Second, ZooKeeperRequestMaxBytes: jute.DefaultMaxBuffer,
 			AutoLeaderRebalance: true, LeaderImbalancePerBroker: 10, LeaderImbalanceCheckInterval: w.Between(time.Second, 3*time.Second),
 			DeleteTopics: true, ControllerSocketTimeout: 400 * time.Millisecond, RequestTimeout: 500 * time.Millisecond,
-			FetchMaxBytes: 5000, MaxFetchSessions: 8, MessageMaxBytes: messageMaxBytes,
+			ElectionReplicaWait: replicaWait, FetchMaxBytes: 5000, MaxFetchSessions: 8, MessageMaxBytes: messageMaxBytes,
 
 			GroupMinSessionTimeout: 200 * time.Millisecond, GroupInitialRebalanceDelay: 60 * time.Millisecond, GroupMaxSize: keys.DefaultBroker().GroupMaxSize,
+			GroupMaxSessionTimeout: keys.DefaultBroker().GroupMaxSessionTimeout, OffsetsCommitRequiredAcks: -1,
 			OffsetsRetention: time.Hour, OffsetsRetentionCheckInterval: w.Between(500*time.Millisecond, time.Second),
 			OffsetMetadataMaxBytes: 100, OffsetsCommitTimeout: 500 * time.Millisecond, OffsetsLoadBufferBytes: 500,
 			ConsumerProtocol: true, ConsumerAssignors: consumerprotocol.Assignors(),
@@ -41,7 +42,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 			Connect:   b.connect, CloseSession: b.closeSession, Sessions: sessionFile{b}, Network: peersOf{b},
 			Abandon: func(cause error) { w.Fail("session-life", "broker %d gives up without a reason: %v", b.id, cause) },
 		},
-		Replication: b.replicationConfig(), Chunk: w.config.chunk, MinISR: w.config.minISR, ReplicaWait: replicaWait, ReadTime: 12 * time.Millisecond,
+		Replication: b.replicationConfig(), Chunk: w.config.chunk, MinISR: w.config.minISR, ReadTime: 12 * time.Millisecond,
 		NewProducerID: func() int64 {
 			w.producerIDs++
 			return w.producerIDs

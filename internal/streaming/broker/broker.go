@@ -424,6 +424,7 @@ func (b *Broker) controllerConfig() controller.Config {
 			UncleanLeaderElection:   b.config.UncleanLeaderElection,
 			DeleteTopics:            b.config.DeleteTopics,
 			MinISR:                  func() int { return int(b.dynamic.topicDefaults().MinInsyncReplicas) },
+			ReplicaWait:             b.config.ElectionReplicaWait,
 			SocketTimeout:           b.config.ControllerSocketTimeout,
 			RequestTimeout:          b.config.RequestTimeout,
 		},

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -80,13 +81,23 @@ func (c *pastCluster) electUncleanly(topic string) {
 	}
 }
 
-func (c *pastCluster) awaitLine(text string) {
+// until waits for a condition that has no event.
+func (c *pastCluster) until(what string, condition func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !strings.Contains(c.log.b.String(), text); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			c.t.Fatalf("no line with %q\n%s", text, c.log.b.String())
+			c.t.Fatalf("never: %s\n%s", what, c.log.b.String())
 		}
 	}
+}
+
+func (c *pastCluster) awaitLine(text string) {
+	c.t.Helper()
+	c.until(text, func() bool {
+		c.log.mu.Lock()
+		defer c.log.mu.Unlock()
+		return strings.Contains(c.log.b.String(), text)
+	})
 }
 
 // Broker 1 is the last in sync, and stops cleanly. Then one of its disks is taken out of log.dirs.
@@ -254,5 +265,68 @@ func TestSecondRegistrationNamesTheFirst(t *testing.T) {
 	}
 	if got, err := b.registry.Brokers(t.Context(), false); err != nil || len(got) != 1 || got[0].FirstEpoch != first || got[0].Epoch <= first {
 		t.Errorf("%+v, %v; the first epoch was %d", got, err, first)
+	}
+}
+
+// A follower gets a new disk, and is in sync again with a partition that has no records.
+func TestEmptyCopyOfAnEmptyLogLacksNothing(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createTopic("t", 1, 2, nil)
+	c.shutdown(2)
+	c.awaitISR("t", 1)
+	if err := os.RemoveAll(c.logDir(2)); err != nil {
+		t.Fatal(err)
+	}
+	b := c.start(2)
+	c.awaitISR("t", 2)
+	c.until("the follower has no doubts", func() bool { return !b.logs.Get(cluster.TopicPartition{Topic: "t"}).LostTail() })
+}
+
+// A single replica leads with an empty log, and says so.
+func TestSingleReplicaReportsItsLoss(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 1)
+	c.createTopic("t", 1, 1, nil)
+	c.write("t", 3)
+	c.shutdown(1)
+	if err := os.RemoveAll(c.logDir(1)); err != nil {
+		t.Fatal(err)
+	}
+	b := c.start(1)
+	c.awaitLine("leading with a log that may lack committed records")
+	if got := b.logs.Get(cluster.TopicPartition{Topic: "t"}).Truncations(); len(got) != 1 || got[0].From != 0 || got[0].Committed < 3 {
+		t.Errorf("%+v", got)
+	}
+}
+
+// expiredClient is a session that has ended.
+type expiredClient struct {
+	Client
+	asked func()
+}
+
+func (c *expiredClient) Do(context.Context, zkclient.Op) zkclient.Result {
+	c.asked()
+	return zkclient.Result{Err: zkclient.ErrSessionExpired}
+}
+
+// A session expires while the broker compares the ensemble with its memory. It must give up, to begin the next.
+func TestComparisonEndsWithItsSession(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 1)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	questions := 0
+	client := &expiredClient{asked: func() {
+		if questions++; questions > 1 {
+			cancel()
+		}
+	}}
+	keeper := newSessionKeeper(c.brokers[1])
+	defer keeper.stop()
+	keeper.mu.client = client
+	if keeper.recheck(ctx, client) || questions != 1 {
+		t.Errorf("%d questions", questions)
 	}
 }

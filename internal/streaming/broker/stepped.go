@@ -25,10 +25,9 @@ type SteppedConfig struct {
 	*config.Broker
 	Surroundings
 	Replication replication.Config // Self, Epoch, Metadata and Peers are filled in
-	// Chunk, MinISR and ReplicaWait are those of controller.Settings.
+	// Chunk and MinISR are those of controller.Settings.
 	Chunk         int
 	MinISR        int
-	ReplicaWait   time.Duration
 	ReadTime      time.Duration // of each read with which a coordinator loads a partition
 	NewProducerID func() int64
 	UUID          func() [16]byte
@@ -74,7 +73,7 @@ func (s *Stepped) Start(ctx context.Context) error {
 		return err
 	}
 	config := b.controllerConfig()
-	config.Settings.Chunk, config.Settings.ReplicaWait = s.config.Chunk, s.config.ReplicaWait
+	config.Settings.Chunk = s.config.Chunk
 	config.Settings.MinISR = func() int { return s.config.MinISR }
 	b.controller = controller.New(config)
 	b.session.follow(followers{b.controller, func(zkclient.Event) {}})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -23,22 +24,22 @@ type Truncation struct {
 	From, End cluster.Offset // End is exclusive
 	Committed cluster.Offset // the replica knew that the records below it were committed
 	TimeMs    int64
-	Path      string // of the folder; "" if no record was known to be committed
+	Path      string // of the folder; "" if there is none
 }
 
 const (
 	truncationFormat = "truncated-%d-%d-%d-%d"
 	unfinishedCopy   = "truncated.tmp"
-	// uncommittedMax is how many truncations without a folder a log remembers.
-	uncommittedMax = 4
+	// othersMax is how many truncations without a folder a log remembers.
+	othersMax = 4
 )
 
 // truncations caches a log's folders, and has the latest other truncations of this process.
 type truncations struct {
 	sync.Mutex
-	listed      bool // kept is up to date
-	kept        []Truncation
-	uncommitted []Truncation
+	listed bool // kept is up to date
+	kept   []Truncation
+	others []Truncation
 }
 
 // Truncations returns the truncations that have a folder, and the latest others, the oldest first.
@@ -56,7 +57,7 @@ func (l *Log) Truncations() []Truncation {
 			}
 		}
 	}
-	all := slices.Concat(r.kept, r.uncommitted)
+	all := slices.Concat(r.kept, r.others)
 	slices.SortStableFunc(all, func(a, b Truncation) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
 	return all
 }
@@ -77,15 +78,32 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset) error {
 		l.home.dir.logger.Error("committed records are truncated; they are kept in a folder", "topic", l.home.tp.Topic,
 			"partition", l.home.tp.Partition, "from", t.From, "committed", t.Committed, "logEnd", t.End, "folder", t.Path)
 	}
-	r := &l.removed
+	l.removed.add(t)
+	return nil
+}
+
+// NoteLostTail reports whether the log ends before records that were committed, and adds these to
+// Truncations. If the whole log was lost, their end is unknown, and the largest offset.
+func (l *Log) NoteLostTail() bool {
+	from, end := l.EndOffset(), cluster.Offset(l.writer.startHighWatermark.Load())
+	if from >= end {
+		return false
+	}
+	if end == recreated {
+		end = math.MaxInt64
+	}
+	l.removed.add(Truncation{From: from, End: end, Committed: end, TimeMs: l.home.nowMs()})
+	return true
+}
+
+func (r *truncations) add(t Truncation) {
 	r.Lock()
 	defer r.Unlock()
 	if t.Path != "" {
 		r.listed = false
-		return nil
+		return
 	}
-	r.uncommitted = append(r.uncommitted[max(0, len(r.uncommitted)+1-uncommittedMax):], t)
-	return nil
+	r.others = append(r.others[max(0, len(r.others)+1-othersMax):], t)
 }
 
 // keepAside makes a truncation's folder. The folder gets its name when it is complete.

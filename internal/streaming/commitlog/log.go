@@ -97,6 +97,9 @@ func (l *Log) checkpointHighWatermark(offset cluster.Offset) {
 // become the only one in sync. If that one loses records nevertheless, LostTail reports it.
 func (l *Log) Secure() { l.home.background(choreSecure) }
 
+// LeaderIsEmpty makes LostTail return false for an empty follower: its leader has no records either.
+func (l *Log) LeaderIsEmpty() { l.writer.tailIsComplete() }
+
 // tailIsComplete makes LostTail return false.
 func (w *writer) tailIsComplete() { w.startHighWatermark.Store(0) }
 

@@ -194,6 +194,9 @@ func (m *Manager) Get(tp cluster.TopicPartition) *Log {
 	return m.mu.logs[tp]
 }
 
+// recreated is the high watermark at the start of a log that was created for a partition that is not new.
+const recreated cluster.Offset = 1
+
 // GetOrCreate returns a partition's log. If there is none, it creates one in the directory with the
 // fewest logs. isNew means that the controller has just created the partition. Without isNew, it
 // creates no log while a directory is offline, because the log may be there.
@@ -255,7 +258,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 		return nil, best.fail(err)
 	}
 	if !isNew { // the partition may have records; as a high watermark, the doubt outlives this process
-		l.writer.startHighWatermark.Store(1)
+		l.writer.startHighWatermark.Store(int64(recreated))
 	}
 	m.mu.logs[tp] = l
 	m.mu.ordered.Set(tp, l)

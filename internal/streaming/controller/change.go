@@ -131,7 +131,8 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 // has been replaced, but does not know it yet.
 func (w *stateWriter) refuseLaterController(p *partition, each func(outcome)) {
 	w.log(slog.LevelError, "partition state is from a later controller", "topic", p.tp.Topic, "partition", p.tp.Partition,
-		"controllerEpoch", p.state.ControllerEpoch, "ours", w.epoch)
+		"controllerEpoch", p.state.ControllerEpoch, "ours", w.epoch,
+		"remedy", "if this lasts, KRaft has left it: run understudy doctor")
 	each(outcome{p: p, err: errControllerEpoch})
 }
 

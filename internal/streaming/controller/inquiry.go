@@ -484,6 +484,9 @@ func (q *inquiries) logFurthest(o outcome) {
 	p := o.p
 	end := p.inquiry.ends[p.state.Leader]
 	level, message := slog.LevelInfo, "elected the furthest log"
+	if slices.Contains(o.before.ISR, p.state.Leader) { // as after every restart of a cluster
+		level = slog.LevelDebug
+	}
 	if p.inquiry.incomplete(p.state.Leader) {
 		level, message = slog.LevelError, "elected the furthest log, though committed records may be missing from it"
 	}

@@ -79,6 +79,9 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 			}
 		}
 	}
+	if next.offset == 0 && part.HighWatermark == 0 {
+		h.log.LeaderIsEmpty()
+	}
 	if leaderStart := cluster.Offset(part.LogStartOffset); leaderStart > next.logStart && leaderStart <= next.offset {
 		if err := h.log.AdvanceStart(leaderStart); err != nil {
 			m.logger.Warn("cannot advance the log start offset", "topic", h.tp.Topic, "partition", h.tp.Partition, "logStart", leaderStart, "err", err)

@@ -300,7 +300,7 @@ func (w *roleWork) makeLeader(t *transition) {
 	if !accepted {
 		return
 	}
-	if !wasLeader && len(t.assignment.Replicas) == 1 && t.assignment.LeaderEpoch > 0 && h.log.LostTail() { // no controller has asked
+	if !wasLeader && len(t.assignment.Replicas) == 1 && t.assignment.LeaderEpoch > 0 && h.log.NoteLostTail() { // no controller has asked
 		m.logger.Warn("leading with a log that may lack committed records; the partition has no other replica",
 			"topic", h.tp.Topic, "partition", h.tp.Partition, "logEnd", end, "folder", h.log.Path())
 	}
