@@ -11,12 +11,15 @@ var accidentBugs = []mutant.Bug{
 		Name:    "a new coordinator keeps the offsets of deleted topics",
 		Edits:   when(inGroup+"requests.go", "!outlives(&offset, tp, topics)", "true"),
 		Caught:  []string{"offset-outlives-topic"},
+		Test:    "internal/streaming/group.TestOffsetsBelongToATopicID",
 		Because: "the first records of the next topic of that name are skipped",
 	},
 	{
 		Name:    "a batch overtakes one whose transaction could not be verified",
 		Edits:   when(inLog+"producers.go", "t.overtakes(batch)", "false"),
 		Caught:  []string{"order"},
+		Test:    "internal/streaming/commitlog.TestUnverifiedBatchIsNotOvertaken",
+		Test:    "internal/streaming/commitlog.TestUnverifiedBatchIsNotOvertaken",
 		Because: "the earlier one is refused for ever",
 	},
 	{
@@ -52,8 +55,27 @@ var accidentBugs = []mutant.Bug{
 		Because: "nobody can get them back, or learns of the loss",
 	},
 	{
+		Name:    "an entry of the ensemble lacks its last byte",
+		Edits:   always(inZnode+"batch.go", "		before = b.Requests[i].Auth\n	}\n	return dst\n", "		before = b.Requests[i].Auth\n	}\n	return plantedOr(BUG, dst[:len(dst)-1], dst)\n"),
+		Caught:  []string{"entry-codec"},
+		Because: "no member can apply it",
+	},
+	{
+		Name:    "a new partition's folder is not made",
+		Edits:   call(inLog+"manager.go", "error", "m.config.FS.MkdirAll(l.home.path)", "nil"),
+		Caught:  []string{"disk"},
+		Because: "a good disk is given up",
+	},
+	{
+		Name:    "an empty copy of an empty log doubts itself for ever",
+		Edits:   when(inReplication+"follower.go", "next.offset == 0 && part.HighWatermark == 0", "false"),
+		Test:    "internal/streaming/broker.TestEmptyCopyOfAnEmptyLogLacksNothing",
+		Because: "an empty partition waits for an operator after the next restart",
+	},
+	{
 		Name:    "partitions that are not known yet need no marker",
 		Edits:   when(inBroker+"transactions.go", "!image.Deleted(tp)", "false"),
+		Test:    "internal/streaming/broker.TestMarkersAreOwedToUnknownPartitions",
 		Because: "the next transaction decides about the records of this one; one in thousands of runs shows it",
 	},
 }

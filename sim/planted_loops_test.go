@@ -76,6 +76,7 @@ var loopBugs = []mutant.Bug{
 		Name:    "a broker compares for ever with a session that has expired",
 		Edits:   when(inBroker+"returned_ensemble.go", "errors.Is(err, zkclient.ErrSessionExpired)", "false"),
 		Caught:  anything,
+		Test:    "internal/streaming/broker.TestComparisonEndsWithItsSession",
 		Because: "it never begins the next one",
 	},
 	{

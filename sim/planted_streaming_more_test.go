@@ -45,18 +45,21 @@ var moreStreamingBugs = []mutant.Bug{
 		Name:    "latest is the log's end",
 		Edits:   when(inReplication+"offsets.go", "replica != ConsumerReplica", "true"),
 		Caught:  anything,
+		Test:    "internal/streaming/replication.TestLatestOffsetOfConsumers",
 		Because: "a consumer that begins there skips or goes back",
 	},
 	{
 		Name:    "a new leader reports its high watermark immediately",
 		Edits:   when(inReplication+"offsets.go", "replica == ConsumerReplica && highWatermark < epochStart", "false"),
 		Caught:  anything,
+		Test:    "internal/streaming/replication.TestLatestOffsetOfConsumers",
 		Because: "it goes back in consumers' eyes (KIP-207)",
 	},
 	{
 		Name:    "truncation to the leader's end alone",
 		Edits:   expr(inPartition+"decide.go", "min(local.End, leader.End, logEnd)", "min(leader.End, logEnd)"),
 		Caught:  anything,
+		Test:    "internal/streaming/partition.TestTruncationOffset",
 		Because: "a follower may have fewer records of that epoch, followed by other ones",
 	},
 	{
@@ -82,6 +85,7 @@ var moreStreamingBugs = []mutant.Bug{
 		Name:    "producer snapshot one offset too late",
 		Edits:   call(inLog+"roll.go", "error", "w.producers.takeSnapshot(base, false)", "w.producers.takeSnapshot(base+1, false)"),
 		Caught:  anything,
+		Test:    "internal/streaming/commitlog.TestLogAgainstModel",
 		Because: "a batch is missing from the producers' state",
 	},
 	{
@@ -106,12 +110,14 @@ var moreStreamingBugs = []mutant.Bug{
 		Name:    "the mark of a clean stop stays",
 		Edits:   when(inLog+"directory.go", "!d.cleanShutdown", "true"),
 		Caught:  anything,
+		Test:    "internal/streaming/commitlog.TestADirectoryThatFailsAtTheStartIsOffline",
 		Because: "a crash looks like a clean stop",
 	},
 	{
 		Name:    "a new segment's name is not synced",
 		Edits:   stmt(inLog+"flush.go", "	if named {\n		return end, truncations, nil\n	}\n", "	return end, truncations, nil\n"),
 		Caught:  anything,
+		Test:    "internal/streaming/commitlog.TestBareLogStaysBareInARestart",
 		Because: "the power takes the file",
 	},
 	{
@@ -149,18 +155,21 @@ var moreStreamingBugs = []mutant.Bug{
 		Name:    "a broker that bounced is not noticed",
 		Edits:   when(inController+"brokers.go", "there && now.Epoch <= b.Epoch", "there"),
 		Caught:  anything,
+		Test:    "internal/streaming/controller.TestBouncedBrokerComesBack",
 		Because: "it has lost its roles",
 	},
 	{
 		Name:    "the nearest log is elected after restarts",
 		Edits:   expr(inController+"inquiry.go", "cmp.Or(cmp.Compare(q.effectiveEpoch(other), q.effectiveEpoch(one)), cmp.Compare(other.epoch, one.epoch), cmp.Compare(other.offset, one.offset))", "cmp.Or(cmp.Compare(one.epoch, other.epoch), cmp.Compare(one.offset, other.offset))"),
 		Caught:  anything,
+		Test:    "internal/streaming/controller.TestRestarts",
 		Because: "the others cut theirs to match",
 	},
 	{
 		Name:    "the longest log is elected after restarts",
 		Edits:   expr(inController+"inquiry.go", "cmp.Or(cmp.Compare(q.effectiveEpoch(other), q.effectiveEpoch(one)), cmp.Compare(other.epoch, one.epoch), cmp.Compare(other.offset, one.offset))", "cmp.Compare(other.offset, one.offset)"),
 		Caught:  anything,
+		Test:    "internal/streaming/controller.TestRestarts",
 		Because: "length says nothing across epochs",
 	},
 	{
@@ -204,12 +213,14 @@ var moreStreamingBugs = []mutant.Bug{
 		Name:    "heartbeats of another generation are taken",
 		Edits:   when(inGroup+"classic/member.go", "r.Generation != g.generation", "false"),
 		Caught:  anything,
+		Test:    "internal/streaming/group/classic.TestRefusals",
 		Because: "the member continues with partitions of another member",
 	},
 	{
 		Name:    "a truncation does not lower what is synced",
 		Edits:   stmt(inLog+"flush.go", "	s.offset = min(s.offset, end)\n", ""),
 		Caught:  anything,
+		Test:    "internal/streaming/commitlog.TestLogAgainstModel",
 		Because: "records that are written there next count as synced",
 	},
 }

@@ -71,6 +71,7 @@ var streamingBugs = []mutant.Bug{
 		Name:    "acknowledgement across leaderships",
 		Edits:   when(inPartition+"acks.go", "r.role != Leader || head.epoch < r.ledSince", "r.role != Leader && head.epoch < r.ledSince"),
 		Caught:  broken,
+		Test:    "internal/streaming/partition.TestWaitingAppendsDoNotSurviveAFollowersTerm",
 		Because: "another record may have the offset by then",
 	},
 	{
@@ -106,7 +107,7 @@ var streamingBugs = []mutant.Bug{
 	// Roles, fetching, the right to lead, fsync.
 	{
 		Name:    "truncation by high watermark instead of epoch",
-		Edits:   when(inReplication+"follower.go", "h.log.LatestEpoch() == cluster.NoLeaderEpoch", "true"),
+		Edits:   when(inReplication+"roles.go", "h.log.LatestEpoch() == cluster.NoLeaderEpoch", "true"),
 		Caught:  broken,
 		Because: "a follower's high watermark lags, so it truncates committed records (KIP-101)",
 	},
@@ -129,20 +130,21 @@ var streamingBugs = []mutant.Bug{
 		Because: "another broker may have been elected during the pause",
 	},
 	{
-		Name:  "an old LeaderAndIsr gives the right back",
-		Edits: when(inReplication+"right.go", "brokerEpoch > r.brokerEpoch", "true"),
-		Because: "the few milliseconds between the loss of a session and the next registration are too rare for 1,000 seeds; " +
-			"replication's TestLostSessionSuspendsLeadership catches it",
+		Name:    "an old LeaderAndIsr gives the right back",
+		Edits:   when(inReplication+"right.go", "brokerEpoch > r.brokerEpoch", "true"),
+		Test:    "internal/streaming/replication.TestLostSessionSuspendsLeadership",
+		Because: "a broker leads between the loss of its session and its next registration",
 	},
 	{
-		Name:  "requests to an earlier incarnation are taken",
-		Edits: when(inReplication+"control.go", "brokerEpoch != cluster.UnknownBrokerEpoch && brokerEpoch < own", "false"),
-		Because: "a second line of defence since brokers keep a controller's connections in order; " +
-			"replication's TestControlValidation catches it",
+		Name:    "requests to an earlier incarnation are taken",
+		Edits:   when(inReplication+"control.go", "brokerEpoch != cluster.UnknownBrokerEpoch && brokerEpoch < own", "false"),
+		Test:    "internal/streaming/replication.TestControlValidation",
+		Because: "a second line of defence since brokers keep a controller's connections in order",
 	},
 	{
 		Name:    "late fetch answer of an earlier epoch is appended",
 		Edits:   when(inReplication+"follower.go", "h.replica.Role() != partition.Follower || h.replica.LeaderEpoch() != state.epoch || state.moved.Load()", "h.replica.Role() != partition.Follower"),
+		Test:    "internal/streaming/replication.TestLateFetchResponseChangesNoLog",
 		Because: "a second line of defence: the fetcher drops the partition with the role",
 	},
 	{
@@ -155,12 +157,14 @@ var streamingBugs = []mutant.Bug{
 		Name:    "follower fetches before its fsync",
 		Edits:   when(inReplication+"durable.go", "state.host.durable.Load() && state.host.log.SyncedOffset() < state.next.offset", "false"),
 		Caught:  broken,
+		Test:    "internal/streaming/replication.TestDurableAcknowledgements",
 		Because: "its fetch says that it has what goes with the power",
 	},
 	{
 		Name:    "acknowledgement before the fsync",
 		Edits:   expr(inPartition+"replica.go", "min(candidate, r.synced)", "candidate"),
 		Caught:  broken,
+		Test:    "internal/streaming/replication.TestDurableAcknowledgements",
 		Because: "with flush.messages=1 nothing that was acknowledged goes with the power",
 	},
 	// The log.
@@ -174,12 +178,14 @@ var streamingBugs = []mutant.Bug{
 		Name:    "transaction indexes are believed",
 		Edits:   when(inLog+"txnaudit.go", "err == nil && len(wrong) > 0", "err == nil && len(wrong) < 0"),
 		Caught:  append([]string{"no-convergence"}, broken...),
+		Test:    "internal/streaming/commitlog.TestBatchesOutvoteTheTransactionIndex",
 		Because: "after a wrong byte or a deleted file, consumers get aborted records, miss committed ones, or get errors for ever",
 	},
 	{
 		Name:    "only a producer's last batch is known",
 		Edits:   when(inLog+"producers.go", "earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence()", "earlier.lastSequence == known.lastSequence() && earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence()"),
 		Caught:  append([]string{"producer-forgotten"}, broken...),
+		Test:    "internal/streaming/commitlog.TestIdempotence",
 		Because: "a producer has five batches in flight",
 	},
 	{
@@ -254,12 +260,14 @@ var streamingBugs = []mutant.Bug{
 		Name:    "controller writes without its fence",
 		Edits:   when("internal/streaming/registry/store.go", "fence != nil && ops[i].IsWrite()", "false"),
 		Caught:  []string{"isr-by-controller"},
+		Test:    "internal/streaming/registry.TestRegistryOnAnEnsemble",
 		Because: "a controller that has been replaced changes the state",
 	},
 	{
 		Name:    "bounced brokers are not noticed at a controller failover",
 		Edits:   when(inController+"eligible.go", "b != nil && p.state.Predates(b.Epoch) && slices.Contains(p.state.ISR, id)", "false"),
 		Caught:  broken,
+		Test:    "internal/streaming/controller.TestRestartBeforeALateWrite",
 		Because: "a leader leads on in the same epoch with a shorter log; the first bug that this simulator found",
 	},
 	// Groups and fetch sessions.
@@ -273,6 +281,7 @@ var streamingBugs = []mutant.Bug{
 		Name:    "a commit of another generation is taken",
 		Edits:   when(inGroup+"classic/offsets.go", "r.Generation != g.generation", "false"),
 		Caught:  []string{"stale-commit"},
+		Test:    "internal/streaming/group/classic.TestCommits",
 		Because: "its partitions may belong to another member",
 	},
 	{
@@ -297,6 +306,7 @@ var streamingBugs = []mutant.Bug{
 		Name:    "tombstones are not loaded",
 		Edits:   stmt(inGroup+"image.go", "		c.table.Remove(c.tp)\n", ""),
 		Caught:  []string{"commit-lost"},
+		Test:    "internal/streaming/group.TestFailedCommitsAndDeletes",
 		Because: "a deleted offset returns",
 	},
 	{
@@ -344,18 +354,21 @@ var noteBugs = []mutant.Bug{
 		Name:    "the controller ignores epoch begin notes",
 		Edits:   when(inController+"inquiry.go", "begin.within(end)", "false"),
 		Caught:  broken,
+		Test:    "internal/streaming/controller.TestRestarts",
 		Because: "a log with a newer record that no other replica has is elected over the last leader's committed records",
 	},
 	{
 		Name:    "leaders write no epoch begin notes",
 		Edits:   call(inReplication+"epochbegin.go", "error", "h.log.NoteEpochBegin(p.begin, h.durable.Load())", "nil"),
 		Caught:  broken,
+		Test:    "internal/streaming/replication.TestEpochBeginIsSaved",
 		Because: "records that they committed without one of their own are lost; this simulator found that bug",
 	},
 	{
 		Name:    "an epoch begin note counts for every log",
 		Edits:   when(inController+"inquiry.go", "end.epoch == b.before && end.offset >= b.start", "true"),
 		Caught:  broken,
+		Test:    "internal/streaming/controller.TestRestarts",
 		Because: "a longer log with other records, or a shorter one, counts as the last leader's",
 	},
 }
@@ -372,41 +385,48 @@ var storageBugs = []mutant.Bug{
 		Name:    "idle replicas on a failed disk take roles",
 		Edits:   call(inReplication+"roles.go", "error", "h.usableLocked()", "nil"),
 		Caught:  []string{"no-convergence", "transaction-hangs", "log-matching"},
+		Test:    "internal/streaming/replication.TestIdlePartitionsOfAFailedDirectoryAreOffline",
 		Because: "the controller does not learn that they are offline",
 	},
 	{
 		Name:    "the controller takes no notice of failed disks",
 		Edits:   when(inController+"brokers.go", "answer.ErrorCode == kerr.KafkaStorageError.Code && !known", "false"),
 		Caught:  []string{"no-convergence", "transaction-hangs", "read-committed"},
+		Test:    "internal/streaming/controller.TestElectionsAreExplained",
 		Because: "no other leader is elected",
 	},
 	{
 		Name:    "appends wait on a failed disk",
 		Edits:   stmt(inReplication+"log_dir.go", "		h.releaseAllLocked(kerr.KafkaStorageError, effects)\n", ""),
 		Caught:  []string{"waits-for-disk"},
+		Test:    "internal/streaming/replication.TestIdlePartitionsOfAFailedDirectoryAreOffline",
 		Because: "their producers learn late that there is another leader",
 	},
 	{
 		Name:    "a coordinator on a failed disk stays",
 		Edits:   when(inReplication+"log_dir.go", "change != nil && leads", "false"),
 		Caught:  []string{"coordinates-without-disk"},
+		Test:    "internal/streaming/replication.TestCoordinatorOnAFailedDiskResigns",
 		Because: "members of its groups stay with it",
 	},
 	{
 		Name:    "a configuration that changes during hosting is lost",
 		Edits:   when(inReplication+"control.go", "m.configs.announced.Load() != announced", "false"),
 		Caught:  []string{"no-convergence"},
+		Test:    "internal/streaming/replication.TestConfigChangeDuringHostingIsNotLost",
 		Because: "the replica keeps the old one",
 	},
 	{
 		Name:    "a deleted replica is hosted late",
 		Edits:   stmt(inReplication+"stop.go", "		m.control.forgetUnreadLocked(tp)\n", ""),
 		Caught:  []string{"no-convergence", "log-matching"},
+		Test:    "internal/streaming/replication.TestADeletedReplicaIsNotHostedLate",
 		Because: "its log is in the way of the next topic of that name",
 	},
 	{
 		Name:    "checkpointed high watermark beyond the log's end",
 		Edits:   expr(inLog+"load.go", "min(max(highWatermark, p.start), p.end)", "max(highWatermark, p.start)"),
+		Test:    "internal/streaming/commitlog.TestLostTail",
 		Because: "a log that lost its end says that it is committed",
 	},
 	{
@@ -418,11 +438,13 @@ var storageBugs = []mutant.Bug{
 	{
 		Name:    "the recovery point stays where a log is cut",
 		Edits:   when(inLog+"truncate.go", "offset >= w.recoveryPoint", "true"),
+		Test:    "internal/streaming/commitlog.TestTruncationLowersTheCleanedOffset",
 		Because: "records that are written there next are not checked after a crash",
 	},
 	{
 		Name:    "producers not replayed after the snapshot",
 		Edits:   when(inLog+"producerstate.go", "from >= end", "from >= 0"),
+		Test:    "internal/streaming/commitlog.TestWindowSurvives",
 		Because: "a retry is not recognised after a restart",
 	},
 }

@@ -18,12 +18,14 @@ var transactionBugs = []mutant.Bug{
 		Name:    "a decision that was loaded is not stored again",
 		Edits:   always(inTxn+"lifecycle/transaction.go", "	case t.restored:\n", "	case t.restored && !planted(BUG):\n"),
 		Caught:  []string{"transaction-early"},
+		Test:    "internal/streaming/txn/lifecycle.TestALoadedStateIsWrittenAgain",
 		Because: "its record may not be replicated",
 	},
 	{
 		Name:    "a transaction is complete without its last marker",
 		Edits:   when(inTxn+"markers.go", "t.left == 0", "t.left <= 1"),
 		Caught:  ofTransactions,
+		Test:    "internal/streaming/txn.TestTheLastMarkerCompletes",
 		Because: "the marker comes after the next transaction has begun, or never",
 	},
 	{
@@ -47,12 +49,14 @@ var transactionBugs = []mutant.Bug{
 	{
 		Name:    "a late marker ends the next transaction",
 		Edits:   when(inLog+"producers.go", "connection < known.markedOn", "false"),
+		Test:    "internal/streaming/commitlog.TestLateMarker",
 		Because: "a part of that transaction has another outcome; one in a few hundred runs shows it",
 	},
 	{
 		Name:    "the last marker is forgotten during a pause",
 		Edits:   expr(inTxn+"markers.go", "t.coordinator.Continue", "t.coordinator.Do"),
 		Caught:  []string{"transaction-hangs"},
+		Test:    "internal/streaming/txn.TestTheLastMarkerCompletes",
 		Because: "the transaction never ends",
 	},
 	{
