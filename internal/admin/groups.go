@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -33,6 +34,8 @@ type Group struct {
 	Broker      int32         `json:"broker"`      // the coordinator's id
 	Members     []Member      `json:"members"`
 	Offsets     []GroupOffset `json:"offsets"`
+	// Unknown says for each partition whose log is not known why.
+	Unknown []error `json:"-"`
 }
 
 type Member struct {
@@ -47,16 +50,26 @@ type Member struct {
 type GroupOffset struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
-	Committed *int64  `json:"committed"` // nil: nothing
-	End       int64   `json:"end"`
+	Committed *int64  `json:"committed"`        // nil: nothing
+	First     int64   `json:"first"`            // of the log; -1: unknown, for example without a leader
+	End       int64   `json:"end"`              // -1: unknown
 	Member    *Member `json:"member,omitempty"` // that reads it now
 }
 
-func (o *GroupOffset) Lag() (int64, bool) {
-	if o.Committed == nil {
+// Lag is the distance from the committed offset to the end, as Apache's tool shows it.
+func (o *GroupOffset) Lag() (lag int64, known bool) {
+	if o.Committed == nil || o.End < 0 {
 		return 0, false
 	}
 	return o.End - *o.Committed, true
+}
+
+// Unread returns how many offsets the group has still to read, and how many were deleted before it read them.
+func (o *GroupOffset) Unread() (left, deleted int64, known bool) {
+	if o.Committed == nil || o.End < 0 {
+		return 0, 0, false
+	}
+	return max(o.End-max(*o.Committed, o.First), 0), max(o.First-*o.Committed, 0), true
 }
 
 // ListGroups returns the consumer groups, sorted by name.
@@ -109,26 +122,18 @@ func DescribeGroup(ctx context.Context, client *Client, name string, withOffsets
 	slices.SortFunc(found.Offsets, func(a, b GroupOffset) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	ends, err := client.ListEndOffsets(ctx, topicsOf(found.Offsets)...)
-	if err != nil {
-		return nil, err
+	partitions := make([]cluster.TopicPartition, len(found.Offsets))
+	for i, o := range found.Offsets {
+		partitions[i] = cluster.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 	}
-	for i := range found.Offsets {
-		o := &found.Offsets[i]
-		if o.End, err = offsetAt(ends, cluster.TopicPartition{Topic: o.Topic, Partition: o.Partition}); err != nil {
-			return nil, err
+	extents := ReadExtents(ctx, client, partitions)
+	for i, p := range partitions {
+		found.Offsets[i].First, found.Offsets[i].End = extents[p].First, extents[p].End
+		if extents[p].Err != nil {
+			found.Unknown = append(found.Unknown, extents[p].Err)
 		}
 	}
-	return found, nil
-}
-
-func topicsOf(offsets []GroupOffset) []string {
-	names := make([]string, len(offsets))
-	for i, offset := range offsets {
-		names[i] = offset.Topic
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return found, ctx.Err()
 }
 
 // FindGroup asks for a group by the request for its type: classic, or Kafka 4's.
@@ -204,85 +209,62 @@ func CommittedOffsets(ctx context.Context, client *Client, name string) (map[clu
 	return committed, nil
 }
 
-func offsetAt(offsets kadm.ListedOffsets, p cluster.TopicPartition) (int64, error) {
-	listed, found := offsets.Lookup(p.Topic, p.Partition)
-	if !found {
-		listed.Err = kerr.UnknownTopicOrPartition
-	}
-	if listed.Err != nil {
-		return 0, fmt.Errorf("partition %s: %w", p, Refused(listed.Err, ""))
-	}
-	return listed.Offset, nil
-}
-
 // Position is where a group is to continue.
 type Position struct {
 	Name   string // earliest, latest, current, offset, shift or time
 	Number int64  // the offset, the distance, or the time in milliseconds
 }
 
-// NewOffsets returns the offsets of partitions at a position, within the logs. For a partition
-// without a record after the time, and without a current offset, it is the end.
+// NewOffsets returns the offsets of partitions at a position. Except for a current offset, they are within the
+// logs. For a partition without a record after the time, and without a current offset, it is the end.
 func NewOffsets(ctx context.Context, client *Client, name string, partitions []cluster.TopicPartition, to Position) (map[cluster.TopicPartition]int64, error) {
-	var topics []string
-	for _, p := range partitions {
-		topics = append(topics, p.Topic)
-	}
-	if len(topics) == 0 {
+	if len(partitions) == 0 {
 		return nil, nil
 	}
 	var committed map[cluster.TopicPartition]*int64
-	if name != "" {
+	var later map[cluster.TopicPartition]Listed
+	switch to.Name {
+	case "shift", "current":
 		var err error
 		if committed, err = CommittedOffsets(ctx, client, name); err != nil {
 			return nil, err
 		}
+	case "time":
+		later = OffsetsAt(ctx, client, partitions, max(to.Number, 0)) // a negative time names a place
+	case "earliest", "latest", "offset":
+	default:
+		return nil, fmt.Errorf("there is no position %q", to.Name)
 	}
-	starts, err := client.ListStartOffsets(ctx, topics...)
-	if err != nil {
-		return nil, err
-	}
-	ends, err := client.ListEndOffsets(ctx, topics...)
-	if err != nil {
-		return nil, err
-	}
-	later := ends
-	if to.Name == "time" {
-		if later, err = client.ListOffsetsAfterMilli(ctx, to.Number, topics...); err != nil {
-			return nil, err
-		}
-	}
+	extents := ReadExtents(ctx, client, partitions)
 	offsets := map[cluster.TopicPartition]int64{}
 	for _, p := range partitions {
-		start, err := offsetAt(starts, p)
-		if err != nil {
-			return nil, err
-		}
-		end, err := offsetAt(ends, p)
-		if err != nil {
-			return nil, err
-		}
-		wanted := end
+		log := extents[p]
 		switch {
-		case to.Name == "earliest":
-			wanted = start
-		case to.Name == "offset":
-			wanted = to.Number
-		case to.Name == "time":
-			if wanted, err = offsetAt(later, p); err != nil {
-				return nil, err
-			}
 		case to.Name == "shift" && committed[p] == nil:
-			return nil, fmt.Errorf("Cannot shift offset for partition %s since there is no current committed offset", p)
+			return nil, fmt.Errorf("Cannot shift offset for partition %s since %w", p, ErrNotCommitted)
+		case log.Err != nil:
+			return nil, log.Err
+		case later[p].Err != nil:
+			return nil, aboutPartition(p, later[p].Err)
+		case to.Name == "earliest":
+			offsets[p] = log.First
+		case to.Name == "offset":
+			offsets[p] = log.Nearest(to.Number)
+		case to.Name == "time" && later[p].Offset >= 0:
+			offsets[p] = log.Nearest(later[p].Offset)
 		case to.Name == "shift":
-			wanted = *committed[p] + to.Number
+			offsets[p] = log.Nearest(*committed[p] + min(to.Number, log.End)) // the sum must not overflow
 		case to.Name == "current" && committed[p] != nil:
-			wanted = *committed[p]
+			offsets[p] = *committed[p]
+		default:
+			offsets[p] = log.End
 		}
-		offsets[p] = min(max(wanted, start), end)
 	}
 	return offsets, nil
 }
+
+// ErrNotCommitted is the error for a position that is relative to an offset that the group does not have.
+var ErrNotCommitted = errors.New("there is no current committed offset")
 
 func CommitOffsets(ctx context.Context, client *Client, name string, offsets map[cluster.TopicPartition]int64) error {
 	commits := kadm.Offsets{}
@@ -311,15 +293,15 @@ var isoDuration = regexp.MustCompile(`^P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:
 // ParseDuration reads a duration as Java writes it: P1DT2H.
 func ParseDuration(text string) (time.Duration, error) {
 	fields := isoDuration.FindStringSubmatch(strings.ToUpper(text))
-	if fields == nil {
+	if fields == nil || strings.Join(fields[1:], "") == "" || strings.HasSuffix(fields[0], "T") {
 		return 0, fmt.Errorf("%s is not a duration; write PnDTnHnMnS, for example PT1H30M", text)
 	}
-	var total time.Duration
+	total := 0.0
 	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
 		if fields[i+1] != "" {
 			count, _ := strconv.ParseFloat(fields[i+1], 64)
-			total += time.Duration(count * float64(unit))
+			total += count * float64(unit)
 		}
 	}
-	return total, nil
+	return time.Duration(min(total, 1<<62)), nil // 146 years reach back before every record
 }

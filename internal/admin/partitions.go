@@ -34,27 +34,33 @@ type Elected struct {
 
 // ElectLeaders makes the first replica of each partition its leader. With unclean, it elects any live
 // replica for a partition that has no leader, also one that lacks records. nil names all partitions, and
-// an empty list none.
+// an empty list none. kadm would take both for all, and ignore most errors of the whole request.
 func ElectLeaders(ctx context.Context, client *Client, partitions []cluster.TopicPartition, unclean bool) ([]Elected, error) {
-	if partitions != nil && len(partitions) == 0 { // kadm would ask for all
+	if partitions != nil && len(partitions) == 0 {
 		return nil, nil
 	}
-	how := kadm.ElectPreferredReplica
+	request := kmsg.NewPtrElectLeadersRequest()
 	if unclean {
-		how = kadm.ElectLiveReplica
+		request.ElectionType = int8(kadm.ElectLiveReplica)
 	}
 	var set kadm.TopicsSet
 	for _, p := range partitions {
 		set.Add(p.Topic, p.Partition)
 	}
-	results, err := client.ElectLeaders(ctx, how, set)
+	for _, topic := range set.Sorted() {
+		request.Topics = append(request.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic.Topic, Partitions: topic.Partitions})
+	}
+	response, err := request.RequestWith(ctx, client.Requests)
+	if err == nil {
+		err = RefusedCode(response.ErrorCode, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
 	var all []Elected
-	for topic, partitions := range results {
-		for number, result := range partitions {
-			all = append(all, Elected{cluster.TopicPartition{Topic: topic, Partition: number}, Refused(result.Err, result.ErrMessage)})
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			all = append(all, Elected{cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}, RefusedCode(p.ErrorCode, p.ErrorMessage)})
 		}
 	}
 	slices.SortFunc(all, func(a, b Elected) int { return a.Partition.Compare(b.Partition) })
@@ -66,20 +72,19 @@ func CurrentAssignment(ctx context.Context, client *Client, names []string) (Ass
 	if len(names) == 0 {
 		return nil, nil
 	}
-	metadata, err := client.Metadata(ctx, names...)
+	found, err := findTopics(ctx, client, names)
 	if err != nil {
 		return nil, err
 	}
 	current := Assignment{}
-	for name, detail := range metadata.Topics {
-		if errors.Is(detail.Err, kerr.UnknownTopicOrPartition) {
-			return nil, fmt.Errorf("Topic %s not found.", name)
+	for _, topic := range found {
+		if err := RefusedCode(topic.ErrorCode, nil); errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return nil, Refused(err, fmt.Sprintf("Topic %s not found.", *topic.Topic))
+		} else if err != nil {
+			return nil, err
 		}
-		if detail.Err != nil {
-			return nil, Refused(detail.Err, "")
-		}
-		for number, p := range detail.Partitions {
-			current[cluster.TopicPartition{Topic: name, Partition: number}] = p.Replicas
+		for _, p := range topic.Partitions {
+			current[cluster.TopicPartition{Topic: *topic.Topic, Partition: p.Partition}] = p.Replicas
 		}
 	}
 	return current, nil
@@ -195,14 +200,14 @@ func throttled(current, target Assignment, moves map[cluster.TopicPartition]Part
 	leaders, followers = map[string][]string{}, map[string][]string{}
 	sources, destinations := Assignment{}, Assignment{}
 	for p, move := range moves {
-		sources[p] = slices.DeleteFunc(slices.Clone(move.Replicas), func(id int32) bool { return slices.Contains(move.Adding, id) })
+		sources[p] = move.Origin()
 		destinations[p] = move.Adding
 	}
 	for p, replicas := range target {
 		if sources[p] == nil {
 			sources[p] = current[p]
 		}
-		destinations[p] = slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return slices.Contains(sources[p], id) })
+		destinations[p] = replicasExcept(replicas, sources[p])
 	}
 	for p := range sources {
 		for _, id := range sources[p] {

@@ -33,6 +33,19 @@ func (p *Partition) Factor() int { return len(p.Replicas) - len(p.Adding) }
 
 func (p *Partition) UnderReplicated() bool { return p.Factor() > len(p.InSync) }
 
+// Moves reports whether a reassignment is in progress.
+func (p *Partition) Moves() bool { return len(p.Adding)+len(p.Removing) > 0 }
+
+// Origin returns the replicas before a reassignment.
+func (p *Partition) Origin() []int32 { return replicasExcept(p.Replicas, p.Adding) }
+
+// Target returns the replicas after a reassignment.
+func (p *Partition) Target() []int32 { return replicasExcept(p.Replicas, p.Removing) }
+
+func replicasExcept(replicas, others []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return slices.Contains(others, id) })
+}
+
 // Topic is a topic with its settings.
 type Topic struct {
 	Name       string            `json:"name"`
@@ -86,6 +99,9 @@ func AddPartitions(ctx context.Context, client *Client, topic string, count int3
 	request := kmsg.NewPtrCreatePartitionsRequest()
 	request.TimeoutMillis = int32(Patience.Milliseconds())
 	grown := kmsg.CreatePartitionsRequestTopic{Topic: topic, Count: count}
+	if assignment != nil { // an empty one is wrong, and the broker says so
+		grown.Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{}
+	}
 	for _, replicas := range assignment {
 		grown.Assignment = append(grown.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: replicas})
 	}
@@ -110,6 +126,36 @@ func DeleteTopics(ctx context.Context, client *Client, names []string) error {
 	return nil
 }
 
+// FindTopic returns what a broker knows of a topic now. kadm would answer from a cache, and create the topic if
+// the client writes records.
+func FindTopic(ctx context.Context, client *Client, name string) (*kmsg.MetadataResponseTopic, error) {
+	found, err := findTopics(ctx, client, []string{name})
+	if err != nil {
+		return nil, err
+	}
+	return &found[0], RefusedCode(found[0].ErrorCode, nil)
+}
+
+// findTopics is like FindTopic for at least one topic. The result has an element for each, with its error.
+func findTopics(ctx context.Context, client *Client, names []string) ([]kmsg.MetadataResponseTopic, error) {
+	if slices.Contains(names, "") {
+		return nil, Refused(kerr.InvalidTopicException, "the name of a topic is empty")
+	}
+	request := kmsg.NewPtrMetadataRequest()
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	response, err := request.RequestWith(ctx, client.Requests)
+	if err != nil {
+		return nil, err
+	}
+	unnamed := slices.ContainsFunc(response.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic == nil })
+	if unnamed || len(response.Topics) != len(request.Topics) {
+		return nil, errors.New("the broker has not answered for each topic")
+	}
+	return response.Topics, nil
+}
+
 // ListTopics returns the names of all topics, sorted.
 func ListTopics(ctx context.Context, client *Client, internal bool) ([]string, error) {
 	details, err := client.ListTopicsWithInternal(ctx)
@@ -131,6 +177,9 @@ func ListTopics(ctx context.Context, client *Client, internal bool) ([]string, e
 func DescribeTopics(ctx context.Context, client *Client, names []string) ([]Topic, error) {
 	if len(names) == 0 {
 		return nil, nil
+	}
+	if slices.Contains(names, "") {
+		return nil, Refused(kerr.InvalidTopicException, "the name of a topic is empty")
 	}
 	metadata, err := client.Metadata(ctx, names...)
 	if err != nil {
@@ -159,8 +208,10 @@ func DescribeTopics(ctx context.Context, client *Client, names []string) ([]Topi
 		}
 		for _, p := range detail.Partitions.Sorted() {
 			state := Partition{Topic: name, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR}
-			move := moves[cluster.TopicPartition{Topic: name, Partition: p.Partition}]
-			state.Adding, state.Removing = move.Adding, move.Removing
+			// The controller can be ahead of the broker that has answered, or behind it.
+			if move := moves[cluster.TopicPartition{Topic: name, Partition: p.Partition}]; slices.Equal(move.Replicas, p.Replicas) {
+				state.Adding, state.Removing = move.Adding, move.Removing
+			}
 			described.Partitions = append(described.Partitions, state)
 		}
 		topics = append(topics, described)

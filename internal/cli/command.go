@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,10 +22,10 @@ import (
 
 // Commands returns understudy's own commands for clusters.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{
-		clusterCommand(), topicCommand(), partitionCommand(), groupCommand(), configCommand(), znodeCommand(), produceCommand(), consumeCommand(), doctorCommand(), rollCommand(),
-		consoleCommand(),
-	}
+	return strictFlags(
+		clusterCommand(), topicCommand(), partitionCommand(), groupCommand(), configCommand(), znodeCommand(), produceCommand(),
+		consumeCommand(), doctorCommand(), rollCommand(), consoleCommand(),
+	)
 }
 
 // target has the flags that all these commands have: the cluster, and the form of the output.
@@ -97,7 +98,9 @@ func (t *target) with(cmd *cobra.Command, options []kgo.Opt, work func(ctx conte
 	defer s.Close()
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 	defer stop()
-	return work(ctx, s)
+	out := &tools.Output{To: s.out}
+	s.out = out
+	return cmp.Or(work(ctx, s), out.Err())
 }
 
 // show prints data as JSON, or rows as a table. The words of the heading are its columns.
@@ -114,6 +117,20 @@ func (s *session) say(format string, values ...any) {
 	if !s.json {
 		fmt.Fprintf(s.out, format+"\n", values...)
 	}
+}
+
+// done reports a change: data as JSON, or a sentence for people.
+func (s *session) done(data any, format string, values ...any) error {
+	if s.json {
+		return PrintJSON(s.out, data)
+	}
+	s.say(format, values...)
+	return nil
+}
+
+// note prints a line on stderr, which does not disturb scripts.
+func (s *session) note(format string, values ...any) {
+	fmt.Fprintln(s.err, tools.Printable(fmt.Sprintf(format, values...)))
 }
 
 // PrintJSON prints data for scripts.

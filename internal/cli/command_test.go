@@ -41,7 +41,13 @@ error: there is no topic none
 $ produce fresh
 < a
 WARN: there is no topic fresh yet: the first record creates it, if the brokers allow that
+$ topic delete fresh none
+error: there is no topic none
+$ topic delete fresh --dry-run
+Topic fresh, partitions: 1, records to delete: up to 1
+Would delete: fresh.
 $ topic delete fresh
+Topic fresh, partitions: 1, records to delete: up to 1
 Deleted: fresh.
 $ produce lines -k :
 < a:1
@@ -83,6 +89,7 @@ Group readers: empty, members: 0, records to read: 1
 TOPIC  PARTITION  COMMITTED  END  LAG  READER
 lines          0          1    2    1       -
 $ group reset readers --to earliest --dry-run -o json
+Group readers, records to skip unread: up to 0, to read again: up to 1
 [
   {
     "topic": "lines",
@@ -91,14 +98,23 @@ $ group reset readers --to earliest --dry-run -o json
     "to": 0
   }
 ]
+$ group delete readers none
+error: there is no group none
 $ group delete readers
+Group readers, offsets to delete: lines-0 at 1
 Deleted: readers.
 $ config set topic/lines cleanup.policy=compact
+cleanup.policy: from "delete" to "compact"
 Changed the settings of topic/lines.
 $ config show topic/lines
 KEY             SOURCE         VALUE
 cleanup.policy  dynamic topic  compact
+$ config unset topic/lines cleanup.polcy
+error: topic/lines has no setting cleanup.polcy
+$ config set topic/lines retention.ms=1 retention.ms=-1
+error: retention.ms has two values; give it once
 $ config unset topic/lines cleanup.policy
+cleanup.policy: from "compact" to the default
 Changed the settings of topic/lines.
 $ config show lines
 error: lines: write topic/NAME, broker/ID or brokers
@@ -125,7 +141,20 @@ $ znode create -c /box
 Created /box
 $ znode set -v 7 /brokers/topics/lines x
 error: version No is not valid : /brokers/topics/lines
+$ znode set /box two words
+error: "words" is a word too many: write set path data [-s] [-v version] [-b]
+$ znode --dry-run deleteall /box
+Znodes to delete: 1 (/box)
+$ znode -o json ls /box
+[]
+$ topic delete lines --cluster=
+error: invalid argument "" for "-c, --cluster" flag: it is empty; give a value, or leave the flag out
+$ group reset readers --to earliest --to latest
+error: invalid argument "latest" for "--to" flag: the flag has the value "earliest" already; give it once
+$ consume lines --last 0
+error: --last 0: give a number of records, at least 1
 $ topic delete lines
+Topic lines, partitions: 1, records to delete: up to 2
 Deleted: lines.
 $ doctor
 NOTE      There is one coordinator. Without it, no partition can get a new leader.

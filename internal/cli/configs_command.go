@@ -2,12 +2,16 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"understudy/internal/admin"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func configCommand() *cobra.Command {
@@ -31,7 +35,7 @@ func configCommand() *cobra.Command {
 		}
 		return append(names, "brokers"), err
 	})
-	var all bool
+	var all, dry bool
 	show := &cobra.Command{
 		Use: "show RESOURCE", Short: "Show the settings that were made for a resource", Args: cobra.ExactArgs(1), ValidArgsFunction: complete,
 		RunE: t.do(func(ctx context.Context, s *session, args []string) error { return showSettings(ctx, s, args[0], all) }),
@@ -44,14 +48,17 @@ func configCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return changeSettings(ctx, s, args[0], values, nil)
+			return changeSettings(ctx, s, args[0], values, nil, dry)
 		}),
 	}
 	unset := &cobra.Command{
 		Use: "unset RESOURCE KEY…", Short: "Return to the defaults", Args: cobra.MinimumNArgs(2), ValidArgsFunction: complete,
 		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
-			return changeSettings(ctx, s, args[0], nil, args[1:])
+			return changeSettings(ctx, s, args[0], nil, distinct(args[1:]), dry)
 		}),
+	}
+	for _, change := range []*cobra.Command{set, unset} {
+		change.Flags().BoolVar(&dry, "dry-run", false, "only show the values that would be replaced")
 	}
 	cmd.AddCommand(show, set, unset)
 	return cmd
@@ -104,14 +111,37 @@ func showSettings(ctx context.Context, s *session, name string, all bool) error 
 	return s.show(shown, "KEY SOURCE VALUE", rows)
 }
 
-func changeSettings(ctx context.Context, s *session, name string, set map[string]string, unset []string) error {
+// changeSettings says first which values it replaces.
+func changeSettings(ctx context.Context, s *session, name string, set map[string]string, unset []string, dry bool) error {
 	of, err := parseResource(name)
 	if err != nil {
 		return err
 	}
+	// Not every user who may change settings may see them, and the default of all brokers lists only those that are set.
+	current, err := admin.DescribeSettings(ctx, s.Client, of, true)
+	if err != nil && dry {
+		return err
+	}
+	complete := err == nil && of.Kind == "topic"
+	for _, key := range append(slices.Sorted(maps.Keys(set)), unset...) {
+		i := slices.IndexFunc(current, func(c kadm.Config) bool { return c.Key == key })
+		value, isSet := set[key]
+		switch {
+		case key == "":
+			return errors.New("the name of a setting is empty")
+		case i < 0 && complete && !isSet: // the broker would report success
+			return fmt.Errorf("%s has no setting %s", name, key)
+		case i >= 0 && !current[i].Sensitive && isSet:
+			s.note("%s: from %q to %q", key, current[i].MaybeValue(), value)
+		case i >= 0 && !current[i].Sensitive:
+			s.note("%s: from %q to the default", key, current[i].MaybeValue())
+		}
+	}
+	if dry {
+		return s.done(map[string]string{"wouldChange": name}, "Would change the settings of %s.", name)
+	}
 	if err := admin.AlterSettings(ctx, s.Client, of, set, unset); err != nil {
 		return err
 	}
-	s.say("Changed the settings of %s.", name)
-	return nil
+	return s.done(map[string]string{"changed": name}, "Changed the settings of %s.", name)
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -36,7 +34,8 @@ func consumeCommand() *cobra.Command {
 	r := &reading{}
 	cmd := &cobra.Command{
 		Use: "consume TOPIC", Short: "Print the records of a topic", Args: cobra.ExactArgs(1), ValidArgsFunction: t.complete(topicNames),
-		Long: `Prints the values of a topic's records, and waits for more. --last and --to-end end by themselves.
+		Long: `Prints the values of a topic's records, and waits for more. --last and --to-end end by themselves, and fail if they
+have not read everything.
 
 --format prints other parts of each record:
     %t topic, %p partition, %o offset, %d time in milliseconds, %k key, %v value, %h{%k=%v } headers, \t a tab
@@ -44,18 +43,18 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 		Example: `  understudy consume orders --last 10 -v
   understudy consume orders --from 15m --to-end --partition 0 --format '%o %k: %v'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("last") && r.last < 1 {
+				return fmt.Errorf("--last %d: give a number of records, at least 1", r.last)
+			}
 			return t.with(cmd, nil, func(ctx context.Context, s *session) error {
-				err := r.run(ctx, s, args[0], func(options ...kgo.Opt) (*admin.Client, error) {
-					to, err := admin.ConnectionTo(t.cluster)
-					if err != nil {
-						return nil, err
-					}
-					return to.Connect(io.Discard, options...)
-				})
-				if errors.Is(err, ctx.Err()) { // Ctrl-C is the usual end
-					return nil
+				err := r.run(ctx, s, args[0])
+				switch {
+				case ctx.Err() == nil || !errors.Is(err, ctx.Err()):
+					return err
+				case r.last > 0 || r.toEnd:
+					return errors.New("interrupted before the end")
 				}
-				return err
+				return nil // Ctrl-C is the usual end
 			})
 		},
 	}
@@ -83,8 +82,8 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	return cmd
 }
 
-// run reads a topic. open connects with options for a consumer.
-func (r *reading) run(ctx context.Context, s *session, topic string, open func(...kgo.Opt) (*admin.Client, error)) error {
+// run reads a topic.
+func (r *reading) run(ctx context.Context, s *session, topic string) error {
 	printer, err := r.printer(s)
 	if err != nil {
 		return err
@@ -98,19 +97,15 @@ func (r *reading) run(ctx context.Context, s *session, topic string, open func(.
 		return err
 	}
 	if r.last > 0 || r.toEnd {
-		b := &boundedReading{r, s, partitions, open}
-		if r.last > 0 {
-			return b.printLast(ctx, printer)
-		}
-		return b.printToEnd(ctx, printer, from)
+		return r.printExisting(ctx, s.Client, printer, partitions, from)
 	}
 	start := map[string]kgo.Offset{
-		"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(), "offset": kgo.NewOffset().At(from.Number), "time": kgo.NewOffset().AfterMilli(from.Number),
+		"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(), "offset": kgo.NewOffset().At(from.Number), "time": kgo.NewOffset().AfterMilli(max(from.Number, 0)),
 	}[from.Name]
 	options := []kgo.Opt{kgo.ConsumeResetOffset(start)}
 	switch {
 	case r.group != "":
-		options = append(options, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks())
+		options = append(options, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(), tools.GroupBalancers())
 	case len(r.partitions) > 0:
 		offsets := map[int32]kgo.Offset{}
 		for _, p := range partitions {
@@ -120,7 +115,7 @@ func (r *reading) run(ctx context.Context, s *session, topic string, open func(.
 	default:
 		options = append(options, kgo.ConsumeTopics(topic))
 	}
-	consumer, err := open(options...)
+	consumer, err := s.to.Connect(io.Discard, options...)
 	if err != nil {
 		return err
 	}
@@ -148,7 +143,7 @@ func (r *reading) printer(s *session) (*tools.RecordPrinter, error) {
 
 // find returns the partitions to read. It is an error if one of them does not exist.
 func (r *reading) find(ctx context.Context, client *admin.Client, topic string) ([]cluster.TopicPartition, error) {
-	found, err := findTopic(ctx, client, topic)
+	found, err := admin.FindTopic(ctx, client, topic)
 	if err != nil {
 		return nil, aboutTopic(topic, err)
 	}
@@ -164,142 +159,4 @@ func (r *reading) find(ctx context.Context, client *admin.Client, topic string) 
 		}
 	}
 	return partitions, nil
-}
-
-// findTopic returns what the brokers know of a topic. It never creates the topic; kadm does if the client
-// writes records.
-func findTopic(ctx context.Context, client *admin.Client, name string) (*kmsg.MetadataResponseTopic, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
-	response, err := request.RequestWith(ctx, client.Requests)
-	if err != nil {
-		return nil, err
-	}
-	return &response.Topics[0], admin.RefusedCode(response.Topics[0].ErrorCode, nil)
-}
-
-// boundedReading reads the records that exist when it begins.
-type boundedReading struct {
-	*reading
-	*session
-	partitions []cluster.TopicPartition
-	open       func(...kgo.Opt) (*admin.Client, error)
-}
-
-func (b *boundedReading) offsets(ctx context.Context, at admin.Position) (map[cluster.TopicPartition]int64, error) {
-	return admin.NewOffsets(ctx, b.Client, "", b.partitions, at)
-}
-
-func (b *boundedReading) printToEnd(ctx context.Context, printer *tools.RecordPrinter, from admin.Position) error {
-	starts, err := b.offsets(ctx, from)
-	if err != nil {
-		return err
-	}
-	ends, err := b.offsets(ctx, admin.Position{Name: "latest"})
-	if err != nil {
-		return err
-	}
-	count := int64(0)
-	err = b.read(ctx, starts, ends, func(record *kgo.Record) bool {
-		if b.limit < 0 || count < b.limit {
-			printer.Print(record)
-			count++
-		}
-		return b.limit < 0 || count < b.limit
-	})
-	return errors.Join(err, printer.Flush())
-}
-
-// printLast prints the last records of all partitions together. The offsets do not show how many there
-// are, because of compaction and the markers of transactions: if there were too few, it looks further back.
-func (b *boundedReading) printLast(ctx context.Context, printer *tools.RecordPrinter) error {
-	firsts, err := b.offsets(ctx, admin.Position{Name: "earliest"})
-	if err != nil {
-		return err
-	}
-	ends, err := b.offsets(ctx, admin.Position{Name: "latest"})
-	if err != nil {
-		return err
-	}
-	var records []*kgo.Record
-	for back := b.last; ; back *= 8 {
-		starts, complete := map[cluster.TopicPartition]int64{}, true
-		for p, end := range ends {
-			starts[p] = max(firsts[p], end-back)
-			complete = complete && starts[p] == firsts[p]
-		}
-		records = nil
-		err := b.read(ctx, starts, ends, func(record *kgo.Record) bool {
-			records = append(records, record)
-			return true
-		})
-		if err != nil {
-			return err
-		}
-		if complete || int64(len(records)) >= b.last {
-			break
-		}
-	}
-	if len(b.partitions) > 1 {
-		slices.SortStableFunc(records, func(x, y *kgo.Record) int {
-			return cmp.Or(x.Timestamp.Compare(y.Timestamp), cmp.Compare(x.Partition, y.Partition))
-		})
-	}
-	for _, record := range records[max(int64(len(records))-b.last, 0):] {
-		printer.Print(record)
-	}
-	return printer.Flush()
-}
-
-// quiet is how long a partition may send nothing before its end. The last offsets of a compacted log can
-// have no records.
-const quiet = 5 * time.Second
-
-// read calls a function for each record from starts up to ends, until it returns false.
-func (b *boundedReading) read(ctx context.Context, starts, ends map[cluster.TopicPartition]int64, each func(*kgo.Record) bool) error {
-	left, offsets := map[int32]int64{}, map[int32]kgo.Offset{}
-	for p, start := range starts {
-		if start < ends[p] {
-			left[p.Partition], offsets[p.Partition] = ends[p], kgo.NewOffset().At(start)
-		}
-	}
-	if len(left) == 0 {
-		return nil
-	}
-	topic := b.partitions[0].Topic
-	// The markers of transactions show, too, that the end is reached.
-	consumer, err := b.open(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: offsets}), kgo.KeepControlRecords())
-	if err != nil {
-		return err
-	}
-	defer consumer.Close()
-	for len(left) > 0 {
-		waiting, cancel := context.WithTimeout(ctx, cmp.Or(max(b.wait, 0), quiet))
-		fetches := consumer.Requests.PollFetches(waiting)
-		cancel()
-		for records := fetches.RecordIter(); !records.Done(); {
-			record := records.Next()
-			end, open := left[record.Partition]
-			if open && record.Offset < end && !record.Attrs.IsControl() && !each(record) {
-				return nil
-			}
-			if record.Offset+1 >= end {
-				delete(left, record.Partition)
-			}
-		}
-		for _, failed := range fetches.Errors() {
-			switch {
-			case ctx.Err() != nil:
-				return ctx.Err()
-			case !errors.Is(failed.Err, context.DeadlineExceeded):
-				return failed.Err
-			case fetches.Empty():
-				for number, end := range left {
-					fmt.Fprintf(b.err, "WARN: no more records came from partition %d of %s, whose end is %d\n", number, topic, end)
-				}
-				return nil
-			}
-		}
-	}
-	return nil
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,11 +35,14 @@ func groupCommand() *cobra.Command {
 		Use: "list", Short: "List the groups", Args: cobra.NoArgs,
 		RunE: t.do(func(ctx context.Context, s *session, _ []string) error {
 			groups, err := admin.ListGroups(ctx, s.Client)
+			if err != nil {
+				return err
+			}
 			var rows [][]string
 			for _, group := range groups {
 				rows = append(rows, []string{group.Name, group.State})
 			}
-			return cmp.Or(err, s.show(groups, "GROUP STATE", rows))
+			return s.show(groups, "GROUP STATE", rows)
 		}),
 	}
 	show := &cobra.Command{
@@ -60,21 +64,49 @@ func groupCommand() *cobra.Command {
 	remove := &cobra.Command{
 		Use: "delete GROUP…", Short: "Delete groups without members, with their offsets", Args: cobra.MinimumNArgs(1), ValidArgsFunction: complete,
 		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
-			responses, err := s.DeleteGroups(ctx, args...)
-			if err != nil {
-				return err
-			}
-			for _, response := range responses.Sorted() {
-				if response.Err != nil {
-					return fmt.Errorf("group %s: %w", response.Group, admin.Refused(response.Err, response.ErrMessage))
-				}
-			}
-			s.say("Deleted: %s.", strings.Join(args, ", "))
-			return nil
+			return deleteGroups(ctx, s, distinct(args), dry)
 		}),
 	}
+	remove.Flags().BoolVar(&dry, "dry-run", false, "only show what would be deleted")
 	cmd.AddCommand(list, show, reset, remove)
 	return cmd
+}
+
+// deleteGroups deletes none of the groups unless all can be deleted, and says first what they have.
+func deleteGroups(ctx context.Context, s *session, names []string, dry bool) error {
+	var contents []string
+	for _, name := range names {
+		group, err := admin.FindGroup(ctx, s.Client, name)
+		switch {
+		case err != nil:
+			return fmt.Errorf("group %s: %w", name, err)
+		case group.State == "Dead":
+			return fmt.Errorf("there is no group %s", name)
+		case len(group.Members) > 0:
+			return fmt.Errorf("group %s has %d member%s: stop them first", name, len(group.Members), admin.Plural(len(group.Members)))
+		}
+		committed, err := admin.CommittedOffsets(ctx, s.Client, name)
+		if err != nil {
+			return fmt.Errorf("group %s: %w", name, err)
+		}
+		var offsets []string
+		for _, p := range slices.SortedFunc(maps.Keys(committed), cluster.TopicPartition.Compare) {
+			offsets = append(offsets, fmt.Sprintf("%s at %d", p, *committed[p]))
+		}
+		contents = append(contents, fmt.Sprintf("Group %s, offsets to delete: %s", name, cmp.Or(admin.Some(offsets), "none")))
+	}
+	for _, text := range contents {
+		s.note("%s", text)
+	}
+	if dry {
+		return s.wouldDelete(names)
+	}
+	for i, name := range names {
+		if response, err := s.DeleteGroup(ctx, name); err != nil {
+			return errors.Join(fmt.Errorf("group %s: %w", name, admin.Refused(err, response.ErrMessage)), s.deleted(names[:i]))
+		}
+	}
+	return s.deleted(names)
 }
 
 func showGroup(ctx context.Context, s *session, name string) error {
@@ -85,20 +117,36 @@ func showGroup(ctx context.Context, s *session, name string) error {
 	if group.State == "Dead" {
 		return fmt.Errorf("there is no group %s", name)
 	}
+	for _, err := range group.Unknown {
+		s.note("WARN: %v", err)
+	}
 	var rows [][]string
 	total := int64(0)
 	for _, offset := range group.Offsets {
 		committed, behind, reader := "-", "-", "-"
-		if lag, known := offset.Lag(); known {
-			total += lag
-			committed, behind = strconv.FormatInt(*offset.Committed, 10), strconv.FormatInt(lag, 10)
+		if offset.Committed != nil {
+			committed = tools.OffsetText(*offset.Committed)
+		}
+		if left, deleted, known := offset.Unread(); known {
+			total += left
+			behind = strconv.FormatInt(left, 10)
+			if deleted > 0 {
+				s.note("WARN: partition %s-%d: the offsets %d to %d were deleted before the group read them; records: up to %d",
+					offset.Topic, offset.Partition, *offset.Committed, offset.First-1, deleted)
+			} else if *offset.Committed > offset.End {
+				s.note("WARN: partition %s-%d: the committed offset is after the end of the log", offset.Topic, offset.Partition)
+			}
 		}
 		if offset.Member != nil {
 			reader = offset.Member.Client + " " + strings.TrimPrefix(offset.Member.Host, "/")
 		}
-		rows = append(rows, []string{offset.Topic, strconv.Itoa(int(offset.Partition)), committed, strconv.FormatInt(offset.End, 10), behind, reader})
+		rows = append(rows, []string{offset.Topic, strconv.Itoa(int(offset.Partition)), committed, tools.OffsetText(offset.End), behind, reader})
 	}
-	s.say("Group %s: %s, members: %d, records to read: %d\n", name, strings.ToLower(group.State), len(group.Members), total)
+	amount := strconv.FormatInt(total, 10)
+	if len(group.Unknown) > 0 {
+		amount = "at least " + amount
+	}
+	s.say("Group %s: %s, members: %d, records to read: %s\n", name, strings.ToLower(group.State), len(group.Members), amount)
 	return s.show(group, "TOPIC PARTITION COMMITTED END LAG READER", rows)
 }
 
@@ -133,6 +181,9 @@ func resetGroup(ctx context.Context, s *session, name string, topics []string, t
 	if err != nil {
 		return err
 	}
+	if name == "" {
+		return errors.New("the name of the group is empty")
+	}
 	group, err := admin.FindGroup(ctx, s.Client, name)
 	if err != nil {
 		return err
@@ -156,6 +207,15 @@ func resetGroup(ctx context.Context, s *session, name string, topics []string, t
 	offsets, err := admin.NewOffsets(ctx, s.Client, name, partitions, to)
 	if err != nil {
 		return err
+	}
+	skipped, repeated := int64(0), int64(0)
+	for p, offset := range offsets {
+		if from := committed[p]; from != nil {
+			skipped, repeated = skipped+max(offset-*from, 0), repeated+max(*from-offset, 0)
+		}
+	}
+	if skipped+repeated > 0 {
+		s.note("Group %s, records to skip unread: up to %d, to read again: up to %d", name, skipped, repeated)
 	}
 	if !dry {
 		if err := admin.CommitOffsets(ctx, s.Client, name, offsets); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"understudy/internal/admin"
 	"understudy/internal/cli/tools"
 
 	"github.com/spf13/cobra"
@@ -30,10 +31,14 @@ func produceCommand() *cobra.Command {
 				return err
 			}
 			return t.with(cmd, options, func(ctx context.Context, s *session) error {
-				if _, err := findTopic(ctx, s.Client, args[0]); errors.Is(err, kerr.UnknownTopicOrPartition) {
+				if _, err := admin.FindTopic(ctx, s.Client, args[0]); errors.Is(err, kerr.UnknownTopicOrPartition) {
 					fmt.Fprintf(s.err, "WARN: there is no topic %s yet: the first record creates it, if the brokers allow that\n", args[0])
 				}
-				return tools.ProduceLines(ctx, tools.Terminal{In: cmd.InOrStdin(), Out: s.out, Err: s.err}, reader, s.Requests, false)
+				count, err := tools.ProduceLines(ctx, tools.Terminal{In: cmd.InOrStdin(), Out: s.out, Err: s.err}, reader, s.Requests, false)
+				if err != nil || !s.json {
+					return err
+				}
+				return PrintJSON(s.out, map[string]any{"topic": args[0], "records": count})
 			})
 		},
 	}

@@ -12,9 +12,10 @@ import (
 	"strings"
 
 	"understudy/internal/admin"
+	"understudy/internal/cli/tools"
+	"understudy/internal/streaming/cluster"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -41,12 +42,14 @@ func topicCommand() *cobra.Command {
 			if spec.Settings, err = parsePairs(settings); err != nil {
 				return err
 			}
+			if spec.Partitions < -1 || spec.Factor < -1 { // -1 is the protocol's default
+				return errors.New("--partitions and --replicas cannot be negative")
+			}
 			spec.Name = args[0]
 			if err := admin.CreateTopic(ctx, s.Client, spec); err != nil {
 				return err
 			}
-			s.say("Created topic %s.", spec.Name)
-			return nil
+			return s.done(map[string]string{"created": spec.Name}, "Created topic %s.", spec.Name)
 		}),
 	}
 	create.Flags().Int32VarP(&spec.Partitions, "partitions", "p", 0, "the number of partitions; 0: the cluster's default")
@@ -62,30 +65,87 @@ func topicCommand() *cobra.Command {
 			if err := admin.AddPartitions(ctx, s.Client, args[0], int32(count), nil); err != nil {
 				return aboutTopic(args[0], err)
 			}
-			s.say("Topic %s has %d partitions.", args[0], count)
-			return nil
+			return s.done(map[string]any{"topic": args[0], "partitions": count}, "Topic %s has %d partitions.", args[0], count)
 		}),
 	}
+	var dry bool
 	remove := &cobra.Command{
 		Use: "delete TOPIC…", Short: "Delete topics and their records", Args: cobra.MinimumNArgs(1), ValidArgsFunction: t.complete(topicNames),
 		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
-			for _, name := range args {
-				if err := admin.DeleteTopics(ctx, s.Client, []string{name}); err != nil {
-					return aboutTopic(name, err)
-				}
-			}
-			s.say("Deleted: %s.", strings.Join(args, ", "))
-			return nil
+			return deleteTopics(ctx, s, distinct(args), dry)
 		}),
 	}
+	remove.Flags().BoolVar(&dry, "dry-run", false, "only show what would be deleted")
 	cmd.AddCommand(list, show, create, grow, remove)
 	return cmd
+}
+
+// distinct returns each name once, in their order.
+func distinct(names []string) (once []string) {
+	for _, name := range names {
+		if !slices.Contains(once, name) {
+			once = append(once, name)
+		}
+	}
+	return once
+}
+
+// deleteTopics deletes none of the topics unless all exist, and says first what they have.
+func deleteTopics(ctx context.Context, s *session, names []string, dry bool) error {
+	var contents []string
+	for _, name := range names {
+		partitions, err := tools.PartitionsOf(ctx, s.Client, []string{name})
+		if strings.Contains(name, ":") { // no partition can be deleted
+			err = kerr.UnknownTopicOrPartition
+		}
+		if err != nil {
+			return aboutTopic(name, err)
+		}
+		records, unknown := int64(0), 0
+		for _, log := range admin.ReadExtents(ctx, s.Client, partitions) {
+			if records += log.End - log.First; log.Err != nil {
+				unknown++
+			}
+		}
+		// Compaction and transactions leave offsets without records.
+		text := fmt.Sprintf("Topic %s, partitions: %d, records to delete: up to %d", name, len(partitions), records)
+		if unknown > 0 {
+			text += fmt.Sprintf(", and those of %d partition%s without an answer", unknown, admin.Plural(unknown))
+		}
+		contents = append(contents, text)
+	}
+	for _, text := range contents {
+		s.note("%s", text)
+	}
+	if dry {
+		return s.wouldDelete(names)
+	}
+	for i, name := range names {
+		if err := admin.DeleteTopics(ctx, s.Client, []string{name}); err != nil {
+			return errors.Join(aboutTopic(name, err), s.deleted(names[:i]))
+		}
+	}
+	return s.deleted(names)
+}
+
+func (s *session) deleted(names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	return s.done(map[string][]string{"deleted": names}, "Deleted: %s.", strings.Join(names, ", "))
+}
+
+func (s *session) wouldDelete(names []string) error {
+	return s.done(map[string][]string{"wouldDelete": names}, "Would delete: %s.", strings.Join(names, ", "))
 }
 
 // aboutTopic names the topic in an error.
 func aboutTopic(name string, err error) error {
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return fmt.Errorf("there is no topic %s", name)
+	}
+	if name == "" {
+		return err
 	}
 	return fmt.Errorf("topic %s: %w", name, err)
 }
@@ -97,6 +157,9 @@ func parsePairs(pairs []string) (map[string]string, error) {
 		name, value, found := strings.Cut(pair, "=")
 		if !found || name == "" {
 			return nil, fmt.Errorf("%s: write KEY=VALUE", pair)
+		}
+		if earlier, repeated := values[name]; repeated && earlier != value {
+			return nil, fmt.Errorf("%s has two values; give it once", name)
 		}
 		values[name] = value
 	}
@@ -114,8 +177,11 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 	}
 	var rows [][]string
 	for _, topic := range topics {
-		offline, behind := 0, 0
+		offline, behind, moving := 0, 0, 0
 		for _, p := range topic.Partitions {
+			if p.Moves() {
+				moving++
+			}
 			if p.Leader < 0 {
 				offline++
 			} else if p.UnderReplicated() {
@@ -128,6 +194,9 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 		}
 		if behind > 0 {
 			state = append(state, fmt.Sprintf("%d not in sync", behind))
+		}
+		if moving > 0 {
+			state = append(state, fmt.Sprintf("%d moving", moving))
 		}
 		rows = append(rows, []string{
 			topic.Name, strconv.Itoa(len(topic.Partitions)), strconv.Itoa(topic.Partitions[0].Factor()),
@@ -160,33 +229,29 @@ func showTopic(ctx context.Context, s *session, name string) error {
 	if err != nil {
 		return aboutTopic(name, err)
 	}
-	starts, err := s.ListStartOffsets(ctx, name)
-	if err != nil {
+	var all []cluster.TopicPartition
+	for _, p := range topics[0].Partitions {
+		all = append(all, cluster.TopicPartition{Topic: name, Partition: p.Partition})
+	}
+	extents := admin.ReadExtents(ctx, s.Client, all)
+	if err := ctx.Err(); err != nil {
 		return err
-	}
-	ends, err := s.ListEndOffsets(ctx, name)
-	if err != nil {
-		return err
-	}
-	offset := func(listed kadm.ListedOffsets, number int32) int64 {
-		if found, ok := listed.Lookup(name, number); ok && found.Err == nil {
-			return found.Offset
-		}
-		return -1
-	}
-	text := func(offset int64) string {
-		if offset < 0 {
-			return "-"
-		}
-		return strconv.FormatInt(offset, 10)
 	}
 	var rows [][]string
 	var partitions []storedPartition
-	for _, p := range topics[0].Partitions {
-		stored := storedPartition{p, offset(starts, p.Partition), offset(ends, p.Partition)}
-		partitions = append(partitions, stored)
-		leader := text(int64(p.Leader))
-		rows = append(rows, []string{strconv.Itoa(int(p.Partition)), leader, admin.Join(p.Replicas, ","), admin.Join(p.InSync, ","), text(stored.First), text(stored.End)})
+	for i, p := range topics[0].Partitions {
+		log := extents[all[i]]
+		if log.Err != nil {
+			s.note("WARN: %v", log.Err)
+		}
+		if p.Moves() {
+			s.note("Partition %s moves from %s to %s.", all[i], admin.Join(p.Origin(), ","), admin.Join(p.Target(), ","))
+		}
+		partitions = append(partitions, storedPartition{p, log.First, log.End})
+		rows = append(rows, []string{
+			strconv.Itoa(int(p.Partition)), tools.OffsetText(int64(p.Leader)), admin.Join(p.Replicas, ","), admin.Join(p.InSync, ","),
+			tools.OffsetText(log.First), tools.OffsetText(log.End),
+		})
 	}
 	s.say("Topic %s, settings: %s\n", name, cmp.Or(settingsText(&topics[0]), "the cluster's defaults"))
 	return s.show(struct {

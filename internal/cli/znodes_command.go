@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -18,6 +19,7 @@ import (
 func znodeCommand() *cobra.Command {
 	var t target
 	var zookeeper string
+	var dry bool
 	cmd := &cobra.Command{
 		Use: "znode COMMAND PATH…", Short: "Read and change the znodes of the coordinators", Args: cobra.MinimumNArgs(1),
 		Long: `Runs one of zkCli's commands, for example ls, get, set, create, delete, deleteall or stat. The options of that command follow
@@ -35,7 +37,7 @@ its name: understudy znode ls -R /brokers. The cluster's brokers say where the c
 			return paths, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := misplaced(args); err != nil {
+			if err := cmp.Or(t.check(), misplaced(args)); err != nil {
 				return err
 			}
 			session, err := t.connectZooKeeper(cmd.Context(), zookeeper)
@@ -43,11 +45,21 @@ its name: understudy znode ls -R /brokers. The cluster's brokers say where the c
 				return err
 			}
 			defer func() { _ = session.Close() }() // otherwise the session ends by its timeout
-			return tools.RunZnodeCommand(cmd.Context(), tools.Terminal{Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}, session, args)
+			out := &tools.Output{To: cmd.OutOrStdout()}
+			call, terminal := tools.ZnodeCall{Words: args, Dry: dry}, tools.Terminal{Out: out, Err: cmd.ErrOrStderr()}
+			if t.format != "json" {
+				return cmp.Or(call.Run(cmd.Context(), terminal, session), out.Err())
+			}
+			data, err := call.Data(cmd.Context(), terminal, session)
+			if err != nil {
+				return err
+			}
+			return PrintJSON(out, data)
 		},
 	}
 	t.register(cmd)
 	cmd.Flags().StringVar(&zookeeper, "zookeeper", "", "the coordinators, HOST:PORT,HOST:PORT/CHROOT; default: those of the cluster")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what deleteall would delete")
 	cmd.Flags().SetInterspersed(false)
 	return cmd
 }

@@ -47,8 +47,9 @@ func TestConsole(t *testing.T) {
 			out.WriteString(err.Error())
 		} else {
 			record.Partition, record.Offset, record.Timestamp, record.Attrs = 3, 7, time.UnixMilli(5), kgo.RecordAttrs{}
-			printer.Print(record)
-			printer.Flush()
+			if _, err := printer.printAll(t.Context(), []*kgo.Record{record}); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if out.String() != test.want {
 			t.Errorf("%q with %s and %s: got %q, want %q", test.line, test.reader, test.printer, out.String(), test.want)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,7 +47,16 @@ func checkConsumer(args *arguments) error {
 	if args.has("topic") == (args.has("include") || args.has("whitelist")) {
 		return usageError("Exactly one of --include/--topic is required.")
 	}
+	for _, name := range []string{"topic", "include", "whitelist", "group", "offset", "isolation-level"} {
+		if args.has(name) && strings.TrimSpace(args.text(name)) == "" {
+			return usageError("--" + name + " is empty")
+		}
+	}
 	switch {
+	case args.number("partition", 0) < 0:
+		return usageError("--partition is negative")
+	case args.number("max-messages", 0) < -1:
+		return usageError("--max-messages is negative; only -1 means no limit")
 	case args.has("partition") && !args.has("topic"):
 		return usageError("The topic is required when partition is specified.")
 	case args.has("partition") && args.has("group"):
@@ -96,11 +106,18 @@ func runConsumer(ctx context.Context, terminal Terminal, args *arguments) error 
 func consumerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, error) {
 	properties["client.id"] = cmp.Or(properties["client.id"], "console-consumer")
 	start := kgo.NewOffset().AtEnd()
-	reset := take(properties, "auto.offset.reset")
-	if args.has("from-beginning") || reset == "earliest" || args.text("offset") == "earliest" {
+	reset, at := strings.ToLower(take(properties, "auto.offset.reset")), strings.ToLower(args.text("offset"))
+	switch {
+	case args.has("from-beginning") && reset != "" && reset != "earliest":
+		return nil, usageError("Can't simultaneously specify --from-beginning and 'auto.offset.reset=" + reset + "', please remove one option")
+	case !slices.Contains([]string{"", "earliest", "latest", "none"}, reset):
+		return nil, usageError("auto.offset.reset=" + reset + ": use earliest, latest or none")
+	case args.has("from-beginning"), at == "earliest", reset == "earliest" && !args.has("partition"):
 		start = kgo.NewOffset().AtStart()
+	case reset == "none" && !args.has("partition"):
+		start = kgo.NewOffset().AtCommitted()
 	}
-	if at := args.text("offset"); at != "" && at != "earliest" && at != "latest" {
+	if at != "" && at != "earliest" && at != "latest" {
 		offset, err := strconv.ParseInt(at, 10, 64)
 		if err != nil || offset < 0 {
 			return nil, usageError(fmt.Sprintf("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long.", at))
@@ -118,8 +135,11 @@ func consumerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 		options = append(options, kgo.ConsumeTopics(args.text("topic")))
 	}
 	group, commits := take(properties, "group.id"), take(properties, "enable.auto.commit") != "false"
+	if args.has("group") && group != "" && group != args.text("group") {
+		return nil, usageError(fmt.Sprintf("The group ids provided in different places do not match: '%s', '%s'", args.text("group"), group))
+	}
 	if group = cmp.Or(args.text("group"), group); group != "" && !args.has("partition") {
-		options = append(options, kgo.ConsumerGroup(group))
+		options = append(options, kgo.ConsumerGroup(group), GroupBalancers())
 		if commits {
 			options = append(options, kgo.AutoCommitMarks())
 		} else {

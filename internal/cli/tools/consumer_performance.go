@@ -62,7 +62,7 @@ func runConsumerPerformance(ctx context.Context, terminal Terminal, args *argume
 	client, err := admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.Connect(terminal.Err,
 		kgo.ConsumeTopics(args.text("topic")), kgo.ConsumeResetOffset(start), kgo.FetchMaxPartitionBytes(int32(args.number("fetch-size", 1<<20))),
 		kgo.ConsumerGroup(cmp.Or(args.text("group"), fmt.Sprintf("perf-consumer-%d", rand.IntN(100000)))),
-		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
+		GroupBalancers(), kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) {
 			m.joined.CompareAndSwap(0, max(time.Since(m.joining).Milliseconds(), 1))
 		}))
 	if err != nil {

@@ -3,12 +3,7 @@ package tools
 import (
 	"cmp"
 	"context"
-	"encoding/csv"
-	"errors"
 	"fmt"
-	"io"
-	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +12,8 @@ import (
 	"understudy/internal/admin"
 
 	"understudy/internal/streaming/cluster"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 // resetPositions are the options that say where a group continues.
@@ -93,7 +90,12 @@ func checkGroups(args *arguments) error {
 		if args.has("topic") {
 			return usageError("The consumer does not support topic-specific offset deletion from a consumer group.")
 		}
+	case "list":
+		return cmp.Or(args.exclude("topic", "list"), checkChoices(args, "state", groupStates), checkChoices(args, "type", groupTypes))
 	case "delete-offsets":
+		if len(args.all("group")) > 1 {
+			return usageError("Found multiple arguments for option group, but you asked for only one")
+		}
 		return args.require("group", "topic")
 	case "reset-offsets":
 		if args.has("dry-run") && args.has("execute") {
@@ -104,6 +106,22 @@ func checkGroups(args *arguments) error {
 		}
 		if !args.has("topic") && !args.has("all-topics") && !args.has("from-file") {
 			return usageError("One of the reset scopes should be defined: --all-topics, --topic.")
+		}
+	}
+	return nil
+}
+
+var (
+	groupStates = []string{"PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty", "Assigning", "Reconciling"}
+	groupTypes  = []string{"Consumer", "Classic", "Share"}
+)
+
+// checkChoices returns an error if the list that an option has names something else than the choices.
+func checkChoices(args *arguments, option string, choices []string) error {
+	for _, item := range splitList(args.text(option), ",") {
+		known := slices.ContainsFunc(choices, func(choice string) bool { return strings.EqualFold(choice, strings.TrimSpace(item)) })
+		if !known && args.text(option) != "" {
+			return usageError(fmt.Sprintf("Invalid %s list '%s'. Valid %[1]ss are: %[3]s", option, args.text(option), strings.Join(choices, ", ")))
 		}
 	}
 	return nil
@@ -136,6 +154,7 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 			names = append(names, group.Name)
 		}
 	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	switch {
 	case args.has("delete"):
 		return toolDeletesGroups(ctx, terminal, client, names)
@@ -144,7 +163,6 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 	case args.has("reset-offsets"):
 		return toolResetsOffsets(ctx, terminal, args, client, names)
 	}
-	slices.Sort(names)
 	for _, name := range names {
 		group, err := admin.DescribeGroup(ctx, client, name, !args.has("members") && !args.has("state"))
 		if err != nil {
@@ -222,6 +240,9 @@ func printGroupOffsets(terminal Terminal, group *admin.Group) {
 	if len(group.Offsets) == 0 {
 		return
 	}
+	for _, err := range group.Unknown {
+		fmt.Fprintln(terminal.Err, "WARN:", err)
+	}
 	// Members with more partitions come first; partitions without a member come last.
 	partitions := func(o admin.GroupOffset) int {
 		if o.Member == nil {
@@ -240,13 +261,16 @@ func printGroupOffsets(terminal Terminal, group *admin.Group) {
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID"}}
 	for _, o := range group.Offsets {
 		committed, lag, reader := "-", "-", admin.Member{ID: "-", Host: "-", Client: "-"}
+		if o.Committed != nil {
+			committed = OffsetText(*o.Committed)
+		}
 		if behind, known := o.Lag(); known {
-			committed, lag = strconv.FormatInt(*o.Committed, 10), strconv.FormatInt(behind, 10)
+			lag = strconv.FormatInt(behind, 10)
 		}
 		if o.Member != nil {
 			reader = *o.Member
 		}
-		rows = append(rows, []string{group.Name, o.Topic, strconv.Itoa(int(o.Partition)), committed, strconv.FormatInt(o.End, 10), lag, reader.ID, reader.Host, reader.Client})
+		rows = append(rows, []string{group.Name, o.Topic, strconv.Itoa(int(o.Partition)), committed, OffsetText(o.End), lag, reader.ID, reader.Host, reader.Client})
 	}
 	fmt.Fprintln(terminal.Out)
 	Columns(terminal.Out, rows, []int{15, 15, 10, 15, 15, 15, 15, 15, 0}, " ")
@@ -310,7 +334,9 @@ func toolDeletesGroups(ctx context.Context, terminal Terminal, client *admin.Cli
 		return err
 	}
 	var deleted, failures []string
-	for _, response := range responses.Sorted() {
+	sorted := responses.Sorted()
+	hashOrder(sorted, 16, func(r kadm.DeleteGroupResponse) int32 { return hashText(r.Group) })
+	for _, response := range sorted {
 		if response.Err == nil {
 			deleted = append(deleted, response.Group)
 			continue
@@ -327,201 +353,4 @@ func toolDeletesGroups(ctx context.Context, terminal Terminal, client *admin.Cli
 		fmt.Fprintf(terminal.Out, "\nThese consumer groups were deleted successfully: '%s', '\n", strings.Join(deleted, "'"))
 	}
 	return nil
-}
-
-// PartitionsOf reads TOPIC or TOPIC:0,1,2.
-func PartitionsOf(ctx context.Context, client *admin.Client, topics []string) ([]cluster.TopicPartition, error) {
-	var partitions []cluster.TopicPartition
-	for _, text := range topics {
-		name, numbers, found := strings.Cut(text, ":")
-		if found {
-			ids, err := parseIDs(numbers, ",")
-			if err != nil {
-				return nil, usageError(fmt.Sprintf("Invalid partition '%s' specified in topic arg '%s''", numbers, text))
-			}
-			for _, id := range ids {
-				partitions = append(partitions, cluster.TopicPartition{Topic: name, Partition: id})
-			}
-			continue
-		}
-		metadata, err := client.Metadata(ctx, name)
-		if err == nil {
-			err = admin.Refused(metadata.Topics[name].Err, "")
-		}
-		if err != nil {
-			return nil, err
-		}
-		for _, p := range metadata.Topics[name].Partitions.Sorted() {
-			partitions = append(partitions, cluster.TopicPartition{Topic: name, Partition: p.Partition})
-		}
-	}
-	return partitions, nil
-}
-
-func toolDeletesOffsets(ctx context.Context, terminal Terminal, client *admin.Client, name string, topics []string) error {
-	partitions, err := PartitionsOf(ctx, client, topics)
-	if err != nil {
-		return err
-	}
-	set := map[string]map[int32]struct{}{}
-	for _, p := range partitions {
-		if set[p.Topic] == nil {
-			set[p.Topic] = map[int32]struct{}{}
-		}
-		set[p.Topic][p.Partition] = struct{}{}
-	}
-	responses, err := client.DeleteOffsets(ctx, name, set)
-	if err != nil {
-		return err
-	}
-	if responses.Error() == nil {
-		fmt.Fprintf(terminal.Out, "Request succeed for deleting offsets with topic %s group %s\n", strings.Join(topics, ", "), name)
-	} else {
-		fmt.Fprintln(terminal.Out, "\nError: Encounter some partition level error, see the follow-up details:")
-	}
-	rows := [][]string{{"TOPIC", "PARTITION", "STATUS"}}
-	for _, p := range partitions {
-		status := "Successful"
-		if err, _ := responses.Lookup(p.Topic, p.Partition); err != nil {
-			status = "Error: :" + javaError(admin.Refused(err, ""))
-		}
-		rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), status})
-	}
-	fmt.Fprintln(terminal.Out)
-	Columns(terminal.Out, rows, []int{30, 15, 15}, " ")
-	return nil
-}
-
-// positionOf returns where the options of --reset-offsets point.
-func positionOf(args *arguments) (admin.Position, error) {
-	option := args.one(resetPositions...)
-	switch option {
-	case "to-offset":
-		return admin.Position{Name: "offset", Number: args.number(option, 0)}, nil
-	case "shift-by":
-		return admin.Position{Name: "shift", Number: args.number(option, 0)}, nil
-	case "to-datetime":
-		at, err := admin.ParseTime(args.text(option))
-		return admin.Position{Name: "time", Number: at.UnixMilli()}, err
-	case "by-duration":
-		back, err := admin.ParseDuration(args.text(option))
-		return admin.Position{Name: "time", Number: time.Now().Add(-back).UnixMilli()}, err
-	}
-	return admin.Position{Name: strings.TrimPrefix(option, "to-")}, nil
-}
-
-func toolResetsOffsets(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, names []string) error {
-	if !args.has("dry-run") && !args.has("execute") {
-		fmt.Fprintln(terminal.Err, "WARN: No action will be performed as the --execute option is missing.")
-	}
-	to, err := positionOf(args)
-	if err != nil {
-		return err
-	}
-	plan := map[string]map[cluster.TopicPartition]int64{}
-	if args.has("from-file") {
-		if plan, err = readOffsets(args.text("from-file"), names); err != nil {
-			return err
-		}
-	}
-	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}
-	for _, name := range names {
-		group, err := admin.DescribeGroup(ctx, client, name, false)
-		if err != nil {
-			return err
-		}
-		if group.State != "Empty" && group.State != "Dead" {
-			fmt.Fprintf(terminal.Out, "\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n", name, group.State)
-			continue
-		}
-		offsets, planned := plan[name]
-		switch {
-		case args.has("from-file") && !planned:
-			fmt.Fprintf(terminal.Out, "\nError: No reset plan for group %s found\n", name)
-		case !planned:
-			offsets, err = toolPlansOffsets(ctx, args, client, name, to)
-		}
-		if err == nil && args.has("execute") && len(offsets) > 0 {
-			err = admin.CommitOffsets(ctx, client, name, offsets)
-		}
-		if err != nil {
-			return err
-		}
-		partitions := slices.SortedFunc(maps.Keys(offsets), cluster.TopicPartition.Compare)
-		hashOrder(partitions, 16, func(p cluster.TopicPartition) int32 { return hashPartition(p.Topic, p.Partition) })
-		for _, p := range partitions {
-			rows = append(rows, []string{name, p.Topic, strconv.Itoa(int(p.Partition)), strconv.FormatInt(offsets[p], 10)})
-		}
-	}
-	if args.has("export") {
-		table := csv.NewWriter(terminal.Out)
-		for _, row := range rows[1:] {
-			if len(args.all("group")) == 1 {
-				row = row[1:]
-			}
-			_ = table.Write(row)
-		}
-		table.Flush()
-		fmt.Fprintln(terminal.Out)
-		return table.Error()
-	}
-	fmt.Fprintln(terminal.Out)
-	Columns(terminal.Out, rows, []int{30, 30, 10, 15}, " ")
-	return nil
-}
-
-func toolPlansOffsets(ctx context.Context, args *arguments, client *admin.Client, name string, to admin.Position) (map[cluster.TopicPartition]int64, error) {
-	partitions, err := PartitionsOf(ctx, client, args.all("topic"))
-	if args.has("all-topics") {
-		var committed map[cluster.TopicPartition]*int64
-		committed, err = admin.CommittedOffsets(ctx, client, name)
-		partitions = slices.Collect(maps.Keys(committed))
-	}
-	if err != nil {
-		return nil, err
-	}
-	return admin.NewOffsets(ctx, client, name, partitions, to)
-}
-
-// readOffsets reads a file that --export has made: [GROUP,]TOPIC,PARTITION,OFFSET in each line.
-func readOffsets(path string, names []string) (map[string]map[cluster.TopicPartition]int64, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	table := csv.NewReader(file)
-	table.FieldsPerRecord = -1
-	plan := map[string]map[cluster.TopicPartition]int64{}
-	for {
-		fields, err := table.Read()
-		if errors.Is(err, io.EOF) {
-			return plan, nil
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		line, _ := table.FieldPos(0)
-		for i := range fields {
-			fields[i] = strings.TrimSpace(fields[i])
-		}
-		if len(fields) == 1 && fields[0] == "" {
-			continue
-		}
-		if len(fields) == 3 && len(names) == 1 {
-			fields = append([]string{names[0]}, fields...)
-		}
-		if len(fields) != 4 {
-			return nil, fmt.Errorf("%s, line %d: write GROUP,TOPIC,PARTITION,OFFSET", path, line)
-		}
-		partition, err1 := strconv.ParseInt(fields[2], 10, 32)
-		offset, err2 := strconv.ParseInt(fields[3], 10, 64)
-		if err := errors.Join(err1, err2); err != nil {
-			return nil, fmt.Errorf("%s, line %d: %w", path, line, err)
-		}
-		if plan[fields[0]] == nil {
-			plan[fields[0]] = map[cluster.TopicPartition]int64{}
-		}
-		plan[fields[0]][cluster.TopicPartition{Topic: fields[1], Partition: int32(partition)}] = offset
-	}
 }

@@ -12,9 +12,6 @@ import (
 
 	"understudy/internal/admin"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"understudy/internal/streaming/cluster"
 )
 
@@ -88,48 +85,15 @@ func runOffsets(ctx context.Context, terminal Terminal, args *arguments) error {
 		return fmt.Errorf("Could not match any topic-partitions with the specified filters")
 	}
 	slices.SortFunc(partitions, func(a, b cluster.TopicPartition) int { return cmp.Compare(a.String(), b.String()) })
-	offsets, failed := offsetsAt(ctx, client, partitions, at)
+	listed := admin.OffsetsAt(ctx, client, partitions, at)
 	for _, p := range partitions {
-		if err := failed[p]; err != nil {
+		if err := listed[p].Err; err != nil {
 			fmt.Fprintf(terminal.Err, "Skip getting offsets for topic-partition %s due to error: %s\n", p, javaError(err))
-		} else if offsets[p] >= 0 {
-			fmt.Fprintf(terminal.Out, "%s:%d:%d\n", p.Topic, p.Partition, offsets[p])
+		} else if listed[p].Offset >= 0 {
+			fmt.Fprintf(terminal.Out, "%s:%d:%d\n", p.Topic, p.Partition, listed[p].Offset)
 		}
 	}
 	return nil
-}
-
-// offsetsAt asks the leaders of partitions for the offset at a time. It returns -1 where there is none.
-func offsetsAt(ctx context.Context, client *admin.Client, partitions []cluster.TopicPartition, at int64) (map[cluster.TopicPartition]int64, map[cluster.TopicPartition]error) {
-	request := kmsg.NewPtrListOffsetsRequest()
-	byTopic := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
-	offsets, failed := map[cluster.TopicPartition]int64{}, map[cluster.TopicPartition]error{}
-	for _, p := range partitions {
-		asked := kmsg.NewListOffsetsRequestTopicPartition()
-		asked.Partition, asked.Timestamp = p.Partition, at
-		byTopic[p.Topic] = append(byTopic[p.Topic], asked)
-		failed[p] = kerr.LeaderNotAvailable // until its leader answers
-	}
-	for topic, asked := range byTopic {
-		request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic, Partitions: asked})
-	}
-	for _, shard := range client.Requests.RequestSharded(ctx, request) {
-		if shard.Err != nil {
-			for _, topic := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
-				for _, p := range topic.Partitions {
-					failed[cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = shard.Err
-				}
-			}
-			continue
-		}
-		for _, topic := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range topic.Partitions {
-				key := cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}
-				offsets[key], failed[key] = p.Offset, admin.RefusedCode(p.ErrorCode, nil)
-			}
-		}
-	}
-	return offsets, failed
 }
 
 // partitionRule is one of --topic-partitions: TOPIC, and a number, a range without its end, or nothing.

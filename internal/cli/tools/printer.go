@@ -19,8 +19,15 @@ import (
 )
 
 // PrintRecords prints records until there were enough, or until none comes for a time. It returns
-// their number. Negative limits do not apply.
+// their number. Negative limits do not apply. A group's offsets pass only records whose output was written.
 func PrintRecords(ctx context.Context, terminal Terminal, client *kgo.Client, printer *RecordPrinter, limit int64, timeout time.Duration) (count int64, err error) {
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), admin.Patience)
+		defer cancel()
+		if failed := client.CommitMarkedOffsets(ctx); failed != nil && (err == nil || errors.Is(err, context.Canceled)) {
+			err = fmt.Errorf("the offsets were not committed, so the group will read these records again: %w", admin.Refused(failed, ""))
+		}
+	}()
 	warned := false
 	for limit < 0 || count < limit {
 		waiting, cancel := ctx, context.CancelFunc(func() {})
@@ -29,13 +36,14 @@ func PrintRecords(ctx context.Context, terminal Terminal, client *kgo.Client, pr
 		}
 		fetches := client.PollFetches(waiting)
 		cancel()
-		for records := fetches.RecordIter(); !records.Done() && (limit < 0 || count < limit); count++ {
-			record := records.Next()
-			printer.Print(record)
-			client.MarkCommitRecords(record)
+		records := fetches.Records()
+		if limit >= 0 {
+			records = records[:min(int64(len(records)), limit-count)]
 		}
-		if err := printer.Flush(); err != nil {
-			return count, fmt.Errorf("Unable to write to standard out, closing consumer: %w", err)
+		printed, err := printer.printAll(ctx, records)
+		client.MarkCommitRecords(records[:printed]...)
+		if count += int64(printed); err != nil {
+			return count, err
 		}
 		for _, failed := range fetches.Errors() {
 			switch {
@@ -57,6 +65,26 @@ func PrintRecords(ctx context.Context, terminal Terminal, client *kgo.Client, pr
 	return count, nil
 }
 
+// printAll prints and flushes records, and returns how many have certainly been written.
+func (p *RecordPrinter) printAll(ctx context.Context, records []*kgo.Record) (printed int, err error) {
+	for _, record := range records {
+		if err = p.Print(ctx, record); err != nil {
+			break
+		}
+		printed++
+	}
+	if err := p.Flush(); err != nil {
+		return 0, fmt.Errorf("Unable to write to standard out, closing consumer: %w", err)
+	}
+	return printed, err
+}
+
+// GroupBalancers offers the assignors of Apache's consumer. The members of a group need one in common, and most
+// clients have range.
+func GroupBalancers() kgo.Opt {
+	return kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer())
+}
+
 // RecordPrinter prints records as Kafka's DefaultMessageFormatter does.
 type RecordPrinter struct {
 	out                                      *bufio.Writer
@@ -65,17 +93,6 @@ type RecordPrinter struct {
 	key, value                               func([]byte) string
 	AsJSON                                   bool                 // one object in each line, with all fields
 	Layout                                   *kgo.RecordFormatter // replaces the fields; nil: none
-}
-
-// shownRecord is a record in JSON. Bytes that are no text are replaced.
-type shownRecord struct {
-	Topic     string            `json:"topic"`
-	Partition int32             `json:"partition"`
-	Offset    int64             `json:"offset"`
-	Time      time.Time         `json:"time"`
-	Key       *string           `json:"key"`
-	Value     *string           `json:"value"`
-	Headers   map[string]string `json:"headers,omitempty"`
 }
 
 // NewRecordPrinter takes the properties of the formatter.
@@ -127,43 +144,35 @@ func numberOf(size int, decode func([]byte) int64) func([]byte) string {
 	}
 }
 
-func (p *RecordPrinter) printJSON(record *kgo.Record) {
-	text := func(data []byte) *string {
-		if data == nil {
-			return nil
+// Print adds a record to the output.
+func (p *RecordPrinter) Print(ctx context.Context, record *kgo.Record) error {
+	var line []byte
+	switch {
+	case p.AsJSON:
+		var err error
+		if line, err = json.Marshal(showRecord(record)); err != nil {
+			return err
 		}
-		value := string(data)
-		return &value
+		line = append(line, '\n')
+	case p.Layout != nil:
+		line = p.Layout.AppendRecord(p.out.AvailableBuffer(), record)
+	default:
+		line = p.appendFields(p.out.AvailableBuffer(), record)
 	}
-	shown := shownRecord{
-		record.Topic, record.Partition, record.Offset, record.Timestamp.UTC(), text(record.Key), text(record.Value), map[string]string{},
-	}
-	for _, header := range record.Headers {
-		shown.Headers[header.Key] = string(header.Value)
-	}
-	line, _ := json.Marshal(shown) // it has only texts and numbers
-	p.out.Write(append(line, '\n'))
+	_, err := p.out.Write(line)
+	return err
 }
 
-// Print adds a record to the output.
-func (p *RecordPrinter) Print(record *kgo.Record) {
-	if p.AsJSON {
-		p.printJSON(record)
-		return
-	}
-	if p.Layout != nil {
-		p.out.Write(p.Layout.AppendRecord(nil, record))
-		return
-	}
+func (p *RecordPrinter) appendFields(line []byte, record *kgo.Record) []byte {
 	printed := false
 	field := func(name string, text func() string) {
 		if !p.fields[name] {
 			return
 		}
 		if printed {
-			p.out.WriteString(p.separator)
+			line = append(line, p.separator...)
 		}
-		p.out.WriteString(text())
+		line = append(line, text()...)
 		printed = true
 	}
 	textOf := func(data []byte, read func([]byte) string) string {
@@ -194,8 +203,9 @@ func (p *RecordPrinter) Print(record *kgo.Record) {
 	field("key", func() string { return textOf(record.Key, p.key) })
 	field("value", func() string { return textOf(record.Value, p.value) })
 	if printed {
-		p.out.WriteString(p.end)
+		line = append(line, p.end...)
 	}
+	return line
 }
 
 // Flush writes what was printed.

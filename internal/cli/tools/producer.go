@@ -74,7 +74,8 @@ func runProducer(ctx context.Context, terminal Terminal, args *arguments) error 
 		return err
 	}
 	defer client.Close()
-	return ProduceLines(ctx, terminal, reader, client.Requests, args.has("sync"))
+	_, err = ProduceLines(ctx, terminal, reader, client.Requests, args.has("sync"))
+	return err
 }
 
 // properties returns the properties of a file, which one option names, and of KEY=VALUE, which
@@ -139,8 +140,8 @@ func producerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 }
 
 // ProduceLines writes a record for each line. It continues after a record that the cluster refused,
-// and fails at the end.
-func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, client *kgo.Client, wait bool) error {
+// and fails at the end. Without an error, it returns the number of records.
+func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, client *kgo.Client, wait bool) (int, error) {
 	failed := 0
 	done := func(record *kgo.Record, err error) {
 		if err != nil {
@@ -168,12 +169,12 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 		return nil
 	}()
 	if err := client.Flush(ctx); err != nil {
-		return err
+		return 0, err
 	}
 	if stopped == nil && failed > 0 {
-		return ExitStatus(1)
+		return 0, ExitStatus(1)
 	}
-	return stopped
+	return reader.lines, stopped
 }
 
 func sizeText(data []byte) string {
@@ -198,6 +199,9 @@ type LineReader struct {
 
 // NewLineReader takes the properties of the reader.
 func NewLineReader(topic string, format map[string]string) (*LineReader, error) {
+	if topic == "" {
+		return nil, usageError("the name of the topic is empty")
+	}
 	known := map[string]string{
 		"parse.key": "false", "parse.headers": "false", "ignore.error": "false", "key.separator": "\t",
 		"headers.delimiter": "\t", "headers.separator": ",", "headers.key.separator": ":", "null.marker": "",

@@ -65,6 +65,9 @@ func (t Terminal) OnTerminal() bool { return IsTerminal(t.In) && IsTerminal(t.Ou
 
 // IsTerminal reports whether a stream is a terminal.
 func IsTerminal(stream any) bool {
+	if output, wrapped := stream.(*Output); wrapped {
+		stream = output.To
+	}
 	file, isFile := stream.(*os.File)
 	if !isFile {
 		return false
@@ -151,4 +154,21 @@ func javaError(err error) string {
 		name += "Exception"
 	}
 	return "org.apache.kafka.common.errors." + name + ": " + err.Error()
+}
+
+// splitList splits a text as Java's String.split does, which drops empty items at the end.
+func splitList(text, separator string) []string {
+	items := strings.Split(text, separator)
+	for text != "" && len(items) > 0 && items[len(items)-1] == "" {
+		items = items[:len(items)-1]
+	}
+	return items
+}
+
+// OffsetText writes an offset, or a dash for -1, which is unknown.
+func OffsetText(offset int64) string {
+	if offset < 0 {
+		return "-"
+	}
+	return strconv.FormatInt(offset, 10)
 }

@@ -84,6 +84,17 @@ func Find(program string) *Tool {
 func (t *Tool) Run(ctx context.Context, args []string, terminal Terminal) int {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	out := &Output{To: terminal.Out}
+	terminal.Out = out
+	status := t.status(ctx, args, terminal)
+	if status == 0 && out.Err() != nil {
+		fmt.Fprintln(terminal.Err, out.Err())
+		return 1
+	}
+	return status
+}
+
+func (t *Tool) status(ctx context.Context, args []string, terminal Terminal) int {
 	parsed, err := parse(t.options, t.takesCommand, args)
 	if err == nil && !t.takesCommand && !t.lastCounts {
 		err = parsed.checkRepeated(t.options)

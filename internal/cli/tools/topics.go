@@ -1,6 +1,7 @@
 package tools
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -197,7 +198,7 @@ func parseAssignment(text string) ([][]int32, error) {
 		return nil, nil
 	}
 	var assignment [][]int32
-	for i, partition := range strings.Split(text, ",") {
+	for i, partition := range splitList(text, ",") {
 		replicas, err := parseIDs(partition, ":")
 		if err != nil {
 			return nil, err
@@ -216,12 +217,15 @@ func parseAssignment(text string) ([][]int32, error) {
 // parseIDs reads the ids of brokers.
 func parseIDs(text, separator string) ([]int32, error) {
 	var ids []int32
-	for field := range strings.SplitSeq(text, separator) {
+	for _, field := range splitList(text, separator) {
 		id, err := strconv.ParseInt(strings.TrimSpace(field), 10, 32)
 		if err != nil {
 			return nil, fmt.Errorf("For input string: %q", strings.TrimSpace(field)) // Java's text
 		}
 		ids = append(ids, int32(id))
+	}
+	if len(ids) == 0 { // only separators; no ids would mean all to some callers
+		return nil, fmt.Errorf("For input string: %q", text)
 	}
 	return ids, nil
 }
@@ -235,14 +239,13 @@ func toolAddsPartitions(ctx context.Context, args *arguments, client *admin.Clie
 	if err != nil {
 		return err
 	}
+	var first error // one topic's error does not spare the others, as with one request for all
 	for _, topic := range topics {
 		// The option has the replicas of the partitions that exist, too.
 		added := assignment[min(len(topic.Partitions), len(assignment)):]
-		if err := admin.AddPartitions(ctx, client, topic.Name, int32(args.number("partitions", 0)), added); err != nil {
-			return err
-		}
+		first = cmp.Or(first, admin.AddPartitions(ctx, client, topic.Name, int32(args.number("partitions", 0)), added))
 	}
-	return nil
+	return first
 }
 
 func toolDescribesTopics(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, names []string) error {
@@ -305,6 +308,10 @@ func printPartition(terminal Terminal, p *admin.Partition) {
 	if p.Leader >= 0 {
 		leader = strconv.Itoa(int(p.Leader))
 	}
-	fmt.Fprintf(terminal.Out, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s\tElr: N/A\tLastKnownElr: N/A\n",
-		p.Topic, p.Partition, leader, admin.Join(p.Replicas, ","), admin.Join(p.InSync, ","))
+	move := ""
+	if p.Moves() {
+		move = fmt.Sprintf("\tAdding Replicas: %s\tRemoving Replicas: %s", admin.Join(p.Adding, ","), admin.Join(p.Removing, ","))
+	}
+	fmt.Fprintf(terminal.Out, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s%s\tElr: N/A\tLastKnownElr: N/A\n",
+		p.Topic, p.Partition, leader, admin.Join(p.Replicas, ","), admin.Join(p.InSync, ","), move)
 }

@@ -89,11 +89,6 @@ type shell struct {
 // ZnodeCommands returns the names of zkCli's commands.
 func ZnodeCommands() []string { return slices.Sorted(maps.Keys(shellCommands)) }
 
-// RunZnodeCommand runs one of zkCli's commands in a session.
-func RunZnodeCommand(ctx context.Context, terminal Terminal, session *zkclient.Client, words []string) error {
-	return (&shell{session, terminal}).execute(ctx, words)
-}
-
 func runShell(ctx context.Context, terminal Terminal, client zkclient.Config, command []string) error {
 	fmt.Fprintln(terminal.Out, "Connecting to", client.Servers)
 	connecting, cancel := context.WithTimeout(ctx, admin.Patience)

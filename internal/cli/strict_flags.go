@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// strictFlags makes the commands, and those below them, refuse a flag that is empty or has two values. The empty
+// one comes from a variable that is not set, and would select the default: with --cluster, another cluster.
+func strictFlags(commands ...*cobra.Command) []*cobra.Command {
+	wrap := func(flag *pflag.Flag) {
+		switch flag.Value.(type) {
+		case pflag.SliceValue, *singleValue:
+		default:
+			if flag.NoOptDefVal == "" {
+				flag.Value = &singleValue{Value: flag.Value}
+			}
+		}
+	}
+	for _, cmd := range commands {
+		cmd.Flags().VisitAll(wrap)
+		cmd.PersistentFlags().VisitAll(wrap)
+		strictFlags(cmd.Commands()...)
+	}
+	return commands
+}
+
+type singleValue struct {
+	pflag.Value
+	given string
+}
+
+func (v *singleValue) Set(text string) error {
+	switch {
+	case text == "":
+		return errors.New("it is empty; give a value, or leave the flag out")
+	case v.given != "" && v.given != text:
+		return fmt.Errorf("the flag has the value %q already; give it once", v.given)
+	}
+	v.given = text
+	return v.Value.Set(text)
+}
