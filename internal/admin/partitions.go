@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -233,8 +234,15 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 			return err
 		}
 	}
+	running, err := client.ListBrokers(ctx)
+	if err != nil {
+		return err
+	}
 	text := strconv.FormatInt(rate, 10)
 	for _, id := range brokers {
+		if !slices.Contains(running.NodeIDs(), id) { // only the broker itself can change its settings
+			continue
+		}
 		if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, map[string]string{leaderRate: text, followerRate: text}, nil); err != nil {
 			return err
 		}
@@ -244,16 +252,47 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 
 // EndLimits removes the limits of reassignments from brokers and topics.
 func EndLimits(ctx context.Context, client *Client, brokers []int32, topics []string) error {
+	var first error // which does not keep the other limits
 	for _, id := range brokers {
 		rates := []string{leaderRate, followerRate, "replica.alter.log.dirs.io.max.bytes.per.second"}
-		if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, nil, rates); err != nil {
-			return err
-		}
+		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, nil, rates))
 	}
 	for _, topic := range topics {
-		if err := AlterSettings(ctx, client, Resource{"topic", topic}, nil, []string{leaderReplicas, followerReplicas}); err != nil {
-			return err
+		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"topic", topic}, nil, []string{leaderReplicas, followerReplicas}))
+	}
+	return first
+}
+
+// EndIdleLimits removes the limits of all reassignments, unless one still runs, which it reports. A topic whose
+// replicas are all limited (*) was meant to be so: it keeps that, and the brokers keep their rates.
+func EndIdleLimits(ctx context.Context, client *Client) (running bool, err error) {
+	moves, err := ListMoves(ctx, client)
+	if err != nil || len(moves) > 0 {
+		return len(moves) > 0, err
+	}
+	state, err := Survey(ctx, client)
+	if err != nil {
+		return false, err
+	}
+	var names, limited []string
+	for _, topic := range state.Topics {
+		names = append(names, topic.Name)
+	}
+	settings, err := TopicSettings(ctx, client, names, leaderReplicas, followerReplicas)
+	if err != nil {
+		return false, err
+	}
+	for _, name := range names {
+		has := func(is func(kmsg.DescribeConfigsResponseResourceConfig) bool) bool {
+			return slices.ContainsFunc(settings[name].Configs, is)
+		}
+		if has(func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return c.Value != nil && *c.Value == "*" }) {
+			state.Brokers = nil
+		} else if has(func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+			return c.Source == kmsg.ConfigSourceDynamicTopicConfig
+		}) {
+			limited = append(limited, name)
 		}
 	}
-	return nil
+	return false, EndLimits(ctx, client, state.Brokers, limited)
 }

@@ -254,6 +254,9 @@ func (t *Topic) ElectsUncleanly() bool { return strings.EqualFold(t.Settings[unc
 // TopicSettings returns the answers about some settings of topics, or all. kadm would return none if the user
 // may not see those of one topic.
 func TopicSettings(ctx context.Context, client *Client, names []string, settings ...string) (map[string]kmsg.DescribeConfigsResponseResource, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
 		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: settings})

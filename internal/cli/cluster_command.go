@@ -18,6 +18,7 @@ func clusterCommand() *cobra.Command {
 		RunE: t.do(func(ctx context.Context, s *session, _ []string) error { return showCluster(ctx, s) }),
 	}
 	t.register(cmd)
+	cmd.AddCommand(balanceCommand(&t))
 	return cmd
 }
 

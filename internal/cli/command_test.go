@@ -123,6 +123,7 @@ The preferred brokers lead already.
 $ partition move lines --to 2
 TOPIC  PARTITION  FROM  TO
 lines          0     1   2
+Partitions to move: 1, to copy: (size)
 $ __complete topic show or
 orders
 :4
@@ -228,7 +229,10 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-var timeInJSON = regexp.MustCompile(`"time":"[^"]*"`)
+var (
+	timeInJSON = regexp.MustCompile(`"time":"[^"]*"`)
+	copied     = regexp.MustCompile(`to copy: .*`)
+)
 
 func runCommand(t *testing.T, line, input string) string {
 	var output bytes.Buffer
@@ -243,7 +247,7 @@ func runCommand(t *testing.T, line, input string) string {
 	if err := root.ExecuteContext(t.Context()); err != nil {
 		output.WriteString("error: " + err.Error())
 	}
-	return timeInJSON.ReplaceAllString(output.String(), `"time":"(time)"`)
+	return copied.ReplaceAllString(timeInJSON.ReplaceAllString(output.String(), `"time":"(time)"`), "to copy: (size)")
 }
 
 func TestShownBrokers(t *testing.T) {

@@ -12,6 +12,8 @@ import (
 	"understudy/internal/admin"
 
 	"understudy/internal/streaming/cluster"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 const noMovesBetweenDirectories = "leave it out; understudy does not move replicas between log directories"
@@ -109,8 +111,8 @@ type assignedPartition struct {
 	LogDirs   []string `json:"log_dirs"`
 }
 
-// assignmentJSON writes an assignment in the format of Kafka's tool.
-func assignmentJSON(a admin.Assignment) string {
+// AssignmentJSON writes an assignment in the format of Kafka's tool.
+func AssignmentJSON(a admin.Assignment) string {
 	file := assignmentFile{1, []assignedPartition{}}
 	for _, p := range a.Sorted() {
 		file.Partitions = append(file.Partitions, assignedPartition{p.Topic, p.Partition, a[p], slices.Repeat([]string{"any"}, len(a[p]))})
@@ -220,7 +222,7 @@ func toolProposesMoves(ctx context.Context, terminal Terminal, args *arguments, 
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(terminal.Out, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n", assignmentJSON(current), assignmentJSON(proposed))
+	fmt.Fprintf(terminal.Out, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n", AssignmentJSON(current), AssignmentJSON(proposed))
 	return nil
 }
 
@@ -254,7 +256,7 @@ func toolStartsMoves(ctx context.Context, terminal Terminal, args *arguments, cl
 			return fmt.Errorf("Unable to find partition: %s", p)
 		}
 	}
-	fmt.Fprintf(terminal.Out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n", assignmentJSON(before))
+	fmt.Fprintf(terminal.Out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n", AssignmentJSON(before))
 	if rate := args.number("throttle", -1); rate >= 0 {
 		fmt.Fprintln(terminal.Out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
 		if err := admin.LimitMoves(ctx, client, before, target, moves, rate); err != nil {
@@ -286,9 +288,18 @@ func toolVerifiesMoves(ctx context.Context, terminal Terminal, args *arguments, 
 	if err != nil {
 		return err
 	}
-	current, err := admin.CurrentAssignment(ctx, client, target.Topics())
-	if err != nil {
-		return err
+	current := admin.Assignment{}
+	for _, name := range target.Topics() {
+		replicas, err := admin.CurrentAssignment(ctx, client, []string{name})
+		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) { // a deleted topic must not keep the limits of others
+			return err
+		}
+		maps.Copy(current, replicas)
+	}
+	for _, p := range target.Sorted() {
+		if first := (cluster.TopicPartition{Topic: p.Topic}); current[p] == nil && current[first] != nil {
+			return fmt.Errorf("Unable to find partition: %s", p)
+		}
 	}
 	fmt.Fprintln(terminal.Out, "Status of partition reassignment:")
 	for _, p := range target.Sorted() {
@@ -321,8 +332,10 @@ func toolEndsLimits(ctx context.Context, terminal Terminal, client *admin.Client
 	slices.Sort(brokers)
 	brokers = slices.Compact(brokers)
 	fmt.Fprintf(terminal.Out, "Clearing broker-level throttles on broker%s %s\n", admin.Plural(len(brokers)), admin.Join(brokers, ","))
-	fmt.Fprintf(terminal.Out, "Clearing topic-level throttles on topic%s %s\n", admin.Plural(len(target.Topics())), strings.Join(target.Topics(), ","))
-	return admin.EndLimits(ctx, client, brokers, target.Topics())
+	topics := target.Topics()
+	hashOrder(topics, 16, hashText)
+	fmt.Fprintf(terminal.Out, "Clearing topic-level throttles on topic%s %s\n", admin.Plural(len(topics)), strings.Join(topics, ","))
+	return admin.EndLimits(ctx, client, brokers, topics)
 }
 
 func toolCancelsMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, target admin.Assignment) error {

@@ -1,0 +1,133 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"understudy"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// TestIncompleteReadingFails reads from a broker that stalls, and is interrupted.
+func TestIncompleteReadingFails(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 10, []int32{1})
+	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "Fetch", Error: "NOT_LEADER_OR_FOLLOWER", Count: 2})
+	s.expect("consume a --to-end --format %k", "^0 1 2 3 4 5 6 7 8 9 ok$")
+	s.provoke(understudy.Fault{Kind: understudy.Delay, Request: "Fetch", Delay: time.Hour, Count: 100})
+	s.expect("consume a --to-end --wait 200ms", "^error: partition a-0: the offsets 0 to 9 were not read: ")
+	s.expect("consume a --last 3 --wait 200ms", "^error: partition a-0: the offsets 7 to 9 were not read: ")
+	fetches := s.Faults()[1].Done
+	result, interrupt := s.background("consume a --to-end")
+	for s.Faults()[1].Done == fetches {
+		s.must(untilNextPoll(t.Context()))
+	}
+	interrupt()
+	if got := <-result; got != "error: interrupted before the end" {
+		t.Error(got)
+	}
+}
+
+// The last offsets of a log have no records after a transaction.
+func TestReadingEndsAfterMarker(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 1, []int32{1})
+	writer := s.connect(kgo.TransactionalID("t")).Requests
+	s.must(writer.BeginTransaction())
+	s.must(writer.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Key: []byte("last")}).FirstErr())
+	s.must(writer.EndTransaction(t.Context(), kgo.TryCommit))
+	s.await("topic show a", " 0 3 ok$")
+	s.expect("consume a --to-end --format %k", "^0 last ok$")
+	s.expect("consume a --last 1 --format %k", "^last ok$")
+}
+
+type fullDisk struct{}
+
+func (fullDisk) Write([]byte) (int, error) { return 0, errors.New("no space") }
+
+func TestUnwrittenOutputFails(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 3, []int32{1})
+	s.await("group reset g --topic a --to 0", "ok$")
+	for _, line := range []string{
+		"consume a -g g -n 2", "kafka-console-consumer --topic a --group g --max-messages 2", "consume a --to-end", "consume a --last 1",
+		"topic list", "znode ls /", "kafka-topics --list", "kafka-consumer-groups --reset-offsets --group g --all-topics --to-current --export",
+	} {
+		if _, err := s.execute(t.Context(), line, fullDisk{}); err == nil {
+			t.Errorf("%s reports success", line)
+		}
+	}
+	s.expect("group show g", "READER a 0 0 3 3 - ok$")
+	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "OffsetCommit", Error: "GROUP_AUTHORIZATION_FAILED", Count: 100})
+	s.expect("consume a -g g -n 1 --format %k", "^0 error: the offsets were not committed")
+}
+
+// librdkafka, kafka-python and sarama have range, and not cooperative-sticky.
+func TestConsumersJoinOthers(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 1, []int32{1}, []int32{1})
+	s.background("kafka-console-consumer --topic a --group g")
+	s.background("consume a -g g")
+	s.connect(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("a"), kgo.Balancers(kgo.RangeBalancer()))
+	s.await("group show g", "stable, members: 3")
+}
+
+func TestPartitionWithoutLeader(t *testing.T) {
+	s := newStage(t, 3)
+	s.topic("a", 2, []int32{1}, []int32{3})
+	s.await("group reset g --topic a --to 1", "ok$")
+	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 3})
+	s.await("topic show a", "END 0 1 1 1 0 2 1 - 3 3 - - WARN: partition a-1 has no leader ok$")
+	s.await("group show g", "to read: at least 1 .* a 0 1 2 1 - a 1 1 - - - WARN: partition a-1 has no leader ok$")
+	s.expect("kafka-consumer-groups --describe --group g", "g a 0 1 2 1 ")
+	s.expect("consume a -p 0 --last 1 --format %k", "^2 ok$")
+	s.expect("consume a --to-end --format %k", "^0 2 error: partition a-1 has no leader$")
+	s.expect("group reset g --topic a:0 --to earliest", "ok$")
+	s.expect("group reset g --to earliest", "error: partition a-1 has no leader$")
+	s.expect("partition move a --to 1,2 --dry-run", "error: partitions without a leader cannot move: a-1")
+}
+
+func TestGroupBehindTheLog(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 10, []int32{1})
+	s.await("group reset g --topic a --to 1", "ok$")
+	s.expect("kafka-delete-records --offset-json-file "+s.file(`{"partitions":[{"topic":"a","partition":0,"offset":8}]}`), "low_watermark: 8")
+	s.expect("group show g", "records to read: 2 .* the offsets 1 to 7 were deleted before the group read them")
+	s.expect("kafka-consumer-groups --reset-offsets --group g --execute --from-file "+s.file("a,0,999999"), " g a 0 10 WARN")
+	s.expect("group show g", "READER a 0 10 10 0 - ok$")
+}
+
+func TestJSON(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 0, []int32{1})
+	s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{
+		Topic: "a", Key: []byte{}, Value: []byte{0, 0xc8, 1}, Timestamp: time.UnixMilli(1000),
+		Headers: []kgo.RecordHeader{{Key: "hop", Value: []byte("1")}, {Key: "hop", Value: []byte("2")}, {Key: "id", Value: []byte{0xff}}, {Key: "no"}},
+	}).FirstErr())
+	s.expect("consume a --to-end -o json", "^"+regexp.QuoteMeta(`{"topic":"a","partition":0,"offset":0,"time":"1970-01-01T00:00:01Z",`+
+		`"key":"","value":"AMgB","valueEncoding":"base64","headers":{"hop":"2","no":""},"headerList":[{"key":"hop","value":"1"},`+
+		`{"key":"hop","value":"2"},{"key":"id","value":"/w==","valueEncoding":"base64"},{"key":"no","value":null}]} ok`))
+	s.await("group reset g --topic a --to 0", "ok$")
+	for _, line := range []string{
+		"topic create b", "topic grow a 2", "topic list", "topic show a", "produce a", "config set topic/a retention.ms=-1",
+		"config unset topic/a retention.ms", "config show topic/a", "group list", "group show g", "group reset g --to latest", "group delete g",
+		"partition elect", "partition move a --to 1", "partition wait", "partition cancel", "cluster", "cluster balance", "broker list",
+		"znode create /n x", "znode ls /brokers", "znode ls -s /n", "znode ls -R /n", "znode get /n", "znode stat /n", "znode getAcl /n",
+		"znode deleteall /n", "topic delete a --dry-run", "topic delete a",
+	} {
+		var out bytes.Buffer
+		command, rest, _ := strings.Cut(line, " ")
+		if command == "broker" {
+			command, rest = line, ""
+		}
+		if _, err := s.execute(t.Context(), command+" -o json "+rest, &out); err != nil || !json.Valid(out.Bytes()) {
+			t.Errorf("%s: %q and %v", line, &out, err)
+		}
+	}
+}
