@@ -23,6 +23,7 @@ import (
 
 	"understudy/internal/config"
 	"understudy/internal/keystore"
+	"understudy/internal/schemaregistry"
 )
 
 // Patience is how long a request is repeated while the cluster does not answer it.
@@ -153,7 +154,7 @@ func (c Connection) options(warnings io.Writer) ([]kgo.Opt, error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Properties)) {
 		begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
 		switch {
-		case slices.Contains(understood, name), c.Properties[name] == "", slices.ContainsFunc(harmless, begins):
+		case slices.Contains(understood, name), c.Properties[name] == "", slices.ContainsFunc(harmless, begins), schemaregistry.IsProperty(name):
 		case slices.ContainsFunc(unsafe, begins):
 			return nil, fmt.Errorf("the client property %s is not supported; remove it, or use Apache's tool", name)
 		default:

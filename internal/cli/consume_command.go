@@ -12,6 +12,7 @@ import (
 
 	"understudy/internal/admin"
 	"understudy/internal/cli/tools"
+	"understudy/internal/schemaregistry"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,6 +23,7 @@ import (
 // reading has the options of consume.
 type reading struct {
 	from, group, format string
+	registry            string
 	partitions          []int32
 	last, limit         int64
 	wait                time.Duration
@@ -70,6 +72,7 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	flags.BoolVarP(&r.verbose, "verbose", "v", false, "also print time, partition, offset and key")
 	flags.BoolVar(&r.headers, "headers", false, "also print headers")
 	flags.StringVarP(&r.format, "format", "f", "", "print each record in this form")
+	flags.StringVar(&r.registry, "schema-registry", "", "the URL of a schema registry; prints Avro, Protobuf and JSON Schema as JSON")
 	for _, other := range []string{"partition", "last", "to-end"} {
 		cmd.MarkFlagsMutuallyExclusive("group", other)
 	}
@@ -133,6 +136,11 @@ func (r *reading) printer(s *session) (*tools.RecordPrinter, error) {
 		return nil, err
 	}
 	printer.AsJSON = s.json
+	if r.registry != "" { // a URL in the client properties alone must not change what scripts get
+		if printer.Registry, err = schemaregistry.New(r.registry, s.to.Properties); err != nil {
+			return nil, err
+		}
+	}
 	if r.format != "" {
 		if printer.Layout, err = kgo.NewRecordFormatter(strings.TrimSuffix(r.format, `\n`) + `\n`); err != nil {
 			return nil, fmt.Errorf("--format %q: %w", r.format, err)

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -130,4 +133,25 @@ func TestJSON(t *testing.T) {
 			t.Errorf("%s: %q and %v", line, &out, err)
 		}
 	}
+}
+
+func TestSchemaRegistry(t *testing.T) {
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/schemas/ids/42" {
+			http.NotFound(w, r)
+			return
+		}
+		_, _ = io.WriteString(w, `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}"}`)
+	}))
+	defer registry.Close()
+	s := newStage(t, 1)
+	s.topic("a", 0, []int32{1})
+	for _, value := range []string{"\x00\x00\x00\x00\x2a\xc8\x01", "text", "\x00\x00\x00\x00\x2b\x00"} {
+		s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Key: []byte("\x00\x00\x00\x00\x01\xff"), Value: []byte(value)}).FirstErr())
+	}
+	consume := "consume a --schema-registry " + registry.URL
+	s.expect(consume+" -n 1 -o json", `"key":"AAAAAAH/","keyEncoding":"base64","value":{"id":100},"valueEncoding":"avro"} ok$`)
+	s.expect(consume+" --to-end", `^{"id":100} text error: partition a-0, offset 2: `)
+	s.expect(consume+" -g g", `^{"id":100} text error: partition a-0, offset 2: `)
+	s.expect("group show g", "READER a 0 2 3 1 ")
 }

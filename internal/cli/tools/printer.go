@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"understudy/internal/admin"
+	"understudy/internal/schemaregistry"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -91,8 +92,9 @@ type RecordPrinter struct {
 	fields                                   map[string]bool // timestamp, partition, offset, headers, key and value
 	separator, end, headersSeparator, absent string
 	key, value                               func([]byte) string
-	AsJSON                                   bool                 // one object in each line, with all fields
-	Layout                                   *kgo.RecordFormatter // replaces the fields; nil: none
+	AsJSON                                   bool                   // one object in each line, with all fields
+	Layout                                   *kgo.RecordFormatter   // replaces the fields; nil: none
+	Registry                                 *schemaregistry.Client // decodes keys and values; nil: none
 }
 
 // NewRecordPrinter takes the properties of the formatter.
@@ -146,21 +148,40 @@ func numberOf(size int, decode func([]byte) int64) func([]byte) string {
 
 // Print adds a record to the output.
 func (p *RecordPrinter) Print(ctx context.Context, record *kgo.Record) error {
-	var line []byte
+	key, value, err := p.decode(ctx, record)
+	if err != nil {
+		return fmt.Errorf("partition %s-%d, offset %d: %w", record.Topic, record.Partition, record.Offset, err)
+	}
+	plain := *record
+	if key != nil {
+		plain.Key = key.JSON
+	}
+	if value != nil {
+		plain.Value = value.JSON
+	}
+	line := p.out.AvailableBuffer()
 	switch {
 	case p.AsJSON:
-		var err error
-		if line, err = json.Marshal(showRecord(record)); err != nil {
+		if line, err = json.Marshal(showRecord(record, key, value)); err != nil {
 			return err
 		}
 		line = append(line, '\n')
 	case p.Layout != nil:
-		line = p.Layout.AppendRecord(p.out.AvailableBuffer(), record)
+		line = p.Layout.AppendRecord(line, &plain)
 	default:
-		line = p.appendFields(p.out.AvailableBuffer(), record)
+		line = p.appendFields(line, &plain)
 	}
-	_, err := p.out.Write(line)
+	_, err = p.out.Write(line)
 	return err
+}
+
+// decode returns nil for a key or value that has no schema.
+func (p *RecordPrinter) decode(ctx context.Context, record *kgo.Record) (key, value *schemaregistry.Decoded, err error) {
+	// A key that is a binary number looks as if it named a schema.
+	if key, err = p.Registry.Key(ctx, record); err == nil || errors.Is(err, schemaregistry.ErrNoFit) {
+		value, err = p.Registry.Value(ctx, record)
+	}
+	return key, value, err
 }
 
 func (p *RecordPrinter) appendFields(line []byte, record *kgo.Record) []byte {

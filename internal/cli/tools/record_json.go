@@ -2,10 +2,14 @@ package tools
 
 import (
 	"encoding/base64"
+	"encoding/json"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/schemaregistry"
 )
 
 // shownRecord is a record in JSON. Every byte of the record can be restored from it.
@@ -45,10 +49,17 @@ func showBytes(data []byte) (shown any, encoding string) {
 	return base64.StdEncoding.EncodeToString(data), "base64"
 }
 
-func showRecord(record *kgo.Record) *shownRecord {
+// showRecord shows a key or value that was decoded as JSON instead of its bytes.
+func showRecord(record *kgo.Record, key, value *schemaregistry.Decoded) *shownRecord {
 	shown := &shownRecord{
 		Topic: record.Topic, Partition: record.Partition, Offset: record.Offset, Time: record.Timestamp.UTC().Format(time.RFC3339Nano),
 		shownPair: showPair(record.Key, record.Value), Headers: map[string]string{},
+	}
+	if key != nil {
+		shown.Key, shown.KeyEncoding = json.RawMessage(key.JSON), strings.ToLower(key.Format)
+	}
+	if value != nil {
+		shown.Value, shown.ValueEncoding = json.RawMessage(value.JSON), strings.ToLower(value.Format)
 	}
 	complete := true
 	for i, header := range record.Headers {
