@@ -36,6 +36,7 @@ see docs/containers.md.`,
 		},
 	}
 	log.register(cmd)
+	cmd.AddCommand(locateCommand(), shrinkCommand())
 	return cmd
 }
 
@@ -46,11 +47,7 @@ func runContainer(ctx context.Context, role string, log logging) error {
 		return err
 	}
 	limitMemory(os.DirFS("/"))
-	environment := map[string]string{}
-	for _, variable := range os.Environ() {
-		name, value, _ := strings.Cut(variable, "=")
-		environment[name] = value
-	}
+	environment := variables()
 	plan, err := container.Read(role, environment, os.DirFS("/"))
 	if err != nil {
 		return err
@@ -87,6 +84,16 @@ func runContainer(ctx context.Context, role string, log logging) error {
 		return serveMember(ctx, stop, member, logger)
 	}
 	return serveBoth(ctx, stop, broker, member, logger)
+}
+
+// variables returns the environment of the process.
+func variables() map[string]string {
+	environment := map[string]string{}
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		environment[name] = value
+	}
+	return environment
 }
 
 // writeClientFiles writes the files that are not mounted. The servers do not need them, and so they

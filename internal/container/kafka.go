@@ -11,6 +11,9 @@ import (
 	"understudy/internal/config"
 )
 
+// LocationFile has the keys of a broker that depend on its pod's place in Kubernetes.
+const LocationFile = "/mnt/location/server.properties"
+
 const (
 	mountedProperties = "/mnt/shared/config/server.properties"
 	secretsDir        = "/etc/kafka/secrets/"
@@ -69,12 +72,13 @@ func planKafka(values, environment map[string]string, files fs.FS) (Plan, error)
 
 // readApache reads the variables and files of the images apache/kafka and cp-kafka.
 func readApache(environment map[string]string, files fs.FS) (map[string]string, error) {
-	values, err := readProperties(files, mountedProperties)
-	if err != nil {
-		return nil, err
-	}
-	if values == nil {
-		values = map[string]string{}
+	values := map[string]string{}
+	for _, file := range []string{mountedProperties, LocationFile} {
+		mounted, err := readProperties(files, file)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(values, mounted)
 	}
 	settings, err := kafkaSettings(environment)
 	if err != nil {

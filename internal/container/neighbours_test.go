@@ -149,3 +149,19 @@ func TestBitnamiKeyForZooKeeperInTwoFiles(t *testing.T) {
 		t.Errorf("the broker has %q", plan.EnsembleKey)
 	}
 }
+
+func TestFilesAndVariablesTogether(t *testing.T) {
+	files := filesOf(map[string]string{
+		mountedProperties[1:]: "broker.rack=secret\nbroker.id=1\nnum.partitions=2",
+		LocationFile[1:]:      "broker.rack=b\nbroker.id=2",
+		mountedZooCfg[1:]:     "tickTime=1\ninitLimit=7\nssl.keyStore.password=a b",
+	})
+	plan, err := Read(Kafka, variables("KAFKA_BROKER_ID=3"), files)
+	if b := plan.Broker; err != nil || b["num.partitions"] != "2" || b["broker.rack"] != "b" || b["broker.id"] != "3" {
+		t.Errorf("broker: %v, %v", b, err)
+	}
+	plan, err = Read(ZooKeeper, variables(`ZOO_TICK_TIME=500`+"\n"+`ZOO_CFG_EXTRA=superUser=CN=a,\u0020O=b`), files)
+	if m := plan.Member; err != nil || m["tickTime"] != "500" || m["initLimit"] != "7" || m["ssl.keyStore.password"] != "a b" || m["superUser"] != "CN=a, O=b" {
+		t.Errorf("coordinator: %v, %v", m, err)
+	}
+}

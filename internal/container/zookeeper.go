@@ -19,6 +19,9 @@ const (
 	officialLog  = "/datalog"
 )
 
+// mountedZooCfg has keys that variables can replace, like the file of a broker next to it.
+const mountedZooCfg = "/mnt/shared/config/zoo.cfg"
+
 // zooKeys are the keys that the variables of the image zookeeper set.
 var zooKeys = map[string]string{
 	"ZOO_4LW_COMMANDS_WHITELIST":    "4lw.commands.whitelist",
@@ -66,7 +69,7 @@ func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err e
 		number = cmp.Or(environment["ZOOKEEPER_SERVER_ID"], number)
 		plan.Warnings = ignoredVariables(environment, values, true)
 	default:
-		values, err = official(environment)
+		values, err = official(environment, files)
 		if environment["ZOO_SERVERS"] == "" { // its only member has the number 1
 			number = environment["ZOO_MY_ID"]
 		}
@@ -97,8 +100,13 @@ func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err e
 }
 
 // official converts the variables of the image zookeeper.
-func official(environment map[string]string) (map[string]string, error) {
+func official(environment map[string]string, files fs.FS) (map[string]string, error) {
 	values := map[string]string{"dataDir": officialData, "dataLogDir": officialLog, "tickTime": "2000", "initLimit": "5", "syncLimit": "2"}
+	mounted, err := readProperties(files, mountedZooCfg)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(values, mounted)
 	for name, key := range zooKeys {
 		if value := environment[name]; value != "" {
 			values[key] = value

@@ -1,0 +1,212 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"understudy/internal/config"
+	"understudy/internal/container"
+	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/kerberos"
+	"understudy/internal/keystore"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/registry"
+)
+
+const (
+	surveyBound   = 20 * time.Second // to connect to the ensemble, and to read it
+	reconfigBound = time.Minute
+)
+
+// shrinking is a cluster whose servers have the numbers from 1, and which is to lose its last ones.
+type shrinking struct {
+	brokers, coordinators int
+	leaving               []string // the hosts of the first broker and the first coordinator that would be lost
+	lookup                func(ctx context.Context, host string) ([]string, error)
+}
+
+func shrinkCommand() *cobra.Command {
+	s := shrinking{lookup: net.DefaultResolver.LookupHost}
+	cmd := &cobra.Command{
+		Use:   "shrink --brokers N --coordinators N",
+		Short: "Prepare a cluster for the loss of its servers with higher numbers",
+		Long: `Fails if a broker with a higher number has replicas. Otherwise it takes the coordinators with higher numbers out of the
+ensemble. It connects with the variables and files of a broker's container. The Helm chart runs it before each upgrade.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if s.brokers < 1 || s.coordinators < 1 {
+				return errors.New("give --brokers and --coordinators: how many stay, 1 or more")
+			}
+			ensemble, err := ensembleOfContainer()
+			if err != nil {
+				return err
+			}
+			return s.run(cmd.Context(), ensemble, cmd.OutOrStdout())
+		},
+	}
+	cmd.Flags().IntVar(&s.brokers, "brokers", 0, "how many brokers stay")
+	cmd.Flags().IntVar(&s.coordinators, "coordinators", 0, "how many coordinators stay")
+	cmd.Flags().StringArrayVar(&s.leaving, "leaving", nil,
+		"a host that would be lost; can be repeated. If none of them exists, an ensemble that does not answer is no failure")
+	return cmd
+}
+
+// ensembleOfContainer returns how the broker of this container would connect to its ensemble.
+func ensembleOfContainer() (ensemble zkclient.Config, err error) {
+	plan, err := container.Read(container.Kafka, variables(), os.DirFS("/"))
+	if err != nil {
+		return ensemble, err
+	}
+	settings, _, err := config.ParseBroker(plan.Broker, false)
+	if err != nil {
+		return ensemble, err
+	}
+	ensemble = zkclient.Config{Servers: settings.ZooKeeperConnect, User: settings.ZooKeeperUser, Password: settings.ZooKeeperPassword}
+	if settings.ZooKeeperTLS != nil {
+		endpoint, err := keystore.NewEndpoint(*settings.ZooKeeperTLS, slog.New(slog.DiscardHandler))
+		if err != nil {
+			return ensemble, fmt.Errorf("TLS to ZooKeeper: %w", err)
+		}
+		ensemble.Dial = func(ctx context.Context, address string) (net.Conn, error) { return endpoint.Dial(ctx, "tcp", address) }
+	}
+	if settings.ZooKeeperKerberos != nil {
+		ensemble.Kerberos, err = kerberos.New(*settings.ZooKeeperKerberos)
+	}
+	return ensemble, err
+}
+
+func (s shrinking) run(ctx context.Context, ensemble zkclient.Config, out io.Writer) error {
+	surveying, cancel := context.WithTimeout(ctx, surveyBound)
+	defer cancel()
+	client, err := zkclient.Connect(surveying, ensemble)
+	if err != nil {
+		return s.withoutEnsemble(ctx, err, out)
+	}
+	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
+	stranded, err := s.strandedReplicas(surveying, client)
+	if err != nil {
+		return s.withoutEnsemble(ctx, err, out)
+	}
+	if len(stranded) > 0 {
+		return s.refusal(stranded)
+	}
+	return s.removeMembers(ctx, client, out)
+}
+
+// withoutEnsemble lets an upgrade pass that drops no server: it may be the repair of the ensemble.
+func (s shrinking) withoutEnsemble(ctx context.Context, cause error, out io.Writer) error {
+	unknown := len(s.leaving) == 0
+	for _, host := range s.leaving {
+		_, err := s.lookup(ctx, host)
+		if failure, isDNS := errors.AsType[*net.DNSError](err); !isDNS || !failure.IsNotFound {
+			unknown = true
+		}
+	}
+	if unknown {
+		return fmt.Errorf("no server may be dropped while the ensemble cannot be read: %w", cause)
+	}
+	fmt.Fprintf(out, "No running server is dropped. The ensemble cannot be read: %v\n", cause)
+	return nil
+}
+
+// strandedReplicas returns the partitions that each of the leaving brokers has, whether it runs or not.
+func (s shrinking) strandedReplicas(ctx context.Context, client *zkclient.Client) (map[cluster.BrokerID][]string, error) {
+	if err := client.Do(ctx, zkclient.Sync("/")).Err; err != nil {
+		return nil, err
+	}
+	topics := client.Do(ctx, zkclient.Children(registry.PathTopics, false))
+	if topics.Err != nil && !errors.Is(topics.Err, jute.NoNode) {
+		return nil, topics.Err
+	}
+	var reads []zkclient.Op
+	for _, topic := range topics.Children {
+		reads = append(reads, zkclient.GetData(registry.TopicPath(topic), false))
+	}
+	stranded := map[cluster.BrokerID][]string{}
+	for i, result := range client.DoAll(ctx, reads) {
+		if errors.Is(result.Err, jute.NoNode) {
+			continue
+		}
+		if result.Err != nil {
+			return nil, result.Err
+		}
+		topic, err := registry.DecodeTopic(topics.Children[i], result.Data)
+		if err != nil {
+			return nil, err
+		}
+		for number, assignment := range topic.Partitions {
+			for _, broker := range assignment.Replicas {
+				if int(broker) > s.brokers {
+					stranded[broker] = append(stranded[broker], fmt.Sprintf("%s-%d", topics.Children[i], number))
+				}
+			}
+		}
+	}
+	return stranded, nil
+}
+
+func (s shrinking) refusal(stranded map[cluster.BrokerID][]string) error {
+	var reasons, staying []string
+	for _, broker := range slices.Sorted(maps.Keys(stranded)) {
+		partitions := stranded[broker]
+		reasons = append(reasons, fmt.Sprintf("broker %d has replicas (%d, such as %s)", broker, len(partitions), slices.Min(partitions)))
+	}
+	for broker := range s.brokers {
+		staying = append(staying, strconv.Itoa(broker+1))
+	}
+	return fmt.Errorf("%s: move them first, with `understudy partition move TOPIC --to %s`", strings.Join(reasons, ", "), strings.Join(staying, ","))
+}
+
+// removeMembers changes the ensemble by reconfig. Without it, the members that stay may be no majority.
+func (s shrinking) removeMembers(ctx context.Context, client *zkclient.Client, out io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, reconfigBound)
+	defer cancel()
+	for {
+		result := client.Do(ctx, zkclient.GetConfig(false))
+		surplus := strings.Join(membersAbove(s.coordinators, string(result.Data)), ",")
+		if result.Err == nil && surplus == "" {
+			fmt.Fprintf(out, "The cluster needs no broker after number %d, and no coordinator after number %d.\n", s.brokers, s.coordinators)
+			return nil
+		}
+		if result.Err == nil {
+			result = client.Do(ctx, zkclient.Reconfig(jute.ReconfigRequest{Leaving: surplus, CurrentConfigID: -1}))
+		}
+		switch err := result.Err; {
+		case err == nil:
+		case errors.Is(err, jute.ReconfigDisabled):
+			return errors.New("the coordinators run without reconfigEnabled=true: upgrade first without a change of their number")
+		case errors.Is(err, jute.NoAuth):
+			return errors.New("the brokers may not remove coordinators: upgrade first with their identity as the coordinators' " +
+				"superUser or X509AuthenticationProvider.superUser, or with skipACL=yes")
+		case ctx.Err() != nil || errors.Is(err, jute.BadArguments) || errors.Is(err, zkclient.ErrSessionExpired):
+			return fmt.Errorf("remove the coordinators after number %d: %w", s.coordinators, err)
+		default: // an election, or a member that is still catching up
+			time.Sleep(time.Second)
+		}
+	}
+}
+
+// membersAbove returns the numbers in the text of /zookeeper/config that are higher than last.
+func membersAbove(last int, list string) []string {
+	var numbers []string
+	for line := range strings.Lines(list) {
+		key, _, _ := strings.Cut(line, "=")
+		if number, err := strconv.Atoi(strings.TrimPrefix(key, "server.")); err == nil && number > last {
+			numbers = append(numbers, strconv.Itoa(number))
+		}
+	}
+	return numbers
+}

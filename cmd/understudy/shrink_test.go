@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"understudy"
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/registry"
+)
+
+func TestShrinkKeepsBrokersWithReplicas(t *testing.T) {
+	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cluster.Stop(context.Background()) }()
+	ensemble := zkclient.Config{Servers: cluster.ZooKeeper()}
+	client, err := zkclient.Connect(t.Context(), ensemble)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = client.Close() }()
+	assignment := `{"version":2,"partitions":{"0":[1,2],"1":[1,3],"2":[1,3]}}` // brokers 2 and 3 are down
+	if err := client.Do(t.Context(), zkclient.Create(registry.TopicPath("orders"), []byte(assignment), 0)).Err; err != nil {
+		t.Fatal(err)
+	}
+	err = shrinking{brokers: 2, coordinators: 1}.run(t.Context(), ensemble, io.Discard)
+	if want := "broker 3 has replicas (2, such as orders-1): move them first"; err == nil || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("without broker 3: %v", err)
+	}
+	if err := (shrinking{brokers: 3, coordinators: 1}).run(t.Context(), ensemble, io.Discard); err != nil {
+		t.Errorf("with all brokers: %v", err)
+	}
+}
+
+func TestShrinkWithoutEnsemble(t *testing.T) {
+	answers := map[string]error{"absent": &net.DNSError{IsNotFound: true}, "unknown": &net.DNSError{IsTimeout: true}}
+	lookup := func(_ context.Context, host string) ([]string, error) { return nil, answers[host] }
+	for hosts, passes := range map[string]bool{"absent absent": true, "absent running": false, "unknown absent": false, "": false} {
+		err := shrinking{leaving: strings.Fields(hosts), lookup: lookup}.withoutEnsemble(t.Context(), errors.New("no answer"), io.Discard)
+		if (err == nil) != passes {
+			t.Errorf("%q: %v", hosts, err)
+		}
+	}
+}
+
+func TestMembersAbove(t *testing.T) {
+	const list = "server.1=a:2888:3888:participant;2181\nserver.3=c:2888:3888:participant\nserver.10=d:2888:3888:observer\nversion=100000000"
+	if got := membersAbove(1, list); !slices.Equal(got, []string{"3", "10"}) {
+		t.Errorf("got %v", got)
+	}
+}
