@@ -40,9 +40,8 @@ spec:
     metadata:
       labels: {app: coordinator}
     spec:
-      enableServiceLinks: false # its variables would be taken for settings
       terminationGracePeriodSeconds: 60
-      securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
+      securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000, seccompProfile: {type: RuntimeDefault}}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -52,6 +51,7 @@ spec:
       containers:
         - name: coordinator
           image: understudy:dev
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           env:
             - name: ZOO_MY_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
@@ -64,7 +64,7 @@ spec:
             - {name: ZOO_INIT_LIMIT, value: "60"}
             - {name: ZOO_SYNC_LIMIT, value: "10"}
             - {name: ZOO_DATA_LOG_DIR, value: /data}
-            - {name: ZOO_CFG_EXTRA, value: "quorumListenOnAllIPs=true understudy.http.address=:9404"}
+            - {name: ZOO_CFG_EXTRA, value: "quorumListenOnAllIPs=true maxSessionTimeout=60000 understudy.http.address=:9404"}
           ports:
             - {name: client, containerPort: 2181}
             - {name: quorum, containerPort: 2888}
@@ -74,10 +74,13 @@ spec:
             periodSeconds: 5
           livenessProbe:
             httpGet: {path: /health/live, port: http}
-          startupProbe: # reading a large log takes its time
+            periodSeconds: 2
+            timeoutSeconds: 2
+            terminationGracePeriodSeconds: 1 # a frozen process does not react to SIGTERM
+          startupProbe: # without a limit in practice: a recovery that is ended begins again
             httpGet: {path: /health/live, port: http}
             periodSeconds: 5
-            failureThreshold: 120
+            failureThreshold: 1000000
           resources:
             requests: {cpu: 100m, memory: 256Mi}
           volumeMounts:
@@ -132,9 +135,8 @@ spec:
     metadata:
       labels: {app: broker}
     spec:
-      enableServiceLinks: false
       terminationGracePeriodSeconds: 60 # it transfers its leaderships first
-      securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
+      securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000, seccompProfile: {type: RuntimeDefault}}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -144,6 +146,7 @@ spec:
       containers:
         - name: broker
           image: understudy:dev
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -164,10 +167,13 @@ spec:
             periodSeconds: 5
           livenessProbe:
             httpGet: {path: /health/live, port: http}
-          startupProbe: # checking large logs after a crash takes its time
+            periodSeconds: 2
+            timeoutSeconds: 2
+            terminationGracePeriodSeconds: 1 # a frozen process does not react to SIGTERM
+          startupProbe: # without a limit in practice: a recovery that is ended begins again
             httpGet: {path: /health/live, port: http}
             periodSeconds: 5
-            failureThreshold: 360
+            failureThreshold: 1000000
           resources:
             requests: {cpu: 250m, memory: 512Mi}
           volumeMounts:

@@ -6,9 +6,14 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets
 
+# For all resources of the release, and for their pods.
+commonLabels: {}
+commonAnnotations: {}
+
 brokers:
-  replicas: 3
-  # Keys of server.properties, such as log.retention.hours: 24.
+  replicas: 3 # an upgrade fails if it would drop a broker that has replicas
+  # Keys of server.properties, such as log.retention.hours: 24. $(POD_NAME) and other variables of the
+  # container are replaced.
   config: {}
   storage:
     size: 50Gi
@@ -16,11 +21,15 @@ brokers:
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 2Gi}
-  # More fields of the pod's specification, such as nodeSelector, tolerations and affinity.
+  podLabels: {}
+  podAnnotations: {}
+  # More fields of the pod's specification, such as nodeSelector, tolerations, affinity and volumes.
   pod: {}
+  # More fields of the server's container, such as env, envFrom, volumeMounts and livenessProbe.
+  container: {}
 
 coordinators:
-  replicas: 3 # 1, 3 or 5
+  replicas: 3 # 1, 3 or 5; an upgrade can change it
   # Keys of zoo.cfg, such as snapCount: 50000.
   config: {}
   storage:
@@ -29,16 +38,51 @@ coordinators:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
+  podLabels: {}
+  podAnnotations: {}
   pod: {}
+  container: {}
   # Whether only the pods of this release may connect (a NetworkPolicy). Set it to false to use the
   # coordinators as your ZooKeeper.
   private: true
+  # Names of Secrets, whose files are in /mnt/shared/config. One of them can be a zoo.cfg with the keys
+  # for TLS and logins, which can name the others.
+  secrets: []
+  # Whether brokers and coordinators reach the coordinators only with TLS. Decide it at the installation.
+  # The certificate must be valid for RELEASE-coordinator-N.RELEASE-coordinator.
+  tls: false
 
-# How clients reach the brokers, within the Kubernetes cluster.
+# How clients within the Kubernetes cluster reach the brokers.
 service:
-  type: ClusterIP
   port: 9092
   annotations: {}
+
+# How clients outside reach them: by the Service RELEASE-external at first, and then by a Service for
+# each broker. The brokers get the listener EXTERNAL.
+external:
+  type: "" # LoadBalancer or NodePort; empty: no access from outside
+  # The host that a broker advertises, such as kafka-{id}.example.com. If empty, the address of its load
+  # balancer or of its node.
+  host: ""
+  port: 9094 # of the load balancers
+  nodePort: 0 # of RELEASE-external; broker N has this number plus N. 0: Kubernetes chooses
+  protocol: "" # security.protocol, if empty
+  annotations: {} # of these Services; {id} is the broker's number, or "bootstrap"
+  sourceRanges: [] # the networks that load balancers let in
+
+# Spreads brokers and coordinators evenly over the zones, and sets broker.rack to the zone. All nodes for
+# them need the label.
+zones:
+  enabled: false
+  label: topology.kubernetes.io/zone
+
+# The Services RELEASE-broker-metrics and RELEASE-coordinator-metrics always exist.
+metrics:
+  annotations: {}
+  serviceMonitor: # for the Prometheus Operator
+    enabled: false
+    labels: {}
+    interval: 30s
 
 # Encryption and logins. The files of these Secrets are in /mnt/shared/config. One of them is a
 # server.properties with the keys for TLS and SASL, which can name the others:

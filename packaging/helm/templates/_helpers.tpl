@@ -1,82 +1,187 @@
-{{/* The labels by which a StatefulSet and its Service find their pods: (dict "root" $ "role" "broker") */}}
+{{/*
+Most templates take a role: (dict "root" $ "role" "broker" "values" .Values.brokers). Newer values are
+read in parentheses, because `helm upgrade --reuse-values` leaves them out.
+*/}}
+
+{{/* The labels by which a StatefulSet and its Services find their pods. */}}
 {{- define "understudy.selector" -}}
 app.kubernetes.io/name: understudy
-app.kubernetes.io/instance: {{ .root.Release.Name }}
+app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
 app.kubernetes.io/component: {{ .role }}
 {{- end }}
 
-{{- define "understudy.labels" -}}
-{{ include "understudy.selector" . }}
-app.kubernetes.io/version: {{ .root.Chart.AppVersion | replace "+" "_" | quote }}
-app.kubernetes.io/managed-by: {{ .root.Release.Service }}
-helm.sh/chart: {{ .root.Chart.Name }}-{{ .root.Chart.Version | replace "+" "_" }}
+{{/* Labels and annotations, with those of the role's optional entries "labels" and "annotations". */}}
+{{- define "understudy.marks" -}}
+{{- $own := include "understudy.selector" . | fromYaml }}
+{{- $_ := set $own "app.kubernetes.io/version" (.root.Chart.AppVersion | replace "+" "_") }}
+{{- $_ = set $own "app.kubernetes.io/managed-by" .root.Release.Service }}
+{{- $_ = set $own "helm.sh/chart" (printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace "+" "_") -}}
+labels:
+  {{- range $name, $value := merge $own (.labels | default dict) (.root.Values.commonLabels | default dict) }}
+  {{ $name | quote }}: {{ include "understudy.text" $value | quote }}
+  {{- end }}
+{{- with merge (dict) (.annotations | default dict) (.root.Values.commonAnnotations | default dict) }}
+annotations:
+  {{- range $name, $value := . }}
+  {{ $name | quote }}: {{ include "understudy.text" $value | quote }}
+  {{- end }}
+{{- end }}
 {{- end }}
 
-{{/* A value of a configuration key as text. Helm reads 1073741824 as 1.073741824e+09. */}}
+{{/* A value as text. Helm reads numbers as floating point: 1073741824 is 1.073741824e+09. */}}
 {{- define "understudy.text" -}}
-{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- if kindIs "string" . }}{{ . }}
+{{- else if and (kindIs "float64" .) (or (ge . 9007199254740992.0) (le . -9007199254740992.0)) }}
+{{- fail (printf "Helm has rounded the number %s: write it in quotes" (toJson .)) }}
+{{- else }}{{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The value of a key in a variable: the container reads backslashes as a properties file does, and Kubernetes reads $$ as $. */}}
+{{- define "understudy.property" -}}
+{{ include "understudy.text" . | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" | replace "\t" "\\t" | replace "$$" "$$$$" }}
+{{- end }}
+
+{{/* The name by which the other pods find a coordinator: (list $ 1) */}}
+{{- define "understudy.coordinator" -}}
+{{ (first .).Release.Name }}-coordinator-{{ last . }}.{{ (first .).Release.Name }}-coordinator
 {{- end }}
 
 {{/* The addresses of the coordinators for brokers. */}}
 {{- define "understudy.coordinators" -}}
-{{- $name := printf "%s-coordinator" .Release.Name -}}
-{{- range $i, $number := untilStep 1 (int (add1 .Values.coordinators.replicas)) 1 -}}
-{{ if $i }},{{ end }}{{ $name }}-{{ $number }}.{{ $name }}:2181
+{{- range $i := until (int .Values.coordinators.replicas) -}}
+{{ if $i }},{{ end }}{{ include "understudy.coordinator" (list $ (add1 $i)) }}:2181
 {{- end -}}
 {{- end }}
 
-{{/*
-The specification of a role's pods, without containers and volumes. What the values give in "pod" has
-priority: (dict "root" $ "role" "broker" "values" .Values.brokers)
-*/}}
-{{- define "understudy.pod" -}}
-{{- $defaults := include "understudy.podDefaults" . | fromYaml -}}
-{{- toYaml (mergeOverwrite $defaults (deepCopy .values.pod)) }}
+{{/* Fields with those of the values: (list OWN GIVEN). Some lists grow; otherwise the values have priority. */}}
+{{- define "understudy.merge" -}}
+{{- $own := first . | fromYaml }}
+{{- if $own.Error }}{{ fail $own.Error }}{{ end }}
+{{- $given := last . | default dict | deepCopy }}
+{{- range $name := list "containers" "env" "initContainers" "ports" "volumeMounts" "volumes" }}
+{{- if hasKey $given $name }}
+{{- $_ := set $given $name (concat (get $own $name | default list) (get $given $name)) }}
+{{- end }}
+{{- end }}
+{{- toYaml (mergeOverwrite $own $given) }}
 {{- end }}
 
-{{- define "understudy.podDefaults" -}}
-enableServiceLinks: false # its variables would be taken for settings
-terminationGracePeriodSeconds: 60 # a broker transfers its leaderships first
-securityContext: {runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000}
+{{/* What all pods have. They meet the Pod Security Standard "restricted". */}}
+{{- define "understudy.pod" -}}
+automountServiceAccountToken: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
 {{- with .root.Values.image.pullSecrets }}
 imagePullSecrets:
 {{- range . }}
-  - name: {{ . }}
+  - name: {{ . | quote }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- define "understudy.serverPod" -}}
+{{ include "understudy.pod" . }}
+terminationGracePeriodSeconds: 60 # a broker transfers its leaderships first
 topologySpreadConstraints:
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels: {{- include "understudy.selector" . | nindent 8 }}
+  {{- if (.root.Values.zones).enabled }}
+  - maxSkew: 1
+    topologyKey: {{ include "understudy.zoneLabel" .root }}
+    whenUnsatisfiable: DoNotSchedule
+    labelSelector:
+      matchLabels: {{- include "understudy.selector" . | nindent 8 }}
+  {{- end }}
+{{- end }}
+
+{{- define "understudy.zoneLabel" -}}
+{{ .Values.zones.label | default "topology.kubernetes.io/zone" }}
 {{- end }}
 
 {{- define "understudy.container" -}}
 image: {{ printf "%s:%s" .root.Values.image.repository (.root.Values.image.tag | default (.root.Chart.AppVersion | replace "+" "_")) | quote }}
 imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false
   capabilities: {drop: [ALL]}
 resources: {{- toYaml .values.resources | nindent 2 }}
-readinessProbe: # false while a restart of another broker would stop producers
-  httpGet: {path: /health/ready, port: http}
-  periodSeconds: 5
-livenessProbe:
-  httpGet: {path: /health/live, port: http}
-startupProbe: # reading large logs after a crash takes its time
-  httpGet: {path: /health/live, port: http}
-  periodSeconds: 5
-  failureThreshold: 360
 {{- end }}
 
-{{- define "understudy.storage" -}}
-volumeClaimTemplates:
-  - metadata: {name: data}
-    spec:
-      accessModes: [ReadWriteOnce]
-      {{- with .className }}
-      storageClassName: {{ . }}
+{{- define "understudy.server" -}}
+name: {{ .role }}
+{{ include "understudy.container" . }}
+readinessProbe: # false while a restart of another server would stop clients
+  httpGet: {path: /health/ready, port: http}
+  periodSeconds: 5
+  timeoutSeconds: 5
+livenessProbe:
+  httpGet: {path: /health/live, port: http}
+  periodSeconds: 2
+  timeoutSeconds: 2
+  failureThreshold: 3
+  terminationGracePeriodSeconds: 1 # a frozen process does not react to SIGTERM
+startupProbe: # without a limit in practice: a recovery that is ended begins again
+  httpGet: {path: /health/live, port: http}
+  periodSeconds: 2
+  timeoutSeconds: 2
+  failureThreshold: 1000000
+{{- end }}
+
+{{/* The volume with the files of Secrets, from their names. */}}
+{{- define "understudy.secrets" -}}
+- name: security
+  projected:
+    sources:
+      {{- range . }}
+      - secret: {name: {{ . | quote }}}
       {{- end }}
-      resources: {requests: {storage: {{ .size }}}}
+{{- end }}
+
+{{/* The resources of a role's servers. Its entry "spec" has the specification of their pods. */}}
+{{- define "understudy.servers" -}}
+{{- $name := printf "%s-%s" .root.Release.Name .role -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  {{- include "understudy.marks" . | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "understudy.selector" . | nindent 6 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  {{- include "understudy.marks" . | nindent 2 }}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ .values.replicas }}
+  ordinals: {start: 1}
+  podManagementPolicy: Parallel # one alone may not become ready
+  selector:
+    matchLabels: {{- include "understudy.selector" . | nindent 6 }}
+  template:
+    metadata:
+      {{- include "understudy.marks" (dict "root" .root "role" .role "labels" .values.podLabels "annotations" .values.podAnnotations) | nindent 6 }}
+    spec: {{- include "understudy.merge" (list .spec .values.pod) | nindent 6 }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .values.storage.className }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources: {requests: {storage: {{ .values.storage.size }}}}
 {{- end }}

@@ -1,0 +1,54 @@
+{{- /*
+A StatefulSet deletes its last pods without asking. Before that, this Job makes sure that the brokers among
+them have no replicas, and takes the coordinators out of the ensemble. It logs in as a broker does.
+*/}}
+{{- define "understudy.shrinkContainer" -}}
+{{- $values := .root.Values -}}
+name: shrink
+{{ include "understudy.container" . }}
+command:
+  - understudy
+  - container
+  - shrink
+  - --brokers={{ $values.brokers.replicas }}
+  - --coordinators={{ $values.coordinators.replicas }}
+  - --leaving={{ .root.Release.Name }}-broker-{{ add1 $values.brokers.replicas }}.{{ .root.Release.Name }}-broker
+  - --leaving={{ include "understudy.coordinator" (list .root (add1 $values.coordinators.replicas)) }}
+env:
+  - {name: POD_NAME, value: shrink}
+  - {name: KAFKA_BROKER_ID, value: "0"}
+  {{- include "understudy.brokerSettings" .root | nindent 2 }}
+{{- if $values.security.secrets }}
+volumeMounts:
+  - {name: security, mountPath: /mnt/shared/config, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{- define "understudy.shrinkPod" -}}
+{{- /* The volume for data is the broker's own. */}}
+{{- $given := pick (.root.Values.brokers.container | default dict) "env" "envFrom" "securityContext" }}
+{{- range (.root.Values.brokers.container).volumeMounts }}
+{{- if ne .name "data" }}{{ $_ := set $given "volumeMounts" (append ($given.volumeMounts | default list) .) }}{{ end }}
+{{- end -}}
+{{ include "understudy.pod" . }}
+restartPolicy: Never
+containers:
+  - {{- include "understudy.merge" (list (include "understudy.shrinkContainer" .) $given) | nindent 4 }}
+{{- with .root.Values.security.secrets }}
+volumes: {{- include "understudy.secrets" . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- $role := dict "root" $ "role" "shrink" "values" .Values.coordinators }}
+{{- $hook := dict "helm.sh/hook" "pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-shrink
+  {{- include "understudy.marks" (dict "root" $ "role" "shrink" "annotations" $hook) | nindent 2 }}
+spec:
+  backoffLimit: 0
+  template:
+    metadata: {{- include "understudy.marks" $role | nindent 6 }}
+    {{- $given := pick .Values.brokers.pod "dnsConfig" "imagePullSecrets" "nodeSelector" "securityContext" "tolerations" "volumes" }}
+    spec: {{- include "understudy.merge" (list (include "understudy.shrinkPod" $role) $given) | nindent 6 }}
