@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/zkclient"
 )
 
@@ -21,6 +22,9 @@ type MemberState struct {
 	Foreign bool   // it does not speak ZooKeeper's protocol, or only with TLS
 	Serving bool   // it belongs to a quorum, and has everything that was written before
 	Mode    string // leader, follower, observer or standalone; "": it does not say
+	// List is the content of /zookeeper/config, and Number the member's own N; nil if that is not known.
+	List    memberlist.List
+	Number  uint64
 	version string
 }
 
@@ -57,6 +61,7 @@ func askEach(client zkclient.Config, ask func(*MemberState)) []MemberState {
 func (c *MemberState) Ask(ctx context.Context, client zkclient.Config) {
 	ctx, cancel := context.WithTimeout(ctx, brokerBound)
 	defer cancel()
+	*c = MemberState{Address: c.Address}
 	if c.glance(ctx, client); c.Reached && !c.Foreign {
 		err := c.sync(ctx, client)
 		c.Serving = err == nil || errors.As(err, new(jute.Code)) // such as that it wants a login
@@ -92,7 +97,14 @@ func (c *MemberState) sync(ctx context.Context, client zkclient.Config) error {
 		return err
 	}
 	defer func() { _ = session.Close() }() // otherwise the session ends by its timeout
-	return session.Do(ctx, zkclient.Sync("/")).Err
+	if err := session.Do(ctx, zkclient.Sync("/")).Err; err != nil {
+		return err
+	}
+	config := session.Do(ctx, zkclient.GetConfig(false))
+	if list, _, err := memberlist.Parse(string(config.Data)); config.Err == nil && err == nil && c.Mode != "standalone" {
+		c.List, c.Number = identify(list, session.Session().ID)
+	}
+	return nil
 }
 
 // CheckEnsemble returns what is wrong with an ensemble.
@@ -145,7 +157,9 @@ func CheckEnsemble(members []MemberState) Findings {
 		}
 		found.add(Note, "Coordinators have different versions: "+strings.Join(texts, ", ")+".", "Upgrade the others, one at a time.")
 	}
-	if len(members) == 1 && members[0].Mode != "standalone" && members[0].Mode != "" {
+	if roll := CallRoll(members); roll.List != nil {
+		found = append(found, roll.check()...)
+	} else if len(members) == 1 && members[0].Mode != "standalone" && members[0].Mode != "" {
 		found.add(Note, members[0].Address+" belongs to an ensemble, and the other members were not checked.", "Name all of them: HOST:PORT,HOST:PORT,HOST:PORT.")
 	} else if voters > 0 {
 		found = append(found, adviseQuorum(voters)...)

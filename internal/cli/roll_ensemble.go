@@ -46,13 +46,18 @@ func (t *target) rollEnsemble(cmd *cobra.Command, pace pace, restart func(ctx co
 
 func (r *ensembleRoller) run(ctx context.Context) error {
 	members := admin.AskEnsemble(ctx, r.ensemble)
-	if len(members) < 3 && !r.downtime {
-		return fmt.Errorf("without one of %s, there is no quorum, and clients wait: name all members of the ensemble, or use --accept-downtime", r.ensemble.Servers)
+	if err := r.awaitAll(ctx); err != nil {
+		return err
+	}
+	if err := r.check(admin.AskEnsemble(ctx, r.ensemble)); err != nil {
+		return err
 	}
 	done := map[string]bool{}
 	for i := range members {
-		if err := r.awaitAll(ctx); err != nil {
-			return err
+		if i > 0 {
+			if err := r.awaitAll(ctx); err != nil {
+				return err
+			}
 		}
 		left := slices.DeleteFunc(admin.AskEnsemble(ctx, r.ensemble), func(c admin.MemberState) bool { return done[c.Address] })
 		next := max(slices.IndexFunc(left, func(c admin.MemberState) bool { return c.Mode != "leader" }), 0) // each restart of the leader costs an election
@@ -64,11 +69,32 @@ func (r *ensembleRoller) run(ctx context.Context) error {
 	return nil
 }
 
-// awaitAll waits until all members are in sync.
+// check compares the given members with the ensemble's list. It returns an error if a restart would end the quorum.
+func (r *ensembleRoller) check(members []admin.MemberState) error {
+	roll := admin.CallRoll(members)
+	if absent := roll.Absent(); len(absent) > 0 {
+		fmt.Fprintf(r.out, "Members that were not named, and are not restarted: %s\n", admin.Some(absent))
+	}
+	if guests := roll.Guests(); len(guests) > 0 {
+		fmt.Fprintf(r.out, "Not on the ensemble's list, and without a vote: %s\n", admin.Some(guests))
+	}
+	needed := roll.Needed()
+	if roll.List == nil && len(members) < 3 {
+		needed = []string{r.ensemble.Servers}
+	}
+	if len(needed) > 0 && !r.downtime {
+		return fmt.Errorf("without one of %s, there is no quorum, and clients wait: name all members of the ensemble, or use --accept-downtime",
+			admin.Some(needed))
+	}
+	return nil
+}
+
+// awaitAll waits until all members are in sync, and the participants vote.
 func (r *ensembleRoller) awaitAll(ctx context.Context) error {
 	return r.poll(ctx, r.settle, func() string {
-		var behind []string
-		for _, member := range admin.AskEnsemble(ctx, r.ensemble) {
+		members := admin.AskEnsemble(ctx, r.ensemble)
+		behind := admin.CallRoll(members).Copying()
+		for _, member := range members {
 			if !member.Serving {
 				behind = append(behind, member.Address)
 			}
