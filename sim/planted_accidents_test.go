@@ -19,7 +19,6 @@ var accidentBugs = []mutant.Bug{
 		Edits:   when(inLog+"producers.go", "t.overtakes(batch)", "false"),
 		Caught:  []string{"order"},
 		Test:    "internal/streaming/commitlog.TestUnverifiedBatchIsNotOvertaken",
-		Test:    "internal/streaming/commitlog.TestUnverifiedBatchIsNotOvertaken",
 		Because: "the earlier one is refused for ever",
 	},
 	{
