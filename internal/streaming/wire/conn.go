@@ -46,6 +46,7 @@ type conn struct {
 	number    uint64
 	essential bool           // between brokers: it does not wait for memory, which clients may use up
 	origin    *access.Origin // of the next request; owned by the reader
+	alone     bool           // see Request.Alone; owned by the reader
 	incoming  incoming       // the socket as the reader uses it
 	outgoing  transfer       // the writer's current transfer
 	wake      queue.Signal   // the head of the queue has its answer, or the state changed
@@ -230,6 +231,7 @@ func (c *conn) waitForRoom() bool {
 		}
 		ended, idle := c.mu.err != nil || c.mu.draining, c.mu.held == 0
 		c.mu.Unlock()
+		c.alone = false
 		if ended || idle || c.essential || !c.server.memory.short() {
 			return !ended
 		}
@@ -238,8 +240,9 @@ func (c *conn) waitForRoom() bool {
 }
 
 func (c *conn) fullLocked() bool {
-	options := &c.server.options
-	return len(c.mu.queue)-c.mu.head >= options.MaxInFlight || c.mu.held >= options.MaxInFlightBytes || c.muted.Load() > 0
+	options, inFlight := &c.server.options, len(c.mu.queue)-c.mu.head
+	return inFlight >= options.MaxInFlight || c.mu.held >= options.MaxInFlightBytes || c.muted.Load() > 0 ||
+		c.alone && (inFlight > 0 || c.mu.held > 0)
 }
 
 // idleDeadline renews a connection's read deadline. It does so when a quarter of the time has

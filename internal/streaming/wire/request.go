@@ -26,6 +26,10 @@ type Request struct {
 	Exempt bool
 	// PausedUntil is set by a handler that has its own reason to let the client pause.
 	PausedUntil time.Time
+	// Amend changes the response before Reply sends it. Refuses returns an error for a partition that a Fetch must
+	// not read. Both are nil, except for faults that a test provokes.
+	Amend   func(kmsg.Response)
+	Refuses func(topic string, partition int32) error
 
 	conn    *conn
 	carried *carried // instead of conn, see Carrier
@@ -45,6 +49,14 @@ type Request struct {
 // handled until it has returned: they may have a producer's next batches. It is the last thing that a
 // handler does, or such a function.
 func (r *Request) Hold(rest func()) { r.rest = rest }
+
+// Alone keeps the connection from being read until the answer has been written, as Apache's broker does
+// after every request. Only the goroutine that calls the handlers may call it.
+func (r *Request) Alone() {
+	if r.conn != nil {
+		r.conn.alone = true
+	}
+}
 
 // resume runs what the handler has passed to Hold.
 func (r *Request) resume() {
@@ -91,6 +103,9 @@ func (a answer) memory() int {
 
 // Reply answers with a message. Its version is set to the request's.
 func (r *Request) Reply(response kmsg.Response) {
+	if r.Amend != nil {
+		r.Amend(response)
+	}
 	response.SetVersion(r.Version)
 	r.replyAs(r.throttled(response))
 }
