@@ -56,7 +56,7 @@ func (h *partitionHandlers) handleProduce(request *wire.Request) {
 			return
 		}
 	}
-	image := h.metadata.Image()
+	image, idempotent := h.metadata.Image(), false
 	for i := range p.body.Topics {
 		topic := &p.body.Topics[i]
 		for j := range topic.Partitions {
@@ -67,17 +67,30 @@ func (h *partitionHandlers) handleProduce(request *wire.Request) {
 				p.noteRefusal(tp, err)
 				continue
 			}
+			idempotent = idempotent || records.batch() != nil && records.batch().ProducerID() >= 0
 			p.parts = append(p.parts, replication.AppendPart{TP: tp, Records: records.whole})
 			if p.body.TransactionID != nil {
 				p.batches = append(p.batches, records.batch())
 			}
 		}
 	}
+	if idempotent && !h.onlyOurBrokers() {
+		request.Alone()
+	}
 	if verify := p.beginVerification(); verify != nil {
 		request.Hold(func() { verify(); p.append() })
 		return
 	}
 	p.append()
+}
+
+// onlyOurBrokers reports whether a producer may have several batches in a log without an answer. After
+// a restart, Apache's broker remembers only the last batch of each producer. As the next leader it would
+// refuse the retry of an earlier one as out of sequence, and the producer would send them all again
+// with a new epoch.
+func (h *partitionHandlers) onlyOurBrokers() bool {
+	_, ours := h.mixture.features()
+	return ours
 }
 
 // append writes the batches that were not refused.
