@@ -105,7 +105,7 @@ func refuseAll(creations []*topicCreation, err error) {
 }
 
 // prepareTopic checks a topic, and chooses the brokers of its replicas.
-func (h *topicAdmin) prepareTopic(creation *topicCreation, existing []string) error {
+func (h *topicAdmin) prepareTopic(creation *topicCreation, existing takenNames) error {
 	asked := creation.asked
 	if err := h.checkTopicName(asked.Topic, existing); err != nil {
 		return err

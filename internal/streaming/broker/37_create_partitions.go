@@ -93,6 +93,10 @@ func (h *topicAdmin) growTopic(ctx context.Context, request *wire.Request, body 
 	if !there || len(assignment.Partitions) == 0 {
 		return refusal.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", asked.Topic)
 	}
+	if isInternalTopic(asked.Topic) && int(asked.Count) > len(assignment.Partitions) {
+		return refusal.New(kerr.InvalidTopicException, "Cannot add partitions to %s: groups and transactional ids are divided by the "+
+			"number of its partitions, and would lose their committed offsets and open transactions.", asked.Topic)
+	}
 	added, err := h.addedPartitions(ctx, asked, &assignment)
 	if err != nil {
 		return err

@@ -85,7 +85,7 @@ func TestInternalTopicSize(t *testing.T) {
 		expect("all partitions", 50, 50)
 		store(1, 60)
 		announce(size.metadata, "internal", 1, 51, false)
-		expect("more partitions", -1, 60)
+		expect("more partitions", 50, 50)
 		store(2, 4)
 		announce(size.metadata, "internal", 2, 1, false)
 		expect("another topic of that name", -1, 4)

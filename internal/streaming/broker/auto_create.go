@@ -144,7 +144,7 @@ func (a *autoCreator) write(ctx context.Context, topic string) error {
 	}
 	if existing, err := a.admin.existingTopics(ctx); err != nil {
 		return err
-	} else if len(topics.Colliding(topic, existing)) > 0 {
+	} else if len(topics.Colliding(topic, existing.all)) > 0 {
 		return kerr.InvalidTopicException
 	}
 	placed, err := a.admin.place(partitions, factor)

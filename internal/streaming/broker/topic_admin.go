@@ -39,24 +39,31 @@ type topicAdmin struct {
 	placing    chan struct{} // held by requests that place partitions: placingMax
 }
 
-// existingTopics returns the topics that have a znode, and those that are marked for deletion.
-// Neither name is free.
-func (h *topicAdmin) existingTopics(ctx context.Context) ([]string, error) {
+// takenNames are the names of topics that are not free.
+type takenNames struct {
+	all    []string // sorted; the topics that have a znode, and the marked ones
+	marked []string // for deletion
+}
+
+func (h *topicAdmin) existingTopics(ctx context.Context) (takenNames, error) {
 	topics, err := h.registry.Topics(ctx, false)
 	if err != nil {
-		return nil, err
+		return takenNames{}, err
 	}
 	marked, err := h.registry.TopicsMarkedDeleted(ctx)
 	if err != nil {
-		return nil, err
+		return takenNames{}, err
 	}
 	topics = append(topics, marked...)
 	sort.Strings(topics)
-	return slices.Compact(topics), nil
+	return takenNames{slices.Compact(topics), marked}, nil
 }
 
-func (h *topicAdmin) checkTopicName(name string, existing []string) error {
-	if _, exists := slices.BinarySearch(existing, name); exists {
+func (h *topicAdmin) checkTopicName(name string, existing takenNames) error {
+	if _, exists := slices.BinarySearch(existing.all, name); exists {
+		if slices.Contains(existing.marked, name) {
+			return refusal.New(kerr.TopicAlreadyExists, "Topic '%s' is marked for deletion.", name)
+		}
 		return refusal.New(kerr.TopicAlreadyExists, "Topic '%s' already exists.", name)
 	}
 	if err := topics.ValidateName(name); err != nil {
@@ -65,7 +72,7 @@ func (h *topicAdmin) checkTopicName(name string, existing []string) error {
 	if name == "__cluster_metadata" {
 		return refusal.New(kerr.InvalidRequest, "Creation of internal topic __cluster_metadata is prohibited.")
 	}
-	if colliding := topics.Colliding(name, existing); len(colliding) > 0 {
+	if colliding := topics.Colliding(name, existing.all); len(colliding) > 0 {
 		return refusal.New(kerr.InvalidTopicException, "Topic '%s' collides with existing topics: %s", name, strings.Join(colliding, ", "))
 	}
 	return nil

@@ -16,12 +16,16 @@ import (
 // divided among the partitions by it, so with a wrong number a coordinator would store them where
 // nobody finds them again. Only the topic's znode has the number. The metadata may have some of the
 // partitions, while a controller announces them. But it shows when the znode must be read again.
+//
+// CreatePartitions refuses these topics. If other programs add partitions, the number stays as it was until
+// the broker restarts, as in Apache's brokers: all coordinators of a cluster must use the same.
 type topicSize struct {
 	*node
 	topic string
 	read  readTopics
 
 	known   atomic.Pointer[sizedTopic] // as last read; nil if there was no such topic
+	grown   atomic.Bool                // it has more partitions than known, and the log says so
 	reading chan struct{}              // capacity 1; has an element while a goroutine reads
 }
 
@@ -80,8 +84,13 @@ func (s *topicSize) current() (count int32, outdated bool) {
 		return 0, false
 	case announced == nil:
 		return -1, false
-	case known == nil, !announced.ID.IsZero() && announced.ID != known.id, len(announced.Partitions) > int(known.partitions):
+	case known == nil, !announced.ID.IsZero() && announced.ID != known.id:
 		return -1, true
+	case len(announced.Partitions) > int(known.partitions) && announced.ID.IsZero(): // it may be another topic
+		return -1, true
+	case len(announced.Partitions) > int(known.partitions) && !s.grown.Swap(true):
+		s.logger.Error("partitions were added to an internal topic; after a restart, coordinators will not find what they have stored: "+
+			"save the offsets of all groups now", "topic", s.topic, "used", known.partitions)
 	}
 	return known.partitions, false
 }

@@ -270,7 +270,8 @@ func (r *reassignments) announceWithout(parts []*partition, cancelled map[*parti
 	})
 }
 
-// read serves old tools, which write their reassignments to a znode.
+// read serves old tools, which write their reassignments to a znode. They take its deletion for success,
+// so a move to a broker that is down stays there until the broker has returned and caught up.
 func (r *reassignments) read(then func()) {
 	r.execute([]registry.Op{{Kind: registry.OpGet, Path: registry.PathReassignPartitions}}, func(results []registry.OpResult) {
 		if results[0].Err != nil {
@@ -285,7 +286,11 @@ func (r *reassignments) read(then func()) {
 		var moves []move
 		r.eachPartition(func(p *partition) {
 			target, asked := wanted[p.tp]
-			if !asked || p.topic.deletion != nil || r.checkTarget(p, target) != nil {
+			if !asked || p.topic.deletion != nil {
+				return
+			}
+			if err := checkTarget(p, target); err != nil {
+				r.log(slog.LevelWarn, "dropping an invalid reassignment", "topic", p.tp.Topic, "partition", p.tp.Partition, "error", err)
 				return
 			}
 			if slices.Equal(target, p.assignment.Target()) && !p.assignment.Reassigning() {
@@ -298,16 +303,13 @@ func (r *reassignments) read(then func()) {
 	})
 }
 
-func (r *reassignments) checkTarget(p *partition, target []cluster.BrokerID) error {
+func checkTarget(p *partition, target []cluster.BrokerID) error {
 	seen := map[cluster.BrokerID]bool{}
 	for _, id := range target {
 		if id < 0 || seen[id] {
 			return refusal.New(kerr.InvalidReplicaAssignment, "Replica list %v has a negative or repeated broker.", target)
 		}
 		seen[id] = true
-		if !p.has(id) && !r.live(id) {
-			return refusal.New(kerr.InvalidReplicaAssignment, "Replica assignment has brokers that are not alive (%d).", id)
-		}
 	}
 	if len(target) == 0 {
 		return refusal.New(kerr.InvalidReplicaAssignment, "Empty replica list.")
@@ -357,13 +359,21 @@ func (r *reassignments) parseMove(tp cluster.TopicPartition, replicas []int32) (
 		if !p.assignment.Reassigning() {
 			return move{}, refusal.New(kerr.NoReassignmentInProgress, "%v is not being reassigned.", tp)
 		}
-		return move{p: p, target: p.assignment.Origin()}, r.checkTarget(p, p.assignment.Origin())
+		return move{p: p, target: p.assignment.Origin()}, checkTarget(p, p.assignment.Origin())
 	}
 	target := make([]cluster.BrokerID, len(replicas))
 	for i, id := range replicas {
 		target[i] = cluster.BrokerID(id)
 	}
-	return move{p: p, target: target}, r.checkTarget(p, target)
+	if err := checkTarget(p, target); err != nil {
+		return move{}, err
+	}
+	for _, id := range target {
+		if !p.has(id) && !r.live(id) {
+			return move{}, refusal.New(kerr.InvalidReplicaAssignment, "Replica assignment has brokers that are not alive (%d).", id)
+		}
+	}
+	return move{p: p, target: target}, nil
 }
 
 func (r *reassignments) onList(request *kmsg.ListPartitionReassignmentsRequest) {
