@@ -54,7 +54,8 @@ type Broker struct {
 	NewClusterID                     string            // "": random
 	InitialUsers                     map[string]string // SCRAM passwords by name, from the variables of a container
 
-	LogDirs []string
+	LogDirs       []string
+	TieredStorage bool // remote.log.storage.system.enable: Apache's broker may have used it
 
 	NumPartitions            int32
 	DefaultReplicationFactor int16
@@ -207,6 +208,9 @@ func (s *settings) identity(b *Broker) {
 		s.problems.add("process.roles", roles, "this is a KRaft configuration, and understudy runs in ZooKeeper mode",
 			"remove process.roles and set zookeeper.connect")
 	}
+	s.require(!s.bool("zookeeper.metadata.migration.enable"), "zookeeper.metadata.migration.enable",
+		"only Apache's brokers take part in a migration to KRaft, whose controller would wait for this one",
+		"run Apache's broker on these directories, or remove the key")
 	brokerID, brokerGiven := s.values["broker.id"]
 	nodeID, nodeGiven := s.values["node.id"]
 	b.ID = cluster.BrokerID(s.int32("broker.id"))
@@ -322,8 +326,8 @@ func (s *settings) replication(b *Broker) {
 	b.SilenceTimeout = s.ms("understudy.silence.timeout.ms")
 	b.ElectionReplicaWait = s.ms("understudy.election.replica.wait.ms")
 	b.Replication.ReplicaLagTimeMax = s.ms("replica.lag.time.max.ms")
-	b.Replication.FetchMaxBytes = int32(s.nonZero("replica.fetch.max.bytes"))
-	b.Replication.FetchResponseMaxBytes = int32(s.nonZero("replica.fetch.response.max.bytes"))
+	b.Replication.FetchMaxBytes = s.int32("replica.fetch.max.bytes")
+	b.Replication.FetchResponseMaxBytes = s.int32("replica.fetch.response.max.bytes")
 	b.Replication.FetchMinBytes = s.int32("replica.fetch.min.bytes")
 	b.Replication.FetchMaxWait = s.ms("replica.fetch.wait.max.ms")
 	b.Replication.SocketTimeout = s.ms("replica.socket.timeout.ms")
@@ -363,6 +367,12 @@ func (s *settings) network(b *Broker) {
 	b.SocketRequestMaxBytes = s.int32("socket.request.max.bytes")
 	b.LoginRequestMaxBytes = s.int32("sasl.server.max.receive.size")
 	b.ConnectionsMaxIdle = s.ms("connections.max.idle.ms")
+	if b.ConnectionsMaxIdle == 0 {
+		s.warnings = append(s.warnings, Warning{"connections.max.idle.ms", "0", "would close every connection: it is taken as -1, no limit"})
+	}
+	if b.ConnectionsMaxIdle <= 0 {
+		b.ConnectionsMaxIdle = forever
+	}
 	b.MaxConnections = s.int("max.connections")
 	b.MaxConnectionsPerIP = s.int("max.connections.per.ip")
 	b.MaxConnectionRate = s.int(connectionRate)
@@ -394,10 +404,11 @@ func (s *settings) logs(b *Broker) {
 	s.require(len(b.LogDirs) > 0, key, "names no directory", "give the directory for the data")
 	b.NumRecoveryThreadsPerDataDir = s.int("num.recovery.threads.per.data.dir")
 	b.LogPeriods.RetentionCheck = s.ms("log.retention.check.interval.ms")
-	b.LogPeriods.Checkpoint = duration(s.nonZero("log.flush.offset.checkpoint.interval.ms"), time.Millisecond)
+	b.LogPeriods.Checkpoint = max(s.ms("log.flush.offset.checkpoint.interval.ms"), time.Millisecond)
 	b.LogPeriods.ProducerExpiration = s.ms("producer.id.expiration.ms")
 	b.LogPeriods.ProducerExpirationCheck = s.ms("producer.id.expiration.check.interval.ms")
 	b.LogScrubBytesPerSecond = s.whole("understudy.log.scrub.bytes.per.second")
+	b.TieredStorage = s.bool("remote.log.storage.system.enable")
 	b.LogCleaner = s.bool("log.cleaner.enable")
 	for _, name := range []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"} {
 		if _, given := s.text(name); given {

@@ -39,7 +39,7 @@ func LogConfig(broker BrokerLayers, topic map[string]string) (commitlog.LogConfi
 		},
 		RetentionMs:           whole("retention.ms"),
 		RetentionBytes:        whole("retention.bytes"),
-		FileDeleteDelayMs:     whole("file.delete.delay.ms"),
+		FileDeleteDelayMs:     min(whole("file.delete.delay.ms"), forever.Milliseconds()),
 		MaxMessageBytes:       int32(whole("max.message.bytes")),
 		MinInsyncReplicas:     int32(whole("min.insync.replicas")),
 		ThrottledLeaders:      quota.ParseReplicas(values["leader.replication.throttled.replicas"]),

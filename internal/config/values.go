@@ -1,9 +1,7 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -40,11 +38,6 @@ func (s *settings) whole(name string) int64 {
 	return value
 }
 
-// nonZero is whole for a key whose value 0 means its default.
-func (s *settings) nonZero(name string) int64 {
-	return cmp.Or(s.whole(name), (&settings{table: s.table}).whole(name))
-}
-
 func (s *settings) double(name string) float64 {
 	value, _ := strconv.ParseFloat(javaDouble(s.str(name)), 64)
 	return value
@@ -57,15 +50,14 @@ func (s *settings) int16(name string) int16 { return int16(s.whole(name)) }
 // ms returns a key in milliseconds as a duration.
 func (s *settings) ms(name string) time.Duration { return duration(s.whole(name), time.Millisecond) }
 
-// duration multiplies without overflow: a result that is too long becomes the longest duration.
+// forever stands for all longer times. It can be added to the present time and to another duration
+// without an overflow.
+const forever = 100 * 365 * 24 * time.Hour
+
+// duration multiplies without overflow.
 func duration(count int64, unit time.Duration) time.Duration {
-	if count > int64(math.MaxInt64/unit) {
-		return math.MaxInt64
-	}
-	if count < int64(math.MinInt64/unit) {
-		return math.MinInt64
-	}
-	return time.Duration(count) * unit
+	most := int64(forever / unit)
+	return time.Duration(max(-most, min(count, most))) * unit
 }
 
 // require reports a problem with the current value of a key unless ok is true.

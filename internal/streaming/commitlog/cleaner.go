@@ -63,13 +63,16 @@ func (m *Manager) SetCleaner(config CleanerConfig) {
 	c.rate.SetLimit(limit)
 }
 
+// backoffMin keeps an idle cleaner from using a whole processor.
+const backoffMin = 10 * time.Millisecond
+
 func (m *Manager) runCleaner() {
 	for {
 		m.cleaner.run()
 		m.cleaner.mu.Lock()
 		backoff := m.cleaner.config.Backoff
 		m.cleaner.mu.Unlock()
-		if !m.pause(backoff) {
+		if !m.pause(max(backoff, backoffMin)) {
 			return
 		}
 	}
@@ -103,7 +106,7 @@ func (c *cleaner) run() {
 		var group errgroup.Group
 		group.SetLimit(config.Threads)
 		for _, cleaning := range due {
-			cleaning.keyMapBytes = config.KeyMapBytes / int64(config.Threads)
+			cleaning.keyMapBytes = config.KeyMapBytes / int64(min(config.Threads, len(due)))
 			if c.m.config.Stepped {
 				c.clean(cleaning)
 				continue
@@ -312,8 +315,9 @@ func (c *cleaning) rewrite(reading *compaction.Reading) error {
 	}
 	config := c.log.home.config.Load()
 	nowMs := c.log.home.nowMs()
+	horizonMs := nowMs + min(config.Compaction.DeleteRetentionMs, math.MaxInt64-nowMs)
 	filter := &compaction.Filter{
-		Keys: reading.Keys, End: reading.End, NowMs: nowMs, HorizonMs: nowMs + config.Compaction.DeleteRetentionMs, LastBatches: last,
+		Keys: reading.Keys, End: reading.End, NowMs: nowMs, HorizonMs: horizonMs, LastBatches: last,
 	}
 	filter.FollowTransactions(aborted)
 	for len(c.segments) > 0 && c.segments[0].Base < reading.End {

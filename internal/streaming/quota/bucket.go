@@ -19,7 +19,7 @@ type Bucket struct {
 
 // NewBucket returns a full bucket that saves the allowance of count samples of the given length.
 func NewBucket(count int, length time.Duration) *Bucket {
-	return &Bucket{saved: time.Duration(count) * length}
+	return &Bucket{saved: span(count, length)}
 }
 
 // SetLimit changes the allowance per second.

@@ -54,7 +54,7 @@ func (r *Rate) Limited() bool { return r.limit.Load() >= 0 }
 
 // Burst returns the largest amount that causes no pause after a time without use.
 func (r *Rate) Burst() float64 {
-	return float64(r.limit.Load()) * (time.Duration(r.assumed) * r.sample).Seconds()
+	return float64(r.limit.Load()) * span(r.assumed, r.sample).Seconds()
 }
 
 // Record adds an amount. Without a limit, it does nothing.
@@ -82,7 +82,7 @@ func (r *Rate) forget(now time.Time) {
 	r.samples = r.samples[old:]
 }
 
-func (r *Rate) window() time.Duration { return time.Duration(r.count) * r.sample }
+func (r *Rate) window() time.Duration { return span(r.count, r.sample) }
 
 // Excess returns for how long nothing may be recorded until the rate is within its limit again. It
 // returns 0 if the rate is within its limit.
@@ -103,7 +103,7 @@ func (r *Rate) Excess(now time.Time) time.Duration {
 	}
 	measured := now.Sub(r.samples[0].began)
 	if missing := r.assumed - int(measured/r.sample); missing > 0 {
-		measured += time.Duration(missing) * r.sample
+		measured += span(missing, r.sample)
 	}
 	if float64(total) <= float64(limit)*max(measured, r.sample).Seconds() {
 		return 0
@@ -127,8 +127,16 @@ func (r *Rate) idle(now time.Time) bool {
 	return len(r.samples) == 0
 }
 
-// seconds converts to a Duration, which ends at 292 years.
-func seconds(s float64) time.Duration {
-	const longest = 1 << 62
-	return time.Duration(min(s*float64(time.Second), longest))
+// longest leaves room for sums in a Duration, which ends at 292 years.
+const longest = 1 << 61
+
+// seconds converts to a Duration.
+func seconds(s float64) time.Duration { return time.Duration(min(s*float64(time.Second), longest)) }
+
+// span returns the time of count samples.
+func span(count int, length time.Duration) time.Duration {
+	if count > 0 && length > longest/time.Duration(count) {
+		return longest
+	}
+	return time.Duration(count) * length
 }

@@ -80,8 +80,12 @@ func (r *Record) bytes() int {
 }
 
 // DeleteHorizon returns the time from which the cleaner may remove the batch's tombstones or its
-// control record. ok is false if no cleaner has set it.
+// control record. ok is false if no cleaner has set it. A negative one is a sum that has overflowed:
+// delete.retention.ms was meant to be for ever.
 func (b Batch) DeleteHorizon() (timeMs int64, ok bool) {
+	if b.BaseTimestamp() < 0 {
+		return math.MaxInt64, b.HasDeleteHorizon()
+	}
 	return b.BaseTimestamp(), b.HasDeleteHorizon()
 }
 

@@ -186,8 +186,15 @@ func (c Codec) Compress(dst, src []byte, level int) ([]byte, error) {
 	case None:
 		return append(dst, src...), nil
 	case Zstd:
-		encoder := zstdEncoders.Get().(*zstd.Encoder)
-		defer zstdEncoders.Put(encoder)
+		pool := &zstdEncoders[zstdLevel(level)]
+		encoder, _ := pool.Get().(*zstd.Encoder)
+		if encoder == nil {
+			var err error
+			if encoder, err = newZstdEncoder(nil, level); err != nil {
+				return dst, err
+			}
+		}
+		defer pool.Put(encoder)
 		return encoder.EncodeAll(src, dst), nil
 	}
 	compressor, err := c.NewCompressor(dst, level)
@@ -224,9 +231,10 @@ func (c Codec) NewCompressor(dst []byte, level int) (*Compressor, error) {
 		writer = snappyWriter{out}
 	case LZ4:
 		w := lz4.NewWriter(out)
-		writer, err = w, w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1))
+		writer, err = w, w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false), lz4.ConcurrencyOption(1),
+			lz4.CompressionLevelOption(lz4Level(level)))
 	case Zstd:
-		writer, err = zstd.NewWriter(out, zstd.WithEncoderConcurrency(1))
+		writer, err = newZstdEncoder(out, level)
 	default:
 		err = fmt.Errorf("compression codec %d is unknown", int8(c))
 	}
@@ -264,14 +272,29 @@ var (
 		}
 		return decoder
 	}}
-	zstdEncoders = sync.Pool{New: func() any {
-		encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
-		if err != nil {
-			panic(fmt.Sprintf("record: zstd encoder: %v", err))
-		}
-		return encoder
-	}}
+	zstdEncoders [zstd.SpeedBestCompression + 1]sync.Pool // by level
 )
+
+func newZstdEncoder(out io.Writer, level int) (*zstd.Encoder, error) {
+	return zstd.NewWriter(out, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstdLevel(level)))
+}
+
+// zstdLevel returns the nearest of the library's four levels.
+func zstdLevel(level int) zstd.EncoderLevel {
+	if level == 0 {
+		return zstd.SpeedDefault
+	}
+	return zstd.EncoderLevelFromZstd(level)
+}
+
+// lz4Level returns the fast compressor for Kafka's default, 9, and otherwise the one that searches, as
+// Lz4BlockOutputStream does. The library has nine depths for Kafka's 17 levels.
+func lz4Level(level int) lz4.CompressionLevel {
+	if level <= 0 || level == 9 {
+		return lz4.Fast
+	}
+	return lz4.Level1 << min((level-1)/2, 8)
+}
 
 // open returns a reader of the decompressed content of src. The caller calls release at the end.
 func (c decompressor) open(src []byte, limit int) (reader io.Reader, release func(), err error) {

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"strconv"
 	"strings"
@@ -100,6 +101,9 @@ func (r *Registry) GenerateBrokerID(ctx context.Context, reservedMax int32) (clu
 	}
 	if result.Err != nil {
 		return cluster.NoBroker, fmt.Errorf("take a broker id from %s: %w", PathBrokerSequence, result.Err)
+	}
+	if reservedMax > math.MaxInt32-result.Stat.Version {
+		return cluster.NoBroker, fmt.Errorf("reserved.broker.max.id=%d leaves no id to generate: lower it, or set broker.id", reservedMax)
 	}
 	return cluster.BrokerID(reservedMax + result.Stat.Version), nil
 }
