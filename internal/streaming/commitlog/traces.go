@@ -1,0 +1,51 @@
+package commitlog
+
+import (
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/vfs"
+)
+
+// RemoteMetadataTopic is where Apache's brokers list the segments in tiered storage.
+const RemoteMetadataTopic = "__remote_log_metadata"
+
+// MayBeForeign reports whether a log directory has traces of tiered storage or of a migration to
+// KRaft. It changes and locks nothing. Traces are no proof: only the ensemble knows whether the
+// features are in use. Open reports what cannot be read.
+func MayBeForeign(fsys vfs.FS, dir string) bool {
+	if fsys == nil {
+		fsys = vfs.OS()
+	}
+	for _, trace := range []string{remoteIndexCacheDirName, filepath.Join(clusterMetadataDirName, "quorum-state")} {
+		if _, err := fsys.Stat(filepath.Join(dir, trace)); err == nil {
+			return true
+		}
+	}
+	entries, _ := fsys.List(dir)
+	if slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return strings.HasPrefix(entry.Name(), RemoteMetadataTopic+"-") }) {
+		return true
+	}
+	starts, _ := readOffsets(fsys, filepath.Join(dir, logStartName))
+	for tp, start := range starts {
+		if start < firstBase(fsys, filepath.Join(dir, tp.String())) { // the records between them are elsewhere
+			return true
+		}
+	}
+	return false
+}
+
+// firstBase returns the base offset of the first segment in a folder, or NoOffset.
+func firstBase(fsys vfs.FS, folder string) cluster.Offset {
+	first := cluster.NoOffset
+	entries, _ := fsys.List(folder)
+	for _, entry := range entries {
+		if base, ok := parseOffsetName(entry.Name(), logSuffix); ok && (first == cluster.NoOffset || base < first) {
+			first = base
+		}
+	}
+	return first
+}
