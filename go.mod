@@ -2,6 +2,9 @@ module understudy
 
 go 1.26.0
 
+// Java accepts certificates with negative serial numbers, and some authorities have one.
+godebug x509negativeserial=1
+
 require (
 	github.com/IBM/sarama v1.61.1
 	github.com/anishathalye/porcupine v1.3.1

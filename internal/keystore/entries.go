@@ -16,12 +16,27 @@ type entries struct {
 	certificates []*x509.Certificate // all of them
 	trusted      []*x509.Certificate // the authorities
 
-	unusable error // why a key or certificate was left out; nil: none was
+	unusable   error // why a key was left out; nil: none was
+	unreadable error // why a certificate was left out; nil: none was
 }
 
 type privateKey struct {
 	signer crypto.Signer
 	own    []*x509.Certificate // those that the file assigns to the key
+}
+
+// addCertificate returns nil for a certificate that Go refuses. Java reads some of those, and a store with a hundred
+// authorities must not fail because of one.
+func (e *entries) addCertificate(der []byte, trusted bool) *x509.Certificate {
+	certificate, err := x509.ParseCertificate(der)
+	if err != nil {
+		e.unreadable = fmt.Errorf("a certificate cannot be read: %w", err)
+		return nil
+	}
+	if e.certificates = append(e.certificates, certificate); trusted {
+		e.trusted = append(e.trusted, certificate)
+	}
+	return certificate
 }
 
 // addKey adds a private key. One that TLS cannot use, such as a DSA key, is left out.
@@ -63,6 +78,8 @@ func (e *entries) identities() ([]tls.Certificate, error) {
 	switch {
 	case len(identities) > 0:
 		return identities, nil
+	case e.unreadable != nil:
+		return nil, e.unreadable
 	case len(e.keys) > 0:
 		return nil, errors.New("it has no certificate for its private key")
 	case e.unusable != nil:
@@ -89,6 +106,8 @@ func (e *entries) checkTrusted() error {
 	switch {
 	case len(e.trusted) > 0:
 		return nil
+	case e.unreadable != nil:
+		return e.unreadable
 	case len(e.certificates) > 0:
 		return errors.New("none of its certificates is marked as trusted; import them with keytool -importcert, or use a PEM file")
 	}

@@ -71,11 +71,7 @@ func (e *entries) addJKS(store keystore.KeyStore, alias string, secret []byte) e
 		if err != nil {
 			return err
 		}
-		certificate, err := x509.ParseCertificate(entry.Certificate.Content)
-		if err != nil {
-			return err
-		}
-		e.certificates, e.trusted = append(e.certificates, certificate), append(e.trusted, certificate)
+		e.addCertificate(entry.Certificate.Content, true)
 		return nil
 	}
 	stored, err := store.GetPrivateKeyEntryCertificateChain(alias)
@@ -83,16 +79,10 @@ func (e *entries) addJKS(store keystore.KeyStore, alias string, secret []byte) e
 		return err
 	}
 	var chain []*x509.Certificate
-	for _, c := range stored {
-		certificate, err := x509.ParseCertificate(c.Content)
-		if err != nil {
-			return err
+	for i, c := range stored {
+		if certificate := e.addCertificate(c.Content, i == 0); certificate != nil { // Java trusts the key's own
+			chain = append(chain, certificate)
 		}
-		chain = append(chain, certificate)
-	}
-	e.certificates = append(e.certificates, chain...)
-	if len(chain) > 0 {
-		e.trusted = append(e.trusted, chain[0]) // so does Java
 	}
 	key, err := jksKey(store, alias, secret)
 	e.addKey(key, err, chain...)

@@ -33,6 +33,7 @@ type Files struct {
 type Store struct {
 	Certificates []tls.Certificate // one for each private key
 	Trusted      *x509.CertPool    // nil: the system's
+	LeftOut      error             // why a certificate of the trust store is not among them; nil: all are
 }
 
 // Read reads the files.
@@ -68,10 +69,8 @@ func (f Files) Read() (*Store, error) {
 		if err != nil {
 			return nil, fmt.Errorf("trust store %s: %w", f.TrustPath, explained(err, f.TrustPassword))
 		}
-		store.Trusted = x509.NewCertPool()
-		for _, certificate := range found.trusted {
-			store.Trusted.AddCert(certificate)
-		}
+		store.trust(found.trusted)
+		store.LeftOut = found.unreadable
 	}
 	return store, nil
 }

@@ -13,14 +13,7 @@ func readPKCS12(data []byte, password, keyPassword string) (*entries, error) {
 	}
 	found, byKey := &entries{}, map[string][]*x509.Certificate{}
 	for _, c := range store.Certificates {
-		certificate, err := x509.ParseCertificate(c.DER)
-		if err != nil {
-			return nil, err
-		}
-		found.certificates = append(found.certificates, certificate)
-		if c.Trusted {
-			found.trusted = append(found.trusted, certificate)
-		} else if c.ID != "" {
+		if certificate := found.addCertificate(c.DER, c.Trusted); certificate != nil && !c.Trusted && c.ID != "" {
 			byKey[c.ID] = append(byKey[c.ID], certificate)
 		}
 	}

@@ -59,11 +59,7 @@ func readPEM(data []byte, password, keyPassword string) (*entries, error) {
 			if _, err := asn1.Unmarshal(block.Bytes, &der); err != nil {
 				return nil, err
 			}
-			certificate, err := x509.ParseCertificate(der.FullBytes)
-			if err != nil {
-				return nil, err
-			}
-			found.certificates, found.trusted = append(found.certificates, certificate), append(found.trusted, certificate)
+			found.addCertificate(der.FullBytes, true)
 		case strings.HasSuffix(block.Type, "PRIVATE KEY"):
 			key, err := parseKey(block, password)
 			found.addKey(key, err)

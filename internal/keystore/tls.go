@@ -3,7 +3,6 @@ package keystore
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -22,6 +21,8 @@ type TLS struct {
 	Suites                 []uint16
 	// SkipHostname turns off the check that a certificate is for the host of the other end.
 	SkipHostname bool
+	// AmongEquals says that other servers of this program check this end's certificate.
+	AmongEquals bool
 }
 
 // Endpoint encrypts connections. Each new one uses the current certificates.
@@ -38,6 +39,12 @@ func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if err := keys.Store().checkAcceptable(); err != nil && config.AmongEquals {
+		return nil, fmt.Errorf("key store %s: %w", config.Keys.KeyPath, err)
+	}
+	if err := keys.Store().LeftOut; err != nil {
+		logger.Warn("a certificate of the trust store cannot be read, and is not trusted", "file", config.Keys.TrustPath, "error", err)
 	}
 	if path := config.Keys.KeyPath; path != "" && readableByAll(path) {
 		logger.Warn("every user of this machine can read the private key; change that with chmod o-rwx", "file", path)
@@ -84,7 +91,7 @@ func (e *Endpoint) Dial(ctx context.Context, network, address string) (net.Conn,
 	settings.ServerName = host
 	settings.InsecureSkipVerify = true // VerifyConnection checks the same, and names as Java does
 	settings.VerifyConnection = func(state tls.ConnectionState) error {
-		if err := verifyChain(state, settings.RootCAs); err != nil || e.config.SkipHostname {
+		if err := verifyChain(state.PeerCertificates, settings.RootCAs); err != nil || e.config.SkipHostname {
 			return err
 		}
 		return VerifyHost(state.PeerCertificates[0], host)
@@ -95,29 +102,4 @@ func (e *Endpoint) Dial(ctx context.Context, network, address string) (net.Conn,
 		return nil, fmt.Errorf("%w with %s: %w", ErrHandshake, address, err)
 	}
 	return connection, nil
-}
-
-func verifyChain(state tls.ConnectionState, roots *x509.CertPool) error {
-	if len(state.PeerCertificates) == 0 {
-		return errors.New("the server has no certificate")
-	}
-	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-	for _, certificate := range state.PeerCertificates[1:] {
-		options.Intermediates.AddCert(certificate)
-	}
-	_, err := state.PeerCertificates[0].Verify(options)
-	return err
-}
-
-// VerifyHost checks that a certificate is for a host. Like Java, it uses the common name of a
-// certificate without alternative names.
-func VerifyHost(certificate *x509.Certificate, host string) error {
-	if len(certificate.DNSNames)+len(certificate.IPAddresses)+len(certificate.URIs)+len(certificate.EmailAddresses) == 0 {
-		name := certificate.Subject.CommonName
-		if name == host {
-			return nil
-		}
-		certificate = &x509.Certificate{DNSNames: []string{name}, Raw: certificate.Raw}
-	}
-	return certificate.VerifyHostname(host)
 }

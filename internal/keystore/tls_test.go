@@ -47,7 +47,17 @@ func TestVerifyHost(t *testing.T) {
 		{named("a.example", "b.example"), "a.example", false}, // the alternatives replace the name
 		{named("a.example", "b.example"), "b.example", true},
 		{address, "10.0.0.1", true},
-		{address, "a", false},
+		{address, "a", true}, // only names of hosts replace the common name
+		{address, "b", false},
+		{address, "10.0.0.2", false},
+		{named("10.0.0.1", "a"), "10.0.0.1", false},
+		{named("Kafka_1"), "kafka_1", true},
+		{named("", "kafka-*.example"), "kafka-1.example", true},
+		{named("", "kafka-*.example"), "zk-1.example", false},
+		{named("", "kafka-*.example"), "kafka-1.b.example", false},
+		{named("", "a.*"), "a.example", false},
+		{named("*"), "a", false},
+		{named("?.example"), "a.example", false},
 	} {
 		if err := VerifyHost(test.certificate, test.host); (err == nil) != test.valid {
 			t.Errorf("%s with %v for %s: %v", test.certificate.Subject.CommonName, test.certificate.DNSNames, test.host, err)

@@ -8,10 +8,10 @@ import (
 
 // Watched is a Store that is read again when its files change.
 type Watched struct {
-	files  Files
 	failed func(error)
 
 	mu      sync.Mutex
+	files   Files
 	store   *Store
 	stamps  [2]time.Time
 	checked time.Time
@@ -47,6 +47,12 @@ func (w *Watched) Store() *Store {
 		w.store, w.stamps = store, stamps
 	}
 	return w.store
+}
+
+func (w *Watched) replace(files Files, store *Store, stamps [2]time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.files, w.store, w.stamps = files, store, stamps
 }
 
 // stamps returns when the files were last written, or zero for a file that cannot be read.
