@@ -65,6 +65,7 @@ func (l *Login) checkTicket(token []byte) ([]byte, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
+	answerFor(keys, uint32(r.Ticket.EncPart.KVNO), 1)
 	settings := service.NewSettings(keys, service.MaxClockSkew(l.service.realms.LibDefaults.Clockskew), service.DecodePAC(false))
 	if valid, _, err := service.VerifyAPREQ(&r, settings); !valid {
 		return nil, "", fmt.Errorf("the client's ticket is not valid: %w", err)

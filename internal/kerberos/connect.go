@@ -1,6 +1,7 @@
 package kerberos
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -51,7 +52,10 @@ func (s *Service) ticket(service, host string) (messages.Ticket, types.Encryptio
 	if err != nil {
 		return messages.Ticket{}, types.EncryptionKey{}, err
 	}
-	name := service + "/" + s.nameOf(host)
+	name := cmp.Or(s.config.Peer, service)
+	if !strings.Contains(name, "/") {
+		name += "/" + s.nameOf(host)
+	}
 	s.mu.RLock()
 	ticket, key, err := tickets.GetServiceTicket(name)
 	s.mu.RUnlock()
@@ -79,6 +83,7 @@ func (s *Service) account() (*krb5.Client, error) {
 		if err != nil {
 			return nil, err
 		}
+		answerFor(keys, 1, versionsMax) // the library does not say which one the realm's server has used
 		user, realm, _ := strings.Cut(s.config.Principal, "@")
 		s.mu.tickets = krb5.NewWithKeytab(user, realm, keys, s.realms, krb5.DisablePAFXFAST(true)) // Active Directory does not know it
 	}

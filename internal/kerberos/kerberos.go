@@ -4,6 +4,7 @@
 package kerberos
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -20,6 +21,7 @@ type Config struct {
 	Path      string // of krb5.conf
 	Keytab    string // the file with the server's keys
 	Principal string // the server's name, such as kafka/host@REALM; the default realm can be left out
+	Peer      string // replaces the service in Connect, or as SERVICE/HOST also the host; "": nothing
 	Rules     Rules
 	// KeepHost and KeepRealm append these parts of a client's principal to the name from Rules.
 	KeepHost, KeepRealm bool
@@ -75,4 +77,32 @@ func (s *Service) keys() (*keytab.Keytab, error) {
 		return nil, fmt.Errorf("keytab %s: there is no key of %s, only of %q", s.config.Keytab, s.config.Principal, slices.Compact(names))
 	}
 	return keys, nil
+}
+
+// versionsMax bounds the versions of its own key with which a server logs in if its keytab has another number.
+const versionsMax = 512
+
+// answerFor lets the newest key of each principal and type stand in for the versions that the keytab lacks, as Java
+// does. A keytab that was made from a password has the right key under any number, and a wrong key decrypts nothing.
+func answerFor(keys *keytab.Keytab, first, count uint32) {
+	type slot struct {
+		principal string
+		keyType   int32
+		version   uint32
+	}
+	entries, filled := slices.Clone(keys.Entries), map[slot]bool{}
+	order := make([]int, len(entries)) // the type of an entry has no name here
+	for i, entry := range entries {
+		order[i], filled[slot{entry.Principal.String(), entry.Key.KeyType, entry.KVNO}] = i, true
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(entries[b].KVNO, entries[a].KVNO) })
+	for _, i := range order {
+		entry := entries[i]
+		for n := range count {
+			if at := (slot{entry.Principal.String(), entry.Key.KeyType, first + n}); !filled[at] {
+				filled[at], entry.KVNO = true, at.version
+				keys.Entries = append(keys.Entries, entry)
+			}
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package kerberos
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -179,6 +180,51 @@ func TestRules(t *testing.T) {
 	for _, wrong := range []string{"RULE:[1:$1", "default", "RULE:[1:$1]((x)", "DEFAULTS"} {
 		if _, err := ParseRules(wrong); err == nil {
 			t.Errorf("%s is accepted", wrong)
+		}
+	}
+}
+
+// A keytab that was made from a password has the right key under another version than the tickets.
+func TestKeysOfOtherVersions(t *testing.T) {
+	const aes = etypeID.AES256_CTS_HMAC_SHA1_96
+	realm, err := open(t, nil) // its tickets have version 1, and the password "secret"
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range []struct {
+		passwords map[uint8]string
+		valid     bool
+	}{
+		{map[uint8]string{7: "secret"}, true},
+		{map[uint8]string{6: "old", 7: "secret"}, true},
+		{map[uint8]string{1: "secret", 7: "new"}, true},
+		{map[uint8]string{7: "wrong"}, false},
+	} {
+		keys := keytab.New()
+		for version, password := range test.passwords {
+			if err := keys.AddEntry("kafka/h", "R", password, time.Now(), version, aes); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s, err := open(t, func(c *Config) {
+			content, err := keys.Marshal()
+			if err = errors.Join(err, os.WriteFile(c.Keytab, content, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		greeting, _ := realm.greeting(t, "alice@R", "kafka/h", aes, time.Now().Add(time.Hour))
+		if _, _, err := s.Accept().Next(greeting); (err == nil) != test.valid {
+			t.Errorf("%v: %v", test.passwords, err)
+		}
+		account, err := s.account()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := account.Credentials.Keytab().GetEncryptionKey(account.Credentials.CName(), "R", 300, aes); err != nil {
+			t.Errorf("%v: its own login: %v", test.passwords, err)
 		}
 	}
 }
