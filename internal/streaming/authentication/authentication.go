@@ -83,6 +83,14 @@ func New(listeners map[string]TLS, sasl map[string]SASL, logger *slog.Logger) (*
 	return a, nil
 }
 
+// Keystore returns the keys of a listener; nil if it has no TLS.
+func (a *Authenticator) Keystore(listener string) *keystore.Endpoint {
+	if a == nil || a.encrypted[listener] == nil {
+		return nil
+	}
+	return a.encrypted[listener].Endpoint
+}
+
 // Wrap implements wire.Authenticator.
 func (a *Authenticator) Wrap(socket net.Conn, listener string) net.Conn {
 	if e := a.encrypted[listener]; e != nil {

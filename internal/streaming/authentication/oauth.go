@@ -1,7 +1,6 @@
 package authentication
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 	"golang.org/x/oauth2"
-	"golang.org/x/oauth2/clientcredentials"
 
 	"understudy/internal/keystore"
 )
@@ -35,7 +33,7 @@ type OAuth struct {
 	UserClaim string        // sasl.oauthbearer.sub.claim.name
 
 	// These are for this broker's own tokens, with which it logs in to other brokers.
-	TokenURL               string // sasl.oauthbearer.token.endpoint.url
+	TokenURL               string // sasl.oauthbearer.token.endpoint.url: http, https, or a file with the token
 	ClientID, ClientSecret string
 	Scope                  string
 
@@ -71,16 +69,13 @@ func newTokens(config OAuth, logger *slog.Logger) (*tokens, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = &tls.Config{RootCAs: trust.Trusted, Certificates: trust.Certificates}
 	client := &http.Client{Transport: transport, Timeout: requestBound, CheckRedirect: checkRedirect}
-	login := clientcredentials.Config{ClientID: config.ClientID, ClientSecret: config.ClientSecret, TokenURL: config.TokenURL, Scopes: strings.Fields(config.Scope)}
 	return &tokens{
 		config: config,
 		keys: &publicKeys{address: config.KeysURL, refresh: config.Refresh, client: client, failed: func(err error) {
 			logger.Warn("cannot read the public keys of the authorization server; tokens with known keys stay valid", "error", err)
 		}},
 		own: &ownToken{
-			fetch: func() (*oauth2.Token, error) {
-				return login.Token(context.WithValue(context.Background(), oauth2.HTTPClient, client))
-			},
+			fetch: func() (*oauth2.Token, error) { return fetchToken(&config, client) },
 			failed: func(err error) {
 				logger.Warn("cannot renew the token for logins to other brokers; the old one is valid until it expires", "error", withoutAnswer(err))
 			},

@@ -1,6 +1,8 @@
 package authentication
 
 import (
+	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -115,12 +118,44 @@ func (k *publicKeys) fetch() ([]jose.JSONWebKey, error) {
 	}
 	keys := []jose.JSONWebKey{}
 	for _, text := range set.Keys {
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(text) == nil && key.IsPublic() && key.Use != "enc" { // others are for other programs
+		if key, err := publicKey(text); err == nil { // others are for other programs
 			keys = append(keys, key)
 		}
 	}
+	if len(keys) == 0 && len(set.Keys) > 0 {
+		k.failed(fmt.Errorf("none of the %d keys of %s is a public key for signatures (RSA, EC or OKP)", len(set.Keys), k.address))
+	}
 	return keys, nil
+}
+
+// publicKey reads a key as Kafka's library does. It uses only the numbers, in either alphabet of Base64 and of any
+// length. Certificates and thumbprints do not count, so nothing can be wrong with them.
+func publicKey(text []byte) (key jose.JSONWebKey, err error) {
+	var given struct{ Kty, Kid, Use, Crv, N, E, X, Y string }
+	if err := json.Unmarshal(text, &given); err != nil {
+		return key, err
+	}
+	fields := map[string]string{"kty": given.Kty, "kid": given.Kid, "crv": given.Crv}
+	size := map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}[given.Crv]
+	for name, encoded := range map[string]string{"n": given.N, "e": given.E, "x": given.X, "y": given.Y} {
+		number, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(encoded))
+		if err != nil {
+			return key, err
+		}
+		if digits := bytes.TrimLeft(number, "\x00"); len(number) > 0 && len(digits) <= size {
+			number = append(make([]byte, size-len(digits)), digits...)
+		}
+		if len(number) > 0 {
+			fields[name] = base64.RawURLEncoding.EncodeToString(number)
+		}
+	}
+	if text, err = json.Marshal(fields); err == nil {
+		err = key.UnmarshalJSON(text)
+	}
+	if err == nil && (!key.IsPublic() || given.Use == "enc") {
+		err = errors.New("it is not for signatures")
+	}
+	return key, err
 }
 
 func (k *publicKeys) content() ([]byte, error) {
