@@ -22,6 +22,9 @@ const (
 	transactionVersion = 2
 )
 
+// kafka39Versions has Kafka 3.9's newest version of the APIs of which this broker serves a later one.
+var kafka39Versions = map[int16]int16{0: 11, 26: 4, 28: 4, 68: 0, 69: 0}
+
 // softwareName is the rule for a client's name and version (ApiVersionsRequest.java).
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
@@ -35,6 +38,9 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 		return
 	}
 	epoch, ours := h.mixture.features()
+	if h.config.HideKafka4 && ours {
+		epoch, ours = epoch+1, false // this answer wins over that of a broker without the key
+	}
 	response.FinalizedFeaturesEpoch = epoch
 	if ours {
 		response.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: transactionFeature, MaxVersion: transactionVersion}}
@@ -43,6 +49,9 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 	for _, api := range h.served {
 		key := kmsg.NewApiVersionsResponseApiKey()
 		key.ApiKey, key.MinVersion, key.MaxVersion = api.key, api.min, api.max
+		if newest, differs := kafka39Versions[api.key]; differs && h.config.HideKafka4 {
+			key.MaxVersion = newest
+		}
 		response.ApiKeys = append(response.ApiKeys, key)
 	}
 	request.Reply(response)

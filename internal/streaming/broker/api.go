@@ -65,6 +65,7 @@ func (h *handlers) apis() []api {
 		h.acls.deleteACLsAPI(),                   // 31
 		h.configs.describeConfigsAPI(),           // 32
 		h.configs.alterConfigsAPI(),              // 33
+		h.partitions.alterReplicaLogDirsAPI(),    // 34
 		h.partitions.describeLogDirsAPI(),        // 35
 		h.sasl.authenticateAPI(),                 // 36
 		h.topics.createPartitionsAPI(),           // 37
@@ -83,6 +84,8 @@ func (h *handlers) apis() []api {
 		h.users.describeUsersAPI(),               // 50
 		h.users.alterUsersAPI(),                  // 51
 		h.control.alterPartitionAPI(),            // 56
+		h.control.updateFeaturesAPI(),            // 57
+		h.control.envelopeAPI(),                  // 58
 		h.cluster.describeClusterAPI(),           // 60
 		h.partitions.describeProducersAPI(),      // 61
 		h.transactions.describeTransactionsAPI(), // 65

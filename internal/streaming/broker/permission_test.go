@@ -145,6 +145,10 @@ func permissionTests(name string) []permissionTest {
 		{4, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: topicConfigs, ResourceName: name}}}, "describe-configs topic", topic},
 		{4, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: brokerConfigs, ResourceName: "1"}}}, "describe-configs cluster", cluster},
 		{2, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: topicConfigs, ResourceName: name}}}, "alter-configs topic", topic},
+		{2, &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{{Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{
+			{Topic: name, Partitions: []int32{0}},
+		}}}}, "alter cluster", cluster},
+		{1, &kmsg.UpdateFeaturesRequest{}, "alter cluster", cluster},
 		{4, &kmsg.DescribeLogDirsRequest{}, "describe cluster", cluster},
 		{2, &kmsg.SASLAuthenticateRequest{}, "", 34},
 		{3, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: 2}}}, "alter topic", topic},
@@ -187,6 +191,7 @@ func TestPermissions(t *testing.T) {
 	defer authorizer.begin(false)
 	tested := map[int16]bool{
 		38: true, 39: true, 40: true, 41: true, // refused without SASL: see TestDelegationTokensOfOthers
+		58: true, // closes the connection
 		66: true, // names only transactional ids that exist
 	}
 	for i, test := range append(permissionTests("t"), permissionTests("missing")...) {

@@ -321,5 +321,6 @@ func init() {
 		36: (*generator).saslAuthenticate, 38: (*generator).createToken, 39: (*generator).renewToken, 40: (*generator).expireToken, 41: (*generator).describeToken,
 		48: (*generator).describeQuotas, 49: (*generator).alterQuotas, 50: (*generator).describeSCRAM, 51: (*generator).alterUsers, 57: (*generator).updateFeatures, 66: (*generator).listTransactions,
 		68: (*generator).consumerGroupHeartbeat, 69: (*generator).consumerGroupDescribe, 34: (*generator).alterReplicaLogDirs,
+		58: func(*generator) kmsg.Request { return kmsg.NewPtrEnvelopeRequest() },
 	}
 }
