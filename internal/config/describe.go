@@ -129,8 +129,14 @@ func DescribeBroker(broker BrokerLayers) []Entry {
 	}
 	for _, name := range sortedKeys(unknown) {
 		k := key{name: name, typ: Password, fallback: unset}
+		_, _, known := listenerKey(name)
+		if known != nil { // kafka-configs refuses every change while a dynamic value is hidden
+			k.typ, k.dynamic, k.support, k.text = known.typ, known.dynamic, known.support, known.text
+		}
 		entry := k.describe(broker)
-		entry.Type = 0
+		if known == nil {
+			entry.Type = 0
+		}
 		entries = append(entries, entry)
 	}
 	return entries

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,8 +80,11 @@ func (k *key) applied() bool {
 // written them, because CheckDynamic refuses them.
 func (b BrokerLayers) Ignored() []string {
 	var names []string
-	for _, layer := range []map[string]string{b.DynamicDefault, b.Dynamic} {
+	for i, layer := range []map[string]string{b.DynamicDefault, b.Dynamic} {
 		for _, name := range sortedKeys(layer) {
+			if i == 1 && b.storeKey(name) != nil {
+				continue
+			}
 			if k := brokerKeys.byName[name]; k == nil || !k.applied() && !k.holds(b.merged(), layer[name]) || !k.isValid(layer[name]) {
 				names = append(names, name)
 			}
@@ -123,6 +127,10 @@ func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) err
 		}
 		k := brokerKeys.byName[name]
 		switch {
+		case b.storeKey(name) != nil: // the broker checks the files
+			if everyBroker {
+				single = append(single, name)
+			}
 		case k == nil || k.dynamic == readOnly:
 			fixed = append(fixed, name)
 		case k.dynamic == notHereSingle && everyBroker:
@@ -159,6 +167,9 @@ func (k *key) unsupported() string {
 }
 
 func (k *key) instead() string {
+	if slices.Contains(storeKeys, k.name) {
+		return "set it for one listener, as listener.name.NAME." + k.name
+	}
 	if k.support == supported {
 		return "set it in server.properties and restart the broker"
 	}

@@ -3,7 +3,9 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"understudy/internal/jaas"
@@ -48,6 +50,7 @@ func (s *settings) readJAAS(text string) {
 	if s.logins, err = jaas.ParseFile(text); err != nil {
 		s.problems.add(jaasFile, path, err.Error(), "correct the file; see docs/security.md")
 	}
+	maps.DeleteFunc(s.logins, func(_ string, modules []jaas.Module) bool { return len(modules) == 0 }) // as Java does
 }
 
 // hasLogins reports whether there is a JAAS file, even one that cannot be read.
@@ -86,18 +89,41 @@ func ClientLogin(text string, environment func(name string) string) (map[string]
 	return sections["KafkaClient"][0].Options, nil
 }
 
-// zookeeperLogin returns the options of the module in the section of a server or client of ZooKeeper,
-// and reports whether it is that of Kerberos.
+// zookeeperLogin returns the options in the section of a server of ZooKeeper, and reports whether they are those of
+// Kerberos. ZooKeeper takes its users from all modules, whatever their classes.
 func (s *settings) zookeeperLogin(section string) (options map[string]string, isKerberos bool) {
 	if s.logins == nil { // the file cannot be read
 		return nil, false
 	}
-	found := s.logins[section]
-	if len(found) == 1 && (found[0].Name() == "DigestLoginModule" || found[0].Name() == kerberosModule) {
-		return found[0].Options, found[0].Name() == kerberosModule
+	if s.logins[section] == nil {
+		s.problems.add(jaasFile, s.str(jaasFile), "has no section "+section, "see docs/security.md")
+		return nil, false
 	}
-	s.problems.add(jaasFile, s.str(jaasFile), "has no section "+section+" with one DigestLoginModule or "+kerberosModule, "see docs/security.md")
-	return nil, false
+	options = map[string]string{}
+	for _, login := range s.logins[section] {
+		if login.Name() == kerberosModule {
+			return login.Options, true
+		}
+		maps.Copy(options, login.Options)
+	}
+	return options, false
+}
+
+// passwordModules all give ZooKeeper's client their options username and password.
+var passwordModules = []string{"DigestLoginModule", "PlainLoginModule", "ScramLoginModule"}
+
+// zookeeperClientLogin is zookeeperLogin for the section of a client. There, the class decides what the options mean.
+func (s *settings) zookeeperClientLogin(section string) (options map[string]string, isKerberos bool) {
+	options, isKerberos = s.zookeeperLogin(section)
+	if isKerberos || options == nil {
+		return options, isKerberos
+	}
+	first := s.logins[section][0]
+	if !slices.Contains(passwordModules, first.Name()) {
+		s.problems.add(jaasFile, s.str(jaasFile), "has the Java class "+first.Class+" in its section "+section,
+			"use DigestLoginModule with username and password, or "+kerberosModule+" with a keytab")
+	}
+	return first.Options, false
 }
 
 // brokerLogin returns the options of the module that serves a mechanism on a listener, or nil if
@@ -112,10 +138,15 @@ func (s *settings) brokerLogin(key, listener, mechanism string) map[string]strin
 		return options
 	}
 	for _, section := range []string{strings.ToLower(listener) + ".KafkaServer", "KafkaServer"} {
-		for _, login := range s.logins[section] {
+		options, found := map[string]string{}, false
+		for _, login := range slices.Backward(s.logins[section]) { // the first module with an option counts
 			if login.Name() == brokerModules[mechanism] {
-				return login.Options
+				maps.Copy(options, login.Options)
+				found = true
 			}
+		}
+		if found {
+			return options
 		}
 	}
 	return nil

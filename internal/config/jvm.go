@@ -14,6 +14,9 @@ var (
 	MemberVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JVMFLAGS", "SERVER_JVMFLAGS", "KAFKA_OPTS"}
 )
 
+// jvmTrustStore replaces the system's authorities.
+const jvmTrustStore = "javax.net.ssl.trustStore"
+
 // clientKeys are the keys of a broker for the options with which ZooKeeper's client is configured.
 var clientKeys = map[string]string{
 	"zookeeper.client.secure":            "zookeeper.ssl.client.enable",
@@ -32,7 +35,7 @@ var clientKeys = map[string]string{
 
 // AddBrokerOptions adds the settings in the JVM options of a broker. Those in values remain.
 func AddBrokerOptions(values map[string]string, environment func(name string) string) {
-	for name, value := range jvmOptions(BrokerVariables, environment) {
+	for name, value := range jvmOptions(BrokerVariables, environment, jvmTrustStore, jvmTrustStore+"Password") {
 		key, found := clientKeys[name]
 		if !found {
 			key = name

@@ -98,6 +98,7 @@ func newSettings(t table, values map[string]string, strict bool, server string, 
 		}
 		switch {
 		case name == JAASText:
+		case k == nil && server == "Kafka" && s.listenerSecurity(name, value):
 		case k == nil && other(s, name, value):
 		case k == nil:
 			s.unknown(name, value, strict)
@@ -122,7 +123,7 @@ func (s *settings) take(k *key, value, server string) {
 	}
 	s.values[k.name] = value
 	switch {
-	case k.support == security && !k.isDefault(value):
+	case k.support == security && !k.isDefault(value) && !isBuiltIn(k.name, "", value):
 		s.refuseSecurity(k.name, k.show(value), k.text)
 	case k.support == noEffect:
 		s.warnings = append(s.warnings, Warning{k.name, k.show(value),

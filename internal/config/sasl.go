@@ -16,6 +16,9 @@ const (
 	sessionSuffix = "connections.max.reauth.ms"
 )
 
+// saslKeys configure all mechanisms of a listener.
+var saslKeys = []string{"sasl.enabled.mechanisms", serviceKey, rulesKey}
+
 // saslKey reports whether the key listener.name.NAME.SUFFIX configures SASL.
 func saslKey(suffix string) bool {
 	mechanism, key, _ := strings.Cut(suffix, ".")
@@ -36,7 +39,7 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 			s.problems.add("sasl.enabled.mechanisms", mechanism, "is not supported", "use "+strings.Join(authentication.Mechanisms, ", "))
 			continue
 		}
-		config.SessionMax[mechanism] = s.sessionMax(prefix + strings.ToLower(mechanism) + "." + sessionSuffix)
+		config.SessionMax[mechanism] = s.sessionMax(listener, mechanism)
 		options := s.brokerLogin(key, listener, mechanism)
 		if mechanism == authentication.OAuthBearer { // only brokers that log in to others need the options
 			config.OAuth = s.oauthOf(listener, options)
@@ -49,6 +52,9 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 		}
 		if mechanism == config.Mechanism {
 			config.User, config.Password = cmp.Or(options["username"], options["clientId"], options["principal"]), options["password"]
+		}
+		if mechanism == config.Mechanism && schemeOf(config.OAuth.TokenURL) == "file" {
+			config.User = cmp.Or(config.User, "the user of "+config.OAuth.TokenURL)
 		}
 		if mechanism == authentication.GSSAPI {
 			config.Kerberos = s.kerberosOf(key, options)
@@ -63,15 +69,8 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 	return config
 }
 
-// sessionMax returns how long clients may stay before they authenticate again: the value of a
-// listener's own key, or that for all.
-func (s *settings) sessionMax(key string) time.Duration {
-	text, given := s.values[key]
-	if !given {
-		return s.ms(sessionSuffix)
-	}
-	reason, remedy := s.table.byName[sessionSuffix].examine(text)
-	s.require(reason == "", key, reason, remedy)
-	count, _ := strconv.ParseInt(text, 10, 64)
+// sessionMax returns how long clients may stay before they authenticate again.
+func (s *settings) sessionMax(listener, mechanism string) time.Duration {
+	count, _ := strconv.ParseInt(s.ofMechanism(listener, mechanism, sessionSuffix), 10, 64) // it was checked when it was read
 	return duration(count, time.Millisecond)
 }

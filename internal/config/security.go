@@ -46,7 +46,7 @@ func (s *settings) authorization(b *Broker) {
 var tlsKeys = []string{
 	"ssl.cipher.suites", "ssl.client.auth", "ssl.enabled.protocols", "ssl.endpoint.identification.algorithm", "ssl.key.password",
 	"ssl.keystore.certificate.chain", "ssl.keystore.key", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type",
-	"ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type",
+	"ssl.principal.mapping.rules", "ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type",
 }
 
 // fileKeys name the files with keys and certificates, or have their content.
@@ -63,6 +63,19 @@ func filesOf(text func(name string) string) keystore.Files {
 	}
 	if private := text("ssl.keystore.key"); private != "" {
 		files.KeyPEM = private + "\n" + text("ssl.keystore.certificate.chain")
+	}
+	return files
+}
+
+// storesOf returns the key store and the trust store of a listener.
+func (s *settings) storesOf(listener string) keystore.Files {
+	return s.orJVMTrust(filesOf(func(name string) string { return s.ofListener(listener, name) }))
+}
+
+// orJVMTrust gives files without a trust store that of the JVM's options, if there is one.
+func (s *settings) orJVMTrust(files keystore.Files) keystore.Files {
+	if files.TrustPath == "" && files.TrustPEM == "" {
+		files.TrustPath, files.TrustPassword = s.values[jvmTrustStore], s.values[jvmTrustStore+"Password"]
 	}
 	return files
 }
@@ -95,7 +108,7 @@ func (s *settings) tlsOf(endpoint cluster.Endpoint) authentication.TLS {
 	text := func(name string) string { return s.ofListener(listener, name) }
 	var t authentication.TLS
 	t.TLS = keystore.TLS{
-		Keys:         filesOf(text),
+		Keys:         s.storesOf(listener),
 		ClientAuth:   map[string]tls.ClientAuthType{"required": tls.RequireAndVerifyClientCert, "requested": tls.VerifyClientCertIfGiven}[s.clientAuth(endpoint)],
 		SkipHostname: text("ssl.endpoint.identification.algorithm") == "",
 	}
@@ -103,9 +116,9 @@ func (s *settings) tlsOf(endpoint cluster.Endpoint) authentication.TLS {
 		"name a file with its key and certificate (JKS, PKCS#12 or PEM)")
 	s.versions(&t.TLS, key("ssl.enabled.protocols"), list(text("ssl.enabled.protocols")))
 	s.suites(&t.TLS, key("ssl.cipher.suites"), list(text("ssl.cipher.suites")))
-	rules, err := authentication.ParsePrincipalRules(s.str("ssl.principal.mapping.rules"))
+	rules, err := authentication.ParsePrincipalRules(text("ssl.principal.mapping.rules"))
 	if err != nil {
-		s.problems.add("ssl.principal.mapping.rules", s.str("ssl.principal.mapping.rules"), err.Error(), "see the documentation of Apache Kafka")
+		s.problems.add(key("ssl.principal.mapping.rules"), text("ssl.principal.mapping.rules"), err.Error(), "see the documentation of Apache Kafka")
 	}
 	t.Principals = rules
 	return t
@@ -117,6 +130,19 @@ func ClientTLS(properties map[string]string, t *keystore.TLS) error {
 	s.versions(t, "ssl.enabled.protocols", list(properties["ssl.enabled.protocols"]))
 	s.suites(t, "ssl.cipher.suites", list(properties["ssl.cipher.suites"]))
 	return s.problems.err()
+}
+
+// contextVersions returns the versions for the name of a Java SSLContext; none stands for all.
+func contextVersions(name string) []string {
+	for _, version := range []string{"TLSv1.2", "TLSv1.3"} {
+		if strings.EqualFold(name, version) {
+			return []string{version}
+		}
+	}
+	if strings.EqualFold(name, "TLS") || strings.EqualFold(name, "SSL") {
+		return nil
+	}
+	return list(name)
 }
 
 // versions sets the range of TLS versions.

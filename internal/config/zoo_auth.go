@@ -19,7 +19,7 @@ func (s *settings) authentication(c *Zoo) {
 			c.SuperUsers = append(c.SuperUsers, value)
 		}
 	}
-	if s.logins != nil && s.loginsAreForMembers() {
+	if s.logins != nil && s.logins[s.str("sasl.serverconfig")] == nil { // it can be for members, or shared with a broker
 		s.warnings = append(s.warnings, Warning{jaasFile, s.str(jaasFile), "has no section " + s.str("sasl.serverconfig") + ", so no client can log in by SASL"})
 	} else if s.hasLogins() {
 		options, isKerberos := s.zookeeperLogin(s.str("sasl.serverconfig"))
@@ -43,18 +43,6 @@ func (s *settings) authentication(c *Zoo) {
 		s.require(scheme != "x509" || c.TLS != nil, source, "requires x509, and no port has TLS", "set secureClientPort")
 		s.require(slices.Contains([]string{"sasl", "x509", "digest", "ip"}, scheme), source, "has "+scheme+", which no client can have", "use sasl, x509, digest or ip")
 	}
-}
-
-// loginsAreForMembers reports whether the JAAS file has no other sections than those of members. It may
-// have none at all: kazoo's test harness starts its servers so.
-func (s *settings) loginsAreForMembers() bool {
-	for section := range s.logins {
-		ofMembers := section == s.str(learnerSection) || section == s.str(serverSection)
-		if !ofMembers || section == s.str("sasl.serverconfig") {
-			return false
-		}
-	}
-	return true
 }
 
 // The keys that name the sections of members in the JAAS file.
@@ -94,7 +82,7 @@ func (s *settings) memberLogin(c *Zoo) {
 	if !s.bool(learner) {
 		return
 	}
-	if options, isKerberos := s.zookeeperLogin(s.str(learnerSection)); isKerberos {
+	if options, isKerberos := s.zookeeperClientLogin(s.str(learnerSection)); isKerberos {
 		login.Proves, login.Service = s.quorumKerberos(options), s.quorumService()
 	} else {
 		login.User, login.Password = options["username"], options["password"]

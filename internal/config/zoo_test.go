@@ -192,7 +192,7 @@ Server {
 		t.Errorf("%+v, %v", c, err)
 	}
 	for content, want := range map[string]string{
-		`Client { org.apache.zookeeper.server.auth.DigestLoginModule required; };`: "has no section Server with one DigestLoginModule or Krb5LoginModule",
+		`Client { org.apache.zookeeper.server.auth.DigestLoginModule required; };`: "requires sasl, and no client can log in",
 		`Server { com.sun.security.auth.module.Krb5LoginModule required; };`:       "does not name the key of this server",
 		`Server { org.apache.zookeeper.server.auth.DigestLoginModule };`:           "line 1: there is no flag after the login module",
 	} {

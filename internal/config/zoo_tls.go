@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"strings"
 
@@ -12,6 +13,8 @@ import (
 func zooTLSKeys(prefix, others string) []key {
 	quorum := prefix == "ssl.quorum."
 	stores := &bounds{allowed: []string{"", "JKS", "PEM", "PKCS12"}, hint: "give JKS, PEM or PKCS12; the content decides"}
+	// Java's names. The old versions stop the start only where TLS is on.
+	contexts := &bounds{allowed: []string{"", "SSL", "SSLv3", "TLS", "TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"}, hint: "give TLSv1.2 or TLSv1.3"}
 	hostnames := key{"clientHostnameVerification", Bool, "false", nil, readOnly, security, "checks the names of clients by their addresses"}
 	servers := key{"hostnameVerification", Bool, "true", nil, readOnly, noEffect, "lets clients check the server's name, which is the client's setting"}
 	if quorum {
@@ -21,7 +24,7 @@ func zooTLSKeys(prefix, others string) []key {
 	keys := []key{
 		{"allowReverseDnsLookup", Bool, "false", nil, readOnly, noEffect, "looks up the names of addresses, which is not done"},
 		{"ciphersuites", List, "", nil, readOnly, supported, "The cipher suites of TLS 1.2 for " + others + "; empty: all secure ones."},
-		{"clientAuth", String, "need", oneOf("none", "want", "need"), readOnly, supported, "Whether " + others + " need a certificate."},
+		{"clientAuth", String, "need", &bounds{allowed: []string{"", "none", "want", "need"}, hint: "give none, want or need"}, readOnly, supported, "Whether " + others + " need a certificate."},
 		hostnames,
 		{"context.supplier.class", Class, "", nil, readOnly, security, "names a Java class that decides about TLS"},
 		{"crl", Bool, "false", nil, readOnly, security, "refuses revoked certificates"},
@@ -33,7 +36,7 @@ func zooTLSKeys(prefix, others string) []key {
 		{"keyStore.passwordPath", String, "", nil, readOnly, supported, "A file that contains the password of the key store."},
 		{"keyStore.type", String, "", stores, readOnly, supported, "The format of the key store."},
 		{"ocsp", Bool, "false", nil, readOnly, security, "refuses revoked certificates"},
-		{"protocol", String, "", &bounds{allowed: []string{"", "TLSv1.2", "TLSv1.3"}, hint: "give TLSv1.2 or TLSv1.3"}, readOnly, supported, "The version of TLS for " + others + ", if enabledProtocols is not set."},
+		{"protocol", String, "", contexts, readOnly, supported, "The version of TLS for " + others + ", if enabledProtocols is not set."},
 		{"trustStore.location", String, "", nil, readOnly, supported, "The file with the authorities that sign the certificates of " + others + "."},
 		{"trustStore.password", Password, "", nil, readOnly, supported, "The password of that file."},
 		{"trustStore.passwordPath", String, "", nil, readOnly, supported, "A file that contains the password of the trust store."},
@@ -53,7 +56,8 @@ func zooTLSKeys(prefix, others string) []key {
 // zooTLS reads the keys with a prefix for a server. user is the key that turns TLS on.
 func (s *settings) zooTLS(prefix, user string) *keystore.TLS {
 	t := s.zooClientTLS(prefix)
-	t.ClientAuth = map[string]tls.ClientAuthType{"need": tls.RequireAndVerifyClientCert, "want": tls.VerifyClientCertIfGiven}[s.str(prefix+"clientAuth")]
+	demand := cmp.Or(s.str(prefix+"clientAuth"), "need")
+	t.ClientAuth = map[string]tls.ClientAuthType{"need": tls.RequireAndVerifyClientCert, "want": tls.VerifyClientCertIfGiven}[demand]
 	s.require(t.Keys.KeyPath != "", prefix+"keyStore.location", "is not set, and "+user+" needs a certificate", "name a file with a key and a certificate (JKS, PKCS#12 or PEM)")
 	s.require(t.Keys.TrustPath != "" || t.ClientAuth == tls.NoClientCert, prefix+"trustStore.location", "is not set, so that no certificate could be checked",
 		"name a file with the certificate of your authority, or set "+prefix+"clientAuth=none")
@@ -69,11 +73,11 @@ func (s *settings) zooClientTLS(prefix string) *keystore.TLS {
 		},
 		SkipHostname: !s.bool(prefix + "hostnameVerification"),
 	}
-	protocols := s.list(prefix + "enabledProtocols")
-	if len(protocols) == 0 {
-		protocols = list(s.str(prefix + "protocol"))
+	if protocols := s.list(prefix + "enabledProtocols"); len(protocols) > 0 {
+		s.versions(t, prefix+"enabledProtocols", protocols)
+	} else {
+		s.versions(t, prefix+"protocol", contextVersions(s.str(prefix+"protocol")))
 	}
-	s.versions(t, prefix+"enabledProtocols", protocols)
 	s.suites(t, prefix+"ciphersuites", s.list(prefix+"ciphersuites"))
 	return t
 }
@@ -103,5 +107,6 @@ func (s *settings) memberTLS(c *Zoo) {
 		return
 	}
 	c.MemberTLS = s.zooTLS("ssl.quorum.", "sslQuorum")
+	c.MemberTLS.AmongEquals = !c.MembersDialPlain
 	c.CheckMemberHosts = s.bool("ssl.quorum.hostnameVerification") && s.bool("ssl.quorum.clientHostnameVerification")
 }

@@ -11,25 +11,27 @@ import (
 func (s *settings) zookeeperSecurity(b *Broker) {
 	if s.bool("zookeeper.ssl.client.enable") {
 		b.ZooKeeperTLS = &keystore.TLS{
-			Keys: keystore.Files{
+			Keys: s.orJVMTrust(keystore.Files{
 				KeyPath: s.str("zookeeper.ssl.keystore.location"), KeyPassword: s.str("zookeeper.ssl.keystore.password"),
 				TrustPath: s.str("zookeeper.ssl.truststore.location"), TrustPassword: s.str("zookeeper.ssl.truststore.password"),
-			},
+			}),
 			SkipHostname: !strings.EqualFold(s.str("zookeeper.ssl.endpoint.identification.algorithm"), "HTTPS"),
 		}
 		protocols := s.list("zookeeper.ssl.enabled.protocols")
 		if len(protocols) == 0 {
-			protocols = list(s.values["zookeeper.ssl.protocol"])
+			protocols = contextVersions(s.values["zookeeper.ssl.protocol"])
 		}
 		s.versions(b.ZooKeeperTLS, "zookeeper.ssl.enabled.protocols", protocols)
 		s.suites(b.ZooKeeperTLS, "zookeeper.ssl.cipher.suites", s.list("zookeeper.ssl.cipher.suites"))
 	}
 	section := s.str("zookeeper.sasl.clientconfig")
-	if _, found := s.logins[section]; found || s.values["zookeeper.sasl.clientconfig"] != "" { // Client is optional
-		login, isKerberos := s.zookeeperLogin(section)
+	_, found := s.logins[section]
+	if s.bool("zookeeper.sasl.client") && (found || s.values["zookeeper.sasl.clientconfig"] != "") { // Client is optional
+		login, isKerberos := s.zookeeperClientLogin(section)
 		b.ZooKeeperUser, b.ZooKeeperPassword = login["username"], login["password"]
 		if isKerberos {
 			own := s.kerberosOf(jaasFile, login)
+			own.Peer, _, _ = strings.Cut(cmp.Or(s.str("zookeeper.server.principal"), s.values["zookeeper.sasl.client.username"]), "@")
 			b.ZooKeeperUser, b.ZooKeeperKerberos = own.Principal, &own
 		}
 	}
@@ -65,8 +67,8 @@ func ParseZooKeeperClient(values map[string]string) (*ZooKeeperClient, error) {
 		c.TLS = s.zooClientTLS("ssl.")
 	}
 	section := cmp.Or(own["zookeeper.sasl.clientconfig"], "Client")
-	if _, given := s.logins[section]; given { // the file can be for Kafka's clients
-		login, isKerberos := s.zookeeperLogin(section)
+	if _, given := s.logins[section]; given && !strings.EqualFold(own["zookeeper.sasl.client"], "false") { // it can be for Kafka's clients
+		login, isKerberos := s.zookeeperClientLogin(section)
 		s.require(!isKerberos, jaasFile, "has a ticket of Kerberos in its section "+section+", which this tool cannot use yet", "use Apache's tool")
 		c.User, c.Password = login["username"], login["password"]
 	}

@@ -109,6 +109,8 @@ var undescribed = map[string]bool{
 	"remote.log.manager.task.retry.backoff.max.ms": true, "remote.log.manager.task.retry.backoff.ms": true, "remote.log.manager.task.retry.jitter": true,
 	"server.max.startup.time.ms": true, "unclean.leader.election.interval.ms": true, "unstable.api.versions.enable": true, "unstable.feature.versions.enable": true,
 	"zookeeper.metadata.migration.min.batch.size": true, "zookeeper.sasl.clientconfig": true,
+	"javax.net.ssl.trustStore": true, "javax.net.ssl.trustStorePassword": true,
+	"zookeeper.sasl.client": true, "zookeeper.sasl.client.username": true, "zookeeper.server.principal": true,
 }
 
 func (h *configHandlers) describeBroker() []config.Entry {

@@ -138,10 +138,19 @@ func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, val
 		layers.Dynamic = current
 	}
 	if err := layers.CheckDynamic(next, name == ""); err != nil {
-		return refusal.New(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), "configuration: "))
+		return refuseDynamic(err)
+	}
+	if name != "" {
+		if next, err = h.checkKeystores(layers, next); err != nil {
+			return err
+		}
 	}
 	if validateOnly {
 		return nil
 	}
 	return h.registry.SetBrokerConfig(ctx, id, next)
+}
+
+func refuseDynamic(err error) error {
+	return refusal.New(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), "configuration: "))
 }

@@ -66,6 +66,7 @@ func (d *dynamicConfig) load(ctx context.Context) error {
 // applyRunning gives the settings that can change at run time to the parts that use them.
 func (b *Broker) applyRunning() {
 	running := b.dynamic.layers().Running()
+	b.applyKeystores()
 	b.limitConnections(running)
 	b.verifier.enabled.Store(running.VerifyPartitions)
 	b.logs.SetProducerExpiration(running.ProducerIDExpiration)

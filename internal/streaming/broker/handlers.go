@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -63,6 +64,8 @@ type (
 		*node
 		registry *registry.Registry
 		dynamic  *dynamicConfig
+
+		authenticator *authentication.Authenticator // nil if all listeners are PLAINTEXT
 	}
 
 	// groupHandlers serve the groups that this broker coordinates.
@@ -129,7 +132,7 @@ func (b *Broker) newHandlers() *handlers {
 		users:      &userHandlers{node: b.node, registry: b.registry, active: b.controller.Active},
 		tokens:     &tokenHandlers{node: b.node, registry: b.registry},
 		acls:       &aclHandlers{node: b.node, authorizer: b.authorizer},
-		configs:    &configHandlers{node: b.node, registry: b.registry, dynamic: b.dynamic},
+		configs:    &configHandlers{node: b.node, registry: b.registry, dynamic: b.dynamic, authenticator: b.authenticator},
 		quotas:     &quotaHandlers{node: b.node, registry: b.registry},
 		control:    &controlHandlers{node: b.node, replicas: b.replicas, groups: b.groups, controller: b.controller, survey: survey},
 		topics:     topics,

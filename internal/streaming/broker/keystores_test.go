@@ -1,0 +1,88 @@
+package broker
+
+import (
+	"crypto/tls"
+	"fmt"
+	"math/big"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"understudy/internal/keystore/testkeys"
+)
+
+// An administrator renews a certificate as Kafka's manual says. The new file counts after a restart, too.
+func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
+	t.Parallel()
+	const location, password = "listener.name.ssl.ssl.keystore.location", "listener.name.ssl.ssl.keystore.password"
+	ca, dir := testkeys.New(t), t.TempDir()
+	c, first := secureCluster(t, ca, 1, map[string]string{"password.encoder.secret": "secret"})
+	admin := kadm.NewClient(c.client())
+	set := func(name, value string) string {
+		t.Helper()
+		answers, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: &value}}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprint(answers[0].Err, answers[0].ErrMessage)
+	}
+	served := func() *big.Int {
+		t.Helper()
+		connection, err := tls.Dial("tcp", c.seeds()[0], ca.Client("alice"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer connection.Close()
+		return connection.ConnectionState().PeerCertificates[0].SerialNumber
+	}
+	second, renamed, foreign, text := filepath.Join(dir, "2"), filepath.Join(dir, "3"), filepath.Join(dir, "4"), filepath.Join(dir, "5")
+	ca.Issue(second, "broker")
+	ca.Issue(renamed, "other")
+	testkeys.New(t).Issue(foreign, "broker")
+	if err := os.WriteFile(text, []byte("private"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const unusable = "listener SSL: its key store or trust store cannot be used; the broker's log says why"
+	for path, want := range map[string]string{
+		first: "<nil>", renamed: "set ssl.allow.dn.changes=true", foreign: "add its authority to the trust stores first",
+		text: unusable, dir: unusable, filepath.Join(dir, "missing"): unusable,
+	} {
+		if got := set(location, path); !strings.HasSuffix(got, want) {
+			t.Errorf("%s: %s, want %s", path, got, want)
+		}
+	}
+	before := served()
+	if got := set(password, "changeit") + set(location, second); got != "<nil><nil>" {
+		t.Fatal(got)
+	}
+	for deadline := time.Now().Add(time.Minute); served().Cmp(before) == 0; {
+		if time.Now().After(deadline) {
+			t.Fatal("the new certificate is not used")
+		}
+	}
+	stored, err := c.brokers[1].registry.BrokerConfig(t.Context(), 1)
+	if err != nil || stored[password] == "" || strings.Contains(stored[password], "changeit") {
+		t.Errorf("stored: %v, %v", stored, err)
+	}
+	described, err := admin.DescribeBrokerConfigs(t.Context(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shown := map[string]string{}
+	for _, entry := range described[0].Configs {
+		shown[entry.Key] = fmt.Sprint(entry.MaybeValue(), " ", entry.Sensitive)
+	}
+	if shown[location] != second+" false" || shown[password] != " true" {
+		t.Errorf("described: %q, %q", shown[location], shown[password])
+	}
+	renewed := served()
+	c.shutdown(1)
+	c.start(1)
+	if served().Cmp(renewed) != 0 {
+		t.Error("after a restart, the broker has the certificate of server.properties")
+	}
+}
