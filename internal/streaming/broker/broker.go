@@ -151,6 +151,9 @@ func (b *Broker) Start(ctx context.Context) (err error) {
 	if err := b.startAuthenticator(); err != nil {
 		return err
 	}
+	if err := b.checkBeforeLogs(ctx); err != nil {
+		return err
+	}
 	if err := b.openLogs(); err != nil {
 		return err
 	}
@@ -247,6 +250,11 @@ func (b *Broker) joinEnsemble(ctx context.Context) error {
 		return err
 	}
 	b.registry = b.session.registry
+	if !b.config.stepped {
+		if err := checkServable(ctx, b.registry, false); err != nil {
+			return err
+		}
+	}
 	if err := b.registry.EnsurePaths(ctx); err != nil {
 		return err
 	}
