@@ -10,7 +10,7 @@ const inCompaction = "internal/streaming/compaction/"
 var consumerBugs = []mutant.Bug{
 	{
 		Name:    "a partition is assigned before its owner has given it up",
-		Edits:   when(inGroup+"consumer/target.go", "g.owners[one] == nil || g.owners[one] == m", "true"),
+		Edits:   when(inGroup+"consumer/target.go", "g.owners[one] == m || g.owners[one] == nil && !g.journal.releasing(one)", "true"),
 		Caught:  []string{"double-owner"},
 		Test:    "internal/streaming/group/consumer.TestPartitionsMoveWhenTheirOwnerHasGivenThemUp",
 		Because: "two consumers process the same records",

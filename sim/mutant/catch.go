@@ -70,6 +70,9 @@ func Catch(t *testing.T, root, seen string, lists ...List) {
 	for _, list := range lists {
 		hunts = append(hunts, c.add(t, list)...)
 	}
+	for _, list := range lists { // after all bugs: one of another world may do
+		hunts = append(hunts, c.proofs(t, list)...)
+	}
 	c.overlay = plant(t, absolute, c.bugs)
 	if os.Getenv(writeVariable) != "" {
 		t.Cleanup(func() { c.writeSeeds(t, seen, hunts) }) // after the last bug
@@ -118,23 +121,31 @@ type catch struct {
 	invariant, text string
 }
 
-// add returns the hunts of a list.
+func (c *catcher) find(name string) int {
+	return slices.IndexFunc(c.bugs, func(b Bug) bool { return b.Name == name })
+}
+
+// add returns the hunts for the bugs of a list.
 func (c *catcher) add(t *testing.T, list List) (hunts []hunt) {
-	find := func(name string) int { return slices.IndexFunc(c.bugs, func(b Bug) bool { return b.Name == name }) }
 	for _, bug := range list.Bugs {
-		if find(bug.Name) >= 0 {
+		if c.find(bug.Name) >= 0 {
 			t.Fatalf("two bugs have the name %q", bug.Name)
 		}
 		hunts, c.bugs = append(hunts, hunt{name: bug.Name, world: list.World, bug: len(c.bugs)}), append(c.bugs, bug)
 	}
+	return hunts
+}
+
+// proofs returns the hunts for the invariants of a list's world.
+func (c *catcher) proofs(t *testing.T, list List) (hunts []hunt) {
 	for _, invariant := range invariants(t, filepath.Join(c.root, "sim", list.World)) {
 		switch name, listed := list.Proofs[invariant]; {
-		case !listed || name != "" && find(name) < 0:
+		case !listed || name != "" && c.find(name) < 0:
 			t.Errorf("%s: Proofs names no bug that breaks the invariant %s", list.World, invariant)
 		case name == "":
 			t.Logf("%s: no bug is known that breaks the invariant %s", list.World, invariant)
 		default:
-			hunts = append(hunts, hunt{"invariant " + invariant + " of " + list.World, list.World, find(name), invariant})
+			hunts = append(hunts, hunt{"invariant " + invariant + " of " + list.World, list.World, c.find(name), invariant})
 		}
 	}
 	return hunts
