@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/session"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/metric"
 )
@@ -209,6 +210,7 @@ func (l *loop) tick() {
 	l.m.snapshots.noteFollowers(l.consensus)
 	l.m.snapshots.tick()
 	l.checkQuorum()
+	l.protectSessions()
 	l.cursor.tick()
 	l.barriers.tick()
 	l.serving.tick()
@@ -224,6 +226,18 @@ func (l *loop) checkQuorum() {
 	if hears != l.hearsQuorum {
 		l.hearsQuorum = hears
 		l.m.sessions.setQuorum(hears)
+	}
+}
+
+// protectSessions gives the sessions of a member that has just fallen silent time to move to another one.
+func (l *loop) protectSessions() {
+	if !l.leads() {
+		return
+	}
+	for _, id := range l.members.others() {
+		if silence := l.now.Sub(l.members.link(id).heard); silence >= 6*raftTick && silence < 12*raftTick {
+			l.m.sessions.onClock(func(c *session.Clock, now time.Duration) { c.MemberSilent(id, now) })
+		}
 	}
 }
 

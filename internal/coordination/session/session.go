@@ -195,6 +195,16 @@ func (c *Clock) MemberLost(member znode.MemberID, died, now time.Duration) []Ses
 	return lost
 }
 
+// MemberSilent reports that the leader no longer hears from a member. The last heartbeats of its sessions
+// may be lost with it, and their clients need time to notice. So these sessions get their full timeout.
+func (c *Clock) MemberSilent(member znode.MemberID, now time.Duration) {
+	for _, e := range c.sessions { // any order: each is independent
+		if e.Owner == member && e.fast == 0 {
+			c.Touch(e.ID, now)
+		}
+	}
+}
+
 // startFast starts a fast clock, if the session asked for fast expiry.
 func (c *Clock) startFast(e *entry, length time.Duration, now time.Duration) {
 	if e.Grace <= 0 {

@@ -228,3 +228,19 @@ func TestAgainstTwin(t *testing.T) {
 		}
 	}
 }
+
+// Java's client pings after a third of the timeout, and leaves its server after two thirds. The last ping
+// may be lost with the member.
+func TestSessionsOfASilentMemberGetTheirFullTimeout(t *testing.T) {
+	const timeout = 3 * time.Second
+	c := New(Config{Bucket: 100 * time.Millisecond, Lateness: time.Hour, Retry: time.Hour}, 0)
+	c.Put(Session{ID: 1, Timeout: timeout, Owner: 1}, 0)
+	c.Put(Session{ID: 2, Timeout: timeout, Owner: 2}, 0)
+	c.MemberSilent(2, 2*time.Second)
+	if ended := c.Expired(2*time.Second + timeout); len(ended) != 1 || ended[0].Session != 1 {
+		t.Errorf("%v have expired; only the session at the member that is heard should", ended)
+	}
+	if ended := c.Expired(3*time.Second + timeout); len(ended) != 1 || ended[0].Session != 2 {
+		t.Errorf("%v have expired; the session that did not move should", ended)
+	}
+}
