@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"strings"
 
@@ -78,7 +77,7 @@ func ZooKeeperClient(properties map[string]string) (zkclient.Config, error) {
 	if err != nil {
 		return client, fmt.Errorf("TLS to the coordinators: %w", err)
 	}
-	client.Dial = func(ctx context.Context, address string) (net.Conn, error) { return endpoint.Dial(ctx, "tcp", address) }
+	client.Secure = endpoint.Secure
 	return client, nil
 }
 

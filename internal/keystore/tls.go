@@ -78,14 +78,20 @@ var ErrHandshake = errors.New("TLS handshake")
 
 // Dial connects to an address and makes the handshake.
 func (e *Endpoint) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, err
-	}
 	var dialer net.Dialer
 	socket, err := dialer.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err // unchanged: it may prove that the process has died
+	}
+	return e.Secure(ctx, socket, address)
+}
+
+// Secure makes the handshake on a connection to an address. It closes the connection after a failure.
+func (e *Endpoint) Secure(ctx context.Context, socket net.Conn, address string) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		_ = socket.Close()
+		return nil, err
 	}
 	settings := e.settings()
 	settings.ServerName = host

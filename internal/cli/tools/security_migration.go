@@ -43,7 +43,7 @@ func runSecurityMigration(ctx context.Context, terminal Terminal, args *argument
 	if err != nil {
 		return err
 	}
-	if client.User == "" && client.Dial == nil {
+	if client.User == "" && client.Secure == nil {
 		return usageError("Log in as the brokers do: set KAFKA_OPTS=-Djava.security.auth.login.config=FILE, or give a certificate with --zk-tls-config-file.")
 	}
 	timeout := func(name string) time.Duration { return time.Duration(args.number(name, 30_000)) * time.Millisecond }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"understudy/internal/coordination/jute"
@@ -95,8 +96,13 @@ type Config struct {
 	// FastExpiryGrace requests fast expiry with this grace, unless it is 0. Apache's servers ignore
 	// it: then Session().Grace is 0.
 	FastExpiryGrace time.Duration
-	// Dial opens a connection; nil: TCP.
+	// SilenceTimeout is the shortest silence of a server after which the session moves to another one. 0, or
+	// without another server: two thirds of the session's timeout.
+	SilenceTimeout time.Duration
+	// Dial opens a connection to a server; nil: TCP, to each address of its name in turn.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Secure encrypts a TCP connection to a server, and closes it after a failure; nil: no encryption.
+	Secure func(ctx context.Context, conn net.Conn, server string) (net.Conn, error)
 	// User and Password log in by SASL (DIGEST-MD5), unless User is "".
 	User, Password string
 	// Kerberos logs User in by a ticket (GSSAPI) instead, unless it is nil.
@@ -112,6 +118,8 @@ type Config struct {
 	// OnState and OnEvent are called by the client's event goroutine (see the package comment).
 	OnState func(State)
 	OnEvent func(Event)
+
+	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error) // for tests; nil: the system's
 }
 
 // CreateFlags choose the kind of a new znode.

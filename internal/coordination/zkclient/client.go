@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"runtime"
 	"strings"
 	"sync"
@@ -48,9 +49,10 @@ type Client struct {
 	ended  chan struct{} // closed when run has returned
 	nudge  chan struct{} // a token means that the timeouts changed; for keepalive
 
-	// watches belongs to the goroutine run.
-	watches  watchSet
-	absences atomic.Int64
+	// watches and addresses belong to the goroutine run.
+	watches   watchSet
+	addresses addressBook
+	absences  atomic.Int64
 	// inCallback is true while the event goroutine is inside a callback.
 	inCallback atomic.Bool
 
@@ -58,7 +60,7 @@ type Client struct {
 		sync.Mutex
 		state    State
 		session  Session
-		addr     string
+		target   target        // of the present or last connection
 		final    error         // if not nil, the client is finished, and Start fails with it
 		link     *link         // nil while there is no connection
 		queue    calls         // started, not sent
@@ -135,6 +137,10 @@ func newClient(cfg Config) (*Client, error) {
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.watches.init()
+	c.addresses = addressBook{lookup: net.DefaultResolver.LookupNetIP, timeout: cfg.ConnectTimeout, lastTry: map[string]map[string]int{}}
+	if cfg.lookup != nil {
+		c.addresses.lookup = cfg.lookup
+	}
 	c.mu.changed = make(chan struct{})
 	if cfg.Resume != nil {
 		c.mu.session = *cfg.Resume
@@ -158,10 +164,12 @@ func (c *Client) State() State {
 }
 
 // ServerAddr is the address of the server that the client is attached to, or was last.
-func (c *Client) ServerAddr() string {
+func (c *Client) ServerAddr() string { return c.target().server }
+
+func (c *Client) target() target {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.addr
+	return c.mu.target
 }
 
 // Absences counts how often no server at all could be reached. While it is the same, at least one

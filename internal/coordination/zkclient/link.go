@@ -22,6 +22,9 @@ type link struct {
 	// wake has room for one token, which means that there may be something to send.
 	wake chan struct{}
 	stop chan struct{} // closed when the reader has ended
+	// alternatives: the client knows other servers than this one.
+	alternatives bool
+	left         atomic.Bool // see leave
 
 	pending  calls       // sent, in order of their replies; guarded by Client.mu
 	xid      int32       // of the last request; the writer's
@@ -50,12 +53,14 @@ func (c *Client) run() {
 	defer close(c.ended)
 	defer c.mail.Close()
 	flaps := 0 // consecutive connections that ended soon
+	var previous *link
 	for {
-		if !c.pause(flaps) {
-			return
-		}
+		c.pause(flaps)
 		l, err := c.attach()
-		switch {
+		if previous != nil {
+			previous.conn.Close() // it may have been left open
+		}
+		switch previous = l; {
 		case errors.Is(err, errServerExpired):
 			c.log.Info("zookeeper session expired", "session", sessionText(c.Session().ID), "servers", c.cfg.Servers)
 			c.finish(Expired, ErrSessionExpired)
@@ -69,6 +74,7 @@ func (c *Client) run() {
 			flaps = 0
 		}
 		if !c.lost(l, err) {
+			l.conn.Close()
 			return
 		}
 	}
@@ -100,7 +106,7 @@ func (c *Client) attach() (*link, error) {
 		for range c.servers {
 			addr := c.servers[0]
 			c.servers = append(c.servers[1:], addr)
-			l, err := c.try(addr)
+			l, err := c.tryServer(addr)
 			if err == nil {
 				return l, nil
 			}
@@ -120,6 +126,22 @@ func (c *Client) attach() (*link, error) {
 			return l, err
 		}
 	}
+}
+
+// tryServer tries the addresses of a server in turn.
+func (c *Client) tryServer(server string) (*link, error) {
+	if c.cfg.Dial != nil {
+		return c.try(target{server, server}, len(c.servers) > 1)
+	}
+	targets, several, err := c.addresses.targets(c.ctx, server)
+	for _, to := range targets {
+		c.addresses.tried(to)
+		var l *link
+		if l, err = c.try(to, several || len(c.servers) > 1); err == nil || errors.Is(err, errServerExpired) {
+			return l, err
+		}
+	}
+	return nil, err
 }
 
 // proofInterval is the least time between two attempts to prove that the session is lost.
@@ -148,7 +170,7 @@ func (c *Client) prove() (*link, error) {
 	if err != nil {
 		return nil, nil
 	}
-	l, err := c.try(other.ServerAddr())
+	l, err := c.try(other.target(), len(c.servers) > 1)
 	_ = other.Close() // otherwise it expires
 	if err == nil || errors.Is(err, errServerExpired) || c.ctx.Err() != nil {
 		return l, err
@@ -159,30 +181,35 @@ func (c *Client) prove() (*link, error) {
 }
 
 // try connects to one server and makes the handshake.
-func (c *Client) try(addr string) (*link, error) {
+func (c *Client) try(to target, alternatives bool) (*link, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.ConnectTimeout)
 	defer cancel()
-	conn, err := c.cfg.dial(ctx, addr)
+	conn, err := c.cfg.dial(ctx, to)
 	if err != nil {
 		return nil, err
 	}
 	// Closing interrupts the handshake on every kind of connection.
 	interrupt := context.AfterFunc(ctx, func() { conn.Close() })
-	l, err := c.handshake(conn, jute.NewFrameReader(conn, c.cfg.MaxReplyBytes), addr)
+	l := &link{
+		conn: conn, in: jute.NewFrameReader(conn, c.cfg.MaxReplyBytes), alternatives: alternatives,
+		wake: make(chan struct{}, 1), stop: make(chan struct{}),
+	}
+	err = c.handshake(l, to)
 	if err == nil && !interrupt() {
 		err = ctx.Err()
 	}
 	if err != nil {
 		conn.Close()
 		if ctx.Err() != nil && c.ctx.Err() == nil {
-			err = fmt.Errorf("%s does not answer the handshake: %w", addr, ctx.Err())
+			err = fmt.Errorf("%s does not answer the handshake: %w", to.server, ctx.Err())
 		}
 		return nil, err
 	}
 	return l, nil
 }
 
-func (c *Client) handshake(conn net.Conn, in *jute.FrameReader, addr string) (*link, error) {
+func (c *Client) handshake(l *link, to target) error {
+	conn, in, addr := l.conn, l.in, to.server
 	c.mu.Lock()
 	session, lastZxid := c.mu.session, c.mu.lastZxid
 	c.mu.Unlock()
@@ -201,23 +228,23 @@ func (c *Client) handshake(conn net.Conn, in *jute.FrameReader, addr string) (*l
 		request.GraceMs = int32(c.cfg.FastExpiryGrace.Milliseconds())
 	}
 	if _, err := conn.Write(frame(nil, request.Append)); err != nil {
-		return nil, err
+		return err
 	}
 	body, err := in.Next(nil)
 	if err != nil {
-		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
+		return fmt.Errorf("handshake with %s: %w", addr, err)
 	}
 	var response jute.ConnectResponse
 	d := jute.NewDecoder(body)
 	response.Decode(&d)
 	if err := d.Err(); err != nil {
-		return nil, fmt.Errorf("handshake with %s: %w", addr, err)
+		return fmt.Errorf("handshake with %s: %w", addr, err)
 	}
 	if response.TimeoutMs <= 0 || response.SessionID == 0 || (session.ID != 0 && response.SessionID != session.ID) {
 		if session.ID == 0 {
-			return nil, fmt.Errorf("%s refuses a new session", addr)
+			return fmt.Errorf("%s refuses a new session", addr)
 		}
-		return nil, errServerExpired
+		return errServerExpired
 	}
 	session = Session{
 		ID:       response.SessionID,
@@ -229,35 +256,34 @@ func (c *Client) handshake(conn net.Conn, in *jute.FrameReader, addr string) (*l
 	}
 	if c.cfg.User != "" {
 		if err := c.logIn(conn, in, addr); err != nil {
-			return nil, fmt.Errorf("login of %s at %s: %w", c.cfg.User, addr, err)
+			return fmt.Errorf("login of %s at %s: %w", c.cfg.User, addr, err)
 		}
 	}
-	return c.attached(conn, in, session, addr)
+	return c.attached(l, session, to)
 }
 
 // attached makes a connection the current one. From then on, requests are sent.
-func (c *Client) attached(conn net.Conn, in *jute.FrameReader, session Session, addr string) (*link, error) {
-	l := &link{conn: conn, wake: make(chan struct{}, 1), stop: make(chan struct{}), in: in}
+func (c *Client) attached(l *link, session Session, to target) error {
 	l.lastSend.Store(monotonic())
 	l.lastRecv.Store(monotonic())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.final != nil {
-		return nil, c.mu.final
+		return c.mu.final
 	}
 	l.preface = c.watches.restore(c.mu.lastZxid)
 	if c.mu.doubt != nil {
 		c.mu.doubt.Stop()
 	}
-	c.mu.session, c.mu.addr, c.mu.link, c.mu.refused = session, addr, l, nil
+	c.mu.session, c.mu.target, c.mu.link, c.mu.refused = session, to, l, nil
 	c.setStateLocked(Connected)
 	select {
 	case c.nudge <- struct{}{}:
 	default:
 	}
-	c.log.Info("zookeeper session attached", "session", sessionText(session.ID), "server", addr,
+	c.log.Info("zookeeper session attached", "session", sessionText(session.ID), "server", to.server,
 		"timeout", session.Timeout, "grace", session.Grace)
-	return l, nil
+	return nil
 }
 
 // serve reads and writes until the connection fails.
@@ -266,13 +292,15 @@ func (c *Client) serve(l *link) error {
 	defer release()
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		if err := c.writeLoop(l); err != nil {
+		if err := c.writeLoop(l); err != nil && !l.left.Load() {
 			l.conn.Close() // ends the reader, too
 		}
 	})
 	l.wakeWriter()
 	err := c.readLoop(l)
-	l.conn.Close()
+	if !l.left.Load() {
+		l.conn.Close()
+	}
 	close(l.stop)
 	writer.Wait()
 	return err
@@ -288,11 +316,11 @@ func (c *Client) lost(l *link, cause error) bool {
 		return false
 	}
 	session := c.mu.session
-	c.log.Info("zookeeper connection lost", "session", sessionText(session.ID), "server", c.mu.addr, "err", cause)
+	c.log.Info("zookeeper connection lost", "session", sessionText(session.ID), "server", c.mu.target.server, "err", cause)
 	// The timeout counts from the last reply. The grace of fast expiry counts from the end of the
 	// connection, which the server can notice now.
 	left := session.Timeout - time.Duration(monotonic()-l.lastRecv.Load())
-	if session.Grace > 0 {
+	if session.Grace > 0 && !l.left.Load() {
 		left = min(left, session.Grace)
 	}
 	c.mu.doubt = time.AfterFunc(max(left, 0), c.doubt)
@@ -309,36 +337,6 @@ func (c *Client) doubt() {
 	if c.mu.state == Disconnected {
 		c.log.Warn("zookeeper session may have expired; reconnecting", "session", sessionText(c.mu.session.ID), "servers", c.cfg.Servers)
 		c.setStateLocked(Doubtful)
-	}
-}
-
-// keepalive requests pings on an idle connection, and closes a silent one. The writer cannot do
-// that, because it may hang in a write, nor can the reader.
-func (c *Client) keepalive() {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-c.ctx.Done():
-			return
-		case <-c.nudge:
-			ticker.Reset(max(min(c.Session().Timeout/12, time.Second), time.Millisecond))
-		case <-ticker.C:
-		}
-		c.mu.Lock()
-		l, timeout := c.mu.link, c.mu.session.Timeout
-		c.mu.Unlock()
-		if l == nil {
-			continue
-		}
-		now := monotonic()
-		if silent := time.Duration(now - l.lastRecv.Load()); silent > timeout*2/3 {
-			c.log.Warn("zookeeper server does not answer; reconnecting", "server", c.ServerAddr(), "for", silent)
-			l.conn.Close()
-		} else if time.Duration(now-l.lastSend.Load()) >= min(timeout/4, 10*time.Second) {
-			l.pingDue.Store(true)
-			l.wakeWriter()
-		}
 	}
 }
 

@@ -3,7 +3,6 @@ package zkclient
 import (
 	"context"
 	"io"
-	"net"
 	"time"
 )
 
@@ -11,11 +10,11 @@ import (
 const wordBound = 5 * time.Second
 
 // FourLetterWord asks one server one of ZooKeeper's four-letter words, for example "srvr". A server
-// of another kind closes the connection, and the answer is empty. Only Config.Dial matters.
+// of another kind closes the connection, and the answer is empty. Only Dial and Secure matter.
 func (c Config) FourLetterWord(ctx context.Context, addr, word string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, wordBound)
 	defer cancel()
-	conn, err := c.dial(ctx, addr)
+	conn, err := c.dial(ctx, target{addr, addr})
 	if err != nil {
 		return "", err
 	}
@@ -26,12 +25,4 @@ func (c Config) FourLetterWord(ctx context.Context, addr, word string) (string, 
 	}
 	answer, err := io.ReadAll(conn)
 	return string(answer), err
-}
-
-func (c *Config) dial(ctx context.Context, addr string) (net.Conn, error) {
-	if c.Dial != nil {
-		return c.Dial(ctx, addr)
-	}
-	var dialer net.Dialer
-	return dialer.DialContext(ctx, "tcp", addr)
 }

@@ -122,7 +122,8 @@ func (c *conn) perform() { c.server.member.View(c.view) }
 func (c *conn) performCurrent(m *znode.Machine) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.queue.Len() == 0 {
+	// A client with fast expiry learns from its pings whether this member lives, so they overtake its writes.
+	if c.mu.queue.Len() == 0 || c.current.op == jute.OpPing && c.mu.graceMs > 0 {
 		c.performLocked(m, &c.current)
 		return
 	}

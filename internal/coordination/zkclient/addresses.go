@@ -1,0 +1,80 @@
+package zkclient
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// lookupMax is the longest wait for the addresses of a name.
+const lookupMax = 20 * time.Second
+
+// target is one address of a server of the connection string. A name can represent several members.
+type target struct {
+	server  string // as configured
+	address string // to dial
+}
+
+// dial connects to a target.
+func (c *Config) dial(ctx context.Context, to target) (net.Conn, error) {
+	if c.Dial != nil {
+		return c.Dial(ctx, to.server)
+	}
+	var dialer net.Dialer
+	conn, err := dialer.DialContext(ctx, "tcp", to.address)
+	if err != nil || c.Secure == nil {
+		return conn, err
+	}
+	return c.Secure(ctx, conn, to.server)
+}
+
+// addressBook resolves the names of servers, and remembers which addresses were tried. The goroutine run
+// owns it.
+type addressBook struct {
+	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	// timeout bounds a lookup. It doubles when it has passed: the first name server may be down, and the system
+	// asks the next one only after some seconds.
+	timeout  time.Duration
+	attempts int
+	lastTry  map[string]map[string]int // by server and address: the value of attempts
+}
+
+// targets returns the addresses of a server, the one that was tried longest ago first. several reports
+// whether they may belong to different members: one machine often has an IPv4 and an IPv6 address.
+func (b *addressBook) targets(ctx context.Context, server string) (targets []target, several bool, err error) {
+	host, port, err := net.SplitHostPort(server)
+	if err != nil {
+		return nil, false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+	defer cancel()
+	ips, err := b.lookup(ctx, "ip", host)
+	if err != nil {
+		if ctx.Err() != nil {
+			b.timeout = min(2*b.timeout, lookupMax)
+		}
+		return nil, false, err
+	}
+	v4, tried := 0, map[string]int{}
+	for _, ip := range ips {
+		if ip = ip.Unmap(); ip.Is4() {
+			v4++
+		}
+		address := net.JoinHostPort(ip.String(), port)
+		targets = append(targets, target{server, address})
+		tried[address] = b.lastTry[server][address]
+	}
+	b.lastTry[server] = tried // without addresses that the name no longer has
+	slices.SortStableFunc(targets, func(x, y target) int { return cmp.Compare(tried[x.address], tried[y.address]) })
+	return targets, v4 > 1 || len(ips)-v4 > 1, nil
+}
+
+func (b *addressBook) tried(to target) {
+	if tried := b.lastTry[to.server]; tried != nil {
+		b.attempts++
+		tried[to.address] = b.attempts
+	}
+}

@@ -1,0 +1,99 @@
+package zkclient
+
+import (
+	"time"
+)
+
+const (
+	// pingsPerSilence is how many pings go unanswered before the client leaves a server.
+	pingsPerSilence = 3
+	// A server that is only slow must not drive the client from one to the next. So each move doubles the
+	// silence that the client accepts, until it has not moved for movesForgottenAfter.
+	movesForgottenAfter = 30 * time.Second
+)
+
+// silenceWatch finds a server that has stopped answering. It counts its own ticks and not the time, so
+// that a pause of this process does not look like the server's.
+type silenceWatch struct {
+	moves    int
+	movedAt  int64
+	link     *link
+	lastRecv int64 // of link, at the previous tick
+	missed   int   // ticks at which nothing had arrived
+}
+
+// limit returns the silence after which the client moves to another server; 0 if it does not.
+func (w *silenceWatch) limit(cfg *Config, l *link, session Session) time.Duration {
+	if cfg.SilenceTimeout <= 0 || l == nil || !l.alternatives {
+		return 0
+	}
+	if time.Duration(monotonic()-w.movedAt) > movesForgottenAfter {
+		w.moves = 0
+	}
+	if session.Grace == 0 { // Apache's server answers a ping only after the writes before it
+		return max(cfg.SilenceTimeout, session.Timeout/3)
+	}
+	return min(min(cfg.SilenceTimeout, session.Timeout)<<min(w.moves, 8), session.Timeout/2)
+}
+
+// tick reports whether the client must leave the server.
+func (w *silenceWatch) tick(l *link) bool {
+	if lastRecv := l.lastRecv.Load(); l != w.link || lastRecv != w.lastRecv {
+		w.link, w.lastRecv, w.missed = l, lastRecv, 0
+		return false
+	}
+	if w.missed++; w.missed != pingsPerSilence {
+		return false
+	}
+	w.moves, w.movedAt = w.moves+1, monotonic()
+	return true
+}
+
+// keepalive requests pings on an idle connection, and ends a silent one. The writer cannot do that,
+// because it may hang in a write, nor can the reader.
+func (c *Client) keepalive() {
+	var watch silenceWatch
+	timer := time.NewTimer(time.Second)
+	defer timer.Stop()
+	for {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-c.nudge:
+		case <-timer.C:
+		}
+		c.mu.Lock()
+		l, session := c.mu.link, c.mu.session
+		c.mu.Unlock()
+		if l == nil {
+			timer.Reset(time.Second)
+			continue
+		}
+		limit, interval := watch.limit(&c.cfg, l, session), min(session.Timeout/12, time.Second)
+		if limit > 0 {
+			interval = limit / pingsPerSilence
+		}
+		timer.Reset(max(interval, time.Millisecond))
+		now := monotonic()
+		switch silent := time.Duration(now - l.lastRecv.Load()); {
+		case limit > 0 && watch.tick(l):
+			l.leave()
+			c.log.Warn("zookeeper server does not answer; moving to another one", "server", c.ServerAddr(), "for", silent)
+		case silent > session.Timeout*2/3:
+			l.conn.Close()
+			c.log.Warn("zookeeper server does not answer; reconnecting", "server", c.ServerAddr(), "for", silent)
+		case limit > 0 || time.Duration(now-l.lastSend.Load()) >= min(session.Timeout/4, 10*time.Second):
+			l.pingDue.Store(true)
+			l.wakeWriter()
+		}
+	}
+}
+
+// leave ends the use of a connection, which stays open until the session is attached elsewhere. If the
+// server is only slow, a closed connection would start the grace of fast expiry.
+func (l *link) leave() {
+	l.left.Store(true)
+	if l.conn.SetDeadline(time.Unix(1, 0)) != nil {
+		l.conn.Close()
+	}
+}

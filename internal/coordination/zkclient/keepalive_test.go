@@ -1,0 +1,133 @@
+package zkclient
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/netip"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// relay is one more address of a server. While it is frozen, it accepts connections and passes nothing on.
+type relay struct {
+	net.Listener
+	frozen atomic.Bool
+}
+
+func startRelay(t *testing.T, address string, s *server) *relay {
+	t.Helper()
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	r := &relay{Listener: listener}
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			member, err := s.Pipe()
+			if err != nil {
+				client.Close()
+				return
+			}
+			go func() { defer member.Close(); io.Copy(thawed{member, r}, client) }()
+			go func() {
+				io.Copy(thawed{client, r}, member)
+				if !r.frozen.Load() {
+					client.Close()
+				}
+			}()
+		}
+	}()
+	return r
+}
+
+type thawed struct {
+	io.Writer
+	relay *relay
+}
+
+func (w thawed) Write(data []byte) (int, error) {
+	if w.relay.frozen.Load() {
+		return len(data), nil
+	}
+	return w.Writer.Write(data)
+}
+
+func TestSessionLeavesASilentServer(t *testing.T) {
+	for _, name := range []string{"two servers", "one name with two addresses"} {
+		t.Run(name, func(t *testing.T) {
+			s := startServer(t)
+			// The shortest grace: the session would end if the client closed the connection that it leaves.
+			config := Config{SessionTimeout: 40 * time.Second, SilenceTimeout: 60 * time.Millisecond, FastExpiryGrace: 20 * time.Millisecond}
+			first := startRelay(t, "127.0.0.1:0", s)
+			_, port, _ := net.SplitHostPort(first.Addr().String())
+			var second *relay
+			if name == "two servers" {
+				second = startRelay(t, "127.0.0.1:0", s)
+				config.Servers = first.Addr().String() + "," + second.Addr().String()
+			} else {
+				if runtime.GOOS != "linux" {
+					t.Skip("needs the address 127.0.0.2")
+				}
+				second = startRelay(t, "127.0.0.2:"+port, s)
+				config.Servers = "ensemble:" + port
+				config.lookup = func(context.Context, string, string) ([]netip.Addr, error) {
+					return []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.2")}, nil
+				}
+			}
+			states := make(chan State, 1000)
+			config.OnState = func(state State) { states <- state }
+			c := connect(t, config)
+			mustDo(t, c, CreateEphemeral("/owned", nil))
+			if c.target().address != first.Addr().String() {
+				first, second = second, first
+			}
+			first.frozen.Store(true)
+			for state := range states {
+				if state == Expired {
+					t.Fatal("the session has expired")
+				}
+				if state == Connected && c.target().address == second.Addr().String() {
+					break
+				}
+			}
+			result := Result{Err: ErrConnectionLoss}
+			for result.Err == ErrConnectionLoss { //nolint:errorlint // it is never wrapped
+				result = c.Do(t.Context(), Exists("/owned", false))
+			}
+			if result.Err != nil || result.Stat.EphemeralOwner != c.Session().ID {
+				t.Errorf("after the move: %+v", result)
+			}
+			first.frozen.Store(false)
+		})
+	}
+}
+
+func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
+	config, session := &Config{SilenceTimeout: 300 * time.Millisecond}, Session{Timeout: 6 * time.Second, Grace: time.Second}
+	var watch silenceWatch
+	for _, want := range []time.Duration{300, 600, 1200, 2400, 3000, 3000} {
+		l := &link{alternatives: true}
+		if got := watch.limit(config, l, session); got != want*time.Millisecond {
+			t.Fatalf("limit %v, want %d ms", got, want)
+		}
+		for range pingsPerSilence {
+			if watch.tick(l) {
+				t.Fatal("left too early")
+			}
+		}
+		if !watch.tick(l) {
+			t.Fatal("not left")
+		}
+	}
+	if got := watch.limit(config, &link{}, session); got != 0 {
+		t.Errorf("without another server: %v", got)
+	}
+}
