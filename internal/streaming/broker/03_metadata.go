@@ -129,6 +129,7 @@ func (h *clusterHandlers) replyMetadata(request *wire.Request, image *metadata.I
 	body := request.Body.(*kmsg.MetadataRequest)
 	response := respond[*kmsg.MetadataResponse](request)
 	listBrokers(request, image, response)
+	h.unlistSilent(image, response)
 	response.ClusterID = &h.clusterID
 	if body.IncludeClusterAuthorizedOperations {
 		response.AuthorizedOperations = h.clusterOperations(request)

@@ -24,7 +24,7 @@ func (b *Broker) handle(h *handlers) {
 
 func (b *Broker) serve(apis []api) {
 	for _, api := range apis {
-		b.server.Handle(api.key, api.min, api.max, b.withFaults(&api, b.admit(api)))
+		b.server.Handle(api.key, api.min, api.max, b.unlessExcluded(api.key, b.withFaults(&api, b.admit(api))))
 	}
 }
 

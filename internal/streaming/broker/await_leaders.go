@@ -70,7 +70,7 @@ func (c *leaderCheck) await(body *kmsg.MetadataRequest, answer func()) {
 		defer cancel()
 		_, _ = c.metadata.WaitFor(ctx, func(image *metadata.Image) bool {
 			leaders, known := c.leadersAsked(image, body)
-			return known && !survey.anyDead(ctx, leaders)
+			return known && !survey.anyDead(ctx, leaders, image.Superseded())
 		})
 		c.leave()
 		answer()
@@ -135,8 +135,8 @@ type leaderSurvey struct {
 }
 
 // anyDead reports whether one of the leaders refuses connections. One that does not answer in time
-// may be alive.
-func (s *leaderSurvey) anyDead(ctx context.Context, leaders map[cluster.BrokerID]bool) bool {
+// may be alive. It also returns true when there is newer metadata, which may have replaced a silent one.
+func (s *leaderSurvey) anyDead(ctx context.Context, leaders map[cluster.BrokerID]bool, superseded <-chan struct{}) bool {
 	for id := range leaders { // all at the same time
 		if s.inquiries[id] == nil {
 			s.inquiries[id] = s.check.inquire(id)
@@ -147,6 +147,8 @@ func (s *leaderSurvey) anyDead(ctx context.Context, leaders map[cluster.BrokerID
 			inquiry := s.inquiries[id]
 			select {
 			case <-inquiry.done:
+			case <-superseded:
+				return true
 			case <-ctx.Done():
 				return false
 			}

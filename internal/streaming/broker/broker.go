@@ -28,6 +28,7 @@ import (
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/wire"
+	"understudy/internal/streaming/witness"
 )
 
 // Broker is one broker. Make it with New, then call Start, and Shutdown in the end.
@@ -50,6 +51,7 @@ type Broker struct {
 	server     *wire.Server
 	replicas   *replication.Manager
 	controller *controller.Controller
+	witness    *witness.Witness
 	configs    *registry.ConfigChanges
 
 	dynamic *dynamicConfig
@@ -449,7 +451,9 @@ func (b *Broker) startController(running context.Context) error {
 		return err
 	}
 	b.configs = b.registry.ConfigChanges(b.configChanged)
+	b.witness = b.newWitness()
 	b.session.follow(followers{b.controller, func(event zkclient.Event) {
+		b.witness.OnZkEvent(event)
 		if event.Path == "" {
 			b.configs.Resync()
 		}
@@ -459,6 +463,7 @@ func (b *Broker) startController(running context.Context) error {
 	b.authorizer.onEvent(zkclient.Event{}) // for changes since it read the lists
 	b.background.Go(func() { b.configs.Run(running) })
 	b.controller.Start()
+	b.witness.Start()
 	return nil
 }
 
@@ -509,6 +514,9 @@ func (b *Broker) teardown(ctx context.Context) error {
 		b.stop()
 	}
 	b.background.Wait()
+	if b.witness != nil {
+		b.witness.Stop()
+	}
 	if b.server != nil {
 		b.server.StopAccepting()
 	}

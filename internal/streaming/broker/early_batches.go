@@ -67,6 +67,12 @@ func (e *earlyBatches) overtakes(at producerAt, sequence int32, leads bool, nowM
 // keepOrder returns an error for a batch that would overtake an early one. refused is why the batch is
 // refused anyway, or nil.
 func (h *partitionHandlers) keepOrder(tp cluster.TopicPartition, batch record.Batch, refused error) error {
+	if refused == nil && h.replicas.StandsAside(tp) { // without the log's lock, which a write that hangs may hold
+		if batch != nil && batch.ProducerID() >= 0 {
+			h.early.overtakes(producerAt{tp, batch.ProducerID(), batch.ProducerEpoch()}, batch.BaseSequence(), false, h.runner.Now().UnixMilli())
+		}
+		return kerr.NotLeaderForPartition
+	}
 	if batch == nil || batch.ProducerID() < 0 || refused != nil && !errors.Is(refused, kerr.UnknownTopicOrPartition) {
 		return refused
 	}

@@ -14,6 +14,7 @@ import (
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/txn"
+	"understudy/internal/streaming/witness"
 )
 
 // node has the parts of a broker that all other parts use. It does not change after Start.
@@ -51,6 +52,7 @@ type (
 		*node
 		clusterID    string
 		leaders      *leaderCheck
+		witness      *witness.Witness // nil in a Stepped broker
 		created      *autoCreator
 		groups       *group.Coordinator
 		transactions *txn.Coordinator
@@ -141,7 +143,7 @@ func (b *Broker) newHandlers() *handlers {
 			groups: b.groups, created: created, logs: b.logs, newProducerID: b.newProducerID,
 		},
 		cluster: &clusterHandlers{
-			node: b.node, clusterID: b.clusterID, leaders: newLeaderCheck(b.node, b.peers), created: created,
+			node: b.node, clusterID: b.clusterID, leaders: newLeaderCheck(b.node, b.peers), witness: b.witness, created: created,
 			groups: b.groups, transactions: b.transactions, mixture: mixture,
 		},
 	}

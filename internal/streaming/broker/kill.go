@@ -9,6 +9,7 @@ func (b *Broker) Kill() {
 		return
 	}
 	b.stop()
+	b.witness.Stop()
 	b.session.stop()
 	b.session.current().Abandon()
 	for _, listener := range b.listeners {

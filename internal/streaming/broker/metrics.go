@@ -34,7 +34,7 @@ func (b *Broker) Metrics() []metric.Metric {
 	image := b.metadata.Image()
 	b.traffic.forget(func(topic string) bool { return image.Topic(topic) != nil })
 	list := slices.Concat(b.traffic.metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
-		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics())
+		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics())
 	if b.controller.Active() {
 		list = append(list, b.report.read()...)
 	}

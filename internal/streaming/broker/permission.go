@@ -103,7 +103,7 @@ func (n *node) admit(api api) func(*wire.Request) {
 			request.CloseConnection()
 			return
 		}
-		request.Exempt = api.exempt
+		request.Exempt = api.exempt || n.isPing(request)
 		early := !api.open && !api.exempt && !fromBroker(request) && !n.metadata.Image().Complete()
 		if !early && !api.waits && (!coordinated || n.knowsSizes()) {
 			serve(request)

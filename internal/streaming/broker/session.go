@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,6 +56,7 @@ func (k *sessionKeeper) clientConfig() zkclient.Config {
 		Servers:         k.b.config.ZooKeeperConnect,
 		SessionTimeout:  k.b.config.ZooKeeperSessionTimeout,
 		FastExpiryGrace: k.b.config.fastExpiryGrace(),
+		SilenceTimeout:  k.b.config.SilenceTimeout,
 		Dial:            k.b.config.DialZooKeeper,
 		User:            k.b.config.ZooKeeperUser,
 		Password:        k.b.config.ZooKeeperPassword,
@@ -64,7 +64,7 @@ func (k *sessionKeeper) clientConfig() zkclient.Config {
 		Logger:          k.b.logger,
 	}
 	if k.endpoint != nil {
-		config.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return k.endpoint.Dial(ctx, "tcp", addr) }
+		config.Dial, config.Secure = nil, k.endpoint.Secure
 	}
 	if k.b.config.ZooKeeperACLs {
 		config.ACL = registry.ProtectedACL

@@ -70,7 +70,11 @@ func (l *txnLeaders) WriteMarkers(ctx context.Context, leader cluster.BrokerID, 
 		l.append(markers, 0, func(errs [][]*kerr.Error) { done(errs, nil) })
 		return
 	}
-	ctx, cancel := l.runner.WithTimeout(ctx, l.config.RequestTimeout)
+	var partitions []cluster.TopicPartition
+	for i := range markers {
+		partitions = append(partitions, markers[i].Partitions...)
+	}
+	ctx, cancel := l.whileLeading(ctx, leader, partitions)
 	defer cancel()
 	response, err := l.network.Ask(ctx, leader, markersRequest(markers))
 	if err != nil {
@@ -214,7 +218,7 @@ const (
 )
 
 func (v *transactionVerifier) ask(coordinator cluster.BrokerID, id string, p lifecycle.Producer, partitions []cluster.TopicPartition, add bool) ([]*kerr.Error, error) {
-	ctx, cancel := v.runner.WithTimeout(context.Background(), v.config.RequestTimeout)
+	ctx, cancel := v.whileLeading(context.Background(), coordinator, []cluster.TopicPartition{{Topic: txn.Topic, Partition: v.transactions.PartitionOf(id)}})
 	defer cancel()
 	asked := kmsg.NewAddPartitionsToTxnRequestTransaction()
 	asked.TransactionalID, asked.ProducerID, asked.ProducerEpoch, asked.VerifyOnly = id, p.ID, p.Epoch, !add

@@ -66,6 +66,8 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 		return journal.Died
 	case b.shuttingDown:
 		return journal.Stopped
+	case b.unresponsive != nil:
+		return b.unresponsive.Cause()
 	case e.logFailed(id, p.tp):
 		return journal.DiskFailed
 	case e.suspect(p, id): // its log lacks records that another one has
@@ -99,6 +101,8 @@ func (e *electionRecords) standing(p *partition, id cluster.BrokerID) journal.St
 		return journal.Gone
 	case b.shuttingDown:
 		return journal.Leaving
+	case b.unresponsive != nil:
+		return journal.Unresponsive
 	case e.logFailed(id, p.tp):
 		return journal.NoDisk
 	case e.suspect(p, id):

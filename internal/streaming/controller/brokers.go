@@ -77,7 +77,7 @@ func (m *membership) compare(found map[cluster.BrokerID]cluster.Broker) {
 			continue
 		}
 		lost = append(lost, id)
-		if !b.suspected && !b.shuttingDown {
+		if b.live() {
 			m.logLost(b, "session")
 			reported = append(reported, id)
 		}

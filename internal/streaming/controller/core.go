@@ -15,6 +15,7 @@ type CoreConfig struct {
 	Epoch    cluster.ControllerEpoch
 	Listener string
 	Settings Settings
+	Verdict  journal.Verdict
 	// TopicID returns the id for a topic whose znode has none: the one that the brokers know, or a new
 	// one.
 	TopicID func(topic string) cluster.TopicID
@@ -60,6 +61,7 @@ func NewCore(config CoreConfig) *Core {
 		settings.Chunk = defaultChunk
 	}
 	s := shared{model: newModel(), engine: &engine{}}
+	s.verdict = config.Verdict
 	s.outbox = &outbox{model: s.model, engine: s.engine, self: config.Self, epoch: config.Epoch, listener: config.Listener}
 	c := &Core{shared: s}
 	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk}
@@ -168,6 +170,8 @@ func (c *Core) handle(event Event) {
 		c.membership.onRefused(event.id, event.epoch)
 	case brokerAnswered:
 		c.membership.onAnswered(event.id, event.epoch)
+	case verdictChanged:
+		c.membership.onVerdict(*event.verdict)
 	case inquiryTicked:
 		c.inquiries.onTick()
 	case logEndsAnswered:

@@ -61,6 +61,8 @@ func (c *Core) adopt(ids []cluster.BrokerID, names []string, results []registry.
 			if broker.Epoch == deposed {
 				c.brokers[id].suspected = true
 				c.membership.logLost(c.brokers[id], "refused")
+			} else if found := c.brokers[id].unresponsive; found != nil {
+				c.membership.logLost(c.brokers[id], string(found.Cause()))
 			}
 		}
 	}

@@ -64,17 +64,25 @@ const (
 // depose replaces a controller whose process has died. If this fails or comes too soon after the last
 // time, the channel reports the death again.
 func (c *Controller) depose(event incumbentRefused) {
-	if c.expired || c.core != nil || c.incumbent == nil || c.incumbent.fence != event.fence || c.runner.Now().Before(c.takeoverAt) {
-		return
+	if c.mayDepose() && c.incumbent.fence == event.fence {
+		c.takeOverFrom("controller refuses connections: taking over", c.incumbent.broker.Epoch)
 	}
-	dead := c.incumbent.broker
-	c.logger.Info("controller refuses connections: taking over", "controller", dead.ID, "controllerEpoch", event.fence.Epoch)
+}
+
+func (c *Controller) mayDepose() bool {
+	return !c.expired && c.core == nil && c.incumbent != nil && !c.runner.Now().Before(c.takeoverAt)
+}
+
+// takeOverFrom replaces the incumbent. dead is its broker epoch if its process has ended, otherwise 0.
+func (c *Controller) takeOverFrom(why string, dead cluster.BrokerEpoch) {
+	old := c.incumbent
+	c.logger.Info(why, "controller", old.broker.ID, "controllerEpoch", old.fence.Epoch)
 	ctx := c.context()
-	fence, won, current, err := c.config.Registry.DeposeController(ctx, c.config.Self, c.runner.Now().UnixMilli(), event.fence)
+	fence, won, current, err := c.config.Registry.DeposeController(ctx, c.config.Self, c.runner.Now().UnixMilli(), old.fence)
 	if won {
 		c.tookOver()
 	}
-	c.afterElection(ctx, fence, won, current, err, dead.Epoch)
+	c.afterElection(ctx, fence, won, current, err, dead)
 }
 
 // tookOver begins the pause before this broker may depose the next controller.

@@ -223,6 +223,8 @@ func (r *recorder) measure(wave *recording) {
 			if first {
 				r.figures.detection.Add(e.Cause, wave.began.Sub(since))
 			}
+		case journal.Silent, journal.DiskHung:
+			known = false // only the witnesses know when it began, by other clocks
 		case journal.Leaderless:
 			if since, known = r.leaderless[e.Partition]; !known {
 				continue // leaderless before this term; readers compare the records' times

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
 
@@ -35,6 +36,7 @@ type Controller struct {
 	epoch  atomic.Int32
 	// unclean is the current value of Settings.UncleanLeaderElection.
 	unclean atomic.Bool
+	verdict atomic.Pointer[journal.Verdict] // for the next term
 	inbox   *inbox
 	runner  background.Runner
 	done    chan struct{} // closed when run has returned
@@ -104,6 +106,7 @@ func newController(config Config) *Controller {
 	if c.runner == nil {
 		c.runner = background.New()
 	}
+	c.verdict.Store(new(journal.Verdict))
 	c.absences.byID = map[cluster.BrokerID]*absence{}
 	c.unclean.Store(config.Settings.UncleanLeaderElection)
 	c.session.ctx, c.session.cancel = context.WithCancel(context.Background())
@@ -240,6 +243,8 @@ func (c *Controller) process(next item) {
 		c.elect()
 	case incumbentRefused:
 		c.depose(event)
+	case incumbentUnfit:
+		c.replace(event)
 	case sessionExpired:
 		c.expired = true
 		c.later.cancel(sessionRenewed{}, controllerMoved{})

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
 
@@ -63,17 +64,18 @@ func (t *topic) assignmentDocument() registry.TopicAssignment {
 	return doc
 }
 
-// broker is a registered broker. It is live unless it is shutting down, or suspected: then its
-// process seems to have died. Only live brokers become leaders and join ISRs. Requests go to all
-// registered brokers.
+// broker is a registered broker. It is live unless it is shutting down, unresponsive, or suspected:
+// then its process seems to have died. Only live brokers become leaders and join ISRs. Requests go
+// to all registered brokers.
 type broker struct {
 	cluster.Broker
 	shuttingDown bool
 	suspected    bool
+	unresponsive *journal.UnresponsiveBroker
 	offline      map[cluster.TopicPartition]struct{} // replicas whose log directory has failed
 }
 
-func (b *broker) live() bool { return !b.shuttingDown && !b.suspected }
+func (b *broker) live() bool { return !b.shuttingDown && !b.suspected && b.unresponsive == nil }
 
 // model is the cluster as the controller knows it. Its methods change nothing outside it. Loops
 // that have effects use the sorted keys, so that map order never shows.
@@ -85,6 +87,7 @@ type model struct {
 	byTopicID map[cluster.TopicID]*topic
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
+	verdict    journal.Verdict
 }
 
 func newModel() *model {
@@ -119,7 +122,7 @@ func (m *model) topicNames() []string {
 }
 
 func (m *model) addBroker(info cluster.Broker) {
-	m.brokers[info.ID] = &broker{Broker: info, offline: map[cluster.TopicPartition]struct{}{}}
+	m.brokers[info.ID] = &broker{Broker: info, unresponsive: m.verdict.Of(info.Epoch), offline: map[cluster.TopicPartition]struct{}{}}
 	m.ids = nil
 }
 
@@ -167,7 +170,7 @@ func (m *model) partition(tp cluster.TopicPartition) *partition {
 // registered reports whether the broker's registration exists. The broker may be shutting down.
 func (m *model) registered(id cluster.BrokerID) bool { return m.brokers[id] != nil }
 
-// live reports whether the broker is registered, and neither shutting down nor suspected.
+// live reports whether the broker is registered and live.
 func (m *model) live(id cluster.BrokerID) bool {
 	b := m.brokers[id]
 	return b != nil && b.live()

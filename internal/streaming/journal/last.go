@@ -17,7 +17,7 @@ type Failover struct {
 }
 
 func (c *Change) isFailover() bool {
-	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Unrecorded}, c.Cause)
+	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, Unrecorded}, c.Cause)
 }
 
 // LastFailover returns the latest failover, or nil if the journal has none. The partitions of one
@@ -72,6 +72,10 @@ func (o *Overview) happened(f *Failover) string {
 	switch f.Changes[0].Cause {
 	case Died:
 		what = subject + " died"
+	case Silent:
+		what = subject + " stopped answering"
+	case DiskHung:
+		what = "A disk of " + strings.ToLower(subject[:1]) + subject[1:] + " stopped answering"
 	case Lost:
 		what = subject + verb + " lost"
 	case Restarted:

@@ -22,6 +22,8 @@ type Overview struct {
 	Waves []Wave
 	// Unreachable are the pairs of brokers that cannot connect now.
 	Unreachable []Unreachable
+	// Unresponsive are the registered brokers that do not answer now.
+	Unresponsive Verdict
 }
 
 // Event is the part of a wave that concerns a topic or a partition.
@@ -202,6 +204,10 @@ func (c *Change) ended() string {
 	switch c.Cause {
 	case Died:
 		return who + " died"
+	case Silent:
+		return who + " stopped answering"
+	case DiskHung:
+		return "a disk of " + who + " stopped answering"
 	case Lost:
 		return who + " was lost"
 	case Restarted:
@@ -249,7 +255,7 @@ func (c *Change) why() string {
 
 var standings = map[Standing]string{
 	Ready: "in sync", Behind: "not in sync", Gone: "not running", Leaving: "shutting down",
-	NoDisk: "disk failed", Suspect: "in sync, but stopped uncleanly",
+	NoDisk: "disk failed", Unresponsive: "not answering", Suspect: "in sync, but stopped uncleanly",
 }
 
 func (c *Change) candidates() string {

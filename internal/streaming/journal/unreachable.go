@@ -27,6 +27,9 @@ const UnreachableRemedy = "Check advertised.listeners of both, and the firewalls
 
 // appendUnreachable adds a line for each report.
 func (o *Overview) appendUnreachable(text string) string {
+	for i := range o.Unresponsive {
+		text += o.Unresponsive[i].String() + " " + o.Unresponsive[i].Remedy() + "\n"
+	}
 	for i := range o.Unreachable {
 		text += o.Unreachable[i].String() + " " + UnreachableRemedy + "\n"
 	}

@@ -31,6 +31,8 @@ const (
 	Restarted  Cause = "restarted"  // the broker was away while there was no controller
 	Stopped    Cause = "stopped"    // controlled shutdown
 	DiskFailed Cause = "disk"       // the log directory failed
+	Silent     Cause = "silent"     // the broker stopped answering its witnesses
+	DiskHung   Cause = "disk-hung"  // a write to a log directory did not end
 	Leaderless Cause = "leaderless" // there was no leader, and now a replica can lead
 	Preferred  Cause = "preferred"  // leadership returned to the preferred replica
 	Reassigned Cause = "reassigned" // the partition moves to other brokers
@@ -38,7 +40,7 @@ const (
 )
 
 // Causes are all causes for which a controller elects a leader.
-var Causes = []Cause{Died, Lost, Restarted, Stopped, DiskFailed, Leaderless, Preferred, Reassigned}
+var Causes = []Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, Leaderless, Preferred, Reassigned}
 
 // Rule is why the new leader was chosen.
 type Rule string
@@ -57,12 +59,13 @@ type Standing string
 
 // The standings.
 const (
-	Ready   Standing = "ready"   // alive and in sync
-	Behind  Standing = "behind"  // alive, not in sync
-	Gone    Standing = "gone"    // the broker was not running
-	Leaving Standing = "leaving" // the broker was shutting down
-	NoDisk  Standing = "no-disk" // the log directory had failed
-	Suspect Standing = "suspect" // the log may have lost its end in an unclean stop
+	Ready        Standing = "ready"        // alive and in sync
+	Behind       Standing = "behind"       // alive, not in sync
+	Gone         Standing = "gone"         // the broker was not running
+	Leaving      Standing = "leaving"      // the broker was shutting down
+	Unresponsive Standing = "unresponsive" // the broker or its disk did not answer
+	NoDisk       Standing = "no-disk"      // the log directory had failed
+	Suspect      Standing = "suspect"      // the log may have lost its end in an unclean stop
 )
 
 // Replica is a candidate of an election.

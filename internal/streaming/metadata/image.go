@@ -103,6 +103,9 @@ func (i *Image) Endpoint(id cluster.BrokerID, listener string) (cluster.Endpoint
 	return broker.Endpoint(listener)
 }
 
+// Superseded returns a channel that is closed when there is a newer image.
+func (i *Image) Superseded() <-chan struct{} { return i.superseded }
+
 // Topic returns the topic with this name, or nil.
 func (i *Image) Topic(name string) *Topic { return i.shards[nameShard(name)].topics[name] }
 

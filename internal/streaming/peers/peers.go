@@ -23,6 +23,7 @@
 //   - The controller's channel to a broker. The broker must execute the requests in the order in
 //     which they were decided, and the end of the connection is the first sign that the broker's
 //     process has died.
+//   - A witness. Nothing may delay its pings.
 //
 // # Whether a process is alive
 //
@@ -82,8 +83,9 @@ type Config struct {
 
 // Pool is a broker's connections to other brokers. All methods may be called concurrently.
 type Pool struct {
-	config Config
-	mu     struct {
+	config   Config
+	attempts attempts
+	mu       struct {
 		sync.Mutex
 		closed      bool
 		connections map[sharedBy]*connection
@@ -286,15 +288,17 @@ func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, to string
 		options.ClientID = strconv.Itoa(int(p.config.Self))
 	}
 	options.DialContext = p.config.Dial
-	client, err := wire.Dial(ctx, to, options)
-	if err != nil || p.config.Login == nil {
-		return client, err
-	}
-	if err := p.config.Login(ctx, endpoint.Host, client); err != nil {
-		client.Close()
-		return nil, err
-	}
-	return client, nil
+	return p.attempts.track(ctx, address(endpoint), func(ctx context.Context) (*wire.Client, error) {
+		client, err := wire.Dial(ctx, to, options)
+		if err != nil || p.config.Login == nil {
+			return client, err
+		}
+		if err := p.config.Login(ctx, endpoint.Host, client); err != nil {
+			client.Close()
+			return nil, err
+		}
+		return client, nil
+	})
 }
 
 // Close ends the shared connections. Requests that wait for an answer, and later ones, fail.

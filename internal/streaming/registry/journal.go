@@ -142,6 +142,9 @@ func (r *Registry) Overview(ctx context.Context) (*journal.Overview, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.Unresponsive, err = r.Unresponsive(ctx); err != nil {
+		return nil, err
+	}
 	if o.Unreachable, err = r.Unreachable(ctx); err != nil {
 		return nil, err
 	}

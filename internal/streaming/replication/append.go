@@ -29,6 +29,7 @@ type appendOp struct {
 	tokens  []appendToken
 	done    func([]AppendResult)
 	entry   wheelEntry
+	doubt   doubt
 
 	// open counts the parts whose outcome is not known, and the loop over the parts.
 	open     atomic.Int32
@@ -71,6 +72,9 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 	}
 	op.open.Store(1)
 	m.right.detectPause()
+	if request.Acks == AcksLeader {
+		op.doubt, request.Timeout = m.doubt(), max(request.Timeout, doubtTimeout)
+	}
 	effects := takeEffects()
 	now := m.background.Now().UnixMilli()
 	for i := range request.Parts {
@@ -78,6 +82,10 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 		op.hosts[i] = h
 		if h == nil {
 			op.refuse(i, m.notHosted(request.Parts[i].TP))
+			continue
+		}
+		if m.StandsAside(h.tp) {
+			op.refuse(i, errNotLeader)
 			continue
 		}
 		op.appendPart(i, h, now, effects)
@@ -129,10 +137,12 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		return
 	}
 
+	writing := h.disk.begin()
 	info, err := h.log.AppendValidated(batches, commitlog.AppendOptions{
 		LeaderEpoch: epoch, Origin: op.request.Origin, NowMs: nowMs, Repairable: repairable, Guard: op.request.Parts[part].Guard,
 		Connection: op.request.Connection,
 	})
+	writing.Add(-1)
 	if errors.As(err, new(*commitlog.DamageError)) {
 		op.refuse(part, h.damageCode())
 		return
@@ -158,7 +168,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		h.syncSoonLocked()
 		h.waiters.wakeFollowers(info.Last+1, effects)
 	}
-	if op.request.Acks == AcksAll {
+	if op.request.Acks == AcksAll || op.doubt.concerns(h) {
 		op.open.Add(1)
 		op.tokens[part] = appendToken{op: op, part: part}
 		h.replica.Await(info.Last+1, &op.tokens[part])
@@ -180,6 +190,10 @@ func (t *appendToken) complete(err error) {
 		return
 	}
 	t.completed = true
+	if op.request.Acks == AcksLeader && (err == nil || errors.Is(err, kerr.NotEnoughReplicasAfterAppend)) {
+		err = nil
+		op.doubt.settle(op.hosts[t.part])
+	}
 	op.results[t.part].Err = err
 	op.mu.Unlock()
 	op.close()

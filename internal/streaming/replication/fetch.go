@@ -173,6 +173,9 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if !h.replica.IsLeader() && (op.request.LeaderOnly || op.isFollower() || h.replica.Role() != partition.Follower) {
 		return errNotLeader
 	}
+	if !op.isFollower() && op.m.StandsAside(h.tp) {
+		return errNotLeader
+	}
 	if op.isFollower() {
 		if !h.replica.IsAssigned(op.request.Replica) {
 			if part.CurrentLeaderEpoch != cluster.NoLeaderEpoch {

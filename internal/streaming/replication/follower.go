@@ -64,7 +64,9 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 			m.logger.Warn("fetched records dropped: they do not start at the end of the log", "topic", h.tp.Topic, "partition", h.tp.Partition, "fetchOffset", next.offset, "logEnd", end)
 			return positionOf(h.log, state.epoch), nil
 		}
+		writing := h.disk.begin()
 		info, err := h.log.AppendFollower(part.RecordBatches)
+		writing.Add(-1)
 		if err != nil {
 			if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.KafkaStorageError) {
 				return next, err

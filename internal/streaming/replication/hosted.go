@@ -17,9 +17,10 @@ var errNotLeader error = kerr.NotLeaderForPartition
 
 // hosted is one partition with a replica on this broker.
 type hosted struct {
-	m   *Manager
-	tp  cluster.TopicPartition
-	log *commitlog.Log
+	m    *Manager
+	tp   cluster.TopicPartition
+	log  *commitlog.Log
+	disk *diskWrites
 
 	// Appends hold role shared, from the check of the replica's role until the batch is in the log.
 	// A change of role and a truncation hold it exclusively.
@@ -28,6 +29,8 @@ type hosted struct {
 	// confirmedLoss is the last lost session (leadershipRight.losses) after which the controller
 	// has named this broker the leader again.
 	confirmedLoss atomic.Uint64
+	// confirmedDoubt is the last doubt (standing.doubts) after which the followers have taken an append.
+	confirmedDoubt atomic.Uint64
 
 	durable atomic.Bool // flush.messages=1; see durable.go
 

@@ -3,6 +3,7 @@ package replication
 import (
 	"cmp"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,8 @@ type Manager struct {
 	isrChanges  *alterPartitionChannel
 	configs     topicConfigs
 	right       leadershipRight
+	standing    standing
+	disks       disks
 	pulses      pulses
 	throttles   throttles
 	repairer    repairer
@@ -58,6 +61,7 @@ func newManager(config Config, runner background.Runner) *Manager {
 	m.fetchers = fetchers{m: m, byKey: map[fetcherKey]*fetcher{}, perLeader: config.NumFetchers}
 	m.configs.m = m
 	m.right.m = m
+	m.standing.trustedUntil.Store(math.MaxInt64)
 	m.right.lastTick.Store(int64(m.now()))
 	m.repairer = repairer{m: m, found: queue.NewSignal()}
 	m.repairer.connect = m.repairer.dial

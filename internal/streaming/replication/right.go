@@ -52,7 +52,7 @@ func (h *hosted) mayLead() error {
 // MayLead reports whether the right to lead is not suspended for a partition of this broker.
 func (m *Manager) MayLead(tp cluster.TopicPartition) bool {
 	h := m.partitions.get(tp)
-	return h != nil && h.mayLead() == nil
+	return h != nil && h.mayLead() == nil && !m.StandsAside(tp)
 }
 
 // unfit does the checks of mayLead except that of the clock. A leader whose log has failed must not

@@ -1,0 +1,216 @@
+package broker
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/faults"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/vfs"
+)
+
+// silentCluster has three brokers, each the leader of one partition of the topic t. Their sessions and the
+// timeouts between them outlast the tests, so only the witnesses can move a leader.
+type silentCluster struct {
+	*testCluster
+	mu     sync.Mutex
+	frozen string // writes below this folder hang until thawed is closed
+	thawed chan struct{}
+}
+
+func newSilentCluster(t *testing.T) *silentCluster {
+	c := &silentCluster{thawed: make(chan struct{}), testCluster: newTestCluster(t, 0, map[string]string{
+		"zookeeper.session.timeout.ms": "60000", "request.timeout.ms": "600000", "replica.lag.time.max.ms": "600000",
+		"transaction.state.log.num.partitions": "1", "min.insync.replicas": "2",
+	})}
+	c.faults = faults.NewList(c.logger)
+	c.fs = vfs.WithFaults(vfs.OS(), func(operation vfs.Operation, path string) error {
+		c.mu.Lock()
+		hangs := operation == vfs.OpWrite && c.frozen != "" && strings.HasPrefix(path, c.frozen)
+		c.mu.Unlock()
+		if hangs {
+			select {
+			case <-c.thawed:
+			case <-t.Context().Done():
+			}
+		}
+		return nil
+	})
+	for id := 1; id <= 3; id++ {
+		c.start(id)
+	}
+	c.awaitAlive(3)
+	c.createTopic("t", 3, 3, nil)
+	return c
+}
+
+// pick returns a broker that is, or is not, the controller, and the partition of t that it leads.
+func (c *silentCluster) pick(controller bool) (*Broker, cluster.TopicPartition) {
+	for partition := range int32(3) {
+		if b := c.brokers[c.leader("t", partition)]; b.controller.Active() == controller {
+			return b, cluster.TopicPartition{Topic: "t", Partition: partition}
+		}
+	}
+	c.t.Fatal("no such broker leads")
+	return nil, cluster.TopicPartition{}
+}
+
+// cutOff stops all traffic of a broker but that with the ensemble. The cluster's helpers leave it out until heal.
+func (c *silentCluster) cutOff(b *Broker) (heal func()) {
+	b.config.Faults.Pause()
+	delete(c.brokers, int(b.id))
+	heal = sync.OnceFunc(func() {
+		b.config.Faults.Resume()
+		c.brokers[int(b.id)] = b
+	})
+	c.t.Cleanup(heal)
+	return heal
+}
+
+func (c *silentCluster) awaitReplaced(b *Broker) {
+	c.t.Helper()
+	c.await("the silent broker outside of all ISRs", func(image *metadata.Image) bool {
+		return image.ControllerID() != b.id && !slices.ContainsFunc(image.Topic("t").Partitions, func(p *metadata.Partition) bool {
+			return p.Leader == b.id || slices.Contains(p.ISR, b.id)
+		})
+	})
+}
+
+func (c *silentCluster) awaitStanding(b *Broker, want cluster.Standing) {
+	c.t.Helper()
+	for deadline := time.Now().Add(30 * time.Second); b.replicas.Standing() != want; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			c.t.Fatalf("broker %d is %v, not %v", b.id, b.replicas.Standing(), want)
+		}
+	}
+}
+
+func (c *silentCluster) awaitReturn(b *Broker) {
+	c.t.Helper()
+	c.await("full ISRs", func(image *metadata.Image) bool {
+		return !slices.ContainsFunc(image.Topic("t").Partitions, func(p *metadata.Partition) bool { return len(p.ISR) < 3 })
+	})
+	c.awaitStanding(b, cluster.Trusted)
+}
+
+func (c *silentCluster) write(client *kgo.Client, tp cluster.TopicPartition, value string) {
+	c.t.Helper()
+	defer time.AfterFunc(30*time.Second, client.Close).Stop() // no context ends a batch that is in flight
+	if err := client.ProduceSync(c.t.Context(), &kgo.Record{Topic: tp.Topic, Partition: tp.Partition, Value: []byte(value)}).FirstErr(); err != nil {
+		c.t.Fatalf("write %s: %v", value, err)
+	}
+}
+
+func (c *silentCluster) expect(want ...string) {
+	c.t.Helper()
+	var got []string
+	for _, record := range consume(c.t.(*testing.T), c.client(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted())), len(want)) {
+		got = append(got, string(record.Value))
+	}
+	if !slices.Equal(got, want) {
+		c.t.Errorf("read %q, want %q", got, want)
+	}
+}
+
+var toChosenPartition = kgo.RecordPartitioner(kgo.ManualPartitioner())
+
+func TestSilentBrokerIsReplacedAndReturns(t *testing.T) {
+	for name, controller := range map[string]bool{"controller": true, "other broker": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newSilentCluster(t)
+			victim, tp := c.pick(controller)
+			c.write(c.client(toChosenPartition), tp, "before")
+			heal := c.cutOff(victim)
+			c.awaitReplaced(victim)
+			c.write(c.client(toChosenPartition), tp, "during")
+
+			// No controller reaches it, and yet it knows.
+			c.awaitStanding(victim, cluster.Excluded)
+			if state, _ := victim.Partition(tp); state.Leader != victim.id || victim.replicas.MayLead(tp) {
+				t.Errorf("the silent broker takes %d for the leader, and may lead: %v", state.Leader, victim.replicas.MayLead(tp))
+			}
+			verdict, err := victim.registry.Unresponsive(t.Context())
+			if found := verdict.Of(victim.Epoch()); err != nil || len(verdict) != 1 || found == nil || found.Cause() != journal.Silent {
+				t.Errorf("verdict %v, %v", verdict, err)
+			}
+
+			heal()
+			c.awaitReturn(victim)
+			c.expect("before", "during")
+		})
+	}
+}
+
+func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
+	t.Parallel()
+	c := newSilentCluster(t)
+	victim, tp := c.pick(true)
+	producer := c.client(toChosenPartition, kgo.ProduceRequestTimeout(10*time.Minute)) // only a closed connection frees it
+	c.write(producer, tp, "before")
+	directory := victim.config.LogDirs[0]
+	c.mu.Lock()
+	c.frozen = directory + string(filepath.Separator)
+	c.mu.Unlock()
+	c.write(producer, tp, "during")
+
+	overview, err := victim.registry.Overview(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := overview.Explain(overview.Topic("t"), time.Time{}); !strings.Contains(text, "("+directory+") has not answered since") {
+		t.Errorf("explain does not name the disk:\n%s", text)
+	}
+
+	close(c.thawed)
+	c.awaitReturn(victim)
+	c.write(producer, tp, "after")
+	c.expect("before", "during", "after")
+}
+
+func TestMarkersDoNotWaitForAReplacedLeader(t *testing.T) {
+	t.Parallel()
+	c := newSilentCluster(t)
+	producer := c.client(toChosenPartition, kgo.TransactionalID("payer"))
+	if _, _, err := producer.ProducerID(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	coordinator := c.leader("__transaction_state", 0)
+	tp := cluster.TopicPartition{Topic: "t"}
+	for c.leader("t", tp.Partition) == coordinator {
+		tp.Partition++
+	}
+	if err := producer.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	c.write(producer, tp, "paid")
+	victim := c.brokers[c.leader("t", tp.Partition)]
+	// The victim must not hold up the decision, or the markers would only be sent after it was replaced.
+	if err := c.brokers[coordinator].order(t.Context(), reassignment("__transaction_state", int32(coordinator), int32(6-coordinator)-int32(victim.id))); err != nil {
+		t.Fatal(err)
+	}
+	c.await("two replicas of the transactions", func(image *metadata.Image) bool {
+		return len(image.Topic("__transaction_state").Partitions[0].Replicas) == 2
+	})
+	c.cutOff(victim)
+	if err := producer.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitReplaced(victim)
+	c.expect("paid")
+}
+
+func reassignment(topic string, replicas ...int32) *kmsg.AlterPartitionAssignmentsRequest {
+	return &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 30_000, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{
+		Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}},
+	}}}
+}

@@ -1,0 +1,112 @@
+package journal
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// WitnessesMax is how many other brokers watch each broker.
+const WitnessesMax = 4
+
+// Silence is a witness's report that a broker does not answer. A broker reports itself if one of its log
+// directories does not answer.
+type Silence struct {
+	Witness     cluster.BrokerID    `json:"witness"`
+	Broker      cluster.BrokerID    `json:"broker"`
+	BrokerEpoch cluster.BrokerEpoch `json:"broker_epoch"`
+	Since       time.Time           `json:"since"`
+	Directory   string              `json:"directory,omitempty"`
+}
+
+// UnresponsiveBroker is a registered broker that must not lead, although its session lives.
+type UnresponsiveBroker struct {
+	Broker    cluster.BrokerID    `json:"broker"`
+	Epoch     cluster.BrokerEpoch `json:"broker_epoch"`
+	Since     time.Time           `json:"since"`
+	Witnesses []cluster.BrokerID  `json:"witnesses,omitempty"` // that do not hear it; none: its disk hangs
+	Directory string              `json:"directory,omitempty"`
+}
+
+// Cause returns why the broker's leaderships end.
+func (u *UnresponsiveBroker) Cause() Cause {
+	if len(u.Witnesses) == 0 {
+		return DiskHung
+	}
+	return Silent
+}
+
+func (u *UnresponsiveBroker) String() string {
+	since := u.Since.UTC().Format(time.DateTime)
+	if u.Cause() == DiskHung {
+		return fmt.Sprintf("The disk of broker %d (%s) has not answered since %s UTC.", u.Broker, u.Directory, since)
+	}
+	return fmt.Sprintf("Broker %d has not answered brokers %s since %s UTC, although its session lives.", u.Broker, ids(u.Witnesses), since)
+}
+
+// Remedy says what to do.
+func (u *UnresponsiveBroker) Remedy() string {
+	if u.Cause() == DiskHung {
+		return "Check that disk. The broker returns by itself when the write ends."
+	}
+	return "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
+}
+
+// Verdict has the unresponsive brokers, ordered by id. It is never changed.
+type Verdict []UnresponsiveBroker
+
+// Of returns the entry of a broker's registration, nil if that one responds.
+func (v Verdict) Of(epoch cluster.BrokerEpoch) *UnresponsiveBroker {
+	if at := slices.IndexFunc(v, func(u UnresponsiveBroker) bool { return u.Epoch == epoch }); at >= 0 {
+		return &v[at]
+	}
+	return nil
+}
+
+// Judge decides which of the registered brokers, ordered by id, are unresponsive. All brokers and tools read
+// the same reports, so they agree.
+//
+// A broker and its witnesses are a group, and a majority of the group must report it. So one witness is never
+// enough, and a broker that is cut off cannot depose the others. A broker's report of its own disk counts
+// alone. At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
+// leaders would only add to it.
+func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
+	var silent, all Verdict
+	for i := range brokers {
+		b := &brokers[i]
+		found := UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch}
+		var disk *Silence
+		witnesses := 0
+		for j := range brokers {
+			if j != i && brokers[j].Ours { // Apache's brokers watch nobody
+				witnesses++
+			}
+			at := slices.IndexFunc(reports, func(r Silence) bool { return r.Witness == brokers[j].ID && r.BrokerEpoch == b.Epoch })
+			switch {
+			case at < 0:
+			case j == i:
+				disk = &reports[at]
+			default:
+				found.Witnesses = append(found.Witnesses, brokers[j].ID)
+				if found.Since.IsZero() || reports[at].Since.Before(found.Since) {
+					found.Since = reports[at].Since
+				}
+			}
+		}
+		group := min(witnesses, WitnessesMax) + 1
+		switch {
+		case 2*len(found.Witnesses) > group:
+			silent, all = append(silent, found), append(all, found)
+		case disk != nil:
+			all = append(all, UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory})
+		}
+	}
+	for _, verdict := range []Verdict{all, silent} {
+		if 2*len(verdict) <= len(brokers) {
+			return verdict
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package journal
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"understudy/internal/streaming/cluster"
+)
+
+func TestJudge(t *testing.T) {
+	for _, test := range []struct {
+		name    string
+		brokers string // a letter for each, from broker 1 on: ours or Apache's
+		reports string // witness and broker
+		want    []cluster.BrokerID
+	}{
+		{"both witnesses agree", "ooo", "13 23", []cluster.BrokerID{3}},
+		{"one witness is not enough", "ooo", "13", nil},
+		{"nor is it among two brokers", "oo", "12", nil},
+		{"nor next to Apache's brokers", "oaa", "12 13", nil},
+		{"Apache's broker is judged, too", "ooa", "13 23", []cluster.BrokerID{3}},
+		{"a broker that is cut off deposes no other", "ooo", "31 32 13 23", []cluster.BrokerID{3}},
+		{"one broken link", "ooo", "12 21", nil},
+		{"every link is broken", "ooo", "12 13 21 23 31 32", nil},
+		{"two halves", "oooo", "13 14 23 24 31 32 41 42", nil},
+		{"two of five are cut off together", "ooooo", "14 15 24 25 34 35 41 42 43 51 52 53", []cluster.BrokerID{4, 5}},
+		{"three of four witnesses in a large cluster", "ooooooooo", "19 29 39", []cluster.BrokerID{9}},
+		{"a witness that has left", "ooo", "13 43", nil},
+		{"a disk hangs", "oo", "22", []cluster.BrokerID{2}},
+		{"the only broker's disk hangs", "o", "11", nil},
+		{"a shared disk hangs", "ooo", "11 22 33", nil},
+		{"a slow disk does not bring back a silent broker", "ooo", "13 23 11", []cluster.BrokerID{3}},
+	} {
+		var brokers []cluster.Broker
+		for i, kind := range test.brokers {
+			brokers = append(brokers, cluster.Broker{ID: cluster.BrokerID(i + 1), Epoch: cluster.BrokerEpoch(i + 101), Ours: kind == 'o'})
+		}
+		var reports []Silence
+		for pair := range strings.FieldsSeq(test.reports) {
+			broker := cluster.BrokerID(pair[1] - '0')
+			reports = append(reports, Silence{Witness: cluster.BrokerID(pair[0] - '0'), Broker: broker, BrokerEpoch: cluster.BrokerEpoch(broker + 100)})
+		}
+		var got []cluster.BrokerID
+		for _, found := range Judge(brokers, reports) {
+			got = append(got, found.Broker)
+		}
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: %v, want %v", test.name, got, test.want)
+		}
+		for i := range brokers {
+			brokers[i].Epoch += 100
+		}
+		if verdict := Judge(brokers, reports); len(verdict) > 0 {
+			t.Errorf("%s: %v, from reports of earlier registrations", test.name, verdict)
+		}
+	}
+}

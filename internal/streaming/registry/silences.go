@@ -1,0 +1,73 @@
+package registry
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/journal"
+)
+
+// PathSilences is the parent of the witnesses' reports. A report is ephemeral, and never changes.
+const PathSilences = "/understudy/silent"
+
+func silencePath(report *journal.Silence) string {
+	return fmt.Sprintf("%s/%d-%d-%d", PathSilences, report.Witness, report.Broker, report.BrokerEpoch)
+}
+
+// ReportSilence stores a report, unless it is stored already.
+func (r *Registry) ReportSilence(ctx context.Context, report *journal.Silence) error {
+	data, err := json.Marshal(report)
+	if err != nil {
+		return err
+	}
+	path := silencePath(report)
+	if err := r.do(ctx, zkclient.CreateEphemeral(path, data)).Err; err != nil && !errors.Is(err, ErrNodeExists) {
+		return fmt.Errorf("create %s: %w", path, err)
+	}
+	return nil
+}
+
+// WithdrawSilence deletes a report.
+func (r *Registry) WithdrawSilence(ctx context.Context, report *journal.Silence) error {
+	path := silencePath(report)
+	if err := r.do(ctx, zkclient.Delete(path, AnyVersion)).Err; err != nil && !errors.Is(err, ErrNoNode) {
+		return fmt.Errorf("delete %s: %w", path, err)
+	}
+	return nil
+}
+
+// Silences returns all reports. To set a watch, it creates their parent if that is missing.
+func (r *Registry) Silences(ctx context.Context, watch bool) ([]journal.Silence, error) {
+	found, err := r.contents(ctx, PathSilences, watch)
+	if errors.Is(err, ErrNoNode) {
+		if !watch {
+			return nil, nil
+		}
+		if err = r.ensure(ctx, []string{pathOwn, PathSilences}); err == nil {
+			found, err = r.contents(ctx, PathSilences, watch)
+		}
+	}
+	var reports []journal.Silence
+	for _, node := range found {
+		var report journal.Silence
+		if json.Unmarshal(node.Data, &report) != nil || silencePath(&report) != node.path {
+			r.logger.Warn("ignoring a znode that is no report of a silent broker", "path", node.path)
+			continue
+		}
+		reports = append(reports, report)
+	}
+	return reports, err
+}
+
+// Unresponsive returns the brokers that their witnesses have found unresponsive.
+func (r *Registry) Unresponsive(ctx context.Context) (journal.Verdict, error) {
+	reports, err := r.Silences(ctx, false)
+	if err != nil || len(reports) == 0 {
+		return nil, err
+	}
+	brokers, err := r.Brokers(ctx, false)
+	return journal.Judge(brokers, reports), err
+}

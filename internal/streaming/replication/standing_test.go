@@ -1,0 +1,62 @@
+package replication
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// The followers have gone to another leader, and the old one has not been told.
+func TestLeaderInDoubtAcknowledgesOnlyWhatIsReplicated(t *testing.T) {
+	for name, doubt := range map[string]func(*Manager){
+		"in doubt": func(m *Manager) { m.SetStanding(cluster.Doubtful, 0) },
+		"after a doubt": func(m *Manager) {
+			m.SetStanding(cluster.Doubtful, 0)
+			m.SetStanding(cluster.Trusted, 0)
+		},
+		"paused": func(m *Manager) { m.SetStanding(cluster.Trusted, time.Nanosecond) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tp, all := cluster.TopicPartition{Topic: "t"}, []cluster.BrokerID{1, 2, 3}
+			c := newTestCluster(t, 3, nil)
+			c.elect(tp, 1, all, all...)
+			old := c.brokers[1].manager
+			doubt(old)
+			if result := c.await(c.produce(1, tp, AcksLeader, "replicated")); result.Err != nil {
+				t.Fatalf("with its followers: %v", result.Err)
+			}
+			doubt(old)
+			c.elect(tp, 2, all[1:], 2, 3)
+			lost := c.produce(1, tp, AcksLeader, "lost")
+			c.tell(1, tp)
+			if result := c.await(lost); !errors.Is(result.Err, errNotLeader) {
+				t.Errorf("without its followers: %v", result.Err)
+			}
+		})
+	}
+}
+
+func TestOneLongWriteIsAHungDiskAndManyShortOnesAreNot(t *testing.T) {
+	var m Manager
+	disk := m.disks.of("/data")
+	last := disk.begin()
+	for range 10 { // there is always one in progress
+		next := disk.begin()
+		last.Add(-1)
+		if last = next; m.HungDirectory(3) != "" {
+			t.Fatal("a busy disk hangs")
+		}
+	}
+	for range 2 {
+		m.HungDirectory(3)
+		disk.begin().Add(-1)
+	}
+	if got := m.HungDirectory(3); got != "/data" {
+		t.Errorf("hung: %q", got)
+	}
+	if last.Add(-1); m.HungDirectory(3) != "" {
+		t.Error("it still hangs")
+	}
+}

@@ -1,0 +1,124 @@
+package witness
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/wire"
+)
+
+// ClientID marks the pings, which no quota and no provoked fault may delay.
+const ClientID = "understudy-witness"
+
+// redialPause is the least time between two connections to a broker that is silent.
+const redialPause = time.Second
+
+// peer is one registration of a broker that this one watches, with one connection and one ping at a time.
+type peer struct {
+	w        *Witness
+	broker   cluster.Broker
+	endpoint cluster.Endpoint
+
+	mu struct {
+		sync.Mutex
+		detector
+		connection peers.Connection // nil: there is none
+		busy       bool             // dialling, or waiting for an answer
+		began      time.Time        // when busy was set
+		unlisted   bool             // the broker's list of brokers lacks this one
+		closed     bool
+	}
+}
+
+// observation is what a witness knows of a peer.
+type observation struct {
+	silentSince time.Time // zero: it answers
+	unlisted    bool
+}
+
+// tick sends the next ping if the previous one is answered. With askList, the ping asks for the list of brokers.
+func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (seen observation) {
+	p.mu.Lock()
+	p.mu.tick(p.w.interval, late)
+	if p.mu.silent {
+		seen.silentSince = p.mu.since
+	}
+	p.mu.unlisted = p.mu.unlisted && askList
+	seen.unlisted = p.mu.unlisted
+	connection, patience, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)
+	overdue := p.mu.busy && connection != nil && !late && waited > patience
+	due := !p.mu.busy && (connection != nil || p.mu.heard && !p.mu.silent || waited >= redialPause)
+	if due {
+		p.mu.busy, p.mu.began = true, now
+		p.mu.asked(now)
+	}
+	p.mu.Unlock()
+	switch {
+	case overdue: // after a cut, TCP may wait for minutes before it sends again
+		connection.Close()
+	case due && connection != nil:
+		p.ping(connection, askList)
+	case due:
+		p.w.config.Runner.Do(func() { p.dial(ctx, patience+redialPause) })
+	}
+	return seen
+}
+
+func (p *peer) dial(ctx context.Context, timeout time.Duration) {
+	ctx, cancel := p.w.config.Runner.WithTimeout(ctx, timeout)
+	defer cancel()
+	connection, err := p.w.config.Network.Dial(ctx, p.endpoint, wire.ClientOptions{ClientID: ClientID})
+	p.mu.Lock()
+	closed := p.mu.closed
+	p.mu.connection, p.mu.busy = connection, err == nil
+	p.mu.Unlock()
+	switch {
+	case err != nil:
+	case closed:
+		connection.Close()
+	default:
+		p.ping(connection, false)
+	}
+}
+
+// ping sends requests that every broker answers, Apache's too, without a permission and without its disk.
+func (p *peer) ping(connection peers.Connection, askList bool) {
+	var request kmsg.Request = kmsg.NewPtrApiVersionsRequest()
+	if askList {
+		request = &kmsg.MetadataRequest{Version: 1, Topics: []kmsg.MetadataRequestTopic{}}
+	}
+	connection.Start(request, func(response kmsg.Response, err error) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.mu.busy = false
+		if err != nil {
+			p.mu.connection = nil
+			p.w.config.Runner.Do(connection.Close)
+			return
+		}
+		p.mu.answered(p.w.config.Runner.Now())
+		if list, ok := response.(*kmsg.MetadataResponse); ok { // a broker that has just started lists none
+			p.mu.unlisted = lists(list, p.broker.ID) && !lists(list, p.w.config.Self)
+		}
+	})
+}
+
+func lists(response *kmsg.MetadataResponse, id cluster.BrokerID) bool {
+	return slices.ContainsFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == int32(id) })
+}
+
+func (p *peer) close() {
+	p.mu.Lock()
+	p.mu.closed = true
+	connection := p.mu.connection
+	p.mu.Unlock()
+	if connection != nil {
+		connection.Close()
+	}
+}

@@ -1,0 +1,125 @@
+package witness
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/registry"
+)
+
+// view is what the ensemble had at the last reading. It is never changed.
+type view struct {
+	brokers []cluster.Broker
+	reports []journal.Silence
+	verdict journal.Verdict
+}
+
+func (v *view) broker(id cluster.BrokerID) *cluster.Broker {
+	if at := slices.IndexFunc(v.brokers, func(b cluster.Broker) bool { return b.ID == id }); at >= 0 {
+		return &v.brokers[at]
+	}
+	return nil
+}
+
+// watchedBy returns the brokers that a witness watches. The brokers form a ring, in which each one is watched
+// by the next witnesses. The ring is not in the order of the ids, because neighbouring ids often share a rack.
+func (v *view) watchedBy(witness cluster.BrokerID) (watched []cluster.Broker) {
+	place := func(b cluster.Broker) uint32 { return uint32(b.ID) * 0x9E3779B1 }
+	ring := slices.SortedFunc(slices.Values(v.brokers), func(a, b cluster.Broker) int { return cmp.Compare(place(a), place(b)) })
+	at := slices.IndexFunc(ring, func(b cluster.Broker) bool { return b.ID == witness })
+	if at < 0 {
+		return nil
+	}
+	for back, nearer := 1, 0; back < len(ring) && nearer < journal.WitnessesMax; back++ {
+		b := &ring[(at-back+len(ring))%len(ring)]
+		if watched = append(watched, *b); b.Ours {
+			nearer++
+		}
+	}
+	return watched
+}
+
+// brokenLinks returns the registrations of responsive brokers that have reported each other.
+func (v *view) brokenLinks() (ends []cluster.BrokerEpoch) {
+	for _, report := range v.reports {
+		witness := v.broker(report.Witness)
+		if witness == nil || v.verdict.Of(witness.Epoch) != nil || v.verdict.Of(report.BrokerEpoch) != nil {
+			continue
+		}
+		returned := func(r journal.Silence) bool { return r.Witness == report.Broker && r.BrokerEpoch == witness.Epoch }
+		if report.Witness != report.Broker && slices.ContainsFunc(v.reports, returned) {
+			ends = append(ends, witness.Epoch)
+		}
+	}
+	return ends
+}
+
+// OnZkEvent handles a watch event of the broker's session, or an event without a path after a new session.
+// It does not block.
+func (w *Witness) OnZkEvent(event zkclient.Event) {
+	_, ofBroker := registry.BrokerOfPath(event.Path)
+	if ofBroker || event.Path == registry.PathBrokerIDs || event.Path == "" {
+		w.brokersRead.Store(false)
+	} else if event.Path != registry.PathSilences {
+		return
+	}
+	w.changed.Wake()
+}
+
+// exchange stores this witness's reports, and reads those of all, whenever one of them changes.
+func (w *Witness) exchange(ctx context.Context) {
+	retry := background.Retry{First: 20 * time.Millisecond, Last: time.Second}
+	for again := (time.Time{}); w.config.Runner.Wait(ctx, again, w.changed.Ready()); {
+		again = time.Time{}
+		if err := w.exchangeOnce(ctx); err != nil {
+			w.config.Logger.Debug("cannot exchange the reports of silent brokers; retrying", "error", err)
+			again = w.config.Runner.Now().Add(retry.Next())
+		} else {
+			retry.Succeeded()
+		}
+	}
+}
+
+func (w *Witness) exchangeOnce(ctx context.Context) (err error) {
+	store, before := w.config.Registry, w.view.Load()
+	next := &view{brokers: before.brokers}
+	if next.reports, err = store.Silences(ctx, true); err != nil {
+		return err
+	}
+	if !w.brokersRead.Swap(true) {
+		if next.brokers, err = store.Brokers(ctx, true); err != nil {
+			w.brokersRead.Store(false)
+			return err
+		}
+	}
+	next.verdict = journal.Judge(next.brokers, next.reports)
+	w.view.Store(next)
+	if !slices.EqualFunc(before.verdict, next.verdict, func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch }) {
+		w.config.OnVerdict(next.verdict)
+	}
+	w.viewChanged.Wake()
+
+	// Each write fires the watch, so another reading follows.
+	wanted := *w.wanted.Load()
+	for _, report := range wanted {
+		if !slices.ContainsFunc(next.reports, sameAs(report)) {
+			err = cmp.Or(err, store.ReportSilence(ctx, &report))
+		}
+	}
+	for _, report := range next.reports {
+		if report.Witness == w.config.Self && !slices.ContainsFunc(wanted, sameAs(report)) {
+			err = cmp.Or(err, store.WithdrawSilence(ctx, &report))
+		}
+	}
+	return err
+}
+
+func sameAs(a journal.Silence) func(journal.Silence) bool {
+	return func(b journal.Silence) bool { return a.Witness == b.Witness && a.BrokerEpoch == b.BrokerEpoch }
+}

@@ -1,0 +1,277 @@
+package witness
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"understudy/internal/queue"
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/registry"
+)
+
+// Config of a Witness. The callbacks must not wait.
+type Config struct {
+	Self  cluster.BrokerID
+	Epoch func() cluster.BrokerEpoch // of this broker's present registration
+	// Timeout is the shortest silence that is reported. With 0 nothing is, and the standing only follows
+	// the session and the reports of others.
+	Timeout  time.Duration
+	Listener string // that brokers use among themselves
+	Network  peers.Network
+	Registry *registry.Registry
+	Runner   background.Runner // Stop stops it
+	Logger   *slog.Logger
+
+	Connected  func() bool             // reports whether the session has a connection
+	Controller func() cluster.BrokerID // according to this broker's metadata
+	// HungDirectory returns a log directory in which one write has lasted for so many calls, or "".
+	HungDirectory func(calls int) string
+
+	OnVerdict func(journal.Verdict)
+	// OnStanding is called several times a second. If lease is not 0 and passes before the next call, this
+	// process was paused for so long that the others may have reported it.
+	OnStanding func(standing cluster.Standing, lease time.Duration)
+	// ReplaceController names a registration that must not be the controller, as long as that holds.
+	ReplaceController func(cluster.BrokerEpoch)
+	// Reconnect says that a broker can be reached again. Connections from before may never recover.
+	Reconnect func(cluster.Endpoint)
+}
+
+const (
+	// hungAfter is for how many ticks a write must last before the broker reports its disk.
+	hungAfter = 3 * ticksPerTimeout
+	// brokenAfter is for how many ticks two brokers must report each other before the link between them
+	// counts as broken. Until then, more reports may show that one of them has failed.
+	brokenAfter = 3 * ticksPerTimeout
+	// jvmFloor is the least limit for Apache's brokers, which pause to collect garbage.
+	jvmFloor = 2 * time.Second
+	// idleInterval is the time between ticks without a timeout, and the shortest one without other brokers.
+	idleInterval = 500 * time.Millisecond
+)
+
+// Witness watches other brokers, and this one's disks. Two loops do the work, so that neither a slow ensemble
+// nor a slow broker holds up the other: watch pings and decides, exchange talks to the ensemble.
+type Witness struct {
+	config   Config
+	interval time.Duration
+
+	view        atomic.Pointer[view]
+	viewChanged queue.Signal
+	wanted      atomic.Pointer[[]journal.Silence] // this witness's reports
+	changed     queue.Signal                      // wanted, or something in the ensemble
+	brokersRead atomic.Bool                       // view has the present registrations
+
+	// Used by watch alone.
+	seen      *view
+	peers     []*peer
+	evidence  evidence
+	brokenFor int // ticks in a row at which a link was broken
+	standing  cluster.Standing
+}
+
+// evidence is what a broker knows of itself, apart from the verdict.
+type evidence struct {
+	connected     bool
+	peers, silent int
+	unlisted      bool // another broker's metadata lacks this one, so its session has ended
+}
+
+// New returns a witness that does nothing before Start.
+func New(config Config) *Witness {
+	config.Timeout = min(config.Timeout, time.Hour)
+	w := &Witness{config: config, interval: idleInterval, seen: &view{}, viewChanged: queue.NewSignal(), changed: queue.NewSignal()}
+	if config.Timeout > 0 {
+		w.interval = max(config.Timeout/ticksPerTimeout, time.Millisecond)
+	}
+	w.view.Store(w.seen)
+	w.wanted.Store(new([]journal.Silence))
+	return w
+}
+
+// Start begins to watch. The broker is registered.
+func (w *Witness) Start() {
+	w.changed.Wake()
+	w.config.Runner.Go(w.exchange)
+	w.config.Runner.Go(w.watch)
+}
+
+// Stop ends the loops, and waits for them. The reports end with the session.
+func (w *Witness) Stop() {
+	w.config.Runner.Stop()
+	w.config.Runner.Join()
+}
+
+// Verdict returns the unresponsive brokers, as last read.
+func (w *Witness) Verdict() journal.Verdict { return w.view.Load().verdict }
+
+func (w *Witness) watch(ctx context.Context) {
+	runner := w.config.Runner
+	for due := runner.Now(); runner.Wait(ctx, due, w.viewChanged.Ready()); {
+		alone := len(w.peers) == 0
+		w.follow(ctx, w.view.Load())
+		if alone && len(w.peers) > 0 {
+			due = runner.Now().Add(w.interval)
+		}
+		if now := runner.Now(); !now.Before(due) {
+			w.tick(ctx, now, now.Sub(due) > w.interval)
+			if due = now.Add(w.interval); len(w.peers) == 0 {
+				due = now.Add(max(w.interval, idleInterval))
+			}
+		}
+		w.conclude()
+	}
+	for _, p := range w.peers {
+		p.close()
+	}
+}
+
+// follow adapts to a new view.
+func (w *Witness) follow(ctx context.Context, next *view) {
+	before := w.seen
+	if w.seen = next; next == before {
+		return
+	}
+	for i := range before.brokers {
+		b := &before.brokers[i]
+		returned := func(epoch cluster.BrokerEpoch) bool {
+			return before.verdict.Of(epoch) != nil && next.verdict.Of(epoch) == nil
+		}
+		if endpoint, ok := b.Endpoint(w.config.Listener); ok && (returned(b.Epoch) || returned(w.config.Epoch())) {
+			w.config.Reconnect(endpoint)
+		}
+	}
+	if w.config.Timeout == 0 || next.broker(w.config.Self) == nil { // between two sessions, the peers stay
+		return
+	}
+	gone := w.peers
+	w.peers = nil
+	for _, b := range next.watchedBy(w.config.Self) {
+		endpoint, ok := b.Endpoint(w.config.Listener)
+		if at := slices.IndexFunc(gone, func(p *peer) bool { return p.broker.Epoch == b.Epoch && p.endpoint == endpoint }); at >= 0 {
+			w.peers = append(w.peers, gone[at])
+			gone = slices.Delete(gone, at, at+1)
+		} else if ok {
+			p := &peer{w: w, broker: b, endpoint: endpoint}
+			if p.mu.floor = w.config.Timeout; !b.Ours {
+				p.mu.floor = max(w.config.Timeout, jvmFloor)
+			}
+			w.peers = append(w.peers, p)
+			p.tick(ctx, w.config.Runner.Now(), false, false) // its limit is long until it has answered
+		}
+	}
+	for _, p := range gone {
+		p.close()
+	}
+}
+
+// tick pings the peers, and decides on this witness's reports.
+func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
+	self, before := w.config.Self, *w.wanted.Load()
+	var reports []journal.Silence
+	w.evidence = evidence{connected: w.config.Connected(), peers: len(w.peers)}
+	for _, p := range w.peers {
+		seen := p.tick(ctx, now, late, !w.evidence.connected)
+		w.evidence.unlisted = w.evidence.unlisted || seen.unlisted
+		report := journal.Silence{Witness: self, Broker: p.broker.ID, BrokerEpoch: p.broker.Epoch, Since: seen.silentSince}
+		switch reported := slices.ContainsFunc(before, sameAs(report)); {
+		case !seen.silentSince.IsZero():
+			w.evidence.silent++
+			if reports = append(reports, report); !reported {
+				w.log(slog.LevelWarn, "broker does not answer", "broker", p.broker.ID, "for", now.Sub(seen.silentSince).Round(time.Millisecond))
+			}
+		case reported:
+			w.log(slog.LevelInfo, "broker answers again", "broker", p.broker.ID)
+			w.config.Reconnect(p.endpoint)
+		}
+	}
+	reports = append(reports, w.checkDisks(now, before)...)
+	if !slices.EqualFunc(before, reports, func(a, b journal.Silence) bool { return sameAs(a)(b) }) {
+		w.wanted.Store(&reports)
+		w.changed.Wake()
+	}
+	if w.brokenFor++; len(w.seen.brokenLinks()) == 0 {
+		w.brokenFor = 0
+	}
+}
+
+// checkDisks returns this broker's report of itself, if there is one.
+func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.Silence {
+	if w.config.Timeout == 0 {
+		return nil
+	}
+	self := w.config.Self
+	report := journal.Silence{
+		Witness: self, Broker: self, BrokerEpoch: w.config.Epoch(),
+		Since: now.Add(-hungAfter * w.interval), Directory: w.config.HungDirectory(hungAfter),
+	}
+	at := slices.IndexFunc(before, func(r journal.Silence) bool { return r.Broker == self })
+	switch {
+	case report.Directory == "" && at >= 0:
+		w.log(slog.LevelInfo, "disk answers again", "directory", before[at].Directory, "after", now.Sub(before[at].Since).Round(time.Millisecond))
+		return nil
+	case report.Directory == "":
+		return nil
+	case at >= 0:
+		report.Since = before[at].Since
+	default:
+		w.log(slog.LevelError, "disk does not answer", "directory", report.Directory)
+	}
+	return []journal.Silence{report}
+}
+
+// conclude tells the broker its standing, and which controller to replace.
+func (w *Witness) conclude() {
+	v, epoch := w.seen, w.config.Epoch()
+	controller := v.broker(w.config.Controller())
+	standing := w.evidence.standing(v.verdict.Of(epoch) != nil, controller == nil || controller.Ours)
+	lease := w.config.Timeout
+	if len(w.peers) == 0 {
+		lease = 0
+	}
+	w.config.OnStanding(standing, lease)
+	if before := w.standing; standing != before {
+		w.standing = standing
+		if max(before, standing) >= cluster.Isolated {
+			w.log(slog.LevelWarn, "standing in the cluster changed", "from", before, "to", standing)
+		}
+	}
+	if standing != cluster.Trusted {
+		return
+	}
+	for i := range v.verdict {
+		w.config.ReplaceController(v.verdict[i].Epoch)
+	}
+	// Leaders remove the followers that they do not hear, but only through a controller that reaches them.
+	if w.brokenFor >= brokenAfter {
+		if ends := v.brokenLinks(); !slices.Contains(ends, epoch) {
+			for _, end := range ends {
+				w.config.ReplaceController(end)
+			}
+		}
+	}
+}
+
+// standing decides whether this broker may have been replaced. Apache's controllers do not heed a verdict.
+func (e *evidence) standing(unresponsive, heeded bool) cluster.Standing {
+	hearsNobody := e.peers > 1 && e.silent == e.peers
+	switch {
+	case unresponsive && heeded, e.unlisted:
+		return cluster.Excluded
+	case !e.connected && hearsNobody:
+		return cluster.Isolated
+	case unresponsive, !e.connected, e.peers > 1 && 2*e.silent > e.peers:
+		return cluster.Doubtful
+	}
+	return cluster.Trusted
+}
+
+// log does not wait for the line: it may go to the disk that hangs.
+func (w *Witness) log(level slog.Level, message string, args ...any) {
+	w.config.Runner.Do(func() { w.config.Logger.Log(context.Background(), level, message, args...) })
+}

@@ -1,0 +1,150 @@
+package witness
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+)
+
+const (
+	floor    = 300 * time.Millisecond
+	interval = floor / ticksPerTimeout
+)
+
+// line drives a detector as a peer does, with a clock of its own.
+type line struct {
+	detector
+	now, answerAt time.Time
+}
+
+func newLine() *line {
+	l := &line{detector: detector{floor: floor}, now: time.Unix(1, 0)}
+	l.step(0)
+	return l
+}
+
+// step lets one interval pass. A ping that it sends is answered after delay.
+func (l *line) step(delay time.Duration) {
+	if l.since.IsZero() {
+		l.asked(l.now)
+		l.answerAt = l.now.Add(delay)
+	}
+	if l.now = l.now.Add(interval); l.answerAt.Before(l.now) {
+		l.answered(l.answerAt)
+	}
+	l.tick(interval, false)
+}
+
+func (l *line) untilSilent() (waited time.Duration) {
+	for ; !l.silent; waited += interval {
+		l.step(time.Hour)
+	}
+	return waited
+}
+
+func TestLimitFollowsTheLink(t *testing.T) {
+	l := newLine()
+	l.step(2 * time.Millisecond)
+	if got := l.untilSilent(); got != floor {
+		t.Errorf("on a fast link: silent after %v", got)
+	}
+	l.answered(l.now.Add(time.Minute))
+	if got := l.untilSilent(); got != floor {
+		t.Errorf("after an outage, which says nothing of the link: silent after %v", got)
+	}
+	l.answered(l.now.Add(100 * time.Millisecond))
+	if got := l.limit(); got != floor+2*400*time.Millisecond {
+		t.Errorf("after a false alarm of 400 ms: limit %v", got)
+	}
+	for range 3 * time.Minute / interval {
+		l.step(0)
+	}
+	if got := l.untilSilent(); got != floor {
+		t.Errorf("three minutes later: silent after %v", got)
+	}
+}
+
+func TestSlowWitnessDistrustsItself(t *testing.T) {
+	l := newLine()
+	l.asked(l.now)
+	for i := range 100 {
+		if l.tick(interval, i%ticksPerTimeout == 0); l.silent {
+			t.Fatalf("silent at tick %d, although no three ticks in a row were on time", i)
+		}
+	}
+}
+
+// Each way takes 50 ms and loses 1 % of the packets. TCP repeats a packet after 300 ms, and doubles that.
+func TestWitnessesOnLossyLinksNeverAgree(t *testing.T) {
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		lines := []*line{newLine(), newLine()}
+		for tick := range int(10 * time.Minute / interval) {
+			for _, l := range lines {
+				delay := 100 * time.Millisecond
+				for repeat := 300 * time.Millisecond; random.IntN(50) == 0; repeat *= 2 {
+					delay += repeat
+				}
+				l.step(delay)
+			}
+			if lines[0].silent && lines[1].silent {
+				t.Fatalf("seed %d: both report at tick %d", seed, tick)
+			}
+		}
+	}
+}
+
+func TestEveryBrokerHasItsWitnesses(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
+	for range 200 {
+		v, ours := &view{}, 0
+		for id := range 1 + random.IntN(30) {
+			b := cluster.Broker{ID: cluster.BrokerID(id), Ours: random.IntN(4) > 0}
+			if v.brokers = append(v.brokers, b); b.Ours {
+				ours++
+			}
+		}
+		witnesses := map[cluster.BrokerID]int{}
+		for _, witness := range v.brokers {
+			for _, b := range v.watchedBy(witness.ID) {
+				if witness.Ours {
+					witnesses[b.ID]++
+				}
+			}
+		}
+		for _, b := range v.brokers {
+			others := ours
+			if b.Ours {
+				others--
+			}
+			if want := min(others, journal.WitnessesMax); witnesses[b.ID] != want {
+				t.Fatalf("broker %d of %v has %d witnesses, want %d", b.ID, v.brokers, witnesses[b.ID], want)
+			}
+		}
+	}
+}
+
+func TestStanding(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		evidence
+		unresponsive, heeded bool
+		want                 cluster.Standing
+	}{
+		{"one peer is silent", evidence{connected: true, peers: 2, silent: 1}, false, true, cluster.Trusted},
+		{"the only peer is silent", evidence{connected: true, peers: 1, silent: 1}, false, true, cluster.Trusted},
+		{"all peers are silent", evidence{connected: true, peers: 2, silent: 2}, false, true, cluster.Doubtful},
+		{"the ensemble is down", evidence{peers: 2}, false, true, cluster.Doubtful},
+		{"and all peers are silent", evidence{peers: 2, silent: 2}, false, true, cluster.Isolated},
+		{"the peers know that the session has ended", evidence{peers: 2, unlisted: true}, false, true, cluster.Excluded},
+		{"a verdict", evidence{connected: true, peers: 2}, true, true, cluster.Excluded},
+		{"a verdict under Apache's controller", evidence{connected: true, peers: 2}, true, false, cluster.Doubtful},
+	} {
+		if got := test.standing(test.unresponsive, test.heeded); got != test.want {
+			t.Errorf("%s: %v, want %v", test.name, got, test.want)
+		}
+	}
+}
