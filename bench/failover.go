@@ -20,7 +20,7 @@ const (
 	failoverPartitions = 12
 	failoverEvery      = 5 * time.Millisecond // one record to each partition at this pace
 	recoveryBound      = 3 * time.Minute      // a paused Apache broker is missed for 40 s
-	// pauseLength is how long SIGSTOP lasts: longer than the session timeout of 3 s that our
+	// pauseLength is how long SIGSTOP lasts at least: longer than the session timeout of 3 s that our
 	// brokers ask for.
 	pauseLength = 6 * time.Second
 )
@@ -57,8 +57,10 @@ var faults = []fault{
 	{"controller", "the same, the victim is the controller, too", "median < 40", killLeader(isController), isController},
 	{"both", "kill -9 of a leader and of the coordinator's leader together", "< 1000", killBothLeaders, nil},
 	{"coordinator", "kill -9 of the coordinator's leader alone", "unnoticed", killEnsembleLeader, nil},
-	{"pause", "SIGSTOP of a leader (one request in flight, timeout 50 ms)", "< 3000 + 200", pauseLeader, nil},
-	{"follower", "SIGSTOP of a follower", "median < 1200", pauseFollower, nil},
+	{"pause", "SIGSTOP of a leader (one request in flight, timeout 50 ms)", "median < 500", pauseLeader(notController, noMember), nil},
+	{"machine", "SIGSTOP of a leader and of a coordinator, as when their machine dies", "median < 500", pauseLeader(notController, followingMember), nil},
+	{"machine-leading", "the same, and they are the controller and the coordinators' leader", "median < 1000", pauseLeader(isController, leadingMember), nil},
+	{"follower", "SIGSTOP of a follower", "median < 500", pauseFollower, nil},
 	{"shutdown", "SIGTERM of a leader (controlled shutdown)", "p99 < 50", shutdownLeader, nil},
 }
 
@@ -73,7 +75,7 @@ func failoverCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&options.count, "count", 100, "how often each fault is measured")
-	cmd.Flags().StringSliceVar(&options.only, "only", nil, "the faults to measure: none, leader, controller, both, coordinator, pause, follower, shutdown; all without it")
+	cmd.Flags().StringSliceVar(&options.only, "only", nil, "the faults to measure: none, leader, controller, both, coordinator, pause, machine, machine-leading, follower, shutdown; all without it")
 	cmd.Flags().BoolVar(&options.clients, "clients", false, "measure what Java's, librdkafka's and franz-go's clients notice with their defaults (needs java, mvn and python3)")
 	cmd.Flags().StringVar(&options.keep, "dir", "", "keep configuration, data and logs here")
 	cmd.Flags().BoolVar(&options.peer, "peer", false, "measure Apache's servers, too, and both mixtures (needs java and mvn)")
@@ -376,9 +378,31 @@ func killEnsembleLeader(ctx context.Context, t *theatre) (trial.Outcome, error) 
 	return outcome, member.Start(ctx)
 }
 
+// memberChoice selects the members of the ensemble that fail together with a broker.
+type memberChoice func(members fleet.Nodes, leader *fleet.Node) fleet.Nodes
+
+func noMember(fleet.Nodes, *fleet.Node) fleet.Nodes { return nil }
+
+func leadingMember(_ fleet.Nodes, leader *fleet.Node) fleet.Nodes { return fleet.Nodes{leader} }
+
+func followingMember(members fleet.Nodes, leader *fleet.Node) fleet.Nodes {
+	return fleet.Nodes{members[(slices.Index(members, leader)+1)%len(members)]}
+}
+
 // pauseLeader measures with a probe: franz-go waits for a hanging server longer than the partitions
-// are without a leader. The load continues, to account for its records.
-func pauseLeader(ctx context.Context, t *theatre) (trial.Outcome, error) {
+// are without a leader. The load continues, to account for its records. The pause ends only after the
+// partitions take writes again.
+func pauseLeader(wanted choice, with memberChoice) func(context.Context, *theatre) (trial.Outcome, error) {
+	return func(ctx context.Context, t *theatre) (trial.Outcome, error) {
+		leader, err := t.EnsembleLeader()
+		if err != nil {
+			return trial.Outcome{}, err
+		}
+		return t.pause(ctx, wanted, with(t.Members, leader))
+	}
+}
+
+func (t *theatre) pause(ctx context.Context, wanted choice, members fleet.Nodes) (trial.Outcome, error) {
 	if t.probe == nil {
 		probe, err := trial.StartProbe(context.WithoutCancel(ctx), t.Bootstrap(), "probe", failoverPartitions)
 		if err != nil {
@@ -386,7 +410,7 @@ func pauseLeader(ctx context.Context, t *theatre) (trial.Outcome, error) {
 		}
 		t.probe = probe
 	}
-	node, _, err := t.victim(ctx, notController)
+	node, _, err := t.victim(ctx, wanted)
 	if err != nil {
 		return trial.Outcome{}, err
 	}
@@ -394,12 +418,16 @@ func pauseLeader(ctx context.Context, t *theatre) (trial.Outcome, error) {
 	if err != nil {
 		return trial.Outcome{}, err
 	}
-	outcome, err := t.probe.Strike(ctx, "SIGSTOP", partitions, trial.Pause(node))
+	paused := append(members, node)
+	outcome, err := t.probe.Strike(ctx, "SIGSTOP", partitions, trial.Pause(paused...))
 	if err == nil {
 		t.Explain(&outcome, "probe", node)
 		<-time.After(time.Until(outcome.Struck.Add(pauseLength)))
 	}
-	return outcome, errors.Join(err, node.Process().Resume())
+	for _, node := range paused {
+		err = errors.Join(err, node.Process().Resume())
+	}
+	return outcome, err
 }
 
 // pauseFollower measures the partitions that the paused broker follows.

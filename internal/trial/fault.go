@@ -45,11 +45,14 @@ func Kill(nodes ...*fleet.Node) Fault {
 	return Sudden(func() error { fleet.Nodes(nodes).Kill(); return nil })
 }
 
-// Pause returns SIGSTOP of a server. The caller lets it continue.
-func Pause(node *fleet.Node) Fault {
-	return func() (time.Time, time.Time, error) {
-		struck := time.Now()
-		return struck, struck, node.Process().Pause()
+// Pause returns SIGSTOP of servers. The caller lets them continue.
+func Pause(nodes ...*fleet.Node) Fault {
+	return func() (struck, over time.Time, err error) {
+		struck = time.Now()
+		for _, node := range nodes {
+			err = errors.Join(err, node.Process().Pause())
+		}
+		return struck, struck, err
 	}
 }
 

@@ -168,7 +168,8 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		h.syncSoonLocked()
 		h.waiters.wakeFollowers(info.Last+1, effects)
 	}
-	if op.request.Acks == AcksAll || op.doubt.concerns(h) {
+	// With too few replicas the high watermark stands still, so a doubt could never be settled.
+	if op.request.Acks == AcksAll || op.doubt.concerns(h) && h.replica.EnoughReplicas(h.minISR) {
 		op.open.Add(1)
 		op.tokens[part] = appendToken{op: op, part: part}
 		h.replica.Await(info.Last+1, &op.tokens[part])

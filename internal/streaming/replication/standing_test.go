@@ -60,3 +60,20 @@ func TestOneLongWriteIsAHungDiskAndManyShortOnesAreNot(t *testing.T) {
 		t.Error("it still hangs")
 	}
 }
+
+func TestDoubtDoesNotStopAPartitionWithTooFewReplicas(t *testing.T) {
+	tp := cluster.TopicPartition{Topic: "t"}
+	c := newTestCluster(t, 2, nil)
+	c.elect(tp, 1, []cluster.BrokerID{1, 2})
+	c.kill(2)
+	c.elect(tp, 1, []cluster.BrokerID{1})
+	leader := c.brokers[1].manager
+	h := leader.partitions.get(tp)
+	h.mu.Lock()
+	h.minISR = 2
+	h.mu.Unlock()
+	leader.SetStanding(cluster.Doubtful, 0)
+	if result := c.await(c.produce(1, tp, AcksLeader, "alone")); result.Err != nil {
+		t.Error(result.Err)
+	}
+}
