@@ -85,7 +85,6 @@ func (g *generator) batchSpec(topic string, partition int32) batchSpec {
 		spec.spoil = pick(g, damagedBatches...)
 	case 1:
 		spec.edit = pick(g, wrongBatches...)
-		spec.codec = record.None // compressed records are not opened: docs/compatibility.md
 	case 2:
 		spec.firstTime = pick[int64](g, -1, 0, 1, math.MaxInt64-10, 4_000_000_000_000)
 	case 3:
