@@ -184,17 +184,6 @@ func otherBrokerKey(s *settings, name, value string) bool {
 		s.values[name] = value
 		return true
 	}
-	if slices.Contains(tlsKeys, suffix) || slices.Contains(oauthKeys, suffix) {
-		if reason, remedy := s.table.byName[suffix].examine(value); reason != "" {
-			s.problems.add(name, s.table.byName[suffix].show(value), reason, remedy)
-		}
-		s.values[name] = value
-		return true
-	}
-	if saslKey(suffix) || oauthHandler(suffix, value) {
-		s.values[name] = value
-		return true
-	}
 	if strings.Contains(suffix, "ssl.") || strings.Contains(suffix, "sasl.") || strings.HasSuffix(suffix, "principal.builder.class") {
 		s.refuseSecurity(name, "[hidden]", "encrypts or authenticates the connections of a listener")
 		return true
