@@ -12,12 +12,14 @@ import (
 // seeds is how many seeds of each world the tests run.
 var seeds = map[string]struct{ usual, long int }{
 	"streaming":    {usual: 8, long: 120},
+	"machines":     {usual: 4, long: 60},
 	"coordination": {usual: 30, long: 500},
 }
 
 // does is the work that a run must do, on average.
 var does = map[string]map[string]int{
 	"streaming":    {"records committed": 100, "acknowledged batches": 50},
+	"machines":     {"records committed": 100, "acknowledged batches": 50},
 	"coordination": {"entries": 30, "answers": 50},
 }
 

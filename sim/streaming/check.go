@@ -733,14 +733,14 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 }
 
 // controllerElected: a broker has written the next controller epoch. If it has deposed a controller, that
-// process must be dead.
+// process must be dead, or reported as silent.
 func (c *checker) controllerElected(winner *zkSession, written string, deposes bool) {
 	id := winner.broker.id
 	if written != fmt.Sprint(c.epoch+1) {
 		c.w.Fail("isr-by-controller", "broker %d is elected controller in epoch %s after %d", id, written, c.epoch)
 	}
 	if deposes {
-		if c.controller.connected() {
+		if c.controller.connected() && !c.w.reportedSilent(c.controller.broker.id) {
 			c.w.Fail("live-controller", "broker %d deposes controller %d of epoch %d, which is alive", id, c.controller.broker.id, c.epoch)
 		}
 		c.deposed++

@@ -134,6 +134,9 @@ func (c *zkClient) send(ctx context.Context, ops []zkclient.Op) ([]zkclient.Resu
 	believed := maps.Clone(b.believed)
 	answer, err := b.askEnsemble(ctx, func() any {
 		w.ensemble.hear(c.id)
+		if w.config.silenceTimeout > 0 {
+			w.noteReports(ops)
+		}
 		w.check.writer, w.check.believed = writer, believed
 		defer func() { w.check.writer = 0 }()
 		return store{w.ensemble, c.id}.DoAll(ctx, ops)

@@ -36,6 +36,7 @@ type world struct {
 	network          *network
 	check            *checker
 	admin            jute.SessionID
+	reports          [][2]cluster.BrokerID           // of silences so far: witness and broker
 	topics           int                             // created
 	served           map[cluster.TopicPartition]bool // partitions that have clients
 	uuids            uint64                          // of members
@@ -54,7 +55,8 @@ type config struct {
 	faultEvery                  time.Duration
 	lagTime                     time.Duration
 	sessionTimeout              time.Duration
-	power                       bool // power losses instead of kills, sometimes
+	silenceTimeout              time.Duration // 0: there are no witnesses; see Machines
+	power                       bool          // power losses instead of kills, sometimes
 	cuts, pauses, kills, expiry bool
 	breakOneIn                  int // connections break once in so many messages
 	slowOneIn                   int
@@ -172,6 +174,7 @@ func (w *world) live() {
 	w.Advance(w.config.duration, nil)
 	w.heal()
 	w.Advance(w.config.duration+20*time.Second, w.settled)
+	w.outage()
 	w.check.final()
 }
 

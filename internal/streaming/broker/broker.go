@@ -451,7 +451,7 @@ func (b *Broker) startController(running context.Context) error {
 		return err
 	}
 	b.configs = b.registry.ConfigChanges(b.configChanged)
-	b.witness = b.newWitness()
+	b.witness = b.newWitness(b.peers.Reconnect)
 	b.session.follow(followers{b.controller, func(event zkclient.Event) {
 		b.witness.OnZkEvent(event)
 		if event.Path == "" {

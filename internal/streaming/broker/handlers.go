@@ -52,7 +52,7 @@ type (
 		*node
 		clusterID    string
 		leaders      *leaderCheck
-		witness      *witness.Witness // nil in a Stepped broker
+		witness      *witness.Witness // a Stepped broker may have none
 		created      *autoCreator
 		groups       *group.Coordinator
 		transactions *txn.Coordinator

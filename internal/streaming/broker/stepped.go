@@ -76,7 +76,13 @@ func (s *Stepped) Start(ctx context.Context) error {
 	config.Settings.Chunk = s.config.Chunk
 	config.Settings.MinISR = func() int { return s.config.MinISR }
 	b.controller = controller.New(config)
-	b.session.follow(followers{b.controller, func(zkclient.Event) {}})
+	others := func(zkclient.Event) {}
+	if b.config.SilenceTimeout > 0 {
+		b.witness = b.newWitness(func(cluster.Endpoint) {}) // simulated connections time out by themselves
+		others = b.witness.OnZkEvent
+		b.witness.Start()
+	}
+	b.session.follow(followers{b.controller, others})
 	b.controller.Start()
 	b.handle(b.newHandlers())
 	s.Groups, s.Controller = b.groups, b.controller

@@ -17,7 +17,7 @@ import (
 	"understudy/internal/streaming/witness"
 )
 
-func (b *Broker) newWitness() *witness.Witness {
+func (b *Broker) newWitness(reconnect func(cluster.Endpoint)) *witness.Witness {
 	return witness.New(witness.Config{
 		Self: b.id, Epoch: b.Epoch, Timeout: b.config.SilenceTimeout, Listener: b.config.InterBrokerListener,
 		Network: b.outside.Network, Registry: b.registry, Runner: b.outside.NewRunner(), Logger: b.logger,
@@ -27,7 +27,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		OnVerdict:         b.controller.SetVerdict,
 		OnStanding:        b.setStanding,
 		ReplaceController: b.controller.Replace,
-		Reconnect:         b.peers.Reconnect,
+		Reconnect:         reconnect,
 	})
 }
 
