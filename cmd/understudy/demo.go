@@ -36,6 +36,7 @@ type demoOptions struct {
 	kills  int
 	output string
 	keep   bool
+	plug   bool
 }
 
 func demoCommand() *cobra.Command {
@@ -53,6 +54,7 @@ is 1 if an acknowledged record was lost, duplicated or reordered.`,
 	cmd.Flags().StringVar(&options.input, "input", "", "a file whose lines are produced, repeatedly until the last kill and at least once; default: generated lines")
 	cmd.Flags().IntVar(&options.kills, "kills", 3, "how many times a leader is killed")
 	cmd.Flags().StringVarP(&options.output, "output", "o", "text", "text or json")
+	cmd.Flags().BoolVar(&options.plug, "plug", false, "pull the plug instead: a broker and a coordinator stand still, and close no socket")
 	cmd.Flags().BoolVar(&options.keep, "keep", false, "keep the temporary directory")
 	return cmd
 }
@@ -119,6 +121,7 @@ type stage struct {
 	options demoOptions
 	began   time.Time
 	out     io.Writer
+	probe   *trial.Probe    // nil without --plug
 	passed  <-chan struct{} // closed when the input file was sent once; nil without one
 }
 
@@ -154,6 +157,12 @@ func (s *stage) play(ctx context.Context) (report demoReport) {
 		return fail(err)
 	}
 	s.say("a producer (acks=all) and a consumer use %d partitions with 3 replicas", demoPartitions)
+	if s.options.plug {
+		if s.probe, err = trial.StartProbe(ctx, s.Bootstrap(), "probe", demoPartitions); err != nil {
+			return fail(err)
+		}
+		defer s.probe.Close()
+	}
 	for kill := range s.options.kills {
 		outcome, err := s.killLeader(ctx, kill)
 		if err != nil {
@@ -236,6 +245,9 @@ func (s *stage) killLeader(ctx context.Context, kill int) (trial.Outcome, error)
 	if err != nil {
 		return trial.Outcome{}, err
 	}
+	if s.options.plug {
+		return s.pullPlug(bounded, node)
+	}
 	name := fmt.Sprintf("kill -9 of broker %d", victim)
 	role := ""
 	if controller == victim {
@@ -252,6 +264,30 @@ func (s *stage) killLeader(ctx context.Context, kill int) (trial.Outcome, error)
 		return outcome, err
 	}
 	s.say("    broker %d runs again", victim)
+	return outcome, nil
+}
+
+// pullPlug freezes a broker and the coordinator with the same number until writes continue, and then restarts both.
+// A probe measures the time: the producer waits for its own timeout at a server that does not answer.
+func (s *stage) pullPlug(ctx context.Context, broker *fleet.Node) (trial.Outcome, error) {
+	partitions, err := s.probe.AwaitLedBy(ctx, int32(broker.ID))
+	if err != nil {
+		return trial.Outcome{}, err
+	}
+	machine := fleet.Nodes{s.Members[broker.ID-1], broker}
+	s.say("machine %d stands still, with a coordinator and a broker that leads partitions", broker.ID)
+	outcome, err := s.probe.Strike(ctx, fmt.Sprintf("plug of machine %d", broker.ID), partitions, trial.Pause(machine...))
+	machine.Kill()
+	if err != nil {
+		return outcome, err
+	}
+	s.say("    a client that does not wait for it can write after %s ms", milliseconds(outcome.Gap))
+	for _, node := range machine {
+		if err := node.Start(ctx); err != nil {
+			return outcome, err
+		}
+	}
+	s.say("    machine %d runs again", broker.ID)
 	return outcome, nil
 }
 
