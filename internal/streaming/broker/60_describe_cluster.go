@@ -1,14 +1,18 @@
 package broker
 
 import (
+	"encoding/json"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/wire"
 )
 
 // DescribeCluster (key 60), versions 0 and 1: the live brokers and the controller. v1 asks for a
-// type of endpoints; in ZooKeeper mode there are only those of brokers.
+// type of endpoints; in ZooKeeper mode there are only those of brokers. cluster.Kafka4Tag is our own.
 
 func (h *clusterHandlers) describeClusterAPI() api {
 	return api{key: 60, max: 1, handle: h.handleDescribeCluster}
@@ -49,5 +53,11 @@ func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
 		broker.NodeID, broker.Host, broker.Port, broker.Rack = int32(known.ID), endpoint.Host, endpoint.Port, rackOrNil(known.Rack)
 		response.Brokers = append(response.Brokers, broker)
 	}
+	body.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == cluster.Kafka4Tag && h.may(request, access.Describe, access.Cluster) == nil {
+			report, _ := json.Marshal(h.kafka4.report(h.logs.All())) // it has only numbers and strings
+			response.UnknownTags.Set(tag, report)
+		}
+	})
 	request.Reply(response)
 }

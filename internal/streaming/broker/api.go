@@ -19,12 +19,13 @@ type api struct {
 func (b *Broker) handle(h *handlers) {
 	b.handlers = h
 	h.cluster.served = h.apis()
+	b.kafka4.begin(b.runner.Now().UnixMilli())
 	b.serve(h.cluster.served)
 }
 
 func (b *Broker) serve(apis []api) {
 	for _, api := range apis {
-		b.server.Handle(api.key, api.min, api.max, b.unlessExcluded(api.key, b.withFaults(&api, b.admit(api))))
+		b.server.Handle(api.key, api.min, api.max, b.unlessExcluded(api.key, b.notingOldClients(api.key, b.withFaults(&api, b.admit(api)))))
 	}
 }
 

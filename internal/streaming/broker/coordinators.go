@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -10,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/group"
@@ -37,14 +35,13 @@ func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
 		b.sizes[topic] = size
 		b.runner.Do(func() { size.readOnce(b.running) }) // so that the number is known when the topic is announced
 	}
-	defaults := config.DefaultBroker() // for the keys whose value 0 means their default
-	runner := b.outside.NewRunner()    // ends with the group coordinator
+	runner := b.outside.NewRunner() // ends with the group coordinator
 	b.groups = group.New(group.Config{
 		Log:        log,
 		Partitions: b.sizes[group.Topic].partitions,
 		Settings: classic.Settings{
 			MinSessionTimeout:     max(b.config.GroupMinSessionTimeout, 1),
-			MaxSessionTimeout:     cmp.Or(b.config.GroupMaxSessionTimeout, defaults.GroupMaxSessionTimeout),
+			MaxSessionTimeout:     b.config.GroupMaxSessionTimeout,
 			InitialRebalanceDelay: b.config.GroupInitialRebalanceDelay,
 			MaxSize:               b.config.GroupMaxSize,
 			MaxOffsetMetadata:     b.config.OffsetMetadataMaxBytes,
@@ -58,17 +55,17 @@ func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
 			RegexRefresh:      regexRefresh,
 			Topics:            func() consumer.Topics { return groupTopics{b.metadata.Image()} },
 		},
-		CommitAcks:      cmp.Or(b.config.OffsetsCommitRequiredAcks, defaults.OffsetsCommitRequiredAcks),
+		CommitAcks:      b.config.OffsetsCommitRequiredAcks,
 		CommitTimeout:   b.config.OffsetsCommitTimeout,
 		Codec:           record.Codec(b.config.OffsetsTopicCompressionCodec),
 		LoadBufferBytes: b.config.OffsetsLoadBufferBytes,
 		ExpiryInterval:  b.config.OffsetsRetentionCheckInterval,
-		MessageMaxBytes: cmp.Or(b.config.MessageMaxBytes, defaults.MessageMaxBytes),
+		MessageMaxBytes: b.config.MessageMaxBytes,
 		Logger:          b.logger,
 		Runner:          runner,
 		UUID:            uuid,
 	})
-	check := &offsetsCheck{b.logs, b.sizes[group.Topic].partitions, runner, b.logger, map[int32]*checkedReplica{}}
+	check := &offsetsCheck{b.logs, b.sizes[group.Topic].partitions, runner, b.logger, &b.kafka4, map[int32]*checkedReplica{}}
 	runner.Loop(check.run)
 	b.replicas.OnRoleChange(group.Topic, b.groups.OnRoleChange)
 	b.startTransactions(log)

@@ -30,6 +30,7 @@ type node struct {
 	runner       background.Runner     // the clock, and tasks that end with running
 	running      context.Context       // ends when the broker stops
 	sizes        map[string]*topicSize // of the coordinators' topics
+	kafka4       kafka4Notes
 }
 
 // The handlers of requests are methods of these types. Each has the parts of the broker that its
@@ -57,6 +58,7 @@ type (
 		groups       *group.Coordinator
 		transactions *txn.Coordinator
 		mixture      *mixture
+		logs         *commitlog.Manager
 		served       []api
 		complaint    complaint // about internal topics that cannot be created
 	}
@@ -144,7 +146,7 @@ func (b *Broker) newHandlers() *handlers {
 		},
 		cluster: &clusterHandlers{
 			node: b.node, clusterID: b.clusterID, leaders: newLeaderCheck(b.node, b.peers), witness: b.witness, created: created,
-			groups: b.groups, transactions: b.transactions, mixture: mixture,
+			groups: b.groups, transactions: b.transactions, mixture: mixture, logs: b.logs,
 		},
 	}
 }

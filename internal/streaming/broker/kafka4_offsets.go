@@ -31,6 +31,7 @@ type offsetsCheck struct {
 	partitions func() int32
 	runner     background.Runner
 	logger     *slog.Logger
+	notes      *kafka4Notes
 	replicas   map[int32]*checkedReplica
 }
 
@@ -39,6 +40,8 @@ type checkedReplica struct {
 	loader  kafka4.Loader
 	next    cluster.Offset // to read
 	refused error          // by loader
+	current bool           // the last check has read as far as the log went at the one before
+	end     cluster.Offset // of the log at the last check
 
 	resume      time.Time // after a failure
 	retry       background.Retry
@@ -48,6 +51,7 @@ type checkedReplica struct {
 
 func (c *offsetsCheck) run(ctx context.Context) {
 	for c.runner.Wait(ctx, c.runner.Now().Add(offsetsCheckInterval)) {
+		loadable := map[*commitlog.Log]bool{}
 		for partition := range c.partitions() {
 			log := c.logs.Get(cluster.TopicPartition{Topic: group.Topic, Partition: partition})
 			if log == nil {
@@ -56,18 +60,23 @@ func (c *offsetsCheck) run(ctx context.Context) {
 			}
 			r := c.replicas[partition]
 			if r == nil || r.log != log {
-				r = &checkedReplica{log: log, retry: background.Retry{First: offsetsCheckInterval, Last: offsetsRepairPauseMax}}
+				r = &checkedReplica{log: log, end: log.EndOffset(), retry: background.Retry{First: offsetsCheckInterval, Last: offsetsRepairPauseMax}}
 				c.replicas[partition] = r
 			}
 			if !c.runner.Now().Before(r.resume) {
 				c.check(ctx, r)
 			}
+			if r.refused != nil || r.current {
+				loadable[log] = r.refused == nil
+			}
 		}
+		c.notes.noteOffsets(loadable)
 	}
 }
 
 func (c *offsetsCheck) check(ctx context.Context, r *checkedReplica) {
-	r.follow(ctx)
+	r.current = r.follow(ctx) && max(r.next, r.log.StartOffset()) >= r.end
+	r.end = r.log.EndOffset()
 	stable := r.log.LastStableOffset()
 	if r.refused == nil || stable == r.compactedTo {
 		return

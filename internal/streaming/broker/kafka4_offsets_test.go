@@ -48,6 +48,12 @@ func TestOffsetsAreRepairedForKafka4(t *testing.T) {
 	if loads(1) || loads(2) {
 		t.Fatal("the records are not refused")
 	}
+	refused := func(id int) bool { return len(c.brokers[id].kafka4.report(c.brokers[id].logs.All()).Unloadable) > 0 }
+	for deadline := time.Now().Add(time.Minute); !refused(1) || !refused(2); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the brokers do not report it")
+		}
+	}
 	c.shutdown(1)
 	c.shutdown(2)
 	c.start(1)

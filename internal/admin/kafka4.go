@@ -1,0 +1,184 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// CheckKafka4 names what stands in the way of a migration to Apache Kafka 4, and what could not be checked.
+func (s *ClusterState) CheckKafka4(ctx context.Context, client *Client, to Connection) (Findings, error) {
+	reports, failures := map[int32]*cluster.Kafka4Report{}, map[string][]int32{}
+	for _, id := range s.Brokers {
+		report, err := askKafka4Report(ctx, client, id)
+		if err != nil {
+			failures[err.Error()] = append(failures[err.Error()], id)
+			continue
+		}
+		reports[id] = report
+	}
+	removed, err := s.checkRemovedSettings(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	found := slices.Concat(checkOldClients(reports), checkOffsetsReplicas(reports), removed)
+	for _, cause := range slices.Sorted(maps.Keys(failures)) {
+		found.add(Warning, "Old clients and __consumer_offsets are not checked on "+BrokerList(failures[cause])+": "+cause+".",
+			"Check before the first broker is replaced by Apache's, as a user who may describe the cluster.")
+	}
+	groups, err := ListGroups(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	left, err := s.checkKRaft(ctx, to, s.partitionsWhere(func(*Partition) bool { return true }))
+	if err != nil {
+		left.add(Warning, "The ensemble is not checked for leftovers of an earlier migration: "+err.Error()+".",
+			"Run this where the ensemble can be reached, with its settings in the profile.")
+	}
+	return slices.Concat(found, checkGroupProtocols(groups), left), nil
+}
+
+func askKafka4Report(ctx context.Context, client *Client, broker int32) (*cluster.Kafka4Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	defer cancel()
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.UnknownTags.Set(cluster.Kafka4Tag, []byte{})
+	response, err := request.RequestWith(ctx, client.Requests.Broker(int(broker)))
+	if err != nil {
+		return nil, err
+	}
+	report, err := &cluster.Kafka4Report{}, errors.New("there is no report for this user")
+	response.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == cluster.Kafka4Tag {
+			err = json.Unmarshal(value, report)
+		}
+	})
+	return report, err
+}
+
+func checkOldClients(reports map[int32]*cluster.Kafka4Report) Findings {
+	type client struct{ id, host string }
+	requests, last := map[client][]string{}, map[client]int64{}
+	var found Findings
+	var since int64
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		since = max(since, reports[id].SinceMs)
+		for _, old := range reports[id].OldClients {
+			c := client{old.ID, old.Host}
+			requests[c], last[c] = append(requests[c], fmt.Sprintf("%s v%d", kmsg.NameForKey(old.Key), old.Version)), max(last[c], old.LastMs)
+		}
+		if reports[id].MoreClients {
+			found.add(Warning, fmt.Sprintf("Broker %d has seen more old clients than it lists.", id), "Update those listed, restart the broker, and check again.")
+		}
+	}
+	moment := func(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
+	for _, c := range slices.SortedFunc(maps.Keys(requests), func(a, b client) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.host, b.host)) }) {
+		used := strings.Join(slices.Compact(slices.Sorted(slices.Values(requests[c]))), ", ")
+		found.add(Warning, fmt.Sprintf("The client %q at %s sends requests that Kafka 4 refuses, last at %s: %s.", c.id, c.host, moment(last[c]), used),
+			"Update its library, or raise the version of Kafka in its configuration to 2.1 or later. A broker lists it until the broker restarts.")
+	}
+	if len(reports) > 0 {
+		found.add(Note, "Old clients are known only if they have sent a request since "+moment(since)+", the last start of a broker.",
+			"Check again when programs that run rarely have run.")
+	}
+	return found
+}
+
+func checkOffsetsReplicas(reports map[int32]*cluster.Kafka4Report) Findings {
+	var unloadable, unchecked []string
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		for _, partition := range reports[id].Unloadable {
+			unloadable = append(unloadable, fmt.Sprintf("%d on broker %d", partition, id))
+		}
+		for _, partition := range reports[id].Unchecked {
+			unchecked = append(unchecked, fmt.Sprintf("%d on broker %d", partition, id))
+		}
+	}
+	var found Findings
+	if len(unloadable) > 0 {
+		found.add(Critical, "Partitions of __consumer_offsets that Kafka 4 cannot load, so that all their groups would stop: "+Some(unloadable)+".",
+			"The brokers repair them by compaction. If this lasts, their logs say why: look for \"Kafka 4\".")
+	}
+	if len(unchecked) > 0 {
+		found.add(Warning, "Partitions of __consumer_offsets that are not checked for Kafka 4 yet: "+Some(unchecked)+".", "Ask again in a moment.")
+	}
+	return found
+}
+
+func checkGroupProtocols(groups []ListedGroup) Findings {
+	var names []string
+	for _, group := range groups {
+		if strings.EqualFold(group.Type, "consumer") && group.State != "Empty" {
+			names = append(names, group.Name)
+		}
+	}
+	var found Findings
+	if len(names) > 0 {
+		found.add(Warning, "Groups with the consumer protocol, which Apache's brokers serve only at the end of the migration: "+strings.Join(names, ", ")+".",
+			"Restart their members with group.protocol=classic, one at a time. The groups keep their offsets.")
+	}
+	return found
+}
+
+// removedSettings are keys of brokers and topics that Kafka 3.9.2 has and 4.2.0 has not, with what to do. Those that
+// only ZooKeeper mode needs are left out: they go with it.
+var removedSettings = map[string]string{
+	"auto.include.jmx.reporter":               "Name JmxReporter in metric.reporters, or leave it out there.",
+	"control.plane.listener.name":             "Remove it. KRaft has controller.listener.names.",
+	"controlled.shutdown.max.retries":         "Remove it.",
+	"controlled.shutdown.retry.backoff.ms":    "Remove it.",
+	"delegation.token.master.key":             "Rename it to delegation.token.secret.key, or all delegation tokens stop working.",
+	"leader.imbalance.per.broker.percentage":  "Remove it.",
+	"log.message.downconversion.enable":       "Remove it.",
+	"log.message.format.version":              "Remove it.",
+	"log.message.timestamp.difference.max.ms": "Set log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms instead.",
+	"message.downconversion.enable":           "Remove it.",
+	"message.format.version":                  "Remove it.",
+	"message.timestamp.difference.max.ms":     "Set message.timestamp.before.max.ms and message.timestamp.after.max.ms instead.",
+	"offsets.commit.required.acks":            "Remove it.",
+}
+
+func (s *ClusterState) checkRemovedSettings(ctx context.Context, client *Client) (found Findings, err error) {
+	keys, names, having := slices.Sorted(maps.Keys(removedSettings)), make([]string, len(s.Topics)), map[string][]string{}
+	for i := range s.Topics {
+		names[i] = s.Topics[i].Name
+	}
+	if len(names) > 0 {
+		described, err := TopicSettings(ctx, client, names, keys...)
+		if err != nil {
+			return nil, err
+		}
+		for _, topic := range names { // checkRights names those that the user may not see
+			for _, setting := range described[topic].Configs {
+				if setting.Source == kmsg.ConfigSourceDynamicTopicConfig {
+					having[setting.Name] = append(having[setting.Name], topic)
+				}
+			}
+		}
+	}
+	for _, name := range keys {
+		var brokers []int32
+		for _, id := range slices.Sorted(maps.Keys(s.Settings)) {
+			if setting, known := s.Settings[id][name]; known && setting.Source != kmsg.ConfigSourceDefaultConfig {
+				brokers = append(brokers, id)
+			}
+		}
+		if len(brokers) > 0 {
+			found.add(Warning, "Kafka 4 has no setting "+name+", which is set on "+BrokerList(brokers)+".", removedSettings[name])
+		}
+		if topics := having[name]; len(topics) > 0 {
+			found.add(Warning, "Kafka 4 has no setting "+name+", which these topics have: "+Some(topics)+".", removedSettings[name])
+		}
+	}
+	return found, nil
+}

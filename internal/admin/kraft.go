@@ -1,0 +1,101 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/registry"
+)
+
+// kraftLeftovers is what a migration to KRaft has left in the ensemble.
+type kraftLeftovers struct {
+	path           string                  // of a znode that shows a KRaft controller in charge; "": none
+	epoch, highest cluster.ControllerEpoch // of /controller_epoch, and of the partitions' states
+	ahead          []string                // partitions whose state has a later epoch than /controller_epoch
+}
+
+// CheckKRaft names what a migration to KRaft that was rolled back has left in the ensemble. Of the partitions' states,
+// it reads those given. It finds nothing if the ensemble cannot be read, and returns why.
+func CheckKRaft(ctx context.Context, ensemble zkclient.Config, partitions []cluster.TopicPartition) (Findings, error) {
+	connecting, cancel := context.WithTimeout(ctx, brokerBound)
+	defer cancel()
+	client, err := zkclient.Connect(connecting, ensemble)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
+	reading, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	left, err := readKRaftLeftovers(reading, registry.New(client, slog.New(slog.DiscardHandler)), partitions)
+	if err != nil {
+		return nil, err
+	}
+	return left.check("understudy znode --zookeeper " + ensemble.Servers), nil
+}
+
+func readKRaftLeftovers(ctx context.Context, r *registry.Registry, partitions []cluster.TopicPartition) (left kraftLeftovers, err error) {
+	if left.path, err = r.KRaftZnode(ctx); err != nil {
+		return left, err
+	}
+	states, err := r.States(ctx, partitions)
+	if err != nil {
+		return left, err
+	}
+	if left.epoch, err = r.LatestControllerEpoch(ctx); err != nil { // after the states: an election in between raises both
+		return left, err
+	}
+	for i := range states {
+		if epoch := states[i].ControllerEpoch; epoch > left.epoch {
+			left.ahead, left.highest = append(left.ahead, states[i].Partition.String()), max(left.highest, epoch)
+		}
+	}
+	return left, nil
+}
+
+func (k *kraftLeftovers) check(znode string) Findings {
+	var found Findings
+	switch {
+	case k.path != "": // while KRaft is in charge, later epochs are right
+		found.add(Warning, k.path+" shows that a KRaft controller has taken this cluster over. understudy's brokers do not start with it.",
+			"During a migration that is right. After a rollback, when all KRaft controllers are stopped:", znode+" delete "+k.path)
+	case len(k.ahead) > 0:
+		found.add(Critical, "Partitions that cannot get a new leader, because KRaft has left a later controller epoch in their state: "+Some(k.ahead)+".",
+			"Raise the cluster's epoch, and have a controller elected. No unclean election is needed:",
+			fmt.Sprintf("%s set %s %d && %s delete %s", znode, registry.PathControllerEpoch, k.highest, znode, registry.PathController))
+	}
+	return found
+}
+
+// CheckLeaderless is CheckKRaft for the partitions without a leader. Other findings name an ensemble that does not answer.
+func (s *ClusterState) CheckLeaderless(ctx context.Context, to Connection) (found Findings) {
+	if partitions := s.partitionsWhere(func(p *Partition) bool { return !slices.Contains(s.Brokers, p.Leader) }); len(partitions) > 0 {
+		found, _ = s.checkKRaft(ctx, to, partitions)
+	}
+	return found
+}
+
+func (s *ClusterState) checkKRaft(ctx context.Context, to Connection, partitions []cluster.TopicPartition) (Findings, error) {
+	ensemble, err := ZooKeeperClient(to.ZooKeeper)
+	if err != nil {
+		return nil, err
+	}
+	ensemble.Servers = cmp.Or(ensemble.Servers, zookeeperConnect(s.Settings))
+	return CheckKRaft(ctx, ensemble, partitions)
+}
+
+// partitionsWhere returns those partitions of the cluster that meet a condition.
+func (s *ClusterState) partitionsWhere(meets func(*Partition) bool) (partitions []cluster.TopicPartition) {
+	for i := range s.Topics {
+		for j := range s.Topics[i].Partitions {
+			if p := &s.Topics[i].Partitions[j]; meets(p) {
+				partitions = append(partitions, cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition})
+			}
+		}
+	}
+	return partitions
+}
