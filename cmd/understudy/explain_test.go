@@ -175,7 +175,7 @@ func TestExplainTellsWhatHappened(t *testing.T) {
 	e.broker(leader).Kill()
 	took := fmt.Sprintf("broker %d died; broker %d took over after ", leader, other)
 	e.says("plays-0", took, fmt.Sprintf("replicas: %d (not running), %d (in sync), %d (in sync)", leader, other, controller), fmt.Sprintf("led by broker %d", other))
-	e.says("", fmt.Sprintf("Broker %d died at ", leader), "plays-0", "No acknowledged record is lost. Start broker "+fmt.Sprint(leader), "Producers had no leader for ")
+	e.says("", fmt.Sprintf("Broker %d died at ", leader), "plays-0", "acks=all; with acks=1, the last ones may be lost. Start broker "+fmt.Sprint(leader), "Producers had no leader for ")
 	e.start(leader)
 	e.inSync("plays", []int32{leader, other, controller})
 	e.says("", "Nothing to do: all replicas are in sync.")

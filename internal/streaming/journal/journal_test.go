@@ -128,7 +128,7 @@ func TestMissedElections(t *testing.T) {
 }
 
 func three(at time.Duration, waves ...Wave) *Overview {
-	o := &Overview{At: start.Add(at), Controller: 1, Brokers: []cluster.Broker{{ID: 1}, {ID: 2}, {ID: 3}}, Waves: waves}
+	o := &Overview{At: start.Add(at), Controller: 1, Brokers: []cluster.Broker{{ID: 1, Ours: true}, {ID: 2, Ours: true}, {ID: 3, Ours: true}}, Waves: waves}
 	for number := range int32(2) {
 		o.States = append(o.States, State{
 			Partition: tp("a", number), Replicas: []cluster.BrokerID{1, 2, 3}, Created: 50, CreatedAt: start,
@@ -172,6 +172,7 @@ func TestExplainPartition(t *testing.T) {
 }
 
 func TestExplainLast(t *testing.T) {
+	const proven = "No election has lost a record written with acks=all; with acks=1, the last ones may be lost. "
 	died := wave(1, 0, election("a", 0, 1, 2, Died, InSync, 48*time.Millisecond), election("a", 1, 1, 3, Died, InSync, 0),
 		election("__consumer_offsets", 0, 1, 2, Died, InSync, 0))
 	for _, test := range []struct {
@@ -182,7 +183,7 @@ func TestExplainLast(t *testing.T) {
 	}{
 		{"nothing", nil, nil, []string{
 			"No partition has lost its leader, as far as the journal goes back.",
-			"No acknowledged record is lost. Nothing to do: all replicas are in sync.",
+			"No election has lost a record written with acks=all. Nothing to do: all replicas are in sync.",
 		}},
 		{"brokers cannot connect", nil, func(o *Overview) {
 			o.Unreachable = []Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: start}}
@@ -193,21 +194,21 @@ func TestExplainLast(t *testing.T) {
 			"3 partitions needed a new leader: a-0, a-1 and __consumer_offsets-0.",
 			"Taken over by broker 2 (2) and broker 3 (1): the first replica of each that was alive and in sync.",
 			"Producers had no leader for 48 ms.",
-			"No acknowledged record is lost. Nothing to do: all replicas are in sync.",
+			proven + "Nothing to do: all replicas are in sync.",
 		}},
 		{"a broker does not return", []Wave{died}, func(o *Overview) {
-			o.Brokers = o.Brokers[1:]
+			o.Controller, o.Brokers = 2, o.Brokers[1:]
 			o.States[0].ISR = o.States[0].ISR[:2]
-		}, []string{"", "", "", "", "No acknowledged record is lost. Start broker 1 again: until then, 1 partition has fewer copies."}},
+		}, []string{"", "", "", "", proven + "Start broker 1 again: until then, 1 partition has fewer copies."}},
 		{"some partitions are elected later", []Wave{died, wave(2, time.Second, election("b", 0, 1, -1, Lost, NoRule, 0))}, func(o *Overview) {
-			o.Brokers = o.Brokers[1:]
+			o.Controller, o.Brokers = 2, o.Brokers[1:]
 			o.States[1].Leader = -1
 		}, []string{
 			"Broker 1 was lost at 2026-01-02 03:04:06 UTC, 59 s ago.",
 			"4 partitions needed a new leader: a-0, a-1, b-0 and __consumer_offsets-0.",
 			"Taken over by broker 2 (2) and broker 3 (1): the first replica of each that was alive and in sync; 1 found no new leader.",
 			"Producers had no leader for 48 ms.",
-			"No acknowledged record is lost. Start broker 1: a-1 has no leader.",
+			"Whether acknowledged records are lost is not known: some partitions have no leader. Start broker 1: a-1 has no leader.",
 		}},
 		{"the same broker died before", []Wave{died, wave(2, 10*time.Second, election("a", 1, 3, 1, Preferred, InSync, 0)),
 			wave(3, 20*time.Second, election("a", 1, 1, 2, Stopped, InSync, 3*time.Millisecond))}, nil, []string{
@@ -249,5 +250,40 @@ func TestExplainLast(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestReassuranceNeedsProof changes one thing at a time in a failover that is proven harmless.
+func TestReassuranceNeedsProof(t *testing.T) {
+	then := func(sequence int64, from, to cluster.BrokerID, cause Cause, rule Rule) func(*Overview) {
+		return func(o *Overview) {
+			o.Waves = append(o.Waves, wave(sequence, time.Second, election("a", 1, from, to, cause, rule, 0)))
+		}
+	}
+	earlier := func(age time.Duration) func(*Overview) {
+		return func(o *Overview) { o.Waves[0] = wave(1, -age, election("a", 1, -1, 1, Leaderless, Incomplete, 0)) }
+	}
+	for name, test := range map[string]struct {
+		change func(*Overview)
+		want   string
+	}{
+		"nothing":             {func(*Overview) {}, "Nothing to do"},
+		"Apache's controller": {func(o *Overview) { o.Brokers[0].Ours = false }, "not known: the controller is Apache's"},
+		"no controller":       {func(o *Overview) { o.Controller = -1 }, "not known: there is no controller"},
+		"no record":           {then(3, 2, 3, Unrecorded, NoRule), "not known: an election was not recorded"},
+		"a missing wave":      {then(4, 2, 3, Preferred, InSync), "not known: the journal lacks"},
+		"too large a wave":    {func(o *Overview) { o.Waves[1].Omitted = 1 }, "not known: the journal lacks"},
+		"the only replica":    {then(3, -1, 2, Leaderless, InSync), "not known: all in-sync replicas"},
+		"the furthest log":    {then(3, -1, 2, Leaderless, Furthest), "not known: all in-sync replicas"},
+		"an earlier loss":     {earlier(time.Hour), "MAY BE LOST"},
+		"a loss long ago":     {earlier(2 * Recent), "Nothing to do"},
+		"a truncation":        {func(o *Overview) { o.Evidence.Lost = true }, "MAY BE LOST. All replicas"},
+		"another finding":     {func(o *Overview) { o.Evidence.Troubled = true }, "may be lost. All replicas"},
+	} {
+		o := three(time.Minute, wave(1, -time.Second, election("a", 0, 2, 1, Preferred, InSync, 0)), wave(2, 0, election("a", 0, 1, 2, Died, InSync, 0)))
+		test.change(o)
+		if got := o.ExplainLast(); !strings.Contains(got, test.want) || strings.Contains(got, "Nothing to do") != (test.want == "Nothing to do") {
+			t.Errorf("%s: want %q:\n%s", name, test.want, got)
+		}
 	}
 }

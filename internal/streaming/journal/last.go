@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -13,7 +14,8 @@ import (
 type Failover struct {
 	Wave    *Wave // the latest wave
 	Victims []cluster.BrokerID
-	Changes []Change // of all waves
+	Changes []Change  // of all waves
+	began   time.Time // the time of the first wave
 }
 
 func (c *Change) isFailover() bool {
@@ -45,7 +47,7 @@ func (o *Overview) LastFailover() *Failover {
 		}
 		for _, change := range wave.Changes {
 			if change.isFailover() && slices.Contains(f.Victims, change.From) {
-				f.Changes = append(f.Changes, change)
+				f.Changes, f.began = append(f.Changes, change), wave.At
 			}
 		}
 	}
@@ -158,7 +160,7 @@ func (f *Failover) successors() string {
 	case reasons[Unclean]:
 		text += ", though not in sync: no replica in sync was alive"
 	case reasons[Furthest], reasons[Incomplete]:
-		text += ": the most complete logs after unclean stops"
+		text += ": the most complete logs after all in-sync replicas were down"
 	case reasons[InSync]:
 		text += ": the first replica of each that was alive and in sync"
 	}
@@ -199,9 +201,10 @@ func (o *Overview) outlook(f *Failover) string {
 			}
 		}
 	}
-	lost, rest := "No acknowledged record is lost. ", "Nothing to do: all replicas are in sync."
-	if f != nil && (losesRecords(f.Changes) || slices.ContainsFunc(o.since(f.Wave), func(w Wave) bool { return losesRecords(w.Changes) })) {
-		lost, rest = "ACKNOWLEDGED RECORDS MAY BE LOST. ", "All replicas are in sync now."
+	lost, proven := o.verdict(f)
+	rest := "All replicas are in sync now."
+	if proven && !o.Evidence.Troubled && len(o.Unreachable) == 0 {
+		rest = "Nothing to do: all replicas are in sync."
 	}
 	start := "Start broker " + and(sortedKeys(missing))
 	if len(missing) > 1 {
@@ -220,18 +223,21 @@ func (o *Overview) outlook(f *Failover) string {
 	return lost + rest
 }
 
-func losesRecords(changes []Change) bool {
-	return slices.ContainsFunc(changes, func(c Change) bool { return c.Rule.Lossy() })
-}
-
-// since returns the waves after one. They can give leaders to partitions for which it found none.
-func (o *Overview) since(wave *Wave) []Wave {
-	for i := range o.Waves {
-		if &o.Waves[i] == wave {
-			return o.Waves[i+1:]
-		}
+// verdict says what is known about acknowledged records since a failover, and at least for the Recent time. f may be nil.
+func (o *Overview) verdict(f *Failover) (text string, proven bool) {
+	since := o.At.Add(-Recent)
+	if f != nil && f.began.Before(since) {
+		since = f.began
 	}
-	return nil
+	switch account := o.Account(since); {
+	case len(account.Losses) > 0 || o.Evidence.Lost:
+		return "ACKNOWLEDGED RECORDS MAY BE LOST. ", false
+	case account.Doubt != "":
+		return "Whether acknowledged records are lost is not known: " + account.Doubt + ". ", false
+	case f == nil:
+		return "No election has lost a record written with acks=all. ", true
+	}
+	return "No election has lost a record written with acks=all; with acks=1, the last ones may be lost. ", true
 }
 
 func plural(count int, noun string) string {

@@ -24,6 +24,8 @@ type Overview struct {
 	Unreachable []Unreachable
 	// Unresponsive are the registered brokers that do not answer now.
 	Unresponsive Verdict
+	// Evidence is for ExplainLast. The ensemble does not have it.
+	Evidence Evidence
 }
 
 // Event is the part of a wave that concerns a topic or a partition.
@@ -244,9 +246,9 @@ func (c *Change) why() string {
 		}
 		return fmt.Sprintf("broker %d was the first replica that was alive and in sync", c.To)
 	case Furthest:
-		return fmt.Sprintf("broker %d had the most complete log after unclean stops", c.To)
+		return fmt.Sprintf("broker %d had the most complete log after all in-sync replicas were down", c.To)
 	case Incomplete:
-		return fmt.Sprintf("broker %d had the most complete log, but it lacks records: ACKNOWLEDGED RECORDS ARE LOST", c.To)
+		return fmt.Sprintf("broker %d had the most complete log, but it lacks or may lack records: ACKNOWLEDGED RECORDS MAY BE LOST", c.To)
 	case Unclean:
 		return fmt.Sprintf("broker %d was not in sync, but no replica in sync was alive: ACKNOWLEDGED RECORDS MAY BE LOST", c.To)
 	}
@@ -255,7 +257,7 @@ func (c *Change) why() string {
 
 var standings = map[Standing]string{
 	Ready: "in sync", Behind: "not in sync", Gone: "not running", Leaving: "shutting down",
-	NoDisk: "disk failed", Unresponsive: "not answering", Suspect: "in sync, but stopped uncleanly",
+	NoDisk: "disk failed", Unresponsive: "not answering", Suspect: "in sync before it restarted",
 }
 
 func (c *Change) candidates() string {

@@ -48,8 +48,8 @@ type Rule string
 // The rules.
 const (
 	InSync     Rule = "in-sync"    // the first assigned replica that was alive and in sync
-	Furthest   Rule = "furthest"   // the furthest log after unclean stops
-	Incomplete Rule = "incomplete" // the furthest log after unclean stops, which lacks committed records
+	Furthest   Rule = "furthest"   // the furthest log after all in-sync replicas were down
+	Incomplete Rule = "incomplete" // the furthest log, which lacks or may lack committed records
 	Unclean    Rule = "unclean"    // not in sync, but the first one alive: records may be lost
 	NoRule     Rule = ""           // no replica could lead, or the reason is not known
 )
@@ -65,7 +65,7 @@ const (
 	Leaving      Standing = "leaving"      // the broker was shutting down
 	Unresponsive Standing = "unresponsive" // the broker or its disk did not answer
 	NoDisk       Standing = "no-disk"      // the log directory had failed
-	Suspect      Standing = "suspect"      // the log may have lost its end in an unclean stop
+	Suspect      Standing = "suspect"      // the broker has restarted since it was in sync
 )
 
 // Replica is a candidate of an election.

@@ -1,0 +1,72 @@
+package journal
+
+import (
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// Recent is how long an election counts for the account of a cluster.
+const Recent = 24 * time.Hour
+
+// Account is what the journal shows about records that were acknowledged with acks=all. It shows nothing about
+// acks=1: any change of a leader can lose the last of those.
+//
+// The only proof that an election has lost nothing is that a running leader was replaced by a replica in sync. The
+// absence of a record is no proof.
+type Account struct {
+	Losses []Event // elections that have or may have lost records, newest first
+	Doubt  string  // why the other elections may have lost records, too; "" if it is proven that they have not
+}
+
+// Account judges the elections since a time. It needs no States, but takes them into account.
+func (o *Overview) Account(since time.Time) Account {
+	var a Account
+	var sequence int64
+	for i := range o.Waves {
+		wave := &o.Waves[i]
+		gap := wave.Sequence > sequence+1
+		if sequence = max(sequence, wave.Sequence); wave.At.Before(since) {
+			continue
+		}
+		if gap || wave.Omitted > 0 {
+			a.Doubt = "the journal lacks some elections"
+		}
+		for _, change := range wave.Summary() {
+			if change.Rule.Lossy() {
+				a.Losses = append(a.Losses, Event{wave, change})
+			} else if doubt := change.doubt(); doubt != "" {
+				a.Doubt = doubt
+			}
+		}
+	}
+	slices.Reverse(a.Losses)
+	switch {
+	case o.Controller < 0:
+		a.Doubt = "there is no controller"
+	case !slices.ContainsFunc(o.Brokers, func(b cluster.Broker) bool { return b.ID == o.Controller && b.Ours }):
+		a.Doubt = "the controller is Apache's, which keeps no record of its elections"
+	case slices.ContainsFunc(o.States, func(s State) bool { return !o.Runs(s.Leader) }):
+		a.Doubt = "some partitions have no leader"
+	}
+	return a
+}
+
+// doubt returns why an election that is not known to lose records may have lost some, or "".
+func (c *Change) doubt() string {
+	switch {
+	case c.Cause == Unrecorded:
+		return "an election was not recorded"
+	case c.Rule == InSync && c.From >= 0 && c.From != c.To:
+		return ""
+	}
+	// A machine that loses power loses what it has not flushed, and need not know that.
+	return "all in-sync replicas of a partition were down at the same time"
+}
+
+// Evidence is what the brokers have added to the journal's view. The zero value adds nothing.
+type Evidence struct {
+	Lost     bool // records that were acknowledged with acks=all are gone, or may be
+	Troubled bool // something else is left to do
+}
