@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"encoding/json"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ import (
 
 // DescribeLogDirs (key 35), versions 0 to 4: the partitions in each log directory. A null list
 // means all partitions. v2 flexible; v3 an error code for the whole response; v4 the size of the
-// volume. cluster.OtherTopicIDTag is our own.
+// volume. cluster.OtherTopicIDTag and cluster.TruncationsTag are our own.
 
 func (h *partitionHandlers) describeLogDirsAPI() api {
 	return api{key: 35, max: 4, handle: h.handleDescribeLogDirs, needs: onCluster(access.Describe)}
@@ -73,6 +74,9 @@ func (h *partitionHandlers) describeLogDir(dir string, logs []*commitlog.Log, wa
 		if id, current := log.TopicID(), h.metadata.Image().TopicID(tp.Topic); id != current && !id.IsZero() && !current.IsZero() {
 			partition.UnknownTags.Set(cluster.OtherTopicIDTag, id[:])
 		}
+		if truncations := encodeTruncations(log); truncations != nil {
+			partition.UnknownTags.Set(cluster.TruncationsTag, truncations)
+		}
 		topic.Partitions = append(topic.Partitions, partition)
 	}
 	for _, topic := range byTopic {
@@ -83,4 +87,17 @@ func (h *partitionHandlers) describeLogDir(dir string, logs []*commitlog.Log, wa
 	}
 	slices.SortFunc(answer.Topics, func(a, b kmsg.DescribeLogDirsResponseDirTopic) int { return strings.Compare(a.Topic, b.Topic) })
 	return answer
+}
+
+// encodeTruncations returns the value of cluster.TruncationsTag, or nil.
+func encodeTruncations(log *commitlog.Log) []byte {
+	var all []cluster.Truncation
+	for _, t := range log.Truncations() {
+		all = append(all, cluster.Truncation{From: t.From, End: t.End, Committed: t.Committed, TimeMs: t.TimeMs, Path: t.Path})
+	}
+	if all == nil {
+		return nil
+	}
+	data, _ := json.Marshal(all) // numbers and strings cannot fail
+	return data
 }

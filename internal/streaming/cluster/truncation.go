@@ -1,0 +1,14 @@
+package cluster
+
+// TruncationsTag is a tagged field of a partition in understudy's DescribeLogDirs responses: a JSON array of the
+// replica's Truncations, if it has any.
+const TruncationsTag = 10002
+
+// Truncation describes records that a replica had, and that the partition no longer has.
+type Truncation struct {
+	From      Offset `json:"from"`
+	End       Offset `json:"end"`       // exclusive; math.MaxInt64: not known
+	Committed Offset `json:"committed"` // the replica knew that the records below it were committed
+	TimeMs    int64  `json:"time_ms"`
+	Path      string `json:"path,omitempty"` // of the folder that has a copy of the records
+}
