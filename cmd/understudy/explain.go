@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -80,11 +81,7 @@ func explain(ctx context.Context, out io.Writer, options explainOptions, subject
 		return fmt.Errorf("read the journal from %s: %w", ensemble.Servers, err)
 	}
 	if options.last {
-		if options.asJSON {
-			return cli.PrintJSON(out, lastFailover(overview))
-		}
-		_, err := io.WriteString(out, overview.ExplainLast())
-		return err
+		return explainLast(ctx, out, options, overview)
 	}
 	states := subjectOf(overview, subject)
 	if len(states) == 0 {
@@ -97,8 +94,11 @@ func explain(ctx context.Context, out io.Writer, options explainOptions, subject
 	if options.asJSON {
 		return cli.PrintJSON(out, elections(overview, states, since))
 	}
-	_, err = io.WriteString(out, overview.Explain(states, since))
-	return err
+	if _, err := io.WriteString(out, overview.Explain(states, since)); err != nil {
+		return err
+	}
+	found, _ := brokerFindings(ctx, options.server, overview) // a timeline promises nothing
+	return printAfter(out, slices.DeleteFunc(found, func(f admin.Finding) bool { return f.Topic != states[0].Partition.Topic }))
 }
 
 // subjectOf returns the partitions that the user has named: those of a topic, or else the one

@@ -3,6 +3,7 @@ package main
 import (
 	"time"
 
+	"understudy/internal/admin"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 )
@@ -47,13 +48,15 @@ type shownFailover struct {
 	Brokers []cluster.BrokerID `json:"brokers"` // that stopped leading
 	Changes []journal.Change   `json:"changes"`
 	InSync  bool               `json:"inSync"` // all replicas of the cluster, now
+	// Findings are those of doctor that matter after a failover.
+	Findings admin.Findings `json:"findings,omitempty"`
 }
 
 // lastFailover returns nil if the journal has none.
-func lastFailover(overview *journal.Overview) *shownFailover {
+func lastFailover(overview *journal.Overview, found admin.Findings) *shownFailover {
 	last := overview.LastFailover()
 	if last == nil {
 		return nil
 	}
-	return &shownFailover{last.Wave.At, last.Victims, last.Changes, overview.InSync()}
+	return &shownFailover{last.Wave.At, last.Victims, last.Changes, overview.InSync(), found}
 }

@@ -18,42 +18,6 @@ import (
 	"understudy/internal/streaming/journal"
 )
 
-// Severity is how urgent a finding is. The most urgent comes first.
-type Severity int
-
-const (
-	Critical Severity = iota // clients cannot work, or data is in danger now
-	Warning                  // one more failure makes it critical
-	Note                     // it could be better
-)
-
-var severityNames = []string{"critical", "warning", "note"}
-
-func (s Severity) String() string { return severityNames[s] }
-
-// MarshalText writes the name into JSON.
-func (s Severity) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
-
-// Finding is something that is wrong, and what to do about it.
-type Finding struct {
-	Severity Severity `json:"severity"`
-	Problem  string   `json:"problem"`
-	Remedy   string   `json:"remedy"`
-	Command  string   `json:"command,omitempty"` // that does it
-}
-
-type Findings []Finding
-
-func (f *Findings) add(severity Severity, problem, remedy string, command ...string) {
-	*f = append(*f, Finding{severity, problem, remedy, strings.Join(command, "")})
-}
-
-// Sorted puts the most urgent ones first.
-func (f Findings) Sorted() Findings {
-	slices.SortStableFunc(f, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
-	return f
-}
-
 // ClusterState is what doctor knows of a cluster.
 type ClusterState struct {
 	servers     string // as the user gave them, for remedies
@@ -69,6 +33,30 @@ type ClusterState struct {
 	Members     []MemberState
 	unreachable []journal.Unreachable // running brokers that others cannot connect to
 	Hidden      []string              // what the user may not see
+
+	at             time.Time // when the brokers were asked
+	readers        *Readers  // nil: not read
+	lossyElections []journal.Event
+}
+
+// Examine reads all that Diagnose checks: what ReadCluster reads, and the consumers.
+func Examine(ctx context.Context, client *Client, to Connection) (*ClusterState, error) {
+	state, err := ReadCluster(ctx, client, to)
+	if err != nil {
+		return nil, err
+	}
+	state.ReadConsumers(ctx, client)
+	return state, nil
+}
+
+// ReadConsumers adds the progress of all groups, and the open transactions.
+func (s *ClusterState) ReadConsumers(ctx context.Context, client *Client) {
+	groups, _, _ := ListReachableGroups(ctx, client) // other findings name brokers that do not answer
+	names := make([]string, len(groups))
+	for i, group := range groups {
+		names[i] = group.Name
+	}
+	s.readers = ReadReaders(ctx, client, WithoutLeaders(s.Topics, s.unanswered), names...)
 }
 
 // ReadCluster asks the brokers and the ensemble for their state. It leaves out brokers that do not
@@ -85,7 +73,7 @@ func ReadCluster(ctx context.Context, client *Client, to Connection) (*ClusterSt
 	}
 	ensemble.Servers = cmp.Or(ensemble.Servers, zookeeperConnect(state.Settings))
 	state.Members = AskEnsemble(ctx, ensemble)
-	state.unreachable = readUnreachable(ctx, ensemble)
+	state.readReports(ctx, ensemble)
 	return state, nil
 }
 
@@ -95,6 +83,7 @@ func ReadBrokers(ctx context.Context, client *Client) (*ClusterState, error) {
 	if err != nil {
 		return nil, err
 	}
+	state.at = time.Now()
 	if err := state.readTopics(ctx, client); err != nil {
 		return nil, err
 	}
@@ -182,8 +171,15 @@ func zookeeperConnect(settings map[int32]map[string]kadm.Config) string {
 
 // Diagnose returns what is wrong with a cluster, most urgent first.
 func (s *ClusterState) Diagnose() Findings {
-	return slices.Concat(CheckEnsemble(s.Members), s.checkController(), s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
-		CheckConnections(s.unreachable), s.checkRights()).Sorted()
+	var open []OpenTransaction
+	if s.readers != nil {
+		open = s.readers.Transactions
+	}
+	return slices.Concat(
+		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
+		s.checkPartitions(), s.checkCoordinators(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
+		CheckConnections(s.unreachable), s.CheckTransactions(open, s.at, transactionNoteAge), s.checkRights(),
+	).Sorted()
 }
 
 func (s *ClusterState) checkController() Findings {
@@ -191,91 +187,6 @@ func (s *ClusterState) checkController() Findings {
 	if s.Controller < 0 {
 		found.add(Critical, "No broker is the controller, so no partition can get a new leader.", "Check the coordinators, and look for zookeeper in the logs of the brokers.")
 	}
-	return found
-}
-
-// partitionGroups are partitions that have the same problem.
-type partitionGroups struct {
-	offline, impossible, refusing, lagging, single, noSpare, moved []string
-
-	lastInSync   []int32       // the brokers that had the latest records of those offline
-	laggards     []int32       // the brokers whose replicas are lagging
-	byDeadBroker map[int32]int // how many replicas it has
-}
-
-func (s *ClusterState) group() *partitionGroups {
-	g := &partitionGroups{byDeadBroker: map[int32]int{}}
-	alive := func(id int32) bool { return slices.Contains(s.Brokers, id) }
-	for _, topic := range s.Topics {
-		for _, p := range topic.Partitions {
-			for _, id := range p.Replicas {
-				if !alive(id) {
-					g.byDeadBroker[id]++
-				}
-			}
-			name := p.String()
-			switch {
-			case !alive(p.Leader):
-				g.offline = append(g.offline, name)
-				g.lastInSync = append(g.lastInSync, p.InSync...)
-				continue
-			case p.Factor() < topic.MinInSync:
-				g.impossible = append(g.impossible, name)
-			case len(p.InSync) < topic.MinInSync:
-				g.refusing = append(g.refusing, name)
-			case p.Factor() == 1:
-				g.single = append(g.single, name)
-			case p.Factor() == topic.MinInSync:
-				g.noSpare = append(g.noSpare, name)
-			}
-			behind := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool {
-				return !alive(id) || slices.Contains(p.InSync, id) || slices.Contains(p.Adding, id)
-			})
-			if len(behind) > 0 {
-				g.lagging = append(g.lagging, name)
-				g.laggards = append(g.laggards, behind...)
-			}
-			if preferred := p.Replicas[0]; p.Leader != preferred && slices.Contains(p.InSync, preferred) {
-				g.moved = append(g.moved, name)
-			}
-		}
-	}
-	return g
-}
-
-// DownRemedy is what to do about a broker that does not run.
-const DownRemedy = "Start it. If its disk is lost, start a broker with the same broker.id and empty log.dirs: it copies the records from the others."
-
-func (s *ClusterState) checkPartitions() Findings {
-	var found Findings
-	add := func(severity Severity, partitions []string, problem, remedy string, command ...string) {
-		if len(partitions) > 0 {
-			found.add(severity, problem+": "+Some(partitions)+".", remedy, command...)
-		}
-	}
-	g := s.group()
-	lowerMinimum := "kafka-configs --bootstrap-server " + s.bootstrap() + " --alter --topic TOPIC --add-config min.insync.replicas=NUMBER"
-	add(Critical, g.offline, "Partitions without a leader, which clients can neither write nor read",
-		"Start one that has the latest records: "+BrokerList(g.lastInSync)+". If all are lost for good, this elects a replica without them:",
-		"kafka-leader-election --bootstrap-server "+s.bootstrap()+" --election-type unclean --topic TOPIC --partition NUMBER")
-	add(Critical, s.Ends.damaged(), "Partitions with damaged records, which consumers do not get",
-		"If other brokers have the partition, the leader repairs it by itself. Otherwise the records are lost. Of __consumer_offsets, groups may continue from an earlier offset; "+
-			"of __transaction_state, producers have to start again. The log of the leader names the offsets.")
-	add(Critical, g.impossible, "Partitions that refuse all writes with acks=all, because min.insync.replicas is higher than their number of replicas", "Lower it:", lowerMinimum)
-	add(Critical, g.refusing, "Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync",
-		"Start the brokers that are down, and wait until their replicas have caught up.")
-	for _, id := range slices.Sorted(maps.Keys(g.byDeadBroker)) {
-		found.add(Warning, fmt.Sprintf("Broker %d is down. Its replicas: %d.", id, g.byDeadBroker[id]), DownRemedy)
-	}
-	add(Warning, g.lagging, "Partitions with replicas that are not in sync, although their brokers run",
-		"If "+BrokerList(g.laggards)+" started recently, wait. Otherwise look for errors of disk and network in the log.")
-	add(Warning, g.noSpare, "Partitions that refuse writes with acks=all when one broker stops, because min.insync.replicas is their number of replicas", "Lower it:", lowerMinimum)
-	if len(s.Brokers) > 1 {
-		add(Warning, g.single, "Partitions with one replica, whose records are lost with the disk of one broker",
-			"Add replicas with kafka-reassign-partitions. For new topics, set default.replication.factor=3 in server.properties.")
-	}
-	add(Note, g.moved, "Partitions that their preferred broker does not lead, which may load brokers unevenly",
-		"Elect the preferred leaders:", "kafka-leader-election --bootstrap-server "+s.bootstrap()+" --election-type preferred --all-topic-partitions")
 	return found
 }
 

@@ -4,39 +4,72 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
 
-// readUnreachable returns what brokers have reported of each other. Without an ensemble that answers
-// it returns nothing: other findings name them.
-func readUnreachable(ctx context.Context, ensemble zkclient.Config) []journal.Unreachable {
+// readReports adds what brokers have reported of each other, and the elections that may have lost records. Without
+// an ensemble that answers it adds nothing: other findings name its members.
+func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config) {
 	if ensemble.Servers == "" {
-		return nil
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, brokerBound)
 	defer cancel()
 	client, err := zkclient.Connect(ctx, ensemble)
 	if err != nil {
-		return nil
+		return
 	}
 	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
-	reports, err := registry.New(client, nil).Unreachable(ctx)
-	if err != nil {
-		return nil
+	znodes := registry.New(client, slog.New(slog.DiscardHandler))
+	s.unreachable, _ = znodes.Unreachable(ctx)
+	if kept, err := znodes.Journal(ctx); err == nil {
+		s.lossyElections = (&journal.Overview{Waves: kept.Waves}).Account(time.Now().Add(-journal.Recent)).Losses
 	}
-	return reports
+}
+
+// Probe returns why some of the running brokers do not answer at their addresses for clients. It costs the same in
+// a cluster with any number of partitions.
+func (s *ClusterState) Probe(ctx context.Context, client *Client) map[int32]error {
+	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	defer cancel()
+	errs := make([]error, len(s.Brokers))
+	var asking sync.WaitGroup
+	for i, id := range s.Brokers {
+		asking.Go(func() { _, errs[i] = client.Requests.Broker(int(id)).Request(ctx, kmsg.NewPtrApiVersionsRequest()) })
+	}
+	asking.Wait()
+	silent := map[int32]error{}
+	for i, err := range errs {
+		if err != nil {
+			silent[s.Brokers[i]] = err
+		}
+	}
+	return silent
+}
+
+// NoteSilent adds the result of Probe to a state that is not shared yet.
+func (s *ClusterState) NoteSilent(silent map[int32]error) {
+	if s.unanswered == nil {
+		s.unanswered = map[int32]error{}
+	}
+	maps.Copy(s.unanswered, silent)
 }
 
 // CheckConnections finds running brokers that cannot connect to each other.
 func CheckConnections(unreachable []journal.Unreachable) Findings {
 	var found Findings
 	for i := range unreachable {
-		found.add(Critical, unreachable[i].String(), journal.UnreachableRemedy)
+		found.add(Critical, unreachable[i].String(), journal.UnreachableRemedy).Kind = NoConnection
 	}
 	return found
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"path"
 	"slices"
@@ -19,6 +20,8 @@ type folder struct {
 	topic     string
 	partition int32
 	otherID   string // the topic id on disk, if the cluster's topic has another one
+
+	truncations []cluster.Truncation
 }
 
 // readFolders lists the partitions on the disks of all brokers that answer.
@@ -42,6 +45,9 @@ func readFolders(ctx context.Context, client *Client) (folders []folder) {
 					p.UnknownTags.Each(func(tag uint32, value []byte) {
 						if tag == cluster.OtherTopicIDTag && len(value) == len(cluster.TopicID{}) {
 							f.otherID = cluster.TopicID(value).String()
+						}
+						if tag == cluster.TruncationsTag && json.Unmarshal(value, &f.truncations) != nil {
+							f.truncations = nil // another server uses the tag
 						}
 					})
 					folders = append(folders, f)

@@ -75,7 +75,7 @@ func TestDiagnoseCluster(t *testing.T) {
 		},
 		"a high minimum": {
 			func(s *ClusterState, p *Partition) { s.Topics[0].MinInSync = 4 },
-			"critical: Partitions that refuse all writes with acks=all, because min.insync.replicas is higher than their number of replicas: t-0, t-1.",
+			"warning: Partitions that acknowledge records with fewer copies than min.insync.replicas, because they do not have so many replicas: t-0, t-1.",
 		},
 		"no spare replica": {
 			func(s *ClusterState, p *Partition) { s.Topics[0].MinInSync = 3 },

@@ -117,6 +117,23 @@ func (q OffsetQuery) requests(topics []Topic) map[int32]*kmsg.ListOffsetsRequest
 	return requests
 }
 
+// WithoutLeaders returns topics in which the partitions of some brokers have no leader. It changes no argument.
+func WithoutLeaders(topics []Topic, brokers map[int32]error) []Topic {
+	if len(brokers) == 0 {
+		return topics
+	}
+	topics = slices.Clone(topics)
+	for i := range topics {
+		topics[i].Partitions = slices.Clone(topics[i].Partitions)
+		for j, p := range topics[i].Partitions {
+			if brokers[p.Leader] != nil {
+				topics[i].Partitions[j].Leader = -1
+			}
+		}
+	}
+	return topics
+}
+
 // ReadRanges reads the first offsets and then the high watermarks of some topics.
 func ReadRanges(ctx context.Context, client *Client, topics ...Topic) Ranges {
 	return Ranges{First: ReadOffsets(ctx, client, topics, FirstOffsets), End: ReadOffsets(ctx, client, topics, HighWatermarks)}

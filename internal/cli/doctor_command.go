@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"unicode"
 
 	"understudy/internal/admin"
 	"understudy/internal/cli/tools"
@@ -33,7 +34,7 @@ the remedy. It changes nothing. The exit status is 1 if there is more than notes
 			if t.format == "json" {
 				err = PrintJSON(cmd.OutOrStdout(), append(admin.Findings{}, found...))
 			} else {
-				err = printFindings(cmd.OutOrStdout(), found, healthy)
+				err = PrintFindings(cmd.OutOrStdout(), found, healthy)
 			}
 			if err == nil && len(found) > 0 && found[0].Severity < admin.Note {
 				err = tools.ExitStatus(1)
@@ -68,7 +69,7 @@ func (t *target) examine(cmd *cobra.Command) (found admin.Findings, healthy stri
 		return t.examineEnsemble(cmd.Context(), err)
 	}
 	defer s.Close()
-	state, err := admin.ReadCluster(cmd.Context(), s.Client, s.to)
+	state, err := admin.Examine(cmd.Context(), s.Client, s.to)
 	if err != nil {
 		return nil, "", err
 	}
@@ -111,22 +112,35 @@ func showProgress(out io.Writer) func(done, total int64) {
 	}
 }
 
-// printFindings prints what is wrong, or that nothing is.
-func printFindings(out io.Writer, found admin.Findings, healthy string) error {
+// PrintFindings prints what is wrong, or that nothing is.
+func PrintFindings(out io.Writer, found admin.Findings, healthy string) error {
 	if len(found) == 0 {
 		_, err := fmt.Fprintln(out, healthy)
 		return err
 	}
 	var text strings.Builder
 	for _, one := range found {
-		fmt.Fprintf(&text, "%-9s %s\n%9s %s\n", strings.ToUpper(one.Severity.String()), wrapped(one.Problem), "", wrapped("→ "+one.Remedy))
+		fmt.Fprintf(&text, "%-9s %s\n%9s %s\n", strings.ToUpper(one.Severity.String()), wrapped(printable(one.Problem)), "", wrapped("→ "+one.Remedy))
 		if one.Command != "" {
-			fmt.Fprintf(&text, "%9s %s\n", "", one.Command)
+			fmt.Fprintf(&text, "%9s %s\n", "", printable(one.Command))
+		}
+		if one.LastResort != "" {
+			fmt.Fprintf(&text, "%9s %s\n%9s %s\n", "", wrapped("Last resort. "+one.LastResort), "", one.LastResortCommand)
 		}
 		text.WriteByte('\n')
 	}
 	_, err := fmt.Fprint(out, Highlight(out, strings.TrimSuffix(text.String(), "\n")))
 	return err
+}
+
+// printable replaces control characters, which a client can put into the name of a group or a transaction.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, text)
 }
 
 // wrapped breaks a text into lines of at most 100 columns, of which the first ten are empty.

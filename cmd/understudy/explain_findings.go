@@ -1,0 +1,98 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/admin"
+	"understudy/internal/cli"
+	"understudy/internal/streaming/journal"
+)
+
+// explainLast tells the latest failover, and then the findings of doctor that the story would hide.
+func explainLast(ctx context.Context, out io.Writer, options explainOptions, overview *journal.Overview) error {
+	found, err := brokerFindings(ctx, options.server, overview)
+	overview.Evidence = journal.Evidence{
+		Lost:     found.ShowLoss(),
+		Troubled: err != nil || slices.ContainsFunc(found, func(f admin.Finding) bool { return f.Severity < admin.Note }),
+	}
+	if options.asJSON {
+		return cli.PrintJSON(out, lastFailover(overview, found))
+	}
+	text := overview.ExplainLast()
+	if err != nil && len(overview.Brokers) > 0 {
+		text += "The brokers were not asked what they have truncated: " + err.Error() + ".\n"
+	}
+	if _, err := io.WriteString(out, text); err != nil {
+		return err
+	}
+	return printAfter(out, found)
+}
+
+func printAfter(out io.Writer, found admin.Findings) error {
+	if len(found) == 0 {
+		return nil
+	}
+	if _, err := io.WriteString(out, "\n"); err != nil {
+		return err
+	}
+	return cli.PrintFindings(out, found, "")
+}
+
+// brokerFindings returns the findings of doctor about lost records, and about clients that cannot work. It leaves
+// out those that the overview tells itself.
+func brokerFindings(ctx context.Context, server string, overview *journal.Overview) (admin.Findings, error) {
+	ctx, cancel := context.WithTimeout(ctx, explainBound/2)
+	defer cancel()
+	to, err := brokersOf(server, overview)
+	if err != nil {
+		return nil, err
+	}
+	client, err := to.Connect(io.Discard, kgo.WithContext(ctx), kgo.DialTimeout(2*time.Second), kgo.RetryTimeout(2*time.Second))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	state, err := admin.Examine(ctx, client, to)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(state.Diagnose(), func(f admin.Finding) bool {
+		matters := f.Kind == admin.RecordsLost || f.Severity == admin.Critical || f.Kind == admin.ReadersHindered && f.Severity < admin.Note
+		return !matters || f.Kind == admin.NoConnection
+	}), nil
+}
+
+// brokersOf returns how to reach the brokers. If the user has named coordinators, these are the registered
+// listeners without TLS and login.
+func brokersOf(server string, overview *journal.Overview) (admin.Connection, error) {
+	to, err := admin.ConnectionTo(server)
+	if err != nil || to.Properties != nil && to.Servers != "" { // a profile
+		return to, err
+	}
+	var plain []string
+	for _, broker := range overview.Brokers {
+		for _, endpoint := range broker.Endpoints {
+			address := net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+			if slices.Contains(strings.Split(to.Servers, ","), address) {
+				return to, nil
+			}
+			if endpoint.Protocol == "PLAINTEXT" {
+				plain = append(plain, address)
+			}
+		}
+	}
+	if len(plain) == 0 {
+		return to, errors.New("give --cluster a profile with bootstrap.servers and a login")
+	}
+	to.Servers = strings.Join(plain, ",")
+	return to, nil
+}

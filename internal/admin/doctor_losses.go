@@ -1,0 +1,91 @@
+package admin
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+)
+
+// CheckElection describes an election that has or may have lost records.
+func (s *ClusterState) CheckElection(at time.Time, change journal.Change) Finding {
+	subject := "--last" // the names did not fit into the journal
+	if len(change.Partitions) > 0 {
+		subject = slices.Min(slices.Collect(maps.Keys(change.Partitions)))
+	}
+	return Finding{
+		Severity: Warning, Kind: RecordsLost,
+		Problem: fmt.Sprintf("The election at %s may have lost acknowledged records of %s.", timeText(at), journal.Names([]journal.Change{change})),
+		Remedy: "A broker that was in sync before may still have them. understudy keeps them aside when it starts, and doctor then " +
+			"names their offsets. Apache Kafka deletes them, so copy its folders first. Otherwise let the producers send again what " +
+			"they wrote before that time. This tells what happened:",
+		Command: "understudy explain --cluster " + s.bootstrap() + " " + subject,
+	}
+}
+
+func (s *ClusterState) checkElections() Findings {
+	var found Findings
+	for _, loss := range s.lossyElections {
+		found = append(found, s.CheckElection(loss.Wave.At, loss.Change))
+	}
+	return found.limited()
+}
+
+// checkTruncations lists the records that replicas had, and that their partitions no longer have.
+func (s *ClusterState) checkTruncations() Findings {
+	var found Findings
+	var uncommitted []string
+	for _, f := range s.folders {
+		if s.Topic(f.topic) == nil { // deleted, or the user may not see it
+			continue
+		}
+		name := fmt.Sprintf("%s-%d", f.topic, f.partition)
+		for _, t := range f.truncations {
+			at := time.UnixMilli(t.TimeMs)
+			lost := func(problem, remedy string, command ...string) {
+				one := found.add(Warning, problem, remedy, command...)
+				one.Kind, one.Topic = RecordsLost, f.topic
+			}
+			switch {
+			case t.Path != "":
+				lost(fmt.Sprintf("Acknowledged records of %s are lost: broker %d removed %s at %s, because the leader lacks them.",
+					name, f.broker, offsetsText(t), timeText(at)),
+					"The broker has kept them in "+t.Path+". Send again what you need, then delete that folder. On that broker, Apache's tool shows them:",
+					"kafka-dump-log --print-data-log --files \"$(ls "+shellWord(t.Path)+"/*.log | paste -sd, -)\"")
+			case s.at.Sub(at) > journal.Recent:
+			case t.From < t.Committed:
+				lost(fmt.Sprintf("Acknowledged records of %s are or may be lost: broker %d began to lead at %s without %s.",
+					name, f.broker, timeText(at), offsetsText(t)),
+					"If the broker runs with another disk or other log.dirs than before, stop it and the producers, and start it with its "+
+						"own. Otherwise let the producers send the records again.")
+			default:
+				uncommitted = append(uncommitted, fmt.Sprintf("%s of %s (broker %d, %s)", offsetsText(t), name, f.broker, timeText(at)))
+			}
+		}
+	}
+	found = found.limited()
+	if len(uncommitted) > 0 {
+		// A replica learns late what is committed, so after a loss it cannot exclude acks=all either.
+		found.add(Note, "Records that a new leader did not have are gone: "+Some(uncommitted)+".",
+			"Producers with acks=1 or 0 have lost them. Those with acks=all were told to send them again, unless the election "+
+				"has lost acknowledged records or was not recorded.").Kind = RecordsLost
+	}
+	return found
+}
+
+func offsetsText(t cluster.Truncation) string {
+	switch t.End {
+	case math.MaxInt64:
+		return fmt.Sprintf("the offsets from %d on", t.From)
+	case t.From + 1:
+		return fmt.Sprintf("offset %d", t.From)
+	default:
+		return fmt.Sprintf("offsets %d to %d", t.From, t.End-1)
+	}
+}
+
+func timeText(at time.Time) string { return at.UTC().Format(time.DateTime) + " UTC" }

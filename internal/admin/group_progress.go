@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Progress is how far a group has read a partition. An offset that is not known is -1.
+type Progress struct {
+	Topic                 string
+	Partition             int32
+	First, Committed, End int64
+}
+
+// Lag returns how many offsets the group has yet to read, or -1. Deleted records are not among them.
+func (p Progress) Lag() int64 {
+	if p.Committed < 0 || p.End < 0 {
+		return -1
+	}
+	return max(0, p.End-max(p.Committed, p.First))
+}
+
+// Deleted returns how many offsets were deleted before the group read them.
+func (p Progress) Deleted() int64 {
+	if p.Committed < 0 {
+		return 0
+	}
+	return max(0, p.First-p.Committed)
+}
+
+// Beyond reports whether the group has committed an offset that the log has not reached.
+func (p Progress) Beyond() bool { return p.End >= 0 && p.Committed > p.End }
+
+// Readers is what the consumers of some topics can read, and how far they are.
+type Readers struct {
+	Ranges
+	Groups       map[string][]Progress // by topic and partition; only the partitions with a committed offset
+	Transactions []OpenTransaction
+}
+
+// ReadReaders asks for the offsets of some topics and groups. It leaves out what does not answer.
+//
+// Offsets only grow, so this order avoids false alarms: first offsets, committed offsets, ends.
+func ReadReaders(ctx context.Context, client *Client, topics []Topic, groups ...string) *Readers {
+	r := &Readers{Groups: map[string][]Progress{}}
+	r.First = ReadOffsets(ctx, client, topics, FirstOffsets)
+	asking, cancel := context.WithTimeout(ctx, brokerBound)
+	defer cancel()
+	committed := client.FetchManyOffsets(asking, groups...)
+	r.End = ReadOffsets(ctx, client, topics, HighWatermarks)
+	for name, response := range committed {
+		for _, o := range response.Fetched.Sorted() {
+			if o.Err == nil && o.At >= 0 && r.End[o.Topic] != nil {
+				r.Groups[name] = append(r.Groups[name], r.Progress(o.Topic, o.Partition, o.At))
+			}
+		}
+	}
+	r.Transactions = ReadTransactions(ctx, client, topics, r.End)
+	return r
+}
+
+// Progress returns the progress of a group that has committed an offset.
+func (r Ranges) Progress(topic string, partition int32, committed int64) Progress {
+	return Progress{topic, partition, r.First.Of(topic, partition), committed, r.End.Of(topic, partition)}
+}
+
+// ListReachableGroups is like ListGroups, but leaves out the groups of brokers that do not answer, and returns
+// these brokers. It fails if none answers.
+func ListReachableGroups(ctx context.Context, client *Client) (groups []ListedGroup, silent []int32, err error) {
+	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	defer cancel()
+	shards := client.Requests.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest())
+	for _, shard := range shards {
+		failure := shard.Err
+		if response, answered := shard.Resp.(*kmsg.ListGroupsResponse); answered && failure == nil {
+			failure = RefusedCode(response.ErrorCode, nil)
+			for _, g := range response.Groups {
+				if g.ProtocolType == "consumer" || g.ProtocolType == "" {
+					groups = append(groups, ListedGroup{Name: g.Group, State: cmp.Or(g.GroupState, "Unknown")})
+				}
+			}
+		}
+		if failure != nil {
+			silent, err = append(silent, shard.Meta.NodeID), failure
+		}
+	}
+	if len(silent) < len(shards) {
+		err = nil
+	}
+	slices.SortFunc(groups, func(a, b ListedGroup) int { return strings.Compare(a.Name, b.Name) })
+	return groups, silent, err
+}
+
+// CheckGroups finds groups that have missed records, or will. r may be nil.
+func (s *ClusterState) CheckGroups(r *Readers) Findings {
+	if r == nil {
+		return nil
+	}
+	var found Findings
+	for _, name := range slices.Sorted(maps.Keys(r.Groups)) {
+		var deleted, beyond []string
+		var count int64
+		for _, p := range r.Groups[name] {
+			if p.Deleted() > 0 {
+				count += p.Deleted()
+				deleted = append(deleted, fmt.Sprintf("offsets %d to %d of %s-%d", p.Committed, p.First-1, p.Topic, p.Partition))
+			}
+			if p.Beyond() {
+				beyond = append(beyond, fmt.Sprintf("%d in %s-%d, which ends at %d", p.Committed, p.Topic, p.Partition, p.End))
+			}
+		}
+		if len(deleted) > 0 {
+			severity := Warning
+			if count == int64(len(deleted)) { // one offset in each: the marker that ends a transaction, most likely
+				severity = Note
+			}
+			found.add(severity, fmt.Sprintf("Group %s has not read up to %d record%s that the brokers have deleted: %s.",
+				name, count, Plural(int(count)), Some(deleted)),
+				"Raise the retention of the topics, so that no more are deleted. Let the group continue with auto.offset.reset=earliest: "+
+					"with latest, it also skips the records that are left.").Kind = ReadersHindered
+		}
+		if len(beyond) > 0 {
+			found.add(Warning, fmt.Sprintf("Group %s has committed offsets that the logs do not reach: %s. Unless these offsets were set "+
+				"by hand, records that it has read are lost.", name, Some(beyond)),
+				"The group can miss new records up to these offsets. Stop it, and reset it to the offsets at which the logs ended "+
+					"after the loss. This shows its offsets:",
+				"kafka-consumer-groups --bootstrap-server "+s.bootstrap()+" --describe --group "+shellWord(name)).Kind = RecordsLost
+		}
+	}
+	return found.limited()
+}
