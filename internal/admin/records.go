@@ -4,236 +4,295 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/streaming/record"
+	"understudy/internal/schemaregistry"
 )
 
 // Record is a record as a person looks at it. Long keys, values and headers are cut off.
 type Record struct {
-	Partition          int32
-	Offset             int64
-	Time               time.Time
-	Key, Value         []byte // nil: none
-	KeySize, ValueSize int    // of the whole key and value
-	Headers            []kgo.RecordHeader
-	HeadersCut         bool
+	Partition              int32
+	Offset                 int64
+	Time                   time.Time
+	Key, Value             []byte // nil: none; JSON if their schema has a Format
+	KeySize, ValueSize     int    // of the whole key and value
+	KeySchema, ValueSchema Schema
+	Headers                []kgo.RecordHeader
+	HeadersCut             bool
+	Visibility             Visibility
 
 	order time.Time // the latest Time in its partition so far
+}
+
+// Schema is the schema that a key or value names. It is zero if they name none.
+type Schema struct {
+	ID     string
+	Format string // "": they are not decoded
+	Err    error  // why not; nil: there is no registry
 }
 
 // RecordQuery says which records of a topic to read.
 type RecordQuery struct {
 	Topic      *Topic
 	Partitions []int32 // nil: all
-	// From is where to begin: earliest, offset or time. With "last", it is the newest Number records.
+	// From is where to begin: earliest, offset or time. With "last", the reading goes back from the end.
 	From Position
-	// Next continues an earlier reading instead.
-	Next map[int32]int64
-	Key  []byte // nil: records with any key
-	Max  int    // number of records
-	Clip int    // how much to keep of a key, of a value, and of all headers together
+	// Next continues an earlier reading with the same From.
+	Next     map[int32]int64
+	Key      []byte // as it is stored, or decoded; nil: records with any key
+	Text     string // that the key, the value or a header contains, in any case
+	Registry *schemaregistry.Client
+	Max      int // number of records
+	Clip     int // how much to keep of a key, of a value, and of all headers together
 }
 
 // FoundRecords is the answer to a RecordQuery.
 type FoundRecords struct {
-	Records  []Record        // by time
-	Next     map[int32]int64 // where to continue; nil: everything is read
-	Searched int             // how many records were compared
-	Skipped  []string        // why records are missing
+	Records []Record        // by time
+	Next    map[int32]int64 // where to continue; nil: everything is read
+	// Passed and Left count the offsets that this reading has covered, and those that Next covers.
+	Passed, Left int64
+	Paused       bool     // the reading has reached a limit before it had Max records of each partition
+	Skipped      []string // why records are missing
 }
 
-// The limits of one reading. A search for a key stops there, and can be continued.
+// The limits of one reading. A search stops there, and can be continued.
 const (
-	readingBytesMax    = 64 << 20
-	readingTimeMax     = 2 * time.Second
-	fetchBytesMax      = 1 << 20  // of a partition, in one response
-	inflatedBytesMax   = 32 << 20 // of the batches in it
-	headersMax         = 100
-	widenings          = 3 // how often to look further back for the last records
-	wideningFactor     = 16
-	fetchWait          = 100 * time.Millisecond
-	partitionsTogether = 20 // in one request, to bound the memory for its response
+	keptBytesMax   = 64 << 20
+	readingTimeMax = 2 * time.Second
+	searchedMax    = 250_000 // records
+	headersMax     = 100
+	// A reading that goes back reads windows of offsets, each before the last one.
+	searchWindowMin = 1 << 10
+	windowMax       = 1 << 16
 )
-
-// ReadRecords reads records without joining a group. It does not wait for new ones.
-func ReadRecords(ctx context.Context, client *Client, query RecordQuery) (*FoundRecords, error) {
-	r := &recordReading{RecordQuery: query, client: client, kept: map[int32][]Record{}, found: &FoundRecords{}}
-	if err := r.locate(ctx); err != nil {
-		return nil, err
-	}
-	r.until = time.Now().Add(readingTimeMax)
-	if r.isLast() {
-		return r.last(ctx)
-	}
-	if err := r.advance(ctx); err != nil {
-		return nil, err
-	}
-	r.cut()
-	return r.found, nil
-}
 
 // recordReading is a reading at work.
 type recordReading struct {
 	RecordQuery
-	client  *Client
-	leaders map[int32]int32 // of the partitions to read
-	starts  map[int32]int64 // of the logs
-	ends    map[int32]int64 // where to stop
-	at      map[int32]int64 // the next offset, of partitions that are not at their ends
-	kept    map[int32][]Record
-	bytes   int
-	until   time.Time
-	found   *FoundRecords
+	scanner
+	lowerText []byte
+	kept      map[int32][]Record
+	bytes     int
+	searched  int
+	undecoded error // why a search could not look into a value
+	until     time.Time
 }
 
-// locate finds where to begin and where to stop.
-func (r *recordReading) locate(ctx context.Context) (err error) {
-	const earliest, latest = -2, -1
-	var leaderless []string
-	r.leaders = map[int32]int32{}
-	for _, p := range r.Topic.Partitions {
+// ReadRecords reads records without joining a group. It does not wait for new ones. It reads the partitions that
+// it can, and names the others.
+func ReadRecords(ctx context.Context, client *Client, query RecordQuery) (*FoundRecords, error) {
+	r := locateRecords(ctx, client, query)
+	found := &FoundRecords{Passed: r.left()}
+	read := r.forwards
+	if query.From.Name == "last" {
+		read = r.backwards
+	}
+	r.until = time.Now().Add(readingTimeMax)
+	if err := read(ctx, found); err != nil {
+		return nil, err
+	}
+	found.Left, found.Skipped = r.left(), r.skipped
+	found.Passed -= found.Left
+	if r.undecoded != nil {
+		found.Skipped = append(found.Skipped, "Some values were searched without being decoded: "+r.undecoded.Error()+".")
+	}
+	return found, nil
+}
+
+// ScanRecords passes all records that a query matches to a function, one partition after the other and up to the
+// present ends. From "last" means all records. It fails if any record is missing.
+func ScanRecords(ctx context.Context, client *Client, query RecordQuery, each func(*kgo.Record, Visibility) error) (err error) {
+	r := locateRecords(ctx, client, query)
+	r.visit = func(one *kgo.Record, visibility Visibility) bool {
+		if r.matches(ctx, one) {
+			err = each(one, visibility)
+		}
+		return err == nil
+	}
+	for err == nil && r.undecoded == nil && len(r.skipped) == 0 && len(r.spans) > 0 {
+		if failure := r.step(ctx, []int32{slices.Min(slices.Collect(maps.Keys(r.spans)))}); failure != nil {
+			return failure
+		}
+	}
+	if len(r.skipped) > 0 {
+		return errors.New(r.skipped[0])
+	}
+	return cmp.Or(err, r.undecoded)
+}
+
+// locateRecords finds where to begin and where to stop.
+func locateRecords(ctx context.Context, client *Client, query RecordQuery) *recordReading {
+	r := &recordReading{RecordQuery: query, lowerText: bytes.ToLower([]byte(query.Text)), kept: map[int32][]Record{}}
+	topics := []Topic{*query.Topic}
+	ranges := ReadRanges(ctx, client, topics...)
+	r.scanner = scanner{client: client, topic: query.Topic, open: ReadTransactions(ctx, client, topics, ranges.End), spans: map[int32]span{}}
+	since := ranges.First
+	if query.From.Name == "time" && query.Next == nil {
+		since = ReadOffsets(ctx, client, topics, OffsetsSince(time.UnixMilli(query.From.Number)))
+	}
+	var unreadable []string
+	for _, p := range query.Topic.Partitions {
+		next, continues := query.Next[p.Partition]
+		left := span{since.Of(p.Topic, p.Partition), ranges.End.Of(p.Topic, p.Partition)}
 		switch {
-		case r.Partitions != nil && !slices.Contains(r.Partitions, p.Partition):
-		case p.Leader < 0:
-			leaderless = append(leaderless, p.String())
-		default:
-			r.leaders[p.Partition] = p.Leader
+		case query.Partitions != nil && !slices.Contains(query.Partitions, p.Partition):
+			continue
+		case left.from < 0 || left.end < 0:
+			unreadable = append(unreadable, p.String())
+			continue
+		case query.Next != nil && !continues:
+			continue
+		case continues && query.From.Name == "last":
+			left.end = min(left.end, next)
+		case continues:
+			left.from = max(left.from, next)
+		case query.From.Name == "offset":
+			left.from = max(left.from, query.From.Number)
+		}
+		if left.from < left.end {
+			r.spans[p.Partition] = left
 		}
 	}
-	if len(leaderless) > 0 {
-		r.found.Skipped = append(r.found.Skipped, "Partitions without a leader cannot be read: "+Some(leaderless)+".")
+	if len(unreadable) > 0 {
+		r.skipped = append(r.skipped, "Partitions without a leader that answers cannot be read: "+Some(unreadable)+".")
 	}
-	if r.starts, err = r.offsets(ctx, earliest); err != nil {
-		return err
+	return r
+}
+
+func (r *recordReading) left() (offsets int64) {
+	for _, left := range r.spans {
+		offsets += left.end - left.from
 	}
-	if r.ends, err = r.offsets(ctx, latest); err != nil {
-		return err
+	return offsets
+}
+
+func (r *recordReading) mayContinue() bool {
+	return r.bytes < keptBytesMax && r.searched < searchedMax && time.Now().Before(r.until)
+}
+
+// wanting returns the partitions that have more to read, and have not given enough records.
+func (r *recordReading) wanting() []int32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.spans)), func(number int32) bool { return len(r.kept[number]) >= r.Max })
+}
+
+// forwards reads the earliest records.
+func (r *recordReading) forwards(ctx context.Context, found *FoundRecords) error {
+	whole := maps.Clone(r.spans)
+	r.visit = func(one *kgo.Record, visibility Visibility) bool {
+		if len(r.kept[one.Partition]) == r.Max {
+			return false
+		}
+		if r.matches(ctx, one) {
+			r.kept[one.Partition] = append(r.kept[one.Partition], r.clipped(ctx, one, visibility))
+		}
+		return true
 	}
-	wanted := r.Next
-	if wanted == nil && r.From.Name == "time" {
-		if wanted, err = r.offsets(ctx, max(0, r.From.Number)); err != nil {
+	for len(r.wanting()) > 0 && r.mayContinue() {
+		if err := r.step(ctx, r.wanting()); err != nil {
 			return err
 		}
 	}
-	r.at = map[int32]int64{}
-	for number, start := range r.starts {
-		switch offset, found := wanted[number]; {
-		case found:
-			r.at[number] = max(start, offset)
-		case wanted != nil: // this partition has no more
-		case r.From.Name == "offset":
-			r.at[number] = max(start, r.From.Number)
-		default:
-			r.at[number] = start
-		}
+	all := r.merged()
+	found.Records, found.Paused = all[:min(len(all), r.Max)], len(r.wanting()) > 0
+	for _, surplus := range slices.Backward(all[len(found.Records):]) {
+		r.spans[surplus.Partition] = span{surplus.Offset, whole[surplus.Partition].end}
 	}
-	r.dropDone()
+	found.Next = r.next(func(left span) int64 { return left.from })
 	return nil
 }
 
-// offsets asks the leaders for the first offset from a time on. It leaves out partitions that have none.
-func (r *recordReading) offsets(ctx context.Context, timestamp int64) (map[int32]int64, error) {
-	byLeader := map[int32][]kmsg.ListOffsetsRequestTopicPartition{}
-	for number, leader := range r.leaders {
-		one := kmsg.NewListOffsetsRequestTopicPartition()
-		one.Partition, one.Timestamp = number, timestamp
-		byLeader[leader] = append(byLeader[leader], one)
+// backwards reads the newest records. Logs can only be read forwards, so a window counts when it is read to its end.
+func (r *recordReading) backwards(ctx context.Context, found *FoundRecords) error {
+	whole, size := maps.Clone(r.spans), int64(r.Max)
+	if r.Key != nil || r.Text != "" {
+		size = max(size, searchWindowMin)
 	}
-	offsets := map[int32]int64{}
-	for leader, partitions := range byLeader {
-		request := kmsg.NewPtrListOffsetsRequest()
-		request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.Topic.Name, Partitions: partitions}}
-		response, err := r.client.Requests.Broker(int(leader)).RetriableRequest(ctx, request)
-		if err != nil {
-			return nil, err
+	for len(r.wanting()) > 0 && r.mayContinue() {
+		began := time.Now()
+		if err := r.readWindows(ctx, size); err != nil {
+			return err
 		}
-		for _, topic := range response.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range topic.Partitions {
-				if err := RefusedCode(p.ErrorCode, nil); err != nil {
-					return nil, fmt.Errorf("partition %d: %w", p.Partition, err)
-				}
-				if p.Offset >= 0 {
-					offsets[p.Partition] = p.Offset
-				}
-			}
+		if time.Since(began) < readingTimeMax/8 {
+			size = min(2*size, windowMax)
 		}
 	}
-	return offsets, nil
+	all := r.merged()
+	surplus := max(0, len(all)-r.Max)
+	found.Records, found.Paused = all[surplus:], len(r.wanting()) > 0
+	for _, older := range all[:surplus] {
+		r.spans[older.Partition] = span{whole[older.Partition].from, older.Offset + 1}
+	}
+	found.Next = r.next(func(left span) int64 { return left.end })
+	return nil
 }
 
-func (r *recordReading) dropDone() {
-	maps.DeleteFunc(r.at, func(number int32, offset int64) bool { return offset >= r.ends[number] })
-}
-
-func (r *recordReading) hasTime() bool {
-	return r.bytes < readingBytesMax && time.Now().Before(r.until)
-}
-
-// advance reads until each partition has given enough records or is at its end.
-func (r *recordReading) advance(ctx context.Context) error {
-	for r.hasTime() {
-		var numbers []int32
-		for _, number := range slices.Sorted(maps.Keys(r.at)) {
-			if r.isLast() || len(r.kept[number]) < r.Max {
-				numbers = append(numbers, number)
+// readWindows reads the last offsets of the spans of the wanting partitions. It completes at least one window, so that
+// every reading makes progress.
+func (r *recordReading) readWindows(ctx context.Context, size int64) error {
+	numbers, rest := r.wanting(), r.spans
+	r.spans = map[int32]span{}
+	defer func() { r.spans = rest }()
+	for _, number := range numbers {
+		r.spans[number] = span{max(rest[number].from, rest[number].end-size), rest[number].end}
+	}
+	windows, newest := maps.Clone(r.spans), map[int32][]Record{}
+	dropped := map[int32]bool{} // the window had more records than are wanted
+	r.visit = func(one *kgo.Record, visibility Visibility) bool {
+		if r.matches(ctx, one) {
+			records := append(newest[one.Partition], r.clipped(ctx, one, visibility))
+			if len(records) > r.Max {
+				r.bytes -= len(records[0].Key) + len(records[0].Value)
+				records, dropped[one.Partition] = records[1:], true
 			}
+			newest[one.Partition] = records
 		}
-		if len(numbers) == 0 {
-			return nil
+		return true
+	}
+	for len(r.spans) > 0 && (r.mayContinue() || len(r.spans) == len(windows)) {
+		reading := slices.Sorted(maps.Keys(r.spans))
+		if !r.mayContinue() {
+			reading = reading[:1]
 		}
-		if err := r.step(ctx, numbers); err != nil {
+		if err := r.step(ctx, reading); err != nil {
 			return err
 		}
 	}
+	for number, window := range windows {
+		if _, incomplete := r.spans[number]; incomplete {
+			continue
+		}
+		if dropped[number] {
+			window.from = newest[number][0].Offset
+		}
+		r.kept[number] = append(newest[number], r.kept[number]...)
+		if rest[number] = (span{rest[number].from, window.from}); window.from <= rest[number].from || slices.Contains(r.failed, number) {
+			delete(rest, number)
+		}
+	}
 	return nil
 }
 
-func (r *recordReading) isLast() bool { return r.From.Name == "last" && r.Next == nil }
-
-// last reads the newest records. Offsets can lack records, so it may have to begin further back.
-func (r *recordReading) last(ctx context.Context) (*FoundRecords, error) {
-	distance := r.From.Number
-	for range widenings {
-		r.at = map[int32]int64{}
-		clear(r.kept)
-		whole := true
-		for number, end := range r.ends {
-			r.at[number] = max(end-distance, r.starts[number])
-			whole = whole && r.at[number] == r.starts[number]
-		}
-		r.dropDone()
-		if err := r.advance(ctx); err != nil {
-			return nil, err
-		}
-		r.merge()
-		if whole || int64(len(r.found.Records)) >= r.From.Number || !r.hasTime() {
-			break
-		}
-		distance *= wideningFactor
+func (r *recordReading) next(offset func(span) int64) map[int32]int64 {
+	if len(r.spans) == 0 {
+		return nil
 	}
-	if len(r.at) > 0 {
-		r.found.Skipped = append(r.found.Skipped, "There was too much to read, so newer records may be missing. Choose one partition.")
+	next := map[int32]int64{}
+	for number, left := range r.spans {
+		next[number] = offset(left)
 	}
-	if surplus := len(r.found.Records) - int(r.From.Number); surplus > 0 {
-		r.found.Records = r.found.Records[surplus:]
-	}
-	return r.found, nil
+	return next
 }
 
-// merge puts the records of all partitions in the order of their times. Those of one partition keep their order,
+// merged puts the records of all partitions in the order of their times. Those of one partition keep their order,
 // whatever times their producers gave them: otherwise no offset could say where to continue.
-func (r *recordReading) merge() {
+func (r *recordReading) merged() []Record {
 	for _, records := range r.kept {
 		var latest time.Time
 		for i := range records {
@@ -243,118 +302,74 @@ func (r *recordReading) merge() {
 			records[i].order = latest
 		}
 	}
-	r.found.Records = slices.Concat(slices.Collect(maps.Values(r.kept))...)
-	slices.SortFunc(r.found.Records, func(a, b Record) int {
+	all := slices.Concat(slices.Collect(maps.Values(r.kept))...)
+	slices.SortFunc(all, func(a, b Record) int {
 		return cmp.Or(a.order.Compare(b.order), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 	})
+	return all
 }
 
-// cut leaves the earliest records, and notes where to continue.
-func (r *recordReading) cut() {
-	r.merge()
-	if len(r.found.Records) > r.Max {
-		for _, surplus := range r.found.Records[r.Max:] {
-			if next, open := r.at[surplus.Partition]; !open || surplus.Offset < next {
-				r.at[surplus.Partition] = surplus.Offset
-			}
-		}
-		r.found.Records = r.found.Records[:r.Max]
+// decodeKey returns the key as JSON if it has a schema, and otherwise as it is.
+func (r *recordReading) decodeKey(ctx context.Context, one *kgo.Record) ([]byte, Schema) {
+	decoded, err := r.Registry.Key(ctx, one)
+	if errors.Is(err, schemaregistry.ErrNoFit) { // such as a binary number
+		return one.Key, Schema{}
 	}
-	if len(r.at) > 0 {
-		r.found.Next = r.at
-	}
+	return r.decodedOr(one.Key, decoded, err)
 }
 
-// step fetches once from the leader of the first partition, and of the others that it leads.
-func (r *recordReading) step(ctx context.Context, numbers []int32) error {
-	leader := r.leaders[numbers[0]]
-	request := kmsg.NewPtrFetchRequest()
-	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = int32(fetchWait.Milliseconds()), 1, partitionsTogether*fetchBytesMax
-	asked := kmsg.NewFetchRequestTopic()
-	asked.Topic = r.Topic.Name
-	if id, err := base64.RawURLEncoding.DecodeString(r.Topic.ID); err == nil {
-		copy(asked.TopicID[:], id)
-	}
-	for _, number := range numbers {
-		if r.leaders[number] != leader || len(asked.Partitions) == partitionsTogether {
-			continue
-		}
-		one := kmsg.NewFetchRequestTopicPartition()
-		one.Partition, one.FetchOffset, one.PartitionMaxBytes = number, r.at[number], fetchBytesMax
-		asked.Partitions = append(asked.Partitions, one)
-	}
-	request.Topics = append(request.Topics, asked)
-	answer, err := r.client.Requests.Broker(int(leader)).RetriableRequest(ctx, request)
-	if err != nil {
-		return err
-	}
-	response := answer.(*kmsg.FetchResponse)
-	if err := RefusedCode(response.ErrorCode, nil); err != nil {
-		return err
-	}
-	for i := range response.Topics {
-		for j := range response.Topics[i].Partitions {
-			if err := r.take(&response.Topics[i].Partitions[j]); err != nil {
-				return err
-			}
-		}
-	}
-	r.dropDone()
-	return nil
+func (r *recordReading) decodeValue(ctx context.Context, one *kgo.Record) ([]byte, Schema) {
+	decoded, err := r.Registry.Value(ctx, one)
+	return r.decodedOr(one.Value, decoded, err)
 }
 
-// take keeps the records of a partition that the query wants.
-func (r *recordReading) take(p *kmsg.FetchResponseTopicPartition) error {
-	from := r.at[p.Partition]
-	inflating := &inflater{inflatedBytesMax}
-	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from, Topic: r.Topic.Name, Partition: p.Partition}, p, inflating, nil)
-	r.bytes += max(len(p.RecordBatches), inflatedBytesMax-inflating.left)
-	var large *kgo.ErrDecompressTooLarge
+func (r *recordReading) decodedOr(stored []byte, decoded *schemaregistry.Decoded, err error) ([]byte, Schema) {
+	if decoded == nil {
+		decoded = schemaregistry.Inspect(stored)
+	}
 	switch {
-	case errors.As(fetched.Err, &large):
-		next = large.NextOffset
-		r.found.Skipped = append(r.found.Skipped, fmt.Sprintf("Partition %d: the records from offset %d to %d are too large when decompressed.", p.Partition, large.Offset, next-1))
-	case errors.Is(fetched.Err, kerr.OffsetOutOfRange): // deleted since
-		next = max(p.LogStartOffset, from+1)
-	case fetched.Err != nil:
-		return fmt.Errorf("partition %d, offset %d: %w", p.Partition, from, Refused(fetched.Err, ""))
+	case decoded == nil:
+		return stored, Schema{Err: err}
+	case decoded.Format == "":
+		return stored, Schema{ID: decoded.Schema, Err: err}
 	}
-	for _, one := range fetched.Records {
-		if one.Offset >= r.ends[p.Partition] {
-			break
-		}
-		kept := r.kept[p.Partition]
-		if !r.isLast() && len(kept) == r.Max {
-			next = one.Offset
-			break
-		}
-		r.found.Searched++
-		if r.Key != nil && !bytes.Equal(one.Key, r.Key) {
-			continue
-		}
-		if most := int(r.From.Number); r.isLast() && len(kept) >= 2*most { // only the newest count
-			kept = append(kept[:0], kept[len(kept)-most:]...)
-		}
-		r.kept[p.Partition] = append(kept, r.clipped(one))
+	return decoded.JSON, Schema{ID: decoded.Schema, Format: decoded.Format}
+}
+
+func (r *recordReading) matches(ctx context.Context, one *kgo.Record) bool {
+	r.searched++
+	if r.Key == nil && r.Text == "" {
+		return true
 	}
-	if next <= from { // nothing is there
-		next = r.ends[p.Partition]
+	key, _ := r.decodeKey(ctx, one)
+	if r.Key != nil && !bytes.Equal(one.Key, r.Key) && !bytes.Equal(key, r.Key) {
+		return false
 	}
-	r.at[p.Partition] = next
-	return nil
+	has := func(data []byte) bool { return bytes.Contains(bytes.ToLower(data), r.lowerText) }
+	if has(key) || slices.ContainsFunc(one.Headers, func(h kgo.RecordHeader) bool { return has([]byte(h.Key)) || has(h.Value) }) {
+		return true
+	}
+	value, schema := r.decodeValue(ctx, one)
+	if schema.Err != nil && !errors.Is(schema.Err, schemaregistry.ErrNoFit) {
+		r.undecoded = schema.Err
+	}
+	return has(value)
 }
 
 // clipped copies what is shown of a record, so that the rest of its batch can be freed.
-func (r *recordReading) clipped(from *kgo.Record) Record {
+func (r *recordReading) clipped(ctx context.Context, from *kgo.Record, visibility Visibility) Record {
 	clip := func(data []byte) []byte {
 		if data == nil {
 			return nil
 		}
+		r.bytes += min(len(data), r.Clip)
 		return append([]byte{}, data[:min(len(data), r.Clip)]...)
 	}
+	key, keySchema := r.decodeKey(ctx, from)
+	value, valueSchema := r.decodeValue(ctx, from)
 	to := Record{
-		Partition: from.Partition, Offset: from.Offset, Time: from.Timestamp,
-		Key: clip(from.Key), Value: clip(from.Value), KeySize: len(from.Key), ValueSize: len(from.Value),
+		Partition: from.Partition, Offset: from.Offset, Time: from.Timestamp, Visibility: visibility,
+		Key: clip(key), Value: clip(value), KeySize: len(key), ValueSize: len(value), KeySchema: keySchema, ValueSchema: valueSchema,
 	}
 	room := r.Clip
 	for i, header := range from.Headers {
@@ -365,23 +380,4 @@ func (r *recordReading) clipped(from *kgo.Record) Record {
 		to.Headers = append(to.Headers, kgo.RecordHeader{Key: strings.Clone(header.Key), Value: clip(header.Value)})
 	}
 	return to
-}
-
-// inflater decompresses the batches of a response until it has given out its allowance. A few bytes can expand
-// to any size.
-type inflater struct{ left int }
-
-func (i *inflater) Decompress(data []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	if codec == kgo.CodecNone {
-		return data, nil
-	}
-	inflated, err := record.Codec(codec).Decompress(nil, data, i.left)
-	if err != nil {
-		if errors.Is(err, kerr.InvalidRecord) { // too large; others are corrupt
-			return nil, kgo.ErrMaxDecompress
-		}
-		return nil, err
-	}
-	i.left -= len(inflated)
-	return inflated, nil
 }

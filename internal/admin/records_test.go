@@ -72,8 +72,8 @@ func TestReadRecords(t *testing.T) {
 		query admin.RecordQuery
 		want  string
 	}{
-		"the last ones":             {admin.RecordQuery{From: admin.Position{Name: "last", Number: 3}}, "1-8 0-9 1-9"},
-		"the last of a partition":   {admin.RecordQuery{From: admin.Position{Name: "last", Number: 2}, Partitions: []int32{0}}, "0-8 0-9"},
+		"the last ones":             {admin.RecordQuery{From: admin.Position{Name: "last"}, Max: 3}, "1-8 0-9 1-9"},
+		"the last of a partition":   {admin.RecordQuery{From: admin.Position{Name: "last"}, Max: 2, Partitions: []int32{0}}, "0-8 0-9"},
 		"from an offset":            {admin.RecordQuery{From: admin.Position{Name: "offset", Number: 8}, Partitions: []int32{1}}, "1-8 1-9"},
 		"a key":                     {admin.RecordQuery{From: admin.Position{Name: "earliest"}, Key: []byte("k0"), Partitions: []int32{0}}, "0-0 0-3 0-6 0-9"},
 		"a key that does not exist": {admin.RecordQuery{From: admin.Position{Name: "earliest"}, Key: []byte("none")}, ""},
@@ -97,7 +97,19 @@ func TestReadRecords(t *testing.T) {
 	if got, want := strings.Join(all, " "), "0-0 1-0 0-1 1-1 0-2 1-2 0-3 1-3 0-4 1-4 0-5 1-5 0-6 1-6 0-7 1-7 0-8 1-8 0-9 1-9"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	_, found := read(admin.RecordQuery{From: admin.Position{Name: "last", Number: 1}})
+	// So does one who goes back from the end.
+	var back []string
+	for query = (admin.RecordQuery{From: admin.Position{Name: "last"}, Max: 3}); ; {
+		texts, found := read(query)
+		back = append([]string{texts}, back...)
+		if query.Next = found.Next; found.Next == nil {
+			break
+		}
+	}
+	if got, want := strings.Join(back, " "), strings.Join(all, " "); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	_, found := read(admin.RecordQuery{From: admin.Position{Name: "last"}, Max: 1})
 	if last := found.Records[0]; last.ValueSize != 19 || string(last.Value) != "vvvvv" || string(last.Key) != "k1" || last.Headers[0].Value[0] != 19 {
 		t.Errorf("got %+v", last)
 	}

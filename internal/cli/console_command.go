@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 
 	"understudy/internal/admin"
 	"understudy/internal/keystore"
+	"understudy/internal/schemaregistry"
 	"understudy/internal/web"
 )
 
@@ -20,6 +24,7 @@ const consoleAddress = "127.0.0.1:9091"
 
 func consoleCommand() *cobra.Command {
 	var t target
+	var registry string
 	config := web.Config{}
 	cmd := &cobra.Command{
 		Use: "console", Short: "Look at a cluster in the browser",
@@ -33,6 +38,10 @@ reach, everybody logs in as a user of the cluster, with TLS: the client properti
 				return err
 			}
 			config.Cluster = to
+			config.Name = cmp.Or(config.Name, clusterName(t.cluster, to))
+			if config.SchemaRegistry, err = schemaregistry.New(registry, to.Properties); err != nil {
+				return err
+			}
 			if path := to.Properties["ssl.keystore.location"]; path != "" {
 				config.TLS = &keystore.TLS{Keys: keystore.Files{KeyPath: path, KeyPassword: to.Properties["ssl.keystore.password"], EntryPassword: to.Properties["ssl.key.password"]}}
 			}
@@ -42,7 +51,19 @@ reach, everybody logs in as a user of the cluster, with TLS: the client properti
 	t.registerCluster(cmd)
 	cmd.Flags().StringVar(&config.Address, "listen", consoleAddress, "the address of the console; port 0 takes a free one")
 	cmd.Flags().BoolVar(&config.Changes, "changes", false, "let the pages change the cluster, as far as its access control lists allow that")
+	cmd.Flags().StringVar(&config.Name, "name", "", "the name of the cluster on every page; default: the profile, or the first address")
+	cmd.Flags().StringVar(&registry, "schema-registry", "",
+		"the URL of a schema registry, for records in Avro, Protobuf and JSON Schema; default: schema.registry.url of the profile")
 	return cmd
+}
+
+// clusterName returns the name of a profile or file, or the first address.
+func clusterName(cluster string, to admin.Connection) string {
+	if to.Properties != nil {
+		return strings.TrimSuffix(filepath.Base(cluster), ".properties")
+	}
+	first, _, _ := strings.Cut(to.Servers, ",")
+	return first
 }
 
 func runConsole(cmd *cobra.Command, config web.Config) error {

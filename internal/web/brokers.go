@@ -115,6 +115,7 @@ type brokerRow struct {
 	Address, Rack  string
 	Controller     bool
 	Running        bool
+	Unreachable    bool // it runs, but does not answer the console
 }
 
 // brokerRows returns the running brokers, and those that have replicas but do not run.

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/longtest"
@@ -222,7 +223,7 @@ func TestPageInABrowser(t *testing.T) {
 	b.visit(server.URL(), "All 14 partitions have a leader, and all replicas are in sync.")
 	b.eval(`document.querySelector("#servers a").focus()`)
 	must(t, s.KillBroker(1))
-	b.sees("Nothing is lost; 14 partitions have a copy less.")
+	b.sees("Nothing written with acks=all is lost; 14 partitions have a copy less.")
 	b.until(`/Broker 1 (died|was lost); broker \d took over/.test(document.getElementById("elections").innerText)`)
 	b.until(`document.querySelector("#servers .off")?.innerText.includes("not running")`)
 	if b.eval(`document.activeElement.tagName`) != "A" {
@@ -231,7 +232,7 @@ func TestPageInABrowser(t *testing.T) {
 	b.inspect("overview")
 	for name, path := range map[string]string{
 		"topics": "topics", "topic": "topics/plays", "groups": "groups", "group": "group?id=critics", "brokers": "brokers",
-		"broker": "brokers/2", "elections": "elections", "znodes": "znodes/brokers/ids/2",
+		"broker": "brokers/2", "acls": "acls", "elections": "elections", "znodes": "znodes/brokers/ids/2",
 	} {
 		b.visit(server.URL()+path, "Broker 1 is down")
 		b.eval(`document.querySelectorAll("details").forEach((form) => form.open = true)`)
@@ -243,6 +244,68 @@ func TestPageInABrowser(t *testing.T) {
 	b.until(`document.activeElement.id === "q"`)
 	must(t, server.http.Close())
 	b.sees("No news since ")
+}
+
+// TestSearchAndFormsInABrowser uses the pages as an operator does.
+func TestSearchAndFormsInABrowser(t *testing.T) {
+	longtest.Require(t)
+	s := newStage(t, 1, map[string]string{"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS"})
+	_, err := s.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:alice").Deny("User:bob").Topics("orders").
+		Operations(kadm.OpRead, kadm.OpDescribeConfigs).ResourcePatternType(kadm.ACLPatternPrefixed))
+	must(t, err)
+	s.topic("orders", []int32{1})
+	s.write(&kgo.Record{Topic: "orders", Value: []byte(avroRecord)})
+	s.states("orders", 600_000) // more than two readings search
+	s.commit("billing", "orders", 100)
+	server := s.console(Config{Changes: true, Name: "staging", SchemaRegistry: registryOfOne(t)})
+	b := openBrowser(t)
+	submit := func(form string, fields map[string]string, then string) {
+		t.Helper()
+		for name, value := range fields {
+			b.eval(fmt.Sprintf(`document.querySelector(%q).elements[%q].value = %q`, form, name, value))
+		}
+		b.eval(fmt.Sprintf(`(window.left = true, document.querySelector(%q).querySelector("button").click())`, form))
+		b.sees(then)
+	}
+
+	b.visit(server.URL()+"topics/orders/records", "state-600000.")
+	submit(".query", map[string]string{"text": "4711,"}, "Searched 600,001 of 600,001 records.")
+	b.until(`document.getElementById("stop").hidden && document.getElementById("found").children.length === 1 && !document.getElementById("none")`)
+	b.eval(`document.querySelector(".records summary").click()`)
+	b.sees("Avro, schema 7")
+	b.inspect("search")
+
+	b.do("Fetch.enable", map[string]any{"patterns": []map[string]any{{"urlPattern": "*next=*"}}}) // which holds these requests
+	b.visit(server.URL()+"topics/orders/records?text=absent", "No record has matched so far.")
+	b.until(`!document.getElementById("stop").hidden`)
+	b.inspect("searching")
+	b.eval(`document.getElementById("stop").click()`)
+	b.until(`document.getElementById("stop").hidden && document.getElementById("connection").hidden`)
+	b.sees("Search further")
+	b.do("Fetch.disable", nil)
+
+	b.visit(server.URL()+"group?id=billing", "599,901 records behind")
+	b.eval(`document.getElementById("reset").open = true`)
+	submit("#reset form", map[string]string{"to": "offset", "at": "1,100"}, "will never read 1,000 records")
+	b.inspect("reset")
+	submit("form.confirm", nil, "598,901 records behind")
+
+	var first kadm.Offsets
+	first.AddOffset("orders", 0, 2000, -1)
+	_, err = s.admin.DeleteRecords(t.Context(), first)
+	must(t, err)
+	for name, page := range map[string][2]string{
+		"unread": {"group?id=billing", "900 deleted unread"}, "findings": {"", "has not read up to 900 records"}, "acls": {"acls", "User:bob"},
+		"setting": {"topics/orders/settings?setting=retention.ms&value=0", "may delete"}, "delete": {"topics/orders/delete", "This deletes"},
+	} {
+		b.visit(server.URL()+page[0], page[1])
+		b.inspect(name)
+	}
+
+	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": 360, "height": 800, "deviceScaleFactor": 1, "mobile": true})
+	b.visit(server.URL()+"groups", "Empty") // innerText has only what is displayed
+	b.visit(server.URL()+"brokers", " %")
+	b.sees("staging")
 }
 
 func TestLoginInABrowser(t *testing.T) {
@@ -261,7 +324,7 @@ func TestLoginInABrowser(t *testing.T) {
 	b.sees("all replicas are in sync")
 
 	must(t, s.KillBroker(2))
-	b.sees("Nothing is lost; 1 partition has a copy less.")
+	b.sees("Nothing written with acks=all is lost; 1 partition has a copy less.")
 	b.sees("plays-0")
 	b.inspect("alice")
 	if page := b.eval("document.body.innerHTML"); strings.Contains(page, "secret") {

@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"embed"
@@ -16,6 +17,7 @@ import (
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/keystore"
+	"understudy/internal/schemaregistry"
 )
 
 //go:embed pages page.css page.js font/atkinson-hyperlegible-next.woff2
@@ -23,14 +25,18 @@ var files embed.FS
 
 // console has the pages about a cluster.
 type console struct {
+	name     string                 // of the cluster; "": its id
+	schemas  *schemaregistry.Client // nil: none
 	access   *access
 	changes  bool // whether pages can change the cluster
 	ensemble *ensemble
 	readers  chan struct{} // a place for each page that reads records
+	exports  chan struct{} // and for each export
 }
 
 func newConsole(config Config, address *net.TCPAddr, secure bool) (*console, error) {
-	c := &console{changes: config.Changes, readers: make(chan struct{}, readersMax)}
+	c := &console{name: config.Name, schemas: config.SchemaRegistry, changes: config.Changes}
+	c.readers, c.exports = make(chan struct{}, readersMax), make(chan struct{}, readersMax)
 	c.ensemble = newEnsemble(func(ctx context.Context) (zkclient.Config, error) {
 		if config.Ensemble.Servers != "" {
 			return config.Ensemble, nil
@@ -58,15 +64,17 @@ func (c *console) close() {
 
 // page is the data of the layout, and of the page in it.
 type page struct {
-	Title    string
-	Section  string // of the navigation that is open
-	Live     bool   // the browser reads the page again every second
-	Notice   string // what a change has done
-	User     string // who is logged in; "": nobody
-	MayLogIn bool   // the cluster has users
-	Changes  bool
-	Headline *headline // nil: not known
-	Body     any
+	Title     string
+	Cluster   string // its name
+	ClusterID string
+	Section   string // of the navigation that is open
+	Live      bool   // the browser reads the page again every second
+	Notice    string // what a change has done
+	User      string // who is logged in; "": nobody
+	MayLogIn  bool   // the cluster has users
+	Changes   bool
+	Headline  *headline // nil: not known
+	Body      any
 }
 
 // request is a request for a page, by somebody who may see it.
@@ -93,6 +101,7 @@ func (c *console) routes(mux *http.ServeMux) {
 		"GET /group":                   {"group", showGroup},
 		"GET /brokers":                 {"brokers", showBrokers},
 		"GET /brokers/{broker}":        {"broker", showBroker},
+		"GET /acls":                    {"acls", showACLs},
 		"GET /elections":               {"elections", showElections},
 		"GET /znodes/{path...}":        {"znodes", showZnode},
 	} {
@@ -101,6 +110,7 @@ func (c *console) routes(mux *http.ServeMux) {
 	for path, name := range map[string]string{"/page.css": "page.css", "/page.js": "page.js", "/font.woff2": "font/atkinson-hyperlegible-next.woff2"} {
 		mux.HandleFunc("GET "+path, fixed(name))
 	}
+	mux.HandleFunc("GET /topics/{topic}/export", c.export)
 	c.changeRoutes(mux)
 	c.access.routes(mux)
 }
@@ -124,6 +134,7 @@ func (c *console) serve(shown layout, show func(ctx context.Context, r *request)
 		c.write(w, http.StatusOK, shown, viewer, p)
 		// The long readings begin after the page, so that they do not delay it. A later page has their results.
 		viewer.health.begin(ctx)
+		viewer.probe.begin(ctx)
 		if past, err := c.ensemble.history.peek(); err == nil && past.written != 0 {
 			c.ensemble.overview.begin(ctx) // for elections without a record
 		}
@@ -146,8 +157,12 @@ func fixed(name string) http.HandlerFunc {
 
 // write sends a page with its frame. viewer is nil for a reader who may see nothing.
 func (c *console) write(w http.ResponseWriter, status int, shown layout, viewer *viewer, p *page) {
-	p.Changes = c.changes
+	p.Changes, p.Cluster = c.changes, c.name
 	if viewer != nil {
+		if running, _ := viewer.liveBrokers.peek(); running != nil { // the last answer holds while the brokers are down
+			p.ClusterID = running.Metadata.Cluster
+		}
+		p.Cluster = cmp.Or(c.name, p.ClusterID)
 		p.User, p.MayLogIn = viewer.user, c.access.hasUsers.Load()
 	}
 	var body bytes.Buffer

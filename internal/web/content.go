@@ -16,6 +16,8 @@ type content struct {
 	Text string
 	Size int // in bytes, of the whole data
 	Cut  bool
+	// Schema says with which schema the data were decoded, or why they were not.
+	Schema string
 }
 
 // newContent lays out JSON, and shows binary data as hexadecimal numbers. size is that of the whole data, of which

@@ -37,7 +37,7 @@ func extended[S ~[]E, E any](samples S, sample E) S {
 type flow struct {
 	times     []time.Time // of the samples
 	size      int         // the logs and committed offsets in a sample
-	ends      *admin.Ends
+	ranges    admin.Ranges
 	committed kadm.FetchOffsetsResponses
 	total     traffic
 	quiet     traffic            // of a topic without any
@@ -57,6 +57,8 @@ type traffic struct {
 type reading struct {
 	Known     bool // whether Lag is
 	Lag       int64
+	Deleted   int64                 // records that it has not read
+	rates     map[string]commitRate // by topic
 	Lags, Out series
 	Topics    []string // sorted
 	Span      time.Duration
@@ -83,7 +85,7 @@ func (v *viewer) measured(ctx context.Context) *flow {
 	return &flow{}
 }
 
-// readFlow asks each broker for the ends of its logs and the offsets of its groups, in one request of each kind.
+// readFlow asks each broker for the first offsets and ends of its logs, and the offsets of its groups, in one request of each kind.
 func (v *viewer) readFlow(ctx context.Context, last *flow) (*flow, error) {
 	client, err := v.clientOf(ctx, &v.bulk)
 	if err != nil {
@@ -93,22 +95,25 @@ func (v *viewer) readFlow(ctx context.Context, last *flow) (*flow, error) {
 	if err != nil {
 		return nil, err
 	}
-	groups, _ := v.groups.get(ctx) // the last list will do
-	names := make([]string, len(groups))
-	for i, group := range groups {
+	listing, _ := v.groups.get(ctx) // the last list will do
+	names := make([]string, len(listing.groups))
+	for i, group := range listing.groups {
 		names[i] = group.Name
 	}
 	if last.outdated() {
 		last = &flow{}
 	}
+	// admin.ReadReaders says why in this order.
+	ranges := admin.Ranges{First: admin.ReadOffsets(ctx, client, v.reachable(state.Topics...), admin.FirstOffsets)}
 	committed := client.FetchManyOffsets(ctx, names...)
-	return last.next(state.ReadEnds(ctx, client), committed, time.Now()), nil
+	ranges.End = state.ReadEnds(ctx, client).Offsets
+	return last.next(ranges, committed, time.Now()), nil
 }
 
 // next returns the flow after another sample.
-func (f *flow) next(ends *admin.Ends, committed kadm.FetchOffsetsResponses, at time.Time) *flow {
-	n := &flow{times: extended(f.times, at), ends: ends, committed: committed, topics: map[string]traffic{}, groups: map[string]reading{}}
-	read := map[string]int64{}
+func (f *flow) next(ranges admin.Ranges, committed kadm.FetchOffsetsResponses, at time.Time) *flow {
+	n := &flow{times: extended(f.times, at), ranges: ranges, committed: committed, topics: map[string]traffic{}, groups: map[string]reading{}}
+	read := map[string]float32{}
 	for name := range committed {
 		n.addGroup(f, name, read)
 	}
@@ -121,43 +126,49 @@ func (f *flow) next(ends *admin.Ends, committed kadm.FetchOffsetsResponses, at t
 	return n
 }
 
-// addGroup compares the offsets of a group with the ends, and with its offsets before. It adds the records that the
-// group has read of each topic to read.
-func (f *flow) addGroup(before *flow, name string, read map[string]int64) {
+// addGroup compares the offsets of a group with the logs, and with its offsets before. It adds the rate at which the
+// group reads each topic to read.
+func (f *flow) addGroup(before *flow, name string, read map[string]float32) {
 	response, earlier := f.committed[name], before.groups[name]
 	now := reading{Known: response.Err == nil, Lags: earlier.Lags, Topics: slices.Sorted(maps.Keys(response.Fetched))}
-	var all int64
+	moved := map[string]int64{}
 	response.Fetched.Each(func(offset kadm.OffsetResponse) {
 		f.size++
-		if offset.Err != nil || offset.At < 0 || f.ends.Offsets[offset.Topic] == nil {
+		if offset.Err != nil || offset.At < 0 || f.ranges.End[offset.Topic] == nil {
 			return
 		}
-		end := f.ends.Of(offset.Topic, offset.Partition)
-		now.Known = now.Known && end >= 0 // a partition without a leader must not look as if it were read
-		now.Lag += max(0, end-offset.At)
+		progress := f.ranges.Progress(offset.Topic, offset.Partition, offset.At)
+		now.Known = now.Known && progress.Lag() >= 0 // a partition without a leader must not look as if it were read
+		now.Lag, now.Deleted = now.Lag+max(0, progress.Lag()), now.Deleted+progress.Deleted()
 		if from, found := before.committed[name].Fetched.Lookup(offset.Topic, offset.Partition); found && from.Err == nil && from.At >= 0 {
-			read[offset.Topic] += max(0, offset.At-from.At)
-			all += max(0, offset.At-from.At)
+			moved[offset.Topic] += max(0, offset.At-from.At)
 		}
 	})
 	if now.Known {
 		now.Lags = extended(now.Lags, float32(now.Lag))
 	}
 	if len(before.times) > 0 {
-		now.Out = extended(earlier.Out, f.rate(all))
+		var all float32
+		now.rates = make(map[string]commitRate, len(moved))
+		for topic, records := range moved {
+			now.rates[topic] = earlier.rates[topic].next(records, before.times[len(before.times)-1], f.times[len(f.times)-1])
+			read[topic] += now.rates[topic].rate
+			all += now.rates[topic].rate
+		}
+		now.Out = extended(earlier.Out, all)
 	}
 	now.Span = f.span(len(now.Lags))
 	f.groups[name] = now
 }
 
-func (f *flow) addTopics(before *flow, read map[string]int64) {
-	extend := func(t traffic, in, out int64) traffic {
-		return traffic{extended(t.In, f.rate(in)), extended(t.Out, f.rate(out)), f.span(len(f.times))}
+func (f *flow) addTopics(before *flow, read map[string]float32) {
+	extend := func(t traffic, in, out float32) traffic {
+		return traffic{extended(t.In, in), extended(t.Out, out), f.span(len(f.times))}
 	}
-	var allIn, allOut int64
-	for topic, offsets := range f.ends.Offsets {
-		f.size += len(offsets)
-		in, out := growth(before.ends.Offsets[topic], offsets), read[topic]
+	var allIn, allOut float32
+	for topic, offsets := range f.ranges.End {
+		f.size += 2 * len(offsets) // first offsets and ends
+		in, out := f.rate(growth(before.ranges.End[topic], offsets)), read[topic]
 		if _, had := before.topics[topic]; had || in+out > 0 {
 			f.topics[topic] = extend(before.topic(topic), in, out)
 		}
@@ -196,6 +207,14 @@ func (f *flow) topic(name string) traffic {
 		return t
 	}
 	return f.quiet
+}
+
+// records returns the number of offsets in a topic, or -1.
+func (f *flow) records(topic string) int64 {
+	if total, unknown := f.ranges.Total(topic); unknown == 0 && f.ranges.End[topic] != nil {
+		return total
+	}
+	return -1
 }
 
 type slowGroup struct {

@@ -3,12 +3,12 @@ package web
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
-	"strings"
-
-	"github.com/twmb/franz-go/pkg/kadm"
+	"time"
 
 	"understudy/internal/admin"
+	"understudy/internal/streaming/cluster"
 )
 
 type groupRow struct {
@@ -18,8 +18,9 @@ type groupRow struct {
 
 type groupList struct {
 	pager
-	Rows []groupRow
-	Sort string
+	Rows   []groupRow
+	Sort   string
+	Silent string // which groups are missing
 }
 
 // Keep returns what a search does not change.
@@ -31,12 +32,15 @@ func (l groupList) By(sort string) string {
 }
 
 func showGroups(ctx context.Context, r *request) (*page, error) {
-	groups, err := r.viewer.groups.get(ctx)
+	listing, err := r.viewer.groups.get(ctx)
 	if err != nil {
 		return nil, err
 	}
-	query := r.URL.Query()
+	groups, query := listing.groups, r.URL.Query()
 	list := groupList{Sort: query.Get("sort")}
+	if len(listing.silent) > 0 {
+		list.Silent = "There is no answer from " + admin.BrokerList(listing.silent) + ", so some groups may be missing."
+	}
 	flow, matches := r.viewer.measured(ctx), search(query.Get("q"))
 	matching := slices.DeleteFunc(slices.Clone(groups), func(group admin.ListedGroup) bool { return !matches(group.Name) })
 	if list.Sort != "name" {
@@ -52,19 +56,16 @@ func showGroups(ctx context.Context, r *request) (*page, error) {
 type groupPage struct {
 	pager
 	*admin.Group
-	Reading reading
-	Rows    []offsetRow
-	Total   int64 // lag
-	AtLeast bool  // the ends of some partitions are not known
+	Reading  reading
+	Rows     []offsetRow
+	Total    int64 // lag
+	AtLeast  bool  // the ends of some partitions are not known
+	Findings admin.Findings
 }
 
 type offsetRow struct {
-	Topic     string
-	Partition int32
-	Committed int64 // -1: none
-	End       int64 // -1: not known
-	Lag       int64 // -1: not known
-	Client    string
+	admin.Progress
+	Client string
 }
 
 func showGroup(ctx context.Context, r *request) (*page, error) {
@@ -73,12 +74,12 @@ func showGroup(ctx context.Context, r *request) (*page, error) {
 		return nil, err
 	}
 	name := r.URL.Query().Get("id")
-	found, err := admin.DescribeGroup(ctx, client, name, false)
+	found, err := admin.FindGroup(ctx, client, name)
 	if err != nil {
 		return nil, err
 	}
 	g := groupPage{Group: found, Reading: r.viewer.measured(ctx).groups[name]}
-	rows, err := r.viewer.offsetsOf(ctx, client, found)
+	rows, err := g.readOffsets(ctx, r.viewer, client)
 	if err != nil {
 		return nil, err
 	}
@@ -86,69 +87,51 @@ func showGroup(ctx context.Context, r *request) (*page, error) {
 		return nil, missing("There is no group %s, or you may not see it.", name)
 	}
 	for _, row := range rows {
-		g.Total, g.AtLeast = g.Total+max(0, row.Lag), g.AtLeast || row.End < 0
+		g.Total, g.AtLeast = g.Total+max(0, row.Lag()), g.AtLeast || row.End < 0
 	}
 	if r.URL.Query().Get("sort") == "lag" {
-		slices.SortStableFunc(rows, func(a, b offsetRow) int { return cmp.Compare(b.Lag, a.Lag) })
+		largestFirst(rows, offsetRow.Lag)
 	}
 	g.Rows, g.pager = paged(r, rows, len(rows))
 	return &page{Title: cmp.Or(name, "(no name)"), Section: "groups", Live: true, Body: g}, nil
 }
 
-// offsetsOf returns how far a group has read each partition, by topic. It leaves out topics that are deleted, or
-// that the user may not see.
-func (v *viewer) offsetsOf(ctx context.Context, client *admin.Client, group *admin.Group) ([]offsetRow, error) {
-	committed, err := client.FetchOffsets(ctx, group.Name)
+// readOffsets returns how far the group has read each partition, by topic, and sets the findings. It leaves out
+// topics that are deleted, or that the user may not see.
+func (g *groupPage) readOffsets(ctx context.Context, v *viewer, client *admin.Client) ([]offsetRow, error) {
+	committed, err := admin.CommittedOffsets(ctx, client, g.Name)
 	if err != nil {
 		return nil, err
 	}
-	readers := map[kadm.Partition]string{}
-	for i := range group.Members {
-		for _, p := range group.Members[i].Partitions {
-			readers[kadm.Partition{Topic: p.Topic, Partition: p.Partition}] = group.Members[i].Client
+	clients, topics := map[cluster.TopicPartition]string{}, map[string]bool{}
+	for p := range committed {
+		clients[p], topics[p.Topic] = "", true
+	}
+	for _, member := range g.Members {
+		for _, p := range member.Partitions {
+			clients[p], topics[p.Topic] = member.Client, true
 		}
 	}
-	rows := map[kadm.Partition]*offsetRow{}
-	row := func(topic string, number int32) *offsetRow {
-		at := kadm.Partition{Topic: topic, Partition: number}
-		if rows[at] == nil {
-			rows[at] = &offsetRow{Topic: topic, Partition: number, Committed: -1, End: -1, Lag: -1, Client: readers[at]}
-		}
-		return rows[at]
-	}
-	for p := range readers {
-		row(p.Topic, p.Partition)
-	}
-	committed.Each(func(offset kadm.OffsetResponse) {
-		if offset.Err == nil && offset.At >= 0 {
-			row(offset.Topic, offset.Partition).Committed = offset.At
-		}
-	})
-	if len(rows) == 0 {
+	if len(clients) == 0 {
 		return nil, nil
 	}
-	var topics []string
-	list := make([]offsetRow, 0, len(rows))
-	for p := range rows {
-		topics = append(topics, p.Topic)
-	}
-	slices.Sort(topics)
-	state, err := v.topics(ctx, slices.Compact(topics)...)
+	state, err := v.topics(ctx, slices.Collect(maps.Keys(topics))...)
 	if err != nil {
 		return nil, err
 	}
-	ends := state.ReadEnds(ctx, client)
-	for p, row := range rows {
-		if state.Topic(p.Topic) == nil {
-			continue
-		}
-		if row.End = ends.Of(p.Topic, p.Partition); row.End >= 0 && row.Committed >= 0 {
-			row.Lag = max(0, row.End-row.Committed)
-		}
-		list = append(list, *row)
+	readers := admin.ReadReaders(ctx, client, v.reachable(state.Topics...), g.Name)
+	for _, p := range readers.Groups[g.Name] { // read between the first offsets and the ends
+		committed[cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = &p.Committed
 	}
-	slices.SortFunc(list, func(a, b offsetRow) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return list, nil
+	var rows []offsetRow
+	for _, p := range slices.SortedFunc(maps.Keys(clients), cluster.TopicPartition.Compare) {
+		if state.Topic(p.Topic) != nil {
+			rows = append(rows, offsetRow{readers.Progress(p.Topic, p.Partition, *cmp.Or(committed[p], new(int64(-1)))), clients[p]})
+		}
+	}
+	g.Findings = append(state.CheckGroups(readers), state.CheckTransactions(readers.Transactions, time.Now(), transactionShown)...)
+	return rows, nil
 }
+
+// transactionShown is the age from which the pages of a topic and a group name an open transaction.
+const transactionShown = time.Second

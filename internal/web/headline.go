@@ -8,23 +8,21 @@ import (
 	"time"
 
 	"understudy/internal/admin"
+	"understudy/internal/streaming/journal"
 )
 
 // headline says what matters most about the cluster, and what to do.
 type headline struct {
 	Class   string // good, warning or bad
 	Text    string
-	Detail  string
-	Remedy  string
-	Command string // that does it
-	Others  admin.Findings
+	Records string // what is known about lost records, in addition to Text
+	// Finding has the remedy. Its Problem is empty if that is Text.
+	admin.Finding
+	Others admin.Findings
 }
 
 // Lines returns the text with a line for each sentence.
 func (h *headline) Lines() string { return strings.ReplaceAll(h.Text, ". ", ".\n") }
-
-// lossShown is how long the headline tells of an election that may have lost records.
-const lossShown = 24 * time.Hour
 
 // headline returns nil if the state of the cluster is not known.
 func (v *viewer) headline(ctx context.Context) *headline {
@@ -33,51 +31,62 @@ func (v *viewer) headline(ctx context.Context) *headline {
 		return nil
 	}
 	v.ensemble.members.begin(ctx)
-	past, _ := v.ensemble.history.get(ctx)    // the members say why there is none
+	past, err := v.ensemble.history.get(ctx) // the members say why there is none
+	doubt := "the journal of the coordinators cannot be read"
+	if err == nil {
+		doubt = past.doubt
+	}
 	members, _ := v.ensemble.members.get(ctx) // a cluster may have none
 	// The notes are about the members that doctor was given.
 	more := slices.DeleteFunc(admin.CheckEnsemble(members), func(f admin.Finding) bool { return f.Severity == admin.Note })
 	if past != nil {
 		more = append(more, admin.CheckConnections(past.unreachable)...)
 	}
-	lossy := past.events(v.sees(ctx, s), 1, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < lossShown })
-	return s.headline(more, lossy)
+	lossy := past.events(v.sees(ctx, s), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
+	for _, e := range lossy {
+		more = append(more, s.CheckElection(e.At, e.Change))
+	}
+	return s.headline(more, doubt)
 }
 
-// headline takes the findings that are not from the brokers, and the elections that may have lost records.
-func (s *clusterSnapshot) headline(more admin.Findings, lossy []event) *headline {
-	var losses admin.Findings
-	for _, e := range lossy {
-		losses = append(losses, admin.Finding{
-			Severity: admin.Warning, Problem: fmt.Sprintf("The election at %s may have lost acknowledged records of %s.", clock(e.At), e.Names()),
-			Remedy: "Let the producers send again what they wrote before that time. This tells what happened:", Command: "understudy explain TOPIC",
-		})
-	}
-	findings := slices.Concat(losses, more, s.findings).Sorted()
-	findings = slices.DeleteFunc(findings, func(f admin.Finding) bool { return f.Remedy == admin.DownRemedy })
+// headline takes the findings that are not from the brokers, and the journal's doubt that its elections have kept
+// all records.
+func (s *clusterSnapshot) headline(more admin.Findings, doubt string) *headline {
+	isDown := func(f admin.Finding) bool { return f.Kind == admin.BrokerDown }
+	findings := slices.DeleteFunc(slices.Concat(more, s.findings).Sorted(), isDown)
 	h := &headline{Class: "good", Text: s.summary(), Others: findings}
-	worst := admin.Finding{Severity: admin.Note}
-	if len(findings) > 0 {
-		worst = findings[0]
+	promote := func(class string, at int) {
+		h.Class, h.Finding, h.Others = class, findings[at], slices.Delete(slices.Clone(findings), at, at+1)
 	}
+	// Other warnings are about what may happen. They follow the headline, and do not mark every page.
+	urgent := slices.IndexFunc(findings, func(f admin.Finding) bool {
+		return f.Severity == admin.Critical ||
+			f.Severity == admin.Warning && (f.Kind == admin.RecordsLost || f.Kind == admin.ReadersHindered || slices.Contains(more, f))
+	})
+	if urgent < 0 && s.trouble != (trouble{}) && len(findings) > 0 && findings[0].Severity == admin.Warning {
+		urgent = 0
+	}
+	critical := urgent >= 0 && findings[urgent].Severity == admin.Critical
 	switch down := s.down(); {
 	case len(s.Brokers) == 0 && s.partitions == 0: // an ensemble without Kafka
 		h.Others = more
 	case len(s.Brokers) == 0:
-		*h = headline{Class: "bad", Text: "No broker runs, so clients can neither write nor read.", Others: slices.Concat(losses, more),
-			Remedy: "Start " + admin.BrokerList(down) + ". The records are on disk."}
-	case len(down) > 0 && worst.Severity == admin.Critical:
-		*h = headline{"bad", s.outage(down, len(lossy) > 0), worst.Problem, worst.Remedy, worst.Command, findings[1:]}
+		*h = headline{Class: "bad", Text: "No broker runs, so clients can neither write nor read.", Others: more}
+		h.Remedy = "Start " + admin.BrokerList(down) + ". The records are on their disks."
 	case len(down) > 0:
-		h.Class, h.Text, h.Remedy = "warning", s.outage(down, len(lossy) > 0), admin.DownRemedy
-		if len(down) > 1 {
+		h.Text, h.Records = s.outage(down, findings.ShowLoss(), doubt)
+		if critical {
+			promote("bad", urgent)
+			break
+		}
+		if h.Class, h.Remedy = "warning", admin.DownRemedy; len(down) > 1 {
 			h.Remedy = "For each of them: " + h.Remedy
 		}
-	case worst.Severity == admin.Critical:
-		*h = headline{"bad", worst.Problem, "", worst.Remedy, worst.Command, findings[1:]}
-	case worst.Severity == admin.Warning && (len(losses)+len(more) > 0 || s.trouble != trouble{}):
-		// Other warnings are about what may happen. They follow the headline, and do not mark every page.
-		*h = headline{"warning", worst.Problem, "", worst.Remedy, worst.Command, findings[1:]}
+	case urgent >= 0:
+		if promote("warning", urgent); critical {
+			h.Class = "bad"
+		}
+		h.Text, h.Problem = h.Problem, ""
 	}
 	return h
 }
@@ -97,12 +106,12 @@ func (s *clusterSnapshot) summary() string {
 }
 
 // outage says since when brokers are down, and what that means for the records.
-func (s *clusterSnapshot) outage(down []int32, lossy bool) string {
+func (s *clusterSnapshot) outage(down []int32, lost bool, doubt string) (text, records string) {
 	is, less := " is down", " a copy less."
 	if len(down) > 1 {
 		is, less = " are down", " fewer copies."
 	}
-	text := capital(admin.BrokerList(down)) + is
+	text = capital(admin.BrokerList(down)) + is
 	times := make([]time.Time, len(down))
 	for i, id := range down {
 		times[i] = s.downSince[id]
@@ -111,17 +120,27 @@ func (s *clusterSnapshot) outage(down []int32, lossy bool) string {
 		text += " since " + clock(slices.MaxFunc(times, time.Time.Compare))
 	}
 	text += ". "
-	damaged := s.Ends != nil && len(s.Ends.Damaged) > 0
 	switch {
-	case lossy:
+	case s.trouble.Leaderless > 0:
+		doubt = "only the brokers that had the partitions without a leader know that"
+	case s.unclean: // the journal may not have the latest election yet
+		doubt = "unclean.leader.election.enable is true"
+	case s.health == nil && doubt == "":
+		doubt = "the brokers have not been examined"
+	}
+	switch {
+	case lost:
 		text += "Acknowledged records may be lost; "
-	case s.trouble.Leaderless == 0 && !s.unclean && !damaged: // not every controller records its unclean elections
-		text += "Nothing is lost; "
+	case doubt != "":
+		records = "Whether acknowledged records are lost is not known: " + doubt + "."
+	default:
+		text += "Nothing written with acks=all is lost; "
+		records = "With acks=1, the last records of a leader that went down may be lost."
 	}
 	if s.trouble.Leaderless > 0 {
-		return text + partitionsHave(s.trouble.Leaderless) + " no leader."
+		return text + partitionsHave(s.trouble.Leaderless) + " no leader.", records
 	}
-	return text + partitionsHave(s.trouble.Behind) + less
+	return text + partitionsHave(s.trouble.Behind) + less, records
 }
 
 func partitionsHave(number int) string {

@@ -15,11 +15,13 @@ import (
 
 // history is what controllers and brokers have written down at the ensemble.
 type history struct {
-	written     int64   // the zxid of the last write to the journal; 0: there is no journal
-	sequence    int64   // of its last wave
-	recorded    []event // newest first
+	written     int64 // the zxid of the last write to the journal; 0: there is no journal
+	sequence    int64 // of its last wave
+	waves       []journal.Wave
+	recorded    []event // of the waves, newest first
 	unrecorded  []event // after them: elections that only the states of partitions reveal
 	unreachable []journal.Unreachable
+	doubt       string // see journal.Account
 }
 
 // event is one decision for several partitions.
@@ -61,17 +63,26 @@ func (e *ensemble) readHistory(ctx context.Context, last *history) (*history, er
 		return nil, err
 	}
 	if last != nil && last.written == h.written {
-		h.sequence, h.recorded = last.sequence, last.recorded
+		h.sequence, h.waves, h.recorded = last.sequence, last.waves, last.recorded
 	} else {
 		kept, err := reg.Journal(ctx)
 		if err != nil {
 			return nil, err
 		}
-		h.sequence, h.recorded = kept.Last(), eventsOf(kept.Waves)
+		h.sequence, h.waves, h.recorded = kept.Last(), kept.Waves, eventsOf(kept.Waves)
 	}
+	present := journal.Overview{Waves: h.waves}
 	if overview, _ := e.overview.peek(); overview != nil {
-		h.unrecorded = eventsOf(unrecorded(overview.Waves, h.sequence))
+		missed := unrecorded(overview.Waves, h.sequence)
+		h.unrecorded, present.Waves = eventsOf(missed), slices.Concat(h.waves, missed)
 	}
+	if present.Controller, err = reg.Controller(ctx, false); err != nil {
+		return nil, err
+	}
+	if present.Brokers, err = reg.Brokers(ctx, false); err != nil {
+		return nil, err
+	}
+	h.doubt = present.Account(time.Now().Add(-journal.Recent)).Doubt
 	h.unreachable, err = reg.Unreachable(ctx)
 	return h, err
 }

@@ -72,6 +72,41 @@ async function refresh() {
 
 if (live) setTimeout(refresh, 1000);
 
+// The server searches records for a moment at a time. This continues until the page is full, or the reader stops it.
+async function search() {
+  const stop = document.getElementById("stop");
+  const found = document.getElementById("found");
+  const skipped = document.getElementById("skipped");
+  const stopped = new AbortController();
+  stop.onclick = () => stopped.abort();
+  stop.hidden = false;
+  try {
+    let address;
+    while ((address = document.getElementById("progress").dataset.next) && found.children.length < Number(found.dataset.wanted)) {
+      const response = await fetch(address, { signal: stopped.signal });
+      const next = new DOMParser().parseFromString(await response.text(), "text/html");
+      if (!next.getElementById("progress")) throw new Error(next.querySelector(".failed")?.textContent ?? "Log in again.");
+      found.append(...next.getElementById("found").children);
+      skipped.append(...[...next.getElementById("skipped").children].filter((why) => !skipped.textContent.includes(why.textContent)));
+      for (const id of ["progress", "more"]) document.getElementById(id).replaceWith(next.getElementById(id));
+      if (found.children.length) document.getElementById("none")?.remove();
+    }
+  } catch (failure) {
+    if (!stopped.signal.aborted) {
+      connection.textContent = `The search has stopped. ${failure.message}`;
+      connection.hidden = false;
+    }
+  }
+  stop.hidden = true;
+}
+
+if (document.getElementById("progress")?.dataset.next) search();
+
+// An offset or time counts whatever the list says, so choosing an end of the topic clears it.
+document.querySelector(".query [name=from]")?.addEventListener("change", ({ target }) => {
+  if (target.value === "last" || target.value === "earliest") target.form.elements.at.value = "";
+});
+
 // A slash leads to the search field, as in other consoles.
 document.addEventListener("keydown", (event) => {
   const field = document.querySelector("input[type=search]");

@@ -1,5 +1,5 @@
 // Package web is the HTTP server of a process, and the console of a cluster: pages about its brokers, topics,
-// records, groups, elections and znodes. It asks the brokers and the ensemble like any client, so it works with any
+// records, groups, ACLs, elections and znodes. It asks the brokers and the ensemble like any client, so it works with any
 // cluster, and keeps nothing but the samples of its charts. The pages are made here and work without JavaScript; with
 // it, they follow every change. Their files are part of the program, so they load nothing from the network.
 //
@@ -23,6 +23,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/keystore"
 	"understudy/internal/port"
+	"understudy/internal/schemaregistry"
 )
 
 // Setting is the configuration key of Config.Address.
@@ -40,6 +41,10 @@ type Config struct {
 	// TLS has the key for browsers on other machines; without it, they cannot log in. It also has the authorities
 	// that the brokers' certificates are from.
 	TLS *keystore.TLS
+	// Name is on every page. Without it, pages have the id of the cluster.
+	Name string
+	// SchemaRegistry decodes records. It may be nil.
+	SchemaRegistry *schemaregistry.Client
 	// Changes lets users change the cluster, as far as its access control lists allow that.
 	Changes bool
 	// Routes are further handlers, by the pattern of http.ServeMux.
@@ -96,7 +101,7 @@ func Start(config Config) (*Server, error) {
 	s.http = &http.Server{
 		Handler: guarded(mux, address.IP), ErrorLog: slog.NewLogLogger(config.Logger.Handler(), slog.LevelDebug),
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
-		MaxHeaderBytes: 16 << 10,
+		MaxHeaderBytes: 64 << 10, // the address of the next records has an offset for each partition
 	}
 	go func() {
 		defer close(s.done)

@@ -17,19 +17,20 @@ import (
 // clusterSnapshot is the state of all partitions, with what the pages derive from it.
 type clusterSnapshot struct {
 	*admin.ClusterState
-	health     *health           // that is part of it; nil: none
-	partial    bool              // it is from the ensemble
-	silent     bool              // because the brokers did not answer
-	overview   *journal.Overview // that a partial one is from
-	partitions int
-	trouble    trouble
-	troubles   map[string]trouble // of the topics that have some
-	unclean    bool               // one of them may elect replicas that lack records
-	urgent     []*admin.Topic     // all topics: those in trouble first, internal ones last
-	findings   admin.Findings
-	brokers    []brokerRow
-	downSince  map[int32]time.Time
-	at         time.Time
+	health      *health           // that is part of it; nil: none
+	partial     bool              // it is from the ensemble
+	silent      bool              // because the brokers did not answer
+	unreachable map[int32]error   // running brokers that do not answer
+	overview    *journal.Overview // that a partial one is from
+	partitions  int
+	trouble     trouble
+	troubles    map[string]trouble // of the topics that have some
+	unclean     bool               // one of them may elect replicas that lack records
+	urgent      []*admin.Topic     // all topics: those in trouble first, internal ones last
+	findings    admin.Findings
+	brokers     []brokerRow
+	downSince   map[int32]time.Time
+	at          time.Time
 }
 
 // trouble counts partitions that are not well.
@@ -49,6 +50,9 @@ func (v *viewer) snapshotTTL(last *clusterSnapshot) time.Duration {
 	health, _ := v.health.peek()
 	overview, _ := v.ensemble.overview.peek()
 	if (silence != nil) != last.silent || last.partial && overview != last.overview || !last.partial && health != last.health {
+		return minTTL
+	}
+	if !last.partial && len(v.silentBrokers()) != len(last.unreachable) {
 		return minTTL
 	}
 	return v.ensemble.pace.ttl(last.partitions, snapshotTTL)
@@ -75,6 +79,8 @@ func (v *viewer) readSnapshot(ctx context.Context, last *clusterSnapshot) (*clus
 		if s.health, _ = v.health.peek(); s.health != nil {
 			s.ClusterState = s.health.Renewed(s.ClusterState)
 		}
+		s.unreachable = v.silentBrokers()
+		s.NoteSilent(s.unreachable)
 	}
 	s.derive()
 	if last != nil && s.trouble.Leaderless < last.trouble.Leaderless {
@@ -110,6 +116,9 @@ func (s *clusterSnapshot) derive() {
 	}
 	s.urgent = slices.Concat(append(ranks[0][:], ranks[1][:]...)...)
 	s.findings, s.brokers = s.Diagnose(), brokerRows(s.ClusterState)
+	for i := range s.brokers {
+		s.brokers[i].Unreachable = s.brokers[i].Running && s.unreachable[s.brokers[i].ID] != nil
+	}
 }
 
 // date finds out since when brokers are down. Later changes of partitions blur that, so it keeps what the last snapshot

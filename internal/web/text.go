@@ -23,7 +23,7 @@ type section struct{ Key, Title, URL string }
 
 var sections = []section{
 	{"overview", "Overview", "/"}, {"topics", "Topics", "/topics"}, {"groups", "Groups", "/groups"},
-	{"brokers", "Brokers", "/brokers"}, {"elections", "Elections", "/elections"}, {"znodes", "Znodes", "/znodes/"},
+	{"brokers", "Brokers", "/brokers"}, {"acls", "ACLs", "/acls"}, {"elections", "Elections", "/elections"}, {"znodes", "Znodes", "/znodes/"},
 }
 
 // roles are the words for the states of replicas.

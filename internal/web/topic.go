@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"slices"
+	"time"
 
 	"understudy/internal/admin"
 )
@@ -14,12 +15,12 @@ type replica struct {
 }
 
 type partitionRow struct {
-	Number   int32
-	Leader   int32 // negative: none
-	Replicas []replica
-	Moving   bool
-	End      int64 // -1: not known
-	Bytes    int64
+	Number              int32
+	Leader              int32 // negative: none
+	Replicas            []replica
+	Moving              bool
+	First, End, Records int64 // -1: not known
+	Bytes               int64
 }
 
 type topicPage struct {
@@ -34,6 +35,9 @@ type topicPage struct {
 	Bytes      int64 // -1: not known
 	Replicas   int
 	Groups     []slowGroup // that read it
+	Records    int64
+	AtLeast    bool // some partitions are not counted
+	Findings   admin.Findings
 }
 
 // topic returns the topic that the address names. It asks a broker, because the snapshot of a large cluster is old.
@@ -71,20 +75,25 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 	// The replicas are shown even if a broker does not answer for the rest.
 	ctx, cancel := context.WithTimeout(ctx, dialBound)
 	defer cancel()
-	var ends *admin.Ends
+	var ranges admin.Ranges
 	client, err := r.viewer.client(ctx)
 	if err == nil {
 		t.Settings, err = topicSettings(ctx, client, topic.Name)
-		ends = (&admin.ClusterState{Topics: []admin.Topic{*topic}}).ReadEnds(ctx, client)
+		readers := admin.ReadReaders(ctx, client, r.viewer.reachable(*topic))
+		ranges, t.Findings = readers.Ranges, state.CheckTransactions(readers.Transactions, time.Now(), transactionShown)
 	}
 	if err != nil {
 		t.Hidden = problemOf(err).text
 	}
+	var unknown int
+	t.Records, unknown = ranges.Total(topic.Name)
+	t.AtLeast = unknown > 0 || ranges.End == nil
 	var shown []admin.Partition
 	shown, t.pager = paged(r, topic.Partitions, len(topic.Partitions))
 	for i := range shown {
 		row := rowOf(state, &shown[i])
-		row.End, row.Bytes = ends.Of(topic.Name, row.Number), health.logBytes(topic.Name, row.Number)
+		row.First, row.End = ranges.First.Of(topic.Name, row.Number), ranges.End.Of(topic.Name, row.Number)
+		row.Records, row.Bytes = ranges.Count(topic.Name, row.Number), health.logBytes(topic.Name, row.Number)
 		t.Partitions = append(t.Partitions, row)
 	}
 	return &page{Title: topic.Name, Section: "topics", Live: true, Body: t}, nil

@@ -12,7 +12,7 @@ type topicRow struct {
 	Replicas   int
 	Trouble    trouble
 	traffic
-	Bytes int64 // -1: not known
+	Records, Bytes int64 // -1: not known
 }
 
 type topicList struct {
@@ -64,12 +64,16 @@ func showTopics(ctx context.Context, r *request) (*page, error) {
 		largestFirst(topics, func(t *admin.Topic) float32 { return flow.topic(t.Name).Out.last() })
 	case "size":
 		largestFirst(topics, func(t *admin.Topic) int64 { return health.topicBytes(t.Name) })
+	case "records":
+		largestFirst(topics, func(t *admin.Topic) int64 { return flow.records(t.Name) })
 	case "partitions":
 		largestFirst(topics, func(t *admin.Topic) int { return len(t.Partitions) })
 	}
 	topics, list.pager = paged(r, topics, len(found.Topics)-list.Others)
 	for _, t := range topics {
-		list.Rows = append(list.Rows, topicRow{t.Name, len(t.Partitions), replicasOf(t), found.troubles[t.Name], flow.topic(t.Name), health.topicBytes(t.Name)})
+		list.Rows = append(list.Rows, topicRow{
+			t.Name, len(t.Partitions), replicasOf(t), found.troubles[t.Name], flow.topic(t.Name), flow.records(t.Name), health.topicBytes(t.Name),
+		})
 	}
 	return &page{Title: "Topics", Section: "topics", Live: true, Body: list}, nil
 }

@@ -21,8 +21,9 @@ type viewer struct {
 	liveBrokers cache[*admin.ClusterState] // the running brokers, without topics
 	snapshot    cache[*clusterSnapshot]
 	health      cache[*health]
+	probe       cache[*probe]
 	flow        cache[*flow]
-	groups      cache[[]admin.ListedGroup]
+	groups      cache[groupListing]
 	rights      cache[bool] // whether the user may alter the cluster
 }
 
@@ -32,8 +33,9 @@ func newViewer(user string, ensemble *ensemble, route route) *viewer {
 	v.liveBrokers = cache[*admin.ClusterState]{read: v.readLiveBrokers, ttl: fixedTTL[*admin.ClusterState](minTTL), maxWait: readBound}
 	v.snapshot = cache[*clusterSnapshot]{read: v.readSnapshot, ttl: v.snapshotTTL, maxWait: readBound}
 	v.health = cache[*health]{read: v.readHealth, ttl: v.healthTTL, maxWait: staleWait, timeoutBackoff: time.Minute}
+	v.probe = cache[*probe]{read: v.readProbe, ttl: fixedTTL[*probe](probeTTL)}
 	v.flow = cache[*flow]{read: v.readFlow, ttl: (*flow).ttl, maxWait: staleWait}
-	v.groups = cache[[]admin.ListedGroup]{read: v.readGroups, ttl: v.groupsTTL, maxWait: readBound}
+	v.groups = cache[groupListing]{read: v.readGroups, ttl: v.groupsTTL, maxWait: readBound}
 	v.rights = cache[bool]{read: v.readRights, ttl: fixedTTL[bool](10 * time.Second), maxWait: readBound}
 	return v
 }
@@ -83,16 +85,23 @@ func (v *viewer) topics(ctx context.Context, names ...string) (*admin.ClusterSta
 	})
 }
 
-func (v *viewer) readGroups(ctx context.Context, _ []admin.ListedGroup) ([]admin.ListedGroup, error) {
-	client, err := v.client(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return admin.ListGroups(ctx, client)
+// groupListing has the groups of the brokers that answer.
+type groupListing struct {
+	groups []admin.ListedGroup
+	silent []int32 // the other brokers
 }
 
-func (v *viewer) groupsTTL(last []admin.ListedGroup) time.Duration {
-	return v.ensemble.pace.ttl(len(last), groupsTTL)
+func (v *viewer) readGroups(ctx context.Context, _ groupListing) (listing groupListing, err error) {
+	client, err := v.client(ctx)
+	if err != nil {
+		return listing, err
+	}
+	listing.groups, listing.silent, err = admin.ListReachableGroups(ctx, client)
+	return listing, err
+}
+
+func (v *viewer) groupsTTL(last groupListing) time.Duration {
+	return v.ensemble.pace.ttl(len(last.groups), groupsTTL)
 }
 
 func (v *viewer) readRights(ctx context.Context, _ bool) (bool, error) {

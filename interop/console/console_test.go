@@ -40,15 +40,19 @@ func TestConsoleOfApachesCluster(t *testing.T) {
 	r.Sees("/", "All 3 partitions have a leader, and all replicas are in sync.", "critics 1")
 	r.Sees("/topics/plays/records", `"acts": 5`)
 	r.Sees("/group?id=critics", "1 record behind")
+	r.Sees("/acls", "The brokers have no authorizer")
+	r.Sees("/group/reset?id=critics&topic=plays&to=latest", "never read 1 record")
 	r.Sees("/brokers/1", "offsets.topic.num.partitions 1 server.properties", "Log directories")
 	r.Sees("/znodes/brokers/topics", "plays")
 	r.Posts("/topics/plays/settings", "setting", "retention.ms", "value", "86400123")
 	r.Sees("/topics/plays", "retention.ms 86400123 set for the topic")
+	r.Sees("/topics/plays/settings?setting=retention.ms", "Then 604800000 the default")
 
 	if err := f.Brokers[0].Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	r.Sees("/", "Broker 1 is down since ", "Nothing is lost; 3 partitions have a copy less.", "No election is on record.")
+	r.Sees("/", "Broker 1 is down since ", "3 partitions have a copy less.", "No election is on record.",
+		"Whether acknowledged records are lost is not known: the controller is Apache's").Lacks("is lost;")
 }
 
 // fill makes a topic with a record, and a group that has not read it.

@@ -1,0 +1,342 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy"
+	"understudy/internal/admin"
+	"understudy/internal/cli"
+	"understudy/internal/longtest"
+	"understudy/internal/web"
+	"understudy/internal/web/webtest"
+)
+
+// accident is a cluster in which a test provokes a failure. It holds what the console, doctor and explain say against
+// the records. Broker 1 stays up, and has the coordinators.
+type accident struct {
+	*understudy.Cluster
+	t       *testing.T
+	dir     string
+	client  *admin.Client
+	console *webtest.Reader
+}
+
+func newAccident(t *testing.T, brokers int, properties map[string]string) *accident {
+	t.Parallel()
+	a := &accident{t: t, dir: t.TempDir()}
+	all := map[string]string{
+		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1", "zookeeper.session.timeout.ms": "40000",
+		"controlled.shutdown.enable": "false", "auto.leader.rebalance.enable": "false",
+	}
+	maps.Copy(all, properties)
+	var err error
+	a.Cluster, err = understudy.Start(t.Context(), understudy.Config{Data: a.dir, Brokers: brokers, Faults: true, Properties: all})
+	a.must(err)
+	t.Cleanup(func() { _ = a.Stop(context.Background()) })
+	a.client = a.connect()
+	server, err := web.Start(web.Config{Address: "127.0.0.1:0", Cluster: a.connection()})
+	a.must(err)
+	t.Cleanup(func() { _ = server.Stop(context.Background()) })
+	a.console = webtest.NewReader(t, server.URL(), nil)
+	return a
+}
+
+func (a *accident) must(err error) {
+	a.t.Helper()
+	if err != nil {
+		a.t.Fatal(err)
+	}
+}
+
+func (a *accident) connection() admin.Connection { return admin.Connection{Servers: a.Kafka()[0]} }
+
+func (a *accident) connect(options ...kgo.Opt) *admin.Client {
+	a.t.Helper()
+	const pause = 20 * time.Millisecond
+	client, err := a.connection().Connect(io.Discard, append(options, kgo.MetadataMinAge(pause), kgo.RequestRetries(1000),
+		kgo.UnknownTopicRetries(-1), kgo.RetryBackoffFn(func(int) time.Duration { return pause }))...)
+	a.must(err)
+	a.t.Cleanup(client.Close)
+	return client
+}
+
+// until polls a condition that no event announces. holds returns what it has seen.
+func (a *accident) until(what string, holds func() (string, bool)) string {
+	a.t.Helper()
+	for deadline := time.Now().Add(90 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+		seen, ok := holds()
+		if ok {
+			return seen
+		}
+		if time.Now().After(deadline) {
+			a.t.Fatalf("%s; last seen:\n%s", what, seen)
+		}
+	}
+}
+
+func (a *accident) topic(name string, replicas ...int32) {
+	a.t.Helper()
+	a.must(admin.CreateTopic(a.t.Context(), a.client, admin.TopicSpec{Name: name, Assignment: [][]int32{replicas}}))
+	a.awaitLeader(name, replicas[0], len(replicas))
+}
+
+func (a *accident) awaitLeader(topic string, leader int32, inSync int) {
+	a.t.Helper()
+	a.until(fmt.Sprintf("%s is not led by %d, with %d in sync", topic, leader, inSync), func() (string, bool) {
+		ctx, cancel := context.WithTimeout(a.t.Context(), time.Second)
+		defer cancel()
+		state, err := admin.SurveyTopics(ctx, a.client, topic)
+		if err != nil || state.Topic(topic) == nil {
+			return fmt.Sprint(err), false
+		}
+		p := state.Topic(topic).Partitions[0]
+		return fmt.Sprintf("%+v", p), p.Leader == leader && len(p.InSync) == inSync
+	})
+}
+
+// write returns when the records are acknowledged.
+func (a *accident) write(client *admin.Client, topic string, count int) {
+	a.t.Helper()
+	records := make([]*kgo.Record, count)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: topic, Value: []byte("v")}
+	}
+	a.must(client.Requests.ProduceSync(a.t.Context(), records...).FirstErr())
+}
+
+// left returns how many records a topic has.
+func (a *accident) left(topic string) (count int64) {
+	a.t.Helper()
+	a.until("the leader of "+topic+" does not answer", func() (string, bool) {
+		state, err := admin.SurveyTopics(a.t.Context(), a.client, topic)
+		if err != nil {
+			return err.Error(), false
+		}
+		count = admin.ReadRanges(a.t.Context(), a.client, state.Topics...).Count(topic, 0)
+		return "", count >= 0
+	})
+	return count
+}
+
+func (a *accident) commit(group, topic string, offset int64) {
+	a.t.Helper()
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 0, offset, -1)
+	a.must(a.client.CommitAllOffsets(a.t.Context(), group, offsets))
+}
+
+func (a *accident) electUncleanly(topic string, leader int32) {
+	a.t.Helper()
+	a.until("no leader is elected", func() (string, bool) {
+		results, err := a.client.ElectLeaders(a.t.Context(), kadm.ElectLiveReplica, kadm.TopicsSet{topic: {0: {}}})
+		return fmt.Sprint(results, err), err == nil && results[topic][0].Err == nil
+	})
+	a.awaitLeader(topic, leader, 1)
+}
+
+// prints waits until a command's output has all texts, and returns it with single spaces.
+func (a *accident) prints(name string, run func(out io.Writer) error, texts ...string) string {
+	a.t.Helper()
+	return a.until(fmt.Sprintf("%s does not say %q", name, texts), func() (string, bool) {
+		var out bytes.Buffer
+		if err := run(&out); err != nil {
+			return err.Error(), false
+		}
+		said := strings.Join(strings.Fields(out.String()), " ")
+		return said, !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(said, text) })
+	})
+}
+
+func (a *accident) doctorSays(texts ...string) string {
+	a.t.Helper()
+	return a.prints("doctor", func(out io.Writer) error {
+		state, err := admin.Examine(a.t.Context(), a.client, a.connection())
+		if err != nil {
+			return err
+		}
+		return cli.PrintFindings(out, state.Diagnose(), "")
+	}, texts...)
+}
+
+func (a *accident) explainSays(texts ...string) string {
+	a.t.Helper()
+	return a.prints("explain", func(out io.Writer) error {
+		return explain(a.t.Context(), out, explainOptions{server: a.ZooKeeper(), last: true}, "")
+	}, texts...)
+}
+
+// allSay returns what the console, doctor and explain say, once all three have the texts.
+func (a *accident) allSay(texts ...string) string {
+	a.t.Helper()
+	return a.console.Sees("/", texts...).Text + "\n" + a.doctorSays(texts...) + "\n" + a.explainSays(texts...)
+}
+
+func (a *accident) noReassurance(said string) {
+	a.t.Helper()
+	for _, text := range []string{"is lost;", "No election has lost", "Nothing to do"} {
+		if strings.Contains(said, text) {
+			a.t.Errorf("%q is said without proof:\n%s", text, said)
+		}
+	}
+}
+
+// loseTheLastInSync leaves 1000 records on brokers 2 and 3, and 100 more on broker 2 alone. Only broker 3 runs.
+func (a *accident) loseTheLastInSync() {
+	a.topic("pair", 2, 3)
+	a.write(a.client, "pair", 1000)
+	a.must(a.KillBroker(3))
+	a.awaitLeader("pair", 2, 1)
+	a.write(a.client, "pair", 100)
+	a.must(a.KillBroker(2))
+	a.awaitLeader("pair", -1, 1)
+	a.must(a.StartBroker(a.t.Context(), 3))
+}
+
+func TestUncleanElectionIsToldWithItsOffsets(t *testing.T) {
+	longtest.Require(t)
+	a := newAccident(t, 3, nil)
+	a.loseTheLastInSync()
+	a.noReassurance(a.allSay("Start one that has the latest records: broker 2.", "--election-type unclean --topic pair --partition 0"))
+	if said := a.doctorSays("Start it with its own disk"); strings.Contains(said, "empty log.dirs") {
+		t.Errorf("doctor advises an empty disk for the only copy: %s", said)
+	}
+	a.electUncleanly("pair", 3)
+	a.noReassurance(a.allSay("may have lost acknowledged records of pair-0"))
+	a.must(a.StartBroker(t.Context(), 2))
+	a.noReassurance(a.allSay("may have lost acknowledged records of pair-0", fmt.Sprintf("offsets %d to 1099", a.left("pair"))))
+}
+
+func TestLostDiskIsTold(t *testing.T) {
+	longtest.Require(t)
+	a := newAccident(t, 3, nil)
+	a.topic("single", 2)
+	a.write(a.client, "single", 1000)
+	a.commit("billing", "single", 600)
+	a.loseTheLastInSync()
+	a.must(os.RemoveAll(filepath.Join(a.dir, "broker-2")))
+	a.must(a.StartBroker(t.Context(), 2))
+	a.awaitLeader("single", 2, 1)
+	a.noReassurance(a.allSay("neither write nor read: pair-0.", "The last in-sync replicas run (broker 2), but may lack records.",
+		"Acknowledged records of single-0 are or may be lost", fmt.Sprintf("the offsets from %d on", a.left("single")),
+		"Group billing has committed offsets that the logs do not reach: 600 in single-0, which ends at 0."))
+	a.console.Sees("/group?id=billing", "beyond the end")
+}
+
+func TestLossWithAcksOneIsTold(t *testing.T) {
+	longtest.Require(t)
+	a := newAccident(t, 3, nil)
+	a.topic("pair", 2, 3)
+	a.write(a.client, "pair", 100)
+	hasty := a.connect(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	a.write(hasty, "pair", 1)
+	_, err := a.Provoke(t.Context(), understudy.Fault{Kind: understudy.Pause, Broker: 3})
+	a.must(err)
+	for range 9 { // a fetch that is in flight can only take the first ones
+		a.write(hasty, "pair", 1)
+	}
+	a.must(a.KillBroker(2))
+	_, err = a.Provoke(t.Context(), understudy.Fault{Kind: understudy.Resume, Broker: 3})
+	a.must(err)
+	a.awaitLeader("pair", 3, 1)
+	left := a.left("pair")
+	if left < 100 || left > 108 {
+		t.Fatalf("%d of 110 records are left", left)
+	}
+	a.console.Sees("/", "Nothing written with acks=all is lost", "With acks=1, the last records of a leader that went down may be lost.")
+	a.explainSays("No election has lost a record written with acks=all; with acks=1, the last ones may be lost.")
+	a.must(a.StartBroker(t.Context(), 2))
+	a.allSay(fmt.Sprintf("are gone: offsets %d to 109 of pair-0", left), "Producers with acks=1 or 0 have lost them.")
+}
+
+func TestRecordsDeletedUnreadAreTold(t *testing.T) {
+	a := newAccident(t, 1, nil)
+	a.topic("orders", 1)
+	a.write(a.client, "orders", 1000)
+	a.commit("billing", "orders", 10)
+	a.commit("audit", "orders", 910)
+	var first kadm.Offsets
+	first.AddOffset("orders", 0, 910, -1)
+	deleted, err := a.client.DeleteRecords(t.Context(), first)
+	a.must(err)
+	a.must(deleted.Error())
+	const told = "Group billing has not read up to 900 records that the brokers have deleted: offsets 10 to 909 of orders-0."
+	if said := a.allSay(told); strings.Contains(said, "Group audit") || strings.Contains(said, "Nothing to do") {
+		t.Error(said)
+	}
+	a.console.Sees("/group?id=billing", told, "90 records behind", "900 deleted unread 910 10 1,000 90")
+	a.console.Sees("/groups", "billing 900 deleted unread Empty 90")
+	a.console.Sees("/topics/orders", "90 records", "910 1,000 90")
+}
+
+func TestOpenTransactionIsTold(t *testing.T) {
+	a := newAccident(t, 1, nil)
+	a.topic("orders", 1)
+	a.write(a.client, "orders", 1)
+	a.commit("ledger", "orders", 1)
+	importer := a.connect(kgo.TransactionalID("the importer"), kgo.TransactionTimeout(15*time.Minute))
+	for _, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} { // offsets 1 and 3, each with a marker
+		a.must(importer.Requests.BeginTransaction())
+		a.write(importer, "orders", 1)
+		a.must(importer.Requests.EndTransaction(t.Context(), end))
+	}
+	a.must(importer.Requests.BeginTransaction())
+	a.write(importer, "orders", 1)
+	a.write(a.client, "orders", 1)
+
+	told := []string{"The transaction of the importer", "orders-0 from offset 5 on (2 held back)", "--transactional-id 'the importer'"}
+	a.doctorSays(told...)
+	for _, path := range []string{"/topics/orders", "/group?id=ledger"} {
+		a.console.Sees(path, told...)
+	}
+	for offset, want := range map[int]string{0: "", 1: "aborted", 3: "", 5: "open transaction", 6: "after an open transaction"} {
+		page := a.console.Sees(fmt.Sprintf("/topics/orders/records?partition=0&from=offset&at=%d&single=1", offset), "Value v")
+		if _, why, _ := strings.Cut(page.Text, "do not get it: "); (why == "") != (want == "") || !strings.HasPrefix(why, want) {
+			t.Errorf("offset %d is not marked %q: %s", offset, want, page.Text)
+		}
+	}
+	all := a.console.Sees("/topics/orders/records").Text
+	if strings.Count(all, "Value v") != 5 || strings.Count(all, "do not get it") != 3 {
+		t.Errorf("the list: %s", all)
+	}
+	if exported := a.console.Sees("/topics/orders/export").HTML; strings.Count(exported, "\n") != 2 {
+		t.Errorf("the export has other records than the committed ones: %s", exported)
+	}
+}
+
+func TestSettingsAreJudgedByTheRulesOfTheBrokers(t *testing.T) {
+	a := newAccident(t, 1, map[string]string{"min.insync.replicas": "2", "offsets.topic.replication.factor": "3"})
+	a.topic("orders", 1)
+	a.write(a.client, "orders", 1) // with acks=all
+	a.allSay("No consumer group can work", "set offsets.topic.replication.factor=1")
+	if said := a.doctorSays("WARNING Partitions that acknowledge records with fewer copies"); strings.Contains(said, "refuse") {
+		t.Errorf("the partition takes writes: %s", said)
+	}
+}
+
+func TestBrokerThatDoesNotAnswerIsTold(t *testing.T) {
+	longtest.Require(t)
+	a := newAccident(t, 2, nil)
+	a.must(admin.CreateTopic(t.Context(), a.client, admin.TopicSpec{Name: "orders", Assignment: [][]int32{{1}, {2}}}))
+	a.must(a.connect(kgo.RecordPartitioner(kgo.ManualPartitioner())).Requests.ProduceSync(t.Context(),
+		&kgo.Record{Topic: "orders", Value: []byte("on broker 1")}).FirstErr())
+	a.console.Sees("/", "all replicas are in sync")
+	_, err := a.Provoke(t.Context(), understudy.Fault{Kind: understudy.Delay, Broker: 2, Delay: time.Minute, Count: 100_000})
+	a.must(err)
+	a.console.Sees("/groups", "Broker 2 does not answer this machine", "no answer from broker 2")
+	a.console.Sees("/topics/orders/records", "on broker 1", "cannot be read: orders-1")
+	a.console.Sees("/brokers", a.Kafka()[1]+" does not answer")
+	a.must(a.Heal(t.Context()))
+}
