@@ -272,8 +272,8 @@ func TestRecordsDeletedUnreadAreTold(t *testing.T) {
 	deleted, err := a.client.DeleteRecords(t.Context(), first)
 	a.must(err)
 	a.must(deleted.Error())
-	const told = "Group billing has not read up to 900 records that the brokers have deleted: offsets 10 to 909 of orders-0."
-	if said := a.allSay(told); strings.Contains(said, "Group audit") || strings.Contains(said, "Nothing to do") {
+	const told = "The brokers have deleted up to 900 records that group billing had not read: offsets 10 to 909 of orders-0."
+	if said := a.allSay(told); strings.Contains(said, "group audit") || strings.Contains(said, "Nothing to do") {
 		t.Error(said)
 	}
 	a.console.Sees("/group?id=billing", told, "90 records behind", "900 deleted unread 910 10 1,000 90")

@@ -177,7 +177,7 @@ func (s *ClusterState) Diagnose() Findings {
 	}
 	return slices.Concat(
 		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
-		s.checkPartitions(), s.checkCoordinators(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
+		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
 		CheckConnections(s.unreachable), s.CheckTransactions(open, s.at, transactionNoteAge), s.checkRights(),
 	).Sorted()
 }

@@ -135,7 +135,7 @@ func (s *ClusterState) checkPartitions() Findings {
 	}
 	add(Note, g.moved, "Partitions that their preferred broker does not lead, which may load brokers unevenly", "Elect the preferred leaders:",
 		"kafka-leader-election --bootstrap-server "+s.bootstrap()+" --election-type preferred --all-topic-partitions")
-	return found
+	return append(found, s.checkCoordinators(slices.Collect(maps.Keys(g.byDeadBroker)))...)
 }
 
 // checkLeaders finds the partitions without a leader.
@@ -179,8 +179,9 @@ var coordinatorTopics = []struct {
 	{"__transaction_state", "transaction.state.log.replication.factor", "transactional producer", Note},
 }
 
-// checkCoordinators finds out whether groups and transactions can work.
-func (s *ClusterState) checkCoordinators() Findings {
+// checkCoordinators finds out whether groups and transactions can work. down are the brokers that have replicas and do
+// not run.
+func (s *ClusterState) checkCoordinators(down []int32) Findings {
 	var found Findings
 	for _, internal := range coordinatorTopics {
 		if topic := s.Topic(internal.name); topic != nil {
@@ -206,11 +207,16 @@ func (s *ClusterState) checkCoordinators() Findings {
 				needed = factor
 			}
 		}
-		if running := len(s.Brokers); needed > running {
+		running := len(s.Brokers)
+		remedy := fmt.Sprintf("Run %d brokers. If the cluster is to stay as it is, set %s=%d in server.properties, and restart.",
+			needed, internal.factorKey, running)
+		if needed <= running+len(down) {
+			remedy = "Start " + BrokerList(down) + "."
+		}
+		// A note about transactions would only distract from the brokers that are down.
+		if needed > running && (internal.absent < Note || needed > running+len(down)) {
 			found.add(internal.absent, fmt.Sprintf("No %s can work: %s cannot be created, because %s is %d. Running brokers: %d.",
-				internal.client, internal.name, internal.factorKey, needed, running),
-				fmt.Sprintf("Run %d brokers. If the cluster is to stay as it is, set %s=%d in server.properties, and restart.",
-					needed, internal.factorKey, running))
+				internal.client, internal.name, internal.factorKey, needed, running), remedy)
 		}
 	}
 	return found

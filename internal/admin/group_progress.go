@@ -120,8 +120,8 @@ func (s *ClusterState) CheckGroups(r *Readers) Findings {
 			if count == int64(len(deleted)) { // one offset in each: the marker that ends a transaction, most likely
 				severity = Note
 			}
-			found.add(severity, fmt.Sprintf("Group %s has not read up to %d record%s that the brokers have deleted: %s.",
-				name, count, Plural(int(count)), Some(deleted)),
+			found.add(severity, fmt.Sprintf("The brokers have deleted up to %d record%s that group %s had not read: %s.",
+				count, Plural(int(count)), name, Some(deleted)),
 				"Raise the retention of the topics, so that no more are deleted. Let the group continue with auto.offset.reset=earliest: "+
 					"with latest, it also skips the records that are left.").Kind = ReadersHindered
 		}

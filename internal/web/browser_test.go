@@ -295,7 +295,7 @@ func TestSearchAndFormsInABrowser(t *testing.T) {
 	_, err = s.admin.DeleteRecords(t.Context(), first)
 	must(t, err)
 	for name, page := range map[string][2]string{
-		"unread": {"group?id=billing", "900 deleted unread"}, "findings": {"", "has not read up to 900 records"}, "acls": {"acls", "User:bob"},
+		"unread": {"group?id=billing", "900 deleted unread"}, "findings": {"", "deleted up to 900 records"}, "acls": {"acls", "User:bob"},
 		"setting": {"topics/orders/settings?setting=retention.ms&value=0", "may delete"}, "delete": {"topics/orders/delete", "This deletes"},
 	} {
 		b.visit(server.URL()+page[0], page[1])

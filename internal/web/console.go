@@ -25,7 +25,7 @@ var files embed.FS
 
 // console has the pages about a cluster.
 type console struct {
-	name     string                 // of the cluster; "": its id
+	name     string                 // of the cluster; "": the beginning of its id
 	schemas  *schemaregistry.Client // nil: none
 	access   *access
 	changes  bool // whether pages can change the cluster
@@ -162,7 +162,7 @@ func (c *console) write(w http.ResponseWriter, status int, shown layout, viewer 
 		if running, _ := viewer.liveBrokers.peek(); running != nil { // the last answer holds while the brokers are down
 			p.ClusterID = running.Metadata.Cluster
 		}
-		p.Cluster = cmp.Or(c.name, p.ClusterID)
+		p.Cluster = cmp.Or(c.name, fmt.Sprintf("%.8s", p.ClusterID))
 		p.User, p.MayLogIn = viewer.user, c.access.hasUsers.Load()
 	}
 	var body bytes.Buffer

@@ -41,7 +41,7 @@ type Config struct {
 	// TLS has the key for browsers on other machines; without it, they cannot log in. It also has the authorities
 	// that the brokers' certificates are from.
 	TLS *keystore.TLS
-	// Name is on every page. Without it, pages have the id of the cluster.
+	// Name is on every page. Without it, pages have the beginning of the cluster's id.
 	Name string
 	// SchemaRegistry decodes records. It may be nil.
 	SchemaRegistry *schemaregistry.Client
