@@ -108,13 +108,7 @@ func adviseMember(settings *config.Zoo) Findings {
 			found.add(Warning, fmt.Sprintf("The disk with %s is %d %% full. A coordinator ends when it cannot write.", dir, 100-usable*100/total), "Enlarge the disk, or remove other files from it.")
 		}
 	}
-	voters := 0
-	for _, member := range settings.Members {
-		if !member.Observer {
-			voters++
-		}
-	}
-	return append(found, adviseQuorum(max(voters, 1))...)
+	return append(found, adviseMembers(settings)...)
 }
 
 // adviseQuorum checks how many members there are.
