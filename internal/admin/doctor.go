@@ -36,6 +36,7 @@ type ClusterState struct {
 
 	at             time.Time // when the brokers were asked
 	readers        *Readers  // nil: not read
+	unresponsive   journal.Verdict
 	lossyElections []journal.Event
 }
 
@@ -178,7 +179,8 @@ func (s *ClusterState) Diagnose() Findings {
 	return slices.Concat(
 		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
 		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
-		CheckConnections(s.unreachable), s.CheckTransactions(open, s.at, transactionNoteAge), s.checkRights(),
+		CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive),
+		s.CheckTransactions(open, s.at, transactionNoteAge), s.checkRights(),
 	).Sorted()
 }
 

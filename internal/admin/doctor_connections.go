@@ -32,6 +32,7 @@ func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config
 	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
 	znodes := registry.New(client, slog.New(slog.DiscardHandler))
 	s.unreachable, _ = znodes.Unreachable(ctx)
+	s.unresponsive, _ = znodes.Unresponsive(ctx)
 	if kept, err := znodes.Journal(ctx); err == nil {
 		s.lossyElections = (&journal.Overview{Waves: kept.Waves}).Account(time.Now().Add(-journal.Recent)).Losses
 	}
@@ -70,6 +71,15 @@ func CheckConnections(unreachable []journal.Unreachable) Findings {
 	var found Findings
 	for i := range unreachable {
 		found.add(Critical, unreachable[i].String(), journal.UnreachableRemedy).Kind = NoConnection
+	}
+	return found
+}
+
+// CheckUnresponsive finds registered brokers that do not answer the others, or whose disks hang.
+func CheckUnresponsive(verdict journal.Verdict) Findings {
+	var found Findings
+	for i := range verdict {
+		found.add(Critical, verdict[i].String(), verdict[i].Remedy()).Kind = NoConnection
 	}
 	return found
 }

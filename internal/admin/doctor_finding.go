@@ -29,7 +29,7 @@ type FindingKind int
 const (
 	BrokerDown      FindingKind = iota + 1
 	NoLeader                    // partitions have none
-	NoConnection                // between two brokers
+	NoConnection                // between brokers, or to a disk
 	RecordsLost                 // or they may be; a note is only about acks=1
 	ReadersHindered             // a group misses records, or a transaction holds them back
 )

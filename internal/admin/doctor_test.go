@@ -56,6 +56,11 @@ func TestDiagnoseCluster(t *testing.T) {
 				s.unreachable = []journal.Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: time.Unix(0, 0)}}
 			}, "critical: Broker 2 (b:9092) cannot connect to broker 1 (localhost:9092), although both run, since 1970-01-01 00:00:00 UTC.",
 		},
+		"a disk that hangs": {
+			func(s *ClusterState, _ *Partition) {
+				s.unresponsive = journal.Verdict{{Broker: 2, Directory: "/data", Since: time.Unix(0, 0)}}
+			}, "critical: The disk of broker 2 (/data) has not answered since 1970-01-01 00:00:00 UTC.",
+		},
 		"a dead broker": {
 			func(s *ClusterState, p *Partition) {
 				s.Brokers = []int32{1, 2}

@@ -40,7 +40,7 @@ func (v *viewer) headline(ctx context.Context) *headline {
 	// The notes are about the members that doctor was given.
 	more := slices.DeleteFunc(admin.CheckEnsemble(members), func(f admin.Finding) bool { return f.Severity == admin.Note })
 	if past != nil {
-		more = append(more, admin.CheckConnections(past.unreachable)...)
+		more = slices.Concat(more, admin.CheckUnresponsive(past.unresponsive), admin.CheckConnections(past.unreachable))
 	}
 	lossy := past.events(v.sees(ctx, s), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
 	for _, e := range lossy {

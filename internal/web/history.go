@@ -15,13 +15,14 @@ import (
 
 // history is what controllers and brokers have written down at the ensemble.
 type history struct {
-	written     int64 // the zxid of the last write to the journal; 0: there is no journal
-	sequence    int64 // of its last wave
-	waves       []journal.Wave
-	recorded    []event // of the waves, newest first
-	unrecorded  []event // after them: elections that only the states of partitions reveal
-	unreachable []journal.Unreachable
-	doubt       string // see journal.Account
+	written      int64 // the zxid of the last write to the journal; 0: there is no journal
+	sequence     int64 // of its last wave
+	waves        []journal.Wave
+	recorded     []event // of the waves, newest first
+	unrecorded   []event // after them: elections that only the states of partitions reveal
+	unreachable  []journal.Unreachable
+	unresponsive journal.Verdict
+	doubt        string // see journal.Account
 }
 
 // event is one decision for several partitions.
@@ -83,6 +84,9 @@ func (e *ensemble) readHistory(ctx context.Context, last *history) (*history, er
 		return nil, err
 	}
 	h.doubt = present.Account(time.Now().Add(-journal.Recent)).Doubt
+	if h.unresponsive, err = reg.Unresponsive(ctx); err != nil {
+		return nil, err
+	}
 	h.unreachable, err = reg.Unreachable(ctx)
 	return h, err
 }

@@ -203,7 +203,7 @@ func (o *Overview) outlook(f *Failover) string {
 	}
 	lost, proven := o.verdict(f)
 	rest := "All replicas are in sync now."
-	if proven && !o.Evidence.Troubled && len(o.Unreachable) == 0 {
+	if proven && !o.Evidence.Troubled && len(o.Unreachable)+len(o.Unresponsive) == 0 {
 		rest = "Nothing to do: all replicas are in sync."
 	}
 	start := "Start broker " + and(sortedKeys(missing))
