@@ -84,6 +84,7 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 		}
 		if options.Faults {
 			routes[faultsPath] = faultsHandler(cluster)
+			routes[faultsPath+"/"] = routes[faultsPath]
 		}
 		opened, err := openPage(shownCluster, routes, logger)
 		if err != nil {
