@@ -53,7 +53,8 @@ func isZooKeeper(environment map[string]string, files fs.FS) bool {
 		return environment["KAFKA_"+words]+environment["KAFKA_CFG_"+words] != ""
 	}) || firstFile(files, mountedProperties, "/") != "" || firstFile(files, "server.properties", bitnamiKafka+"/config", bitnamiConfig) != ""
 	configured := mounted || hasConfluentVariables(environment) || has(environment, "ZOO_", "ALLOW_ANONYMOUS_LOGIN")
-	records := onVolume(files, kafkaDataDir) || firstFile(files, "meta.properties", kafkaDataDir, bitnamiKafka+"/data") != ""
+	logDirs := append(items(environment["KAFKA_LOG_DIRS"]+","+environment["KAFKA_CFG_LOG_DIRS"]), kafkaDataDir, bitnamiKafka+"/data")
+	records := onVolume(files, kafkaDataDir) || firstFile(files, "meta.properties", logDirs...) != ""
 	if kafka {
 		return configured && stored && !records
 	}

@@ -95,13 +95,16 @@ func TestVariablesOfOtherImages(t *testing.T) {
 		"both kinds, and the members of cp-zookeeper": {
 			port + "ZOOKEEPER_SERVER_ID=2 ZOO_MY_ID=1 ZOOKEEPER_SERVERS=a:1:2;b:1:2", "", cp + "myid=2 server.2=b:1:2", "ZOO_MY_ID",
 		},
-		"both kinds, and the volumes of zookeeper":   {port + "ZOO_MY_ID=1", "/data/ /datalog/", official, "ZOOKEEPER_CLIENT_PORT"},
-		"both kinds, and our data in /data":          {port + "ZOO_MY_ID=1", "/data" + ours, official, "ZOOKEEPER_CLIENT_PORT"},
-		"both kinds, and the data of cp-zookeeper":   {port + "ZOO_MY_ID=1", "/data/ " + confluentData + apaches, cp, "ZOO_MY_ID"},
-		"a leftover of Kafka":                        {port + "KAFKA_BROKER_ID=1 KAFKA_HOME=/opt", "", cp, ""},
-		"no variables, and the data of zookeeper":    {"", "/data" + apaches, official, ""},
-		"one file for both, and ZooKeeper's volume":  {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", confluentData + "/", cp, ""},
-		"one file for both, and Kafka's volume":      {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", kafkaDataDir + "/", "dataDir=", ""},
+		"both kinds, and the volumes of zookeeper":  {port + "ZOO_MY_ID=1", "/data/ /datalog/", official, "ZOOKEEPER_CLIENT_PORT"},
+		"both kinds, and our data in /data":         {port + "ZOO_MY_ID=1", "/data" + ours, official, "ZOOKEEPER_CLIENT_PORT"},
+		"both kinds, and the data of cp-zookeeper":  {port + "ZOO_MY_ID=1", "/data/ " + confluentData + apaches, cp, "ZOO_MY_ID"},
+		"a leftover of Kafka":                       {port + "KAFKA_BROKER_ID=1 KAFKA_HOME=/opt", "", cp, ""},
+		"no variables, and the data of zookeeper":   {"", "/data" + apaches, official, ""},
+		"one file for both, and ZooKeeper's volume": {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", confluentData + "/", cp, ""},
+		"one file for both, and Kafka's volume":     {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", kafkaDataDir + "/", "dataDir=", ""},
+		"one file and one volume for both": {
+			port + "KAFKA_ZOOKEEPER_CONNECT=z:2182 KAFKA_LOG_DIRS=/data/kafka", "/data/kafka/meta.properties /data" + apaches, "dataDir=", "",
+		},
 		"one file for both, and no volume":           {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", "", "dataDir=", ""},
 		"a variable for clients of ZooKeeper, alone": {"ZOOKEEPER_HOST=z", "", "dataDir=" + kafkaDataDir + "/__cluster_metadata-0", ""},
 	} {
