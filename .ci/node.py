@@ -158,7 +158,7 @@ class Node:
                        "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}}, "authorization": {"mode": "AlwaysAllow"},
                        "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "failCgroupV1": False, "failSwapOn": False, "oomScoreAdj": 0,
                        "clusterDNS": [ADDRESS], "clusterDomain": "cluster.local", "resolvConf": "", "volumePluginDir": f"{self.folder}/plugins",
-                       "evictionHard": {"memory.available": "1Mi"}, "imageGCHighThresholdPercent": 100, "localStorageCapacityIsolation": False}))
+                       "evictionHard": {"memory.available": "1Mi"}, "imageGCHighThresholdPercent": 100}))
         self.start("kube-proxy", f"--kubeconfig={self.kubeconfig}", "--cluster-cidr=10.244.0.0/24", "--oom-score-adj=0",
                    "--conntrack-max-per-core=0", "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0")
         self.start("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--address=/#/",
@@ -169,7 +169,7 @@ class Node:
 
     def add_volumes(self):
         here = {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}]}}
-        for number in range(30):
+        for number in range(40):
             path = self.folder / f"volumes/{number}"
             (path / "lost+found").mkdir(parents=True)
             self.api("/api/v1/persistentvolumes", {"metadata": {"name": f"disk-{number}"}, "spec": {

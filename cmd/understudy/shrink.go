@@ -159,15 +159,13 @@ func (s shrinking) strandedReplicas(ctx context.Context, client *zkclient.Client
 }
 
 func (s shrinking) refusal(stranded map[cluster.BrokerID][]string) error {
-	var reasons, staying []string
+	var reasons, numbers []string
 	for _, broker := range slices.Sorted(maps.Keys(stranded)) {
 		partitions := stranded[broker]
 		reasons = append(reasons, fmt.Sprintf("broker %d has replicas (%d, such as %s)", broker, len(partitions), slices.Min(partitions)))
+		numbers = append(numbers, strconv.Itoa(int(broker)))
 	}
-	for broker := range s.brokers {
-		staying = append(staying, strconv.Itoa(broker+1))
-	}
-	return fmt.Errorf("%s: move them first, with `understudy partition move TOPIC --to %s`", strings.Join(reasons, ", "), strings.Join(staying, ","))
+	return fmt.Errorf("%s: move them first, with `understudy broker retire %s`", strings.Join(reasons, ", "), strings.Join(numbers, " "))
 }
 
 // removeMembers changes the ensemble by reconfig. Without it, the members that stay may be no majority.
