@@ -86,7 +86,11 @@ func TestClusterWithExtremeValues(t *testing.T) {
 			reader.Close()
 			c.shutdown(1)
 			c.start(1)
-			offsets, err := kadm.NewClient(c.client()).FetchOffsets(ctx, "g")
+			admin := kadm.NewClient(c.client())
+			offsets, err := admin.FetchOffsets(ctx, "g")
+			for kerr.IsRetriable(err) { // until the coordinator has loaded the group, or ctx ends
+				offsets, err = admin.FetchOffsets(ctx, "g")
+			}
 			if err != nil || offsets.Error() != nil || len(offsets["t"]) != 3 {
 				t.Errorf("offsets after a restart: %v, %v", offsets, err)
 			}

@@ -1,0 +1,94 @@
+package broker
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/registry"
+)
+
+func filesBelow(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			var content []byte
+			content, err = os.ReadFile(path)
+			files[path] = string(content)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
+	t.Parallel()
+	const tiered, local = `{"version":1,"config":{"remote.storage.enable":"true"}}`, `{"version":1,"config":{}}`
+	topicConfig := registry.TopicConfigPath("t")
+	for _, test := range []struct {
+		name         string
+		trace        string // a file in the log directory
+		setting      string
+		path, data   string // a znode
+		harmless     string // data with which the broker starts
+		want         string
+		logsMayBeRun bool // nothing on the disk or in the settings shows it
+	}{
+		{name: "the cache of remote indexes", trace: "remote-log-index-cache/x", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
+		{name: "a start before the first segment", trace: "log-start-offset-checkpoint", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
+		{name: "the setting", setting: "remote.log.storage.system.enable", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
+		{name: "a KRaft controller", trace: "__cluster_metadata-0/quorum-state", path: registry.PathController, want: "KRaft",
+			data: `{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}`},
+		{name: "copied metadata", path: registry.PathMigration, want: "KRaft", logsMayBeRun: true,
+			data: `{"version":0,"kraft_metadata_offset":57}`, harmless: `{"version":0,"kraft_metadata_offset":-1}`},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			c := newTestCluster(t, 1, nil)
+			c.createTopic("t", 1, 1, nil)
+			c.shutdown(1)
+			logs := filepath.Join(c.dir, "1", "log")
+			for _, suffix := range []string{".log", ".index", ".timeindex"} { // records 0 to 3999 are not here
+				must(os.Rename(filepath.Join(logs, "t-0", "00000000000000000000"+suffix), filepath.Join(logs, "t-0", "00000000000000004000"+suffix)))
+			}
+			must(os.WriteFile(filepath.Join(logs, "t-0", "leader-epoch-checkpoint"), []byte("0\n1\n0 0\n"), 0o600))
+			if test.trace != "" {
+				must(os.MkdirAll(filepath.Dir(filepath.Join(logs, test.trace)), 0o700))
+				must(os.WriteFile(filepath.Join(logs, test.trace), []byte("0\n1\nt 0 0\n"), 0o600))
+			}
+			if test.setting != "" {
+				c.extra = map[string]string{test.setting: "true"}
+			}
+			znodes := c.znodes()
+			set := func(data string) {
+				_ = znodes.Do(t.Context(), zkclient.Delete(test.path, registry.AnyVersion)) // it may not exist
+				if data != "" {
+					must(znodes.Do(t.Context(), zkclient.Create(test.path, []byte(data), zkclient.Persistent)).Err)
+				}
+			}
+			set(test.data)
+			before := filesBelow(t, c.dir)
+			if err := c.tryStart(1); err == nil || !strings.Contains(err.Error(), test.want) {
+				t.Fatalf("the start: %v, want an error about %s", err, test.want)
+			}
+			if after := filesBelow(t, c.dir); !test.logsMayBeRun && !maps.Equal(before, after) {
+				t.Errorf("files before the start: %q\nafter it: %q", before, after)
+			}
+			set(test.harmless)
+			c.start(1)
+		})
+	}
+}
