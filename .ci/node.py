@@ -14,6 +14,11 @@ import subprocess
 import threading
 import time
 import urllib.request
+from collections.abc import Callable, Iterator
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+Word = str | pathlib.Path  # of a command
 
 ADDRESS = "192.0.2.1"  # of the node; the machine "outside" has the next one, and no route to the pods
 BALANCERS = "198.51.100."
@@ -24,21 +29,23 @@ KERNEL_SETTINGS = {"vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/pani
                    "kernel/keys/root_maxkeys": 1000000, "kernel/keys/root_maxbytes": 25000000}
 
 
-def run(*command, **options):
+def run(*command: Word, **options: Any) -> str:
     """Runs a program, and returns its output."""
-    done = subprocess.run(command, text=True, capture_output=True, timeout=2 * PATIENCE, check=False, **options)
+    done: subprocess.CompletedProcess[str] = subprocess.run(command, text=True, capture_output=True, timeout=2 * PATIENCE, check=False, **options)
     if done.returncode:
         raise RuntimeError(f"{' '.join(map(str, command))}: status {done.returncode}\n{done.stdout}{done.stderr}")
     return done.stdout
 
 
-def until(what, condition):
+def until(what: str, condition: Callable[[], T]) -> T:
     """Returns the first true result of a function, which may fail until then."""
-    end, last = time.monotonic() + PATIENCE, None
+    end = time.monotonic() + PATIENCE
+    last: object = None
     while time.monotonic() < end:
         try:
-            if last := condition():
-                return last
+            if result := condition():
+                return result
+            last = result
         except (OSError, RuntimeError, LookupError) as failure:
             last = failure
         time.sleep(1)
@@ -46,12 +53,13 @@ def until(what, condition):
 
 
 class Node:
-    def __init__(self, folder, images):
+    def __init__(self, folder: str, images: dict[str, str]) -> None:
         """images has the archives of the images by their names. One is localhost/pause:latest."""
         self.folder, self.images = pathlib.Path(folder), images
-        self.programs, self.token, self.stopping = {}, secrets.token_hex(), threading.Event()
+        self.programs: dict[str, subprocess.Popen[bytes]] = {}
+        self.token, self.stopping = secrets.token_hex(), threading.Event()
 
-    def __enter__(self):
+    def __enter__(self) -> "Node":
         try:
             self.isolate()
             self.start_control_plane()
@@ -62,7 +70,7 @@ class Node:
             raise
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.stopping.set()
         containerd = self.programs.pop("containerd", None)
         for program in self.programs.values():
@@ -73,24 +81,24 @@ class Node:
                 subprocess.run(["ctr", "-n", "k8s.io", "tasks", "delete", "--force", task], capture_output=True, check=False)
             containerd.kill()
 
-    def file(self, name, content):
+    def file(self, name: str, content: object) -> pathlib.Path:
         path = self.folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(content if isinstance(content, str) else json.dumps(content))
         return path
 
-    def start(self, *command):
-        with open(self.folder / f"{command[0]}.log", "w") as log:
-            self.programs[command[0]] = subprocess.Popen(command, stdout=log, stderr=log)
+    def start(self, program: str, *arguments: Word) -> None:
+        with open(self.folder / f"{program}.log", "w") as log:
+            self.programs[program] = subprocess.Popen([program, *arguments], stdout=log, stderr=log)
 
-    def api(self, path, body=None, method=None):
+    def api(self, path: str, body: object = None, method: str | None = None) -> Any:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        request = urllib.request.Request(f"https://{ADDRESS}:6443{path}", body and json.dumps(body).encode(), method=method,
+        request = urllib.request.Request(f"https://{ADDRESS}:6443{path}", json.dumps(body).encode() if body else None, method=method,
                                          headers={"Authorization": f"Bearer {self.token}", "Content-Type": kind})
         with self.opener.open(request, timeout=PATIENCE) as response:
             return json.load(response)
 
-    def isolate(self):
+    def isolate(self) -> None:
         for name, value in KERNEL_SETTINGS.items():
             if os.path.exists(f"/proc/sys/{name}"):
                 run("mount", "--bind", self.file(f"kernel/{name}", f"{value}\n"), f"/proc/sys/{name}")
@@ -112,7 +120,7 @@ class Node:
         for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
             del os.environ[name]
 
-    def start_control_plane(self):
+    def start_control_plane(self) -> None:
         key, certificate = self.folder / "key.pem", self.folder / "certificate.pem"
         run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "1", "-subj", "/CN=node",
             "-addext", f"subjectAltName=IP:{ADDRESS},IP:10.96.0.1", "-keyout", key, "-out", certificate)
@@ -136,7 +144,7 @@ class Node:
                    f"--flex-volume-plugin-dir={self.folder}/plugins")
         self.start("kube-scheduler", *common)
 
-    def start_node(self):
+    def start_node(self) -> None:
         self.file("cni/pods.conflist", {"cniVersion": "1.0.0", "name": "pods", "plugins": [
             {"type": "bridge", "isDefaultGateway": True, "hairpinMode": True, "ipam": {"type": "host-local", "subnet": "10.244.0.0/24"}}]})
         self.start("containerd", "--config", self.file("containerd.toml", f"""
@@ -167,7 +175,7 @@ class Node:
         until("the default account", lambda: self.api("/api/v1/namespaces/default/serviceaccounts/default"))
         threading.Thread(target=self.follow_services, daemon=True).start()
 
-    def add_volumes(self):
+    def add_volumes(self) -> None:
         here = {"required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}]}}
         for number in range(40):
             path = self.folder / f"volumes/{number}"
@@ -175,7 +183,7 @@ class Node:
             self.api("/api/v1/persistentvolumes", {"metadata": {"name": f"disk-{number}"}, "spec": {
                 "capacity": {"storage": "50Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": str(path)}, "nodeAffinity": here}})
 
-    def follow_services(self):
+    def follow_services(self) -> None:
         """Keeps the names of Services and their pods in DNS, and gives each load balancer an address."""
         known, balancers = "", 0
         while not self.stopping.wait(1):
@@ -196,7 +204,7 @@ class Node:
                 self.programs["dnsmasq"].send_signal(signal.SIGHUP)
 
 
-def names(services, slices):
+def names(services: list[Any], slices: list[Any]) -> Iterator[tuple[str, str]]:
     """Yields addresses with their names in the namespace, as Kubernetes' specification of DNS has them."""
     addresses = {service["metadata"]["name"]: service["spec"]["clusterIP"] for service in services}
     yield from ((address, name) for name, address in addresses.items() if address != "None")

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,7 +26,12 @@ func containerCommand() *cobra.Command {
 		Short: "Start the servers of a container, with the variables of Apache's images",
 		Long: `Starts a broker, a coordinator, or both, as the variables KAFKA_* or ZOO_* say. The container image runs this command:
 see docs/containers.md.`,
-		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
+		Args: cobra.MatchAll(cobra.MaximumNArgs(1), func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 && !slices.Contains(cmd.ValidArgs, args[0]) {
+				return unknownCommand(cmd, args[0])
+			}
+			return nil
+		}),
 		ValidArgs: []string{container.Kafka, container.ZooKeeper},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := runContainer(cmd.Context(), strings.Join(args, ""), log)
