@@ -24,6 +24,7 @@ type world struct {
 	tx         *Transaction
 	epoch      int // of the coordinator
 	durable    []byte
+	written    [][]byte // all values that the coordinators have asked to write
 	writes     []statemachine.Write
 	markers    []marker // being delivered
 	producers  []*producer
@@ -139,6 +140,9 @@ func (w *world) take(out *statemachine.Effects) {
 		}
 	}
 	w.writes = append(w.writes, out.Writes...)
+	for _, write := range out.Writes {
+		w.written = append(w.written, write.Records[0].Value)
+	}
 }
 
 // ask sends a producer's request; its answer may get lost.
