@@ -375,6 +375,7 @@ var unordered = map[string]string{
 	"DeleteRecords.Topics.Partitions":                     "Partition",
 	"AlterReplicaLogDirs.Topics":                          "Topic",
 	"AlterReplicaLogDirs.Topics.Partitions":               "Partition",
+	"UpdateFeatures.Results":                              "Feature",
 	"OffsetDelete.Topics":                                 "Topic",
 	"OffsetDelete.Topics.Partitions":                      "Partition",
 	"ListPartitionReassignments.Topics":                   "Topic",
