@@ -19,17 +19,6 @@ var oauthKeys = []string{
 	"sasl.oauthbearer.token.endpoint.url",
 }
 
-// oauthHandler reports whether a setting names a Java class of Kafka whose work is built in: those
-// that check and fetch tokens.
-func oauthHandler(suffix, class string) bool {
-	handlers := map[string]string{
-		"oauthbearer.sasl.server.callback.handler.class": ".OAuthBearerValidatorCallbackHandler",
-		"oauthbearer.sasl.login.callback.handler.class":  ".OAuthBearerLoginCallbackHandler",
-	}
-	name, known := handlers[suffix]
-	return known && strings.HasPrefix(class, "org.apache.kafka.common.security.oauthbearer.") && strings.HasSuffix(class, name)
-}
-
 // oauthOf reads how a listener checks tokens. The options are those of its JAAS text.
 func (s *settings) oauthOf(listener string, options map[string]string) authentication.OAuth {
 	text := func(name string) string {

@@ -19,12 +19,6 @@ const (
 // saslKeys configure all mechanisms of a listener.
 var saslKeys = []string{"sasl.enabled.mechanisms", serviceKey, rulesKey}
 
-// saslKey reports whether the key listener.name.NAME.SUFFIX configures SASL.
-func saslKey(suffix string) bool {
-	mechanism, key, _ := strings.Cut(suffix, ".")
-	return suffix == "sasl.enabled.mechanisms" || suffix == serviceKey || suffix == rulesKey || (key == jaasSuffix || key == sessionSuffix) && slices.Contains(authentication.Mechanisms, strings.ToUpper(mechanism))
-}
-
 // saslOf reads how clients of a listener authenticate.
 func (s *settings) saslOf(listener string) authentication.SASL {
 	prefix := "listener.name." + strings.ToLower(listener) + "."
