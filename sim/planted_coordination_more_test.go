@@ -150,6 +150,7 @@ var moreCoordinationBugs = []mutant.Bug{
 		Name:    "a touch does not disprove that its member died",
 		Edits:   when(inSession+"session.go", "e.fast > 0 && !e.Lost && seen > e.died", "false"),
 		Caught:  []string{"session-expired-early"},
+		Test:    "internal/coordination/session.TestClock",
 		Because: "a second process with the member's number ends the sessions of the first",
 	},
 	{
@@ -206,42 +207,50 @@ var moreCoordinationBugs = []mutant.Bug{
 		Name:    "a snapshot drops one request too few",
 		Edits:   when(inEnsemble+"forward.go", "f.mu.first < next && f.mu.queue.Len() > 0", "f.mu.first+1 < next && f.mu.queue.Len() > 0"),
 		Caught:  anyStateBug,
+		Test:    "internal/coordination/ensemble.TestSnapshotDropsTheRequestsThatItIncludes",
 		Because: "it was applied, and waits forever",
 	},
 	{
 		Name:    "a member serves before it has caught up",
 		Edits:   when(inEnsemble+"barriers.go", "context < b.first || context > b.context", "false"),
 		Caught:  anyStateBug,
+		Test:    "internal/coordination/ensemble.TestBarrierIsNotAnsweredForAnEarlierProcess",
 		Because: "an answer to an earlier question says less",
 	},
 	{
 		Name:    "requests of an earlier incarnation of a member are taken",
 		Edits:   when(inZnode+"machine.go", "b.Incarnation < o.incarnation", "false"),
+		Test:    "internal/coordination/znode.TestForwardedRequestsAreAppliedOnce",
 		Because: "they come after those of the present one",
 	},
 	{
 		Name:    "grace runs on while a client re-attaches",
 		Edits:   stmt(inSession+"session.go", "		e.pending++\n", ""),
+		Test:    "internal/coordination/session.TestClock",
 		Because: "it returned in time",
 	},
 	{
 		Name:    "grace runs without a quorum",
 		Edits:   stmt(inSession+"session.go", "	c.quorum = has\n", "	c.quorum = true\n"),
+		Test:    "internal/coordination/session.TestClock",
 		Because: "no client could re-attach",
 	},
 	{
 		Name:    "a received snapshot of another history is joined to the log",
 		Edits:   when(inWal+"open.go", "id.Index > last.index || err != nil || term != id.Term", "id.Index > last.index || err != nil"),
+		Test:    "internal/coordination/wal.TestSnapshotOfAnotherHistory",
 		Because: "the entries after it are another leader's",
 	},
 	{
 		Name:    "requests forwarded too early are not repeated",
 		Edits:   stmt(inEnsemble+"apply.go", "				l.cursor.back()\n", ""),
+		Test:    "internal/coordination/ensemble.TestGapSendsRequestsAgain",
 		Because: "a request waits forever",
 	},
 	{
 		Name:    "a member uses answers to its earlier incarnation",
 		Edits:   when(inEnsemble+"apply.go", "b.Origin == m.config.ID && b.Incarnation == m.forward.incarnation", "b.Origin == m.config.ID"),
+		Test:    "internal/coordination/ensemble.TestRequestOfAnEarlierProcessAnswersNone",
 		Because: "a client gets the outcome of another request",
 	},
 	{
@@ -254,6 +263,7 @@ var moreCoordinationBugs = []mutant.Bug{
 		Name:    "a replaced disk looks like a first start",
 		Edits:   when(inEnsemble+"blank.go", "a.ensemble != 0 || a.state == stateRecovering", "false"),
 		Caught:  append([]string{"one-vote-per-term", "one-leader-per-term", "majority-durable"}, anyStateBug...),
+		Test:    "internal/coordination/ensemble.TestReplacedDiskDoesNotVote",
 		Because: "the others have the ensemble's state",
 	},
 	{
@@ -284,11 +294,13 @@ var moreCoordinationBugs = []mutant.Bug{
 		Name:    "a leader with a hung disk stays",
 		Edits:   stmt(inEnsemble+"hungdisk.go", "	d.handOver()\n", ""),
 		Caught:  append([]string{"hung-leader"}, anyStateBug...),
+		Test:    "internal/coordination/ensemble.TestLeaderWithAHungDiskGivesWay",
 		Because: "nothing that it proposes is answered",
 	},
 	{
 		Name:    "a member with a hung disk campaigns",
 		Edits:   when(inEnsemble+"loop.go", "l.conduct().votes && !l.disk.hung()", "l.conduct().votes"),
+		Test:    "internal/coordination/ensemble.TestMemberWithAHungDiskIsNotElected",
 		Because: "the others would elect it",
 	},
 	{

@@ -54,7 +54,8 @@ var coordinationBugs = []mutant.Bug{
 	{
 		Name:    "a misdirected write looks like a torn one",
 		Edits:   expr(inWal+"open.go", "l.sequence-1", "l.sequence"),
-		Because: "the last frame was acknowledged and is elsewhere; 1,000 seeds showed it before disks were replaced, too",
+		Test:    "internal/coordination/wal.TestMisdirectedLastFrame",
+		Because: "the last frame was acknowledged and is elsewhere",
 	},
 	{
 		Name:    "checksum of log records not checked",
@@ -151,7 +152,8 @@ var coordinationBugs = []mutant.Bug{
 	{
 		Name:    "installed snapshot leaves connections alone",
 		Edits:   stmt(inEnsemble+"apply.go", "	if a.subscriber != nil {\n		a.subscriber.Reset()\n	}\n", ""),
-		Because: "what happened before the snapshot is not told, and reads look at the old tree; seldom seen since members catch up by the log",
+		Test:    "internal/coordination/ensemble.TestBehindTheLogCatchesUp",
+		Because: "what happened before the snapshot is not told, and reads look at the old tree",
 	},
 	{
 		Name: "session expired by a follower",
@@ -217,12 +219,14 @@ var coordinationBugs = []mutant.Bug{
 	{
 		Name:    "sync answered by an answer to a former life",
 		Edits:   expr(inEnsemble+"loop.go", "c.random.Uint64() >> 1", "uint64(0)"),
-		Because: "not within 1,000 seeds (it was found at 1364 of an earlier schedule); ensemble.TestBarrierIsNotAnsweredForAnEarlierProcess notices it",
+		Test:    "internal/coordination/ensemble.TestBarrierIsNotAnsweredForAnEarlierProcess",
+		Because: "that answer is older than the sync",
 	},
 	{
 		Name:    "a failed sync counts as successful",
 		Edits:   stmt(inServer+"requests.go", "	if !ok {\n		return errors.New(\"sync: no quorum\")\n	}\n", "	_ = ok\n"),
 		Caught:  []string{"sync-read"},
+		Test:    "internal/coordination/zkserver.TestSyncWithoutALeaderIsNotAnswered",
 		Because: "a member without a quorum says that it has everything",
 	},
 	{
@@ -265,6 +269,7 @@ var coordinationBugs = []mutant.Bug{
 		Name:    "pending requests are kept after a snapshot",
 		Edits:   when(inEnsemble+"forward.go", "f.mu.first < next && f.mu.queue.Len() > 0", "false"),
 		Caught:  []string{"no-progress", "session-lives-on"},
+		Test:    "internal/coordination/ensemble.TestSnapshotDropsTheRequestsThatItIncludes",
 		Because: "they are never applied here again, and later ones are skipped",
 	},
 }

@@ -80,6 +80,7 @@ func (k *connection) write(b []byte) error {
 	if k.clientGone && k.w.OneIn(2) {
 		return syscall.EPIPE
 	}
+	k.checkPing(b)
 	data := slices.Clone(b)
 	k.toClient = max(k.w.Now()+k.delay(), k.toClient+time.Microsecond)
 	k.w.At(k.toClient, func() {

@@ -80,12 +80,12 @@ var faults = engine.Faults[*world]{
 
 	// Loss of state, which at most one member suffers.
 	{Kind: "flip", Weight: 1, Longest: time.Second, Do: func(w *world, a engine.Action) {
-		if w.mayDamage(w.member(a)) {
+		if !w.fewVoters() && w.mayDamage(w.member(a)) {
 			w.member(a).disk.flip(a.Seed)
 		}
 	}},
 	{Kind: "misdirect", Weight: 1, Longest: time.Second, Do: func(w *world, a engine.Action) {
-		if w.mayDamage(w.member(a)) {
+		if !w.fewVoters() && w.mayDamage(w.member(a)) {
 			w.member(a).disk.misdirect = 1 + a.Seed%1000
 		}
 	}},
@@ -176,7 +176,7 @@ func (w *world) hangDisk(a engine.Action) {
 // replaceDisk gives a member an empty disk.
 func (w *world) replaceDisk(a engine.Action) {
 	m := w.member(a)
-	if !w.mayDamage(m) {
+	if w.fewVoters() && (!w.survivesEmptyDisk() || m.disk.struck) || !w.mayDamage(m) {
 		return
 	}
 	w.Trace(m.name, "gets an empty disk")
@@ -193,7 +193,7 @@ func (w *world) replaceDisk(a engine.Action) {
 // member knows that the ensemble has begun, for one that never did looks like one that lost its
 // disk, and if no other member has lost its state, or is new and still copies it.
 func (w *world) mayDamage(m *member) bool {
-	if m.list == nil || w.fewVoters(m) || slices.ContainsFunc(w.members, func(other *member) bool {
+	if m.list == nil || slices.ContainsFunc(w.members, func(other *member) bool {
 		return !other.joined && other.list != nil || other != m && (other.disk.damaged || other.copies())
 	}) {
 		return false

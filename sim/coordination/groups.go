@@ -64,16 +64,16 @@ func (s seats) needOne() bool {
 }
 
 // mayConfigure reports whether the operator may choose a list. If it needs one of its voters, no disk may
-// be lost, before or afterwards.
+// be damaged, before or afterwards. Two voters without groups survive an empty one.
 func (w *world) mayConfigure(list []listed) bool {
 	if !seatsOf(list).needOne() {
 		return true
 	}
 	for _, m := range w.members {
-		if m.disk.damaged {
+		if m.disk.damaged && (w.config.groups || len(seatsOf(list)) < 2 || !m.disk.replaced || m.disk.struck) {
 			return false
 		}
 	}
-	w.shrinks = true
+	w.shrinks, w.oneVoter = true, w.oneVoter || len(seatsOf(list)) < 2
 	return true
 }

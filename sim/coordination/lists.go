@@ -41,7 +41,7 @@ func (w *world) firstList() (list []listed) {
 
 // configured is what a member's configuration says of the members.
 func (m *member) configured() *ensemble.Config {
-	config := &ensemble.Config{ID: m.id, Dir: dataDir, Peers: map[znode.MemberID]string{}, Seats: seats{}}
+	config := &ensemble.Config{ID: m.id, Dir: dataDir, Peers: map[znode.MemberID]string{}, Seats: seats{}, Joinable: m.w.config.reconfig}
 	for _, l := range m.list {
 		config.Peers[l.id] = ""
 		if l.observes {
@@ -61,6 +61,7 @@ func (m *member) agreed() memberList {
 	list.seats, list.seatsBefore = m.stepped.Seats()
 	if _, known := m.w.lists[index]; !known && (index > 0 || m.joined) {
 		m.w.checkStep(index, list)
+		m.w.checkPlanned(index, list)
 		m.w.lists[index] = list
 		m.w.Counts["lists"]++
 	}
@@ -103,7 +104,7 @@ func (w *world) latest() memberList {
 }
 
 // fewVoters reports whether the ensemble cannot lose the state of a member.
-func (w *world) fewVoters(m *member) bool {
+func (w *world) fewVoters() bool {
 	few := seatsOf(w.first).needOne() || w.shrinks
 	for _, list := range w.lists {
 		few = few || list.seats.needOne()
@@ -117,8 +118,8 @@ func (m *member) copies() bool {
 	return mark != nil || err != nil
 }
 
-// changeMembers is what an operator does: the new members start with a new list, and then one old member
-// after the other restarts with it. A majority of the old list is on the new one. Members that are not on
+// changeMembers is what an operator does: the new members start with a new list, and the old ones
+// restart with it. A majority of the old list is on the new one. Members that are not on
 // it are left as they are. In some runs the operator uses reconfig instead.
 func (w *world) changeMembers(a engine.Action) {
 	rng := a.Rand()
@@ -153,24 +154,7 @@ func (w *world) changeMembers(a engine.Action) {
 	}
 	w.Trace("operator", "configures %v", list)
 	w.Counts["changes"]++
-	at := time.Duration(0)
-	for _, i := range rng.Perm(len(w.members)) {
-		m := w.members[i]
-		if !slices.ContainsFunc(list, func(l listed) bool { return l.id == m.id }) {
-			continue
-		}
-		if m.list == nil {
-			m.list = list
-			m.start()
-			continue
-		}
-		at += engine.Between(rng, a.For/4, a.For)
-		w.After(at, func() {
-			m.list = list
-			m.resume() // a paused process would not stop
-			m.stop(w.Between(0, 100*time.Millisecond))
-		})
-	}
+	w.follow(list, a, rng)
 }
 
 // retire stops the members that do not vote any longer: the rest must get along without them.
@@ -205,13 +189,4 @@ func (w *world) checkLists() {
 // running are the members whose processes run.
 func (w *world) running() []*member {
 	return slices.DeleteFunc(slices.Clone(w.members), func(m *member) bool { return !m.up })
-}
-
-// initLimit is long if the members can change: new members that wait for the old ones must not begin an
-// ensemble of their own.
-func (w *world) initLimit() int {
-	if w.config.spare > 0 {
-		return 1_000_000
-	}
-	return 0
 }

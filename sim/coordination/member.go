@@ -43,6 +43,13 @@ type member struct {
 	list    []listed // its configuration; nil: it is no member yet
 	retired bool     // it has left the ensemble, and is stopped
 
+	note        []byte // see keepNote
+	notedAt     uint64
+	knowsOthers bool // it has had a list of several voters
+	alone       bool // the process is a single server, without a port for members
+	heard       map[znode.MemberID]time.Duration
+	ledAt       time.Duration // see leaderless
+
 	firstList uint64 // the entry that made the list that the process began with
 	pausedAt  time.Duration
 	pauses    []span
@@ -112,6 +119,7 @@ func (m *member) start() {
 	m.planned, m.conns, m.backlog = map[int]bool{}, nil, nil
 	m.stepped, m.server = nil, nil
 	m.known = m.w.check.last
+	m.heard, m.ledAt, m.alone = map[znode.MemberID]time.Duration{}, m.w.Now(), len(m.list) == 1 && !m.w.config.reconfig
 	m.disk.refused = false
 	m.disturbed()
 	m.starting = true
@@ -142,7 +150,9 @@ func (m *member) open() error {
 	life := m.life
 	logger := w.Logger(m.name, slog.LevelInfo)
 	stepped, err := ensemble.NewStepped(ensemble.Config{
-		ID: m.id, Peers: list.Peers, Observers: list.Observers, Seats: list.Seats, InitLimit: w.initLimit(), Dir: dataDir, FS: &lifeFS{m.disk, life, m.disk.mem}, TickTime: config.tick,
+		ID: m.id, Peers: list.Peers, Observers: list.Observers, Seats: list.Seats, Joinable: list.Joinable,
+		Notes: [][]byte{m.note}, FirstStart: config.firstStart && !m.disk.replaced,
+		Dir: dataDir, FS: &lifeFS{m.disk, life, m.disk.mem}, TickTime: config.tick,
 		SnapshotEntries: config.snapshotEntries, SnapshotBytes: 20_000, KeepEntries: config.keepEntries,
 		CacheBytes: config.cacheBytes, ContainerCheckInterval: time.Second, Logger: logger,
 	}, ensemble.Surroundings{
@@ -459,7 +469,7 @@ func (m *member) tick(life int) {
 		return
 	}
 	if !m.paused { // a ticker drops ticks
-		m.step("tick", func() { m.stepped.Round(true); m.afterRound() })
+		m.step("tick", func() { m.stepped.Round(true); m.afterRound(); m.checkServing() })
 	}
 	m.w.After(m.inWorld(50*time.Millisecond), func() { m.tick(life) })
 }
@@ -473,8 +483,10 @@ func (m *member) afterRound() {
 		m.late = m.late || m.stepped.Recovering()
 		m.joined = m.stepped.Log().Ensemble() != 0
 	}
+	m.w.checkEnsemble(m)
 	if m.w.config.spare > 0 {
 		m.agreed()
+		m.keepNote()
 	}
 	leads, term := m.stepped.Leading()
 	if leads {

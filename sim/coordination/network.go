@@ -82,7 +82,7 @@ func (n *network) delay() time.Duration {
 // dial tries to open a stream until it succeeds.
 func (n *network) dial(from, to *member, life int, wait time.Duration) {
 	w := n.w
-	if from.life != life || !from.up {
+	if from.life != life || !from.up || from.alone {
 		return
 	}
 	key := pair{from.index, to.index}
@@ -97,7 +97,7 @@ func (n *network) dial(from, to *member, life int, wait time.Duration) {
 		case from.life != life:
 		case n.isCut(from, to) || n.isCut(to, from) || to.up && to.paused || from.paused:
 			again(w.Between(100*time.Millisecond, time.Second)) // no answer
-		case !to.up:
+		case !to.up || to.alone:
 			from.step("refused", func() { from.stepped.Refused(to.id) })
 			again(wait)
 		case n.streams[key] != nil && (!n.streams[key].broken || n.streams[key].fromLife == life && !n.streams[key].toldFrom):
@@ -278,6 +278,7 @@ func (n *network) arrive(s *stream, frame []byte, label string) {
 	}
 	w.Trace("frame", "%s to %s: %s, %d bytes", s.from.name, s.to.name, label, len(frame))
 	s.to.step("frame", func() {
+		s.to.heardFrom(s.from, label)
 		if err := s.to.stepped.Receive(s.from.id, frame); err != nil {
 			w.Fail("panic", "%s refuses a frame %s of %s: %v", s.to.name, label, s.from.name, err)
 		}
@@ -324,7 +325,9 @@ func (n *network) sendSnapshot(from, to *member, frame, file []byte, done func(e
 		}
 		to.atDeath = append(to.atDeath, func() { answer(errSnapshotLost) })
 		w.Trace("snapshot", "%s to %s: %d bytes", from.name, to.name, len(file))
-		to.step("snapshot", func() { to.stepped.ReceiveSnapshot(from.id, frame, file, answer) })
+		to.step("snapshot", func() {
+			to.stepped.ReceiveSnapshot(from.id, frame, file, func(err error) { to.heardFrom(from, "MsgSnap"); answer(err) })
+		})
 	})
 }
 
@@ -346,7 +349,7 @@ func (n *network) neededAgain(from, to *member) {
 
 // intrude has a member of another ensemble, which has the same numbers, dial a member of this one.
 func (n *network) intrude(to, as *member) {
-	if !to.up || to.paused || to == as || to.stepped.Log().Ensemble() == 0 {
+	if !to.up || to.paused || to == as || as.list == nil || to.stepped.Log().Ensemble() == 0 || len(to.agreed().voters) == 1 { // that one would stop serving
 		return
 	}
 	if n.foreigner == nil || n.foreigner.Status().ID != as.id {

@@ -17,6 +17,15 @@ import (
 type reconfigs struct {
 	count          int
 	shown, refused []string
+	plans          []*plan
+	planOf         map[string]int // by host, from 1
+	lastShown      int            // the plan of the last one that has taken effect
+}
+
+// plan is a list that the operator wants.
+type plan struct {
+	seats seats
+	open  int // orders that may still take effect
 }
 
 // reconfigure orders any list at any member, several times, as an impatient operator does. The list need
@@ -24,7 +33,7 @@ type reconfigs struct {
 func (w *world) reconfigure(a engine.Action) {
 	rng := a.Rand()
 	var chosen []listed
-	for _, i := range rng.Perm(len(w.members))[:3+rng.IntN(3)] {
+	for _, i := range rng.Perm(len(w.members))[:2+rng.IntN(4)] {
 		m := w.members[i]
 		chosen = append(chosen, listed{id: m.id, observes: len(chosen) >= 3 && rng.IntN(3) == 0})
 		if m.list == nil {
@@ -36,19 +45,33 @@ func (w *world) reconfigure(a engine.Action) {
 	if w.divide(chosen, rng); !w.mayConfigure(chosen) {
 		return
 	}
-	for range 3 {
-		m := w.members[rng.IntN(len(w.members))]
-		w.After(engine.Between(rng, 0, a.For), func() { m.step("reconfig", func() { m.order(chosen) }) })
+	w.reconfigs.plans = append(w.reconfigs.plans, &plan{seats: seatsOf(chosen)})
+	number := len(w.reconfigs.plans)
+	if rng.IntN(2) == 0 { // the manual's first step; a later reconfig may outdate it before any restart
+		for _, l := range chosen {
+			w.members[l.id-1].list = chosen
+		}
+	}
+	for i := range 4 {
+		m, after := w.members[rng.IntN(len(w.members))], engine.Between(rng, 0, a.For)
+		if i == 3 {
+			m = w.members[0] // also a single server's
+			w.replaceSoon(chosen, after, rng)
+		}
+		w.After(after, func() { m.step("reconfig", func() { m.order(chosen, number) }) })
 	}
 }
 
-func (m *member) order(list []listed) {
+func (m *member) order(list []listed, number int) {
 	w := m.w
 	if w.Now() > w.config.duration-time.Second || !m.stepped.Serving() {
 		return
 	}
 	w.reconfigs.count++
 	host := fmt.Sprint("order", w.reconfigs.count)
+	plan := w.reconfigs.plans[number-1]
+	plan.open++
+	w.reconfigs.planOf[host] = number
 	var peers []ensemble.Peer
 	for _, l := range list {
 		p := ensemble.Peer{ID: l.id, Role: ensemble.Voter, Line: host + ":1:2", Seat: l.seat}
@@ -69,6 +92,7 @@ func (m *member) order(list []listed) {
 			})
 		}
 		if err != nil {
+			plan.open--
 			w.reconfigs.refused = append(w.reconfigs.refused, host)
 		}
 	})
@@ -77,7 +101,7 @@ func (m *member) order(list []listed) {
 // listShown follows a list that is written into /zookeeper/config.
 func (w *world) listShown(lines string) {
 	_, line, ordered := strings.Cut(lines, "=")
-	if !ordered {
+	if !ordered || !strings.HasPrefix(line, "order") {
 		return
 	}
 	host, _, _ := strings.Cut(line, ":")
@@ -85,5 +109,7 @@ func (w *world) listShown(lines string) {
 		w.Fail("reconfig-answer", "%s takes effect twice, or after it was refused", host)
 	}
 	w.reconfigs.shown = append(w.reconfigs.shown, host)
+	w.reconfigs.lastShown = w.reconfigs.planOf[host]
+	w.reconfigs.plans[w.reconfigs.lastShown-1].open--
 	w.Counts["reconfigs"]++
 }

@@ -15,6 +15,8 @@ type config struct {
 	groups             bool // lists have groups and weights
 	spare              int  // machines that can become members
 	reconfig           bool // they do so by the orders of clients
+	firstStart         bool // the operator lets a majority begin
+	busyOperator       bool // more changes, and fewer faults that keep them from ending
 	duration, recovery time.Duration
 	tick               time.Duration
 	snapshotEntries    uint64
@@ -54,10 +56,12 @@ func drawConfig(seed uint64, scale float64) config {
 	if rng = rand.New(rand.NewPCG(seed, 0x0b5e)); c.members > 1 && rng.IntN(4) == 0 {
 		c.observers = 1 + rng.IntN(2)
 	}
-	if rng = rand.New(rand.NewPCG(seed, 0x5ba2e)); rng.IntN(3) == 0 {
+	if rng = rand.New(rand.NewPCG(seed, 0x5ba2e)); rng.IntN(3) == 0 || c.members == 1 && rng.IntN(2) == 0 {
 		c.spare = max(0, 6-c.members-c.observers)
-		c.reconfig = c.members >= 3 && rng.IntN(2) == 0
+		c.reconfig = rng.IntN(2) == 0
 	}
+	c.busyOperator = c.spare > 0 && rng.IntN(2) == 0
+	c.firstStart = c.spare == 0 && rng.IntN(2) == 0
 	return c
 }
 
@@ -86,6 +90,9 @@ func draw(seed uint64, scale float64) []engine.Action {
 		}
 	}
 	count := rng.IntN(int(config.duration.Seconds()*4) + 2)
+	if config.busyOperator {
+		count /= 4
+	}
 	some := faults.Some(rng)
 	for range count {
 		if len(some) > 0 {
@@ -105,6 +112,10 @@ func draw(seed uint64, scale float64) []engine.Action {
 		rng = rand.New(rand.NewPCG(seed, 0xc4a26e))
 		for range 1 + rng.IntN(3) {
 			add(somewhen(), "change-members", 600*time.Millisecond)
+		}
+		for i := 0; config.busyOperator && i < 3; i++ {
+			add(somewhen(), "change-members", 600*time.Millisecond)
+			add(somewhen(), "isolate", 4*time.Second)
 		}
 	}
 	items = append(items, faults.Regular(seed, 0, config.duration)...)

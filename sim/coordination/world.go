@@ -26,12 +26,15 @@ type world struct {
 
 	first     []listed // the ensemble begins with it
 	shrinks   bool     // the operator has configured a list that needs one of its voters
+	oneVoter  bool     // ... or that has only one
+	ensemble  uint64   // its id
 	reconfigs reconfigs
 	lists     map[uint64]memberList // that members have used, by the entry that made them
 }
 
 func newWorld(r *engine.Run) *world {
 	w := &world{Run: r, config: drawConfig(r.Seed, r.Scale), lists: map[uint64]memberList{}}
+	w.reconfigs.planOf = map[string]int{}
 	w.Trace("config", "%+v", w.config)
 	w.check = newChecker(w)
 	w.network = newNetwork(w)

@@ -337,12 +337,41 @@ func TestRecoveringMemberElectsTheMostRecentLog(t *testing.T) {
 	}
 	c.replaceDisk(2)
 	c.kill(3)
-	c.loses = nil
+	c.loses = func(from, _ znode.MemberID, label string) bool { return from == 3 && label == "MsgPreVote" }
 	c.start(t, 2)
 	c.start(t, 3)
+	if c.run(t, func() bool { leads, _ := c.members[0].Leading(); return leads }) {
+		t.Fatal("member 1 is elected")
+	}
+	c.loses = nil
 	if !c.run(t, func() bool {
 		return c.haveVoters(1, 2)() && c.all(func(m *Stepped) bool { return hasSession(m, 2) && !m.Ended() })
 	}) {
 		t.Error("the change does not end, or the entry is lost")
+	}
+}
+
+// TestOldFilesChangeNothing: most members get a new disk and the file from before the last change.
+func TestOldFilesChangeNothing(t *testing.T) {
+	c := begun(t, 1, 2, 3)
+	c.startWith(t, ids{1, 2, 3, 4, 5}, 4, 5)
+	c.awaitLeader(t)
+	for _, id := range (ids{1, 2}) {
+		c.startWith(t, ids{1, 2, 3, 4, 5}, id)
+		c.awaitLeader(t)
+	}
+	c.run(t, c.haveVoters(1, 2, 3, 4, 5))
+	for _, id := range (ids{1, 2, 3}) {
+		c.startWith(t, ids{3, 4, 5}, id+2)
+		c.awaitLeader(t)
+	}
+	c.run(t, c.haveVoters(3, 4, 5))
+	for _, id := range (ids{4, 5}) {
+		c.replaceDisk(id)
+		c.startWith(t, ids{1, 2, 3, 4, 5}, id)
+		c.awaitState(t, id, stateVoting)
+	}
+	if last := c.haveVoters(3, 4, 5); c.run(t, func() bool { return !last() }) {
+		t.Errorf("the list is %v", c.members[2].members.roster())
 	}
 }
