@@ -120,7 +120,7 @@ func (m *Member) mode() Mode {
 		return ModeLooking
 	case c.mode != ModeStandalone && m.view.Load().leader == m.config.ID:
 		return ModeLeader
-	case c.unready == "" && m.members.roster().weightless(m.config.ID):
+	case m.members.roster().weightless(m.config.ID):
 		return ModeFollower
 	default:
 		return c.mode
