@@ -322,6 +322,13 @@ func TestLostLogDisk(t *testing.T) {
 	m.must(err)
 	m.start()
 	m.hasData()
+	for range 2 { // next to the folder import of the time before
+		m.stop()
+		_, err := member.BeginAgain(m.data(), member.KeepState)
+		m.must(err)
+		m.start()
+		m.hasData()
+	}
 }
 
 func TestFirstStartWithoutAMember(t *testing.T) {

@@ -76,8 +76,12 @@ type wish struct {
 const overruled = ^uint64(0)
 
 // changes reports whether the wish is to replace the list of a roster.
-func (w wish) changes(r *roster) bool {
-	return !w.New && w.Since == r.Listed && (!r.reconfigured() || w.Order == r.Order) && !sameList(w.List, r.listed())
+func (w wish) changes(r *roster) bool { return w.Since == r.Listed && w.seconds(r) }
+
+// seconds reports whether the wish counts next to an equal one that changes the list. A member that has missed a
+// change cannot be edited when the operator takes that change back: its file has the right lines already.
+func (w wish) seconds(r *roster) bool {
+	return !w.New && w.Since != overruled && (!r.reconfigured() || w.Order == r.Order) && !sameList(w.List, r.listed())
 }
 
 const (
@@ -473,14 +477,14 @@ func (c *changes) wanted(r *roster) []Peer {
 			}
 			w = c.met[id].Wish
 		}
-		if w.changes(r) {
+		if w.seconds(r) {
 			wishes[id] = w
 		}
 	}
 	for _, id := range r.voters() {
 		list := wishes[id].List
 		agree := func(id znode.MemberID) bool { return sameList(list, wishes[id].List) }
-		if len(list) > 0 && electorateOf(r.Peers).majority(agree) {
+		if len(list) > 0 && wishes[id].changes(r) && electorateOf(r.Peers).majority(agree) {
 			return c.completeList(list, wishes)
 		}
 	}

@@ -351,6 +351,21 @@ func TestRecoveringMemberElectsTheMostRecentLog(t *testing.T) {
 	}
 }
 
+// TestEditIsTakenBack: member 3 never ran with the longer list.
+func TestEditIsTakenBack(t *testing.T) {
+	c := begun(t, 1, 2, 3)
+	c.startWith(t, ids{1, 2, 3, 4, 5}, 4, 5)
+	for _, list := range []ids{{1, 2, 3, 4, 5}, {1, 2, 3}} {
+		for _, id := range (ids{1, 2}) {
+			c.awaitLeader(t)
+			c.startWith(t, list, id)
+		}
+		if !c.run(t, c.haveVoters(list...)) {
+			t.Fatalf("the list is %v, not %v", c.members[0].members.roster(), list)
+		}
+	}
+}
+
 // TestOldFilesChangeNothing: most members get a new disk and the file from before the last change.
 func TestOldFilesChangeNothing(t *testing.T) {
 	c := begun(t, 1, 2, 3)

@@ -33,7 +33,7 @@ func BeginAgain(dataDir string, part Part) (aside string, err error) {
 	}
 	defer func() { _ = lock.Close() }()
 	folder := filepath.Join(dataDir, importFolder)
-	if _, err := os.Lstat(folder); err == nil && part != ImportState {
+	if _, err := os.Lstat(folder); err == nil && part != ImportState && !wal.IsDirectory(vfs.OS(), dataDir) {
 		return "", fmt.Errorf("%s exists already: move it away first", folder)
 	}
 	c := Config{DataDir: dataDir}
@@ -47,11 +47,21 @@ func BeginAgain(dataDir string, part Part) (aside string, err error) {
 		return "", c.note(map[string]string{firstStart: "all members"})
 	}
 	if part == KeepState {
-		if err := copyState(dataDir, folder); err != nil {
+		if err := copyState(dataDir, folder+".unfinished"); err != nil {
 			return "", err
 		}
 	}
 	aside = asideFolder(dataDir)
+	if part != ImportState {
+		if err := retireImport(dataDir, aside); err != nil {
+			return "", err
+		}
+	}
+	if part == KeepState {
+		if err := os.Rename(folder+".unfinished", folder); err != nil {
+			return "", err
+		}
+	}
 	if err := setAside(dataDir, aside); err != nil {
 		return "", err
 	}
@@ -82,6 +92,17 @@ func (c *Config) checkEmpty() error {
 	return nil
 }
 
+// retireImport moves the folder import that an earlier ensemble began with, if there is one.
+func retireImport(dataDir, aside string) error {
+	if err := os.MkdirAll(aside, 0o755); err != nil {
+		return err
+	}
+	if err := os.Rename(filepath.Join(dataDir, importFolder), filepath.Join(aside, importFolder)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
 func lockStopped(dataDir string) (io.Closer, error) {
 	lock, err := vfs.OS().Lock(filepath.Join(dataDir, ".lock"))
 	if err != nil {
@@ -95,7 +116,7 @@ func asideFolder(dataDir string) string {
 }
 
 // copyState copies a member's state, after checking that it is whole.
-func copyState(dataDir, folder string) error {
+func copyState(dataDir, unfinished string) error {
 	if mark, err := wal.ReadRecovery(vfs.OS(), dataDir); err != nil || mark != nil {
 		return errors.Join(err, fmt.Errorf("%s has lost a part of its state (%s): choose another member's", dataDir, wal.RecoveryFile))
 	}
@@ -106,7 +127,6 @@ func copyState(dataDir, folder string) error {
 	if machine.LastZxid() == 0 {
 		return fmt.Errorf("%s has no state that an ensemble could begin with", dataDir)
 	}
-	unfinished := folder + ".unfinished"
 	if err := os.RemoveAll(unfinished); err != nil {
 		return err
 	}
@@ -119,7 +139,7 @@ func copyState(dataDir, folder string) error {
 	if err == nil {
 		err = os.WriteFile(filepath.Join(unfinished, wal.IdentityFile), identity, 0o644)
 	}
-	return errors.Join(err, os.Rename(unfinished, folder))
+	return err
 }
 
 // setAside moves a member's own files into a folder. A log in dataLogDir stays there, under another

@@ -28,7 +28,7 @@ func Restore(dataDir string, backup []byte) (state *znode.Machine, aside string,
 	defer func() { _ = lock.Close() }()
 	folder, aside := filepath.Join(dataDir, importFolder), asideFolder(dataDir)
 	unfinished := folder + ".unfinished"
-	if err := errors.Join(os.RemoveAll(unfinished), os.MkdirAll(aside, 0o755)); err != nil {
+	if err := os.RemoveAll(unfinished); err != nil {
 		return nil, "", err
 	}
 	for name, content := range files {
@@ -36,7 +36,7 @@ func Restore(dataDir string, backup []byte) (state *znode.Machine, aside string,
 			return nil, "", err
 		}
 	}
-	if err := os.Rename(folder, filepath.Join(aside, importFolder)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := retireImport(dataDir, aside); err != nil {
 		return nil, "", err
 	}
 	// The import comes first: after a crash in between, the member has both, and does not start empty.
