@@ -247,7 +247,10 @@ func TestSingleParticipantGrowsWithTLS(t *testing.T) {
 
 func TestSingleServerBecomesAnyMember(t *testing.T) {
 	all := newMachines(t, 3)
-	all[2].configure().start()
+	for _, m := range all { // two of them have no client
+		m.configure().start()
+		m.awaitReady()
+	}
 	all[2].write()
 	for _, m := range all {
 		m.configure(lines(all...)).start()

@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -28,6 +29,10 @@ type changes struct {
 	m      *Member
 	orders *orders
 	met    map[znode.MemberID]*introduction // of connected members
+	// pledged is the first ensemble that has introduced itself while this member had no id, and so accepted any
+	// stream. foreign are the members of others.
+	pledged uint64
+	foreign map[znode.MemberID]bool
 	// heard is the latest roster that another member has told. found: it, or the directory, has the
 	// ensemble's list, and not only that of the configuration.
 	heard *roster
@@ -47,8 +52,9 @@ type changes struct {
 
 // introduction is what a member says of itself when a stream begins, and when that changes.
 type introduction struct {
-	Self  Peer `json:"self"`
-	Ready bool `json:"ready"` // it has everything that it ever acknowledged, and can vote
+	Self     Peer   `json:"self"`
+	Ready    bool   `json:"ready"` // it has everything that it ever acknowledged, and can vote
+	Ensemble uint64 `json:"ensemble,omitempty"`
 	// Roster is the latest that it knows; nil: it does not know the ensemble yet.
 	Roster *roster `json:"roster,omitempty"`
 	Wish   wish    `json:"wish"`
@@ -128,7 +134,7 @@ func (c *changes) introduce(to znode.MemberID, in introduction) {
 	}
 	in.Ready, in.Wish, in.Stored = !c.m.lacksState.Load(), c.wish, c.stored()
 	in.Self, _ = (&roster{Peers: c.members.configured}).peer(c.members.self)
-	if c.log.Ensemble() != 0 {
+	if in.Ensemble = c.log.Ensemble(); in.Ensemble != 0 {
 		in.Roster = c.members.roster()
 	}
 	c.m.carrier.send(to, encodedFrame(frameMembers, appendJSON(nil, frameMembers, &in)))
@@ -136,6 +142,10 @@ func (c *changes) introduce(to znode.MemberID, in introduction) {
 
 // introduced handles another member's introduction.
 func (c *changes) introduced(from znode.MemberID, in *introduction) {
+	if c.foreign[from] = c.isForeign(in.Ensemble); c.foreign[from] {
+		delete(c.met, from)
+		return
+	}
 	c.met[from] = in
 	if in.Held != nil {
 		c.m.loop.recovery.held[from] = in.Held
@@ -146,6 +156,18 @@ func (c *changes) introduced(from znode.MemberID, in *introduction) {
 	if in.Asks {
 		c.introduce(from, introduction{})
 	}
+}
+
+// isForeign reports whether an ensemble is another than the one that this member has joined, or is joining.
+func (c *changes) isForeign(ensemble uint64) bool {
+	if own := c.log.Ensemble(); own > wal.UnnamedEnsemble {
+		c.pledged = own
+	}
+	if ensemble <= wal.UnnamedEnsemble {
+		return false
+	}
+	c.pledged = cmp.Or(c.pledged, ensemble)
+	return ensemble != c.pledged
 }
 
 // hear notes a roster that another member knows. A committed list is known to be so, whoever tells it.
@@ -299,6 +321,12 @@ func (c *changes) awaitsOthers() bool {
 	return len(c.wish.List) > 1 && c.members.decidesAlone() && c.wish.changes(c.members.roster())
 }
 
+// joinsOneThatWaits reports whether this member is the guest of such a server.
+func (c *changes) joinsOneThatWaits() bool {
+	in, r := c.met[c.leader], c.members.roster()
+	return in != nil && r.Listed == 0 && len(in.Wish.List) > 1 && len(r.voters()) == 1 && (in.Wish.New || in.Wish.changes(r))
+}
+
 func (w wish) encode() []byte {
 	data, err := json.Marshal(w)
 	if err != nil {
@@ -307,10 +335,9 @@ func (w wish) encode() []byte {
 	return data
 }
 
-// reach has the transport connect to all members, and to those that want to join. A server that was
-// alone first gets an ensemble's id: without one, the others would take it for one that begins with them.
+// reach has the transport connect to all members, and to those that want to join.
 func (c *changes) reach() {
-	if c.members.decidesAlone() && c.log.Ensemble() == 0 && !c.log.Blank() {
+	if c.m.isUnnamed() {
 		return
 	}
 	addresses := map[znode.MemberID]string{}
@@ -355,14 +382,16 @@ func (c *changes) next() *roster {
 	}
 	if list := c.wanted(r); list != nil {
 		voters, inSync := electorateOf(list), c.inSync()
-		if voters.majority(inSync) {
+		// A server that has always been alone knows nothing of the others: each may have data of its own.
+		unknown := func(id znode.MemberID) bool { return id != c.members.self && c.met[id] == nil }
+		if voters.majority(inSync) && (r.Listed != 0 || !c.members.decidesAlone() || !slices.ContainsFunc(voters.ids(), unknown)) {
 			next := c.begin(r, list)
 			next.ByLines = r.Order != 0
 			return next
 		}
 		if c.now.Sub(c.warned) > recoveryTellInterval {
 			c.warned = c.now
-			c.m.logger.Warn("the new list of members waits until a majority of it has the data", "missing", slices.DeleteFunc(voters.ids(), inSync))
+			c.m.logger.Warn("the new list of members waits for members that lack the data", "missing", slices.DeleteFunc(voters.ids(), inSync))
 		}
 	}
 	return c.withGuests(r)

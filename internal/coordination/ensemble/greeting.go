@@ -14,6 +14,7 @@ type greeter struct {
 	members     *membership
 	incarnation uint64
 	ensemble    func() uint64 // the id of the ensemble, see wal.Log.Ensemble
+	unnamed     func() bool   // see Member.isUnnamed
 	strangers   sync.Map      // the incarnations of processes with copied directories
 	claimedBy   atomic.Uint32 // a member of another ensemble that has dialled this one as its own
 }
@@ -34,6 +35,8 @@ func (g *greeter) check(h hello) helloStatus {
 	case h.status < helloMembers && g.members.roster().Index > 0:
 		return helloVersionWrong // it does not know that the members can change
 	case (h.members != g.members.hash() || !slices.Contains(g.members.ids(), h.from)) && !g.mayDiffer(h, mine) || h.from == g.members.self || h.from == 0:
+		return helloOtherMembers
+	case g.unnamed != nil && g.unnamed():
 		return helloOtherMembers
 	case h.ensemble > wal.UnnamedEnsemble && mine > wal.UnnamedEnsemble && h.ensemble != mine:
 		if h.to == g.members.self {
@@ -95,6 +98,12 @@ func (t *transport) dropImpostors(member znode.MemberID, incarnation uint64) {
 			_ = conn.Close()
 		}
 	}
+}
+
+// isUnnamed reports whether this server was alone, has a log of its own, and has no ensemble's id yet. It has no
+// streams until it has one: it would be taken for a member of any ensemble.
+func (m *Member) isUnnamed() bool {
+	return m.members.decidesAlone() && m.log.Ensemble() == 0 && !m.log.Blank()
 }
 
 // join stores the ensemble's id, which comes from the log or with a snapshot.

@@ -67,6 +67,7 @@ func newLoop(m *Member, node *raft.RawNode) *loop {
 	l.barriers = &barriers{consensus: c, context: c.random.Uint64() >> 1}
 	l.disk = &diskWatch{consensus: c, logger: m.logger, writer: m.writer, dir: m.config.Dir}
 	l.changes = &changes{consensus: c, m: m, orders: &orders{consensus: c, m: m}, met: make(map[znode.MemberID]*introduction)}
+	l.changes.foreign = make(map[znode.MemberID]bool)
 	l.serving = &serving{
 		consensus: c, barriers: l.barriers, disk: l.disk, diskPatience: m.config.followerPatience(),
 		events: m.events, announce: m.announcer.changes, changes: l.changes, conduct: l.conduct,
@@ -242,6 +243,9 @@ func (l *loop) protectSessions() {
 }
 
 func (l *loop) receive(in inbound) {
+	if l.changes.foreign[in.from] && in.delivered == nil {
+		return
+	}
 	if link := l.members.links[in.from]; link != nil {
 		link.heard = l.now
 	}

@@ -180,7 +180,7 @@ func (m *Member) recover() (err error) {
 		restore: func(id wal.SnapshotID) { m.applier.put(applyItem{restore: &id}) },
 	}
 	m.sessions = newSessions(m)
-	m.greeter = &greeter{members: m.members, incarnation: m.log.Incarnation(), ensemble: m.log.Ensemble}
+	m.greeter = &greeter{members: m.members, incarnation: m.log.Incarnation(), ensemble: m.log.Ensemble, unnamed: m.isUnnamed}
 	if m.carrier == nil {
 		m.transport = newTransport(m.greeter, m.logger, m.inbox)
 		m.transport.seam, m.transport.starts = m.config.seam, m.startsFrame

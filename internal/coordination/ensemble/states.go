@@ -17,6 +17,7 @@ const (
 	stateObserving state = "observer"
 	stateVoting    state = "participant"
 	stateGrowing   state = "growing"   // it was alone, and waits for the others of a longer list
+	stateJoining   state = "joining"   // it is one of those others
 	stateContested state = "contested" // it is alone, and another ensemble counts it as a member
 )
 
@@ -36,7 +37,8 @@ var conducts = map[state]conduct{
 	stateGuest:     {serves: true, mode: ModeObserver},
 	stateObserving: {serves: true, mode: ModeObserver},
 	stateVoting:    {serves: true, votes: true, mode: ModeFollower},
-	stateGrowing:   {votes: true, unready: "this server was alone, and waits until a majority of its new list has the data"},
+	stateGrowing:   {votes: true, unready: "this server was alone, and waits for the other members of its new list"},
+	stateJoining:   {unready: "this member joins a single server, which waits for the rest of its new list"},
 	stateContested: {votes: true, unready: "another ensemble counts this server as its member"},
 }
 
@@ -46,6 +48,8 @@ func (l *loop) state() state {
 		return stateAlone
 	case l.recovery.active && l.recovery.blank:
 		return stateEmpty
+	case l.changes.joinsOneThatWaits():
+		return stateJoining
 	case l.recovery.active:
 		return stateCopying
 	case l.now.Before(l.contestedUntil):

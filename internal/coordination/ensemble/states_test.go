@@ -131,7 +131,9 @@ func TestStates(t *testing.T) {
 			stateObserving, ModeObserver, true, add},
 		{"participant", ids{1, 2, 3}, func(*testing.T, *steppedCluster) {}, stateVoting, ModeFollower, true, func(*testing.T, *steppedCluster) {}},
 		{"longer list", ids{3}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateGrowing, ModeLooking, false,
-			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 1) }},
+			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 1, 2) }},
+		{"joins a single one", ids{1}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 1, 3) }, stateJoining, ModeLooking, false,
+			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 2) }},
 		{"claimed", ids{3}, func(t *testing.T, c *steppedCluster) {
 			if claim(c.members[2]) == nil {
 				t.Error("a member of another ensemble is let in")
@@ -210,6 +212,28 @@ func TestNoEnsembleBeginsNextToASingleServer(t *testing.T) {
 	c.start(t, 1)
 	if !c.run(t, c.haveVoters(1, 2, 3)) || !c.run(t, func() bool { return c.all(func(m *Stepped) bool { return hasSession(m, 1) }) }) {
 		t.Error("the ensemble does not have the single server's data")
+	}
+}
+
+// TestTwoSingleServers: each has data of its own, and both are configured as members next to an empty one.
+func TestTwoSingleServers(t *testing.T) {
+	c := newMachines()
+	for _, id := range (ids{1, 2}) {
+		c.startWith(t, ids{id}, id)
+		c.write(t, c.awaitLeader(t), jute.SessionID(id))
+		c.kill(id)
+	}
+	c.startWith(t, ids{1, 2, 3}, 2, 3)
+	if c.run(t, c.anyServes) {
+		t.Fatal("an ensemble begins without an answer of member 1")
+	}
+	c.loses = func(from, to znode.MemberID, _ string) bool { return from != 3 && to != 3 } // they refuse each other
+	c.start(t, 1)
+	if c.members[0].Check(c.members[1].Hello(1)) == nil {
+		t.Error("a server with data and without an id accepts a member of another ensemble")
+	}
+	if c.run(t, c.anyServes) || hasSession(c.members[2], 1) || c.members[2].Ended() {
+		t.Errorf("member 3 is %s, with the list %v", c.members[2].loop.state(), c.members[2].members.roster())
 	}
 }
 

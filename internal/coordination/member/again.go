@@ -92,6 +92,23 @@ func (c *Config) checkEmpty() error {
 	return nil
 }
 
+// forgetUnused sets aside the files of a single server that no client has ever used, when it starts as a member of
+// several. Otherwise it would bring an empty ensemble of its own.
+func (c *Config) forgetUnused() error {
+	if len(c.Members) < 2 || !wal.WasAlone(vfs.OS(), c.DataDir) {
+		return nil
+	}
+	lock, err := lockStopped(c.DataDir)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Close() }()
+	if unused := c.checkEmpty() == nil; !unused {
+		return nil
+	}
+	return setAside(c.DataDir, asideFolder(c.DataDir))
+}
+
 // retireImport moves the folder import that an earlier ensemble began with, if there is one.
 func retireImport(dataDir, aside string) error {
 	if err := os.MkdirAll(aside, 0o755); err != nil {

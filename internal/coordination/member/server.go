@@ -136,6 +136,9 @@ func (c *Config) ofEnsemble() ensemble.Config {
 
 func (c *Server) start(ctx context.Context, config Config) error {
 	if config.FS == nil {
+		if err := config.forgetUnused(); err != nil {
+			return err
+		}
 		if err := placeLog(config.DataDir, config.LogDir, config.Logger); err != nil {
 			return err
 		}

@@ -128,6 +128,12 @@ func claimDirectory(fsys vfs.FS, dir string, want Identity, now time.Time) (clai
 	return claim{fs: fsys, dir: dir, known: known, before: Identity{found.Member, found.Members, found.Observers, found.Seats}, record: record}, err
 }
 
+// WasAlone reports whether a directory exists, and has only ever been that of a single server.
+func WasAlone(fsys vfs.FS, dir string) bool {
+	found, err := readIdentity(fsys, identityPath(dir))
+	return err == nil && wasAlone(fsys, dir, found)
+}
+
 // wasAlone reports whether a directory has only ever been that of a single server. No other has seen its number,
 // so it can get another one.
 func wasAlone(fsys vfs.FS, dir string, found identityRecord) bool {
