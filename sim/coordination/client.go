@@ -551,14 +551,15 @@ func sortedKeys(watches map[watchKey]*watch) []watchKey {
 	})
 }
 
-// answer takes the answer to the oldest request.
+// answer takes the answer to the oldest request. With fast expiry, a ping may overtake the others.
 func (c *client) answer(h jute.ReplyHeader, body []byte) {
 	w, s := c.w, c.sess
-	if len(c.pending) == 0 || c.pending[0].xid != h.Xid {
+	at := slices.IndexFunc(c.pending, func(r *request) bool { return r.xid == h.Xid })
+	if at < 0 || at > 0 && (h.Xid != jute.XidPing || s.grace == 0) {
 		w.Fail("reply-order", "%s got an answer to %d, and waits for %+v", c.name, h.Xid, c.pending)
 	}
-	r := c.pending[0]
-	c.pending = c.pending[1:]
+	r := c.pending[at]
+	c.pending = slices.Delete(c.pending, at, at+1)
 	w.Trace(c.name, "got %d %s %s: %v, zxid %x", h.Xid, r.op, r.path, h.Err, uint64(h.Zxid))
 	w.Counts["answers"]++
 	if h.Zxid < s.seen {
