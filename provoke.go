@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"understudy/internal/faults"
 	"understudy/internal/streaming/broker"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/vfs"
 )
 
@@ -28,8 +27,11 @@ type provoked struct {
 	waiting *faults.List           // for requests and writes; nil without Config.Faults
 	brokers map[int]*faults.Broker // of the latest start of each broker; guarded by Cluster.mu
 
-	mu   sync.Mutex
-	list []provokedFault
+	mu    sync.Mutex
+	list  []provokedFault
+	count int // the ID of the latest
+	// orders has the replicas of partitions as they were before the first MoveLeader.
+	orders map[cluster.TopicPartition][]cluster.BrokerID
 }
 
 type provokedFault struct {
@@ -60,7 +62,8 @@ func (c *Cluster) Provoke(ctx context.Context, fault Fault) (ProvokedFault, erro
 	}
 	c.faults.mu.Lock()
 	defer c.faults.mu.Unlock()
-	made.ID = len(c.faults.list) + 1
+	c.faults.count++
+	made.ID = c.faults.count
 	c.faults.list = append(c.faults.list, made)
 	return made.report(), nil
 }
@@ -87,7 +90,10 @@ func (c *Cluster) provoke(ctx context.Context, fault Fault) (made provokedFault,
 	}
 	rule := faults.Rule{
 		Action: faults.Action(fault.Kind), Count: fault.Count, Broker: fault.Broker,
-		Client: fault.Client, Topic: fault.Topic, Delay: fault.Delay,
+		Client: fault.Client, Topic: fault.Topic, Group: fault.Group, TransactionalID: fault.TransactionalID, Delay: fault.Delay,
+	}
+	if fault.selectsPartition() {
+		rule.Partition = new(int32(fault.Partition))
 	}
 	if rule.Request, err = c.faults.waiting.RequestKey(fault.Request); err != nil {
 		return made, err
@@ -127,46 +133,6 @@ func (f *provokedFault) report() ProvokedFault {
 	return report
 }
 
-// Heal ends all faults and forgets them, resumes and starts all brokers, and waits until all replicas
-// are in sync. Call it between tests that share a cluster.
-func (c *Cluster) Heal(ctx context.Context) error {
-	if c.faults.waiting == nil {
-		return errors.New("understudy: set Config.Faults to provoke faults")
-	}
-	c.faults.waiting.End()
-	if err := c.startAll(ctx); err != nil {
-		return err
-	}
-	for _, one := range c.running() {
-		if err := one.AwaitReplicas(ctx, c.config.Brokers); err != nil {
-			return fmt.Errorf("understudy: broker %d does not see all replicas in sync: %w", one.ID(), err)
-		}
-	}
-	c.faults.mu.Lock()
-	defer c.faults.mu.Unlock()
-	c.faults.list = nil
-	return nil
-}
-
-// startAll resumes and starts all brokers. One whose disk has failed may not have ended yet, so it is killed first.
-func (c *Cluster) startAll(ctx context.Context) error {
-	c.mu.Lock()
-	c.resumeAll()
-	for id, one := range c.faults.brokers {
-		if one.DiskFailed() && !c.killed[id] {
-			c.killLocked(id)
-		}
-	}
-	killed := slices.Sorted(maps.Keys(c.killed))
-	c.mu.Unlock()
-	for _, id := range killed {
-		if err := c.StartBroker(ctx, id); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // addFaults connects a broker that is about to start with the faults.
 func (c *Cluster) addFaults(config *broker.Config) {
 	own := c.faults.waiting.Broker(int(config.ID))
@@ -176,7 +142,7 @@ func (c *Cluster) addFaults(config *broker.Config) {
 	c.faults.brokers[int(config.ID)] = own
 	config.Faults, config.FS = own, own.Disk(vfs.OS())
 	dial := own.Dial(func(ctx context.Context, _, address string) (net.Conn, error) {
-		return c.member.Dial(ctx, address)
+		return c.member.Load().Dial(ctx, address)
 	})
 	config.DialZooKeeper = func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, "", address) }
 }

@@ -1,9 +1,11 @@
 package understudy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -16,39 +18,78 @@ import (
 	"understudy/internal/streaming/metadata"
 )
 
-// partition returns the latest known state of a fault's partition, and a broker that knows it.
-func (c *Cluster) partition(fault *Fault) (latest metadata.Partition, by *broker.Broker, err error) {
-	tp := cluster.TopicPartition{Topic: fault.Topic, Partition: int32(fault.Partition)}
+// partitionOf returns the partition that a fault names, or the one whose leader is the coordinator that it names.
+func (c *Cluster) partitionOf(fault *Fault) (cluster.TopicPartition, error) {
+	running := c.running()
+	switch {
+	case fault.subjects() != 1:
+		return cluster.TopicPartition{}, errors.New("give one of these: a topic and partition, a group, a transactionalId")
+	case fault.Topic != "":
+		return cluster.TopicPartition{Topic: fault.Topic, Partition: int32(fault.Partition)}, nil
+	case len(running) == 0:
+		return cluster.TopicPartition{}, errors.New("no broker runs")
+	}
+	var tp cluster.TopicPartition
+	for _, one := range running { // one that has just started may not know it yet
+		if tp = one.CoordinatorPartition(fault.Group, fault.TransactionalID); tp.Partition >= 0 {
+			break
+		}
+	}
+	return tp, nil
+}
+
+// subjects returns how many things with a leader or a coordinator a fault names.
+func (f *Fault) subjects() int {
+	return len(slices.DeleteFunc([]string{f.Topic, f.Group, f.TransactionalID}, func(name string) bool { return name == "" }))
+}
+
+// role names the broker that leads a fault's partition.
+func (f *Fault) role(tp cluster.TopicPartition) string {
+	if f.Topic != "" {
+		return "the leader of " + tp.String()
+	}
+	return fmt.Sprintf("the coordinator of %q", f.Group+f.TransactionalID)
+}
+
+// partition returns a fault's partition, its latest known state, and a broker that knows it.
+func (c *Cluster) partition(fault *Fault) (tp cluster.TopicPartition, latest metadata.Partition, by *broker.Broker, err error) {
+	if tp, err = c.partitionOf(fault); err != nil {
+		return tp, latest, nil, err
+	}
 	for _, one := range c.running() {
 		if state, found := one.Partition(tp); found && (by == nil || state.LeaderEpoch > latest.LeaderEpoch) {
 			latest, by = state, one
 		}
 	}
-	if by == nil {
+	switch {
+	case by == nil && fault.Topic == "":
+		err = fmt.Errorf("no broker is %s yet: let a client use it first", fault.role(tp))
+	case by == nil:
 		err = fmt.Errorf("no running broker knows a partition %s", tp)
 	}
-	return latest, by, err
+	return tp, latest, by, err
 }
 
 // target fills in the broker that a fault is for, and returns its name for the account.
 func (c *Cluster) target(fault *Fault) (string, error) {
+	const others = "a topic and partition for their leader, or a group or transactionalId for its coordinator"
 	switch {
-	case fault.Topic == "" && fault.Broker == 0:
-		return "", errors.New("give a broker, or a topic and partition for their leader")
-	case fault.Topic == "":
+	case fault.subjects() == 0 && fault.Broker == 0:
+		return "", errors.New("give a broker, " + others)
+	case fault.subjects() == 0:
 		return fmt.Sprintf("broker %d", fault.Broker), c.exists(fault.Broker)
 	case fault.Broker != 0:
-		return "", errors.New("give either a broker, or a topic and partition for their leader")
+		return "", errors.New("give either a broker, or " + others)
 	}
-	state, _, err := c.partition(fault)
+	tp, state, _, err := c.partition(fault)
 	if err != nil {
 		return "", err
 	}
 	if state.Leader < 0 {
-		return "", fmt.Errorf("%s-%d has no leader at the moment", fault.Topic, fault.Partition)
+		return "", fmt.Errorf("%s has no leader at the moment", tp)
 	}
 	fault.Broker = int(state.Leader)
-	return fmt.Sprintf("broker %d, the leader of %s-%d", fault.Broker, fault.Topic, fault.Partition), nil
+	return fmt.Sprintf("broker %d, %s", fault.Broker, fault.role(tp)), nil
 }
 
 func (c *Cluster) provokeKill(_ context.Context, fault *Fault) (string, error) {
@@ -90,7 +131,7 @@ func (c *Cluster) provokeResume(_ context.Context, fault *Fault) (string, error)
 
 func (c *Cluster) provokeRestart(ctx context.Context, fault *Fault) (string, error) {
 	name, err := c.target(fault)
-	if err != nil {
+	if err = cmp.Or(err, c.needEnsemble()); err != nil {
 		return "", err
 	}
 	if err := c.stopBroker(ctx, fault.Broker); err != nil {
@@ -112,11 +153,8 @@ func (c *Cluster) stopBroker(ctx context.Context, id int) error {
 }
 
 func (c *Cluster) provokeMove(ctx context.Context, fault *Fault) (string, error) {
-	if fault.Topic == "" {
-		return "", errors.New("give a topic and partition")
-	}
-	state, by, err := c.partition(fault)
-	if err != nil {
+	tp, state, by, err := c.partition(fault)
+	if err = cmp.Or(err, c.needEnsemble()); err != nil {
 		return "", err
 	}
 	for _, id := range state.ISR {
@@ -124,14 +162,21 @@ func (c *Cluster) provokeMove(ctx context.Context, fault *Fault) (string, error)
 			fault.Broker = int(id)
 		}
 	}
-	tp := cluster.TopicPartition{Topic: fault.Topic, Partition: int32(fault.Partition)}
 	if fault.Broker == 0 {
 		return "", fmt.Errorf("%s has no other in-sync replica", tp)
 	}
+	c.faults.mu.Lock()
+	if c.faults.orders == nil {
+		c.faults.orders = map[cluster.TopicPartition][]cluster.BrokerID{}
+	}
+	if c.faults.orders[tp] == nil {
+		c.faults.orders[tp] = state.Replicas
+	}
+	c.faults.mu.Unlock()
 	if err := by.MoveLeader(ctx, tp, cluster.BrokerID(fault.Broker)); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("moved the leader of %s from broker %d to %d", tp, state.Leader, fault.Broker), nil
+	return fmt.Sprintf("moved %s from broker %d to %d", fault.role(tp), state.Leader, fault.Broker), nil
 }
 
 func (c *Cluster) provokeSessionEnd(ctx context.Context, fault *Fault) (string, error) {
@@ -141,7 +186,7 @@ func (c *Cluster) provokeSessionEnd(ctx context.Context, fault *Fault) (string, 
 		if unsigned, err2 := strconv.ParseUint(fault.Session, 0, 64); err != nil && err2 == nil {
 			number, err = int64(unsigned), nil
 		}
-		if err != nil || fault.Broker != 0 || fault.Topic != "" {
+		if err != nil || fault.Broker != 0 || fault.subjects() > 0 {
 			return "", fmt.Errorf("give either a broker, or a session as a number, such as 0x100000000000001; not %q", fault.Session)
 		}
 		id = jute.SessionID(number)
@@ -160,15 +205,57 @@ func (c *Cluster) provokeSessionEnd(ctx context.Context, fault *Fault) (string, 
 			return "", fmt.Errorf("broker %d does not run", fault.Broker)
 		}
 	}
-	password, found := c.member.Password(id)
+	if err := c.needEnsemble(); err != nil {
+		return "", err
+	}
+	member := c.member.Load()
+	password, found := member.Password(id)
 	if !found {
 		return "", fmt.Errorf("there is no session 0x%x", uint64(id))
 	}
 	// A client that closes the session of another one leaves it in the same state as an expiry.
-	if err := zkclient.CloseSession(ctx, zkclient.Config{Servers: c.member.Addr(), Dial: c.member.Dial}, zkclient.Session{ID: id, Password: password}); err != nil {
+	if err := zkclient.CloseSession(ctx, zkclient.Config{Servers: member.Addr(), Dial: member.Dial}, zkclient.Session{ID: id, Password: password}); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("expired the session 0x%x of %s", uint64(id), name), nil
+}
+
+func (c *Cluster) provokeOutage(ctx context.Context, _ *Fault) (string, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.outage.Swap(true) {
+		return "", errors.New("the ensemble does not run")
+	}
+	return "stopped the ensemble", c.member.Load().Stop(ctx)
+}
+
+func (c *Cluster) provokeReturn(ctx context.Context, _ *Fault) (string, error) {
+	started, err := c.startEnsemble(ctx)
+	if err == nil && !started {
+		err = errors.New("the ensemble runs already")
+	}
+	return "started the ensemble", err
+}
+
+// startEnsemble ends an outage of the ensemble, and reports whether there was one.
+func (c *Cluster) startEnsemble(ctx context.Context) (bool, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isStopping() {
+		return false, errors.New("the cluster is stopping")
+	}
+	if !c.outage.Load() {
+		return false, nil
+	}
+	return true, c.startMember(ctx, c.ZooKeeper())
+}
+
+// needEnsemble returns an error for what would wait in vain during an outage of the ensemble.
+func (c *Cluster) needEnsemble() error {
+	if c.outage.Load() {
+		return errors.New("the ensemble does not run: start it first")
+	}
+	return nil
 }
 
 // coordinatorRetry is the pause before a coordinator that is busy is asked again.

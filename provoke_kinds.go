@@ -1,6 +1,7 @@
 package understudy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 type FaultKind string
 
 // The first kinds happen when Provoke is called. They are for Broker or, without it, for the leader
-// of Topic and Partition.
+// of Topic and Partition, or for the coordinator of Group or TransactionalID.
 const (
 	Kill    FaultKind = "kill"    // the broker ends as with kill -9
 	Pause   FaultKind = "pause"   // it stands still as after SIGSTOP, and its session expires
@@ -28,10 +29,13 @@ const (
 	ExpireSession FaultKind = "expire-session"
 	// ExpireTransaction aborts the open transaction of TransactionalID, as its timeout does.
 	ExpireTransaction FaultKind = "expire-transaction"
+	// StopEnsemble stops the ZooKeeper server: the brokers and all other clients lose their connections to it.
+	StopEnsemble  FaultKind = "stop-ensemble"
+	StartEnsemble FaultKind = "start-ensemble" // it starts again, with the same address and data
 )
 
-// The other kinds happen to the next Count requests of clients that match Request, Client, Topic and
-// Broker, as far as these are set.
+// The other kinds happen to the next Count requests of clients that match Request, Client, Topic,
+// Partition, Group, TransactionalID and Broker, as far as these are set.
 const (
 	Delay        FaultKind = "delay"         // the broker waits for Delay before it handles the request
 	Refuse       FaultKind = "refuse"        // the broker answers with Error
@@ -48,6 +52,10 @@ type Fault struct {
 	Broker    int       `json:"broker,omitempty"`
 	Topic     string    `json:"topic,omitempty"`
 	Partition int       `json:"partition,omitempty"`
+	// OnlyPartition makes a fault of requests or writes select Partition although it is 0. JSON needs no such field:
+	// it can tell 0 from nothing.
+	OnlyPartition bool   `json:"-"`
+	Group         string `json:"group,omitempty"` // a consumer group
 	// Session is the id of a ZooKeeper session, such as 0x100000000000001.
 	Session         string `json:"session,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
@@ -67,8 +75,8 @@ type kind struct {
 }
 
 var (
-	ofBroker   = []string{"broker", "topic", "partition"}
-	ofRequests = []string{"broker", "topic", "request", "client", "count"}
+	ofBroker   = []string{"broker", "topic", "partition", "group", "transactionalId"}
+	ofRequests = []string{"broker", "topic", "partition", "group", "transactionalId", "request", "client", "count"}
 )
 
 var kinds = map[FaultKind]kind{
@@ -79,11 +87,13 @@ var kinds = map[FaultKind]kind{
 	MoveLeader:        {ofBroker, (*Cluster).provokeMove},
 	ExpireSession:     {append([]string{"session"}, ofBroker...), (*Cluster).provokeSessionEnd},
 	ExpireTransaction: {[]string{"transactionalId"}, (*Cluster).provokeTransactionEnd},
+	StopEnsemble:      {nil, (*Cluster).provokeOutage},
+	StartEnsemble:     {nil, (*Cluster).provokeReturn},
 	Delay:             {append([]string{"delayMs"}, ofRequests...), nil},
 	Refuse:            {append([]string{"error"}, ofRequests...), nil},
 	Drop:              {ofRequests, nil},
 	DropResponse:      {ofRequests, nil},
-	FullDisk:          {[]string{"broker", "topic", "count"}, nil},
+	FullDisk:          {[]string{"broker", "topic", "partition", "count"}, nil},
 }
 
 // check returns how a fault works, or an error that says what is wrong with it.
@@ -100,11 +110,11 @@ func (f *Fault) check() (kind, error) {
 	set := f.fields()
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		if set[name] && !slices.Contains(how.uses, name) {
-			return kind{}, fmt.Errorf("the fault %s has no %s; it can have %s", f.Kind, name, strings.Join(how.uses, ", "))
+			return kind{}, fmt.Errorf("the fault %s has no %s; it can have %s", f.Kind, name, cmp.Or(strings.Join(how.uses, ", "), "no field"))
 		}
 	}
 	switch {
-	case f.Partition < 0 || f.Partition > math.MaxInt32 || f.Partition != 0 && f.Topic == "":
+	case f.Partition < 0 || f.Partition > math.MaxInt32 || f.selectsPartition() && f.Topic == "":
 		return kind{}, fmt.Errorf("partition %d: give a topic, and the number of one of its partitions", f.Partition)
 	case f.Count < 0 || f.Count > faultCountMax:
 		return kind{}, fmt.Errorf("count %d: give 1 to %d", f.Count, faultCountMax)
@@ -115,6 +125,8 @@ func (f *Fault) check() (kind, error) {
 	}
 	return how, nil
 }
+
+func (f *Fault) selectsPartition() bool { return f.Partition != 0 || f.OnlyPartition }
 
 // fields returns which fields are set, by their JSON names.
 func (f *Fault) fields() map[string]bool {

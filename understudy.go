@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"understudy/internal/config"
@@ -53,8 +54,9 @@ type Config struct {
 // Cluster is a running cluster.
 type Cluster struct {
 	config Config
-	lock   io.Closer // of the data directory
-	member *member.Server
+	lock   io.Closer                     // of the data directory
+	member atomic.Pointer[member.Server] // of its latest start
+	outage atomic.Bool                   // a fault has stopped the member
 
 	mu      sync.Mutex // held while a broker is killed or started
 	brokers []*broker.Broker
@@ -119,22 +121,40 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.member, err = member.Start(ctx, member.Config{
-		DataDir: filepath.Join(c.config.Data, memberDirName), ClientAddr: c.config.ZooKeeper,
+	if err := c.startMember(ctx, c.config.ZooKeeper); err != nil {
+		return err
+	}
+	if err := c.startBrokers(ctx, addresses); err != nil {
+		return err
+	}
+	for _, one := range c.brokers {
+		c.watchBroker(one)
+	}
+	return nil
+}
+
+// startMember starts the ZooKeeper server, and waits until it serves.
+func (c *Cluster) startMember(ctx context.Context, address string) error {
+	started, err := member.Start(ctx, member.Config{
+		DataDir: filepath.Join(c.config.Data, memberDirName), ClientAddr: address,
 		TickTime: tickTime, MinSessionTimeout: minSessionTimeout, MaxSessionTimeout: maxSessionTimeout,
 		FourLetterWhitelist: []string{"*"}, Logger: c.config.Logger,
 	})
 	if err != nil {
 		return err
 	}
-	if err := c.member.AwaitServing(ctx); err != nil {
-		return err
-	}
-	if err := c.startBrokers(ctx, addresses); err != nil {
-		return err
-	}
-	c.watch()
-	return nil
+	c.member.Store(started)
+	c.outage.Store(false)
+	c.watching.Go(func() {
+		select {
+		case <-started.Done():
+			if !c.outage.Load() && c.member.Load() == started { // otherwise a fault has stopped it
+				c.ended(fmt.Errorf("the coordinator failed: %w", started.Err()))
+			}
+		case <-c.stop:
+		}
+	})
+	return started.AwaitServing(ctx)
 }
 
 // addresses returns the brokers' addresses. It checks them, and the member's, before any
@@ -244,7 +264,7 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 	values := map[string]string{
 		"broker.id":                        strconv.Itoa(id),
 		"listeners":                        "PLAINTEXT://" + addr,
-		"zookeeper.connect":                c.member.Addr(),
+		"zookeeper.connect":                c.ZooKeeper(),
 		"log.dirs":                         filepath.Join(dir, "log"),
 		"offsets.topic.replication.factor": replicas,
 		"transaction.state.log.replication.factor": replicas,
@@ -260,7 +280,7 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 	}
 	made := broker.Config{
 		Broker: settings, SessionFile: filepath.Join(dir, "zookeeper-session"),
-		DialZooKeeper: c.member.Dial, Logger: c.config.Logger,
+		DialZooKeeper: c.member.Load().Dial, Logger: c.config.Logger,
 	}
 	if c.config.Faults {
 		c.addFaults(&made)
@@ -268,20 +288,7 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 	return made, nil
 }
 
-// watch closes Done when a server ends by itself.
-func (c *Cluster) watch() {
-	c.watching.Go(func() {
-		select {
-		case <-c.member.Done():
-			c.ended(fmt.Errorf("the coordinator failed: %w", c.member.Err()))
-		case <-c.stop:
-		}
-	})
-	for _, one := range c.brokers {
-		c.watchBroker(one)
-	}
-}
-
+// watchBroker closes Done when a broker ends by itself.
 func (c *Cluster) watchBroker(one *broker.Broker) {
 	c.watching.Go(func() {
 		select {
@@ -336,6 +343,9 @@ func (c *Cluster) StartBroker(ctx context.Context, id int) error {
 	if c.isStopping() {
 		return errors.New("understudy: the cluster is stopping")
 	}
+	if err := c.needEnsemble(); err != nil {
+		return fmt.Errorf("understudy: %w", err)
+	}
 	config, err := c.brokerConfig(id, addressesOf(c.brokers[id-1])[0])
 	if err != nil {
 		return err
@@ -370,7 +380,7 @@ func addressesOf(one *broker.Broker) []string {
 }
 
 // ZooKeeper returns the client address of the ZooKeeper server.
-func (c *Cluster) ZooKeeper() string { return c.member.Addr() }
+func (c *Cluster) ZooKeeper() string { return c.member.Load().Addr() }
 
 // Done is closed when a server of the cluster has ended by itself. Err then returns the reason.
 // Call Stop nevertheless: the other servers still run.
@@ -405,10 +415,13 @@ func (c *Cluster) shutDown(ctx context.Context) error {
 	// One broker at a time, so that each can transfer its leaderships to those that still run. The
 	// first broker stops last.
 	for i := len(c.brokers) - 1; i >= 0; i-- {
+		if c.outage.Load() && !c.killed[i+1] { // it would wait for the ensemble
+			c.killLocked(i + 1)
+		}
 		errs = append(errs, c.brokers[i].Shutdown(ctx))
 	}
-	if c.member != nil {
-		errs = append(errs, c.member.Stop(ctx))
+	if running := c.member.Load(); running != nil && !c.outage.Load() {
+		errs = append(errs, running.Stop(ctx))
 	}
 	if c.lock != nil {
 		errs = append(errs, c.lock.Close())

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,7 +23,8 @@ const (
 )
 
 // faultsHandler lets programs in any language provoke faults: GET lists them, POST provokes one, and
-// DELETE heals the cluster. Web pages of other sites cannot use it: their requests have an Origin, and
+// DELETE heals the cluster. Below the path, each fault has its id.
+// Web pages of other sites cannot use it: their requests have an Origin, and
 // the web server checks the Host.
 func faultsHandler(cluster *understudy.Cluster) http.Handler {
 	guard := http.NewCrossOriginProtection()
@@ -31,6 +34,10 @@ func faultsHandler(cluster *understudy.Cluster) http.Handler {
 	return guard.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), faultPatience)
 		defer cancel()
+		if id, single := strings.CutPrefix(r.URL.Path, faultsPath+"/"); single {
+			serveFault(ctx, w, r.Method, cluster, id)
+			return
+		}
 		switch r.Method {
 		case http.MethodGet, http.MethodHead:
 			respond(w, http.StatusOK, listed(cluster.Faults()))
@@ -49,14 +56,42 @@ func faultsHandler(cluster *understudy.Cluster) http.Handler {
 	}))
 }
 
+// serveFault shows or removes one fault. An empty id names none: it comes from a variable that is not set.
+func serveFault(ctx context.Context, w http.ResponseWriter, method string, cluster *understudy.Cluster, id string) {
+	faults := cluster.Faults()
+	i := slices.IndexFunc(faults, func(fault understudy.ProvokedFault) bool { return strconv.Itoa(fault.ID) == id })
+	if i < 0 {
+		respond(w, http.StatusNotFound, failure(fmt.Errorf("there is no fault %q: GET %s lists their ids", id, faultsPath)))
+		return
+	}
+	switch method {
+	case http.MethodGet, http.MethodHead:
+	case http.MethodDelete:
+		if err := cluster.RemoveFault(ctx, faults[i].ID); err != nil {
+			respond(w, http.StatusInternalServerError, failure(err))
+			return
+		}
+	default:
+		w.Header().Set("Allow", "GET, DELETE")
+		respond(w, http.StatusMethodNotAllowed, failure(errors.New("use GET, DELETE")))
+		return
+	}
+	respond(w, http.StatusOK, inJSON(faults[i]))
+}
+
 // provokedFault is a fault in JSON.
 type provokedFault struct {
 	understudy.ProvokedFault
-	DelayMs int64 `json:"delayMs,omitempty"`
+	Partition *int  `json:"partition,omitempty"` // also 0, if it was given
+	DelayMs   int64 `json:"delayMs,omitempty"`
 }
 
 func inJSON(fault understudy.ProvokedFault) provokedFault {
-	return provokedFault{fault, fault.Delay.Milliseconds()}
+	shown := provokedFault{ProvokedFault: fault, DelayMs: fault.Delay.Milliseconds()}
+	if fault.Partition != 0 || fault.OnlyPartition {
+		shown.Partition = &fault.Partition
+	}
+	return shown
 }
 
 func listed(faults []understudy.ProvokedFault) []provokedFault {
@@ -70,13 +105,17 @@ func listed(faults []understudy.ProvokedFault) []provokedFault {
 func provoke(ctx context.Context, w http.ResponseWriter, r *http.Request, cluster *understudy.Cluster) {
 	var asked struct {
 		understudy.Fault
-		DelayMs int64 `json:"delayMs"`
+		Partition *int  `json:"partition"`
+		DelayMs   int64 `json:"delayMs"`
 	}
 	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, faultBytesMax))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&asked); err != nil {
 		respond(w, http.StatusBadRequest, failure(fmt.Errorf(`%w: send one JSON object, such as {"fault": "kill", "broker": 1}`, err)))
 		return
+	}
+	if asked.Partition != nil { // programs that send all fields have a 0 without a topic
+		asked.Fault.Partition, asked.OnlyPartition = *asked.Partition, asked.Topic != ""
 	}
 	// More than the maximum must not overflow.
 	asked.Delay = time.Duration(min(max(asked.DelayMs, -1), int64(24*time.Hour/time.Millisecond))) * time.Millisecond

@@ -49,3 +49,31 @@ func TestFaultsHandler(t *testing.T) {
 		}
 	}
 }
+
+func TestOneFault(t *testing.T) {
+	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Faults: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cluster.Stop(t.Context()) }()
+	for _, test := range []struct {
+		method, path, body string
+		status             int
+		want               string
+	}{
+		{"POST", "/faults", `{"fault": "drop", "topic": "a", "partition": 0}`, 200, `"partition": 0`},
+		{"POST", "/faults", `{"fault": "drop", "group": "g"}`, 200, `"id": 2`},
+		{"DELETE", "/faults/", "", 404, `no fault \"\"`},
+		{"DELETE", "/faults/1", "", 200, `"id": 1`},
+		{"GET", "/faults/1", "", 404, "no fault"},
+		{"GET", "/faults/2", "", 200, `"group": "g"`},
+		{"POST", "/faults/2", "", 405, "GET, DELETE"},
+		{"POST", "/faults", `{"fault": "drop"}`, 200, `"id": 3`},
+	} {
+		recorder := httptest.NewRecorder()
+		faultsHandler(cluster).ServeHTTP(recorder, httptest.NewRequest(test.method, "http://127.0.0.1"+test.path, strings.NewReader(test.body)))
+		if recorder.Code != test.status || !strings.Contains(recorder.Body.String(), test.want) {
+			t.Errorf("%s %s: %d %s", test.method, test.path, recorder.Code, recorder.Body)
+		}
+	}
+}

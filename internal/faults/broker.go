@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,31 +45,37 @@ type View struct {
 // A delayed request holds up those after it on the same connection, as in a slow network. So their
 // order remains.
 func (b *Broker) Serve(r *wire.Request, view *View, handle func(*wire.Request)) {
-	var topics []string
-	rule, ended, found := b.list.take(b.id, request{key: r.Key, client: r.ClientID, topics: func() []string {
-		if topics == nil {
-			topics = topicsOf(r.Body, view.TopicName)
+	fetch, isFetch := r.Body.(*kmsg.FetchRequest)
+	if isFetch {
+		b.list.admitting.RLock()
+		defer b.list.admitting.RUnlock()
+		if b.endSession(r, fetch) {
+			return
 		}
-		return topics
-	}})
-	if !found {
-		handle(r)
-		return
+		defer b.list.noteFetch(r)
 	}
-	switch rule.Action {
-	case Delay:
+	rule, ended, found := b.list.take(b.id, request{r.Key, r.ClientID, sync.OnceValue(func() *names { return namesOf(r.Body, view.TopicName) })})
+	switch {
+	case !found:
+	case rule.Action == Delay:
+		if isFetch {
+			b.list.admitting.RUnlock()
+		}
 		select {
 		case <-time.After(rule.Delay):
 		case <-ended:
 		case <-view.Running.Done():
 		}
-	case Refuse:
+		if isFetch {
+			b.list.admitting.RLock()
+		}
+	case rule.Action == Refuse && !refuseSelected(r, view, &rule):
 		refuse(r, view, rule.Error)
 		return
-	case Drop:
+	case rule.Action == Drop:
 		r.CloseConnection()
 		return
-	case DropResponse:
+	case rule.Action == DropResponse:
 		r.DropResponse()
 	}
 	handle(r)

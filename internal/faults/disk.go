@@ -3,6 +3,7 @@ package faults
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -16,9 +17,14 @@ func (b *Broker) Disk(disk vfs.FS) vfs.FS {
 		if operation != vfs.OpWrite || filepath.Ext(path) != ".log" {
 			return nil
 		}
-		partition := filepath.Base(filepath.Dir(path)) // TOPIC-NUMBER
-		topics := []string{partition[:max(0, strings.LastIndexByte(partition, '-'))]}
-		if _, _, found := b.list.take(b.id, request{key: AnyRequest, topics: func() []string { return topics }}); !found {
+		written := func() *names {
+			dir := filepath.Base(filepath.Dir(path)) // TOPIC-NUMBER
+			dash := strings.LastIndexByte(dir, '-')
+			topic := dir[:max(0, dash)]
+			number, err := strconv.ParseInt(dir[dash+1:], 10, 32)
+			return &names{topics: []string{topic}, partitions: map[partition]bool{{topic, int32(number)}: err == nil}}
+		}
+		if _, _, found := b.list.take(b.id, request{key: AnyRequest, names: written}); !found {
 			return nil
 		}
 		b.diskFailed.Store(true)

@@ -3,7 +3,6 @@ package faults
 import (
 	"fmt"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -65,56 +64,15 @@ func ErrorName(code int16) string {
 	return kerr.TypedErrorForCode(code).Message
 }
 
-// topicsOf returns the topics that a request names. topicName resolves the ids of topics.
-func topicsOf(body kmsg.Request, topicName func(id [16]byte) string) []string {
-	topics, seen := []string{}, map[string]bool{"": true}
-	add := func(name string) {
-		if !seen[name] {
-			seen[name] = true
-			topics = append(topics, name)
-		}
-	}
-	var search func(value reflect.Value, field string)
-	search = func(value reflect.Value, field string) {
-		switch value.Kind() {
-		case reflect.Pointer:
-			if !value.IsNil() {
-				search(value.Elem(), field)
-			}
-		case reflect.Struct:
-			for i := range value.NumField() {
-				if inner := value.Type().Field(i); inner.IsExported() {
-					search(value.Field(i), inner.Name)
-				}
-			}
-		case reflect.Slice:
-			if value.Type().Elem().Kind() == reflect.Uint8 {
-				return // records, and the like
-			}
-			for i := range value.Len() {
-				search(value.Index(i), field)
-			}
-		case reflect.String:
-			if slices.Contains([]string{"Topic", "Topics", "TopicNames", "SubscribedTopicNames"}, field) {
-				add(value.String())
-			}
-		case reflect.Array:
-			if id, ok := value.Interface().([16]byte); ok && field == "TopicID" && id != [16]byte{} {
-				add(topicName(id))
-			}
-		}
-	}
-	search(reflect.ValueOf(body), "")
-	return topics
-}
-
 // refusal returns the response that has an error code for everything that the request names: each
 // partition, group and so on. It returns nil if a response of that version has no place for a code.
 func refusal(body kmsg.Request, code int16) kmsg.Response {
 	response := body.ResponseKind()
 	fill(reflect.ValueOf(response).Elem(), reflect.ValueOf(body).Elem(), code)
-	if fetch, ok := response.(*kmsg.FetchResponse); ok && len(fetch.Topics) > 0 {
-		fetch.ErrorCode = 0 // it is about the fetch session, of which there is none
+	if fetch, ok := response.(*kmsg.FetchResponse); ok && isAboutSession(code) {
+		fetch.Topics = nil
+	} else if ok && len(fetch.Topics) > 0 {
+		fetch.ErrorCode = 0 // clients do not pass that one on
 	}
 	response.SetVersion(body.GetVersion())
 	arrived := body.ResponseKind()

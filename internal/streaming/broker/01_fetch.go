@@ -127,6 +127,11 @@ func (f *fetch) Admit(part *replication.FetchPart) error {
 		}
 		part.TP.Topic = name
 	}
+	if f.request.Refuses != nil {
+		if err := f.request.Refuses(part.TP.Topic, part.TP.Partition); err != nil {
+			return err
+		}
+	}
 	if f.replica == replication.ConsumerReplica {
 		return f.h.may(f.request, access.Read, access.Topic(part.TP.Topic))
 	}

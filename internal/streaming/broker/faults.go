@@ -14,7 +14,9 @@ import (
 	"understudy/internal/faults"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/wire"
 )
 
@@ -98,41 +100,86 @@ func (b *Broker) MoveLeader(ctx context.Context, tp cluster.TopicPartition, to c
 	if !slices.Contains(state.ISR, to) {
 		return fmt.Errorf("broker %d is not an in-sync replica of %s: choose one of %v", to, tp, state.ISR)
 	}
-	replicas := []int32{int32(to)}
-	for _, id := range state.Replicas {
-		if id != to {
-			replicas = append(replicas, int32(id))
-		}
+	others := slices.DeleteFunc(slices.Clone(state.Replicas), func(id cluster.BrokerID) bool { return id == to })
+	if err := b.Reorder(ctx, tp, append([]cluster.BrokerID{to}, others...)); err != nil {
+		return err
+	}
+	return b.ElectPreferred(ctx, func(p cluster.TopicPartition) bool { return p == tp })
+}
+
+// Reorder changes the order of a partition's replicas, and returns when this broker's metadata has it. It does nothing
+// if the partition is gone, or has other replicas.
+func (b *Broker) Reorder(ctx context.Context, tp cluster.TopicPartition, replicas []cluster.BrokerID) error {
+	settled := func(image *metadata.Image) bool {
+		state, _ := image.Partition(tp)
+		return slices.Equal(state.Replicas, replicas) ||
+			!slices.Equal(slices.Sorted(slices.Values(state.Replicas)), slices.Sorted(slices.Values(replicas)))
+	}
+	if settled(b.metadata.Image()) {
+		return nil
+	}
+	ordered := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: tp.Partition}
+	for _, id := range replicas {
+		ordered.Replicas = append(ordered.Replicas, int32(id))
 	}
 	assign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	assign.TimeoutMillis = int32(b.config.RequestTimeout.Milliseconds())
 	assign.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
-		Topic: tp.Topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: tp.Partition, Replicas: replicas}},
+		Topic: tp.Topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{ordered},
 	}}
 	if err := b.order(ctx, assign); err != nil {
 		return err
 	}
-	if _, err := b.metadata.WaitFor(ctx, func(image *metadata.Image) bool {
-		state, found := image.Partition(tp)
-		return !found || state.Replicas[0] == to
-	}); err != nil {
-		return err
-	}
-	elect := kmsg.NewPtrElectLeadersRequest()
-	elect.SetVersion(2)
-	elect.TimeoutMillis = assign.TimeoutMillis
-	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}}
-	if err := b.order(ctx, elect); err != nil && !errors.Is(err, kerr.ElectionNotNeeded) {
-		return err
-	}
-	_, err := b.metadata.WaitFor(ctx, func(image *metadata.Image) bool {
-		state, found := image.Partition(tp)
-		return !found || state.Leader == to
-	})
+	_, err := b.metadata.WaitFor(ctx, settled)
 	return err
 }
 
-// order sends a request about one partition to the controller, and returns the error of the response.
+// ElectPreferred lets the first replica lead in the chosen partitions, as far as it is in sync. It returns when this
+// broker's metadata says so.
+func (b *Broker) ElectPreferred(ctx context.Context, chosen func(cluster.TopicPartition) bool) error {
+	for retry, asked := ensembleRetry(), false; ; asked = true {
+		elect := kmsg.NewPtrElectLeadersRequest()
+		elect.SetVersion(2)
+		elect.TimeoutMillis = int32(b.config.RequestTimeout.Milliseconds())
+		for topic := range b.metadata.Image().Topics() {
+			wanted := kmsg.ElectLeadersRequestTopic{Topic: topic.Name}
+			for number, p := range topic.Partitions {
+				tp := cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)}
+				if p != nil && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) && chosen(tp) {
+					wanted.Partitions = append(wanted.Partitions, tp.Partition)
+				}
+			}
+			if len(wanted.Partitions) > 0 {
+				elect.Topics = append(elect.Topics, wanted)
+			}
+		}
+		if len(elect.Topics) == 0 {
+			return nil
+		}
+		if asked && !background.Sleep(ctx, b.runner, retry.Next()) {
+			return fmt.Errorf("the preferred replicas of %s do not lead: %w", elect.Topics[0].Topic, ctx.Err())
+		}
+		// This broker's metadata can be behind the controller's.
+		if err := b.order(ctx, elect); err != nil && !errors.Is(err, kerr.ElectionNotNeeded) && !kerr.IsRetriable(err) {
+			return err
+		}
+	}
+}
+
+// CoordinatorPartition returns the partition whose leader coordinates a group or, without one, a transactional id.
+// Its number is -1 if this broker's metadata lacks the topic.
+func (b *Broker) CoordinatorPartition(groupID, transactionalID string) cluster.TopicPartition {
+	tp, id := cluster.TopicPartition{Topic: group.Topic, Partition: -1}, groupID
+	if groupID == "" {
+		tp.Topic, id = txn.Topic, transactionalID
+	}
+	if topic := b.metadata.Image().Topic(tp.Topic); topic != nil && len(topic.Partitions) > 0 {
+		tp.Partition = cluster.InternalPartition(id, int32(len(topic.Partitions)))
+	}
+	return tp
+}
+
+// order sends a request about partitions to the controller, and returns the first error of the response.
 // It asks again until a controller answers: there may be an election.
 func (b *Broker) order(ctx context.Context, request kmsg.Request) error {
 	for retry := ensembleRetry(); ; {
