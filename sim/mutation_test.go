@@ -32,8 +32,10 @@ const (
 // a named test finds each. See package mutant and docs/internals/simulator.md.
 func TestMutations(t *testing.T) {
 	mutant.Catch(t, "..", "testdata/caught.txt",
-		mutant.List{World: "streaming", Proofs: streamingProofs, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs, storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs)},
-		mutant.List{World: "coordination", Proofs: coordinationProofs, Bugs: slices.Concat(coordinationBugs, moreCoordinationBugs, memberBugs)})
+		mutant.List{World: "streaming", Proofs: streamingProofs, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs,
+			storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs, bluntStreamingBugs)},
+		mutant.List{World: "coordination", Proofs: coordinationProofs, Bugs: slices.Concat(coordinationBugs, moreCoordinationBugs,
+			memberBugs, bluntCoordinationBugs)})
 }
 
 // The helpers name the file, the text in it, and the text that replaces it.

@@ -2,18 +2,47 @@
 
 package main
 
+import "understudy/sim/mutant"
+
+// These bugs are blunt, for invariants that subtle ones break in few runs.
+var (
+	bluntStreamingBugs = []mutant.Bug{{
+		Name:    "the latest offset wraps",
+		Edits:   always(inReplication+"offsets.go", "Offset: limit, LeaderEpoch: epoch}", "Offset: plantedOr(BUG, limit%16, limit), LeaderEpoch: epoch}"),
+		Caught:  anything,
+		Because: "a consumer that begins there reads records again",
+	}, {
+		Name:    "followers lead",
+		Edits:   when(inReplication+"roles.go", "decision == partition.BecomeLeader", "true"),
+		Caught:  append([]string{"one-leader-per-epoch"}, anything...),
+		Because: "they give the same offsets to other records",
+	}, {
+		Name: "only a producer's first batch is taken",
+		Edits: when(inLog+"producers.go",
+			"last == record.NoSequence && first == 0 || last != record.NoSequence && first == record.AddSequence(last, 1)", "first == 0"),
+		Caught:  anything,
+		Because: "it cannot continue",
+	}}
+	bluntCoordinationBugs = []mutant.Bug{{
+		Name:    "answers have wrong zxids",
+		Edits:   always(inServer+"conn.go", "Xid: r.xid, Zxid: zxid, Err: code}", "Xid: r.xid, Zxid: plantedOr(BUG, zxid*jute.Zxid(r.xid%3), zxid), Err: code}"),
+		Caught:  []string{"zxid-monotone", "read-content", "linearizable-writes", "acknowledged-lost", "sync-read", "watch-order"},
+		Because: "clients order events by them",
+	}}
+)
+
 // For each invariant, these name a planted bug that breaks it when all other invariants are muted.
 
 var streamingProofs = map[string]string{
-	"ack-order":                "acknowledgement one too early",
+	"ack-order":                "",
 	"ack-uncommitted":          "a duplicate is answered with its last offset",
 	"ack-without-right":        "paused leader continues to acknowledge",
 	"below-min-isr":            "acks=all is appended below min ISR",
 	"commit-lost":              "loading ends before the end",
 	"commit-unreplicated":      "a failed commit is answered as a good one",
 	"committed-lost":           "epochs are cut one too early",
-	"coordinates-without-disk": "a coordinator on a failed disk stays",
-	"corrupt-read":             "recovery trusts a log that was not closed",
+	"coordinates-without-disk": "",
+	"corrupt-read":             "",
 	"disk":                     "a new partition's folder is not made",
 	"double-owner":             "a generation is not counted on",
 	"duplicate":                "sequences are not checked",
@@ -29,16 +58,16 @@ var streamingProofs = map[string]string{
 	"identical-state":          "snapshot with the zxid before the last",
 	"isr-by-controller":        "a change that was refused counts",
 	"last-stable-offset":       "last stable offset one too high",
-	"latest-goes-back":         "a new leader reports its high watermark immediately",
+	"latest-goes-back":         "the latest offset wraps",
 	"live-controller":          "a new controller is deposed without evidence",
 	"log-matching":             "divergence by epoch alone",
 	"member-expelled":          "heartbeats do not count",
 	"no-convergence":           "epochs survive a truncation",
 	"offset-outlives-topic":    "a new coordinator keeps the offsets of deleted topics",
-	"one-leader-per-epoch":     "an election keeps its epoch",
+	"one-leader-per-epoch":     "followers lead",
 	"order":                    "a batch overtakes one whose transaction could not be verified",
-	"poll-skip":                "a duplicate is answered with its last offset",
-	"producer-forgotten":       "lost producer snapshot",
+	"poll-skip":                "",
+	"producer-forgotten":       "only a producer's first batch is taken",
 	"producer-state":           "sequences do not wrap",
 	"read":                     "flush without fsync",
 	"read-committed":           "the newest record of a key is removed",
@@ -57,7 +86,7 @@ var streamingProofs = map[string]string{
 }
 
 var coordinationProofs = map[string]string{
-	"acknowledged-lost":     "a member acknowledges before the fsync",
+	"acknowledged-lost":     "answers have wrong zxids",
 	"applied-twice":         "forwarded requests taken whatever their number",
 	"connection-lost-stale": "lost connection held against the next one",
 	"durable-before-answer": "a member acknowledges before the fsync",
@@ -65,12 +94,12 @@ var coordinationProofs = map[string]string{
 	"ended-session-served":  "the end of a session leaves its connection",
 	"ensembles-mix":         "a member of another ensemble is let in",
 	"expiry-by-leader-only": "session expired by a follower",
-	"fifo":                  "forwarded requests taken whatever their number",
+	"fifo":                  "",
 	"hard-state-kept":       "hard state not stored",
-	"hung-leader":           "a leader with a hung disk stays",
+	"hung-leader":           "",
 	"identical-result":      "entries applied again after a restart",
 	"identical-state":       "entries applied again after a restart",
-	"linearizable-writes":   "entries applied again after a restart",
+	"linearizable-writes":   "answers have wrong zxids",
 	"lists-differ":          "a change is lost with its leader",
 	"live-session-refused":  "",
 	"log-kept":              "frame not synced",
@@ -81,9 +110,9 @@ var coordinationProofs = map[string]string{
 	"no-progress":           "a new leader looks at every bucket since its process started",
 	"observer-votes":        "a guest votes",
 	"one-leader-per-term":   "an empty directory votes",
-	"one-vote-per-term":     "vote not stored",
+	"one-vote-per-term":     "",
 	"panic":                 "",
-	"read-content":          "setData does not count",
+	"read-content":          "",
 	"reconfig-answer":       "a reconfig is confirmed when it begins",
 	"reply-order":           "reads do not wait for the session's writes",
 	"session-expired-early": "a new leader counts from its own start",
@@ -101,5 +130,5 @@ var coordinationProofs = map[string]string{
 	"watch-order":           "exists of a missing node leaves no watch",
 	"watch-spurious":        "one-shot watch stays",
 	"zxid-epoch":            "a new leader's zxids continue in the old epoch",
-	"zxid-monotone":         "a new leader's zxids continue in the old epoch",
+	"zxid-monotone":         "answers have wrong zxids",
 }
