@@ -443,3 +443,20 @@ func TestOperatorAcceptsALoss(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// The ISR that an operator's election makes has the target of a reassignment, so no replica joins it later.
+func TestUncleanElectionCompletesAReassignment(t *testing.T) {
+	w := newStoppedWorld(t, ids(1))
+	for _, id := range ids(1, 2, 3) {
+		w.returned(id)
+	}
+	w.electedCore(9)
+	w.move(2, 3)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: -1, lost: true}, 2: {epoch: 4, offset: 80}, 3: {epoch: 4, offset: 80}}, nil)
+	request := kmsg.NewPtrElectLeadersRequest()
+	request.Version, request.ElectionType = 1, electionUnclean
+	w.step(electLeaders{request})
+	if got := w.core.partition(cluster.TopicPartition{Topic: "t"}).assignment; got.Reassigning() || !slices.Equal(got.Replicas, ids(2, 3)) {
+		t.Errorf("%+v", got)
+	}
+}

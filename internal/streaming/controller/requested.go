@@ -91,7 +91,7 @@ func (r *requestedElections) elect(parts []*partition, unclean bool, each func(o
 			}
 			next, _, ok := electOffline(p.assignment.Replicas, &p.state, r.online(p.tp), true)
 			return next, ok
-		}, assigned, each, done)
+		}, assigned, each, func() { r.inquiries.reassignments.complete(parts, done) }) // as in electFurthest
 		return
 	}
 	r.elections.electWith(parts, "preferred leader", kerr.PreferredLeaderNotAvailable, func(p *partition) (cluster.PartitionState, bool) {
