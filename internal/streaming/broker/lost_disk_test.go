@@ -272,6 +272,9 @@ func TestSecondRegistrationNamesTheFirst(t *testing.T) {
 func TestEmptyCopyOfAnEmptyLogLacksNothing(t *testing.T) {
 	t.Parallel()
 	c := newPastCluster(t, 2)
+	c.extra["auto.leader.rebalance.enable"] = "false" // as the leader, it would have no doubts either
+	c.stopAll()
+	c.startAll()
 	c.createTopic("t", 1, 2, nil)
 	c.shutdown(2)
 	c.awaitISR("t", 1)
