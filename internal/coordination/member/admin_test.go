@@ -31,11 +31,12 @@ func TestAdminServer(t *testing.T) {
 	}
 	defer client.Close()
 	private := zkclient.CreateEphemeral(`/a": b`, []byte("hidden"))
-	private.ACL = []jute.ACL{{Perms: jute.PermAll, ID: znode.DigestID("owner:secret")}}
+	private.ACL = []jute.ACL{{Perms: jute.PermAll, ID: znode.DigestID("owner:secret")}, {Perms: jute.PermAll, ID: jute.ID{Scheme: "ip", ID: "192.0.2.1"}}}
 	client.DoAll(t.Context(), []zkclient.Op{private, zkclient.GetData("/", true)})
 	get := func(path, auth, host string) (int, string) {
 		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+c.admin.Addr+path, nil)
 		request.Header.Set("Authorization", auth)
+		request.Header.Set("X-Forwarded-For", "192.0.2.1") // must not count
 		request.Host = host
 		response, err := http.DefaultClient.Do(request)
 		if err != nil {
