@@ -179,7 +179,7 @@ func (s *ClusterState) Diagnose() Findings {
 	return slices.Concat(
 		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
 		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
-		CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive),
+		s.checkTokens(), CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive),
 		s.CheckTransactions(open, s.at, transactionNoteAge), s.checkRights(),
 	).Sorted()
 }

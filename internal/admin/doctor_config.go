@@ -37,7 +37,7 @@ func DiagnoseFile(path string) (Findings, error) {
 	} else {
 		var broker *config.Broker
 		if broker, warnings, err = config.LoadBroker(path, nil, false); err == nil {
-			advice = adviseBroker(broker)
+			advice = append(adviseBroker(broker), adviseTokens(broker)...)
 		}
 	}
 	var problems config.Problems

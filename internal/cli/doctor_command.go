@@ -16,6 +16,7 @@ import (
 
 func doctorCommand() *cobra.Command {
 	var t target
+	var kafka4 bool
 	cmd := &cobra.Command{
 		Use:   "doctor [CLUSTER | FILE | DIRECTORY]",
 		Short: "List what is wrong with a cluster, a configuration file or a data directory, and what to do about it",
@@ -27,7 +28,11 @@ the remedy. It changes nothing. The exit status is 1 if there is more than notes
 			if len(args) > 0 {
 				t.cluster = args[0]
 			}
-			found, healthy, err := t.examine(cmd)
+			examine := t.examine
+			if kafka4 {
+				examine = t.examineForKafka4
+			}
+			found, healthy, err := examine(cmd)
 			if err != nil {
 				return err
 			}
@@ -43,6 +48,7 @@ the remedy. It changes nothing. The exit status is 1 if there is more than notes
 		},
 	}
 	t.register(cmd)
+	cmd.Flags().BoolVar(&kafka4, "kafka4", false, "also list what stands in the way of a migration to Apache Kafka 4")
 	return cmd
 }
 
@@ -77,7 +83,8 @@ func (t *target) examine(cmd *cobra.Command) (found admin.Findings, healthy stri
 	for _, topic := range state.Topics {
 		partitions += len(topic.Partitions)
 	}
-	return state.Diagnose(), fmt.Sprintf("Nothing is wrong. Brokers: %d, topics: %d, partitions: %d, coordinators: %d.",
+	found = append(state.CheckLeaderless(cmd.Context(), s.to), state.Diagnose()...).Sorted()
+	return found, fmt.Sprintf("Nothing is wrong. Brokers: %d, topics: %d, partitions: %d, coordinators: %d.",
 		len(state.Brokers), len(state.Topics), partitions, len(state.Members)), nil
 }
 
