@@ -96,25 +96,3 @@ func AlterSettings(ctx context.Context, client *Client, of Resource, set map[str
 	}
 	return nil
 }
-
-// ParseSettings reads KEY=VALUE,KEY=[VALUE,VALUE].
-func ParseSettings(text string) (map[string]string, error) {
-	settings := map[string]string{}
-	for text != "" {
-		name, rest, found := strings.Cut(text, "=")
-		var value string
-		if strings.HasPrefix(rest, "[") {
-			var closed bool
-			value, text, closed = strings.Cut(rest[1:], "]")
-			found = found && closed
-			text = strings.TrimPrefix(text, ",")
-		} else {
-			value, text, _ = strings.Cut(rest, ",")
-		}
-		if name = strings.TrimSpace(name); !found || name == "" || strings.Contains(name, ",") {
-			return nil, errors.New("requirement failed: Invalid entity config: all configs to be added must be in the format \"key=val\".")
-		}
-		settings[name] = strings.TrimSpace(value)
-	}
-	return settings, nil
-}

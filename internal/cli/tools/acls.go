@@ -69,6 +69,11 @@ func checkACLs(args *arguments) error {
 	switch {
 	case args.has("principal") && !args.has("list"):
 		return usageError("The --principal option is only available if --list is set")
+	case slices.ContainsFunc(args.all("principal"), func(name string) bool { return !strings.Contains(name, ":") }):
+		return usageError("--principal: expected a string in format principalType:principalName")
+	case args.has("remove") && !args.has("allow-principal") && !args.has("deny-principal") &&
+		slices.ContainsFunc([]string{"operation", "allow-host", "deny-host", "producer", "consumer"}, args.has):
+		return usageError("Without a principal, --remove removes the whole lists: name the principal, or give only the resources")
 	case args.has("producer") && !args.has("topic"):
 		return usageError("With --producer you must specify a --topic")
 	case args.has("idempotent") && !args.has("producer"):
@@ -161,7 +166,7 @@ var aclCluster = admin.ACLPattern{Kind: kmsg.ACLResourceTypeCluster, Name: acces
 // aclResources returns the resources that the options name.
 func aclResources(args *arguments) ([]admin.ACLPattern, error) {
 	pattern := kmsg.ACLResourcePatternTypeLiteral
-	if text := args.text("resource-pattern-type"); text != "" {
+	if text := args.text("resource-pattern-type"); args.has("resource-pattern-type") {
 		var err error
 		if pattern, err = kmsg.ParseACLResourcePatternType(text); err != nil {
 			return nil, usageError("Unknown resource-pattern-type: " + text)

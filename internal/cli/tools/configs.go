@@ -122,6 +122,9 @@ func runConfigs(ctx context.Context, terminal Terminal, args *arguments) error {
 	if args.has("alter") && unnamed >= 0 {
 		return usageError("an entity name must be specified with --alter of " + entities[unnamed].Kind)
 	}
+	if args.has("alter") && args.has("add-config") && args.has("add-config-file") {
+		return usageError("Only one of --add-config or --add-config-file must be specified")
+	}
 	if args.has("alter") && args.one("add-config", "add-config-file") == "" && !args.has("delete-config") {
 		return usageError("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
 	}
@@ -194,8 +197,11 @@ func orNull(value *string) string {
 }
 
 func toolAltersSettings(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, entities []admin.Entity) error {
-	added, err := admin.ParseSettings(args.text("add-config"))
-	if args.has("add-config-file") {
+	var added map[string]string
+	var err error
+	if args.has("add-config") {
+		added, err = parseSettings(args.text("add-config"))
+	} else {
 		added, err = admin.ReadProperties(args.text("add-config-file"))
 	}
 	if err != nil {
@@ -203,7 +209,11 @@ func toolAltersSettings(ctx context.Context, terminal Terminal, args *arguments,
 	}
 	var deleted []string
 	for _, names := range args.all("delete-config") {
-		deleted = append(deleted, strings.Split(names, ",")...)
+		for name := range strings.SplitSeq(names, ",") {
+			if name = strings.TrimSpace(name); name != "" && !slices.Contains(deleted, name) {
+				deleted = append(deleted, name)
+			}
+		}
 	}
 	kind, name := entities[0].Kind, *entities[0].Name
 	single := strings.TrimSuffix(kind, "s")
@@ -270,8 +280,15 @@ func alterPasswords(ctx context.Context, client *admin.Client, user string, adde
 			return usageError(fmt.Sprintf("Invalid credential property %s: write %s=[password=PASSWORD]", name, name))
 		}
 		iterations := 4096
-		if fields[1] != "" && fields[1] != "-1" {
-			iterations, _ = strconv.Atoi(fields[1])
+		if strings.HasPrefix(added[name], "iterations=") && fields[1] != "-1" {
+			number, err := strconv.ParseInt(fields[1], 10, 32)
+			if err != nil {
+				return usageError(fmt.Sprintf("For input string: %q", fields[1]))
+			}
+			iterations = int(number)
+		}
+		if fields[2] == "" {
+			return usageError("Password must not be empty")
 		}
 		if iterations < 4096 {
 			return usageError(fmt.Sprintf("Iterations %d is less than the minimum 4096 required for %s", iterations, name))

@@ -72,6 +72,11 @@ func checkGroups(args *arguments) error {
 	if err := args.exclude("group", "all-groups", "list"); err != nil {
 		return err
 	}
+	for _, only := range [][]string{{"members", "describe"}, {"verbose", "describe"}, {"offsets", "describe"}, {"state", "describe", "list"}, {"type", "list"}} {
+		if args.has(only[0]) && !slices.Contains(only[1:], action) {
+			return usageError(fmt.Sprintf("Option(s) [%s] are unavailable given other options on the command line", only[0]))
+		}
+	}
 	if action != "list" && action != "delete-offsets" && !args.has("group") && !args.has("all-groups") {
 		return usageError(fmt.Sprintf("Option [%s] takes one of these options: [all-groups], [group]", action))
 	}

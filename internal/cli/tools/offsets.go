@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"understudy/internal/admin"
 
@@ -112,7 +111,7 @@ func partitionFilter(args *arguments) (func(cluster.TopicPartition) bool, error)
 		return func(p cluster.TopicPartition) bool { return matches(p.Topic) && slices.Contains(numbers, p.Partition) }, nil
 	}
 	var rules []func(cluster.TopicPartition) bool
-	for text := range strings.SplitSeq(args.text("topic-partitions"), ",") {
+	for _, text := range splitList(args.text("topic-partitions"), ",") {
 		parts := partitionRule.FindStringSubmatch(text)
 		if parts == nil {
 			return nil, fmt.Errorf("Invalid rule specification: %s", text)

@@ -151,7 +151,7 @@ func javaError(err error) string {
 		for word := range strings.SplitSeq(known.Message, "_") {
 			name += word[:1] + strings.ToLower(word[1:])
 		}
-		name += "Exception"
+		name = strings.TrimSuffix(name, "Exception") + "Exception"
 	}
 	return "org.apache.kafka.common.errors." + name + ": " + err.Error()
 }

@@ -1,0 +1,67 @@
+package tools
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// refusals are the errors with which only our tools refuse a call, by the words with which the manual lists them.
+var refusals = map[string]string{
+	"a word that belongs to no option": `belongs to no option`,
+	"`--execute=false`":                `takes no argument`,
+	"a second value or a wrong number for an option that the action ignores": `multiple arguments|Cannot parse argument|name of a file`,
+	"text after the object of a JSON file":                                   `more text follows`,
+	"a reassignment file without partitions":                                 `list cannot be empty|contains duplicate|may not contain duplicate`,
+	"a `--property` that they do not know":                                   `does not support --property`,
+	"`--remove` with an operation or a host":                                 `removes the whole lists`,
+	"a line of `--from-file` that lacks a number":                            `, line \d+: `,
+	"an empty `--group` or `--isolation-level`":                              `--(group|isolation-level) is empty`,
+	"a duration that is negative":                                            `is not a duration`,
+	"an empty topic for the producer":                                        `name of the topic is empty`,
+	"more entity names than types":                                           `More entity names`,
+	"a list of only commas":                                                  `but received: ,`,
+}
+
+// others are the other calls that differ, by the words of the manual.
+var others = map[string]string{
+	"a partition that is named twice":             `consumer-groups .*--topic a:0,0`,
+	"a time without milliseconds":                 `--to-datetime 2020-01-01T00:00:03 `,
+	"an operation with an underscore":             `--operation describe_configs`,
+	"a byte order mark":                           `@\x{feff}`,
+	"empty lines in `--from-file`":                `--from-file @(\S*\|\|\S*)? `,
+	"empty items in a list of settings to delete": `--delete-config ('' |''$|\S*,|'\S*,)`,
+}
+
+// isListed reports whether the manual lists a difference. A refusal must have changed nothing. Without a result, only
+// the call counts.
+func isListed(c call, got *result, before []string) bool {
+	for _, pattern := range others {
+		if regexp.MustCompile(pattern).MatchString(c.String()) {
+			return true
+		}
+	}
+	if got == nil || !got.failed() || !slices.Equal(got.state, before) {
+		return false
+	}
+	for _, pattern := range refusals {
+		if regexp.MustCompile(pattern).MatchString(got.stdout + got.stderr) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestManualListsDifferences(t *testing.T) {
+	manual, err := os.ReadFile("../../../docs/command-line.md")
+	must(t, err)
+	for _, differences := range []map[string]string{refusals, others} {
+		for words := range differences {
+			if !strings.Contains(strings.Join(strings.Fields(string(manual)), " "), words) {
+				t.Errorf("command-line.md does not say %q", words)
+			}
+		}
+	}
+}
