@@ -37,6 +37,7 @@ type election struct {
 	votes int       // asked for and given since there was a leader
 
 	leaderHeard time.Time // when the last message came that only a leader sends
+	watches     bool      // raft's clock has stood still at some time since then
 }
 
 func (e *election) retryDelay() time.Duration {
@@ -120,7 +121,7 @@ func (e *election) heard(m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgHeartbeat, pb.MsgApp, pb.MsgSnap:
 		if m.GetTerm() >= e.term {
-			e.leaderHeard = e.now
+			e.leaderHeard, e.watches = e.now, false
 		}
 	}
 }
@@ -128,7 +129,8 @@ func (e *election) heard(m *pb.Message) {
 // watchLeader makes a member that does not campaign forget a leader that is silent for as long as any voter
 // waits. Raft lets only a campaign do that. Without it, the member would serve old data while there is no quorum.
 func (e *election) watchLeader() {
-	if e.leader != 0 && !e.mayLead() && e.now.Sub(e.leaderHeard) > 2*electionTicks*raftTick {
+	e.watches = e.watches || e.leader != 0 && !e.mayLead()
+	if e.watches && e.leader != 0 && e.now.Sub(e.leaderHeard) > 2*electionTicks*raftTick {
 		e.leaderDied(e.leader)
 	}
 }
