@@ -91,14 +91,16 @@ func (w *world) noteReports(ops []zkclient.Op) {
 	}
 }
 
-// reportedSilent reports whether two witnesses have reported a broker, or it and one witness each other.
+// reportedSilent reports whether two witnesses have reported a broker, or it has said itself that it does not
+// reach another.
 func (w *world) reportedSilent(id cluster.BrokerID) bool {
 	witnesses := 0
 	for _, pair := range w.reports {
 		if pair[1] == id {
-			if witnesses++; witnesses == 2 || slices.Contains(w.reports, [2]cluster.BrokerID{id, pair[0]}) {
-				return true
-			}
+			witnesses++
+		}
+		if witnesses == 2 || pair[0] == id {
+			return true
 		}
 	}
 	return false

@@ -45,19 +45,29 @@ func (v *view) watchedBy(witness cluster.BrokerID) (watched []cluster.Broker) {
 	return watched
 }
 
-// brokenLinks returns the registrations of responsive brokers that have reported each other.
-func (v *view) brokenLinks() (ends []cluster.BrokerEpoch) {
+// brokenLinks returns the reports in which one responsive broker cannot reach another.
+func (v *view) brokenLinks() (links []journal.Silence) {
+	responsive := func(b *cluster.Broker) bool { return b != nil && v.verdict.Of(b.Epoch) == nil }
 	for _, report := range v.reports {
-		witness := v.broker(report.Witness)
-		if witness == nil || v.verdict.Of(witness.Epoch) != nil || v.verdict.Of(report.BrokerEpoch) != nil {
-			continue
-		}
-		returned := func(r journal.Silence) bool { return r.Witness == report.Broker && r.BrokerEpoch == witness.Epoch }
-		if report.Witness != report.Broker && slices.ContainsFunc(v.reports, returned) {
-			ends = append(ends, witness.Epoch)
+		other := v.broker(report.Broker)
+		if report.Witness != report.Broker && responsive(v.broker(report.Witness)) && responsive(other) && other.Epoch == report.BrokerEpoch {
+			links = append(links, report)
 		}
 	}
-	return ends
+	return links
+}
+
+// worseControllers returns the registrations of the brokers from which self should take the controller's role,
+// because they cannot reach a responsive broker and self can. brokenFor is for how many ticks a link has been
+// broken. A broker at the far end of such a link lets the others go first.
+func (v *view) worseControllers(self cluster.BrokerID, brokenFor int) (worse []cluster.BrokerEpoch) {
+	for _, link := range v.brokenLinks() {
+		if link.Witness == self || brokenFor < brokenAfter || link.Broker == self && brokenFor < 2*brokenAfter {
+			return nil
+		}
+		worse = append(worse, v.broker(link.Witness).Epoch)
+	}
+	return worse
 }
 
 // OnZkEvent handles a watch event of the broker's session, or an event without a path after a new session.

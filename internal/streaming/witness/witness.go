@@ -46,8 +46,8 @@ type Config struct {
 const (
 	// hungAfter is for how many ticks a write must last before the broker reports its disk.
 	hungAfter = 3 * ticksPerTimeout
-	// brokenAfter is for how many ticks two brokers must report each other before the link between them
-	// counts as broken. Until then, more reports may show that one of them has failed.
+	// brokenAfter is for how many ticks a lone report must last before the link between the two brokers counts
+	// as broken. Until then, more reports may show that one of them has failed.
 	brokenAfter = 3 * ticksPerTimeout
 	// jvmFloor is the least limit for Apache's brokers, which pause to collect garbage.
 	jvmFloor = 2 * time.Second
@@ -248,12 +248,8 @@ func (w *Witness) conclude() {
 		w.config.ReplaceController(v.verdict[i].Epoch)
 	}
 	// Leaders remove the followers that they do not hear, but only through a controller that reaches them.
-	if w.brokenFor >= brokenAfter {
-		if ends := v.brokenLinks(); !slices.Contains(ends, epoch) {
-			for _, end := range ends {
-				w.config.ReplaceController(end)
-			}
-		}
+	for _, worse := range v.worseControllers(w.config.Self, w.brokenFor) {
+		w.config.ReplaceController(worse)
 	}
 }
 

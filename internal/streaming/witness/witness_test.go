@@ -2,6 +2,8 @@ package witness
 
 import (
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -145,6 +147,38 @@ func TestStanding(t *testing.T) {
 	} {
 		if got := test.standing(test.unresponsive, test.heeded); got != test.want {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)
+		}
+	}
+}
+
+func TestControllerThatDoesNotReachAllIsReplaced(t *testing.T) {
+	for _, test := range []struct {
+		name      string
+		reports   string // witness and broker
+		brokenFor int
+		want      string // the brokers that would take over from broker 1
+	}{
+		{"one link", "12 21", brokenAfter, "3"},
+		{"too early to tell", "12 21", brokenAfter - 1, ""},
+		{"one direction", "12", brokenAfter, "3"},
+		{"it can call nobody", "12 13", 2 * brokenAfter, "23"},
+		{"the other broker is unresponsive", "12 32 21 23", 2 * brokenAfter, ""},
+		{"a link between the others", "23 32", 2 * brokenAfter, ""},
+	} {
+		v := &view{brokers: []cluster.Broker{{ID: 1, Epoch: 1, Ours: true}, {ID: 2, Epoch: 2, Ours: true}, {ID: 3, Epoch: 3, Ours: true}}}
+		for pair := range strings.FieldsSeq(test.reports) {
+			witness, broker := cluster.BrokerID(pair[0]-'0'), cluster.BrokerID(pair[1]-'0')
+			v.reports = append(v.reports, journal.Silence{Witness: witness, Broker: broker, BrokerEpoch: cluster.BrokerEpoch(broker)})
+		}
+		v.verdict = journal.Judge(v.brokers, v.reports)
+		got := ""
+		for _, id := range "123" {
+			if slices.Contains(v.worseControllers(cluster.BrokerID(id-'0'), test.brokenFor), 1) {
+				got += string(id)
+			}
+		}
+		if got != test.want {
+			t.Errorf("%s: %q, want %q", test.name, got, test.want)
 		}
 	}
 }
