@@ -125,7 +125,16 @@ func (h history) load(t *testing.T) (summary string, after history) {
 
 // A coordinator dies after any batch of a change of the protocol. The next one has all members that may use partitions.
 func TestAnInterruptedChangeOfProtocolKeepsTheMembers(t *testing.T) {
-	h, interrupted := migrate(t, 1), 0
+	for seed := uint64(1); seed < 40; seed += 2 { // the goroutines of a migration decide, too, which changes it has
+		if interruptChanges(t, migrate(t, seed)) > 0 {
+			return
+		}
+	}
+	t.Error("no change needs several batches")
+}
+
+// interruptChanges loads each beginning of a history that ends within a change, and returns their number.
+func interruptChanges(t *testing.T, h history) (interrupted int) {
 	for i := 1; i < len(h); i++ {
 		before, _ := records.DecodeGroup(h[i-1][len(h[i-1])-1].Value)
 		if key, _ := records.DecodeKey(h[i-1][len(h[i-1])-1].Key); key.Kind != records.GroupKey || before == nil {
@@ -139,9 +148,7 @@ func TestAnInterruptedChangeOfProtocolKeepsTheMembers(t *testing.T) {
 			}
 		}
 	}
-	if interrupted == 0 {
-		t.Error("no change needs several batches")
-	}
+	return interrupted
 }
 
 func endsAChange(r statemachine.Record) bool {

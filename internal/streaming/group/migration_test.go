@@ -96,6 +96,7 @@ func (m *migration) newLife(name string, until time.Time) {
 		default:
 			m.reads(name)
 			epoch, owned = 0, []records.TopicPartitions{}
+			time.Sleep(retryAfter) // a full group has room only after abandoned members have expired
 		}
 	}
 	m.reads(name)
