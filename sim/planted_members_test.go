@@ -105,6 +105,7 @@ var memberBugs = []mutant.Bug{
 		Name:    "a short session outlives the leader",
 		Edits:   when(inEnsemble+"states.go", "without > max(timeout, electionTicks*raftTick)", "without < 0"),
 		Caught:  []string{"served-without-leader"},
+		Test:    "internal/coordination/ensemble.TestSessionIsOutlastedBeforeServingEnds",
 		Because: "the others end the session, and its client keeps its locks",
 	},
 	{

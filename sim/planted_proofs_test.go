@@ -116,7 +116,7 @@ var coordinationProofs = map[string]string{
 	"reconfig-answer":       "a reconfig is confirmed when it begins",
 	"reconfig-undone":       "",
 	"second-ensemble":       "",
-	"served-without-leader": "a short session outlives the leader",
+	"served-without-leader": "only observers notice a silent leader",
 	"reply-order":           "reads do not wait for the session's writes",
 	"session-expired-early": "a new leader counts from its own start",
 	"session-lives-on":      "no session ever expires",

@@ -140,7 +140,7 @@ func (s *scanner) take(p *kmsg.FetchResponseTopicPartition, hadRoom bool) error 
 		return Refused(fetched.Err, "")
 	case fetched.Err != nil:
 		s.giveUp(p.Partition, errors.New(strings.TrimSuffix(Refused(fetched.Err, "").Error(), ".")))
-		return nil
+		return nil //nolint:nilerr // giveUp reports it, and the other partitions continue
 	}
 	aborted := slices.Clone(p.AbortedTransactions)
 	for _, one := range fetched.Records {

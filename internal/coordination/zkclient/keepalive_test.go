@@ -113,9 +113,9 @@ func TestSessionLeavesASilentServer(t *testing.T) {
 func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
 	config, session := &Config{SilenceTimeout: 300 * time.Millisecond}, Session{Timeout: 6 * time.Second, Grace: time.Second}
 	var watch silenceWatch
-	for _, want := range []time.Duration{300, 600, 1200, 2400, 3000, 3000} {
+	for _, want := range []int64{300, 600, 1200, 2400, 3000, 3000} {
 		l := &link{alternatives: true}
-		if got := watch.limit(config, l, session); got != want*time.Millisecond {
+		if got := watch.limit(config, l, session); got.Milliseconds() != want {
 			t.Fatalf("limit %v, want %d ms", got, want)
 		}
 		for range pingsPerSilence {

@@ -77,7 +77,7 @@ var families = []family{
 		},
 		values: map[string][]string{
 			"--group": {"h", "missing"}, "--topic": {"b", "missing", "a:", "a:0,", "a:0,0", "a:x", "a:0:1", "a:4294967296", "a,b"},
-			"--to-offset": numbers, "--shift-by": append([]string{"-99"}, numbers...), "--state": {"Stable", "Emtpy", "empty,Stable"},
+			"--to-offset": numbers, "--shift-by": append([]string{"-99"}, numbers...), "--state": {"Stable", "Emtyp", "empty,Stable"},
 			"--to-datetime": {"2020-01-01", "2020-01-01T00:00:03", "2020-01-01T01:00:03.000+01:00", "2030-01-01T00:00:00.000", "1577836803000"},
 			"--by-duration": {"P", "PT", "P1DT", "1h", "PT1H", "-PT1H", "p9000d"},
 			"--from-file": {
@@ -109,7 +109,7 @@ var families = []family{
 			`--election-type preferred --path-to-json-file {"partitions":[{"topic":"led","partition":1}]}`,
 		},
 		values: map[string][]string{
-			"--election-type": {"UNCLEAN", "prefered"}, "--topic": {"a", "missing"}, "--partition": numbers,
+			"--election-type": {"UNCLEAN", "preferrd"}, "--topic": {"a", "missing"}, "--partition": numbers,
 			"topic": {`"missing"`}, "partition": {"9", "-1"},
 		},
 	},
