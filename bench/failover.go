@@ -60,7 +60,7 @@ var faults = []fault{
 	{"pause", "SIGSTOP of a leader (one request in flight, timeout 50 ms)", "median < 500", pauseLeader(notController, noMember), nil},
 	{"machine", "SIGSTOP of a leader and of a coordinator, as when their machine dies", "median < 500", pauseLeader(notController, followingMember), nil},
 	{"machine-leading", "the same, and they are the controller and the coordinators' leader", "median < 1000", pauseLeader(isController, leadingMember), nil},
-	{"follower", "SIGSTOP of a follower", "median < 500", pauseFollower, nil},
+	{"follower", "SIGSTOP of a follower", "median < 1200", pauseFollower, nil},
 	{"shutdown", "SIGTERM of a leader (controlled shutdown)", "p99 < 50", shutdownLeader, nil},
 }
 

@@ -181,7 +181,12 @@ func (l *Load) Settle(ctx context.Context) error {
 			}
 		}
 		if refused == nil {
-			return l.AwaitInSync(ctx, true)
+			// A controller that wakes from a pause finds no election needed, by what it knew before.
+			soon, cancel := context.WithTimeout(ctx, 2*time.Second)
+			refused = l.AwaitInSync(soon, true)
+			if cancel(); refused == nil {
+				return nil
+			}
 		}
 		if !pause(ctx, retryEvery) {
 			return errors.Join(refused, ctx.Err())
