@@ -101,6 +101,7 @@ var moreCoordinationBugs = []mutant.Bug{
 		Name:    "child watches of a deleted node are not told",
 		Edits:   always(inWatch+"watch.go", "		dst = t.fireAbove(dst, path)\n		return t.fireAt(dst, path, modeChild|modePersistent)\n", "		dst = t.fireAbove(dst, path)\n		if planted(BUG) {\n			return dst\n		}\n		return t.fireAt(dst, path, modeChild|modePersistent)\n"),
 		Caught:  anyStateBug,
+		Test:    "internal/coordination/watch.TestFire",
 		Because: "its client waits for a node that was deleted",
 	},
 	{

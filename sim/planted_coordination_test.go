@@ -61,12 +61,14 @@ var coordinationBugs = []mutant.Bug{
 		Name:    "checksum of log records not checked",
 		Edits:   when(inWal+"format.go", "crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(data[4:])", "crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(data[4:]) && len(body) < 12"),
 		Caught:  []string{"log-matching", "log-kept", "hard-state-kept", "identical-state", "stopped-by-itself", "start-refused", "panic", "no-progress"},
+		Test:    "internal/coordination/wal.TestBitFlip",
 		Because: "a flipped bit changes an entry, or the member stops for good",
 	},
 	{
 		Name:    "new segment knows the commit index of what follows",
 		Edits:   call(inWal+"log.go", "error", "l.roll(before)", "l.roll(l.hardState)"),
 		Caught:  []string{"start-refused", "log-kept", "hard-state-kept"},
+		Test:    "internal/coordination/wal.TestCrashBetweenRollAndFrame",
 		Because: "a crash before the next frame leaves a commit index beyond the last entry",
 	},
 	{

@@ -10,6 +10,7 @@ var loopBugs = []mutant.Bug{
 		Name:    "a refused connection proves a death",
 		Edits:   when(inController+"channel.go", "refusals >= refusalsNeeded && ch.hasEnded()", "refusals >= refusalsNeeded"),
 		Caught:  []string{"live-controller"},
+		Test:    "internal/streaming/controller.TestRunningBrokersCannotReachEachOther",
 		Because: "a firewall deposes controllers that run",
 	},
 	{
@@ -64,6 +65,7 @@ var loopBugs = []mutant.Bug{
 		Name:    "a leader continues after its session has expired",
 		Edits:   when(inBroker+"session.go", "k.b.replicas != nil", "false"),
 		Caught:  []string{"ack-without-right"},
+		Test:    "internal/streaming/broker.TestExpiredSessionEndsTheRightToLead",
 		Because: "another broker may lead by then",
 	},
 	{
@@ -89,6 +91,7 @@ var loopBugs = []mutant.Bug{
 		Name:    "a load keeps its token",
 		Edits:   stmt(inHost+"load.go", "defer func() { s.host.loaders <- struct{}{} }()", ""),
 		Caught:  anything,
+		Test:    "internal/streaming/group.TestAPartitionLoadsAfterManyElections",
 		Because: "after a few elections no partition is loaded",
 	},
 }

@@ -28,6 +28,7 @@ var memberBugs = []mutant.Bug{
 		Name:    "delegates confirm reads without a majority",
 		Edits:   expr(inEnsemble+"delegates.go", "b.reached(d.reads.confirmed)", "d.reads.confirmed[uint64(d.members.self)]"),
 		Caught:  []string{"sync-read"},
+		Test:    "internal/coordination/ensemble.TestLeaderWithoutItsGroupConfirmsNoRead",
 		Because: "a leader that was replaced does not have the latest writes",
 	},
 	{
@@ -71,6 +72,7 @@ var memberBugs = []mutant.Bug{
 		Name:    "a list is only stored with the next one",
 		Edits:   stmt(inEnsemble+"apply.go", "		if err := a.m.storeRoster(r, \".applied\"); err != nil {\n			return err\n		}\n", ""),
 		Caught:  append([]string{"two-majorities", "observer-votes", "one-leader-per-term", "lists-differ"}, anyStateBug...),
+		Test:    "internal/coordination/ensemble.TestAppliedListIsStored",
 		Because: "a snapshot replaces the entry that had it",
 	},
 	{

@@ -21,6 +21,7 @@ var moreStreamingBugs = []mutant.Bug{
 		Name:    "follower joins one record too early",
 		Edits:   when(inPartition+"isr.go", "follower.logEnd < r.highWatermark || follower.logEnd < r.epochStartOffset || !env.Alive(follower.id)", "follower.logEnd+1 < r.highWatermark || follower.logEnd+1 < r.epochStartOffset || !env.Alive(follower.id)"),
 		Caught:  anything,
+		Test:    "internal/streaming/partition.TestExpandConditions",
 		Because: "it lacks a committed record",
 	},
 	{

@@ -121,6 +121,7 @@ var streamingBugs = []mutant.Bug{
 		Name:    "stale leader continues to acknowledge",
 		Edits:   when(inReplication+"right.go", "r.losses.Load() <= h.confirmedLoss.Load()", "true"),
 		Caught:  []string{"ack-without-right"},
+		Test:    "internal/streaming/replication.TestLostSessionSuspendsLeadership",
 		Because: "a broker without a session may have been replaced",
 	},
 	{
@@ -235,6 +236,7 @@ var streamingBugs = []mutant.Bug{
 		Name:    "ISR change without its partition epoch check",
 		Edits:   when(inController+"alter.go", "r.expected < cached.PartitionEpoch", "false"),
 		Caught:  append([]string{"state-node", "isr-by-controller", "no-convergence"}, broken...),
+		Test:    "internal/streaming/controller.TestAlterPartitionChecks",
 		Because: "a late request restores a broker that has left the ISR since",
 	},
 	{
@@ -299,7 +301,7 @@ var streamingBugs = []mutant.Bug{
 	{
 		Name:    "loading ends before the end",
 		Edits:   when(inHost+"load.go", "after >= end", "true"),
-		Caught:  []string{"commit-lost", "generation-goes-back", "double-owner", "stale-commit"},
+		Caught:  []string{"commit-lost", "generation-goes-back", "double-owner", "stale-commit", "transaction-offset"},
 		Because: "the latest commits are missing",
 	},
 	{

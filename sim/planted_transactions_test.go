@@ -12,6 +12,7 @@ var transactionBugs = []mutant.Bug{
 		Name:    "markers are sent before the decision is stored",
 		Edits:   always(inTxn+"lifecycle/transaction.go", "	t.marked = false\n", "	t.marked = false\n	if planted(BUG) {\n		t.decisions++\n		out.Reply(t.settings.Markers, Markers{t.id, next.Producer(), next.Status == PrepareCommit, t.Partitions, t, t.decisions})\n	}\n"),
 		Caught:  []string{"transaction-early"},
+		Test:    "internal/streaming/txn/lifecycle.TestATransaction",
 		Because: "the next coordinator may decide otherwise",
 	},
 	{
@@ -63,6 +64,7 @@ var transactionBugs = []mutant.Bug{
 		Name:    "batches are not verified",
 		Edits:   when("internal/streaming/broker/transactional_produce.go", "p.body.TransactionID == nil", "true"),
 		Caught:  ofTransactions,
+		Test:    "internal/streaming/broker.TestBatchOutsideOfItsTransactionIsRefused",
 		Because: "one that comes after the abort begins a transaction that nobody ends",
 	},
 }

@@ -74,3 +74,15 @@ func TestIrreplaceableMember(t *testing.T) {
 		t.Errorf("the member continues: %v", empty.failure)
 	}
 }
+
+func TestLeaderWithoutItsGroupConfirmsNoRead(t *testing.T) {
+	c := newSteppedCluster(t, heavyFirst(1))
+	leader := c.awaitLeader(t)
+	c.write(t, leader, 7)
+	c.loses = func(_, _ znode.MemberID, _ string) bool { return true }
+	var ended, confirmed bool
+	leader.Barrier(nil, func(ok bool) { ended, confirmed = true, ok })
+	if c.run(t, func() bool { return ended }); confirmed {
+		t.Error("a leader that hears no other member confirms a read")
+	}
+}

@@ -414,3 +414,14 @@ func TestOldFilesChangeNothing(t *testing.T) {
 		t.Errorf("the list is %v", c.members[2].members.roster())
 	}
 }
+
+// A snapshot may replace the entry of a list as soon as that is applied.
+func TestAppliedListIsStored(t *testing.T) {
+	c := begun(t, 1, 2, 3)
+	c.change(t, peersOf(1, 2))
+	leader := c.awaitLeader(t)
+	index := leader.loop.members.roster().Index
+	if !c.run(t, func() bool { return leader.applier.applied.Load() >= index }) || leader.keeps.Load() <= index {
+		t.Errorf("the list of entry %d is not stored; the next one to store is %d", index, leader.keeps.Load())
+	}
+}

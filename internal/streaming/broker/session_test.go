@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 )
 
@@ -126,5 +127,19 @@ func TestAddressForClientsOnly(t *testing.T) {
 	c := newTestCluster(t, 1, map[string]string{"advertised.listeners": "PLAINTEXT://127.0.0.1:1"})
 	if image := c.brokers[1].metadata.Image(); !image.Alive(1) || image.ControllerID() != 1 {
 		t.Errorf("alive are %v, controller is %d", image.Brokers(), image.ControllerID())
+	}
+}
+
+func TestExpiredSessionEndsTheRightToLead(t *testing.T) {
+	c := newTestCluster(t, 1, nil)
+	c.createTopic("t", 1, 1, nil)
+	b, tp := c.brokers[1], cluster.TopicPartition{Topic: "t"}
+	defer c.crash(1)
+	if !b.replicas.MayLead(tp) {
+		t.Fatal("the broker does not lead")
+	}
+	b.session.stop() // so that no new session gives the right back
+	if b.session.onExpired(b.session.current()); b.replicas.MayLead(tp) {
+		t.Error("the broker leads without a session")
 	}
 }

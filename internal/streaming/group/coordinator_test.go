@@ -532,3 +532,16 @@ func TestIdleGroupsAreForgotten(t *testing.T) {
 		}
 	})
 }
+
+func TestAPartitionLoadsAfterManyElections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, newMemoryLog())
+		for epoch := cluster.LeaderEpoch(1); epoch < 20; epoch += 2 {
+			elect(c, epoch)
+			if code := c.Heartbeat("g", &classic.HeartbeatRequest{MemberID: "nobody"}); code != kerr.UnknownMemberID {
+				t.Fatalf("in epoch %d: %v", epoch, code)
+			}
+			c.OnResignation(c.PartitionOf("g"), epoch+1)
+		}
+	})
+}
