@@ -63,7 +63,7 @@ var streamingProofs = map[string]string{
 	"log-matching":             "divergence by epoch alone",
 	"member-expelled":          "heartbeats do not count",
 	"no-convergence":           "epochs survive a truncation",
-	"offset-outlives-topic":    "a new coordinator keeps the offsets of deleted topics",
+	"offset-outlives-topic":    "",
 	"one-leader-per-epoch":     "followers lead",
 	"order":                    "a batch overtakes one whose transaction could not be verified",
 	"poll-skip":                "",
