@@ -24,7 +24,8 @@ import (
 // third is in sync. Apache's controller makes it the leader, and the other two truncate the records
 // that it lacks.
 //
-// A broker that stopped uncleanly must not be preferred to one that has the records.
+// A broker that stopped uncleanly must not be preferred to one that has the records. min.insync.replicas=2
+// proves that the third has committed nothing alone. With 1, the operator would have to elect another.
 //
 //	go test ./interop/verify -run TestLastReplicaComesBackWithLess -v
 func TestLastReplicaComesBackWithLess(t *testing.T) {
@@ -54,7 +55,7 @@ func lastReplicaComesBackWithLess(t *testing.T, kind kind, status int) string {
 	history := filepath.Join(t.TempDir(), "history.jsonl")
 	phase := func(phase string, duration time.Duration) *run {
 		return launch(t, "kafka", strings.Join(f.Bootstrap(), ","), "--phase", phase, "--history", history, "--duration", duration.String(),
-			"--settle", "30s", "--topics", "1", "--partitions", fmt.Sprint(lossPartitions), "--replication-factor", "3", "--min-insync-replicas", "1",
+			"--settle", "30s", "--topics", "1", "--partitions", fmt.Sprint(lossPartitions), "--replication-factor", "3", "--min-insync-replicas", "2",
 			"--consumers", "1", "--group-members", "0")
 	}
 	phase("write", 1500*time.Millisecond).expect(t, 0)

@@ -91,11 +91,10 @@ type stored struct {
 }
 
 func (c *consensus) stored() stored {
-	state, _, stateErr := c.log.InitialState()
 	last := c.lastAppended()
 	term, err := c.log.Term(last)
-	if stateErr != nil || err != nil {
+	if err != nil {
 		return stored{}
 	}
-	return stored{state.GetTerm(), last, term}
+	return stored{c.log.LatestTerm(), last, term}
 }

@@ -61,7 +61,9 @@ type Log struct {
 	sequence  uint64
 	hardState hardState
 	buffer    []byte
-	failed    error
+
+	latestTerm atomic.Uint64 // of hardState, for other goroutines
+	failed     error
 
 	syncs metric.Times
 
@@ -91,6 +93,15 @@ type location struct {
 }
 
 type hardState struct{ term, vote, commit uint64 }
+
+func (l *Log) setHardState(state hardState) {
+	l.hardState = state
+	l.latestTerm.Store(state.term)
+}
+
+// LatestTerm returns the term that the log has stored, or is storing. Unlike InitialState, it may be called
+// while the writer works.
+func (l *Log) LatestTerm() uint64 { return l.latestTerm.Load() }
 
 type segment struct {
 	number uint32
@@ -144,7 +155,7 @@ func (l *Log) newFrame(writes []Write) []byte {
 		if w.HardState != nil && !raft.IsEmptyHardState(w.HardState) {
 			hs := hardState{w.HardState.GetTerm(), w.HardState.GetVote(), w.HardState.GetCommit()}
 			must = must || hs.term != l.hardState.term || hs.vote != l.hardState.vote
-			l.hardState = hs
+			l.setHardState(hs)
 		}
 		for i, e := range w.Entries {
 			if i == 0 && e.GetIndex() <= last.index {
@@ -220,11 +231,11 @@ func (l *Log) replayLocked(r record, segment uint32, offset int64) error {
 		index, term := r.position()
 		return l.addLocked(index, r, location{term: term, segment: segment, offset: uint32(offset), size: uint32(r.size)})
 	case recordHardState:
-		l.hardState = hardState{
+		l.setHardState(hardState{
 			binary.LittleEndian.Uint64(r.payload),
 			binary.LittleEndian.Uint64(r.payload[8:]),
 			binary.LittleEndian.Uint64(r.payload[16:]),
-		}
+		})
 	case recordBase:
 		// The next entries replace everything after this one. That follows from the entries
 		// themselves, unless the older segments were removed.
@@ -392,7 +403,7 @@ func (l *Log) InstallSnapshot(id SnapshotID, writes []Write) error {
 	}
 	for _, w := range writes {
 		if hs := w.HardState; hs != nil {
-			l.hardState = hardState{hs.GetTerm(), hs.GetVote(), hs.GetCommit()}
+			l.setHardState(hardState{hs.GetTerm(), hs.GetVote(), hs.GetCommit()})
 		}
 	}
 	if err := l.resetTo(id); err != nil {
@@ -408,7 +419,7 @@ func (l *Log) InstallSnapshot(id SnapshotID, writes []Write) error {
 // segments.
 func (l *Log) resetTo(id SnapshotID) error {
 	if l.hardState.term < id.Term {
-		l.hardState = hardState{term: id.Term}
+		l.setHardState(hardState{term: id.Term})
 	}
 	l.hardState.commit = max(l.hardState.commit, id.Index)
 	frame := beginFrame(nil)
