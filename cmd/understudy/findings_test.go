@@ -237,7 +237,7 @@ func TestLostDiskIsTold(t *testing.T) {
 
 func TestLossWithAcksOneIsTold(t *testing.T) {
 	longtest.Require(t)
-	a := newAccident(t, 3, nil)
+	a := newAccident(t, 3, map[string]string{"understudy.silence.timeout.ms": "0"}) // the paused broker must stay in sync
 	a.topic("pair", 2, 3)
 	a.write(a.client, "pair", 100)
 	hasty := a.connect(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
