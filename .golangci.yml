@@ -32,7 +32,7 @@ linters:
         - (*os.File).Close
         - (net.Conn).Close
         - (net.Listener).Close
-        - (understudy/internal/vfs.File).Close
+        - (understudy/internal/platform/vfs.File).Close
         - (*understudy/internal/streaming/commitlog.Slice).Close
         # What is printed for a person.
         - fmt.Fprint

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"understudy/internal/faults"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/process/faults"
 	"understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 // ProvokedFault is a fault and what it has done so far.

@@ -21,13 +21,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
-	"understudy/internal/faults"
-	"understudy/internal/port"
+	"understudy/internal/platform/port"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/process/config"
+	"understudy/internal/process/faults"
 	"understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 // Config describes a cluster. Only Data is required. By default, the cluster has one broker and

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // createACLs makes lists for topics, each for another user. One of a hundred holds for the topics

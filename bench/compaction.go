@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 type compactionOptions struct {

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
-	"understudy/internal/port"
-	"understudy/internal/web"
+	"understudy/internal/platform/port"
+	"understudy/internal/process/web"
+	"understudy/internal/tools/fleet"
 )
 
 type consoleOptions struct {

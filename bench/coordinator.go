@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"understudy/internal/coordination/jute"
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 type coordinatorOptions struct {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // jiffy is the unit of the processor times in /proc/PID/stat (USER_HZ, 100 on every Linux).

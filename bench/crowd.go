@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/fleet"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
-	"understudy/internal/trial"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 )
 
 // crowd sends requests about very many partitions. With so many, a client library would take more

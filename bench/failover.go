@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/fleet"
-	"understudy/internal/trial"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 )
 
 const (

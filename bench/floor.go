@@ -18,7 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // The floor is the cost of a program that only reads the same bytes from a socket, computes their

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 type hostileOptions struct {

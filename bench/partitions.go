@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/fleet"
-	"understudy/internal/port"
-	"understudy/internal/web"
+	"understudy/internal/platform/port"
+	"understudy/internal/process/web"
+	"understudy/internal/tools/fleet"
 )
 
 type partitionsOptions struct {

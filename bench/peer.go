@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

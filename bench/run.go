@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // run is the common setting of all benchmarks: the program built from this tree, a directory for

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // idleFor is how long the server is left alone before its memory is read.

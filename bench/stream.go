@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
 	"understudy/internal/streaming/record"
+	"understudy/internal/tools/fleet"
 )
 
 // streamOptions are what produce and consume have in common.

@@ -16,7 +16,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // Both kinds of server use the same version of TLS and the same cipher.

@@ -86,7 +86,7 @@ var memberBugs = []mutant.Bug{
 		Name:    "a new disk forgets the last reconfig",
 		Edits:   when(inEnsemble+"admission.go", "a.noted != nil", "false"),
 		Caught:  []string{"second-ensemble"},
-		Test:    "internal/server.TestRestoreKeepsTheMembers",
+		Test:    "internal/process/server.TestRestoreKeepsTheMembers",
 		Because: "the first member's file lists only itself",
 	},
 	{

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
 	"understudy/sim/engine"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // accidents are the faults of people, not of machines: files that are copied, restored, or gone.

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // errClock means that this version of Go's package time cannot be given a clock that jumps.
@@ -49,7 +49,7 @@ func patchClock(ctx context.Context, scratch string) (overlay string, err error)
 		return "", errClock
 	}
 	patched := bytes.Replace(source, []byte(now), []byte(
-		"// chaosShift is set by internal/vfs when it is built with the tag chaos.\n//\n//go:linkname chaosShift\nvar chaosShift int64\n\n"+
+		"// chaosShift is set by internal/platform/vfs when it is built with the tag chaos.\n//\n//go:linkname chaosShift\nvar chaosShift int64\n\n"+
 			now+"\tsec += chaosShift\n"), 1)
 	replacement := filepath.Join(scratch, "time.go")
 	if err := os.WriteFile(replacement, patched, 0o644); err != nil {

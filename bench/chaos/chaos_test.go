@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
 )
 
 // TestSomeCells runs a few cells that need no privileges, to test the harness. The whole matrix is

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // damage is a change that was made to a file.

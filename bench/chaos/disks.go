@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // orders are read by the program with hooks (vfs.Orders, which exists only with the build tag).

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // fault is a row of the table.

@@ -18,7 +18,7 @@
 //
 // Network faults need root, because they put each server into a network namespace. The full disk
 // needs root for a small file system. Faults of disks and clocks run a program that was built with
-// the tag chaos (internal/vfs); all others run the normal one.
+// the tag chaos (internal/platform/vfs); all others run the normal one.
 package main
 
 import (

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"understudy/internal/fleet"
-	"understudy/internal/trial"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 )
 
 // matrix runs cells and keeps their results.

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // network is a bridge with a network namespace for each server. The load stays in the namespace

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // compareLogs compares the replicas of a topic on stopped brokers byte by byte. Segments may be cut

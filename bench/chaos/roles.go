@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // role is a column of the table: the role of the victim when the fault strikes.

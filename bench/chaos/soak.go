@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // soaking returns a fault that consists of many: for a while, it kills, pauses or shuts down random

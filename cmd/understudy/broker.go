@@ -11,13 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/cli"
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
-	"understudy/internal/keystore"
-	"understudy/internal/server"
+	"understudy/internal/process/config"
+	"understudy/internal/process/server"
+	"understudy/internal/process/web"
+	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/web"
+	"understudy/internal/tools/cli"
 )
 
 func brokerCommand() *cobra.Command {

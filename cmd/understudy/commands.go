@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/cli"
+	"understudy/internal/tools/cli"
 )
 
 const serverGroup = "Run servers:"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/config"
+	"understudy/internal/process/config"
 )
 
 // configured holds the flags of the commands that read one of Apache's configuration files.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/config"
-	"understudy/internal/container"
 	"understudy/internal/coordination/member"
-	"understudy/internal/server"
+	"understudy/internal/process/config"
+	"understudy/internal/process/container"
+	"understudy/internal/process/server"
 )
 
 func containerCommand() *cobra.Command {

@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/cli"
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/server"
-	"understudy/internal/web"
+	"understudy/internal/process/config"
+	"understudy/internal/process/server"
+	"understudy/internal/process/web"
+	"understudy/internal/tools/cli"
 )
 
 func coordinatorCommand() *cobra.Command {

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/fleet"
-	"understudy/internal/trial"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 )
 
 const (

@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/admin"
-	"understudy/internal/cli"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/admin"
-	"understudy/internal/cli"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli"
 )
 
 // explainLast tells the latest failover, and then the findings of doctor that the story would hide.

@@ -3,9 +3,9 @@ package main
 import (
 	"time"
 
-	"understudy/internal/admin"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/tools/admin"
 )
 
 // shownElection is an election in JSON: one decision for one or more partitions.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
 )
 
 // explained is a cluster of processes for tests of explain.

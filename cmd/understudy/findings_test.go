@@ -17,11 +17,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
-	"understudy/internal/admin"
-	"understudy/internal/cli"
-	"understudy/internal/longtest"
-	"understudy/internal/web"
-	"understudy/internal/web/webtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/process/web"
+	"understudy/internal/process/web/webtest"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli"
 )
 
 // accident is a cluster in which a test provokes a failure. It holds what the console, doctor and explain say against

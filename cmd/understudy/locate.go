@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/container"
-	"understudy/internal/kubernetes"
+	"understudy/internal/process/container"
+	"understudy/internal/process/kubernetes"
 )
 
 // location holds the flags of "container locate".

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"os"
 
-	"understudy/internal/cli"
-	"understudy/internal/cli/tools"
-	"understudy/internal/fleet"
+	"understudy/internal/tools/cli"
+	"understudy/internal/tools/cli/tools"
+	"understudy/internal/tools/fleet"
 )
 
 func main() {

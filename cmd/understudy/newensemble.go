@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
-	"understudy/internal/server"
+	"understudy/internal/process/config"
+	"understudy/internal/process/server"
 )
 
 // firstMembers says with which members a new ensemble begins, if there are two lists.

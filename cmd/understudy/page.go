@@ -8,9 +8,9 @@ import (
 	"net/http"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/keystore"
-	"understudy/internal/port"
-	"understudy/internal/web"
+	"understudy/internal/platform/port"
+	"understudy/internal/process/web"
+	"understudy/internal/security/keystore"
 )
 
 // pageAddress is where start and demo show the cluster's page, if the port is free.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
+	"understudy/internal/process/config"
 )
 
 func restoreCommand() *cobra.Command {

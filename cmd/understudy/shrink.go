@@ -16,12 +16,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/config"
-	"understudy/internal/container"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/kerberos"
-	"understudy/internal/keystore"
+	"understudy/internal/process/config"
+	"understudy/internal/process/container"
+	"understudy/internal/security/kerberos"
+	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )

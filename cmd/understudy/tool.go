@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"os"
 
-	"understudy/internal/cli/tools"
+	"understudy/internal/tools/cli/tools"
 
 	"github.com/spf13/cobra"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"understudy/internal/config"
-	"understudy/internal/container"
+	"understudy/internal/process/config"
+	"understudy/internal/process/container"
 )
 
 // firstNamespace is the namespace of processes in which Linux starts: PROC_PID_INIT_INO.

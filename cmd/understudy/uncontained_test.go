@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"understudy/internal/container"
+	"understudy/internal/process/container"
 )
 
 // TestWithoutContainer runs "understudy container" as a process of the machine.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/verify"
+	"understudy/internal/tools/verify"
 )
 
 // The exit statuses of verify other than 0.

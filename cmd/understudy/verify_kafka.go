@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/verify/kafka"
+	"understudy/internal/tools/verify/kafka"
 )
 
 func verifyKafkaCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/verify/zookeeper"
+	"understudy/internal/tools/verify/zookeeper"
 )
 
 func verifyZooKeeperCommand() *cobra.Command {

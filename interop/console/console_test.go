@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
-	"understudy/internal/web/webtest"
+	"understudy/internal/process/web/webtest"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

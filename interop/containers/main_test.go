@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
 )
 
 // patience bounds every wait; nothing is expected to take nearly as long.

@@ -22,8 +22,8 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/longtest"
-	"understudy/internal/vfs"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/platform/vfs"
 )
 
 // installTimeout bounds one fetch from a registry.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
 )
 
 // Realm is the Kerberos realm EXAMPLE.COM, with a KDC of its own.

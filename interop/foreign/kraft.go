@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/fleet"
-	"understudy/internal/port"
+	"understudy/internal/platform/port"
+	"understudy/internal/tools/fleet"
 )
 
 // KRaft starts a cluster of Apache Kafka 4, which has no ZooKeeper mode. Each node is broker and

@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
 )
 
 // RunWith is the TestMain of a package that tests the understudy program. It builds the program, and

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // Servers log more than the tools, because their logs explain a failed test.

@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
-	"understudy/internal/trial"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 )
 
 // closesOn sends bytes to a server and checks that it closes the connection without an answer.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
 	"understudy/interop/foreign"
 )
 

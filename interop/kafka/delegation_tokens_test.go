@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
-	"understudy/internal/trial"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 	"understudy/interop/foreign"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
-	"understudy/internal/trial"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 )
 
 // show is a cluster under load for one test.

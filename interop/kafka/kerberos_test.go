@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/kerberos"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

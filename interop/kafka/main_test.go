@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // patience bounds every wait; nothing is expected to take nearly as long.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/config"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/record"

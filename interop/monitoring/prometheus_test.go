@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
-	"understudy/internal/port"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/platform/port"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/javatext"
-	"understudy/internal/keystore"
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/platform/javatext"
+	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/authentication"
 	"understudy/interop/foreign"

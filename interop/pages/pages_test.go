@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

@@ -14,10 +14,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/trial"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 )
 
 // evidence explains the findings of an account: the records at these places in every replica's log,

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/fleet"
-	"understudy/internal/trial"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 )
 
 func TestFaultsWithOurEnsembleAndOneApacheBroker(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/fleet"
 	"understudy/internal/streaming/record"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
 	"understudy/internal/streaming/record"
+	"understudy/internal/tools/fleet"
 )
 
 // oldTopics have message formats from before Kafka 0.11, by their message.format.version. The last one

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/cli/tools"
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore/testkeys"
+	"understudy/internal/tools/cli/tools"
 	"understudy/interop/foreign"
 )
 

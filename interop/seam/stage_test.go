@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
-	"understudy/internal/trial"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 	"understudy/interop/foreign"
 )
 

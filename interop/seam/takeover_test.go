@@ -23,8 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"understudy/internal/fleet"
-	"understudy/internal/trial"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
 	"understudy/interop/foreign"
 )
 

@@ -3,7 +3,7 @@ package seam
 import (
 	"testing"
 
-	"understudy/internal/trial"
+	"understudy/internal/tools/trial"
 )
 
 // TestTransactionsAmongBothKinds copies numbers exactly once in clusters of both kinds of broker.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // TestLastReplicaComesBackWithLess repeats the outage in which Apache Kafka's ZooKeeper mode loses

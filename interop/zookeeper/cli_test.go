@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/cli/tools"
+	"understudy/internal/tools/cli/tools"
 )
 
 // TestOurZKCli compares understudy's zkCli with what Apache's printed for the same commands.

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/cli/tools"
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/port/porttest"
-	convert "understudy/internal/server"
+	"understudy/internal/platform/port/porttest"
+	"understudy/internal/process/config"
+	convert "understudy/internal/process/server"
+	"understudy/internal/tools/cli/tools"
 )
 
 // superUser is the user:password whom no ACL of a machine restricts.

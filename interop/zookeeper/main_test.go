@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
-	convert "understudy/internal/server"
+	"understudy/internal/process/config"
+	convert "understudy/internal/process/server"
 )
 
 // patience bounds every wait; nothing is expected to take nearly as long.

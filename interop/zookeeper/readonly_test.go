@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

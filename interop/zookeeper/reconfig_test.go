@@ -10,8 +10,8 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
-	"understudy/internal/port"
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port"
+	"understudy/internal/platform/port/porttest"
 	"understudy/interop/foreign"
 )
 

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/cli/tools"
-	"understudy/internal/fleet"
-	"understudy/internal/keystore/testkeys"
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
+	"understudy/internal/security/keystore/testkeys"
+	"understudy/internal/tools/cli/tools"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

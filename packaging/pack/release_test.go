@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
 )
 
 // TestReleaseKeepsFiles asks for a system that does not exist, so that nothing is built.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/wal"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // dataDir is where each member keeps its state, on a disk of its own.

@@ -6,7 +6,7 @@ import (
 
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/wal"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // pair is a direction between two members.

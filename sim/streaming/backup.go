@@ -9,9 +9,9 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
-	"understudy/internal/vfs"
 )
 
 // Operators restore copies from some seconds ago: a broker's disk, or the state of the ensemble.

@@ -12,6 +12,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/vfs"
 	streaming "understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -19,7 +20,6 @@ import (
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
-	"understudy/internal/vfs"
 	"understudy/sim/engine"
 )
 

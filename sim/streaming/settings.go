@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"time"
 
-	keys "understudy/internal/config"
 	"understudy/internal/coordination/jute"
+	keys "understudy/internal/process/config"
 	"understudy/internal/streaming/background"
 	streaming "understudy/internal/streaming/broker"
 	"understudy/internal/streaming/cluster"

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/replication"
-	"understudy/internal/vfs"
 	"understudy/sim/engine"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 func TestBackup(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // testdata was written by Apache ZooKeeper 3.9.5, which was killed twice: after the snapshot at zxid

@@ -3,7 +3,7 @@ package apache
 import (
 	"bytes"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // headerBytes is the length of the header of a log, which ends with zeros.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"understudy/internal/coordination/znode"
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
 )
 
 // Members 1 and 2 know a first address of member 3 at which it does not listen, and so does 3 of them.

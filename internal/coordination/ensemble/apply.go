@@ -12,8 +12,8 @@ import (
 	"understudy/internal/coordination/session"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/metric"
-	"understudy/internal/queue"
+	"understudy/internal/platform/metric"
+	"understudy/internal/platform/queue"
 )
 
 // applier is the apply loop: the only goroutine that writes the tree. Its queue is bounded by raft

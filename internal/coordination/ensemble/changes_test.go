@@ -9,7 +9,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
 )
 
 // configure gives members a new list. It counts from their next start.

@@ -12,7 +12,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
 )
 
 // cluster is an ensemble of members of this process on loopback.

@@ -14,8 +14,8 @@ import (
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/metric"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/metric"
+	"understudy/internal/platform/vfs"
 )
 
 // Config identifies a member, and says where it stores its state. The zero value of an optional

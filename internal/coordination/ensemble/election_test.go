@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // TestSlowDisk: an fsync takes longer than the wait between two attempts to be elected, and than the time

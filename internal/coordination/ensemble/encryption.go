@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"understudy/internal/coordination/gate"
-	"understudy/internal/keystore"
+	"understudy/internal/security/keystore"
 )
 
 // Security configures TLS between the members.

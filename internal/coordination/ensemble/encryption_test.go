@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"understudy/internal/keystore"
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 // TestTLSBetweenMembers: while an ensemble changes to TLS, one member still connects without it. A

@@ -7,7 +7,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/session"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 type sessionID = jute.SessionID

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"understudy/internal/coordination/znode"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 // forwarder keeps the requests that were submitted here and are not applied here yet, in order.

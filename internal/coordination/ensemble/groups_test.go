@@ -7,7 +7,7 @@ import (
 
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 func TestMajorityOfGroups(t *testing.T) {

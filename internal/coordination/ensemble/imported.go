@@ -11,7 +11,7 @@ import (
 
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // importedIndex is where the log ends after an import. A log of the member's own has at most the empty

@@ -11,7 +11,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // importing makes members begin with a node that belongs to session 1, after zxid 0x700000009.

@@ -7,7 +7,7 @@ import (
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // memberZero represents server.0, with which some configurations begin. Raft has no member 0, so it gets

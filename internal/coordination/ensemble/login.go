@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"understudy/internal/coordination/digestmd5"
-	"understudy/internal/kerberos"
+	"understudy/internal/security/kerberos"
 )
 
 // Login makes members prove to each other that they know a password (SASL DIGEST-MD5), or have a key of

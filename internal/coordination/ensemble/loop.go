@@ -12,7 +12,7 @@ import (
 
 	"understudy/internal/coordination/session"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // loop is the raft loop: the goroutine that owns raft. It gives raft what happened, and passes on

@@ -17,7 +17,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 // Member is a running member of the ensemble.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // TestOldDirectories starts an ensemble on directories that earlier commits have written. Its members

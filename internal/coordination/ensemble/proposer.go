@@ -6,7 +6,7 @@ import (
 
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // proposer adds entries to raft's log while this member leads: its own requests, those that other

@@ -12,7 +12,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // damage flips a bit in the middle of a stopped member's oldest log segment.

@@ -9,7 +9,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // replaceDisk stops a member and replaces its disk with an empty one.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 // serving decides whether this member may serve clients. It begins when the member knows a leader

@@ -16,7 +16,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // snapshots writes, sends and receives the snapshots of the tree.

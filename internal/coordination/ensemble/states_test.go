@@ -10,7 +10,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 type ids = []znode.MemberID

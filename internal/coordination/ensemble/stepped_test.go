@@ -14,7 +14,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // steppedCluster runs three members on one goroutine: each part in turn. Frames arrive immediately.

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"understudy/internal/coordination/wal"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 // logWriter is the goroutine that owns the write-ahead log. While it syncs, raft's storage requests

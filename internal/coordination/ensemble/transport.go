@@ -19,7 +19,7 @@ import (
 
 	"understudy/internal/coordination/gate"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/queue"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/queue"
+	"understudy/internal/platform/vfs"
 )
 
 func TestFramesComeBack(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"understudy/internal/descriptors"
+	"understudy/internal/platform/descriptors"
 )
 
 // Config of a Gate.

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"understudy/internal/keystore"
+	"understudy/internal/security/keystore"
 )
 
 // Security encrypts the connections of a listener. A nil Security does not.

@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"understudy/internal/keystore"
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 // endpoint makes a server's end. Clients need a certificate.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"understudy/internal/coordination/gate"
-	"understudy/internal/keystore"
-	"understudy/internal/port"
+	"understudy/internal/platform/port"
+	"understudy/internal/security/keystore"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/zkserver"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/keystore"
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 func TestAdminServer(t *testing.T) {

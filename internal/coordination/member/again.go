@@ -11,7 +11,7 @@ import (
 
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/wal"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // Part is what a member contributes to a new ensemble.

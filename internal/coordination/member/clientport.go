@@ -10,8 +10,8 @@ import (
 
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/gate"
-	"understudy/internal/keystore"
-	"understudy/internal/port"
+	"understudy/internal/platform/port"
+	"understudy/internal/security/keystore"
 )
 
 // listener is a client port.

@@ -14,7 +14,7 @@ import (
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // A server has one source of truth: its own data. Only if it has none, it begins with the data of

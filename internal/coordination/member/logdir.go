@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // placeLog puts the log of a new data directory into logDir (dataLogDir), and a symbolic link to it

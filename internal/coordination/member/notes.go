@@ -12,7 +12,7 @@ import (
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/wal"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // noteFile has the list that a reconfig has made (ensemble.Member.Note). Restore and BeginAgain leave it in place.

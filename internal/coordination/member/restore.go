@@ -8,7 +8,7 @@ import (
 
 	"understudy/internal/coordination/apache"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // Restore prepares the dataDir of a stopped member for a new ensemble that begins with a backup, and

@@ -15,8 +15,8 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/zkserver"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/keystore"
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 // connect opens a session, with the certificate of a user, or without TLS if ca is nil.

@@ -17,9 +17,9 @@ import (
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/zkserver"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/keystore"
-	"understudy/internal/metric"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/metric"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/security/keystore"
 )
 
 // Config of a member. Zero values mean ZooKeeper's defaults.

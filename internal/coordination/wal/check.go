@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // IsDirectory reports whether a directory has the data of a member.

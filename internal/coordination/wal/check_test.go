@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // TestCheck: Check finds a changed byte in every file, and takes a log that is being written.

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // OpenCopy opens a copy of a member's directory for reading. It changes nothing there. The copy must

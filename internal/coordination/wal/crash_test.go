@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 var errKilled = errors.New("killed")

@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 	"testing"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // resealed corrects the checksum of a changed segment header.

@@ -4,7 +4,7 @@ import (
 	"io"
 	"testing"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // TestSnapshotOfAnotherHistory: the process ends after it has received a snapshot that contradicts its longer log.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/memberlist"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"understudy/internal/metric"
-	"understudy/internal/vfs"
+	"understudy/internal/platform/metric"
+	"understudy/internal/platform/vfs"
 )
 
 // Options of a Log.

@@ -12,7 +12,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // MembersFolder is the folder with the latest list of members that this member knows to be agreed on,

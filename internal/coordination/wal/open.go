@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // Open locks the directory, checks that it belongs to the member, and recovers snapshot and log.

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // ownerFile, in the folder of the log, has the same number as the identity. The log can be on another

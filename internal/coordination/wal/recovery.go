@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // RecoveryFile is the name of the file with the mark.

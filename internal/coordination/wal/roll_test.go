@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 // A snapshot covers all entries, and the log is compacted during each step with which the writer begins

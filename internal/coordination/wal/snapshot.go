@@ -16,7 +16,7 @@ import (
 	"strings"
 	"sync"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 const (

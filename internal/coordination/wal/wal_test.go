@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"understudy/internal/vfs"
+	"understudy/internal/platform/vfs"
 )
 
 const testDir = "/data"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/jute"
-	"understudy/internal/kerberos"
+	"understudy/internal/security/kerberos"
 )
 
 // The errors of a Result that are not codes of the server (jute.Code).

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/jute"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 const (

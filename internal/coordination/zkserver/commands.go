@@ -10,7 +10,7 @@ import (
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // object is a JSON object.

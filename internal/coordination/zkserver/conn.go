@@ -13,7 +13,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // word is one four-letter word: what it answers, and whether it does so without a quorum.

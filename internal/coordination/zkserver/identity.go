@@ -10,8 +10,8 @@ import (
 	"understudy/internal/coordination/digestmd5"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/kerberos"
-	"understudy/internal/keystore"
+	"understudy/internal/security/kerberos"
+	"understudy/internal/security/keystore"
 )
 
 // Authentication configures who the clients are.

@@ -14,8 +14,8 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/descriptors"
-	"understudy/internal/metric"
+	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/metric"
 )
 
 // reporter collects the figures and settings that operators ask for. It does not print them. Each

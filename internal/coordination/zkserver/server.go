@@ -22,7 +22,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/kerberos"
+	"understudy/internal/security/kerberos"
 )
 
 // Member is the part of an ensemble member that the server needs. *ensemble.Member is one.

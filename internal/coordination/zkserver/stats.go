@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/jute"
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // connStats are a connection's counters, guarded by conn.mu.

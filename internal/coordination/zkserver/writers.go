@@ -3,7 +3,7 @@ package zkserver
 import (
 	"sync"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 // writers send the output that the apply loop has appended. They exist only while there is some, so an

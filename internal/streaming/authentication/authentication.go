@@ -15,8 +15,8 @@ import (
 	"slices"
 	"time"
 
-	"understudy/internal/kerberos"
-	"understudy/internal/keystore"
+	"understudy/internal/security/kerberos"
+	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/access"
 )
 

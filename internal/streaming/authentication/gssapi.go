@@ -3,7 +3,7 @@ package authentication
 import (
 	"errors"
 
-	"understudy/internal/kerberos"
+	"understudy/internal/security/kerberos"
 )
 
 // errKerberos refuses a client, in the words of Kafka.

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"understudy/internal/keystore"
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 // TestHandshakeTimeout: the broker does not wait forever for a client that stops in its handshake.

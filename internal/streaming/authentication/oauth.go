@@ -15,7 +15,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"golang.org/x/oauth2"
 
-	"understudy/internal/keystore"
+	"understudy/internal/security/keystore"
 )
 
 // OAuth configures the mechanism OAUTHBEARER. Clients bring a token that an authorisation server has

@@ -15,7 +15,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"understudy/internal/keystore"
+	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/authentication/testtokens"
 )
 

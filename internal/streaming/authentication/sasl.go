@@ -11,7 +11,7 @@ import (
 
 	"github.com/xdg-go/scram"
 
-	"understudy/internal/kerberos"
+	"understudy/internal/security/kerberos"
 	"understudy/internal/streaming/access"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 )
 
 func TestStopEndsLoopsAndRefusesMore(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/config"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/wire"
-	"understudy/internal/vfs"
 )
 
 // DescribeLogDirs (key 35), versions 0 to 4: the partitions in each log directory. A null list

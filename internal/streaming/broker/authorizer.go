@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/acl"
 	"understudy/internal/streaming/registry"

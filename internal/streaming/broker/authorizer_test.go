@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 // TestACLs adds and deletes an ACL as an administrator, and checks what another user may do.

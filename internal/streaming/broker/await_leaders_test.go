@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/config"
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/wire"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/port"
+	"understudy/internal/platform/port"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/background"

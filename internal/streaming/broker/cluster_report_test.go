@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // TestLagIsReportedOnce reads the lag of a group, which exactly one broker of the cluster reports.

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"understudy/internal/config"
-	"understudy/internal/faults"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/process/config"
+	"understudy/internal/process/faults"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/wire"
-	"understudy/internal/vfs"
 )
 
 // defaultFastExpiryGrace is how long the broker's session outlives its last connection, if the

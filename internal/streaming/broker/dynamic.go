@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"understudy/internal/config"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"

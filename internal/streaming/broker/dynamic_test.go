@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"understudy/internal/config"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/wire"
 )
 
@@ -47,7 +47,7 @@ func TestConnectionRateOfAnAddress(t *testing.T) {
 	}
 }
 
-// TestDynamicSettingsTakeEffect changes a running broker. internal/config has the whole table.
+// TestDynamicSettingsTakeEffect changes a running broker. internal/process/config has the whole table.
 func TestDynamicSettingsTakeEffect(t *testing.T) {
 	c := newTestCluster(t, 1, map[string]string{"unclean.leader.election.enable": "true"})
 	b := c.brokers[1]

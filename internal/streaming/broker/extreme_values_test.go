@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/config"
+	"understudy/internal/process/config"
 )
 
 // extremes returns the largest or the smallest value that each whole number of server.properties

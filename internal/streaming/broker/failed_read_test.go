@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"understudy/internal/config"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/registry"
 )

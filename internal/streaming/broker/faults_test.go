@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/faults"
+	"understudy/internal/process/faults"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/wire"
 )

@@ -15,13 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
-	"understudy/internal/faults"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/process/config"
+	"understudy/internal/process/faults"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/vfs"
 )
 
 // testLogger is silent unless UNDERSTUDY_TEST_LOG names a level.

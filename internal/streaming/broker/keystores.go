@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"understudy/internal/config"
-	"understudy/internal/keystore"
+	"understudy/internal/process/config"
+	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/refusal"
 )
 

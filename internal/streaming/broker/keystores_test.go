@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 // An administrator renews a certificate as Kafka's manual says. The new file counts after a restart, too.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"understudy/internal/descriptors"
+	"understudy/internal/platform/descriptors"
 	"understudy/internal/streaming/background"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/vfs"
 )
 
 // One disk of several fails. Other brokers take over all its partitions, also idle ones. The

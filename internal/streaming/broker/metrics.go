@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
 )
 

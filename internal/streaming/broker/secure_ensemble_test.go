@@ -13,8 +13,8 @@ import (
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/zkserver"
-	"understudy/internal/keystore"
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 // TestSecureEnsemble: a broker connects to an ensemble that requires a certificate and a password,

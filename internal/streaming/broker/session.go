@@ -9,9 +9,9 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/kerberos"
-	"understudy/internal/keystore"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
+	"understudy/internal/security/kerberos"
+	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/controller"

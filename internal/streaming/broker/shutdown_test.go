@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/config"
 	"understudy/internal/coordination/member"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 )
 

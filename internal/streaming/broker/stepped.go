@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/config"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/controller"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/keystore/testkeys"
+	"understudy/internal/security/keystore/testkeys"
 )
 
 // secureCluster starts brokers that accept only TLS, and require certificates from clients and from

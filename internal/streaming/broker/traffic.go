@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/replication"
 )

@@ -18,7 +18,7 @@ import (
 	"understudy/internal/streaming/group/offsets"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/lifecycle"
-	"understudy/internal/trial"
+	"understudy/internal/tools/trial"
 )
 
 // transactions has the settings of a cluster whose transactional ids survive the loss of a broker.

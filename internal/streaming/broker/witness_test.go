@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/faults"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/process/faults"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/vfs"
 )
 
 // silentCluster has three brokers, each the leader of one partition of the topic t. Their sessions and the

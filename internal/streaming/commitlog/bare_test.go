@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 func filesIn(t *testing.T, fsys vfs.FS, l *Log) (names []string) {

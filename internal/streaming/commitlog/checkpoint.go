@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 // An offset checkpoint is text: a version line "0", a line with the number of entries,

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"understudy/internal/processor"
+	"understudy/internal/platform/processor"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/compaction"
 	"understudy/internal/streaming/quota"

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 func keyed(t *testing.T, l *Log, timestamp int64, key, value string) {

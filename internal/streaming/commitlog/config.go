@@ -5,11 +5,11 @@ import (
 	"math"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/compaction"
 	"understudy/internal/streaming/quota"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // Config configures a Manager. Zero sizes take the defaults named here.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 // The disk fills up while a log is created, and the controller repeats its request. A second folder in

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"understudy/internal/descriptors"
+	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 func TestIdleFilesMakeRoomForConnections(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"sync"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )

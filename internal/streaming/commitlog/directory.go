@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )

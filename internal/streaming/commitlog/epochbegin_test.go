@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 func FuzzEpochBegin(f *testing.F) {

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"slices"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // figures has the metrics of all log directories together.

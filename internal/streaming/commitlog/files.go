@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"sync"
 
-	"understudy/internal/descriptors"
+	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 // fileCache bounds the number of open files of all logs. It opens a file when a caller first

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 func FuzzOffsetCheckpoint(f *testing.F) {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // copyBatches appends batches as a follower does, with one record at each of the offsets.

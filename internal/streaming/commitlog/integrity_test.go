@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )

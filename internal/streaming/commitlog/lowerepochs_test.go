@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // TestLowerEpochsAreNoDamage writes a log whose leader epochs decrease, because ZooKeeper's data

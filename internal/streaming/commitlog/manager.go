@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"

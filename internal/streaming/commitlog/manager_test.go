@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"testing"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // modelBatch is a batch in the model.

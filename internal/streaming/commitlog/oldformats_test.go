@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // oldMessages returns a message set with three records. It looks as in a log.

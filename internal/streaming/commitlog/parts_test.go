@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 // partsOfLog returns a log that no loader has filled, to test its parts one at a time.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // copyShape appends a batch at each offset, as a follower of a compacted log does. The shape has r

@@ -8,9 +8,9 @@ import (
 	"io"
 	"slices"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // recoverSegment checks a segment's batches with their checksums, from the last place that is known

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // smallSegments returns a configuration with a few batches in each segment.

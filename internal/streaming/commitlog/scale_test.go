@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // counting returns a stepped manager, and its count of one operation on the files with a name.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 // RemoteMetadataTopic is where Apache's brokers list the segments in tiered storage.

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-	"understudy/internal/vfs"
 )
 
 // history is a stopped log with the transactions of several producers, across several segments.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 )

@@ -17,7 +17,7 @@ import (
 
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"

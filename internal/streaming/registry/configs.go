@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 )
 

@@ -3,7 +3,7 @@ package replication
 import (
 	"sync"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 )

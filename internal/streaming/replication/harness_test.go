@@ -15,7 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	keys "understudy/internal/config"
+	"understudy/internal/platform/vfs"
+	keys "understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
@@ -23,7 +24,6 @@ import (
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/wire"
-	"understudy/internal/vfs"
 )
 
 // testCluster has managers that are connected over loopback, and a simple controller. The test

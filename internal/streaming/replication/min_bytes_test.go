@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/vfs"
 )
 
 // A consumer waits for fetch.min.bytes in many partitions that have too few records for it. An

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 )

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/partition"
-	"understudy/internal/vfs"
 )
 
 // manyOn restarts the brokers with disks in memory. It returns partitions that broker 1 is to lead.

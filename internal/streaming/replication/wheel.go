@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/access"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // figures count the requests of one API, and how long they took.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // Apache Kafka has a pool of threads that handle requests, and a queue in front of it. Here each

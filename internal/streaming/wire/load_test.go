@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/metric"
+	"understudy/internal/platform/metric"
 )
 
 // TestLoad follows requests through a server, and reads the metrics at each step.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/javatext"
+	"understudy/internal/platform/javatext"
 )
 
 // API keys that this package treats specially.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/descriptors"
+	"understudy/internal/platform/descriptors"
 )
 
 // ServerOptions tune a Server; zero values get Kafka's defaults.

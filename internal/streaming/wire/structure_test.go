@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )

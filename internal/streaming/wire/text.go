@@ -3,7 +3,7 @@ package wire
 import (
 	"reflect"
 
-	"understudy/internal/javatext"
+	"understudy/internal/platform/javatext"
 )
 
 // replaceIllFormed makes UTF-8 of all strings of a message, as Apache's brokers do. Names that clients

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"understudy/internal/queue"
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"

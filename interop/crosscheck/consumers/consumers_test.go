@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"understudy/internal/fleet"
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

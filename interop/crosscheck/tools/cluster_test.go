@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy"
-	"understudy/internal/admin"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/tools/admin"
 )
 
 // side is the cluster of one kind of tools.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	ours "understudy/internal/cli/tools"
+	ours "understudy/internal/tools/cli/tools"
 	"understudy/interop/foreign"
 )
 

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/fleet"
-	"understudy/internal/port/porttest"
+	"understudy/internal/platform/port/porttest"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/admin"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/tools/admin"
 	"understudy/interop/foreign"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/jute"
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

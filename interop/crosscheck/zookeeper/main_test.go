@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

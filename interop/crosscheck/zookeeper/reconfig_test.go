@@ -12,8 +12,8 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/fleet"
-	"understudy/internal/port"
+	"understudy/internal/platform/port"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

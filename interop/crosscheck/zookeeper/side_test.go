@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/jute"
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // patience bounds each wait for a server.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
 

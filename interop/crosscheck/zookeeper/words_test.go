@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"understudy/internal/fleet"
+	"understudy/internal/tools/fleet"
 )
 
 // words are the four-letter words, with the part of the answer that is compared.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
 )
 
 // world is a group with clients that act at random, in virtual time. It checks invariants after

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/longtest"
+	"understudy/internal/checks/longtest"
 	"understudy/interop/foreign"
 )
 

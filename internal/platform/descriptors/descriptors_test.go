@@ -1,0 +1,99 @@
+//go:build unix
+
+package descriptors_test
+
+import (
+	"errors"
+	"net"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/vfs"
+)
+
+// leave lowers the limit of this process until the test ends, so that the given number of
+// descriptors is free. It returns a function that takes one of them.
+func leave(t *testing.T, free uint64) (take func() *os.File) {
+	t.Helper()
+	take = func() *os.File {
+		file, err := os.Open(os.DevNull)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = file.Close() })
+		return file
+	}
+	last := take()
+	for range 100 { // the runtime, too, needs some now and then
+		last = take()
+	}
+	var before syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {
+		t.Fatal(err)
+	}
+	lowered := before
+	lowered.Cur = uint64(last.Fd()) + 1 + free
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &lowered); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before) })
+	return take
+}
+
+func TestConnectionsLeaveRoomForFiles(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = listener.Close() }()
+	connect := func() error {
+		client, err := net.Dial("tcp", listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = client.Close() }()
+		accepted, err := descriptors.Accept(listener)
+		if err == nil {
+			_ = accepted.Close()
+		}
+		return err
+	}
+	if err := connect(); err != nil {
+		t.Errorf("while there are plenty: %v", err)
+	}
+	take := leave(t, 10)
+	if err := connect(); !errors.Is(err, descriptors.ErrScarce) {
+		t.Errorf("with ten left: %v", err)
+	}
+	if !descriptors.Scarce(take()) {
+		t.Error("a file is not told that there are ten left")
+	}
+}
+
+// The broker gives up a log directory after a disk error. A lack of descriptors is not a disk
+// error: opening a file waits.
+func TestFilesWaitForADescriptor(t *testing.T) {
+	dir := t.TempDir()
+	take := leave(t, 1)
+	last := take()
+	opened := make(chan error, 1)
+	go func() {
+		file, err := vfs.OS().OpenFile(dir + "/log")
+		if err == nil {
+			err = file.Close()
+		}
+		opened <- err
+	}()
+	select {
+	case err := <-opened:
+		t.Fatalf("opened without a descriptor: %v", err)
+	case <-time.After(20 * time.Millisecond):
+	}
+	_ = last.Close()
+	if err := <-opened; err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,78 @@
+package config
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"understudy/internal/security/keystore"
+)
+
+// Administrators renew certificates with kafka-configs: it sets listener.name.NAME.ssl.keystore.location of one broker,
+// often to the path that it has. Passwords are stored encrypted.
+
+// storeKey returns the key that a dynamic setting overrides if it is about the key store or trust store of a listener
+// with TLS; otherwise nil.
+func (b BrokerLayers) storeKey(name string) *key {
+	listener, mechanism, k := listenerKey(name)
+	if k == nil || mechanism != "" || !slices.Contains(storeKeys, k.name) || !slices.Contains(b.tlsListeners(), listener) {
+		return nil
+	}
+	return k
+}
+
+var storeKeys = append([]string{"ssl.keystore.type", "ssl.truststore.type"}, fileKeys...)
+
+// tlsListeners returns names in lower case.
+func (b BrokerLayers) tlsListeners() (names []string) {
+	s := &settings{table: brokerKeys, values: b.Static}
+	for _, endpoint := range s.endpoints("listeners", s.securityProtocols()) {
+		if strings.HasSuffix(endpoint.Protocol, "SSL") {
+			names = append(names, strings.ToLower(endpoint.Listener))
+		}
+	}
+	return names
+}
+
+// Stores returns the key stores and trust stores that are in effect, by listener. A listener is missing if one of its
+// passwords cannot be decrypted, and the error says so.
+func (b BrokerLayers) Stores() (map[string]keystore.Files, error) {
+	s, stores := &settings{table: brokerKeys, values: maps.Clone(b.Static)}, map[string]keystore.Files{}
+	for _, listener := range b.tlsListeners() {
+		known := len(s.problems)
+		for _, name := range storeKeys {
+			own := "listener.name." + listener + "." + name
+			value, given := b.Dynamic[own]
+			if given && brokerKeys.byName[name].typ == Password {
+				value = s.decrypt(own, value)
+			}
+			if given {
+				s.values[own] = strings.TrimSpace(value)
+			}
+		}
+		if len(s.problems) == known {
+			stores[strings.ToUpper(listener)] = s.storesOf(listener)
+		}
+	}
+	return stores, s.problems.err()
+}
+
+// StoreChanges says how a certificate that kafka-configs sets may differ from the present one.
+func (b BrokerLayers) StoreChanges() keystore.Changes {
+	s := &settings{table: brokerKeys, values: b.Static}
+	return keystore.Changes{Subject: s.bool("ssl.allow.dn.changes"), Names: s.bool("ssl.allow.san.changes")}
+}
+
+// Encrypted returns next, the new settings of the layer Dynamic, with its new passwords as they are stored.
+func (b BrokerLayers) Encrypted(next map[string]string) (map[string]string, error) {
+	s, stored := &settings{table: brokerKeys, values: b.Static}, maps.Clone(next)
+	for _, name := range sortedKeys(next) {
+		if old, found := b.Dynamic[name]; found && old == next[name] {
+			continue
+		}
+		if k := b.storeKey(name); k != nil && k.typ == Password {
+			stored[name] = s.encrypt(name, next[name])
+		}
+	}
+	return stored, s.problems.err()
+}

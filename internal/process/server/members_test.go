@@ -1,0 +1,349 @@
+package server_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/member"
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/port/porttest"
+	"understudy/internal/process/config"
+	"understudy/internal/process/server"
+	"understudy/internal/security/keystore/testkeys"
+	"understudy/internal/tools/admin"
+)
+
+const reconfigurable = "reconfigEnabled=true\nstandaloneEnabled=false"
+
+// machine is a coordinator in this process, with a zoo.cfg that an operator edits.
+type machine struct {
+	t       *testing.T
+	number  int
+	dir     string
+	addr    string // for clients
+	line    string
+	running *member.Server
+}
+
+func newMachines(t *testing.T, count int) (all []*machine) {
+	t.Parallel()
+	for i := range count {
+		m := &machine{t: t, number: i + 1, dir: t.TempDir(), addr: porttest.Address(t)}
+		m.line = fmt.Sprintf("server.%d=%s:1;%s", m.number, porttest.Address(t), m.addr)
+		m.replaceDisk()
+		t.Cleanup(m.stop)
+		all = append(all, m)
+	}
+	return all
+}
+
+func lines(machines ...*machine) string {
+	var text []string
+	for _, m := range machines {
+		text = append(text, m.line)
+	}
+	return strings.Join(text, "\n")
+}
+
+func (m *machine) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatalf("machine %d: %v", m.number, err)
+	}
+}
+
+func (m *machine) data() string { return filepath.Join(m.dir, "data") }
+
+func (m *machine) note() string {
+	return filepath.Join(m.dir, fmt.Sprint("zoo.cfg.members.", m.number))
+}
+
+func (m *machine) replaceDisk() {
+	m.stop()
+	m.must(errors.Join(os.RemoveAll(m.data()), os.Mkdir(m.data(), 0o755)))
+	m.must(os.WriteFile(filepath.Join(m.data(), "myid"), fmt.Append(nil, m.number), 0o644))
+}
+
+func (m *machine) configure(keys ...string) *machine {
+	host, port, _ := strings.Cut(m.addr, ":")
+	text := fmt.Sprintf("dataDir=%s\nclientPortAddress=%s\nclientPort=%s\ntickTime=100\ninitLimit=5\nsyncLimit=50\nmaxSessionTimeout=60000\n"+
+		"skipACL=yes\n4lw.commands.whitelist=*\n%s\n", filepath.ToSlash(m.data()), host, port, strings.Join(keys, "\n"))
+	m.must(os.WriteFile(filepath.Join(m.dir, "zoo.cfg"), []byte(text), 0o644))
+	return m
+}
+
+func (m *machine) settings() (*config.Zoo, member.Config) {
+	settings, _, err := config.LoadZoo(filepath.Join(m.dir, "zoo.cfg"), nil, false)
+	m.must(err)
+	return settings, server.Member(settings, slog.New(slog.NewTextHandler(m.t.Output(), nil)).With("on", m.number))
+}
+
+func (m *machine) tryStart() (err error) {
+	m.stop()
+	_, converted := m.settings()
+	m.running, err = member.Start(m.t.Context(), converted)
+	return err
+}
+
+func (m *machine) start() { m.t.Helper(); m.must(m.tryStart()) }
+
+func (m *machine) stop() {
+	if m.running != nil {
+		m.must(m.running.Stop(context.Background()))
+		m.running = nil
+	}
+}
+
+// eventually polls: nothing announces what these tests wait for.
+func (m *machine) eventually(check func() error) {
+	m.t.Helper()
+	err := check()
+	for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); err = check() {
+		time.Sleep(20 * time.Millisecond)
+	}
+	m.must(err)
+}
+
+func (m *machine) awaitReady() {
+	m.t.Helper()
+	m.eventually(func() error {
+		if ready, why := m.running.Ready(); !ready {
+			return errors.New(why)
+		}
+		return nil
+	})
+}
+
+// do repeats an operation until it succeeds.
+func (m *machine) do(op zkclient.Op) (result zkclient.Result) {
+	m.t.Helper()
+	m.eventually(func() error {
+		ctx, cancel := context.WithTimeout(m.t.Context(), 20*time.Second)
+		defer cancel()
+		client, err := zkclient.Connect(ctx, zkclient.Config{Servers: m.addr, SessionTimeout: 30 * time.Second})
+		if err != nil {
+			return err
+		}
+		defer client.Abandon()
+		if result = client.Do(ctx, op); errors.Is(result.Err, jute.NodeExists) {
+			return nil
+		}
+		return result.Err
+	})
+	return result
+}
+
+func (m *machine) write()   { m.t.Helper(); m.do(zkclient.Create("/kept", nil, 0)) }
+func (m *machine) hasData() { m.t.Helper(); m.do(zkclient.GetData("/kept", false)) }
+
+func (m *machine) reconfig(members string) {
+	m.t.Helper()
+	m.do(zkclient.Reconfig(jute.ReconfigRequest{NewMembers: strings.ReplaceAll(members, "\n", ","), CurrentConfigID: -1}))
+}
+
+func (m *machine) awaitMembers(count int) {
+	m.t.Helper()
+	m.eventually(func() error {
+		if list := string(m.do(zkclient.GetConfig(false)).Data); strings.Count(list, "server.") != count {
+			return errors.New(list)
+		}
+		return nil
+	})
+}
+
+func (m *machine) backup() (file []byte) {
+	m.t.Helper()
+	client, err := zkclient.Connect(m.t.Context(), zkclient.Config{Servers: m.addr, SessionTimeout: 30 * time.Second})
+	m.must(err)
+	defer client.Abandon()
+	for {
+		piece := client.Do(m.t.Context(), zkclient.Backup(int64(len(file))))
+		if m.must(piece.Err); len(piece.Data) == 0 {
+			return file
+		}
+		file = append(file, piece.Data...)
+	}
+}
+
+// grown returns an ensemble that has grown from one to three by reconfig. No zoo.cfg was brought up to date.
+func grown(t *testing.T, keys ...string) []*machine {
+	all := newMachines(t, 3)
+	for i, m := range all {
+		m.configure(append(keys, reconfigurable, lines(all[:i+1]...))...).start()
+		all[0].write()
+		all[0].reconfig(lines(all[:i+1]...))
+		m.awaitReady()
+	}
+	all[0].eventually(func() error {
+		for _, m := range all {
+			note, _ := os.ReadFile(m.note())
+			if _, list, _ := strings.Cut(string(note), `"list"`); strings.Count(list, "participant;") != 3 {
+				return fmt.Errorf("member %d has noted %s", m.number, note)
+			}
+		}
+		return nil
+	})
+	return all
+}
+
+func TestFirstMemberWithANewDisk(t *testing.T) {
+	all := grown(t)
+	all[1].stop()
+	all[2].stop()
+	all[0].replaceDisk()
+	all[0].start()
+	if _, why := all[0].running.Ready(); !strings.Contains(why, "waits for the other members") {
+		t.Errorf("alone, it is %s", why)
+	}
+	settings, converted := all[0].settings()
+	if said := converted.FirstMembers(settings.Members); !strings.Contains(said, "server.3=") {
+		t.Errorf("it does not know its ensemble: %q", said)
+	}
+	all[1].start()
+	all[2].start()
+	all[0].awaitReady()
+	all[0].hasData()
+}
+
+func TestRestoreKeepsTheMembers(t *testing.T) {
+	all := grown(t)
+	backup := all[0].backup()
+	for _, m := range all {
+		m.stop()
+	}
+	for _, m := range all {
+		m.must(os.Remove(m.note())) // as in a folder that is read-only
+		_, _, err := member.Restore(m.data(), backup)
+		m.must(err)
+	}
+	for range 2 {
+		for _, m := range all {
+			m.start()
+		}
+		for _, m := range all {
+			m.awaitReady()
+			m.awaitMembers(3)
+		}
+	}
+	all[0].stop()
+	all[1].do(zkclient.SetData("/kept", nil, -1))
+}
+
+func TestSingleParticipantGrowsWithTLS(t *testing.T) {
+	ca, keys := testkeys.New(t), filepath.Join(t.TempDir(), "member.pem")
+	ca.Issue(keys, "member")
+	all := grown(t, "sslQuorum=true", "ssl.quorum.keyStore.location="+filepath.ToSlash(keys), "ssl.quorum.trustStore.location="+filepath.ToSlash(ca.Path))
+	all[2].hasData()
+}
+
+func TestSingleServerBecomesAnyMember(t *testing.T) {
+	all := newMachines(t, 3)
+	for _, m := range all { // two of them have no client
+		m.configure().start()
+		m.awaitReady()
+	}
+	all[2].write()
+	for _, m := range all {
+		m.configure(lines(all...)).start()
+	}
+	for _, m := range all {
+		m.hasData()
+		m.awaitMembers(3)
+	}
+	conf, err := zkclient.Config{}.FourLetterWord(t.Context(), all[0].addr, "conf")
+	for _, want := range []string{"\ninitLimit=5\nsyncLimit=50\nelectionAlg=3\nelectionPort=1\nquorumPort=", "\npeerType=0\nmembership: \nserver.1=", "\nversion=0"} {
+		if !strings.Contains(conf, want) {
+			t.Errorf("conf lacks %q: %s%v", want, conf, err)
+		}
+	}
+}
+
+// TestMovedMemberUnderAnotherName: the member that takes the reconfig knows the others as localhost.
+func TestMovedMemberUnderAnotherName(t *testing.T) {
+	all := newMachines(t, 4)
+	moved := all[3]
+	moved.number, moved.line = 3, strings.Replace(moved.line, "server.4", "server.3", 1)
+	moved.replaceDisk()
+	all[0].configure(reconfigurable, strings.ReplaceAll(lines(all[:3]...), "=127.0.0.1", "=localhost")).start()
+	all[1].configure(reconfigurable, lines(all[:3]...)).start()
+	all[2].configure(reconfigurable, lines(all[:3]...)).start()
+	all[2].write()
+	all[2].stop()
+	all[0].reconfig(lines(all[0], all[1], moved))
+	moved.configure(reconfigurable, lines(all[0], all[1], moved)).start()
+	moved.awaitReady()
+	all[0].stop()
+	moved.do(zkclient.SetData("/kept", nil, -1))
+}
+
+// TestDoctorSeesAListThatDoesNotCount: most members are to be replaced through zoo.cfg.
+func TestDoctorSeesAListThatDoesNotCount(t *testing.T) {
+	all := newMachines(t, 5)
+	for _, m := range all[:3] {
+		m.configure(lines(all[:3]...)).start()
+	}
+	all[0].write()
+	next := []*machine{all[3], all[4], all[0]}
+	for _, m := range next {
+		m.configure(lines(next...)).start()
+		m.awaitReady()
+	}
+	all[0].eventually(func() error {
+		asked := admin.AskEnsemble(t.Context(), zkclient.Config{Servers: all[3].addr + "," + all[4].addr + "," + all[0].addr})
+		found := fmt.Sprint(admin.CheckEnsemble(asked))
+		if !strings.Contains(found, "not on the ensemble's list [1 2 3], and do not vote: "+all[3].addr) || !strings.Contains(found, "server.2") {
+			return errors.New(found)
+		}
+		if needed := admin.CallRoll(asked).Needed(); !slices.Equal(needed, []string{all[0].addr}) {
+			return fmt.Errorf("needed: %v", needed)
+		}
+		return nil
+	})
+}
+
+func TestLostLogDisk(t *testing.T) {
+	m := newMachines(t, 1)[0]
+	logs := filepath.Join(m.dir, "logs")
+	m.configure("dataLogDir=" + filepath.ToSlash(logs)).start()
+	m.write()
+	backup := m.backup()
+	m.stop()
+	m.must(os.RemoveAll(logs))
+	if err := m.tryStart(); err == nil || !strings.Contains(err.Error(), "dataLogDir") || !strings.Contains(err.Error(), "restore") {
+		t.Errorf("the start says %v", err)
+	}
+	_, _, err := member.Restore(m.data(), backup)
+	m.must(err)
+	m.start()
+	m.hasData()
+	for range 2 { // next to the folder import of the time before
+		m.stop()
+		_, err := member.BeginAgain(m.data(), member.KeepState)
+		m.must(err)
+		m.start()
+		m.hasData()
+	}
+}
+
+func TestFirstStartWithoutAMember(t *testing.T) {
+	all := newMachines(t, 3)
+	for _, m := range all[:2] {
+		_, err := member.BeginAgain(m.data(), member.NoState)
+		m.must(err)
+		m.configure(lines(all...)).start()
+	}
+	all[0].write()
+	all[0].stop()
+	if _, err := member.BeginAgain(all[0].data(), member.NoState); err == nil {
+		t.Error("a member with data is declared empty")
+	}
+}

@@ -1,0 +1,61 @@
+package keystore
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"runtime"
+
+	"understudy/internal/platform/processor"
+)
+
+// Clients decide how many handshakes there are, and each can take a millisecond of processor time.
+// So at most half of the processors compute handshakes at the same time, and the others remain for
+// the clients that are already connected.
+var computing = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+
+// Handshake makes the handshake of a connection that Server returned.
+func Handshake(ctx context.Context, connection *tls.Conn) error {
+	socket := connection.NetConn().(*handshaking)
+	socket.ctx = ctx
+	err := connection.HandshakeContext(ctx)
+	socket.rest()
+	socket.ctx = nil
+	return err
+}
+
+// handshaking is a server's socket. Until the handshake is over, it holds a place in computing from
+// the end of each read to the next read or write.
+type handshaking struct {
+	net.Conn
+	ctx    context.Context // of the handshake; nil after it
+	placed bool
+}
+
+func (h *handshaking) Read(b []byte) (int, error) {
+	h.rest()
+	n, err := h.Conn.Read(b)
+	if h.ctx == nil || err != nil {
+		return n, err
+	}
+	select {
+	case computing <- struct{}{}:
+		h.placed = true
+		return n, nil
+	case <-h.ctx.Done():
+		return n, h.ctx.Err()
+	}
+}
+
+func (h *handshaking) Write(b []byte) (int, error) {
+	h.rest()
+	return h.Conn.Write(b)
+}
+
+func (h *handshaking) rest() {
+	if h.placed {
+		h.placed = false
+		processor.Yield()
+		<-computing
+	}
+}

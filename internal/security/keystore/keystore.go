@@ -1,0 +1,106 @@
+// Package keystore reads keys and certificates from the files that Java programs use: JKS, PKCS#12
+// and PEM. It reads replaced files again, so that certificates can be renewed while servers run.
+package keystore
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"understudy/internal/security/keystore/pkcs12"
+)
+
+// Files says where a key and trusted certificates are stored. A PEM text replaces the file.
+type Files struct {
+	KeyPath       string
+	KeyPassword   string // of the file
+	EntryPassword string // of the key in it; "": the same
+	KeyPEM        string // key and certificates
+
+	TrustPath     string
+	TrustPassword string
+	TrustPEM      string
+
+	// KeyPasswordPath and TrustPasswordPath name files that contain the passwords.
+	KeyPasswordPath, TrustPasswordPath string
+}
+
+// Store is what Files contained when they were read.
+type Store struct {
+	Certificates []tls.Certificate // one for each private key
+	Trusted      *x509.CertPool    // nil: the system's
+	LeftOut      error             // why a certificate of the trust store is not among them; nil: all are
+}
+
+// Read reads the files.
+func (f Files) Read() (*Store, error) {
+	for _, password := range []struct {
+		path string
+		text *string
+	}{{f.KeyPasswordPath, &f.KeyPassword}, {f.TrustPasswordPath, &f.TrustPassword}} {
+		if password.path == "" {
+			continue
+		}
+		content, err := os.ReadFile(password.path)
+		if err != nil {
+			return nil, fmt.Errorf("password of a key store: %w", err)
+		}
+		*password.text = strings.TrimRight(string(content), "\r\n")
+	}
+	store := &Store{}
+	if f.KeyPath != "" || f.KeyPEM != "" {
+		found, err := readEntries(f.KeyPath, f.KeyPEM, f.KeyPassword, f.EntryPassword)
+		if err == nil {
+			store.Certificates, err = found.identities()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("key store %s: %w", f.KeyPath, explained(err, f.KeyPassword+f.EntryPassword))
+		}
+	}
+	if f.TrustPath != "" || f.TrustPEM != "" {
+		found, err := readEntries(f.TrustPath, f.TrustPEM, f.TrustPassword, "")
+		if err == nil {
+			err = found.checkTrusted()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("trust store %s: %w", f.TrustPath, explained(err, f.TrustPassword))
+		}
+		store.trust(found.trusted)
+		store.LeftOut = found.unreadable
+	}
+	return store, nil
+}
+
+// readEntries reads a file, or a PEM text in its place. The content decides about the format, not the
+// type that a configuration names: Java reads PKCS#12 under the type JKS, too.
+func readEntries(path, text, password, keyPassword string) (*entries, error) {
+	data := []byte(text)
+	if text == "" {
+		var err error
+		if data, err = os.ReadFile(path); err != nil {
+			return nil, err
+		}
+	}
+	read := readPKCS12
+	switch {
+	case isPEM(data):
+		read = readPEM
+	case bytes.HasPrefix(data, jksMagic):
+		read = readJKS
+	case bytes.HasPrefix(data, jceksMagic):
+		return nil, errors.New("the format JCEKS is not supported; convert the file with keytool -importkeystore -deststoretype PKCS12")
+	}
+	return read(data, password, keyPassword)
+}
+
+// explained replaces the error of a wrong password if there is none.
+func explained(err error, passwords string) error {
+	if errors.Is(err, pkcs12.ErrPassword) && passwords == "" {
+		return errors.New("it is encrypted, and no password is set")
+	}
+	return err
+}

@@ -1,0 +1,253 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"understudy/internal/process/config"
+	"understudy/internal/security/keystore"
+	"understudy/internal/tools/schemaregistry"
+)
+
+// Patience is how long a request is repeated while the cluster does not answer it.
+const Patience = 15 * time.Second
+
+// Connection says how to reach a cluster: its brokers, and the properties of a Java client, which
+// Apache's tools read from a file.
+type Connection struct {
+	Servers    string
+	Properties map[string]string
+	ZooKeeper  map[string]string // the properties for the connections to its ensemble
+}
+
+// ConnectionTo returns how to reach a cluster. It is given by addresses, or by a file with client
+// properties, among them bootstrap.servers. A profile is such a file in the user's configuration folder.
+func ConnectionTo(cluster string) (Connection, error) {
+	if cluster == "" {
+		cluster = "127.0.0.1:9092"
+	}
+	path := cluster
+	if _, err := os.Stat(path); err != nil {
+		if strings.Contains(cluster, ":") {
+			return Connection{Servers: cluster, ZooKeeper: map[string]string{}}, nil
+		}
+		dir, err := os.UserConfigDir()
+		if err != nil {
+			return Connection{}, err
+		}
+		path = filepath.Join(dir, "understudy", cluster+".properties")
+	}
+	properties, err := ReadProperties(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Connection{}, fmt.Errorf("there is no cluster %s: give HOST:PORT, a file with client properties, or write a profile into %s", cluster, path)
+	}
+	if err != nil {
+		return Connection{}, err
+	}
+	to := Connection{properties["bootstrap.servers"], properties, map[string]string{}}
+	delete(properties, "bootstrap.servers")
+	for name, value := range properties {
+		if config.IsZooKeeperClientKey(name) {
+			to.ZooKeeper[name] = value
+			delete(properties, name)
+		}
+	}
+	if to.Servers == "" && to.ZooKeeper["zookeeper.connect"] == "" {
+		return Connection{}, fmt.Errorf("%s: add the addresses of brokers, bootstrap.servers=HOST:PORT", path)
+	}
+	return to, nil
+}
+
+// ReadProperties reads a file of client properties. No file has none.
+func ReadProperties(path string) (map[string]string, error) {
+	if path == "" {
+		return map[string]string{}, nil
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	properties, err := config.ParseProperties(data)
+	if err == nil {
+		err = config.ResolveProviders(properties)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	for name, value := range properties {
+		if !strings.HasSuffix(name, ".separator") { // of the console tools, which take them as they are
+			properties[name] = strings.TrimSpace(value) // as ConfigDef does, also with passwords
+		}
+	}
+	return properties, nil
+}
+
+// Client is a connection to a cluster, with kadm's functions for administration.
+type Client struct {
+	*kadm.Client
+	Requests *kgo.Client
+}
+
+// Connect connects to the brokers.
+func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error) {
+	if c.Servers == "" {
+		return nil, errors.New("add the addresses of brokers to the client properties, bootstrap.servers=HOST:PORT")
+	}
+	options, err := c.options(warnings)
+	if err != nil {
+		return nil, err
+	}
+	requests, err := kgo.NewClient(append(options, more...)...)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	defer cancel()
+	if err := requests.Ping(ctx); err != nil {
+		requests.Close()
+		if errors.Is(err, kerr.SaslAuthenticationFailed) {
+			return nil, fmt.Errorf("the broker at %s refuses the login: %w", c.Servers, err)
+		}
+		return nil, fmt.Errorf("no broker answers at %s: %w", c.Servers, err)
+	}
+	return &Client{kadm.NewClient(requests), requests}, nil
+}
+
+// The properties that a tool understands. Those that begin like unsafe are refused otherwise,
+// because without them the tool would use another protection than the user wants.
+var (
+	understood = []string{
+		"bootstrap.servers", "client.id", "security.protocol", "sasl.mechanism", "sasl.jaas.config", "sasl.kerberos.service.name",
+		"ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.certificates", "ssl.truststore.type",
+		"ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.key", "ssl.keystore.certificate.chain", "ssl.keystore.type",
+		"ssl.key.password", "ssl.endpoint.identification.algorithm", "ssl.protocol", "ssl.enabled.protocols", "ssl.cipher.suites",
+	}
+	// Those that begin like harmless tune Java's classes, or how a program that runs for long renews its login.
+	harmless = []string{
+		"sasl.login.refresh.", "sasl.login.retry.", "sasl.login.connect.", "sasl.login.read.", "sasl.oauthbearer.",
+		"sasl.kerberos.kinit.", "sasl.kerberos.ticket.", "sasl.kerberos.min.",
+		"ssl.keymanager.", "ssl.trustmanager.", "ssl.secure.random.",
+		// These are for brokers. Java's clients ignore them.
+		"ssl.client.auth", "ssl.principal.", "sasl.enabled.", "sasl.mechanism.", "sasl.kerberos.principal.", "security.inter.",
+	}
+	unsafe = []string{"ssl.", "sasl.", "security."}
+)
+
+func (c Connection) options(warnings io.Writer) ([]kgo.Opt, error) {
+	for _, name := range slices.Sorted(maps.Keys(c.Properties)) {
+		begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+		switch {
+		case slices.Contains(understood, name), c.Properties[name] == "", slices.ContainsFunc(harmless, begins), schemaregistry.IsProperty(name):
+		case slices.ContainsFunc(unsafe, begins):
+			return nil, fmt.Errorf("the client property %s is not supported; remove it, or use Apache's tool", name)
+		default:
+			fmt.Fprintf(warnings, "WARN: the client property %s has no effect here\n", name)
+		}
+	}
+	options := []kgo.Opt{
+		kgo.SeedBrokers(addresses(c.Servers)...), kgo.RetryTimeout(Patience), kgo.RequestRetries(30),
+	}
+	if id := c.Properties["client.id"]; id != "" {
+		options = append(options, kgo.ClientID(id))
+	}
+	protocol := strings.ToUpper(c.Properties["security.protocol"])
+	switch protocol {
+	case "", "PLAINTEXT", "SASL_PLAINTEXT":
+	case "SSL", "SASL_SSL":
+		encrypted, err := c.encrypted(slog.New(slog.NewTextHandler(warnings, nil)))
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, encrypted)
+	default:
+		return nil, fmt.Errorf("security.protocol=%s: use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
+	}
+	if strings.HasPrefix(protocol, "SASL_") {
+		login, err := c.login()
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, login)
+	}
+	return options, nil
+}
+
+// addresses splits bootstrap.servers. Java's clients take an empty item, and a protocol before the host.
+func addresses(servers string) []string {
+	items := strings.FieldsFunc(servers, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	for i, item := range items {
+		if _, address, found := strings.Cut(item, "://"); found {
+			items[i] = address
+		}
+	}
+	return items
+}
+
+// encrypted returns the option to connect with TLS.
+func (c Connection) encrypted(logger *slog.Logger) (kgo.Opt, error) {
+	text := func(name string) string { return c.Properties[name] }
+	encryption := keystore.TLS{Keys: keystore.Files{
+		KeyPath: text("ssl.keystore.location"), KeyPassword: text("ssl.keystore.password"), EntryPassword: text("ssl.key.password"),
+		TrustPath: text("ssl.truststore.location"), TrustPassword: text("ssl.truststore.password"), TrustPEM: text("ssl.truststore.certificates"),
+	}}
+	if key := text("ssl.keystore.key"); key != "" {
+		encryption.Keys.KeyPEM = key + "\n" + text("ssl.keystore.certificate.chain")
+	}
+	algorithm, given := c.Properties["ssl.endpoint.identification.algorithm"]
+	encryption.SkipHostname = given && algorithm == ""
+	if err := config.ClientTLS(c.Properties, &encryption); err != nil {
+		return nil, err
+	}
+	endpoint, err := keystore.NewEndpoint(encryption, logger)
+	if err != nil {
+		return nil, err
+	}
+	return kgo.Dialer(endpoint.Dial), nil
+}
+
+func (c Connection) login() (kgo.Opt, error) {
+	module, err := config.ClientLogin(c.Properties["sasl.jaas.config"], os.Getenv)
+	if err != nil {
+		return nil, fmt.Errorf(`sasl.jaas.config: %w; write MODULE required username="NAME" password="PASSWORD";`, err)
+	}
+	mechanism := c.Properties["sasl.mechanism"]
+	if mechanism == "GSSAPI" || mechanism == "" && module["username"] == "" { // Java's default
+		login, err := c.tickets(module)
+		if err != nil {
+			return nil, err
+		}
+		return kgo.SASL(login), nil
+	}
+	user, password := module["username"], module["password"]
+	if user == "" {
+		return nil, errors.New(`sasl.jaas.config: write MODULE required username="NAME" password="PASSWORD";`)
+	}
+	byScram := scram.Auth{User: user, Pass: password, IsToken: module["tokenauth"] == "true"}
+	switch mechanism {
+	case "PLAIN":
+		return kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()), nil
+	case "SCRAM-SHA-256":
+		return kgo.SASL(byScram.AsSha256Mechanism()), nil
+	case "SCRAM-SHA-512":
+		return kgo.SASL(byScram.AsSha512Mechanism()), nil
+	default:
+		return nil, fmt.Errorf("sasl.mechanism=%s: use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or GSSAPI", mechanism)
+	}
+}

@@ -1,0 +1,43 @@
+package admin_test
+
+import (
+	"context"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy"
+	"understudy/internal/tools/admin"
+)
+
+// The user connects to broker 1. The address that broker 2 advertises is unknown on the user's machine.
+func TestDoctorFindsUnknownAddress(t *testing.T) {
+	t.Parallel()
+	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cluster.Stop(context.Background()) }()
+	known, unknown := cluster.Kafka()[0], cluster.Kafka()[1]
+	requests, err := kgo.NewClient(kgo.SeedBrokers(known), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address == unknown {
+			return nil, &net.DNSError{Err: "no such host", Name: "b", IsNotFound: true}
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer requests.Close()
+	state, err := admin.ReadBrokers(t.Context(), &admin.Client{Client: kadm.NewClient(requests), Requests: requests})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := "Broker 2 does not answer this machine at " + unknown
+	if found := state.Diagnose(); len(found) != 1 || !strings.HasPrefix(found[0].Problem, want) {
+		t.Errorf("doctor finds %+v", found)
+	}
+}

@@ -1,0 +1,30 @@
+package admin
+
+import (
+	"fmt"
+
+	"understudy/internal/coordination/apache"
+	"understudy/internal/coordination/wal"
+	"understudy/internal/platform/vfs"
+)
+
+// diagnoseMemberData reads the log and the snapshots in a member's dataDir. It changes nothing.
+func diagnoseMemberData(dir string) (Findings, error) {
+	var found Findings
+	report := func(path string, damage error) {
+		found.add(Critical, fmt.Sprintf("%s is damaged: %v.", path, damage),
+			"If all other members run, start this one with an empty dataDir that has only myid: it copies their state. Otherwise restore a backup.")
+	}
+	if wal.IsDirectory(vfs.OS(), dir) {
+		damaged, err := wal.Check(vfs.OS(), dir)
+		for _, file := range damaged {
+			report(file.File, fmt.Errorf("byte %d: %s", file.Offset, file.Cause))
+		}
+		return found, err
+	}
+	if !apache.Has(vfs.OS(), dir) {
+		return nil, fmt.Errorf("%s is no log directory of a broker (log.dirs), and no dataDir of a coordinator", dir)
+	}
+	err := apache.Check(vfs.OS(), dir, report)
+	return found, err
+}

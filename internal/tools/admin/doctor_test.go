@@ -1,0 +1,298 @@
+package admin
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/record"
+)
+
+// texts shows findings as doctor prints them, without line breaks and remedies.
+func texts(found Findings) string {
+	var lines []string
+	for _, f := range found {
+		lines = append(lines, f.Severity.String()+": "+f.Problem)
+	}
+	return strings.Join(lines, "\n")
+}
+
+func TestDiagnoseCluster(t *testing.T) {
+	setting := func(value string) map[string]kadm.Config {
+		return map[string]kadm.Config{
+			"message.max.bytes": {Key: "message.max.bytes", Value: &value, Source: kmsg.ConfigSourceStaticBrokerConfig},
+			"broker.id":         {Key: "broker.id", Value: &value, Source: kmsg.ConfigSourceStaticBrokerConfig},
+		}
+	}
+	healthy := func() *ClusterState {
+		return &ClusterState{
+			servers: "b:9092", Brokers: []int32{1, 2, 3}, Controller: 1,
+			Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1, Host: "a", Port: 9092}, {NodeID: 2, Host: "b", Port: 9092}, {NodeID: 3, Host: "c", Port: 9092}}},
+			Topics: []Topic{{Name: "t", MinInSync: 2, Partitions: []Partition{
+				{Topic: "t", Partition: 0, Leader: 1, Replicas: []int32{1, 2, 3}, InSync: []int32{1, 2, 3}},
+				{Topic: "t", Partition: 1, Leader: 2, Replicas: []int32{2, 3, 1}, InSync: []int32{1, 2, 3}},
+			}}},
+			Settings:    map[int32]map[string]kadm.Config{1: setting("5"), 2: setting("5")},
+			Directories: []kadm.DescribedLogDir{{Broker: 1, Dir: "/data", TotalBytes: 100, UsableBytes: 50}},
+			Members:     ensemble(),
+		}
+	}
+	for name, test := range map[string]struct {
+		change func(s *ClusterState, p *Partition)
+		want   string
+	}{
+		"healthy": {func(*ClusterState, *Partition) {}, ""},
+		"brokers that cannot connect to each other": {
+			func(s *ClusterState, _ *Partition) {
+				s.unreachable = []journal.Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: time.Unix(0, 0)}}
+			}, "critical: Broker 2 (b:9092) cannot connect to broker 1 (localhost:9092), although both run, since 1970-01-01 00:00:00 UTC.",
+		},
+		"a disk that hangs": {
+			func(s *ClusterState, _ *Partition) {
+				s.unresponsive = journal.Verdict{{Broker: 2, Directory: "/data", Since: time.Unix(0, 0)}}
+			}, "critical: The disk of broker 2 (/data) has not answered since 1970-01-01 00:00:00 UTC.",
+		},
+		"a dead broker": {
+			func(s *ClusterState, p *Partition) {
+				s.Brokers = []int32{1, 2}
+				for i := range s.Topics[0].Partitions {
+					s.Topics[0].Partitions[i].InSync = []int32{1, 2}
+				}
+			}, "warning: Broker 3 is down. Its replicas: 2.",
+		},
+		"no leader": {
+			func(s *ClusterState, p *Partition) { p.Leader, p.InSync = -1, []int32{3} },
+			"critical: Partitions without a leader, which clients can neither write nor read: t-0.",
+		},
+		"too few in sync": {
+			func(s *ClusterState, p *Partition) { p.InSync = []int32{1} },
+			"critical: Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync: t-0.\n" +
+				"warning: Partitions with replicas that are not in sync, although their brokers run: t-0.",
+		},
+		"a high minimum": {
+			func(s *ClusterState, p *Partition) { s.Topics[0].MinInSync = 4 },
+			"warning: Partitions that acknowledge records with fewer copies than min.insync.replicas, because they do not have so many replicas: t-0, t-1.",
+		},
+		"no spare replica": {
+			func(s *ClusterState, p *Partition) { s.Topics[0].MinInSync = 3 },
+			"warning: Partitions that refuse writes with acks=all when one broker stops, because min.insync.replicas is their number of replicas: t-0, t-1.",
+		},
+		"one replica": {
+			func(s *ClusterState, p *Partition) {
+				s.Topics[0].MinInSync, p.Replicas, p.InSync = 1, []int32{1}, []int32{1}
+			},
+			"warning: Partitions with one replica, whose records are lost with the disk of one broker: t-0.",
+		},
+		"a reassignment": {
+			func(s *ClusterState, p *Partition) {
+				p.Replicas, p.Adding, p.InSync = []int32{1, 2, 3}, []int32{3}, []int32{1, 2}
+				s.Topics[0].MinInSync = 1
+			}, "",
+		},
+		"another leader": {
+			func(s *ClusterState, p *Partition) { p.Leader = 3 },
+			"note: Partitions that their preferred broker does not lead, which may load brokers unevenly: t-0.",
+		},
+		"a broken disk and a full one": {
+			func(s *ClusterState, p *Partition) {
+				s.Directories = []kadm.DescribedLogDir{{Broker: 1, Dir: "/a", TotalBytes: 100, UsableBytes: 4}, {Broker: 2, Dir: "/b", Err: kerr.KafkaStorageError}}
+			},
+			"critical: Broker 2 cannot use its log directory /b: " + kerr.KafkaStorageError.Error() + ".\nwarning: The disk of broker 1 with /a is 96 % full.",
+		},
+		"different settings": {
+			func(s *ClusterState, p *Partition) { s.Settings[3] = setting("7") },
+			"note: Brokers have different values of message.max.bytes: 5 (brokers 1, 2), 7 (broker 3).",
+		},
+		"damaged records": {
+			func(s *ClusterState, p *Partition) { s.Ends = &Ends{Damaged: []string{"t-1"}} },
+			"critical: Partitions with damaged records, which consumers do not get: t-1.",
+		},
+		"another broker at the address": {
+			func(s *ClusterState, p *Partition) { s.unanswered = map[int32]error{2: kerr.InvalidRequest} },
+			"critical: At the address of broker 2, another broker answers.",
+		},
+		"an unknown host name": {
+			func(s *ClusterState, p *Partition) { s.unanswered = map[int32]error{3: errors.New("no such host")} },
+			"critical: Broker 3 does not answer this machine at c:9092, its address for clients: no such host.",
+		},
+		"folders of other topics": {
+			func(s *ClusterState, p *Partition) {
+				s.Topics[0].ID = "new"
+				s.folders = []folder{
+					{broker: 1, path: "/data/t-0", topic: "t", partition: 0, otherID: "old"}, {broker: 1, path: "/data/t-1", topic: "t", partition: 1},
+					{broker: 2, path: "/data/t-7", topic: "t", partition: 7}, {broker: 2, path: "/data/gone-0", topic: "gone"},
+				}
+			},
+			"critical: Broker 1 does not serve t-0: the topic has the id new, but the records in /data/t-0 have the id old.\n" +
+				"note: Broker 2 has partitions on disk that the cluster has not assigned to it: /data/t-7, /data/gone-0.",
+		},
+		"no controller": {
+			func(s *ClusterState, p *Partition) { s.Controller = -1 },
+			"critical: No broker is the controller, so no partition can get a new leader.",
+		},
+	} {
+		state := healthy()
+		test.change(state, &state.Topics[0].Partitions[0])
+		if got := texts(state.Diagnose()); got != test.want {
+			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)
+		}
+	}
+}
+
+// ensemble returns three healthy members.
+func ensemble() []MemberState {
+	return []MemberState{
+		{Address: "a:2181", Reached: true, Serving: true, Mode: "leader", version: "3.9"},
+		{Address: "b:2181", Reached: true, Serving: true, Mode: "follower", version: "3.9"},
+		{Address: "c:2181", Reached: true, Serving: true, Mode: "follower", version: "3.9"},
+	}
+}
+
+func TestDiagnoseEnsemble(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(members []MemberState) []MemberState
+		want   string
+	}{
+		"healthy": {func(m []MemberState) []MemberState { return m }, ""},
+		"one down": {
+			func(m []MemberState) []MemberState { m[1].Reached, m[1].Serving = false, false; return m },
+			"warning: Coordinators that do not serve: b:2181.",
+		},
+		"no quorum": {
+			func(m []MemberState) []MemberState {
+				return []MemberState{{Address: "a:2181", Reached: true}, {Address: "b:2181"}, {Address: "c:2181"}}
+			},
+			"critical: The coordinators have no quorum, so no partition can get a new leader. These do not serve: b:2181, c:2181, a:2181.",
+		},
+		"TLS": {
+			func(m []MemberState) []MemberState {
+				m[1] = MemberState{Address: "b:2181", Reached: true, Foreign: true}
+				return m
+			},
+			"note: These coordinators were not checked, because they do not answer without TLS: b:2181.",
+		},
+		"two ensembles": {
+			func(m []MemberState) []MemberState { m[2].Mode = "standalone"; return m },
+			"critical: These coordinators do not belong together, and each has znodes of its own: a:2181, c:2181.",
+		},
+		"two versions": {
+			func(m []MemberState) []MemberState { m[2].version = "3.8"; return m },
+			"note: Coordinators have different versions: 3.8 (c:2181), 3.9 (a:2181, b:2181).",
+		},
+		"an even number": {
+			func(m []MemberState) []MemberState { return m[:2] }, "warning: 2 coordinators survive no more losses than 1.",
+		},
+		"one of several": {
+			func(m []MemberState) []MemberState { return m[:1] }, "note: a:2181 belongs to an ensemble, and the other members were not checked.",
+		},
+	} {
+		if got := texts(CheckEnsemble(test.change(ensemble())).Sorted()); got != test.want {
+			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)
+		}
+	}
+}
+
+func TestDiagnoseFile(t *testing.T) {
+	for text, want := range map[string]string{
+		"broker.id=1\nzookeeper.connect=a,b,c\nlog.dirs=/tmp/logs\ndefault.replication.factor=3\nmin.insync.replicas=3\n" +
+			"offsets.topic.replication.factor=1\nlisteners=PLAINTEXT://localhost:9092\nretention=5\n": `critical: log.dirs has /tmp/logs, which the system may empty when it starts.
+warning: New topics have one replica, which is lost with its disk: offsets.topic.replication.factor is 1.
+warning: min.insync.replicas is not lower than default.replication.factor, so writes with acks=all fail as soon as one broker stops.
+note: Clients on other machines cannot connect: the listener PLAINTEXT has the address localhost.
+note: retention: no such key.`,
+		"broker.id=one\n": "critical: The server refuses to start: broker.id=one: ",
+		"dataDir=/data\nclientPort=2181\nserver.1=a:1:2\nserver.2=b:1:2\ninitLimit=5\nsyncLimit=5\nmyid=1\n": "warning: 2 coordinators survive no more losses than 1.",
+	} {
+		path := filepath.Join(t.TempDir(), "server.properties")
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		found, err := DiagnoseFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := texts(found); !strings.HasPrefix(got, want) {
+			t.Errorf("%s\ngot\n%s\nwant\n%s", text, got, want)
+		}
+	}
+}
+
+func TestDiagnoseData(t *testing.T) {
+	for name, test := range map[string]struct {
+		change func(first, last []byte) ([]byte, []byte) // the two segments of a partition
+		want   string
+	}{
+		"healthy":       {func(first, last []byte) ([]byte, []byte) { return first, last }, ""},
+		"a flipped bit": {func(first, last []byte) ([]byte, []byte) { last[len(last)-1] ^= 1; return first, last }, "critical: "},
+		"a torn end":    {func(first, last []byte) ([]byte, []byte) { return first, last[:len(last)-1] }, "note: "},
+		"reserved":      {func(first, last []byte) ([]byte, []byte) { return first, append(last, make([]byte, 100)...) }, "note: "},
+		"a cut segment": {func(first, last []byte) ([]byte, []byte) { return first[:len(first)-1], last }, "critical: "},
+	} {
+		dir := t.TempDir()
+		var segments [2][]byte
+		for i := range segments {
+			options := record.DefaultOptions()
+			options.BaseOffset = cluster.Offset(i)
+			builder := record.NewBuilder(options)
+			builder.Append(1, nil, []byte("value"))
+			batch, err := builder.Build()
+			if err != nil {
+				t.Fatal(err)
+			}
+			segments[i] = batch
+		}
+		first, last := test.change(segments[0], segments[1])
+		for path, data := range map[string][]byte{
+			"meta.properties": nil, "orders-0/00000000000000000000.log": first, "orders-0/00000000000000000001.log": last,
+		} {
+			path = filepath.Join(dir, path)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		found, err := DiagnoseData(dir, func(int64, int64) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := texts(found); !strings.HasPrefix(got, test.want) || (got == "") != (test.want == "") {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+// TestDiagnoseApacheData changes a byte in files that Apache ZooKeeper 3.9.5 has written.
+func TestDiagnoseApacheData(t *testing.T) {
+	for changed, want := range map[string]string{"": "", "log.1": "critical: ", "snapshot.b": "critical: "} {
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(filepath.Join("..", "..", "coordination", "apache", "testdata"))); err != nil {
+			t.Fatal(err)
+		}
+		if changed != "" {
+			path := filepath.Join(dir, "version-2", changed)
+			data, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			data[100] ^= 1
+			if err := os.WriteFile(path, data, 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		found, err := DiagnoseData(dir, func(int64, int64) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := texts(found); !strings.HasPrefix(got, want) || !strings.Contains(got, changed) || (got == "") != (want == "") {
+			t.Errorf("%s: got %q, want %q", changed, got, want)
+		}
+	}
+}

@@ -1,0 +1,383 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/tools/schemaregistry"
+)
+
+// Record is a record as a person looks at it. Long keys, values and headers are cut off.
+type Record struct {
+	Partition              int32
+	Offset                 int64
+	Time                   time.Time
+	Key, Value             []byte // nil: none; JSON if their schema has a Format
+	KeySize, ValueSize     int    // of the whole key and value
+	KeySchema, ValueSchema Schema
+	Headers                []kgo.RecordHeader
+	HeadersCut             bool
+	Visibility             Visibility
+
+	order time.Time // the latest Time in its partition so far
+}
+
+// Schema is the schema that a key or value names. It is zero if they name none.
+type Schema struct {
+	ID     string
+	Format string // "": they are not decoded
+	Err    error  // why not; nil: there is no registry
+}
+
+// RecordQuery says which records of a topic to read.
+type RecordQuery struct {
+	Topic      *Topic
+	Partitions []int32 // nil: all
+	// From is where to begin: earliest, offset or time. With "last", the reading goes back from the end.
+	From Position
+	// Next continues an earlier reading with the same From.
+	Next     map[int32]int64
+	Key      []byte // as it is stored, or decoded; nil: records with any key
+	Text     string // that the key, the value or a header contains, in any case
+	Registry *schemaregistry.Client
+	Max      int // number of records
+	Clip     int // how much to keep of a key, of a value, and of all headers together
+}
+
+// FoundRecords is the answer to a RecordQuery.
+type FoundRecords struct {
+	Records []Record        // by time
+	Next    map[int32]int64 // where to continue; nil: everything is read
+	// Passed and Left count the offsets that this reading has covered, and those that Next covers.
+	Passed, Left int64
+	Paused       bool     // the reading has reached a limit before it had Max records of each partition
+	Skipped      []string // why records are missing
+}
+
+// The limits of one reading. A search stops there, and can be continued.
+const (
+	keptBytesMax   = 64 << 20
+	readingTimeMax = 2 * time.Second
+	searchedMax    = 250_000 // records
+	headersMax     = 100
+	// A reading that goes back reads windows of offsets, each before the last one.
+	searchWindowMin = 1 << 10
+	windowMax       = 1 << 16
+)
+
+// recordReading is a reading at work.
+type recordReading struct {
+	RecordQuery
+	scanner
+	lowerText []byte
+	kept      map[int32][]Record
+	bytes     int
+	searched  int
+	undecoded error // why a search could not look into a value
+	until     time.Time
+}
+
+// ReadRecords reads records without joining a group. It does not wait for new ones. It reads the partitions that
+// it can, and names the others.
+func ReadRecords(ctx context.Context, client *Client, query RecordQuery) (*FoundRecords, error) {
+	r := locateRecords(ctx, client, query)
+	found := &FoundRecords{Passed: r.left()}
+	read := r.forwards
+	if query.From.Name == "last" {
+		read = r.backwards
+	}
+	r.until = time.Now().Add(readingTimeMax)
+	if err := read(ctx, found); err != nil {
+		return nil, err
+	}
+	found.Left, found.Skipped = r.left(), r.skipped
+	found.Passed -= found.Left
+	if r.undecoded != nil {
+		found.Skipped = append(found.Skipped, "Some values were searched without being decoded: "+r.undecoded.Error()+".")
+	}
+	return found, nil
+}
+
+// ScanRecords passes all records that a query matches to a function, one partition after the other and up to the
+// present ends. From "last" means all records. It fails if any record is missing.
+func ScanRecords(ctx context.Context, client *Client, query RecordQuery, each func(*kgo.Record, Visibility) error) (err error) {
+	r := locateRecords(ctx, client, query)
+	r.visit = func(one *kgo.Record, visibility Visibility) bool {
+		if r.matches(ctx, one) {
+			err = each(one, visibility)
+		}
+		return err == nil
+	}
+	for err == nil && r.undecoded == nil && len(r.skipped) == 0 && len(r.spans) > 0 {
+		if failure := r.step(ctx, []int32{slices.Min(slices.Collect(maps.Keys(r.spans)))}); failure != nil {
+			return failure
+		}
+	}
+	if len(r.skipped) > 0 {
+		return errors.New(r.skipped[0])
+	}
+	return cmp.Or(err, r.undecoded)
+}
+
+// locateRecords finds where to begin and where to stop.
+func locateRecords(ctx context.Context, client *Client, query RecordQuery) *recordReading {
+	r := &recordReading{RecordQuery: query, lowerText: bytes.ToLower([]byte(query.Text)), kept: map[int32][]Record{}}
+	topics := []Topic{*query.Topic}
+	ranges := ReadRanges(ctx, client, topics...)
+	r.scanner = scanner{client: client, topic: query.Topic, open: ReadTransactions(ctx, client, topics, ranges.End), spans: map[int32]span{}}
+	since := ranges.First
+	if query.From.Name == "time" && query.Next == nil {
+		since = ReadOffsets(ctx, client, topics, OffsetsSince(time.UnixMilli(query.From.Number)))
+	}
+	var unreadable []string
+	for _, p := range query.Topic.Partitions {
+		next, continues := query.Next[p.Partition]
+		left := span{since.Of(p.Topic, p.Partition), ranges.End.Of(p.Topic, p.Partition)}
+		switch {
+		case query.Partitions != nil && !slices.Contains(query.Partitions, p.Partition):
+			continue
+		case left.from < 0 || left.end < 0:
+			unreadable = append(unreadable, p.String())
+			continue
+		case query.Next != nil && !continues:
+			continue
+		case continues && query.From.Name == "last":
+			left.end = min(left.end, next)
+		case continues:
+			left.from = max(left.from, next)
+		case query.From.Name == "offset":
+			left.from = max(left.from, query.From.Number)
+		}
+		if left.from < left.end {
+			r.spans[p.Partition] = left
+		}
+	}
+	if len(unreadable) > 0 {
+		r.skipped = append(r.skipped, "Partitions without a leader that answers cannot be read: "+Some(unreadable)+".")
+	}
+	return r
+}
+
+func (r *recordReading) left() (offsets int64) {
+	for _, left := range r.spans {
+		offsets += left.end - left.from
+	}
+	return offsets
+}
+
+func (r *recordReading) mayContinue() bool {
+	return r.bytes < keptBytesMax && r.searched < searchedMax && time.Now().Before(r.until)
+}
+
+// wanting returns the partitions that have more to read, and have not given enough records.
+func (r *recordReading) wanting() []int32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.spans)), func(number int32) bool { return len(r.kept[number]) >= r.Max })
+}
+
+// forwards reads the earliest records.
+func (r *recordReading) forwards(ctx context.Context, found *FoundRecords) error {
+	whole := maps.Clone(r.spans)
+	r.visit = func(one *kgo.Record, visibility Visibility) bool {
+		if len(r.kept[one.Partition]) == r.Max {
+			return false
+		}
+		if r.matches(ctx, one) {
+			r.kept[one.Partition] = append(r.kept[one.Partition], r.clipped(ctx, one, visibility))
+		}
+		return true
+	}
+	for len(r.wanting()) > 0 && r.mayContinue() {
+		if err := r.step(ctx, r.wanting()); err != nil {
+			return err
+		}
+	}
+	all := r.merged()
+	found.Records, found.Paused = all[:min(len(all), r.Max)], len(r.wanting()) > 0
+	for _, surplus := range slices.Backward(all[len(found.Records):]) {
+		r.spans[surplus.Partition] = span{surplus.Offset, whole[surplus.Partition].end}
+	}
+	found.Next = r.next(func(left span) int64 { return left.from })
+	return nil
+}
+
+// backwards reads the newest records. Logs can only be read forwards, so a window counts when it is read to its end.
+func (r *recordReading) backwards(ctx context.Context, found *FoundRecords) error {
+	whole, size := maps.Clone(r.spans), int64(r.Max)
+	if r.Key != nil || r.Text != "" {
+		size = max(size, searchWindowMin)
+	}
+	for len(r.wanting()) > 0 && r.mayContinue() {
+		began := time.Now()
+		if err := r.readWindows(ctx, size); err != nil {
+			return err
+		}
+		if time.Since(began) < readingTimeMax/8 {
+			size = min(2*size, windowMax)
+		}
+	}
+	all := r.merged()
+	surplus := max(0, len(all)-r.Max)
+	found.Records, found.Paused = all[surplus:], len(r.wanting()) > 0
+	for _, older := range all[:surplus] {
+		r.spans[older.Partition] = span{whole[older.Partition].from, older.Offset + 1}
+	}
+	found.Next = r.next(func(left span) int64 { return left.end })
+	return nil
+}
+
+// readWindows reads the last offsets of the spans of the wanting partitions. It completes at least one window, so that
+// every reading makes progress.
+func (r *recordReading) readWindows(ctx context.Context, size int64) error {
+	numbers, rest := r.wanting(), r.spans
+	r.spans = map[int32]span{}
+	defer func() { r.spans = rest }()
+	for _, number := range numbers {
+		r.spans[number] = span{max(rest[number].from, rest[number].end-size), rest[number].end}
+	}
+	windows, newest := maps.Clone(r.spans), map[int32][]Record{}
+	dropped := map[int32]bool{} // the window had more records than are wanted
+	r.visit = func(one *kgo.Record, visibility Visibility) bool {
+		if r.matches(ctx, one) {
+			records := append(newest[one.Partition], r.clipped(ctx, one, visibility))
+			if len(records) > r.Max {
+				r.bytes -= len(records[0].Key) + len(records[0].Value)
+				records, dropped[one.Partition] = records[1:], true
+			}
+			newest[one.Partition] = records
+		}
+		return true
+	}
+	for len(r.spans) > 0 && (r.mayContinue() || len(r.spans) == len(windows)) {
+		reading := slices.Sorted(maps.Keys(r.spans))
+		if !r.mayContinue() {
+			reading = reading[:1]
+		}
+		if err := r.step(ctx, reading); err != nil {
+			return err
+		}
+	}
+	for number, window := range windows {
+		if _, incomplete := r.spans[number]; incomplete {
+			continue
+		}
+		if dropped[number] {
+			window.from = newest[number][0].Offset
+		}
+		r.kept[number] = append(newest[number], r.kept[number]...)
+		if rest[number] = (span{rest[number].from, window.from}); window.from <= rest[number].from || slices.Contains(r.failed, number) {
+			delete(rest, number)
+		}
+	}
+	return nil
+}
+
+func (r *recordReading) next(offset func(span) int64) map[int32]int64 {
+	if len(r.spans) == 0 {
+		return nil
+	}
+	next := map[int32]int64{}
+	for number, left := range r.spans {
+		next[number] = offset(left)
+	}
+	return next
+}
+
+// merged puts the records of all partitions in the order of their times. Those of one partition keep their order,
+// whatever times their producers gave them: otherwise no offset could say where to continue.
+func (r *recordReading) merged() []Record {
+	for _, records := range r.kept {
+		var latest time.Time
+		for i := range records {
+			if records[i].Time.After(latest) {
+				latest = records[i].Time
+			}
+			records[i].order = latest
+		}
+	}
+	all := slices.Concat(slices.Collect(maps.Values(r.kept))...)
+	slices.SortFunc(all, func(a, b Record) int {
+		return cmp.Or(a.order.Compare(b.order), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	})
+	return all
+}
+
+// decodeKey returns the key as JSON if it has a schema, and otherwise as it is.
+func (r *recordReading) decodeKey(ctx context.Context, one *kgo.Record) ([]byte, Schema) {
+	decoded, err := r.Registry.Key(ctx, one)
+	if errors.Is(err, schemaregistry.ErrNoFit) { // such as a binary number
+		return one.Key, Schema{}
+	}
+	return r.decodedOr(one.Key, decoded, err)
+}
+
+func (r *recordReading) decodeValue(ctx context.Context, one *kgo.Record) ([]byte, Schema) {
+	decoded, err := r.Registry.Value(ctx, one)
+	return r.decodedOr(one.Value, decoded, err)
+}
+
+func (r *recordReading) decodedOr(stored []byte, decoded *schemaregistry.Decoded, err error) ([]byte, Schema) {
+	if decoded == nil {
+		decoded = schemaregistry.Inspect(stored)
+	}
+	switch {
+	case decoded == nil:
+		return stored, Schema{Err: err}
+	case decoded.Format == "":
+		return stored, Schema{ID: decoded.Schema, Err: err}
+	}
+	return decoded.JSON, Schema{ID: decoded.Schema, Format: decoded.Format}
+}
+
+func (r *recordReading) matches(ctx context.Context, one *kgo.Record) bool {
+	r.searched++
+	if r.Key == nil && r.Text == "" {
+		return true
+	}
+	key, _ := r.decodeKey(ctx, one)
+	if r.Key != nil && !bytes.Equal(one.Key, r.Key) && !bytes.Equal(key, r.Key) {
+		return false
+	}
+	has := func(data []byte) bool { return bytes.Contains(bytes.ToLower(data), r.lowerText) }
+	if has(key) || slices.ContainsFunc(one.Headers, func(h kgo.RecordHeader) bool { return has([]byte(h.Key)) || has(h.Value) }) {
+		return true
+	}
+	value, schema := r.decodeValue(ctx, one)
+	if schema.Err != nil && !errors.Is(schema.Err, schemaregistry.ErrNoFit) {
+		r.undecoded = schema.Err
+	}
+	return has(value)
+}
+
+// clipped copies what is shown of a record, so that the rest of its batch can be freed.
+func (r *recordReading) clipped(ctx context.Context, from *kgo.Record, visibility Visibility) Record {
+	clip := func(data []byte) []byte {
+		if data == nil {
+			return nil
+		}
+		r.bytes += min(len(data), r.Clip)
+		return append([]byte{}, data[:min(len(data), r.Clip)]...)
+	}
+	key, keySchema := r.decodeKey(ctx, from)
+	value, valueSchema := r.decodeValue(ctx, from)
+	to := Record{
+		Partition: from.Partition, Offset: from.Offset, Time: from.Timestamp, Visibility: visibility,
+		Key: clip(key), Value: clip(value), KeySize: len(key), ValueSize: len(value), KeySchema: keySchema, ValueSchema: valueSchema,
+	}
+	room := r.Clip
+	for i, header := range from.Headers {
+		if room -= len(header.Key) + len(header.Value); room < 0 || i == headersMax {
+			to.HeadersCut = true
+			break
+		}
+		to.Headers = append(to.Headers, kgo.RecordHeader{Key: strings.Clone(header.Key), Value: clip(header.Value)})
+	}
+	return to
+}

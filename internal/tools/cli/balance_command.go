@@ -1,0 +1,131 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"understudy/internal/streaming/balance"
+	"understudy/internal/tools/admin"
+)
+
+// balanceRate is the default of --limit where a whole cluster moves: a tenth of a network of 10 Gbit/s.
+const balanceRate = 100_000_000
+
+func balanceCommand(t *target) *cobra.Command {
+	var move mover
+	var factor int
+	cmd := &cobra.Command{
+		Use: "balance [TOPIC…]", Short: "Even out replicas, bytes and leaders over the brokers", ValidArgsFunction: t.complete(topicNames),
+		Long: `Spreads each partition over the racks, and evens out the replicas, bytes and leaders of the topics over the brokers, with
+few moves. Without a topic, it takes all. It shows the plan, and waits until the partitions have moved. After an
+interruption, the same command continues.`,
+	}
+	cmd.RunE = t.do(func(ctx context.Context, s *session, topics []string) error {
+		if cmd.Flags().Changed("replicas") && (factor < 1 || len(topics) == 0) {
+			return errors.New("--replicas needs a number, at least 1, and the names of topics")
+		}
+		return move.spread(ctx, s, topics, nil, factor)
+	})
+	cmd.Flags().IntVarP(&factor, "replicas", "r", 0, "change the number of replicas of each partition of the topics")
+	move.register(cmd, balanceRate)
+	return cmd
+}
+
+// spread evens out topics, or all, over brokers, or all. A factor of 0 keeps the numbers of replicas.
+func (m *mover) spread(ctx context.Context, s *session, topics []string, to []int32, factor int) error {
+	now, err := readPlacement(ctx, s, topics)
+	if err != nil {
+		return err
+	}
+	brokers := now.brokers
+	if len(to) > 0 {
+		if i := slices.IndexFunc(to, func(id int32) bool { return !now.Runs(id) }); i >= 0 {
+			return fmt.Errorf("broker %d does not run", to[i])
+		}
+		brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !slices.Contains(to, b.ID) })
+	} else if err := now.checkRunning(now.partitions, nil); err != nil {
+		return err
+	}
+	if factor > 0 {
+		if err := checkFactor(ctx, s, topics, factor); err != nil {
+			return err
+		}
+	}
+	for i := range now.partitions {
+		now.partitions[i].Factor = factor
+	}
+	plan, err := balance.Even(brokers, now.partitions)
+	if err != nil {
+		return err
+	}
+	plan, stuck := now.movable(plan)
+	return errors.Join(m.run(ctx, s, now, plan), stuck)
+}
+
+// checkFactor returns an error if a topic would refuse all writes with acks=all.
+func checkFactor(ctx context.Context, s *session, names []string, factor int) error {
+	topics, err := admin.DescribeTopics(ctx, s.Client, names)
+	for _, topic := range topics {
+		if topic.MinInSync > factor {
+			return fmt.Errorf("topic %s has min.insync.replicas=%d, and would refuse records: lower that first", topic.Name, topic.MinInSync)
+		}
+	}
+	return err
+}
+
+func retireCommand(t *target) *cobra.Command {
+	var move mover
+	cmd := &cobra.Command{
+		Use: "retire BROKER…", Short: "Move all replicas off brokers", Args: cobra.MinimumNArgs(1), ValidArgsFunction: t.complete(brokerNames),
+		Long: `Moves all replicas of the brokers to the others, and says when they may be stopped. They can be down already. No other
+replica moves. After an interruption, the same command continues.`,
+		RunE: t.do(move.retire),
+	}
+	t.register(cmd)
+	move.register(cmd, balanceRate)
+	return cmd
+}
+
+func (m *mover) retire(ctx context.Context, s *session, names []string) error {
+	now, err := readPlacement(ctx, s, nil)
+	if err != nil {
+		return err
+	}
+	var ids []int32
+	for _, name := range distinct(names) {
+		id, err := strconv.ParseInt(name, 10, 32)
+		if err != nil || !now.Runs(int32(id)) && len(now.on([]int32{int32(id)})) == 0 {
+			return fmt.Errorf("there is no broker %s: none with this id runs or has replicas", name)
+		}
+		ids = append(ids, int32(id))
+	}
+	retiring := func(id int32) bool { return slices.Contains(ids, id) }
+	affected := slices.DeleteFunc(slices.Clone(now.partitions), func(p balance.Partition) bool { return !slices.ContainsFunc(p.Replicas, retiring) })
+	if err := now.checkRunning(affected, ids); err != nil {
+		return err
+	}
+	plan, err := balance.Evacuate(slices.DeleteFunc(slices.Clone(now.brokers), func(b balance.Broker) bool { return retiring(b.ID) }), now.partitions)
+	if err != nil {
+		return fmt.Errorf(`%w; "understudy cluster balance TOPIC --replicas" changes the number of replicas`, err)
+	}
+	// The others have replicas on other brokers that are down, or move for another reason.
+	plan = slices.DeleteFunc(plan, func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) })
+	now.moving = slices.DeleteFunc(now.moving, func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) })
+	plan, stuck := now.movable(plan)
+	if err := errors.Join(m.run(ctx, s, now, plan), stuck); err != nil || m.dry {
+		return err
+	}
+	if now, err = readPlacement(ctx, s, nil); err != nil {
+		return err
+	}
+	if left := now.on(ids); len(left) > 0 {
+		return fmt.Errorf("%s still has replicas, which are new or hidden from this user: %s; repeat the command", admin.BrokerList(ids), admin.Some(left))
+	}
+	s.say("No replicas are left on %s, which may be stopped. Until then, new topics can get replicas there.", admin.BrokerList(ids))
+	return nil
+}

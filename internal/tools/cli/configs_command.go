@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"understudy/internal/tools/admin"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+func configCommand() *cobra.Command {
+	var t target
+	cmd := &cobra.Command{
+		Use: "config", Short: "Show and change the settings of topics and brokers while they run",
+		Long: `Shows and changes settings while the servers run. RESOURCE is topic/NAME, broker/ID, or brokers for the default of all brokers.`,
+	}
+	t.register(cmd)
+	complete := t.complete(func(ctx context.Context, client *admin.Client) ([]string, error) {
+		names, err := topicNames(ctx, client)
+		for i := range names {
+			names[i] = "topic/" + names[i]
+		}
+		if err != nil {
+			return nil, err
+		}
+		brokers, err := brokerNames(ctx, client)
+		for _, id := range brokers {
+			names = append(names, "broker/"+id)
+		}
+		return append(names, "brokers"), err
+	})
+	var all, dry bool
+	show := &cobra.Command{
+		Use: "show RESOURCE", Short: "Show the settings that were made for a resource", Args: cobra.ExactArgs(1), ValidArgsFunction: complete,
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error { return showSettings(ctx, s, args[0], all) }),
+	}
+	show.Flags().BoolVar(&all, "all", false, "show all settings in effect")
+	set := &cobra.Command{
+		Use: "set RESOURCE KEY=VALUE…", Short: "Change settings", Args: cobra.MinimumNArgs(2), ValidArgsFunction: complete,
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+			values, err := parsePairs(args[1:])
+			if err != nil {
+				return err
+			}
+			return changeSettings(ctx, s, args[0], values, nil, dry)
+		}),
+	}
+	unset := &cobra.Command{
+		Use: "unset RESOURCE KEY…", Short: "Return to the defaults", Args: cobra.MinimumNArgs(2), ValidArgsFunction: complete,
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+			return changeSettings(ctx, s, args[0], nil, distinct(args[1:]), dry)
+		}),
+	}
+	for _, change := range []*cobra.Command{set, unset} {
+		change.Flags().BoolVar(&dry, "dry-run", false, "only show the values that would be replaced")
+	}
+	cmd.AddCommand(show, set, unset)
+	return cmd
+}
+
+func parseResource(text string) (admin.Resource, error) {
+	kind, name, found := strings.Cut(text, "/")
+	switch {
+	case text == "brokers":
+		return admin.Resource{Kind: "broker", Name: ""}, nil
+	case found && name != "" && (kind == "topic" || kind == "broker"):
+		return admin.Resource{Kind: kind, Name: name}, nil
+	}
+	return admin.Resource{}, fmt.Errorf("%s: write topic/NAME, broker/ID or brokers", text)
+}
+
+// shownSetting is a setting as the command shows it.
+type shownSetting struct {
+	Key    string `json:"key"`
+	Value  string `json:"value"`
+	Source string `json:"source"`
+}
+
+func showSettings(ctx context.Context, s *session, name string, all bool) error {
+	of, err := parseResource(name)
+	if err != nil {
+		return err
+	}
+	settings, err := admin.DescribeSettings(ctx, s.Client, of, all)
+	if err != nil {
+		return err
+	}
+	shown := []shownSetting{}
+	var rows [][]string
+	for _, setting := range settings {
+		value := setting.MaybeValue()
+		if setting.Sensitive {
+			value = "(hidden)"
+		}
+		source := strings.ReplaceAll(strings.ToLower(strings.TrimSuffix(setting.Source.String(), "_CONFIG")), "_", " ")
+		shown = append(shown, shownSetting{setting.Key, value, source})
+		rows = append(rows, []string{setting.Key, source, value})
+	}
+	if len(rows) == 0 {
+		s.say("No settings were made for %s. --all shows those in effect.", name)
+		if !s.json {
+			return nil
+		}
+	}
+	return s.show(shown, "KEY SOURCE VALUE", rows)
+}
+
+// changeSettings says first which values it replaces.
+func changeSettings(ctx context.Context, s *session, name string, set map[string]string, unset []string, dry bool) error {
+	of, err := parseResource(name)
+	if err != nil {
+		return err
+	}
+	// Not every user who may change settings may see them, and the default of all brokers lists only those that are set.
+	current, err := admin.DescribeSettings(ctx, s.Client, of, true)
+	if err != nil && dry {
+		return err
+	}
+	complete := err == nil && of.Kind == "topic"
+	for _, key := range append(slices.Sorted(maps.Keys(set)), unset...) {
+		i := slices.IndexFunc(current, func(c kadm.Config) bool { return c.Key == key })
+		value, isSet := set[key]
+		switch {
+		case key == "":
+			return errors.New("the name of a setting is empty")
+		case i < 0 && complete && !isSet: // the broker would report success
+			return fmt.Errorf("%s has no setting %s", name, key)
+		case i >= 0 && !current[i].Sensitive && isSet:
+			s.note("%s: from %q to %q", key, current[i].MaybeValue(), value)
+		case i >= 0 && !current[i].Sensitive:
+			s.note("%s: from %q to the default", key, current[i].MaybeValue())
+		}
+	}
+	if dry {
+		return s.done(map[string]string{"wouldChange": name}, "Would change the settings of %s.", name)
+	}
+	if err := admin.AlterSettings(ctx, s.Client, of, set, unset); err != nil {
+		return err
+	}
+	return s.done(map[string]string{"changed": name}, "Changed the settings of %s.", name)
+}

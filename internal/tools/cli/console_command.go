@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"understudy/internal/process/web"
+	"understudy/internal/security/keystore"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/schemaregistry"
+)
+
+// consoleAddress is where the console is, unless the user names another address.
+const consoleAddress = "127.0.0.1:9091"
+
+func consoleCommand() *cobra.Command {
+	var t target
+	var registry string
+	config := web.Config{}
+	cmd := &cobra.Command{
+		Use: "console", Short: "Look at a cluster in the browser",
+		Long: `Serves pages about a cluster until you press Ctrl-C: what is wrong and what to do, topics, records, groups with their lag,
+elections, znodes and settings. On 127.0.0.1, they show what the user of --cluster may see. At an address that other machines can
+reach, everybody logs in as a user of the cluster, with TLS: the client properties need ssl.keystore.location.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			to, err := admin.ConnectionTo(t.cluster)
+			if err != nil {
+				return err
+			}
+			config.Cluster = to
+			config.Name = cmp.Or(config.Name, clusterName(t.cluster, to))
+			if config.SchemaRegistry, err = schemaregistry.New(registry, to.Properties); err != nil {
+				return err
+			}
+			if path := to.Properties["ssl.keystore.location"]; path != "" {
+				config.TLS = &keystore.TLS{Keys: keystore.Files{KeyPath: path, KeyPassword: to.Properties["ssl.keystore.password"], EntryPassword: to.Properties["ssl.key.password"]}}
+			}
+			return runConsole(cmd, config)
+		},
+	}
+	t.registerCluster(cmd)
+	cmd.Flags().StringVar(&config.Address, "listen", consoleAddress, "the address of the console; port 0 takes a free one")
+	cmd.Flags().BoolVar(&config.Changes, "changes", false, "let the pages change the cluster, as far as its access control lists allow that")
+	cmd.Flags().StringVar(&config.Name, "name", "", "the name of the cluster on every page; default: the profile, or the first address")
+	cmd.Flags().StringVar(&registry, "schema-registry", "",
+		"the URL of a schema registry, for records in Avro, Protobuf and JSON Schema; default: schema.registry.url of the profile")
+	return cmd
+}
+
+// clusterName returns the name of a profile or file, or the first address.
+func clusterName(cluster string, to admin.Connection) string {
+	if to.Properties != nil {
+		return strings.TrimSuffix(filepath.Base(cluster), ".properties")
+	}
+	first, _, _ := strings.Cut(to.Servers, ",")
+	return first
+}
+
+func runConsole(cmd *cobra.Command, config web.Config) error {
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	server, err := web.Start(config)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(cmd.OutOrStdout(), "The console is at", server.URL())
+	<-ctx.Done()
+	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+	defer cancel()
+	_ = server.Stop(stopping) // a browser that still reads is no failure
+	return nil
+}

@@ -1,0 +1,236 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
+
+	"github.com/spf13/cobra"
+
+	"understudy/internal/streaming/cluster"
+)
+
+func groupCommand() *cobra.Command {
+	var t target
+	cmd := &cobra.Command{Use: "group", Short: "List, show, reset and delete consumer groups"}
+	t.register(cmd)
+	complete := t.complete(func(ctx context.Context, client *admin.Client) ([]string, error) {
+		groups, err := admin.ListGroups(ctx, client)
+		names := make([]string, len(groups))
+		for i, group := range groups {
+			names[i] = group.Name
+		}
+		return names, err
+	})
+	list := &cobra.Command{
+		Use: "list", Short: "List the groups", Args: cobra.NoArgs,
+		RunE: t.do(func(ctx context.Context, s *session, _ []string) error {
+			groups, err := admin.ListGroups(ctx, s.Client)
+			if err != nil {
+				return err
+			}
+			var rows [][]string
+			for _, group := range groups {
+				rows = append(rows, []string{group.Name, group.State})
+			}
+			return s.show(groups, "GROUP STATE", rows)
+		}),
+	}
+	show := &cobra.Command{
+		Use: "show GROUP", Short: "Show how far a group has read, and who reads", Args: cobra.ExactArgs(1), ValidArgsFunction: complete,
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error { return showGroup(ctx, s, args[0]) }),
+	}
+	var topics []string
+	var to string
+	var dry bool
+	reset := &cobra.Command{
+		Use: "reset GROUP --to POSITION", Short: "Change where a group continues", Args: cobra.ExactArgs(1), ValidArgsFunction: complete,
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+			return resetGroup(ctx, s, args[0], topics, to, dry)
+		}),
+	}
+	reset.Flags().StringArrayVar(&topics, "topic", nil, "TOPIC or TOPIC:0,1,2; can be repeated; default: everything that the group has read")
+	reset.Flags().StringVar(&to, "to", "", "earliest, latest, an offset, a time (2026-12-17T13:00:00Z), or a duration before now (90m)")
+	reset.Flags().BoolVar(&dry, "dry-run", false, "only show the new offsets")
+	remove := &cobra.Command{
+		Use: "delete GROUP…", Short: "Delete groups without members, with their offsets", Args: cobra.MinimumNArgs(1), ValidArgsFunction: complete,
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+			return deleteGroups(ctx, s, distinct(args), dry)
+		}),
+	}
+	remove.Flags().BoolVar(&dry, "dry-run", false, "only show what would be deleted")
+	cmd.AddCommand(list, show, reset, remove)
+	return cmd
+}
+
+// deleteGroups deletes none of the groups unless all can be deleted, and says first what they have.
+func deleteGroups(ctx context.Context, s *session, names []string, dry bool) error {
+	var contents []string
+	for _, name := range names {
+		group, err := admin.FindGroup(ctx, s.Client, name)
+		switch {
+		case err != nil:
+			return fmt.Errorf("group %s: %w", name, err)
+		case group.State == "Dead":
+			return fmt.Errorf("there is no group %s", name)
+		case len(group.Members) > 0:
+			return fmt.Errorf("group %s has %d member%s: stop them first", name, len(group.Members), admin.Plural(len(group.Members)))
+		}
+		committed, err := admin.CommittedOffsets(ctx, s.Client, name)
+		if err != nil {
+			return fmt.Errorf("group %s: %w", name, err)
+		}
+		var offsets []string
+		for _, p := range slices.SortedFunc(maps.Keys(committed), cluster.TopicPartition.Compare) {
+			offsets = append(offsets, fmt.Sprintf("%s at %d", p, *committed[p]))
+		}
+		contents = append(contents, fmt.Sprintf("Group %s, offsets to delete: %s", name, cmp.Or(admin.Some(offsets), "none")))
+	}
+	for _, text := range contents {
+		s.note("%s", text)
+	}
+	if dry {
+		return s.wouldDelete(names)
+	}
+	for i, name := range names {
+		if response, err := s.DeleteGroup(ctx, name); err != nil {
+			return errors.Join(fmt.Errorf("group %s: %w", name, admin.Refused(err, response.ErrMessage)), s.deleted(names[:i]))
+		}
+	}
+	return s.deleted(names)
+}
+
+func showGroup(ctx context.Context, s *session, name string) error {
+	group, err := admin.DescribeGroup(ctx, s.Client, name, true)
+	if err != nil {
+		return err
+	}
+	if group.State == "Dead" {
+		return fmt.Errorf("there is no group %s", name)
+	}
+	for _, err := range group.Unknown {
+		s.note("WARN: %v", err)
+	}
+	var rows [][]string
+	total := int64(0)
+	for _, offset := range group.Offsets {
+		committed, behind, reader := "-", "-", "-"
+		if offset.Committed != nil {
+			committed = tools.OffsetText(*offset.Committed)
+		}
+		if left, deleted, known := offset.Unread(); known {
+			total += left
+			behind = strconv.FormatInt(left, 10)
+			if deleted > 0 {
+				s.note("WARN: partition %s-%d: the offsets %d to %d were deleted before the group read them; records: up to %d",
+					offset.Topic, offset.Partition, *offset.Committed, offset.First-1, deleted)
+			} else if *offset.Committed > offset.End {
+				s.note("WARN: partition %s-%d: the committed offset is after the end of the log", offset.Topic, offset.Partition)
+			}
+		}
+		if offset.Member != nil {
+			reader = offset.Member.Client + " " + strings.TrimPrefix(offset.Member.Host, "/")
+		}
+		rows = append(rows, []string{offset.Topic, strconv.Itoa(int(offset.Partition)), committed, tools.OffsetText(offset.End), behind, reader})
+	}
+	amount := strconv.FormatInt(total, 10)
+	if len(group.Unknown) > 0 {
+		amount = "at least " + amount
+	}
+	s.say("Group %s: %s, members: %d, records to read: %s\n", name, strings.ToLower(group.State), len(group.Members), amount)
+	return s.show(group, "TOPIC PARTITION COMMITTED END LAG READER", rows)
+}
+
+// parsePosition reads the value of a flag that has a place in the log.
+func parsePosition(flag, text string) (admin.Position, error) {
+	if text == "earliest" || text == "latest" {
+		return admin.Position{Name: text}, nil
+	}
+	if offset, err := strconv.ParseInt(text, 10, 64); err == nil && offset >= 0 {
+		return admin.Position{Name: "offset", Number: offset}, nil
+	}
+	if back, err := time.ParseDuration(text); err == nil {
+		return admin.Position{Name: "time", Number: time.Now().Add(-back.Abs()).UnixMilli()}, nil
+	}
+	at, err := admin.ParseTime(text)
+	if err != nil {
+		return admin.Position{}, fmt.Errorf("--%s %q: use earliest, latest, an offset, a time (2026-12-17T13:00:00Z), or a duration before now (90m)", flag, text)
+	}
+	return admin.Position{Name: "time", Number: at.UnixMilli()}, nil
+}
+
+// resetOffset is the change of a group's offset of a partition.
+type resetOffset struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	From      *int64 `json:"from"` // nil: nothing was committed
+	To        int64  `json:"to"`
+}
+
+func resetGroup(ctx context.Context, s *session, name string, topics []string, text string, dry bool) error {
+	to, err := parsePosition("to", text)
+	if err != nil {
+		return err
+	}
+	if name == "" {
+		return errors.New("the name of the group is empty")
+	}
+	group, err := admin.FindGroup(ctx, s.Client, name)
+	if err != nil {
+		return err
+	}
+	if len(group.Members) > 0 {
+		return fmt.Errorf("group %s has %d members, which would overwrite the offsets: stop them first", name, len(group.Members))
+	}
+	committed, err := admin.CommittedOffsets(ctx, s.Client, name)
+	if err != nil {
+		return err
+	}
+	partitions := slices.Collect(maps.Keys(committed))
+	if len(topics) > 0 {
+		if partitions, err = tools.PartitionsOf(ctx, s.Client, topics); err != nil {
+			return err
+		}
+	}
+	if len(partitions) == 0 {
+		return fmt.Errorf("group %s has read nothing yet: name a topic with --topic", name)
+	}
+	offsets, err := admin.NewOffsets(ctx, s.Client, name, partitions, to)
+	if err != nil {
+		return err
+	}
+	skipped, repeated := int64(0), int64(0)
+	for p, offset := range offsets {
+		if from := committed[p]; from != nil {
+			skipped, repeated = skipped+max(offset-*from, 0), repeated+max(*from-offset, 0)
+		}
+	}
+	if skipped+repeated > 0 {
+		s.note("Group %s, records to skip unread: up to %d, to read again: up to %d", name, skipped, repeated)
+	}
+	if !dry {
+		if err := admin.CommitOffsets(ctx, s.Client, name, offsets); err != nil {
+			return err
+		}
+	}
+	var changes []resetOffset
+	var rows [][]string
+	for _, p := range slices.SortedFunc(maps.Keys(offsets), cluster.TopicPartition.Compare) {
+		from := "-"
+		if committed[p] != nil {
+			from = strconv.FormatInt(*committed[p], 10)
+		}
+		changes = append(changes, resetOffset{p.Topic, p.Partition, committed[p], offsets[p]})
+		rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), from, strconv.FormatInt(offsets[p], 10)})
+	}
+	return s.show(changes, "TOPIC PARTITION FROM TO", rows)
+}

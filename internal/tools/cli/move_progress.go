@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/balance"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// progress waits for moves, and says on stderr how far they are.
+type progress struct {
+	*session
+	partitions, moved int
+	bytes, copied     int64 // copied: by the moves that have ended
+	began, printed    time.Time
+	copiedBefore      int64 // when it first looked; -1: it has not
+	overwrites        bool  // each line replaces the one before
+}
+
+func newProgress(s *session, moves []balance.Move) *progress {
+	p := &progress{session: s, partitions: len(moves), printed: time.Now(), copiedBefore: -1, overwrites: tools.IsTerminal(s.err)}
+	for _, move := range moves {
+		p.bytes += move.Bytes
+	}
+	return p
+}
+
+// await returns when none of the partitions moves any more.
+func (p *progress) await(ctx context.Context, moves []balance.Move) error {
+	interval := 30 * time.Second
+	if p.overwrites {
+		interval = time.Second
+	}
+	for moves = slices.Clone(moves); ; {
+		running, err := admin.ListMoves(ctx, p.Client)
+		if err != nil {
+			return fmt.Errorf(`%w; the moves continue: see "understudy partition wait"`, err)
+		}
+		moves = slices.DeleteFunc(moves, func(move balance.Move) bool {
+			_, runs := running[move.Of()]
+			if !runs {
+				p.moved, p.copied = p.moved+1, p.copied+move.Bytes
+			}
+			return !runs
+		})
+		if len(moves) == 0 {
+			return nil
+		}
+		if p.copiedBefore < 0 {
+			p.began, p.copiedBefore = time.Now(), p.copied+p.partlyCopied(ctx, moves)
+		} else if time.Since(p.printed) >= interval {
+			p.print(p.copied + p.partlyCopied(ctx, moves))
+		}
+		if err := untilNextPoll(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// partlyCopied returns the bytes of the new replicas, as far as their brokers answer.
+func (p *progress) partlyCopied(ctx context.Context, moves []balance.Move) (bytes int64) {
+	var set kadm.TopicsSet
+	for _, move := range moves {
+		set.Add(move.Topic, move.Partition)
+	}
+	sizes, _ := readSizes(ctx, p.Client, set)
+	for _, move := range moves {
+		copied := int64(0)
+		for _, id := range move.To {
+			if !slices.Contains(move.From, id) {
+				copied += sizes[move.Of()][id]
+			}
+		}
+		bytes += min(copied, move.Bytes)
+	}
+	return bytes
+}
+
+func (p *progress) print(copied int64) {
+	left := "unknown"
+	if copied > p.copiedBefore {
+		seconds := time.Since(p.began).Seconds() * float64(p.bytes-copied) / float64(copied-p.copiedBefore)
+		left = (time.Duration(min(seconds, 1e9)) * time.Second).String()
+	}
+	line := fmt.Sprintf("Moved: %d of %d partitions, %s of %s; time left: %s", p.moved, p.partitions, bytesText(copied), bytesText(p.bytes), left)
+	if p.printed = time.Now(); p.overwrites {
+		fmt.Fprintf(p.err, "\r%-79s", line)
+	} else {
+		fmt.Fprintln(p.err, line)
+	}
+}
+
+// end removes the line from a terminal.
+func (p *progress) end() {
+	if p.overwrites && p.copiedBefore >= 0 {
+		fmt.Fprintf(p.err, "\r%79s\r", "")
+	}
+}

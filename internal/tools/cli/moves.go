@@ -1,0 +1,230 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
+)
+
+// mover carries out plans. It has the flags that all commands for moves share.
+type mover struct {
+	rate int64
+	dry  bool
+	save string
+}
+
+func (m *mover) register(cmd *cobra.Command, rate int64) {
+	cmd.Flags().Int64Var(&m.rate, "limit", rate, "the traffic for this of each broker, in bytes per second; 0: no limit")
+	cmd.Flags().BoolVar(&m.dry, "dry-run", false, "only show what would move")
+	cmd.Flags().StringVar(&m.save, "save", "", "write the plan to this file, for kafka-reassign-partitions")
+}
+
+// movesTogether is the number of partitions that move at a time. A partition needs the space of its old and its new
+// replicas while it moves.
+const movesTogether = 200
+
+// run shows a plan, carries it out, and waits for it. It also waits for the partitions of the placement that move already.
+func (m *mover) run(ctx context.Context, s *session, from *placement, plan []balance.Move) error {
+	if m.rate < 0 {
+		return fmt.Errorf("--limit %d: give a number of bytes per second, or 0", m.rate)
+	}
+	if err := m.show(s, plan); err != nil || m.dry {
+		return err
+	}
+	// Moves that run continue with the limit of this call, unless the plan replaces them.
+	all := slices.Concat(slices.DeleteFunc(slices.Clone(from.moving), func(move balance.Move) bool {
+		return slices.ContainsFunc(plan, func(other balance.Move) bool { return other.Of() == move.Of() })
+	}), plan)
+	shown := newProgress(s, all)
+	var err error
+	for wave := range slices.Chunk(all, movesTogether) {
+		if err = m.start(ctx, s, wave); err == nil {
+			err = shown.await(ctx, wave)
+		}
+		if err == nil {
+			err = finish(ctx, s, wave)
+		}
+		if err != nil {
+			break
+		}
+	}
+	shown.end()
+	if ctx.Err() != nil {
+		return errors.New(`interrupted; moves that have begun continue: repeat the command, or use "understudy partition cancel"`)
+	}
+	if m.rate > 0 {
+		err = errors.Join(err, endLimits(ctx, s))
+	}
+	return err
+}
+
+func (m *mover) show(s *session, plan []balance.Move) error {
+	if m.save != "" {
+		_, target := assignments(plan)
+		if err := os.WriteFile(m.save, []byte(tools.AssignmentJSON(target)+"\n"), 0o644); err != nil {
+			return err
+		}
+	}
+	if err := showMoves(s, plan); err != nil {
+		return err
+	}
+	bytes := int64(0)
+	for _, move := range plan {
+		bytes += move.Bytes
+	}
+	s.note("Partitions to move: %d, to copy: %s", len(plan), bytesText(bytes))
+	return nil
+}
+
+func showMoves(s *session, moves []balance.Move) error {
+	var rows [][]string
+	for _, move := range moves {
+		rows = append(rows, []string{move.Topic, strconv.Itoa(int(move.Partition)), admin.Join(move.From, ","), admin.Join(move.To, ",")})
+	}
+	return s.show(moves, "TOPIC PARTITION FROM TO", rows)
+}
+
+func assignments(moves []balance.Move) (current, target admin.Assignment) {
+	current, target = admin.Assignment{}, admin.Assignment{}
+	for _, move := range moves {
+		current[move.Of()], target[move.Of()] = move.From, move.To
+	}
+	return current, target
+}
+
+func (m *mover) start(ctx context.Context, s *session, moves []balance.Move) error {
+	current, target := assignments(moves)
+	if m.rate > 0 {
+		running, err := admin.ListMoves(ctx, s.Client) // which keep their places in the lists of limited replicas
+		if err == nil {
+			err = admin.LimitMoves(ctx, s.Client, current, target, running, m.rate)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return alterMoves(ctx, s, target)
+}
+
+// alterMoves starts or cancels moves.
+func alterMoves(ctx context.Context, s *session, target admin.Assignment) error {
+	failed, err := admin.Move(ctx, s.Client, target)
+	for _, p := range slices.SortedFunc(maps.Keys(failed), cluster.TopicPartition.Compare) {
+		err = errors.Join(err, fmt.Errorf("partition %s: %w", p, failed[p]))
+	}
+	return err
+}
+
+// finish checks that partitions that no longer move have arrived, and lets their first replicas lead.
+func finish(ctx context.Context, s *session, moves []balance.Move) error {
+	_, target := assignments(moves)
+	if err := awaitReplicas(ctx, s, target); err != nil {
+		return err
+	}
+	results, err := admin.ElectLeaders(ctx, s.Client, target.Sorted(), false)
+	for _, result := range results {
+		if result.Err != nil && !errors.Is(result.Err, kerr.ElectionNotNeeded) {
+			s.note("WARN: partition %s keeps its leader: %v", result.Partition, result.Err)
+		}
+	}
+	return err
+}
+
+// learning is how long a broker may take to learn from the controller that a move has ended.
+const learning = 5 * time.Second
+
+// awaitReplicas returns an error unless the partitions have these replicas. A move also ends when it is cancelled.
+func awaitReplicas(ctx context.Context, s *session, target admin.Assignment) error {
+	for began := time.Now(); ; {
+		current, err := admin.CurrentAssignment(ctx, s.Client, target.Topics())
+		if err != nil {
+			return err
+		}
+		var others []string
+		for _, p := range target.Sorted() {
+			if !slices.Equal(current[p], target[p]) {
+				others = append(others, fmt.Sprintf("%s is on %s instead of %s", p, admin.Join(current[p], ","), admin.Join(target[p], ",")))
+			}
+		}
+		if len(others) == 0 {
+			return nil
+		}
+		if time.Since(began) > learning {
+			return errors.New("a move was cancelled or replaced: " + admin.Some(others))
+		}
+		if err := untilNextPoll(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func untilNextPoll(ctx context.Context) error {
+	select {
+	case <-time.After(200 * time.Millisecond):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func endLimits(ctx context.Context, s *session) error {
+	running, err := admin.EndIdleLimits(ctx, s.Client)
+	if running {
+		s.note(`Partitions still move, so the limits stay. "understudy partition wait" removes them.`)
+	}
+	return err
+}
+
+func awaitAllMoves(ctx context.Context, s *session) error {
+	now, err := readPlacement(ctx, s, nil)
+	if err == nil {
+		err = showMoves(s, now.moving)
+	}
+	if err != nil {
+		return err
+	}
+	shown := newProgress(s, now.moving)
+	err = shown.await(ctx, now.moving)
+	shown.end()
+	if err != nil {
+		return err
+	}
+	_, target := assignments(now.moving)
+	return errors.Join(awaitReplicas(ctx, s, target), endLimits(ctx, s))
+}
+
+func cancelMoves(ctx context.Context, s *session, topics []string) error {
+	now, err := readPlacement(ctx, s, topics)
+	if err != nil {
+		return err
+	}
+	back, cancelled := []balance.Move{}, admin.Assignment{}
+	for _, move := range now.moving {
+		back, cancelled[move.Of()] = append(back, balance.Move{Topic: move.Topic, Partition: move.Partition, From: move.To, To: move.From}), nil
+	}
+	if err := showMoves(s, back); err != nil {
+		return err
+	}
+	if err := alterMoves(ctx, s, cancelled); err != nil {
+		return err
+	}
+	shown := newProgress(s, back)
+	defer shown.end()
+	if err := shown.await(ctx, back); err != nil {
+		return err
+	}
+	return endLimits(ctx, s)
+}

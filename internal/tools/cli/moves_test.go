@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"understudy"
+	"understudy/internal/checks/longtest"
+)
+
+// lasting is a number of records whose move takes hours at 1,000 bytes per second.
+const lasting = 6000
+
+func (s *stage) expectNoLimits(topic string) {
+	s.t.Helper()
+	s.await("config show topic/"+topic, "^No settings")
+	s.await("config show broker/1", "^No settings")
+}
+
+// TestMoveInProgress looks at a move that lasts with Apache's tools, and cancels it.
+func TestMoveInProgress(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", lasting, []int32{1})
+	plan := " --reassignment-json-file " + s.file(`{"partitions":[{"topic":"a","partition":0,"replicas":[2]}]}`)
+	s.expect("kafka-reassign-partitions --execute --throttle 1000"+plan, "Successfully started")
+	s.expect("kafka-reassign-partitions --list", "a-0: replicas: 2,1. adding: 2. removing: 1. ok$")
+	s.expect("kafka-reassign-partitions --execute"+plan, "Cannot execute")
+	s.expect("kafka-reassign-partitions --verify"+plan, "a-0 is still in progress. ok$")
+	s.expect("config show broker/1", "throttled.rate dynamic broker 1000 ")
+	s.await("kafka-topics --describe --topic a", "ReplicationFactor: 1 .* Adding Replicas: 2 Removing Replicas: 1 ")
+	s.expect("kafka-topics --describe --under-replicated-partitions", "^ok$")
+	s.expect("topic list", " 1 moving ")
+	s.expect("kafka-reassign-partitions --cancel"+plan, "Successfully cancelled partition reassignment for: a-0")
+	s.await("topic show a", "END 0 1 1 1 0 6000 ok$")
+	s.expectNoLimits("a")
+}
+
+// TestPartitionMoveWaits cancels, interrupts and continues a move that lasts.
+func TestPartitionMoveWaits(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", lasting, []int32{1})
+	const slow = "partition move a --to 2 --limit 1000"
+	result, interrupt := s.background(slow)
+	s.await("kafka-reassign-partitions --list", "a-0")
+	interrupt()
+	if got := <-result; !strings.Contains(got, "error: interrupted") {
+		t.Errorf("after Ctrl-C: %s", got)
+	}
+	s.expect("config show topic/a", "throttled.replicas")
+	s.expect("partition cancel", "TO a 0 2 1 ok$")
+	s.await("topic show a", "END 0 1 1 1 0 6000 ok$")
+	s.expectNoLimits("a")
+
+	result, interrupt = s.background(slow)
+	s.await("kafka-reassign-partitions --list", "a-0")
+	interrupt()
+	<-result
+	s.expect("partition move a --to 2 --limit 1000000000", "ok$")
+	s.expect("topic show a", "END 0 2 2 2 0 6000 ok$")
+	s.expectNoLimits("a")
+	s.expect("partition wait", "TO ok$")
+}
+
+// A move also ends when another operator cancels it.
+func TestCancelledMoveFails(t *testing.T) {
+	longtest.Require(t)
+	s := newStage(t, 2)
+	s.topic("a", lasting, []int32{1})
+	result, _ := s.background("partition move a --to 2 --limit 1000")
+	s.await("kafka-reassign-partitions --list", "a-0")
+	s.expect("partition cancel a", "ok$")
+	if got := <-result; !strings.Contains(got, "error: a move was cancelled or replaced: a-0 is on 1 instead of 2") {
+		t.Error(got)
+	}
+}
+
+// TestBalanceAndRetire fills new brokers, changes a replication factor, and empties a running and a dead broker.
+func TestBalanceAndRetire(t *testing.T) {
+	s := newStage(t, 4)
+	s.topic("a", 50, slices.Repeat([][]int32{{1, 2}}, 8)...)
+	s.topic("single", 50, []int32{1}, []int32{1}, []int32{1}, []int32{1})
+	before := slices.Concat(s.keys("a"), s.keys("single"))
+	saved := s.file("")
+	s.expect("cluster balance --dry-run --save "+saved, `Partitions to move: \d+, to copy: .* KiB ok$`)
+	s.expect("kafka-reassign-partitions --verify --reassignment-json-file "+saved, "There is no active reassignment")
+	s.expect("cluster balance", "ok$")
+	s.expect("kafka-reassign-partitions --verify --reassignment-json-file "+saved, `^Status of partition reassignment: (Reassignment of partition \S+ is completed. )+Clearing`)
+	s.await("broker list", `( \d \S+ \w+ 3 5 .*){4}`)
+	s.expect("cluster balance", "Partitions to move: 0,")
+	s.expectNoLimits("a")
+
+	s.expect("broker retire 9", "error: there is no broker 9")
+	s.expect("broker retire 2 3 4", "error: partition a-. cannot have 2 replicas on 1 brokers")
+	s.expect("broker retire 4", "No replicas are left on broker 4, .*ok$")
+	s.expect("cluster balance --replicas 2", "error: --replicas needs")
+	s.expect("partition move a --to 1,2,3", "ok$")
+	s.expect("cluster balance single --replicas 2", "ok$")
+	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 3})
+	s.await("broker list", " 3 down 0 ")
+	s.expect("cluster balance", "error: broker 3 is down")
+	s.expect("broker retire 3", "No replicas are left on broker 3, .*ok$")
+	s.await("topic list", "a 8 2 ok single 4 2 ok ok$")
+	if after := slices.Concat(s.keys("a"), s.keys("single")); !slices.Equal(before, after) || len(after) != 600 {
+		t.Errorf("there were %d records, and are %d", len(before), len(after))
+	}
+}

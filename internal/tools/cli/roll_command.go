@@ -1,0 +1,262 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"time"
+
+	"understudy/internal/tools/admin"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/zkclient"
+)
+
+func rollCommand() *cobra.Command {
+	var t target
+	var command string
+	var only []int32
+	var ensemble bool
+	r := &roller{}
+	cmd := &cobra.Command{
+		Use: "roll --run COMMAND", Short: "Restart all brokers or coordinators, one safe step at a time", Args: cobra.NoArgs,
+		Long: `Restarts the brokers one at a time, the controller last. Before each, it waits until the other replicas can take over. After
+each, it waits until the broker has registered again and all its replicas are in sync. It stops at the first error.
+
+The command restarts one broker. It finds its id in $BROKER_ID and its host in $BROKER_HOST:
+    understudy roll --run 'ssh "$BROKER_HOST" systemctl restart understudy-broker'
+
+With --coordinators, it restarts the coordinators, the leader last. Each must be in sync before the next. The command finds its
+host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
+    understudy roll --coordinators --run 'ssh "$COORDINATOR_HOST" systemctl restart understudy-coordinator'`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r.progress = cmd.ErrOrStderr()
+			run := func(ctx context.Context, variables ...string) error {
+				restarting := exec.CommandContext(ctx, "sh", "-c", command)
+				restarting.Env = append(os.Environ(), variables...)
+				restarting.Stdout, restarting.Stderr = cmd.ErrOrStderr(), cmd.ErrOrStderr()
+				return restarting.Run()
+			}
+			if ensemble {
+				return t.rollEnsemble(cmd, r.pace, run)
+			}
+			registry, err := t.connectZooKeeper(cmd.Context(), "")
+			if err != nil {
+				return err
+			}
+			defer func() { _ = registry.Close() }() // otherwise the session ends by its timeout
+			r.registry = registry
+			r.restart = func(ctx context.Context, broker kadm.BrokerDetail) error {
+				return run(ctx, "BROKER_ID="+strconv.Itoa(int(broker.NodeID)), "BROKER_HOST="+broker.Host)
+			}
+			return t.with(cmd, nil, func(ctx context.Context, s *session) error {
+				r.session = s
+				return r.run(ctx, only)
+			})
+		},
+	}
+	t.register(cmd)
+	cmd.Flags().StringVar(&command, "run", "", "the command that restarts one server")
+	cmd.Flags().BoolVar(&ensemble, "coordinators", false, "restart the coordinators; --cluster can have their addresses")
+	cmd.Flags().Int32SliceVar(&only, "brokers", nil, "the ids of the brokers; default: all")
+	cmd.Flags().BoolVar(&r.downtime, "accept-downtime", false, "also restart servers that no other can replace in the meantime")
+	cmd.Flags().DurationVar(&r.limit, "timeout", 10*time.Minute, "how long to wait before and after each restart")
+	cmd.Flags().DurationVar(&r.settle, "settle", 3*time.Second, "how long all must be in sync before the next restart")
+	_ = cmd.MarkFlagRequired("run") // it exists
+	cmd.MarkFlagsMutuallyExclusive("coordinators", "brokers")
+	return cmd
+}
+
+// pace has the limits of both kinds of roll.
+type pace struct {
+	downtime bool
+	limit    time.Duration // of each wait
+	settle   time.Duration // how long all must be healthy, because servers learn late of a change
+	progress io.Writer     // for what it waits for
+}
+
+// roller restarts brokers one at a time.
+type roller struct {
+	*session
+	pace
+	registry *zkclient.Client // for the registrations of the brokers
+	restart  func(ctx context.Context, broker kadm.BrokerDetail) error
+}
+
+func (r *roller) run(ctx context.Context, only []int32) error {
+	metadata, err := r.BrokerMetadata(ctx)
+	if err != nil {
+		return err
+	}
+	brokers := slices.DeleteFunc(slices.Clone(metadata.Brokers), func(b kadm.BrokerDetail) bool {
+		return len(only) > 0 && !slices.Contains(only, b.NodeID)
+	})
+	if len(only) > len(brokers) {
+		return fmt.Errorf("not all of %s run", admin.BrokerList(only))
+	}
+	isController := func(b kadm.BrokerDetail) int {
+		if b.NodeID == metadata.Controller {
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(brokers, func(a, b kadm.BrokerDetail) int {
+		return cmp.Or(isController(a)-isController(b), cmp.Compare(a.NodeID, b.NodeID))
+	})
+	topics, err := r.topics(ctx)
+	if err != nil {
+		return err
+	}
+	for _, broker := range brokers {
+		if _, stuck := obstacles(topics, broker.NodeID); len(stuck) > 0 && !r.downtime {
+			return fmt.Errorf("clients cannot write to these partitions while broker %d restarts, because they have no replica to spare: %s; add replicas, or use --accept-downtime", broker.NodeID, admin.Some(stuck))
+		}
+	}
+	for i, broker := range brokers {
+		if err := r.roll(ctx, broker, fmt.Sprintf("%d of %d", i+1, len(brokers))); err != nil {
+			return fmt.Errorf("broker %d: %w", broker.NodeID, err)
+		}
+	}
+	return nil
+}
+
+func (r *roller) topics(ctx context.Context) ([]admin.Topic, error) {
+	names, err := topicNames(ctx, r.Client)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := admin.DescribeTopics(ctx, r.Client, names)
+	for _, topic := range topics {
+		if topic.Hidden != "" {
+			return nil, fmt.Errorf("this user may not see min.insync.replicas of topic %s, which decides what is safe: %s", topic.Name, topic.Hidden)
+		}
+	}
+	return topics, err
+}
+
+// obstacles returns the partitions that refuse writes with acks=all while a broker is down: those for
+// which it helps to wait until other replicas are in sync, and those that have too few replicas.
+func obstacles(topics []admin.Topic, id int32) (waiting, stuck []string) {
+	for _, topic := range topics {
+		for _, p := range topic.Partitions {
+			if !slices.Contains(p.Replicas, id) {
+				continue
+			}
+			others := slices.DeleteFunc(slices.Clone(p.InSync), func(other int32) bool { return other == id })
+			switch needed := max(topic.MinInSync, 1); {
+			case p.Factor() <= needed:
+				stuck = append(stuck, p.String())
+			case len(others) < needed:
+				waiting = append(waiting, p.String())
+			}
+		}
+	}
+	return waiting, stuck
+}
+
+// behind returns the partitions of which a broker has a replica that is not in sync.
+func behind(topics []admin.Topic, id int32) []string {
+	var names []string
+	for _, topic := range topics {
+		for _, p := range topic.Partitions {
+			if slices.Contains(p.Replicas, id) && !slices.Contains(p.InSync, id) {
+				names = append(names, p.String())
+			}
+		}
+	}
+	return names
+}
+
+func (r *roller) roll(ctx context.Context, broker kadm.BrokerDetail, progress string) error {
+	err := r.await(ctx, "other replicas are not in sync", func(topics []admin.Topic) []string {
+		waiting, _ := obstacles(topics, broker.NodeID)
+		return waiting
+	})
+	if err != nil {
+		return err
+	}
+	before, err := r.registration(ctx, broker.NodeID)
+	if err != nil {
+		return err
+	}
+	r.say("Broker %d (%s): restarting", broker.NodeID, progress)
+	began := time.Now()
+	if err := r.restart(ctx, broker); err != nil {
+		return fmt.Errorf("the restart failed: %w", err)
+	}
+	err = r.poll(ctx, 0, func() string {
+		if now, err := r.registration(ctx, broker.NodeID); err != nil || now == before {
+			return "it has not registered again; look into its log"
+		}
+		return ""
+	})
+	if err != nil {
+		return err
+	}
+	if err := r.await(ctx, "its replicas are not in sync", func(topics []admin.Topic) []string { return behind(topics, broker.NodeID) }); err != nil {
+		return err
+	}
+	r.say("Broker %d (%s): in sync after %.1f s", broker.NodeID, progress, time.Since(began).Seconds())
+	return nil
+}
+
+// registration returns the zxid that created a broker's registration. Each start of the broker has
+// another one.
+func (r *roller) registration(ctx context.Context, id int32) (jute.Zxid, error) {
+	result := r.registry.Do(ctx, zkclient.Exists("/brokers/ids/"+strconv.Itoa(int(id)), false))
+	return result.Stat.Czxid, result.Err
+}
+
+// await waits until a function of the topics returns no partitions.
+func (r *roller) await(ctx context.Context, problem string, open func([]admin.Topic) []string) error {
+	return r.poll(ctx, r.settle, func() string {
+		topics, err := r.topics(ctx)
+		if err != nil {
+			return "the cluster does not show its topics: " + err.Error()
+		}
+		if names := open(topics); len(names) > 0 {
+			return problem + ": " + admin.Some(names)
+		}
+		return ""
+	})
+}
+
+// reportEvery is how often poll repeats what it waits for.
+const reportEvery = 10 * time.Second
+
+// poll waits until a function has reported no problem for a time, and prints the problem. After the limit,
+// the problem is the error.
+func (p pace) poll(ctx context.Context, settle time.Duration, check func() (problem string)) error {
+	next := time.NewTicker(100 * time.Millisecond)
+	defer next.Stop()
+	began := time.Now()
+	var reported time.Time
+	for healthySince := began; ; {
+		problem := check()
+		if problem != "" && time.Since(reported) >= reportEvery {
+			fmt.Fprintf(p.progress, "Waiting: %s\n", problem)
+			reported = time.Now()
+		}
+		switch {
+		case problem != "" && time.Since(began) > p.limit:
+			return fmt.Errorf("%s (waited for %v)", problem, p.limit)
+		case problem != "":
+			healthySince = time.Now()
+		case time.Since(healthySince) >= settle:
+			return nil
+		}
+		select {
+		case <-next.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"understudy/internal/tools/admin"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func consumerTool() *Tool {
+	return &Tool{
+		Name: "kafka-console-consumer", About: "Print the records of a topic.",
+		options: []option{
+			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
+			{"consumer.config", fileValue, "A file with client properties, for example for TLS.", ""},
+			{"consumer-property", manyValues, "KEY=VALUE, a client property; can be repeated.", ""},
+			{"topic", textValue, "The topic.", ""},
+			{"include", textValue, "A regular expression for the names of several topics.", ""},
+			{"whitelist", textValue, "The old name of --include.", ""},
+			{"group", textValue, "Read as a member of this group, and commit its offsets.", ""},
+			{"partition", intValue, "Read only this partition.", ""},
+			{"offset", textValue, "Begin there: earliest, latest or an offset; only with --partition.", ""},
+			{"from-beginning", noValue, "Begin at the first record, unless the group has committed an offset.", ""},
+			{"max-messages", intValue, "End after this many records.", ""},
+			{"timeout-ms", numberValue, "End if no record comes for this long.", ""},
+			{"isolation-level", textValue, "read_committed leaves out records of aborted transactions.", ""},
+			{"property", manyValues, "KEY=VALUE: print.timestamp, print.partition, print.offset, print.headers, print.key, print.value, key.separator, line.separator, headers.separator, null.literal, key.deserializer, value.deserializer.", ""},
+			{"formatter-config", fileValue, "A file with these properties.", ""},
+			{"key-deserializer", textValue, "Kafka's class for numbers: LongDeserializer, IntegerDeserializer.", ""},
+			{"value-deserializer", textValue, "The same for values.", ""},
+			{"skip-message-on-error", noValue, noEffect, ""},
+			{"formatter", textValue, "", "leave it out; it names a Java class"},
+			{"enable-systest-events", noValue, "", "leave it out; it is for Kafka's own tests"},
+		},
+		run: runConsumer,
+	}
+}
+
+func checkConsumer(args *arguments) error {
+	if args.has("topic") == (args.has("include") || args.has("whitelist")) {
+		return usageError("Exactly one of --include/--topic is required.")
+	}
+	for _, name := range []string{"topic", "include", "whitelist", "group", "offset", "isolation-level"} {
+		if args.has(name) && strings.TrimSpace(args.text(name)) == "" {
+			return usageError("--" + name + " is empty")
+		}
+	}
+	switch {
+	case args.number("partition", 0) < 0:
+		return usageError("--partition is negative")
+	case args.number("max-messages", 0) < -1:
+		return usageError("--max-messages is negative; only -1 means no limit")
+	case args.has("partition") && !args.has("topic"):
+		return usageError("The topic is required when partition is specified.")
+	case args.has("partition") && args.has("group"):
+		return usageError("Options group and partition cannot be specified together.")
+	case args.has("from-beginning") && args.has("offset"):
+		return usageError("Options from-beginning and offset cannot be specified together.")
+	case args.has("offset") && !args.has("partition"):
+		return usageError("The partition is required when offset is specified.")
+	}
+	return args.require("bootstrap-server")
+}
+
+func runConsumer(ctx context.Context, terminal Terminal, args *arguments) error {
+	if err := checkConsumer(args); err != nil {
+		return err
+	}
+	format, err := args.properties("formatter-config", "property")
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{"key.deserializer", "value.deserializer"} {
+		format[name] = cmp.Or(format[name], args.text(strings.ReplaceAll(name, ".", "-")))
+	}
+	printer, err := NewRecordPrinter(terminal, format)
+	if err != nil {
+		return err
+	}
+	properties, err := args.properties("consumer.config", "consumer-property")
+	if err != nil {
+		return err
+	}
+	options, err := consumerOptions(args, properties)
+	if err != nil {
+		return err
+	}
+	options = append(options, kgo.AllowAutoTopicCreation()) // as Apache's tool does
+	client, err := admin.Connection{Servers: args.text("bootstrap-server"), Properties: properties}.Connect(terminal.Err, options...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	count, err := PrintRecords(ctx, terminal, client.Requests, printer, args.number("max-messages", -1), time.Duration(args.number("timeout-ms", -1))*time.Millisecond)
+	fmt.Fprintf(terminal.Err, "Processed a total of %d messages\n", count)
+	return err
+}
+
+func consumerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, error) {
+	properties["client.id"] = cmp.Or(properties["client.id"], "console-consumer")
+	start := kgo.NewOffset().AtEnd()
+	reset, at := strings.ToLower(take(properties, "auto.offset.reset")), strings.ToLower(args.text("offset"))
+	switch {
+	case args.has("from-beginning") && reset != "" && reset != "earliest":
+		return nil, usageError("Can't simultaneously specify --from-beginning and 'auto.offset.reset=" + reset + "', please remove one option")
+	case !slices.Contains([]string{"", "earliest", "latest", "none"}, reset):
+		return nil, usageError("auto.offset.reset=" + reset + ": use earliest, latest or none")
+	case args.has("from-beginning"), at == "earliest", reset == "earliest" && !args.has("partition"):
+		start = kgo.NewOffset().AtStart()
+	case reset == "none" && !args.has("partition"):
+		start = kgo.NewOffset().AtCommitted()
+	}
+	if at != "" && at != "earliest" && at != "latest" {
+		offset, err := strconv.ParseInt(at, 10, 64)
+		if err != nil || offset < 0 {
+			return nil, usageError(fmt.Sprintf("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long.", at))
+		}
+		start = kgo.NewOffset().At(offset)
+	}
+	options := []kgo.Opt{kgo.ConsumeResetOffset(start)}
+	pattern := cmp.Or(args.text("include"), args.text("whitelist"))
+	switch {
+	case args.has("partition"):
+		options = append(options, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{args.text("topic"): {int32(args.number("partition", 0)): start}}))
+	case pattern != "":
+		options = append(options, kgo.ConsumeRegex(), kgo.ConsumeTopics("^(?:"+pattern+")$"))
+	default:
+		options = append(options, kgo.ConsumeTopics(args.text("topic")))
+	}
+	group, commits := take(properties, "group.id"), take(properties, "enable.auto.commit") != "false"
+	if args.has("group") && group != "" && group != args.text("group") {
+		return nil, usageError(fmt.Sprintf("The group ids provided in different places do not match: '%s', '%s'", args.text("group"), group))
+	}
+	if group = cmp.Or(args.text("group"), group); group != "" && !args.has("partition") {
+		options = append(options, kgo.ConsumerGroup(group), GroupBalancers())
+		if commits {
+			options = append(options, kgo.AutoCommitMarks())
+		} else {
+			options = append(options, kgo.DisableAutoCommit())
+		}
+	}
+	switch level := cmp.Or(args.text("isolation-level"), take(properties, "isolation.level"), "read_uncommitted"); level {
+	case "read_uncommitted":
+	case "read_committed":
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	default:
+		return nil, usageError("--isolation-level " + level + ": use read_committed or read_uncommitted")
+	}
+	return options, nil
+}

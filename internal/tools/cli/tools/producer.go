@@ -1,0 +1,289 @@
+package tools
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+
+	"understudy/internal/tools/admin"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func producerTool() *Tool {
+	return &Tool{
+		Name: "kafka-console-producer", About: "Write each line of stdin as a record to a topic.",
+		options: []option{
+			{"bootstrap-server", textValue, "The brokers, HOST:PORT,HOST:PORT.", ""},
+			{"broker-list", textValue, "The old name of --bootstrap-server.", ""},
+			{"producer.config", fileValue, "A file with client properties, for example for TLS.", ""},
+			{"producer-property", manyValues, "KEY=VALUE, a client property; can be repeated.", ""},
+			{"topic", textValue, "The topic.", ""},
+			{"property", manyValues, "KEY=VALUE: parse.key, key.separator, parse.headers, headers.delimiter, headers.separator, headers.key.separator, null.marker, ignore.error.", ""},
+			{"reader-config", fileValue, "A file with these properties.", ""},
+			{"sync", noValue, "Wait for each record to be written.", ""},
+			{"compression-codec", maybeValue, "none, gzip (without a value), snappy, lz4 or zstd.", ""},
+			{"request-required-acks", textValue, "all (-1), 1 or 0.", ""},
+			{"batch-size", numberValue, noEffect, ""},
+			{"timeout", numberValue, noEffect, ""},
+			{"message-send-max-retries", numberValue, noEffect, ""},
+			{"retry-backoff-ms", numberValue, noEffect, ""},
+			{"request-timeout-ms", numberValue, noEffect, ""},
+			{"metadata-expiry-ms", numberValue, noEffect, ""},
+			{"max-block-ms", numberValue, noEffect, ""},
+			{"max-memory-bytes", numberValue, noEffect, ""},
+			{"max-partition-memory-bytes", numberValue, noEffect, ""},
+			{"socket-buffer-size", numberValue, noEffect, ""},
+			{"line-reader", textValue, "", "leave it out; it names a Java class"},
+		},
+		run: runProducer,
+	}
+}
+
+const noEffect = "Without effect; Kafka's tool has it."
+
+func runProducer(ctx context.Context, terminal Terminal, args *arguments) error {
+	servers := cmp.Or(args.text("bootstrap-server"), args.text("broker-list"))
+	if servers == "" {
+		return usageError("Missing required option(s) [bootstrap-server]")
+	}
+	if err := args.require("topic"); err != nil {
+		return err
+	}
+	format, err := args.properties("reader-config", "property")
+	if err != nil {
+		return err
+	}
+	reader, err := NewLineReader(args.text("topic"), format)
+	if err != nil {
+		return err
+	}
+	properties, err := args.properties("producer.config", "producer-property")
+	if err != nil {
+		return err
+	}
+	options, err := producerOptions(args, properties)
+	if err != nil {
+		return err
+	}
+	client, err := admin.Connection{Servers: servers, Properties: properties}.Connect(terminal.Err, options...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	_, err = ProduceLines(ctx, terminal, reader, client.Requests, args.has("sync"))
+	return err
+}
+
+// properties returns the properties of a file, which one option names, and of KEY=VALUE, which
+// another option has. The latter take precedence.
+func (a *arguments) properties(file, pairs string) (map[string]string, error) {
+	properties, err := admin.ReadProperties(a.text(file))
+	if err != nil {
+		return nil, err
+	}
+	for _, pair := range a.all(pairs) {
+		name, value, _ := strings.Cut(pair, "=")
+		properties[name] = value
+	}
+	return properties, nil
+}
+
+// take removes a property that a tool handles itself, and returns its value.
+func take(properties map[string]string, name string) string {
+	value := properties[name]
+	delete(properties, name)
+	return value
+}
+
+var compressions = map[string]kgo.CompressionCodec{
+	"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+}
+
+func producerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, error) {
+	properties["client.id"] = cmp.Or(properties["client.id"], "console-producer")
+	codec := "none"
+	if args.has("compression-codec") {
+		codec = cmp.Or(args.text("compression-codec"), "gzip")
+	}
+	delete(properties, "compression.type") // the option has precedence, and a default
+	compression, known := compressions[codec]
+	if !known {
+		return nil, usageError("--compression-codec " + codec + ": use none, gzip, snappy, lz4 or zstd")
+	}
+	options := []kgo.Opt{kgo.ProducerBatchCompression(compression), kgo.AllowAutoTopicCreation()}
+	acks := cmp.Or(args.text("request-required-acks"), take(properties, "acks"), "all")
+	delete(properties, "acks")
+	switch acks {
+	case "all", "-1":
+		if take(properties, "enable.idempotence") == "false" {
+			options = append(options, kgo.DisableIdempotentWrite())
+		}
+	case "1":
+		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	case "0":
+		options = append(options, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
+	default:
+		return nil, usageError("--request-required-acks " + acks + ": use all, 1 or 0")
+	}
+	if size := take(properties, "max.request.size"); size != "" {
+		bytes, err := strconv.ParseInt(size, 10, 32)
+		if err != nil {
+			return nil, fmt.Errorf("max.request.size=%s: give a number of bytes", size)
+		}
+		options = append(options, kgo.ProducerBatchMaxBytes(int32(bytes)))
+	}
+	return options, nil
+}
+
+// ProduceLines writes a record for each line. It continues after a record that the cluster refused,
+// and fails at the end. Without an error, it returns the number of records.
+func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, client *kgo.Client, wait bool) (int, error) {
+	failed := 0
+	done := func(record *kgo.Record, err error) {
+		if err != nil {
+			failed++
+			fmt.Fprintf(terminal.Err, "Error when sending message to topic %s with key: %s, value: %s with error: %v\n",
+				record.Topic, sizeText(record.Key), sizeText(record.Value), err)
+		}
+	}
+	stopped := func() error {
+		for line, err := range readLines(ctx, terminal, func() string { return ">" }) {
+			if err != nil {
+				return err
+			}
+			record, err := reader.record(line)
+			if err != nil {
+				return err
+			}
+			client.Produce(ctx, record, done)
+			if wait {
+				if err := client.Flush(ctx); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}()
+	if err := client.Flush(ctx); err != nil {
+		return 0, err
+	}
+	if stopped == nil && failed > 0 {
+		return 0, ExitStatus(1)
+	}
+	return reader.lines, stopped
+}
+
+func sizeText(data []byte) string {
+	if data == nil {
+		return "null"
+	}
+	return fmt.Sprintf("%d bytes", len(data))
+}
+
+// LineReader makes a record of a line: HEADERS, KEY and VALUE with separators between them.
+type LineReader struct {
+	topic                string
+	withKey, withHeaders bool
+	lenient              bool // a line without a separator is a value
+	keySeparator         string
+	headersEnd           string
+	headersSeparator     string
+	headerKeySeparator   string
+	nullMarker           string // "" if there is none
+	lines                int
+}
+
+// NewLineReader takes the properties of the reader.
+func NewLineReader(topic string, format map[string]string) (*LineReader, error) {
+	if topic == "" {
+		return nil, usageError("the name of the topic is empty")
+	}
+	known := map[string]string{
+		"parse.key": "false", "parse.headers": "false", "ignore.error": "false", "key.separator": "\t",
+		"headers.delimiter": "\t", "headers.separator": ",", "headers.key.separator": ":", "null.marker": "",
+	}
+	for name := range format {
+		if _, ok := known[name]; !ok {
+			return nil, usageError(fmt.Sprintf("understudy does not support --property %s: use one of those that --help lists", name))
+		}
+	}
+	maps.Copy(known, format)
+	isTrue := func(name string) bool { return strings.EqualFold(strings.TrimSpace(known[name]), "true") }
+	r := &LineReader{
+		topic: topic, withKey: isTrue("parse.key"), withHeaders: isTrue("parse.headers"), lenient: isTrue("ignore.error"),
+		keySeparator: known["key.separator"], headersEnd: known["headers.delimiter"], headersSeparator: known["headers.separator"],
+		headerKeySeparator: known["headers.key.separator"], nullMarker: known["null.marker"],
+	}
+	if r.headersEnd == r.headersSeparator || r.headersEnd == r.headerKeySeparator || r.headersSeparator == r.headerKeySeparator {
+		return nil, usageError("headers.delimiter, headers.separator and headers.key.separator may not be equal")
+	}
+	if r.nullMarker != "" && (r.nullMarker == r.keySeparator || r.nullMarker == r.headersEnd || r.nullMarker == r.headersSeparator || r.nullMarker == r.headerKeySeparator) {
+		return nil, usageError("null.marker and a separator may not be equal")
+	}
+	return r, nil
+}
+
+// record returns the record of the next line.
+func (r *LineReader) record(line string) (*kgo.Record, error) {
+	r.lines++
+	record := &kgo.Record{Topic: r.topic}
+	rest := line
+	if r.withHeaders {
+		headers, after, found := strings.Cut(rest, r.headersEnd)
+		switch {
+		case found:
+			rest = after
+			var err error
+			if record.Headers, err = r.headers(headers); err != nil {
+				return nil, err
+			}
+		case !r.lenient:
+			return nil, fmt.Errorf("No headers delimiter found on line number %d: '%s'", r.lines, line)
+		}
+	}
+	if r.withKey {
+		key, after, found := strings.Cut(rest, r.keySeparator)
+		switch {
+		case found:
+			record.Key, rest = r.field(key), after
+		case !r.lenient:
+			return nil, fmt.Errorf("No key separator found on line number %d: '%s'", r.lines, line)
+		}
+	}
+	record.Value = r.field(rest)
+	return record, nil
+}
+
+// field returns nil for the text that represents it.
+func (r *LineReader) field(text string) []byte {
+	if r.nullMarker != "" && text == r.nullMarker {
+		return nil
+	}
+	return []byte(text)
+}
+
+func (r *LineReader) headers(text string) ([]kgo.RecordHeader, error) {
+	if r.field(text) == nil {
+		return nil, nil
+	}
+	var headers []kgo.RecordHeader
+	for pair := range strings.SplitSeq(text, r.headersSeparator) {
+		key, value, found := strings.Cut(pair, r.headerKeySeparator)
+		if !found && !r.lenient {
+			return nil, fmt.Errorf("No header key separator found in pair '%s' on line number %d", pair, r.lines)
+		}
+		header := kgo.RecordHeader{Key: key}
+		if found {
+			header.Value = r.field(value)
+		}
+		headers = append(headers, header)
+	}
+	return headers, nil
+}
+
+// ProducerDefaults returns the options of kafka-console-producer without arguments.
+func ProducerDefaults() ([]kgo.Opt, error) { return producerOptions(&arguments{}, map[string]string{}) }

@@ -1,0 +1,79 @@
+package tools
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/tools/schemaregistry"
+)
+
+// shownRecord is a record in JSON. Every byte of the record can be restored from it.
+type shownRecord struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Time      string `json:"time"` // package json refuses a time.Time after the year 9999
+	shownPair
+	// Headers has the last header of each name that is text.
+	Headers map[string]string `json:"headers,omitempty"`
+	// HeaderList has all headers in their order, unless Headers has them so.
+	HeaderList []shownPair `json:"headerList,omitempty"`
+}
+
+type shownPair struct {
+	Key           any    `json:"key"`
+	KeyEncoding   string `json:"keyEncoding,omitempty"`
+	Value         any    `json:"value"`
+	ValueEncoding string `json:"valueEncoding,omitempty"`
+}
+
+func showPair(key, value []byte) (pair shownPair) {
+	pair.Key, pair.KeyEncoding = showBytes(key)
+	pair.Value, pair.ValueEncoding = showBytes(value)
+	return pair
+}
+
+// showBytes returns data for JSON: null, a text, or, with this encoding, base64.
+func showBytes(data []byte) (shown any, encoding string) {
+	switch {
+	case data == nil:
+		return nil, ""
+	case utf8.Valid(data):
+		return string(data), ""
+	}
+	return base64.StdEncoding.EncodeToString(data), "base64"
+}
+
+// showRecord shows a key or value that was decoded as JSON instead of its bytes.
+func showRecord(record *kgo.Record, key, value *schemaregistry.Decoded) *shownRecord {
+	shown := &shownRecord{
+		Topic: record.Topic, Partition: record.Partition, Offset: record.Offset, Time: record.Timestamp.UTC().Format(time.RFC3339Nano),
+		shownPair: showPair(record.Key, record.Value), Headers: map[string]string{},
+	}
+	if key != nil {
+		shown.Key, shown.KeyEncoding = json.RawMessage(key.JSON), strings.ToLower(key.Format)
+	}
+	if value != nil {
+		shown.Value, shown.ValueEncoding = json.RawMessage(value.JSON), strings.ToLower(value.Format)
+	}
+	complete := true
+	for i, header := range record.Headers {
+		pair := showPair(append([]byte{}, header.Key...), header.Value)
+		shown.HeaderList = append(shown.HeaderList, pair)
+		isText := pair.KeyEncoding == "" && pair.ValueEncoding == ""
+		if isText {
+			shown.Headers[header.Key] = string(header.Value)
+		}
+		// Package json sorts the names.
+		complete = complete && isText && header.Value != nil && (i == 0 || record.Headers[i-1].Key < header.Key)
+	}
+	if complete {
+		shown.HeaderList = nil
+	}
+	return shown
+}

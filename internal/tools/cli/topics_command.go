@@ -1,0 +1,261 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+func topicCommand() *cobra.Command {
+	var t target
+	cmd := &cobra.Command{Use: "topic", Short: "List, show, create, enlarge and delete topics"}
+	t.register(cmd)
+	var internal bool
+	list := &cobra.Command{
+		Use: "list", Short: "List the topics", Args: cobra.NoArgs,
+		RunE: t.do(func(ctx context.Context, s *session, _ []string) error { return showTopics(ctx, s, internal) }),
+	}
+	list.Flags().BoolVar(&internal, "internal", false, "also list the topics of the brokers themselves")
+	show := &cobra.Command{
+		Use: "show TOPIC", Short: "Show a topic with its partitions and settings", Args: cobra.ExactArgs(1), ValidArgsFunction: t.complete(topicNames),
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error { return showTopic(ctx, s, args[0]) }),
+	}
+	var spec admin.TopicSpec
+	var settings []string
+	create := &cobra.Command{
+		Use: "create TOPIC", Short: "Create a topic", Args: cobra.ExactArgs(1),
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+			var err error
+			if spec.Settings, err = parsePairs(settings); err != nil {
+				return err
+			}
+			if spec.Partitions < -1 || spec.Factor < -1 { // -1 is the protocol's default
+				return errors.New("--partitions and --replicas cannot be negative")
+			}
+			spec.Name = args[0]
+			if err := admin.CreateTopic(ctx, s.Client, spec); err != nil {
+				return err
+			}
+			return s.done(map[string]string{"created": spec.Name}, "Created topic %s.", spec.Name)
+		}),
+	}
+	create.Flags().Int32VarP(&spec.Partitions, "partitions", "p", 0, "the number of partitions; 0: the cluster's default")
+	create.Flags().Int16VarP(&spec.Factor, "replicas", "r", 0, "the number of replicas of each partition; 0: the cluster's default")
+	create.Flags().StringArrayVar(&settings, "set", nil, "KEY=VALUE, a setting of the topic; can be repeated")
+	grow := &cobra.Command{
+		Use: "grow TOPIC PARTITIONS", Short: "Raise the number of partitions", Args: cobra.ExactArgs(2), ValidArgsFunction: t.complete(topicNames),
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+			count, err := strconv.ParseInt(args[1], 10, 32)
+			if err != nil {
+				return fmt.Errorf("%s: give the new number of partitions, up to %d", args[1], math.MaxInt32)
+			}
+			if err := admin.AddPartitions(ctx, s.Client, args[0], int32(count), nil); err != nil {
+				return aboutTopic(args[0], err)
+			}
+			return s.done(map[string]any{"topic": args[0], "partitions": count}, "Topic %s has %d partitions.", args[0], count)
+		}),
+	}
+	var dry bool
+	remove := &cobra.Command{
+		Use: "delete TOPIC…", Short: "Delete topics and their records", Args: cobra.MinimumNArgs(1), ValidArgsFunction: t.complete(topicNames),
+		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
+			return deleteTopics(ctx, s, distinct(args), dry)
+		}),
+	}
+	remove.Flags().BoolVar(&dry, "dry-run", false, "only show what would be deleted")
+	cmd.AddCommand(list, show, create, grow, remove)
+	return cmd
+}
+
+// distinct returns each name once, in their order.
+func distinct(names []string) (once []string) {
+	for _, name := range names {
+		if !slices.Contains(once, name) {
+			once = append(once, name)
+		}
+	}
+	return once
+}
+
+// deleteTopics deletes none of the topics unless all exist, and says first what they have.
+func deleteTopics(ctx context.Context, s *session, names []string, dry bool) error {
+	var contents []string
+	for _, name := range names {
+		partitions, err := tools.PartitionsOf(ctx, s.Client, []string{name})
+		if strings.Contains(name, ":") { // no partition can be deleted
+			err = kerr.UnknownTopicOrPartition
+		}
+		if err != nil {
+			return aboutTopic(name, err)
+		}
+		records, unknown := int64(0), 0
+		for _, log := range admin.ReadExtents(ctx, s.Client, partitions) {
+			if records += log.End - log.First; log.Err != nil {
+				unknown++
+			}
+		}
+		// Compaction and transactions leave offsets without records.
+		text := fmt.Sprintf("Topic %s, partitions: %d, records to delete: up to %d", name, len(partitions), records)
+		if unknown > 0 {
+			text += fmt.Sprintf(", and those of %d partition%s without an answer", unknown, admin.Plural(unknown))
+		}
+		contents = append(contents, text)
+	}
+	for _, text := range contents {
+		s.note("%s", text)
+	}
+	if dry {
+		return s.wouldDelete(names)
+	}
+	for i, name := range names {
+		if err := admin.DeleteTopics(ctx, s.Client, []string{name}); err != nil {
+			return errors.Join(aboutTopic(name, err), s.deleted(names[:i]))
+		}
+	}
+	return s.deleted(names)
+}
+
+func (s *session) deleted(names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	return s.done(map[string][]string{"deleted": names}, "Deleted: %s.", strings.Join(names, ", "))
+}
+
+func (s *session) wouldDelete(names []string) error {
+	return s.done(map[string][]string{"wouldDelete": names}, "Would delete: %s.", strings.Join(names, ", "))
+}
+
+// aboutTopic names the topic in an error.
+func aboutTopic(name string, err error) error {
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return fmt.Errorf("there is no topic %s", name)
+	}
+	if name == "" {
+		return err
+	}
+	return fmt.Errorf("topic %s: %w", name, err)
+}
+
+// parsePairs reads KEY=VALUE.
+func parsePairs(pairs []string) (map[string]string, error) {
+	values := map[string]string{}
+	for _, pair := range pairs {
+		name, value, found := strings.Cut(pair, "=")
+		if !found || name == "" {
+			return nil, fmt.Errorf("%s: write KEY=VALUE", pair)
+		}
+		if earlier, repeated := values[name]; repeated && earlier != value {
+			return nil, fmt.Errorf("%s has two values; give it once", name)
+		}
+		values[name] = value
+	}
+	return values, nil
+}
+
+func showTopics(ctx context.Context, s *session, internal bool) error {
+	names, err := admin.ListTopics(ctx, s.Client, internal)
+	if err != nil {
+		return err
+	}
+	topics, err := admin.DescribeTopics(ctx, s.Client, names)
+	if err != nil {
+		return err
+	}
+	var rows [][]string
+	for _, topic := range topics {
+		offline, behind, moving := 0, 0, 0
+		for _, p := range topic.Partitions {
+			if p.Moves() {
+				moving++
+			}
+			if p.Leader < 0 {
+				offline++
+			} else if p.UnderReplicated() {
+				behind++
+			}
+		}
+		var state []string
+		if offline > 0 {
+			state = append(state, fmt.Sprintf("%d without leader", offline))
+		}
+		if behind > 0 {
+			state = append(state, fmt.Sprintf("%d not in sync", behind))
+		}
+		if moving > 0 {
+			state = append(state, fmt.Sprintf("%d moving", moving))
+		}
+		rows = append(rows, []string{
+			topic.Name, strconv.Itoa(len(topic.Partitions)), strconv.Itoa(topic.Partitions[0].Factor()),
+			cmp.Or(strings.Join(state, ", "), "ok"), settingsText(&topic),
+		})
+	}
+	return s.show(append([]admin.Topic{}, topics...), "TOPIC PARTITIONS REPLICAS STATE SETTINGS", rows)
+}
+
+func settingsText(t *admin.Topic) string {
+	if t.Hidden != "" {
+		return "(hidden from this user)"
+	}
+	var texts []string
+	for _, name := range slices.Sorted(maps.Keys(t.Settings)) {
+		texts = append(texts, name+"="+t.Settings[name])
+	}
+	return strings.Join(texts, " ")
+}
+
+// storedPartition is a partition with the range of its records.
+type storedPartition struct {
+	admin.Partition
+	First int64 `json:"first"` // the offset of the first record; -1: unknown, without a leader
+	End   int64 `json:"end"`   // the offset of the next record
+}
+
+func showTopic(ctx context.Context, s *session, name string) error {
+	topics, err := admin.DescribeTopics(ctx, s.Client, []string{name})
+	if err != nil {
+		return aboutTopic(name, err)
+	}
+	var all []cluster.TopicPartition
+	for _, p := range topics[0].Partitions {
+		all = append(all, cluster.TopicPartition{Topic: name, Partition: p.Partition})
+	}
+	extents := admin.ReadExtents(ctx, s.Client, all)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	var rows [][]string
+	var partitions []storedPartition
+	for i, p := range topics[0].Partitions {
+		log := extents[all[i]]
+		if log.Err != nil {
+			s.note("WARN: %v", log.Err)
+		}
+		if p.Moves() {
+			s.note("Partition %s moves from %s to %s.", all[i], admin.Join(p.Origin(), ","), admin.Join(p.Target(), ","))
+		}
+		partitions = append(partitions, storedPartition{p, log.First, log.End})
+		rows = append(rows, []string{
+			strconv.Itoa(int(p.Partition)), tools.OffsetText(int64(p.Leader)), admin.Join(p.Replicas, ","), admin.Join(p.InSync, ","),
+			tools.OffsetText(log.First), tools.OffsetText(log.End),
+		})
+	}
+	s.say("Topic %s, settings: %s\n", name, cmp.Or(settingsText(&topics[0]), "the cluster's defaults"))
+	return s.show(struct {
+		admin.Topic
+		Partitions []storedPartition `json:"partitions"`
+	}{topics[0], partitions}, "PARTITION LEADER REPLICAS IN-SYNC FIRST END", rows)
+}

@@ -1,0 +1,337 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"understudy/internal/platform/port"
+)
+
+// Options describes a fleet. By default, it has three members and three brokers.
+type Options struct {
+	Binary  string // the understudy program
+	Dir     string // configuration, data and logs go below it
+	Members int
+	Brokers int
+	// BrokerProperties and MemberProperties are added to every server.properties and zoo.cfg.
+	// They override the settings that this package writes.
+	BrokerProperties map[string]string
+	MemberProperties map[string]string
+	LogLevel         string // "debug" adds the per-partition lines
+	OnLog            func(LogLine)
+	StartTimeout     time.Duration // for one server; 0 = 30 s
+	// MemberProgram and BrokerProgram choose the program of each server; nil means understudy.
+	// Node.Use changes the program between a stop and a start.
+	MemberProgram, BrokerProgram func(id int) *Program
+	// MemberHost and BrokerHost choose the address of each server, for servers in network
+	// namespaces; nil means 127.0.0.1. Ports are chosen to be free on 127.0.0.1.
+	MemberHost, BrokerHost func(id int) string
+	// SecondListener names a second listener of each broker, on a free port; "" means none.
+	SecondListener string
+}
+
+func hostOf(choose func(id int) string, id int) string {
+	if choose == nil {
+		return "127.0.0.1"
+	}
+	return choose(id)
+}
+
+// Node is one server of a fleet, running or not.
+type Node struct {
+	Name    string // "broker 2", "coordinator 1"
+	ID      int
+	Addr    string // its client address
+	Second  string // the address of Options.SecondListener
+	role    string
+	config  string
+	logFile string
+	dir     string
+	fleet   *Fleet
+
+	mu struct {
+		sync.Mutex
+		program *Program
+		process *Process // nil while it is not running
+	}
+}
+
+// Fleet is an ensemble and a broker cluster on it.
+type Fleet struct {
+	Members Nodes
+	Brokers Nodes
+	options Options
+}
+
+// New reserves ports and writes the configuration; nothing runs yet.
+func New(options Options) (*Fleet, error) {
+	if options.Members == 0 {
+		options.Members = 3
+	}
+	if options.Brokers == 0 {
+		options.Brokers = 3
+	}
+	if options.StartTimeout == 0 {
+		options.StartTimeout = 30 * time.Second
+	}
+	f := &Fleet{options: options}
+	ports, err := port.Spare(3*options.Members + 2*options.Brokers)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.configureEnsemble(ports[:3*options.Members]); err != nil {
+		return nil, err
+	}
+	if err := f.configureBrokers(ports[3*options.Members:]); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (f *Fleet) configureEnsemble(ports []int) error {
+	count := f.options.Members
+	common := map[string]string{
+		"tickTime": "500", "initLimit": "10", "syncLimit": "5",
+		"minSessionTimeout": "1000", "maxSessionTimeout": "60000", "maxClientCnxns": "0",
+		"4lw.commands.whitelist": "*",
+	}
+	for i := range count {
+		if count > 1 {
+			common[fmt.Sprintf("server.%d", i+1)] = fmt.Sprintf("%s:%d:%d", hostOf(f.options.MemberHost, i+1), ports[3*i+1], ports[3*i+2])
+		}
+	}
+	for i := range count {
+		id := i + 1
+		dir := filepath.Join(f.options.Dir, fmt.Sprintf("coordinator-%d", id))
+		data := filepath.Join(dir, "data")
+		if err := os.MkdirAll(data, 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(data, "myid"), fmt.Appendf(nil, "%d\n", id), 0o644); err != nil {
+			return err
+		}
+		settings := maps.Clone(common)
+		settings["dataDir"] = data
+		settings["clientPort"] = fmt.Sprint(ports[3*i])
+		host := hostOf(f.options.MemberHost, id)
+		settings["clientPortAddress"] = host
+		maps.Copy(settings, f.options.MemberProperties)
+		file := filepath.Join(dir, "zoo.cfg")
+		if err := writeProperties(file, settings); err != nil {
+			return err
+		}
+		f.Members = append(f.Members, f.node("coordinator", id, fmt.Sprintf("%s:%d", host, ports[3*i]), dir, file, f.options.MemberProgram))
+	}
+	return nil
+}
+
+func (f *Fleet) configureBrokers(ports []int) error {
+	for i := range f.options.Brokers {
+		id := i + 1
+		dir := filepath.Join(f.options.Dir, fmt.Sprintf("broker-%d", id))
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		listener := fmt.Sprintf("%s:%d", hostOf(f.options.BrokerHost, id), ports[2*i])
+		second := fmt.Sprintf("%s:%d", hostOf(f.options.BrokerHost, id), ports[2*i+1])
+		listeners := "PLAINTEXT://" + listener
+		if name := f.options.SecondListener; name != "" {
+			listeners += fmt.Sprintf(",%s://%s", name, second)
+		}
+		settings := map[string]string{
+			"broker.id":                                fmt.Sprint(id),
+			"listeners":                                listeners,
+			"advertised.listeners":                     listeners,
+			"zookeeper.connect":                        f.ZooKeeperConnect(),
+			"log.dirs":                                 filepath.Join(dir, "data"),
+			"offsets.topic.replication.factor":         fmt.Sprint(min(3, f.options.Brokers)),
+			"offsets.topic.num.partitions":             "6",
+			"transaction.state.log.replication.factor": fmt.Sprint(min(3, f.options.Brokers)),
+			"transaction.state.log.min.isr":            fmt.Sprint(min(2, f.options.Brokers)),
+			"transaction.state.log.num.partitions":     "6",
+			"group.initial.rebalance.delay.ms":         "0",
+		}
+		maps.Copy(settings, f.options.BrokerProperties)
+		file := filepath.Join(dir, "server.properties")
+		if err := writeProperties(file, settings); err != nil {
+			return err
+		}
+		node := f.node("broker", id, listener, dir, file, f.options.BrokerProgram)
+		node.Second = second
+		f.Brokers = append(f.Brokers, node)
+	}
+	return nil
+}
+
+// Clone copies a node's directory, while the node may be running, and returns the copy as a node
+// that is not part of the fleet. Its own ports are new, as on a machine with another address.
+func (f *Fleet) Clone(node *Node, dir string) (*Node, error) {
+	if err := os.CopyFS(dir, os.DirFS(node.dir)); err != nil {
+		return nil, err
+	}
+	text, err := os.ReadFile(node.config)
+	if err != nil {
+		return nil, err
+	}
+	ports, err := port.Spare(4)
+	if err != nil {
+		return nil, err
+	}
+	host, port, err := net.SplitHostPort(node.Addr)
+	if err != nil {
+		return nil, err
+	}
+	moved := strings.ReplaceAll(string(text), node.dir, dir)
+	own := fmt.Sprintf("server.%d=%s:", node.ID, host)
+	if before, after, found := strings.Cut(moved, own); found { // a member of an ensemble
+		_, rest, _ := strings.Cut(after, "\n")
+		moved = fmt.Sprintf("%s%s%d:%d\n%s", before, own, ports[0], ports[1], rest)
+	}
+	moved = strings.ReplaceAll(moved, port, fmt.Sprint(ports[2]))
+	if _, second, err := net.SplitHostPort(node.Second); err == nil {
+		moved = strings.ReplaceAll(moved, second, fmt.Sprint(ports[3]))
+	}
+	config := filepath.Join(dir, filepath.Base(node.config))
+	if err := os.WriteFile(config, []byte(moved), 0o644); err != nil {
+		return nil, err
+	}
+	clone := f.node(node.role, node.ID, fmt.Sprintf("%s:%d", host, ports[2]), dir, config, nil)
+	clone.Name = "copy of " + node.Name
+	clone.Use(node.Program())
+	return clone, nil
+}
+
+func (f *Fleet) node(role string, id int, addr, dir, config string, choose func(id int) *Program) *Node {
+	n := &Node{
+		Name: fmt.Sprintf("%s %d", role, id), ID: id, Addr: addr,
+		role: role, config: config, logFile: filepath.Join(dir, "log"), dir: dir, fleet: f,
+	}
+	n.mu.program = Understudy(f.options.Binary, f.options.LogLevel)
+	if choose != nil {
+		n.mu.program = choose(id)
+	}
+	return n
+}
+
+func writeProperties(path string, settings map[string]string) error {
+	var text strings.Builder
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		fmt.Fprintf(&text, "%s=%s\n", key, settings[key])
+	}
+	return os.WriteFile(path, []byte(text.String()), 0o644)
+}
+
+// ZooKeeperConnect lists the members' client addresses.
+func (f *Fleet) ZooKeeperConnect() string {
+	addrs := make([]string, len(f.Members))
+	for i, node := range f.Members {
+		addrs[i] = node.Addr
+	}
+	return strings.Join(addrs, ",")
+}
+
+// Bootstrap lists the brokers' client addresses.
+func (f *Fleet) Bootstrap() []string {
+	addrs := make([]string, len(f.Brokers))
+	for i, node := range f.Brokers {
+		addrs[i] = node.Addr
+	}
+	return addrs
+}
+
+// Broker returns the node with a broker id.
+func (f *Fleet) Broker(id int32) (*Node, bool) {
+	for _, node := range f.Brokers {
+		if int32(node.ID) == id {
+			return node, true
+		}
+	}
+	return nil, false
+}
+
+// Start starts all members at the same time, then all brokers.
+func (f *Fleet) Start(ctx context.Context) error {
+	if err := f.Members.Start(ctx); err != nil {
+		return err
+	}
+	return f.Brokers.Start(ctx)
+}
+
+// Stop shuts all servers down, brokers first. It kills servers that do not end in time.
+func (f *Fleet) Stop(ctx context.Context) error {
+	return errors.Join(f.Brokers.Stop(ctx), f.Members.Stop(ctx))
+}
+
+// Nodes returns all servers.
+func (f *Fleet) Nodes() Nodes { return slices.Concat(f.Members, f.Brokers) }
+
+// KillAll kills all servers at the same moment.
+func (f *Fleet) KillAll() { f.Nodes().Kill() }
+
+// Start runs the node's process and waits until it is ready.
+func (n *Node) Start(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, n.fleet.options.StartTimeout)
+	defer cancel()
+	program := n.Program()
+	spec := ProcessSpec{
+		Name: n.Name, Command: program.Command(n.role, n.config), Dir: n.dir, LogFile: n.logFile,
+		OnLog: n.fleet.options.OnLog, Terminated: program.Terminated,
+	}
+	if program.Await != nil {
+		spec.Await = func(ctx context.Context) error { return program.Await(ctx, n.role, n.Addr) }
+	}
+	process, err := Start(ctx, spec)
+	if err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.process = process
+	return nil
+}
+
+// Process returns the running process, or nil.
+func (n *Node) Process() *Process {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.mu.process
+}
+
+func (n *Node) take() *Process {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	process := n.mu.process
+	n.mu.process = nil
+	return process
+}
+
+// Kill ends the node's process with SIGKILL, if there is one, and waits until it has exited.
+func (n *Node) Kill() {
+	if process := n.take(); process != nil {
+		process.Kill()
+	}
+}
+
+// Stop shuts the node down cleanly.
+func (n *Node) Stop(ctx context.Context) error {
+	if process := n.take(); process != nil {
+		return process.Stop(ctx)
+	}
+	return nil
+}
+
+// Dir returns the directory with the node's configuration and log. The node's data is in its
+// subdirectory data.
+func (n *Node) Dir() string { return n.dir }
+
+// LogFile returns the path of the file with the node's stderr.
+func (n *Node) LogFile() string { return n.logFile }
