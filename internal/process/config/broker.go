@@ -377,11 +377,11 @@ func (s *settings) network(b *Broker) {
 }
 
 func (s *settings) logs(b *Broker) {
-	key := "log.dirs"
-	if _, given := s.text(key); !given { // if log.dirs is empty, do not use log.dir's default: like Kafka, report a mistake
-		key = "log.dir"
+	key, dirs := s.logDirs()
+	b.LogDirs = dirs
+	if _, unknown := s.cordonedLogDirs(); unknown != "" {
+		s.problems.add(cordonedLogDirs, s.str(cordonedLogDirs), strconv.Quote(unknown)+" is not in "+key, "name entries of "+key+", or only *")
 	}
-	b.LogDirs = s.list(key)
 	seen := map[string]bool{}
 	for _, dir := range b.LogDirs {
 		clean := filepath.Clean(dir)

@@ -23,6 +23,10 @@ type Running struct {
 	LeaderThrottle        int64 // bytes per second; negative: none
 	FollowerThrottle      int64
 	Cleaner               commitlog.CleanerConfig
+	MoveThrottle          int64 // of moves between log directories, like LeaderThrottle
+	DiskReserveBytes      int64
+	CordonedLogDirs       []string // entries of log.dirs, spelled as there
+	Cordoned              bool     // all of them are
 }
 
 // Running returns the settings that are in effect.
@@ -35,6 +39,8 @@ func (b BrokerLayers) Running() Running {
 		return s.whole(name)
 	}
 	perHost, _ := parseAddressLimits(s.str("max.connections.per.ip.overrides")) // checked with its bounds
+	cordoned, _ := s.cordonedLogDirs()
+	_, dirs := s.logDirs()
 	return Running{
 		UncleanLeaderElection: s.bool("unclean.leader.election.enable"),
 		MaxConnections:        s.int("max.connections"),
@@ -46,6 +52,10 @@ func (b BrokerLayers) Running() Running {
 		VerifyPartitions:      s.bool("transaction.partition.verification.enable"),
 		LeaderThrottle:        rate("leader.replication.throttled.rate"),
 		FollowerThrottle:      rate("follower.replication.throttled.rate"),
+		MoveThrottle:          rate("replica.alter.log.dirs.io.max.bytes.per.second"),
+		DiskReserveBytes:      s.whole("understudy.disk.reserve.bytes"),
+		CordonedLogDirs:       cordoned,
+		Cordoned:              len(cordoned) > 0 && len(cordoned) == len(dirs),
 		Cleaner: commitlog.CleanerConfig{
 			Threads:        s.int("log.cleaner.threads"),
 			KeyMapBytes:    s.whole("log.cleaner.dedupe.buffer.size"),
@@ -62,9 +72,9 @@ func (b BrokerLayers) merged() map[string]string {
 	for name, value := range b.Static {
 		values[name] = value
 	}
-	for _, layer := range []map[string]string{b.DynamicDefault, b.Dynamic} {
+	for i, layer := range []map[string]string{b.DynamicDefault, b.Dynamic} {
 		for name, value := range layer {
-			if k := brokerKeys.byName[name]; k != nil && k.applied() && k.isValid(value) {
+			if k := brokerKeys.byName[name]; k != nil && k.applied() && k.isValid(value) && (i == 1 || k.dynamic != inOneBroker) {
 				values[name] = strings.TrimSpace(value)
 			}
 		}
@@ -73,7 +83,7 @@ func (b BrokerLayers) merged() map[string]string {
 }
 
 func (k *key) applied() bool {
-	return k.dynamic == inTopics || k.dynamic == inBroker || k.dynamic == automatic
+	return k.dynamic == inTopics || k.dynamic == inBroker || k.dynamic == inOneBroker || k.dynamic == automatic
 }
 
 // Ignored returns the names of dynamic settings without effect. Only another program can have
@@ -133,7 +143,7 @@ func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) err
 			}
 		case k == nil || k.dynamic == readOnly:
 			fixed = append(fixed, name)
-		case k.dynamic == notHereSingle && everyBroker:
+		case (k.dynamic == notHereSingle || k.dynamic == inOneBroker) && everyBroker:
 			single = append(single, name)
 		default:
 			if reason, remedy := k.examine(value); reason != "" {
@@ -152,6 +162,9 @@ func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) err
 		return problems
 	}
 	values := after.merged()
+	if values[cordonedLogDirs] == before[cordonedLogDirs] {
+		delete(values, cordonedLogDirs) // it may name a directory that has left log.dirs since
+	}
 	if _, _, err := ParseBroker(values, false); err != nil {
 		return err
 	}

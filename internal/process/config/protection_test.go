@@ -159,7 +159,8 @@ func TestNothingFromClientsNamesFiles(t *testing.T) {
 					t.Errorf("%s=%s: %v", name, value, err)
 				}
 				layers.Dynamic = next // another program has written it
-				if layers.merged()[name] == value {
+				// cordoned.log.dirs only selects among log.dirs.
+				if layers.merged()[name] == value && name != cordonedLogDirs || len(layers.Running().CordonedLogDirs) > 0 {
 					t.Errorf("%s is used", name)
 				}
 				layers.Dynamic = nil
