@@ -23,7 +23,7 @@ func newEnsembleCommand() *cobra.Command {
 		Short: "Let stopped coordinators begin a new ensemble with the state of one of them",
 		Long: `Prepares the dataDir of a stopped coordinator for a new ensemble, which has an id of its own.
 
-  keep   the ensemble begins with this member's state
+  keep   the ensemble begins with this member's state; it must be a participant
   copy   this member copies the state of the others, and does not begin without it
   import the ensemble begins with the folder import or version-2 in this member's dataDir
   empty  a first start without some listed members, none of which has data; run it on each member that starts
@@ -35,6 +35,7 @@ Stop all members. Run it with keep on one member, and with copy on each other on
   - The coordinators were cloned, or restored from a backup, while the original ones exist: run it on the
     clones, so that the members of the two ensembles refuse each other.
   - The server.N lines have changed: keep the state of the last leader.
+  - Several servers with data of their own were configured as one ensemble: keep the data that counts.
   - Apache ZooKeeper has run again after understudy: import its data on every member.
 
 The files from before are kept in the folder replaced-TIME.`,
@@ -45,8 +46,12 @@ The files from before are kept in the folder replaced-TIME.`,
 			if err != nil {
 				return err
 			}
+			part, converted := member.Part(args[0]), server.Member(settings, nil)
+			if err := converted.CheckPart(part); err != nil {
+				return err
+			}
 			members := firstMembers(settings)
-			aside, err := member.BeginAgain(settings.DataDir, member.Part(args[0]))
+			aside, err := member.BeginAgain(settings.DataDir, part)
 			if err != nil {
 				return err
 			}

@@ -35,6 +35,15 @@ func (m *membership) spare(id znode.MemberID, first string) (addresses []string)
 	return addresses
 }
 
+// ownAddress is where a member has said that it listens; "" if it has named no address that others can use.
+func (m *membership) ownAddress(id znode.MemberID) string {
+	stored, _ := m.announced.Load(id)
+	if address, _ := stored.(string); reachable(address) {
+		return address
+	}
+	return ""
+}
+
 // vouchedAddresses are those that the operator has given a member: in the configuration, or in a reconfig.
 func (m *membership) vouchedAddresses(id znode.MemberID) []string {
 	first := m.address(id)
@@ -135,4 +144,46 @@ func (t *transport) dial(to znode.MemberID, first string, why purpose) (conn net
 		}
 	}
 	return nil, hello{}, failed
+}
+
+// search looks for a member that dials this one, and does not answer at the address at which it is dialled. The
+// operator may have moved it, and restarted it before the others. It reports whether the member has another address
+// now. A member without a stream to this one is not searched, so that nothing delays the evidence of its death.
+func (p *peer) search() bool {
+	if !p.t.hasStreamFrom(p.id) {
+		return false
+	}
+	p.mu.Lock()
+	listed := p.mu.addr
+	p.mu.Unlock()
+	for _, address := range []string{listed, p.t.members.ownAddress(p.id)} {
+		if address == "" || address == p.address() {
+			continue
+		}
+		probe, _, err := p.t.dialAt(p.id, address, purposeWho)
+		if err != nil {
+			continue
+		}
+		_ = probe.Close()
+		p.mu.Lock()
+		p.mu.foundAt = address
+		p.mu.Unlock()
+		if address != listed {
+			p.t.logger.Warn("a member has another address than its server.N line here; using that of its own zoo.cfg",
+				"member", NumberOf(p.id), "listed", listed, "address", address)
+		}
+		return true
+	}
+	return false
+}
+
+func (t *transport) hasStreamFrom(id znode.MemberID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.mu.streams {
+		if h.from == id {
+			return true
+		}
+	}
+	return false
 }

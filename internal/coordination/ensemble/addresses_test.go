@@ -2,6 +2,7 @@ package ensemble
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"syscall"
 	"testing"
@@ -51,5 +52,23 @@ func TestMembersUseTheirSecondAddresses(t *testing.T) {
 			t.Errorf("only one address refuses: %v", err)
 		}
 		silent.Close()
+	}
+}
+
+// TestMovedMemberRestartsFirst: the others still have its old address. It moves with its data, without, and back.
+func TestMovedMemberRestartsFirst(t *testing.T) {
+	c := newCluster(t, 3)
+	c.agree()
+	config := c.configs[3]
+	for i, address := range []string{porttest.Address(t), porttest.Address(t), config.Peers[3]} {
+		c.kill(3)
+		config.Peers = maps.Clone(config.Peers)
+		config.Peers[3] = address
+		if i == 1 {
+			config.Dir = t.TempDir()
+		}
+		c.configs[3] = config
+		c.start(3)
+		c.agree()
 	}
 }

@@ -52,7 +52,7 @@ func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 	a.members.provisional = false
 	a.wish.Order = last.Order
 	if sameList(last.List, configured) {
-		a.wish.Since, a.wish.New = last.Since, last.New
+		a.wish.Since, a.wish.New, a.wish.Contested = last.Since, last.New, last.Contested
 		return store, nil
 	}
 	a.wish.New = true

@@ -13,9 +13,14 @@ import (
 	"understudy/internal/coordination/znode"
 )
 
-// strangerPatience is how long an empty member listens before it begins an ensemble, if a reconfig can have
-// added members that its configuration lacks. Those dial it four times in this time.
-const strangerPatience = 4 * redialMax
+// An empty member listens before it begins an ensemble, if a reconfig can have added members that its
+// configuration lacks.
+const (
+	// unlistedPatience lets those dial it four times.
+	unlistedPatience = 4 * redialMax
+	// soleVoterPatience is for a member that has no other to ask. It includes two attempts that time out.
+	soleVoterPatience = unlistedPatience + 2*dialTimeout
+)
 
 var errIrreplaceable = errors.New("ensemble: the data directory is empty, and the ensemble makes no decision without this member, " +
 	"so the others may lack what it had; put its files back, or see understudy coordinator new-ensemble --help")
@@ -56,7 +61,7 @@ func (r *recovery) beginEnsemble() {
 		return // a member with state has told its list
 	}
 	waited := r.now.Sub(r.since)
-	if r.m.deaf || r.m.config.Joinable && waited < strangerPatience {
+	if r.m.deaf || r.m.config.Joinable && waited < unlistedPatience || r.reliesOnSilence() && waited < soleVoterPatience {
 		return
 	}
 	missing := r.membersWithoutTerm()
@@ -68,12 +73,18 @@ func (r *recovery) beginEnsemble() {
 	default:
 		return
 	}
+	r.m.loop.claims.beganOnSilence = r.reliesOnSilence()
 	if r.copies, r.offer = r.bestOffer(); r.copies == 0 && r.own != nil {
 		r.install(r.takePart)
 		return
 	}
 	r.own = nil
 	r.takePart()
+}
+
+// reliesOnSilence reports whether the only evidence for a first start is that no other process has dialled.
+func (r *recovery) reliesOnSilence() bool {
+	return r.members.decidesAlone() && r.own == nil && !r.m.config.FirstStart
 }
 
 // vouchedFor reports whether a majority may begin without the rest: the operator has said so, or has chosen
@@ -136,8 +147,15 @@ func (r *recovery) tellBlank() {
 	if len(missing) == 0 {
 		hint = "start the member that has the ensemble's state"
 	}
+	if r.own != nil && !r.members.votes(r.members.self) {
+		hint += ". " + hintOnlyVotersOffer
+	}
 	r.m.logger.Warn("this member is empty, and waits for members that may have data", "waitsFor", strings.Join(missing, "; "), "hint", hint)
 }
+
+// hintOnlyVotersOffer is for an ensemble whose only import is on an observer or a guest.
+const hintOnlyVotersOffer = "An ensemble begins only with the state of a participant: " +
+	"if none has one, copy the folder import into the dataDir of a participant, and restart that"
 
 // firstTell is how long an empty member waits before it says so.
 const firstTell = 3 * time.Second

@@ -76,6 +76,8 @@ type wish struct {
 	// Order is the last reconfig whose list this member was started with. A reconfig rewrites no file, so
 	// nothing else shows that a file is not older than the reconfig.
 	Order uint64 `json:"order,omitempty"`
+	// Contested: the member began alone with this list, and another ensemble has claimed it since (claims.go).
+	Contested bool `json:"contested,omitempty"`
 }
 
 // overruled is the Since of a wish that counts against no list.
@@ -147,6 +149,7 @@ func (c *changes) introduced(from znode.MemberID, in *introduction) {
 		return
 	}
 	c.met[from] = in
+	c.members.announced.Store(from, in.Self.Address)
 	if in.Held != nil {
 		c.m.loop.recovery.held[from] = in.Held
 	}
@@ -307,6 +310,10 @@ func (c *changes) caughtUp() {
 		return
 	}
 	c.told.roster = nil // tell the others
+	c.storeWish()
+}
+
+func (c *changes) storeWish() {
 	data := c.wish.encode()
 	c.m.runAsync(func() {
 		if err := c.log.StoreConfigured(data); err != nil {

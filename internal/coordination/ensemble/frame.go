@@ -85,7 +85,8 @@ func (s helloStatus) String() string {
 	case helloVersionWrong:
 		return "it speaks another version of the members' protocol"
 	case helloOtherEnsemble:
-		return "the two data directories belong to different ensembles; compare the server.N lines, or, if this member's state is not needed, start it with an empty data directory"
+		return "the two data directories belong to different ensembles; compare the server.N lines. If they are right: " + hintChooseState +
+			". A member that is to join an ensemble that serves clients only needs new-ensemble copy"
 	case helloImpostor:
 		return "another process with the same number answers at that member's address; compare myid and the server.N lines"
 	case helloCopiedDirectory:

@@ -32,11 +32,10 @@ type loop struct {
 	recovery  *recovery
 	changes   *changes
 	delegates *delegates
+	claims    *claims
 
 	elections metric.Distribution // times without a leader
 	ledSince  time.Time           // if this member leads
-
-	contestedUntil time.Time // see watchClaims
 
 	hearsQuorum bool                    // the last value given to the sessions' clock
 	unreachable map[znode.MemberID]bool // members to which a message was dropped in this round
@@ -74,6 +73,7 @@ func newLoop(m *Member, node *raft.RawNode) *loop {
 	}
 	l.handover = &handover{consensus: c}
 	l.delegates = &delegates{consensus: c}
+	l.claims = &claims{consensus: c, m: m, changes: l.changes}
 	l.lostLogs = &lostLogs{consensus: c, logger: m.logger, dir: m.config.Dir, fail: m.fail}
 	l.recovery = &recovery{consensus: c, m: m, election: l.election}
 	return l
@@ -204,7 +204,7 @@ func (l *loop) tick() {
 		l.node.Tick() // on other members, raft's clock could only start a campaign
 	}
 	l.election.watchLeader()
-	l.watchClaims()
+	l.claims.tick()
 	if l.disk.tick() {
 		l.serving.resume()
 	}

@@ -2,6 +2,7 @@ package ensemble
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,7 @@ type membership struct {
 	configured  []Peer // by this member's configuration, ascending
 	agreed      atomic.Pointer[roster]
 	invited     atomic.Pointer[roster]   // the list of the last reconfig that this member was asked for as the leader
+	announced   sync.Map                 // by member: the address in its own configuration, as it has last introduced itself
 	links       map[znode.MemberID]*link // to other members, and to those that want to join
 }
 

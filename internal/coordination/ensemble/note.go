@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"cmp"
 	"encoding/json"
 	"path/filepath"
 	"slices"
@@ -44,11 +45,19 @@ func (c *Config) noted() *roster {
 		if json.Unmarshal(text, &n) != nil || n.List == nil || n.List.check() != nil || n.List.Index != 0 {
 			continue
 		}
-		if n.Member == c.ID && n.Dir == absolute(c.Dir) && slices.Equal(n.Configured, c.list()) && (c.Joinable || len(c.Peers) > 1) {
+		// A new disk may be mounted in another place. That matters if the configuration names no member to ask.
+		own := n.Member == c.ID && (n.Dir == absolute(c.Dir) || len(c.Peers) == 1)
+		if own && slices.Equal(n.Configured, c.list()) && (c.Joinable || len(c.Peers) > 1) {
 			return n.List
 		}
 	}
 	return nil
+}
+
+// BeginsAsVoter reports whether this member votes in the list that a start without data takes. Only then can a new
+// ensemble begin with its state.
+func (c *Config) BeginsAsVoter() bool {
+	return len(c.Peers) == 0 || cmp.Or(c.noted(), &roster{Peers: c.list()}).votes(c.ID)
 }
 
 // Noted returns the members that a start without data takes from Notes instead of Peers; nil if it takes Peers.

@@ -163,7 +163,11 @@ func (r *recovery) admits(m *pb.Message) bool {
 func (r *recovery) tick() {
 	if r.awaitsState() && r.now.Sub(r.toldAt) >= recoveryTellInterval {
 		r.toldAt = r.now
-		r.m.logger.Warn("this member waits for the state that the ensemble begins with", "from", r.copies)
+		hint := "start that member"
+		if !r.members.votes(r.copies) {
+			hint = hintOnlyVotersOffer
+		}
+		r.m.logger.Warn("this member waits for the state that the ensemble begins with", "from", r.copies, "hint", hint)
 	}
 	if !r.active {
 		return

@@ -39,7 +39,7 @@ var conducts = map[state]conduct{
 	stateVoting:    {serves: true, votes: true, mode: ModeFollower},
 	stateGrowing:   {votes: true, unready: "this server was alone, and waits for the other members of its new list"},
 	stateJoining:   {unready: "this member joins a single server, which waits for the rest of its new list"},
-	stateContested: {votes: true, unready: "another ensemble counts this server as its member"},
+	stateContested: {votes: true, unready: "another ensemble counts this server as its member; the log says what to do"},
 }
 
 func (l *loop) state() state {
@@ -52,7 +52,7 @@ func (l *loop) state() state {
 		return stateJoining
 	case l.recovery.active:
 		return stateCopying
-	case l.now.Before(l.contestedUntil):
+	case l.claims.contested():
 		return stateContested
 	case l.changes.awaitsOthers():
 		return stateGrowing
@@ -77,21 +77,6 @@ func (l *loop) noteState() {
 	if !conducts[before].serves {
 		l.serving.resume()
 	}
-}
-
-// watchClaims stops a server from serving that has begun alone, while members of another ensemble dial it as
-// one of theirs. Its configuration is older than that ensemble's list, and its disk was replaced while they
-// could not reach it.
-func (l *loop) watchClaims() {
-	by := l.m.greeter.claimedBy.Swap(0)
-	if by == 0 || !l.members.decidesAlone() || l.members.roster().Listed != 0 {
-		return
-	}
-	if !l.now.Before(l.contestedUntil) {
-		l.m.logger.Error("another ensemble counts this server as its member; it serves no clients while that lasts", "member", by,
-			"hint", "to join that ensemble, stop this server, write all server.N lines into zoo.cfg, and run: understudy coordinator new-ensemble copy")
-	}
-	l.contestedUntil = l.now.Add(l.m.config.initPatience())
 }
 
 // noteLeader publishes when this member had evidence of a leader with a majority.

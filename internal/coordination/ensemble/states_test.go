@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/vfs"
 )
@@ -135,6 +136,7 @@ func TestStates(t *testing.T) {
 		{"joins a single one", ids{1}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 1, 3) }, stateJoining, ModeLooking, false,
 			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 2) }},
 		{"claimed", ids{3}, func(t *testing.T, c *steppedCluster) {
+			c.startWith(t, ids{3}, 3)
 			if claim(c.members[2]) == nil {
 				t.Error("a member of another ensemble is let in")
 			}
@@ -234,6 +236,43 @@ func TestTwoSingleServers(t *testing.T) {
 	}
 	if c.run(t, c.anyServes) || hasSession(c.members[2], 1) || c.members[2].Ended() {
 		t.Errorf("member 3 is %s, with the list %v", c.members[2].loop.state(), c.members[2].members.roster())
+	}
+}
+
+// TestClaimIsNotForgotten: a member that lists only itself has lost its disk and its note, and began an ensemble
+// before the others reached it. They are then down, or cut off.
+func TestClaimIsNotForgotten(t *testing.T) {
+	c := begun(t, 1)
+	if claim(c.members[0]) == nil {
+		t.Fatal("a member of another ensemble is let in")
+	}
+	c.awaitState(t, 1, stateContested)
+	if c.run(t, c.anyServes) {
+		t.Error("it serves when the claims end")
+	}
+	c.startWith(t, ids{1}, 1)
+	if c.run(t, c.anyServes) {
+		t.Error("it serves after a restart")
+	}
+	if !wal.WasAlone(c.disks[0], "/data") {
+		t.Error("its directory counts as that of a member of several")
+	}
+	c.config.FirstStart = true
+	c.startWith(t, ids{1}, 1)
+	c.awaitState(t, 1, stateVoting)
+}
+
+// TestSoleVoterListensForItsEnsemble: the first attempts of the others time out, as its machine was down.
+func TestSoleVoterListensForItsEnsemble(t *testing.T) {
+	c := begun(t, 1)
+	c.startWith(t, ids{1, 2, 3}, 2, 3)
+	c.change(t, peersOf(1, 2, 3))
+	c.replaceDisk(1)
+	reachedAt := c.now.Add(2 * dialTimeout)
+	c.loses = func(from, to znode.MemberID, _ string) bool { return (from == 1 || to == 1) && c.now.Before(reachedAt) }
+	c.startWith(t, ids{1}, 1)
+	if m := c.awaitState(t, 1, stateVoting); !hasSession(m, 1) {
+		t.Error("it has begun an empty ensemble")
 	}
 }
 

@@ -2,6 +2,7 @@ package ensemble
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,7 +132,9 @@ func (t *transport) reach(addresses map[znode.MemberID]string) {
 			}
 		}
 		p.mu.Lock()
-		p.mu.addr = address
+		if p.mu.addr != address {
+			p.mu.addr, p.mu.foundAt = address, ""
+		}
 		p.mu.Unlock()
 		peers[id] = p
 	}
@@ -223,6 +226,7 @@ type peer struct {
 	mu      struct {
 		sync.Mutex
 		addr        string
+		foundAt     string   // replaces addr; see search
 		conn        net.Conn // nil: there is none
 		incarnation uint64   // of the process that it reaches
 		bytes       int      // queued
@@ -263,7 +267,9 @@ func (p *peer) run() {
 		} else {
 			p.t.refused("ensemble member not reached", p.address(), err)
 		}
-		p.pause(wait)
+		if !p.search() {
+			p.pause(wait)
+		}
 		wait = min(max(2*wait, 5*time.Millisecond), redialMax)
 	}
 }
@@ -285,7 +291,7 @@ func (p *peer) connect() (net.Conn, hello, error) {
 func (p *peer) address() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mu.addr
+	return cmp.Or(p.mu.foundAt, p.mu.addr)
 }
 
 // dialAt opens a connection to one address of a member and exchanges hellos.

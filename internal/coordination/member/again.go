@@ -71,6 +71,17 @@ func BeginAgain(dataDir string, part Part) (aside string, err error) {
 	return aside, c.note(map[string]string{copyFrom: "the others"})
 }
 
+// CheckPart returns an error if a new ensemble could not begin with what this member is to contribute.
+func (c *Config) CheckPart(part Part) error {
+	if config := c.ofEnsemble(); part != KeepState || config.BeginsAsVoter() {
+		return nil
+	}
+	return fmt.Errorf("server.%d has no vote in the list of members that the new ensemble begins with, and only the state of a "+
+		"member with a vote can be kept; nothing was changed. Run keep on a participant. Or, to begin with this member's state, "+
+		"copy %s with cp -rL to the folder import in the dataDir of a participant, and run new-ensemble import there, "+
+		"and new-ensemble copy on each other member", ensemble.NumberOf(c.ID), c.DataDir)
+}
+
 // checkEmpty returns an error if the member has a state, or knows that others have.
 func (c *Config) checkEmpty() error {
 	sources, err := c.sources()

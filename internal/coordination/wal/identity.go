@@ -137,8 +137,8 @@ func WasAlone(fsys vfs.FS, dir string) bool {
 // wasAlone reports whether a directory has only ever been that of a single server. No other has seen its number,
 // so it can get another one.
 func wasAlone(fsys vfs.FS, dir string, found identityRecord) bool {
-	_, err := fsys.Stat(filepath.Join(dir, MembersFolder))
-	return len(found.Members) == 1 && len(found.Met) == 0 && errors.Is(err, fs.ErrNotExist)
+	lists, err := listMembers(fsys, filepath.Join(dir, MembersFolder))
+	return len(found.Members) == 1 && len(found.Met) == 0 && len(lists) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
 }
 
 func identityPath(dir string) string { return filepath.Join(dir, IdentityFile) }

@@ -347,3 +347,98 @@ func TestFirstStartWithoutAMember(t *testing.T) {
 		t.Error("a member with data is declared empty")
 	}
 }
+
+// TestNewDiskInAnotherPlace: the note next to zoo.cfg counts although dataDir has changed.
+func TestNewDiskInAnotherPlace(t *testing.T) {
+	first := grown(t)[0]
+	settings, converted := first.settings()
+	converted.DataDir = t.TempDir()
+	if said := converted.FirstMembers(settings.Members); !strings.Contains(said, "server.3=") {
+		t.Errorf("it does not know its ensemble: %q", said)
+	}
+}
+
+func (m *machine) beginAgain(part member.Part) {
+	m.t.Helper()
+	_, converted := m.settings()
+	m.must(converted.CheckPart(part))
+	_, err := member.BeginAgain(m.data(), part)
+	m.must(err)
+}
+
+// TestKeepWithoutAVote is refused, and the steps that the refusal names work.
+func TestKeepWithoutAVote(t *testing.T) {
+	for _, role := range []string{"removed", "observer"} {
+		t.Run(role, func(t *testing.T) {
+			all := grown(t)
+			list, last := lines(all[:2]...), all[2]
+			if role == "observer" {
+				list += "\n" + strings.Replace(last.line, ":1;", ":1:observer;", 1)
+			}
+			all[0].reconfig(list)
+			for _, m := range all {
+				m.eventually(func() error {
+					note, _ := os.ReadFile(filepath.Join(m.data(), "understudy-members.json"))
+					if _, noted, _ := strings.Cut(string(note), `"list"`); strings.Count(noted, `"role":"participant"`) != 2 {
+						return errors.New(noted)
+					}
+					return nil
+				})
+			}
+			for _, m := range all {
+				m.stop()
+			}
+			if _, converted := last.settings(); !strings.Contains(fmt.Sprint(converted.CheckPart(member.KeepState)), "server.3 has no vote") {
+				t.Fatal("the state is to be kept where no ensemble can begin with it")
+			}
+			last.must(os.CopyFS(filepath.Join(all[0].data(), "import"), os.DirFS(last.data())))
+			for i, part := range []member.Part{member.ImportState, member.CopyState, member.CopyState} {
+				all[i].beginAgain(part)
+			}
+			for _, m := range all {
+				m.start()
+			}
+			for _, m := range all {
+				m.hasData()
+			}
+		})
+	}
+}
+
+// TestTwoServersWithData are configured as one ensemble, and the third member copies the wrong one. The steps that
+// the log names work.
+func TestTwoServersWithData(t *testing.T) {
+	all := newMachines(t, 3)
+	all[0].configure().start()
+	all[0].write()
+	all[1].configure().start()
+	all[1].do(zkclient.Create("/trial", nil, 0))
+	for _, m := range []*machine{all[1], all[2], all[0]} {
+		m.configure(lines(all...)).start()
+		m.eventually(func() error {
+			if _, why := m.running.Ready(); !strings.Contains(why, "new list") && !strings.Contains(why, "another ensemble") {
+				return errors.New(why)
+			}
+			return nil
+		})
+	}
+	all[0].eventually(func() error {
+		if _, why := all[0].running.Ready(); !strings.Contains(why, "another ensemble") {
+			return errors.New(why)
+		}
+		return nil
+	})
+	for _, m := range all {
+		m.stop()
+	}
+	for i, part := range []member.Part{member.KeepState, member.CopyState, member.CopyState} {
+		all[i].beginAgain(part)
+	}
+	for _, m := range all {
+		m.start()
+	}
+	for _, m := range all {
+		m.hasData()
+		m.awaitMembers(3)
+	}
+}

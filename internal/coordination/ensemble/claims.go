@@ -1,0 +1,61 @@
+package ensemble
+
+import (
+	"time"
+
+	"understudy/internal/coordination/znode"
+)
+
+// claims keeps a server that has always been alone from serving, if members of another ensemble dial it as one of
+// theirs. Either its disk was replaced while its configuration was older than that ensemble's list, or two servers
+// with data of their own were configured as one ensemble. Only the operator knows whose data counts.
+type claims struct {
+	*consensus
+	m       *Member
+	changes *changes
+
+	// beganOnSilence: this process has begun an empty ensemble because no other had dialled it. A claim proves
+	// that wrong, so it counts permanently (wish.Contested). Any other claim may come from an ensemble that the
+	// operator has given up, and counts while it is repeated.
+	beganOnSilence bool
+	until          time.Time
+	toldAt         time.Time
+}
+
+// hintChooseState is the way on for members of two ensembles that are to be one.
+const hintChooseState = "to make them one ensemble, stop all members, give all the same server.N lines, " +
+	"run understudy coordinator new-ensemble keep on the one whose data counts and new-ensemble copy on each other one, and start them"
+
+func (c *claims) contested() bool { return c.permanent() || c.now.Before(c.until) }
+
+func (c *claims) permanent() bool { return c.changes.wish.Contested && !c.m.config.FirstStart }
+
+func (c *claims) tick() {
+	by := znode.MemberID(c.m.greeter.claimedBy.Swap(0))
+	if by != 0 && c.members.decidesAlone() && c.members.roster().Listed == 0 {
+		c.until = c.now.Add(c.m.config.initPatience())
+		if c.beganOnSilence && !c.changes.wish.Contested {
+			c.changes.wish.Contested = true
+			c.changes.storeWish()
+		}
+	}
+	if c.contested() && c.now.Sub(c.toldAt) >= recoveryTellInterval {
+		c.toldAt = c.now
+		c.tell(by)
+	}
+}
+
+func (c *claims) tell(by znode.MemberID) {
+	hint := "this server has data of its own; " + hintChooseState
+	if c.permanent() {
+		hint = "it began with an empty disk; to join that ensemble, stop this server, write all server.N lines into zoo.cfg, " +
+			"and run understudy coordinator new-ensemble copy. To stay alone, stop that ensemble, and run new-ensemble keep here, " +
+			"or new-ensemble empty if this server has no data"
+	}
+	var attributes []any
+	if by != 0 {
+		attributes = append(attributes, "member", NumberOf(by))
+	}
+	c.m.View(func(machine *znode.Machine) { attributes = append(attributes, "znodesHere", machine.NodeCount()) })
+	c.m.logger.Error("another ensemble counts this server as its member; it serves no clients", append(attributes, "hint", hint)...)
+}
