@@ -3,7 +3,6 @@ package kafka
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
@@ -197,11 +196,7 @@ func TestScriptNamesForACLs(t *testing.T) {
 // side has a cluster of its own. Output and exit statuses must be the same.
 func sameOutput(t *testing.T, calls []toolCall, servers [2]string) {
 	t.Helper()
-	source, err := filepath.Abs("testdata/RunTools.java")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka39, source))
+	apache := foreign.StartTools(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience) // for all calls together
 	defer cancel()
 	files := t.TempDir()
@@ -214,34 +209,11 @@ func sameOutput(t *testing.T, calls []toolCall, servers [2]string) {
 		return strings.Fields("--bootstrap-server " + servers + " " + strings.ReplaceAll(call.args, "$DIR", files))
 	}
 
-	var script strings.Builder
-	for _, call := range calls {
-		for i, field := range append([]string{foreign.ToolClass(t, foreign.Kafka39, call.tool), call.until, call.input}, arguments(call, servers[0])...) {
-			if i > 0 {
-				script.WriteByte(' ')
-			}
-			script.WriteString(base64.StdEncoding.EncodeToString([]byte(field)))
-		}
-		script.WriteByte('\n')
-	}
-	list := filepath.Join(files, "calls")
-	if err := os.WriteFile(list, []byte(script.String()), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	results := strings.Split(output(t, foreign.Java(ctx, t, foreign.Kafka39, "RunTools", list), nil), "\n")
-
 	links := t.TempDir()
 	output(t, exec.CommandContext(ctx, program, "tool", "link", links), nil)
-	for i, call := range calls {
-		var status int
-		var encoded string
-		if _, err := fmt.Sscan(results[i], &status, &encoded); err != nil && encoded != "" {
-			t.Fatalf("result %q: %v", results[i], err)
-		}
-		text, err := base64.StdEncoding.DecodeString(encoded)
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, call := range calls {
+		status, text, _ := apache.Run(t,
+			foreign.ToolCall{Tool: call.tool, Args: arguments(call, servers[0]), Input: call.input, Until: call.until})
 		show := func(text, servers string, status int) string {
 			text = normalized(text, servers)
 			if call.words {
@@ -257,7 +229,7 @@ func sameOutput(t *testing.T, calls []toolCall, servers [2]string) {
 			}
 			return fmt.Sprintf("%s(exit status %d)", text, status)
 		}
-		want := show(string(text), servers[0], status)
+		want := show(text, servers[0], status)
 		// Each broker learns of a change at another time, so the next call can be too early.
 		for began := time.Now(); ; {
 			ours, status, stderr := runTool(ctx, t, filepath.Join(links, call.tool+".sh"), call.input, arguments(call, servers[1]))

@@ -1,12 +1,8 @@
 package tools
 
 import (
-	"bufio"
 	"context"
-	"encoding/base64"
 	"errors"
-	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -33,7 +29,7 @@ type result struct {
 
 // TestTools takes UNDERSTUDY_TOOLS, a regular expression, for the calls to try instead of a sample.
 func TestTools(t *testing.T) {
-	apache := startApache(t)
+	apache := foreign.StartTools(t)
 	calls := allCalls()
 	rand.New(rand.NewPCG(1, 0)).Shuffle(len(calls), func(i, j int) { calls[i], calls[j] = calls[j], calls[i] })
 	if pattern := os.Getenv("UNDERSTUDY_TOOLS"); pattern != "" {
@@ -55,7 +51,7 @@ func TestTools(t *testing.T) {
 				t.Fatalf("the clusters begin differently: %s", difference(before, states[1]))
 			}
 		}
-		want, got := apache.run(t, c, sides[0]), runOurs(t, c, sides[1])
+		want, got := runApache(t, apache, c, sides[0]), runOurs(t, c, sides[1])
 		placed, patience := strings.Contains(c.String(), "--replica-assignment 1"), 10*time.Second
 		if want.failed() != got.failed() || isListed(c, nil, nil) { // the states need not become equal
 			patience = time.Second
@@ -138,40 +134,7 @@ func runOurs(t *testing.T, c call, on *side) *result {
 	return &result{status: status, stdout: stdout.String(), stderr: stderr.String()}
 }
 
-// apacheTools is one JVM that runs all calls.
-type apacheTools struct {
-	process *os.Process
-	calls   io.Writer
-	results *bufio.Reader
-}
-
-func startApache(t *testing.T) *apacheTools {
-	source, err := filepath.Abs("testdata/RunTools.java")
-	must(t, err)
-	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka39, source))
-	command := foreign.Java(t.Context(), t, foreign.Kafka39, "RunTools")
-	calls, err1 := command.StdinPipe()
-	results, err2 := command.StdoutPipe()
-	must(t, err1, err2, command.Start())
-	t.Cleanup(func() { _ = command.Wait() }) // the end of the test's context kills it
-	return &apacheTools{command.Process, calls, bufio.NewReader(results)}
-}
-
-func (a *apacheTools) run(t *testing.T, c call, on *side) *result {
-	fields := append([]string{foreign.ToolClass(t, foreign.Kafka39, c.tool), "", c.input}, c.arguments(t, on)...)
-	for i, field := range fields {
-		fields[i] = base64.StdEncoding.EncodeToString([]byte(field))
-	}
-	hanging := time.AfterFunc(3*time.Minute, func() { _ = a.process.Kill() }) // the read then fails
-	defer hanging.Stop()
-	_, err1 := fmt.Fprintln(a.calls, strings.Join(fields, " "))
-	line, err2 := a.results.ReadString('\n')
-	if fields = strings.Split(strings.TrimSuffix(line, "\n"), " "); len(fields) != 3 {
-		t.Fatalf("%s: Apache's tool has not ended: %v", c, errors.Join(err1, err2))
-	}
-	status, err1 := strconv.Atoi(fields[0])
-	stdout, err2 := base64.StdEncoding.DecodeString(fields[1])
-	stderr, err3 := base64.StdEncoding.DecodeString(fields[2])
-	must(t, err1, err2, err3)
-	return &result{status: status, stdout: string(stdout), stderr: string(stderr)}
+func runApache(t *testing.T, apache *foreign.Tools, c call, on *side) *result {
+	status, stdout, stderr := apache.Run(t, foreign.ToolCall{Tool: c.tool, Args: c.arguments(t, on), Input: c.input})
+	return &result{status: status, stdout: stdout, stderr: stderr}
 }
