@@ -55,6 +55,10 @@ func registry(requests *atomic.Int32) http.HandlerFunc {
 		"/subjects/address/versions/3":        entry("", `{"type":"record","name":"Address","fields":[{"name":"city","type":"string"}]}`),
 		"/subjects/loop/versions/3":           entry("", `"Loop"`, "Loop", "loop"),
 
+		// This is how Confluent's registry prints a descriptor with a map.
+		"/schemas/ids/5": entry("PROTOBUF", `syntax = "proto3"; message M { repeated .M.NEntry n = 1;
+			message NEntry { option map_entry = true; string key = 1; int32 value = 2; }
+			message A { string a = 1; } message B { string b = 1; } }`),
 		"/schemas/ids/6":  entry("", orderAvro, "Address", "address"),
 		"/schemas/ids/7":  entry("", `"bytes"`),
 		"/schemas/ids/8":  entry("JSON", `{"type":"object"}`),
@@ -108,6 +112,8 @@ var records = []struct{ name, value, header, want string }{
 	{"JSON", "00000000087b226964223a317d", "", `JSON {"id":1}`},
 
 	{"a nested message, without the map", "00000000020402000a0178", "", `Protobuf {"sku":"x"}`},
+	{"a nested message after a declared map", "00000000050400020a0178", "", `Protobuf {"a":"x"}`},
+	{"a declared map", "0000000005000a050a01781001", "", `Protobuf {"n":[{"key":"x","value":1}]}`},
 	{"a built-in file", "000000000a000a021003", "", `Protobuf {"d":{"year":0,"month":3,"day":0}}`},
 	{"text", "68656c6c6f20796f75", "", "none"},
 	{"a small number", "0000000000000007", "", "none"},

@@ -55,7 +55,11 @@ func parseProtobuf(sources []source) (*schema, error) {
 		}
 	}
 	types := dynamicpb.NewTypes(files)
-	return &schema{"Protobuf", func(data []byte) ([]byte, error) { return decodeProtobuf(file, types, data) }}, nil
+	// Java's serializer sends a text, and does not count the messages that the compiler makes for maps. Those that
+	// send a descriptor do.
+	_, err := base64.StdEncoding.DecodeString(sources[len(sources)-1].Text)
+	countMaps := err == nil
+	return &schema{"Protobuf", func(data []byte) ([]byte, error) { return decodeProtobuf(file, countMaps, types, data) }}, nil
 }
 
 func addFile(files *protoregistry.Files, name, text string) (protoreflect.FileDescriptor, error) {
@@ -120,13 +124,12 @@ func parseFile(name, text string) (*descriptorpb.FileDescriptorProto, error) {
 	return result.FileDescriptorProto(), nil
 }
 
-func decodeProtobuf(file protoreflect.FileDescriptor, types *dynamicpb.Types, data []byte) ([]byte, error) {
+func decodeProtobuf(file protoreflect.FileDescriptor, countMaps bool, types *dynamicpb.Types, data []byte) ([]byte, error) {
 	indexes, data, err := cutIndexes(data)
 	if err != nil {
 		return nil, err
 	}
-	// Java's serializer does not count the messages that the compiler makes for maps. Others do.
-	descriptor := cmp.Or(messageAt(file, indexes, false), messageAt(file, indexes, true))
+	descriptor := cmp.Or(messageAt(file, indexes, countMaps), messageAt(file, indexes, true))
 	if descriptor == nil {
 		return nil, fmt.Errorf("it has no message with the indexes %v", indexes)
 	}

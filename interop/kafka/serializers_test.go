@@ -1,0 +1,12 @@
+package kafka
+
+import (
+	"testing"
+
+	"understudy/interop/foreign"
+)
+
+func TestRecordsOfConfluentsSerializers(t *testing.T) {
+	python := foreign.Python(t, "confluent-kafka[avro,protobuf,json]==2.16.1")
+	script(t, limited(t), "", python, "confluent_serializers.py", program)
+}
