@@ -21,8 +21,10 @@ import (
 func explainLast(ctx context.Context, out io.Writer, options explainOptions, overview *journal.Overview) error {
 	found, err := brokerFindings(ctx, options.server, overview)
 	overview.Evidence = journal.Evidence{
-		Lost:     found.ShowLoss(),
-		Troubled: err != nil || slices.ContainsFunc(found, func(f admin.Finding) bool { return f.Severity < admin.Note }),
+		Lost: found.ShowLoss(),
+		Troubled: err != nil || slices.ContainsFunc(found, func(f admin.Finding) bool {
+			return f.Severity < admin.Note || f.Kind == admin.Incomplete
+		}),
 	}
 	if options.asJSON {
 		return cli.PrintJSON(out, lastFailover(overview, found))
@@ -66,7 +68,8 @@ func brokerFindings(ctx context.Context, server string, overview *journal.Overvi
 		return nil, err
 	}
 	return slices.DeleteFunc(state.Diagnose(), func(f admin.Finding) bool {
-		matters := f.Kind == admin.RecordsLost || f.Severity == admin.Critical || f.Kind == admin.ReadersHindered && f.Severity < admin.Note
+		matters := f.Kind == admin.RecordsLost || f.Kind == admin.Incomplete || f.Severity == admin.Critical ||
+			f.Kind == admin.ReadersHindered && f.Severity < admin.Note
 		return !matters || f.Kind == admin.NoConnection
 	}), nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -18,8 +19,11 @@ import (
 
 	"understudy"
 	"understudy/internal/checks/longtest"
+	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/web"
 	"understudy/internal/process/web/webtest"
+	"understudy/internal/streaming/registry"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli"
 )
@@ -324,6 +328,35 @@ func TestSettingsAreJudgedByTheRulesOfTheBrokers(t *testing.T) {
 	if said := a.doctorSays("WARNING Partitions that acknowledge records with fewer copies"); strings.Contains(said, "refuse") {
 		t.Errorf("the partition takes writes: %s", said)
 	}
+}
+
+func TestWhatCannotBeReadIsTold(t *testing.T) {
+	a := newAccident(t, 1, nil)
+	a.topic("orders", 1)
+	a.commit("billing", "orders", 0)
+	for request, told := range map[string]string{
+		"DescribeLogDirs": "the log directories of broker 1", "ListOffsets": "some offsets of broker 1",
+		"ListGroups": "the groups of broker 1", "OffsetFetch": "the offsets of group billing",
+	} {
+		fault, err := a.Provoke(t.Context(),
+			understudy.Fault{Kind: understudy.Refuse, Request: request, Error: "UNKNOWN_SERVER_ERROR", Count: 100_000})
+		a.must(err)
+		a.doctorSays("The checks are incomplete, because these could not be read: " + told + ".")
+		if said := a.explainSays(told); strings.Contains(said, "Nothing to do") {
+			t.Errorf("explain reassures without proof: %s", said)
+		}
+		a.must(a.RemoveFault(t.Context(), fault.ID))
+	}
+
+	session, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: a.ZooKeeper()})
+	a.must(err)
+	defer func() { _ = session.Close() }()
+	for _, path := range []string{"/understudy", registry.PathUnreachable, registry.PathUnreachable + "/junk"} {
+		if err := session.Do(t.Context(), zkclient.Create(path, []byte("junk"), zkclient.Persistent)).Err; !errors.Is(err, jute.NodeExists) {
+			a.must(err)
+		}
+	}
+	a.doctorSays("It is not known whether brokers answer each other", "read /understudy/unreachable/junk")
 }
 
 func TestBrokerThatDoesNotAnswerIsTold(t *testing.T) {

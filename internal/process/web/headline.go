@@ -125,8 +125,11 @@ func (s *clusterSnapshot) outage(down []int32, lost bool, doubt string) (text, r
 		doubt = "only the brokers that had the partitions without a leader know that"
 	case s.unclean: // the journal may not have the latest election yet
 		doubt = "unclean.leader.election.enable is true"
-	case s.health == nil && doubt == "":
+	case doubt != "":
+	case s.health == nil:
 		doubt = "the brokers have not been examined"
+	case slices.ContainsFunc(s.findings, func(f admin.Finding) bool { return f.Kind == admin.Incomplete }):
+		doubt = "the checks are incomplete"
 	}
 	switch {
 	case lost:

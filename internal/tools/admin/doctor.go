@@ -33,6 +33,8 @@ type ClusterState struct {
 	Members     []MemberState
 	unreachable []journal.Unreachable // running brokers that others cannot connect to
 	Hidden      []string              // what the user may not see
+	unread      []string              // what brokers that run have failed to tell
+	reportsErr  error                 // why the ensemble's reports of brokers and elections are missing
 
 	at             time.Time // when the brokers were asked
 	readers        *Readers  // nil: not read
@@ -52,12 +54,32 @@ func Examine(ctx context.Context, client *Client, to Connection) (*ClusterState,
 
 // ReadConsumers adds the progress of all groups, and the open transactions.
 func (s *ClusterState) ReadConsumers(ctx context.Context, client *Client) {
-	groups, _, _ := ListReachableGroups(ctx, client) // other findings name brokers that do not answer
+	groups, silent, _ := ListReachableGroups(ctx, client) // with an error, all brokers are silent
+	s.noteUnread("the groups", silent)
 	names := make([]string, len(groups))
 	for i, group := range groups {
 		names[i] = group.Name
 	}
 	s.readers = ReadReaders(ctx, client, WithoutLeaders(s.Topics, s.unanswered), names...)
+	s.noteUnread("some offsets", s.leadersWithout(s.readers.First, s.readers.End, s.Ends.Offsets))
+	var failed []string
+	for _, name := range slices.Sorted(maps.Keys(s.readers.failedGroups)) {
+		if errors.Is(s.readers.failedGroups[name], kerr.GroupAuthorizationFailed) {
+			s.Hidden = append(s.Hidden, "the offsets of group "+name)
+		} else {
+			failed = append(failed, name)
+		}
+	}
+	if len(failed) > 0 {
+		s.unread = append(s.unread, "the offsets of group "+Some(failed))
+	}
+}
+
+// noteUnread notes the brokers that have failed to tell something. Those that answer nothing have a finding of their own.
+func (s *ClusterState) noteUnread(what string, brokers []int32) {
+	if brokers = slices.DeleteFunc(brokers, func(id int32) bool { return !s.Runs(id) || s.unanswered[id] != nil }); len(brokers) > 0 {
+		s.unread = append(s.unread, what+" of "+BrokerList(brokers))
+	}
 }
 
 // ReadCluster asks the brokers and the ensemble for their state. It leaves out brokers that do not
@@ -74,7 +96,7 @@ func ReadCluster(ctx context.Context, client *Client, to Connection) (*ClusterSt
 	}
 	ensemble.Servers = cmp.Or(ensemble.Servers, zookeeperConnect(state.Settings))
 	state.Members = AskEnsemble(ctx, ensemble)
-	state.readReports(ctx, ensemble)
+	state.reportsErr = state.readReports(ctx, ensemble)
 	return state, nil
 }
 
@@ -99,8 +121,22 @@ func ReadBrokers(ctx context.Context, client *Client) (*ClusterState, error) {
 	if err := state.hide(err, "their log directories"); err != nil && !errors.As(err, new(*kadm.ShardErrors)) {
 		return nil, err
 	}
-	state.Directories, state.folders = directories.Sorted(), readFolders(asking, client)
+	folders, failed := readFolders(asking, client)
+	state.Directories, state.folders = directories.Sorted(), folders
+	state.noteUnread("the log directories", failed)
 	return state, nil
+}
+
+// leadersWithout returns the leaders of the partitions of which an offset is not known.
+func (s *ClusterState) leadersWithout(offsets ...LogOffsets) (leaders []int32) {
+	for i := range s.Topics {
+		for _, p := range s.Topics[i].Partitions {
+			if slices.ContainsFunc(offsets, func(o LogOffsets) bool { return o.Of(p.Topic, p.Partition) < 0 }) {
+				leaders = append(leaders, p.Leader)
+			}
+		}
+	}
+	return leaders
 }
 
 // hide notes that the user may not see something. It returns any other error.
@@ -112,11 +148,22 @@ func (s *ClusterState) hide(err error, what string) error {
 	return err
 }
 
-func (s *ClusterState) checkRights() Findings {
+// checkGaps says what could not be checked, so that the lack of a finding is not taken for health.
+func (s *ClusterState) checkGaps() Findings {
 	var found Findings
 	if len(s.Hidden) > 0 {
-		found.add(Note, "The checks are incomplete, because this user may not see "+Some(s.Hidden)+". There may also be topics that this user may not see.",
-			"Use a user with the rights Describe and DescribeConfigs on the cluster and all topics.")
+		found.add(Note, "The checks are incomplete, because this user may not see "+Some(s.Hidden)+
+			". There may also be topics that this user may not see.",
+			"Use a user with the rights Describe and DescribeConfigs on the cluster and all topics.").Kind = Incomplete
+	}
+	if len(s.unread) > 0 {
+		found.add(Note, "The checks are incomplete, because these could not be read: "+strings.Join(s.unread, "; ")+".",
+			"Look again in a moment. If it stays so, look for errors in the logs of the brokers.").Kind = Incomplete
+	}
+	if s.reportsErr != nil {
+		found.add(Note, fmt.Sprintf("It is not known whether brokers answer each other, or whether elections have lost records. "+
+			"The coordinators have that, and it could not be read: %v.", s.reportsErr),
+			"Run doctor where it reaches the coordinators. If they need TLS or a login, give it a profile with these.")
 	}
 	return found
 }
@@ -180,7 +227,7 @@ func (s *ClusterState) Diagnose() Findings {
 		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
 		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
 		s.checkTokens(), CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive),
-		s.CheckTransactions(open, s.at, transactionNoteAge), s.checkRights(),
+		s.CheckTransactions(open, s.at, transactionNoteAge), s.checkGaps(),
 	).Sorted()
 }
 

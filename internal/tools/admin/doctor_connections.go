@@ -1,11 +1,13 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,25 +19,30 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
-// readReports adds what brokers have reported of each other, and the elections that may have lost records. Without
-// an ensemble that answers it adds nothing: other findings name its members.
-func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config) {
+// readReports adds what brokers have reported of each other, and the elections that may have lost records.
+func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config) error {
 	if ensemble.Servers == "" {
-		return
+		return nil
+	}
+	if !slices.ContainsFunc(s.Members, func(m MemberState) bool { return m.Serving }) {
+		return errors.New("no coordinator serves this machine")
 	}
 	ctx, cancel := context.WithTimeout(ctx, brokerBound)
 	defer cancel()
 	client, err := zkclient.Connect(ctx, ensemble)
 	if err != nil {
-		return
+		return err
 	}
 	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
 	znodes := registry.New(client, slog.New(slog.DiscardHandler))
-	s.unreachable, _ = znodes.Unreachable(ctx)
-	s.unresponsive, _ = znodes.Unresponsive(ctx)
-	if kept, err := znodes.Journal(ctx); err == nil {
+	var connections, silences error
+	s.unreachable, connections = znodes.Unreachable(ctx)
+	s.unresponsive, silences = znodes.Unresponsive(ctx)
+	kept, err := znodes.Journal(ctx)
+	if err == nil {
 		s.lossyElections = (&journal.Overview{Waves: kept.Waves}).Account(time.Now().Add(-journal.Recent)).Losses
 	}
+	return cmp.Or(connections, silences, err)
 }
 
 // Probe returns why some of the running brokers do not answer at their addresses for clients. It costs the same in

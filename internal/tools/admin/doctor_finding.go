@@ -32,6 +32,7 @@ const (
 	NoConnection                // between brokers, or to a disk
 	RecordsLost                 // or they may be; a note is only about acks=1
 	ReadersHindered             // a group misses records, or a transaction holds them back
+	Incomplete                  // the brokers have not told everything, so there may be more
 )
 
 // Finding is something that is wrong, and what to do about it. Doctor, the console and explain show the same ones.

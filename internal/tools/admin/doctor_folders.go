@@ -24,11 +24,12 @@ type folder struct {
 	truncations []cluster.Truncation
 }
 
-// readFolders lists the partitions on the disks of all brokers that answer.
-func readFolders(ctx context.Context, client *Client) (folders []folder) {
+// readFolders lists the partitions on the disks of all brokers, and the brokers that do not answer.
+func readFolders(ctx context.Context, client *Client) (folders []folder, failed []int32) {
 	for _, shard := range client.Requests.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
 		response, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
-		if shard.Err != nil || !ok {
+		if shard.Err != nil || !ok || response.ErrorCode != 0 && response.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
+			failed = append(failed, shard.Meta.NodeID)
 			continue
 		}
 		for _, dir := range response.Dirs {
@@ -55,7 +56,7 @@ func readFolders(ctx context.Context, client *Client) (folders []folder) {
 			}
 		}
 	}
-	return folders
+	return folders, failed
 }
 
 // checkFolders finds partitions on disk that the cluster does not use.

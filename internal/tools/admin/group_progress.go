@@ -42,19 +42,23 @@ type Readers struct {
 	Ranges
 	Groups       map[string][]Progress // by topic and partition; only the partitions with a committed offset
 	Transactions []OpenTransaction
+	failedGroups map[string]error // why their offsets could not be read
 }
 
 // ReadReaders asks for the offsets of some topics and groups. It leaves out what does not answer.
 //
 // Offsets only grow, so this order avoids false alarms: first offsets, committed offsets, ends.
 func ReadReaders(ctx context.Context, client *Client, topics []Topic, groups ...string) *Readers {
-	r := &Readers{Groups: map[string][]Progress{}}
+	r := &Readers{Groups: map[string][]Progress{}, failedGroups: map[string]error{}}
 	r.First = ReadOffsets(ctx, client, topics, FirstOffsets)
 	asking, cancel := context.WithTimeout(ctx, brokerBound)
 	defer cancel()
 	committed := client.FetchManyOffsets(asking, groups...)
 	r.End = ReadOffsets(ctx, client, topics, HighWatermarks)
 	for name, response := range committed {
+		if response.Err != nil {
+			r.failedGroups[name] = response.Err
+		}
 		for _, o := range response.Fetched.Sorted() {
 			if o.Err == nil && o.At >= 0 && r.End[o.Topic] != nil {
 				r.Groups[name] = append(r.Groups[name], r.Progress(o.Topic, o.Partition, o.At))
