@@ -21,11 +21,11 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/process/web"
-	"understudy/internal/process/web/webtest"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli"
+	"understudy/internal/tools/console"
+	"understudy/internal/tools/console/consoletest"
 )
 
 // accident is a cluster in which a test provokes a failure. It holds what the console, doctor and explain say against
@@ -35,7 +35,7 @@ type accident struct {
 	t       *testing.T
 	dir     string
 	client  *admin.Client
-	console *webtest.Reader
+	console *consoletest.Reader
 }
 
 func newAccident(t *testing.T, brokers int, properties map[string]string) *accident {
@@ -51,10 +51,10 @@ func newAccident(t *testing.T, brokers int, properties map[string]string) *accid
 	a.must(err)
 	t.Cleanup(func() { _ = a.Stop(context.Background()) })
 	a.client = a.connect()
-	server, err := web.Start(web.Config{Address: "127.0.0.1:0", Cluster: a.connection()})
+	server, err := console.Start(console.Config{Address: "127.0.0.1:0", Cluster: a.connection()})
 	a.must(err)
 	t.Cleanup(func() { _ = server.Stop(context.Background()) })
-	a.console = webtest.NewReader(t, server.URL(), nil)
+	a.console = consoletest.NewReader(t, server.URL(), nil)
 	return a
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/internal/process/web/webtest"
+	"understudy/internal/tools/console/consoletest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
@@ -33,7 +33,7 @@ func TestConsoleOfApachesCluster(t *testing.T) {
 	if err := f.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	r := webtest.NewReader(t, startConsole(t, f.Brokers[0].Addr), nil)
+	r := consoletest.NewReader(t, startConsole(t, f.Brokers[0].Addr), nil)
 	r.Sees("/brokers", f.Brokers[0].Addr, f.Brokers[1].Addr, "standalone")
 	fill(t, f)
 

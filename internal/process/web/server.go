@@ -1,12 +1,5 @@
-// Package web is the HTTP server of a process, and the console of a cluster: pages about its brokers, topics,
-// records, groups, ACLs, elections and znodes. It asks the brokers and the ensemble like any client, so it works with any
-// cluster, and keeps nothing but the samples of its charts. The pages are made here and work without JavaScript; with
-// it, they follow every change. Their files are part of the program, so they load nothing from the network.
-//
-// A viewer asks the cluster as one user. Its pages share caches. The larger the cluster, the longer their ttl:
-// see pace.
-//
-// Other packages add their own paths with Config.Routes.
+// Package web is the HTTP server of a process, with its metrics and health checks. Other packages add their paths with
+// Config.Routes and Config.Pages.
 package web
 
 import (
@@ -19,58 +12,38 @@ import (
 	"strings"
 	"time"
 
-	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port"
 	"understudy/internal/security/keystore"
-	"understudy/internal/tools/admin"
-	"understudy/internal/tools/schemaregistry"
 )
 
-// Setting is the configuration key of Config.Address.
+// Setting is the configuration key of a server's address.
 const Setting = "understudy.http.address"
 
 // Config of a Server.
 type Config struct {
 	Address string // host:port; port 0 takes a free one
-	// Ensemble connects to the ensemble of the cluster that the console shows. Without Servers, Cluster
-	// leads to them.
-	Ensemble zkclient.Config
-	// Cluster says how to reach the brokers. Without Servers, the ensemble knows them, and only the properties
-	// for TLS count. Without either, there is no console.
-	Cluster admin.Connection
-	// TLS has the key for browsers on other machines; without it, they cannot log in. It also has the authorities
-	// that the brokers' certificates are from.
+	Setting string // the key or flag that has the address, for errors
+	// TLS has the key for browsers on other machines. With it, the port speaks both HTTP and HTTPS.
 	TLS *keystore.TLS
-	// Name is on every page. Without it, pages have the beginning of the cluster's id.
-	Name string
-	// SchemaRegistry decodes records. It may be nil.
-	SchemaRegistry *schemaregistry.Client
-	// Changes lets users change the cluster, as far as its access control lists allow that.
-	Changes bool
-	// Routes are further handlers, by the pattern of http.ServeMux.
+	// Routes are handlers, by the pattern of http.ServeMux.
 	Routes map[string]http.Handler
+	// Pages adds handlers that need to know who can reach them. Stop calls the function that it returns. It may be nil.
+	Pages  func(mux *http.ServeMux, address *net.TCPAddr, secure bool) (stop func())
 	Logger *slog.Logger
 }
 
 // Server serves HTTP until Stop.
 type Server struct {
-	http     *http.Server
-	listener net.Listener
-	console  *console // nil: there is none
-	secure   bool
-	done     chan struct{}
+	http      *http.Server
+	listener  net.Listener
+	stopPages func() // nil: there are none
+	secure    bool
+	done      chan struct{}
 }
 
 // Start opens the port and serves.
 func Start(config Config) (*Server, error) {
-	if config.Logger == nil {
-		config.Logger = slog.New(slog.DiscardHandler)
-	}
-	setting := Setting
-	if config.Cluster.Servers != "" { // the console is a program of its own
-		setting = "--listen"
-	}
-	listener, err := port.Listen(setting, config.Address)
+	listener, err := port.Listen(config.Setting, config.Address)
 	if err != nil {
 		return nil, err
 	}
@@ -89,11 +62,8 @@ func Start(config Config) (*Server, error) {
 		}
 	}
 	mux := http.NewServeMux()
-	if config.Ensemble.Servers != "" || config.Cluster.Servers != "" {
-		if s.console, err = newConsole(config, address, s.secure); err != nil {
-			return nil, errors.Join(err, listener.Close())
-		}
-		s.console.routes(mux)
+	if config.Pages != nil {
+		s.stopPages = config.Pages(mux, address, s.secure)
 	}
 	for pattern, handler := range config.Routes {
 		mux.Handle(pattern, handler)
@@ -112,7 +82,7 @@ func Start(config Config) (*Server, error) {
 	return s, nil
 }
 
-// URL returns the address of the console.
+// URL returns the address of the first page.
 func (s *Server) URL() string {
 	scheme := "http"
 	if s.secure && !s.listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
@@ -128,8 +98,8 @@ func (s *Server) Stop(ctx context.Context) error {
 		err = errors.Join(err, s.http.Close())
 	}
 	<-s.done
-	if s.console != nil {
-		s.console.close()
+	if s.stopPages != nil {
+		s.stopPages()
 	}
 	return err
 }

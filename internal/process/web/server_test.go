@@ -3,11 +3,10 @@ package web
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
-
-	"understudy/internal/coordination/zkclient"
 )
 
 // get requests a URL, with host as the Host header.
@@ -32,7 +31,8 @@ func get(t *testing.T, url, host string) (status int, body string) {
 
 func TestServer(t *testing.T) {
 	health := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "well") })
-	server, err := Start(Config{Address: "127.0.0.1:0", Ensemble: zkclient.Config{Servers: "127.0.0.1:1"}, Routes: map[string]http.Handler{"GET /health": health}})
+	server, err := Start(Config{Address: "127.0.0.1:0", Routes: map[string]http.Handler{"GET /health": health},
+		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,8 +49,6 @@ func TestServer(t *testing.T) {
 		{"health", "localhost:9091", http.StatusOK, "well"},
 		{"health", "[::1]", http.StatusOK, "well"},
 		{"health", "attacker.example", http.StatusForbidden, "localhost only"},
-		{"page.css", "localhost", http.StatusOK, "prefers-color-scheme"},
-		{"page.js", "localhost", http.StatusOK, "refresh"},
 		{"other", "localhost", http.StatusNotFound, ""},
 	} {
 		if status, body := get(t, server.URL()+test.path, test.host); status != test.status || !strings.Contains(body, test.body) {

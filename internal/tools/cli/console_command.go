@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/internal/process/web"
 	"understudy/internal/security/keystore"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/console"
 	"understudy/internal/tools/schemaregistry"
 )
 
@@ -25,7 +25,7 @@ const consoleAddress = "127.0.0.1:9091"
 func consoleCommand() *cobra.Command {
 	var t target
 	var registry string
-	config := web.Config{}
+	config := console.Config{}
 	cmd := &cobra.Command{
 		Use: "console", Short: "Look at a cluster in the browser",
 		Long: `Serves pages about a cluster until you press Ctrl-C: what is wrong and what to do, topics, records, groups with their lag,
@@ -66,10 +66,10 @@ func clusterName(cluster string, to admin.Connection) string {
 	return first
 }
 
-func runConsole(cmd *cobra.Command, config web.Config) error {
+func runConsole(cmd *cobra.Command, config console.Config) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	server, err := web.Start(config)
+	server, err := console.Start(config)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,86 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/tools/admin"
+)
+
+// aclRow has the operations that a principal may or may not do with some resources.
+type aclRow struct {
+	Principal, Host string
+	Denied          bool
+	Kind, Name      string // of the resources
+	Prefixed        bool
+	Operations      []string
+}
+
+type aclList struct {
+	pager
+	Rows     []aclRow
+	Disabled bool // the cluster has no authorizer
+}
+
+func showACLs(ctx context.Context, r *request) (*page, error) {
+	client, err := r.viewer.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	lists, err := admin.ListACLs(ctx, client, nil)
+	list := aclList{Disabled: errors.Is(err, kerr.SecurityDisabled)}
+	if err != nil && !list.Disabled {
+		return nil, err
+	}
+	query := strings.TrimSpace(r.URL.Query().Get("q"))
+	rows, matches := aclRows(lists), search(query)
+	all := len(rows)
+	rows = slices.DeleteFunc(rows, func(row aclRow) bool {
+		return !row.covers(query) && !matches(strings.Join(append([]string{row.Principal, row.Host, row.Kind, row.Name}, row.Operations...), " "))
+	})
+	list.Rows, list.pager = paged(r, rows, all)
+	return &page{Title: "ACLs", Section: "acls", Body: list}, nil
+}
+
+// covers reports whether the row applies to a resource or a principal without having its name.
+func (row *aclRow) covers(name string) bool {
+	if strings.HasPrefix(name, "User:") {
+		return row.Principal == "User:*"
+	}
+	return row.Prefixed && strings.HasPrefix(name, row.Name) || !row.Prefixed && row.Name == "*"
+}
+
+// aclRows sorts by principal. Denials come first, because they win.
+func aclRows(lists []admin.ACLList) []aclRow {
+	word := func(constant string) string { return strings.ToLower(strings.ReplaceAll(constant, "_", " ")) }
+	var rows []aclRow
+	for _, list := range lists {
+		first := len(rows)
+		for _, entry := range list.Entries {
+			denied := entry.Permission == kmsg.ACLPermissionTypeDeny
+			at := slices.IndexFunc(rows[first:], func(row aclRow) bool {
+				return row.Principal == entry.Principal && row.Host == entry.Host && row.Denied == denied
+			})
+			if at < 0 {
+				at, rows = len(rows)-first, append(rows, aclRow{
+					Principal: entry.Principal, Host: entry.Host, Denied: denied, Kind: word(list.Resources.Kind.String()),
+					Name: list.Resources.Name, Prefixed: list.Resources.Pattern == kmsg.ACLResourcePatternTypePrefixed,
+				})
+			}
+			row := &rows[first+at]
+			row.Operations = append(row.Operations, word(entry.Operation.String()))
+			slices.Sort(row.Operations)
+		}
+	}
+	slices.SortFunc(rows, func(a, b aclRow) int {
+		return cmp.Or(cmp.Compare(a.Principal, b.Principal), order(b.Denied)-order(a.Denied), cmp.Compare(a.Kind, b.Kind),
+			cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host, b.Host))
+	})
+	return rows
+}

@@ -1,0 +1,184 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/tools/admin"
+)
+
+// formMax limits the forms that browsers send. The largest has a record.
+const formMax = 2 << 20
+
+// notices are what a page says after a change. Addresses only have their names, so that a link cannot make the
+// console say something else.
+var notices = map[string]string{
+	"created": "The topic is created.", "deleted": "The topic is deleted.", "set": "The setting is changed.", "produced": "The record is stored.",
+	"reset": "The group continues from there.", "elected": "The preferred replicas lead, where they are in sync.",
+}
+
+// changeRoutes adds the routes that change the cluster. Without Config.Changes they refuse.
+func (c *console) changeRoutes(mux *http.ServeMux) {
+	for pattern, change := range map[string]func(ctx context.Context, r *request, client *admin.Client) (next string, err error){
+		"POST /topics":                  createTopic,
+		"POST /topics/{topic}/delete":   deleteTopic,
+		"POST /topics/{topic}/settings": alterTopic,
+		"POST /topics/{topic}/records":  produce,
+		"POST /topics/{topic}/elect":    electLeaders,
+		"POST /group":                   resetOffsets,
+	} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			viewer := c.access.viewer(w, r)
+			if viewer == nil {
+				return
+			}
+			if !c.changes {
+				c.fail(w, r, viewer, &problem{http.StatusForbidden, "This console only shows. To change things, start it with understudy console --changes."})
+				return
+			}
+			r.Body = http.MaxBytesReader(w, r.Body, formMax)
+			if err := r.ParseForm(); err != nil {
+				c.fail(w, r, viewer, mistaken("The form cannot be read: %v.", err))
+				return
+			}
+			ctx, cancel := context.WithTimeout(r.Context(), readBound)
+			defer cancel()
+			client, err := viewer.client(ctx)
+			next := ""
+			if err == nil {
+				next, err = change(ctx, &request{r, c, viewer}, client)
+			}
+			if err != nil {
+				c.fail(w, r, viewer, err)
+				return
+			}
+			viewer.snapshot.expire()
+			viewer.groups.expire()
+			http.Redirect(w, r, next, http.StatusSeeOther)
+		})
+	}
+}
+
+func topicURL(name string) string { return "/topics/" + url.PathEscape(name) }
+
+// number reads a positive number from a form. An empty field is 0.
+func (r *request) number(field string, bits int) (int64, error) {
+	text := strings.TrimSpace(r.PostFormValue(field))
+	if text == "" {
+		return 0, nil
+	}
+	value, err := strconv.ParseInt(text, 10, bits)
+	if err != nil || value < 1 {
+		return 0, mistaken("%s: %q is no number that fits.", field, text)
+	}
+	return value, nil
+}
+
+func createTopic(ctx context.Context, r *request, client *admin.Client) (string, error) {
+	partitions, err := r.number("partitions", 32)
+	if err != nil {
+		return "", err
+	}
+	factor, err := r.number("replicas", 16)
+	if err != nil {
+		return "", err
+	}
+	name := strings.TrimSpace(r.PostFormValue("name"))
+	err = admin.CreateTopic(ctx, client, admin.TopicSpec{Name: name, Partitions: int32(partitions), Factor: int16(factor)})
+	if err == nil {
+		r.awaitTopic(ctx, name, true)
+	}
+	return topicURL(name) + "?done=created", err
+}
+
+// awaitTopic gives the brokers a moment to learn that a topic exists or not, so that the next page agrees. The client
+// asks one broker after the other.
+func (r *request) awaitTopic(ctx context.Context, name string, exists bool) {
+	ctx, cancel := context.WithTimeout(ctx, dialBound)
+	defer cancel()
+	for agreed := 0; ; agreed++ {
+		state, err := r.viewer.topics(ctx, name)
+		if err != nil || agreed > len(state.Brokers) {
+			return
+		}
+		if (state.Topic(name) != nil) != exists {
+			agreed = -1
+			time.Sleep(retryPause) // Kafka's protocol has no event for it
+		}
+	}
+}
+
+func deleteTopic(ctx context.Context, r *request, client *admin.Client) (string, error) {
+	name := r.PathValue("topic")
+	if r.PostFormValue("name") != name {
+		return "", mistaken("To delete the topic, write its name: %s.", name)
+	}
+	if id := r.PostFormValue("topicId"); id != "" {
+		_, topic, err := r.topic(ctx)
+		if err != nil {
+			return "", err
+		}
+		if topic.ID != id {
+			return "", &problem{http.StatusConflict, "The topic was created again since the preview. Look at it again."}
+		}
+	}
+	err := admin.DeleteTopics(ctx, client, []string{name})
+	if err == nil {
+		r.awaitTopic(ctx, name, false)
+	}
+	return "/topics?done=deleted", err
+}
+
+func alterTopic(ctx context.Context, r *request, client *admin.Client) (string, error) {
+	name, value := strings.TrimSpace(r.PostFormValue("setting")), strings.TrimSpace(r.PostFormValue("value"))
+	set, deleted := map[string]string{name: value}, []string(nil)
+	if value == "" {
+		set, deleted = nil, []string{name}
+	}
+	topic := r.PathValue("topic")
+	return topicURL(topic) + "?done=set", admin.AlterSettings(ctx, client, admin.Resource{Kind: "topic", Name: topic}, set, deleted)
+}
+
+// produce has a client of its own. A shared one would keep a record that it cannot deliver, and send it long after the
+// page has reported the failure.
+func produce(ctx context.Context, r *request, _ *admin.Client) (string, error) {
+	client, err := r.viewer.quick.route.connect(ctx, kgo.AllowIdempotentProduceCancellation())
+	if err != nil {
+		return "", err
+	}
+	defer client.Close()
+	topic := r.PathValue("topic")
+	record := &kgo.Record{Topic: topic, Value: []byte(strings.ReplaceAll(r.PostFormValue("value"), "\r\n", "\n"))} // browsers add the \r
+	if key := r.PostFormValue("key"); key != "" {
+		record.Key = []byte(key)
+	}
+	err = client.Requests.ProduceSync(ctx, record).FirstErr()
+	return topicURL(topic) + "/records?done=produced", err
+}
+
+func electLeaders(ctx context.Context, r *request, client *admin.Client) (string, error) {
+	_, topic, err := r.topic(ctx)
+	if err != nil {
+		return "", err
+	}
+	var partitions []cluster.TopicPartition
+	for _, p := range topic.Partitions {
+		partitions = append(partitions, cluster.TopicPartition{Topic: topic.Name, Partition: p.Partition})
+	}
+	results, err := admin.ElectLeaders(ctx, client, partitions, false)
+	for _, result := range results {
+		if result.Err != nil && !admin.IsAny(result.Err, kerr.ElectionNotNeeded, kerr.PreferredLeaderNotAvailable) {
+			err = errors.Join(err, result.Err)
+		}
+	}
+	return topicURL(topic.Name) + "?done=elected", err
+}

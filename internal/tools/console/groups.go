@@ -1,0 +1,137 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/tools/admin"
+)
+
+type groupRow struct {
+	admin.ListedGroup
+	reading
+}
+
+type groupList struct {
+	pager
+	Rows   []groupRow
+	Sort   string
+	Silent string // which groups are missing
+}
+
+// Keep returns what a search does not change.
+func (l groupList) Keep() map[string]string { return map[string]string{"sort": l.Sort} }
+
+// By returns the address of the list in another order.
+func (l groupList) By(sort string) string {
+	return addressWith(map[string]string{"sort": sort}, l.Query)
+}
+
+func showGroups(ctx context.Context, r *request) (*page, error) {
+	listing, err := r.viewer.groups.get(ctx)
+	if err != nil {
+		return nil, err
+	}
+	groups, query := listing.groups, r.URL.Query()
+	list := groupList{Sort: query.Get("sort")}
+	if len(listing.silent) > 0 {
+		list.Silent = "There is no answer from " + admin.BrokerList(listing.silent) + ", so some groups may be missing."
+	}
+	flow, matches := r.viewer.measured(ctx), search(query.Get("q"))
+	matching := slices.DeleteFunc(slices.Clone(groups), func(group admin.ListedGroup) bool { return !matches(group.Name) })
+	if list.Sort != "name" {
+		largestFirst(matching, func(group admin.ListedGroup) int64 { return flow.groups[group.Name].Lag })
+	}
+	matching, list.pager = paged(r, matching, len(groups))
+	for _, group := range matching {
+		list.Rows = append(list.Rows, groupRow{group, flow.groups[group.Name]})
+	}
+	return &page{Title: "Groups", Section: "groups", Live: true, Body: list}, nil
+}
+
+type groupPage struct {
+	pager
+	*admin.Group
+	Reading  reading
+	Rows     []offsetRow
+	Total    int64 // lag
+	AtLeast  bool  // the ends of some partitions are not known
+	Findings admin.Findings
+}
+
+type offsetRow struct {
+	admin.Progress
+	Client string
+}
+
+func showGroup(ctx context.Context, r *request) (*page, error) {
+	client, err := r.viewer.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name := r.URL.Query().Get("id")
+	found, err := admin.FindGroup(ctx, client, name)
+	if err != nil {
+		return nil, err
+	}
+	g := groupPage{Group: found, Reading: r.viewer.measured(ctx).groups[name]}
+	rows, err := g.readOffsets(ctx, r.viewer, client)
+	if err != nil {
+		return nil, err
+	}
+	if found.State == "Dead" && len(rows) == 0 {
+		return nil, missing("There is no group %s, or you may not see it.", name)
+	}
+	for _, row := range rows {
+		g.Total, g.AtLeast = g.Total+max(0, row.Lag()), g.AtLeast || row.End < 0
+	}
+	if r.URL.Query().Get("sort") == "lag" {
+		largestFirst(rows, offsetRow.Lag)
+	}
+	g.Rows, g.pager = paged(r, rows, len(rows))
+	return &page{Title: cmp.Or(name, "(no name)"), Section: "groups", Live: true, Body: g}, nil
+}
+
+// readOffsets returns how far the group has read each partition, by topic, and sets the findings. It leaves out
+// topics that are deleted, or that the user may not see.
+func (g *groupPage) readOffsets(ctx context.Context, v *viewer, client *admin.Client) ([]offsetRow, error) {
+	committed, err := admin.CommittedOffsets(ctx, client, g.Name)
+	if err != nil {
+		return nil, err
+	}
+	clients, topics := map[cluster.TopicPartition]string{}, map[string]bool{}
+	for p := range committed {
+		clients[p], topics[p.Topic] = "", true
+	}
+	for _, member := range g.Members {
+		for _, p := range member.Partitions {
+			clients[p], topics[p.Topic] = member.Client, true
+		}
+	}
+	if len(clients) == 0 {
+		return nil, nil
+	}
+	state, err := v.topics(ctx, slices.Collect(maps.Keys(topics))...)
+	if err != nil {
+		return nil, err
+	}
+	readers := admin.ReadReaders(ctx, client, v.reachable(state.Topics...), g.Name)
+	for _, p := range readers.Groups[g.Name] { // read between the first offsets and the ends
+		committed[cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = &p.Committed
+	}
+	var rows []offsetRow
+	for _, p := range slices.SortedFunc(maps.Keys(clients), cluster.TopicPartition.Compare) {
+		if state.Topic(p.Topic) != nil {
+			rows = append(rows, offsetRow{readers.Progress(p.Topic, p.Partition, *cmp.Or(committed[p], new(int64(-1)))), clients[p]})
+		}
+	}
+	g.Findings = append(state.CheckGroups(readers), state.CheckTransactions(readers.Transactions, time.Now(), transactionShown)...)
+	return rows, nil
+}
+
+// transactionShown is the age from which the pages of a topic and a group name an open transaction.
+const transactionShown = time.Second

@@ -1,0 +1,154 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"understudy/internal/streaming/journal"
+	"understudy/internal/tools/admin"
+)
+
+// headline says what matters most about the cluster, and what to do.
+type headline struct {
+	Class   string // good, warning or bad
+	Text    string
+	Records string // what is known about lost records, in addition to Text
+	// Finding has the remedy. Its Problem is empty if that is Text.
+	admin.Finding
+	Others admin.Findings
+}
+
+// Lines returns the text with a line for each sentence.
+func (h *headline) Lines() string { return strings.ReplaceAll(h.Text, ". ", ".\n") }
+
+// headline returns nil if the state of the cluster is not known.
+func (v *viewer) headline(ctx context.Context) *headline {
+	s, err := v.current(ctx)
+	if err != nil {
+		return nil
+	}
+	v.ensemble.members.begin(ctx)
+	past, err := v.ensemble.history.get(ctx) // the members say why there is none
+	doubt := "the journal of the coordinators cannot be read"
+	if err == nil {
+		doubt = past.doubt
+	}
+	members, _ := v.ensemble.members.get(ctx) // a cluster may have none
+	// The notes are about the members that doctor was given.
+	more := slices.DeleteFunc(admin.CheckEnsemble(members), func(f admin.Finding) bool { return f.Severity == admin.Note })
+	if past != nil {
+		more = slices.Concat(more, admin.CheckUnresponsive(past.unresponsive), admin.CheckConnections(past.unreachable))
+	}
+	lossy := past.events(v.sees(ctx, s), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
+	for _, e := range lossy {
+		more = append(more, s.CheckElection(e.At, e.Change))
+	}
+	return s.headline(more, doubt)
+}
+
+// headline takes the findings that are not from the brokers, and the journal's doubt that its elections have kept
+// all records.
+func (s *clusterSnapshot) headline(more admin.Findings, doubt string) *headline {
+	isDown := func(f admin.Finding) bool { return f.Kind == admin.BrokerDown }
+	findings := slices.DeleteFunc(slices.Concat(more, s.findings).Sorted(), isDown)
+	h := &headline{Class: "good", Text: s.summary(), Others: findings}
+	promote := func(class string, at int) {
+		h.Class, h.Finding, h.Others = class, findings[at], slices.Delete(slices.Clone(findings), at, at+1)
+	}
+	// Other warnings are about what may happen. They follow the headline, and do not mark every page.
+	urgent := slices.IndexFunc(findings, func(f admin.Finding) bool {
+		return f.Severity == admin.Critical ||
+			f.Severity == admin.Warning && (f.Kind == admin.RecordsLost || f.Kind == admin.ReadersHindered || slices.Contains(more, f))
+	})
+	if urgent < 0 && s.trouble != (trouble{}) && len(findings) > 0 && findings[0].Severity == admin.Warning {
+		urgent = 0
+	}
+	critical := urgent >= 0 && findings[urgent].Severity == admin.Critical
+	switch down := s.down(); {
+	case len(s.Brokers) == 0 && s.partitions == 0: // an ensemble without Kafka
+		h.Others = more
+	case len(s.Brokers) == 0:
+		*h = headline{Class: "bad", Text: "No broker runs, so clients can neither write nor read.", Others: more}
+		h.Remedy = "Start " + admin.BrokerList(down) + ". The records are on their disks."
+	case len(down) > 0:
+		h.Text, h.Records = s.outage(down, findings.ShowLoss(), doubt)
+		if critical {
+			promote("bad", urgent)
+			break
+		}
+		if h.Class, h.Remedy = "warning", admin.DownRemedy; len(down) > 1 {
+			h.Remedy = "For each of them: " + h.Remedy
+		}
+	case urgent >= 0:
+		if promote("warning", urgent); critical {
+			h.Class = "bad"
+		}
+		h.Text, h.Problem = h.Problem, ""
+	}
+	return h
+}
+
+// summary counts the partitions that are not well.
+func (s *clusterSnapshot) summary() string {
+	switch all := count(s.partitions); {
+	case s.partitions == 0:
+		return "There are no topics yet."
+	case s.trouble.Leaderless > 0:
+		return fmt.Sprintf("%s of %s partitions have no leader.", count(s.trouble.Leaderless), all)
+	case s.trouble.Behind > 0:
+		return fmt.Sprintf("All %s partitions have a leader. In %s of them, a replica is behind.", all, count(s.trouble.Behind))
+	default:
+		return fmt.Sprintf("All %s partitions have a leader, and all replicas are in sync.", all)
+	}
+}
+
+// outage says since when brokers are down, and what that means for the records.
+func (s *clusterSnapshot) outage(down []int32, lost bool, doubt string) (text, records string) {
+	is, less := " is down", " a copy less."
+	if len(down) > 1 {
+		is, less = " are down", " fewer copies."
+	}
+	text = capital(admin.BrokerList(down)) + is
+	times := make([]time.Time, len(down))
+	for i, id := range down {
+		times[i] = s.downSince[id]
+	}
+	if !slices.ContainsFunc(times, time.Time.IsZero) {
+		text += " since " + clock(slices.MaxFunc(times, time.Time.Compare))
+	}
+	text += ". "
+	switch {
+	case s.trouble.Leaderless > 0:
+		doubt = "only the brokers that had the partitions without a leader know that"
+	case s.unclean: // the journal may not have the latest election yet
+		doubt = "unclean.leader.election.enable is true"
+	case doubt != "":
+	case s.health == nil:
+		doubt = "the brokers have not been examined"
+	case slices.ContainsFunc(s.findings, func(f admin.Finding) bool { return f.Kind == admin.Incomplete }):
+		doubt = "the checks are incomplete"
+	}
+	switch {
+	case lost:
+		text += "Acknowledged records may be lost; "
+	case doubt != "":
+		records = "Whether acknowledged records are lost is not known: " + doubt + "."
+	default:
+		text += "Nothing written with acks=all is lost; "
+		records = "With acks=1, the last records of a leader that went down may be lost."
+	}
+	if s.trouble.Leaderless > 0 {
+		return text + partitionsHave(s.trouble.Leaderless) + " no leader.", records
+	}
+	return text + partitionsHave(s.trouble.Behind) + less, records
+}
+
+func partitionsHave(number int) string {
+	if number == 1 {
+		return "1 partition has"
+	}
+	return count(number) + " partitions have"
+}

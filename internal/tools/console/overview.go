@@ -1,0 +1,78 @@
+package console
+
+import (
+	"context"
+
+	"understudy/internal/tools/admin"
+)
+
+// overview is the first page.
+type overview struct {
+	Brokers  []brokerRow
+	Members  []admin.MemberState
+	Timeline timeline
+	Traffic  traffic
+	Busiest  []busyTopic
+	Slowest  []slowGroup
+	Summary  string
+	Topics   []mappedTopic
+	Partial  bool
+}
+
+type busyTopic struct {
+	Name string
+	traffic
+}
+
+// mappedTopic has a cell for each of its first partitions.
+type mappedTopic struct {
+	Name    string
+	Count   int
+	Trouble trouble
+	Cells   []cell
+}
+
+// cell is the leader of a partition, and how well the partition is.
+type cell struct {
+	Leader int32
+	Class  string // insync, behind or down
+}
+
+// How much the overview shows.
+const (
+	topMax      = 5 // busy topics, slow groups and elections
+	mappedMax   = 12
+	mappedCells = 12
+)
+
+func showOverview(ctx context.Context, r *request) (*page, error) {
+	found, err := r.viewer.current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	o := overview{Brokers: found.brokers, Partial: found.partial, Summary: found.summary(), Timeline: r.timeline(ctx, found, "", topMax)}
+	o.Members, _ = r.ensemble.members.get(ctx) // none are shown
+	flow := r.viewer.measured(ctx)
+	o.Traffic, o.Slowest = flow.total, flow.readers(topMax, func(group reading) bool { return group.Lag > 0 })
+	for _, name := range flow.busiest[:min(len(flow.busiest), topMax)] {
+		o.Busiest = append(o.Busiest, busyTopic{name, flow.topic(name)})
+	}
+	for _, topic := range found.urgent[:min(len(found.urgent), mappedMax)] {
+		o.Topics = append(o.Topics, found.mapped(topic))
+	}
+	return &page{Title: "Overview", Section: "overview", Live: true, Body: o}, nil
+}
+
+func (s *clusterSnapshot) mapped(topic *admin.Topic) mappedTopic {
+	m := mappedTopic{Name: topic.Name, Count: len(topic.Partitions), Trouble: s.troubles[topic.Name]}
+	for _, p := range topic.Partitions[:min(m.Count, mappedCells)] {
+		class := "insync"
+		if !s.Runs(p.Leader) {
+			class = "down"
+		} else if p.UnderReplicated() {
+			class = "behind"
+		}
+		m.Cells = append(m.Cells, cell{p.Leader, class})
+	}
+	return m
+}
