@@ -178,6 +178,7 @@ func (s *sessions) lead(term uint64, dead []znode.MemberID) {
 			Bucket:      min(s.m.config.TickTime, expiryBucketMax),
 			MemberGrace: memberDeathGrace,
 			Lateness:    200 * time.Millisecond,
+			LongPause:   pauseMin,
 			Retry:       time.Second,
 		}, now)
 		s.m.applier.machine.Sessions(func(info znode.SessionInfo) bool {

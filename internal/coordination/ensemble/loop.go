@@ -119,6 +119,7 @@ func (l *loop) begin() {
 // handles everything else that has come since the last round, so that one Ready serves it all.
 func (l *loop) round(ticked bool, first *inbound) {
 	l.now = l.m.config.now()
+	l.m.pauses.running(l.now.Sub(l.m.started))
 	if ticked {
 		l.tick()
 	}

@@ -15,7 +15,8 @@
 //
 // A caller that was paused (SIGSTOP, a slow machine) has received no heartbeats during the pause,
 // so the silence proves nothing. Expired notices that it was called late, and moves all deadlines
-// by the delay.
+// by the delay. After a long pause the clients have left, as after the loss of a leader, so all
+// deadlines start again in full.
 //
 // The package is deterministic. It receives the time as a duration since a fixed moment of a
 // monotonic clock. A Clock is not safe for concurrent use.
@@ -62,6 +63,8 @@ type Config struct {
 	MemberGrace time.Duration // for sessions whose member died
 	// Lateness is how late Expired may be called before that counts as a pause.
 	Lateness time.Duration
+	// LongPause is the pause after which all deadlines start again; 0: none does that.
+	LongPause time.Duration
 	// Retry is when an expiry that did not end the session is decided again.
 	Retry time.Duration
 }
@@ -285,8 +288,21 @@ func (c *Clock) noticePause(now time.Duration) {
 		c.pauseFrom, c.pauseTo = c.lastRun, now
 		c.shiftBefore = c.shift
 		c.shift += late
+		if c.config.LongPause > 0 && late >= c.config.LongPause {
+			c.restart(c.clockTime(now))
+		}
 	}
 	c.lastRun = now
+}
+
+// restart gives each session its full timeout and grace from t on, unless its expiry is decided.
+func (c *Clock) restart(t time.Duration) {
+	for _, e := range c.sessions { // any order: each is independent
+		if e.proposed == "" {
+			e.seen, e.fastEnd = t, t+e.fast
+			c.schedule(e)
+		}
+	}
 }
 
 // Next is how long after now Expired should be called again: never later than one bucket.

@@ -244,3 +244,20 @@ func TestSessionsOfASilentMemberGetTheirFullTimeout(t *testing.T) {
 		t.Errorf("%v have expired; the session that did not move should", ended)
 	}
 }
+
+// TestLongPause: the clients of a frozen leader have left it, and need their whole timeout to return.
+func TestLongPause(t *testing.T) {
+	config := testConfig
+	config.LongPause = time.Second
+	c := New(config, 0)
+	c.Put(Session{ID: 1, Generation: 1, Timeout: 3 * time.Second}, 0)
+	c.Put(Session{ID: 2, Generation: 1, Timeout: 3 * time.Second}, 0)
+	runTo(c, 0, 2*time.Second)
+	c.Touch(2, 20*time.Second) // it is handled before the clock has noticed the pause
+	when, _ := runTo(c, 20*time.Second, 60*time.Second)
+	for id := range jute.SessionID(2) {
+		if at := when[id+1]; at < 23000*ms || at > 23200*ms {
+			t.Errorf("session %d expired at %v", id+1, at)
+		}
+	}
+}

@@ -29,6 +29,7 @@ type fakeMember struct {
 	touched   map[jute.SessionID]int
 
 	leaderless atomic.Bool
+	paused     atomic.Bool
 	upgrading  atomic.Bool // another member cannot apply entries with options
 }
 
@@ -123,6 +124,8 @@ func (m *fakeMember) Serving() bool {
 }
 
 func (m *fakeMember) Outlasted(time.Duration) bool { return false }
+
+func (m *fakeMember) WasPaused() bool { return m.paused.Load() }
 
 func (m *fakeMember) HasLeader() bool { return !m.leaderless.Load() }
 

@@ -14,6 +14,8 @@ import (
 const (
 	passwordBytes = 16
 	graceMin      = 20 * time.Millisecond
+	// lateHandshake is the wait after which a client may have given up its handshake. Ours waits for a second.
+	lateHandshake = 700 * time.Millisecond
 )
 
 // handshake is a ConnectRequest whose session is being created or re-attached through the log.
@@ -47,6 +49,9 @@ func (c *conn) greet() error {
 	if err := c.waitZxid(h.request.LastZxidSeen); err != nil {
 		return err
 	}
+	if c.mayBeAbandoned(h, time.Since(c.opened)) && c.peerHasEnded() {
+		return errAbandoned
+	}
 	_ = c.net.SetReadDeadline(time.Time{})
 	if c.server.beginsLocal(&h.request) {
 		return c.attachLocal(h)
@@ -54,7 +59,25 @@ func (c *conn) greet() error {
 	return c.attach(h)
 }
 
-var errNoQuorum = errors.New("no quorum")
+var (
+	errNoQuorum  = errors.New("no quorum")
+	errAbandoned = errors.New("handshake: the client has given up")
+)
+
+// mayBeAbandoned reports whether a session with fast expiry may have moved on since it sent a handshake. To attach
+// it then would end the connection that the client uses.
+func (c *conn) mayBeAbandoned(h *handshake, waited time.Duration) bool {
+	return h.request.SessionID != 0 && h.request.HasFastExpiry && (waited >= lateHandshake || c.server.member.WasPaused())
+}
+
+// peerHasEnded reports whether the end of the connection has arrived. It changes the read deadline.
+func (c *conn) peerHasEnded() bool {
+	if c.net.SetReadDeadline(time.Now().Add(20*time.Millisecond)) != nil {
+		return false
+	}
+	_, err := c.in.Peek(1)
+	return isPeerEnd(err)
+}
 
 // meet decodes the handshake.
 func (c *conn) meet(frame []byte) (*handshake, error) {
@@ -137,7 +160,7 @@ func (c *conn) attach(h *handshake) error {
 	for {
 		select {
 		case <-c.ready:
-			return c.attachEnds()
+			return c.attachEnds(time.Since(c.opened))
 		case <-c.done:
 			return net.ErrClosed
 		case now := <-look.C:
@@ -209,9 +232,10 @@ func (s *Server) checkSessionCount() error {
 }
 
 // attachEnds is called when the result is there. It ends the reader if the session was refused.
-func (c *conn) attachEnds() error {
+func (c *conn) attachEnds(waited time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.mu.late = waited >= lateHandshake
 	if c.mu.last {
 		return errLast
 	}

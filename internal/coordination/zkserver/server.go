@@ -37,6 +37,7 @@ type Member interface {
 	Serving() bool
 	HasLeader() bool
 	Outlasted(timeout time.Duration) bool
+	WasPaused() bool
 	CanApply(entryVersion int) bool
 	OnServing(f func(bool))
 	Freeze() *znode.Snapshot
