@@ -72,7 +72,7 @@ func newFleet(dir string, program *fleet.Program, members, brokers int) (*fleet.
 func fleetOptions(dir string, program *fleet.Program, members, brokers int) fleet.Options {
 	choose := func(int) *fleet.Program { return program }
 	return fleet.Options{
-		Dir: dir, Members: members, Brokers: brokers, MemberProgram: choose, BrokerProgram: choose,
+		Dir: dir, Members: members, Brokers: brokers, MemberProgram: choose, BrokerProgram: choose, ManualTimes: program.IsUnderstudy(),
 		BrokerProperties: map[string]string{
 			"inter.broker.protocol.version": "3.9",
 			"min.insync.replicas":           fmt.Sprint(min(2, brokers)),

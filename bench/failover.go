@@ -204,7 +204,7 @@ func (c cast) stage(ctx context.Context, dir string) (*theatre, error) {
 	t := &theatre{}
 	var err error
 	t.Cluster, err = trial.NewCluster(fleet.Options{
-		Dir: dir, StartTimeout: recoveryBound,
+		Dir: dir, StartTimeout: recoveryBound, ManualTimes: c.members.IsUnderstudy(),
 		MemberProgram: func(int) *fleet.Program { return c.members }, BrokerProgram: func(int) *fleet.Program { return c.brokers },
 		BrokerProperties: map[string]string{"inter.broker.protocol.version": "3.9"},
 	})

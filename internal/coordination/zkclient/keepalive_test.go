@@ -3,9 +3,11 @@ package zkclient
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"runtime"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -129,5 +131,23 @@ func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
 	}
 	if got := watch.limit(config, &link{}, session); got != 0 {
 		t.Errorf("without another server: %v", got)
+	}
+}
+
+func TestLongerTimeoutIsReported(t *testing.T) {
+	s := startServer(t) // it grants a second at least
+	for asked, want := range map[time.Duration]bool{900 * time.Millisecond: true, 30 * time.Second: false} {
+		var log strings.Builder
+		c, err := Connect(t.Context(), Config{
+			Servers: s.addr, SessionTimeout: asked, FastExpiryGrace: time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Abandon()
+		<-c.ended
+		if warned := strings.Contains(log.String(), "requested=900ms granted=1s"); warned != want {
+			t.Errorf("for %v, the log is %s", asked, &log)
+		}
 	}
 }

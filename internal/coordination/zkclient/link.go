@@ -275,6 +275,11 @@ func (c *Client) attached(l *link, session Session, to target) error {
 	if c.mu.doubt != nil {
 		c.mu.doubt.Stop()
 	}
+	if c.cfg.FastExpiryGrace > 0 && session.Timeout > c.cfg.SessionTimeout && session.Timeout != c.mu.session.Timeout {
+		// An owner that asks for fast expiry relies on the end of its session.
+		c.log.Warn("zookeeper grants a longer session timeout than requested; lower minSessionTimeout in zoo.cfg",
+			"requested", c.cfg.SessionTimeout, "granted", session.Timeout)
+	}
 	c.mu.session, c.mu.target, c.mu.link, c.mu.refused = session, to, l, nil
 	c.setStateLocked(Connected)
 	select {

@@ -26,9 +26,12 @@ type Options struct {
 	// They override the settings that this package writes.
 	BrokerProperties map[string]string
 	MemberProperties map[string]string
-	LogLevel         string // "debug" adds the per-partition lines
-	OnLog            func(LogLine)
-	StartTimeout     time.Duration // for one server; 0 = 30 s
+	// ManualTimes gives zoo.cfg the times of docs/operations.md. Otherwise a tick is 500 ms: tests need short
+	// sessions, and Apache's servers round each session up to ticks.
+	ManualTimes  bool
+	LogLevel     string // "debug" adds the per-partition lines
+	OnLog        func(LogLine)
+	StartTimeout time.Duration // for one server; 0 = 30 s
 	// MemberProgram and BrokerProgram choose the program of each server; nil means understudy.
 	// Node.Use changes the program between a stop and a start.
 	MemberProgram, BrokerProgram func(id int) *Program
@@ -103,6 +106,10 @@ func (f *Fleet) configureEnsemble(ports []int) error {
 		"tickTime": "500", "initLimit": "10", "syncLimit": "5",
 		"minSessionTimeout": "1000", "maxSessionTimeout": "60000", "maxClientCnxns": "0",
 		"4lw.commands.whitelist": "*",
+	}
+	if f.options.ManualTimes {
+		delete(common, "tickTime")
+		common["minSessionTimeout"] = "3000"
 	}
 	for i := range count {
 		if count > 1 {

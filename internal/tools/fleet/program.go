@@ -24,10 +24,15 @@ type Program struct {
 	Terminated int
 }
 
+const ownName = "understudy"
+
+// IsUnderstudy reports whether this is the program of this project; nil represents that, too.
+func (p *Program) IsUnderstudy() bool { return p == nil || p.Name == ownName }
+
 // Understudy returns the program of this project. With logLevel "", the program uses its default
 // level.
 func Understudy(binary, logLevel string) *Program {
-	return &Program{Name: "understudy", Command: func(role, config string) []string {
+	return &Program{Name: ownName, Command: func(role, config string) []string {
 		command := []string{binary, role, "--config", config, "--log-format", "json"}
 		if logLevel != "" {
 			command = append(command, "--log-level", logLevel)
