@@ -17,7 +17,7 @@ var testsOfLimits = map[string]string{
 	"coordinator: first frame of a connection":                                      "coordination/zkserver.TestLimits",
 	"coordinator: frames before required authentication":                            "coordination/zkserver.TestRequired",
 	"coordinator: TLS handshake":                                                    "coordination/gate.TestHandshakeTimeout",
-	"coordinator: TLS handshakes that use a processor":                              "keystore.TestHandshakesLeaveProcessors",
+	"coordinator: TLS handshakes that use a processor":                              "security/keystore.TestHandshakesLeaveProcessors",
 	"coordinator: connections from one address":                                     "coordination/zkserver.TestLimits",
 	"coordinator: connections in total":                                             "coordination/zkserver.TestLimits",
 	"coordinator: connections between coordinators that have not said who they are": "coordination/ensemble.TestSilentConnectionsMakeRoom",
@@ -39,13 +39,13 @@ var testsOfLimits = map[string]string{
 	"coordinator: unfinished requests of all clients":                               "coordination/zkserver.TestLimits",
 	"coordinator: writes of all clients in progress":                                "coordination/ensemble.TestSubmitWaitsForRoom",
 
-	"broker: Metadata requests that wait for a new leader":       "streaming/broker.TestMetadataWaitsForTheNextLeader",
+	"broker: Metadata requests that wait for a new leader":       "streaming/broker/api.TestMetadataWaitsForTheNextLeader",
 	"broker: bytes of a request":                                 "streaming/broker.TestLimits",
 	"broker: bytes of a request before the client has logged in": "streaming/broker.TestSASL",
 	"broker: such requests above 16 KiB, in progress":            "streaming/wire.TestLogins",
 	"broker: time until the client has logged in":                "streaming/wire.TestLogins",
 	"broker: TLS handshake":                                      "streaming/authentication.TestHandshakeTimeout",
-	"broker: TLS handshakes that use a processor":                "keystore.TestHandshakesLeaveProcessors",
+	"broker: TLS handshakes that use a processor":                "security/keystore.TestHandshakesLeaveProcessors",
 	"broker: elements of an array":                               "streaming/broker.TestLimits",
 	"broker: elements of all arrays of a request":                "streaming/wire.TestTooManyElements",
 	"broker: connections":                                        "streaming/broker.TestDynamicSettingsTakeEffect",
@@ -76,11 +76,11 @@ var testsOfLimits = map[string]string{
 	"broker: partitions created by one request":                  "streaming/broker.TestLimitsOfTopics",
 	"broker: znode and configuration of a topic":                 "streaming/broker.TestLimitsOfTopics",
 	"broker: requests that create partitions at once":            "streaming/broker.TestLimitsOfTopics",
-	"broker: dynamic change of a thread count":                   "config.TestCheckDynamic",
+	"broker: dynamic change of a thread count":                   "process/config.TestCheckDynamic",
 	"broker: length of a topic's name":                           "streaming/broker.TestLimits",
 	"broker: events in the [election journal](explain.md)":       "streaming/journal.TestWavesAreBounded",
 	"broker: repeated entries of a request":                      "streaming/broker.TestLimits",
-	"broker: connections, by file descriptors":                   "descriptors.TestConnectionsLeaveRoomForFiles",
+	"broker: connections, by file descriptors":                   "platform/descriptors.TestConnectionsLeaveRoomForFiles",
 }
 
 // TestEveryLimitIsTested checks that each row of limits.md has a test, and that the test exists.

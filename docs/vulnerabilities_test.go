@@ -29,7 +29,7 @@ var testsOfVulnerabilities = map[string]string{
 	"CVE-2024-23944":  "coordination/zkserver.TestWatchesHideWhatIsForbidden",
 	"CVE-2024-51504":  "coordination/member.TestAdminServer",
 	"CVE-2025-58457":  "coordination/member.TestAdminServer",
-	"CVE-2026-24281":  "keystore.TestVerifyHost",
+	"CVE-2026-24281":  "security/keystore.TestVerifyHost",
 	"CVE-2026-59739":  "coordination/zkserver.TestMissedEventsHideWhatIsForbidden",
 	"CVE-2026-59969":  "coordination/ensemble.TestTLSBetweenMembers",
 	"CVE-2026-79993":  "coordination/zkserver.TestUnknownAndInternalOpsAreRefused",

@@ -23,7 +23,7 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "nobody notices that the ensemble has forgotten something",
-		Edits:   always(inBroker+"disk_and_ensemble.go", "	if older {\n", "	if older && !planted(BUG) {\n"),
+		Edits:   always(inBroker+"registration/disk_and_ensemble.go", "	if older {\n", "	if older && !planted(BUG) {\n"),
 		Test:    "internal/streaming/broker.TestLostEnsemble",
 		Because: "topics begin without their old records, and a single replica uses its epochs again",
 	},
@@ -73,8 +73,8 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "partitions that are not known yet need no marker",
-		Edits:   when(inBroker+"transactions.go", "!image.Deleted(tp)", "false"),
-		Test:    "internal/streaming/broker.TestMarkersAreOwedToUnknownPartitions",
+		Edits:   when("internal/streaming/txn/leaders/markers.go", "!image.Deleted(tp)", "false"),
+		Test:    "internal/streaming/txn/leaders.TestMarkersAreOwedToUnknownPartitions",
 		Because: "the next transaction decides about the records of this one; one in thousands of runs shows it",
 	},
 }

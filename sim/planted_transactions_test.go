@@ -62,7 +62,7 @@ var transactionBugs = []mutant.Bug{
 	},
 	{
 		Name:    "batches are not verified",
-		Edits:   when("internal/streaming/broker/transactional_produce.go", "p.body.TransactionID == nil", "true"),
+		Edits:   when("internal/streaming/broker/api/transactional_produce.go", "p.body.TransactionID == nil", "true"),
 		Caught:  ofTransactions,
 		Test:    "internal/streaming/broker.TestBatchOutsideOfItsTransactionIsRefused",
 		Because: "one that comes after the abort begins a transaction that nobody ends",

@@ -7,6 +7,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/background"
 	streaming "understudy/internal/streaming/broker"
+	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/registry"
@@ -55,7 +56,7 @@ func (b *broker) startCopy(ensemble store) error {
 	config.Replication.Logs = logs
 	config.NewRunner = func() background.Runner { return runner }
 	config.Sessions = sessionFile{&broker{savedOnDisk: b.savedOnDisk, boots: -1}}
-	config.Connect = func(context.Context, zkclient.Config) (streaming.Client, error) {
+	config.Connect = func(context.Context, zkclient.Config) (registration.Client, error) {
 		return copyClient{store: ensemble}, nil
 	}
 	config.Runs = func(context.Context, *cluster.Broker) bool { cancel(); return true }

@@ -10,7 +10,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
-	streaming "understudy/internal/streaming/broker"
+	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )
@@ -25,7 +25,7 @@ type zkClient struct {
 }
 
 // noShutdown has the methods of a client that only Broker.Shutdown calls, which is not simulated. They panic.
-type noShutdown struct{ streaming.Client }
+type noShutdown struct{ registration.Client }
 
 // askEnsemble has a loop wait until something has run at the ensemble. After an error it may have run, or
 // may run later.
@@ -39,7 +39,7 @@ func (b *broker) askEnsemble(ctx context.Context, do func() any) (any, error) {
 	return answer, err
 }
 
-func (b *broker) connect(ctx context.Context, config zkclient.Config) (streaming.Client, error) {
+func (b *broker) connect(ctx context.Context, config zkclient.Config) (registration.Client, error) {
 	for ctx.Err() == nil {
 		if id, err := b.askEnsemble(ctx, func() any { return b.w.ensemble.newSession(b) }); err == nil {
 			c := &zkClient{b: b, id: id.(jute.SessionID), config: config}

@@ -8,6 +8,7 @@ import (
 	keys "understudy/internal/process/config"
 	"understudy/internal/streaming/background"
 	streaming "understudy/internal/streaming/broker"
+	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/group"
@@ -39,8 +40,11 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		},
 		Surroundings: streaming.Surroundings{
 			NewRunner: func() background.Runner { return background.NewStepped(b.clock, loops) },
-			Connect:   b.connect, CloseSession: b.closeSession, Sessions: sessionFile{b}, Network: peersOf{b},
-			Abandon: func(cause error) { w.Fail("session-life", "broker %d gives up without a reason: %v", b.id, cause) },
+			Network:   peersOf{b},
+			Surroundings: registration.Surroundings{
+				Connect: b.connect, CloseSession: b.closeSession, Sessions: sessionFile{b},
+				Abandon: func(cause error) { w.Fail("session-life", "broker %d gives up without a reason: %v", b.id, cause) },
+			},
 		},
 		Replication: b.replicationConfig(), Chunk: w.config.chunk, MinISR: w.config.minISR, ReadTime: 12 * time.Millisecond,
 		NewProducerID: func() int64 {

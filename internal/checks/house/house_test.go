@@ -74,6 +74,11 @@ var deterministic = []string{
 
 var impure = []string{"net", "os", "crypto/rand", "math/rand", "math/rand/v2", "os/exec", "syscall", "time/tzdata", "log/slog"}
 
+// The packages in zooKeeperMode know that a cluster keeps its metadata in ZooKeeper.
+var zooKeeperMode = []string{
+	streaming + "registry", streaming + "broker/zkmode", streaming + "broker/registration", coordination + "zkclient", coordination + "jute",
+}
+
 func TestDependenciesPointInwards(t *testing.T) {
 	for _, p := range list(t, "./...") {
 		for _, imported := range p.Imports {
@@ -93,6 +98,8 @@ func forbidden(importer, imported string) string {
 		return "the streaming half reaches the coordinator through zkclient alone (jute holds its error codes and Stat)"
 	case strings.HasPrefix(importer, "understudy/internal/") && strings.HasPrefix(imported, "understudy/cmd"):
 		return "cmd wires; nothing depends on it"
+	case importer == streaming+"broker/api" && slices.Contains(zooKeeperMode, imported):
+		return "handlers reach the cluster's stored metadata through the interfaces of api.Mode"
 	case slices.Contains(deterministic, importer) && slices.Contains(impure, imported):
 		return "this package is deterministic: time, chance, disk and network are handed in by its shell"
 	}

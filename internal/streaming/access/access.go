@@ -144,3 +144,15 @@ type Everybody struct{}
 
 func (Everybody) Allows(*Origin, Operation, Resource) bool { return true }
 func (Everybody) AllowsAny(*Origin, Operation, Kind) bool  { return true }
+
+// Token is a delegation token without its password, which ZooKeeper does not have. Times are in
+// milliseconds since 1970.
+type Token struct {
+	ID        string
+	Owner     Principal // whom a client with the token is
+	Requester Principal
+	Renewers  []Principal // who may renew it, besides the owner
+	IssueMs   int64
+	MaxMs     int64 // the latest possible expiry
+	ExpiryMs  int64
+}

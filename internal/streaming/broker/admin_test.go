@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"testing"
@@ -81,7 +82,7 @@ func TestTopicAdministration(t *testing.T) {
 		t.Errorf("grown: %+v, %v", grown, err)
 	}
 	c.await("five partitions", func(image *metadata.Image) bool {
-		return image.Topic("t") != nil && len(image.Topic("t").Partitions) == 5 && allLed(image, "t")
+		return image.Topic("t") != nil && len(image.Topic("t").Partitions) == 5 && image.AllLed("t")
 	})
 	if again, _ := admin.UpdatePartitions(ctx, 5, "t"); !errors.Is(again["t"].Err, kerr.InvalidPartitions) {
 		t.Errorf("grown again: %+v", again)
@@ -248,6 +249,23 @@ func TestDescribeClusterAndBrokers(t *testing.T) {
 		}
 		if time.Now().After(deadline) {
 			t.Fatal("the change never came")
+		}
+	}
+}
+
+// A client may turn to any broker after it has created a topic.
+func TestEveryBrokerKnowsACreatedTopic(t *testing.T) {
+	c := newTestCluster(t, 3, nil)
+	admin := kadm.NewClient(c.client())
+	for i := range 50 {
+		name := fmt.Sprint("t", i)
+		if _, err := admin.CreateTopic(t.Context(), 1, 1, nil, name); err != nil {
+			t.Fatal(err)
+		}
+		for id, b := range c.brokers {
+			if b.metadata.Image().Topic(name) == nil {
+				t.Errorf("broker %d does not know %s", id, name)
+			}
 		}
 	}
 }

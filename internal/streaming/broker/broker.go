@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -17,6 +16,10 @@ import (
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/broker/api"
+	"understudy/internal/streaming/broker/registration"
+	"understudy/internal/streaming/broker/upgrade"
+	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
@@ -27,41 +30,46 @@ import (
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/txn"
+	"understudy/internal/streaming/txn/leaders"
 	"understudy/internal/streaming/wire"
 	"understudy/internal/streaming/witness"
 )
 
 // Broker is one broker. Make it with New, then call Start, and Shutdown in the end.
 //
-// Start sets the fields, and they do not change after that. So handlers read them without a lock.
+// Start sets the fields, and they do not change after that. So they are read without a lock.
 // State that changes is atomic, or has its own lock.
 type Broker struct {
-	*node
-	outside   Surroundings
-	clusterID string
-	epoch     atomic.Int64 // cluster.BrokerEpoch of the present registration
-	// These are for the registration; see cluster.Broker. Only register uses firstEpoch.
-	firstEpoch      cluster.BrokerEpoch
-	forgotten       cluster.LeaderEpoch
-	forgottenTopics []cluster.TopicID
+	id      cluster.BrokerID
+	config  Config
+	outside Surroundings
+	logger  *slog.Logger
+	runner  background.Runner // the clock, and tasks that end with running
+	running context.Context   // ends when the broker stops
 
+	metadata   *metadata.Cache
 	logs       *commitlog.Manager
-	session    *sessionKeeper
+	session    *registration.Keeper
 	registry   *registry.Registry
 	server     *wire.Server
 	replicas   *replication.Manager
 	controller *controller.Controller
 	witness    *witness.Witness
-	configs    *registry.ConfigChanges
 
-	dynamic *dynamicConfig
-	limited map[string]map[string]bool // by kind, the entities in /config with settings; see applyQuota
+	zk           *zkmode.Broker
+	configs      *registry.ConfigChanges
+	dynamic      *zkmode.DynamicConfig
+	storedQuotas *zkmode.Quotas
+	senders      *zkmode.SenderCheck // nil in a Stepped broker
+	sizes        zkmode.TopicSizes
+	tokens       *zkmode.Tokens
+	authorizer   *zkmode.Authorizer // nil: all clients may do everything
 
 	groups       *group.Coordinator
 	transactions *txn.Coordinator
 	markers      *txn.MarkerWriter
-	txnLeaders   *txnLeaders
-	verifier     *transactionVerifier
+	txnLeaders   *leaders.Markers
+	verifier     *leaders.Verifier
 	producerIDs  *producerid.Manager
 	// newProducerID is awaitProducerID, or the simulator's.
 	newProducerID func(done func(int64, error))
@@ -69,10 +77,11 @@ type Broker struct {
 	listeners  []net.Listener
 	advertised []cluster.Endpoint
 	fetches    *replication.FetchSessions
-	handlers   *handlers
+	handlers   *api.Handlers
+	quotas     *api.Quotas
 	peers      *peers.Pool
 	report     *clusterReport
-	authorizer *authorizer // nil: all clients may do everything
+	kafka4     upgrade.Notes
 	// authenticator is nil if all listeners are PLAINTEXT.
 	authenticator *authentication.Authenticator
 
@@ -93,14 +102,11 @@ func New(cfg Config) *Broker {
 		cfg.Authorizer = access.Everybody{}
 	}
 	b := &Broker{
-		node: &node{
-			id: cfg.ID, config: cfg, metadata: metadata.New(), logger: loggerOf(cfg.Logger, cfg.ID), traffic: new(traffic),
-			quotas: newClientQuotas(cfg.Broker), runner: background.New(), running: context.Background(),
-		},
-		fatal: make(chan error, 1), limited: map[string]map[string]bool{},
+		id: cfg.ID, config: cfg, metadata: metadata.New(), logger: loggerOf(cfg.Logger, cfg.ID), quotas: api.NewQuotas(cfg.Broker),
+		fetches: replication.NewFetchSessions(cfg.MaxFetchSessions), runner: background.New(), running: context.Background(), fatal: make(chan error, 1),
 	}
 	b.outside = b.serverSurroundings()
-	b.epoch.Store(int64(cluster.UnknownBrokerEpoch))
+	b.session = registration.New(b.sessionConfig())
 	return b
 }
 
@@ -114,16 +120,16 @@ func loggerOf(logger *slog.Logger, id cluster.BrokerID) *slog.Logger {
 func (b *Broker) ID() cluster.BrokerID { return b.id }
 
 // ClusterID returns the cluster's id, which is known after Start.
-func (b *Broker) ClusterID() string { return b.clusterID }
+func (b *Broker) ClusterID() string { return b.session.ClusterID() }
 
 // Epoch returns the broker epoch: the czxid of the current registration.
-func (b *Broker) Epoch() cluster.BrokerEpoch { return cluster.BrokerEpoch(b.epoch.Load()) }
+func (b *Broker) Epoch() cluster.BrokerEpoch { return b.session.Epoch() }
 
 // Endpoints returns the advertised addresses, with the ports that the broker has bound.
 func (b *Broker) Endpoints() []cluster.Endpoint { return b.advertised }
 
 // ZooKeeper says how the broker connects to its ensemble.
-func (b *Broker) ZooKeeper() zkclient.Config { return b.session.clientConfig() }
+func (b *Broker) ZooKeeper() zkclient.Config { return b.session.ClientConfig() }
 
 // Fatal delivers the error after which the broker must be shut down: its last log directory has
 // failed, or another broker has taken its id.
@@ -153,7 +159,7 @@ func (b *Broker) Start(ctx context.Context) (err error) {
 	if err := b.startAuthenticator(); err != nil {
 		return err
 	}
-	if err := b.checkBeforeLogs(ctx); err != nil {
+	if err := registration.CheckBeforeLogs(ctx, b.sessionConfig(), b.config.FS); err != nil {
 		return err
 	}
 	if err := b.openLogs(); err != nil {
@@ -162,15 +168,14 @@ func (b *Broker) Start(ctx context.Context) (err error) {
 	if err := b.joinEnsemble(ctx); err != nil {
 		return err
 	}
-	if err := b.storeInitialUsers(ctx); err != nil {
+	if err := b.zk.StoreInitialUsers(ctx); err != nil {
 		return err
 	}
-	b.incarnations = newIncarnations(b.registry)
-	b.dynamic = newDynamicConfig(b.node, b.registry)
-	if err := b.dynamic.load(ctx); err != nil {
+	b.senders = zkmode.NewSenderCheck(b.registry)
+	if err := b.dynamic.Load(ctx); err != nil {
 		return err
 	}
-	if err := b.startAuthorizer(ctx, running); err != nil {
+	if err := b.startAuthorizer(ctx); err != nil {
 		return err
 	}
 	if err := b.bind(); err != nil {
@@ -189,14 +194,14 @@ func (b *Broker) Start(ctx context.Context) (err error) {
 	if err := b.startController(running); err != nil {
 		return err
 	}
-	b.handle(b.newHandlers())
-	if err := b.startTokens(ctx, running); err != nil {
+	b.startHandlers()
+	if err := b.startTokens(ctx); err != nil {
 		return err
 	}
 	b.server.Enable()
 	b.background.Go(func() { b.checkAdvertised(running) })
 	b.awaitMetadata(ctx)
-	b.logger.Info("broker started", "clusterId", b.clusterID, "brokerEpoch", int64(b.Epoch()), "took", time.Since(started).Round(time.Millisecond))
+	b.logger.Info("broker started", "clusterId", b.ClusterID(), "brokerEpoch", int64(b.Epoch()), "took", time.Since(started).Round(time.Millisecond))
 	return nil
 }
 
@@ -244,49 +249,87 @@ func (b *Broker) openLogs() error {
 	return nil
 }
 
-// joinEnsemble connects to ZooKeeper, determines the broker's id, ends the session that an
-// earlier process left, and compares the logs with the ensemble.
+func (b *Broker) sessionConfig() registration.Config {
+	return registration.Config{
+		Broker: b.config.Broker, Surroundings: b.outside.Surroundings, Runner: b.outside.NewRunner(), Stepped: b.config.stepped,
+		SessionFiles: b.config.sessionFiles(), FastExpiryGrace: b.config.fastExpiryGrace(), DialZooKeeper: b.config.DialZooKeeper,
+		LoggerOf: func(id cluster.BrokerID) *slog.Logger { return loggerOf(b.config.Logger, id) },
+		OnExpired: func() {
+			if b.replicas != nil {
+				b.replicas.SuspendLeadership("session expired")
+			}
+		},
+	}
+}
+
+// joinEnsemble begins the ZooKeeper session. After that the broker has an id.
 func (b *Broker) joinEnsemble(ctx context.Context) error {
-	b.session = newSessionKeeper(b)
-	if err := b.session.connect(ctx); err != nil {
-		return err
-	}
-	b.registry = b.session.registry
-	if !b.config.stepped {
-		if err := checkServable(ctx, b.registry, false); err != nil {
-			return err
-		}
-	}
-	if err := b.registry.EnsurePaths(ctx); err != nil {
-		return err
-	}
-	var err error
-	if b.clusterID, err = b.registry.ClusterID(ctx, b.config.NewClusterID); err != nil {
+	if err := b.session.Join(ctx, b.logs); err != nil {
 		return err
 	}
 	if b.id == cluster.NoBroker {
-		b.id = b.logs.Directories().BrokerID()
+		b.id, b.logger = b.session.ID(), loggerOf(b.config.Logger, b.session.ID())
 	}
-	if b.id == cluster.NoBroker {
-		if !b.config.IDGeneration {
-			return errors.New("broker.id is not set and broker.id.generation.enable is false: set broker.id")
-		}
-		if b.id, err = b.registry.GenerateBrokerID(ctx, b.config.ReservedBrokerMaxID); err != nil {
-			return err
-		}
+	b.registry = b.session.Registry()
+	b.zk = &zkmode.Broker{
+		ID: b.id, Config: b.config.Broker, Registry: b.registry, Metadata: b.metadata, Logger: b.logger,
+		Runner: b.runner, Running: b.running, Stepped: b.config.stepped,
 	}
-	if b.config.ID == cluster.NoBroker {
-		b.logger = loggerOf(b.config.Logger, b.id)
+	b.dynamic, b.tokens = zkmode.NewDynamicConfig(b.zk), &zkmode.Tokens{Broker: b.zk}
+	return nil
+}
+
+// register creates the broker's znode. The controller calls it again after an expired session.
+func (b *Broker) register(ctx context.Context) error {
+	err := b.session.Register(ctx, b.advertised, b.senders.BrokerRegistered)
+	if errors.Is(err, registry.ErrNodeExists) {
+		b.fail(err)
 	}
-	unbound := b.logs.Directories().ClusterID() == ""
-	if err := b.logs.Directories().BindCluster(b.clusterID, b.id); err != nil {
+	return err
+}
+
+// startAuthorizer reads the access control lists, and follows their changes.
+func (b *Broker) startAuthorizer(ctx context.Context) (err error) {
+	if !b.config.ACLs {
+		return nil
+	}
+	if b.authorizer, err = zkmode.NewAuthorizer(ctx, b.zk); err != nil {
 		return err
 	}
-	b.session.closePrevious(ctx)
-	if err := b.registry.MarkOurs(ctx, b.id); err != nil {
-		return err
+	b.config.Authorizer = b.authorizer
+	b.background.Go(func() { b.authorizer.Run(b.running) })
+	return nil
+}
+
+// startTokens lets this broker delete expired delegation tokens.
+func (b *Broker) startTokens(ctx context.Context) error {
+	if b.config.DelegationTokens.SecretKey == "" {
+		return nil
 	}
-	return b.compareWithEnsemble(ctx, unbound)
+	b.background.Go(func() { b.tokens.Expire(b.running, b.controller.Active) })
+	return b.registry.EnsureTokenPaths(ctx)
+}
+
+// startHandlers connects the handlers of requests with the other parts.
+func (b *Broker) startHandlers() {
+	mode := api.Mode{
+		Store: zkmode.Store{Registry: b.registry}, Tokens: b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
+		Mixed:      zkmode.NewMixedCluster(b.zk),
+		AutoCreate: zkmode.NewAutoCreator(b.zk, b.sizes, b.session.IDForNewTopic).Create,
+		NewTopicID: b.session.IDForNewTopic,
+		ListTopics: (&zkmode.TopicListing{Broker: b.zk, Groups: b.groups}).Begin,
+	}
+	if b.authorizer != nil {
+		mode.ACLs = b.authorizer
+	}
+	b.kafka4.Begin(b.runner.Now().UnixMilli())
+	b.handlers = api.Serve(b.server, &api.Parts{
+		ID: b.id, ClusterID: b.ClusterID(), Config: b.config.Broker, Logger: b.logger, Runner: b.runner, Running: b.running,
+		Metadata: b.metadata, Logs: b.logs, DirFailed: b.failed.has, Replicas: b.replicas, Fetches: b.fetches, Controller: b.controller,
+		Witness: b.witness, Peers: b.peers, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
+		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
+		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, Stepped: b.config.stepped,
+	})
 }
 
 // checkPorts finds ports in use before the broker touches anything. It does not keep them: until
@@ -310,10 +353,10 @@ func (b *Broker) startAuthenticator() (err error) {
 		return err
 	}
 	b.authenticator.Keys = func(user, mechanism string) (authentication.SCRAMKeys, error) {
-		return scramKeys(b.registry, user, mechanism)
+		return b.zk.SCRAMKeys(user, mechanism)
 	}
 	b.authenticator.DelegationToken = func(id, mechanism string) (authentication.DelegationToken, error) {
-		return b.handlers.tokens.login(id, mechanism)
+		return b.tokens.Login(id, mechanism)
 	}
 	b.config.Authenticator = b.authenticator
 	return nil
@@ -335,7 +378,7 @@ func (b *Broker) startPeers() {
 	}
 	b.peers = peers.New(config)
 	b.outside.Network = b.peers
-	b.report = &clusterReport{node: b.node, peers: b.peers}
+	b.report = &clusterReport{Broker: b}
 }
 
 // bind opens the ports; connections wait until Enable.
@@ -351,7 +394,7 @@ func (b *Broker) bind() error {
 		Quotas:          b.quotas,
 		Logger:          b.logger,
 	})
-	b.limitConnections(b.dynamic.layers().Running())
+	b.limitConnections(b.dynamic.Layers().Running())
 	for _, endpoint := range b.config.Listeners {
 		address := net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
 		listener, err := port.Listen("listeners", address)
@@ -371,34 +414,6 @@ func (b *Broker) bind() error {
 	return nil
 }
 
-// register creates the broker's znode under /brokers/ids. The znode's czxid is the broker epoch
-// from then on. The controller calls it again after an expired session.
-func (b *Broker) register(ctx context.Context) error {
-	epoch, err := b.registry.RegisterBroker(ctx, registry.Registration{
-		Broker: cluster.Broker{
-			ID: b.id, Endpoints: b.advertised, Rack: b.config.Rack, Ours: true,
-			FirstEpoch: b.firstEpoch, Forgotten: b.forgotten, ForgottenTopics: b.forgottenTopics,
-		},
-		NowMs:         b.runner.Now().UnixMilli(),
-		Previous:      b.session.previous(),
-		WaitForExpiry: 2*b.config.ZooKeeperSessionTimeout + 10*time.Second,
-		Runs:          b.outside.Runs,
-	})
-	if errors.Is(err, registry.ErrNodeExists) {
-		b.fail(err)
-	}
-	if err != nil {
-		return err
-	}
-	if b.firstEpoch == 0 {
-		b.firstEpoch = epoch
-	}
-	b.incarnations.brokerRegistered(b.id, epoch)
-	b.epoch.Store(int64(epoch))
-	b.logger.Info("registered", "brokerEpoch", int64(epoch), "endpoints", fmt.Sprint(b.advertised))
-	return nil
-}
-
 // startReplication creates the manager of the hosted partitions. There are none until the
 // controller sends LeaderAndIsr.
 func (b *Broker) startReplication() {
@@ -408,14 +423,13 @@ func (b *Broker) startReplication() {
 		Epoch:          b.Epoch,
 		Logs:           b.logs,
 		Metadata:       b.metadata,
-		TopicConfig:    b.dynamic.topicLog,
+		TopicConfig:    b.dynamic.TopicLog,
 		Peers:          b.peers,
-		ConfirmSession: b.session.confirm,
+		ConfirmSession: b.session.Confirm,
 		Settings:       replication.Settings(b.config.Replication),
 		Logger:         b.logger,
 	})
 	b.failed.beginHosting()
-	b.fetches = replication.NewFetchSessions(b.config.MaxFetchSessions)
 }
 
 func (b *Broker) controllerConfig() controller.Config {
@@ -433,13 +447,13 @@ func (b *Broker) controllerConfig() controller.Config {
 			LeaderImbalanceInterval: b.config.LeaderImbalanceCheckInterval,
 			UncleanLeaderElection:   b.config.UncleanLeaderElection,
 			DeleteTopics:            b.config.DeleteTopics,
-			MinISR:                  func() int { return int(b.dynamic.topicDefaults().MinInsyncReplicas) },
+			MinISR:                  func() int { return int(b.dynamic.TopicDefaults().MinInsyncReplicas) },
 			ReplicaWait:             b.config.ElectionReplicaWait,
 			SocketTimeout:           b.config.ControllerSocketTimeout,
 			RequestTimeout:          b.config.RequestTimeout,
 		},
 		Logger:   b.logger,
-		OnChange: func(_ bool, epoch cluster.ControllerEpoch) { b.incarnations.controllerElected(epoch) },
+		OnChange: func(_ bool, epoch cluster.ControllerEpoch) { b.senders.ControllerElected(epoch) },
 	}
 }
 
@@ -447,20 +461,21 @@ func (b *Broker) controllerConfig() controller.Config {
 func (b *Broker) startController(running context.Context) error {
 	b.controller = controller.New(b.controllerConfig())
 	b.applyRunning()
-	if err := b.loadQuotas(running); err != nil {
+	b.storedQuotas = &zkmode.Quotas{Broker: b.zk, Meters: b.quotas.Meters, Server: b.server}
+	if err := b.storedQuotas.LoadAll(running); err != nil {
 		return err
 	}
 	b.configs = b.registry.ConfigChanges(b.configChanged)
 	b.witness = b.newWitness(b.peers.Reconnect)
-	b.session.follow(followers{b.controller, func(event zkclient.Event) {
+	b.session.Follow(registration.Followers{Replicas: b.replicas, Controller: b.controller, Others: func(event zkclient.Event) {
 		b.witness.OnZkEvent(event)
 		if event.Path == "" {
 			b.configs.Resync()
 		}
 		b.configs.OnEvent(event)
-		b.authorizer.onEvent(event)
+		b.authorizer.OnEvent(event)
 	}})
-	b.authorizer.onEvent(zkclient.Event{}) // for changes since it read the lists
+	b.authorizer.OnEvent(zkclient.Event{}) // for changes since it read the lists
 	b.background.Go(func() { b.configs.Run(running) })
 	b.controller.Start()
 	b.witness.Start()
@@ -535,9 +550,7 @@ func (b *Broker) teardown(ctx context.Context) error {
 		_ = b.server.Close(closing)
 		cancel()
 	}
-	if b.session != nil {
-		b.session.stop()
-	}
+	b.session.Stop()
 	var err error
 	if b.logs != nil {
 		err = b.logs.Close(true)
@@ -545,8 +558,15 @@ func (b *Broker) teardown(ctx context.Context) error {
 	if b.controller != nil {
 		_ = b.controller.Stop(ctx)
 	}
-	if b.session != nil {
-		b.session.close()
-	}
+	b.session.Close()
 	return err
+}
+
+// knownTopicID returns the id of a topic according to the controller's last message or, before that, to
+// this broker's logs. It is zero if there is none.
+func (b *Broker) knownTopicID(name string) cluster.TopicID {
+	if id := b.metadata.Image().TopicID(name); !id.IsZero() {
+		return id
+	}
+	return b.session.TopicIDOnDisk(name)
 }

@@ -12,16 +12,14 @@ import (
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/streaming/peers"
 )
 
 // clusterReport has the metrics of kafka_exporter: the offsets of all partitions, and how far
 // consumer groups are behind. Dashboards expect them once per cluster, so only the controller's
 // broker reports them. It asks the other brokers, which can be Apache's.
 type clusterReport struct {
-	*node
-	peers *peers.Pool
-	mu    struct {
+	*Broker
+	mu struct {
 		sync.Mutex
 		metrics []metric.Metric
 		made    time.Time

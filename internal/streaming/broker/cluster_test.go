@@ -191,7 +191,7 @@ func TestFailover(t *testing.T) {
 	victim := c.leader("failover", 0)
 	c.crash(victim)
 	c.await("another leader", func(image *metadata.Image) bool {
-		return allLed(image, "failover") && !image.Alive(cluster.BrokerID(victim))
+		return image.AllLed("failover") && !image.Alive(cluster.BrokerID(victim))
 	})
 	c.start(victim)
 	if err := producer.Flush(t.Context()); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/metric"
+	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
@@ -129,9 +131,11 @@ func TestNothingOfKafka4NextToApacheBrokers(t *testing.T) {
 	if response := join(); response.ErrorCode != kerr.UnsupportedVersion.Code {
 		t.Errorf("while Apache's broker is down: %v", kerr.ErrorForCode(response.ErrorCode))
 	}
-	late := newMixture(c.brokers[1].node, c.brokers[1].registry)
-	late.readRegistrations()
-	if _, ours := late.features(); ours {
+	late := zkmode.NewMixedCluster(c.brokers[1].zk)
+	for errors.Is(late.Check(), kerr.CoordinatorLoadInProgress) {
+		time.Sleep(time.Millisecond)
+	}
+	if _, ours := late.Features(); ours {
 		t.Error("a broker that has not seen Apache's offers the transactions of Kafka 4")
 	}
 

@@ -3,23 +3,25 @@ package broker
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"iter"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/group/classic"
 	"understudy/internal/streaming/group/consumer"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/producerid"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/statemachine/host"
 	"understudy/internal/streaming/txn"
-	"understudy/internal/streaming/wire"
+	"understudy/internal/streaming/txn/leaders"
 )
 
 // regexRefresh is how often a group searches again for the topics that its members may know of, in case
@@ -29,16 +31,11 @@ const regexRefresh = 10 * time.Minute
 // startCoordinators starts the coordinators of groups and transactions. It runs before the first
 // request, so that they see every role change of the internal topics. uuid is group.Config.UUID.
 func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
-	b.sizes = map[string]*topicSize{}
-	for _, topic := range []string{group.Topic, txn.Topic} {
-		size := newTopicSize(b.node, topic, b.registry.TopicAssignments)
-		b.sizes[topic] = size
-		b.runner.Do(func() { size.readOnce(b.running) }) // so that the number is known when the topic is announced
-	}
+	b.sizes = zkmode.NewTopicSizes(b.zk)
 	runner := b.outside.NewRunner() // ends with the group coordinator
 	b.groups = group.New(group.Config{
 		Log:        log,
-		Partitions: b.sizes[group.Topic].partitions,
+		Partitions: b.sizes.Of(group.Topic),
 		Settings: classic.Settings{
 			MinSessionTimeout:     max(b.config.GroupMinSessionTimeout, 1),
 			MaxSessionTimeout:     b.config.GroupMaxSessionTimeout,
@@ -65,8 +62,7 @@ func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
 		Runner:          runner,
 		UUID:            uuid,
 	})
-	check := &offsetsCheck{b.logs, b.sizes[group.Topic].partitions, runner, b.logger, &b.kafka4, map[int32]*checkedReplica{}}
-	runner.Loop(check.run)
+	b.kafka4.CheckOffsets(runner, b.logs, b.sizes.Of(group.Topic), b.logger)
 	b.replicas.OnRoleChange(group.Topic, b.groups.OnRoleChange)
 	b.startTransactions(log)
 }
@@ -119,20 +115,70 @@ func (b *Broker) allocateProducerIDs(ctx context.Context) (producerid.Block, err
 	return producerid.Block{Start: response.ProducerIDStart, Count: response.ProducerIDLen}, kerr.ErrorForCode(response.ErrorCode)
 }
 
-// complaint limits how often a line is logged that clients can cause repeatedly.
-type complaint struct{ last atomic.Int64 } // in Unix seconds
+// producerIDWait bounds how long a producer waits for the controller's next block of ids. Kafka
+// responds immediately with COORDINATOR_LOAD_IN_PROGRESS, and the client pauses and asks again.
+const producerIDWait = time.Second
 
-const complaintSeconds = 30
-
-func (c *complaint) allow() bool {
-	last, now := c.last.Load(), time.Now().Unix()
-	return now-last >= complaintSeconds && c.last.CompareAndSwap(last, now)
+// awaitProducerID calls done with a producer id as soon as there is one.
+func (b *Broker) awaitProducerID(done func(int64, error)) {
+	if id, ok := b.producerIDs.TryNext(); ok {
+		done(id, nil)
+		return
+	}
+	go func() { // bounded by the connections' limit of requests in flight
+		ctx, cancel := context.WithTimeout(context.Background(), producerIDWait)
+		defer cancel()
+		done(b.producerIDs.Next(ctx))
+	}()
 }
 
-// clientHost returns a member's address as Java prints it, because tools expect that.
-func clientHost(request *wire.Request) string {
-	if request.Address == nil {
-		return "/unknown"
+// groupTopics is the cluster's topics as groups of the consumer protocol see them.
+type groupTopics struct{ image *metadata.Image }
+
+func (t groupTopics) Version() uint64 { return t.image.TopicsVersion() + 1 }
+
+func (t groupTopics) Topic(name string) (cluster.TopicID, int) {
+	topic := t.image.Topic(name)
+	if topic == nil {
+		return cluster.TopicID{}, 0
 	}
-	return "/" + request.Host
+	return topic.ID, len(topic.Partitions)
+}
+
+func (t groupTopics) Names() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for topic := range t.image.Topics() {
+			if !yield(topic.Name) {
+				return
+			}
+		}
+	}
+}
+
+func (b *Broker) startTransactions(log host.Log) {
+	self := &leaders.Broker{
+		ID: b.id, Metadata: b.metadata, Network: b.outside.Network, RequestTimeout: b.config.RequestTimeout, Runner: b.runner, Logger: b.logger,
+	}
+	b.txnLeaders = &leaders.Markers{Broker: self, Replicas: b.replicas, Groups: b.groups}
+	b.markers = txn.NewMarkerWriter(b.txnLeaders, b.outside.NewRunner(), b.logger)
+	b.transactions = txn.New(b.transactionConfig(log))
+	b.replicas.OnRoleChange(txn.Topic, b.transactions.OnRoleChange)
+	b.verifier = &leaders.Verifier{Broker: self, Transactions: b.transactions}
+}
+
+func (b *Broker) transactionConfig(log host.Log) txn.Config {
+	settings := &b.config.Transactions
+	return txn.Config{
+		Log:                log,
+		Partitions:         b.sizes.Of(txn.Topic),
+		MaxTimeout:         settings.MaxTimeout,
+		Expiration:         settings.Expiration,
+		ExpirationInterval: settings.ExpirationInterval,
+		LoadBufferBytes:    settings.LoadBufferBytes,
+		WriteTimeout:       b.config.RequestTimeout,
+		MessageMaxBytes:    b.config.MessageMaxBytes,
+		Runner:             b.outside.NewRunner(),
+		Markers:            b.markers,
+		Logger:             b.logger,
+	}
 }

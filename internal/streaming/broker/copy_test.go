@@ -37,7 +37,7 @@ func TestCopyOfARunningBroker(t *testing.T) {
 	if !strings.Contains(err.Error(), "running at "+address(original.Endpoints()[0])) || strings.Count(err.Error(), "127.0.0.1:") != 2 {
 		t.Errorf("the message does not name both addresses: %v", err)
 	}
-	if err := original.session.confirm(t.Context()); err != nil || original.Epoch() != epoch {
+	if err := original.session.Confirm(t.Context()); err != nil || original.Epoch() != epoch {
 		t.Errorf("the running broker was disturbed: epoch %d after %d, %v", original.Epoch(), epoch, err)
 	}
 }

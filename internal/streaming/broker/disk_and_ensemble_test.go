@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/coordination/member"
+	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
@@ -134,7 +135,7 @@ func (c *pastCluster) awaitOlderEnsemble(id int) {
 	c.t.Helper()
 	select {
 	case err := <-c.brokers[id].Fatal():
-		if !errors.Is(err, errOlderEnsemble) {
+		if !errors.Is(err, registration.ErrOlderEnsemble) {
 			c.t.Fatal(err)
 		}
 	case <-time.After(time.Minute):

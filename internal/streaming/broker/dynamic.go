@@ -3,72 +3,27 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
+	"maps"
+	"slices"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/background"
-	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/quota"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
 )
 
-// configReadTimeout bounds how long reading one configuration may take. A role change that waits
-// for it delays the controller's request.
-const configReadTimeout = 10 * time.Second
-
 // defaultEntity has the settings for all brokers (/config/brokers/<default>).
 const defaultEntity = "<default>"
 
-// dynamicConfig is the broker's configuration now: its own file, and the overrides in ZooKeeper.
-type dynamicConfig struct {
-	*node
-	registry *registry.Registry
-	current  atomic.Pointer[config.BrokerLayers]
-}
-
-func newDynamicConfig(n *node, r *registry.Registry) *dynamicConfig {
-	d := &dynamicConfig{node: n, registry: r}
-	d.current.Store(&config.BrokerLayers{Static: n.config.Values})
-	return d
-}
-
-// layers returns the sources that the broker's settings have now.
-func (d *dynamicConfig) layers() config.BrokerLayers { return *d.current.Load() }
-
-// load reads the overrides of this broker and of the whole cluster. If that fails, the old ones
-// hold.
-func (d *dynamicConfig) load(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, configReadTimeout)
-	defer cancel()
-	layers := d.layers()
-	for id, overrides := range map[cluster.BrokerID]*map[string]string{d.id: &layers.Dynamic, cluster.NoBroker: &layers.DynamicDefault} {
-		read, err := d.registry.BrokerConfig(ctx, id)
-		switch {
-		case err == nil:
-			*overrides = read
-		case errors.Is(err, registry.ErrMalformed): // reading it again would not help
-			d.logger.Warn("ignoring an unreadable configuration", "error", err)
-		default:
-			return fmt.Errorf("read the dynamic configuration: %w", err)
-		}
-	}
-	d.current.Store(&layers)
-	if ignored := layers.Ignored(); len(ignored) > 0 {
-		d.logger.Warn("ignoring dynamic settings that have no effect here; delete them with kafka-configs, or set them in server.properties", "keys", ignored)
-	}
-	return nil
-}
-
 // applyRunning gives the settings that can change at run time to the parts that use them.
 func (b *Broker) applyRunning() {
-	running := b.dynamic.layers().Running()
+	running := b.dynamic.Layers().Running()
 	b.applyKeystores()
 	b.limitConnections(running)
-	b.verifier.enabled.Store(running.VerifyPartitions)
+	b.verifier.Enabled.Store(running.VerifyPartitions)
 	b.logs.SetProducerExpiration(running.ProducerIDExpiration)
 	b.logs.SetCleaner(running.Cleaner)
 	b.replicas.SetNumFetchers(running.NumReplicaFetchers)
@@ -76,15 +31,18 @@ func (b *Broker) applyRunning() {
 	b.controller.SetUncleanElection(running.UncleanLeaderElection)
 }
 
+// resolveTimeout bounds how long the names in max.connections.per.ip.overrides are looked up.
+const resolveTimeout = 10 * time.Second
+
 func (b *Broker) limitConnections(running config.Running) {
 	limits := wire.ConnectionLimits{
 		Connections: running.MaxConnections, PerIP: running.MaxConnectionsPerIP,
 		CreationRate: running.MaxConnectionRate, OfListeners: b.config.ListenerConnectionRates, OfAddresses: map[string]int{},
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), configReadTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	for host, limit := range running.MaxConnectionsPerHost {
-		address, err := resolve(ctx, host)
+		address, err := quota.Resolve(ctx, host)
 		if err != nil {
 			b.logger.Warn("ignoring the limit for the connections of an unknown host", "host", host, "error", err)
 			continue
@@ -97,32 +55,10 @@ func (b *Broker) limitConnections(running config.Running) {
 	b.server.SetLimits(limits)
 }
 
-// topicLog returns the configuration of a topic's logs. It skips invalid values, as Kafka does.
-// Only a failure to read is an error.
-func (d *dynamicConfig) topicLog(topic string) (commitlog.LogConfig, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), configReadTimeout)
-	defer cancel()
-	overrides, err := d.registry.TopicConfig(ctx, topic)
-	if err != nil {
-		return commitlog.LogConfig{}, err
-	}
-	effective, err := config.LogConfig(d.layers(), overrides)
-	if err != nil {
-		d.logger.Warn("skipping invalid values of a topic's configuration", "topic", topic, "error", err)
-	}
-	return effective, nil
-}
-
-// topicDefaults returns the configuration of the logs of a topic without settings of its own.
-func (d *dynamicConfig) topicDefaults() commitlog.LogConfig {
-	defaults, _ := config.LogConfig(d.layers(), nil) // topicLog reports invalid values
-	return defaults
-}
-
 // configChanged handles a notification from /config/changes. While the configuration cannot be read,
 // the old one holds, and later notifications wait.
 func (b *Broker) configChanged(kind, entity string) {
-	for retry := ensembleRetry(); b.running.Err() == nil; background.Sleep(b.running, b.runner, retry.Next()) {
+	for retry := registry.Retry(); b.running.Err() == nil; background.Sleep(b.running, b.runner, retry.Next()) {
 		err := b.readConfig(kind, entity)
 		if err == nil || b.running.Err() != nil {
 			return
@@ -136,10 +72,10 @@ func (b *Broker) readConfig(kind, entity string) error {
 	switch kind {
 	case "":
 		b.logger.Info("reading all configurations again, because changes may have been missed")
-		if err := b.loadQuotas(b.running); err != nil {
+		if err := b.storedQuotas.LoadAll(b.running); err != nil {
 			return err
 		}
-		if err := b.dynamic.load(b.running); err != nil {
+		if err := b.dynamic.Load(b.running); err != nil {
 			return err
 		}
 		b.applyRunning()
@@ -150,7 +86,7 @@ func (b *Broker) readConfig(kind, entity string) error {
 		if !b.controller.Active() {
 			return nil
 		}
-		effective, err := b.dynamic.topicLog(entity)
+		effective, err := b.dynamic.TopicLog(entity)
 		if errors.Is(err, registry.ErrMalformed) {
 			return nil
 		}
@@ -160,20 +96,34 @@ func (b *Broker) readConfig(kind, entity string) error {
 		b.controller.TopicConfigChanged(entity, effective.UncleanLeaderElection)
 	case registry.Users, registry.Clients, registry.Addresses:
 		b.logger.Info("configuration of clients changed", "kind", kind, "entity", entity)
-		return b.loadQuota(b.running, kind, entity)
+		return b.storedQuotas.Load(b.running, kind, entity)
 	case "brokers":
 		if entity != defaultEntity && entity != strconv.Itoa(int(b.id)) {
 			return nil
 		}
 		b.logger.Info("broker configuration changed", "entity", entity)
-		before := b.dynamic.topicDefaults()
-		if err := b.dynamic.load(b.running); err != nil {
+		before := b.dynamic.TopicDefaults()
+		if err := b.dynamic.Load(b.running); err != nil {
 			return err
 		}
 		b.applyRunning()
-		if b.dynamic.topicDefaults() != before { // most settings, such as a throttle, are none of them
+		if b.dynamic.TopicDefaults() != before { // most settings, such as a throttle, are none of them
 			b.replicas.UpdateTopicConfigs()
 		}
 	}
 	return nil
+}
+
+// applyKeystores reads the key stores and trust stores that the dynamic configuration names. As in Kafka, any change of
+// the broker's configuration has them read again.
+func (b *Broker) applyKeystores() {
+	stores, err := b.dynamic.Layers().Stores()
+	for _, listener := range slices.Sorted(maps.Keys(stores)) {
+		if endpoint := b.authenticator.Keystore(listener); endpoint != nil {
+			err = errors.Join(err, endpoint.Use(stores[listener]))
+		}
+	}
+	if err != nil {
+		b.logger.Error("cannot read new certificates; the old ones stay in use", "error", err)
+	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"understudy/internal/process/config"
 	"understudy/internal/streaming/wire"
 )
 
@@ -63,7 +62,7 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 	set("leader.replication.throttled.rate", "1000", 1)
 	set("max.connections", "1", 1)
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
-		running := b.dynamic.layers().Running()
+		running := b.dynamic.Layers().Running()
 		if !running.UncleanLeaderElection && running.LeaderThrottle == 1000 && running.MaxConnections == 1 {
 			break
 		}
@@ -79,17 +78,5 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 	_ = conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("a connection beyond max.connections: %v", err)
-	}
-}
-
-// A throttle of the replication changes no topic, so the broker does not read all topics again.
-func TestTopicDefaultsWithoutAThrottle(t *testing.T) {
-	d := newDynamicConfig(New(Config{Broker: &config.Broker{ID: 1}}).node, nil)
-	plain := d.topicDefaults()
-	for name, changes := range map[string]bool{"follower.replication.throttled.rate": false, "log.segment.bytes": true} {
-		d.current.Store(&config.BrokerLayers{Dynamic: map[string]string{name: "1000000"}})
-		if changed := d.topicDefaults() != plain; changed != changes {
-			t.Errorf("%s changes the topics' defaults: %v", name, changed)
-		}
 	}
 }

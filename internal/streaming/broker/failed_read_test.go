@@ -12,6 +12,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/authentication"
+	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/registry"
 )
 
@@ -43,6 +44,10 @@ func (f *failing) DoAll(ctx context.Context, ops []zkclient.Op) (results []zkcli
 	return results
 }
 
+func (f *failing) broker() *zkmode.Broker {
+	return &zkmode.Broker{ID: 1, Config: &config.Broker{}, Registry: registry.New(f, nil), Logger: slog.New(slog.DiscardHandler)}
+}
+
 // TestSettingsOutliveAFailedRead: that the ensemble does not answer does not mean that there are no
 // settings.
 func TestSettingsOutliveAFailedRead(t *testing.T) {
@@ -50,24 +55,23 @@ func TestSettingsOutliveAFailedRead(t *testing.T) {
 		"/config/brokers/1":         `{"version":1,"config":{"min.insync.replicas":"2"}}`,
 		"/config/brokers/<default>": `{"version":1,"config":{"log.retention.ms":"7"}}`,
 	}}
-	b := New(Config{Broker: &config.Broker{ID: 1}})
-	d := newDynamicConfig(b.node, registry.New(store, nil))
-	if err := d.load(t.Context()); err != nil {
+	d := zkmode.NewDynamicConfig(store.broker())
+	if err := d.Load(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for failures := range 3 {
 		store.failures = failures
-		if err := d.load(t.Context()); (err == nil) != (failures == 0) {
+		if err := d.Load(t.Context()); (err == nil) != (failures == 0) {
 			t.Errorf("after %d failures: %v", failures, err)
 		}
-		if layers := d.layers(); layers.Dynamic["min.insync.replicas"] != "2" || layers.DynamicDefault["log.retention.ms"] != "7" {
+		if layers := d.Layers(); layers.Dynamic["min.insync.replicas"] != "2" || layers.DynamicDefault["log.retention.ms"] != "7" {
 			t.Errorf("after %d failures, the settings are %+v", failures, layers)
 		}
 	}
 	store.failures = 0
 	delete(store.nodes, "/config/brokers/1")
-	if err := d.load(t.Context()); err != nil || len(d.layers().Dynamic) > 0 {
-		t.Errorf("deleted settings are left: %v, %v", d.layers().Dynamic, err)
+	if err := d.Load(t.Context()); err != nil || len(d.Layers().Dynamic) > 0 {
+		t.Errorf("deleted settings are left: %v, %v", d.Layers().Dynamic, err)
 	}
 }
 
@@ -78,9 +82,9 @@ func TestChangedSettingsAreReadAgain(t *testing.T) {
 			"/config/users": "", "/config/users/alice": `{"version":1,"config":{"producer_byte_rate":"100"}}`,
 		}}
 		b := New(Config{Broker: &config.Broker{ID: 1}})
-		b.registry = registry.New(store, nil)
+		b.storedQuotas = &zkmode.Quotas{Broker: store.broker(), Meters: b.quotas.Meters}
 		limited := func() bool {
-			_, limited := b.quotas.produced.Meter("alice", "", time.Now())
+			_, limited := b.quotas.Produced.Meter("alice", "", time.Now())
 			return limited
 		}
 		b.configChanged(registry.Users, "alice")
@@ -88,10 +92,10 @@ func TestChangedSettingsAreReadAgain(t *testing.T) {
 			t.Fatal("the quota is missing")
 		}
 		store.failures = 1
-		if err := b.loadQuotas(t.Context()); err == nil || !limited() {
+		if err := b.storedQuotas.LoadAll(t.Context()); err == nil || !limited() {
 			t.Errorf("after a failed read, the quota is there: %v; %v", limited(), err)
 		}
-		if err := b.loadQuotas(t.Context()); err != nil || limited() { // the listing of users is empty
+		if err := b.storedQuotas.LoadAll(t.Context()); err != nil || limited() { // the listing of users is empty
 			t.Errorf("a deleted quota is left: %v; %v", limited(), err)
 		}
 	})
@@ -106,7 +110,7 @@ func TestLoginsNeedCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.Keys = func(user, mechanism string) (authentication.SCRAMKeys, error) {
-		return scramKeys(registry.New(store, nil), user, mechanism)
+		return store.broker().SCRAMKeys(user, mechanism)
 	}
 	for failures, want := range []error{authentication.ErrAuthentication, authentication.ErrUnavailable} {
 		store.failures = failures

@@ -203,7 +203,7 @@ func (c *testCluster) createTopic(name string, partitions int32, factor int16, c
 	if _, err := kadm.NewClient(c.client()).CreateTopic(c.t.Context(), partitions, factor, configs, name); err != nil {
 		c.t.Fatalf("create %s: %v", name, err)
 	}
-	c.await(fmt.Sprintf("leaders of %s", name), func(image *metadata.Image) bool { return allLed(image, name) })
+	c.await(fmt.Sprintf("leaders of %s", name), func(image *metadata.Image) bool { return image.AllLed(name) })
 }
 
 // await waits until every broker's metadata satisfies a condition.

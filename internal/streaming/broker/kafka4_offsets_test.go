@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/group/kafka4"
 	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/record"
 )
@@ -42,13 +44,28 @@ func TestOffsetsAreRepairedForKafka4(t *testing.T) {
 		t.Fatal(err)
 	}
 	loads := func(id int) bool {
-		r := checkedReplica{log: c.brokers[id].logs.Get(tp)}
-		return r.follow(t.Context()) && r.refused == nil && r.next == r.log.EndOffset()
+		log, loader := c.brokers[id].logs.Get(tp), kafka4.Loader{}
+		for at := log.StartOffset(); at < log.EndOffset(); {
+			slice, err := log.Read(at, 1<<20, log.EndOffset(), true)
+			if err != nil {
+				return false
+			}
+			data, err := slice.ReadAll()
+			if at = slice.NextOffset(); errors.Join(err, slice.Close()) != nil {
+				return false
+			}
+			for batch, err := range record.All(data) {
+				if err != nil || loader.Batch(batch) != nil {
+					return false
+				}
+			}
+		}
+		return true
 	}
 	if loads(1) || loads(2) {
 		t.Fatal("the records are not refused")
 	}
-	refused := func(id int) bool { return len(c.brokers[id].kafka4.report(c.brokers[id].logs.All()).Unloadable) > 0 }
+	refused := func(id int) bool { return len(c.brokers[id].kafka4.Report(c.brokers[id].logs.All()).Unloadable) > 0 }
 	for deadline := time.Now().Add(time.Minute); !refused(1) || !refused(2); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the brokers do not report it")

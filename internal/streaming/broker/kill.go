@@ -1,6 +1,10 @@
 package broker
 
-import "context"
+import (
+	"context"
+	"errors"
+	"time"
+)
 
 // Kill ends the broker as kill -9 does, as seen from outside. Its connections close, its session
 // and the session file remain, and its logs are not closed cleanly.
@@ -10,8 +14,8 @@ func (b *Broker) Kill() {
 	}
 	b.stop()
 	b.witness.Stop()
-	b.session.stop()
-	b.session.current().Abandon()
+	b.session.Stop()
+	b.session.Client().Abandon()
 	for _, listener := range b.listeners {
 		_ = listener.Close()
 	}
@@ -23,4 +27,19 @@ func (b *Broker) Kill() {
 	b.replicas.Close()
 	_ = b.logs.Close(false)
 	b.background.Wait()
+}
+
+// abandon stops the broker without asking the controller to move its partitions: that would choose
+// among replicas by what the ensemble has forgotten.
+func (b *Broker) abandon(cause error) {
+	b.logger.Error("ZooKeeper returned with older data; stopping", "error", cause)
+	b.replicas.SuspendLeadership("the ensemble has forgotten changes")
+	if !b.stopping.CompareAndSwap(false, true) {
+		return
+	}
+	go func() { // it waits for the caller
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		b.fail(errors.Join(cause, b.teardown(ctx)))
+	}()
 }

@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/platform/descriptors"
 	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/registry"
 )
 
 // filesOfAPartition is how many files are open for a partition that is written to: the segment and
@@ -84,7 +85,7 @@ const reportTimeout = 2 * time.Second
 // reportLogDirFailure retries until the ensemble has stored the report, because producers wait for
 // the election.
 func (b *Broker) reportLogDirFailure(dir string) {
-	for retry := ensembleRetry(); !b.stopping.Load(); background.Sleep(b.running, b.runner, retry.Next()) {
+	for retry := registry.Retry(); !b.stopping.Load(); background.Sleep(b.running, b.runner, retry.Next()) {
 		ctx, cancel := b.runner.WithTimeout(b.running, reportTimeout)
 		err := b.registry.ReportLogDirFailure(ctx, b.id)
 		cancel()

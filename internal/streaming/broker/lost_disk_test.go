@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -209,12 +208,12 @@ func TestLeftoverFolderIsNoRestore(t *testing.T) {
 	}
 	for _, topic := range []string{"deleted", "t"} {
 		leave(cluster.TopicPartition{Topic: topic}, cluster.TopicID{7})
-		if c.startUpToRegistration(1).forgotten != 0 {
+		if c.startUpToRegistration(1).session.Self().Forgotten != 0 {
 			t.Errorf("the folder of topic %s counts as a sign of a restore", topic)
 		}
 	}
 	leave(cluster.TopicPartition{Topic: "t", Partition: 1}, old)
-	if b := c.startUpToRegistration(1); b.forgotten == 0 || !slices.Contains(b.forgottenTopics, old) {
+	if b := c.startUpToRegistration(1).session.Self(); b.Forgotten == 0 || !slices.Contains(b.ForgottenTopics, old) {
 		t.Error("a forgotten partition of a known topic is not reported")
 	}
 }
@@ -246,7 +245,7 @@ func TestRunningBrokerComparesByTopicID(t *testing.T) {
 	if hosted, _ := b.replicas.Describe(cluster.TopicPartition{Topic: "t"}); hosted.PartitionEpoch != 9 {
 		t.Fatalf("the leftover is not hosted: %+v", hosted)
 	}
-	if err := b.checkMemory(t.Context(), b.session.current()); err != nil {
+	if err := b.session.CheckMemory(t.Context(), b.session.Client()); err != nil {
 		t.Error(err)
 	}
 }
@@ -257,7 +256,7 @@ func TestSecondRegistrationNamesTheFirst(t *testing.T) {
 	c := newPastCluster(t, 1)
 	b := c.brokers[1]
 	first := b.Epoch()
-	if err := b.session.current().Do(t.Context(), zkclient.Delete(registry.BrokerPath(1), registry.AnyVersion)).Err; err != nil {
+	if err := b.session.Client().Do(t.Context(), zkclient.Delete(registry.BrokerPath(1), registry.AnyVersion)).Err; err != nil {
 		t.Fatal(err)
 	}
 	if err := b.register(t.Context()); err != nil {
@@ -300,36 +299,5 @@ func TestSingleReplicaReportsItsLoss(t *testing.T) {
 	c.awaitLine("leading with a log that may lack committed records")
 	if got := b.logs.Get(cluster.TopicPartition{Topic: "t"}).Truncations(); len(got) != 1 || got[0].From != 0 || got[0].Committed < 3 {
 		t.Errorf("%+v", got)
-	}
-}
-
-// expiredClient is a session that has ended.
-type expiredClient struct {
-	Client
-	asked func()
-}
-
-func (c *expiredClient) Do(context.Context, zkclient.Op) zkclient.Result {
-	c.asked()
-	return zkclient.Result{Err: zkclient.ErrSessionExpired}
-}
-
-// A session expires while the broker compares the ensemble with its memory. It must give up, to begin the next.
-func TestComparisonEndsWithItsSession(t *testing.T) {
-	t.Parallel()
-	c := newPastCluster(t, 1)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	questions := 0
-	client := &expiredClient{asked: func() {
-		if questions++; questions > 1 {
-			cancel()
-		}
-	}}
-	keeper := newSessionKeeper(c.brokers[1])
-	defer keeper.stop()
-	keeper.mu.client = client
-	if keeper.recheck(ctx, client) || questions != 1 {
-		t.Errorf("%d questions", questions)
 	}
 }

@@ -31,9 +31,7 @@ func one(yes bool) int64 {
 
 // Metrics returns the broker's current metrics. It may be called once Start has returned.
 func (b *Broker) Metrics() []metric.Metric {
-	image := b.metadata.Image()
-	b.traffic.forget(func(topic string) bool { return image.Topic(topic) != nil })
-	list := slices.Concat(b.traffic.metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
+	list := slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
 		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics())
 	if b.controller.Active() {
 		list = append(list, b.report.read()...)

@@ -62,7 +62,7 @@ func TestMetricsOfAFailure(t *testing.T) {
 	victim := 1 + controller%3
 	c.crash(victim)
 	c.await("other leaders", func(image *metadata.Image) bool {
-		return !image.Alive(cluster.BrokerID(victim)) && allLed(image, "songs")
+		return !image.Alive(cluster.BrokerID(victim)) && image.AllLed("songs")
 	})
 	if err := c.client().ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: []byte("la")}).FirstErr(); err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package broker
 import (
 	"bytes"
 	"fmt"
-	"net"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/process/config"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/wire"
@@ -219,41 +217,6 @@ func TestPermissions(t *testing.T) {
 		if !tested[api.Key] {
 			t.Errorf("%s: add a row that says which permission it needs", kmsg.NameForKey(api.Key))
 		}
-	}
-}
-
-// strangers is an Authenticator whose clients have to authenticate by requests.
-type strangers struct{}
-
-func (strangers) Wrap(socket net.Conn, _ string) net.Conn { return socket }
-func (strangers) Authenticate(net.Conn, string) (access.Principal, error) {
-	return access.Principal{}, nil
-}
-
-// Before a client has authenticated, it gets the versions of the APIs and nothing else.
-func TestClientsMustAuthenticate(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := wire.NewServer(wire.ServerOptions{Authenticator: strangers{}})
-	defer func() { _ = server.Close(t.Context()) }()
-	b := New(Config{Broker: &config.Broker{}})
-	b.server = server
-	reply := func(request *wire.Request) { request.Reply(request.Body.ResponseKind()) }
-	b.serve([]api{{key: 12, max: 4, handle: reply}, {key: 18, max: 3, handle: reply, open: true}})
-	server.Serve(listener, "SASL")
-	server.Enable()
-	client, err := wire.Dial(t.Context(), listener.Addr().String(), wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	if _, err := client.Do(t.Context(), kmsg.NewPtrApiVersionsRequest()); err != nil {
-		t.Error(err)
-	}
-	if _, err := client.Do(t.Context(), kmsg.NewPtrHeartbeatRequest()); err == nil {
-		t.Error("a heartbeat was accepted")
 	}
 }
 

@@ -88,7 +88,7 @@ func TestOneUnansweredBatchNextToApacheBrokers(t *testing.T) {
 	must(b.registry.CreateTopics(t.Context(), []registry.NewTopic{{Name: "t", Assignment: registry.TopicAssignment{
 		ID: cluster.TopicID{1}, Partitions: map[int32]registry.Assignment{0: {Replicas: []cluster.BrokerID{1, 9}}},
 	}}})[0])
-	c.await("the leader", func(image *metadata.Image) bool { return allLed(image, "t") })
+	c.await("the leader", func(image *metadata.Image) bool { return image.AllLed("t") })
 	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
 	must(err)
 	defer client.Close()

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/quota"
 	"understudy/internal/streaming/wire"
 )
 
@@ -66,10 +67,10 @@ func (q *quotaTest) limit(key string, value float64, clientID string) {
 	}
 	quotas := q.c.brokers[1].quotas
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
-		_, produced := quotas.produced.Meter("", clientID, time.Now())
-		_, fetched := quotas.fetched.Meter("", clientID, time.Now())
-		_, handled := quotas.handled.Meter("", clientID, time.Now())
-		_, mutations := quotas.mutations.Meter("", clientID, time.Now())
+		_, produced := quotas.Produced.Meter("", clientID, time.Now())
+		_, fetched := quotas.Fetched.Meter("", clientID, time.Now())
+		_, handled := quotas.Handled.Meter("", clientID, time.Now())
+		_, mutations := quotas.Mutations.Meter("", clientID, time.Now())
 		if produced || fetched || handled || mutations {
 			return
 		}
@@ -107,9 +108,9 @@ func TestClientsAreThrottled(t *testing.T) {
 		request.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
 		return q.ask(clientID, 12, request).(*kmsg.FetchResponse).ThrottleMillis
 	}
-	q.limit(producerByteRate, 100, "producer")
-	q.limit(consumerByteRate, 100, "consumer")
-	q.limit(requestTime, 0, "both")
+	q.limit(quota.ProducerByteRate, 100, "producer")
+	q.limit(quota.ConsumerByteRate, 100, "consumer")
+	q.limit(quota.RequestTime, 0, "both")
 	q.between("produce", produce("producer"), 20_000, 22_000)
 	q.between("fetch", fetch("consumer"), 20_000, 22_000)
 	q.between("any request", q.ask("both", 12, kmsg.NewPtrMetadataRequest()).(*kmsg.MetadataResponse).ThrottleMillis, 1000, 1000)
@@ -126,8 +127,8 @@ func TestTopicChangesAreThrottled(t *testing.T) {
 		request.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: 2, ReplicationFactor: 1}}
 		return q.ask(clientID, version, request).(*kmsg.CreateTopicsResponse)
 	}
-	q.limit(mutationRate, 0.1, "strict") // 1.1 partitions are saved, so two leave a debt of 9 s
-	q.limit(mutationRate, 0.1, "permissive")
+	q.limit(quota.MutationRate, 0.1, "strict") // 1.1 partitions are saved, so two leave a debt of 9 s
+	q.limit(quota.MutationRate, 0.1, "permissive")
 	for _, test := range []struct {
 		clientID    string
 		version     int16
@@ -172,20 +173,20 @@ func TestQuotasOfEntities(t *testing.T) {
 		entity []string
 		err    *kerr.Error
 	}{
-		{producerByteRate, 1e6, []string{"user", "ü/1"}, nil},
-		{requestTime, 12.5, []string{"user", "ü/1", "client-id", "<default>"}, nil},
-		{mutationRate, 0.5, []string{"user", "<default>"}, nil},
-		{consumerByteRate, 2e6, []string{"client-id", "c"}, nil},
-		{connectionRate, 1000, []string{"ip", "127.0.0.1"}, nil},
-		{consumerByteRate, 1.5, []string{"client-id", "x"}, kerr.InvalidRequest},
+		{quota.ProducerByteRate, 1e6, []string{"user", "ü/1"}, nil},
+		{quota.RequestTime, 12.5, []string{"user", "ü/1", "client-id", "<default>"}, nil},
+		{quota.MutationRate, 0.5, []string{"user", "<default>"}, nil},
+		{quota.ConsumerByteRate, 2e6, []string{"client-id", "c"}, nil},
+		{quota.ConnectionRate, 1000, []string{"ip", "127.0.0.1"}, nil},
+		{quota.ConsumerByteRate, 1.5, []string{"client-id", "x"}, kerr.InvalidRequest},
 		{"no.such.key", 1, []string{"client-id", "x"}, kerr.InvalidRequest},
-		{connectionRate, 1, []string{"client-id", "x"}, kerr.InvalidRequest},
-		{connectionRate, 1e10, []string{"ip", "127.0.0.1"}, kerr.InvalidRequest},
-		{connectionRate, 1, []string{"ip", "127.0.0.1", "user", "x"}, kerr.InvalidRequest},
-		{connectionRate, 1, []string{"ip", "not an address"}, kerr.InvalidRequest},
-		{producerByteRate, 1, []string{"host", "x"}, kerr.InvalidRequest},
-		{producerByteRate, 1, []string{"user", ""}, kerr.InvalidRequest},
-		{producerByteRate, 1, nil, kerr.InvalidRequest},
+		{quota.ConnectionRate, 1, []string{"client-id", "x"}, kerr.InvalidRequest},
+		{quota.ConnectionRate, 1e10, []string{"ip", "127.0.0.1"}, kerr.InvalidRequest},
+		{quota.ConnectionRate, 1, []string{"ip", "127.0.0.1", "user", "x"}, kerr.InvalidRequest},
+		{quota.ConnectionRate, 1, []string{"ip", "not an address"}, kerr.InvalidRequest},
+		{quota.ProducerByteRate, 1, []string{"host", "x"}, kerr.InvalidRequest},
+		{quota.ProducerByteRate, 1, []string{"user", ""}, kerr.InvalidRequest},
+		{quota.ProducerByteRate, 1, nil, kerr.InvalidRequest},
 	} {
 		if got := kerr.TypedErrorForCode(q.alter(test.key, test.value, test.entity...)); got != test.err {
 			t.Errorf("%s=%v of %q: %v, want %v", test.key, test.value, test.entity, got, test.err)

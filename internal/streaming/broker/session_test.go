@@ -15,7 +15,7 @@ import (
 // endSession ends a broker's session without the broker's knowledge.
 func endSession(t *testing.T, c *testCluster, b *Broker) {
 	t.Helper()
-	session := b.session.current().Session()
+	session := b.session.Client().Session()
 	if err := zkclient.CloseSession(t.Context(), zkclient.Config{Servers: c.servers, SessionTimeout: 3 * time.Second}, session); err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestSessionExpiry(t *testing.T) {
 					before := victim.Epoch()
 					endSession(t, c, victim)
 					c.await("the new registration", func(image *metadata.Image) bool {
-						return victim.Epoch() > before && len(image.Brokers()) == test.brokers && allLed(image, "expiry")
+						return victim.Epoch() > before && len(image.Brokers()) == test.brokers && image.AllLed("expiry")
 					})
 				}
 				producer.Produce(t.Context(), kgo.StringRecord("x"), func(_ *kgo.Record, err error) {
@@ -74,14 +74,14 @@ func TestRestartClosesTheOldSession(t *testing.T) {
 	c.crash(1)
 	began := time.Now()
 	b := c.start(1)
-	c.await("its leader again", func(image *metadata.Image) bool { return allLed(image, "back") })
+	c.await("its leader again", func(image *metadata.Image) bool { return image.AllLed("back") })
 	if took := time.Since(began); took > 10*time.Second {
 		t.Errorf("back after %v", took)
 	}
 	if b.Epoch() <= epoch {
 		t.Errorf("epoch %d after %d", b.Epoch(), epoch)
 	}
-	info, err := os.Stat(b.outside.Sessions.(*sessionFiles).last)
+	info, err := os.Stat(b.config.sessionFiles()[0])
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("session file: %v, %v", info, err)
 	}
@@ -138,8 +138,8 @@ func TestExpiredSessionEndsTheRightToLead(t *testing.T) {
 	if !b.replicas.MayLead(tp) {
 		t.Fatal("the broker does not lead")
 	}
-	b.session.stop() // so that no new session gives the right back
-	if b.session.onExpired(b.session.current()); b.replicas.MayLead(tp) {
+	b.session.Stop() // so that no new session gives the right back
+	if b.sessionConfig().OnExpired(); b.replicas.MayLead(tp) {
 		t.Error("the broker leads without a session")
 	}
 }

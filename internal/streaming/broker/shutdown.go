@@ -60,7 +60,7 @@ func (b *Broker) controlledShutdown(ctx context.Context) {
 // ensembleAbsenceMax.
 func (b *Broker) whileEnsembleAnswers(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if b.session == nil || b.session.current() == nil {
+	if b.session.Client() == nil {
 		return ctx, func() { cancel(nil) }
 	}
 	go func() {
@@ -72,7 +72,7 @@ func (b *Broker) whileEnsembleAnswers(ctx context.Context) (context.Context, con
 			case <-ctx.Done():
 				return
 			case now := <-ticker.C:
-				if b.session.current().State() == zkclient.Connected {
+				if b.session.Client().State() == zkclient.Connected {
 					seen = now
 				} else if now.Sub(seen) >= ensembleAbsenceMax {
 					cancel(errEnsembleGone)

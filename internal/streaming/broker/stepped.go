@@ -11,6 +11,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
@@ -51,10 +52,11 @@ type Stepped struct {
 func NewStepped(cfg SteppedConfig) *Stepped {
 	b := New(Config{Broker: cfg.Broker, Logger: cfg.Logger, stepped: true})
 	b.outside, b.runner, b.advertised = cfg.Surroundings, cfg.NewRunner(), cfg.AdvertisedListeners
+	b.session = registration.New(b.sessionConfig())
 	b.logs = cfg.Replication.Logs
 	cfg.Replication.Self, cfg.Replication.Epoch, cfg.Replication.Metadata, cfg.Replication.Peers = b.id, b.Epoch, b.metadata, cfg.Network
 	s := &Stepped{broker: b, config: cfg, Metadata: b.metadata, Replicas: replication.NewStepped(cfg.Replication, cfg.NewRunner())}
-	b.replicas, b.fetches = s.Replicas.Manager, replication.NewFetchSessions(cfg.MaxFetchSessions)
+	b.replicas = s.Replicas.Manager
 	b.newProducerID = func(done func(int64, error)) { done(cfg.NewProducerID(), nil) }
 	b.server = wire.NewServer(wire.ServerOptions{Logger: b.logger})
 	s.carrier = b.server.Carrier(b.runner.Do)
@@ -68,7 +70,7 @@ func (s *Stepped) Join(ctx context.Context) error { return s.broker.joinEnsemble
 func (s *Stepped) Start(ctx context.Context) error {
 	b := s.broker
 	b.startCoordinators(slowLog{internalTopicLog{b.replicas}, b.runner, s.config.ReadTime}, s.config.UUID)
-	b.verifier.enabled.Store(true)
+	b.verifier.Enabled.Store(true)
 	if err := b.register(ctx); err != nil {
 		return err
 	}
@@ -82,9 +84,9 @@ func (s *Stepped) Start(ctx context.Context) error {
 		others = b.witness.OnZkEvent
 		b.witness.Start()
 	}
-	b.session.follow(followers{b.controller, others})
+	b.session.Follow(registration.Followers{Replicas: b.replicas, Controller: b.controller, Others: others})
 	b.controller.Start()
-	b.handle(b.newHandlers())
+	b.startHandlers()
 	s.Groups, s.Controller = b.groups, b.controller
 	return nil
 }
@@ -105,7 +107,7 @@ func (l slowLog) Read(tp cluster.TopicPartition, from cluster.Offset, maxBytes i
 func (s *Stepped) Epoch() cluster.BrokerEpoch { return s.broker.Epoch() }
 
 // ConfirmSession returns nil if the ensemble still has the broker's registration. A loop calls it.
-func (s *Stepped) ConfirmSession(ctx context.Context) error { return s.broker.session.confirm(ctx) }
+func (s *Stepped) ConfirmSession(ctx context.Context) error { return s.broker.session.Confirm(ctx) }
 
 // ReportLogDirFailure returns when the ensemble has stored the report. A loop calls it.
 func (s *Stepped) ReportLogDirFailure(dir string) { s.broker.reportLogDirFailure(dir) }

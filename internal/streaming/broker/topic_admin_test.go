@@ -3,22 +3,28 @@ package broker
 import (
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/metadata"
 )
 
 // TestLimitsOfTopics exceeds each limit, which must cost next to nothing, and then sends a valid
 // request. docs/limits.md has a row for each limit.
 func TestLimitsOfTopics(t *testing.T) {
-	c := newTestCluster(t, 1, nil)
+	const placingMax = 4
+	c, held := newTestCluster(t, 0, nil), holding{entered: make(chan struct{}), release: make(chan struct{})}
+	c.authorizer = held
+	c.start(1)
+	c.awaitAlive(1)
 	client := c.client()
 	c.createTopic("t", 1, 1, nil)
-	assignments := make([]kmsg.CreateTopicsRequestTopicReplicaAssignment, newPartitionsMax+1)
+	assignments := make([]kmsg.CreateTopicsRequestTopicReplicaAssignment, 100_001)
 	for i := range assignments {
 		assignments[i] = kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: []int32{1}}
 	}
@@ -73,9 +79,11 @@ func TestLimitsOfTopics(t *testing.T) {
 	if err != nil || !strings.Contains(altered[0].ErrMessage, "the ensemble takes 1048575") {
 		t.Errorf("a configuration too large for ZooKeeper: %.300v, %v", altered, err)
 	}
-	placing := c.brokers[1].handlers.topics.placing
+	var slow sync.WaitGroup
 	for range placingMax {
-		placing <- struct{}{}
+		admin := kadm.NewClient(c.client())
+		slow.Go(func() { _, _ = admin.ValidateCreateTopics(t.Context(), 1, 1, nil, "slow") })
+		<-held.entered
 	}
 	created := make(chan error, 1)
 	go func() {
@@ -90,11 +98,24 @@ func TestLimitsOfTopics(t *testing.T) {
 		t.Errorf("created while as many as allowed place partitions: %v", err)
 	default:
 	}
-	for range placingMax {
-		<-placing
-	}
+	close(held.release)
+	slow.Wait()
 	if err := <-created; err != nil {
 		t.Error(err)
 	}
 	c.await("the topic as it was", func(image *metadata.Image) bool { return len(image.Topic("t").Partitions) == 1 })
+}
+
+// holding is an Authorizer that holds a request to create the topic "slow" until release is closed.
+type holding struct {
+	access.Everybody
+	entered, release chan struct{}
+}
+
+func (h holding) Allows(_ *access.Origin, operation access.Operation, resource access.Resource) bool {
+	if operation == access.Create && resource.Name == "slow" {
+		h.entered <- struct{}{}
+		<-h.release
+	}
+	return operation != access.Create || resource != access.Cluster // so that each topic is checked
 }

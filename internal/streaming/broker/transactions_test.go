@@ -132,11 +132,12 @@ func TestLateOffsetsOpenNoTransaction(t *testing.T) {
 		t.Fatal(response, err)
 	}
 	b := c.brokers[1]
-	request := kmsg.NewPtrTxnOffsetCommitRequest()
-	request.TransactionalID, request.Group = "tx", "g"
-	producer := lifecycle.Producer{ID: id, Epoch: epoch}
-	guard, code := (&transactionHandlers{node: b.node, verifier: b.verifier, groups: b.groups, logs: b.logs}).verifyOffsets(request, producer, false)
-	if code != nil {
+	producer, tp := lifecycle.Producer{ID: id, Epoch: epoch}, cluster.TopicPartition{Topic: group.Topic, Partition: b.groups.PartitionOf("g")}
+	if code := b.groups.Prepare("g"); code != nil {
+		t.Fatal(code)
+	}
+	guard, _ := b.logs.Get(tp).Producers().BeginVerification(id, epoch, 0)
+	if code := b.verifier.Verify("tx", producer, []cluster.TopicPartition{tp}, false)[0]; code != nil {
 		t.Fatal(code)
 	}
 

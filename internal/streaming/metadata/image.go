@@ -180,3 +180,11 @@ func nameShard(name string) int {
 
 // idShard uses a byte of the id that is random in every UUID version 4.
 func idShard(id cluster.TopicID) int { return int(id[15]) % shardCount }
+
+// AllLed reports whether every partition of a topic is known and has a live leader.
+func (i *Image) AllLed(name string) bool {
+	topic := i.Topic(name)
+	return topic != nil && len(topic.Partitions) > 0 && !slices.ContainsFunc(topic.Partitions, func(p *Partition) bool {
+		return p == nil || !i.Alive(p.Leader)
+	})
+}

@@ -73,3 +73,7 @@ func Message(err error) *string {
 	}
 	return nil
 }
+
+// ErrUnverifiedSender means that the broker cannot look up whether a request comes from a broker. The sender
+// gets no response, and tries again.
+var ErrUnverifiedSender = errors.New("cannot check the sender's epoch")

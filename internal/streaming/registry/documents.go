@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -229,38 +228,12 @@ func decodeControllerEpoch(data []byte) (cluster.ControllerEpoch, error) {
 
 // --- /brokers/topics/T ---
 
-// Assignment names the replicas of a partition. Only during a reassignment (KIP-455), some of them
-// are listed in Adding or Removing.
-type Assignment struct {
-	Replicas []cluster.BrokerID
-	Adding   []cluster.BrokerID
-	Removing []cluster.BrokerID
-}
-
-// Reassigning reports whether a reassignment is in progress.
-func (a *Assignment) Reassigning() bool { return len(a.Adding) > 0 || len(a.Removing) > 0 }
-
-// Target returns the replicas after the reassignment.
-func (a *Assignment) Target() []cluster.BrokerID { return without(a.Replicas, a.Removing) }
-
-// Origin returns the replicas before the reassignment.
-func (a *Assignment) Origin() []cluster.BrokerID { return without(a.Replicas, a.Adding) }
-
-func without(list, removed []cluster.BrokerID) []cluster.BrokerID {
-	out := make([]cluster.BrokerID, 0, len(list))
-	for _, id := range list {
-		if !slices.Contains(removed, id) {
-			out = append(out, id)
-		}
-	}
-	return out
-}
-
-// TopicAssignment is the content of a topic's znode.
-type TopicAssignment struct {
-	ID         cluster.TopicID // zero if the topic is from before topic ids (protocol 2.8)
-	Partitions map[int32]Assignment
-}
+// A topic's znode has a TopicAssignment.
+type (
+	Assignment      = cluster.Assignment
+	TopicAssignment = cluster.TopicAssignment
+	NewTopic        = cluster.NewTopic
+)
 
 type replicaMap map[string][]cluster.BrokerID
 

@@ -45,9 +45,9 @@ func TestDocumentsAreKafkas(t *testing.T) {
 		got  []byte
 		want string
 	}{
-		{"delegation token", encodeToken(&Token{ID: "pI6p", Owner: alice, Requester: bob, Renewers: []access.Principal{bob}, IssueMs: 1, MaxMs: 3, ExpiryMs: 2}),
+		{"delegation token", encodeToken(&access.Token{ID: "pI6p", Owner: alice, Requester: bob, Renewers: []access.Principal{bob}, IssueMs: 1, MaxMs: 3, ExpiryMs: 2}),
 			`{"version":3,"owner":"User%3Aalice","tokenRequester":"User%3ACN%3Dbob","renewers":["User%3ACN%3Dbob"],"issueTimestamp":1,"maxTimestamp":3,"expiryTimestamp":2,"tokenId":"pI6p"}`},
-		{"delegation token without renewers", encodeToken(&Token{Owner: alice, Requester: alice}),
+		{"delegation token without renewers", encodeToken(&access.Token{Owner: alice, Requester: alice}),
 			`{"version":3,"owner":"User%3Aalice","tokenRequester":"User%3Aalice","renewers":[],"issueTimestamp":0,"maxTimestamp":0,"expiryTimestamp":0,"tokenId":""}`},
 		{"broker", EncodeBroker(&broker, 1700000000000), `{"features":{},"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT","INTERNAL":"SASL_SSL"},` +
 			`"endpoints":["INTERNAL://[::1]:9093","PLAINTEXT://h1:9092"],"jmx_port":-1,"port":9092,"host":"h1","version":5,"timestamp":"1700000000000","rack":"r1"}`},

@@ -19,18 +19,6 @@ const (
 	pathTokenChanges = "/delegation_token/token_changes"
 )
 
-// Token is a delegation token without its password, which ZooKeeper does not have. Times are in
-// milliseconds since 1970.
-type Token struct {
-	ID        string
-	Owner     access.Principal // whom a client with the token is
-	Requester access.Principal
-	Renewers  []access.Principal // who may renew it, besides the owner
-	IssueMs   int64
-	MaxMs     int64 // the latest possible expiry
-	ExpiryMs  int64
-}
-
 type tokenDocument struct {
 	Version   int      `json:"version"`
 	Owner     string   `json:"owner"`
@@ -42,7 +30,7 @@ type tokenDocument struct {
 	ID        string   `json:"tokenId"`
 }
 
-func encodeToken(t *Token) []byte {
+func encodeToken(t *access.Token) []byte {
 	text := func(p access.Principal) string { name := p.String(); return EntityNode(&name) }
 	document := tokenDocument{
 		Version: 3, Owner: text(t.Owner), Requester: text(t.Requester), Renewers: []string{},
@@ -54,7 +42,7 @@ func encodeToken(t *Token) []byte {
 	return mustMarshal(document)
 }
 
-func decodeToken(path string, data []byte) (Token, error) {
+func decodeToken(path string, data []byte) (access.Token, error) {
 	var document tokenDocument
 	err := json.Unmarshal(data, &document)
 	principal := func(text string) access.Principal {
@@ -65,7 +53,7 @@ func decodeToken(path string, data []byte) (Token, error) {
 		}
 		return access.Principal{Type: kind, Name: name}
 	}
-	token := Token{ID: document.ID, Owner: principal(document.Owner), IssueMs: document.IssueMs, MaxMs: document.MaxMs, ExpiryMs: document.ExpiryMs}
+	token := access.Token{ID: document.ID, Owner: principal(document.Owner), IssueMs: document.IssueMs, MaxMs: document.MaxMs, ExpiryMs: document.ExpiryMs}
 	token.Requester = token.Owner
 	if document.Version >= 3 {
 		token.Requester = principal(document.Requester)
@@ -74,7 +62,7 @@ func decodeToken(path string, data []byte) (Token, error) {
 		token.Renewers = append(token.Renewers, principal(renewer))
 	}
 	if err != nil {
-		return Token{}, malformed(path, data, err)
+		return access.Token{}, malformed(path, data, err)
 	}
 	return token, nil
 }
@@ -88,11 +76,11 @@ func (r *Registry) EnsureTokenPaths(ctx context.Context) error {
 func tokenPath(id string) string { return pathTokens + "/" + url.QueryEscape(id) }
 
 // Token returns the delegation token with an id. The error is ErrNoNode if there is none.
-func (r *Registry) Token(ctx context.Context, id string) (Token, error) {
+func (r *Registry) Token(ctx context.Context, id string) (access.Token, error) {
 	path := tokenPath(id)
 	result := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: path}})[0]
 	if result.Err != nil {
-		return Token{}, fmt.Errorf("read %s: %w", path, result.Err)
+		return access.Token{}, fmt.Errorf("read %s: %w", path, result.Err)
 	}
 	return decodeToken(path, result.Data)
 }
@@ -107,12 +95,12 @@ func (r *Registry) TokenIDs(ctx context.Context) ([]string, error) {
 }
 
 // Tokens returns all delegation tokens. Malformed ones are logged, and left out.
-func (r *Registry) Tokens(ctx context.Context) ([]Token, error) {
+func (r *Registry) Tokens(ctx context.Context) ([]access.Token, error) {
 	nodes, err := r.contents(ctx, pathTokens, false)
 	if err != nil {
 		return nil, err
 	}
-	var tokens []Token
+	var tokens []access.Token
 	for _, node := range nodes {
 		if token, err := decodeToken(node.path, node.Data); err == nil {
 			tokens = append(tokens, token)
@@ -125,7 +113,7 @@ func (r *Registry) Tokens(ctx context.Context) ([]Token, error) {
 
 // ChangeToken creates, sets or deletes a delegation token, and notifies Apache's brokers. Setting
 // one that has been deleted is ErrNoNode.
-func (r *Registry) ChangeToken(ctx context.Context, kind OpKind, token *Token) error {
+func (r *Registry) ChangeToken(ctx context.Context, kind OpKind, token *access.Token) error {
 	change := Op{Kind: kind, Path: tokenPath(token.ID), Data: encodeToken(token), Version: AnyVersion}
 	err := r.do(ctx, zkclient.Multi(change.request(), zkclient.CreateSequential(pathTokenChanges+"/token_change_", []byte(token.ID)))).Err
 	// If the connection was lost, the first attempt may have succeeded.

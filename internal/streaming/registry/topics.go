@@ -42,13 +42,6 @@ func (r *Registry) TopicAssignments(ctx context.Context, topics []string, watch 
 	return out, nil
 }
 
-// NewTopic is a topic to be created.
-type NewTopic struct {
-	Name       string
-	Assignment TopicAssignment
-	Config     map[string]string
-}
-
 // CreateTopics creates topics, each with its configuration in one transaction, and all in one
 // batch. It returns an error for each topic: ErrNodeExists if the topic exists, and ErrBeingDeleted
 // while an earlier topic of this name is marked for deletion. The controller's watch finds the new
@@ -62,7 +55,7 @@ func (r *Registry) CreateTopics(ctx context.Context, topics []NewTopic) []error 
 	errs := make([]error, len(topics))
 	ops := make([]zkclient.Op, len(topics))
 	for i := range topics {
-		ops[i] = topics[i].creation(false)
+		ops[i] = creation(&topics[i], false)
 	}
 	for i, result := range r.doAll(ctx, ops) {
 		// If an earlier topic of this name has left a configuration, it is replaced.
@@ -71,7 +64,7 @@ func (r *Registry) CreateTopics(ctx context.Context, topics []NewTopic) []error 
 			return errors.Is(result.Err, ErrNodeExists) && len(result.Results) > op && errors.Is(result.Results[op].Err, ErrNodeExists)
 		}
 		if existed(config) {
-			result = r.do(ctx, topics[i].creation(true))
+			result = r.do(ctx, creation(&topics[i], true))
 		}
 		marked := existed(mark)
 		if errors.Is(result.Err, ErrNodeExists) && r.isOurs(ctx, &topics[i]) {
@@ -87,7 +80,7 @@ func (r *Registry) CreateTopics(ctx context.Context, topics []NewTopic) []error 
 	return errs
 }
 
-func (t *NewTopic) creation(configExists bool) zkclient.Op {
+func creation(t *NewTopic, configExists bool) zkclient.Op {
 	path, config := TopicConfigPath(t.Name), EncodeConfig(t.Config)
 	write := zkclient.Create(path, config, zkclient.Persistent)
 	if configExists {
@@ -100,7 +93,7 @@ func (t *NewTopic) creation(configExists bool) zkclient.Op {
 
 // CheckTopicSize returns ErrTooLarge if the topic's znodes are too large for the ensemble.
 func (r *Registry) CheckTopicSize(topic *NewTopic) error {
-	creation := topic.creation(false)
+	creation := creation(topic, false)
 	return r.checkSize(&creation)
 }
 

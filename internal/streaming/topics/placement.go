@@ -126,3 +126,22 @@ func countRacks(ids []cluster.BrokerID, racks map[cluster.BrokerID]string) map[s
 	}
 	return out
 }
+
+// AtRandom assigns the replicas of a new topic to live brokers.
+func AtRandom(brokers []cluster.Broker, partitions int32, factor int16) (map[int32]cluster.Assignment, error) {
+	placement := Placement{
+		Brokers: brokers, Partitions: partitions, Factor: factor,
+		FixedStart: -1, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
+	}
+	lists, err := placement.Place()
+	return Numbered(lists, 0), err
+}
+
+// Numbered assigns lists of replicas to the partitions from first on.
+func Numbered(lists [][]cluster.BrokerID, first int32) map[int32]cluster.Assignment {
+	out := make(map[int32]cluster.Assignment, len(lists))
+	for i, replicas := range lists {
+		out[first+int32(i)] = cluster.Assignment{Replicas: replicas}
+	}
+	return out
+}

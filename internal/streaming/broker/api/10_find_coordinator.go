@@ -1,0 +1,152 @@
+package api
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/refusal"
+	"understudy/internal/streaming/txn"
+	"understudy/internal/streaming/wire"
+)
+
+// FindCoordinator (key 10), versions 0 to 6. v1 the kind of coordinator, and a message; v4 several
+// keys (KIP-699); v5 as v4; v6 share groups, which ZooKeeper mode does not have.
+//
+// The first request for a coordinator creates its internal topic. The response waits a moment for
+// the topic's leaders. Without them it is COORDINATOR_NOT_AVAILABLE, and the client asks again.
+
+func (h *clusterHandlers) findCoordinatorAPI() api {
+	return api{key: 10, max: 6, handle: h.handleFindCoordinator}
+}
+
+const (
+	groupCoordinator       = 0
+	transactionCoordinator = 1
+	shareCoordinator       = 2 // does not exist in ZooKeeper mode
+)
+
+// coordinatorTopic returns the topic whose leaders are the coordinators of a kind, "" for an
+// unknown kind.
+func coordinatorTopic(kind int8) string {
+	switch kind {
+	case groupCoordinator:
+		return group.Topic
+	case transactionCoordinator:
+		return txn.Topic
+	}
+	return ""
+}
+
+func (h *clusterHandlers) handleFindCoordinator(request *wire.Request) {
+	body := request.Body.(*kmsg.FindCoordinatorRequest)
+	topic, keys := coordinatorTopic(body.CoordinatorType), body.CoordinatorKeys
+	if request.Version < 4 {
+		keys = []string{body.CoordinatorKey}
+	}
+	allowed := func(key string) bool { return h.mayFind(request, body.CoordinatorType, key) == nil }
+	if topic == "" || h.metadata.Image().Topic(topic) != nil || !slices.ContainsFunc(keys, allowed) {
+		h.replyFindCoordinator(request, body)
+		return
+	}
+	h.autoCreate([]string{topic}, func(errs map[string]error) {
+		if err := errs[topic]; err != nil && h.complaint.allow() {
+			h.logger.Warn("cannot create an internal topic", "topic", topic, "error", err)
+		}
+		h.replyFindCoordinator(request, body)
+	})
+}
+
+func (h *clusterHandlers) replyFindCoordinator(request *wire.Request, body *kmsg.FindCoordinatorRequest) {
+	response := respond[*kmsg.FindCoordinatorResponse](request)
+	if request.Version >= 4 {
+		for _, key := range body.CoordinatorKeys {
+			response.Coordinators = append(response.Coordinators, h.findCoordinator(request, body.CoordinatorType, key))
+		}
+		request.Reply(response)
+		return
+	}
+	found := h.findCoordinator(request, body.CoordinatorType, body.CoordinatorKey)
+	response.ErrorCode, response.ErrorMessage = found.ErrorCode, found.ErrorMessage
+	if found.ErrorCode == 0 {
+		response.ErrorMessage = kmsg.StringPtr("NONE")
+	}
+	response.NodeID, response.Host, response.Port = found.NodeID, found.Host, found.Port
+	request.Reply(response)
+}
+
+func (h *clusterHandlers) mayFind(request *wire.Request, kind int8, key string) error {
+	switch kind {
+	case groupCoordinator:
+		return h.may(request, access.Describe, access.Group(key))
+	case transactionCoordinator:
+		return h.may(request, access.Describe, access.TransactionalID(key))
+	}
+	return nil
+}
+
+func (h *clusterHandlers) findCoordinator(request *wire.Request, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
+	denied := h.mayFind(request, kind, key)
+	switch {
+	case denied != nil:
+		return coordinatorError(key, refusal.Of(denied), "")
+	case kind == groupCoordinator:
+		return h.leaderOf(request, key, cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(key)})
+	case kind == transactionCoordinator && key != "":
+		return h.leaderOf(request, key, cluster.TopicPartition{Topic: txn.Topic, Partition: h.transactions.PartitionOf(key)})
+	case kind == shareCoordinator && request.Version >= 6:
+		answer := coordinatorError(key, kerr.CoordinatorNotAvailable, "")
+		answer.ErrorMessage = kmsg.StringPtr("")
+		return answer
+	default:
+		return coordinatorError(key, kerr.InvalidRequest, "")
+	}
+}
+
+// leaderOf returns the leader of a coordinator's partition.
+func (h *clusterHandlers) leaderOf(request *wire.Request, key string, tp cluster.TopicPartition) kmsg.FindCoordinatorResponseCoordinator {
+	partition, found := h.metadata.Image().Partition(tp)
+	if !found {
+		return coordinatorError(key, kerr.CoordinatorNotAvailable, "")
+	}
+	return h.coordinatorAt(request, key, partition.Leader)
+}
+
+// coordinatorAt returns a broker's address, if it is alive and has the listener that the request
+// came in on.
+func (h *clusterHandlers) coordinatorAt(request *wire.Request, key string, id cluster.BrokerID) kmsg.FindCoordinatorResponseCoordinator {
+	endpoint, found := h.metadata.Image().Endpoint(id, request.Listener)
+	if !found {
+		return coordinatorError(key, kerr.CoordinatorNotAvailable, "")
+	}
+	answer := kmsg.NewFindCoordinatorResponseCoordinator()
+	answer.Key, answer.NodeID, answer.Host, answer.Port = key, int32(id), endpoint.Host, endpoint.Port
+	answer.ErrorMessage = kmsg.StringPtr("")
+	return answer
+}
+
+func coordinatorError(key string, code *kerr.Error, message string) kmsg.FindCoordinatorResponseCoordinator {
+	answer := kmsg.NewFindCoordinatorResponseCoordinator()
+	answer.Key, answer.NodeID, answer.Port, answer.ErrorCode = key, -1, -1, code.Code
+	if message == "" {
+		message = code.Description
+	}
+	answer.ErrorMessage = &message
+	return answer
+}
+
+// complaint limits how often a line is logged that clients can cause repeatedly.
+type complaint struct{ last atomic.Int64 } // in Unix seconds
+
+const complaintSeconds = 30
+
+func (c *complaint) allow() bool {
+	last, now := c.last.Load(), time.Now().Unix()
+	return now-last >= complaintSeconds && c.last.CompareAndSwap(last, now)
+}

@@ -1,0 +1,151 @@
+package api
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/authentication"
+	"understudy/internal/streaming/refusal"
+	"understudy/internal/streaming/wire"
+)
+
+// SaslHandshake (key 17), versions 0 and 1, and SaslAuthenticate (key 36), versions 0 to 2. On a
+// SASL listener, a client first chooses a mechanism with SaslHandshake. Then it sends its tokens
+// with SaslAuthenticate. After version 0 of SaslHandshake, clients would send the tokens without a
+// Kafka request around them, which is not supported. A client that has already authenticated, or
+// need not, gets ILLEGAL_SASL_STATE.
+
+// saslHandlers authenticate clients. authenticator is nil if no listener uses SASL.
+type saslHandlers struct {
+	*node
+	authenticator *authentication.Authenticator
+}
+
+func (h *saslHandlers) handshakeAPI() api {
+	return api{key: 17, max: 1, handle: h.handleHandshake, open: true}
+}
+
+func (h *saslHandlers) authenticateAPI() api {
+	return api{key: 36, max: 2, waits: true, handle: h.handleAuthenticate, open: true}
+}
+
+// login is the state of a connection on a SASL listener.
+type login struct {
+	conversation *authentication.Conversation // nil: none is in progress
+	mechanism    string                       // of the latest conversation
+	began        time.Time
+}
+
+// loginInterval is how long a client has to wait before it can authenticate again.
+const loginInterval = time.Second
+
+// mayRepeat reports whether a client may authenticate again: before its session ends, in the same way
+// (KIP-368).
+func mayRepeat(request *wire.Request, mechanism string) bool {
+	if request.SessionEnd.IsZero() {
+		return false
+	}
+	last := (*request.State()).(*login)
+	return last.mechanism == mechanism && time.Since(last.began) >= loginInterval
+}
+
+func (h *saslHandlers) handleHandshake(request *wire.Request) {
+	response := respond[*kmsg.SASLHandshakeResponse](request)
+	mechanism := request.Body.(*kmsg.SASLHandshakeRequest).Mechanism
+	if request.Principal != (access.Principal{}) && !mayRepeat(request, mechanism) {
+		response.ErrorCode = kerr.IllegalSaslState.Code
+		request.Reply(response)
+		return
+	}
+	if request.Principal == (access.Principal{}) && *request.State() != nil {
+		request.CloseConnection()
+		return
+	}
+	response.SupportedMechanisms = h.authenticator.Enabled(request.Listener)
+	conversation, err := h.authenticator.Begin(request.Listener, mechanism)
+	switch {
+	case request.Version == 0:
+		request.Warn("a client uses a form of SASL from before Kafka 1.0, which is not supported: update it", "client", request.Address)
+		response.ErrorCode = kerr.UnsupportedVersion.Code
+	case err != nil:
+		response.ErrorCode = kerr.UnsupportedSaslMechanism.Code
+	default:
+		*request.State() = &login{conversation, mechanism, time.Now()}
+	}
+	request.Reply(response)
+}
+
+func (h *saslHandlers) handleAuthenticate(request *wire.Request) {
+	response := respond[*kmsg.SASLAuthenticateResponse](request)
+	response.SASLAuthBytes = []byte{}
+	var state *login // nil if the client need not authenticate
+	if request.Principal == (access.Principal{}) || !request.SessionEnd.IsZero() {
+		state, _ = (*request.State()).(*login)
+	}
+	if state == nil || state.conversation == nil {
+		if request.Principal == (access.Principal{}) {
+			request.CloseConnection()
+			return
+		}
+		response.ErrorCode = kerr.IllegalSaslState.Code
+		response.ErrorMessage = kmsg.StringPtr("SaslAuthenticate request received after successful authentication")
+		request.Reply(response)
+		return
+	}
+	// This may read the user's keys from ZooKeeper. Only this connection waits for it.
+	reply, principal, err := state.step(request.Body.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes)
+	if before := request.Principal; err == nil && principal != (access.Principal{}) && before != (access.Principal{}) && principal != before {
+		err = fmt.Errorf("Cannot change principals during re-authentication from %s.%s: %s.%s", before.Type, before.Name, principal.Type, principal.Name) //nolint:staticcheck // Kafka's words
+	}
+	if errors.Is(err, authentication.ErrUnavailable) { // the client tries again
+		request.Warn("a client could not authenticate", "client", request.Address, "listener", request.Listener, "mechanism", state.mechanism, "reason", err)
+		request.CloseConnection()
+		return
+	}
+	if err != nil {
+		h.refuseLogin(request, response, err)
+		return
+	}
+	response.SASLAuthBytes = reply
+	if principal != (access.Principal{}) {
+		now := time.Now()
+		end := state.conversation.SessionEnd(now)
+		if !end.IsZero() {
+			response.SessionLifetimeMillis = max(end.Sub(now).Milliseconds(), 0)
+		}
+		request.Authenticated(principal, end, state.conversation.ByToken)
+		state.conversation = nil
+	}
+	request.Reply(response)
+}
+
+// step continues the conversation. The libraries for it panic at some malformed messages, such as a
+// proof of SCRAM that is too long. That is a failed login like others.
+func (l *login) step(message []byte) (reply []byte, principal access.Principal, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			l.conversation.Refusal = fmt.Errorf("malformed message: %v", cause)
+			reply, principal, err = nil, access.Principal{}, authentication.ErrAuthentication
+		}
+	}()
+	return l.conversation.Step(message)
+}
+
+// refuseLogin delays the response, so that an attacker cannot try passwords quickly. After that, the
+// client can only close the connection.
+func (h *saslHandlers) refuseLogin(request *wire.Request, response *kmsg.SASLAuthenticateResponse, err error) {
+	state := (*request.State()).(*login)
+	request.Warn("a client could not authenticate", "client", request.Address, "listener", request.Listener, "mechanism", state.mechanism,
+		"reason", cmp.Or(state.conversation.Refusal, err))
+	state.conversation = nil
+	request.Authenticated(access.Principal{}, time.Time{}, false)
+	failure := refusal.New(kerr.SaslAuthenticationFailed, "%s", err)
+	response.ErrorCode, response.ErrorMessage = refusal.Code(failure), refusal.Message(failure)
+	time.AfterFunc(h.config.FailedAuthenticationDelay, func() { request.Reply(response) })
+}

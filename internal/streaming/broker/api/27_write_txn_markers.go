@@ -1,0 +1,120 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/refusal"
+	"understudy/internal/streaming/txn"
+	"understudy/internal/streaming/txn/lifecycle"
+	"understudy/internal/streaming/wire"
+)
+
+// WriteTxnMarkers (key 27), versions 0 to 1: a transaction coordinator, or an administrator who
+// aborts a hanging transaction, ends transactions in partitions that this broker leads.
+
+func (h *transactionHandlers) writeTxnMarkersAPI() api {
+	return api{key: 27, max: 1, waits: true, handle: h.handleWriteTxnMarkers, needs: mayWriteMarkers, refuse: refuseMarkers, exempt: true}
+}
+
+func mayWriteMarkers(n *node, request *wire.Request) error {
+	if n.may(request, access.Alter, access.Cluster) == nil {
+		return nil
+	}
+	return n.may(request, access.ClusterAction, access.Cluster)
+}
+
+func (h *transactionHandlers) handleWriteTxnMarkers(request *wire.Request) {
+	body := request.Body.(*kmsg.WriteTxnMarkersRequest)
+	markers := make([]txn.Marker, len(body.Markers))
+	for i, m := range body.Markers {
+		markers[i] = txn.Marker{
+			Producer: lifecycle.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}, Commit: m.Committed, CoordinatorEpoch: cluster.LeaderEpoch(m.CoordinatorEpoch),
+		}
+		for _, topic := range m.Topics {
+			for _, partition := range topic.Partitions {
+				markers[i].Partitions = append(markers[i].Partitions, cluster.TopicPartition{Topic: topic.Topic, Partition: partition})
+			}
+		}
+	}
+	if !h.stepped && !h.awaitCoordinators(markers) {
+		refuseMarkers(request, kerr.NotLeaderForPartition) // a coordinator tries again
+		return
+	}
+	h.markers.Append(markers, request.Connection, func(errs [][]*kerr.Error) {
+		if slices.ContainsFunc(errs, isLate) {
+			request.CloseConnection()
+			return
+		}
+		replyMarkers(request, errs)
+	})
+}
+
+// coordinatorWait bounds how long markers wait until this broker knows their coordinator. The
+// coordinator learns its epoch from LeaderAndIsr, and this broker from the UpdateMetadata after that.
+const coordinatorWait = time.Second
+
+// awaitCoordinators waits until a partition of coordinators has the epoch of each marker, and reports
+// whether that is so. Markers for partitions that do not exist have their own error. A marker with an invented epoch would make its partition refuse the producer's
+// coordinator.
+func (h *transactionHandlers) awaitCoordinators(markers []txn.Marker) bool {
+	newest, image := cluster.LeaderEpoch(0), h.metadata.Image()
+	for i := range markers {
+		if slices.ContainsFunc(markers[i].Partitions, func(tp cluster.TopicPartition) bool { return known(image, tp) }) {
+			newest = max(newest, markers[i].CoordinatorEpoch)
+		}
+	}
+	if newest == 0 {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), coordinatorWait)
+	defer cancel()
+	_, err := h.metadata.WaitFor(ctx, func(image *metadata.Image) bool {
+		coordinators := image.Topic(txn.Topic)
+		return coordinators != nil && slices.ContainsFunc(coordinators.Partitions, func(p *metadata.Partition) bool { return p != nil && p.LeaderEpoch >= newest })
+	})
+	return err == nil
+}
+
+// isLate reports whether a marker came on an old connection (commitlog.AppendOptions). The
+// coordinator no longer waits for the answer. If it does, because an administrator sent the later
+// marker, it connects again and repeats its request.
+func isLate(errs []*kerr.Error) bool { return slices.Contains(errs, kerr.NetworkException) }
+
+func refuseMarkers(request *wire.Request, err error) {
+	body := request.Body.(*kmsg.WriteTxnMarkersRequest)
+	errs := make([][]*kerr.Error, len(body.Markers))
+	for i := range body.Markers {
+		for _, topic := range body.Markers[i].Topics {
+			errs[i] = append(errs[i], slices.Repeat([]*kerr.Error{refusal.Of(err)}, len(topic.Partitions))...)
+		}
+	}
+	replyMarkers(request, errs)
+}
+
+// replyMarkers answers with an error for each partition of each marker, in their order.
+func replyMarkers(request *wire.Request, errs [][]*kerr.Error) {
+	body := request.Body.(*kmsg.WriteTxnMarkersRequest)
+	response := respond[*kmsg.WriteTxnMarkersResponse](request)
+	for i, m := range body.Markers {
+		marker := kmsg.NewWriteTxnMarkersResponseMarker()
+		marker.ProducerID = m.ProducerID
+		for _, topic := range m.Topics {
+			answer := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: topic.Topic}
+			for _, partition := range topic.Partitions {
+				answer.Partitions = append(answer.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: partition, ErrorCode: refusal.Code(errs[i][0])})
+				errs[i] = errs[i][1:]
+			}
+			marker.Topics = append(marker.Topics, answer)
+		}
+		response.Markers = append(response.Markers, marker)
+	}
+	request.Reply(response)
+}

@@ -1,0 +1,187 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/process/config"
+	"understudy/internal/security/keystore"
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/refusal"
+	"understudy/internal/streaming/wire"
+)
+
+// AlterConfigs (key 33), versions 0 to 2: replaces all overrides of a topic, of this broker,
+// or of all brokers (broker ""). Any broker serves it and writes to ZooKeeper itself; every
+// broker then reads the change.
+
+func (h *configHandlers) alterConfigsAPI() api {
+	return api{key: 33, max: 2, handle: h.handleAlterConfigs}
+}
+
+func (h *configHandlers) handleAlterConfigs(request *wire.Request) {
+	body := request.Body.(*kmsg.AlterConfigsRequest)
+	go func() { // it waits for the ensemble
+		response := respond[*kmsg.AlterConfigsResponse](request)
+		for i := range body.Resources {
+			asked := &body.Resources[i]
+			overrides := map[string]string{}
+			err := distinctKeys(len(asked.Configs), func(i int) string { return asked.Configs[i].Name })
+			for _, entry := range asked.Configs {
+				if err == nil && entry.Value == nil {
+					err = refusal.New(kerr.InvalidRequest, "Null value not supported for : %s", entry.Name)
+				}
+				if err != nil {
+					break
+				}
+				overrides[entry.Name] = *entry.Value
+			}
+			if err == nil {
+				err = h.may(request, access.AlterConfigs, configured(asked.ResourceType, asked.ResourceName))
+			}
+			if err == nil {
+				err = h.alterResource(asked.ResourceType, asked.ResourceName, body.ValidateOnly,
+					func(map[string]string) (map[string]string, error) { return overrides, nil })
+			}
+			answer := kmsg.NewAlterConfigsResponseResource()
+			answer.ResourceType, answer.ResourceName = asked.ResourceType, asked.ResourceName
+			answer.ErrorCode, answer.ErrorMessage = h.code(err), refusal.Message(err)
+			response.Resources = append(response.Resources, answer)
+		}
+		request.Reply(response)
+	}()
+}
+
+// distinctKeys refuses duplicate keys.
+func distinctKeys(count int, name func(int) string) error {
+	seen := make(map[string]bool, count)
+	for i := range count {
+		if seen[name(i)] {
+			return refusal.New(kerr.InvalidRequest, "Error due to duplicate config keys")
+		}
+		seen[name(i)] = true
+	}
+	return nil
+}
+
+// alterResource reads a resource's overrides, calls edit, checks the result and writes it. As in
+// Kafka, the last of concurrent writes wins.
+func (h *configHandlers) alterResource(kind kmsg.ConfigResourceType, name string, validateOnly bool,
+	edit func(current map[string]string) (map[string]string, error),
+) error {
+	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	defer cancel()
+	switch kind {
+	case kmsg.ConfigResourceTypeTopic:
+		return h.alterTopicConfig(ctx, name, validateOnly, edit)
+	case kmsg.ConfigResourceTypeBroker:
+		return h.alterBrokerConfig(ctx, name, validateOnly, edit)
+	}
+	return refusal.New(kerr.InvalidRequest, "AlterConfigs is only supported for topics and brokers, but resource type is %v", kind)
+}
+
+func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, validateOnly bool, edit func(map[string]string) (map[string]string, error)) error {
+	if topic == "" {
+		return refusal.New(kerr.InvalidRequest, "Default topic resources are not allowed.")
+	}
+	if h.metadata.Image().Topic(topic) == nil {
+		if _, err := edit(nil); err != nil {
+			return err
+		}
+		return refusal.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", topic)
+	}
+	current, err := h.store.TopicConfig(ctx, topic)
+	if err != nil {
+		return err
+	}
+	next, err := edit(current)
+	if err != nil {
+		return err
+	}
+	if err := config.ValidateTopic(next); err != nil {
+		return refuseConfig(err)
+	}
+	if validateOnly {
+		return nil
+	}
+	return h.store.SetTopicConfig(ctx, topic, next)
+}
+
+func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, validateOnly bool, edit func(map[string]string) (map[string]string, error)) error {
+	id := cluster.NoBroker // the cluster-wide default
+	if name != "" {
+		number, err := strconv.ParseInt(name, 10, 32)
+		switch {
+		case err != nil:
+			return refusal.New(kerr.InvalidRequest, "Node id must be an integer, but it is: %s", name)
+		case cluster.BrokerID(number) != h.id:
+			return refusal.New(kerr.InvalidRequest, "Unexpected broker id, expected %d, but received %s", h.id, name)
+		}
+		id = h.id
+	}
+	current, err := h.store.BrokerConfig(ctx, id)
+	if err != nil {
+		return err
+	}
+	next, err := edit(current)
+	if err != nil {
+		return err
+	}
+	layers := h.layers()
+	if name == "" {
+		layers.DynamicDefault = current
+	} else {
+		layers.Dynamic = current
+	}
+	if err := layers.CheckDynamic(next, name == ""); err != nil {
+		return refuseDynamic(err)
+	}
+	if name != "" {
+		if next, err = h.checkKeystores(layers, next); err != nil {
+			return err
+		}
+	}
+	if validateOnly {
+		return nil
+	}
+	return h.store.SetBrokerConfig(ctx, id, next)
+}
+
+func refuseDynamic(err error) error {
+	return refusal.New(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), "configuration: "))
+}
+
+// checkKeystores returns the new settings of this broker as they are stored, if the files that they name can be used.
+// The client does not learn what is in a file, nor whether there is one.
+func (h *configHandlers) checkKeystores(layers config.BrokerLayers, next map[string]string) (map[string]string, error) {
+	stored, err := layers.Encrypted(next)
+	if err != nil {
+		return nil, refuseDynamic(err)
+	}
+	before, _ := layers.Stores() // what cannot be decrypted may be about to be corrected
+	layers.Dynamic = stored
+	after, _ := layers.Stores() // the same, so that other settings can still be changed
+	for _, listener := range slices.Sorted(maps.Keys(after)) {
+		endpoint := h.authenticator.Keystore(listener)
+		if endpoint == nil || after[listener] == before[listener] {
+			continue
+		}
+		err := endpoint.Check(after[listener], layers.StoreChanges())
+		if change := keystore.ChangeError(""); errors.As(err, &change) {
+			return nil, refusal.New(kerr.InvalidRequest, "listener %s: %s", listener, change)
+		}
+		if err != nil {
+			h.logger.Warn("refusing a change of key stores", "listener", listener, "error", err)
+			return nil, refusal.New(kerr.InvalidRequest, "listener %s: its key store or trust store cannot be used; the broker's log says why", listener)
+		}
+	}
+	return stored, nil
+}

@@ -1,0 +1,193 @@
+package api
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/wire"
+)
+
+// CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken
+// (keys 38 to 41; KIP-48). A client with a token is its owner, until the token expires. Version 3
+// of the first and the last has a requester, who makes a token for another owner (KIP-373).
+//
+// Any broker serves them. The tokens are in ZooKeeper. Their passwords are not: they follow from
+// the ids and delegation.token.secret.key, which all brokers have.
+
+type tokenHandlers struct {
+	*node
+	tokens TokenStore
+}
+
+func (h *tokenHandlers) createTokenAPI() api { return api{key: 38, max: 3, handle: h.handleCreate} }
+func (h *tokenHandlers) renewTokenAPI() api  { return api{key: 39, max: 2, handle: h.handleRenew} }
+func (h *tokenHandlers) expireTokenAPI() api { return api{key: 40, max: 2, handle: h.handleExpire} }
+func (h *tokenHandlers) describeTokensAPI() api {
+	return api{key: 41, max: 3, handle: h.handleDescribe}
+}
+
+// check returns why a client may not use these APIs, or nil. It must have proved who it is, and not
+// by a token, which could otherwise replace itself forever.
+func (h *tokenHandlers) check(request *wire.Request) error {
+	switch {
+	case request.ByToken || request.Principal == access.Anonymous:
+		return kerr.DelegationTokenRequestNotAllowed
+	case h.config.DelegationTokens.SecretKey == "":
+		return kerr.DelegationTokenAuthDisabled
+	}
+	return nil
+}
+
+func (h *tokenHandlers) handleCreate(request *wire.Request) {
+	body := request.Body.(*kmsg.CreateDelegationTokenRequest)
+	response := respond[*kmsg.CreateDelegationTokenResponse](request)
+	go func() {
+		token := access.Token{Owner: request.Principal, Requester: request.Principal, IssueMs: -1, ExpiryMs: -1, MaxMs: -1}
+		if name := textOrEmpty(body.OwnerPrincipalName); name != "" {
+			token.Owner = access.Principal{Type: textOrEmpty(body.OwnerPrincipalType), Name: name}
+		}
+		response.HMAC = []byte{}
+		if created, err := h.create(request, token); err != nil {
+			response.ErrorCode = h.code(err)
+		} else {
+			token, response.HMAC = created, h.tokens.Password(created.ID)
+		}
+		response.PrincipalType, response.PrincipalName = token.Owner.Type, token.Owner.Name
+		response.TokenRequesterPrincipalType, response.TokenRequesterPrincipalName = token.Requester.Type, token.Requester.Name
+		response.IssueTimestamp, response.ExpiryTimestamp, response.MaxTimestamp = token.IssueMs, token.ExpiryMs, token.MaxMs
+		response.TokenID = token.ID
+		request.Reply(response)
+	}()
+}
+
+// create completes a token that has an owner and a requester, and stores it.
+func (h *tokenHandlers) create(request *wire.Request, token access.Token) (access.Token, error) {
+	if err := h.check(request); err != nil {
+		return token, err
+	}
+	if token.Owner != token.Requester && h.may(request, access.CreateTokens, access.User(token.Owner)) != nil {
+		return token, kerr.DelegationTokenAuthorizationFailed
+	}
+	body := request.Body.(*kmsg.CreateDelegationTokenRequest)
+	for _, renewer := range body.Renewers {
+		if renewer.PrincipalType != "User" {
+			return token, kerr.InvalidPrincipalType
+		}
+		token.Renewers = append(token.Renewers, access.Principal{Type: renewer.PrincipalType, Name: renewer.PrincipalName})
+	}
+	lifetime := h.config.DelegationTokens.MaxLifetime.Milliseconds()
+	if body.MaxLifetimeMillis > 0 {
+		lifetime = min(lifetime, body.MaxLifetimeMillis)
+	}
+	token.ID, token.IssueMs = rand.Text(), time.Now().UnixMilli()
+	token.MaxMs = token.IssueMs + lifetime
+	token.ExpiryMs = token.IssueMs + min(lifetime, h.config.DelegationTokens.Expiry.Milliseconds())
+	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	defer cancel()
+	return token, h.tokens.Create(ctx, &token)
+}
+
+func (h *tokenHandlers) handleRenew(request *wire.Request) {
+	body := request.Body.(*kmsg.RenewDelegationTokenRequest)
+	response := respond[*kmsg.RenewDelegationTokenResponse](request)
+	period := body.RenewTimeMillis
+	if period < 0 {
+		period = h.config.DelegationTokens.Expiry.Milliseconds()
+	}
+	go func() {
+		expiry, err := h.setExpiry(request, body.HMAC, period)
+		response.ExpiryTimestamp, response.ErrorCode = expiry, h.code(err)
+		request.Reply(response)
+	}()
+}
+
+func (h *tokenHandlers) handleExpire(request *wire.Request) {
+	body := request.Body.(*kmsg.ExpireDelegationTokenRequest)
+	response := respond[*kmsg.ExpireDelegationTokenResponse](request)
+	go func() {
+		expiry, err := h.setExpiry(request, body.HMAC, body.ExpiryPeriodMillis)
+		response.ExpiryTimestamp, response.ErrorCode = expiry, h.code(err)
+		request.Reply(response)
+	}()
+}
+
+// setExpiry lets the token with a password expire after a period, or deletes it if the period is
+// negative. It returns the time of expiry, or -1 with an error. All times are in milliseconds.
+func (h *tokenHandlers) setExpiry(request *wire.Request, password []byte, period int64) (int64, error) {
+	if err := h.check(request); err != nil {
+		return -1, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+	defer cancel()
+	token, err := h.tokens.Find(ctx, password)
+	now, change := time.Now().UnixMilli(), h.tokens.Update
+	switch {
+	case err != nil:
+		return -1, err
+	case token.Owner != request.Principal && !slices.Contains(token.Renewers, request.Principal):
+		return -1, kerr.DelegationTokenOwnerMismatch
+	case period < 0:
+		token.ExpiryMs, change = now, h.tokens.Delete
+	case token.ExpiryMs < now:
+		return -1, kerr.DelegationTokenExpired
+	default:
+		token.ExpiryMs = now + min(period, token.MaxMs-now)
+	}
+	if err := change(ctx, &token); err != nil {
+		return -1, err
+	}
+	return token.ExpiryMs, nil
+}
+
+func (h *tokenHandlers) handleDescribe(request *wire.Request) {
+	body := request.Body.(*kmsg.DescribeDelegationTokenRequest)
+	response := respond[*kmsg.DescribeDelegationTokenResponse](request)
+	go func() {
+		defer request.Reply(response)
+		ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
+		defer cancel()
+		err := h.check(request)
+		var tokens []access.Token
+		if err == nil && (body.Owners == nil || len(body.Owners) > 0) {
+			tokens, err = h.tokens.All(ctx)
+		}
+		response.ErrorCode = h.code(err)
+		for i := range tokens {
+			if h.shows(request, &tokens[i]) {
+				response.TokenDetails = append(response.TokenDetails, h.describe(&tokens[i]))
+			}
+		}
+	}()
+}
+
+// shows reports whether a client asks for a token, and may see it.
+func (h *tokenHandlers) shows(request *wire.Request, token *access.Token) bool {
+	concerned := append([]access.Principal{token.Owner, token.Requester}, token.Renewers...)
+	owners := request.Body.(*kmsg.DescribeDelegationTokenRequest).Owners
+	if owners != nil && !slices.ContainsFunc(owners, func(o kmsg.DescribeDelegationTokenRequestOwner) bool {
+		return slices.Contains(concerned, access.Principal{Type: o.PrincipalType, Name: o.PrincipalName})
+	}) {
+		return false
+	}
+	return slices.Contains(concerned, request.Principal) ||
+		h.may(request, access.Describe, access.Resource{Kind: access.DelegationTokenKind, Name: token.ID}) == nil ||
+		h.may(request, access.DescribeTokens, access.User(token.Owner)) == nil
+}
+
+func (h *tokenHandlers) describe(token *access.Token) kmsg.DescribeDelegationTokenResponseTokenDetail {
+	detail := kmsg.NewDescribeDelegationTokenResponseTokenDetail()
+	detail.PrincipalType, detail.PrincipalName = token.Owner.Type, token.Owner.Name
+	detail.TokenRequesterPrincipalType, detail.TokenRequesterPrincipalName = token.Requester.Type, token.Requester.Name
+	detail.IssueTimestamp, detail.ExpiryTimestamp, detail.MaxTimestamp = token.IssueMs, token.ExpiryMs, token.MaxMs
+	detail.TokenID, detail.HMAC = token.ID, h.tokens.Password(token.ID)
+	for _, renewer := range token.Renewers {
+		detail.Renewers = append(detail.Renewers, kmsg.DescribeDelegationTokenResponseTokenDetailRenewer{PrincipalType: renewer.Type, PrincipalName: renewer.Name})
+	}
+	return detail
+}

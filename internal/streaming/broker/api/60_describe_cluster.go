@@ -1,0 +1,63 @@
+package api
+
+import (
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/wire"
+)
+
+// DescribeCluster (key 60), versions 0 and 1: the live brokers and the controller. v1 asks for a
+// type of endpoints; in ZooKeeper mode there are only those of brokers. cluster.Kafka4Tag is our own.
+
+func (h *clusterHandlers) describeClusterAPI() api {
+	return api{key: 60, max: 1, handle: h.handleDescribeCluster}
+}
+
+const (
+	endpointTypeBroker     = 1
+	endpointTypeController = 2
+)
+
+func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
+	body := request.Body.(*kmsg.DescribeClusterRequest)
+	response := respond[*kmsg.DescribeClusterResponse](request)
+	if request.Version >= 1 && body.EndpointType != endpointTypeBroker {
+		response.ErrorCode = kerr.UnsupportedEndpointType.Code
+		response.ErrorMessage = kmsg.StringPtr("Unsupported endpoint type.")
+		if body.EndpointType == endpointTypeController {
+			response.ErrorCode = kerr.MismatchedEndpointType.Code
+			response.ErrorMessage = kmsg.StringPtr("The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER")
+		}
+		request.Reply(response)
+		return
+	}
+	image := h.metadata.Image()
+	response.EndpointType = endpointTypeBroker
+	response.ClusterID = h.clusterID
+	if body.IncludeClusterAuthorizedOperations {
+		response.ClusterAuthorizedOperations = h.clusterOperations(request)
+	}
+	response.ControllerID = int32(image.ControllerID())
+	for i := range image.Brokers() {
+		known := &image.Brokers()[i]
+		endpoint, found := known.Endpoint(request.Listener)
+		if !found {
+			continue
+		}
+		broker := kmsg.NewDescribeClusterResponseBroker()
+		broker.NodeID, broker.Host, broker.Port, broker.Rack = int32(known.ID), endpoint.Host, endpoint.Port, rackOrNil(known.Rack)
+		response.Brokers = append(response.Brokers, broker)
+	}
+	body.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == cluster.Kafka4Tag && h.may(request, access.Describe, access.Cluster) == nil {
+			report, _ := json.Marshal(h.kafka4.Report(h.logs.All())) // it has only numbers and strings
+			response.UnknownTags.Set(tag, report)
+		}
+	})
+	request.Reply(response)
+}

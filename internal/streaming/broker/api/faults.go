@@ -1,0 +1,38 @@
+package api
+
+import (
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/process/faults"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/wire"
+)
+
+// withFaults puts the faults that a test provokes before an API's handler. Requests of other brokers
+// are spared: how many there are, and when, depends on the moment, and the test would not repeat.
+func (h *Handlers) withFaults(api *api, handle func(*wire.Request)) func(*wire.Request) {
+	if h.faults == nil || api.exempt {
+		return handle
+	}
+	h.faults.Serves(api.key)
+	view := &faults.View{
+		Running: h.running,
+		TopicName: func(id [16]byte) string {
+			name, _ := h.metadata.Image().TopicName(id)
+			return name
+		},
+		ListBrokers: func(request *wire.Request, response *kmsg.MetadataResponse) {
+			listBrokers(request, h.metadata.Image(), response)
+		},
+	}
+	return func(request *wire.Request) {
+		// Brokers use their id as client id.
+		if id, err := strconv.Atoi(request.ClientID); fromBroker(request) || err == nil && h.metadata.Image().Alive(cluster.BrokerID(id)) {
+			handle(request)
+			return
+		}
+		h.faults.Serve(request, view, handle)
+	}
+}

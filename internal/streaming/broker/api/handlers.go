@@ -1,0 +1,200 @@
+package api
+
+import (
+	"context"
+	"log/slog"
+
+	"understudy/internal/process/config"
+	"understudy/internal/process/faults"
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/authentication"
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/broker/upgrade"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/controller"
+	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/replication"
+	"understudy/internal/streaming/txn"
+	"understudy/internal/streaming/txn/leaders"
+	"understudy/internal/streaming/wire"
+	"understudy/internal/streaming/witness"
+)
+
+// Parts are the parts of a started broker that its requests need.
+type Parts struct {
+	ID        cluster.BrokerID
+	ClusterID string
+	Config    *config.Broker
+	Logger    *slog.Logger
+	Runner    background.Runner
+	Running   context.Context // ends when the broker stops
+	Stepped   bool            // nothing waits for other brokers or for the store
+
+	Metadata     *metadata.Cache
+	Logs         *commitlog.Manager
+	DirFailed    func(dir string) bool
+	Replicas     *replication.Manager
+	Fetches      *replication.FetchSessions
+	Controller   *controller.Controller
+	Witness      *witness.Witness // a stepped broker may have none
+	Peers        *peers.Pool
+	Groups       *group.Coordinator
+	Transactions *txn.Coordinator
+	Markers      *leaders.Markers
+	Verifier     *leaders.Verifier
+	// NewProducerID calls done with an id that no producer has.
+	NewProducerID func(done func(int64, error))
+
+	Authenticator *authentication.Authenticator // nil if all listeners are PLAINTEXT
+	Authorizer    access.Authorizer
+	Quotas        *Quotas
+	Kafka4        *upgrade.Notes
+	Faults        *faults.Broker // nil: none
+
+	Mode
+}
+
+// node has the parts that handlers of all kinds use.
+type node struct {
+	id       cluster.BrokerID
+	config   *config.Broker
+	metadata *metadata.Cache
+	logger   *slog.Logger
+	runner   background.Runner // the clock, and tasks that end with running
+	running  context.Context
+	stepped  bool
+	traffic  traffic
+	quotas   *Quotas
+	kafka4   *upgrade.Notes
+
+	authorizer access.Authorizer
+	store      Store
+	layers     func() config.BrokerLayers
+	autoCreate func(topics []string, answer func(errs map[string]error))
+	senders    Senders
+	mixed      MixedCluster
+	sizes      TopicSizes
+}
+
+// The handlers of requests are methods of these types. Each has the parts of the broker that its
+// requests need.
+type (
+	// partitionHandlers serve the partitions that this broker hosts.
+	partitionHandlers struct {
+		*node
+		logs      *commitlog.Manager
+		replicas  *replication.Manager
+		dirFailed func(dir string) bool
+		early     earlyBatches
+		fetches   *replication.FetchSessions
+		verifier  *leaders.Verifier
+	}
+
+	// clusterHandlers tell clients where brokers, leaders and coordinators are.
+	clusterHandlers struct {
+		*node
+		clusterID    string
+		leaders      *leaderCheck
+		witness      *witness.Witness
+		groups       *group.Coordinator
+		transactions *txn.Coordinator
+		logs         *commitlog.Manager
+		served       []api
+		complaint    complaint // about internal topics that cannot be created
+	}
+
+	// configHandlers read and write the configurations of topics and brokers.
+	configHandlers struct {
+		*node
+		authenticator *authentication.Authenticator // nil if all listeners are PLAINTEXT
+	}
+
+	// groupHandlers serve the groups that this broker coordinates.
+	groupHandlers struct {
+		*node
+		groups   *group.Coordinator
+		replicas *replication.Manager
+		logs     *commitlog.Manager
+	}
+
+	// transactionHandlers serve the transactional ids that this broker coordinates, and producers
+	// that need an id.
+	transactionHandlers struct {
+		*node
+		transactions  *txn.Coordinator
+		markers       *leaders.Markers
+		verifier      *leaders.Verifier
+		groups        *group.Coordinator
+		logs          *commitlog.Manager
+		newProducerID func(done func(int64, error))
+	}
+
+	// controlHandlers serve the controller's requests to brokers, and those that the controller
+	// answers.
+	controlHandlers struct {
+		*node
+		order      controlOrder
+		replicas   *replication.Manager
+		groups     *group.Coordinator
+		controller *controller.Controller
+		listTopics func()
+	}
+)
+
+// Handlers has the handlers of all requests.
+type Handlers struct {
+	*node
+	faults *faults.Broker
+
+	partitions   *partitionHandlers
+	groups       *groupHandlers
+	sasl         *saslHandlers
+	users        *userHandlers
+	tokens       *tokenHandlers
+	acls         *aclHandlers
+	configs      *configHandlers
+	quotas       *quotaHandlers
+	control      *controlHandlers
+	topics       *topicAdmin
+	transactions *transactionHandlers
+	cluster      *clusterHandlers
+}
+
+// Serve registers the handlers of all requests with a server.
+func Serve(server *wire.Server, p *Parts) *Handlers {
+	n := &node{
+		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running, stepped: p.Stepped,
+		quotas: p.Quotas, kafka4: p.Kafka4, authorizer: p.Authorizer,
+		store: p.Store, layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
+	}
+	h := &Handlers{
+		node:   n,
+		faults: p.Faults,
+		partitions: &partitionHandlers{
+			node: n, logs: p.Logs, replicas: p.Replicas, dirFailed: p.DirFailed, verifier: p.Verifier, fetches: p.Fetches,
+		},
+		groups:  &groupHandlers{node: n, groups: p.Groups, replicas: p.Replicas, logs: p.Logs},
+		sasl:    &saslHandlers{node: n, authenticator: p.Authenticator},
+		users:   &userHandlers{node: n, active: p.Controller.Active},
+		tokens:  &tokenHandlers{node: n, tokens: p.Tokens},
+		acls:    &aclHandlers{node: n, acls: p.ACLs},
+		configs: &configHandlers{node: n, authenticator: p.Authenticator},
+		quotas:  &quotaHandlers{node: n},
+		control: &controlHandlers{node: n, replicas: p.Replicas, groups: p.Groups, controller: p.Controller, listTopics: p.ListTopics},
+		topics:  &topicAdmin{node: n, controller: p.Controller, newID: p.NewTopicID, placing: make(chan struct{}, placingMax)},
+		transactions: &transactionHandlers{
+			node: n, transactions: p.Transactions, markers: p.Markers, verifier: p.Verifier,
+			groups: p.Groups, logs: p.Logs, newProducerID: p.NewProducerID,
+		},
+		cluster: &clusterHandlers{
+			node: n, clusterID: p.ClusterID, leaders: newLeaderCheck(n, p.Peers), witness: p.Witness,
+			groups: p.Groups, transactions: p.Transactions, logs: p.Logs,
+		},
+	}
+	h.cluster.served = h.apis()
+	h.serve(server, h.cluster.served)
+	return h
+}

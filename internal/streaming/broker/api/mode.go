@@ -1,0 +1,96 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/acl"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/quota"
+)
+
+// storeTimeout bounds how long a request waits for the store.
+const storeTimeout = 10 * time.Second
+
+// Mode has everything that depends on where the cluster keeps its metadata. Package zkmode implements it,
+// and documents the methods. Those with a context wait for the store. Errors that clients may read are refusals.
+type Mode struct {
+	Store   Store
+	Tokens  TokenStore
+	ACLs    ACLStore // nil: the broker has no authorizer
+	Senders Senders
+	Mixed   MixedCluster
+	Sizes   TopicSizes
+	// Layers returns the sources that the broker's settings have now.
+	Layers func() config.BrokerLayers
+	// AutoCreate creates topics with the broker's defaults. It calls answer once, with those that cannot be created.
+	AutoCreate func(topics []string, answer func(errs map[string]error))
+	// NewTopicID returns the id for a topic that is about to be created.
+	NewTopicID func(topic string) cluster.TopicID
+	// ListTopics begins to find out which topics exist, if the controller does not say it.
+	ListTopics func()
+}
+
+// Store has the cluster's topics and configurations, and the offsets of consumers from before Kafka 0.9.
+type Store interface {
+	LiveBrokers(ctx context.Context) ([]cluster.Broker, error)
+
+	TopicNames(ctx context.Context) (all, marked []string, err error)
+	TopicAssignment(ctx context.Context, topic string) (cluster.TopicAssignment, error)
+	SetTopicAssignment(ctx context.Context, topic string, assignment *cluster.TopicAssignment) error
+	CheckTopicSize(topic *cluster.NewTopic) error
+	CreateTopics(ctx context.Context, topics []cluster.NewTopic) []error
+	MarkTopicsDeleted(ctx context.Context, topics []string) []error
+	TopicsMarkedDeleted(ctx context.Context) ([]string, error)
+
+	TopicConfig(ctx context.Context, topic string) (map[string]string, error)
+	SetTopicConfig(ctx context.Context, topic string, config map[string]string) error
+	BrokerConfig(ctx context.Context, id cluster.BrokerID) (map[string]string, error)
+	SetBrokerConfig(ctx context.Context, id cluster.BrokerID, config map[string]string) error
+	ClientConfig(ctx context.Context, entity quota.Names) (map[string]string, error)
+	SetClientConfig(ctx context.Context, entity quota.Names, config map[string]string) error
+	EachClientConfig(ctx context.Context, visit func(entity quota.Names, config map[string]string)) error
+	Users(ctx context.Context) ([]string, error)
+
+	ConsumerOffset(ctx context.Context, group string, tp cluster.TopicPartition) (int64, error)
+	SetConsumerOffset(ctx context.Context, group string, tp cluster.TopicPartition, offset int64) error
+}
+
+// TokenStore has the delegation tokens.
+type TokenStore interface {
+	Password(id string) []byte
+	All(ctx context.Context) ([]access.Token, error)
+	Find(ctx context.Context, password []byte) (access.Token, error)
+	Create(ctx context.Context, token *access.Token) error
+	Update(ctx context.Context, token *access.Token) error
+	Delete(ctx context.Context, token *access.Token) error
+}
+
+// ACLStore has the access control lists.
+type ACLStore interface {
+	ACLs(ctx context.Context) ([]acl.Binding, error)
+	ChangeACL(ctx context.Context, pattern acl.Pattern, change func([]acl.Entry) []acl.Entry) error
+	Load(ctx context.Context) error
+}
+
+// Senders checks the epochs in the requests of brokers and controllers. IsBroker and HasBeenController may wait.
+type Senders interface {
+	Knows(id cluster.BrokerID, epoch cluster.BrokerEpoch) bool
+	IsBroker(id cluster.BrokerID, epoch cluster.BrokerEpoch) error
+	HasBeenController(epoch cluster.ControllerEpoch) error
+	Learn()
+}
+
+// MixedCluster reports whether some brokers are Apache's, which lack the protocols of Kafka 4.
+type MixedCluster interface {
+	Check() error
+	Features() (epoch int64, ours bool)
+}
+
+// TopicSizes are the numbers of partitions of the coordinators' topics.
+type TopicSizes interface {
+	Known() bool
+	Await()
+}

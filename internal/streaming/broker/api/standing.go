@@ -1,0 +1,58 @@
+package api
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/wire"
+	"understudy/internal/streaming/witness"
+)
+
+// unlessExcluded keeps an excluded broker from sending clients to itself. The controller may not reach it, so
+// its metadata is outdated. After a closed connection, every client asks another broker.
+func (h *Handlers) unlessExcluded(key int16, handle func(*wire.Request)) func(*wire.Request) {
+	if key != kmsg.Metadata.Int16() && key != kmsg.FindCoordinator.Int16() {
+		return handle
+	}
+	return func(request *wire.Request) {
+		if h.partitions.replicas.Standing() == cluster.Excluded {
+			request.CloseConnection()
+			return
+		}
+		handle(request)
+	}
+}
+
+// unlistSilent removes the silent brokers that lead nothing from a response. Clients send many requests to any
+// broker of the list, and would wait for their timeout.
+func (h *clusterHandlers) unlistSilent(image *metadata.Image, response *kmsg.MetadataResponse) {
+	if h.witness == nil {
+		return
+	}
+	for _, found := range h.witness.Verdict() {
+		if found.Cause() == journal.Silent && found.Broker != h.id && found.Broker != image.ControllerID() && !leadsAny(image, found.Broker) {
+			response.Brokers = slices.DeleteFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == int32(found.Broker) })
+		}
+	}
+}
+
+func leadsAny(image *metadata.Image, id cluster.BrokerID) bool {
+	for topic := range image.Topics() {
+		if slices.ContainsFunc(topic.Partitions, func(p *metadata.Partition) bool { return p != nil && p.Leader == id }) {
+			return true
+		}
+	}
+	return false
+}
+
+// isPing reports whether a request is from a witness. Others who claim that gain nothing but ApiVersions
+// without a quota, and need the permission of a broker for it.
+func (n *node) isPing(request *wire.Request) bool {
+	return request.ClientID == witness.ClientID && request.Key == kmsg.ApiVersions.Int16() &&
+		n.may(request, access.ClusterAction, access.Cluster) == nil
+}

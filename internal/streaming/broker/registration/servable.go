@@ -1,0 +1,70 @@
+package registration
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/registry"
+)
+
+// A broker does not start in a cluster whose data it cannot serve whole:
+//
+//   - Tiered storage. The remote records would be hidden, and loading a log would drop their leader
+//     epochs, without which Apache's broker cannot find them either.
+//   - A migration to KRaft. The controller does not speak to such a broker, and ZooKeeper may lag.
+//
+// The ensemble knows of both, but a broker loads its logs before it connects. So it asks in a session of
+// its own first if its disks or settings have traces of them.
+
+// CheckBeforeLogs returns an error if the logs must not be opened. It writes nothing.
+func CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) error {
+	traces := func(dir string) bool { return commitlog.MayBeForeign(fs, dir) }
+	if !cfg.TieredStorage && !slices.ContainsFunc(cfg.LogDirs, traces) {
+		return nil
+	}
+	session := New(cfg)
+	defer session.Stop()
+	if err := session.connect(ctx); err != nil {
+		return err
+	}
+	defer func() { _ = session.Client().Close() }() // otherwise it expires
+	return checkServable(ctx, session.registry, true)
+}
+
+// checkServable asks the ensemble. Without traces, it reads the settings of all topics only if the
+// cluster has the internal topic of tiered storage.
+func checkServable(ctx context.Context, ensemble *registry.Registry, traces bool) error {
+	switch path, err := ensemble.KRaftZnode(ctx); {
+	case err != nil:
+		return err
+	case path != "":
+		return fmt.Errorf("%s shows that this cluster has moved to KRaft, or is moving: run Apache's broker; "+
+			"after a rollback, stop the KRaft controllers, and delete the znodes %s and %s", path, registry.PathController, registry.PathMigration)
+	}
+	if !traces {
+		found, err := ensemble.TopicAssignments(ctx, []string{commitlog.RemoteMetadataTopic}, false)
+		if err != nil || len(found) == 0 {
+			return err
+		}
+	}
+	configs, err := ensemble.EntityConfigs(ctx, "topics")
+	if err != nil {
+		return err
+	}
+	var tiered []string
+	for topic, config := range configs {
+		if strings.EqualFold(strings.TrimSpace(config["remote.storage.enable"]), "true") {
+			tiered = append(tiered, topic)
+		}
+	}
+	if len(tiered) == 0 {
+		return nil
+	}
+	slices.Sort(tiered)
+	return fmt.Errorf("topics with remote.storage.enable=true (%d, such as %s) keep records in tiered storage, which is not supported: "+
+		"run Apache's broker, or copy these topics into others and delete them", len(tiered), tiered[0])
+}

@@ -1,0 +1,187 @@
+package zkmode
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/topics"
+	"understudy/internal/streaming/txn"
+)
+
+const (
+	// autoCreateWait bounds how long a request waits for the leaders of a missing topic. After that
+	// the response is the one that Kafka sends immediately.
+	autoCreateWait = 900 * time.Millisecond
+	// autoCreateMax bounds the requests that wait for topics. Further ones are answered
+	// immediately.
+	autoCreateMax = 256
+)
+
+// AutoCreator creates topics on demand: those that a Metadata request names, and internal ones.
+// Concurrent requests for one topic cause one creation.
+type AutoCreator struct {
+	*Broker
+	sizes TopicSizes
+	newID func(topic string) cluster.TopicID
+	mu    struct {
+		sync.Mutex
+		waiting  int
+		inFlight map[string]*creation
+	}
+}
+
+// creation is a topic that is being written. err is set before done is closed.
+type creation struct {
+	done chan struct{}
+	err  error
+}
+
+// NewAutoCreator returns an AutoCreator. newID returns the id of a new topic.
+func NewAutoCreator(b *Broker, sizes TopicSizes, newID func(topic string) cluster.TopicID) *AutoCreator {
+	a := &AutoCreator{Broker: b, sizes: sizes, newID: newID}
+	a.mu.inFlight = map[string]*creation{}
+	return a
+}
+
+// Create creates topics with the broker's defaults, and internal topics with theirs. It calls
+// answer once, on another goroutine, when this broker knows the leaders or has waited long enough.
+// errs has the topics that cannot be created.
+func (a *AutoCreator) Create(topics []string, answer func(errs map[string]error)) {
+	if a.Stepped {
+		answer(nil)
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.mu.waiting >= autoCreateMax {
+		go answer(nil)
+		return
+	}
+	a.mu.waiting++
+	go func() {
+		errs := a.createAndWait(topics)
+		a.mu.Lock()
+		a.mu.waiting--
+		a.mu.Unlock()
+		answer(errs)
+	}()
+}
+
+func (a *AutoCreator) createAndWait(topics []string) map[string]error {
+	ctx, cancel := context.WithTimeout(context.Background(), autoCreateWait)
+	defer cancel()
+	errs := map[string]error{}
+	for _, topic := range topics {
+		switch err := a.createOne(ctx, topic); {
+		case err == nil:
+		case errors.Is(err, context.DeadlineExceeded):
+			errs[topic] = kerr.LeaderNotAvailable
+		default:
+			errs[topic] = err
+		}
+	}
+	_, _ = a.Metadata.WaitFor(ctx, func(image *metadata.Image) bool {
+		for _, topic := range topics {
+			if errs[topic] == nil && !image.AllLed(topic) {
+				return false
+			}
+		}
+		return true
+	})
+	image := a.Metadata.Image()
+	for _, topic := range topics {
+		if size := a.sizes[topic]; size != nil {
+			size.await(ctx)
+		}
+		if errs[topic] == nil && image.Topic(topic) == nil {
+			errs[topic] = kerr.LeaderNotAvailable // written, but the controller has not elected leaders yet
+		}
+	}
+	return errs
+}
+
+// createOne writes a topic, or waits for the request that is writing it.
+func (a *AutoCreator) createOne(ctx context.Context, topic string) error {
+	a.mu.Lock()
+	running := a.mu.inFlight[topic]
+	first := running == nil
+	if first {
+		running = &creation{done: make(chan struct{})}
+		a.mu.inFlight[topic] = running
+	}
+	a.mu.Unlock()
+	if first {
+		running.err = a.write(ctx, topic)
+		a.mu.Lock()
+		delete(a.mu.inFlight, topic)
+		a.mu.Unlock()
+		close(running.done)
+	}
+	select {
+	case <-running.done:
+		return running.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// write adds the topic to the registry. It succeeds if the topic exists.
+func (a *AutoCreator) write(ctx context.Context, topic string) error {
+	partitions, factor, config := a.Config.NumPartitions, a.Config.DefaultReplicationFactor, map[string]string(nil)
+	switch topic {
+	case group.Topic:
+		partitions, factor, config = a.Config.OffsetsTopicPartitions, a.Config.OffsetsTopicReplicationFactor, offsetsTopicConfig(a.Config)
+	case txn.Topic:
+		settings := &a.Config.Transactions
+		partitions, factor, config = settings.TopicPartitions, settings.TopicReplicationFactor, transactionTopicConfig(a.Config)
+	}
+	if existing, _, err := (Store{a.Registry}).TopicNames(ctx); err != nil {
+		return err
+	} else if len(topics.Colliding(topic, existing)) > 0 {
+		return kerr.InvalidTopicException
+	}
+	placed, err := topics.AtRandom(a.Metadata.Image().Brokers(), partitions, factor)
+	if err != nil {
+		return err
+	}
+	assignment := cluster.TopicAssignment{ID: a.newID(topic), Partitions: placed}
+	err = a.Registry.CreateTopics(ctx, []cluster.NewTopic{{Name: topic, Assignment: assignment, Config: config}})[0]
+	if errors.Is(err, registry.ErrNodeExists) {
+		return nil
+	}
+	if err == nil {
+		a.Logger.Info("topic created automatically", "topic", topic, "partitions", partitions, "replicationFactor", factor)
+	}
+	return err
+}
+
+// offsetsTopicConfig is what Kafka gives __consumer_offsets (GroupCoordinator.offsetsTopicConfigs).
+func offsetsTopicConfig(config *config.Broker) map[string]string {
+	return map[string]string{
+		"cleanup.policy":   "compact",
+		"segment.bytes":    strconv.Itoa(int(config.OffsetsTopicSegmentBytes)),
+		"compression.type": "producer",
+	}
+}
+
+// transactionTopicConfig is what Kafka gives __transaction_state
+// (TransactionStateManager.transactionTopicConfigs).
+func transactionTopicConfig(config *config.Broker) map[string]string {
+	return map[string]string{
+		"cleanup.policy":                 "compact",
+		"compression.type":               "uncompressed",
+		"min.insync.replicas":            strconv.Itoa(config.Transactions.TopicMinISR),
+		"segment.bytes":                  strconv.Itoa(config.Transactions.TopicSegmentBytes),
+		"unclean.leader.election.enable": "false",
+	}
+}

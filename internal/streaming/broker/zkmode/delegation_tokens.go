@@ -1,0 +1,119 @@
+package zkmode
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha512"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/authentication"
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/registry"
+)
+
+// Tokens stores delegation tokens, and knows those with which clients log in.
+type Tokens struct {
+	*Broker
+	// keys has the credentials of the tokens in use: a tokenKeys by id and mechanism. They never
+	// change, and take milliseconds to compute.
+	keys sync.Map
+}
+
+type tokenKeys = func() (authentication.SCRAMKeys, error)
+
+// Login returns the token with which a client logs in. Expired ones are returned, too: the client's
+// session then ends immediately.
+func (t *Tokens) Login(id, mechanism string) (authentication.DelegationToken, error) {
+	if t.Config.DelegationTokens.SecretKey == "" {
+		return authentication.DelegationToken{}, authentication.ErrAuthentication
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	token, err := t.Registry.Token(ctx, id)
+	if err != nil {
+		return authentication.DelegationToken{}, unread(err)
+	}
+	compute, _ := t.keys.LoadOrStore([2]string{id, mechanism}, sync.OnceValues(func() (authentication.SCRAMKeys, error) {
+		return authentication.TokenKeys(mechanism, t.Password(id), id)
+	}))
+	keys, err := compute.(tokenKeys)()
+	return authentication.DelegationToken{Owner: token.Owner.Name, Expires: time.UnixMilli(token.ExpiryMs), Keys: keys}, err
+}
+
+// Expire deletes expired tokens while this broker is the controller, until ctx ends.
+func (t *Tokens) Expire(ctx context.Context, isController func() bool) {
+	for background.Sleep(ctx, t.Runner, t.Config.DelegationTokens.CheckInterval) {
+		t.keys.Clear() // forgets those of deleted tokens
+		if isController() {
+			t.deleteExpired(ctx)
+		}
+	}
+}
+
+func (t *Tokens) deleteExpired(ctx context.Context) {
+	tokens, err := t.Registry.Tokens(ctx)
+	for i := range tokens {
+		if tokens[i].ExpiryMs < time.Now().UnixMilli() {
+			err = errors.Join(err, t.Registry.ChangeToken(ctx, registry.OpDelete, &tokens[i]))
+		}
+	}
+	if err == nil {
+		err = t.Registry.DeleteTokenChanges(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		t.Logger.Warn("cannot delete expired delegation tokens; trying again later", "error", err)
+	}
+}
+
+// Password returns the password of a token, in binary form.
+func (t *Tokens) Password(id string) []byte {
+	mac := hmac.New(sha512.New, []byte(t.Config.DelegationTokens.SecretKey))
+	mac.Write([]byte(id))
+	return mac.Sum(nil)
+}
+
+// Find returns the token with a password.
+func (t *Tokens) Find(ctx context.Context, password []byte) (access.Token, error) {
+	ids, err := t.Registry.TokenIDs(ctx)
+	if err != nil {
+		return access.Token{}, err
+	}
+	at := slices.IndexFunc(ids, func(id string) bool { return hmac.Equal(t.Password(id), password) })
+	if at < 0 {
+		return access.Token{}, kerr.DelegationTokenNotFound
+	}
+	token, err := t.Registry.Token(ctx, ids[at])
+	return token, orNotFound(err)
+}
+
+// orNotFound converts the error of a token that has been deleted in the meantime.
+func orNotFound(err error) error {
+	if errors.Is(err, registry.ErrNoNode) {
+		return kerr.DelegationTokenNotFound
+	}
+	return err
+}
+
+// All returns all tokens.
+func (t *Tokens) All(ctx context.Context) ([]access.Token, error) { return t.Registry.Tokens(ctx) }
+
+// Create stores a new token.
+func (t *Tokens) Create(ctx context.Context, token *access.Token) error {
+	return t.Registry.ChangeToken(ctx, registry.OpCreate, token)
+}
+
+// Update stores a token that has changed.
+func (t *Tokens) Update(ctx context.Context, token *access.Token) error {
+	return orNotFound(t.Registry.ChangeToken(ctx, registry.OpSet, token))
+}
+
+// Delete deletes a token.
+func (t *Tokens) Delete(ctx context.Context, token *access.Token) error {
+	return t.Registry.ChangeToken(ctx, registry.OpDelete, token)
+}

@@ -1,0 +1,75 @@
+package zkmode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/registry"
+)
+
+// DynamicConfig is the broker's configuration now: its own file, and the overrides in ZooKeeper.
+type DynamicConfig struct {
+	*Broker
+	current atomic.Pointer[config.BrokerLayers]
+}
+
+// NewDynamicConfig returns the configuration of the file alone.
+func NewDynamicConfig(b *Broker) *DynamicConfig {
+	d := &DynamicConfig{Broker: b}
+	d.current.Store(&config.BrokerLayers{Static: b.Config.Values})
+	return d
+}
+
+// Layers returns the sources that the broker's settings have now.
+func (d *DynamicConfig) Layers() config.BrokerLayers { return *d.current.Load() }
+
+// Load reads the overrides of this broker and of the whole cluster. If that fails, the old ones
+// hold.
+func (d *DynamicConfig) Load(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	layers := d.Layers()
+	for id, overrides := range map[cluster.BrokerID]*map[string]string{d.ID: &layers.Dynamic, cluster.NoBroker: &layers.DynamicDefault} {
+		read, err := d.Registry.BrokerConfig(ctx, id)
+		switch {
+		case err == nil:
+			*overrides = read
+		case errors.Is(err, registry.ErrMalformed): // reading it again would not help
+			d.Logger.Warn("ignoring an unreadable configuration", "error", err)
+		default:
+			return fmt.Errorf("read the dynamic configuration: %w", err)
+		}
+	}
+	d.current.Store(&layers)
+	if ignored := layers.Ignored(); len(ignored) > 0 {
+		d.Logger.Warn("ignoring dynamic settings that have no effect here; delete them with kafka-configs, or set them in server.properties", "keys", ignored)
+	}
+	return nil
+}
+
+// TopicLog returns the configuration of a topic's logs. It skips invalid values, as Kafka does.
+// Only a failure to read is an error.
+func (d *DynamicConfig) TopicLog(topic string) (commitlog.LogConfig, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	overrides, err := d.Registry.TopicConfig(ctx, topic)
+	if err != nil {
+		return commitlog.LogConfig{}, err
+	}
+	effective, err := config.LogConfig(d.Layers(), overrides)
+	if err != nil {
+		d.Logger.Warn("skipping invalid values of a topic's configuration", "topic", topic, "error", err)
+	}
+	return effective, nil
+}
+
+// TopicDefaults returns the configuration of the logs of a topic without settings of its own.
+func (d *DynamicConfig) TopicDefaults() commitlog.LogConfig {
+	defaults, _ := config.LogConfig(d.Layers(), nil) // TopicLog reports invalid values
+	return defaults
+}

@@ -1,0 +1,132 @@
+package zkmode
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/refusal"
+	"understudy/internal/streaming/registry"
+)
+
+// SenderCheck checks that the requests of brokers come from brokers. If the cluster has no access
+// control lists, any client may send them. One with invented epochs would fence the real controller
+// or a follower until this broker restarts, and a fetch in a follower's name would acknowledge
+// records that the follower does not have.
+//
+// Such a request has the epoch of a broker's registration, and some have the controller's. This
+// broker believes the epochs that it knows. It looks up all others in the ensemble. That takes a
+// round trip once for each registration and each controller, not when leaders change.
+//
+// This stops mistakes and simple attacks. Only access control lists stop clients that can read the
+// ensemble.
+type SenderCheck struct {
+	registry *registry.Registry
+
+	mu         sync.RWMutex
+	brokers    map[cluster.BrokerID]cluster.BrokerEpoch // of the last known registrations
+	controller cluster.ControllerEpoch                  // the newest known
+}
+
+// NewSenderCheck returns a check that knows no epochs yet.
+func NewSenderCheck(registry *registry.Registry) *SenderCheck {
+	return &SenderCheck{registry: registry, brokers: map[cluster.BrokerID]cluster.BrokerEpoch{}}
+}
+
+// BrokerRegistered notes the epoch of a registration.
+func (s *SenderCheck) BrokerRegistered(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.brokers[id] = epoch
+}
+
+// ControllerElected notes the epoch of a controller.
+func (s *SenderCheck) ControllerElected(epoch cluster.ControllerEpoch) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.controller = max(s.controller, epoch)
+}
+
+// Knows reports whether IsBroker would return nil without asking the ensemble. A nil receiver believes
+// every epoch.
+func (s *SenderCheck) Knows(id cluster.BrokerID, epoch cluster.BrokerEpoch) bool {
+	if s == nil {
+		return true
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	known, found := s.brokers[id]
+	return found && epoch == known && epoch != cluster.UnknownBrokerEpoch
+}
+
+// IsBroker returns nil if this is the epoch of a broker's latest registration.
+func (s *SenderCheck) IsBroker(id cluster.BrokerID, epoch cluster.BrokerEpoch) error {
+	if s.Knows(id, epoch) {
+		return nil
+	}
+	if epoch == cluster.UnknownBrokerEpoch { // from other programs, and from Kafka's old protocols
+		return kerr.StaleBrokerEpoch
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	latest, err := s.registry.LatestBrokerEpoch(ctx, id)
+	if err != nil {
+		return fmt.Errorf("%w: %w", refusal.ErrUnverifiedSender, err)
+	}
+	s.BrokerRegistered(id, latest)
+	if epoch != latest {
+		return kerr.StaleBrokerEpoch
+	}
+	return nil
+}
+
+// Learn begins to read the registrations of brokers that have joined, so that their first fetches need not
+// wait for the ensemble.
+func (s *SenderCheck) Learn() {
+	if s != nil {
+		go s.learn()
+	}
+}
+
+func (s *SenderCheck) learn() {
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	brokers, _ := s.registry.Brokers(ctx, false) // if it fails, IsBroker reads them one by one
+	for n := range brokers {
+		s.BrokerRegistered(brokers[n].ID, brokers[n].Epoch)
+	}
+}
+
+// HasBeenController returns nil if a controller has been elected with this epoch. It need not be the
+// latest.
+func (s *SenderCheck) HasBeenController(epoch cluster.ControllerEpoch) error {
+	if s == nil {
+		return nil
+	}
+	s.mu.RLock()
+	known := s.controller
+	s.mu.RUnlock()
+	if epoch <= known {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	defer cancel()
+	latest, err := s.registry.LatestControllerEpoch(ctx)
+	if err != nil {
+		return fmt.Errorf("%w: %w", refusal.ErrUnverifiedSender, err)
+	}
+	s.ControllerElected(latest)
+	if epoch > latest {
+		return kerr.StaleControllerEpoch
+	}
+	return nil
+}

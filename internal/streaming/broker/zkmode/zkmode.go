@@ -1,0 +1,31 @@
+// Package zkmode is what a broker does because its cluster keeps the metadata in ZooKeeper. It writes topics,
+// configurations, credentials and access control lists, follows their changes, and looks up which brokers are
+// registered. The handlers of requests reach it through the interfaces of api.Mode.
+package zkmode
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/registry"
+)
+
+// readTimeout bounds how long one read may take. A role change that waits for it delays the controller's request.
+const readTimeout = 10 * time.Second
+
+// Broker has the parts of a broker that all types of this package use.
+type Broker struct {
+	ID       cluster.BrokerID
+	Config   *config.Broker
+	Registry *registry.Registry
+	Metadata *metadata.Cache
+	Logger   *slog.Logger
+	Runner   background.Runner // the clock, and tasks that end with Running
+	Running  context.Context   // ends when the broker stops
+	Stepped  bool              // nothing waits for other brokers or for the ensemble
+}

@@ -1,0 +1,103 @@
+package leaders
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/txn"
+	"understudy/internal/streaming/txn/lifecycle"
+)
+
+// Verifier asks coordinators whether partitions belong to a transaction.
+type Verifier struct {
+	*Broker
+	Enabled      atomic.Bool // transaction.partition.verification.enable
+	Transactions *txn.Coordinator
+}
+
+// Verify asks the coordinator whether a producer has an open transaction with these partitions,
+// which this broker leads (KIP-890). With add, the coordinator adds them to the transaction.
+func (v *Verifier) Verify(id string, p lifecycle.Producer, partitions []cluster.TopicPartition, add bool) []*kerr.Error {
+	leader, err := v.coordinator(id)
+	switch {
+	case err == nil && leader == v.ID && add:
+		var code *kerr.Error
+		added := make(chan struct{})
+		v.Transactions.AddPartitions(id, p, partitions, func(got *kerr.Error) { code = got; close(added) })
+		v.Runner.Wait(context.Background(), time.Time{}, added)
+		return slices.Repeat([]*kerr.Error{code}, len(partitions))
+	case err == nil && leader == v.ID:
+		return v.Transactions.Verify(id, p, partitions)
+	}
+	var errs []*kerr.Error
+	if err == nil {
+		errs, err = v.ask(leader, id, p, partitions, add)
+	}
+	if err != nil {
+		v.Logger.Debug("transaction could not be verified; the producer tries again", "transactionalId", id, "coordinator", int32(leader), "error", err)
+		return slices.Repeat([]*kerr.Error{kerr.CoordinatorNotAvailable}, len(partitions))
+	}
+	return errs
+}
+
+// coordinator returns the broker that leads a transactional id's partition.
+func (v *Verifier) coordinator(id string) (cluster.BrokerID, error) {
+	tp := cluster.TopicPartition{Topic: txn.Topic, Partition: v.Transactions.PartitionOf(id)}
+	partition, found := v.Metadata.Image().Partition(tp)
+	if !found || partition.Leader < 0 {
+		return cluster.NoBroker, fmt.Errorf("%s has no leader", tp)
+	}
+	return partition.Leader, nil
+}
+
+// BatchedAddPartitions is the first version of AddPartitionsToTxn that can ask without adding.
+const BatchedAddPartitions = 4
+
+func (v *Verifier) ask(coordinator cluster.BrokerID, id string, p lifecycle.Producer, partitions []cluster.TopicPartition, add bool) ([]*kerr.Error, error) {
+	ctx, cancel := v.whileLeading(context.Background(), coordinator, []cluster.TopicPartition{{Topic: txn.Topic, Partition: v.Transactions.PartitionOf(id)}})
+	defer cancel()
+	asked := kmsg.NewAddPartitionsToTxnRequestTransaction()
+	asked.TransactionalID, asked.ProducerID, asked.ProducerEpoch, asked.VerifyOnly = id, p.ID, p.Epoch, !add
+	for _, tp := range partitions {
+		asked.Topics = append(asked.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: tp.Topic, Partitions: []int32{tp.Partition}})
+	}
+	request := kmsg.NewPtrAddPartitionsToTxnRequest()
+	request.Transactions = append(request.Transactions, asked)
+	request.SetVersion(BatchedAddPartitions)
+	answer, err := v.Network.Ask(ctx, coordinator, request)
+	if err != nil {
+		return nil, err
+	}
+	errs := make([]*kerr.Error, len(partitions))
+	if request.GetVersion() < BatchedAddPartitions {
+		return errs, nil // an old broker does not know; like Kafka, accept the batch
+	}
+	response := answer.(*kmsg.AddPartitionsToTxnResponse)
+	if err := kerr.ErrorForCode(response.ErrorCode); err != nil {
+		return nil, err
+	}
+	codes := map[cluster.TopicPartition]int16{}
+	for i := range response.Transactions {
+		for _, topic := range response.Transactions[i].Topics {
+			for _, partition := range topic.Partitions {
+				codes[cluster.TopicPartition{Topic: topic.Topic, Partition: partition.Partition}] = partition.ErrorCode
+			}
+		}
+	}
+	for i, tp := range partitions {
+		code, found := codes[tp]
+		if !found {
+			return nil, errors.New("the coordinator's answer lacks a partition")
+		}
+		errs[i] = kerr.TypedErrorForCode(code)
+	}
+	return errs, nil
+}
