@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"understudy/internal/coordination/gate"
+	"understudy/internal/platform/socket"
 	"understudy/internal/security/keystore"
 )
 
@@ -40,7 +41,8 @@ func (e *encryption) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if e != nil && !e.DialPlain {
 		dial, patience = e.endpoint.Dial, dialTimeout+helloTimeout
 	}
-	return dialWithin(ctx, patience, func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) })
+	conn, err := dialWithin(ctx, patience, func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) })
+	return socket.Quiet(conn), err
 }
 
 // accepting is the security of accepted connections.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/socket"
 )
 
 // Config of a Gate.
@@ -109,11 +110,13 @@ func (g *Gate) add(listener net.Listener) bool {
 	return !g.mu.closed
 }
 
-func (g *Gate) accept(listener net.Listener) (net.Conn, error) {
+func (g *Gate) accept(listener net.Listener) (conn net.Conn, err error) {
 	if g.config.Essential {
-		return listener.Accept()
+		conn, err = listener.Accept()
+	} else {
+		conn, err = descriptors.Accept(listener)
 	}
-	return descriptors.Accept(listener)
+	return socket.Quiet(conn), err
 }
 
 // admit counts a connection, or closes it if there are too many.

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"understudy/internal/platform/socket"
 )
 
 // lookupMax is the longest wait for the addresses of a name.
@@ -25,7 +27,7 @@ func (c *Config) dial(ctx context.Context, to target) (net.Conn, error) {
 	}
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", to.address)
-	if err != nil || c.Secure == nil {
+	if conn = socket.Quiet(conn); err != nil || c.Secure == nil {
 		return conn, err
 	}
 	return c.Secure(ctx, conn, to.server)

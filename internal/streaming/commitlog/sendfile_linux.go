@@ -3,6 +3,7 @@ package commitlog
 import (
 	"fmt"
 	"net"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,7 +16,7 @@ func (s *Slice) sendfile(conn net.Conn) (sent int64, handled bool, err error) {
 		return 0, false, nil
 	}
 	file := local.of.log.file.OSFile()
-	tcp, ok := conn.(*net.TCPConn)
+	tcp, ok := conn.(syscall.Conn)
 	if file == nil || !ok {
 		return 0, false, nil
 	}

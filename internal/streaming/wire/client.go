@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/platform/queue"
+	"understudy/internal/platform/socket"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -121,7 +122,7 @@ func Dial(ctx context.Context, addr string, options ClientOptions) (*Client, err
 	if err != nil {
 		return nil, err
 	}
-	return NewClient(conn, options), nil
+	return NewClient(socket.Quiet(conn), options), nil
 }
 
 // NewClient returns a client of an open connection, and owns the connection.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/socket"
 )
 
 // ServerOptions tune a Server; zero values get Kafka's defaults.
@@ -211,7 +212,7 @@ func (s *Server) acceptLoop(listener net.Listener, listenerName string) {
 		if s.protected(listenerName) {
 			accept = net.Listener.Accept // also the last descriptors are for replication
 		}
-		socket, err := accept(listener)
+		accepted, err := accept(listener)
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
 				return
@@ -221,35 +222,35 @@ func (s *Server) acceptLoop(listener net.Listener, listenerName string) {
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
-		if s.inTime(socket, listenerName) {
-			s.adopt(socket, listenerName)
+		if s.inTime(accepted, listenerName) {
+			s.adopt(accepted, listenerName)
 		}
 	}
 }
 
 // adopt starts serving a connection, or closes it if there are too many.
-func (s *Server) adopt(socket net.Conn, listenerName string) {
-	ip := hostOf(socket.RemoteAddr())
+func (s *Server) adopt(accepted net.Conn, listenerName string) {
+	ip := hostOf(accepted.RemoteAddr())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	limits := &s.mu.limits
 	switch {
 	case s.mu.closing:
-		_ = socket.Close()
+		_ = accepted.Close()
 		return
 	case listenerName == limits.Protected:
 	case len(s.mu.conns) >= limits.Connections:
-		_ = socket.Close()
+		_ = accepted.Close()
 		s.peers.warn(ip, "connection refused", "peer", ip, "limit", "max.connections", "connections", len(s.mu.conns))
 		return
 	case s.mu.perIP[ip] >= limits.of(ip):
-		_ = socket.Close()
+		_ = accepted.Close()
 		s.peers.warn(ip, "connection refused", "peer", ip, "limit", "max.connections.per.ip", "connections", s.mu.perIP[ip])
 		return
 	}
-	s.tune(socket)
+	s.tune(accepted)
 	s.mu.accepted++
-	c := newConn(s, s.options.Authenticator.Wrap(socket, listenerName), listenerName, ip, s.mu.accepted)
+	c := newConn(s, s.options.Authenticator.Wrap(socket.Quiet(accepted), listenerName), listenerName, ip, s.mu.accepted)
 	c.essential = listenerName == limits.Protected
 	s.mu.conns[c] = struct{}{}
 	s.mu.perIP[ip]++
@@ -258,8 +259,8 @@ func (s *Server) adopt(socket net.Conn, listenerName string) {
 	go func() { defer s.wait.Done(); c.writeLoop(); s.forget(c) }()
 }
 
-func (s *Server) tune(socket net.Conn) {
-	tcp, ok := socket.(*net.TCPConn)
+func (s *Server) tune(accepted net.Conn) {
+	tcp, ok := accepted.(*net.TCPConn)
 	if !ok {
 		return
 	}
