@@ -20,6 +20,8 @@ func (b *Broker) newWitness(reconnect func(cluster.Endpoint)) *witness.Witness {
 		OnVerdict:         b.controller.SetVerdict,
 		OnStanding:        b.setStanding,
 		ReplaceController: b.controller.Replace,
+		MoveCoordinators:  b.controller.MoveCoordinators,
+		FreeReaders:       func() { b.server.DisconnectReaders() },
 		Reconnect:         reconnect,
 	})
 }

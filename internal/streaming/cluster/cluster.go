@@ -54,6 +54,9 @@ const (
 // no note. Every replica answers, but only to the debugging replica.
 const EpochBeginTimestamp = -1001
 
+// TransactionsTopic has the state of the transaction coordinators.
+const TransactionsTopic = "__transaction_state"
+
 // OtherTopicIDTag is a tagged field of a partition in understudy's DescribeLogDirs responses: the topic
 // id in the partition's directory, if the cluster's topic has another one.
 const OtherTopicIDTag = 10001

@@ -170,6 +170,8 @@ func (c *Core) handle(event Event) {
 		c.membership.onRefused(event.id, event.epoch)
 	case brokerAnswered:
 		c.membership.onAnswered(event.id, event.epoch)
+	case linksBroken:
+		c.elections.onLinksBroken(*event.ends)
 	case verdictChanged:
 		c.membership.onVerdict(*event.verdict)
 	case inquiryTicked:

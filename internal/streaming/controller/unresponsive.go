@@ -2,6 +2,9 @@ package controller
 
 import (
 	"log/slog"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -15,10 +18,13 @@ type (
 	verdictChanged struct{ verdict *journal.Verdict }
 	// incumbentUnfit: the broker with this registration must not be the controller. Only the shell handles it.
 	incumbentUnfit struct{ epoch cluster.BrokerEpoch }
+	// linksBroken has the responsive brokers that do not reach all others.
+	linksBroken struct{ ends *[]cluster.BrokerID }
 )
 
 func (verdictChanged) event() {}
 func (incumbentUnfit) event() {}
+func (linksBroken) event()    {}
 
 // SetVerdict says which brokers are unresponsive. It does not block.
 func (c *Controller) SetVerdict(verdict journal.Verdict) {
@@ -28,6 +34,32 @@ func (c *Controller) SetVerdict(verdict journal.Verdict) {
 
 // Replace makes this broker the controller if the broker with this registration is it. It does not block.
 func (c *Controller) Replace(epoch cluster.BrokerEpoch) { c.inbox.pushOnce(incumbentUnfit{epoch}) }
+
+// MoveCoordinators takes the transactions from the brokers at the ends of broken links. It does not block.
+func (c *Controller) MoveCoordinators(ends []cluster.BrokerID) {
+	c.inbox.push(item{event: linksBroken{&ends}})
+}
+
+// onLinksBroken gives the partitions of the transactions' topic to replicas that reach all brokers. A coordinator
+// cannot end a transaction without the leaders of its partitions. Other leaders need not move: they remove the
+// follower beyond the link from their ISRs.
+func (e *elections) onLinksBroken(ends []cluster.BrokerID) {
+	rule := func(p *partition) (cluster.PartitionState, bool) {
+		others := filter(p.assignment.Replicas, func(id cluster.BrokerID) bool { return !slices.Contains(ends, id) })
+		return electReassign(others, &p.state, e.eligible(p))
+	}
+	parts := filterPartitions(e.partitionsOn(ends...), func(p *partition) bool {
+		if p.tp.Topic != cluster.TransactionsTopic || !p.known || p.topic.deletion != nil || !slices.Contains(ends, p.state.Leader) {
+			return false
+		}
+		_, possible := rule(p)
+		return possible
+	})
+	if len(parts) > 0 {
+		e.log(slog.LevelWarn, "moving transaction coordinators away from a broken link", "brokers", ends, "partitions", len(parts))
+		e.electWith(parts, "broken link", kerr.EligibleLeadersNotAvailable, rule, assigned, func(outcome) {}, nothing)
+	}
+}
 
 func (c *Controller) replace(event incumbentUnfit) {
 	if c.mayDepose() && c.incumbent.broker.Epoch == event.epoch {

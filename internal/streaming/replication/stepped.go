@@ -35,6 +35,12 @@ func (s *Stepped) Sync() {
 	}
 }
 
+// BeginWrite counts a write to a directory as lasting until the returned function is called.
+func (s *Stepped) BeginWrite(directory string) (end func()) {
+	writing := s.disks.of(directory).begin()
+	return func() { writing.Add(-1) }
+}
+
 // Repair tries once to repair all damaged logs.
 func (s *Stepped) Repair(fetch func(source cluster.BrokerID, request *kmsg.FetchRequest) (*kmsg.FetchResponse, error)) {
 	s.repairer.connect = func(_ context.Context, source cluster.BrokerID) (repairFetch, func(), error) {

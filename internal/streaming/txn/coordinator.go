@@ -19,7 +19,7 @@ import (
 )
 
 // Topic is the internal topic that holds transactional ids.
-const Topic = "__transaction_state"
+const Topic = cluster.TransactionsTopic
 
 // Config configures a Coordinator.
 type Config struct {

@@ -52,6 +52,7 @@ type conn struct {
 	wake      queue.Signal   // the head of the queue has its answer, or the state changed
 	muted     atomic.Int32   // pauses of the client that are not over
 	state     any            // see Request.State
+	use       atomic.Int32   // see noteUse
 
 	mu struct {
 		sync.Mutex
@@ -215,6 +216,7 @@ func (c *conn) serve() error {
 		if request.Body == nil {
 			continue // already answered
 		}
+		c.noteUse(request.Body)
 		if err := c.dispatch(request); err != nil {
 			return err
 		}

@@ -3,9 +3,47 @@ package wire
 import (
 	"errors"
 	"net"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-var errDisconnected = errors.New("the server has closed all connections")
+var errDisconnected = errors.New("closed so that the client looks for new leaders")
+
+// What a client has used its connection for.
+const (
+	usedForQuestions int32 = iota
+	usedForReading         // and at most for questions besides
+	usedOtherwise
+)
+
+func (c *conn) noteUse(request kmsg.Request) {
+	use := usedOtherwise
+	switch request := request.(type) {
+	case *kmsg.FetchRequest:
+		if request.ReplicaID < 0 && request.ReplicaState.ID < 0 {
+			use = usedForReading
+		}
+	case *kmsg.ApiVersionsRequest, *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest, *kmsg.MetadataRequest,
+		*kmsg.FindCoordinatorRequest, *kmsg.ListOffsetsRequest, *kmsg.OffsetForLeaderEpochRequest,
+		*kmsg.GetTelemetrySubscriptionsRequest, *kmsg.PushTelemetryRequest:
+		use = usedForQuestions
+	}
+	if use > c.use.Load() {
+		c.use.Store(use)
+	}
+}
+
+// DisconnectReaders closes the connections on which consumers only read. That makes them ask for metadata, and
+// can neither repeat nor reorder a record. It does not wait.
+func (s *Server) DisconnectReaders() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.mu.conns {
+		if c.use.Load() == usedForReading {
+			s.wait.Go(func() { c.close(errDisconnected) })
+		}
+	}
+}
 
 // Disconnect resets all connections, also those whose handler hangs, and does not wait. The server continues
 // to accept new ones. An orderly close would not reach a client that cannot acknowledge the bytes before it.
@@ -17,7 +55,7 @@ func (s *Server) Disconnect() {
 		if secured, ok := socket.(interface{ NetConn() net.Conn }); ok {
 			socket = secured.NetConn()
 		}
-		if tcp, ok := socket.(*net.TCPConn); ok {
+		if tcp, ok := socket.(interface{ SetLinger(int) error }); ok {
 			_ = tcp.SetLinger(0) // fails if it is closed already
 		}
 		s.wait.Go(func() { c.close(errDisconnected) })

@@ -39,6 +39,11 @@ type Config struct {
 	OnStanding func(standing cluster.Standing, lease time.Duration)
 	// ReplaceController names a registration that must not be the controller, as long as that holds.
 	ReplaceController func(cluster.BrokerEpoch)
+	// MoveCoordinators is called about once a second while links are broken, with the brokers at their ends.
+	MoveCoordinators func(ends []cluster.BrokerID)
+	// FreeReaders is called once when another broker has been silent for about a second. Its machine may be dead,
+	// and then nothing else tells its consumers of the new leaders.
+	FreeReaders func()
 	// Reconnect says that a broker can be reached again. Connections from before may never recover.
 	Reconnect func(cluster.Endpoint)
 }
@@ -71,7 +76,8 @@ type Witness struct {
 	seen      *view
 	peers     []*peer
 	evidence  evidence
-	brokenFor int // ticks in a row at which a link was broken
+	brokenFor int                         // ticks in a row at which a link was broken
+	silentFor map[cluster.BrokerEpoch]int // ticks since each silent broker has been in the verdict
 	standing  cluster.Standing
 }
 
@@ -195,8 +201,38 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 		w.wanted.Store(&reports)
 		w.changed.Wake()
 	}
-	if w.brokenFor++; len(w.seen.brokenLinks()) == 0 {
+	w.checkLinks()
+	w.checkSilences()
+}
+
+func (w *Witness) checkLinks() {
+	var ends []cluster.BrokerID
+	for _, link := range w.seen.brokenLinks() {
+		ends = append(ends, link.Witness, link.Broker)
+	}
+	if w.brokenFor++; len(ends) == 0 {
 		w.brokenFor = 0
+	} else if w.brokenFor%brokenAfter == 0 {
+		slices.Sort(ends)
+		w.config.MoveCoordinators(slices.Compact(ends))
+	}
+}
+
+// checkSilences frees the readers of a broker whose silence is too long for a false alarm. By then its
+// partitions have new leaders.
+func (w *Witness) checkSilences() {
+	before := w.silentFor
+	w.silentFor = nil
+	for _, found := range w.seen.verdict {
+		if found.Cause() != journal.Silent || found.Broker == w.config.Self {
+			continue
+		}
+		if w.silentFor == nil {
+			w.silentFor = map[cluster.BrokerEpoch]int{}
+		}
+		if w.silentFor[found.Epoch] = before[found.Epoch] + 1; w.silentFor[found.Epoch] == brokenAfter {
+			w.config.FreeReaders()
+		}
 	}
 }
 

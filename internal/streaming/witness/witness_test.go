@@ -182,3 +182,26 @@ func TestControllerThatDoesNotReachAllIsReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestReadersAreFreedOnceAndOnlyAfterALongSilence(t *testing.T) {
+	freed := 0
+	w := New(Config{Self: 1, FreeReaders: func() { freed++ }})
+	lasts := func(ticks int, verdict ...journal.UnresponsiveBroker) {
+		w.seen = &view{verdict: verdict}
+		for range ticks {
+			w.checkSilences()
+		}
+	}
+	silent := journal.UnresponsiveBroker{Broker: 2, Epoch: 20, Witnesses: []cluster.BrokerID{1, 3}}
+	for range 3 {
+		lasts(brokenAfter-1, silent)
+		lasts(1)
+	}
+	lasts(100, journal.UnresponsiveBroker{Broker: 3, Epoch: 30, Directory: "/logs"})
+	if freed != 0 {
+		t.Errorf("freed %d times after short silences, and for a broker that closes its own connections", freed)
+	}
+	if lasts(100, silent); freed != 1 {
+		t.Errorf("freed %d times in one long silence", freed)
+	}
+}
