@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -41,11 +42,23 @@ const (
 //go:embed clients.py
 var librdkafkaScript []byte
 
-// watchedClient is a client whose progress is measured. run calls tick with the partition of each
-// record that was acknowledged or read, until ctx ends.
+//go:embed clients.js
+var kafkajsScript []byte
+
+// The short timeouts of docs/silent-failures.md. Those of the Go clients are in clients_go.go.
+const (
+	javaShort       = "request.timeout.ms=1500\nsocket.connection.setup.timeout.ms=1000\n"
+	librdkafkaShort = `{"socket.timeout.ms": 1600, "request.timeout.ms": 1500, "socket.connection.setup.timeout.ms": 1000}`
+	kafkajsShort    = `{"requestTimeout": 1500, "consumer": {"maxWaitTimeInMs": 500}}`
+)
+
+// runClient calls tick with the partition of each record that was acknowledged or read, until ctx ends.
+type runClient func(ctx context.Context, bootstrap []string, tick func(partition int32)) error
+
+// watchedClient is a client whose progress is measured.
 type watchedClient struct {
 	name string
-	run  func(ctx context.Context, bootstrap []string, tick func(partition int32)) error
+	run  runClient
 
 	progress [clientsPartitions]trial.Gap
 	gaps     []time.Duration // of all rounds
@@ -65,47 +78,58 @@ func (c *watchedClient) await(ctx context.Context, partition int32, after time.T
 	return nil
 }
 
-// theClients prepares Java's, librdkafka's and franz-go's producers and consumers.
-func theClients(dir string, complaints *os.File) ([]*watchedClient, error) {
-	jars, err := foreign.Jars(foreign.Kafka39)
-	if err != nil {
-		return nil, err
+// theClients prepares a producer and a consumer of each project. The roles in short get short timeouts.
+func theClients(dir string, complaints *os.File, short []string) ([]*watchedClient, error) {
+	jars, jarsErr := foreign.Jars(foreign.Kafka39)
+	python, pythonErr := foreign.PythonWith("confluent-kafka==2.16.1")
+	modules, nodeErr := foreign.NodeWith("kafkajs@2.2.4")
+	errs := []error{jarsErr, pythonErr, nodeErr}
+	file := func(name, content string) string {
+		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644))
+		return filepath.Join(dir, name)
 	}
-	python, err := foreign.PythonWith("confluent-kafka==2.16.1")
-	if err != nil {
-		return nil, err
+	settings := func(role, usual, shortened string) string {
+		if slices.Contains(short, role) {
+			return shortened
+		}
+		return usual
 	}
-	// VerifiableProducer turns retries off unless its properties set them.
-	properties, script := filepath.Join(dir, "producer.properties"), filepath.Join(dir, "clients.py")
-	if err := errors.Join(os.WriteFile(properties, []byte("retries=2147483647\n"), 0o644), os.WriteFile(script, librdkafkaScript, 0o644)); err != nil {
-		return nil, err
-	}
-	java := func(class string, args ...string) func(bootstrap string) []string {
-		return func(bootstrap string) []string {
+	java := func(class string, args ...string) runClient {
+		return program(complaints, func(bootstrap string) []string {
 			return append([]string{
 				"java", "-Xmx256m", "-Dlog4j.configuration=file:" + filepath.Join(jars, "log4j.properties"), "-cp", filepath.Join(jars, "libs", "*"),
 				"org.apache.kafka.tools." + class, "--bootstrap-server", bootstrap, "--topic", clientsTopic,
 			}, args...)
-		}
+		}, partitionsOfJSON)
 	}
-	librdkafka := func(role string) func(string) []string {
-		return func(bootstrap string) []string {
-			return []string{python, script, role, bootstrap, clientsTopic, strconv.Itoa(clientsPartitions)}
-		}
+	script := func(role, shortened string, command ...string) runClient {
+		return program(complaints, func(bootstrap string) []string {
+			return append(command, role, bootstrap, clientsTopic, strconv.Itoa(clientsPartitions), settings(role, "{}", shortened))
+		}, partitionOfLine)
 	}
-	pace := strconv.Itoa(int(time.Second/clientsEvery) * clientsPartitions)
+	librdkafka := []string{python, file("clients.py", string(librdkafkaScript))}
+	kafkajs := []string{"env", "NODE_PATH=" + filepath.Join(modules, "node_modules"), "node", file("clients.js", string(kafkajsScript))}
+	// VerifiableProducer turns retries off unless its properties set them.
+	producing := file("producer.properties", "retries=2147483647\n"+settings("producer", "", javaShort))
+	consuming := file("consumer.properties", settings("consumer", "", javaShort))
+	rate := strconv.Itoa(int(time.Second/clientsEvery) * clientsPartitions)
+	producers, consumers := slices.Contains(short, "producer"), slices.Contains(short, "consumer")
 	return []*watchedClient{
-		{name: "Java's producer", run: program(complaints, java("VerifiableProducer", "--producer.config", properties, "--throughput", pace, "--repeating-keys", "30"), partitionsOfJSON)},
-		{name: "Java's consumer", run: program(complaints, java("VerifiableConsumer", "--group-id", "java", "--enable-autocommit"), partitionsOfJSON)},
-		{name: "librdkafka's producer", run: program(complaints, librdkafka("producer"), partitionOfLine)},
-		{name: "librdkafka's consumer", run: program(complaints, librdkafka("consumer"), partitionOfLine)},
-		{name: "franz-go's producer", run: produceWithDefaults},
-		{name: "franz-go's consumer", run: consumeWithDefaults},
-	}, nil
+		{name: "Java's producer", run: java("VerifiableProducer", "--producer.config", producing, "--throughput", rate, "--repeating-keys", "30")},
+		{name: "Java's consumer", run: java("VerifiableConsumer", "--consumer.config", consuming, "--group-id", "java", "--enable-autocommit")},
+		{name: "librdkafka's producer", run: script("producer", librdkafkaShort, librdkafka...)},
+		{name: "librdkafka's consumer", run: script("consumer", librdkafkaShort, librdkafka...)},
+		{name: "franz-go's producer", run: franzProducer(producers)},
+		{name: "franz-go's consumer", run: franzConsumer(consumers)},
+		{name: "sarama's producer", run: saramaProducer(producers)},
+		{name: "sarama's consumer", run: saramaConsumer(consumers)},
+		{name: "kafkajs's producer", run: script("producer", kafkajsShort, kafkajs...)},
+		{name: "kafkajs's consumer", run: script("consumer", kafkajsShort, kafkajs...)},
+	}, errors.Join(errs...)
 }
 
 // program runs a client that prints a line for its progress.
-func program(complaints *os.File, command func(bootstrap string) []string, parse func(line []byte) []int32) func(context.Context, []string, func(int32)) error {
+func program(complaints *os.File, command func(bootstrap string) []string, parse func(line []byte) []int32) runClient {
 	return func(ctx context.Context, bootstrap []string, tick func(int32)) error {
 		words := command(strings.Join(bootstrap, ","))
 		process := exec.CommandContext(ctx, words[0], words[1:]...)
@@ -155,48 +179,9 @@ func partitionsOfJSON(line []byte) (partitions []int32) {
 	return partitions
 }
 
-func produceWithDefaults(ctx context.Context, bootstrap []string, tick func(int32)) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	for ticker := time.NewTicker(clientsEvery); ; {
-		for partition := range int32(clientsPartitions) {
-			client.Produce(ctx, &kgo.Record{Topic: clientsTopic, Partition: partition, Value: []byte("x")}, func(record *kgo.Record, err error) {
-				if err == nil {
-					tick(record.Partition)
-				}
-			})
-		}
-		select {
-		case <-ctx.Done():
-			ticker.Stop()
-			return nil
-		case <-ticker.C:
-		}
-	}
-}
-
-func consumeWithDefaults(ctx context.Context, bootstrap []string, tick func(int32)) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.ConsumeTopics(clientsTopic), kgo.ConsumerGroup("franz-go"))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	for ctx.Err() == nil {
-		client.PollFetches(ctx).EachPartition(func(fetched kgo.FetchTopicPartition) {
-			if len(fetched.Records) > 0 {
-				tick(fetched.Partition)
-			}
-		})
-	}
-	return nil
-}
-
-// measureClients kills leaders while clients of other projects run, and prints a row for each
+// measureClients strikes leaders while clients of other projects run, and prints a row for each
 // client.
-func measureClients(ctx context.Context, r *run, f fault, c cast) error {
+func measureClients(ctx context.Context, r *run, f fault, c cast, short []string) error {
 	dir, err := r.folder("clients")
 	if err != nil {
 		return err
@@ -206,15 +191,15 @@ func measureClients(ctx context.Context, r *run, f fault, c cast) error {
 		return err
 	}
 	defer func() { _ = complaints.Close() }()
-	clients, err := theClients(dir, complaints)
+	clients, err := theClients(dir, complaints, short)
 	if err != nil {
 		return err
 	}
-	t, err := c.stage(ctx, dir)
+	t, err := c.stage(ctx, dir, f.rigged)
 	if err != nil {
 		return err
 	}
-	defer t.KillAll()
+	defer t.close()
 	// The load chooses the victims and waits until everything is in sync.
 	err = t.StartLoad(ctx, trial.LoadConfig{
 		Topic: failoverTopic, Partitions: clientsPartitions, Replicas: 3, MinInsync: 2, Every: clientsEvery,
@@ -260,7 +245,7 @@ func measureClients(ctx context.Context, r *run, f fault, c cast) error {
 	return errors.Join(err, finishErr)
 }
 
-func clientsRound(ctx context.Context, t *theatre, f fault, admin *kadm.Client, clients []*watchedClient) error {
+func clientsRound(ctx context.Context, t *testbed, f fault, admin *kadm.Client, clients []*watchedClient) error {
 	if err := t.Load.Settle(ctx); err != nil {
 		return err
 	}
@@ -279,15 +264,24 @@ func clientsRound(ctx context.Context, t *theatre, f fault, admin *kadm.Client, 
 		}
 		client.progress[partition].Begin()
 	}
-	struck := time.Now()
-	node.Kill()
-	for _, client := range clients {
-		if err := client.await(ctx, partition, struck.Add(clientsSteady)); err != nil {
+	begin, end := func() error { node.Kill(); return nil }, func() error { return node.Start(ctx) }
+	if f.silence != nil {
+		if begin, end, err = f.silence(ctx, t, node); err != nil {
 			return err
 		}
-		client.gaps = append(client.gaps, client.progress[partition].Longest())
 	}
-	return node.Start(ctx)
+	struck := time.Now()
+	if err := begin(); err != nil {
+		return err
+	}
+	for _, client := range clients {
+		if stuck := client.await(ctx, partition, struck.Add(clientsSteady)); stuck != nil {
+			err = errors.Join(err, stuck)
+		} else {
+			client.gaps = append(client.gaps, client.progress[partition].Longest())
+		}
+	}
+	return errors.Join(err, end())
 }
 
 // ledBy returns the partition of the clients' topic that a broker leads.

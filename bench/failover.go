@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"understudy/bench/rig"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 )
@@ -20,18 +22,17 @@ const (
 	failoverPartitions = 12
 	failoverEvery      = 5 * time.Millisecond // one record to each partition at this pace
 	recoveryBound      = 3 * time.Minute      // a paused Apache broker is missed for 40 s
-	// pauseLength is how long SIGSTOP lasts at least: longer than the session timeout of 3 s that our
-	// brokers ask for.
-	pauseLength = 6 * time.Second
 )
 
 // fault is one row of the table.
 type fault struct {
-	name   string
-	what   string
-	target string // of our brokers on our ensemble
-	round  func(context.Context, *theatre) (trial.Outcome, error)
-	wanted choice // the victims that --clients kills; nil: it does not measure the fault
+	name    string
+	what    string
+	target  string // of our brokers on our ensemble
+	round   func(context.Context, *testbed) (trial.Outcome, error)
+	wanted  choice  // the victims; nil: --clients does not measure the fault
+	silence silence // in place of round
+	rigged  bool    // it needs a network and disks of package rig
 }
 
 // cast is a combination of an ensemble and brokers to be measured.
@@ -52,16 +53,25 @@ const (
 )
 
 var faults = []fault{
-	{"none", "nothing at all, for two seconds (the machine's own noise)", "", watchQuietly, nil},
-	{"leader", "kill -9 of a partition leader", "median < 100, p99 < 300", killLeader(notController), notController},
-	{"controller", "the same, the victim is the controller, too", "median < 40", killLeader(isController), isController},
-	{"both", "kill -9 of a leader and of the coordinator's leader together", "< 1000", killBothLeaders, nil},
-	{"coordinator", "kill -9 of the coordinator's leader alone", "unnoticed", killEnsembleLeader, nil},
-	{"pause", "SIGSTOP of a leader (one request in flight, timeout 50 ms)", "median < 500", pauseLeader(notController, noMember), nil},
-	{"machine", "SIGSTOP of a leader and of a coordinator, as when their machine dies", "median < 500", pauseLeader(notController, followingMember), nil},
-	{"machine-leading", "the same, and they are the controller and the coordinators' leader", "median < 1000", pauseLeader(isController, leadingMember), nil},
-	{"follower", "SIGSTOP of a follower", "median < 1200", pauseFollower, nil},
-	{"shutdown", "SIGTERM of a leader (controlled shutdown)", "p99 < 50", shutdownLeader, nil},
+	{name: "none", what: "nothing at all, for two seconds (the machine's own noise)", round: watchQuietly},
+	{name: "leader", what: "kill -9 of a partition leader", target: "median < 100, p99 < 300", round: killLeader(notController), wanted: notController},
+	{name: "controller", what: "the same, the victim is the controller, too", target: "median < 40", round: killLeader(isController), wanted: isController},
+	{name: "both", what: "kill -9 of a leader and of the coordinator's leader together", target: "< 1000", round: killBothLeaders},
+	{name: "coordinator", what: "kill -9 of the coordinator's leader alone", target: "unnoticed", round: killEnsembleLeader},
+	{name: "pause", what: "SIGSTOP of a leader (one request in flight, timeout 50 ms)", target: "median < 500",
+		wanted: notController, silence: frozen(noMember)},
+	{name: "machine", what: "SIGSTOP of a leader and of a coordinator, as when their machine dies", target: "median < 500",
+		wanted: notController, silence: frozen(followingMember)},
+	{name: "machine-leading", what: "the same, and they are the controller and the coordinators' leader", target: "median < 1000",
+		wanted: isController, silence: frozen(leadingMember)},
+	{name: "disk", what: "a leader's disk hangs (60000: it never ended)", target: "median < 1500", rigged: true,
+		wanted: notController, silence: hangingDisk},
+	{name: "port", what: "a leader is cut off from brokers and clients; its session lives", target: "median < 1000", rigged: true,
+		wanted: notController, silence: separated(true)},
+	{name: "peers", what: "a leader is cut off from the other brokers only", target: "median < 1000", rigged: true,
+		wanted: notController, silence: separated(false)},
+	{name: "follower", what: "SIGSTOP of a follower", target: "median < 1200", round: pauseFollower},
+	{name: "shutdown", what: "SIGTERM of a leader (controlled shutdown)", target: "p99 < 50", round: shutdownLeader},
 }
 
 func failoverCommand() *cobra.Command {
@@ -75,8 +85,13 @@ func failoverCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&options.count, "count", 100, "how often each fault is measured")
-	cmd.Flags().StringSliceVar(&options.only, "only", nil, "the faults to measure: none, leader, controller, both, coordinator, pause, machine, machine-leading, follower, shutdown; all without it")
-	cmd.Flags().BoolVar(&options.clients, "clients", false, "measure what Java's, librdkafka's and franz-go's clients notice with their defaults (needs java, mvn and python3)")
+	var names []string
+	for _, f := range faults {
+		names = append(names, f.name)
+	}
+	cmd.Flags().StringSliceVar(&options.only, "only", nil, "the faults to measure: "+strings.Join(names, ", ")+"; all without it")
+	cmd.Flags().BoolVar(&options.clients, "clients", false, "measure what five projects' clients notice (needs java, mvn, python3 and npm)")
+	cmd.Flags().StringSliceVar(&options.short, "short-timeouts", nil, "with --clients: who gets short timeouts in place of the defaults: producer, consumer")
 	cmd.Flags().StringVar(&options.keep, "dir", "", "keep configuration, data and logs here")
 	cmd.Flags().BoolVar(&options.peer, "peer", false, "measure Apache's servers, too, and both mixtures (needs java and mvn)")
 	cmd.Flags().IntVar(&options.peerCount, "peer-count", 5, "how often each fault is measured with Apache's brokers")
@@ -85,10 +100,10 @@ func failoverCommand() *cobra.Command {
 }
 
 type failoverOptions struct {
-	count, peerCount int
-	only, casts      []string
-	keep             string
-	peer, clients    bool
+	count, peerCount   int
+	only, casts, short []string
+	keep               string
+	peer, clients      bool
 }
 
 // theCasts lists the combinations of servers. Those that others are compared with come first.
@@ -105,7 +120,7 @@ func (o *failoverOptions) theCasts(r *run) []cast {
 }
 
 // target is the limit for the row of a fault with a cast.
-func (c cast) target(f fault, t *theatre) string {
+func (c cast) target(f fault, t *testbed) string {
 	switch {
 	case c.name == oursOnOurs:
 		return f.target
@@ -122,7 +137,7 @@ func (c cast) target(f fault, t *theatre) string {
 // sessionBound returns how soon a dead controller must be replaced if only the end of its session
 // shows that it is dead. It adds the timeout that the ensemble granted, a tick and a half until
 // the ensemble has acted on it, and 200 ms for the new controller.
-func (t *theatre) sessionBound() string {
+func (t *testbed) sessionBound() string {
 	const tick, controller = 500, 200 // ms; the tick is that of fleet's zoo.cfg
 	if t.sessionTimeout == 0 {
 		return "no session was seen"
@@ -132,7 +147,7 @@ func (t *theatre) sessionBound() string {
 
 // grantedSession returns the longest session timeout in ms that the ensemble has granted. It
 // is the brokers' timeout while only brokers are connected.
-func (t *theatre) grantedSession() int {
+func (t *testbed) grantedSession() int {
 	longest := 0
 	for _, node := range t.Members {
 		text, err := fleet.FourLetterWord(node.Addr, "cons")
@@ -149,12 +164,42 @@ func (t *theatre) grantedSession() int {
 	return longest
 }
 
-// theatre is a fleet under load.
-type theatre struct {
+// testbed is a fleet under load.
+type testbed struct {
 	*trial.Cluster
 	probe *trial.Probe // nil unless the fault wants one
 	// sessionTimeout is the timeout in ms that the ensemble granted to the brokers.
 	sessionTimeout int
+	network        *rig.Network // nil unless the fault is rigged
+	disks          []rig.Disk
+}
+
+// rig gives each server a network namespace, and each broker a disk.
+func (t *testbed) rig(ctx context.Context, options *fleet.Options) (err error) {
+	if t.network, err = rig.OpenNetwork(ctx); err != nil {
+		return err
+	}
+	t.network.Place(options)
+	for id := 1; id <= 3; id++ {
+		disk, err := rig.MountDisk(ctx, filepath.Join(options.Dir, fmt.Sprint("broker-", id), "data"))
+		if err != nil {
+			return err
+		}
+		t.disks = append(t.disks, disk)
+	}
+	return nil
+}
+
+func (t *testbed) close() {
+	for _, disk := range t.disks {
+		disk.Remove()
+	}
+	if t.Cluster != nil {
+		t.KillAll()
+	}
+	if t.network != nil {
+		t.network.Close()
+	}
 }
 
 func failover(ctx context.Context, options *failoverOptions) error {
@@ -179,10 +224,14 @@ func failover(ctx context.Context, options *failoverOptions) error {
 			continue
 		}
 		fmt.Println(f.what)
+		if why := rig.Missing(); f.rigged && why != "" {
+			fmt.Println("  not measured:", why)
+			continue
+		}
 		var original time.Duration // Apache's median
 		for _, c := range options.theCasts(r) {
 			if options.clients {
-				if err := measureClients(ctx, r, f, c); err != nil {
+				if err := measureClients(ctx, r, f, c, options.short); err != nil {
 					failed = append(failed, fmt.Errorf("%s, %s: %w", f.name, c.name, err))
 				}
 				continue
@@ -200,19 +249,27 @@ func failover(ctx context.Context, options *failoverOptions) error {
 }
 
 // stage starts a fresh fleet.
-func (c cast) stage(ctx context.Context, dir string) (*theatre, error) {
-	t := &theatre{}
-	var err error
-	t.Cluster, err = trial.NewCluster(fleet.Options{
+func (c cast) stage(ctx context.Context, dir string, rigged bool) (_ *testbed, err error) {
+	t := &testbed{}
+	defer func() {
+		if err != nil {
+			t.close()
+		}
+	}()
+	options := fleet.Options{
 		Dir: dir, StartTimeout: recoveryBound, ManualTimes: c.members.IsUnderstudy(),
 		MemberProgram: func(int) *fleet.Program { return c.members }, BrokerProgram: func(int) *fleet.Program { return c.brokers },
 		BrokerProperties: map[string]string{"inter.broker.protocol.version": "3.9"},
-	})
-	if err != nil {
+	}
+	if rigged {
+		if err := t.rig(ctx, &options); err != nil {
+			return nil, err
+		}
+	}
+	if t.Cluster, err = trial.NewCluster(options); err != nil {
 		return nil, err
 	}
 	if err := t.Start(ctx); err != nil {
-		t.KillAll()
 		return nil, err
 	}
 	t.sessionTimeout = t.grantedSession()
@@ -225,16 +282,19 @@ func measure(ctx context.Context, r *run, f fault, c cast, original time.Duratio
 	if err != nil {
 		return 0, err
 	}
-	t, err := c.stage(ctx, dir)
+	t, err := c.stage(ctx, dir, f.rigged)
 	if err != nil {
 		return 0, err
 	}
-	defer t.KillAll()
+	defer t.close()
 	err = t.StartLoad(ctx, trial.LoadConfig{
 		Topic: failoverTopic, Partitions: failoverPartitions, Replicas: 3, MinInsync: 2, Every: failoverEvery,
 	})
 	if err != nil {
 		return 0, err
+	}
+	if f.silence != nil {
+		f.round = f.silenceLeader
 	}
 	var outcomes []trial.Outcome
 	for range c.count {
@@ -301,7 +361,7 @@ func isController(broker, controller int32) bool  { return broker == controller 
 func anyBroker(int32, int32) bool                 { return true }
 
 // victim returns a broker that leads some partitions, and these partitions.
-func (t *theatre) victim(ctx context.Context, wanted choice) (*fleet.Node, []int32, error) {
+func (t *testbed) victim(ctx context.Context, wanted choice) (*fleet.Node, []int32, error) {
 	controller, err := t.Load.Controller(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -321,8 +381,8 @@ func (t *theatre) victim(ctx context.Context, wanted choice) (*fleet.Node, []int
 	return nil, nil, fmt.Errorf("no broker fits: the controller is %d", controller)
 }
 
-func killLeader(wanted choice) func(context.Context, *theatre) (trial.Outcome, error) {
-	return func(ctx context.Context, t *theatre) (trial.Outcome, error) {
+func killLeader(wanted choice) func(context.Context, *testbed) (trial.Outcome, error) {
+	return func(ctx context.Context, t *testbed) (trial.Outcome, error) {
 		node, partitions, err := t.victim(ctx, wanted)
 		if err != nil {
 			return trial.Outcome{}, err
@@ -335,7 +395,7 @@ func killLeader(wanted choice) func(context.Context, *theatre) (trial.Outcome, e
 	}
 }
 
-func killBothLeaders(ctx context.Context, t *theatre) (trial.Outcome, error) {
+func killBothLeaders(ctx context.Context, t *testbed) (trial.Outcome, error) {
 	node, partitions, err := t.victim(ctx, anyBroker)
 	if err != nil {
 		return trial.Outcome{}, err
@@ -355,14 +415,14 @@ func killBothLeaders(ctx context.Context, t *theatre) (trial.Outcome, error) {
 // leader, and for every session to move.
 const watched = 2 * time.Second
 
-func watchQuietly(ctx context.Context, t *theatre) (trial.Outcome, error) {
+func watchQuietly(ctx context.Context, t *testbed) (trial.Outcome, error) {
 	return t.Load.Strike(ctx, "nothing", t.Load.Partitions(), trial.Sudden(func() error {
 		<-time.After(watched)
 		return nil
 	}))
 }
 
-func killEnsembleLeader(ctx context.Context, t *theatre) (trial.Outcome, error) {
+func killEnsembleLeader(ctx context.Context, t *testbed) (trial.Outcome, error) {
 	member, err := t.EnsembleLeader()
 	if err != nil {
 		return trial.Outcome{}, err
@@ -378,60 +438,8 @@ func killEnsembleLeader(ctx context.Context, t *theatre) (trial.Outcome, error) 
 	return outcome, member.Start(ctx)
 }
 
-// memberChoice selects the members of the ensemble that fail together with a broker.
-type memberChoice func(members fleet.Nodes, leader *fleet.Node) fleet.Nodes
-
-func noMember(fleet.Nodes, *fleet.Node) fleet.Nodes { return nil }
-
-func leadingMember(_ fleet.Nodes, leader *fleet.Node) fleet.Nodes { return fleet.Nodes{leader} }
-
-func followingMember(members fleet.Nodes, leader *fleet.Node) fleet.Nodes {
-	return fleet.Nodes{members[(slices.Index(members, leader)+1)%len(members)]}
-}
-
-// pauseLeader measures with a probe: franz-go waits for a hanging server longer than the partitions
-// are without a leader. The load continues, to account for its records. The pause ends only after the
-// partitions take writes again.
-func pauseLeader(wanted choice, with memberChoice) func(context.Context, *theatre) (trial.Outcome, error) {
-	return func(ctx context.Context, t *theatre) (trial.Outcome, error) {
-		leader, err := t.EnsembleLeader()
-		if err != nil {
-			return trial.Outcome{}, err
-		}
-		return t.pause(ctx, wanted, with(t.Members, leader))
-	}
-}
-
-func (t *theatre) pause(ctx context.Context, wanted choice, members fleet.Nodes) (trial.Outcome, error) {
-	if t.probe == nil {
-		probe, err := trial.StartProbe(context.WithoutCancel(ctx), t.Bootstrap(), "probe", failoverPartitions)
-		if err != nil {
-			return trial.Outcome{}, err
-		}
-		t.probe = probe
-	}
-	node, _, err := t.victim(ctx, wanted)
-	if err != nil {
-		return trial.Outcome{}, err
-	}
-	partitions, err := t.probe.AwaitLedBy(ctx, int32(node.ID))
-	if err != nil {
-		return trial.Outcome{}, err
-	}
-	paused := append(members, node)
-	outcome, err := t.probe.Strike(ctx, "SIGSTOP", partitions, trial.Pause(paused...))
-	if err == nil {
-		t.Explain(&outcome, "probe", node)
-		<-time.After(time.Until(outcome.Struck.Add(pauseLength)))
-	}
-	for _, node := range paused {
-		err = errors.Join(err, node.Process().Resume())
-	}
-	return outcome, err
-}
-
 // pauseFollower measures the partitions that the paused broker follows.
-func pauseFollower(ctx context.Context, t *theatre) (trial.Outcome, error) {
+func pauseFollower(ctx context.Context, t *testbed) (trial.Outcome, error) {
 	node, led, err := t.victim(ctx, notController)
 	if err != nil {
 		return trial.Outcome{}, err
@@ -441,7 +449,7 @@ func pauseFollower(ctx context.Context, t *theatre) (trial.Outcome, error) {
 	return outcome, errors.Join(err, node.Process().Resume())
 }
 
-func shutdownLeader(ctx context.Context, t *theatre) (trial.Outcome, error) {
+func shutdownLeader(ctx context.Context, t *testbed) (trial.Outcome, error) {
 	node, partitions, err := t.victim(ctx, anyBroker)
 	if err != nil {
 		return trial.Outcome{}, err

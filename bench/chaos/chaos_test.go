@@ -3,7 +3,6 @@ package main
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"understudy/internal/checks/longtest"
 )
@@ -12,18 +11,18 @@ import (
 // go run ./bench/chaos.
 func TestSomeCells(t *testing.T) {
 	longtest.Require(t)
-	cells, err := choose([]string{"kill", "pause", "flip-log-down"}, []string{"follower", "group-coordinator", "raft-leader"})
+	cells, err := choose([]string{"kill", "freeze", "flip-log-down"}, []string{"follower", "group-coordinator", "raft-leader"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted := map[string]bool{"kill/group-coordinator": true, "pause/raft-leader": true, "flip-log-down/follower": true, "flip-log-down/raft-leader": true}
+	wanted := map[string]bool{"kill/group-coordinator": true, "freeze/raft-leader": true, "flip-log-down/follower": true, "flip-log-down/raft-leader": true}
 	var some []cell
 	for _, c := range cells {
 		if wanted[c.fault.name+"/"+c.role.name] {
 			some = append(some, c)
 		}
 	}
-	m := &matrix{seed: longtest.Seed(t), keep: t.TempDir(), began: time.Now()}
+	m := &matrix{seed: longtest.Seed(t), keep: t.TempDir()}
 	if _, err := m.run(t.Context(), some); err != nil {
 		t.Fatal(err)
 	}
@@ -33,36 +32,10 @@ func TestSomeCells(t *testing.T) {
 		}
 	}
 	page := m.document()
-	for _, text := range []string{"| kill -9", "coordinators have no partition logs", "Seed "} {
+	for _, text := range []string{"| `kill`: kill -9", "coordinators have no partition logs"} {
 		if !strings.Contains(page, text) {
 			t.Errorf("the page does not have %q:\n%s", text, page)
 		}
-	}
-}
-
-func TestMergedInto(t *testing.T) {
-	page := func(rows []*fault, gap time.Duration) *matrix {
-		m := &matrix{}
-		for _, f := range rows {
-			for _, r := range roles {
-				m.results = append(m.results, &result{cell: cell{f, r}, measured: true, produce: gap})
-			}
-		}
-		return m
-	}
-	first, again := page(processFaults, 2*time.Second), page(processFaults[:1], 3*time.Second)
-	merged, err := again.mergedInto(first.document(), "Because.")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if before, after := strings.Count(merged, "ok 2.0 "), strings.Count(merged, "ok 3.0 "); before != len(roles)*(len(processFaults)-1) || after != len(roles) {
-		t.Errorf("%d cells of the first run, %d of the second:\n%s", before, after, merged)
-	}
-	if !strings.Contains(merged, "These rows are of a later run: `"+processFaults[0].name+"`") {
-		t.Errorf("it does not name the later rows:\n%s", merged)
-	}
-	if added, err := page(clockFaults[:1], 4*time.Second).mergedInto(merged, ""); err != nil || strings.Count(added, "ok 4.0 ") != len(roles) || strings.Count(added, "ok 3.0 ") != len(roles) {
-		t.Errorf("%v: a new row is not in the page, or another one is lost:\n%s", err, added)
 	}
 }
 

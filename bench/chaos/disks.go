@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"understudy/bench/rig"
 	"understudy/internal/tools/fleet"
 )
 
@@ -97,7 +98,7 @@ func (s *stage) environment(role string, id int, f *fault) []string {
 const smallDiskBytes = 64 << 20
 
 // dataDirs makes the servers' data directories before there is anything in them, on file systems
-// of their own if the fault fills them.
+// of their own if the fault needs that.
 func (s *stage) dataDirs(ctx context.Context, f *fault) error {
 	for _, role := range []string{"coordinator", "broker"} {
 		for id := 1; id <= 3; id++ {
@@ -105,10 +106,17 @@ func (s *stage) dataDirs(ctx context.Context, f *fault) error {
 			if err := os.MkdirAll(dir, 0o755); err != nil {
 				return err
 			}
+			if f.needs&ownDisk != 0 {
+				disk, err := rig.MountDisk(ctx, dir)
+				if err != nil {
+					return err
+				}
+				s.disks = append(s.disks, disk)
+			}
 			if f.needs&smallDisk == 0 {
 				continue
 			}
-			if err := command(ctx, fmt.Sprintf("mount -t tmpfs -o size=%d tmpfs %s", smallDiskBytes, dir)); err != nil {
+			if err := rig.Command(ctx, fmt.Sprintf("mount -t tmpfs -o size=%d tmpfs %s", smallDiskBytes, dir)); err != nil {
 				return err
 			}
 			s.mounted = append(s.mounted, dir)
@@ -119,7 +127,7 @@ func (s *stage) dataDirs(ctx context.Context, f *fault) error {
 
 func (s *stage) unmount() {
 	for _, dir := range s.mounted {
-		_ = command(context.Background(), "umount -l "+dir) // best effort at the end
+		_ = rig.Command(context.Background(), "umount -l "+dir) // best effort at the end
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 )
 
@@ -21,18 +20,15 @@ default settings, except where the row says otherwise. Topics have three replica
 min.insync.replicas 2. These clients work from before the fault until the cluster has recovered:
 
 - an idempotent producer (acks=all) and a consumer group that commits offsets;
-- a prober that sends one record at a time, and asks the next broker after 50 ms. The first number
-  of a cell is the longest time without an acknowledgement;
-- a client that commits rising offsets, and asks the next broker after 150 ms. The second number is
-  the same for commits;
-- three writers that create znodes, each with its own session. The third number is the longest time
-  in which none of them succeeded.
+- a prober that sends one record at a time, and asks the next broker after 50 ms;
+- a client that commits rising offsets;
+- three writers that create znodes, each with its own session.
 
-The numbers are seconds and cover the fault, the recovery and the return of the victim, until every
-replica is in sync. They come from one run on a machine that also did other work. The victim is the
-server that has the role at that moment, according to the cluster itself. Partition leader,
-follower, controller and group coordinator are different brokers. "All at once" is all six servers,
-or all three that have such a file.
+The victim is the server that has the role at that moment, according to the cluster itself.
+Partition leader, follower, controller and group coordinator are different brokers. "All at once" is
+all six servers, or all three that have such a file. A fault *for good* does not heal before all
+these clients work again. The command prints how long each client waited;
+[performance.md](../performance.md) has such times, next to those of Apache's servers.
 
 Afterwards a new client reads every acknowledged record, from the first offset on and without gaps.
 The committed offset is read, and every acknowledged znode from each coordinator. Then the servers
@@ -51,7 +47,6 @@ are stopped, and the logs of the brokers are compared byte by byte.
 func (m *matrix) document() string {
 	var text strings.Builder
 	text.WriteString(introduction)
-	m.writeRun(&text)
 	m.writeTable(&text)
 	m.writeLegend(&text)
 	m.writeSenseless(&text)
@@ -85,27 +80,6 @@ func wrapped(text string) string {
 
 const columnsMax = 100
 
-func (m *matrix) writeRun(text *strings.Builder) {
-	var ran, violated, skipped, records, commits, writes int
-	for _, r := range m.results {
-		switch {
-		case r.fault.senseless(r.role) != "":
-			continue
-		case r.skipped != "":
-			skipped++
-			continue
-		}
-		ran++
-		if len(r.violations) > 0 {
-			violated++
-		}
-		records, commits, writes = records+r.account.Acknowledged, commits+r.commits, writes+r.writes
-	}
-	fmt.Fprintf(text, "%s\n%s, %v; %s.\n\n", runHeading, m.began.UTC().Format("2006-01-02 15:04 UTC"), m.took.Round(time.Second), surroundings())
-	fmt.Fprintf(text, "%d cells ran, %d with a violation, %d skipped. %d records, %d offset commits and %d znodes were acknowledged and accounted for. Seed %d: `go run ./bench/chaos -seed %d` damages the same places; the timing differs.\n",
-		ran, violated, skipped, records, commits, writes, m.seed, m.seed)
-}
-
 // result returns the result of a cell, or nil if the cell was not chosen.
 func (m *matrix) result(f *fault, r *role) *result {
 	for _, result := range m.results {
@@ -116,18 +90,14 @@ func (m *matrix) result(f *fault, r *role) *result {
 	return nil
 }
 
-// rows and columns return those with at least one chosen cell, and the rows of the earlier run.
+// rows and columns return those with at least one chosen cell.
 func (m *matrix) rows() (rows []*fault) {
 	for _, f := range faults {
-		if m.earlier[f.title] != "" || m.ran(f) {
+		if slices.ContainsFunc(m.results, func(r *result) bool { return r.fault == f }) {
 			rows = append(rows, f)
 		}
 	}
 	return rows
-}
-
-func (m *matrix) ran(f *fault) bool {
-	return slices.ContainsFunc(m.results, func(r *result) bool { return r.fault == f })
 }
 
 func (m *matrix) columns() (columns []*role) {
@@ -140,7 +110,7 @@ func (m *matrix) columns() (columns []*role) {
 }
 
 func (m *matrix) writeTable(text *strings.Builder) {
-	text.WriteString("\n" + matrixHeading + "\n\nLongest time without an acknowledged record / commit / znode, in seconds. A dash marks a combination that makes no sense; the reasons are at the end.\n\n| fault |")
+	text.WriteString("\n## The matrix\n\nA dash marks a combination that makes no sense; the reasons are at the end.\n\n| fault |")
 	columns := m.columns()
 	for _, r := range columns {
 		fmt.Fprintf(text, " %s |", r.title)
@@ -151,13 +121,12 @@ func (m *matrix) writeTable(text *strings.Builder) {
 	}
 }
 
-const matrixHeading = "## The matrix"
-
 func (m *matrix) tableRow(f *fault, columns []*role) string {
-	if !m.ran(f) {
-		return m.earlier[f.title]
+	row := "| `" + f.name + "`: " + f.title
+	if f.lasts {
+		row += ", for good"
 	}
-	row := "| " + f.title + " |"
+	row += " |"
 	for _, r := range columns {
 		row += " " + m.result(f, r).short() + " |"
 	}
@@ -173,31 +142,18 @@ func (r *result) short() string {
 		return "–"
 	case r.skipped != "":
 		return "skipped"
-	}
-	word := "ok"
-	switch {
 	case len(r.violations) > 0:
-		word = "**violation**"
+		return "**violation**"
 	case len(r.refused) > 0 && !r.helped:
 		return "refuses to start"
 	case r.excused != "":
-		word = "loses"
+		return "loses"
 	case r.helped:
-		word = "ok, helped"
+		return "ok, helped"
 	case r.restarted:
-		word = "ok, restarted"
+		return "ok, restarted"
 	}
-	if !r.measured {
-		return word
-	}
-	return fmt.Sprintf("%s %s / %s / %s", word, brief(r.produce), brief(r.commit), brief(r.write))
-}
-
-func brief(d time.Duration) string {
-	if d < time.Second {
-		return fmt.Sprintf("%.2f", d.Seconds())
-	}
-	return fmt.Sprintf("%.1f", d.Seconds())
+	return "ok"
 }
 
 func (m *matrix) writeLegend(text *strings.Builder) {
@@ -207,7 +163,7 @@ func (m *matrix) writeLegend(text *strings.Builder) {
 		if f.needs&(hook|unsyncedHook|clockHook) != 0 {
 			hooked = append(hooked, "`"+f.name+"`")
 		}
-		expected[f.expected] = append(expected[f.expected], fmt.Sprintf("`%s` (%s)", f.name, f.title))
+		expected[f.expected] = append(expected[f.expected], "`"+f.name+"`")
 	}
 	text.WriteString("\n## What each row expects\n\nThe names select rows, as in `go run ./bench/chaos -faults kill`.")
 	if len(hooked) > 0 {

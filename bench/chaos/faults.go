@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"understudy/bench/rig"
 	"understudy/internal/tools/fleet"
 )
 
@@ -20,6 +21,7 @@ type fault struct {
 	needs       need
 	warmUp      time.Duration // before the strike, if longer than the constant warmUp
 	hold        time.Duration // between strike and repair
+	lasts       bool          // the hold begins only when all clients get answers again
 	// brokers and members are added to the servers' configuration.
 	brokers, members map[string]string
 	// before runs when the cluster has been under load for a while. The matrix waits until it has
@@ -43,6 +45,7 @@ type need int
 const (
 	namespaces   need = 1 << iota // root, ip and tc
 	smallDisk                     // root, to mount a file system of its own
+	ownDisk                       // the same, for one that can hang
 	hook                          // the program built with the tag chaos
 	unsyncedHook                  // the same, but data that is not synced does not reach the files
 	clockHook                     // the same, with a clock that can be put forward and back
@@ -88,15 +91,15 @@ func (r *refusal) Unwrap() error { return r.err }
 func pause(_ context.Context, s *stage) error  { return s.victims.Pause() }
 func resume(_ context.Context, s *stage) error { return s.victims.Resume() }
 
-func cut(which direction) func(context.Context, *stage) error {
+func cut(which rig.Direction) func(context.Context, *stage) error {
 	return func(ctx context.Context, s *stage) error {
-		return s.victims.Each(func(node *fleet.Node) error { return s.network.cut(ctx, node, which) })
+		return s.victims.Each(func(node *fleet.Node) error { return s.network.Cut(ctx, node, which) })
 	}
 }
 
-func restore(which direction) func(context.Context, *stage) error {
+func restore(which rig.Direction) func(context.Context, *stage) error {
 	return func(ctx context.Context, s *stage) error {
-		return s.victims.Each(func(node *fleet.Node) error { return s.network.restore(ctx, node, which) })
+		return s.victims.Each(func(node *fleet.Node) error { return s.network.Restore(ctx, node, which) })
 	}
 }
 
@@ -107,30 +110,30 @@ const (
 	pauseHold = 4500 * time.Millisecond
 )
 
-var faults = slices.Concat(processFaults, networkFaults, clockFaults, diskFaults, damageFaults(), accidents)
+var faults = slices.Concat(processFaults, networkFaults, silences, strains, clockFaults, diskFaults, damageFaults(), accidents)
 
 var processFaults = []*fault{
 	{
 		name: "kill", title: "kill -9, restart after 1.5 s", scope: both, hold: killHold, strike: kill, repair: start,
-		expected: "Closed sockets show it. A broker is replaced within a tenth of a second, a raft leader within a few tenths. When all six servers are killed, the outage ends soon after they have restarted.",
+		expected: "Closed sockets show it, and the server is replaced at once.",
 	},
 	{
 		name: "pause", title: "SIGSTOP for 4.5 s, then SIGCONT", scope: both, hold: pauseHold, strike: pause, repair: resume,
-		expected: "Only silence shows it, so the outage is the session timeout (3 s). A server that continues acknowledges nothing in its old role.",
+		expected: "Only silence shows it. A server that continues acknowledges nothing in its old role.",
 	},
 }
 
 var networkFaults = []*fault{
 	{
-		name: "cut", title: "cut off from all others for 4.5 s", scope: both, needs: namespaces, hold: pauseHold, strike: cut(wholly), repair: restore(wholly),
+		name: "cut", title: "cut off from all others for 4.5 s", scope: both, needs: namespaces, hold: pauseHold, strike: cut(rig.Wholly), repair: restore(rig.Wholly),
 		expected: "As SIGSTOP, but the victim keeps running. It must stop acknowledging by itself when it no longer knows whether its session is alive.",
 	},
 	{
-		name: "cut-out", title: "one-way cut for 4.5 s: the victim receives but cannot send", scope: both, needs: namespaces, hold: pauseHold, strike: cut(outbound), repair: restore(outbound),
+		name: "cut-out", title: "one-way cut for 4.5 s: the victim receives but cannot send", scope: both, needs: namespaces, hold: pauseHold, strike: cut(rig.Outbound), repair: restore(rig.Outbound),
 		expected: "As cut off. Requests reach the victim, but its responses are lost. A repeated request must not be executed twice.",
 	},
 	{
-		name: "cut-in", title: "one-way cut for 4.5 s: the victim sends but cannot receive", scope: both, needs: namespaces, hold: pauseHold, strike: cut(inbound), repair: restore(inbound),
+		name: "cut-in", title: "one-way cut for 4.5 s: the victim sends but cannot receive", scope: both, needs: namespaces, hold: pauseHold, strike: cut(rig.Inbound), repair: restore(rig.Inbound),
 		expected: "As cut off. The victim must not keep its role only because others receive its messages.",
 	},
 }

@@ -3,7 +3,7 @@
 //
 //	go run ./bench/chaos                                    everything; writes docs/internals/reliability.md
 //	go run ./bench/chaos -faults kill,pause -roles leader   some cells; writes nothing
-//	go run ./bench/chaos -faults kill -into docs/internals/reliability.md   repeats a row of a full run
+//	go run ./bench/chaos -faults flood -hold 10m            lets a fault last longer
 //	go run ./bench/chaos -cells                             lists the cells
 //	go run ./bench/chaos -soak 5m                           strikes one cluster repeatedly, at random
 //
@@ -16,8 +16,8 @@
 // Acknowledged data that is lost, duplicated or out of order is a violation, and so are replicas
 // that differ. The exit status shows whether there was one.
 //
-// Network faults need root, because they put each server into a network namespace. The full disk
-// needs root for a small file system. Faults of disks and clocks run a program that was built with
+// Network faults need root, because they put each server into a network namespace. Disks that are full
+// or hang need root for file systems of their own. Faults of disks and clocks run a program that was built with
 // the tag chaos (internal/platform/vfs); all others run the normal one.
 package main
 
@@ -50,8 +50,7 @@ func run(ctx context.Context) error {
 	list := flag.Bool("cells", false, "list the cells and run nothing")
 	keep := flag.String("dir", "", "keep configuration, data and logs here")
 	doc := flag.String("doc", "", "write the table into this file; a run of everything writes docs/internals/reliability.md without it")
-	into := flag.String("into", "", "put the rows of this run in place of those of an earlier, full run in this file")
-	why := flag.String("why", "", "with -into: why the rows are run again, for the page")
+	hold := flag.Duration("hold", 0, "how long each fault lasts, in place of its usual time")
 	soak := flag.Duration("soak", 0, "strike one cluster for this long instead, with signals alone, often before it has recovered")
 	flag.Parse()
 	cells, err := choose(split(*only), split(*onlyRoles))
@@ -67,7 +66,7 @@ func run(ctx context.Context) error {
 	if *doc == "" && *only == "" && *onlyRoles == "" && *soak == 0 {
 		*doc = "docs/internals/reliability.md"
 	}
-	m := &matrix{seed: *seed, keep: *keep, began: time.Now()}
+	m := &matrix{seed: *seed, keep: *keep, hold: *hold}
 	if *soak > 0 {
 		cells = []cell{{soaking(*soak), roles[len(roles)-1]}}
 	}
@@ -77,19 +76,6 @@ func run(ctx context.Context) error {
 	}
 	if *doc != "" {
 		if err := os.WriteFile(*doc, []byte(m.document()), 0o644); err != nil {
-			return err
-		}
-	}
-	if *into != "" {
-		page, err := os.ReadFile(*into)
-		if err != nil {
-			return err
-		}
-		merged, err := m.mergedInto(string(page), *why)
-		if err != nil {
-			return fmt.Errorf("%s: %w", *into, err)
-		}
-		if err := os.WriteFile(*into, []byte(merged), 0o644); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"understudy/bench/rig"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 )
@@ -19,15 +21,13 @@ import (
 type matrix struct {
 	seed    uint64
 	keep    string
-	began   time.Time
-	took    time.Duration
+	hold    time.Duration // of every fault, if it is not 0
 	dir     string
 	plain   string // the program
 	hooked  string // the same with the tag chaos; "" if no cell needs it
 	noClock error  // why the hooked program's clock cannot jump
-	network *network
+	network *rig.Network
 	results []*result
-	earlier map[string]string // rows of an earlier run, by title, for mergedInto
 }
 
 // result of a cell.
@@ -36,7 +36,6 @@ type result struct {
 	skipped    string // why the cell was not run
 	evidence   string // how the victim's role was found out
 	took       time.Duration
-	measured   bool
 	produce    time.Duration // longest time without an acknowledgement of the probe
 	commit     time.Duration // … of an offset commit
 	write      time.Duration // … of a znode
@@ -69,10 +68,10 @@ func (m *matrix) run(ctx context.Context, cells []cell) (failed int, err error) 
 		m.dir = m.keep
 	}
 	if missing := m.missing(namespaces); missing == "" && slices.ContainsFunc(cells, func(c cell) bool { return c.fault.needs&namespaces != 0 }) {
-		if m.network, err = openNetwork(ctx); err != nil {
+		if m.network, err = rig.OpenNetwork(ctx); err != nil {
 			return 0, err
 		}
-		defer m.network.close()
+		defer m.network.Close()
 	}
 	if slices.ContainsFunc(cells, func(c cell) bool { return c.fault.needs&(hook|unsyncedHook|clockHook) != 0 }) {
 		var remove func()
@@ -96,14 +95,13 @@ func (m *matrix) run(ctx context.Context, cells []cell) (failed int, err error) 
 			failed++
 		}
 	}
-	m.took = time.Since(m.began)
 	return failed, nil
 }
 
 // missing returns which requirement of a fault this machine lacks, "" if none.
 func (m *matrix) missing(needs need) string {
-	if needs&(namespaces|smallDisk) != 0 {
-		if why := privileged(); why != "" {
+	if needs&(namespaces|smallDisk|ownDisk) != 0 {
+		if why := rig.Missing(); why != "" {
 			return why
 		}
 	}
@@ -177,8 +175,7 @@ func (m *matrix) setUp(ctx context.Context, s *stage, c cell) error {
 		MemberProgram: m.program("coordinator", s, c.fault), BrokerProgram: m.program("broker", s, c.fault),
 	}
 	if c.fault.needs&namespaces != 0 {
-		options.MemberHost = func(id int) string { return s.network.host("coordinator", id) }
-		options.BrokerHost = func(id int) string { return s.network.host("broker", id) }
+		s.network.Place(&options)
 	}
 	if err := s.open(ctx, options, c.role.name == "group-coordinator"); err != nil {
 		return err
@@ -225,9 +222,6 @@ func (m *matrix) program(role string, s *stage, f *fault) func(id int) *fleet.Pr
 			if environment := s.environment(role, id, f); len(environment) > 0 {
 				command = slices.Concat([]string{"env"}, environment, command)
 			}
-			if f.needs&namespaces != 0 {
-				command = s.network.inside(role, id, command)
-			}
 			return command
 		}
 		return &program
@@ -254,7 +248,7 @@ func (m *matrix) act(ctx context.Context, s *stage, r *result) error {
 		ended = m.episode(ctx, s, r)
 		return ended
 	}))
-	r.produce, r.commit, r.write, r.measured = outcome.Gap, s.commits.Gap.Longest(), s.writers.gap.Longest(), true
+	r.produce, r.commit, r.write = outcome.Gap, s.commits.Gap.Longest(), s.writers.gap.Longest()
 	if errors.Is(ended, errAllRefuse) {
 		return nil // no data can be read, so none is wrong
 	}
@@ -273,7 +267,12 @@ func (m *matrix) episode(ctx context.Context, s *stage, r *result) error {
 	if err := r.fault.strike(ctx, s); err != nil {
 		return fmt.Errorf("strike: %w", err)
 	}
-	if err := sleep(ctx, r.fault.hold); err != nil {
+	if r.fault.lasts {
+		if err := s.continued(ctx); err != nil {
+			return errors.Join(err, r.fault.repair(ctx, s))
+		}
+	}
+	if err := sleep(ctx, cmp.Or(m.hold, r.fault.hold)); err != nil {
 		return err
 	}
 	if r.fault.repair != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/bench/rig"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 )
@@ -41,7 +42,7 @@ type stage struct {
 	commits *trial.Commits
 	writers *writers
 	random  *rand.Rand
-	network *network // nil on loopback
+	network *rig.Network // nil on loopback
 	dir     string
 	binary  string // the program as shipped
 	// victims are the servers that the fault strikes. logAt has the length of each server's log at
@@ -51,8 +52,12 @@ type stage struct {
 	// damaged lists the changes to files, for the report.
 	damaged []damage
 	mounted []string // file systems of this cell's own
-	notes   []string
-	revived int // servers that ended by themselves and were started again
+	disks   []rig.Disk
+	// endStrain ends the strain that lasts, and epochs are the leader epochs from before it.
+	endStrain func()
+	epochs    map[string]int32
+	notes     []string
+	revived   int // servers that ended by themselves and were started again
 }
 
 func (s *stage) note(format string, args ...any) {
@@ -216,9 +221,17 @@ func (s *stage) settled(ctx context.Context, revive bool) error {
 
 // unsettled returns what settled still waits for, or "" if nothing.
 func (s *stage) unsettled(ctx context.Context, began time.Time) string {
-	switch why := s.Unsettled(ctx); {
-	case why != "":
+	if why := s.Unsettled(ctx); why != "" {
 		return why
+	}
+	return s.unanswered(began)
+}
+
+// unanswered returns which client has had no answer to a request since a time, or "".
+func (s *stage) unanswered(began time.Time) string {
+	switch {
+	case !s.probe.Acknowledges(began):
+		return "not every partition acknowledges"
 	case !s.commits.Gap.Since(began):
 		return "no offset is committed"
 	case !s.writers.gap.Since(began):
@@ -274,6 +287,12 @@ func (s *stage) said(node *fleet.Node) []string {
 
 // close ends everything that is still running.
 func (s *stage) close() {
+	if s.endStrain != nil {
+		s.endStrain()
+	}
+	for _, disk := range s.disks {
+		disk.Remove()
+	}
 	if s.probe != nil {
 		s.probe.Close()
 	}

@@ -146,7 +146,16 @@ func PythonWith(requirements ...string) (string, error) {
 func Node(t testing.TB, packages ...string) string {
 	t.Helper()
 	need(t, "node and npm", "node", "npm")
-	return cached(t, "node", strings.Join(packages, " "), func(dir string) error {
+	dir, err := NodeWith(packages...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// NodeWith is Node outside of tests.
+func NodeWith(packages ...string) (string, error) {
+	return installed("node", strings.Join(packages, " "), func(dir string) error {
 		if err := os.WriteFile(filepath.Join(dir, "package.json"), []byte(`{"private":true}`), 0o644); err != nil {
 			return err
 		}

@@ -174,6 +174,16 @@ func (p *Probe) Strike(ctx context.Context, name string, partitions []int32, fau
 	return strike(ctx, p.gaps, name, partitions, fault)
 }
 
+// Acknowledges reports whether each partition has acknowledged a record that was sent after a time.
+func (p *Probe) Acknowledges(since time.Time) bool {
+	for i := range p.gaps {
+		if !p.gaps[i].Since(since) {
+			return false
+		}
+	}
+	return true
+}
+
 // OneRecord builds a record batch of format 2 with one record. The batch has no producer id.
 func OneRecord(value []byte) []byte {
 	record := kmsg.Record{Value: value}

@@ -1,0 +1,213 @@
+// Package rig gives the servers of a fleet what machines have: a network whose cables can be cut, and disks
+// that can hang. It needs Linux and root.
+package rig
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+
+	"understudy/internal/tools/fleet"
+)
+
+// Network is a bridge with a network namespace for each server. The load stays in the namespace
+// of this process, at the bridge's own address, and is never cut off itself.
+//
+// A packet filter (a classic BPF program of one instruction, "drop", at the host's end of the
+// server's cable) cuts either direction. It needs no kernel module but cls_bpf, and drops
+// silently, as a broken switch does: no side gets an error.
+type Network struct {
+	bridge string
+	subnet string
+	ports  map[string]string // node name -> the host's end of its cable
+	spaces []string
+}
+
+// Direction of a cut, as seen by the server.
+type Direction int
+
+const (
+	Inbound  Direction = 1 << iota // it receives nothing
+	Outbound                       // it sends nothing
+	Wholly   = Inbound | Outbound
+)
+
+// Missing returns why this process cannot use this package, or "" if it can.
+func Missing() string {
+	if os.Geteuid() != 0 {
+		return "it needs root"
+	}
+	for _, tool := range []string{"ip", "tc", "mkfs.ext4", "fsfreeze"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			return "there is no program " + tool + " (Debian: iproute2, e2fsprogs, util-linux)"
+		}
+	}
+	return ""
+}
+
+// Command runs a program. No word of the line has a space.
+func Command(ctx context.Context, line string) error {
+	words := strings.Fields(line)
+	output, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s: %w: %s", line, err, strings.TrimSpace(string(output)))
+	}
+	return nil
+}
+
+func commands(ctx context.Context, lines ...string) error {
+	for _, line := range lines {
+		if err := Command(ctx, line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// OpenNetwork builds the bridge. Names and addresses come from the process id, so that two runs do
+// not meet.
+func OpenNetwork(ctx context.Context) (*Network, error) {
+	pid := os.Getpid()
+	n := &Network{bridge: fmt.Sprintf("uschaos%x", pid), subnet: fmt.Sprintf("10.%d.%d", 128+pid>>8&0x7f, pid&0xff), ports: map[string]string{}}
+	err := commands(ctx, "ip link add "+n.bridge+" type bridge", "ip addr add "+n.clientHost()+"/24 dev "+n.bridge, "ip link set "+n.bridge+" up")
+	if err != nil {
+		n.Close()
+		return nil, err
+	}
+	for id := 1; id <= 3; id++ {
+		for _, role := range []string{"coordinator", "broker"} {
+			if err := n.attach(ctx, role, id); err != nil {
+				n.Close()
+				return nil, err
+			}
+		}
+	}
+	return n, nil
+}
+
+func (n *Network) space(role string, id int) string {
+	return fmt.Sprintf("%s-%s%d", n.bridge, role[:1], id)
+}
+
+// host is the address of a server.
+func (n *Network) host(role string, id int) string {
+	if role == "broker" {
+		id += 100
+	}
+	return fmt.Sprintf("%s.%d", n.subnet, id)
+}
+
+func (n *Network) clientHost() string { return n.subnet + ".254" }
+
+// place returns the namespace and the address of a server.
+func (n *Network) place(node *fleet.Node) (space, host string) {
+	role, _, _ := strings.Cut(node.Name, " ")
+	return n.space(role, node.ID), n.host(role, node.ID)
+}
+
+func (n *Network) attach(ctx context.Context, role string, id int) error {
+	space, port := n.space(role, id), fmt.Sprintf("us%x%s%d", os.Getpid(), role[:1], id)
+	n.spaces = append(n.spaces, space)
+	n.ports[fmt.Sprintf("%s %d", role, id)] = port
+	return commands(ctx,
+		"ip netns add "+space,
+		"ip link add "+port+" type veth peer name eth0 netns "+space,
+		"ip link set "+port+" master "+n.bridge+" up",
+		"tc qdisc add dev "+port+" clsact",
+		"ip -n "+space+" addr add "+n.host(role, id)+"/24 dev eth0",
+		"ip -n "+space+" link set eth0 up",
+		"ip -n "+space+" link set lo up",
+	)
+}
+
+// Place changes the options of a fleet, whose programs are set, so that each server runs in its namespace.
+func (n *Network) Place(options *fleet.Options) {
+	options.MemberHost = func(id int) string { return n.host("coordinator", id) }
+	options.BrokerHost = func(id int) string { return n.host("broker", id) }
+	options.MemberProgram, options.BrokerProgram = n.inside(options.MemberProgram), n.inside(options.BrokerProgram)
+}
+
+func (n *Network) inside(choose func(id int) *fleet.Program) func(id int) *fleet.Program {
+	return func(id int) *fleet.Program {
+		program := *choose(id)
+		command := program.Command
+		program.Command = func(role, config string) []string {
+			return append([]string{"ip", "netns", "exec", n.space(role, id)}, command(role, config)...)
+		}
+		return &program
+	}
+}
+
+// Cut drops a server's packets.
+func (n *Network) Cut(ctx context.Context, node *fleet.Node, which Direction) error {
+	return n.each(which, func(hook string) error {
+		return n.filter(ctx, "add", node, hook, " bpf direct-action bytecode", "1,6 0 0 2") // return TC_ACT_SHOT
+	})
+}
+
+// Restore undoes Cut.
+func (n *Network) Restore(ctx context.Context, node *fleet.Node, which Direction) error {
+	return n.each(which, func(hook string) error { return n.filter(ctx, "del", node, hook, "") })
+}
+
+// Separate drops the packets between a server and some others, and with clients those of this process, too.
+// Each side sends them to a hardware address that nobody has.
+func (n *Network) Separate(ctx context.Context, node *fleet.Node, others fleet.Nodes, clients bool) error {
+	return n.neighbours(ctx, "replace %s lladdr 02:00:00:00:00:01", node, others, clients)
+}
+
+// Join undoes Separate.
+func (n *Network) Join(ctx context.Context, node *fleet.Node, others fleet.Nodes, clients bool) error {
+	return n.neighbours(ctx, "del %s", node, others, clients)
+}
+
+func (n *Network) neighbours(ctx context.Context, change string, node *fleet.Node, others fleet.Nodes, clients bool) error {
+	in := func(space, host string) string {
+		return "ip -n " + space + " neigh " + fmt.Sprintf(change, host) + " dev eth0"
+	}
+	space, host := n.place(node)
+	var lines []string
+	for _, other := range others {
+		if otherSpace, otherHost := n.place(other); other != node {
+			lines = append(lines, in(space, otherHost), in(otherSpace, host))
+		}
+	}
+	if clients {
+		lines = append(lines, in(space, n.clientHost()), "ip neigh "+fmt.Sprintf(change, host)+" dev "+n.bridge)
+	}
+	return commands(ctx, lines...)
+}
+
+// each calls do with the hooks at the host's end of the cable. There, the server's packets are
+// incoming.
+func (n *Network) each(which Direction, do func(hook string) error) error {
+	var errs []error
+	if which&Inbound != 0 {
+		errs = append(errs, do("egress"))
+	}
+	if which&Outbound != 0 {
+		errs = append(errs, do("ingress"))
+	}
+	return errors.Join(errs...)
+}
+
+func (n *Network) filter(ctx context.Context, verb string, node *fleet.Node, hook, rest string, last ...string) error {
+	words := strings.Fields("filter " + verb + " dev " + n.ports[node.Name] + " " + hook + rest)
+	output, err := exec.CommandContext(ctx, "tc", append(words, last...)...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("tc %s the filter of %s at %s: %w: %s", verb, node.Name, hook, err, strings.TrimSpace(string(output)))
+	}
+	return nil
+}
+
+// Close removes everything; cables go with their namespaces.
+func (n *Network) Close() {
+	ctx := context.Background()
+	for _, space := range n.spaces {
+		_ = Command(ctx, "ip netns del "+space) // it may not exist
+	}
+	_ = Command(ctx, "ip link del "+n.bridge) // as above
+}

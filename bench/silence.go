@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"time"
+
+	"understudy/bench/rig"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
+)
+
+const (
+	// silenceLength is how long a silence lasts at least: longer than the session of one of our brokers.
+	silenceLength = 8 * time.Second
+	// silenceBound is how long it lasts at most. Apache's brokers never get over some kinds.
+	silenceBound = time.Minute
+)
+
+// silence is a fault of a broker that closes no socket. It returns what begins it and what ends it.
+type silence func(context.Context, *testbed, *fleet.Node) (begin, end func() error, err error)
+
+// memberChoice selects the members of the ensemble that fail together with a broker.
+type memberChoice func(members fleet.Nodes, leader *fleet.Node) fleet.Nodes
+
+func noMember(fleet.Nodes, *fleet.Node) fleet.Nodes { return nil }
+
+func leadingMember(_ fleet.Nodes, leader *fleet.Node) fleet.Nodes { return fleet.Nodes{leader} }
+
+func followingMember(members fleet.Nodes, leader *fleet.Node) fleet.Nodes {
+	if members[0] == leader {
+		return members[1:2:2]
+	}
+	return members[:1:1]
+}
+
+func frozen(with memberChoice) silence {
+	return func(_ context.Context, t *testbed, broker *fleet.Node) (begin, end func() error, err error) {
+		leader, err := t.EnsembleLeader()
+		nodes := append(with(t.Members, leader), broker)
+		return nodes.Pause, nodes.Resume, err
+	}
+}
+
+func hangingDisk(ctx context.Context, _ *testbed, broker *fleet.Node) (begin, end func() error, err error) {
+	disk := rig.Disk(filepath.Join(broker.Dir(), "data"))
+	return func() error { return disk.Hang(ctx) }, func() error { return disk.Resume(context.WithoutCancel(ctx)) }, nil
+}
+
+func separated(fromClients bool) silence {
+	return func(ctx context.Context, t *testbed, broker *fleet.Node) (begin, end func() error, err error) {
+		begin = func() error { return t.network.Separate(ctx, broker, t.Brokers, fromClients) }
+		return begin, func() error { return t.network.Join(ctx, broker, t.Brokers, fromClients) }, nil
+	}
+}
+
+// silenceLeader measures with a probe: franz-go waits for a silent server longer than the partitions are
+// without a leader. The load continues, to account for its records. The silence ends only after the
+// partitions take writes again, or after silenceBound, which is then the result.
+func (f *fault) silenceLeader(ctx context.Context, t *testbed) (outcome trial.Outcome, err error) {
+	if t.probe == nil {
+		if t.probe, err = trial.StartProbe(context.WithoutCancel(ctx), t.Bootstrap(), "probe", failoverPartitions); err != nil {
+			return outcome, err
+		}
+	}
+	node, _, err := t.victim(ctx, f.wanted)
+	if err != nil {
+		return outcome, err
+	}
+	partitions, err := t.probe.AwaitLedBy(ctx, int32(node.ID))
+	if err != nil {
+		return outcome, err
+	}
+	begin, end, err := f.silence(ctx, t, node)
+	if err != nil {
+		return outcome, err
+	}
+	bounded, cancel := context.WithTimeout(ctx, silenceBound)
+	defer cancel()
+	outcome, err = t.probe.Strike(bounded, "silence", partitions, trial.Sudden(begin))
+	switch {
+	case err == nil:
+		t.Explain(&outcome, "probe", node)
+		<-time.After(time.Until(outcome.Struck.Add(silenceLength)))
+	case !outcome.Struck.IsZero() && ctx.Err() == nil:
+		outcome.Gap, err = silenceBound, nil
+	}
+	return outcome, errors.Join(err, end())
+}
