@@ -2,7 +2,11 @@
 
 package main
 
-import "understudy/sim/mutant"
+import (
+	"slices"
+
+	"understudy/sim/mutant"
+)
 
 // These bugs are blunt, for invariants that subtle ones break in few runs.
 var (
@@ -22,6 +26,33 @@ var (
 			"last == record.NoSequence && first == 0 || last != record.NoSequence && first == record.AddSequence(last, 1)", "first == 0"),
 		Caught:  anything,
 		Because: "it cannot continue",
+	}, {
+		Name:    "every other batch is acknowledged at once",
+		Edits:   always(inReplication+"append.go", "h.replica.Await(info.Last+1, &op", "h.replica.Await(plantedOr(BUG, (info.Last+1)*(info.Last%2), info.Last+1), &op"),
+		Caught:  anything,
+		Because: "its answer overtakes that of a batch that waits for the followers",
+	}, {
+		Name: "the leader epoch is written over the checksum",
+		Edits: stmt("internal/streaming/record/batch.go", "binary.BigEndian.PutUint32(b[leaderEpochAt:], uint32(epoch))",
+			"binary.BigEndian.PutUint64(b[leaderEpochAt:], uint64(epoch)<<32|2<<24)"),
+		Caught:  append([]string{"corrupt-read"}, anything...),
+		Because: "no client can read the batch",
+	}, {
+		Name:    "a commit is stored too far ahead",
+		Edits:   always(inGroup+"offsets/commit.go", "Offset: commit.Offset, LeaderEpoch", "Offset: plantedOr(BUG, commit.Offset+5, commit.Offset), LeaderEpoch"),
+		Caught:  append([]string{"poll-skip"}, anything...),
+		Because: "the next member skips records",
+	}, {
+		Name:    "offsets have no topic id",
+		Edits:   always(inGroup+"offsets/commit.go", "TopicID: commit.TopicID,", "TopicID: plantedOr(BUG, cluster.TopicID{}, commit.TopicID),"),
+		Caught:  []string{"offset-outlives-topic"},
+		Because: "a group skips the first records of a topic that was created again",
+	}, {
+		Name: "a coordinator ignores the failure of its disk",
+		Edits: slices.Concat(call(inHost+"host.go", "bool", "!h.config.Log.MayLead(s.tp)", "false"),
+			stmt(inReplication+"log_dir.go", "change(h.tp.Partition, epoch, false)", "_ = epoch")),
+		Caught:  append([]string{"coordinates-without-disk"}, anything...),
+		Because: "members stay with a coordinator that has been replaced",
 	}}
 	bluntCoordinationBugs = []mutant.Bug{{
 		Name:    "answers have wrong zxids",
@@ -34,15 +65,15 @@ var (
 // For each invariant, these name a planted bug that breaks it when all other invariants are muted.
 
 var streamingProofs = map[string]string{
-	"ack-order":                "",
+	"ack-order":                "every other batch is acknowledged at once",
 	"ack-uncommitted":          "a duplicate is answered with its last offset",
 	"ack-without-right":        "paused leader continues to acknowledge",
 	"below-min-isr":            "acks=all is appended below min ISR",
 	"commit-lost":              "loading ends before the end",
 	"commit-unreplicated":      "a failed commit is answered as a good one",
 	"committed-lost":           "epochs are cut one too early",
-	"coordinates-without-disk": "",
-	"corrupt-read":             "",
+	"coordinates-without-disk": "a coordinator ignores the failure of its disk",
+	"corrupt-read":             "the leader epoch is written over the checksum",
 	"disk":                     "a new partition's folder is not made",
 	"double-owner":             "a generation is not counted on",
 	"duplicate":                "sequences are not checked",
@@ -63,10 +94,10 @@ var streamingProofs = map[string]string{
 	"log-matching":             "divergence by epoch alone",
 	"member-expelled":          "heartbeats do not count",
 	"no-convergence":           "epochs survive a truncation",
-	"offset-outlives-topic":    "",
+	"offset-outlives-topic":    "offsets have no topic id",
 	"one-leader-per-epoch":     "followers lead",
 	"order":                    "a batch overtakes one whose transaction could not be verified",
-	"poll-skip":                "",
+	"poll-skip":                "a commit is stored too far ahead",
 	"producer-forgotten":       "only a producer's first batch is taken",
 	"producer-state":           "sequences do not wrap",
 	"read":                     "flush without fsync",

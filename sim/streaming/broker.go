@@ -65,6 +65,8 @@ type broker struct {
 	boots       int    // of the machine
 	onStart     func() // of the next process; may be nil
 
+	endLastingWrite func() // see hangOneWrite; may be nil
+
 	harmed    bool      // its files have been damaged, and are not whole again
 	healed    bool      // they were, and are whole again
 	stray     bool      // but only logs that are no longer assigned to it are damaged

@@ -118,8 +118,14 @@ var faults = engine.Faults[*world]{
 	}},
 	// The disk of one of broker Who's log directories fails; with Flag it is not repaired soon.
 	{Kind: actDir, Do: func(w *world, a engine.Action) { w.broker(a).failDir(a.Flag, a.Rand()) }},
-	// The disks of broker Who hang for a while.
-	{Kind: actHang, Do: func(w *world, a engine.Action) { w.broker(a).hang(a.For) }},
+	// The disks of broker Who hang for a while. With Flag and witnesses, only one write does.
+	{Kind: actHang, Do: func(w *world, a engine.Action) {
+		if a.Flag && w.config.silenceTimeout > 0 {
+			w.broker(a).hangOneWrite(a.For)
+		} else {
+			w.broker(a).hang(a.For)
+		}
+	}},
 	// Other leaders of partition Who are killed, each soon after it has become the leader.
 	{Kind: actDepose, Do: func(w *world, a engine.Action) { w.depose(w.check.parts[a.Who], a.Other, a.For, a.Rand()) }},
 	// Partition Who is reassigned.
@@ -172,21 +178,28 @@ func (b *broker) pause(d time.Duration) {
 	b.paused, b.pausedAt = true, w.Now()
 	incarnation := b.incarnation
 	w.After(d, func() {
-		if b.incarnation != incarnation || !b.paused {
-			return
-		}
-		w.Trace("resume", "broker %d", b.id)
-		b.paused = false
-		if time.Duration(float64(w.Now()-b.pausedAt)*b.clockRate) >= 300*time.Millisecond && b.registered {
-			b.unconfirmed = true
-			b.pauses++
-		}
-		deferred := b.deferred
-		b.deferred = nil
-		for _, do := range deferred {
-			w.inProcess(b, 0, do)
+		if b.incarnation == incarnation {
+			b.resume()
 		}
 	})
+}
+
+func (b *broker) resume() {
+	w := b.w
+	if !b.paused {
+		return
+	}
+	w.Trace("resume", "broker %d", b.id)
+	b.paused = false
+	if time.Duration(float64(w.Now()-b.pausedAt)*b.clockRate) >= 300*time.Millisecond && b.registered {
+		b.unconfirmed = true
+		b.pauses++
+	}
+	deferred := b.deferred
+	b.deferred = nil
+	for _, do := range deferred {
+		w.inProcess(b, 0, do)
+	}
 }
 
 func (w *world) cut(cuts [][2]node, d time.Duration) {

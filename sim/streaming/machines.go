@@ -3,6 +3,7 @@ package streaming
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"understudy/internal/coordination/zkclient"
@@ -28,46 +29,99 @@ var Machines = engine.World{
 // outageBound is generous: a broker that has just deposed several controllers pauses before the next one.
 const outageBound = 40 * time.Second
 
-// outage cuts one broker off from the other brokers while its session lives, or only from the controller.
+// outage silences one broker, and checks that the others continue while that lasts.
 func (w *world) outage() {
 	if w.config.silenceTimeout == 0 || !w.settled() || slices.ContainsFunc(w.brokers, func(b *broker) bool { return !b.listening() }) {
 		return
 	}
-	victim, onlyController := w.brokers[w.Rand.IntN(len(w.brokers))], w.OneIn(3)
-	var cutFrom []cluster.BrokerID
+	victim := w.brokers[w.Rand.IntN(len(w.brokers))]
+	o := outage{w: w, victim: victim}
 	for _, b := range w.brokers {
-		if b != victim && (!onlyController || b.controls() || victim.controls() && cutFrom == nil) {
-			cutFrom = append(cutFrom, b.id)
-			w.cut([][2]node{{node(victim.id), node(b.id)}, {node(b.id), node(victim.id)}}, outageBound)
+		if b != victim {
+			o.cutFrom = append(o.cutFrom, b.id)
 		}
 	}
+	kind := []string{"frozen", "disk", "plug", "peers", "link"}[w.Rand.IntN(5)]
+	w.Trace("outage", "of broker %d: %s", victim.id, kind)
+	switch kind {
+	case "frozen": // and its session lives
+		victim.hang(outageBound)
+	case "disk":
+		victim.hangOneWrite(outageBound)
+	case "plug": // no packet comes or goes, neither of clients nor of the ensemble
+		victim.pause(outageBound)
+	case "link":
+		at := slices.IndexFunc(o.cutFrom, func(id cluster.BrokerID) bool { return w.brokers[id-1].controls() })
+		o.oneLink, o.cutFrom = true, o.cutFrom[max(at, 0):][:1]
+		fallthrough
+	case "peers":
+		for _, id := range o.cutFrom {
+			w.cut([][2]node{{node(victim.id), node(id)}, {node(id), node(victim.id)}}, outageBound)
+		}
+	}
+	over := w.Now() + outageBound
 	for producer := range w.config.producers() {
 		w.clients[w.producerAt(producer)].offer(1, w.Rand)
 	}
 	w.Advance(w.Now()+time.Second, nil)
-	// A partition cannot commit while an in-sync replica is beyond the cut. After the loss of one link, a follower
-	// that lacks nothing may stay in the ISR, as in Kafka.
-	stalled := func(p *partitionTruth) bool {
-		state := p.state()
-		if p.gone || state == nil {
-			return false
-		}
-		beyond := func(id cluster.BrokerID) bool {
-			return state.Leader == victim.id && slices.Contains(cutFrom, id) || id == victim.id && slices.Contains(cutFrom, state.Leader)
-		}
-		if state.Leader < 0 {
-			return true
-		}
-		leader, _ := w.brokers[state.Leader-1].rep.Describe(p.tp)
-		return slices.ContainsFunc(state.ISR, beyond) && (!onlyController || leader.HighWatermark < leader.LogEnd)
-	}
-	w.Advance(w.Now()+outageBound-2*time.Second, func() bool { return !slices.ContainsFunc(w.check.parts, stalled) })
-	if at := slices.IndexFunc(w.check.parts, stalled); at >= 0 {
-		w.Fail("no-convergence", "broker %d is cut off from %v, and %v still has %+v", victim.id, cutFrom, w.check.parts[at], w.check.parts[at].state())
+	w.Advance(over-time.Second, func() bool { return !slices.ContainsFunc(w.check.parts, o.stalls) })
+	if at := slices.IndexFunc(w.check.parts, o.stalls); at >= 0 {
+		w.Fail("no-convergence", "broker %d is silent (%s) for %v, and %v takes no writes: %+v",
+			victim.id, kind, o.cutFrom, w.check.parts[at], w.check.parts[at].state())
 	}
 	w.Counts["outages"]++
 	clear(w.network.cut)
+	victim.resume()
+	victim.endWrite()
 	w.Advance(w.Now()+20*time.Second, w.settled)
+}
+
+type outage struct {
+	w       *world
+	victim  *broker
+	cutFrom []cluster.BrokerID
+	oneLink bool
+}
+
+// stalls reports whether a partition that the other replicas could serve does not commit what it is given.
+func (o *outage) stalls(p *partitionTruth) bool {
+	state, victim := p.state(), o.victim.id
+	if p.gone || state == nil {
+		return false
+	}
+	healthy := slices.DeleteFunc(slices.Clone(p.replicas), func(id cluster.BrokerID) bool {
+		return id == victim || o.w.brokers[id-1].offline(p.tp)
+	})
+	switch {
+	case len(healthy) < o.w.config.minISR:
+		return false
+	case state.Leader < 0:
+		return true
+	case !o.oneLink && slices.Contains(state.ISR, victim):
+		return true
+	}
+	// After the loss of one link, a follower that lacks nothing may stay in the ISR, as in Kafka.
+	leader, _ := o.w.brokers[state.Leader-1].rep.Describe(p.tp)
+	return leader.HighWatermark < leader.LogEnd || slices.ContainsFunc(o.w.clients, func(c *client) bool {
+		return c.tp == p.tp && !c.stuck && len(c.window) > 0
+	})
+}
+
+// hangOneWrite lets a write last while the rest of the process works.
+func (b *broker) hangOneWrite(d time.Duration) {
+	if !b.listening() {
+		return
+	}
+	b.w.Trace("disk", "a write of broker %d lasts for %v", b.id, d)
+	b.endWrite()
+	b.endLastingWrite = sync.OnceFunc(b.rep.BeginWrite(b.w.config.logDirs()[0]))
+	b.w.After(d, b.endLastingWrite)
+}
+
+func (b *broker) endWrite() {
+	if b.endLastingWrite != nil {
+		b.endLastingWrite()
+	}
 }
 
 // State is Connected unless the broker is cut off from the ensemble.
