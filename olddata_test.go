@@ -2,6 +2,7 @@ package understudy
 
 import (
 	"archive/zip"
+	"crypto/tls"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -48,6 +49,27 @@ func TestOldDataOpens(t *testing.T) {
 				t.Errorf("the znode has %q, %v", result.Data, result.Err)
 			}
 		})
+	}
+}
+
+// TestOldPasswordOpens starts a broker whose key store and password kafka-configs has set. The password is stored
+// encrypted. The certificate of the first file has the serial number 1, and that of the second 2.
+func TestOldPasswordOpens(t *testing.T) {
+	dir := t.TempDir()
+	unpack(t, "a5a1b2a7", "start", dir)
+	t.Chdir(dir)
+	cluster := start(t, Config{Data: "data", Properties: map[string]string{
+		"listeners": "SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0", "password.encoder.secret": "secret",
+		"ssl.keystore.location": "first.p12", "ssl.keystore.password": "first",
+	}})
+	defer stop(t, cluster)
+	connection, err := tls.Dial("tcp", cluster.Kafka()[0], &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // only the number counts
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer connection.Close()
+	if serial := connection.ConnectionState().PeerCertificates[0].SerialNumber; serial.Int64() != 2 {
+		t.Errorf("the broker has certificate %d", serial)
 	}
 }
 
