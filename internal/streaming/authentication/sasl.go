@@ -105,47 +105,9 @@ func (a *Authenticator) Begin(listener, mechanism string) (*Conversation, error)
 		c.beginKerberos(a.kerberos[listener])
 		return c, nil
 	}
-	var owner string // of the client's delegation token
-	var unread error // why the credentials could not be read
-	server, err := scramHashes[mechanism].NewServer(func(name string) (keys SCRAMKeys, err error) {
-		defer func() { unread = err }()
-		name = scramName.Replace(name)
-		if !c.ByToken {
-			return a.Keys(name, mechanism)
-		}
-		token, err := a.DelegationToken(name, mechanism)
-		owner, c.expires = token.Owner, token.Expires
-		return token.Keys, err
-	})
-	if err != nil {
-		return nil, err
-	}
-	conversation := server.NewConversation()
-	step := func(token []byte) ([]byte, string, error) {
-		reply, err := conversation.Step(string(token))
-		if errors.Is(unread, ErrUnavailable) {
-			return nil, "", unread
-		}
-		if err != nil {
-			return nil, "", ErrAuthentication
-		}
-		if !conversation.Done() {
-			return []byte(reply), "", nil
-		}
-		if c.ByToken {
-			return []byte(reply), owner, nil
-		}
-		return []byte(reply), scramName.Replace(conversation.Username()), nil
-	}
-	c.step = func(first []byte) ([]byte, string, error) {
-		c.ByToken, c.step = hasTokenExtension(first), step
-		return step(first)
-	}
+	a.beginSCRAM(c)
 	return c, nil
 }
-
-// scramName decodes a user's name.
-var scramName = strings.NewReplacer("=2C", ",", "=3D", "=")
 
 // Step processes a message from the client, and returns the answer. The principal is zero until the
 // last step.
