@@ -6,12 +6,17 @@ import (
 )
 
 // Apache's servers take some settings, among them logins, from options of their JVM. Start scripts
-// read these from variables of the environment.
+// read these from variables of the environment. An option in a later variable wins.
 var (
+	javaVariables  = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"}
+	kafkaVariables = []string{
+		"KAFKA_HEAP_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_GC_LOG_OPTS", "KAFKA_JMX_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_OPTS",
+		"EXTRA_ARGS", "_JAVA_OPTIONS",
+	}
 	// BrokerVariables are those of Java and Kafka.
-	BrokerVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "KAFKA_OPTS"}
+	BrokerVariables = slices.Concat(javaVariables, kafkaVariables)
 	// MemberVariables are those of Java and ZooKeeper, and of the ZooKeeper that comes with Kafka.
-	MemberVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JVMFLAGS", "SERVER_JVMFLAGS", "KAFKA_OPTS"}
+	MemberVariables = slices.Concat(javaVariables, []string{"JVMFLAGS", "SERVER_JVMFLAGS"}, kafkaVariables)
 )
 
 // jvmTrustStore replaces the system's authorities.

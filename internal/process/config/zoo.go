@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -88,7 +89,13 @@ func LoadZoo(path string, overrides []string, strict bool) (*Zoo, []Warning, err
 	if err != nil {
 		return nil, nil, err
 	}
-	AddMemberOptions(values, os.Getenv)
+	environment := os.Getenv
+	if path != "" {
+		if environment, err = AfterMemberScripts(filepath.Dir(path), os.ReadFile, environment); err != nil {
+			return nil, nil, err
+		}
+	}
+	AddMemberOptions(values, environment)
 	settings, warnings, err := ParseZoo(values, strict)
 	settings.File = path
 	return settings, warnings, err

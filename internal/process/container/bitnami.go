@@ -3,7 +3,9 @@ package container
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"path"
+	"regexp"
 	"strings"
 )
 
@@ -40,6 +42,28 @@ func secret(environment map[string]string, files fs.FS, name string) (string, er
 		return "", errors.New(name + "_FILE names a file that cannot be read: " + err.Error())
 	}
 	return strings.TrimRight(string(content), "\r\n"), nil
+}
+
+// fileVariable matches NAME_FILE, and pathVariable those among them that are settings themselves.
+var (
+	fileVariable = regexp.MustCompile(`^((?:ZOO_|KAFKA_|ALLOW_).+|JVMFLAGS)_FILE$`)
+	pathVariable = regexp.MustCompile(`(STORE|_CONF|_JAAS|_LOG|_PID)_FILE$`)
+)
+
+// withFileVariables returns the environment with the content of each NAME_FILE as NAME. Bitnami's scripts skip a file
+// that they cannot read; secret reports it.
+func withFileVariables(environment map[string]string, files fs.FS) map[string]string {
+	read := map[string]string{}
+	maps.Copy(read, environment)
+	for variable := range environment {
+		if found := fileVariable.FindStringSubmatch(variable); found != nil && !pathVariable.MatchString(variable) {
+			if value, err := secret(environment, files, found[1]); err == nil {
+				read[found[1]] = value
+				delete(read, variable)
+			}
+		}
+	}
+	return read
 }
 
 // items splits a list as Bitnami's scripts do.

@@ -25,6 +25,29 @@ var bitnamiNames = map[string]string{
 	"KAFKA_KRAFT_CLUSTER_ID":             "understudy.cluster.id", "KAFKA_CLUSTER_ID": "understudy.cluster.id",
 }
 
+// bitnamiAliases are the keys that the image also takes from a variable without CFG. It ignores all others.
+var bitnamiAliases = strings.Fields(`
+	advertised.listeners auto.create.topics.enable broker.id controller.quorum.voters default.replication.factor delete.topic.enable
+	inter.broker.listener.name listener.security.protocol.map listeners log.dirs log.flush.interval.messages log.flush.interval.ms
+	log.message.format.version log.retention.bytes log.retention.hours log.segment.bytes message.max.bytes node.id num.io.threads
+	num.network.threads num.partitions num.recovery.threads.per.data.dir offsets.topic.replication.factor process.roles
+	socket.receive.buffer.bytes socket.request.max.bytes socket.send.buffer.bytes ssl.endpoint.identification.algorithm
+	transaction.state.log.min.isr transaction.state.log.replication.factor zookeeper.connect zookeeper.connection.timeout.ms`)
+
+func isBitnamiAlias(key string) bool {
+	return slices.Contains(bitnamiAliases, key) || strings.HasPrefix(key, "understudy.")
+}
+
+// ignoredByBitnami names the variables that would set a key in the other images of Kafka.
+func ignoredByBitnami(environment map[string]string) (warnings []config.Warning) {
+	for _, name := range slices.Sorted(maps.Keys(environment)) {
+		if rest, found := strings.CutPrefix(name, "KAFKA_"); found && config.IsBrokerKey(bitnamiKey(rest)) && !isBitnamiAlias(bitnamiKey(rest)) {
+			warnings = append(warnings, config.Warning{Key: name, Message: "no effect, as in the image bitnami/kafka; write KAFKA_CFG_" + rest})
+		}
+	}
+	return warnings
+}
+
 const bitnamiConfig = "/opt/bitnami/kafka/config"
 
 // bitnamiFile returns the path of a mounted configuration file or certificate, or "".
@@ -43,6 +66,12 @@ func isBitnamiKafka(environment map[string]string, files fs.FS) bool {
 // readBitnamiKafka reads the variables and files of the image bitnami/kafka. A mounted file replaces
 // the variables for keys.
 func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, err error) {
+	environment = withFileVariables(environment, files)
+	for old, name := range map[string]string{
+		"KAFKA_BROKER_USER": "KAFKA_CLIENT_USERS", "KAFKA_BROKER_PASSWORD": "KAFKA_CLIENT_PASSWORDS", "KAFKA_CLIENT_LISTENER": "KAFKA_CLIENT_LISTENER_NAME",
+	} {
+		environment[name] = cmp.Or(environment[old], environment[name])
+	}
 	var values map[string]string
 	mounted := bitnamiFile(environment, files, "server.properties")
 	if mounted != "" {
@@ -75,6 +104,7 @@ func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, er
 	if plan, err = planKafka(values, environment, files); err != nil || plan.Broker == nil {
 		return plan, err
 	}
+	plan.Warnings = append(plan.Warnings, ignoredByBitnami(environment)...)
 	plan.Users = logins.scramUsers(values)
 	client := logins.clientProperties(values, listeners, environment)
 	plan.ClientFiles = map[string]string{bitnamiConfig + "/producer.properties": client, bitnamiConfig + "/consumer.properties": client}
@@ -95,7 +125,7 @@ func bitnamiSettings(environment map[string]string) (map[string]string, error) {
 		for name, value := range environment {
 			rest, found := strings.CutPrefix(name, prefix)
 			key := cmp.Or(bitnamiNames[name], bitnamiKey(rest))
-			if !found || prefix == "KAFKA_" && bitnamiNames[name] == "" && !config.IsBrokerKey(key) {
+			if !found || prefix == "KAFKA_" && bitnamiNames[name] == "" && !isBitnamiAlias(key) {
 				continue
 			}
 			if err := set(values, key, name, value); err != nil {

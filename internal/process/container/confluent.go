@@ -119,7 +119,9 @@ func confluentFolders(environment map[string]string, files fs.FS) (dataDir, logD
 		index = max(0, slices.IndexFunc(places, func(p place) bool { return onVolume(files, p.data) }))
 	}
 	chosen := places[index]
-	if index > 0 && !onVolume(files, chosen.log) && !hasApacheZnodes(files, chosen.log) && firstFile(files, "log/owner", chosen.log) == "" {
+	hasLog := func(folder string) bool { return firstFile(files, "log/owner", folder) != "" }
+	unused := !hasApacheZnodes(files, chosen.log) && !hasLog(chosen.log)
+	if unused && (hasLog(chosen.data) || (index > 0 || onVolume(files, chosen.data)) && !onVolume(files, chosen.log)) {
 		return chosen.data, chosen.data, nil // the log belongs on the volume, too
 	}
 	return chosen.data, chosen.log, nil

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 
@@ -52,7 +53,7 @@ func isZooKeeper(environment map[string]string, files fs.FS) bool {
 	kafka := slices.ContainsFunc([]string{"ZOOKEEPER_CONNECT", "PROCESS_ROLES", "LISTENERS", "ADVERTISED_LISTENERS"}, func(words string) bool {
 		return environment["KAFKA_"+words]+environment["KAFKA_CFG_"+words] != ""
 	}) || firstFile(files, mountedProperties, "/") != "" || firstFile(files, "server.properties", bitnamiKafka+"/config", bitnamiConfig) != ""
-	configured := mounted || hasConfluentVariables(environment) || has(environment, "ZOO_", "ALLOW_ANONYMOUS_LOGIN")
+	configured := mounted || hasConfluentVariables(environment) || has(environment, "ZOO_", "ZOOCFG", "ALLOW_ANONYMOUS_LOGIN")
 	logDirs := append(items(environment["KAFKA_LOG_DIRS"]+","+environment["KAFKA_CFG_LOG_DIRS"]), kafkaDataDir, bitnamiKafka+"/data")
 	records := onVolume(files, kafkaDataDir) || firstFile(files, "meta.properties", logDirs...) != ""
 	if kafka {
@@ -78,8 +79,8 @@ func hasPrefix(name string, prefixes []string) bool {
 }
 
 // readProperties reads a mounted properties file. It returns nil if there is none.
-func readProperties(files fs.FS, path string) (map[string]string, error) {
-	text, err := readFile(files, path)
+func readProperties(files fs.FS, file string) (map[string]string, error) {
+	text, err := readFile(files, file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -88,12 +89,12 @@ func readProperties(files fs.FS, path string) (map[string]string, error) {
 	}
 	values, err := config.ParseProperties(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return values, nil
 }
 
 // readFile reads a file by its absolute path.
-func readFile(files fs.FS, path string) ([]byte, error) {
-	return fs.ReadFile(files, strings.TrimPrefix(path, "/"))
+func readFile(files fs.FS, name string) ([]byte, error) {
+	return fs.ReadFile(files, strings.TrimPrefix(path.Clean(name), "/"))
 }

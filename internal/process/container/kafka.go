@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -21,8 +22,8 @@ const (
 	kafkaDataDir      = "/var/lib/kafka/data"
 )
 
-// notKeys are variables of the start scripts, of Java and of its loggers. Of these, only the logins in
-// KAFKA_OPTS have an effect.
+// notKeys are variables of the start scripts, of Java and of its loggers. Of these, only the options
+// for logins have an effect: see config.BrokerVariables.
 var notKeys = []string{
 	"KAFKA_GC_LOG_OPTS", "KAFKA_HEAP_OPTS", "KAFKA_JMX_HOSTNAME", "KAFKA_JMX_OPTS", "KAFKA_JMX_PORT",
 	"KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_LOG4J_LOGGERS", "KAFKA_LOG4J_OPTS", "KAFKA_LOG4J_ROOT_LOGLEVEL",
@@ -47,7 +48,32 @@ func readKafka(environment map[string]string, files fs.FS) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	return planKafka(values, environment, files)
+	warnings, err := chooseLogDir(values, environment, files)
+	if err != nil {
+		return Plan{}, err
+	}
+	plan, err := planKafka(values, environment, files)
+	plan.Warnings = append(plan.Warnings, warnings...)
+	return plan, err
+}
+
+// chooseLogDir decides on KAFKA_LOG_DIR, which apache/kafka obeys and cp-kafka ignores. The records show which image was
+// meant, and then the volumes.
+func chooseLogDir(values, environment map[string]string, files fs.FS) ([]config.Warning, error) {
+	named := path.Clean(values["log.dir"])
+	if environment["KAFKA_LOG_DIR"] == "" || values["log.dirs"] != "" || named == kafkaDataDir {
+		return nil, nil
+	}
+	there, usual := firstFile(files, "meta.properties", items(named)...) != "", firstFile(files, "meta.properties", kafkaDataDir) != ""
+	if there && usual {
+		return nil, fmt.Errorf("there are records in %s and in KAFKA_LOG_DIR=%s: name the right folder in KAFKA_LOG_DIRS", kafkaDataDir, named)
+	}
+	if !usual && (there || onVolume(files, named) || !onVolume(files, kafkaDataDir)) {
+		return nil, nil
+	}
+	values["log.dirs"] = kafkaDataDir
+	return []config.Warning{{Key: "KAFKA_LOG_DIR", Message: "no effect, as in the image cp-kafka: the records are in " + kafkaDataDir +
+		"; for another folder, set KAFKA_LOG_DIRS"}}, nil
 }
 
 // planKafka completes the keys in the same way for all images.

@@ -100,7 +100,10 @@ func TestVariablesOfOtherImages(t *testing.T) {
 		"both kinds, and the data of cp-zookeeper":  {port + "ZOO_MY_ID=1", "/data/ " + confluentData + apaches, cp, "ZOO_MY_ID"},
 		"a leftover of Kafka":                       {port + "KAFKA_BROKER_ID=1 KAFKA_HOME=/opt", "", cp, ""},
 		"no variables, and the data of zookeeper":   {"", "/data" + apaches, official, ""},
-		"one file for both, and ZooKeeper's volume": {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", confluentData + "/", cp, ""},
+		"one file for both, and ZooKeeper's volume": {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", "/var/lib/zookeeper/", cp, ""},
+		"a volume for cp-zookeeper's data alone":    {port, confluentData + "/", "dataLogDir=" + confluentData, ""},
+		"a second volume is added later":            {port, confluentLog + "/ " + confluentData + "/log/owner", "dataLogDir=" + confluentData, ""},
+		"the log is in the container already":       {port, confluentData + "/ " + confluentLog + "/log/owner", cp, "dataLogDir"},
 		"one file for both, and Kafka's volume":     {port + "KAFKA_ZOOKEEPER_CONNECT=z:2182", kafkaDataDir + "/", "dataDir=", ""},
 		"one file and one volume for both": {
 			port + "KAFKA_ZOOKEEPER_CONNECT=z:2182 KAFKA_LOG_DIRS=/data/kafka", "/data/kafka/meta.properties /data" + apaches, "dataDir=", "",
@@ -166,5 +169,54 @@ func TestFilesAndVariablesTogether(t *testing.T) {
 	plan, err = Read(ZooKeeper, variables(`ZOO_TICK_TIME=500`+"\n"+`ZOO_CFG_EXTRA=superUser=CN=a,\u0020O=b`), files)
 	if m := plan.Member; err != nil || m["tickTime"] != "500" || m["initLimit"] != "7" || m["ssl.keyStore.password"] != "a b" || m["superUser"] != "CN=a, O=b" {
 		t.Errorf("coordinator: %v, %v", m, err)
+	}
+}
+
+// cp-kafka ignores KAFKA_LOG_DIR, and apache/kafka obeys it.
+func TestLogDirOfOneImage(t *testing.T) {
+	const records = "/meta.properties "
+	for files, want := range map[string]string{
+		"":                                 "",
+		kafkaDataDir + "/ /logs/":          "",
+		kafkaDataDir + "/ /logs" + records: "",
+		kafkaDataDir + "/":                 kafkaDataDir,
+		kafkaDataDir + records + "/logs/":  kafkaDataDir,
+		kafkaDataDir + records + "/logs" + records: "error",
+	} {
+		plan, err := Read(Kafka, variables("KAFKA_ZOOKEEPER_CONNECT=z:1\nKAFKA_LOG_DIR=/logs"), filesOf(container(files)))
+		if (err != nil) != (want == "error") || err == nil && plan.Broker["log.dirs"] != want {
+			t.Errorf("with %s: log.dirs=%s, %v; want %s", files, plan.Broker["log.dirs"], err, want)
+		}
+	}
+}
+
+func TestNamedZooCfg(t *testing.T) {
+	files := filesOf(map[string]string{"conf/my.cfg": "dataDir=/my", "cfg/zoo.cfg": "dataDir=/cfg"})
+	for environment, want := range map[string]string{
+		"ZOOCFG=my.cfg": "/my", "ZOOCFG=/cfg/zoo.cfg": "/cfg", "ZOOCFGDIR=/cfg/": "/cfg",
+		"ZOOCFG=/conf/zoo.cfg": officialData, "ZOOCFG=other.cfg": "", "ZOOCFGDIR=/missing": "",
+	} {
+		if plan, err := Read("", variables(environment), files); plan.Member["dataDir"] != want || (err != nil) != (want == "") {
+			t.Errorf("%s: dataDir=%s, %v; want %s", environment, plan.Member["dataDir"], err, want)
+		}
+	}
+}
+
+func TestBitnamiVariablesInFiles(t *testing.T) {
+	files := filesOf(map[string]string{"yes": "yes\n", "connect": "z:1\n"})
+	plan, err := Read("", variables("ZOO_ENABLE_AUTH_FILE=/yes\nZOO_SERVER_USERS=a\nZOO_SERVER_PASSWORDS=b"), files)
+	if plan.Member["sessionRequireClientSASLAuth"] != "true" {
+		t.Errorf("coordinator: %v, %v", plan.Member, err)
+	}
+	plan, err = Read(Kafka, variables(variant+"KAFKA_CFG_ZOOKEEPER_CONNECT_FILE=/connect"), files)
+	if plan.Broker["zookeeper.connect"] != "z:1" || plan.Broker["zookeeper.connect.file"] != "" {
+		t.Errorf("broker: %v, %v", plan.Broker, err)
+	}
+}
+
+func TestLeftoversInBitnamiKafka(t *testing.T) {
+	plan, err := Read(Kafka, variables(variant+"KAFKA_ZOOKEEPER_CONNECT=z:1\nKAFKA_LOG_RETENTION_MS=1\nKAFKA_SSL_CLIENT_AUTH=none"), filesOf(nil))
+	if b := plan.Broker; err != nil || b["zookeeper.connect"] != "z:1" || b["log.retention.ms"]+b["ssl.client.auth"] != "" || len(plan.Warnings) != 2 {
+		t.Errorf("%+v, %v", plan, err)
 	}
 }

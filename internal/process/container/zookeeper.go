@@ -2,11 +2,10 @@ package container
 
 import (
 	"cmp"
-	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -37,9 +36,6 @@ var zooKeys = map[string]string{
 	"ZOO_TICK_TIME":                 "tickTime",
 }
 
-// jvmProperty is the definition of a system property in a shell script.
-var jvmProperty = regexp.MustCompile(`-D[^\s"'\\]+`)
-
 // isOfficialVariable reports whether a variable has an effect in the image zookeeper.
 func isOfficialVariable(name string) bool {
 	return zooKeys[name] != "" || slices.Contains([]string{"ZOO_CFG_EXTRA", "ZOO_CONF_DIR", "ZOO_MY_ID", "ZOO_SERVERS"}, name)
@@ -52,13 +48,12 @@ func hasOfficialVariables(environment map[string]string) bool {
 // readZooKeeper plans a container with a member. A mounted zoo.cfg replaces all variables except
 // the member's number and Bitnami's logins.
 func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err error) {
-	bitnami := isBitnamiZooKeeper(environment, files)
-	dir := cmp.Or(environment["ZOO_CONF_DIR"], "/conf")
-	if mounted := firstFile(files, "zoo.cfg", bitnamiZooConfigs...); bitnami && mounted != "" {
-		dir = path.Dir(mounted)
+	bitnami := isBitnamiZooKeeper(withFileVariables(environment, files), files)
+	if bitnami {
+		environment = withFileVariables(environment, files)
 	}
+	dir, values, err := readZooCfg(environment, files, bitnami)
 	number := cmp.Or(environment["ZOO_MY_ID"], environment["ZOO_SERVER_ID"], environment["ZOOKEEPER_SERVER_ID"])
-	values, err := readProperties(files, dir+"/zoo.cfg")
 	switch {
 	case err != nil || values != nil:
 	case bitnami:
@@ -78,13 +73,13 @@ func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err e
 	if err != nil {
 		return Plan{}, err
 	}
-	script, err := readFile(files, dir+"/java.env") // it sets variables for the JVM
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	variables, err := config.AfterMemberScripts(dir, func(name string) ([]byte, error) { return readFile(files, name) },
+		func(name string) string { return environment[name] })
+	if err != nil {
 		return Plan{}, err
 	}
-	config.AddMemberOptions(values, func(name string) string {
-		return environment[name] + " " + strings.Join(jvmProperty.FindAllString(string(script), -1), " ")
-	})
+	config.AddMemberOptions(values, variables)
+	plan.Warnings = append(plan.Warnings, checkVolumes(values, files)...)
 	if _, err := readFile(files, values["dataDir"]+"/myid"); err != nil { // a stored number stays
 		values["myid"] = cmp.Or(number, "1")
 	}
@@ -97,6 +92,36 @@ func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err e
 	}
 	plan.ClientFiles, err = bitnamiZooClient(environment, files)
 	return plan, err
+}
+
+// readZooCfg returns the folder of the configuration, and the keys of the file, which zkServer.sh can name. They are
+// nil for the file that the image would write from its variables.
+func readZooCfg(environment map[string]string, files fs.FS, bitnami bool) (dir string, values map[string]string, err error) {
+	usual := cmp.Or(environment["ZOO_CONF_DIR"], "/conf")
+	if mounted := firstFile(files, "zoo.cfg", bitnamiZooConfigs...); bitnami && mounted != "" {
+		usual = path.Dir(mounted)
+	}
+	dir, file := path.Clean(cmp.Or(environment["ZOOCFGDIR"], usual)), cmp.Or(environment["ZOOCFG"], "zoo.cfg")
+	if !path.IsAbs(file) {
+		file = path.Join(dir, file)
+	}
+	values, err = readProperties(files, file)
+	written := path.Base(file) == "zoo.cfg" && slices.Contains(append([]string{path.Clean(usual)}, bitnamiZooConfigs...), path.Dir(file))
+	if err == nil && values == nil && !written && !hasConfluentVariables(environment) {
+		err = fmt.Errorf("configuration %s: no such file; check the arguments of zkServer.sh, ZOOCFGDIR and ZOOCFG", file)
+	}
+	return dir, values, err
+}
+
+// checkVolumes warns if only one of a member's two folders outlives the container.
+func checkVolumes(values map[string]string, files fs.FS) []config.Warning {
+	for _, keys := range [][2]string{{"dataDir", "dataLogDir"}, {"dataLogDir", "dataDir"}} {
+		if kept, lost := values[keys[0]], values[keys[1]]; lost != "" && onVolume(files, kept) && !isMounted(files, lost) {
+			return []config.Warning{{Key: keys[1], Value: lost, Message: "is on no volume, unlike " + keys[0] +
+				": a new container would lack these files, and not start; copy them to a volume, and mount it there"}}
+		}
+	}
+	return nil
 }
 
 // official converts the variables of the image zookeeper.

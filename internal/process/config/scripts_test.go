@@ -1,0 +1,56 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestMemberScripts(t *testing.T) {
+	for script, want := range map[string]string{
+		`export SERVER_JVMFLAGS="-Da=1 $SERVER_JVMFLAGS"`:                               "-Da=1 -Dold",
+		"SERVER_JVMFLAGS=-Da=1\r\nSERVER_JVMFLAGS+=' -Db=$x'\r\n":                       "-Da=1 -Db=$x",
+		"A=\"-Da=$ZOOCFGDIR/j\" # SERVER_JVMFLAGS=no\nSERVER_JVMFLAGS=\"${A} \\\n-Db\"": "-Da=/conf/j -Db",
+		"# it's off: SERVER_JVMFLAGS=-Da\nCLIENT_JVMFLAGS=-Db":                          "-Dold",
+		`if true; then SERVER_JVMFLAGS="${UNSET:-"-Da -Db"}"; fi`:                       "-Da -Db",
+		`SERVER_JVMFLAGS="-Da=\"b\""`:                                                   `-Da="b"`,
+	} {
+		read := func(path string) ([]byte, error) {
+			if path != "/conf/java.env" {
+				return nil, os.ErrNotExist
+			}
+			return []byte(script), nil
+		}
+		variable, err := AfterMemberScripts("/conf", read, func(name string) string { return map[string]string{"SERVER_JVMFLAGS": "-Dold"}[name] })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := variable("SERVER_JVMFLAGS"); got != want {
+			t.Errorf("%s: got %s, want %s", script, got, want)
+		}
+	}
+}
+
+// Each place from which Apache's scripts take options reaches a member.
+func TestPlacesOfOptions(t *testing.T) {
+	const option = "-Djute.maxbuffer=12345"
+	for _, place := range []string{"zookeeper-env.sh", "java.env", "EXTRA_ARGS", "KAFKA_JMX_OPTS", "KAFKA_HEAP_OPTS", "_JAVA_OPTIONS"} {
+		t.Run(place, func(t *testing.T) {
+			dir := t.TempDir()
+			files := map[string]string{"zoo.cfg": "clientPort=2181\ndataDir=data"}
+			if filepath.Ext(place) == "" {
+				t.Setenv(place, option)
+			} else {
+				files[place] = "export SERVER_JVMFLAGS=" + option
+			}
+			for name, text := range files {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if zoo, _, err := LoadZoo(filepath.Join(dir, "zoo.cfg"), nil, false); err != nil || zoo.MaxFrameBytes != 12345 {
+				t.Errorf("got %+v, %v", zoo, err)
+			}
+		})
+	}
+}
