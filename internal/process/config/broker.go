@@ -453,6 +453,10 @@ func (s *settings) consumerGroups(b *Broker) {
 
 // consistency checks keys that constrain each other.
 func (s *settings) consistency(b *Broker) {
+	if s.str(jaasSuffix) != "" && len(b.SASL) == 0 {
+		s.problems.add(jaasSuffix, "[hidden]", "Kafka ignores it without the prefix listener.name.LISTENER.MECHANISM, and no listener asks for a login",
+			"give a listener a protocol with SASL, or remove the key")
+	}
 	s.require(b.Replication.FetchMaxWait <= b.Replication.ReplicaLagTimeMax, "replica.fetch.wait.max.ms", "is above replica.lag.time.max.ms, so that idle followers would leave the ISR",
 		"give at most "+s.str("replica.lag.time.max.ms"))
 	s.require(b.Replication.FetchMaxWait <= b.Replication.SocketTimeout, "replica.fetch.wait.max.ms", "is above replica.socket.timeout.ms, so that a fetch would time out while it waits",

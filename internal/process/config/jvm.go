@@ -16,11 +16,18 @@ var (
 	// BrokerVariables are those of Java and Kafka.
 	BrokerVariables = slices.Concat(javaVariables, kafkaVariables)
 	// MemberVariables are those of Java and ZooKeeper, and of the ZooKeeper that comes with Kafka.
-	MemberVariables = slices.Concat(javaVariables, []string{"JVMFLAGS", "SERVER_JVMFLAGS"}, kafkaVariables)
+	MemberVariables = slices.Concat(javaVariables, []string{"SERVER_JVMFLAGS", "JVMFLAGS"}, kafkaVariables)
 )
 
 // jvmTrustStore replaces the system's authorities.
 const jvmTrustStore = "javax.net.ssl.trustStore"
+
+// jvmTLS are the options with which Java's TLS is made stricter. They are no keys of either server.
+var jvmTLS = index([]key{
+	{"com.sun.net.ssl.checkRevocation", Bool, "false", nil, readOnly, security, "refuses revoked certificates"},
+	{"jdk.tls.server.cipherSuites", List, "", nil, readOnly, noEffect, "limits the cipher suites; use the server's own key for them"},
+	{"jdk.tls.server.protocols", List, "", nil, readOnly, noEffect, "limits the versions of TLS; use the server's own key for them"},
+})
 
 // clientKeys are the keys of a broker for the options with which ZooKeeper's client is configured.
 var clientKeys = map[string]string{
@@ -76,7 +83,7 @@ func jvmOptions(variables []string, environment func(name string) string, others
 			definition, isProperty := strings.CutPrefix(option, "-D")
 			name, value, _ := strings.Cut(definition, "=")
 			concerned := strings.HasPrefix(name, "zookeeper.") || strings.HasPrefix(name, "java.security.") || strings.HasPrefix(name, "jute.")
-			if isProperty && (concerned || slices.Contains(others, name)) && !slices.Contains(loggers, name) {
+			if isProperty && (concerned || jvmTLS.byName[name] != nil || slices.Contains(others, name)) && !slices.Contains(loggers, name) {
 				options[name] = strings.Trim(value, `"'`)
 			}
 		}

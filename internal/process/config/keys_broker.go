@@ -247,7 +247,7 @@ var brokerKeys = index([]key{
 	{"reserved.broker.max.id", Int, "1000", atLeast(0), readOnly, supported, "Largest broker.id that is not generated."},
 	{"sasl.client.callback.handler.class", Class, unset, nil, readOnly, security, "authenticates clients"},
 	{"sasl.enabled.mechanisms", List, "GSSAPI", nil, notHereSingle, supported, "How clients of listeners with SASL log in: GSSAPI (Kerberos), PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER."},
-	{"sasl.jaas.config", Password, unset, nil, notHereSingle, security, "has users, and Kafka ignores it without the prefix listener.name.LISTENER.MECHANISM."},
+	{"sasl.jaas.config", Password, unset, nil, notHereSingle, noEffect, "needs the prefix listener.name.LISTENER.MECHANISM., and Kafka ignores it without, too"},
 	{"sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", nil, notHereSingle, noEffect, "names a program that renews tickets; none is needed"},
 	{"sasl.kerberos.min.time.before.relogin", Long, "60000", nil, notHereSingle, noEffect, "spaces the attempts to renew a ticket"},
 	{"sasl.kerberos.principal.to.local.rules", List, "DEFAULT", nil, notHereSingle, supported, "How the principals of Kerberos become names of users."},

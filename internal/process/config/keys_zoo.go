@@ -151,7 +151,7 @@ var memberPrefixes = []struct {
 	support support
 	text    string
 }{
-	{"authProvider.", security, "adds another way to authenticate than ZooKeeper's own classes"},
+	{"authProvider.", security, "adds another way to authenticate than passwords, addresses, certificates and SASL"},
 	{"commitProcessor.", noEffect, "tunes threads; goroutines need none"},
 	{"connection_throttle_", noEffect, "limits new connections"},
 	{"metricsProvider.", noEffect, "chooses where metrics go"},

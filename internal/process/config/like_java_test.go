@@ -43,14 +43,14 @@ func TestSecurityValuesOfKafka(t *testing.T) {
 		"sasl.mechanism.inter.broker.protocol=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=file:/token\n" +
 			oauth + "jaas.config=OAuthBearerLoginModule required ssl.protocol=TLS ssl.endpoint.identification.algorithm=https;": starts,
 
-		own + "ssl.protocol=TLS\n" + own + "ssl.secure.random.implementation=SHA1PRNG\n" + own + "ssl.keymanager.algorithm=PKIX": starts,
-		own + "sasl.mechanism.inter.broker.protocol=PLAIN\n" + own + "sasl.jaas.config=x required;":                              starts,
-		oauth + "login.refresh.window.factor=0.5\n" + oauth + "login.connect.timeout.ms=15000":                                   starts,
-		own + "principal.builder.class=" + kafkas + "authenticator.DefaultKafkaPrincipalBuilder":                                 starts,
-		own + "plain.sasl.server.callback.handler.class=" + kafkas + "plain.internals.PlainServerCallbackHandler":                starts,
-		oauth + "server.callback.handler.class=" + kafkas + "oauthbearer.secured.OAuthBearerValidatorCallbackHandler":            starts,
-		"sasl.login.callback.handler.class=" + kafkas + "oauthbearer.OAuthBearerLoginCallbackHandler":                            starts,
-		"ssl.engine.factory.class=" + kafkas + "ssl.DefaultSslEngineFactory":                                                     starts,
+		own + "ssl.protocol=TLS\n" + own + "ssl.secure.random.implementation=SHA1PRNG\n" + own + "ssl.keymanager.algorithm=PKIX":  starts,
+		own + "sasl.mechanism.inter.broker.protocol=PLAIN\n" + own + "sasl.jaas.config=x required;\nsasl.jaas.config=x required;": starts,
+		oauth + "login.refresh.window.factor=0.5\n" + oauth + "login.connect.timeout.ms=15000":                                    starts,
+		own + "principal.builder.class=" + kafkas + "authenticator.DefaultKafkaPrincipalBuilder":                                  starts,
+		own + "plain.sasl.server.callback.handler.class=" + kafkas + "plain.internals.PlainServerCallbackHandler":                 starts,
+		oauth + "server.callback.handler.class=" + kafkas + "oauthbearer.secured.OAuthBearerValidatorCallbackHandler":             starts,
+		"sasl.login.callback.handler.class=" + kafkas + "oauthbearer.OAuthBearerLoginCallbackHandler":                             starts,
+		"ssl.engine.factory.class=" + kafkas + "ssl.DefaultSslEngineFactory":                                                      starts,
 	} {
 		b, _, err := ParseBroker(minimal(append(common, strings.FieldsFunc(lines, func(c rune) bool { return c == '\n' })...)...), false)
 		if err != nil || !effect(b) {

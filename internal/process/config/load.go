@@ -98,6 +98,8 @@ func newSettings(t table, values map[string]string, strict bool, server string, 
 		}
 		switch {
 		case name == JAASText:
+		case jvmTLS.byName[name] != nil:
+			s.take(jvmTLS.byName[name], value, "Java")
 		case k == nil && server == "Kafka" && s.listenerSecurity(name, value):
 		case k == nil && other(s, name, value):
 		case k == nil:

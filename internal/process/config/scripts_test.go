@@ -1,8 +1,10 @@
 package config
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -52,5 +54,21 @@ func TestPlacesOfOptions(t *testing.T) {
 				t.Errorf("got %+v, %v", zoo, err)
 			}
 		})
+	}
+}
+
+func TestTLSOptionsOfJava(t *testing.T) {
+	options := func(name string) string {
+		return map[string]string{"KAFKA_OPTS": "-Dcom.sun.net.ssl.checkRevocation=true -Djdk.tls.server.protocols=TLSv1.3"}[name]
+	}
+	broker, member := map[string]string{"zookeeper.connect": "z:1"}, map[string]string{"dataDir": "d", "clientPort": "1"}
+	AddBrokerOptions(broker, options)
+	AddMemberOptions(member, options)
+	_, ofBroker, brokerErr := ParseBroker(broker, true)
+	_, ofMember, memberErr := ParseZoo(member, true)
+	for _, got := range []string{fmt.Sprint(brokerErr, ofBroker), fmt.Sprint(memberErr, ofMember)} {
+		if !strings.Contains(got, "checkRevocation=true: a security setting") || !strings.Contains(got, "protocols=TLSv1.3: known to Java, no effect") {
+			t.Error(got)
+		}
 	}
 }

@@ -109,6 +109,6 @@ func (s *settings) authProvider(name, class string) {
 			s.problems.add(name, class, "is set, and no client can log in", "name the JAAS file in "+jaasFile+", which is an option of ZooKeeper's JVM")
 		}
 	default:
-		s.refuseSecurity(name, class, "adds another way to authenticate than ZooKeeper's own classes")
+		s.refuseSecurity(name, class, "adds another way to authenticate than passwords, addresses, certificates and SASL")
 	}
 }

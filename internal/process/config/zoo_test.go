@@ -127,7 +127,7 @@ func TestBadZooValues(t *testing.T) {
 		{three + "sslQuorum=true ssl.quorum.clientAuth=none", "ssl.quorum.keyStore.location: is not set, and sslQuorum needs a certificate; name a file with a key and a certificate (JKS, PKCS#12 or PEM)"},
 		{"ssl.crl=true", "ssl.crl=true: a security setting that is not enforced yet (it refuses revoked certificates); remove it to run without this protection"},
 		{"ssl.newThing=x", "ssl.newThing=[hidden]: a security setting that is not enforced yet (it encrypts or authenticates connections in another way); remove it to run without this protection"},
-		{"authProvider.1=org.example.Own", "authProvider.1=org.example.Own: a security setting that is not enforced yet (it adds another way to authenticate than ZooKeeper's own classes); remove it to run without this protection"},
+		{"authProvider.1=org.example.Own", "authProvider.1=org.example.Own: a security setting that is not enforced yet (it adds another way to authenticate than passwords, addresses, certificates and SASL); remove it to run without this protection"},
 		{"authProvider.x509=org.apache.zookeeper.server.auth.X509AuthenticationProvider", ""},
 		{"authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider", "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider: is set, and no client can log in; name the JAAS file in java.security.auth.login.config, which is an option of ZooKeeper's JVM"},
 		{"enforce.auth.enabled=true", "enforce.auth.schemes: is not set, and enforce.auth.enabled needs it; name the schemes, for example x509,sasl"},

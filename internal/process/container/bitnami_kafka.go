@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -50,6 +51,9 @@ func ignoredByBitnami(environment map[string]string) (warnings []config.Warning)
 
 const bitnamiConfig = "/opt/bitnami/kafka/config"
 
+// bitnamiCopy matches the path to which the image copies a mounted file, and has its name.
+var bitnamiCopy = regexp.MustCompile(`/opt/bitnami/kafka/conf(?:ig)?/([^\s"',;:]+)`)
+
 // bitnamiFile returns the path of a mounted configuration file or certificate, or "".
 func bitnamiFile(environment map[string]string, files fs.FS, name string) string {
 	return firstFile(files, name, cmp.Or(environment["KAFKA_MOUNTED_CONF_DIR"], bitnamiKafka+"/config"), bitnamiConfig, "/opt/bitnami/kafka/conf")
@@ -68,9 +72,11 @@ func isBitnamiKafka(environment map[string]string, files fs.FS) bool {
 func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, err error) {
 	environment = withFileVariables(environment, files)
 	for old, name := range map[string]string{
-		"KAFKA_BROKER_USER": "KAFKA_CLIENT_USERS", "KAFKA_BROKER_PASSWORD": "KAFKA_CLIENT_PASSWORDS", "KAFKA_CLIENT_LISTENER": "KAFKA_CLIENT_LISTENER_NAME",
+		"KAFKA_BROKER_USER": "KAFKA_CLIENT_USERS", "KAFKA_BROKER_PASSWORD": "KAFKA_CLIENT_PASSWORDS",
+		"KAFKA_CLIENT_LISTENER": "KAFKA_CLIENT_LISTENER_NAME", "KAFKA_CFG_TLS_CLIENT_AUTH": "KAFKA_TLS_CLIENT_AUTH",
 	} {
 		environment[name] = cmp.Or(environment[old], environment[name])
+		delete(environment, old)
 	}
 	var values map[string]string
 	mounted := bitnamiFile(environment, files, "server.properties")
@@ -86,6 +92,11 @@ func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, er
 		setDefault(values, "log.dirs", bitnamiDefaults["log.dirs"])
 	}
 	config.AddBrokerOptions(values, func(name string) string { return environment[name] })
+	for key, value := range values {
+		values[key] = bitnamiCopy.ReplaceAllStringFunc(value, func(copied string) string {
+			return cmp.Or(bitnamiFile(environment, files, bitnamiCopy.FindStringSubmatch(copied)[1]), copied)
+		})
+	}
 	setDefault(values, jaasFileKey, bitnamiFile(environment, files, "kafka_jaas.conf"))
 	listeners := protocolsOf(values)
 	for name, protocol := range listeners {

@@ -146,6 +146,10 @@ func bitnamiZooLogins(values, environment map[string]string, files fs.FS) error 
 		return err
 	}
 	if !isYes(environment["ZOO_ENABLE_AUTH"]) {
+		text := strings.ToLower(environment["ZOO_ENABLE_AUTH"])
+		if !slices.Contains([]string{"", "no", "false", "0"}, text) && !isYes(environment["ALLOW_ANONYMOUS_LOGIN"]) {
+			return fmt.Errorf("ZOO_ENABLE_AUTH=%s: write yes or no", environment["ZOO_ENABLE_AUTH"])
+		}
 		if denies(environment, "ALLOW_ANONYMOUS_LOGIN") {
 			return fmt.Errorf("ALLOW_ANONYMOUS_LOGIN=%s, and no client can log in: allow it, or set ZOO_ENABLE_AUTH=yes with ZOO_SERVER_USERS and ZOO_SERVER_PASSWORDS",
 				environment["ALLOW_ANONYMOUS_LOGIN"])

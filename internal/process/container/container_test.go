@@ -37,9 +37,11 @@ var plans = map[string]struct {
 		files: map[string]string{
 			"mnt/shared/config/server.properties": "broker.id=1\nlog.dirs=/elsewhere\nzookeeper.connect=z:2181\nzookeeper.connection.timeout.ms=5\n",
 			"etc/kafka/secrets/password":          "secret\n",
+			"etc/kafka/secrets/a.jks":             "",
 		},
 		broker: "broker.id=3 log.dirs=/elsewhere ssl.keystore.location=/etc/kafka/secrets/a.jks ssl.keystore.password=secret understudy.cluster.id=mine " +
 			"zookeeper.connect=z:2181 zookeeper.connection.timeout.ms=5",
+		replaced: "broker.id",
 	},
 	"KRaft, one container": {
 		environment: "KAFKA_NODE_ID=1\nKAFKA_PROCESS_ROLES=broker,controller\nKAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER\nKAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9094\n" +
@@ -202,7 +204,7 @@ func TestReadRefuses(t *testing.T) {
 		{variant + "ALLOW_PLAINTEXT_LISTENER=no", map[string]string{"bitnami/kafka/config/server.properties": "broker.id=1"}, "neither TLS nor a login"},
 		{withSCRAM, nil, "KAFKA_INTER_BROKER_PASSWORD"},
 		{"KAFKA_PROCESS_ROLES=leader", nil, "write broker, controller, or both"},
-		{"KAFKA_SSL_KEY_CREDENTIALS=missing", nil, "ssl.key.credentials names a file that cannot be read"},
+		{"KAFKA_LISTENERS=SSL://:1\nKAFKA_SSL_KEY_CREDENTIALS=missing", nil, "KAFKA_SSL_KEY_CREDENTIALS names /etc/kafka/secrets/missing"},
 		{"", map[string]string{"var/lib/kafka/data/__cluster_metadata-0/quorum-state": "{}"}, "use an empty volume"},
 	} {
 		if _, err := Read("", variables(c.environment), filesOf(c.files)); err == nil || !strings.Contains(err.Error(), c.want) {

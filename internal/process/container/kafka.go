@@ -2,10 +2,10 @@ package container
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -33,6 +33,10 @@ var notKeys = []string{
 // keyOf converts the rest of a variable's name: A_B is a.b, A__B is a_b, A___B is a-b.
 var keyOf = strings.NewReplacer("___", "-", "__", "_", "_", ".")
 
+// capitals restores the only keys that have some.
+var capitals = strings.NewReplacer(
+	"javax.net.ssl.truststorepassword", "javax.net.ssl.trustStorePassword", "javax.net.ssl.truststore", "javax.net.ssl.trustStore")
+
 // withoutConfiguration is what apache/kafka runs without variables and files: a single broker for
 // clients on the same machine.
 var withoutConfiguration = map[string]string{
@@ -44,36 +48,17 @@ func readKafka(environment map[string]string, files fs.FS) (Plan, error) {
 	if isBitnamiKafka(environment, files) {
 		return readBitnamiKafka(environment, files)
 	}
-	values, err := readApache(environment, files)
+	values, replaced, err := readApache(environment, files)
 	if err != nil {
 		return Plan{}, err
 	}
-	warnings, err := chooseLogDir(values, environment, files)
+	folders, err := chooseLogDirs(values, environment, files)
 	if err != nil {
 		return Plan{}, err
 	}
 	plan, err := planKafka(values, environment, files)
-	plan.Warnings = append(plan.Warnings, warnings...)
+	plan.Warnings = slices.Concat(plan.Warnings, replaced, folders)
 	return plan, err
-}
-
-// chooseLogDir decides on KAFKA_LOG_DIR, which apache/kafka obeys and cp-kafka ignores. The records show which image was
-// meant, and then the volumes.
-func chooseLogDir(values, environment map[string]string, files fs.FS) ([]config.Warning, error) {
-	named := path.Clean(values["log.dir"])
-	if environment["KAFKA_LOG_DIR"] == "" || values["log.dirs"] != "" || named == kafkaDataDir {
-		return nil, nil
-	}
-	there, usual := firstFile(files, "meta.properties", items(named)...) != "", firstFile(files, "meta.properties", kafkaDataDir) != ""
-	if there && usual {
-		return nil, fmt.Errorf("there are records in %s and in KAFKA_LOG_DIR=%s: name the right folder in KAFKA_LOG_DIRS", kafkaDataDir, named)
-	}
-	if !usual && (there || onVolume(files, named) || !onVolume(files, kafkaDataDir)) {
-		return nil, nil
-	}
-	values["log.dirs"] = kafkaDataDir
-	return []config.Warning{{Key: "KAFKA_LOG_DIR", Message: "no effect, as in the image cp-kafka: the records are in " + kafkaDataDir +
-		"; for another folder, set KAFKA_LOG_DIRS"}}, nil
 }
 
 // planKafka completes the keys in the same way for all images.
@@ -96,26 +81,41 @@ func planKafka(values, environment map[string]string, files fs.FS) (Plan, error)
 	return replaceKRaft(values, files)
 }
 
-// readApache reads the variables and files of the images apache/kafka and cp-kafka.
-func readApache(environment map[string]string, files fs.FS) (map[string]string, error) {
-	values := map[string]string{}
-	for _, file := range []string{mountedProperties, LocationFile} {
-		mounted, err := readProperties(files, file)
-		if err != nil {
-			return nil, err
-		}
-		maps.Copy(values, mounted)
+// readApache reads the variables and files of the images apache/kafka and cp-kafka. The warnings name the keys of the
+// mounted file that variables replace.
+func readApache(environment map[string]string, files fs.FS) (values map[string]string, replaced []config.Warning, err error) {
+	mounted, mountedErr := readProperties(files, mountedProperties)
+	location, locationErr := readProperties(files, LocationFile)
+	settings, settingsErr := kafkaSettings(environment)
+	if err := cmp.Or(mountedErr, locationErr, settingsErr); err != nil {
+		return nil, nil, err
 	}
-	settings, err := kafkaSettings(environment)
-	if err != nil {
-		return nil, err
+	values = map[string]string{}
+	for _, layer := range []map[string]string{mounted, location, settings} {
+		maps.Copy(values, layer)
 	}
-	maps.Copy(values, settings)
 	if len(values) == 0 {
 		maps.Copy(values, withoutConfiguration)
 	}
-	return values, readSecrets(values, files)
+	if isProtected(mounted) && !isProtected(values) {
+		return nil, nil, errors.New(mountedProperties + " has listeners with TLS or a login, and the variables replace them all by PLAINTEXT: " +
+			"set their protocol in KAFKA_LISTENERS (in the Helm chart: security.protocol), or remove them from the file")
+	}
+	for _, key := range slices.Sorted(maps.Keys(mounted)) {
+		if strings.TrimSpace(mounted[key]) != strings.TrimSpace(values[key]) {
+			replaced = append(replaced, config.Warning{Key: key, Message: "a variable replaces the value in " + mountedProperties})
+		}
+	}
+	return values, replaced, readSecrets(values, files)
 }
+
+// uses reports whether a listener has a protocol with this part.
+func uses(values map[string]string, part string) bool {
+	protocols := append(slices.Collect(maps.Values(protocolsOf(values))), values["security.inter.broker.protocol"])
+	return slices.ContainsFunc(protocols, func(protocol string) bool { return strings.Contains(protocol, part) })
+}
+
+func isProtected(values map[string]string) bool { return uses(values, "SSL") || uses(values, "SASL") }
 
 // kafkaSettings returns the keys that variables set.
 func kafkaSettings(environment map[string]string) (map[string]string, error) {
@@ -125,7 +125,7 @@ func kafkaSettings(environment map[string]string) (map[string]string, error) {
 		if !found || slices.Contains(notKeys, name) {
 			continue
 		}
-		if err := set(settings, strings.ToLower(keyOf.Replace(key)), name, value); err != nil {
+		if err := set(settings, capitals.Replace(strings.ToLower(keyOf.Replace(key))), name, value); err != nil {
 			return nil, err
 		}
 	}
@@ -143,23 +143,30 @@ func set(values map[string]string, key, variable, text string) error {
 	return nil
 }
 
-// readSecrets replaces the keys with which the images name files in secretsDir by Kafka's own.
+// readSecrets replaces the keys with which the images name files in secretsDir by Kafka's own. A file may be missing
+// where the images do not open it: without TLS, and the trust store while clients need no certificate.
 func readSecrets(values map[string]string, files fs.FS) error {
-	for _, store := range []string{"ssl.keystore", "ssl.truststore"} {
-		if name := values[store+".filename"]; name != "" {
+	checksClients := false
+	for key, value := range values {
+		checksClients = checksClients || strings.HasSuffix(key, "ssl.client.auth") && !strings.EqualFold(value, "none")
+	}
+	for _, store := range []string{"ssl.key", "ssl.keystore", "ssl.truststore"} {
+		name, credentials := values[store+".filename"], values[store+".credentials"]
+		delete(values, store+".filename")
+		delete(values, store+".credentials")
+		needed := uses(values, "SSL") && (store != "ssl.truststore" || checksClients)
+		if name != "" && (needed || firstFile(files, name, secretsDir) != "") {
 			values[store+".location"] = secretsDir + name
 		}
-		delete(values, store+".filename")
-	}
-	for _, secret := range []string{"ssl.key", "ssl.keystore", "ssl.truststore"} {
-		if name := values[secret+".credentials"]; name != "" {
-			password, err := readFile(files, secretsDir+name)
-			if err != nil {
-				return fmt.Errorf("%s.credentials names a file that cannot be read: %w", secret, err)
-			}
-			values[secret+".password"] = strings.TrimRight(string(password), "\r\n")
+		if credentials == "" || !needed && firstFile(files, credentials, secretsDir) == "" {
+			continue
 		}
-		delete(values, secret+".credentials")
+		password, err := readFile(files, secretsDir+credentials)
+		if err != nil {
+			return fmt.Errorf("KAFKA_%s_CREDENTIALS names %s, which cannot be read: %w; mount it, or remove the variable",
+				strings.ToUpper(strings.ReplaceAll(store, ".", "_")), secretsDir+credentials, cmp.Or(errors.Unwrap(err), err))
+		}
+		values[store+".password"] = strings.TrimRight(string(password), "\r\n")
 	}
 	return nil
 }

@@ -220,3 +220,31 @@ func TestLeftoversInBitnamiKafka(t *testing.T) {
 		t.Errorf("%+v, %v", plan, err)
 	}
 }
+
+// The files and variables of an operator neither lead data off a volume nor lose a protection in silence.
+func TestFilesOfOperators(t *testing.T) {
+	const connect, store = "KAFKA_ZOOKEEPER_CONNECT=z:1\n", "KAFKA_SSL_TRUSTSTORE_FILENAME=t\nKAFKA_SSL_TRUSTSTORE_CREDENTIALS=c\n"
+	for name, c := range map[string]struct{ environment, paths, file, want string }{
+		"another machine's dataDir":  {"ZOO_MY_ID=1", "/data/", mountedZooCfg + " dataDir=/elsewhere", "dataDir=/data "},
+		"a dataDir on the volume":    {"ZOO_MY_ID=1", "/data/", mountedZooCfg + " dataDir=/data/zk", "dataDir=/data/zk "},
+		"log.dirs off the volume":    {connect + "KAFKA_LOG_DIRS=/data/k", kafkaDataDir + "/", "", "log.dirs=/data/k: is not on the volume"},
+		"apache/kafka's default":     {"", "/tmp/kraft-combined-logs/", "", "log.dirs=/tmp/kraft-combined-logs "},
+		"a volume for all of /tmp":   {connect, "/tmp/", "", "log.dirs=" + kafkaDataDir},
+		"a replaced value":           {connect + "KAFKA_MIN_INSYNC_REPLICAS=1", "", mountedProperties + " min.insync.replicas=3", "replicas: a variable replaces"},
+		"replaced protection":        {connect + "KAFKA_LISTENERS=PLAINTEXT://:1", "", mountedProperties + " listeners=SASL_SSL://:1", "replace them all by PLAINTEXT"},
+		"a key with capitals":        {connect + "KAFKA_JAVAX_NET_SSL_TRUSTSTORE=/t", "", "", "javax.net.ssl.trustStore=/t "},
+		"an unused trust store":      {connect + store + "KAFKA_LISTENERS=SSL://:1", "", "", "log.dirs=" + kafkaDataDir + " zookeeper.connect"},
+		"a missing trust store":      {connect + store + "KAFKA_LISTENERS=SSL://:1\nKAFKA_SSL_CLIENT_AUTH=required", "", "", "names /etc/kafka/secrets/c,"},
+		"a misspelt yes":             {variant + `ZOO_ENABLE_AUTH="yes"`, "", "", "write yes or no"},
+		"the copy of a mounted file": {variant + connect + "KAFKA_OPTS=-D" + jaasFileKey + "=" + bitnamiConfig + "/j", "/bitnami/kafka/config/j", "", "config=/bitnami/kafka/config/j "},
+	} {
+		files := container(c.paths)
+		if path, content, found := strings.Cut(c.file, " "); found {
+			files[path[1:]] = content
+		}
+		plan, err := Read("", variables(strings.TrimSpace(c.environment)), filesOf(files))
+		if got := fmt.Sprintln(lines(plan.Broker), lines(plan.Member), plan.Warnings, err); !strings.Contains(got, c.want) {
+			t.Errorf("%s: %swant %s", name, got, c.want)
+		}
+	}
+}

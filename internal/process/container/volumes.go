@@ -42,6 +42,11 @@ func onVolume(files fs.FS, folder string) bool {
 	return slices.ContainsFunc(mounts(files), func(m mount) bool { return !m.anonymous && strings.HasPrefix(folder+"/", m.point) })
 }
 
+// isVolume reports whether the user has mounted a volume at exactly this folder.
+func isVolume(files fs.FS, folder string) bool {
+	return slices.Contains(mounts(files), mount{point: folder + "/"})
+}
+
 // hasOurZnodes reports whether a folder is the dataDir of a member.
 func hasOurZnodes(files fs.FS, folder string) bool {
 	return firstFile(files, "understudy-coordinator.json", folder) != ""

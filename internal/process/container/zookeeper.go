@@ -131,6 +131,11 @@ func official(environment map[string]string, files fs.FS) (map[string]string, er
 	if err != nil {
 		return nil, err
 	}
+	for _, key := range []string{"dataDir", "dataLogDir"} { // a file from another machine must not lead off the volume
+		if folder := mounted[key]; onVolume(files, values[key]) && !isMounted(files, folder) && !hasZnodes(files, folder) {
+			delete(mounted, key)
+		}
+	}
 	maps.Copy(values, mounted)
 	for name, key := range zooKeys {
 		if value := environment[name]; value != "" {
