@@ -17,7 +17,7 @@ brokers:
   config: {}
   storage:
     size: 50Gi
-    className: "" # the cluster's default, if empty
+    className: "" # the cluster's default, if empty; "-": none
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 2Gi}

@@ -23,7 +23,16 @@
 {{- if .Values.coordinators.tls }}
 {{- $_ := set $config "zookeeper.ssl.client.enable" true }}
 {{- end }}
-{{- range $key, $value := mergeOverwrite $config .Values.brokers.config }}
+{{- $given := .Values.brokers.config | default dict }}
+{{- if hasKey $given "inter.broker.listener.name" }}
+{{- $_ := unset $config "security.inter.broker.protocol" }}
+{{- end }}
+{{- range $folder := get $given "log.dirs" | toString | nospace | splitList "," | compact }}
+{{- if not (or (hasPrefix "/var/lib/kafka/data" $folder) ($.Values.brokers.container).volumeMounts) }}
+{{- fail (printf "log.dirs has %s, which is on no volume: choose a folder in /var/lib/kafka/data, or remove the key" $folder) }}
+{{- end }}
+{{- end }}
+{{- range $key, $value := mergeOverwrite $config $given }}
 - name: KAFKA_{{ $key | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
   value: {{ include "understudy.property" $value | quote }}
 {{- end }}
@@ -71,7 +80,7 @@ volumeMounts:
 {{- $values := .root.Values -}}
 {{ include "understudy.serverPod" . }}
 containers:
-  - {{- include "understudy.merge" (list (include "understudy.brokerContainer" .) .values.container) | nindent 4 }}
+  - {{- include "understudy.merge" (list (include "understudy.brokerContainer" .) (.values.container | default dict)) | nindent 4 }}
 {{- if include "understudy.locates" .root }}
 serviceAccountName: {{ .root.Release.Name }}-broker
 initContainers:

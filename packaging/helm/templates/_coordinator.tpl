@@ -47,7 +47,7 @@ volumeMounts:
 {{- define "understudy.coordinatorPod" -}}
 {{ include "understudy.serverPod" . }}
 containers:
-  - {{- include "understudy.merge" (list (include "understudy.coordinatorContainer" .) .values.container) | nindent 4 }}
+  - {{- include "understudy.merge" (list (include "understudy.coordinatorContainer" .) (.values.container | default dict)) | nindent 4 }}
 {{- with .values.secrets }}
 volumes: {{- include "understudy.secrets" . | nindent 2 }}
 {{- end }}

@@ -58,10 +58,15 @@ annotations:
 {{- define "understudy.merge" -}}
 {{- $own := first . | fromYaml }}
 {{- if $own.Error }}{{ fail $own.Error }}{{ end }}
-{{- $given := last . | default dict | deepCopy }}
+{{- $given := last . | deepCopy }}
 {{- range $name := list "containers" "env" "initContainers" "ports" "volumeMounts" "volumes" }}
 {{- if hasKey $given $name }}
-{{- $_ := set $given $name (concat (get $own $name | default list) (get $given $name)) }}
+{{- $_ := set $given $name (concat (get $own $name | default list) (get $given $name | default list)) }}
+{{- end }}
+{{- end }}
+{{- range $name := list "livenessProbe" "readinessProbe" "startupProbe" }}{{/* a probe has one handler */}}
+{{- if pick (get $given $name | default dict) "exec" "grpc" "tcpSocket" }}
+{{- $_ := unset (get $own $name | default dict) "httpGet" }}
 {{- end }}
 {{- end }}
 {{- toYaml (mergeOverwrite $own $given) }}
@@ -175,13 +180,13 @@ spec:
   template:
     metadata:
       {{- include "understudy.marks" (dict "root" .root "role" .role "labels" .values.podLabels "annotations" .values.podAnnotations) | nindent 6 }}
-    spec: {{- include "understudy.merge" (list .spec .values.pod) | nindent 6 }}
+    spec: {{- include "understudy.merge" (list .spec (.values.pod | default dict)) | nindent 6 }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ eq . "-" | ternary "" . | quote }}
         {{- end }}
         resources: {requests: {storage: {{ .values.storage.size }}}}
 {{- end }}

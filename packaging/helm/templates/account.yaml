@@ -33,7 +33,7 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ .kind }}, name: {{ .name | quote }}}
 subjects:
   - kind: ServiceAccount
-    name: {{ $.Values.brokers.pod.serviceAccountName | default $account }}
+    name: {{ ($.Values.brokers.pod).serviceAccountName | default $account }}
     namespace: {{ $.Release.Namespace | quote }}
 {{- end }}
 {{- end }}

@@ -1,4 +1,7 @@
 {{- $role := dict "root" $ "role" "broker" "values" .Values.brokers }}
+{{- if gt (len .Release.Name) 40 }}
+{{- fail "the names of pods and Services would be too long: give the release a name of at most 40 characters" }}
+{{- end }}
 {{- range $name, $protocol := dict "security.protocol" .Values.security.protocol "external.protocol" (.Values.external).protocol }}
 {{- if and $protocol (ne $protocol "PLAINTEXT") (not $.Values.security.secrets) }}
 {{- fail (printf "%s=%s needs security.secrets: Secrets with a server.properties and the files that it names" $name $protocol) }}

@@ -4,6 +4,9 @@
 {{- if and (eq (.type | default "") "LoadBalancer") .host (not (contains "{id}" .host)) (gt (int $.Values.brokers.replicas) 1) }}
 {{- fail "each broker has a load balancer of its own: write {id} in external.host" }}
 {{- end }}
+{{- if and (eq (.type | default "") "NodePort") .sourceRanges }}
+{{- fail "only load balancers apply external.sourceRanges: remove them, and limit the nodes' ports with a firewall" }}
+{{- end }}
 {{- /* 0 is the Service for the first connection. */}}
 {{- range $id := until (empty .type | ternary 0 (add1 $.Values.brokers.replicas) | int) }}
 {{- $pod := printf "%s-broker-%d" $.Release.Name $id }}

@@ -50,5 +50,5 @@ spec:
   backoffLimit: 0
   template:
     metadata: {{- include "understudy.marks" $role | nindent 6 }}
-    {{- $given := pick .Values.brokers.pod "dnsConfig" "imagePullSecrets" "nodeSelector" "securityContext" "tolerations" "volumes" }}
+    {{- $given := pick (.Values.brokers.pod | default dict) "dnsConfig" "imagePullSecrets" "nodeSelector" "securityContext" "tolerations" "volumes" }}
     spec: {{- include "understudy.merge" (list (include "understudy.shrinkPod" $role) $given) | nindent 6 }}
