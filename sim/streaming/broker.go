@@ -95,6 +95,7 @@ type broker struct {
 	accepted      []*connection
 	alter         map[cluster.BrokerID]*link
 	shared        map[cluster.BrokerID]*link
+	pings         map[cluster.BrokerID]*link
 	early         []func() // requests that have arrived before it serves any
 	expired       bool     // the session is known to be gone
 
@@ -297,7 +298,7 @@ func (b *broker) start() {
 func (b *broker) prepare(logs *commitlog.Manager) {
 	w := b.w
 	b.logs, b.loops = logs, w.Coroutines(b.clock, b.stepAt)
-	b.alter, b.shared = map[cluster.BrokerID]*link{}, map[cluster.BrokerID]*link{}
+	b.alter, b.shared, b.pings = map[cluster.BrokerID]*link{}, map[cluster.BrokerID]*link{}, map[cluster.BrokerID]*link{}
 	b.serving = streaming.NewStepped(b.steppedConfig())
 	b.rep, b.meta = b.serving.Replicas, b.serving.Metadata
 	b.zk, b.session = w.network.link(node(b.id), ensembleNode), 0
@@ -306,12 +307,7 @@ func (b *broker) prepare(logs *commitlog.Manager) {
 
 // boot is the main goroutine of the process. If the start fails, the process ends, and is started again.
 func (b *broker) boot() {
-	err := b.serving.Join(context.Background())
-	if err == nil {
-		b.bound = true
-		err = b.serving.Start(context.Background())
-	}
-	if err != nil {
+	if err := b.serving.Start(context.Background()); err != nil {
 		b.w.Trace("exit", "broker %d: %v", b.id, err)
 		if !b.dying {
 			b.dying, b.dieByPower, b.deathDisk = true, false, b.diskAfter(false)

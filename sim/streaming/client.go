@@ -96,7 +96,7 @@ func (l *links) askMetadata(topics []string, done func(*kmsg.MetadataResponse, e
 		asked.Topic = &topic
 		request.Topics = append(request.Topics, asked)
 	}
-	ask(l, l.w.brokers[l.w.Rand.IntN(len(l.w.brokers))].id, 200*time.Millisecond, request, done)
+	ask(l, l.w.brokers[l.w.Rand.IntN(len(l.w.brokers))].id, 400*time.Millisecond, request, done)
 }
 
 type batch struct {

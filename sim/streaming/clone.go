@@ -60,11 +60,12 @@ func (b *broker) startCopy(ensemble store) error {
 		return copyClient{store: ensemble}, nil
 	}
 	config.Runs = func(context.Context, *cluster.Broker) bool { cancel(); return true }
-	copied := streaming.NewStepped(config)
-	if err := copied.Join(ctx); err != nil {
+	joined := false
+	config.OnBound = func() { joined = true }
+	if err = streaming.NewStepped(config).Start(ctx); !joined {
 		b.w.Fail("recovery", "a copy of broker %d cannot join the ensemble: %v", b.id, err)
 	}
-	return copied.Start(ctx)
+	return err
 }
 
 type copyClient struct {

@@ -35,6 +35,11 @@ func (b peersOf) Ask(ctx context.Context, id cluster.BrokerID, request kmsg.Requ
 	return b.ask(ctx, b.linkTo(b.shared, id), 500*time.Millisecond, request)
 }
 
+func (b peersOf) ping(ctx context.Context, id cluster.BrokerID) error {
+	_, err := b.ask(ctx, b.linkTo(b.pings, id), 300*time.Millisecond, kmsg.NewPtrApiVersionsRequest())
+	return err
+}
+
 func (b peersOf) ask(ctx context.Context, l *link, timeout time.Duration, request kmsg.Request) (kmsg.Response, error) {
 	to, carried := b.w.processOf(l.to), requestOnWire(request)
 	response, err := responseOf[kmsg.Response](b.await(ctx, func(done func(any, error)) {

@@ -2,6 +2,7 @@ package streaming
 
 import (
 	"encoding/binary"
+	"strconv"
 	"time"
 
 	"understudy/internal/coordination/jute"
@@ -24,6 +25,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 	return streaming.SteppedConfig{
 		Broker: &keys.Broker{
 			ID: b.id, NewClusterID: "sim", InterBrokerListener: "PLAINTEXT",
+			Values:                  map[string]string{"min.insync.replicas": strconv.Itoa(w.config.minISR)},
 			AdvertisedListeners:     []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: hostOf(b.id), Port: 9092}},
 			ZooKeeperSessionTimeout: w.config.sessionTimeout, ZooKeeperConnectionTimeout: 5 * time.Second, ZooKeeperRequestMaxBytes: jute.DefaultMaxBuffer,
 			AutoLeaderRebalance: true, LeaderImbalancePerBroker: 10, LeaderImbalanceCheckInterval: w.Between(time.Second, 3*time.Second),
@@ -40,23 +42,25 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		},
 		Surroundings: streaming.Surroundings{
 			NewRunner: func() background.Runner { return background.NewStepped(b.clock, loops) },
-			Network:   peersOf{b},
+			Network:   peersOf{b}, Ping: peersOf{b}.ping,
+			Reconnect: func(cluster.Endpoint) {}, // simulated connections time out by themselves
+			UUID: func() (uuid [16]byte) {
+				w.uuids++
+				binary.BigEndian.PutUint64(uuid[:], w.uuids)
+				return uuid
+			},
 			Surroundings: registration.Surroundings{
 				Connect: b.connect, CloseSession: b.closeSession, Sessions: sessionFile{b},
 				Abandon: func(cause error) { w.Fail("session-life", "broker %d gives up without a reason: %v", b.id, cause) },
 			},
 		},
-		Replication: b.replicationConfig(), Chunk: w.config.chunk, MinISR: w.config.minISR, ReadTime: 12 * time.Millisecond,
+		Replication: b.replicationConfig(), Chunk: w.config.chunk, ReadTime: 12 * time.Millisecond,
 		NewProducerID: func() int64 {
 			w.producerIDs++
 			return w.producerIDs
 		},
-		UUID: func() (uuid [16]byte) {
-			w.uuids++
-			binary.BigEndian.PutUint64(uuid[:], w.uuids)
-			return uuid
-		},
-		Logger: b.logger(),
+		OnBound: func() { b.bound = true },
+		Logger:  b.logger(),
 	}
 }
 

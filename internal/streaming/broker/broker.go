@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +28,7 @@ import (
 	"understudy/internal/streaming/producerid"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
+	"understudy/internal/streaming/statemachine/host"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/leaders"
 	"understudy/internal/streaming/wire"
@@ -60,11 +60,12 @@ type Broker struct {
 	configs      *registry.ConfigChanges
 	dynamic      *zkmode.DynamicConfig
 	storedQuotas *zkmode.Quotas
-	senders      *zkmode.SenderCheck // nil in a Stepped broker
+	senders      *zkmode.SenderCheck
 	sizes        zkmode.TopicSizes
 	tokens       *zkmode.Tokens
 	authorizer   *zkmode.Authorizer // nil: all clients may do everything
 
+	topicLog     host.Log // of the coordinators
 	groups       *group.Coordinator
 	transactions *txn.Coordinator
 	markers      *txn.MarkerWriter
@@ -88,13 +89,15 @@ type Broker struct {
 	fatal  chan error // capacity 1: why the broker cannot continue
 	failed failedDirs
 
-	background sync.WaitGroup
+	background background.Runner // of loops that teardown waits for
 	stop       context.CancelFunc
 	stopping   atomic.Bool
 }
 
 // New returns a broker that has not done anything yet.
-func New(cfg Config) *Broker {
+func New(cfg Config) *Broker { return newBroker(cfg, (*Broker).serverSurroundings) }
+
+func newBroker(cfg Config, surroundings func(*Broker) Surroundings) *Broker {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -103,9 +106,11 @@ func New(cfg Config) *Broker {
 	}
 	b := &Broker{
 		id: cfg.ID, config: cfg, metadata: metadata.New(), logger: loggerOf(cfg.Logger, cfg.ID), quotas: api.NewQuotas(cfg.Broker),
-		fetches: replication.NewFetchSessions(cfg.MaxFetchSessions), runner: background.New(), running: context.Background(), fatal: make(chan error, 1),
+		fetches: replication.NewFetchSessions(cfg.MaxFetchSessions), fatal: make(chan error, 1),
 	}
-	b.outside = b.serverSurroundings()
+	b.outside = surroundings(b)
+	b.runner, b.background = b.outside.NewRunner(), b.outside.NewRunner()
+	b.running, b.stop = context.WithCancel(context.Background())
 	b.session = registration.New(b.sessionConfig())
 	return b
 }
@@ -144,15 +149,26 @@ func (b *Broker) fail(cause error) {
 
 // Start starts the broker, and returns when it serves requests. If it fails, it stops everything
 // that it had started.
-func (b *Broker) Start(ctx context.Context) (err error) {
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	b.running, b.stop = running, stop
+func (b *Broker) Start(ctx context.Context) error {
 	started := time.Now()
-	defer func() {
-		if err != nil {
-			_ = b.teardown(context.Background()) // the failure to start is what matters
-		}
-	}()
+	if err := b.start(ctx, b); err != nil {
+		_ = b.teardown(context.Background()) // the failure to start is what matters
+		return err
+	}
+	b.awaitMetadata(ctx)
+	b.logger.Info("broker started", "clusterId", b.ClusterID(), "brokerEpoch", int64(b.Epoch()), "took", time.Since(started).Round(time.Millisecond))
+	return nil
+}
+
+// machine has the steps of a start that use disks and sockets. A server's are the Broker's own methods.
+type machine interface {
+	openLogs() error
+	bind() error
+	startReplication()
+}
+
+// start is the start sequence, of a server and in the simulator.
+func (b *Broker) start(ctx context.Context, m machine) error {
 	if err := b.checkPorts(); err != nil {
 		return err
 	}
@@ -162,7 +178,7 @@ func (b *Broker) Start(ctx context.Context) (err error) {
 	if err := registration.CheckBeforeLogs(ctx, b.sessionConfig(), b.config.FS); err != nil {
 		return err
 	}
-	if err := b.openLogs(); err != nil {
+	if err := m.openLogs(); err != nil {
 		return err
 	}
 	if err := b.joinEnsemble(ctx); err != nil {
@@ -171,27 +187,26 @@ func (b *Broker) Start(ctx context.Context) (err error) {
 	if err := b.zk.StoreInitialUsers(ctx); err != nil {
 		return err
 	}
-	b.senders = zkmode.NewSenderCheck(b.registry)
+	b.senders = zkmode.NewSenderCheck(b.zk)
 	if err := b.dynamic.Load(ctx); err != nil {
 		return err
 	}
 	if err := b.startAuthorizer(ctx); err != nil {
 		return err
 	}
-	if err := b.bind(); err != nil {
+	b.newServer()
+	if err := m.bind(); err != nil {
 		return err
 	}
-	b.startReplication()
-	b.producerIDs = producerid.New(b.allocateProducerIDs, b.logger)
-	b.newProducerID = b.awaitProducerID
-	b.startCoordinators(internalTopicLog{b.replicas}, nil)
+	m.startReplication()
+	b.startCoordinators()
 	for i, listener := range b.listeners {
 		b.server.Serve(listener, b.config.Listeners[i].Listener)
 	}
 	if err := b.register(ctx); err != nil {
 		return err
 	}
-	if err := b.startController(running); err != nil {
+	if err := b.startController(); err != nil {
 		return err
 	}
 	b.startHandlers()
@@ -199,9 +214,7 @@ func (b *Broker) Start(ctx context.Context) (err error) {
 		return err
 	}
 	b.server.Enable()
-	b.background.Go(func() { b.checkAdvertised(running) })
-	b.awaitMetadata(ctx)
-	b.logger.Info("broker started", "clusterId", b.ClusterID(), "brokerEpoch", int64(b.Epoch()), "took", time.Since(started).Round(time.Millisecond))
+	b.background.Loop(b.checkAdvertised)
 	return nil
 }
 
@@ -251,7 +264,7 @@ func (b *Broker) openLogs() error {
 
 func (b *Broker) sessionConfig() registration.Config {
 	return registration.Config{
-		Broker: b.config.Broker, Surroundings: b.outside.Surroundings, Runner: b.outside.NewRunner(), Stepped: b.config.stepped,
+		Broker: b.config.Broker, Surroundings: b.outside.Surroundings, Runner: b.outside.NewRunner(),
 		SessionFiles: b.config.sessionFiles(), FastExpiryGrace: b.config.fastExpiryGrace(), DialZooKeeper: b.config.DialZooKeeper,
 		LoggerOf: func(id cluster.BrokerID) *slog.Logger { return loggerOf(b.config.Logger, id) },
 		OnExpired: func() {
@@ -273,7 +286,7 @@ func (b *Broker) joinEnsemble(ctx context.Context) error {
 	b.registry = b.session.Registry()
 	b.zk = &zkmode.Broker{
 		ID: b.id, Config: b.config.Broker, Registry: b.registry, Metadata: b.metadata, Logger: b.logger,
-		Runner: b.runner, Running: b.running, Stepped: b.config.stepped,
+		Runner: b.runner, Running: b.running,
 	}
 	b.dynamic, b.tokens = zkmode.NewDynamicConfig(b.zk), &zkmode.Tokens{Broker: b.zk}
 	return nil
@@ -297,7 +310,7 @@ func (b *Broker) startAuthorizer(ctx context.Context) (err error) {
 		return err
 	}
 	b.config.Authorizer = b.authorizer
-	b.background.Go(func() { b.authorizer.Run(b.running) })
+	b.background.Loop(b.authorizer.Run)
 	return nil
 }
 
@@ -306,7 +319,7 @@ func (b *Broker) startTokens(ctx context.Context) error {
 	if b.config.DelegationTokens.SecretKey == "" {
 		return nil
 	}
-	b.background.Go(func() { b.tokens.Expire(b.running, b.controller.Active) })
+	b.background.Loop(func(ctx context.Context) { b.tokens.Expire(ctx, b.controller.Active) })
 	return b.registry.EnsureTokenPaths(ctx)
 }
 
@@ -326,9 +339,9 @@ func (b *Broker) startHandlers() {
 	b.handlers = api.Serve(b.server, &api.Parts{
 		ID: b.id, ClusterID: b.ClusterID(), Config: b.config.Broker, Logger: b.logger, Runner: b.runner, Running: b.running,
 		Metadata: b.metadata, Logs: b.logs, DirFailed: b.failed.has, Replicas: b.replicas, Fetches: b.fetches, Controller: b.controller,
-		Witness: b.witness, Peers: b.peers, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
+		Witness: b.witness, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
-		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, Stepped: b.config.stepped,
+		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode,
 	})
 }
 
@@ -377,12 +390,11 @@ func (b *Broker) startPeers() {
 		config.Dial = b.config.Faults.Dial(config.Dial)
 	}
 	b.peers = peers.New(config)
-	b.outside.Network = b.peers
+	b.outside.Network, b.outside.Ping, b.outside.Reconnect = b.peers, b.peers.Answers, b.peers.Reconnect
 	b.report = &clusterReport{Broker: b}
 }
 
-// bind opens the ports; connections wait until Enable.
-func (b *Broker) bind() error {
+func (b *Broker) newServer() {
 	b.server = wire.NewServer(wire.ServerOptions{
 		MaxRequestBytes: b.config.SocketRequestMaxBytes,
 		MaxLoginBytes:   b.config.LoginRequestMaxBytes,
@@ -395,6 +407,10 @@ func (b *Broker) bind() error {
 		Logger:          b.logger,
 	})
 	b.limitConnections(b.dynamic.Layers().Running())
+}
+
+// bind opens the ports; connections wait until Enable.
+func (b *Broker) bind() error {
 	for _, endpoint := range b.config.Listeners {
 		address := net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
 		listener, err := port.Listen("listeners", address)
@@ -430,6 +446,8 @@ func (b *Broker) startReplication() {
 		Logger:         b.logger,
 	})
 	b.failed.beginHosting()
+	b.producerIDs = producerid.New(b.allocateProducerIDs, b.logger)
+	b.newProducerID, b.topicLog = b.awaitProducerID, internalTopicLog{b.replicas}
 }
 
 func (b *Broker) controllerConfig() controller.Config {
@@ -448,6 +466,7 @@ func (b *Broker) controllerConfig() controller.Config {
 			UncleanLeaderElection:   b.config.UncleanLeaderElection,
 			DeleteTopics:            b.config.DeleteTopics,
 			MinISR:                  func() int { return int(b.dynamic.TopicDefaults().MinInsyncReplicas) },
+			Chunk:                   b.config.electionChunk,
 			ReplicaWait:             b.config.ElectionReplicaWait,
 			SocketTimeout:           b.config.ControllerSocketTimeout,
 			RequestTimeout:          b.config.RequestTimeout,
@@ -458,15 +477,15 @@ func (b *Broker) controllerConfig() controller.Config {
 }
 
 // startController joins the election of the controller, and follows configuration changes.
-func (b *Broker) startController(running context.Context) error {
+func (b *Broker) startController() error {
 	b.controller = controller.New(b.controllerConfig())
 	b.applyRunning()
 	b.storedQuotas = &zkmode.Quotas{Broker: b.zk, Meters: b.quotas.Meters, Server: b.server}
-	if err := b.storedQuotas.LoadAll(running); err != nil {
+	if err := b.storedQuotas.LoadAll(b.running); err != nil {
 		return err
 	}
 	b.configs = b.registry.ConfigChanges(b.configChanged)
-	b.witness = b.newWitness(b.peers.Reconnect)
+	b.witness = b.newWitness()
 	b.session.Follow(registration.Followers{Replicas: b.replicas, Controller: b.controller, Others: func(event zkclient.Event) {
 		b.witness.OnZkEvent(event)
 		if event.Path == "" {
@@ -476,7 +495,7 @@ func (b *Broker) startController(running context.Context) error {
 		b.authorizer.OnEvent(event)
 	}})
 	b.authorizer.OnEvent(zkclient.Event{}) // for changes since it read the lists
-	b.background.Go(func() { b.configs.Run(running) })
+	b.background.Loop(b.configs.Run)
 	b.controller.Start()
 	b.witness.Start()
 	return nil
@@ -525,10 +544,9 @@ func (b *Broker) linger(ctx context.Context) {
 // teardown stops everything that Start had started, in the reverse of the order that peers expect.
 func (b *Broker) teardown(ctx context.Context) error {
 	b.stopping.Store(true)
-	if b.stop != nil {
-		b.stop()
-	}
-	b.background.Wait()
+	b.stop()
+	b.background.Stop()
+	b.background.Join()
 	if b.witness != nil {
 		b.witness.Stop()
 	}

@@ -41,7 +41,7 @@ type Config struct {
 	Authenticator wire.Authenticator // nil: all clients are anonymous
 	Authorizer    access.Authorizer  // nil: all clients may do everything
 
-	stepped bool // see Stepped: nothing waits for other brokers or for the ensemble
+	electionChunk int // controller.Settings.Chunk, which the simulator sets
 }
 
 func (c *Config) fastExpiryGrace() time.Duration {

@@ -29,12 +29,12 @@ import (
 const regexRefresh = 10 * time.Minute
 
 // startCoordinators starts the coordinators of groups and transactions. It runs before the first
-// request, so that they see every role change of the internal topics. uuid is group.Config.UUID.
-func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
+// request, so that they see every role change of the internal topics.
+func (b *Broker) startCoordinators() {
 	b.sizes = zkmode.NewTopicSizes(b.zk)
 	runner := b.outside.NewRunner() // ends with the group coordinator
 	b.groups = group.New(group.Config{
-		Log:        log,
+		Log:        b.topicLog,
 		Partitions: b.sizes.Of(group.Topic),
 		Settings: classic.Settings{
 			MinSessionTimeout:     max(b.config.GroupMinSessionTimeout, 1),
@@ -60,11 +60,11 @@ func (b *Broker) startCoordinators(log host.Log, uuid func() [16]byte) {
 		MessageMaxBytes: b.config.MessageMaxBytes,
 		Logger:          b.logger,
 		Runner:          runner,
-		UUID:            uuid,
+		UUID:            b.outside.UUID,
 	})
 	b.kafka4.CheckOffsets(runner, b.logs, b.sizes.Of(group.Topic), b.logger)
 	b.replicas.OnRoleChange(group.Topic, b.groups.OnRoleChange)
-	b.startTransactions(log)
+	b.startTransactions()
 }
 
 // stopCoordinators stops them, and answers the requests that wait for them.
@@ -100,6 +100,8 @@ func (l internalTopicLog) Read(tp cluster.TopicPartition, from cluster.Offset, m
 }
 
 func (l internalTopicLog) MayLead(tp cluster.TopicPartition) bool { return l.replicas.MayLead(tp) }
+
+func (l internalTopicLog) Paused() time.Duration { return l.replicas.Paused() }
 
 // allocateProducerIDs asks the controller for a block of producer ids.
 func (b *Broker) allocateProducerIDs(ctx context.Context) (producerid.Block, error) {
@@ -155,21 +157,21 @@ func (t groupTopics) Names() iter.Seq[string] {
 	}
 }
 
-func (b *Broker) startTransactions(log host.Log) {
+func (b *Broker) startTransactions() {
 	self := &leaders.Broker{
 		ID: b.id, Metadata: b.metadata, Network: b.outside.Network, RequestTimeout: b.config.RequestTimeout, Runner: b.runner, Logger: b.logger,
 	}
 	b.txnLeaders = &leaders.Markers{Broker: self, Replicas: b.replicas, Groups: b.groups}
 	b.markers = txn.NewMarkerWriter(b.txnLeaders, b.outside.NewRunner(), b.logger)
-	b.transactions = txn.New(b.transactionConfig(log))
+	b.transactions = txn.New(b.transactionConfig())
 	b.replicas.OnRoleChange(txn.Topic, b.transactions.OnRoleChange)
 	b.verifier = &leaders.Verifier{Broker: self, Transactions: b.transactions}
 }
 
-func (b *Broker) transactionConfig(log host.Log) txn.Config {
+func (b *Broker) transactionConfig() txn.Config {
 	settings := &b.config.Transactions
 	return txn.Config{
-		Log:                log,
+		Log:                b.topicLog,
 		Partitions:         b.sizes.Of(txn.Topic),
 		MaxTimeout:         settings.MaxTimeout,
 		Expiration:         settings.Expiration,

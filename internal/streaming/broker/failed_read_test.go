@@ -12,6 +12,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/authentication"
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/registry"
 )
@@ -45,7 +46,9 @@ func (f *failing) DoAll(ctx context.Context, ops []zkclient.Op) (results []zkcli
 }
 
 func (f *failing) broker() *zkmode.Broker {
-	return &zkmode.Broker{ID: 1, Config: &config.Broker{}, Registry: registry.New(f, nil), Logger: slog.New(slog.DiscardHandler)}
+	return &zkmode.Broker{
+		ID: 1, Runner: background.New(), Config: &config.Broker{}, Registry: registry.New(f, nil), Logger: slog.New(slog.DiscardHandler),
+	}
 }
 
 // TestSettingsOutliveAFailedRead: that the ensemble does not answer does not mean that there are no

@@ -13,6 +13,7 @@ func (b *Broker) Kill() {
 		return
 	}
 	b.stop()
+	b.background.Stop()
 	b.witness.Stop()
 	b.session.Stop()
 	b.session.Client().Abandon()
@@ -26,7 +27,7 @@ func (b *Broker) Kill() {
 	b.stopCoordinators()
 	b.replicas.Close()
 	_ = b.logs.Close(false)
-	b.background.Wait()
+	b.background.Join()
 }
 
 // abandon stops the broker without asking the controller to move its partitions: that would choose

@@ -73,7 +73,7 @@ func (b *Broker) logDirFailed(dir string, cause error) {
 		b.fail(fmt.Errorf("the last log directory %s failed: %w", dir, cause))
 	case !hosting || b.stopping.Load(): // the controller sends all partitions after the broker has registered
 	default:
-		b.background.Go(func() {
+		b.background.Do(func() {
 			b.replicas.LogDirFailed(dir)
 			b.reportLogDirFailure(dir)
 		})

@@ -8,10 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/background"
-	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
@@ -25,19 +23,17 @@ import (
 type SteppedConfig struct {
 	*config.Broker
 	Surroundings
-	Replication replication.Config // Self, Epoch, Metadata and Peers are filled in
-	// Chunk and MinISR are those of controller.Settings.
-	Chunk         int
-	MinISR        int
-	ReadTime      time.Duration // of each read with which a coordinator loads a partition
+	Replication   replication.Config // Self, Epoch, Metadata and Peers are filled in
+	Chunk         int                // of controller.Settings
+	ReadTime      time.Duration      // of each read with which a coordinator loads a partition
 	NewProducerID func() int64
-	UUID          func() [16]byte
+	OnBound       func() // called when a server would open its ports
 	Logger        *slog.Logger
 }
 
 // Stepped is a broker without sockets and goroutines, for the simulator (sim/), which carries the
-// requests and runs the loops. It has no dynamic settings and no logins, and the simulator must not call
-// handlers that wait for the ensemble.
+// requests and runs the loops. It has no logins, does not follow changes of settings, and must not get
+// the requests of administrators: their handlers start goroutines.
 type Stepped struct {
 	Metadata   *metadata.Cache
 	Replicas   *replication.Stepped
@@ -50,45 +46,33 @@ type Stepped struct {
 
 // NewStepped returns a broker with open logs that has not done anything yet.
 func NewStepped(cfg SteppedConfig) *Stepped {
-	b := New(Config{Broker: cfg.Broker, Logger: cfg.Logger, stepped: true})
-	b.outside, b.runner, b.advertised = cfg.Surroundings, cfg.NewRunner(), cfg.AdvertisedListeners
-	b.session = registration.New(b.sessionConfig())
+	b := newBroker(Config{Broker: cfg.Broker, Logger: cfg.Logger, electionChunk: cfg.Chunk}, func(*Broker) Surroundings { return cfg.Surroundings })
 	b.logs = cfg.Replication.Logs
 	cfg.Replication.Self, cfg.Replication.Epoch, cfg.Replication.Metadata, cfg.Replication.Peers = b.id, b.Epoch, b.metadata, cfg.Network
 	s := &Stepped{broker: b, config: cfg, Metadata: b.metadata, Replicas: replication.NewStepped(cfg.Replication, cfg.NewRunner())}
 	b.replicas = s.Replicas.Manager
-	b.newProducerID = func(done func(int64, error)) { done(cfg.NewProducerID(), nil) }
-	b.server = wire.NewServer(wire.ServerOptions{Logger: b.logger})
-	s.carrier = b.server.Carrier(b.runner.Do)
 	return s
 }
 
-// Join takes the steps of Broker.Start before it opens its ports. A loop calls it.
-func (s *Stepped) Join(ctx context.Context) error { return s.broker.joinEnsemble(ctx) }
-
-// Start takes the other steps. Then the broker serves requests.
+// Start runs the start sequence of a server. Then the broker serves requests. A loop calls it.
 func (s *Stepped) Start(ctx context.Context) error {
-	b := s.broker
-	b.startCoordinators(slowLog{internalTopicLog{b.replicas}, b.runner, s.config.ReadTime}, s.config.UUID)
-	b.verifier.Enabled.Store(true)
-	if err := b.register(ctx); err != nil {
-		return err
-	}
-	config := b.controllerConfig()
-	config.Settings.Chunk = s.config.Chunk
-	config.Settings.MinISR = func() int { return s.config.MinISR }
-	b.controller = controller.New(config)
-	others := func(zkclient.Event) {}
-	if b.config.SilenceTimeout > 0 {
-		b.witness = b.newWitness(func(cluster.Endpoint) {}) // simulated connections time out by themselves
-		others = b.witness.OnZkEvent
-		b.witness.Start()
-	}
-	b.session.Follow(registration.Followers{Replicas: b.replicas, Controller: b.controller, Others: others})
-	b.controller.Start()
-	b.startHandlers()
-	s.Groups, s.Controller = b.groups, b.controller
+	err := s.broker.start(ctx, s)
+	s.Groups, s.Controller = s.broker.groups, s.broker.controller
+	return err
+}
+
+func (s *Stepped) openLogs() error { return nil } // they are open
+
+func (s *Stepped) bind() error {
+	s.broker.advertised, s.carrier = s.config.AdvertisedListeners, s.broker.server.Carrier(s.broker.runner.Do)
+	s.config.OnBound()
 	return nil
+}
+
+func (s *Stepped) startReplication() {
+	b := s.broker
+	b.newProducerID = func(done func(int64, error)) { done(s.config.NewProducerID(), nil) }
+	b.topicLog = slowLog{internalTopicLog{b.replicas}, b.runner, s.config.ReadTime}
 }
 
 // slowLog lets time pass while a coordinator loads a partition.

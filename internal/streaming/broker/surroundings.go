@@ -16,10 +16,14 @@ type Surroundings struct {
 	// NewRunner returns the runner of one part of the broker.
 	NewRunner func() background.Runner
 	Network   peers.Network
+	// Ping returns nil if another broker answers. Reconnect closes the connections to one that does not.
+	Ping      func(context.Context, cluster.BrokerID) error
+	Reconnect func(cluster.Endpoint)
+	UUID      func() [16]byte // group.Config.UUID
 	registration.Surroundings
 }
 
-// serverSurroundings lack the Network until startPeers has run.
+// serverSurroundings lack Network, Ping and Reconnect until startPeers has run.
 func (b *Broker) serverSurroundings() Surroundings {
 	return Surroundings{NewRunner: background.New, Surroundings: registration.Surroundings{
 		Connect: func(ctx context.Context, config zkclient.Config) (registration.Client, error) {

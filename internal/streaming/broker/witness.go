@@ -10,7 +10,7 @@ import (
 	"understudy/internal/streaming/witness"
 )
 
-func (b *Broker) newWitness(reconnect func(cluster.Endpoint)) *witness.Witness {
+func (b *Broker) newWitness() *witness.Witness {
 	return witness.New(witness.Config{
 		Self: b.id, Epoch: b.Epoch, Timeout: b.config.SilenceTimeout, Listener: b.config.InterBrokerListener,
 		Network: b.outside.Network, Registry: b.registry, Runner: b.outside.NewRunner(), Logger: b.logger,
@@ -22,7 +22,7 @@ func (b *Broker) newWitness(reconnect func(cluster.Endpoint)) *witness.Witness {
 		ReplaceController: b.controller.Replace,
 		MoveCoordinators:  b.controller.MoveCoordinators,
 		FreeReaders:       func() { b.server.DisconnectReaders() },
-		Reconnect:         reconnect,
+		Reconnect:         b.outside.Reconnect,
 	})
 }
 

@@ -31,6 +31,7 @@ type memoryLog struct {
 	appends int
 	reading chan struct{} // if not nil, reads wait for it
 	paused  atomic.Bool   // another broker may lead by now
+	stood   atomic.Int64  // the sum of its pauses
 
 	messageMaxBytes int32 // 0: the default
 }
@@ -75,6 +76,7 @@ func (l *memoryLog) Read(tp cluster.TopicPartition, from cluster.Offset, _ int, 
 }
 
 func (l *memoryLog) MayLead(cluster.TopicPartition) bool { return !l.paused.Load() }
+func (l *memoryLog) Paused() time.Duration               { return time.Duration(l.stood.Load()) }
 
 func (l *memoryLog) setFail(err error) {
 	l.mu.Lock()
@@ -542,6 +544,27 @@ func TestAPartitionLoadsAfterManyElections(t *testing.T) {
 				t.Fatalf("in epoch %d: %v", epoch, code)
 			}
 			c.OnResignation(c.PartitionOf("g"), epoch+1)
+		}
+	})
+}
+
+// A member could not reach a paused coordinator, so that time does not count for its session.
+func TestSessionsAreExtendedByAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := newMemoryLog()
+		c := start(t, log)
+		elect(c, 1)
+		member := join(t, c, "g", "")
+		syncGroup(t, c, "g", member)
+		log.stood.Add(int64(time.Hour))
+		for _, step := range []struct {
+			silence time.Duration
+			want    *kerr.Error
+		}{{time.Hour, nil}, {time.Hour, kerr.UnknownMemberID}} {
+			time.Sleep(step.silence)
+			if code := c.Heartbeat("g", &classic.HeartbeatRequest{MemberID: member.MemberID, Generation: member.Generation}); code != step.want {
+				t.Errorf("%v instead of %v", code, step.want)
+			}
 		}
 	})
 }

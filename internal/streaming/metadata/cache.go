@@ -5,9 +5,11 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -34,7 +36,7 @@ type Change struct {
 // New returns an empty cache.
 func New() *Cache {
 	c := &Cache{}
-	c.image.Store(&Image{controllerID: cluster.NoBroker, completeSince: incomplete, superseded: make(chan struct{})})
+	c.image.Store(&Image{controllerID: cluster.NoBroker, completeSince: incomplete, led: map[cluster.BrokerID]int{}, superseded: make(chan struct{})})
 	return c
 }
 
@@ -59,6 +61,16 @@ func (c *Cache) WaitFor(ctx context.Context, condition func(*Image) bool) (*Imag
 			return image, context.Cause(ctx)
 		}
 	}
+}
+
+// Await is WaitFor on a runner's clock, so that the simulator can run it. It reports whether the condition holds.
+func (c *Cache) Await(ctx context.Context, runner background.Runner, condition func(*Image) bool) bool {
+	for image := c.Image(); !condition(image); image = c.Image() {
+		if !runner.Wait(ctx, time.Time{}, image.superseded) {
+			return false
+		}
+	}
+	return true
 }
 
 // ApplyUpdateMetadata replaces the live brokers with those of the request, and merges its

@@ -246,3 +246,26 @@ func TestTopicsVersionGrowsWithTopicsOnly(t *testing.T) {
 		version = cache.Image().TopicsVersion()
 	}
 }
+
+func TestLeadsAny(t *testing.T) {
+	cache := New()
+	for i, step := range []struct {
+		id      byte
+		leaders []int32
+		want    [2]bool // of brokers 1 and 2
+	}{
+		{1, []int32{1, 1}, [2]bool{true, false}},
+		{1, []int32{2}, [2]bool{true, true}},
+		{1, []int32{2, int32(cluster.LeaderDuringDelete)}, [2]bool{false, true}},
+		{2, []int32{1}, [2]bool{true, false}}, // another topic of that name
+	} {
+		topic := kmsg.UpdateMetadataRequestTopicState{Topic: "t", TopicID: [16]byte{step.id}}
+		for number, leader := range step.leaders {
+			topic.PartitionStates = append(topic.PartitionStates, kmsg.UpdateMetadataRequestTopicPartition{Partition: int32(number), Leader: leader})
+		}
+		image := cache.ApplyUpdateMetadata(&kmsg.UpdateMetadataRequest{Version: 8, TopicStates: []kmsg.UpdateMetadataRequestTopicState{topic}}).Image
+		if got := [2]bool{image.LeadsAny(1), image.LeadsAny(2)}; got != step.want {
+			t.Errorf("step %d: %v", i, got)
+		}
+	}
+}

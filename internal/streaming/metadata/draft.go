@@ -19,7 +19,7 @@ type draft struct {
 
 func newDraft(from *Image) *draft {
 	image := *from
-	image.superseded = make(chan struct{})
+	image.led, image.superseded = maps.Clone(from.led), make(chan struct{})
 	return &draft{image: &image, freshTopic: map[string]*Topic{}}
 }
 
@@ -92,10 +92,13 @@ func (d *draft) set(name string, partition int32, state *Partition) {
 	if missing := int(partition) + 1 - len(topic.Partitions); missing > 0 {
 		topic.Partitions = append(topic.Partitions, make([]*Partition, missing)...)
 	}
-	if topic.Partitions[partition] == nil {
+	if old := topic.Partitions[partition]; old != nil {
+		d.image.led[old.Leader]--
+	} else {
 		d.image.partitionCount++
 		d.image.topicsVersion++
 	}
+	d.image.led[state.Leader]++
 	topic.Partitions[partition] = state
 }
 
@@ -152,6 +155,7 @@ func (d *draft) unset(topic *Topic, partition int32) {
 	if topic.Partitions[partition] == nil {
 		return
 	}
+	d.image.led[topic.Partitions[partition].Leader]--
 	topic.Partitions[partition] = nil
 	d.image.partitionCount--
 }

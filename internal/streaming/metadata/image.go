@@ -14,7 +14,7 @@
 // cluster. So what the image lacks need not be missing in the cluster. Image.Complete and
 // Image.Deleted tell the two apart.
 //
-// The cache serialises updates. Only WaitFor blocks.
+// The cache serialises updates. Only WaitFor and Await block.
 package metadata
 
 import (
@@ -35,6 +35,7 @@ type Image struct {
 	topicCount      int
 	partitionCount  int
 	topicsVersion   uint64
+	led             map[cluster.BrokerID]int // how many partitions each broker leads
 	// completeSince is the epoch of the last controller that has announced everything, or
 	// incomplete. unsettled are the topics that existed then without a state for each partition.
 	completeSince cluster.ControllerEpoch
@@ -165,6 +166,9 @@ func (i *Image) TopicCount() int { return i.topicCount }
 
 // PartitionCount returns the number of partitions of all topics.
 func (i *Image) PartitionCount() int { return i.partitionCount }
+
+// LeadsAny reports whether a broker leads a partition.
+func (i *Image) LeadsAny(id cluster.BrokerID) bool { return i.led[id] > 0 }
 
 // TopicsVersion grows whenever a topic or a partition is created or deleted.
 func (i *Image) TopicsVersion() uint64 { return i.topicsVersion }

@@ -27,6 +27,7 @@ type leadershipRight struct {
 	m *Manager
 
 	pauses, pausesOver atomic.Uint64
+	paused             atomic.Int64 // the sum of all pauses
 	losses             atomic.Uint64
 	lastTick           atomic.Int64 // when the ticker last ran (Manager.now)
 	closed             atomic.Bool  // shut down: nothing is acknowledged
@@ -87,16 +88,29 @@ func (r *leadershipRight) detectPause() {
 	if m.config.ConfirmSession == nil || r.closed.Load() {
 		return
 	}
-	last := r.lastTick.Load()
-	gap := time.Duration(int64(m.now()) - last)
-	if gap < m.config.PauseLimit || !r.lastTick.CompareAndSwap(last, int64(m.now())) {
+	sinceTick := func() time.Duration { return time.Duration(int64(m.now()) - r.lastTick.Load()) }
+	if sinceTick() < m.config.PauseLimit {
 		return
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	gap := sinceTick()
+	if gap < m.config.PauseLimit {
+		return // another goroutine has counted it
+	}
 	pause := r.pauses.Add(1)
+	r.paused.Add(int64(gap))
+	r.lastTick.Store(int64(m.now())) // last: a goroutine that sees no gap must see the pause
 	m.logger.Warn("leadership suspended", "reason", "the process was paused", "gap", gap)
 	m.background.Go(func(ctx context.Context) { r.confirmSession(ctx, pause) })
 	// Not here: it calls back those who wait, and they may append again, while the caller holds locks.
 	m.background.Do(m.failWaiting)
+}
+
+// Paused returns for how long the process has been paused in all. It does not wait.
+func (m *Manager) Paused() time.Duration {
+	m.right.detectPause()
+	return time.Duration(m.right.paused.Load())
 }
 
 // beat records that the process runs. It returns the time, and how long ago the previous beat was.

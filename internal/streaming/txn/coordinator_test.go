@@ -65,6 +65,7 @@ func (l *slowLog) Read(_ cluster.TopicPartition, from cluster.Offset, _ int, _ [
 }
 
 func (l *slowLog) MayLead(cluster.TopicPartition) bool { return true }
+func (l *slowLog) Paused() time.Duration               { return 0 }
 
 // stage is a coordinator on a log, in a bubble of package synctest.
 type stage struct {

@@ -66,7 +66,9 @@ func (r *Request) Authenticated(principal access.Principal, sessionEnd time.Time
 
 // Warn logs a problem with the client. An address gets one line of a message in peerLogInterval.
 func (r *Request) Warn(message string, args ...any) {
-	r.conn.server.peers.warn(message+r.conn.ip, message, args...)
+	if r.conn != nil { // a Carrier has no connections
+		r.conn.server.peers.warn(message+r.conn.ip, message, args...)
+	}
 }
 
 // State returns the place where handlers keep data for later requests of the connection, such as

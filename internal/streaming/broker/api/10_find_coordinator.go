@@ -3,7 +3,6 @@ package api
 import (
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,7 +55,7 @@ func (h *clusterHandlers) handleFindCoordinator(request *wire.Request) {
 		return
 	}
 	h.autoCreate([]string{topic}, func(errs map[string]error) {
-		if err := errs[topic]; err != nil && h.complaint.allow() {
+		if err := errs[topic]; err != nil && h.complaint.allow(h.runner.Now().Unix()) {
 			h.logger.Warn("cannot create an internal topic", "topic", topic, "error", err)
 		}
 		h.replyFindCoordinator(request, body)
@@ -146,7 +145,7 @@ type complaint struct{ last atomic.Int64 } // in Unix seconds
 
 const complaintSeconds = 30
 
-func (c *complaint) allow() bool {
-	last, now := c.last.Load(), time.Now().Unix()
+func (c *complaint) allow(now int64) bool {
+	last := c.last.Load()
 	return now-last >= complaintSeconds && c.last.CompareAndSwap(last, now)
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -44,7 +43,7 @@ func (h *transactionHandlers) handleWriteTxnMarkers(request *wire.Request) {
 			}
 		}
 	}
-	if !h.stepped && !h.awaitCoordinators(markers) {
+	if !h.awaitCoordinators(markers) {
 		refuseMarkers(request, kerr.NotLeaderForPartition) // a coordinator tries again
 		return
 	}
@@ -62,8 +61,8 @@ func (h *transactionHandlers) handleWriteTxnMarkers(request *wire.Request) {
 const coordinatorWait = time.Second
 
 // awaitCoordinators waits until a partition of coordinators has the epoch of each marker, and reports
-// whether that is so. Markers for partitions that do not exist have their own error. A marker with an invented epoch would make its partition refuse the producer's
-// coordinator.
+// whether that is so. Markers for partitions that do not exist have their own error. A marker with an
+// invented epoch would make its partition refuse the producer's coordinator.
 func (h *transactionHandlers) awaitCoordinators(markers []txn.Marker) bool {
 	newest, image := cluster.LeaderEpoch(0), h.metadata.Image()
 	for i := range markers {
@@ -74,13 +73,10 @@ func (h *transactionHandlers) awaitCoordinators(markers []txn.Marker) bool {
 	if newest == 0 {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), coordinatorWait)
-	defer cancel()
-	_, err := h.metadata.WaitFor(ctx, func(image *metadata.Image) bool {
+	return h.awaitMetadata(coordinatorWait, func(image *metadata.Image) bool {
 		coordinators := image.Topic(txn.Topic)
 		return coordinators != nil && slices.ContainsFunc(coordinators.Partitions, func(p *metadata.Partition) bool { return p != nil && p.LeaderEpoch >= newest })
 	})
-	return err == nil
 }
 
 // isLate reports whether a marker came on an old connection (commitlog.AppendOptions). The

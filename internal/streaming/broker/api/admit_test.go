@@ -59,7 +59,7 @@ func TestClientsWaitForTheFirstAnnouncement(t *testing.T) {
 			t.Error("a client was answered before the broker knew the topics")
 		}
 		waiting := ask(kmsg.NewPtrHeartbeatRequest())
-		time.Sleep(announcementPatience / 2)
+		time.Sleep(announcementMaxWait / 2)
 		announcement := &kmsg.UpdateMetadataRequest{Version: 8}
 		b.metadata.ApplyUpdateMetadata(announcement)
 		synctest.Wait()

@@ -3,15 +3,17 @@ package api
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/streaming/peers"
 )
 
 // When a leader dies, its clients lose their connection and ask another broker for metadata, mostly
@@ -34,20 +36,20 @@ const (
 // leaderCheck checks whether leaders are alive.
 type leaderCheck struct {
 	*node
-	patience time.Duration // leaderWait; 0: responses are never delayed
-	peers    *peers.Pool
+	maxWait time.Duration // leaderWait
+	ping    func(context.Context, cluster.BrokerID) error
 
 	sync.Mutex
-	waiters   int
-	inquiries map[cluster.BrokerID]*leaderInquiry // in progress
+	waiters int
+	pings   map[cluster.BrokerID]*leaderPing // in progress
 }
 
-func newLeaderCheck(n *node, pool *peers.Pool) *leaderCheck {
-	return &leaderCheck{node: n, patience: leaderWait, peers: pool}
+func newLeaderCheck(n *node, ping func(context.Context, cluster.BrokerID) error) *leaderCheck {
+	return &leaderCheck{node: n, maxWait: leaderWait, ping: ping, pings: map[cluster.BrokerID]*leaderPing{}}
 }
 
-// leaderInquiry asks one leader whether it is alive, on behalf of all requests that wait for it.
-type leaderInquiry struct {
+// leaderPing asks one leader whether it is alive, on behalf of all requests that wait for it.
+type leaderPing struct {
 	began time.Time
 	done  chan struct{}
 	dead  bool // set before done is closed
@@ -56,25 +58,21 @@ type leaderInquiry struct {
 // await calls answer when none of the leaders in the response to a Metadata request is dead, and
 // after leaderWait at the latest.
 func (c *leaderCheck) await(body *kmsg.MetadataRequest, answer func()) {
-	if c.stepped {
-		answer()
-		return
-	}
 	if leaders, known := c.leadersAsked(c.metadata.Image(), body); known && len(leaders) == 0 || !c.enter() {
 		answer()
 		return
 	}
-	survey := leaderSurvey{check: c, began: time.Now(), inquiries: map[cluster.BrokerID]*leaderInquiry{}}
-	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), c.patience)
+	probe := leaderProbe{check: c, began: c.runner.Now(), pings: map[cluster.BrokerID]*leaderPing{}}
+	c.runner.Do(func() {
+		ctx, cancel := c.runner.WithTimeout(context.Background(), c.maxWait)
 		defer cancel()
-		_, _ = c.metadata.WaitFor(ctx, func(image *metadata.Image) bool {
+		c.metadata.Await(ctx, c.runner, func(image *metadata.Image) bool {
 			leaders, known := c.leadersAsked(image, body)
-			return known && !survey.anyDead(ctx, leaders, image.Superseded())
+			return known && !probe.anyDead(ctx, slices.Sorted(maps.Keys(leaders)), image)
 		})
 		c.leave()
 		answer()
-	}()
+	})
 }
 
 // leadersAsked returns the other brokers that lead the partitions in a Metadata
@@ -126,78 +124,75 @@ func (c *leaderCheck) leave() {
 	c.waiters--
 }
 
-// leaderSurvey has the answers of leaders for one Metadata request. When a new leader is elected,
+// leaderProbe has the answers of leaders for one Metadata request. When a new leader is elected,
 // the broker does not ask the others again, because the client is waiting.
-type leaderSurvey struct {
-	check     *leaderCheck
-	began     time.Time
-	inquiries map[cluster.BrokerID]*leaderInquiry
+type leaderProbe struct {
+	check *leaderCheck
+	began time.Time
+	pings map[cluster.BrokerID]*leaderPing
 }
 
 // anyDead reports whether one of the leaders refuses connections. One that does not answer in time
 // may be alive. It also returns true when there is newer metadata, which may have replaced a silent one.
-func (s *leaderSurvey) anyDead(ctx context.Context, leaders map[cluster.BrokerID]bool, superseded <-chan struct{}) bool {
-	for id := range leaders { // all at the same time
-		if s.inquiries[id] == nil {
-			s.inquiries[id] = s.check.inquire(id)
+func (p *leaderProbe) anyDead(ctx context.Context, leaders []cluster.BrokerID, image *metadata.Image) bool {
+	c := p.check
+	for _, id := range leaders { // all at the same time
+		if p.pings[id] == nil {
+			p.pings[id] = c.startPing(id)
 		}
 	}
-	for id := range leaders {
-		for settled := false; !settled; {
-			inquiry := s.inquiries[id]
-			select {
-			case <-inquiry.done:
-			case <-superseded:
-				return true
-			case <-ctx.Done():
+	for _, id := range leaders {
+		for ping := p.pings[id]; ; ping = p.pings[id] {
+			if !c.runner.Wait(ctx, time.Time{}, ping.done, image.Superseded()) {
 				return false
 			}
-			if inquiry.dead {
-				delete(s.inquiries, id) // the broker may return
+			if c.metadata.Image() != image {
 				return true
 			}
-			if settled = !inquiry.began.Before(s.began); !settled { // an earlier answer proves nothing
-				s.inquiries[id] = s.check.inquire(id)
+			if ping.dead {
+				delete(p.pings, id) // the broker may return
+				return true
 			}
+			if !ping.began.Before(p.began) {
+				break
+			}
+			p.pings[id] = c.startPing(id) // an earlier answer proves nothing
 		}
 	}
 	return false
 }
 
-// inquire returns the inquiry to a leader that is in progress, or starts one.
-func (c *leaderCheck) inquire(id cluster.BrokerID) *leaderInquiry {
+// startPing returns the ping to a leader that is in progress, or starts one.
+func (c *leaderCheck) startPing(id cluster.BrokerID) *leaderPing {
 	c.Lock()
 	defer c.Unlock()
-	if inquiry := c.inquiries[id]; inquiry != nil {
-		return inquiry
+	if ping := c.pings[id]; ping != nil {
+		return ping
 	}
-	inquiry := &leaderInquiry{began: time.Now(), done: make(chan struct{})}
-	if c.inquiries == nil {
-		c.inquiries = map[cluster.BrokerID]*leaderInquiry{}
-	}
-	c.inquiries[id] = inquiry
-	go func() {
-		inquiry.dead = c.isDead(id)
+	ping := &leaderPing{began: c.runner.Now(), done: make(chan struct{})}
+	c.pings[id] = ping
+	c.runner.Do(func() {
+		ping.dead = c.isDead(id)
 		c.Lock()
-		delete(c.inquiries, id)
+		delete(c.pings, id)
 		c.Unlock()
-		close(inquiry.done)
-	}()
-	return inquiry
+		close(ping.done)
+	})
+	return ping
 }
 
 func (c *leaderCheck) isDead(id cluster.BrokerID) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), c.patience)
+	ctx, cancel := c.runner.WithTimeout(context.Background(), c.maxWait)
 	defer cancel()
 	for range leaderDials {
-		err := c.peers.Answers(ctx, id)
+		err := c.ping(ctx, id)
 		if err == nil || ctx.Err() != nil {
 			return false
 		}
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			return true
 		}
-		time.Sleep(leaderPause)
+		background.Sleep(ctx, c.runner, leaderPause)
 	}
 	return false
 }

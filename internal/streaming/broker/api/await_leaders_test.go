@@ -37,7 +37,7 @@ func TestMetadataWaitsForTheNextLeader(t *testing.T) {
 
 	const topic = "t"
 	n := bare(t).node
-	check := newLeaderCheck(n, peers.New(peers.Config{Self: 1, Listener: "PLAINTEXT", Metadata: n.metadata}))
+	check := newLeaderCheck(n, peers.New(peers.Config{Self: 1, Listener: "PLAINTEXT", Metadata: n.metadata}).Answers)
 	lead := func(leader, epoch int32) {
 		update := kmsg.NewPtrUpdateMetadataRequest()
 		update.Version = 8
@@ -59,7 +59,7 @@ func TestMetadataWaitsForTheNextLeader(t *testing.T) {
 		})
 	}
 
-	check.patience = time.Minute
+	check.maxWait = time.Minute
 	lead(3, 0)
 	ask()
 	lead(2, 1)
@@ -77,7 +77,7 @@ func TestMetadataWaitsForTheNextLeader(t *testing.T) {
 		t.Errorf("told of leader %d", leader)
 	}
 	check.waiters = 0
-	check.patience = time.Millisecond
+	check.maxWait = time.Millisecond
 	ask() // no broker replaces the dead leader
 	if leader := <-told; leader != 3 {
 		t.Errorf("told of leader %d", leader)

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,21 +10,22 @@ import (
 	"understudy/internal/streaming/wire"
 )
 
-// announcementPatience bounds how long a client waits for a broker that has just started. After
+// announcementMaxWait bounds how long a client waits for a broker that has just started. After
 // that, the broker closes the connection, and the client tries another one.
-const announcementPatience = 10 * time.Second
+const announcementMaxWait = 10 * time.Second
 
 // knowsTopics waits until a controller has announced all topics. Before that, a handler would take
 // topics that the broker does not know yet for deleted ones. It returns false if that takes too
 // long. The connection's later requests wait, too: they may have a producer's next records.
 func (n *node) knowsTopics() bool {
-	if n.metadata.Image().Complete() || n.stepped {
-		return n.metadata.Image().Complete()
-	}
-	ctx, cancel := context.WithTimeout(n.running, announcementPatience)
+	return n.awaitMetadata(announcementMaxWait, (*metadata.Image).Complete)
+}
+
+// awaitMetadata reports whether the metadata satisfies a condition within a time.
+func (n *node) awaitMetadata(maxWait time.Duration, condition func(*metadata.Image) bool) bool {
+	ctx, cancel := n.runner.WithTimeout(n.running, maxWait)
 	defer cancel()
-	_, err := n.metadata.WaitFor(ctx, (*metadata.Image).Complete)
-	return err == nil
+	return n.metadata.Await(ctx, n.runner, condition)
 }
 
 // fromBroker reports whether a broker or the controller has sent a request that clients send, too.

@@ -15,7 +15,6 @@ import (
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/leaders"
@@ -31,16 +30,16 @@ type Parts struct {
 	Logger    *slog.Logger
 	Runner    background.Runner
 	Running   context.Context // ends when the broker stops
-	Stepped   bool            // nothing waits for other brokers or for the store
 
-	Metadata     *metadata.Cache
-	Logs         *commitlog.Manager
-	DirFailed    func(dir string) bool
-	Replicas     *replication.Manager
-	Fetches      *replication.FetchSessions
-	Controller   *controller.Controller
-	Witness      *witness.Witness // a stepped broker may have none
-	Peers        *peers.Pool
+	Metadata   *metadata.Cache
+	Logs       *commitlog.Manager
+	DirFailed  func(dir string) bool
+	Replicas   *replication.Manager
+	Fetches    *replication.FetchSessions
+	Controller *controller.Controller
+	Witness    *witness.Witness
+	// Ping returns nil if another broker answers.
+	Ping         func(context.Context, cluster.BrokerID) error
 	Groups       *group.Coordinator
 	Transactions *txn.Coordinator
 	Markers      *leaders.Markers
@@ -65,7 +64,6 @@ type node struct {
 	logger   *slog.Logger
 	runner   background.Runner // the clock, and tasks that end with running
 	running  context.Context
-	stepped  bool
 	traffic  traffic
 	quotas   *Quotas
 	kafka4   *upgrade.Notes
@@ -166,7 +164,7 @@ type Handlers struct {
 // Serve registers the handlers of all requests with a server.
 func Serve(server *wire.Server, p *Parts) *Handlers {
 	n := &node{
-		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running, stepped: p.Stepped,
+		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running,
 		quotas: p.Quotas, kafka4: p.Kafka4, authorizer: p.Authorizer,
 		store: p.Store, layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
 	}
@@ -190,7 +188,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 			groups: p.Groups, logs: p.Logs, newProducerID: p.NewProducerID,
 		},
 		cluster: &clusterHandlers{
-			node: n, clusterID: p.ClusterID, leaders: newLeaderCheck(n, p.Peers), witness: p.Witness,
+			node: n, clusterID: p.ClusterID, leaders: newLeaderCheck(n, p.Ping), witness: p.Witness,
 			groups: p.Groups, transactions: p.Transactions, logs: p.Logs,
 		},
 	}

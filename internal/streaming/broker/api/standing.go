@@ -31,23 +31,11 @@ func (h *Handlers) unlessExcluded(key int16, handle func(*wire.Request)) func(*w
 // unlistSilent removes the silent brokers that lead nothing from a response. Clients send many requests to any
 // broker of the list, and would wait for their timeout.
 func (h *clusterHandlers) unlistSilent(image *metadata.Image, response *kmsg.MetadataResponse) {
-	if h.witness == nil {
-		return
-	}
 	for _, found := range h.witness.Verdict() {
-		if found.Cause() == journal.Silent && found.Broker != h.id && found.Broker != image.ControllerID() && !leadsAny(image, found.Broker) {
+		if found.Cause() == journal.Silent && found.Broker != h.id && found.Broker != image.ControllerID() && !image.LeadsAny(found.Broker) {
 			response.Brokers = slices.DeleteFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == int32(found.Broker) })
 		}
 	}
-}
-
-func leadsAny(image *metadata.Image, id cluster.BrokerID) bool {
-	for topic := range image.Topics() {
-		if slices.ContainsFunc(topic.Partitions, func(p *metadata.Partition) bool { return p != nil && p.Leader == id }) {
-			return true
-		}
-	}
-	return false
 }
 
 // isPing reports whether a request is from a witness. Others who claim that gain nothing but ApiVersions

@@ -30,7 +30,6 @@ type Config struct {
 	LoggerOf        func(cluster.BrokerID) *slog.Logger
 	// OnExpired is called when a session has expired, before a new one begins.
 	OnExpired func()
-	Stepped   bool
 }
 
 // Surroundings are how a Keeper reaches what is outside the process.
@@ -84,10 +83,8 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 	if err := k.connect(ctx); err != nil {
 		return err
 	}
-	if !k.config.Stepped {
-		if err := checkServable(ctx, k.registry, false); err != nil {
-			return err
-		}
+	if err := checkServable(ctx, k.registry, false); err != nil {
+		return err
 	}
 	if err := k.registry.EnsurePaths(ctx); err != nil {
 		return err

@@ -57,28 +57,24 @@ func NewAutoCreator(b *Broker, sizes TopicSizes, newID func(topic string) cluste
 // answer once, on another goroutine, when this broker knows the leaders or has waited long enough.
 // errs has the topics that cannot be created.
 func (a *AutoCreator) Create(topics []string, answer func(errs map[string]error)) {
-	if a.Stepped {
-		answer(nil)
-		return
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.mu.waiting >= autoCreateMax {
-		go answer(nil)
+		a.Runner.Do(func() { answer(nil) })
 		return
 	}
 	a.mu.waiting++
-	go func() {
+	a.Runner.Do(func() {
 		errs := a.createAndWait(topics)
 		a.mu.Lock()
 		a.mu.waiting--
 		a.mu.Unlock()
 		answer(errs)
-	}()
+	})
 }
 
 func (a *AutoCreator) createAndWait(topics []string) map[string]error {
-	ctx, cancel := context.WithTimeout(context.Background(), autoCreateWait)
+	ctx, cancel := a.Runner.WithTimeout(context.Background(), autoCreateWait)
 	defer cancel()
 	errs := map[string]error{}
 	for _, topic := range topics {
@@ -90,7 +86,7 @@ func (a *AutoCreator) createAndWait(topics []string) map[string]error {
 			errs[topic] = err
 		}
 	}
-	_, _ = a.Metadata.WaitFor(ctx, func(image *metadata.Image) bool {
+	a.Metadata.Await(ctx, a.Runner, func(image *metadata.Image) bool {
 		for _, topic := range topics {
 			if errs[topic] == nil && !image.AllLed(topic) {
 				return false
@@ -127,12 +123,10 @@ func (a *AutoCreator) createOne(ctx context.Context, topic string) error {
 		a.mu.Unlock()
 		close(running.done)
 	}
-	select {
-	case <-running.done:
-		return running.err
-	case <-ctx.Done():
+	if !first && !a.Runner.Wait(ctx, time.Time{}, running.done) {
 		return ctx.Err()
 	}
+	return running.err
 }
 
 // write adds the topic to the registry. It succeeds if the topic exists.

@@ -33,7 +33,7 @@ func (t *Tokens) Login(id, mechanism string) (authentication.DelegationToken, er
 	if t.Config.DelegationTokens.SecretKey == "" {
 		return authentication.DelegationToken{}, authentication.ErrAuthentication
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	ctx, cancel := t.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	token, err := t.Registry.Token(ctx, id)
 	if err != nil {

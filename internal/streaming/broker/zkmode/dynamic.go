@@ -31,14 +31,15 @@ func (d *DynamicConfig) Layers() config.BrokerLayers { return *d.current.Load() 
 // Load reads the overrides of this broker and of the whole cluster. If that fails, the old ones
 // hold.
 func (d *DynamicConfig) Load(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := d.Runner.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	layers := d.Layers()
-	for id, overrides := range map[cluster.BrokerID]*map[string]string{d.ID: &layers.Dynamic, cluster.NoBroker: &layers.DynamicDefault} {
+	overrides := []*map[string]string{&layers.Dynamic, &layers.DynamicDefault}
+	for i, id := range []cluster.BrokerID{d.ID, cluster.NoBroker} {
 		read, err := d.Registry.BrokerConfig(ctx, id)
 		switch {
 		case err == nil:
-			*overrides = read
+			*overrides[i] = read
 		case errors.Is(err, registry.ErrMalformed): // reading it again would not help
 			d.Logger.Warn("ignoring an unreadable configuration", "error", err)
 		default:
@@ -55,7 +56,7 @@ func (d *DynamicConfig) Load(ctx context.Context) error {
 // TopicLog returns the configuration of a topic's logs. It skips invalid values, as Kafka does.
 // Only a failure to read is an error.
 func (d *DynamicConfig) TopicLog(topic string) (commitlog.LogConfig, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	ctx, cancel := d.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	overrides, err := d.Registry.TopicConfig(ctx, topic)
 	if err != nil {

@@ -62,9 +62,6 @@ const (
 // Check returns the error for members that want to join, or nil. It does not wait: if the brokers are
 // not known yet, the client tries again.
 func (m *MixedCluster) Check() error {
-	if m.Stepped {
-		return nil
-	}
 	image := m.Metadata.Image()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -73,13 +70,13 @@ func (m *MixedCluster) Check() error {
 		known = known && slices.Contains(m.mu.brokers, image.Brokers()[i].ID)
 	}
 	gone := m.mu.apache != cluster.NoBroker && !image.Alive(m.mu.apache)
-	age, limit := time.Since(m.mu.read), registrationsTTL
+	age, limit := m.Runner.Now().Sub(m.mu.read), registrationsTTL
 	if m.mu.apache != cluster.NoBroker {
 		limit = mixedRegistrationsTTL
 	}
 	if (!known || gone || age > limit) && !m.mu.reading {
 		m.mu.reading = true
-		go m.readRegistrations()
+		m.Runner.Do(m.readRegistrations)
 	}
 	apache := m.mu.apache
 	for _, id := range m.absentLocked(image) {
@@ -134,7 +131,7 @@ func (m *MixedCluster) Features() (epoch int64, ours bool) {
 }
 
 func (m *MixedCluster) readRegistrations() {
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	ctx, cancel := m.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	var marked []cluster.BrokerID
 	brokers, err := m.Registry.Brokers(ctx, false)
@@ -148,7 +145,7 @@ func (m *MixedCluster) readRegistrations() {
 		m.Logger.Warn("cannot read which brokers run Apache Kafka; clients have to do without the protocols of Kafka 4", "error", err)
 		return
 	}
-	m.mu.read, m.mu.brokers, m.mu.apache = time.Now(), nil, cluster.NoBroker
+	m.mu.read, m.mu.brokers, m.mu.apache = m.Runner.Now(), nil, cluster.NoBroker
 	for _, id := range marked {
 		if _, seen := m.mu.ours[id]; !seen {
 			m.mu.ours[id] = true

@@ -41,7 +41,7 @@ func entityAt(kind, node string) quota.Names {
 // LoadAll reads the quotas of all clients, and removes those that do not exist any more. If it
 // fails, the old quotas hold.
 func (q *Quotas) LoadAll(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := q.Runner.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	for _, kind := range clientKinds {
 		configs, err := q.Registry.EntityConfigs(ctx, kind)
@@ -62,7 +62,7 @@ func (q *Quotas) LoadAll(ctx context.Context) error {
 
 // Load reads the quotas of one entity.
 func (q *Quotas) Load(ctx context.Context, kind, node string) error {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := q.Runner.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	settings, err := q.Registry.EntityConfig(ctx, kind, node)
 	if errors.Is(err, registry.ErrMalformed) { // reading it again would not help

@@ -9,7 +9,6 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/refusal"
-	"understudy/internal/streaming/registry"
 )
 
 // SenderCheck checks that the requests of brokers come from brokers. If the cluster has no access
@@ -24,7 +23,7 @@ import (
 // This stops mistakes and simple attacks. Only access control lists stop clients that can read the
 // ensemble.
 type SenderCheck struct {
-	registry *registry.Registry
+	*Broker
 
 	mu         sync.RWMutex
 	brokers    map[cluster.BrokerID]cluster.BrokerEpoch // of the last known registrations
@@ -32,15 +31,12 @@ type SenderCheck struct {
 }
 
 // NewSenderCheck returns a check that knows no epochs yet.
-func NewSenderCheck(registry *registry.Registry) *SenderCheck {
-	return &SenderCheck{registry: registry, brokers: map[cluster.BrokerID]cluster.BrokerEpoch{}}
+func NewSenderCheck(b *Broker) *SenderCheck {
+	return &SenderCheck{Broker: b, brokers: map[cluster.BrokerID]cluster.BrokerEpoch{}}
 }
 
 // BrokerRegistered notes the epoch of a registration.
 func (s *SenderCheck) BrokerRegistered(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
-	if s == nil {
-		return
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.brokers[id] = epoch
@@ -48,20 +44,13 @@ func (s *SenderCheck) BrokerRegistered(id cluster.BrokerID, epoch cluster.Broker
 
 // ControllerElected notes the epoch of a controller.
 func (s *SenderCheck) ControllerElected(epoch cluster.ControllerEpoch) {
-	if s == nil {
-		return
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.controller = max(s.controller, epoch)
 }
 
-// Knows reports whether IsBroker would return nil without asking the ensemble. A nil receiver believes
-// every epoch.
+// Knows reports whether IsBroker would return nil without asking the ensemble.
 func (s *SenderCheck) Knows(id cluster.BrokerID, epoch cluster.BrokerEpoch) bool {
-	if s == nil {
-		return true
-	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	known, found := s.brokers[id]
@@ -76,9 +65,9 @@ func (s *SenderCheck) IsBroker(id cluster.BrokerID, epoch cluster.BrokerEpoch) e
 	if epoch == cluster.UnknownBrokerEpoch { // from other programs, and from Kafka's old protocols
 		return kerr.StaleBrokerEpoch
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	ctx, cancel := s.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
-	latest, err := s.registry.LatestBrokerEpoch(ctx, id)
+	latest, err := s.Registry.LatestBrokerEpoch(ctx, id)
 	if err != nil {
 		return fmt.Errorf("%w: %w", refusal.ErrUnverifiedSender, err)
 	}
@@ -91,16 +80,12 @@ func (s *SenderCheck) IsBroker(id cluster.BrokerID, epoch cluster.BrokerEpoch) e
 
 // Learn begins to read the registrations of brokers that have joined, so that their first fetches need not
 // wait for the ensemble.
-func (s *SenderCheck) Learn() {
-	if s != nil {
-		go s.learn()
-	}
-}
+func (s *SenderCheck) Learn() { s.Runner.Do(s.learn) }
 
 func (s *SenderCheck) learn() {
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	ctx, cancel := s.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
-	brokers, _ := s.registry.Brokers(ctx, false) // if it fails, IsBroker reads them one by one
+	brokers, _ := s.Registry.Brokers(ctx, false) // if it fails, IsBroker reads them one by one
 	for n := range brokers {
 		s.BrokerRegistered(brokers[n].ID, brokers[n].Epoch)
 	}
@@ -109,18 +94,15 @@ func (s *SenderCheck) learn() {
 // HasBeenController returns nil if a controller has been elected with this epoch. It need not be the
 // latest.
 func (s *SenderCheck) HasBeenController(epoch cluster.ControllerEpoch) error {
-	if s == nil {
-		return nil
-	}
 	s.mu.RLock()
 	known := s.controller
 	s.mu.RUnlock()
 	if epoch <= known {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	ctx, cancel := s.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
-	latest, err := s.registry.LatestControllerEpoch(ctx)
+	latest, err := s.Registry.LatestControllerEpoch(ctx)
 	if err != nil {
 		return fmt.Errorf("%w: %w", refusal.ErrUnverifiedSender, err)
 	}

@@ -20,10 +20,10 @@ type TopicListing struct {
 
 // Begin starts to read in the background, unless a read is in progress.
 func (s *TopicListing) Begin() {
-	if s.Stepped || !s.listing.TryLock() {
+	if !s.listing.TryLock() {
 		return
 	}
-	go func() {
+	s.Runner.Do(func() {
 		defer s.listing.Unlock()
 		if s.Metadata.Image().Current() {
 			return
@@ -33,13 +33,13 @@ func (s *TopicListing) Begin() {
 				return
 			}
 		}
-	}()
+	})
 }
 
 // compare compares the metadata with the topics in ZooKeeper. It has to be repeated if topics have
 // changed in the meantime.
 func (s *TopicListing) compare() {
-	ctx, cancel := context.WithTimeout(s.Running, readTimeout)
+	ctx, cancel := s.Runner.WithTimeout(s.Running, readTimeout)
 	defer cancel()
 	since := s.Metadata.Image()
 	partitions, err := s.count(ctx)

@@ -2,6 +2,7 @@ package zkmode
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,13 +24,15 @@ type topicSize struct {
 	topic string
 	read  readTopics
 
-	known   atomic.Pointer[sizedTopic] // as last read; nil if there was no such topic
-	grown   atomic.Bool                // it has more partitions than known, and the log says so
-	reading chan struct{}              // capacity 1; has an element while a goroutine reads
+	known atomic.Pointer[sizedTopic] // as last read; nil if there was no such topic
+	grown atomic.Bool                // it has more partitions than known, and the log says so
+
+	mu      sync.Mutex
+	reading chan struct{} // nil unless a read is in progress
 }
 
 func newTopicSize(b *Broker, topic string, read readTopics) *topicSize {
-	return &topicSize{Broker: b, topic: topic, read: read, reading: make(chan struct{}, 1)}
+	return &topicSize{Broker: b, topic: topic, read: read}
 }
 
 // readTopics is Registry.TopicAssignments.
@@ -49,28 +52,41 @@ const (
 // wait, but it starts to read an unknown number.
 func (s *topicSize) partitions() int32 {
 	count, outdated := s.current()
-	if !outdated {
-		return count
-	}
-	select {
-	case s.reading <- struct{}{}:
-		s.Runner.Do(func() {
-			s.readUntilCurrent(s.Running)
-			<-s.reading
-		})
-	default:
+	if outdated {
+		s.startReading()
 	}
 	return count
 }
 
+// startReading starts a read unless one is in progress. The channel is closed when it ends.
+func (s *topicSize) startReading() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.reading == nil {
+		s.reading = make(chan struct{})
+		s.Runner.Do(func() {
+			s.readUntilCurrent(s.Running)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			close(s.reading)
+			s.reading = nil
+		})
+	}
+	return s.reading
+}
+
 // await returns when the number is known, there is no such topic, or ctx ends.
 func (s *topicSize) await(ctx context.Context) {
-	select {
-	case s.reading <- struct{}{}:
-		s.readUntilCurrent(ctx)
-		<-s.reading
-	case <-ctx.Done():
+	for s.outdated() && s.Running.Err() == nil {
+		if !s.Runner.Wait(ctx, time.Time{}, s.startReading()) {
+			return
+		}
 	}
+}
+
+func (s *topicSize) outdated() bool {
+	_, outdated := s.current()
+	return outdated
 }
 
 // current returns the number if it is that of the topic in the metadata. outdated reports that it
@@ -98,7 +114,7 @@ func (s *topicSize) current() (count int32, outdated bool) {
 func (s *topicSize) readUntilCurrent(ctx context.Context) {
 	retry := background.Retry{First: sizeRetryFirst, Last: sizeRetryMax}
 	for pause := time.Duration(0); ; pause = retry.Next() {
-		if _, outdated := s.current(); !outdated || !background.Sleep(ctx, s.Runner, pause) {
+		if !s.outdated() || !background.Sleep(ctx, s.Runner, pause) {
 			return
 		}
 		s.readOnce(ctx)
@@ -120,13 +136,15 @@ func (s *topicSize) readOnce(ctx context.Context) {
 	}
 }
 
+var coordinatorTopics = []string{group.Topic, txn.Topic}
+
 // TopicSizes has the sizes of the coordinators' topics, by name.
 type TopicSizes map[string]*topicSize
 
 // NewTopicSizes begins to read the sizes, so that they are known when the topics are announced.
 func NewTopicSizes(b *Broker) TopicSizes {
 	sizes := TopicSizes{}
-	for _, topic := range []string{group.Topic, txn.Topic} {
+	for _, topic := range coordinatorTopics {
 		size := newTopicSize(b, topic, b.Registry.TopicAssignments)
 		sizes[topic] = size
 		b.Runner.Do(func() { size.readOnce(b.Running) })
@@ -142,8 +160,8 @@ const sizesMaxWait = time.Second
 
 // Known reports whether Await has nothing to wait for.
 func (sizes TopicSizes) Known() bool {
-	for _, size := range sizes {
-		if _, outdated := size.current(); outdated {
+	for _, topic := range coordinatorTopics {
+		if sizes[topic].outdated() {
 			return false
 		}
 	}
@@ -153,11 +171,10 @@ func (sizes TopicSizes) Known() bool {
 // Await waits until the numbers of partitions of the coordinators' topics are known. Otherwise the
 // first request for a group would fail if it came right after the topic's creation.
 func (sizes TopicSizes) Await() {
-	for _, size := range sizes {
-		if _, outdated := size.current(); outdated && !size.Stepped {
-			ctx, cancel := context.WithTimeout(size.Running, sizesMaxWait)
-			size.await(ctx)
-			cancel()
-		}
+	for _, topic := range coordinatorTopics {
+		size := sizes[topic]
+		ctx, cancel := size.Runner.WithTimeout(size.Running, sizesMaxWait)
+		size.await(ctx)
+		cancel()
 	}
 }

@@ -51,7 +51,7 @@ func storeUser(ctx context.Context, cluster *registry.Registry, name, password s
 
 // SCRAMKeys reads a user's keys for a mechanism from ZooKeeper.
 func (b *Broker) SCRAMKeys(user, mechanism string) (authentication.SCRAMKeys, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
+	ctx, cancel := b.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
 	config, err := b.Registry.EntityConfig(ctx, registry.Users, registry.EntityNode(&user))
 	if err != nil {

@@ -27,5 +27,4 @@ type Broker struct {
 	Logger   *slog.Logger
 	Runner   background.Runner // the clock, and tasks that end with Running
 	Running  context.Context   // ends when the broker stops
-	Stepped  bool              // nothing waits for other brokers or for the ensemble
 }

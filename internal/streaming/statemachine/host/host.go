@@ -31,6 +31,8 @@ type Log interface {
 	// MayLead reports whether this broker may still answer as the partition's leader. It may not
 	// after a pause, for example, until it knows that no other broker has taken over.
 	MayLead(tp cluster.TopicPartition) bool
+	// Paused returns for how long this process has been paused in all. Clients could not reach it in that time.
+	Paused() time.Duration
 }
 
 // LostError refuses a read of damaged records.

@@ -158,7 +158,6 @@ func replayBatch[M statemachine.Machine](image Image[M], batch record.Batch) (un
 
 // loaded creates the machines, and makes the shard active unless it has been closed.
 func (s *shard[M]) loaded(image Image[M], begun time.Time) {
-	now := s.host.background.Now()
 	content := image.String() // later, the machines change what the image has
 	s.mu.Lock()
 	if s.mu.phase != loading {
@@ -166,6 +165,7 @@ func (s *shard[M]) loaded(image Image[M], begun time.Time) {
 		return
 	}
 	s.mu.phase = active
+	now := s.nowLocked()
 	for m := range image.Machines(now) {
 		e := &entry[M]{machine: m, index: -1}
 		s.mu.entries[m.ID()] = e

@@ -39,6 +39,7 @@ type shard[M statemachine.Machine] struct {
 		entries   map[string]*entry[M]
 		deadlines deadlines[M]
 		alarm     background.Alarm // at the first deadline
+		paused    time.Duration    // Log.Paused at the last event
 		outbox    []effect[M]
 		sending   bool     // a goroutine is emptying the outbox
 		postponed []func() // events that wait until the shard is loaded; called with the lock
@@ -74,7 +75,7 @@ func (s *shard[M]) do(id string, create bool, event Event[M]) *kerr.Error {
 		s.mu.Unlock()
 		return code
 	}
-	now := s.host.background.Now()
+	now := s.nowLocked()
 	e := s.mu.entries[id]
 	if e == nil && create {
 		e = &entry[M]{machine: s.host.config.New(id, now), index: -1}
@@ -141,7 +142,7 @@ func (s *shard[M]) eachOnceLoaded(match func(m M) bool, event func(m M, now time
 }
 
 func (s *shard[M]) eachLocked(match func(m M) bool, event func(m M, now time.Time, out *statemachine.Effects)) {
-	now := s.host.background.Now()
+	now := s.nowLocked()
 	for _, e := range s.entriesLocked(match) {
 		var out statemachine.Effects
 		event(e.machine, now, &out)
@@ -220,8 +221,7 @@ func (s *shard[M]) setAlarmLocked() {
 func (s *shard[M]) tick() {
 	s.mu.Lock()
 	if s.mu.phase == active {
-		now := s.host.background.Now()
-		s.forgivePauseLocked(now)
+		now := s.nowLocked()
 		for len(s.mu.deadlines) > 0 && !s.mu.deadlines[0].wake.After(now) {
 			e := s.mu.deadlines[0]
 			var out statemachine.Effects
@@ -233,23 +233,31 @@ func (s *shard[M]) tick() {
 	s.sendAndUnlock()
 }
 
-// forgivePauseLocked moves all deadlines by the length of a pause, if the alarm is late enough to
-// show one.
-func (s *shard[M]) forgivePauseLocked(now time.Time) {
-	if len(s.mu.deadlines) == 0 {
-		return
+// nowLocked returns the time of an event. If the process has been paused since the last one, it first moves all
+// deadlines by the length of the pause.
+func (s *shard[M]) nowLocked() time.Time {
+	for {
+		now := s.host.background.Now() // first, so that it is not after a pause that is still unknown
+		pause := s.host.config.Log.Paused() - s.mu.paused
+		if pause == 0 {
+			return now
+		}
+		if s.mu.paused += pause; len(s.mu.deadlines) > 0 {
+			s.postponeLocked(pause)
+		}
 	}
-	late := now.Sub(s.mu.deadlines[0].wake)
-	if late < background.PauseLimit {
-		return
-	}
-	s.logger().Warn(s.host.config.Name+" was paused; all timeouts are extended by the pause", "pause", late)
+}
+
+func (s *shard[M]) postponeLocked(pause time.Duration) {
+	s.logger().Warn(s.host.config.Name+" was paused; all timeouts are extended by the pause", "pause", pause)
 	for _, e := range s.mu.entries {
-		e.machine.Postpone(late)
+		e.machine.Postpone(pause)
 	}
-	for _, e := range s.mu.deadlines { // all by the same time, so the heap stays in order
+	for _, e := range s.mu.deadlines {
 		e.wake = e.machine.Wake()
 	}
+	heap.Init(&s.mu.deadlines)
+	s.setAlarmLocked()
 }
 
 // roundsMax is how often one goroutine empties the outbox. It may be the reader of a client's
@@ -339,7 +347,7 @@ func (s *shard[M]) append(writes []effect[M]) {
 		options.ProducerID, options.ProducerEpoch, options.BaseSequence, options.Transactional = p.ID, p.Epoch, 0, true
 	}
 	builder := record.NewBuilder(options)
-	nowMs := s.host.background.Now().UnixMilli()
+	nowMs := s.nowLocked().UnixMilli()
 	for _, e := range writes {
 		for _, r := range e.write.Records {
 			builder.Append(nowMs, r.Key, r.Value, r.Headers...)
@@ -363,7 +371,7 @@ func (s *shard[M]) written(writes []effect[M], err error) {
 		s.logger().Warn(s.host.config.Name+" cannot write to its partition", "error", err)
 	}
 	s.mu.Lock()
-	now := s.host.background.Now()
+	now := s.nowLocked()
 	for _, e := range writes {
 		var out statemachine.Effects
 		e.write.Complete(now, err, &out)

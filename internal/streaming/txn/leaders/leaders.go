@@ -5,6 +5,7 @@ package leaders
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"understudy/internal/streaming/background"
@@ -23,28 +24,20 @@ type Broker struct {
 	Logger         *slog.Logger
 }
 
-// leaderPoll is how often a request to a partition's leader checks that the leader is still the same.
-const leaderPoll = 50 * time.Millisecond
-
 // whileLeading returns a context for a request to the leader of some partitions. It also ends when one of them
 // has another leader: the old one may never answer.
 func (b *Broker) whileLeading(ctx context.Context, leader cluster.BrokerID, partitions []cluster.TopicPartition) (context.Context, context.CancelFunc) {
 	ctx, cancel := b.Runner.WithTimeout(ctx, b.RequestTimeout)
-	var check func()
-	check = func() {
-		if ctx.Err() != nil {
-			return
-		}
-		image := b.Metadata.Image()
-		for _, tp := range partitions {
-			if state, _ := image.Partition(tp); state.Leader != leader {
-				cancel()
-				return
-			}
-		}
-		b.Runner.Alarm(check).Set(b.Runner.Now().Add(leaderPoll))
+	replaced := func(image *metadata.Image) bool {
+		return slices.ContainsFunc(partitions, func(tp cluster.TopicPartition) bool {
+			state, _ := image.Partition(tp)
+			return state.Leader != leader
+		})
 	}
-	first := b.Runner.Alarm(check)
-	first.Set(b.Runner.Now().Add(leaderPoll))
-	return ctx, func() { first.Stop(); cancel() }
+	b.Runner.Do(func() {
+		if b.Metadata.Await(ctx, b.Runner, replaced) {
+			cancel()
+		}
+	})
+	return ctx, cancel
 }
