@@ -502,15 +502,44 @@ func TestHandshakeWithoutALeader(t *testing.T) {
 	r.eof()
 }
 
-func TestSlowReaderIsClosedAndOthersGoOn(t *testing.T) {
-	_, _, addr := start(t, Config{})
-	slow, writer := open(t, addr), open(t, addr)
-	slow.do(jute.OpCreate, create("/big", strings.Repeat("x", 1<<20-1000), 0))
-	for range 200 { // 200 MB of replies that the client does not read; the server must not keep them
-		slow.send(slow.request(jute.OpGetData, read("/big", false)))
+// A client that does not read its replies is not read either. It loses nothing, and holds up no other client.
+func TestSlowReaderWaitsAndOthersGoOn(t *testing.T) {
+	const reads, size = 50, 1<<20 - 1000
+	s, _, addr := start(t, Config{})
+	pipe, err := s.Pipe() // unlike a socket, it has a small buffer on every system
+	if err != nil {
+		t.Fatal(err)
 	}
-	for range 100 {
-		writer.do(jute.OpSetData, setData("/big", "y", -1))
+	defer pipe.Close()
+	slow, writer := &raw{t: t, conn: pipe}, open(t, addr)
+	slow.handshake(jute.ConnectRequest{TimeoutMs: 8000, Password: make([]byte, 16)})
+	slow.do(jute.OpCreate, create("/big", strings.Repeat("x", size), 0))
+	var requests [][]byte
+	for range reads {
+		requests = append(requests, slow.request(jute.OpGetData, read("/big", false)))
+	}
+	slow.send(requests...)
+	c := s.bySession(slow.session.SessionID)
+	eventually(t, "the server waits for the client", func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.mu.writing && c.mu.stats.lastOp == "GETD"
+	})
+	if p := writer.do(jute.OpSetData, setData("/big", "y", -1)); p.Err != jute.OK {
+		t.Fatalf("another client gets %v", p.Err)
+	}
+	before := 0 // replies that the server made before that write, and had to keep
+	for range reads {
+		p := slow.reply()
+		if p.Err != jute.OK {
+			t.Fatalf("the slow client gets %v", p.Err)
+		}
+		if len(p.body) > size {
+			before++
+		}
+	}
+	if before == 0 || before > 4 {
+		t.Errorf("the server has kept %d replies of %d bytes", before, size)
 	}
 }
 
