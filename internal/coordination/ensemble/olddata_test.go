@@ -38,6 +38,27 @@ func TestOldDirectories(t *testing.T) {
 	}
 }
 
+// TestOldDirectoriesAfterReconfigs: the ensemble has grown from one to three, and no configuration was edited.
+func TestOldDirectoriesAfterReconfigs(t *testing.T) {
+	archive, err := zip.OpenReader("../../../testdata/ca83e369.zip")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	c, all := newMachines(), ids{1, 2, 3}
+	c.config.Joinable = true
+	for i, id := range all {
+		copyToMem(t, archive, fmt.Sprintf("ensemble/%d/data", id), c.disks[i])
+		c.startWith(t, all[:i+1], id)
+	}
+	c.write(t, c.awaitLeader(t), 1)
+	for _, m := range c.members[:3] {
+		if data, _, _ := m.applier.machine.GetData("/kept"); string(data) != "ca83e369" || m.loop.recovery.damaged || !c.haveVoters(all...)() {
+			t.Errorf("member %d has %q, and the list %v", m.config.ID, data, m.members.roster())
+		}
+	}
+}
+
 func copyToMem(t *testing.T, files fs.FS, folder string, disk *vfs.Mem) {
 	t.Helper()
 	err := fs.WalkDir(files, folder, func(path string, d fs.DirEntry, err error) error {
