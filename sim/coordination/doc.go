@@ -62,7 +62,7 @@
 // at any pace. Members that are not on the list continue with their old configuration and their clients, and
 // some are stopped in the end. Or the operator uses reconfig, and edits some files, which later reconfigs
 // outdate. A disk can be replaced in the middle of a change, also of one to two voters. The note of the
-// last reconfig is on another disk.
+// last reconfig is on another disk. Some runs follow a routine that is known to be dangerous (routines.go).
 //
 // Clocks. A member's monotonic clock is up to 3 % fast or slow. Its wall clock is off by up to
 // minutes, and jumps forwards and backwards.
@@ -79,13 +79,13 @@
 //
 //	one-leader-per-term       no two members lead in one term
 //	one-vote-per-term         a member votes once in a term, also after a restart
-//	observer-votes           an observer neither votes nor leads
-//	lists-differ             in the end, all members have the same list, and no change is unfinished
-//	two-majorities           each list of members needs a majority of the voters of the one before
+//	observer-votes            an observer neither votes nor leads
+//	lists-differ              in the end, all members have the same list, and no change is unfinished
+//	two-majorities            each list of members needs a majority of the voters of the one before
 //	second-ensemble           all members that belong to an ensemble belong to the same one
 //	reconfig-undone           no file that is older than a reconfig changes the list
 //	served-without-leader     a member without a leader serves no client for longer than its session, and none for 3 s
-//	reconfig-answer          a confirmed reconfig has taken effect once, and a refused one never does
+//	reconfig-answer           a confirmed reconfig has taken effect once, and a refused one never does
 //	log-matching              all members apply the same entry at an index
 //	identical-state           a member's checksum is the canonical one at that index
 //	identical-result          ... and so are each request's code, zxid, reply and events

@@ -101,6 +101,10 @@ var faults = engine.Faults[*world]{
 
 	// An operator changes the list of members, and restarts one after the other.
 	{Kind: "change-members", Longest: 600 * time.Millisecond, Do: (*world).changeMembers},
+	// The steps of routines.
+	{Kind: "replace-first", Longest: 600 * time.Millisecond, Do: (*world).replaceFirst},
+	{Kind: "edit-files", Longest: 600 * time.Millisecond, Do: (*world).editFiles},
+	{Kind: "roll", Longest: 600 * time.Millisecond, Do: (*world).roll},
 
 	// Clients.
 	{Kind: "break-client", Weight: 8, Longest: time.Second, Do: func(w *world, a engine.Action) { w.client(a).breakConnection(int(a.Seed % 3)) }},

@@ -152,7 +152,7 @@ func (m *member) open() error {
 	stepped, err := ensemble.NewStepped(ensemble.Config{
 		ID: m.id, Peers: list.Peers, Observers: list.Observers, Seats: list.Seats, Joinable: list.Joinable,
 		Notes: [][]byte{m.note}, FirstStart: config.firstStart && !m.disk.replaced,
-		Dir: dataDir, FS: &lifeFS{m.disk, life, m.disk.mem}, TickTime: config.tick,
+		Dir: dataDir, FS: &lifeFS{m.disk, life, m.disk.mem}, TickTime: config.tick, InitLimit: initLimit,
 		SnapshotEntries: config.snapshotEntries, SnapshotBytes: 20_000, KeepEntries: config.keepEntries,
 		CacheBytes: config.cacheBytes, ContainerCheckInterval: time.Second, Logger: logger,
 	}, ensemble.Surroundings{

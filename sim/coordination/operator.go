@@ -12,6 +12,9 @@ import (
 	"understudy/sim/engine"
 )
 
+// initLimit is that of the members, in ticks.
+const initLimit = 10
+
 // pace is how long the operator takes for a step: sometimes longer than initLimit.
 func pace(rng *rand.Rand, a engine.Action) time.Duration {
 	if rng.IntN(4) == 0 {
@@ -24,6 +27,10 @@ func pace(rng *rand.Rand, a engine.Action) time.Duration {
 // edited at the beginning, so that any restart finds them.
 func (w *world) follow(list []listed, a engine.Action, rng *rand.Rand) {
 	at, newFirst := time.Duration(0), rng.IntN(2) == 0
+	slowly := w.config.routine == growSlowly
+	if slowly {
+		at, newFirst = initLimit*w.config.tick+500*time.Millisecond, true
+	}
 	for _, i := range rng.Perm(len(w.members)) {
 		m := w.members[i]
 		switch {
@@ -33,7 +40,7 @@ func (w *world) follow(list []listed, a engine.Action, rng *rand.Rand) {
 			m.list = list
 			m.start()
 			continue
-		case m.list != nil && rng.IntN(3) == 0:
+		case m.list != nil && rng.IntN(3) == 0 && !slowly:
 			m.list = list
 		}
 		at += pace(rng, a)
@@ -79,7 +86,11 @@ func (m *member) keepNote() {
 
 // checkEnsemble compares a member's ensemble with that of the first one that has joined any.
 func (w *world) checkEnsemble(m *member) {
+	leads, _ := m.stepped.Leading()
+	index, voters, _ := m.stepped.MemberList()
 	switch id := m.stepped.Log().Ensemble(); {
+	case leads && id == 0 && index == 0 && w.config.members == 1 && (m.index > 0 || m.disk.replaced && len(voters) == 1):
+		w.Fail("second-ensemble", "%s leads an ensemble without the data of the first server", m.name)
 	case w.ensemble == 0 && id != 0 && w.config.members == 1 && m.index > 0 && !m.copies():
 		w.Fail("second-ensemble", "%s has ensemble %x, and the single server does not", m.name, id)
 	case w.ensemble == 0:

@@ -47,7 +47,7 @@ func (w *world) reconfigure(a engine.Action) {
 	}
 	w.reconfigs.plans = append(w.reconfigs.plans, &plan{seats: seatsOf(chosen)})
 	number := len(w.reconfigs.plans)
-	if rng.IntN(2) == 0 { // the manual's first step; a later reconfig may outdate it before any restart
+	if rng.IntN(2) == 0 && w.config.routine == "" { // the manual's first step; a later reconfig may outdate it before any restart
 		for _, l := range chosen {
 			w.members[l.id-1].list = chosen
 		}

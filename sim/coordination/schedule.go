@@ -12,11 +12,12 @@ import (
 type config struct {
 	members, clients   int // members that vote
 	observers          int
-	groups             bool // lists have groups and weights
-	spare              int  // machines that can become members
-	reconfig           bool // they do so by the orders of clients
-	firstStart         bool // the operator lets a majority begin
-	busyOperator       bool // more changes, and fewer faults that keep them from ending
+	groups             bool    // lists have groups and weights
+	spare              int     // machines that can become members
+	reconfig           bool    // they do so by the orders of clients
+	firstStart         bool    // the operator lets a majority begin
+	busyOperator       bool    // more changes, and fewer faults that keep them from ending
+	routine            routine // "": there is none
 	duration, recovery time.Duration
 	tick               time.Duration
 	snapshotEntries    uint64
@@ -62,7 +63,17 @@ func drawConfig(seed uint64, scale float64) config {
 	}
 	c.busyOperator = c.spare > 0 && rng.IntN(2) == 0
 	c.firstStart = c.spare == 0 && rng.IntN(2) == 0
+	c.drawRoutine(seed)
+	c.duration += c.firstWait()
 	return c
+}
+
+// firstWait is how long the ensemble waits before it begins.
+func (c *config) firstWait() time.Duration {
+	if c.members == 1 && c.reconfig {
+		return soleVoterStart
+	}
+	return 0
 }
 
 // draw returns the schedule of a seed, ordered by time.
@@ -90,7 +101,10 @@ func draw(seed uint64, scale float64) []engine.Action {
 		}
 	}
 	count := rng.IntN(int(config.duration.Seconds()*4) + 2)
-	if config.busyOperator {
+	switch {
+	case config.routine == hangOnly:
+		count = 0
+	case config.busyOperator || config.routine != "":
 		count /= 4
 	}
 	some := faults.Some(rng)
@@ -108,7 +122,8 @@ func draw(seed uint64, scale float64) []engine.Action {
 	case 1: // with everything else well, only a touch can save the sessions
 		add(config.duration+2500*time.Millisecond, "false-death", time.Second)
 	}
-	if config.spare > 0 {
+	config.routine.steps(config.firstWait(), rng, add)
+	if config.spare > 0 && config.routine == "" {
 		rng = rand.New(rand.NewPCG(seed, 0xc4a26e))
 		for range 1 + rng.IntN(3) {
 			add(somewhen(), "change-members", 600*time.Millisecond)
@@ -118,7 +133,9 @@ func draw(seed uint64, scale float64) []engine.Action {
 			add(somewhen(), "isolate", 4*time.Second)
 		}
 	}
-	items = append(items, faults.Regular(seed, 0, config.duration)...)
+	if config.routine != hangOnly {
+		items = append(items, faults.Regular(seed, 0, config.duration)...)
+	}
 	slices.SortStableFunc(items, func(a, b engine.Action) int { return int(a.At - b.At) })
 	return items
 }

@@ -177,14 +177,14 @@ func (c *catcher) pursue(t *testing.T, h hunt) {
 	c.mu.Unlock()
 	found, ok := catch{}, false
 	if simulated && last > 0 && os.Getenv(fromVariable) == "" {
-		found, ok = c.simulate(t, h, last, 1)
+		found, ok = c.search(t, h, last, 1)
 	}
 	if !ok && h.only == "" && bug.Test != "" {
 		c.test(t, h)
 		return
 	}
 	if !ok && simulated {
-		found, ok = c.simulate(t, h, c.from, c.seeds)
+		found, ok = c.search(t, h, c.from, c.seeds)
 	}
 	if !ok {
 		t.Fatalf("%q is not caught (%s): name a test that fails with it, or try more than %d seeds with %s and %s=1",
@@ -254,6 +254,18 @@ func (c *catcher) test(t *testing.T, h hunt) {
 		t.Fatalf("%s passes with the bug (%s):\n%s", bug.Test, bug.Because, out)
 	}
 	t.Logf("caught by %s", bug.Test)
+}
+
+// search runs seeds until one catches the bug. A panic or a run that does not end cannot be muted, and proves no
+// other invariant.
+func (c *catcher) search(t *testing.T, h hunt, from, count uint64) (found catch, ok bool) {
+	t.Helper()
+	for end := from + count; from < end; from = found.seed + 1 {
+		if found, ok = c.simulate(t, h, from, end-from); !ok || h.only == "" || found.invariant == h.only {
+			return found, ok
+		}
+	}
+	return catch{}, false
 }
 
 // simulate runs seeds with a bug until one fails.
