@@ -8,13 +8,13 @@ import "understudy/sim/mutant"
 var memberBugs = []mutant.Bug{
 	{
 		Name:    "the new list counts without the old one",
-		Edits:   stmt(inEnsemble+"changes.go", "		next.follows(before)\n", ""),
+		Edits:   stmt(inEnsemble+"changes.go", "		next.BeginChange(before)\n", ""),
 		Caught:  append([]string{"two-majorities", "one-leader-per-term", "majority-durable", "acknowledged-lost", "lists-differ"}, anyStateBug...),
 		Because: "during a change, there can be two majorities",
 	},
 	{
 		Name:    "delegates acknowledge what any voter has",
-		Edits:   when(inEnsemble+"electorate.go", "e.majority(func(id znode.MemberID) bool { return values[uint64(id)] >= value })", "true"),
+		Edits:   when(inEnsemble+"roster/electorate.go", "e.Majority(func(id znode.MemberID) bool { return values[uint64(id)] >= value })", "true"),
 		Caught:  append([]string{"majority-durable", "acknowledged-lost", "sync-read"}, anyStateBug...),
 		Because: "the next leader is elected by other groups",
 	},
@@ -26,14 +26,14 @@ var memberBugs = []mutant.Bug{
 	},
 	{
 		Name:    "delegates confirm reads without a majority",
-		Edits:   expr(inEnsemble+"delegates.go", "b.reached(d.reads.confirmed)", "d.reads.confirmed[uint64(d.members.self)]"),
+		Edits:   expr(inEnsemble+"delegates.go", "b.Reached(d.reads.confirmed)", "d.reads.confirmed[uint64(d.members.self)]"),
 		Caught:  []string{"sync-read"},
 		Test:    "internal/coordination/ensemble.TestLeaderWithoutItsGroupConfirmsNoRead",
 		Because: "a leader that was replaced does not have the latest writes",
 	},
 	{
 		Name:    "a guest votes",
-		Edits:   always(inEnsemble+"roster.go", "		case p.Role == Voter:\n			state", "		case p.Role == Voter || planted(BUG) && p.Role == guest:\n			state"),
+		Edits:   always(inEnsemble+"roster/roster.go", "		case p.Role == Voter:\n			state", "		case p.Role == Voter || planted(BUG) && p.Role == Guest:\n			state"),
 		Caught:  append([]string{"two-majorities", "observer-votes", "one-leader-per-term", "majority-durable", "lists-differ"}, anyStateBug...),
 		Because: "it is on no list that the ensemble has agreed on",
 	},
@@ -45,7 +45,7 @@ var memberBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a change is lost with its leader",
-		Edits:   always(inEnsemble+"changes.go", "	if r.changing() {\n		return c.end(r)\n	}\n", "	if r.changing() {\n		if planted(BUG) && c.asked.IsZero() {\n			return nil\n		}\n		return c.end(r)\n	}\n"),
+		Edits:   always(inEnsemble+"changes.go", "	if r.Changing() {\n		return c.end(r)\n	}\n", "	if r.Changing() {\n		if planted(BUG) && c.asked.IsZero() {\n			return nil\n		}\n		return c.end(r)\n	}\n"),
 		Caught:  append([]string{"lists-differ"}, anyStateBug...),
 		Because: "both majorities count until the end of the change",
 	},
@@ -58,7 +58,7 @@ var memberBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a reconfig is confirmed when it begins",
-		Edits:   when(inEnsemble+"orders.go", "!r.changing() && s.applier.applied.Load() >= r.Index", "true"),
+		Edits:   when(inEnsemble+"orders.go", "!r.Changing() && s.applier.applied.Load() >= r.Index", "true"),
 		Caught:  []string{"reconfig-answer"},
 		Because: "the operator stops old members that the change still needs",
 	},
@@ -98,7 +98,7 @@ var memberBugs = []mutant.Bug{
 	},
 	{
 		Name:    "only observers notice a silent leader",
-		Edits:   when(inEnsemble+"election.go", "e.leader != 0 && !e.mayLead()", "e.leader != 0 && e.members.roster().observes(e.members.self)"),
+		Edits:   when(inEnsemble+"election.go", "e.leader != 0 && !e.mayLead()", "e.leader != 0 && e.members.roster().Observes(e.members.self)"),
 		Caught:  []string{"served-without-leader"},
 		Test:    "internal/coordination/ensemble.TestStates",
 		Because: "guests and members that recover do not campaign either",

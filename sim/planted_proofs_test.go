@@ -65,8 +65,8 @@ var (
 		Caught:  anyStateBug,
 		Because: "later writes of the session take effect without them",
 	}, {
-		Name:    "getData omits the last byte",
-		Edits:   expr(inZnode+"read.go", "jute.AppendBuffer(dst, n.data)", "jute.AppendBuffer(nil, n.data[:max(len(n.data), 1)-1])"),
+		Name:    "getData returns no data",
+		Edits:   always(inZnode+"read.go", "jute.AppendBuffer(dst, n.data)", "jute.AppendBuffer(dst, plantedOr(BUG, []byte(nil), n.data))"),
 		Caught:  anyStateBug,
 		Because: "the client reads what no client has written",
 	}, {
@@ -179,7 +179,7 @@ var coordinationProofs = map[string]string{
 	"one-leader-per-term":   "an empty directory votes",
 	"one-vote-per-term":     "a refused vote is sent as a granted one",
 	"panic":                 "every introduction is taken to have a list",
-	"read-content":          "getData omits the last byte",
+	"read-content":          "getData returns no data",
 	"reconfig-answer":       "a reconfig is confirmed when it begins",
 	"reconfig-undone":       "a file that is older than a reconfig counts",
 	"second-ensemble":       "an empty majority begins after initLimit",

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/sim/engine"
 )
 
@@ -72,11 +73,11 @@ func (m *member) order(list []listed, number int) {
 	plan := w.reconfigs.plans[number-1]
 	plan.open++
 	w.reconfigs.planOf[host] = number
-	var peers []ensemble.Peer
+	var peers []roster.Peer
 	for _, l := range list {
-		p := ensemble.Peer{ID: l.id, Role: ensemble.Voter, Line: host + ":1:2", Seat: l.seat}
+		p := roster.Peer{ID: l.id, Role: roster.Voter, Line: host + ":1:2", Seat: l.seat}
 		if l.observes {
-			p.Role = ensemble.Observer
+			p.Role = roster.Observer
 		}
 		peers = append(peers, p)
 	}

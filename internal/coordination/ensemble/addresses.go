@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/znode"
 )
@@ -27,8 +28,8 @@ func (m *membership) spare(id znode.MemberID, first string) (addresses []string)
 	if r.Order == 0 {
 		return nil
 	}
-	for _, p := range slices.Concat(m.configured, r.listed()) {
-		if p.ID == id && p.Address != first && reachable(p.Address) && !r.ended(id, p.Address) {
+	for _, p := range slices.Concat(m.configured, r.Members()) {
+		if p.ID == id && p.Address != first && reachable(p.Address) && !r.Ended(id, p.Address) {
 			addresses = append(addresses, p.Address)
 		}
 	}
@@ -48,8 +49,8 @@ func (m *membership) ownAddress(id znode.MemberID) string {
 func (m *membership) vouchedAddresses(id znode.MemberID) []string {
 	first := m.address(id)
 	addresses := slices.Concat(m.addresses(id, first), m.spare(id, first))
-	for _, r := range []*roster{{Peers: m.configured}, m.invited.Load()} {
-		if p, found := r.peer(id); found && (first == "" || !m.roster().ended(id, p.Address)) {
+	for _, r := range []*roster.Roster{{Peers: m.configured}, m.invited.Load()} {
+		if p, found := r.Find(id); found && (first == "" || !m.roster().Ended(id, p.Address)) {
 			addresses = append(addresses, p.Address)
 		}
 	}
@@ -58,7 +59,7 @@ func (m *membership) vouchedAddresses(id znode.MemberID) []string {
 
 // isHost reports whether a member of the list, of the configuration or of a reconfig is on a host.
 func (m *membership) isHost(host string) bool {
-	return slices.ContainsFunc(slices.Concat(m.configured, m.roster().Peers, m.invited.Load().Peers), func(p Peer) bool {
+	return slices.ContainsFunc(slices.Concat(m.configured, m.roster().Peers, m.invited.Load().Peers), func(p roster.Peer) bool {
 		return slices.ContainsFunc(m.vouchedAddresses(p.ID), func(addr string) bool { return strings.EqualFold(hostOf(addr), host) })
 	})
 }
@@ -170,7 +171,7 @@ func (p *peer) search() bool {
 		p.mu.Unlock()
 		if address != listed {
 			p.t.logger.Warn("a member has another address than its server.N line here; using that of its own zoo.cfg",
-				"member", NumberOf(p.id), "listed", listed, "address", address)
+				"member", roster.NumberOf(p.id), "listed", listed, "address", address)
 		}
 		return true
 	}

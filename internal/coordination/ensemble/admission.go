@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 )
@@ -14,8 +15,8 @@ import (
 type admission struct {
 	members *membership
 	dir     string
-	noted   *roster // see note; nil: there is none
-	wish    wish    // of this member
+	noted   *roster.Roster // see note; nil: there is none
+	wish    wish           // of this member
 }
 
 // admit decides which list counts: the one on which the ensemble has agreed, if the directory has it; else
@@ -29,14 +30,14 @@ func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 		store.Configured = a.wish.encode()
 		return store, nil
 	}
-	agreed := &roster{Peers: a.listOf(found.Identity)}
+	agreed := &roster.Roster{Peers: a.listOf(found.Identity)}
 	began := found.Ensemble != 0 || len(agreed.Peers) == 1
 	if found.Identity.Member == 0 || found.Agreed == nil && !began {
 		return store, nil
 	}
 	last := wish{List: agreed.Peers}
 	if found.Agreed != nil {
-		if agreed, err = parseRoster(found.Agreed); err != nil {
+		if agreed, err = roster.Parse(found.Agreed); err != nil {
 			return store, fmt.Errorf("ensemble: the list of members in %s: %w", a.dir, err)
 		}
 	}
@@ -45,32 +46,32 @@ func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 			return store, fmt.Errorf("ensemble: the configured members in %s: %w", a.dir, err)
 		}
 	}
-	if a.members.alone() && len(agreed.everyone()) > 1 {
-		return store, fmt.Errorf("ensemble: %s belongs to an ensemble of the members %v, and the configuration has only this one; check dataDir. To continue alone with this member's state, stop all, and run understudy coordinator new-ensemble (see --help)", a.dir, agreed.everyone())
+	if a.members.alone() && len(agreed.Everyone()) > 1 {
+		return store, fmt.Errorf("ensemble: %s belongs to an ensemble of the members %v, and the configuration has only this one; check dataDir. To continue alone with this member's state, stop all, and run understudy coordinator new-ensemble (see --help)", a.dir, agreed.Everyone())
 	}
 	a.members.agreed.Store(agreed)
 	a.members.provisional = false
 	a.wish.Order = last.Order
-	if sameList(last.List, configured) {
+	if roster.SameList(last.List, configured) {
 		a.wish.Since, a.wish.New, a.wish.Contested = last.Since, last.New, last.Contested
 		return store, nil
 	}
 	a.wish.New = true
 	store.Configured = a.wish.encode()
 	if found.Agreed == nil {
-		store.Agreed = agreed.encode() // the identity gets the new configuration
+		store.Agreed = agreed.Encode() // the identity gets the new configuration
 	}
 	return store, nil
 }
 
 // listOf returns the members of an identity, with the addresses of the configuration.
-func (a *admission) listOf(identity wal.Identity) (list []Peer) {
-	configured := &roster{Peers: a.members.configured}
+func (a *admission) listOf(identity wal.Identity) (list []roster.Peer) {
+	configured := &roster.Roster{Peers: a.members.configured}
 	for _, id := range identity.Members {
-		p, _ := configured.peer(znode.MemberID(id))
-		p.ID, p.Role, p.Seat = znode.MemberID(id), Voter, identity.Seats[id]
+		p, _ := configured.Find(znode.MemberID(id))
+		p.ID, p.Role, p.Seat = znode.MemberID(id), roster.Voter, identity.Seats[id]
 		if slices.Contains(identity.Observers, id) {
-			p.Role = Observer
+			p.Role = roster.Observer
 		}
 		list = append(list, p)
 	}
@@ -79,17 +80,17 @@ func (a *admission) listOf(identity wal.Identity) (list []Peer) {
 
 // keepRoster makes a roster durable, unless the directory has a later one. by keeps two goroutines that
 // store the same roster apart.
-func (m *Member) keepRoster(r *roster, by string) {
+func (m *Member) keepRoster(r *roster.Roster, by string) {
 	if err := m.storeRoster(r, by); err != nil {
 		m.fail(err)
 	}
 }
 
-func (m *Member) storeRoster(r *roster, by string) error {
+func (m *Member) storeRoster(r *roster.Roster, by string) error {
 	if r.Index < m.keeps.Load() {
 		return nil
 	}
-	if err := m.log.StoreMembers(r.Index, r.encode(), by); err != nil {
+	if err := m.log.StoreMembers(r.Index, r.Encode(), by); err != nil {
 		return err
 	}
 	for keeps := m.keeps.Load(); keeps <= r.Index && !m.keeps.CompareAndSwap(keeps, r.Index+1); {

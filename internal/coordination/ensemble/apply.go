@@ -109,7 +109,7 @@ func (a *applier) handle(item applyItem) error {
 // none, and change nothing.
 func BatchOf(e *pb.Entry) (batch znode.Batch, has bool, err error) {
 	if r := rosterOf(e); r != nil && r.ShownMs != 0 {
-		lines := Members{Peers: r.listed()}.List().Lines()
+		lines := Members{Peers: r.Members()}.List().Lines()
 		return znode.Batch{TimeMs: r.ShownMs, Requests: []znode.Request{{Kind: znode.KindMembers, Body: []byte(lines)}}}, true, nil
 	}
 	if e.GetType() != pb.EntryNormal || len(e.GetData()) == 0 {

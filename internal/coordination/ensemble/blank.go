@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 )
@@ -38,7 +39,7 @@ func (r *recovery) leaveBlank() {
 		r.beginEnsemble()
 	case r.members.isIrreplaceable():
 		r.refuse(errIrreplaceable)
-	case r.members.canReplace() || r.members.roster().changing() || len(r.members.otherVoters()) > 1:
+	case r.members.canReplace() || r.members.roster().Changing() || len(r.members.otherVoters()) > 1:
 		r.storeMark(wal.Recovery{Cause: fmt.Sprintf("the data directory is empty, and member %d has the ensemble's state", from)})
 	case len(r.membersWithoutTerm()) == 0:
 		// Of two members, the other one has everything that was committed, and only it can be
@@ -94,7 +95,7 @@ func (r *recovery) vouchedFor() bool {
 	if !best.found {
 		return best.checksum != 0 || r.m.config.FirstStart
 	}
-	return r.members.roster().majority(func(id znode.MemberID) bool {
+	return r.members.roster().Majority(func(id znode.MemberID) bool {
 		return id == r.members.self && r.own != nil || r.answers[id].offer.checksum != 0
 	})
 }
@@ -140,7 +141,7 @@ func (r *recovery) tellBlank() {
 		if r.members.link(id).refuses(r.now) {
 			what = "refuses connections"
 		}
-		missing = append(missing, fmt.Sprintf("server.%d at %s %s", NumberOf(id), r.members.address(id), what))
+		missing = append(missing, fmt.Sprintf("server.%d at %s %s", roster.NumberOf(id), r.members.address(id), what))
 	}
 	hint := "start them; a single server that is to grow needs a restart with the new server.N lines. " +
 		"For a first start without them, see: understudy coordinator new-ensemble --help"

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 )
@@ -35,7 +36,7 @@ type changes struct {
 	foreign map[znode.MemberID]bool
 	// heard is the latest roster that another member has told. found: it, or the directory, has the
 	// ensemble's list, and not only that of the configuration.
-	heard *roster
+	heard *roster.Roster
 	found bool
 
 	wish   wish
@@ -44,7 +45,7 @@ type changes struct {
 	warned time.Time // that one has to wait
 	// What this member has told when it introduced itself last, and when.
 	told struct {
-		roster *roster
+		roster *roster.Roster
 		ready  bool
 		at     time.Time
 	}
@@ -52,12 +53,12 @@ type changes struct {
 
 // introduction is what a member says of itself when a stream begins, and when that changes.
 type introduction struct {
-	Self     Peer   `json:"self"`
-	Ready    bool   `json:"ready"` // it has everything that it ever acknowledged, and can vote
-	Ensemble uint64 `json:"ensemble,omitempty"`
+	Self     roster.Peer `json:"self"`
+	Ready    bool        `json:"ready"` // it has everything that it ever acknowledged, and can vote
+	Ensemble uint64      `json:"ensemble,omitempty"`
 	// Roster is the latest that it knows; nil: it does not know the ensemble yet.
-	Roster *roster `json:"roster,omitempty"`
-	Wish   wish    `json:"wish"`
+	Roster *roster.Roster `json:"roster,omitempty"`
+	Wish   wish           `json:"wish"`
 	// Stored is how far its disk is.
 	Stored stored      `json:"stored"`
 	Held   *heldAnswer `json:"held,omitempty"`
@@ -69,8 +70,8 @@ type introduction struct {
 // agreed is the one that the operator has seen: a member that was away, or whose configuration is
 // older than a change, has no wish.
 type wish struct {
-	List  []Peer `json:"list,omitempty"`
-	Since uint64 `json:"since"` // Listed of the roster at that time
+	List  []roster.Peer `json:"list,omitempty"`
+	Since uint64        `json:"since"` // Listed of the roster at that time
 	// New: this member was configured anew, and has not caught up with the ensemble since then.
 	New bool `json:"new,omitempty"`
 	// Order is the last reconfig whose list this member was started with. A reconfig rewrites no file, so
@@ -84,12 +85,12 @@ type wish struct {
 const overruled = ^uint64(0)
 
 // changes reports whether the wish is to replace the list of a roster.
-func (w wish) changes(r *roster) bool { return w.Since == r.Listed && w.seconds(r) }
+func (w wish) changes(r *roster.Roster) bool { return w.Since == r.Listed && w.seconds(r) }
 
 // seconds reports whether the wish counts next to an equal one that changes the list. A member that has missed a
 // change cannot be edited when the operator takes that change back: its file has the right lines already.
-func (w wish) seconds(r *roster) bool {
-	return !w.New && w.Since != overruled && (!r.reconfigured() || w.Order == r.Order) && !sameList(w.List, r.listed())
+func (w wish) seconds(r *roster.Roster) bool {
+	return !w.New && w.Since != overruled && (!r.Reconfigured() || w.Order == r.Order) && !roster.SameList(w.List, r.Members())
 }
 
 const (
@@ -112,21 +113,21 @@ func appendJSON(dst []byte, t frameType, content any) []byte {
 
 func parseIntroduction(payload []byte, from znode.MemberID) (*introduction, error) {
 	in := &introduction{}
-	if len(payload) > rosterBytesMax {
-		return nil, errRoster
+	if len(payload) > roster.BytesMax {
+		return nil, roster.ErrInvalid
 	}
 	if err := json.Unmarshal(payload, in); err != nil {
 		return nil, err
 	}
 	if in.Self.ID != from {
-		return nil, errRoster
+		return nil, roster.ErrInvalid
 	}
 	if in.Roster != nil {
-		if err := in.Roster.check(); err != nil {
+		if err := in.Roster.Check(); err != nil {
 			return nil, err
 		}
 	}
-	return in, (&roster{Peers: in.Wish.List}).check()
+	return in, (&roster.Roster{Peers: in.Wish.List}).Check()
 }
 
 // introduce tells a member that was just connected about this one. in has Held and Asks.
@@ -135,7 +136,7 @@ func (c *changes) introduce(to znode.MemberID, in introduction) {
 		return
 	}
 	in.Ready, in.Wish, in.Stored = !c.m.lacksState.Load(), c.wish, c.stored()
-	in.Self, _ = (&roster{Peers: c.members.configured}).peer(c.members.self)
+	in.Self, _ = (&roster.Roster{Peers: c.members.configured}).Find(c.members.self)
 	if in.Ensemble = c.log.Ensemble(); in.Ensemble != 0 {
 		in.Roster = c.members.roster()
 	}
@@ -174,7 +175,7 @@ func (c *changes) isForeign(ensemble uint64) bool {
 }
 
 // hear notes a roster that another member knows. A committed list is known to be so, whoever tells it.
-func (c *changes) hear(r *roster) {
+func (c *changes) hear(r *roster.Roster) {
 	if r != nil && (c.heard == nil || r.Index > c.heard.Index) {
 		c.heard = r
 	}
@@ -195,7 +196,7 @@ func (c *changes) follow() {
 		return
 	}
 	c.found = true
-	if heard := c.heard; heard.Index > r.Index || !sameList(heard.Peers, r.Peers) {
+	if heard := c.heard; heard.Index > r.Index || !roster.SameList(heard.Peers, r.Peers) {
 		c.use(heard)
 		c.m.runAsync(func() { c.m.keepRoster(heard, ".heard") })
 	}
@@ -203,7 +204,7 @@ func (c *changes) follow() {
 
 // arrives takes the roster that comes with a snapshot. Raft gets the present one.
 func (c *changes) arrives(m *pb.Message) {
-	if r, err := parseRoster(m.GetSnapshot().GetData()); err == nil {
+	if r, err := roster.Parse(m.GetSnapshot().GetData()); err == nil {
 		c.hear(r)
 		c.follow()
 	}
@@ -220,7 +221,7 @@ func (c *changes) committed(entries []*pb.Entry) {
 }
 
 // rosterOf is the roster in an entry; nil if it has none.
-func rosterOf(e *pb.Entry) *roster {
+func rosterOf(e *pb.Entry) *roster.Roster {
 	if e.GetType() != pb.EntryConfChangeV2 {
 		return nil
 	}
@@ -228,7 +229,7 @@ func rosterOf(e *pb.Entry) *roster {
 	if err := proto.Unmarshal(e.GetData(), change); err != nil {
 		panic(raftFailure{"an entry with members: " + err.Error()})
 	}
-	r, err := parseRoster(change.GetContext())
+	r, err := roster.Parse(change.GetContext())
 	if err != nil {
 		panic(raftFailure{"an entry with members: " + err.Error()})
 	}
@@ -242,10 +243,10 @@ func rosterOf(e *pb.Entry) *roster {
 const listedHere = ^uint64(0)
 
 // use makes a roster the present one.
-func (c *changes) use(r *roster) {
+func (c *changes) use(r *roster.Roster) {
 	c.switchRaft(r)
 	c.members.agreed.Store(r)
-	c.log.UseMembers(r.confState())
+	c.log.UseMembers(r.ConfState())
 	c.m.entryVersion.Store(int32(c.members.entryVersion()))
 	c.reach()
 	c.m.announceList()
@@ -297,12 +298,12 @@ func (c *changes) caughtUp() {
 		c.wish.New, c.wish.Since = false, r.Listed
 	}
 	switch {
-	case sameList(c.wish.List, r.listed()):
+	case roster.SameList(c.wish.List, r.Members()):
 		c.wish.Order = r.Order
 	case c.wish.changes(r):
 		c.m.logger.Warn("zoo.cfg has another list of members than the ensemble; it counts once a majority of the members have it",
 			"ensemble", r.String())
-	case r.votes(c.members.self):
+	case r.Votes(c.members.self):
 		c.m.logger.Warn("the server.N lines in zoo.cfg are out of date, and do not count; copy them from /zookeeper/config",
 			"ensemble", r.String())
 	}
@@ -331,7 +332,7 @@ func (c *changes) awaitsOthers() bool {
 // joinsOneThatWaits reports whether this member is the guest of such a server.
 func (c *changes) joinsOneThatWaits() bool {
 	in, r := c.met[c.leader], c.members.roster()
-	return in != nil && r.Listed == 0 && len(in.Wish.List) > 1 && len(r.voters()) == 1 && (in.Wish.New || in.Wish.changes(r))
+	return in != nil && r.Listed == 0 && len(in.Wish.List) > 1 && len(r.Voters()) == 1 && (in.Wish.New || in.Wish.changes(r))
 }
 
 func (w wish) encode() []byte {
@@ -359,16 +360,16 @@ func (c *changes) reach() {
 	c.m.carrier.reach(addresses)
 }
 
-func (c *changes) propose(next *roster) {
+func (c *changes) propose(next *roster.Roster) {
 	c.asked = c.now
 	next.ShownMs = 0
-	if completes := c.members.roster().changing() || next.Listed == listedHere && !next.changing(); completes && next.Order != 0 {
+	if completes := c.members.roster().Changing() || next.Listed == listedHere && !next.Changing(); completes && next.Order != 0 {
 		next.ShownMs = c.m.loop.proposer.stamp()
 	}
-	change := &pb.ConfChangeV2{Context: next.encode()}
-	if !c.members.roster().changing() {
+	change := &pb.ConfChangeV2{Context: next.Encode()}
+	if !c.members.roster().Changing() {
 		// What follows from the roster is applied. Raft only looks whether there is a change, or the end of one.
-		change.Changes = differences(&pb.ConfState{}, next.confState().Voters, nil)
+		change.Changes = differences(&pb.ConfState{}, next.ConfState().Voters, nil)
 	}
 	if err := c.node.ProposeConfChange(change); err != nil {
 		c.m.logger.Debug("change of members not proposed", "error", err)
@@ -376,9 +377,9 @@ func (c *changes) propose(next *roster) {
 }
 
 // next is the next step; nil if there is nothing to do.
-func (c *changes) next() *roster {
+func (c *changes) next() *roster.Roster {
 	r := c.members.roster()
-	if r.changing() {
+	if r.Changing() {
 		return c.end(r)
 	}
 	if c.hasOlderVersion() {
@@ -388,17 +389,17 @@ func (c *changes) next() *roster {
 		return next
 	}
 	if list := c.wanted(r); list != nil {
-		voters, inSync := electorateOf(list), c.inSync()
+		voters, inSync := roster.ElectorateOf(list), c.inSync()
 		// A server that has always been alone knows nothing of the others: each may have data of its own.
 		unknown := func(id znode.MemberID) bool { return id != c.members.self && c.met[id] == nil }
-		if voters.majority(inSync) && (r.Listed != 0 || !c.members.decidesAlone() || !slices.ContainsFunc(voters.ids(), unknown)) {
+		if voters.Majority(inSync) && (r.Listed != 0 || !c.members.decidesAlone() || !slices.ContainsFunc(voters.IDs(), unknown)) {
 			next := c.begin(r, list)
 			next.ByLines = r.Order != 0
 			return next
 		}
 		if c.now.Sub(c.warned) > recoveryTellInterval {
 			c.warned = c.now
-			c.m.logger.Warn("the new list of members waits for members that lack the data", "missing", slices.DeleteFunc(voters.ids(), inSync))
+			c.m.logger.Warn("the new list of members waits for members that lack the data", "missing", slices.DeleteFunc(voters.IDs(), inSync))
 		}
 	}
 	return c.withGuests(r)
@@ -410,7 +411,7 @@ func (c *changes) hasOlderVersion() bool {
 }
 
 // ordered is the first step of a client's reconfig; nil if none is due.
-func (c *changes) ordered(r *roster) *roster {
+func (c *changes) ordered(r *roster.Roster) *roster.Roster {
 	if !c.orders.taken.open {
 		return nil
 	}
@@ -425,25 +426,25 @@ func (c *changes) ordered(r *roster) *roster {
 }
 
 // begin is the roster in which both lists count. Members that leave the list remain as guests.
-func (c *changes) begin(r *roster, list []Peer) *roster {
-	next := &roster{Listed: listedHere, Peers: slices.Clone(list), Order: r.Order, Retired: r.Retired}
+func (c *changes) begin(r *roster.Roster, list []roster.Peer) *roster.Roster {
+	next := &roster.Roster{Listed: listedHere, Peers: slices.Clone(list), Order: r.Order, Retired: r.Retired}
 	for _, p := range r.Peers {
-		if _, stays := next.peer(p.ID); !stays && (p.ID == c.members.self || c.members.connected(p.ID)) {
-			p.Role = guest
+		if _, stays := next.Find(p.ID); !stays && (p.ID == c.members.self || c.members.connected(p.ID)) {
+			p.Role = roster.Guest
 			next.Peers = append(next.Peers, p)
 		}
 	}
-	slices.SortFunc(next.Peers, byID)
-	if before := electorateOf(r.Peers); !slices.Equal(before, electorateOf(next.Peers)) {
-		next.follows(before)
+	slices.SortFunc(next.Peers, roster.ByID)
+	if before := roster.ElectorateOf(r.Peers); !slices.Equal(before, roster.ElectorateOf(next.Peers)) {
+		next.BeginChange(before)
 	}
 	return next
 }
 
 // end is the roster after a change. A leader that is not on the list hands over first.
-func (c *changes) end(r *roster) *roster {
-	if p, _ := r.peer(c.members.self); p.Role != Voter {
-		if successor := c.successorOf(r.voters()); successor != 0 {
+func (c *changes) end(r *roster.Roster) *roster.Roster {
+	if p, _ := r.Find(c.members.self); p.Role != roster.Voter {
+		if successor := c.successorOf(r.Voters()); successor != 0 {
 			c.asked = c.now
 			c.node.TransferLeader(uint64(successor))
 			return nil
@@ -466,26 +467,26 @@ func (c *changes) successorOf(voters []znode.MemberID) (best znode.MemberID) {
 
 // withGuests is the roster with the processes that are not on the list: those that have come, without
 // those that have left. nil: there is no change.
-func (c *changes) withGuests(r *roster) *roster {
+func (c *changes) withGuests(r *roster.Roster) *roster.Roster {
 	next := *r
-	next.Peers = slices.DeleteFunc(slices.Clone(r.Peers), func(p Peer) bool {
+	next.Peers = slices.DeleteFunc(slices.Clone(r.Peers), func(p roster.Peer) bool {
 		l := c.members.link(p.ID)
-		return p.Role == guest && !l.out && l.in == 0 && c.now.Sub(l.lostAt) > guestPatience
+		return p.Role == roster.Guest && !l.out && l.in == 0 && c.now.Sub(l.lostAt) > guestPatience
 	})
 	for id, in := range c.met {
-		if _, known := r.peer(id); !known && c.members.connected(id) {
+		if _, known := r.Find(id); !known && c.members.connected(id) {
 			p := in.Self
-			if invited, found := c.members.invited.Load().peer(id); found {
+			if invited, found := c.members.invited.Load().Find(id); found {
 				p = invited // its own line may not have the name in its certificate
 			}
-			p.Role = guest
+			p.Role = roster.Guest
 			next.Peers = append(next.Peers, p)
 		}
 	}
 	if slices.Equal(next.Peers, r.Peers) {
 		return nil
 	}
-	slices.SortFunc(next.Peers, byID)
+	slices.SortFunc(next.Peers, roster.ByID)
 	return &next
 }
 
@@ -503,9 +504,9 @@ func (c *changes) inSync() func(znode.MemberID) bool {
 }
 
 // wanted is the list that a majority of the voters wishes, nil if there is none.
-func (c *changes) wanted(r *roster) []Peer {
+func (c *changes) wanted(r *roster.Roster) []roster.Peer {
 	wishes := map[znode.MemberID]wish{}
-	for _, id := range r.voters() {
+	for _, id := range r.Voters() {
 		w := c.wish
 		if id != c.members.self {
 			if c.met[id] == nil {
@@ -517,10 +518,10 @@ func (c *changes) wanted(r *roster) []Peer {
 			wishes[id] = w
 		}
 	}
-	for _, id := range r.voters() {
+	for _, id := range r.Voters() {
 		list := wishes[id].List
-		agree := func(id znode.MemberID) bool { return sameList(list, wishes[id].List) }
-		if len(list) > 0 && wishes[id].changes(r) && electorateOf(r.Peers).majority(agree) {
+		agree := func(id znode.MemberID) bool { return roster.SameList(list, wishes[id].List) }
+		if len(list) > 0 && wishes[id].changes(r) && roster.ElectorateOf(r.Peers).Majority(agree) {
 			return c.completeList(list, wishes)
 		}
 	}
@@ -529,11 +530,11 @@ func (c *changes) wanted(r *roster) []Peer {
 
 // completeList takes the address of each member from a configuration that has one which others can use.
 // A member's own may say that it listens on all interfaces.
-func (c *changes) completeList(list []Peer, wishes map[znode.MemberID]wish) []Peer {
+func (c *changes) completeList(list []roster.Peer, wishes map[znode.MemberID]wish) []roster.Peer {
 	list = slices.Clone(list)
 	for i := range list {
 		for _, id := range slices.Sorted(maps.Keys(wishes)) {
-			if w := wishes[id].List; sameList(w, list) && !reachable(list[i].Address) && reachable(w[i].Address) {
+			if w := wishes[id].List; roster.SameList(w, list) && !reachable(list[i].Address) && reachable(w[i].Address) {
 				list[i] = w[i]
 			}
 		}

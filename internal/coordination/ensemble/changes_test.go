@@ -54,7 +54,7 @@ func (c *cluster) agreed(voters ...znode.MemberID) {
 	for _, m := range c.members {
 		m.until(c.t, fmt.Sprintf("the voters are %v", voters), func() bool {
 			r := m.Member.members.roster()
-			return slices.Equal(r.voters(), voters) && !r.changing()
+			return slices.Equal(r.Voters(), voters) && !r.Changing()
 		})
 	}
 }

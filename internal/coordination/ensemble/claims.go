@@ -3,6 +3,7 @@ package ensemble
 import (
 	"time"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/znode"
 )
 
@@ -54,7 +55,7 @@ func (c *claims) tell(by znode.MemberID) {
 	}
 	var attributes []any
 	if by != 0 {
-		attributes = append(attributes, "member", NumberOf(by))
+		attributes = append(attributes, "member", roster.NumberOf(by))
 	}
 	c.m.View(func(machine *znode.Machine) { attributes = append(attributes, "znodesHere", machine.NodeCount()) })
 	c.m.logger.Error("another ensemble counts this server as its member; it serves no clients", append(attributes, "hint", hint)...)

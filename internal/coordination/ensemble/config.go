@@ -10,6 +10,7 @@ import (
 	"sort"
 	"time"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/wal"
@@ -254,11 +255,11 @@ func setDefault[T comparable](field *T, value T) {
 }
 
 // list is the list of members of the configuration, ascending.
-func (c *Config) list() (list []Peer) {
+func (c *Config) list() (list []roster.Peer) {
 	for _, id := range memberIDs(c.Peers) {
-		p := Peer{ID: id, Role: Voter, Address: c.Peers[id], Line: c.Lines[id], Seat: c.Seats[id]}
+		p := roster.Peer{ID: id, Role: roster.Voter, Address: c.Peers[id], Line: c.Lines[id], Seat: c.Seats[id]}
 		if slices.Contains(c.Observers, id) {
-			p.Role = Observer
+			p.Role = roster.Observer
 		}
 		list = append(list, p)
 	}
@@ -273,7 +274,7 @@ func (c *Config) Identity() wal.Identity {
 	}
 	for _, p := range c.list() {
 		identity.Members = append(identity.Members, uint64(p.ID))
-		if p.Role == Observer {
+		if p.Role == roster.Observer {
 			identity.Observers = append(identity.Observers, uint64(p.ID))
 		}
 		if p.Group != "" {

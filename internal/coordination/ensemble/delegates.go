@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/znode"
 )
 
@@ -30,20 +31,15 @@ type delegates struct {
 		confirmed map[uint64]uint64
 	}
 
-	of      *roster // from which benches is made
+	of      *roster.Roster // from which benches is made
 	benches []bench
 }
 
 // bench is an electorate with groups, and its delegates.
 type bench struct {
-	electorate
+	roster.Electorate
 	delegates []uint64
 }
-
-// firstDelegate is above the ids of members, and far below those that raft uses for itself.
-const firstDelegate = 1 << 62
-
-func isDelegate(id uint64) bool { return id >= firstDelegate && !raft.IsLocalMsgTarget(id) }
 
 // asked takes a message of raft to a delegate.
 func (d *delegates) asked(m *pb.Message) {
@@ -81,9 +77,9 @@ func (d *delegates) confirm(by uint64, context []byte) {
 func (d *delegates) speak() {
 	if r := d.members.roster(); r != d.of {
 		d.of, d.benches = r, nil
-		for _, e := range r.electorates() {
-			if e.hasGroups() {
-				d.benches = append(d.benches, bench{e, e.delegates()})
+		for _, e := range r.Electorates() {
+			if e.HasGroups() {
+				d.benches = append(d.benches, bench{e, e.Delegates()})
 			}
 		}
 	}
@@ -96,7 +92,7 @@ func (d *delegates) speak() {
 }
 
 func (d *delegates) vote(b bench) {
-	if d.ballot.granted[b.delegates[0]] || !b.majority(func(id znode.MemberID) bool { return d.ballot.granted[uint64(id)] }) {
+	if d.ballot.granted[b.delegates[0]] || !b.Majority(func(id znode.MemberID) bool { return d.ballot.granted[uint64(id)] }) {
 		return
 	}
 	d.say(b, &pb.Message{Type: d.ballot.answer.Enum(), Term: new(d.ballot.term)})
@@ -110,13 +106,13 @@ func (d *delegates) follow(b bench, term uint64) {
 		stored[id], active[id] = p.Match, active[id] || p.RecentActive
 	})
 	first := b.delegates[0] // all are told the same
-	if index := b.reached(stored); index > stored[first] {
+	if index := b.Reached(stored); index > stored[first] {
 		d.say(b, &pb.Message{Type: pb.MsgAppResp.Enum(), Term: &term, Index: &index})
 	}
-	if read := b.reached(d.reads.confirmed); d.reads.term == term && read > d.reads.confirmed[first] {
+	if read := b.Reached(d.reads.confirmed); d.reads.term == term && read > d.reads.confirmed[first] {
 		d.say(b, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &term, Context: binary.LittleEndian.AppendUint64(nil, read)})
 	}
-	if !active[first] && b.majority(func(id znode.MemberID) bool { return active[uint64(id)] }) {
+	if !active[first] && b.Majority(func(id znode.MemberID) bool { return active[uint64(id)] }) {
 		d.say(b, &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), Term: &term})
 	}
 }

@@ -2,39 +2,12 @@ package ensemble
 
 import (
 	"errors"
-	"slices"
 	"testing"
 
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/vfs"
 )
-
-func TestMajorityOfGroups(t *testing.T) {
-	seated := func(groups string, weights ...uint32) (e electorate) {
-		for i, group := range groups {
-			e = append(e, voter{znode.MemberID(i + 1), memberlist.Seat{Group: string(group), Weight: append(weights, 1)[min(i, len(weights))]}})
-		}
-		return e
-	}
-	for _, c := range []struct {
-		voters  electorate
-		present []znode.MemberID
-		want    bool
-	}{
-		{seated("aaabbbccc"), []znode.MemberID{1, 2, 8, 9}, true},
-		{seated("aaabbbccc"), []znode.MemberID{1, 2, 3, 4, 7}, false},
-		{seated("abab"), []znode.MemberID{1, 2, 3}, false},
-		{seated("aaa", 3), []znode.MemberID{1}, true},
-		{seated("aaa", 2), []znode.MemberID{1}, false},
-		{seated("aaa", 2), []znode.MemberID{2, 3}, false},
-		{seated("aaa", 1<<32-1, 1<<32-1, 1<<32-1), []znode.MemberID{2, 3}, true},
-	} {
-		if got := c.voters.majority(func(id znode.MemberID) bool { return slices.Contains(c.present, id) }); got != c.want {
-			t.Errorf("%v of %v: %v", c.present, c.voters, got)
-		}
-	}
-}
 
 func heavyFirst(weight uint32) Config {
 	return Config{Seats: map[znode.MemberID]memberlist.Seat{1: {Group: "1", Weight: weight}, 2: {Group: "1", Weight: 1}, 3: {Group: "1", Weight: 1}}}

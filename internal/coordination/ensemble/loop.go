@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/session"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/metric"
@@ -315,7 +316,7 @@ func (l *loop) dispatch(m *pb.Message) {
 	case m.GetTo() == raft.LocalApplyThread:
 		l.changes.committed(m.GetEntries())
 		l.applier.put(applyItem{entries: m.GetEntries(), answers: m.GetResponses()})
-	case isDelegate(m.GetTo()):
+	case roster.IsDelegate(m.GetTo()):
 		l.delegates.asked(m)
 	case m.GetType() == pb.MsgSnap:
 		l.m.snapshots.noteFollowers(l.consensus) // before the log is compacted again
@@ -438,10 +439,10 @@ func (l *loop) status() (s Status) {
 	s.Followers = len(s.Peers)
 	l.node.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		switch {
-		case id == uint64(l.members.self) || isDelegate(id) || p.State != trackerReplicate:
-		case l.members.roster().weightless(znode.MemberID(id)):
+		case id == uint64(l.members.self) || roster.IsDelegate(id) || p.State != trackerReplicate:
+		case l.members.roster().Weightless(znode.MemberID(id)):
 			s.SyncedFollowers++
-		case l.members.roster().observes(znode.MemberID(id)):
+		case l.members.roster().Observes(znode.MemberID(id)):
 			s.SyncedObservers++
 		case p.IsLearner:
 			s.SyncedGuests++

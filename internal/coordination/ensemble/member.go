@@ -290,7 +290,7 @@ func (m *Member) Status() Status {
 	view := m.view.Load()
 	members := m.members.roster()
 	s := Status{
-		ID: m.config.ID, Leader: view.leader, Term: view.term, Members: len(members.listed()), Voters: len(members.voters()),
+		ID: m.config.ID, Leader: view.leader, Term: view.term, Members: len(members.Members()), Voters: len(members.Voters()),
 		AppliedIndex: m.applier.applied.Load(), SnapshotIndex: m.log.NewestSnapshot().Index, LogBytes: m.log.Bytes(),
 		Entries: m.applier.entries.Load(), Requests: m.applier.requests.Load(), Expired: m.applier.expired.Load(),
 		SnapshotsSent: m.snapshots.sent.Load(),

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/znode"
 )
 
@@ -22,25 +23,25 @@ type membership struct {
 	standalone bool // there is no ensemble
 	// provisional: when the member started, it did not know the ensemble's list, only the configured one.
 	provisional bool
-	configured  []Peer // by this member's configuration, ascending
-	agreed      atomic.Pointer[roster]
-	invited     atomic.Pointer[roster]   // the list of the last reconfig that this member was asked for as the leader
-	announced   sync.Map                 // by member: the address in its own configuration, as it has last introduced itself
-	links       map[znode.MemberID]*link // to other members, and to those that want to join
+	configured  []roster.Peer // by this member's configuration, ascending
+	agreed      atomic.Pointer[roster.Roster]
+	invited     atomic.Pointer[roster.Roster] // the list of the last reconfig that this member was asked for as the leader
+	announced   sync.Map                      // by member: the address in its own configuration, as it has last introduced itself
+	links       map[znode.MemberID]*link      // to other members, and to those that want to join
 }
 
 func newMembership(config *Config) *membership {
 	m := &membership{self: config.ID, standalone: len(config.Peers) == 1 && !config.Joinable, configured: config.list(), links: make(map[znode.MemberID]*link)}
-	m.agreed.Store(&roster{Peers: m.configured})
-	m.invited.Store(&roster{})
+	m.agreed.Store(&roster.Roster{Peers: m.configured})
+	m.invited.Store(&roster.Roster{})
 	m.provisional = !m.standalone
 	return m
 }
 
-func (m *membership) roster() *roster { return m.agreed.Load() }
+func (m *membership) roster() *roster.Roster { return m.agreed.Load() }
 
 // ids are all members, guests included, ascending.
-func (m *membership) ids() []znode.MemberID { return m.roster().everyone() }
+func (m *membership) ids() []znode.MemberID { return m.roster().Everyone() }
 
 // others are all members except this one, ascending.
 func (m *membership) others() []znode.MemberID {
@@ -50,13 +51,13 @@ func (m *membership) others() []znode.MemberID {
 // otherVoters are the others that vote, ascending.
 func (m *membership) otherVoters() []znode.MemberID {
 	r := m.roster()
-	return slices.DeleteFunc(r.everyone(), func(id znode.MemberID) bool { return id == m.self || !r.votes(id) })
+	return slices.DeleteFunc(r.Everyone(), func(id znode.MemberID) bool { return id == m.self || !r.Votes(id) })
 }
 
 // alone reports whether this is a single server that no other can join.
 func (m *membership) alone() bool { return m.standalone }
 
-func (m *membership) votes(id znode.MemberID) bool { return m.roster().votes(id) }
+func (m *membership) votes(id znode.MemberID) bool { return m.roster().Votes(id) }
 
 // decidesAlone reports whether this member is the only one that votes.
 func (m *membership) decidesAlone() bool {
@@ -66,50 +67,46 @@ func (m *membership) decidesAlone() bool {
 // majority reports whether this member and the others of which has is true are a majority of the
 // voters.
 func (m *membership) majority(has func(id znode.MemberID) bool) bool {
-	return m.roster().majority(func(id znode.MemberID) bool { return id == m.self || has(id) })
+	return m.roster().Majority(func(id znode.MemberID) bool { return id == m.self || has(id) })
 }
 
 // everyMajorityHas reports whether each majority of the voters includes another member of which has
 // is true.
 func (m *membership) everyMajorityHas(has func(id znode.MemberID) bool) bool {
-	return !m.roster().majority(func(id znode.MemberID) bool { return id == m.self || !has(id) })
+	return !m.roster().Majority(func(id znode.MemberID) bool { return id == m.self || !has(id) })
 }
 
 // canReplace reports whether the others are a majority: they have everything that was committed,
 // even if this member has lost its state.
 func (m *membership) canReplace() bool {
-	return m.roster().majority(func(id znode.MemberID) bool { return id != m.self })
+	return m.roster().Majority(func(id znode.MemberID) bool { return id != m.self })
 }
 
 // isIrreplaceable reports whether this member can be the only one that has a committed
 // entry, so that it must not take part with an empty directory. That is not so if the others are a
 // majority, or if one of them is in every majority, as in an ensemble of two.
 func (m *membership) isIrreplaceable() bool {
-	return slices.ContainsFunc(m.roster().electorates(), func(e electorate) bool {
-		needs := func(v voter) bool { return !e.majority(func(id znode.MemberID) bool { return id != v.id }) }
-		needed := slices.DeleteFunc(slices.Clone(e), func(v voter) bool { return !needs(v) })
-		return len(needed) == 1 && needed[0].id == m.self
-	})
+	return slices.ContainsFunc(m.roster().Electorates(), func(e roster.Electorate) bool { return e.NeedsOnly(m.self) })
 }
 
 // confState returns the membership for raft.
-func (m *membership) confState() *pb.ConfState { return m.roster().confState() }
+func (m *membership) confState() *pb.ConfState { return m.roster().ConfState() }
 
 // hash identifies the list of members by their numbers and roles.
-func (m *membership) hash() uint64 { return m.roster().hash() }
+func (m *membership) hash() uint64 { return m.roster().Hash() }
 
 // address is where a member listens, "" if this member does not know.
 func (m *membership) address(id znode.MemberID) string { return m.describe(m.roster(), id).Address }
 
 // describe returns a member with its address. The configuration counts first, as the same member may be
 // known by several addresses, unless a reconfig has moved the member.
-func (m *membership) describe(r *roster, id znode.MemberID) Peer {
-	p, _ := (&roster{Peers: m.configured}).peer(id)
-	listed, _ := r.peer(id)
-	if p.Address == "" || r.ended(id, p.Address) || r.moved(id) && reachable(listed.Address) {
+func (m *membership) describe(r *roster.Roster, id znode.MemberID) roster.Peer {
+	p, _ := (&roster.Roster{Peers: m.configured}).Find(id)
+	listed, _ := r.Find(id)
+	if p.Address == "" || r.Ended(id, p.Address) || r.Moved(id) && reachable(listed.Address) {
 		p = listed
 	}
-	if invited, found := m.invited.Load().peer(id); found && id != m.self && !reachable(p.Address) {
+	if invited, found := m.invited.Load().Find(id); found && id != m.self && !reachable(p.Address) {
 		return invited
 	}
 	return p

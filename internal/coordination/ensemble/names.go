@@ -9,6 +9,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"understudy/internal/coordination/ensemble/roster"
 )
 
 // lookupTimeout lets the system's resolver get past name servers that are down.
@@ -61,7 +63,7 @@ func (m *Member) awaitListener() net.Listener {
 		}
 		if attempt%10 == 0 {
 			m.logger.Warn("this member cannot listen on its own name yet", "error", err,
-				"hint", fmt.Sprintf("check server.%d, or set quorumListenOnAllIPs=true", NumberOf(m.config.ID)))
+				"hint", fmt.Sprintf("check server.%d, or set quorumListenOnAllIPs=true", roster.NumberOf(m.config.ID)))
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func (r *recovery) holdAnswer(incarnation uint64) *heldAnswer {
 	if r.leader != 0 || r.active {
 		return nil
 	}
-	held := &heldAnswer{incarnation, r.node.BasicStatus().GetTerm(), r.log.Ensemble(), r.members.roster().voters()}
+	held := &heldAnswer{incarnation, r.node.BasicStatus().GetTerm(), r.log.Ensemble(), r.members.roster().Voters()}
 	last := min(r.log.MembersEntry(), r.lastAppended())
 	for next := max(r.members.roster().Index, r.applier.applied.Load()) + 1; next <= last; {
 		entries, err := r.log.Entries(next, last+1, 1<<20)
@@ -35,8 +35,8 @@ func (r *recovery) holdAnswer(incarnation uint64) *heldAnswer {
 		}
 		for _, e := range entries {
 			if list := rosterOf(e); list != nil {
-				all := list.electorates()
-				held.Voters = all[len(all)-1].ids()
+				all := list.Electorates()
+				held.Voters = all[len(all)-1].IDs()
 			}
 		}
 		next += uint64(len(entries))

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/znode"
 )
@@ -15,8 +16,8 @@ import (
 type note struct {
 	Member     znode.MemberID `json:"member"`
 	Dir        string         `json:"dataDir"`
-	Configured []Peer         `json:"configured"`
-	List       *roster        `json:"list"`
+	Configured []roster.Peer  `json:"configured"`
+	List       *roster.Roster `json:"list"`
 }
 
 // Note returns what belongs into Config.Notes of later starts; nil if there has been no reconfig. known is
@@ -26,7 +27,7 @@ func (m *Member) Note() (text []byte, known bool) {
 	if r.Order == 0 {
 		return nil, m.log.Ensemble() != 0
 	}
-	first := &roster{Peers: r.listed(), Order: r.Order, ByLines: r.ByLines, Retired: r.Retired}
+	first := &roster.Roster{Peers: r.Members(), Order: r.Order, ByLines: r.ByLines, Retired: r.Retired}
 	text, err := json.Marshal(note{m.config.ID, absolute(m.config.Dir), m.members.configured, first})
 	return append(text, '\n'), err == nil
 }
@@ -39,10 +40,10 @@ func absolute(dir string) string {
 }
 
 // noted is the list of the first note that counts; nil if none does.
-func (c *Config) noted() *roster {
+func (c *Config) noted() *roster.Roster {
 	for _, text := range c.Notes {
 		var n note
-		if json.Unmarshal(text, &n) != nil || n.List == nil || n.List.check() != nil || n.List.Index != 0 {
+		if json.Unmarshal(text, &n) != nil || n.List == nil || n.List.Check() != nil || n.List.Index != 0 {
 			continue
 		}
 		// A new disk may be mounted in another place. That matters if the configuration names no member to ask.
@@ -57,7 +58,7 @@ func (c *Config) noted() *roster {
 // BeginsAsVoter reports whether this member votes in the list that a start without data takes. Only then can a new
 // ensemble begin with its state.
 func (c *Config) BeginsAsVoter() bool {
-	return len(c.Peers) == 0 || cmp.Or(c.noted(), &roster{Peers: c.list()}).votes(c.ID)
+	return len(c.Peers) == 0 || cmp.Or(c.noted(), &roster.Roster{Peers: c.list()}).Votes(c.ID)
 }
 
 // Noted returns the members that a start without data takes from Notes instead of Peers; nil if it takes Peers.

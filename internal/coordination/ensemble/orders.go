@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -18,7 +19,7 @@ var ErrOutcomeUnknown = errors.New("ensemble: the outcome of the reconfig is not
 // Reconfigure replaces the list from with another one, which is ascending. It calls done once, unless the
 // member stops: with nil when the change is over and this member's tree shows it, with an error that wraps a jute.Code if it
 // will never happen, or with ErrOutcomeUnknown. done must not wait.
-func (m *Member) Reconfigure(from Members, to []Peer, done func(error)) {
+func (m *Member) Reconfigure(from Members, to []roster.Peer, done func(error)) {
 	o := &order{Since: from.listed, List: to, Retired: retire(from.Peers, to), ACLVersion: from.ACLVersion}
 	m.events.Put(func(l *loop) { l.changes.orders.give(o, done) })
 }
@@ -49,13 +50,13 @@ type orders struct {
 
 // order is the content of a frameOrder: a new list for the leader, or its refusal.
 type order struct {
-	ID         uint64    `json:"id"`
-	Since      uint64    `json:"since"` // Listed of the roster that it replaces
-	List       []Peer    `json:"list,omitempty"`
-	Retired    []Peer    `json:"retired,omitempty"`
-	ACLVersion *int32    `json:"acl_version,omitempty"` // see Members
-	Refused    jute.Code `json:"refused,omitempty"`
-	Cause      string    `json:"cause,omitempty"` // of the refusal
+	ID         uint64        `json:"id"`
+	Since      uint64        `json:"since"` // Listed of the roster that it replaces
+	List       []roster.Peer `json:"list,omitempty"`
+	Retired    []roster.Peer `json:"retired,omitempty"`
+	ACLVersion *int32        `json:"acl_version,omitempty"` // see Members
+	Refused    jute.Code     `json:"refused,omitempty"`
+	Cause      string        `json:"cause,omitempty"` // of the refusal
 }
 
 const (
@@ -71,21 +72,21 @@ const (
 
 func parseOrder(payload []byte) (*order, error) {
 	o := &order{}
-	if len(payload) > rosterBytesMax/2 {
-		return nil, errRoster
+	if len(payload) > roster.BytesMax/2 {
+		return nil, roster.ErrInvalid
 	}
 	if err := json.Unmarshal(payload, o); err != nil || o.Refused != jute.OK {
 		return o, err
 	}
-	return o, (&roster{Peers: o.List}).check()
+	return o, (&roster.Roster{Peers: o.List}).Check()
 }
 
 func (s *orders) give(o *order, done func(error)) {
 	switch {
 	case s.given.done != nil:
 		done(fmt.Errorf("%w: this member waits for the end of another reconfig", jute.ReconfigInProgress))
-	case (&roster{Peers: o.List}).check() != nil:
-		done(fmt.Errorf("%w: %w", jute.BadArguments, errRoster))
+	case (&roster.Roster{Peers: o.List}).Check() != nil:
+		done(fmt.Errorf("%w: %w", jute.BadArguments, roster.ErrInvalid))
 	default:
 		o.ID = s.random.Uint64() | 1
 		s.given.id, s.given.at, s.given.done = o.ID, s.now, done
@@ -118,19 +119,19 @@ func (s *orders) receive(from znode.MemberID, o *order) {
 	case o.ID == s.taken.ID: // a duplicate
 	case !s.leads():
 		s.send(from, &order{ID: o.ID, Refused: jute.NewConfigNoQuorum, Cause: "the leader has changed; try again"})
-	case s.taken.open || r.changing() || r.Listed != o.Since:
+	case s.taken.open || r.Changing() || r.Listed != o.Since:
 		s.send(from, &order{ID: o.ID, Refused: jute.ReconfigInProgress, Cause: "another change of the members came first"})
 	default:
 		t := &s.taken
 		t.order, t.from, t.at, t.open, t.proposed = *o, from, s.now, true, false
-		s.members.invited.Store(&roster{Peers: o.List})
+		s.members.invited.Store(&roster.Roster{Peers: o.List})
 	}
 }
 
 // due returns the order that the leader is to propose now, because a majority of its list is ready; nil
 // if there is none.
 func (s *orders) due(ready func(znode.MemberID) bool) *order {
-	if !s.taken.open || !electorateOf(s.taken.List).majority(ready) {
+	if !s.taken.open || !roster.ElectorateOf(s.taken.List).Majority(ready) {
 		return nil
 	}
 	if !s.taken.proposed && !s.permitted() {
@@ -155,7 +156,7 @@ func (s *orders) permitted() (same bool) {
 
 // patience is how long the taken order may wait.
 func (s *orders) patience() time.Duration {
-	joins := func(p Peer) bool { return s.members.connected(p.ID) && !s.members.votes(p.ID) }
+	joins := func(p roster.Peer) bool { return s.members.connected(p.ID) && !s.members.votes(p.ID) }
 	if !s.taken.proposed && slices.ContainsFunc(s.taken.List, joins) {
 		return joinPatience
 	}
@@ -172,12 +173,12 @@ func (s *orders) obstacle() string {
 		return "a member runs a version that cannot change the members; upgrade it"
 	}
 	causes := []string{"a majority of the new list must have the data"}
-	for _, id := range slices.DeleteFunc(electorateOf(s.taken.List).ids(), c.inSync()) {
+	for _, id := range slices.DeleteFunc(roster.ElectorateOf(s.taken.List).IDs(), c.inSync()) {
 		what := "is not connected to the leader"
 		if s.members.connected(id) {
 			what = "still copies the state"
 		}
-		causes = append(causes, fmt.Sprintf("server.%d %s", NumberOf(id), what))
+		causes = append(causes, fmt.Sprintf("server.%d %s", roster.NumberOf(id), what))
 	}
 	return strings.Join(causes, "; ")
 }
@@ -194,7 +195,7 @@ func (s *orders) check() {
 	}
 	switch {
 	case s.given.done == nil:
-	case r.Order == s.given.id && !r.changing() && s.applier.applied.Load() >= r.Index:
+	case r.Order == s.given.id && !r.Changing() && s.applier.applied.Load() >= r.Index:
 		s.finish()(nil)
 	case s.now.Sub(s.given.at) > outcomePatience+s.m.config.followerPatience():
 		s.finish()(ErrOutcomeUnknown)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/memberlist"
 )
 
@@ -18,14 +19,14 @@ import (
 const portRetry = time.Second
 
 // retire returns what a new list ends: the members' addresses, and the lines whose client port changes.
-func retire(from, to []Peer) (retired []Peer) {
+func retire(from, to []roster.Peer) (retired []roster.Peer) {
 	for _, p := range from {
-		next, _ := (&roster{Peers: to}).peer(p.ID)
+		next, _ := (&roster.Roster{Peers: to}).Find(p.ID)
 		if next.Address != p.Address {
-			retired = append(retired, Peer{ID: p.ID, Address: p.Address})
+			retired = append(retired, roster.Peer{ID: p.ID, Address: p.Address})
 		}
 		if p.Line != "" && clientPortOf(next.Line) != clientPortOf(p.Line) {
-			retired = append(retired, Peer{ID: p.ID, Line: p.Line})
+			retired = append(retired, roster.Peer{ID: p.ID, Line: p.Line})
 		}
 	}
 	return retired
@@ -43,16 +44,16 @@ func portOf(address string) string { return address[strings.LastIndexByte(addres
 
 // replacedLine returns this member's line in the list, if a reconfig has ended something of this member
 // for which ended is true.
-func (m *membership) replacedLine(ended func(Peer) bool) (line memberlist.Member, replaced bool) {
+func (m *membership) replacedLine(ended func(roster.Peer) bool) (line memberlist.Member, replaced bool) {
 	r := m.roster()
-	own, _ := r.peer(m.self)
+	own, _ := r.Find(m.self)
 	line, reason := memberlist.ParseMember(own.Line)
-	return line, reason == "" && slices.ContainsFunc(r.Retired, func(p Peer) bool { return p.ID == m.self && ended(p) })
+	return line, reason == "" && slices.ContainsFunc(r.Retired, func(p roster.Peer) bool { return p.ID == m.self && ended(p) })
 }
 
 // ClientAddress returns where a member with this configured address is to serve clients now.
 func (m *Member) ClientAddress(configured string) string {
-	line, replaced := m.members.replacedLine(func(p Peer) bool {
+	line, replaced := m.members.replacedLine(func(p roster.Peer) bool {
 		return p.Line != "" && (clientPortOf(p.Line) == "" || clientPortOf(p.Line) == portOf(configured))
 	})
 	if !replaced || line.ClientPort <= 0 || portOf(line.ClientAddress()) == portOf(configured) {
@@ -98,7 +99,7 @@ func (m *Member) followQuorumPorts() {
 	configured := m.config.Peers[m.config.ID]
 	var open []string
 	m.FollowList(func() error {
-		line, replaced := m.members.replacedLine(func(p Peer) bool { return p.Address != "" && portOf(p.Address) == portOf(configured) })
+		line, replaced := m.members.replacedLine(func(p roster.Peer) bool { return p.Address != "" && portOf(p.Address) == portOf(configured) })
 		if !replaced {
 			return nil
 		}

@@ -4,12 +4,14 @@ import (
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"understudy/internal/coordination/ensemble/roster"
 )
 
 // switchRaft brings raft to the voters and learners of a roster. A leader always knows the one before,
 // so for it this is one step. A member that has missed some gets there in several.
-func (c *consensus) switchRaft(r *roster) {
-	want := r.confState()
+func (c *consensus) switchRaft(r *roster.Roster) {
+	want := r.ConfState()
 	apply := func(transition pb.ConfChangeTransition, changes ...*pb.ConfChangeSingle) {
 		c.node.ApplyConfChange(&pb.ConfChangeV2{Transition: &transition, Changes: changes})
 	}
@@ -23,7 +25,7 @@ func (c *consensus) switchRaft(r *roster) {
 		has = c.raftMembers()
 	}
 	first := want.Voters
-	if r.changing() {
+	if r.Changing() {
 		first = want.VotersOutgoing
 	}
 	if !sameIDs(has.Voters, first) {
@@ -40,7 +42,7 @@ func (c *consensus) switchRaft(r *roster) {
 	for _, change := range differences(has, first, learners) {
 		apply(pb.ConfChangeTransition_ConfChangeTransitionAuto, change)
 	}
-	if r.changing() {
+	if r.Changing() {
 		has = c.raftMembers()
 		apply(pb.ConfChangeTransition_ConfChangeTransitionJointExplicit, differences(has, want.Voters, append(slices.Clone(want.Learners), want.LearnersNext...))...)
 	}

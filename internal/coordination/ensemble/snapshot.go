@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -200,7 +201,7 @@ func (s *snapshots) receive(a arrivingSnapshot, body io.Reader) error {
 		return err
 	}
 	if data := a.message.GetSnapshot().GetData(); len(data) > 0 { // an older version sends none
-		members, err := parseRoster(data)
+		members, err := roster.Parse(data)
 		if err == nil {
 			err = s.m.storeRoster(members, ".received")
 		}
@@ -223,11 +224,11 @@ func snapshotID(m *pb.Message) wal.SnapshotID {
 }
 
 // snapshotFrame is raft's message with the identity of the snapshot that is really sent.
-func snapshotFrame(id wal.SnapshotID, size int64, ensemble uint64, members *roster, message *pb.Message) ([]byte, error) {
+func snapshotFrame(id wal.SnapshotID, size int64, ensemble uint64, members *roster.Roster, message *pb.Message) ([]byte, error) {
 	meta := &pb.SnapshotMetadata{ConfState: message.GetSnapshot().GetMetadata().GetConfState(), Index: &id.Index, Term: &id.Term}
 	message = &pb.Message{
 		Type: message.Type, To: message.To, From: message.From, Term: message.Term,
-		Snapshot: &pb.Snapshot{Metadata: meta, Data: members.encode()},
+		Snapshot: &pb.Snapshot{Metadata: meta, Data: members.Encode()},
 	}
 	frame := binary.LittleEndian.AppendUint64(beginFrame(nil, frameSnapshot), uint64(size))
 	frame = binary.LittleEndian.AppendUint64(frame, ensemble)

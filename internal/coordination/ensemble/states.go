@@ -58,7 +58,7 @@ func (l *loop) state() state {
 		return stateGrowing
 	case l.members.votes(self):
 		return stateVoting
-	case l.members.roster().observes(self):
+	case l.members.roster().Observes(self):
 		return stateObserving
 	}
 	return stateGuest
@@ -109,7 +109,7 @@ func (m *Member) mode() Mode {
 		return ModeLooking
 	case c.mode != ModeStandalone && m.view.Load().leader == m.config.ID:
 		return ModeLeader
-	case m.members.roster().weightless(m.config.ID):
+	case m.members.roster().Weightless(m.config.ID):
 		return ModeFollower
 	default:
 		return c.mode

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -52,15 +53,15 @@ func begun(t *testing.T, list ...znode.MemberID) *steppedCluster {
 	return c
 }
 
-func peersOf(voters ...znode.MemberID) (list []Peer) {
+func peersOf(voters ...znode.MemberID) (list []roster.Peer) {
 	for _, id := range voters {
-		list = append(list, Peer{ID: id, Role: Voter})
+		list = append(list, roster.Peer{ID: id, Role: roster.Voter})
 	}
 	return list
 }
 
 // reconfig orders a list at a member, and returns the outcome.
-func (c *steppedCluster) reconfig(t *testing.T, m *Stepped, from Members, list []Peer) (err error) {
+func (c *steppedCluster) reconfig(t *testing.T, m *Stepped, from Members, list []roster.Peer) (err error) {
 	t.Helper()
 	answered := false
 	m.Reconfigure(from, list, func(outcome error) { err, answered = outcome, true })
@@ -70,7 +71,7 @@ func (c *steppedCluster) reconfig(t *testing.T, m *Stepped, from Members, list [
 	return err
 }
 
-func (c *steppedCluster) change(t *testing.T, list []Peer) {
+func (c *steppedCluster) change(t *testing.T, list []roster.Peer) {
 	t.Helper()
 	leader := c.awaitLeader(t)
 	if err := c.reconfig(t, leader, leader.Members(), list); err != nil {
@@ -91,7 +92,7 @@ func (c *steppedCluster) haveVoters(voters ...znode.MemberID) func() bool {
 	return func() bool {
 		return c.all(func(m *Stepped) bool {
 			r := m.members.roster()
-			return slices.Equal(r.voters(), voters) && !r.changing()
+			return slices.Equal(r.Voters(), voters) && !r.Changing()
 		})
 	}
 }
@@ -128,7 +129,9 @@ func TestStates(t *testing.T) {
 			stateCopying, ModeObserver, false, func(t *testing.T, c *steppedCluster) { c.start(t, 5) }},
 		{"not added", ids{1, 2}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateGuest, ModeObserver, true, add},
 		{"removed", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) { c.change(t, peersOf(1, 2)) }, stateGuest, ModeObserver, true, add},
-		{"observer", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) { c.change(t, append(peersOf(1, 2), Peer{ID: 3, Role: Observer})) },
+		{"observer", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) {
+			c.change(t, append(peersOf(1, 2), roster.Peer{ID: 3, Role: roster.Observer}))
+		},
 			stateObserving, ModeObserver, true, add},
 		{"participant", ids{1, 2, 3}, func(*testing.T, *steppedCluster) {}, stateVoting, ModeFollower, true, func(*testing.T, *steppedCluster) {}},
 		{"longer list", ids{3}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateGrowing, ModeLooking, false,
@@ -375,7 +378,7 @@ func TestShrinkToTwoWithALostDisk(t *testing.T) {
 		c.replaceDisk(lost)
 		m := c.start(t, lost)
 		if !c.run(t, func() bool {
-			return c.leader() != nil && !m.Recovering() && !m.members.roster().changing() && hasSession(m, 2)
+			return c.leader() != nil && !m.Recovering() && !m.members.roster().Changing() && hasSession(m, 2)
 		}) {
 			t.Fatalf("moment %d: member %d is %s, with the list %v", moment, lost, m.loop.state(), m.members.roster())
 		}
@@ -395,7 +398,7 @@ func TestRecoveringMemberElectsTheMostRecentLog(t *testing.T) {
 	leader.Submit(znode.Request{Kind: znode.KindCreateSession, Session: 2, Password: testPassword, TimeoutMs: 1_000_000, Owner: 3}, nil)
 	c.run(t, func() bool { return hasSession(leader, 2) })
 	leader.loop.changes.propose(leader.loop.changes.begin(leader.members.roster(), peersOf(1, 2)))
-	if !c.run(t, func() bool { return c.members[0].members.roster().changing() }) || hasSession(c.members[0], 2) {
+	if !c.run(t, func() bool { return c.members[0].members.roster().Changing() }) || hasSession(c.members[0], 2) {
 		t.Fatal("member 1 is not behind in the middle of the change")
 	}
 	c.replaceDisk(2)

@@ -443,16 +443,14 @@ func (s *Stepped) Leading() (leads bool, term uint64) {
 // who voted before, while both majorities count.
 func (s *Stepped) MemberList() (index uint64, voters, before []znode.MemberID) {
 	r := s.members.roster()
-	return r.Index, r.voters(), r.Before
+	return r.Index, r.Voters(), r.Before
 }
 
 // Seats are those of the voters and of the voters before, in the list that this member uses.
 func (s *Stepped) Seats() (voters, before map[znode.MemberID]memberlist.Seat) {
 	all := [2]map[znode.MemberID]memberlist.Seat{{}, {}}
-	for i, e := range s.members.roster().electorates() {
-		for _, v := range e {
-			all[i][v.id] = v.Seat
-		}
+	for i, e := range s.members.roster().Electorates() {
+		all[i] = e.Seats()
 	}
 	return all[0], all[1]
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/platform/vfs"
 )
@@ -79,7 +80,7 @@ func (c *Config) CheckPart(part Part) error {
 	return fmt.Errorf("server.%d has no vote in the list of members that the new ensemble begins with, and only the state of a "+
 		"member with a vote can be kept; nothing was changed. Run keep on a participant. Or, to begin with this member's state, "+
 		"copy %s with cp -rL to the folder import in the dataDir of a participant, and run new-ensemble import there, "+
-		"and new-ensemble copy on each other member", ensemble.NumberOf(c.ID), c.DataDir)
+		"and new-ensemble copy on each other member", roster.NumberOf(c.ID), c.DataDir)
 }
 
 // checkEmpty returns an error if the member has a state, or knows that others have.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/platform/vfs"
@@ -25,7 +26,7 @@ func (c *Config) notePaths() []string {
 	}
 	paths := []string{filepath.Join(c.DataDir, noteFile)}
 	if c.File != "" {
-		paths = append(paths, fmt.Sprintf("%s.members.%d", c.File, ensemble.NumberOf(c.ID)))
+		paths = append(paths, fmt.Sprintf("%s.members.%d", c.File, roster.NumberOf(c.ID)))
 	}
 	return paths
 }
@@ -97,7 +98,7 @@ func (c *Config) FirstMembers(configured memberlist.List) string {
 			noted.Lines(), strings.Join(c.notePaths(), " and "))
 	}
 	agreed, err := ensemble.ReadMembers(vfs.OS(), c.DataDir)
-	if err != nil || agreed == nil || ensemble.SameMembers(agreed, configured) {
+	if err != nil || agreed == nil || roster.SameMembers(agreed, configured) {
 		return "" // the command is for damaged directories, too
 	}
 	return fmt.Sprintf("It begins with the server.N lines in zoo.cfg, which must be the same on all members. The old ensemble had other ones:\n%s", agreed.Lines())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/platform/metric"
@@ -125,8 +126,8 @@ func showLastSnapshot(r reporter) object {
 func showObservers(r reporter) object {
 	status, members, observers := r.server.member.Status(), r.server.member.Members().List(), []object{}
 	for _, id := range status.Peers {
-		if m := members[ensemble.NumberOf(id)]; m.Observer && status.Mode == ensemble.ModeLeader {
-			observers = append(observers, object{"sid": ensemble.NumberOf(id), "remote_socket_address": m.QuorumAddress()})
+		if m := members[roster.NumberOf(id)]; m.Observer && status.Mode == ensemble.ModeLeader {
+			observers = append(observers, object{"sid": roster.NumberOf(id), "remote_socket_address": m.QuorumAddress()})
 		}
 	}
 	return object{"synced_observers": status.SyncedObservers, "observers": observers}
@@ -137,7 +138,7 @@ func showLeader(r reporter) object {
 	if status.Mode == ensemble.ModeStandalone || status.Leader == 0 {
 		return object{"error": "server is not initialized"}
 	}
-	leader := ensemble.NumberOf(status.Leader)
+	leader := roster.NumberOf(status.Leader)
 	return object{"is_leader": status.Leader == status.ID, "leader_id": leader, "leader_ip": r.server.member.Members().List()[leader].Host}
 }
 
@@ -215,7 +216,7 @@ func showState(r reporter) object {
 	if status.Mode == ensemble.ModeStandalone || status.Mode == ensemble.ModeLooking {
 		return object{"voting": false, "zabstate": ""}
 	}
-	number, zxid := ensemble.NumberOf(status.ID), int64(status.AppliedZxid)
+	number, zxid := roster.NumberOf(status.ID), int64(status.AppliedZxid)
 	own, listed := r.server.member.Members().List()[number]
 	return object{
 		"myid": number, "is_leader": status.Mode == ensemble.ModeLeader, "client_address": r.server.clientAddress(),

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/znode"
 )
@@ -25,7 +26,7 @@ func (leaderOfObservers) Status() ensemble.Status {
 }
 
 func (leaderOfObservers) Members() ensemble.Members {
-	return ensemble.Members{Peers: ensemble.PeersOf(memberlist.List{
+	return ensemble.Members{Peers: roster.PeersOf(memberlist.List{
 		2: {Host: "b", QuorumPort: 2, ElectionPort: 3, ClientPort: -1},
 		3: {Host: "c", QuorumPort: 2, ElectionPort: 3, ClientPort: -1, Observer: true},
 		4: {Host: "d", QuorumPort: 2, ElectionPort: 3, ClientPort: -1, Observer: true},

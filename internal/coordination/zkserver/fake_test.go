@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -161,7 +162,7 @@ func (m *fakeMember) expire(session jute.SessionID) {
 
 func (m *fakeMember) Members() ensemble.Members { return ensemble.Members{} }
 
-func (m *fakeMember) Reconfigure(_ ensemble.Members, _ []ensemble.Peer, done func(error)) {
+func (m *fakeMember) Reconfigure(_ ensemble.Members, _ []roster.Peer, done func(error)) {
 	done(jute.Unimplemented)
 }
 

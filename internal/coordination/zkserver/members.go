@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/znode"
@@ -60,7 +61,7 @@ func (c *conn) changeMembers() error {
 		return err
 	}
 	outcome := make(chan error, 1)
-	c.server.member.Reconfigure(from, ensemble.PeersOf(to), func(err error) { outcome <- err })
+	c.server.member.Reconfigure(from, roster.PeersOf(to), func(err error) { outcome <- err })
 	select {
 	case err := <-outcome:
 		return err
@@ -112,7 +113,7 @@ func printCONF(r reporter, b *strings.Builder) {
 	if len(list) == 0 {
 		return
 	}
-	own, listed := list[ensemble.NumberOf(s.member.Status().ID)]
+	own, listed := list[roster.NumberOf(s.member.Status().ID)]
 	var election, quorum []string
 	for _, one := range own.Addresses() {
 		election, quorum = append(election, fmt.Sprint(one.ElectionPort)), append(quorum, fmt.Sprint(one.QuorumPort))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 	"understudy/internal/coordination/znode"
@@ -152,7 +153,7 @@ func reportedPort(addr string) string {
 func (r reporter) configuration() []setting {
 	c := &r.server.config
 	status := r.server.member.Status()
-	id := ensemble.NumberOf(status.ID)
+	id := roster.NumberOf(status.ID)
 	if status.Mode == ensemble.ModeStandalone {
 		id = 0 // as in ZooKeeper, although session ids contain a 1
 	}

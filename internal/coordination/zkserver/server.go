@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/gate"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
@@ -42,7 +43,7 @@ type Member interface {
 	OnServing(f func(bool))
 	Freeze() *znode.Snapshot
 	Members() ensemble.Members
-	Reconfigure(from ensemble.Members, to []ensemble.Peer, done func(error))
+	Reconfigure(from ensemble.Members, to []roster.Peer, done func(error))
 }
 
 var _ Member = (*ensemble.Member)(nil)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/zkserver"
@@ -18,7 +19,7 @@ import (
 // Member converts a checked zoo.cfg into the configuration of a member.
 func Member(settings *config.Zoo, logger *slog.Logger) member.Config {
 	converted := member.Config{
-		ID: ensemble.IDOf(settings.MyID), File: settings.File, DataDir: settings.DataDir, LogDir: settings.DataLogDir,
+		ID: roster.IDOf(settings.MyID), File: settings.File, DataDir: settings.DataDir, LogDir: settings.DataLogDir,
 		TickTime: settings.TickTime, InitLimit: settings.InitLimit, SyncLimit: settings.SyncLimit,
 		MinSessionTimeout: settings.MinSessionTimeout, MaxSessionTimeout: settings.MaxSessionTimeout,
 		MaxClientConnections: settings.MaxClientConnections, MaxConnections: settings.MaxConnections,
@@ -55,12 +56,12 @@ func Member(settings *config.Zoo, logger *slog.Logger) member.Config {
 		converted.LocalSessions = zkserver.LocalSessions{Enabled: settings.LocalSessions, Upgrade: settings.UpgradeSessions} // a single server has none
 		converted.Members, converted.MemberLines = map[znode.MemberID]string{}, map[znode.MemberID]string{}
 		converted.Seats = map[znode.MemberID]memberlist.Seat{}
-		for _, p := range ensemble.PeersOf(settings.Members) {
+		for _, p := range roster.PeersOf(settings.Members) {
 			converted.Members[p.ID], converted.MemberLines[p.ID] = p.Address, p.Line
 			if p.Group != "" {
 				converted.Seats[p.ID] = p.Seat
 			}
-			if p.Role == ensemble.Observer {
+			if p.Role == roster.Observer {
 				converted.Observers = append(converted.Observers, p.ID)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	quorum "understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/platform/vfs"
@@ -78,7 +79,7 @@ func (r RollCall) Absent() (names []string) {
 // Needed are the voters without which the others that have answered are no majority.
 func (r RollCall) Needed() []string {
 	return r.addresses(func(one MemberState, line memberlist.Member, listed bool) bool {
-		return listed && !line.Observer && !line.Weightless() && !quorum.Decides(r.List, func(number uint64) bool {
+		return listed && !line.Observer && !line.Weightless() && !roster.Decides(r.List, func(number uint64) bool {
 			return number != one.Number && slices.ContainsFunc(r.members, func(m MemberState) bool {
 				return m.List != nil && m.Number == number && m.Mode != "observer"
 			})
@@ -115,7 +116,7 @@ func adviseList(list memberlist.List) (found Findings) {
 		return adviseQuorum(max(len(voters), 1))
 	}
 	for _, one := range voters {
-		if !quorum.Decides(list, func(number uint64) bool { return number != one }) {
+		if !roster.Decides(list, func(number uint64) bool { return number != one }) {
 			found.add(Warning, fmt.Sprintf("By groups and weights, there is no quorum without server.%d (%s).", one, list[one].Host),
 				"Choose group.N and weight.N so that any one member can be down.")
 		}
@@ -126,7 +127,7 @@ func adviseList(list memberlist.List) (found Findings) {
 // adviseMembers checks the server.N lines of a zoo.cfg, on the machine that it is for.
 func adviseMembers(settings *config.Zoo) Findings {
 	found := adviseList(settings.Members)
-	if agreed, err := quorum.ReadMembers(vfs.OS(), settings.DataDir); err == nil && agreed != nil && !quorum.SameMembers(agreed, settings.Members) {
+	if agreed, err := quorum.ReadMembers(vfs.OS(), settings.DataDir); err == nil && agreed != nil && !roster.SameMembers(agreed, settings.Members) {
 		found.add(Warning, fmt.Sprintf("The server.N lines have the members %v, and differ from the ensemble's list %v.",
 			settings.Members.Numbers(), agreed.Numbers()), "Unless you are changing the members, copy the lines from /zookeeper/config.")
 	}

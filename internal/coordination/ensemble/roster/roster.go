@@ -1,4 +1,7 @@
-package ensemble
+// Package roster has the list of members on which an ensemble has agreed, and decides which of them are a majority.
+// A Roster is a value that never changes, so any goroutine may read it. Package ensemble makes the next one, and
+// stores it; ../DESIGN.md says how ("Members that change", "Groups and weights").
+package roster
 
 import (
 	"cmp"
@@ -22,7 +25,7 @@ type Role string
 const (
 	Voter    Role = "participant"
 	Observer Role = "observer"
-	guest    Role = "guest"
+	Guest    Role = "guest"
 )
 
 // Peer is one member of the ensemble.
@@ -36,10 +39,10 @@ type Peer struct {
 	memberlist.Seat
 }
 
-// roster is a list of members on which the ensemble has agreed. It never changes: each change makes
+// Roster is a list of members on which the ensemble has agreed. It never changes: each change makes
 // another roster, by an entry of the log. Every member may use the latest one that it has heard of,
 // whether or not its own log has that entry.
-type roster struct {
+type Roster struct {
 	// Index is that of the entry that made the roster; 0: the ensemble began with it.
 	Index uint64 `json:"index"`
 	// Listed is the Index of the first roster with the same list. Guests do not count.
@@ -62,34 +65,38 @@ type roster struct {
 	ShownMs int64 `json:"shown,omitempty"`
 }
 
-const rosterBytesMax = 1 << 20
+// BytesMax bounds the JSON of a roster.
+const BytesMax = 1 << 20
 
-var errRoster = errors.New("a list of members that no ensemble can have")
+// ErrInvalid is the error of a list without a voter, or with members that are out of order or have no valid role.
+var ErrInvalid = errors.New("a list of members that no ensemble can have")
 
-func parseRoster(data []byte) (*roster, error) {
-	r := &roster{}
-	if len(data) > rosterBytesMax {
-		return nil, errRoster
+// Parse decodes and checks the result of Encode.
+func Parse(data []byte) (*Roster, error) {
+	r := &Roster{}
+	if len(data) > BytesMax {
+		return nil, ErrInvalid
 	}
 	if err := json.Unmarshal(data, r); err != nil {
 		return nil, err
 	}
-	return r, r.check()
+	return r, r.Check()
 }
 
-func (r *roster) check() error {
+// Check returns ErrInvalid unless an ensemble can have this list.
+func (r *Roster) Check() error {
 	ascending := slices.IsSortedFunc(r.Peers, func(a, b Peer) int { return cmp.Or(cmp.Compare(a.ID, b.ID), -1) })
 	known := !slices.ContainsFunc(r.Peers, func(p Peer) bool {
-		return p.ID == 0 || isDelegate(uint64(p.ID)) || p.Role != Voter && p.Role != Observer && p.Role != guest
+		return p.ID == 0 || IsDelegate(uint64(p.ID)) || p.Role != Voter && p.Role != Observer && p.Role != Guest
 	})
-	if !ascending || !known || len(r.voters()) == 0 || slices.Contains(r.Before, 0) {
-		return errRoster
+	if !ascending || !known || len(r.Voters()) == 0 || slices.Contains(r.Before, 0) {
+		return ErrInvalid
 	}
 	return nil
 }
 
-// encode returns the roster as JSON, which cannot fail.
-func (r *roster) encode() []byte {
+// Encode returns the roster as JSON, which cannot fail.
+func (r *Roster) Encode() []byte {
 	data, err := json.Marshal(r)
 	if err != nil {
 		panic(err)
@@ -97,7 +104,8 @@ func (r *roster) encode() []byte {
 	return data
 }
 
-func (r *roster) peer(id znode.MemberID) (p Peer, found bool) {
+// Find returns a member or a guest.
+func (r *Roster) Find(id znode.MemberID) (p Peer, found bool) {
 	i := slices.IndexFunc(r.Peers, func(p Peer) bool { return p.ID == id })
 	if i < 0 {
 		return p, false
@@ -105,14 +113,14 @@ func (r *roster) peer(id znode.MemberID) (p Peer, found bool) {
 	return r.Peers[i], true
 }
 
-// voters are the members of the list that vote, ascending.
-func (r *roster) voters() []znode.MemberID { return electorateOf(r.Peers).ids() }
+// Voters are the members of the list that vote, ascending.
+func (r *Roster) Voters() []znode.MemberID { return ElectorateOf(r.Peers).IDs() }
 
-// electorates are the voters of the list, and during a change those of the list before.
-func (r *roster) electorates() []electorate {
-	all := []electorate{electorateOf(r.Peers)}
-	if r.changing() {
-		var before electorate
+// Electorates are the voters of the list, and during a change those of the list before.
+func (r *Roster) Electorates() []Electorate {
+	all := []Electorate{ElectorateOf(r.Peers)}
+	if r.Changing() {
+		var before Electorate
 		for _, id := range r.Before {
 			before = append(before, voter{id, r.SeatsBefore[id]})
 		}
@@ -121,51 +129,50 @@ func (r *roster) electorates() []electorate {
 	return all
 }
 
-// follows makes the roster the beginning of a change.
-func (r *roster) follows(before electorate) {
-	r.Before = before.ids()
-	if before.hasGroups() {
-		r.SeatsBefore = map[znode.MemberID]memberlist.Seat{}
-		for _, v := range before {
-			r.SeatsBefore[v.id] = v.Seat
-		}
+// BeginChange makes the roster the beginning of a change.
+func (r *Roster) BeginChange(before Electorate) {
+	r.Before = before.IDs()
+	if before.HasGroups() {
+		r.SeatsBefore = before.Seats()
 	}
 }
 
-// reconfigured reports whether a reconfig has made the list.
-func (r *roster) reconfigured() bool { return r.Order != 0 && !r.ByLines }
+// Reconfigured reports whether a reconfig has made the list.
+func (r *Roster) Reconfigured() bool { return r.Order != 0 && !r.ByLines }
 
-// ended reports whether a reconfig has ended an address of a member.
-func (r *roster) ended(id znode.MemberID, address string) bool {
+// Ended reports whether a reconfig has ended an address of a member.
+func (r *Roster) Ended(id znode.MemberID, address string) bool {
 	return slices.Contains(r.Retired, Peer{ID: id, Address: address})
 }
 
-// moved reports whether a reconfig has ended any, under whatever name.
-func (r *roster) moved(id znode.MemberID) bool {
+// Moved reports whether a reconfig has ended any, under whatever name.
+func (r *Roster) Moved(id znode.MemberID) bool {
 	return slices.ContainsFunc(r.Retired, func(p Peer) bool { return p.ID == id && p.Address != "" })
 }
 
-// changing reports whether the majorities of two lists count.
-func (r *roster) changing() bool { return len(r.Before) > 0 }
+// Changing reports whether the majorities of two lists count.
+func (r *Roster) Changing() bool { return len(r.Before) > 0 }
 
-func (r *roster) votes(id znode.MemberID) bool {
-	p, _ := r.peer(id)
+// Votes reports whether a member votes in the list, or in the one before while both count.
+func (r *Roster) Votes(id znode.MemberID) bool {
+	p, _ := r.Find(id)
 	return p.Role == Voter || slices.Contains(r.Before, id)
 }
 
-func (r *roster) observes(id znode.MemberID) bool {
-	p, _ := r.peer(id)
+// Observes reports whether a member is on the list without a vote.
+func (r *Roster) Observes(id znode.MemberID) bool {
+	p, _ := r.Find(id)
 	return p.Role == Observer
 }
 
-// weightless reports whether an observer is a participant to operators and clients.
-func (r *roster) weightless(id znode.MemberID) bool {
-	p, _ := r.peer(id)
+// Weightless reports whether an observer is a participant to operators and clients.
+func (r *Roster) Weightless(id znode.MemberID) bool {
+	p, _ := r.Find(id)
 	return p.Role == Observer && p.Weightless()
 }
 
-// everyone are all that take part, ascending: guests and the voters of the list before, too.
-func (r *roster) everyone() []znode.MemberID {
+// Everyone are all that take part, ascending: guests and the voters of the list before, too.
+func (r *Roster) Everyone() []znode.MemberID {
 	ids := slices.Clone(r.Before)
 	for _, p := range r.Peers {
 		ids = append(ids, p.ID)
@@ -174,25 +181,25 @@ func (r *roster) everyone() []znode.MemberID {
 	return slices.Compact(ids)
 }
 
-// listed is the list of members, without guests.
-func (r *roster) listed() (list []Peer) {
-	return slices.DeleteFunc(slices.Clone(r.Peers), func(p Peer) bool { return p.Role == guest })
+// Members is the list of members, without guests.
+func (r *Roster) Members() (list []Peer) {
+	return slices.DeleteFunc(slices.Clone(r.Peers), func(p Peer) bool { return p.Role == Guest })
 }
 
-// majority reports whether those of which has is true decide: a majority of the voters, and during a
+// Majority reports whether those of which has is true decide: a majority of the voters, and during a
 // change, one of the voters before.
-func (r *roster) majority(has func(id znode.MemberID) bool) bool {
-	return !slices.ContainsFunc(r.electorates(), func(e electorate) bool { return !e.majority(has) })
+func (r *Roster) Majority(has func(id znode.MemberID) bool) bool {
+	return !slices.ContainsFunc(r.Electorates(), func(e Electorate) bool { return !e.Majority(has) })
 }
 
-// sameList reports whether two lists have the same members in the same roles and seats. Addresses do
+// SameList reports whether two lists have the same members in the same roles and seats. Addresses do
 // not count: the same member may be known by several.
-func sameList(a, b []Peer) bool {
+func SameList(a, b []Peer) bool {
 	return slices.EqualFunc(a, b, func(a, b Peer) bool { return a.ID == b.ID && a.Role == b.Role && a.Seat == b.Seat })
 }
 
-// confState returns the roster for raft.
-func (r *roster) confState() *pb.ConfState {
+// ConfState returns the roster for raft.
+func (r *Roster) ConfState() *pb.ConfState {
 	state := &pb.ConfState{}
 	for _, p := range r.Peers {
 		switch {
@@ -204,18 +211,18 @@ func (r *roster) confState() *pb.ConfState {
 			state.Learners = append(state.Learners, uint64(p.ID))
 		}
 	}
-	electorates := r.electorates()
-	state.Voters = append(state.Voters, electorates[0].delegates()...)
-	if r.changing() {
+	electorates := r.Electorates()
+	state.Voters = append(state.Voters, electorates[0].Delegates()...)
+	if r.Changing() {
 		state.VotersOutgoing = electorates[1].raftVoters()
 	}
 	return state
 }
 
-// hash identifies the list by the members' numbers, roles and seats.
-func (r *roster) hash() uint64 {
+// Hash identifies the list by the members' numbers, roles and seats.
+func (r *Roster) Hash() uint64 {
 	h := uint64(14695981039346656037) // FNV-1a
-	for _, p := range r.listed() {
+	for _, p := range r.Members() {
 		number := uint64(p.ID)
 		if p.Role == Observer {
 			number |= 1 << 63
@@ -227,12 +234,12 @@ func (r *roster) hash() uint64 {
 	return h
 }
 
-func (r *roster) String() string {
+func (r *Roster) String() string {
 	text := ""
 	for _, p := range r.Peers {
 		text += fmt.Sprintf(" %d:%s%s", p.ID, p.Role, seatText(p.Seat))
 	}
-	if r.changing() {
+	if r.Changing() {
 		text += fmt.Sprint(" before ", r.Before)
 	}
 	return fmt.Sprintf("entry %d%s", r.Index, text)
