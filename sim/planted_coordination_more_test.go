@@ -269,7 +269,7 @@ var moreCoordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a member of another ensemble is let in",
-		Edits:   when(inEnsemble+"greeting.go", "h.ensemble != mine", "false"),
+		Edits:   when(inEnsemble+"greeting.go", "h.Ensemble != mine", "false"),
 		Caught:  []string{"ensembles-mix"},
 		Because: "it has the same numbers, and other entries",
 	},

@@ -178,7 +178,7 @@ var coordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "members do not report who is alive",
-		Edits:   always(inEnsemble+"expiry.go", "	if !s.m.carrier.send(view.leader,", "	if (!planted(BUG) || len(seen) > 100) && !s.m.carrier.send(view.leader,"),
+		Edits:   always(inEnsemble+"expiry.go", "	if !s.m.carrier.Send(view.leader,", "	if (!planted(BUG) || len(seen) > 100) && !s.m.carrier.Send(view.leader,"),
 		Caught:  []string{"session-expired-early", "no-progress"},
 		Because: "the leader does not learn of clients at other members, and expires their sessions",
 	},

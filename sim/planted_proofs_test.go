@@ -76,7 +76,7 @@ var (
 		Because: "its client is told that it has expired",
 	}, {
 		Name:    "a member of the same ensemble is refused",
-		Edits:   when(inEnsemble+"greeting.go", "h.ensemble != mine", "true"),
+		Edits:   when(inEnsemble+"greeting.go", "h.Ensemble != mine", "true"),
 		Caught:  []string{"member-refused"},
 		Because: "no member returns after a restart",
 	}, {

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/port/porttest"
 )
@@ -29,13 +30,13 @@ func TestMembersUseTheirSecondAddresses(t *testing.T) {
 	c.agree()
 
 	from := c.members[1].transport
-	conn, _, err := from.dial(3, unused[3], purposeWho)
+	conn, _, err := from.Dial(3, unused[3], transport.PurposeWho)
 	if err != nil {
 		t.Fatal(err)
 	}
 	conn.Close()
 	c.kill(3)
-	if _, _, err := from.dial(3, unused[3], purposeWho); !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, _, err := from.Dial(3, unused[3], transport.PurposeWho); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("both addresses refuse: %v", err)
 	}
 	for _, addr := range []string{unused[3], second[3]} {
@@ -48,7 +49,7 @@ func TestMembersUseTheirSecondAddresses(t *testing.T) {
 				conn.Close()
 			}
 		}()
-		if _, _, err := from.dial(3, unused[3], purposeWho); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+		if _, _, err := from.Dial(3, unused[3], transport.PurposeWho); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("only one address refuses: %v", err)
 		}
 		silent.Close()

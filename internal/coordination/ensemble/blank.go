@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 )
@@ -18,9 +19,9 @@ import (
 // configuration lacks.
 const (
 	// unlistedPatience lets those dial it four times.
-	unlistedPatience = 4 * redialMax
+	unlistedPatience = 4 * transport.RedialMax
 	// soleVoterPatience is for a member that has no other to ask. It includes two attempts that time out.
-	soleVoterPatience = unlistedPatience + 2*dialTimeout
+	soleVoterPatience = unlistedPatience + 2*transport.DialTimeout
 )
 
 var errIrreplaceable = errors.New("ensemble: the data directory is empty, and the ensemble makes no decision without this member, " +

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 )
@@ -102,13 +102,13 @@ const (
 	introduceEvery = time.Second
 )
 
-func appendJSON(dst []byte, t frameType, content any) []byte {
+func appendJSON(dst []byte, t transport.FrameType, content any) []byte {
 	data, err := json.Marshal(content)
 	if err != nil {
 		panic(err) // numbers and strings
 	}
 	start := len(dst)
-	return endFrame(append(beginFrame(dst, t), data...), start)
+	return transport.EndFrame(append(transport.BeginFrame(dst, t), data...), start)
 }
 
 func parseIntroduction(payload []byte, from znode.MemberID) (*introduction, error) {
@@ -140,7 +140,7 @@ func (c *changes) introduce(to znode.MemberID, in introduction) {
 	if in.Ensemble = c.log.Ensemble(); in.Ensemble != 0 {
 		in.Roster = c.members.roster()
 	}
-	c.m.carrier.send(to, encodedFrame(frameMembers, appendJSON(nil, frameMembers, &in)))
+	c.m.carrier.Send(to, transport.EncodedFrame(appendJSON(nil, transport.FrameMembers, &in)))
 }
 
 // introduced handles another member's introduction.
@@ -357,7 +357,7 @@ func (c *changes) reach() {
 		}
 	}
 	delete(addresses, c.members.self)
-	c.m.carrier.reach(addresses)
+	c.m.carrier.Reach(addresses)
 }
 
 func (c *changes) propose(next *roster.Roster) {
@@ -534,17 +534,11 @@ func (c *changes) completeList(list []roster.Peer, wishes map[znode.MemberID]wis
 	list = slices.Clone(list)
 	for i := range list {
 		for _, id := range slices.Sorted(maps.Keys(wishes)) {
-			if w := wishes[id].List; roster.SameList(w, list) && !reachable(list[i].Address) && reachable(w[i].Address) {
+			w := wishes[id].List
+			if roster.SameList(w, list) && !transport.Reachable(list[i].Address) && transport.Reachable(w[i].Address) {
 				list[i] = w[i]
 			}
 		}
 	}
 	return list
-}
-
-// reachable reports whether other machines can use an address.
-func reachable(address string) bool {
-	host, _, err := net.SplitHostPort(address)
-	ip := net.ParseIP(host)
-	return err == nil && host != "" && (ip == nil || !ip.IsUnspecified())
 }

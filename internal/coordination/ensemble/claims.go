@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 )
 
@@ -22,10 +23,6 @@ type claims struct {
 	until          time.Time
 	toldAt         time.Time
 }
-
-// hintChooseState is the way on for members of two ensembles that are to be one.
-const hintChooseState = "to make them one ensemble, stop all members, give all the same server.N lines, " +
-	"run understudy coordinator new-ensemble keep on the one whose data counts and new-ensemble copy on each other one, and start them"
 
 func (c *claims) contested() bool { return c.permanent() || c.now.Before(c.until) }
 
@@ -47,7 +44,7 @@ func (c *claims) tick() {
 }
 
 func (c *claims) tell(by znode.MemberID) {
-	hint := "this server has data of its own; " + hintChooseState
+	hint := "this server has data of its own; " + transport.HintChooseState
 	if c.permanent() {
 		hint = "it began with an empty disk; to join that ensemble, stop this server, write all server.N lines into zoo.cfg, " +
 			"and run understudy coordinator new-ensemble copy. To stay alone, stop that ensemble, and run new-ensemble keep here, " +

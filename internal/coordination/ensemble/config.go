@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/wal"
@@ -61,9 +62,9 @@ type Config struct {
 	// OnAllInterfaces makes it listen on all interfaces, with the port of that address.
 	OnAllInterfaces bool
 	// Security encrypts the connections between the members; nil does not.
-	Security *Security
+	Security *transport.Security
 	// Login makes the members log in to each other; nil does not.
-	Login *Login
+	Login *transport.Login
 
 	// TickTime is ZooKeeper's tick: the unit of expiry and of liveness reports (2 s).
 	TickTime time.Duration
@@ -87,7 +88,7 @@ type Config struct {
 	// Subscriber may also be set later by SetSubscriber.
 	Subscriber Subscriber
 
-	seam seam // tests
+	seam transport.Seam // tests
 	// stalledAfter is when requests that were sent to the leader and are not applied are sent again
 	// (1 s).
 	stalledAfter time.Duration
@@ -187,8 +188,7 @@ const (
 	batchBytesMax     = 1 << 20                 // requests of one raft entry, unless a single one is larger
 	batchRequestsMax  = 1024
 	uncommittedMax    = 64 << 20
-	frameBytesMax     = 64 << 20
-	requestBytesMax   = frameBytesMax - 64<<10 // leaves room for the frame's other content
+	requestBytesMax   = transport.FrameBytesMax - 64<<10 // leaves room for the frame's other content
 	reportIntervalMax = 250 * time.Millisecond
 	expiryBucketMax   = 100 * time.Millisecond
 	memberDeathGrace  = 300 * time.Millisecond

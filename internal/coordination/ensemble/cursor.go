@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 )
 
@@ -84,7 +85,7 @@ func (c *cursor) forward() {
 			return
 		}
 		frame := appendForward(nil, c.term, batch.Append(nil))
-		if !c.carrier.send(c.leader, encodedFrame(frameForward, frame)) {
+		if !c.carrier.Send(c.leader, transport.EncodedFrame(frame)) {
 			c.pause()
 			return
 		}

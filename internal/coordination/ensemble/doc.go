@@ -10,7 +10,7 @@
 //	              and synced at once; only then do raft and the other members get answers (storage.go)
 //	apply loop    the only writer of the tree; calls the Subscriber; runs barriers (apply.go)
 //	snapshots     each is written, sent or received next to the rest (snapshot.go)
-//	per member    one dials and writes our stream, one reads each accepted stream (transport.go)
+//	per member    one dials and writes our stream, one reads each accepted stream (package transport)
 //	sessions      the leader's expiry clock, the members' reports of heartbeats (expiry.go)
 //
 // NewStepped makes a member that has none of these goroutines. Its owner lets each do one piece of

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/session"
 	"understudy/internal/coordination/znode"
@@ -120,7 +121,7 @@ func (s *sessions) report() {
 		s.touched(touches)
 		return
 	}
-	if !s.m.carrier.send(view.leader, encodedFrame(frameTouches, appendTouches(nil, touches))) {
+	if !s.m.carrier.Send(view.leader, transport.EncodedFrame(appendTouches(nil, touches))) {
 		s.keep(seen)
 	}
 }

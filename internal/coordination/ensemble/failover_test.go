@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -209,8 +210,8 @@ func TestForwardsApplyOnce(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	c := newCluster(t, 5, func(config *Config) {
 		config.stalledAfter = 50 * time.Millisecond
-		config.seam = func(_ znode.MemberID, kind frameType) int {
-			if kind != frameForward && kind != frameRefused {
+		config.seam = func(_ znode.MemberID, kind transport.FrameType) int {
+			if kind != transport.FrameForward && kind != transport.FrameRefused {
 				return 1
 			}
 			mu.Lock()
@@ -351,7 +352,7 @@ func TestIsolatedMembers(t *testing.T) {
 	var isolated atomic.Uint64
 	c := newCluster(t, 3, func(config *Config) {
 		self := config.ID
-		config.seam = func(to znode.MemberID, _ frameType) int {
+		config.seam = func(to znode.MemberID, _ transport.FrameType) int {
 			if cut := znode.MemberID(isolated.Load()); cut != 0 && (cut == to || cut == self) {
 				return 0
 			}

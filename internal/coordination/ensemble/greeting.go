@@ -5,99 +5,65 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 )
 
-// greeter makes the hellos that begin each connection between members, and checks those of others.
+// greeter is the member as its transport sees it. It makes the hellos that begin each connection between members,
+// and checks those of others. The membership adds their addresses.
 type greeter struct {
-	members     *membership
-	incarnation uint64
-	ensemble    func() uint64 // the id of the ensemble, see wal.Log.Ensemble
-	unnamed     func() bool   // see Member.isUnnamed
-	strangers   sync.Map      // the incarnations of processes with copied directories
+	*membership
+	m           *Member
+	incarnation uint64        // with which the process has started
+	copies      sync.Map      // the incarnations of processes with copied directories
 	claimedBy   atomic.Uint32 // a member of another ensemble that has dialled this one as its own
 }
 
-func (g *greeter) hello(to znode.MemberID, why purpose, status helloStatus) hello {
-	return hello{
-		version: helloVersion, purpose: why, status: status, from: g.members.self, to: to,
-		ensemble: g.ensemble(), members: g.members.hash(), incarnation: g.incarnation,
+// Hello makes this member's hello.
+func (g *greeter) Hello(to znode.MemberID, why transport.Purpose, status transport.HelloStatus) transport.Hello {
+	return transport.Hello{
+		Version: transport.HelloVersion, Purpose: why, Status: status, From: g.self, To: to,
+		Ensemble: g.m.log.Ensemble(), Members: g.hash(), Incarnation: g.incarnation,
 	}
 }
 
-// check decides whether a hello comes from another member of this ensemble.
-func (g *greeter) check(h hello) helloStatus {
-	mine := g.ensemble()
+// Check decides whether a hello comes from another member of this ensemble.
+func (g *greeter) Check(h transport.Hello) transport.HelloStatus {
+	mine := g.m.log.Ensemble()
 	switch {
-	case h.version != helloVersion || h.purpose < purposeStream || h.purpose > purposeWho:
-		return helloVersionWrong
-	case h.status < helloMembers && g.members.roster().Index > 0:
-		return helloVersionWrong // it does not know that the members can change
-	case (h.members != g.members.hash() || !slices.Contains(g.members.ids(), h.from)) && !g.mayDiffer(h, mine) || h.from == g.members.self || h.from == 0:
-		return helloOtherMembers
-	case g.unnamed != nil && g.unnamed():
-		return helloOtherMembers
-	case h.ensemble > wal.UnnamedEnsemble && mine > wal.UnnamedEnsemble && h.ensemble != mine:
-		if h.to == g.members.self {
-			g.claimedBy.Store(uint32(h.from))
+	case h.Version != transport.HelloVersion || h.Purpose < transport.PurposeStream || h.Purpose > transport.PurposeWho:
+		return transport.HelloVersionWrong
+	case h.Status < transport.HelloMembers && g.roster().Index > 0:
+		return transport.HelloVersionWrong // it does not know that the members can change
+	case (h.Members != g.hash() || !slices.Contains(g.ids(), h.From)) && !g.mayDiffer(h, mine) || h.From == g.self || h.From == 0:
+		return transport.HelloOtherMembers
+	case g.m.isUnnamed():
+		return transport.HelloOtherMembers
+	case h.Ensemble > wal.UnnamedEnsemble && mine > wal.UnnamedEnsemble && h.Ensemble != mine:
+		if h.To == g.self {
+			g.claimedBy.Store(uint32(h.From))
 		}
-		return helloOtherEnsemble
-	case h.to != g.members.self:
-		return helloNotMe
+		return transport.HelloOtherEnsemble
+	case h.To != g.self:
+		return transport.HelloNotMe
 	}
-	if g.strange(h.incarnation) {
-		return helloCopiedDirectory
+	if g.IsCopy(h.Incarnation) {
+		return transport.HelloCopiedDirectory
 	}
-	return helloWelcome
+	return transport.HelloWelcome
 }
 
 // mayDiffer reports whether a member can have another list of members: because one of the two does not
 // know the latest, or the other wants to join. While an ensemble begins, all must have the same.
-func (g *greeter) mayDiffer(h hello, mine uint64) bool {
-	return h.status == helloMembers && (h.ensemble > wal.UnnamedEnsemble || mine > wal.UnnamedEnsemble || g.members.decidesAlone())
+func (g *greeter) mayDiffer(h transport.Hello, mine uint64) bool {
+	return h.Status == transport.HelloMembers && (h.Ensemble > wal.UnnamedEnsemble || mine > wal.UnnamedEnsemble || g.decidesAlone())
 }
 
-// strange reports whether a process was found to have a copied directory.
-func (g *greeter) strange(incarnation uint64) bool {
-	_, found := g.strangers.Load(incarnation)
+// IsCopy reports whether a process was found to have a copied directory.
+func (g *greeter) IsCopy(incarnation uint64) bool {
+	_, found := g.copies.Load(incarnation)
 	return found
-}
-
-// confirm reports whether the process that sent a hello is really the member. If our stream reaches
-// another process with that number, one of the two is an impostor, or the one that we reach has
-// died unnoticed. The member's address decides: the process that answers there is the member.
-func (p *peer) confirm(incarnation uint64) bool {
-	if p == nil {
-		return true // it wants to join, and comes from the address that it says
-	}
-	p.mu.Lock()
-	conn, other := p.mu.conn, p.mu.conn != nil && p.mu.incarnation != incarnation
-	p.mu.Unlock()
-	if !other {
-		return true
-	}
-	probe, answer, err := p.t.dial(p.id, p.address(), purposeWho)
-	if err == nil {
-		_ = probe.Close()
-		if answer.incarnation != incarnation {
-			return false
-		}
-	}
-	_ = conn.Close() // it leads to a dead process
-	return true
-}
-
-// dropImpostors ends the streams of other processes with the number of a member that was reached
-// at its address.
-func (t *transport) dropImpostors(member znode.MemberID, incarnation uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for conn, h := range t.mu.streams {
-		if h.from == member && h.incarnation != incarnation {
-			_ = conn.Close()
-		}
-	}
 }
 
 // isUnnamed reports whether this server was alone, has a log of its own, and has no ensemble's id yet. It has no

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 )
 
@@ -33,8 +34,8 @@ type inbound struct {
 // inboundMax is how many frames wait for the raft loop before the streams are no longer read.
 const inboundMax = 1024
 
-// frame handles a frame of another member's stream.
-func (b *inbox) frame(from znode.MemberID, t frameType, payload []byte) error {
+// Frame handles a frame of another member's stream.
+func (b *inbox) Frame(from znode.MemberID, t transport.FrameType, payload []byte) error {
 	in, err := b.open(from, t, payload)
 	if err != nil || in == nil {
 		return err
@@ -52,10 +53,10 @@ func (b *inbox) queue(in inbound) error {
 }
 
 // open decodes a frame and handles it, or returns what the raft loop must receive.
-func (b *inbox) open(from znode.MemberID, t frameType, payload []byte) (*inbound, error) {
+func (b *inbox) open(from znode.MemberID, t transport.FrameType, payload []byte) (*inbound, error) {
 	m := b.m
 	switch t {
-	case frameRaft:
+	case transport.FrameRaft:
 		message, err := parseRaft(payload, from, m.config.ID)
 		if err != nil {
 			return nil, err
@@ -64,54 +65,54 @@ func (b *inbox) open(from znode.MemberID, t frameType, payload []byte) (*inbound
 			return nil, errors.New("a MsgSnap outside a snapshot stream")
 		}
 		return &inbound{from: from, message: message}, nil
-	case frameForward:
+	case transport.FrameForward:
 		f, err := parseForward(payload, from)
 		if err != nil {
 			return nil, err
 		}
 		return &inbound{from: from, forward: &f}, nil
-	case frameRefused:
+	case transport.FrameRefused:
 		term, err := parseRefused(payload)
 		if err != nil {
 			return nil, err
 		}
 		m.events.Put(func(l *loop) { l.cursor.refused(from, term) })
 		return nil, nil
-	case frameTermAsk:
+	case transport.FrameTermAsk:
 		incarnation, err := parseTermAsk(payload)
 		if err != nil {
 			return nil, err
 		}
 		m.events.Put(func(l *loop) { l.recovery.reportTerm(from, incarnation) })
 		return nil, nil
-	case frameTermReport:
+	case transport.FrameTermReport:
 		incarnation, answer, err := parseTermReport(payload)
 		if err != nil {
 			return nil, err
 		}
 		m.events.Put(func(l *loop) { l.recovery.termReported(from, incarnation, answer) })
 		return nil, nil
-	case frameStarts:
+	case transport.FrameStarts:
 		starts, err := parseStarts(payload)
 		if err != nil {
 			return nil, err
 		}
 		return nil, m.meet(from, starts)
-	case frameMembers:
+	case transport.FrameMembers:
 		in, err := parseIntroduction(payload, from)
 		if err != nil {
 			return nil, err
 		}
 		m.events.Put(func(l *loop) { l.changes.introduced(from, in) })
 		return nil, nil
-	case frameOrder:
+	case transport.FrameOrder:
 		o, err := parseOrder(payload)
 		if err != nil {
 			return nil, err
 		}
 		m.events.Put(func(l *loop) { l.changes.orders.receive(from, o) })
 		return nil, nil
-	case frameTouches:
+	case transport.FrameTouches:
 		touches, err := parseTouches(payload)
 		if err != nil {
 			return nil, err
@@ -122,9 +123,9 @@ func (b *inbox) open(from znode.MemberID, t frameType, payload []byte) (*inbound
 	return nil, fmt.Errorf("unknown frame type %d", t)
 }
 
-// snapshot handles a snapshot stream. The file is checked and durable before raft receives the
+// Snapshot handles a snapshot stream. The file is checked and durable before raft receives the
 // message and decides whether to install it.
-func (b *inbox) snapshot(from znode.MemberID, payload []byte, body io.Reader) error {
+func (b *inbox) Snapshot(from znode.MemberID, payload []byte, body io.Reader) error {
 	arriving, err := parseSnapshotFrame(payload, from, b.m.config.ID)
 	if err != nil {
 		return err
@@ -146,7 +147,8 @@ func (b *inbox) snapshot(from znode.MemberID, payload []byte, body io.Reader) er
 	}
 }
 
-func (b *inbox) linkChanged(e linkEvent) {
+// LinkChanged passes an event on to the raft loop.
+func (b *inbox) LinkChanged(e transport.LinkEvent) {
 	b.m.events.Put(func(l *loop) { l.linkChanged(e) })
 }
 

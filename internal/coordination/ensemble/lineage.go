@@ -2,11 +2,11 @@ package ensemble
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 )
 
@@ -17,21 +17,18 @@ import (
 // among them, the sender's directory is a copy: an older one, or one that belongs to another ensemble.
 // The stream ends before anything else on it counts.
 
-// errCopiedDirectory is why such a stream ends.
-var errCopiedDirectory = errors.New(helloCopiedDirectory.String())
-
-// startsFrame lists the incarnations of the processes of this member's directory, the present one last.
+// StartsFrame lists the incarnations of the processes of this member's directory, the present one last.
 // A member that has lost its state has had none before.
-func (m *Member) startsFrame() []byte {
-	starts := m.log.Starts()
-	if m.lacksState.Load() {
+func (g *greeter) StartsFrame() []byte {
+	starts := g.m.log.Starts()
+	if g.m.lacksState.Load() {
 		starts = starts[len(starts)-1:]
 	}
-	frame := beginFrame(nil, frameStarts)
+	frame := transport.BeginFrame(nil, transport.FrameStarts)
 	for _, incarnation := range starts {
 		frame = binary.LittleEndian.AppendUint64(frame, incarnation)
 	}
-	return endFrame(frame, 0)
+	return transport.EndFrame(frame, 0)
 }
 
 func parseStarts(payload []byte) (starts []uint64, err error) {
@@ -48,9 +45,9 @@ func parseStarts(payload []byte) (starts []uint64, err error) {
 func (m *Member) meet(peer znode.MemberID, starts []uint64) error {
 	present, met := starts[len(starts)-1], m.log.Met(uint64(peer))
 	if len(starts) > 1 && met > starts[0] && !slices.Contains(starts, met) {
-		m.greeter.strangers.Store(present, true)
-		m.transport.peer(peer).disconnect()
-		return errCopiedDirectory
+		m.greeter.copies.Store(present, true)
+		m.transport.Disconnect(peer)
+		return transport.ErrCopiedDirectory
 	}
 	if met != present {
 		m.runAsync(func() {

@@ -1,88 +1,39 @@
 package ensemble
 
 import (
-	"bytes"
-	"errors"
-	"fmt"
-	"io"
-	"net"
-	"strings"
 	"testing"
+
+	"understudy/internal/coordination/ensemble/transport"
 )
 
-var memberPasswords = map[string]string{"member": "secret", "locked": ""}
+// dialer is a transport that is only used to dial.
+func dialer(t *testing.T, options transport.Options) *transport.Transport {
+	t.Helper()
+	options.Logger = testLogger(t, 0)
+	made, err := transport.New(options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(made.Stop)
+	return made
+}
 
 // TestLoginBetweenMembers: while an ensemble introduces logins, its members are one step apart.
 func TestLoginBetweenMembers(t *testing.T) {
 	c := newCluster(t, 3, func(config *Config) {
-		config.Login = &Login{Passwords: memberPasswords, User: "member", Password: "secret", Required: config.ID == 1}
+		config.Login = &transport.Login{
+			Passwords: map[string]string{"member": "secret"}, User: "member", Password: "secret", Required: config.ID == 1,
+		}
 	})
 	c.agree()
 
-	without := &transport{greeter: c.members[2].greeter, ctx: t.Context()}
-	if _, _, err := without.dial(1, c.configs[1].Peers[1], purposeWho); err == nil {
+	without := dialer(t, transport.Options{Ensemble: c.members[2].greeter})
+	if _, _, err := without.Dial(1, c.configs[1].Peers[1], transport.PurposeWho); err == nil {
 		t.Error("a member that requires a login answers without one")
 	}
-	conn, _, err := without.dial(3, c.configs[3].Peers[3], purposeWho)
+	conn, _, err := without.Dial(3, c.configs[3].Peers[3], transport.PurposeWho)
 	if err != nil {
 		t.Fatal(err)
 	}
 	conn.Close()
-}
-
-func started(t *testing.T, config *Login) *login {
-	l, err := config.start()
-	if err != nil {
-		t.Error(err)
-	}
-	return l
-}
-
-func TestLoginsThatFail(t *testing.T) {
-	required := &Login{Passwords: memberPasswords, Required: true}
-	for _, c := range []struct {
-		connects, accepts *Login
-		proved, admitted  string
-	}{
-		{&Login{User: "member", Password: "guess"}, required, "was not accepted", "wrong user or password"},
-		{&Login{User: "member", Password: "guess"}, &Login{Passwords: memberPasswords}, "was not accepted", "wrong user or password"},
-		{&Login{User: "other", Password: "secret"}, required, "was not accepted", "wrong user or password"},
-		{&Login{User: "locked"}, required, "was not accepted", "wrong user or password"},
-		{&Login{User: "member", Password: "secret"}, nil, "needs quorum.auth.enableSasl", "needs quorum.auth.enableSasl"},
-	} {
-		near, far := net.Pipe()
-		admitted := make(chan error)
-		go func() {
-			_, err := started(t, c.accepts).admit(far, nil)
-			far.Close()
-			admitted <- err
-		}()
-		proved := started(t, c.connects).prove(near, "")
-		near.Close()
-		if other := <-admitted; !strings.Contains(fmt.Sprint(proved), c.proved) || !strings.Contains(fmt.Sprint(other), c.admitted) {
-			t.Errorf("%+v: %v; %v", c.connects, proved, other)
-		}
-	}
-}
-
-func TestLoginChecksWhatTheOtherEndSends(t *testing.T) {
-	sending := func(input *bytes.Buffer) io.ReadWriter {
-		return struct {
-			io.Reader
-			io.Writer
-		}{input, io.Discard}
-	}
-	login, input := started(t, &Login{User: "member", Password: "secret", Passwords: memberPasswords}), &bytes.Buffer{}
-	if err := errors.Join(writeToken(input, []byte(`nonce="1"`)), writeToken(input, []byte("rspauth=0"))); err != nil {
-		t.Fatal(err)
-	}
-	if err := login.prove(sending(input), ""); !strings.Contains(fmt.Sprint(err), "does not know the password") {
-		t.Errorf("a wrong confirmation: %v", err)
-	}
-	if _, err := login.admit(sending(bytes.NewBufferString(passwordMagic+"\xff\xff")), nil); !errors.Is(err, errTokenLength) {
-		t.Errorf("a long token: %v", err)
-	}
-	if _, err := login.admit(sending(bytes.NewBufferString(kerberosMagic)), nil); !strings.Contains(fmt.Sprint(err), "uses Kerberos") {
-		t.Errorf("a ticket instead of a password: %v", err)
-	}
 }

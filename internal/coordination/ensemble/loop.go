@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/session"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/metric"
@@ -325,7 +326,7 @@ func (l *loop) dispatch(m *pb.Message) {
 		// raft relays another member's MsgReadIndex. A member accepts only messages of the stream's
 		// sender, so this one is dropped; that member asks again (see barriers.tick).
 	default:
-		if !l.m.carrier.send(znode.MemberID(m.GetTo()), raftFrame(m)) && m.GetType() == pb.MsgApp {
+		if !l.m.carrier.Send(znode.MemberID(m.GetTo()), transport.RaftFrame(m)) && m.GetType() == pb.MsgApp {
 			l.unreachable[znode.MemberID(m.GetTo())] = true
 		}
 	}
@@ -383,36 +384,36 @@ func (l *loop) changeSessions() {
 // linkChanged handles evidence about another member. If both streams are closed and its address
 // refuses connections, or if it returns as another process, the earlier process is dead, and there
 // is no need to wait for a timeout.
-func (l *loop) linkChanged(e linkEvent) {
-	link := l.members.link(e.peer)
+func (l *loop) linkChanged(e transport.LinkEvent) {
+	link := l.members.link(e.Peer)
 	lostAt := link.lostAt
 	replaced := link.change(e, l.now)
 	l.m.entryVersion.Store(int32(l.members.entryVersion()))
-	switch e.change {
-	case linkOutUp:
-		l.m.logger.Info("ensemble member connected", "member", uint64(e.peer))
-		link.introduces = e.introduces
-		l.recovery.greet(e.peer, e.incarnation)
-	case linkOutDown:
-		l.m.logger.Info("ensemble member disconnected", "member", uint64(e.peer))
-		l.node.ReportUnreachable(uint64(e.peer))
+	switch e.Change {
+	case transport.LinkOutUp:
+		l.m.logger.Info("ensemble member connected", "member", uint64(e.Peer))
+		link.introduces = e.Introduces
+		l.recovery.greet(e.Peer, e.Incarnation)
+	case transport.LinkOutDown:
+		l.m.logger.Info("ensemble member disconnected", "member", uint64(e.Peer))
+		l.node.ReportUnreachable(uint64(e.Peer))
 		l.handover.check()
 	}
 	if !link.out && link.in == 0 {
-		l.changes.left(e.peer)
+		l.changes.left(e.Peer)
 	}
 	if replaced {
 		// The earlier process was dead by the time its streams ended. Sessions that were attached
 		// later belong to the new one.
-		l.memberDied(e.peer, lostAt)
+		l.memberDied(e.Peer, lostAt)
 	}
-	if e.incarnation != 0 {
+	if e.Incarnation != 0 {
 		l.election.memberConnected()
 	}
 	if link.dead(l.now) {
 		// Reported again with each refused connection: the last sessions that the process opened may
 		// be applied here only after the first report.
-		l.memberDied(e.peer, time.Time{})
+		l.memberDied(e.Peer, time.Time{})
 	}
 }
 

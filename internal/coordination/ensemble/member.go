@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -46,9 +47,9 @@ type Member struct {
 
 	greeter   *greeter
 	inbox     *inbox
-	transport *transport   // nil in a Stepped
-	carrier   carrier      // the transport, as far as it sends
-	runAsync  func(func()) // for work that takes long
+	transport *transport.Transport // nil in a Stepped
+	carrier   carrier              // the transport, as far as it sends
+	runAsync  func(func())         // for work that takes long
 
 	// For the raft loop.
 	events   *queue.Mailbox[event]
@@ -71,13 +72,13 @@ type Member struct {
 
 // carrier sends frames to other members: the transport, or the owner of a Stepped.
 type carrier interface {
-	// reach connects to exactly these members, and to no others.
-	reach(addresses map[znode.MemberID]string)
-	// send queues a frame for a member; false if there is no stream or no room.
-	send(to znode.MemberID, body frameBody) bool
-	// sendSnapshot sends a snapshot's frame and file, outside the streams, and calls done once with
+	// Reach connects to exactly these members, and to no others.
+	Reach(addresses map[znode.MemberID]string)
+	// Send queues a frame for a member; false if there is no stream or no room.
+	Send(to znode.MemberID, body transport.Frame) bool
+	// SendSnapshot sends a snapshot's frame and file, outside the streams, and calls done once with
 	// the result.
-	sendSnapshot(to znode.MemberID, frame []byte, body io.Reader, patience time.Duration, done func(error))
+	SendSnapshot(to znode.MemberID, frame []byte, body io.Reader, patience time.Duration, done func(error))
 }
 
 // Start opens the data directory, recovers the tree from snapshot and log, and connects to the
@@ -92,14 +93,14 @@ func Start(ctx context.Context, config Config) (*Member, error) {
 	}
 	m := newMember(config)
 	m.runAsync = m.wg.Go
-	encryption, err := config.Security.start(m.logger)
+	streams, err := transport.New(transport.Options{
+		Ensemble: m.greeter, Handler: m.inbox, Security: config.Security, Login: config.Login,
+		StallAfter: config.followerPatience(), Seam: config.seam, Logger: m.logger,
+	})
 	if err != nil {
-		return nil, fmt.Errorf("ensemble: TLS between members: %w", err)
+		return nil, fmt.Errorf("ensemble: %w", err)
 	}
-	login, err := config.Login.start()
-	if err != nil {
-		return nil, fmt.Errorf("ensemble: logins between members: %w", err)
-	}
+	m.transport, m.carrier = streams, streams
 	listener, err := m.listen()
 	if err != nil {
 		return nil, err
@@ -110,7 +111,6 @@ func Start(ctx context.Context, config Config) (*Member, error) {
 		}
 		return nil, err
 	}
-	m.transport.encryption, m.transport.login = encryption, login
 	m.start(listener)
 	return m, nil
 }
@@ -122,6 +122,7 @@ func newMember(config Config) *Member {
 		stopping: make(chan struct{}), done: make(chan struct{}),
 	}
 	m.inbox = &inbox{m: m, frames: make(chan inbound, inboundMax)}
+	m.greeter = &greeter{membership: m.members, m: m}
 	m.snapshots = &snapshots{m: m}
 	m.view.Store(&raftView{})
 	m.announceList()
@@ -181,13 +182,7 @@ func (m *Member) recover() (err error) {
 		restore: func(id wal.SnapshotID) { m.applier.put(applyItem{restore: &id}) },
 	}
 	m.sessions = newSessions(m)
-	m.greeter = &greeter{members: m.members, incarnation: m.log.Incarnation(), ensemble: m.log.Ensemble, unnamed: m.isUnnamed}
-	if m.carrier == nil {
-		m.transport = newTransport(m.greeter, m.logger, m.inbox)
-		m.transport.seam, m.transport.starts = m.config.seam, m.startsFrame
-		m.transport.stallAfter = m.config.followerPatience()
-		m.carrier = m.transport
-	}
+	m.greeter.incarnation = m.log.Incarnation()
 	node, err := raft.NewRawNode(&raft.Config{
 		ID: uint64(m.config.ID), ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks,
 		Storage: m.log, Applied: id.Index, AsyncStorageWrites: true,
@@ -216,9 +211,9 @@ func (m *Member) start(listener net.Listener) {
 	quit, announced := make(chan struct{}), make(chan struct{})
 	go func() { defer close(announced); m.announcer.run(quit) }()
 	if !deaf {
-		m.transport.start(listener)
+		m.transport.Start(eachListener(listener))
 	}
-	m.transport.wg.Go(func() { m.connect(deaf) })
+	m.transport.Go(func(context.Context) { m.connect(deaf) })
 	go m.finish(quit, announced)
 }
 
@@ -365,12 +360,7 @@ func (m *Member) Addr() string {
 	if m.transport == nil {
 		return ""
 	}
-	m.transport.mu.Lock()
-	defer m.transport.mu.Unlock()
-	if m.transport.listener == nil {
-		return ""
-	}
-	return m.transport.listener.Addr().String()
+	return m.transport.Addr()
 }
 
 // Incarnation is this start's number; it grows with every start.
@@ -423,7 +413,7 @@ func (m *Member) stopped() bool {
 // more is acknowledged; then the goroutines; the directory's lock last.
 func (m *Member) finish(quit chan<- struct{}, announced <-chan struct{}) {
 	<-m.stopping
-	m.transport.stop()
+	m.transport.Stop()
 	dropped := m.forward.close()
 	m.wg.Wait()
 	drop(m.applier.currentSubscriber(), dropped)
@@ -466,5 +456,5 @@ func (m *Member) toRaft(messages []*pb.Message) {
 }
 
 func (m *Member) toPeer(message *pb.Message) {
-	m.carrier.send(znode.MemberID(message.GetTo()), raftFrame(message))
+	m.carrier.Send(znode.MemberID(message.GetTo()), transport.RaftFrame(message))
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -82,7 +83,7 @@ func TestWritesFromEveryMember(t *testing.T) {
 func TestOversizedRequestIsRefused(t *testing.T) {
 	m := newCluster(t, 1).leader()
 	request := create(1, m.session(t, 1, longTimeout, 0), "/a", "", 0)
-	request.Auth = []jute.ID{{Scheme: znode.SchemeDigest, ID: strings.Repeat("a", frameBytesMax)}}
+	request.Auth = []jute.ID{{Scheme: znode.SchemeDigest, ID: strings.Repeat("a", transport.FrameBytesMax)}}
 	if o := await(t, m.submit(request)); !o.dropped {
 		t.Errorf("a request that no frame can hold: %+v", o)
 	}

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 )
 
@@ -103,10 +104,10 @@ func (m *membership) address(id znode.MemberID) string { return m.describe(m.ros
 func (m *membership) describe(r *roster.Roster, id znode.MemberID) roster.Peer {
 	p, _ := (&roster.Roster{Peers: m.configured}).Find(id)
 	listed, _ := r.Find(id)
-	if p.Address == "" || r.Ended(id, p.Address) || r.Moved(id) && reachable(listed.Address) {
+	if p.Address == "" || r.Ended(id, p.Address) || r.Moved(id) && transport.Reachable(listed.Address) {
 		p = listed
 	}
-	if invited, found := m.invited.Load().Find(id); found && id != m.self && !reachable(p.Address) {
+	if invited, found := m.invited.Load().Find(id); found && id != m.self && !transport.Reachable(p.Address) {
 		return invited
 	}
 	return p
@@ -152,18 +153,18 @@ type link struct {
 }
 
 // change updates the link. It reports whether the member is another process than before.
-func (l *link) change(e linkEvent, now time.Time) (replaced bool) {
-	switch e.change {
-	case linkOutUp:
-		l.out, l.stream, l.refusedAt, l.entries = true, e.stream, time.Time{}, e.entries
-	case linkOutDown:
+func (l *link) change(e transport.LinkEvent, now time.Time) (replaced bool) {
+	switch e.Change {
+	case transport.LinkOutUp:
+		l.out, l.stream, l.refusedAt, l.entries = true, e.Stream, time.Time{}, e.Entries
+	case transport.LinkOutDown:
 		l.out = false
-	case linkInUp:
+	case transport.LinkInUp:
 		l.in++
 		l.refusedAt = time.Time{}
-	case linkInDown:
+	case transport.LinkInDown:
 		l.in--
-	case linkRefused:
+	case transport.LinkRefused:
 		l.refusedAt = now
 		return false
 	}
@@ -173,9 +174,9 @@ func (l *link) change(e linkEvent, now time.Time) (replaced bool) {
 	case l.lostAt.IsZero():
 		l.lostAt = now
 	}
-	if e.incarnation != 0 {
-		replaced = l.incarnation != 0 && l.incarnation != e.incarnation
-		l.incarnation = e.incarnation
+	if e.Incarnation != 0 {
+		replaced = l.incarnation != 0 && l.incarnation != e.Incarnation
+		l.incarnation = e.Incarnation
 	}
 	return replaced
 }
@@ -187,5 +188,5 @@ func (l *link) dead(now time.Time) bool { return l.refuses(now) && !l.out && l.i
 // refuses each of our attempts. An old refusal proves nothing: the process may have started since
 // then, and be cut off from this member.
 func (l *link) refuses(now time.Time) bool {
-	return !l.refusedAt.IsZero() && now.Sub(l.refusedAt) < 4*redialMax
+	return !l.refusedAt.IsZero() && now.Sub(l.refusedAt) < 4*transport.RedialMax
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 )
 
@@ -59,8 +60,8 @@ func TestEntryVersionOfAll(t *testing.T) {
 		entries int
 		want    int
 	}{{2, 2, 0}, {3, 1, 1}, {3, 2, 2}} {
-		m.link(step.peer).change(linkEvent{peer: step.peer, change: linkOutUp, entries: step.entries}, time.Time{})
-		m.link(step.peer).change(linkEvent{peer: step.peer, change: linkOutDown}, time.Time{})
+		m.link(step.peer).change(transport.LinkEvent{Peer: step.peer, Change: transport.LinkOutUp, Entries: step.entries}, time.Time{})
+		m.link(step.peer).change(transport.LinkEvent{Peer: step.peer, Change: transport.LinkOutDown}, time.Time{})
 		if got := m.entryVersion(); got != step.want {
 			t.Errorf("after member %d came with version %d: %d, want %d", step.peer, step.entries, got, step.want)
 		}

@@ -5,35 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http/httptrace"
 	"slices"
 	"syscall"
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 )
-
-// lookupTimeout lets the system's resolver get past name servers that are down.
-const lookupTimeout = 30 * time.Second
-
-// dialWithin calls dial, which has patience from the moment at which the name is resolved.
-func dialWithin(ctx context.Context, patience time.Duration, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	timer := time.AfterFunc(lookupTimeout, cancel)
-	defer timer.Stop()
-	// The trace reaches every net.Dialer, not only those of HTTP.
-	conn, err := dial(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectStart: func(_, _ string) { timer.Reset(patience) }}))
-	if err != nil && ctx.Err() != nil {
-		err = fmt.Errorf("no answer in time: %w", err)
-	}
-	return conn, err
-}
 
 // IsLate reports whether listening on an address has failed because its name is not known yet, or still leads
 // to another machine. That is usual in the first seconds of a container.
 func IsLate(address string, err error) bool {
-	return net.ParseIP(hostOf(address)) == nil && !errors.Is(err, syscall.EADDRINUSE) &&
+	return net.ParseIP(transport.HostOf(address)) == nil && !errors.Is(err, syscall.EADDRINUSE) &&
 		(errors.As(err, new(*net.DNSError)) || errors.Is(err, syscall.EADDRNOTAVAIL))
 }
 
@@ -45,11 +28,11 @@ func (m *Member) connect(deaf bool) {
 		if listener == nil {
 			return
 		}
-		m.transport.start(listener)
+		m.transport.Start(eachListener(listener))
 		m.events.Put(func(l *loop) { m.deaf, l.recovery.since = false, l.now })
 	}
 	if !m.members.alone() && !m.config.OnAllInterfaces && m.config.Listener == nil {
-		m.transport.wg.Go(m.listenBeyondLoopback)
+		m.transport.Go(m.listenBeyondLoopback)
 	}
 	m.followQuorumPorts()
 }
@@ -81,23 +64,23 @@ func (m *Member) pause(length time.Duration) bool {
 
 // listenBeyondLoopback also listens where the others reach this machine, if its own name is a loopback address
 // only here. Debian and Ubuntu have "127.0.1.1 HOSTNAME" in /etc/hosts.
-func (m *Member) listenBeyondLoopback() {
+func (m *Member) listenBeyondLoopback(ctx context.Context) {
 	own := m.config.Peers[m.config.ID]
 	var others []string
 	for _, id := range m.members.others() {
 		others = append(others, m.members.address(id))
 	}
-	routes, err := BeyondLoopback(m.transport.ctx, own, others)
+	routes, err := BeyondLoopback(ctx, own, others)
 	for err != nil && len(routes) == 0 && m.pause(portRetry) {
-		routes, err = BeyondLoopback(m.transport.ctx, own, others)
+		routes, err = BeyondLoopback(ctx, own, others)
 	}
 	for _, host := range routes {
 		address := net.JoinHostPort(host, portOf(own))
 		listener, err := net.Listen("tcp", address)
 		if err == nil {
-			m.transport.serveAt(listener)
+			m.transport.ServeAt(listener)
 		}
-		m.logger.Warn("this member's own name is a loopback address, which the others cannot reach", "name", hostOf(own),
+		m.logger.Warn("this member's own name is a loopback address, which the others cannot reach", "name", transport.HostOf(own),
 			"alsoListensOn", address, "error", err, "hint", "correct /etc/hosts, or set quorumListenOnAllIPs=true")
 	}
 }
@@ -105,7 +88,7 @@ func (m *Member) listenBeyondLoopback() {
 // BeyondLoopback returns the addresses from which this machine reaches other members, if the name in own is a
 // loopback address and theirs are not. It sends nothing to them. An error means that a name or a route is unknown.
 func BeyondLoopback(ctx context.Context, own string, others []string) (routes []string, failed error) {
-	host := hostOf(own)
+	host := transport.HostOf(own)
 	if host == "" || host == "localhost" || net.ParseIP(host) != nil {
 		return nil, nil
 	}
@@ -114,7 +97,7 @@ func BeyondLoopback(ctx context.Context, own string, others []string) (routes []
 		return nil, err
 	}
 	for _, other := range others {
-		if !reachable(other) {
+		if !transport.Reachable(other) {
 			continue
 		}
 		conn, err := new(net.Dialer).DialContext(ctx, "udp", other)

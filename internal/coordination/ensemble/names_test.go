@@ -8,9 +8,9 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 )
 
@@ -64,25 +64,13 @@ func TestOwnNameResolvesLate(t *testing.T) {
 
 // TestSlowNameServer: the look-up takes longer than a connection may.
 func TestSlowNameServer(t *testing.T) {
-	resolveWith(t, func() bool { time.Sleep(dialTimeout + 200*time.Millisecond); return true })
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	conn, err := (*encryption)(nil).dial(t.Context(), "member.test.:"+portOf(listener.Addr().String()))
+	resolveWith(t, func() bool { time.Sleep(transport.DialTimeout + 200*time.Millisecond); return true })
+	c := newCluster(t, 2)
+	conn, _, err := c.members[1].transport.Dial(2, "member.test.:"+portOf(c.configs[2].Peers[2]), transport.PurposeWho)
 	if err != nil {
 		t.Fatal(err)
 	}
 	conn.Close()
-}
-
-func TestLookupEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		if _, err := dialWithin(t.Context(), time.Second, func(ctx context.Context) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }); err == nil {
-			t.Error("no error")
-		}
-	})
 }
 
 // TestOwnNameIsLoopback takes each address of this machine for that of another member.

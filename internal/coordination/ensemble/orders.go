@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -107,7 +108,7 @@ func (s *orders) send(to znode.MemberID, o *order) bool {
 		s.receive(to, o)
 		return true
 	}
-	return s.members.link(to).introduces && s.m.carrier.send(to, encodedFrame(frameOrder, appendJSON(nil, frameOrder, o)))
+	return s.members.link(to).introduces && s.m.carrier.Send(to, transport.EncodedFrame(appendJSON(nil, transport.FrameOrder, o)))
 }
 
 func (s *orders) receive(from znode.MemberID, o *order) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/memberlist"
 )
 
@@ -104,7 +105,7 @@ func (m *Member) followQuorumPorts() {
 			return nil
 		}
 		for _, address := range line.QuorumAddresses() {
-			if m.config.OnAllInterfaces || !reachable(configured) {
+			if m.config.OnAllInterfaces || !transport.Reachable(configured) {
 				address = ":" + portOf(address)
 			}
 			if slices.Contains(open, address) || portOf(address) == portOf(configured) {
@@ -115,7 +116,7 @@ func (m *Member) followQuorumPorts() {
 				return fmt.Errorf("for other members: %w", err)
 			}
 			open = append(open, address)
-			m.transport.serveAt(listener)
+			m.transport.ServeAt(listener)
 			m.logger.Info("listening for other members, as the list says", "address", listener.Addr())
 		}
 		return nil

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/metric"
@@ -78,7 +79,7 @@ func (p *proposer) proposeForwarded(from znode.MemberID, f *forwarded) {
 
 // refuse makes a member send its requests again.
 func (p *proposer) refuse(to znode.MemberID, term uint64) {
-	p.carrier.send(to, encodedFrame(frameRefused, appendRefused(nil, term)))
+	p.carrier.Send(to, transport.EncodedFrame(appendRefused(nil, term)))
 }
 
 // proposeDecisions proposes what this leader decided itself: to expire sessions, and to delete

@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 )
@@ -282,7 +283,7 @@ func (r *recovery) greet(peer znode.MemberID, incarnation uint64) {
 }
 
 func (r *recovery) askTerm(of znode.MemberID) {
-	r.m.carrier.send(of, encodedFrame(frameTermAsk, appendTermAsk(nil, r.log.Incarnation())))
+	r.m.carrier.Send(of, transport.EncodedFrame(appendTermAsk(nil, r.log.Incarnation())))
 }
 
 // reportTerm answers the question of a member's process.
@@ -302,7 +303,7 @@ func (r *recovery) reportTerm(to znode.MemberID, incarnation uint64) {
 	case r.active:
 		a.state = stateRecovering
 	}
-	r.m.carrier.send(to, encodedFrame(frameTermReport, appendTermReport(nil, incarnation, a)))
+	r.m.carrier.Send(to, transport.EncodedFrame(appendTermReport(nil, incarnation, a)))
 }
 
 // termReported handles an answer, if it is one to this process's question.
@@ -326,8 +327,8 @@ func (m *Member) Recovering() bool {
 
 func appendTermAsk(dst []byte, incarnation uint64) []byte {
 	start := len(dst)
-	dst = binary.LittleEndian.AppendUint64(beginFrame(dst, frameTermAsk), incarnation)
-	return endFrame(dst, start)
+	dst = binary.LittleEndian.AppendUint64(transport.BeginFrame(dst, transport.FrameTermAsk), incarnation)
+	return transport.EndFrame(dst, start)
 }
 
 func parseTermAsk(payload []byte) (incarnation uint64, err error) {
@@ -339,7 +340,7 @@ func parseTermAsk(payload []byte) (incarnation uint64, err error) {
 
 func appendTermReport(dst []byte, incarnation uint64, a termAnswer) []byte {
 	start := len(dst)
-	dst = binary.LittleEndian.AppendUint64(beginFrame(dst, frameTermReport), incarnation)
+	dst = binary.LittleEndian.AppendUint64(transport.BeginFrame(dst, transport.FrameTermReport), incarnation)
 	dst = binary.LittleEndian.AppendUint64(dst, a.term)
 	dst = binary.LittleEndian.AppendUint64(dst, a.ensemble)
 	dst = append(dst, byte(a.state))
@@ -349,7 +350,7 @@ func appendTermReport(dst []byte, incarnation uint64, a termAnswer) []byte {
 	if a.offer.found {
 		dst = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, a.offer.epoch), a.offer.last)
 	}
-	return endFrame(dst, start)
+	return transport.EndFrame(dst, start)
 }
 
 func parseTermReport(payload []byte) (incarnation uint64, a termAnswer, err error) {

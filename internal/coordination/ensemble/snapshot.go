@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -187,7 +188,7 @@ func (s *snapshots) stream(to znode.MemberID, id wal.SnapshotID, message *pb.Mes
 		done(err)
 		return
 	}
-	s.m.carrier.sendSnapshot(to, frame, file, time.Duration(s.m.config.InitLimit)*s.m.config.TickTime, func(err error) {
+	s.m.carrier.SendSnapshot(to, frame, file, time.Duration(s.m.config.InitLimit)*s.m.config.TickTime, func(err error) {
 		_ = file.Close()
 		done(err)
 	})
@@ -230,13 +231,13 @@ func snapshotFrame(id wal.SnapshotID, size int64, ensemble uint64, members *rost
 		Type: message.Type, To: message.To, From: message.From, Term: message.Term,
 		Snapshot: &pb.Snapshot{Metadata: meta, Data: members.Encode()},
 	}
-	frame := binary.LittleEndian.AppendUint64(beginFrame(nil, frameSnapshot), uint64(size))
+	frame := binary.LittleEndian.AppendUint64(transport.BeginFrame(nil, transport.FrameSnapshot), uint64(size))
 	frame = binary.LittleEndian.AppendUint64(frame, ensemble)
 	frame, err := proto.MarshalOptions{}.MarshalAppend(frame, message)
 	if err != nil {
 		return nil, err
 	}
-	return endFrame(frame, 0), nil
+	return transport.EndFrame(frame, 0), nil
 }
 
 // arrivingSnapshot is the frame before a snapshot's file.

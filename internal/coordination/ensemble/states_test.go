@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -103,7 +104,9 @@ func (c *steppedCluster) anyServes() bool {
 
 // claim lets a member of another ensemble dial a member as one of its own.
 func claim(m *Stepped) error {
-	return m.Check(hello{version: helloVersion, purpose: purposeStream, status: helloMembers, from: 5, to: m.config.ID, ensemble: 99}.append(nil))
+	return m.Check(transport.Hello{
+		Version: transport.HelloVersion, Purpose: transport.PurposeStream, Status: transport.HelloMembers, From: 5, To: m.config.ID, Ensemble: 99,
+	}.Append(nil))
 }
 
 // TestStates leads member 3 into each state and out of it. In between it checks what the member reports, and
@@ -271,7 +274,7 @@ func TestSoleVoterListensForItsEnsemble(t *testing.T) {
 	c.startWith(t, ids{1, 2, 3}, 2, 3)
 	c.change(t, peersOf(1, 2, 3))
 	c.replaceDisk(1)
-	reachedAt := c.now.Add(2 * dialTimeout)
+	reachedAt := c.now.Add(2 * transport.DialTimeout)
 	c.loses = func(from, to znode.MemberID, _ string) bool { return (from == 1 || to == 1) && c.now.Before(reachedAt) }
 	c.startWith(t, ids{1}, 1)
 	if m := c.awaitState(t, 1, stateVoting); !hasSession(m, 1) {

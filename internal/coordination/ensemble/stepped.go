@@ -14,6 +14,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -85,21 +86,21 @@ func NewStepped(config Config, around Surroundings) (*Stepped, error) {
 // steppedCarrier gives the frames to the owner.
 type steppedCarrier Stepped
 
-func (c *steppedCarrier) send(to znode.MemberID, body frameBody) bool {
-	frame, err := body.append(nil)
+func (c *steppedCarrier) Send(to znode.MemberID, body transport.Frame) bool {
+	frame, err := body.Append(nil)
 	if err != nil {
 		return false
 	}
-	label := fmt.Sprint("frame ", body.kind)
-	if body.message != nil {
-		label = body.message.GetType().String()
+	label := fmt.Sprint("frame ", body.Kind)
+	if body.Message != nil {
+		label = body.Message.GetType().String()
 	}
 	return c.around.Send(to, frame, label)
 }
 
-func (c *steppedCarrier) reach(map[znode.MemberID]string) {} // the owner connects all
+func (c *steppedCarrier) Reach(map[znode.MemberID]string) {} // the owner connects all
 
-func (c *steppedCarrier) sendSnapshot(to znode.MemberID, frame []byte, body io.Reader, _ time.Duration, done func(error)) {
+func (c *steppedCarrier) SendSnapshot(to znode.MemberID, frame []byte, body io.Reader, _ time.Duration, done func(error)) {
 	file, err := io.ReadAll(body)
 	if err != nil {
 		done(err)
@@ -302,7 +303,7 @@ func (s *Stepped) Room() bool { return len(s.inbox.frames) < inboundMax }
 
 // Receive handles one frame of a peer's stream. An error closes the stream.
 func (s *Stepped) Receive(from znode.MemberID, frame []byte) error {
-	kind, payload, err := readFrame(bytes.NewReader(frame))
+	kind, payload, err := transport.ReadFrame(bytes.NewReader(frame))
 	if err != nil {
 		return err
 	}
@@ -334,11 +335,11 @@ func (s *Stepped) receiveNext() {
 }
 
 func (s *Stepped) receiveSnapshot(from znode.MemberID, frame, file []byte, done func(error)) error {
-	kind, payload, err := readFrame(bytes.NewReader(frame))
+	kind, payload, err := transport.ReadFrame(bytes.NewReader(frame))
 	if err != nil {
 		return err
 	}
-	if kind != frameSnapshot {
+	if kind != transport.FrameSnapshot {
 		return fmt.Errorf("frame of type %d on a snapshot stream", kind)
 	}
 	arriving, err := parseSnapshotFrame(payload, from, s.config.ID)
@@ -354,16 +355,16 @@ func (s *Stepped) receiveSnapshot(from znode.MemberID, frame, file []byte, done 
 
 // Hello is what this member sends when it connects to a peer.
 func (s *Stepped) Hello(to znode.MemberID) []byte {
-	return s.greeter.hello(to, purposeStream, helloMembers).append(nil)
+	return s.greeter.Hello(to, transport.PurposeStream, transport.HelloMembers).Append(nil)
 }
 
 // Check returns why this member refuses a hello, or nil.
 func (s *Stepped) Check(data []byte) error {
-	h, err := parseHello(data)
+	h, err := transport.ParseHello(data)
 	if err != nil {
 		return err
 	}
-	if status := s.greeter.check(h); status != helloWelcome {
+	if status := s.greeter.Check(h); status != transport.HelloWelcome {
 		return errors.New(status.String())
 	}
 	return nil
@@ -371,27 +372,30 @@ func (s *Stepped) Check(data []byte) error {
 
 // StreamUp reports that a stream of this member to a peer begins. Streams are counted from 1.
 func (s *Stepped) StreamUp(peer znode.MemberID, incarnation, stream uint64) {
-	s.inbox.linkChanged(linkEvent{peer: peer, change: linkOutUp, incarnation: incarnation, stream: stream, introduces: true, entries: znode.BatchVersion})
+	s.inbox.LinkChanged(transport.LinkEvent{
+		Peer: peer, Change: transport.LinkOutUp, Incarnation: incarnation, Stream: stream,
+		Introduces: true, Entries: znode.BatchVersion,
+	})
 }
 
 // StreamDown reports that the stream to a peer has ended.
 func (s *Stepped) StreamDown(peer znode.MemberID) {
-	s.inbox.linkChanged(linkEvent{peer: peer, change: linkOutDown})
+	s.inbox.LinkChanged(transport.LinkEvent{Peer: peer, Change: transport.LinkOutDown})
 }
 
 // PeerStreamUp reports that a stream of a peer to this member begins.
 func (s *Stepped) PeerStreamUp(peer znode.MemberID, incarnation uint64) {
-	s.inbox.linkChanged(linkEvent{peer: peer, change: linkInUp, incarnation: incarnation})
+	s.inbox.LinkChanged(transport.LinkEvent{Peer: peer, Change: transport.LinkInUp, Incarnation: incarnation})
 }
 
 // PeerStreamDown reports that a stream of a peer has ended.
 func (s *Stepped) PeerStreamDown(peer znode.MemberID) {
-	s.inbox.linkChanged(linkEvent{peer: peer, change: linkInDown})
+	s.inbox.LinkChanged(transport.LinkEvent{Peer: peer, Change: transport.LinkInDown})
 }
 
 // Refused reports that the peer's address refuses connections.
 func (s *Stepped) Refused(peer znode.MemberID) {
-	s.inbox.linkChanged(linkEvent{peer: peer, change: linkRefused})
+	s.inbox.LinkChanged(transport.LinkEvent{Peer: peer, Change: transport.LinkRefused})
 }
 
 // HandOver does the first part of Stop: it transfers leadership. handed is closed when Close should

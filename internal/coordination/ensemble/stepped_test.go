@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -370,17 +371,17 @@ func TestDamagedSnapshotIsReplaced(t *testing.T) {
 func TestOldRefusalIsNoEvidence(t *testing.T) {
 	c := newSteppedCluster(t)
 	l := c.members[0].loop
-	l.linkChanged(linkEvent{peer: 2, change: linkOutDown})
-	l.linkChanged(linkEvent{peer: 2, change: linkInDown})
+	l.linkChanged(transport.LinkEvent{Peer: 2, Change: transport.LinkOutDown})
+	l.linkChanged(transport.LinkEvent{Peer: 2, Change: transport.LinkInDown})
 	p := l.members.links[2]
 	p.out, p.in = false, 0
-	l.linkChanged(linkEvent{peer: 2, change: linkRefused})
+	l.linkChanged(transport.LinkEvent{Peer: 2, Change: transport.LinkRefused})
 	if !p.dead(l.now) {
 		t.Error("a peer without streams, whose address refuses connections, is not treated as dead")
 	}
-	l.now = l.now.Add(redialMax)
-	l.linkChanged(linkEvent{peer: 2, change: linkRefused}) // again
-	l.now = l.now.Add(3 * redialMax)
+	l.now = l.now.Add(transport.RedialMax)
+	l.linkChanged(transport.LinkEvent{Peer: 2, Change: transport.LinkRefused}) // again
+	l.now = l.now.Add(3 * transport.RedialMax)
 	if !p.dead(l.now) {
 		t.Error("it has refused twice, and is not dead")
 	}

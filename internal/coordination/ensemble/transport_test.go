@@ -16,9 +16,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
-	"understudy/internal/platform/queue"
 	"understudy/internal/platform/vfs"
 )
 
@@ -30,8 +30,8 @@ func TestFramesComeBack(t *testing.T) {
 	stream = appendTouches(stream, touches)
 	in := bytes.NewReader(stream)
 
-	kind, payload, err := readFrame(in)
-	if err != nil || kind != frameForward {
+	kind, payload, err := transport.ReadFrame(in)
+	if err != nil || kind != transport.FrameForward {
 		t.Fatal(kind, err)
 	}
 	f, err := parseForward(payload, 2)
@@ -41,29 +41,16 @@ func TestFramesComeBack(t *testing.T) {
 	if _, err := parseForward(payload, 3); err == nil {
 		t.Error("a forward of another member's requests was taken")
 	}
-	_, payload, _ = readFrame(in)
+	_, payload, _ = transport.ReadFrame(in)
 	if term, err := parseRefused(payload); term != 8 || err != nil {
 		t.Errorf("refused: %d, %v", term, err)
 	}
-	_, payload, _ = readFrame(in)
+	_, payload, _ = transport.ReadFrame(in)
 	if got, err := parseTouches(payload); err != nil || !reflect.DeepEqual(got, touches) {
 		t.Errorf("touches: %v, %v", got, err)
 	}
-	if _, _, err := readFrame(in); !errors.Is(err, io.EOF) {
+	if _, _, err := transport.ReadFrame(in); !errors.Is(err, io.EOF) {
 		t.Errorf("at the end: %v", err)
-	}
-}
-
-// TestOversizedFrameIsQueued: a frame larger than the queue's bound must still be sent. Otherwise
-// no later entry of raft's log could be.
-func TestOversizedFrameIsQueued(t *testing.T) {
-	p := &peer{t: &transport{}, queue: queue.NewMailbox[frameBody]()}
-	p.mu.conn = new(net.TCPConn)
-	if !p.send(frameBody{bytes: peerQueueBytes + 1}) {
-		t.Error("an empty queue refuses an oversized frame")
-	}
-	if p.send(frameBody{bytes: 1}) {
-		t.Error("a full queue takes another frame")
 	}
 }
 
@@ -74,55 +61,46 @@ func FuzzFrame(f *testing.F) {
 	f.Add(appendForward(nil, 7, batch.Append(nil)))
 	f.Add(appendTouches(nil, []touch{{1, time.Second}}))
 	message, _ := proto.Marshal(&pb.Message{Type: pb.MsgApp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Entries: []*pb.Entry{{Index: new(uint64(1))}}})
-	f.Add(endFrame(append(beginFrame(nil, frameRaft), message...), 0))
+	f.Add(transport.EndFrame(append(transport.BeginFrame(nil, transport.FrameRaft), message...), 0))
 	f.Add([]byte{0xff, 0xff, 0xff, 0x03, 0, 0, 0, 0, 1})
 	f.Add(appendTermAsk(nil, 5))
 	f.Add(appendTermReport(nil, 5, termAnswer{term: 6, ensemble: 7, state: stateVoter, offer: offer{8, true, 9, 10}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		// Correct the checksum, so that the decoders are reached.
-		if len(data) > frameHeader {
-			data = endFrame(bytes.Clone(data), 0)
+		if len(data) > transport.FrameHeaderBytes {
+			data = transport.EndFrame(bytes.Clone(data), 0)
 		}
-		kind, payload, err := readFrame(bytes.NewReader(data))
+		kind, payload, err := transport.ReadFrame(bytes.NewReader(data))
 		if err != nil {
 			return
 		}
 		switch kind {
-		case frameRaft:
+		case transport.FrameRaft:
 			_, _ = parseRaft(payload, 2, 1)
-		case frameForward:
+		case transport.FrameForward:
 			if f, err := parseForward(payload, 2); err == nil {
 				again := appendForward(nil, f.term, f.batch.Append(nil))
-				_, payload, _ := readFrame(bytes.NewReader(again))
+				_, payload, _ := transport.ReadFrame(bytes.NewReader(again))
 				if g, err := parseForward(payload, 2); err != nil || !reflect.DeepEqual(g.batch, f.batch) {
 					t.Errorf("%+v came back as %+v, %v", f.batch, g.batch, err)
 				}
 			}
-		case frameTouches:
+		case transport.FrameTouches:
 			if touches, err := parseTouches(payload); err == nil && !bytes.Equal(appendTouches(nil, touches), data) {
 				t.Errorf("touches %v", touches)
 			}
-		case frameRefused:
+		case transport.FrameRefused:
 			_, _ = parseRefused(payload)
-		case frameTermAsk:
+		case transport.FrameTermAsk:
 			if incarnation, err := parseTermAsk(payload); err == nil && !bytes.Equal(appendTermAsk(nil, incarnation), data) {
 				t.Errorf("asked by %d", incarnation)
 			}
-		case frameTermReport:
+		case transport.FrameTermReport:
 			if incarnation, answer, err := parseTermReport(payload); err == nil && !bytes.Equal(appendTermReport(nil, incarnation, answer), data) {
 				t.Errorf("%+v said to %d", answer, incarnation)
 			}
-		case frameSnapshot:
+		case transport.FrameSnapshot:
 			_, _ = parseSnapshotFrame(payload, 2, 1)
-		}
-	})
-}
-
-func FuzzHello(f *testing.F) {
-	f.Add(hello{version: 1, purpose: purposeStream, from: 1, to: 2, members: 3, incarnation: 4}.append(nil))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		if h, err := parseHello(data); err == nil && !bytes.Equal(h.append(nil), data) {
-			t.Errorf("%+v", h)
 		}
 	})
 }
@@ -133,26 +111,26 @@ func TestGarbageClosesTheConnection(t *testing.T) {
 	c := newCluster(t, 3)
 	m := c.leader()
 	generation := m.session(t, 1, longTimeout, 0)
-	good := c.follower().greeter.hello(m.config.ID, purposeStream, helloWelcome)
-	change := func(f func(*hello)) []byte { h := good; f(&h); return h.append(nil) }
+	good := c.follower().greeter.Hello(m.config.ID, transport.PurposeStream, transport.HelloWelcome)
+	change := func(f func(*transport.Hello)) []byte { h := good; f(&h); return h.Append(nil) }
 	tests := map[string][]byte{
 		"http":             []byte("GET / HTTP/1.1\r\nHost: x\r\nUser-Agent: somebody who is lost here\r\n\r\n"),
 		"zeros":            make([]byte, 200),
-		"flipped":          func() []byte { b := good.append(nil); b[20] ^= 1; return b }(),
-		"version":          change(func(h *hello) { h.version = 9 }),
-		"other members":    change(func(h *hello) { h.members++ }),
-		"other ensemble":   change(func(h *hello) { h.ensemble++ }),
-		"an impostor":      change(func(h *hello) { h.incarnation++ }),
-		"unknown member":   change(func(h *hello) { h.from = 77 }),
-		"for another":      change(func(h *hello) { h.to = 99 }),
-		"from ourselves":   change(func(h *hello) { h.from = m.config.ID }),
-		"huge frame":       append(good.append(nil), 0xff, 0xff, 0xff, 0xff, 1, 2, 3, 4, 1),
-		"wrong checksum":   append(good.append(nil), 2, 0, 0, 0, 1, 2, 3, 4, 1, 1),
-		"unknown frame":    append(good.append(nil), endFrame(beginFrame(nil, 99), 0)...),
-		"not protobuf":     append(good.append(nil), endFrame(append(beginFrame(nil, frameRaft), 0xff, 0xff), 0)...),
-		"forged sender":    append(good.append(nil), rawMessage(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(88)), To: new(uint64(m.config.ID))})...),
-		"local message":    append(good.append(nil), rawMessage(&pb.Message{Type: pb.MsgHup.Enum(), From: new(uint64(good.from)), To: new(uint64(m.config.ID))})...),
-		"snapshot of none": append(change(func(h *hello) { h.purpose = purposeSnapshot }), endFrame(beginFrame(nil, frameSnapshot), 0)...),
+		"flipped":          func() []byte { b := good.Append(nil); b[20] ^= 1; return b }(),
+		"version":          change(func(h *transport.Hello) { h.Version = 9 }),
+		"other members":    change(func(h *transport.Hello) { h.Members++ }),
+		"other ensemble":   change(func(h *transport.Hello) { h.Ensemble++ }),
+		"an impostor":      change(func(h *transport.Hello) { h.Incarnation++ }),
+		"unknown member":   change(func(h *transport.Hello) { h.From = 77 }),
+		"for another":      change(func(h *transport.Hello) { h.To = 99 }),
+		"from ourselves":   change(func(h *transport.Hello) { h.From = m.config.ID }),
+		"huge frame":       append(good.Append(nil), 0xff, 0xff, 0xff, 0xff, 1, 2, 3, 4, 1),
+		"wrong checksum":   append(good.Append(nil), 2, 0, 0, 0, 1, 2, 3, 4, 1, 1),
+		"unknown frame":    append(good.Append(nil), transport.EndFrame(transport.BeginFrame(nil, 99), 0)...),
+		"not protobuf":     append(good.Append(nil), transport.EndFrame(append(transport.BeginFrame(nil, transport.FrameRaft), 0xff, 0xff), 0)...),
+		"forged sender":    append(good.Append(nil), rawMessage(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(88)), To: new(uint64(m.config.ID))})...),
+		"local message":    append(good.Append(nil), rawMessage(&pb.Message{Type: pb.MsgHup.Enum(), From: new(uint64(good.From)), To: new(uint64(m.config.ID))})...),
+		"snapshot of none": append(change(func(h *transport.Hello) { h.Purpose = transport.PurposeSnapshot }), transport.EndFrame(transport.BeginFrame(nil, transport.FrameSnapshot), 0)...),
 	}
 	for name, bytes := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -182,12 +160,12 @@ func TestGarbageClosesTheConnection(t *testing.T) {
 func TestHelloFromOutside(t *testing.T) {
 	c := newCluster(t, 3)
 	m := c.leader()
-	good := c.follower().greeter.hello(m.config.ID, purposeStream, helloWelcome)
-	for want, change := range map[helloStatus]func(*hello){
-		helloWelcome:       func(*hello) {},
-		helloOtherEnsemble: func(h *hello) { h.ensemble++ },
-		helloOtherMembers:  func(h *hello) { h.members++ },
-		helloImpostor:      func(h *hello) { h.incarnation++ },
+	good := c.follower().greeter.Hello(m.config.ID, transport.PurposeStream, transport.HelloWelcome)
+	for want, change := range map[transport.HelloStatus]func(*transport.Hello){
+		transport.HelloWelcome:       func(*transport.Hello) {},
+		transport.HelloOtherEnsemble: func(h *transport.Hello) { h.Ensemble++ },
+		transport.HelloOtherMembers:  func(h *transport.Hello) { h.Members++ },
+		transport.HelloImpostor:      func(h *transport.Hello) { h.Incarnation++ },
 	} {
 		h := good
 		change(&h)
@@ -195,13 +173,13 @@ func TestHelloFromOutside(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := conn.Write(h.append(nil)); err != nil {
+		if _, err := conn.Write(h.Append(nil)); err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := readHello(conn); err != nil || answer.status != want {
-			t.Errorf("a hello that should be answered %q gets %q, %v", want, answer.status, err)
-		} else if answer.version != helloVersion || int(answer.entries) != znode.BatchVersion {
-			t.Errorf("the answer has version %d, and entries of version %d", answer.version, answer.entries)
+		if answer, err := transport.ReadHello(conn); err != nil || answer.Status != want {
+			t.Errorf("a hello that should be answered %q gets %q, %v", want, answer.Status, err)
+		} else if answer.Version != transport.HelloVersion || int(answer.Entries) != znode.BatchVersion {
+			t.Errorf("the answer has version %d, and entries of version %d", answer.Version, answer.Entries)
 		}
 		_ = conn.Close()
 	}
@@ -219,21 +197,21 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 		t.Cleanup(func() { _ = conn.Close() })
 		return conn
 	}
-	for range acceptedMax {
+	for range transport.AcceptedMax {
 		dial()
 	}
 	member := dial()
-	if _, err := member.Write(c.follower().greeter.hello(m.config.ID, purposeStream, helloWelcome).append(nil)); err != nil {
+	if _, err := member.Write(c.follower().greeter.Hello(m.config.ID, transport.PurposeStream, transport.HelloWelcome).Append(nil)); err != nil {
 		t.Fatal(err)
 	}
-	if answer, err := readHello(member); err != nil || answer.status != helloWelcome {
-		t.Errorf("a member is answered %q, %v", answer.status, err)
+	if answer, err := transport.ReadHello(member); err != nil || answer.Status != transport.HelloWelcome {
+		t.Errorf("a member is answered %q, %v", answer.Status, err)
 	}
 }
 
 func rawMessage(m *pb.Message) []byte {
 	data, _ := proto.Marshal(m)
-	return endFrame(append(beginFrame(nil, frameRaft), data...), 0)
+	return transport.EndFrame(append(transport.BeginFrame(nil, transport.FrameRaft), data...), 0)
 }
 
 // TestFailedSyncStopsTheMember: nothing is acknowledged after a failed fsync. The other members

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/ensemble"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/zkserver"
@@ -36,9 +37,9 @@ type Config struct {
 	// QuorumOnAllInterfaces opens the raft port on all interfaces, not only on this member's address.
 	QuorumOnAllInterfaces bool
 	// MemberSecurity encrypts the connections between the members; nil does not.
-	MemberSecurity *ensemble.Security
+	MemberSecurity *transport.Security
 	// MemberLogin makes the members log in to each other; nil does not.
-	MemberLogin *ensemble.Login
+	MemberLogin *transport.Login
 
 	// File is the zoo.cfg, next to which the member notes the list of a reconfig; "" if there is none.
 	File string

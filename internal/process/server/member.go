@@ -7,8 +7,8 @@ import (
 	"net"
 	"strconv"
 
-	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/zkserver"
@@ -67,12 +67,12 @@ func Member(settings *config.Zoo, logger *slog.Logger) member.Config {
 		}
 	}
 	if settings.MemberTLS != nil {
-		converted.MemberSecurity = &ensemble.Security{
+		converted.MemberSecurity = &transport.Security{
 			TLS: *settings.MemberTLS, DialPlain: settings.MembersDialPlain, AcceptPlain: settings.MembersAreMixed, CheckHost: settings.CheckMemberHosts,
 		}
 	}
 	if settings.MemberLogin != nil {
-		converted.MemberLogin = (*ensemble.Login)(settings.MemberLogin)
+		converted.MemberLogin = (*transport.Login)(settings.MemberLogin)
 	}
 	return converted
 }

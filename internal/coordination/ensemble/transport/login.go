@@ -1,4 +1,4 @@
-package ensemble
+package transport
 
 import (
 	"bytes"
@@ -117,19 +117,19 @@ func (l *login) proveKey(conn io.ReadWriter, host string) error {
 }
 
 // admit checks the login of an accepted connection, and reads its hello. isHost tells the hosts of members.
-func (l *login) admit(conn io.ReadWriter, isHost func(string) bool) (hello, error) {
+func (l *login) admit(conn io.ReadWriter, isHost func(string) bool) (Hello, error) {
 	first := make([]byte, len(passwordMagic))
 	_, err := io.ReadFull(conn, first)
 	switch magic := string(first); {
 	case err != nil:
-		return hello{}, err
+		return Hello{}, err
 	case magic != passwordMagic && magic != kerberosMagic:
 		if l != nil && l.Required {
-			return hello{}, errors.New("it does not log in, which quorum.auth.serverRequireSasl demands")
+			return Hello{}, errors.New("it does not log in, which quorum.auth.serverRequireSasl demands")
 		}
-		return readHello(io.MultiReader(bytes.NewReader(first), conn))
+		return ReadHello(io.MultiReader(bytes.NewReader(first), conn))
 	case l == nil:
-		return hello{}, errors.New("it logs in, which needs quorum.auth.enableSasl")
+		return Hello{}, errors.New("it logs in, which needs quorum.auth.enableSasl")
 	case (magic == kerberosMagic) != (l.accepts != nil):
 		err = errors.New("one of the two members uses Kerberos, and the other passwords")
 	case magic == kerberosMagic:
@@ -138,9 +138,9 @@ func (l *login) admit(conn io.ReadWriter, isHost func(string) bool) (hello, erro
 		err = l.checkPassword(conn)
 	}
 	if err != nil {
-		return hello{}, fmt.Errorf("its login failed: %w", err)
+		return Hello{}, fmt.Errorf("its login failed: %w", err)
 	}
-	return readHello(conn)
+	return ReadHello(conn)
 }
 
 // checkKey admits the services on the members' hosts. Every user of the realm can get a ticket, so the

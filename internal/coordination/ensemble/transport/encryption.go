@@ -1,4 +1,4 @@
-package ensemble
+package transport
 
 import (
 	"context"
@@ -37,9 +37,9 @@ func (s *Security) start(logger *slog.Logger) (*encryption, error) {
 }
 
 func (e *encryption) dial(ctx context.Context, addr string) (net.Conn, error) {
-	dial, patience := new(net.Dialer).DialContext, dialTimeout
+	dial, patience := new(net.Dialer).DialContext, DialTimeout
 	if e != nil && !e.DialPlain {
-		dial, patience = e.endpoint.Dial, dialTimeout+helloTimeout
+		dial, patience = e.endpoint.Dial, DialTimeout+helloTimeout
 	}
 	conn, err := dialWithin(ctx, patience, func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) })
 	return socket.Quiet(conn), err
@@ -61,6 +61,6 @@ func (e *encryption) permits(conn net.Conn, addresses ...string) bool {
 	}
 	certificates := secured.ConnectionState().PeerCertificates
 	return len(certificates) == 0 || slices.ContainsFunc(addresses, func(addr string) bool {
-		return keystore.VerifyHost(certificates[0], hostOf(addr)) == nil
+		return keystore.VerifyHost(certificates[0], HostOf(addr)) == nil
 	})
 }

@@ -1,0 +1,119 @@
+package transport
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"time"
+
+	"understudy/internal/coordination/znode"
+)
+
+// accept serves a connection on a goroutine of its own.
+func (t *Transport) accept(conn net.Conn, leave func()) {
+	t.wg.Go(func() {
+		defer leave()
+		defer conn.Close()
+		defer context.AfterFunc(t.ctx, func() { _ = conn.Close() })()
+		if err := t.serve(conn); err != nil && t.ctx.Err() == nil {
+			t.closed(conn.RemoteAddr(), err)
+		}
+	})
+}
+
+func (t *Transport) closed(from net.Addr, err error) {
+	host, _, _ := net.SplitHostPort(from.String())
+	t.refused("ensemble connection closed", host, err)
+}
+
+// refused logs a refusal, at most once per address and refusalLogEvery.
+func (t *Transport) refused(what, addr string, err error) {
+	t.mu.Lock()
+	now := time.Now()
+	recent := now.Sub(t.mu.lastRefusal[addr]) < refusalLogEvery
+	if !recent {
+		if len(t.mu.lastRefusal) > 1000 {
+			clear(t.mu.lastRefusal)
+		}
+		t.mu.lastRefusal[addr] = now
+	}
+	t.mu.Unlock()
+	if !recent && t.ctx.Err() == nil {
+		t.logger.Warn(what, "address", addr, "error", err)
+	}
+}
+
+// serve handles an accepted connection until it ends. It returns nil if the other member ended it.
+func (t *Transport) serve(conn net.Conn) error {
+	_ = conn.SetDeadline(time.Now().Add(helloTimeout))
+	h, err := t.login.admit(conn, t.members.IsHost)
+	if err != nil {
+		return err
+	}
+	status := t.members.Check(h)
+	if status == HelloWelcome && !t.encryption.permits(conn, t.members.VouchedAddresses(h.From)...) {
+		status = helloOtherHost
+	}
+	if status == HelloWelcome && h.Purpose != PurposeWho && !t.peer(h.From).confirm(h.Incarnation) {
+		status = HelloImpostor
+	}
+	answer := status
+	if status == HelloWelcome && h.Status >= helloStarts {
+		answer = min(h.Status, HelloMembers)
+	}
+	_ = conn.SetDeadline(time.Now().Add(helloTimeout))
+	reply := t.members.Hello(h.From, h.Purpose, answer)
+	reply.Entries = znode.BatchVersion
+	if _, err := conn.Write(reply.Append(nil)); err != nil {
+		return err
+	}
+	if status != HelloWelcome {
+		return fmt.Errorf("hello of member %d refused: %s", h.From, status)
+	}
+	_ = conn.SetDeadline(time.Time{})
+	t.gate.Settle(conn)
+	switch h.Purpose {
+	case PurposeWho:
+		return nil
+	case PurposeSnapshot:
+		return t.serveSnapshot(conn, h.From)
+	}
+	t.mu.Lock()
+	t.mu.streams[conn] = h
+	t.mu.hosts[h.From], _, _ = net.SplitHostPort(conn.RemoteAddr().String())
+	t.mu.Unlock()
+	defer func() {
+		t.mu.Lock()
+		delete(t.mu.streams, conn)
+		t.mu.Unlock()
+	}()
+	return t.serveStream(conn, h)
+}
+
+func (t *Transport) serveStream(conn net.Conn, h Hello) error {
+	if p := t.peer(h.From); p != nil {
+		select {
+		case p.kick <- struct{}{}: // the member is up: connect without waiting
+		default:
+		}
+	}
+	t.handler.LinkChanged(LinkEvent{Peer: h.From, Change: LinkInUp, Incarnation: h.Incarnation})
+	defer t.handler.LinkChanged(LinkEvent{Peer: h.From, Change: LinkInDown})
+	in := bufio.NewReaderSize(conn, 64<<10)
+	for {
+		kind, payload, err := ReadFrame(in)
+		if err != nil {
+			if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrUnexpectedEOF) {
+				return nil
+			}
+			return err
+		}
+		if err := t.handler.Frame(h.From, kind, payload); err != nil {
+			return fmt.Errorf("frame of type %d from member %d: %w", kind, h.From, err)
+		}
+	}
+}

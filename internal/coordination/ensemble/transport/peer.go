@@ -1,0 +1,263 @@
+package transport
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"syscall"
+	"time"
+
+	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/queue"
+)
+
+// peer is our stream to one other member.
+type peer struct {
+	t       *Transport
+	id      znode.MemberID
+	ctx     context.Context // ends when the member is not to be reached any longer
+	cancel  context.CancelFunc
+	queue   *queue.Mailbox[Frame]
+	kick    chan struct{} // dial now
+	streams uint64
+	mu      struct {
+		sync.Mutex
+		addr        string
+		foundAt     string   // replaces addr; see search
+		conn        net.Conn // nil: there is none
+		incarnation uint64   // of the process that it reaches
+		bytes       int      // queued
+	}
+}
+
+func (p *peer) send(body Frame) bool {
+	copies := 1
+	if p.t.seam != nil {
+		copies = p.t.seam(p.id, body.Kind)
+	}
+	p.mu.Lock()
+	if p.mu.conn == nil || p.mu.bytes > peerQueueBytes {
+		p.mu.Unlock()
+		return false
+	}
+	p.mu.bytes += copies * body.bytes
+	p.mu.Unlock()
+	for range copies {
+		p.queue.Put(body)
+	}
+	return true
+}
+
+// run keeps a stream to the peer: it connects, writes until the connection breaks, and starts
+// again. Each attempt resolves the host's name.
+func (p *peer) run() {
+	wait := time.Duration(0)
+	for p.ctx.Err() == nil {
+		conn, answer, err := p.connect()
+		if err == nil {
+			p.stream(conn, answer)
+			wait = 0
+			continue
+		}
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			p.t.handler.LinkChanged(LinkEvent{Peer: p.id, Change: LinkRefused})
+		} else {
+			p.t.refused("ensemble member not reached", p.address(), err)
+		}
+		if !p.search() {
+			p.pause(wait)
+		}
+		wait = min(max(2*wait, 5*time.Millisecond), RedialMax)
+	}
+}
+
+func (p *peer) pause(wait time.Duration) {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-p.kick:
+	case <-p.ctx.Done():
+	}
+}
+
+func (p *peer) connect() (net.Conn, Hello, error) {
+	return p.t.Dial(p.id, p.address(), PurposeStream)
+}
+
+func (p *peer) address() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cmp.Or(p.mu.foundAt, p.mu.addr)
+}
+
+// stream writes queued frames until the connection breaks.
+func (p *peer) stream(conn net.Conn, answer Hello) {
+	stop := context.AfterFunc(p.ctx, func() { _ = conn.Close() })
+	defer stop()
+	p.streams++
+	p.setConn(conn, answer.Incarnation)
+	p.t.dropImpostors(p.id, answer.Incarnation)
+	p.t.handler.LinkChanged(LinkEvent{
+		Peer: p.id, Change: LinkOutUp, Incarnation: answer.Incarnation, Stream: p.streams,
+		Introduces: answer.Status == HelloMembers, Entries: max(int(answer.Entries), 1),
+	})
+	closed := make(chan struct{})
+	p.t.wg.Go(func() {
+		// The peer never writes on this stream, so a read returns only when the connection ends.
+		defer close(closed)
+		var one [1]byte
+		_, _ = conn.Read(one[:])
+		_ = conn.Close()
+	})
+	p.write(conn, closed)
+	p.setConn(nil, 0)
+	_ = conn.Close()
+	<-closed
+	p.t.handler.LinkChanged(LinkEvent{Peer: p.id, Change: LinkOutDown})
+}
+
+// setConn opens or closes the queue. Frames for a broken stream are dropped.
+func (p *peer) setConn(conn net.Conn, incarnation uint64) {
+	p.mu.Lock()
+	p.mu.conn, p.mu.incarnation = conn, incarnation
+	p.mu.Unlock()
+	p.dequeued(p.queue.Take())
+}
+
+// disconnect ends our stream to the peer.
+func (p *peer) disconnect() {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.conn != nil {
+		_ = p.mu.conn.Close()
+	}
+}
+
+func (p *peer) dequeued(bodies []Frame) {
+	n := 0
+	for _, b := range bodies {
+		n += b.bytes
+	}
+	p.mu.Lock()
+	p.mu.bytes = max(0, p.mu.bytes-n)
+	p.mu.Unlock()
+}
+
+func (p *peer) write(conn net.Conn, closed <-chan struct{}) {
+	var buffer []byte
+	for {
+		select {
+		case <-closed:
+			return
+		case <-p.queue.Ready():
+		}
+		bodies := p.queue.Take()
+		for len(bodies) > 0 {
+			n := 0
+			buffer = buffer[:0]
+			for n < len(bodies) && (n == 0 || len(buffer) < 1<<20) {
+				var err error
+				if buffer, err = bodies[n].Append(buffer); err != nil {
+					return
+				}
+				n++
+			}
+			_ = conn.SetWriteDeadline(time.Now().Add(p.t.stallAfter))
+			_, err := conn.Write(buffer)
+			p.dequeued(bodies[:n])
+			bodies = bodies[n:]
+			if err != nil {
+				p.dequeued(bodies)
+				return
+			}
+		}
+		if cap(buffer) > 2<<20 {
+			buffer = nil
+		}
+	}
+}
+
+// search looks for a member that dials this one, and does not answer at the address at which it is dialled. The
+// operator may have moved it, and restarted it before the others. It reports whether the member has another address
+// now. A member without a stream to this one is not searched, so that nothing delays the evidence of its death.
+func (p *peer) search() bool {
+	if !p.t.hasStreamFrom(p.id) {
+		return false
+	}
+	p.mu.Lock()
+	listed := p.mu.addr
+	p.mu.Unlock()
+	for _, address := range []string{listed, p.t.members.OwnAddress(p.id)} {
+		if address == "" || address == p.address() {
+			continue
+		}
+		probe, _, err := p.t.dialAt(p.id, address, PurposeWho)
+		if err != nil {
+			continue
+		}
+		_ = probe.Close()
+		p.mu.Lock()
+		p.mu.foundAt = address
+		p.mu.Unlock()
+		if address != listed {
+			p.t.logger.Warn("a member has another address than its server.N line here; using that of its own zoo.cfg",
+				"member", roster.NumberOf(p.id), "listed", listed, "address", address)
+		}
+		return true
+	}
+	return false
+}
+
+func (t *Transport) hasStreamFrom(id znode.MemberID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.mu.streams {
+		if h.From == id {
+			return true
+		}
+	}
+	return false
+}
+
+// confirm reports whether the process that sent a hello is really the member. If our stream reaches
+// another process with that number, one of the two is an impostor, or the one that we reach has
+// died unnoticed. The member's address decides: the process that answers there is the member.
+func (p *peer) confirm(incarnation uint64) bool {
+	if p == nil {
+		return true // it wants to join, and comes from the address that it says
+	}
+	p.mu.Lock()
+	conn, other := p.mu.conn, p.mu.conn != nil && p.mu.incarnation != incarnation
+	p.mu.Unlock()
+	if !other {
+		return true
+	}
+	probe, answer, err := p.t.Dial(p.id, p.address(), PurposeWho)
+	if err == nil {
+		_ = probe.Close()
+		if answer.Incarnation != incarnation {
+			return false
+		}
+	}
+	_ = conn.Close() // it leads to a dead process
+	return true
+}
+
+// dropImpostors ends the streams of other processes with the number of a member that was reached
+// at its address.
+func (t *Transport) dropImpostors(member znode.MemberID, incarnation uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for conn, h := range t.mu.streams {
+		if h.From == member && h.Incarnation != incarnation {
+			_ = conn.Close()
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"understudy/internal/coordination/znode"
+)
+
+// serveSnapshot receives one snapshot. The time limit is for each read, not for the whole.
+func (t *Transport) serveSnapshot(conn net.Conn, from znode.MemberID) error {
+	body := &progressReader{conn: conn, patience: t.stallAfter}
+	kind, payload, err := ReadFrame(body)
+	if err != nil {
+		return err
+	}
+	if kind != FrameSnapshot {
+		return fmt.Errorf("frame of type %d on a snapshot stream", kind)
+	}
+	if err := t.handler.Snapshot(from, payload, body); err != nil {
+		return err
+	}
+	_ = conn.SetWriteDeadline(time.Now().Add(t.stallAfter))
+	_, err = conn.Write([]byte{1})
+	return err
+}
+
+// progressReader reads with a deadline that moves with each read.
+type progressReader struct {
+	conn     net.Conn
+	patience time.Duration
+}
+
+func (r *progressReader) Read(p []byte) (int, error) {
+	_ = r.conn.SetReadDeadline(time.Now().Add(r.patience))
+	return r.conn.Read(p)
+}
+
+type progressWriter struct {
+	conn     net.Conn
+	patience time.Duration
+}
+
+func (w *progressWriter) Write(p []byte) (int, error) {
+	_ = w.conn.SetWriteDeadline(time.Now().Add(w.patience))
+	return w.conn.Write(p)
+}
+
+// SendSnapshot sends a snapshot on a connection of its own, waits for the answer, and calls done.
+func (t *Transport) SendSnapshot(to znode.MemberID, frame []byte, body io.Reader, patience time.Duration, done func(error)) {
+	done(t.streamSnapshot(to, frame, body, patience))
+}
+
+func (t *Transport) streamSnapshot(to znode.MemberID, frame []byte, body io.Reader, patience time.Duration) error {
+	p := t.peer(to)
+	if p == nil {
+		return errors.New("it has left the ensemble")
+	}
+	conn, _, err := t.Dial(to, p.address(), PurposeSnapshot)
+	if err != nil {
+		return err
+	}
+	stop := context.AfterFunc(t.ctx, func() { _ = conn.Close() })
+	defer stop()
+	defer conn.Close()
+	out := &progressWriter{conn: conn, patience: t.stallAfter}
+	if _, err := out.Write(frame); err != nil {
+		return err
+	}
+	if _, err := io.CopyBuffer(out, struct{ io.Reader }{body}, make([]byte, 256<<10)); err != nil {
+		return err
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(patience))
+	var one [1]byte
+	if _, err := io.ReadFull(conn, one[:]); err != nil {
+		return fmt.Errorf("the receiver did not confirm the snapshot: %w", err)
+	}
+	return nil
+}
