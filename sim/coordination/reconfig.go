@@ -48,7 +48,10 @@ func (w *world) reconfigure(a engine.Action) {
 	}
 	w.reconfigs.plans = append(w.reconfigs.plans, &plan{seats: seatsOf(chosen)})
 	number := len(w.reconfigs.plans)
-	if rng.IntN(2) == 0 && w.config.routine == "" { // the manual's first step; a later reconfig may outdate it before any restart
+	// Editing the files is the manual's first step; a later reconfig may outdate it before any restart. Files that
+	// name only empty voters would describe the first start of another ensemble.
+	namesData := slices.ContainsFunc(chosen, func(l listed) bool { return !l.observes && w.members[l.id-1].joined })
+	if rng.IntN(2) == 0 && w.config.routine == "" && namesData {
 		for _, l := range chosen {
 			w.members[l.id-1].list = chosen
 		}

@@ -159,5 +159,5 @@ func (r *recovery) tellBlank() {
 const hintOnlyVotersOffer = "An ensemble begins only with the state of a participant: " +
 	"if none has one, copy the folder import into the dataDir of a participant, and restart that"
 
-// firstTell is how long an empty member waits before it says so.
-const firstTell = 3 * time.Second
+// firstTell is how long an empty member waits before it says so. One that only listens has begun by then.
+const firstTell = soleVoterPatience + time.Second
