@@ -19,6 +19,7 @@ import (
 
 // TestTopicAdministration creates a topic, changes it and deletes it.
 func TestTopicAdministration(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3, map[string]string{"num.partitions": "2", "default.replication.factor": "2"})
 	client := c.client()
 	admin := kadm.NewClient(client)
@@ -213,6 +214,7 @@ func TestLeadershipIsMovedAndGivenBack(t *testing.T) {
 }
 
 func TestDescribeClusterAndBrokers(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	client := c.client()
 	described := kmsg.NewPtrDescribeClusterRequest()
@@ -255,6 +257,7 @@ func TestDescribeClusterAndBrokers(t *testing.T) {
 
 // A client may turn to any broker after it has created a topic.
 func TestEveryBrokerKnowsACreatedTopic(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	admin := kadm.NewClient(c.client())
 	for i := range 50 {

@@ -15,6 +15,7 @@ import (
 
 // TestACLs adds and deletes an ACL as an administrator, and checks what another user may do.
 func TestACLs(t *testing.T) {
+	t.Parallel()
 	ca := testkeys.New(t)
 	c, _ := secureCluster(t, ca, 2, map[string]string{
 		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:CN=broker;User:CN=admin",

@@ -12,6 +12,7 @@ import (
 
 // TestLagIsReportedOnce reads the lag of a group, which exactly one broker of the cluster reports.
 func TestLagIsReportedOnce(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	c.createTopic("songs", 2, 3, nil)
 	client := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))

@@ -39,6 +39,7 @@ func consume(t *testing.T, client *kgo.Client, count int) []*kgo.Record {
 }
 
 func TestProduceAndConsume(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	for _, test := range []struct {
 		name  string
@@ -78,6 +79,7 @@ func TestProduceAndConsume(t *testing.T) {
 
 // TestEveryVersionIsAnswered sends each request in every version that is advertised.
 func TestEveryVersionIsAnswered(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	c.createTopic("versions", 1, 1, nil)
 	client := c.client()
@@ -221,6 +223,7 @@ func TestFailover(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{"auto.create.topics.enable": "false"})
 	c.createTopic("refusals", 1, 1, nil)
 	client := c.client()

@@ -12,6 +12,7 @@ import (
 // A request that is refused for its epochs does not count as one on the controller's new
 // connection.
 func TestRefusedRequestsAreNotTheControllers(t *testing.T) {
+	t.Parallel()
 	c, log := newTestCluster(t, 0, nil), &lockedBuffer{}
 	c.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	b := c.start(1)

@@ -27,6 +27,7 @@ func copied(t *testing.T, c *testCluster) *testCluster {
 
 // A copy of a running broker's data cannot take its place.
 func TestCopyOfARunningBroker(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	original := c.brokers[1]
 	epoch := original.Epoch()
@@ -58,6 +59,7 @@ func (m messages) WithAttrs([]slog.Attr) slog.Handler       { return m }
 // A broker that does not answer may be paused, or cut off from its copy. The copy waits, and leaves
 // the session alone.
 func TestCopyOfASilentBroker(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 0, map[string]string{"zookeeper.session.timeout.ms": "30000"})
 	c.grace = -1
 	epoch := c.start(1).Epoch()
@@ -74,6 +76,7 @@ func TestCopyOfASilentBroker(t *testing.T) {
 		t.Fatal("the copy took the place of a broker that may run")
 	}
 	c.start(2)
+	defer c.crash(2) // no controller would answer its shutdown
 	registered, err := c.brokers[2].registry.Brokers(t.Context(), false)
 	if err != nil || len(registered) != 2 || registered[0].ID != 1 || registered[0].Epoch != epoch {
 		t.Errorf("registered are %v, %v; want broker 1 with epoch %d", registered, err, epoch)
@@ -83,6 +86,7 @@ func TestCopyOfASilentBroker(t *testing.T) {
 // A broker that was paused for longer than its session finds a copy of itself in its place. It ends,
 // and says why.
 func TestPlaceTakenByACopy(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	b := c.brokers[1]
 	copied, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: c.servers, SessionTimeout: 30 * time.Second})

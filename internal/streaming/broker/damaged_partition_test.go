@@ -14,6 +14,7 @@ import (
 // One bit of the only replica of __consumer_offsets flips. The groups of the partition continue, and
 // tools can see that the partition is damaged.
 func TestGroupsOfADamagedPartition(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{"offsets.topic.num.partitions": "1"})
 	c.createTopic("t", 1, 1, nil)
 	commit := func(group string, offset int64) {

@@ -57,6 +57,7 @@ func tokenAuth(token kadm.DelegationToken) scram.Auth {
 
 // TestDelegationTokens makes tokens, and logs in with them.
 func TestDelegationTokens(t *testing.T) {
+	t.Parallel()
 	as, allow := tokenCluster(t)
 	ctx := t.Context()
 	alice, bob, eve := as(password("alice")), as(password("bob")), as(password("eve"))
@@ -107,6 +108,7 @@ func TestDelegationTokens(t *testing.T) {
 
 // TestDelegationTokensOfOthers needs permissions, to make tokens and to see them.
 func TestDelegationTokensOfOthers(t *testing.T) {
+	t.Parallel()
 	as, allow := tokenCluster(t)
 	ctx := t.Context()
 	alice, eve, broker := as(password("alice")), as(password("eve")), as(password("broker"))

@@ -166,6 +166,7 @@ func (c *pastCluster) backup() string {
 // The ensemble is restored from a backup. All records stay readable, those of new producers are stored,
 // and a consumer that has run all the time continues.
 func TestRestoredEnsemble(t *testing.T) {
+	t.Parallel()
 	c := newPastCluster(t, 1)
 	c.createTopic("t", 1, 1, nil)
 	c.write("t", 3)
@@ -189,6 +190,7 @@ func TestRestoredEnsemble(t *testing.T) {
 
 // After the backup, the broker has led in an epoch without records. Only its note shows that.
 func TestEpochOfANoteIsNotUsedAgain(t *testing.T) {
+	t.Parallel()
 	c := newPastCluster(t, 1)
 	c.createTopic("t", 1, 1, nil)
 	c.write("t", 3)
@@ -207,6 +209,7 @@ func TestEpochOfANoteIsNotUsedAgain(t *testing.T) {
 // In the restored data, broker 1 leads, and all replicas are in sync. But it was away when the last
 // records were written.
 func TestRestoredEnsembleTrustsTheLogs(t *testing.T) {
+	t.Parallel()
 	c := newPastCluster(t, 3)
 	c.createTopic("t", 1, 3, nil)
 	c.write("t", 3)
@@ -230,6 +233,7 @@ func TestRestoredEnsembleTrustsTheLogs(t *testing.T) {
 // The ensemble is restored while a broker runs. It knows a partition's state better, and stops before it
 // acts on the old one. In that, the other broker is in sync.
 func TestEnsembleRestoredUnderARunningBroker(t *testing.T) {
+	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createTopic("t", 1, 2, nil)
 	c.awaitISR("t", 2)
@@ -276,6 +280,7 @@ func (c *pastCluster) committed() int64 {
 // Broker 1's disk is restored from an older copy, which was made after a clean stop. Its log lacks
 // records, although ZooKeeper says that it alone is in sync.
 func TestRestoredDisk(t *testing.T) {
+	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createTopic("t", 1, 2, nil)
 	c.write("t", 2)
@@ -303,6 +308,7 @@ func TestRestoredDisk(t *testing.T) {
 // The ensemble's data are lost. After meta.properties was deleted, and the topics were created again, the
 // old records are there, with the offsets that a group has committed.
 func TestLostEnsemble(t *testing.T) {
+	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.extra["offsets.topic.replication.factor"] = "2"
 	c.stopAll()

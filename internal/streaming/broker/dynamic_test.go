@@ -15,6 +15,7 @@ import (
 
 // TestConnectionRateOfAnAddress sets it as Kafka's tools do.
 func TestConnectionRateOfAnAddress(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	limit := func(settings map[string]string) {
 		t.Helper()
@@ -48,6 +49,7 @@ func TestConnectionRateOfAnAddress(t *testing.T) {
 
 // TestDynamicSettingsTakeEffect changes a running broker. internal/process/config has the whole table.
 func TestDynamicSettingsTakeEffect(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{"unclean.leader.election.enable": "true"})
 	b := c.brokers[1]
 	admin := kadm.NewClient(c.client())

@@ -13,6 +13,7 @@ import (
 
 // A producer's first batch arrives before its partition has a leader here, and the second one after that.
 func TestSecondBatchDoesNotOvertakeAnEarlyOne(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	produce := func(sequence int32, want error) {
 		t.Helper()

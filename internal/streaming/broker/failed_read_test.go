@@ -54,6 +54,7 @@ func (f *failing) broker() *zkmode.Broker {
 // TestSettingsOutliveAFailedRead: that the ensemble does not answer does not mean that there are no
 // settings.
 func TestSettingsOutliveAFailedRead(t *testing.T) {
+	t.Parallel()
 	store := &failing{nodes: map[string]string{
 		"/config/brokers/1":         `{"version":1,"config":{"min.insync.replicas":"2"}}`,
 		"/config/brokers/<default>": `{"version":1,"config":{"log.retention.ms":"7"}}`,
@@ -107,6 +108,7 @@ func TestChangedSettingsAreReadAgain(t *testing.T) {
 // TestLoginsNeedCredentials: a client whose credentials cannot be read may have the right ones. It has
 // to try again. An unknown one is refused.
 func TestLoginsNeedCredentials(t *testing.T) {
+	t.Parallel()
 	store := &failing{}
 	a, err := authentication.New(nil, map[string]authentication.SASL{"SASL": {Enabled: []string{"SCRAM-SHA-256"}}}, slog.New(slog.DiscardHandler))
 	if err != nil {

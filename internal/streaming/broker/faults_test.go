@@ -18,6 +18,7 @@ import (
 
 // A client reads the error in the response to any request, also for what the request names.
 func TestEveryRequestCanBeRefused(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 0, nil)
 	c.faults = faults.NewList(c.logger)
 	c.start(1)
@@ -62,6 +63,7 @@ func TestEveryRequestCanBeRefused(t *testing.T) {
 
 // Faults are for some requests of some clients, and only as often as they say.
 func TestFaultsOfRequests(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 0, nil)
 	c.faults = faults.NewList(c.logger)
 	c.start(1)
@@ -111,6 +113,7 @@ func TestFaultsOfRequests(t *testing.T) {
 
 // A delayed request waits until the faults end, and is then handled.
 func TestDelay(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 0, nil)
 	c.faults = faults.NewList(c.logger)
 	c.start(1)
@@ -144,6 +147,7 @@ func TestDelay(t *testing.T) {
 
 // A transaction is timed out by its coordinator only, and only while it is open.
 func TestTimeOutTransaction(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

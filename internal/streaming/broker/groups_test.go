@@ -196,6 +196,7 @@ func TestGroupSurvivesItsCoordinator(t *testing.T) {
 }
 
 func TestProducerIDsAreDistinctAcrossBrokers(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	seen := map[int64]bool{}
 	for _, seed := range c.seeds() {
@@ -221,6 +222,7 @@ func TestProducerIDsAreDistinctAcrossBrokers(t *testing.T) {
 }
 
 func TestZeroBytesOfOffsetMetadata(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{"offset.metadata.max.bytes": "0"})
 	c.createTopic("t", 2, 1, nil)
 	offsets := kadm.Offsets{}
@@ -232,6 +234,7 @@ func TestZeroBytesOfOffsetMetadata(t *testing.T) {
 }
 
 func TestCommitsToUnknownPartitionsAreRefusedOneByOne(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	c.createTopic("t", 1, 1, nil)
 	c.createTopic("gone", 1, 1, nil)

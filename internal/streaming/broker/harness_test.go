@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net"
@@ -23,6 +24,14 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 )
+
+// The tests mostly wait for their servers, so more of them run at once than there are processors.
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", "6"); err != nil { // the command line is parsed later, and wins
+		panic(err)
+	}
+	os.Exit(m.Run())
+}
 
 // testLogger is silent unless UNDERSTUDY_TEST_LOG names a level.
 func testLogger(t testing.TB) *slog.Logger {

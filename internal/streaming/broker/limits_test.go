@@ -98,6 +98,7 @@ func (l *limited) heartbeat(change func(*kmsg.ConsumerGroupHeartbeatRequest)) st
 // TestLimits exceeds the limits of docs/limits.md, and checks after each that another client is
 // served. Package wire tests the memory of connections, and package record tests decompression.
 func TestLimits(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{
 		"socket.request.max.bytes": "1000000", "max.connections.per.ip": "40", "message.max.bytes": "100000", "fetch.max.bytes": "2000",
 		"max.incremental.fetch.session.cache.slots": "1", "group.max.size": "1", "offset.metadata.max.bytes": "10", "offsets.topic.num.partitions": "1",

@@ -18,6 +18,7 @@ import (
 // One disk of several fails. Other brokers take over all its partitions, also idle ones. The
 // partitions on the other disk stay, and producers find the new leaders.
 func TestPartitionsOfAFailedDiskMove(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 0, nil)
 	dead := filepath.Join(c.dir, "1", "more")
 	var failing atomic.Bool

@@ -24,6 +24,7 @@ func (l *lockedBuffer) Write(p []byte) (int, error) {
 // A line about another broker must not have the key "broker" twice: JSON parsers would return one
 // of the two values.
 func TestLogLinesDoNotRepeatKeys(t *testing.T) {
+	t.Parallel()
 	var out lockedBuffer
 	c := newTestCluster(t, 0, nil)
 	c.logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))

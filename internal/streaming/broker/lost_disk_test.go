@@ -150,6 +150,7 @@ func TestOperatorDecidesAfterALostDisk(t *testing.T) {
 func TestCommittedRecordsAreKeptAside(t *testing.T) {
 	t.Parallel()
 	c := newPastCluster(t, 2)
+	c.extra["understudy.election.replica.wait.ms"] = "100" // for broker 1, which is down then
 	c.createTopic("t", 1, 2, map[string]*string{"unclean.leader.election.enable": new("true")})
 	c.awaitISR("t", 2)
 	c.write("t", 3)

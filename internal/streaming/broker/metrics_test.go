@@ -14,6 +14,7 @@ import (
 
 // TestMetrics compares a few metrics with the requests of clients.
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	c.createTopic("songs", 1, 3, nil)
 	client := c.client(kgo.ConsumeTopics("songs"), kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -56,6 +57,7 @@ func TestMetrics(t *testing.T) {
 
 // TestMetricsOfAFailure kills a leader that is not the controller, and reads the controller's metrics.
 func TestMetricsOfAFailure(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	controller := int(c.brokers[1].metadata.Image().ControllerID())
 	c.createTopic("songs", 3, 3, map[string]*string{"flush.messages": kadm.StringPtr("1")})

@@ -13,6 +13,7 @@ import (
 // TestNotTheController sends requests for the controller to another broker. Apache's responses were
 // observed with interop/crosscheck/kafka.
 func TestNotTheController(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	client := c.client()
 	c.await("a controller", func(image *metadata.Image) bool { return image.ControllerID() > 0 })

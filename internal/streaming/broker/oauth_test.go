@@ -15,6 +15,7 @@ import (
 
 // TestOAuth: clients and brokers log in with tokens of an authorization server.
 func TestOAuth(t *testing.T) {
+	t.Parallel()
 	us, stranger := testtokens.NewIssuer(t), testtokens.NewIssuer(t)
 	c := newTestCluster(t, 2, map[string]string{
 		"listeners": "SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol": "SASL_PLAINTEXT",

@@ -11,6 +11,7 @@ import (
 // TestOddRequests has requests for which interop/crosscheck/kafka once found differences from
 // Apache's broker.
 func TestOddRequests(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	client := c.client()
 	name, empty, value := "nowhere", "", "604800000"

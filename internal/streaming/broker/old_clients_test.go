@@ -19,6 +19,7 @@ import (
 // TestOldClients reads a transaction, a record with headers and one from an old client in each old
 // version of Fetch.
 func TestOldClients(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{"transaction.state.log.replication.factor": "1", "transaction.state.log.num.partitions": "1"})
 	c.createTopic("old", 1, 1, nil)
 	producer := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("old"))

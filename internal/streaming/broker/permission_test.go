@@ -174,6 +174,7 @@ func permissionTests(name string) []permissionTest {
 // the error codes are those of KafkaApis in Apache Kafka 3.9. They are the same for a topic that does
 // not exist, so that the client does not learn which ones do.
 func TestPermissions(t *testing.T) {
+	t.Parallel()
 	authorizer := &nobody{}
 	c := newTestCluster(t, 0, nil)
 	c.authorizer = authorizer

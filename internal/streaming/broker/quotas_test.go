@@ -89,6 +89,7 @@ func (q *quotaTest) between(what string, millis, least, most int32) {
 }
 
 func TestClientsAreThrottled(t *testing.T) {
+	t.Parallel()
 	q := quotaTest{t, newTestCluster(t, 1, nil)}
 	q.c.createTopic("t", 1, 1, nil)
 	if err := q.c.client(kgo.ProducerBatchCompression(kgo.NoCompression())).ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, 3000)}).FirstErr(); err != nil {
@@ -119,6 +120,7 @@ func TestClientsAreThrottled(t *testing.T) {
 }
 
 func TestTopicChangesAreThrottled(t *testing.T) {
+	t.Parallel()
 	q := quotaTest{t, newTestCluster(t, 1, nil)}
 	const strict, permissive = 6, 5
 	create := func(clientID string, version int16, topic string) *kmsg.CreateTopicsResponse {
@@ -166,6 +168,7 @@ func TestTopicChangesAreThrottled(t *testing.T) {
 // TestQuotasOfEntities sets quotas and finds them by filters. Values that Kafka does not accept are
 // refused.
 func TestQuotasOfEntities(t *testing.T) {
+	t.Parallel()
 	q := quotaTest{t, newTestCluster(t, 1, nil)}
 	for _, test := range []struct {
 		key    string

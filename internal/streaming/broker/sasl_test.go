@@ -17,6 +17,7 @@ import (
 // TestSASL: clients and brokers log in with passwords from the configuration, and with those that
 // an administrator has given to users.
 func TestSASL(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 2, map[string]string{
 		"listeners": "SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol": "SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol": "PLAIN",

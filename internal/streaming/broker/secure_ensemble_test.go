@@ -20,6 +20,7 @@ import (
 // TestSecureEnsemble: a broker connects to an ensemble that requires a certificate and a password,
 // and protects its znodes from other clients.
 func TestSecureEnsemble(t *testing.T) {
+	t.Parallel()
 	ca, dir := testkeys.New(t), t.TempDir()
 	keys, jaas := filepath.Join(dir, "keys.pem"), filepath.Join(dir, "jaas.conf")
 	ca.Issue(keys, "server")

@@ -65,6 +65,7 @@ func TestSessionExpiry(t *testing.T) {
 // A broker that restarts immediately finds the registration of its old session. It ends that
 // session, and registers without waiting for the session timeout.
 func TestRestartClosesTheOldSession(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 0, map[string]string{"zookeeper.session.timeout.ms": "30000"})
 	c.grace = -1 // as with an Apache ensemble
 	c.start(1)
@@ -88,6 +89,7 @@ func TestRestartClosesTheOldSession(t *testing.T) {
 }
 
 func TestAnotherClusterIsRefused(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	c.shutdown(1)
 	other := newTestCluster(t, 0, nil)
@@ -100,6 +102,7 @@ func TestAnotherClusterIsRefused(t *testing.T) {
 }
 
 func TestTwoListeners(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{
 		"listeners":                      "INSIDE://127.0.0.1:0,OUTSIDE://[::1]:0",
 		"listener.security.protocol.map": "INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT",
@@ -124,6 +127,7 @@ func TestTwoListeners(t *testing.T) {
 // In a container, the advertised address may be one that only clients can reach. The broker works
 // for them.
 func TestAddressForClientsOnly(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{"advertised.listeners": "PLAINTEXT://127.0.0.1:1"})
 	if image := c.brokers[1].metadata.Image(); !image.Alive(1) || image.ControllerID() != 1 {
 		t.Errorf("alive are %v, controller is %d", image.Brokers(), image.ControllerID())
@@ -131,6 +135,7 @@ func TestAddressForClientsOnly(t *testing.T) {
 }
 
 func TestExpiredSessionEndsTheRightToLead(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	c.createTopic("t", 1, 1, nil)
 	b, tp := c.brokers[1], cluster.TopicPartition{Topic: "t"}

@@ -78,6 +78,7 @@ func TestBrokersStopThoughTheEnsembleIsGone(t *testing.T) {
 }
 
 func TestIrreplaceable(t *testing.T) {
+	t.Parallel()
 	tp := cluster.TopicPartition{Topic: "t"}
 	for _, test := range []struct {
 		name     string

@@ -32,6 +32,7 @@ func secureCluster(t *testing.T, ca *testkeys.Authority, brokers int, extra map[
 // TestTLS: a broker refuses clients without a certificate, and uses a renewed certificate without a
 // restart.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	ca := testkeys.New(t)
 	c, keys := secureCluster(t, ca, 3, nil)
 	client := ca.Client("alice")

@@ -13,6 +13,7 @@ import (
 
 // Such a batch would begin a transaction that no coordinator ends.
 func TestBatchOutsideOfItsTransactionIsRefused(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)
 	client := c.client(kgo.TransactionalID("tx"), kgo.MaxVersions(kversion.V3_5_0()))

@@ -41,6 +41,7 @@ func endTransaction(t *testing.T, client *kgo.Client, commit kgo.TransactionEndT
 // TestReadCommitted: a consumer of committed records reads all records of a transaction or none. It
 // waits for an open transaction.
 func TestReadCommitted(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3, transactions(3))
 	c.createTopic("t", 6, 3, nil)
 	producer := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
@@ -89,6 +90,7 @@ func TestReadCommitted(t *testing.T) {
 // TestExactlyOnceThroughFailures copies numbers from one topic to another in transactions, with
 // their offsets, while brokers crash. Each number arrives once.
 func TestExactlyOnceThroughFailures(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 3, transactions(3))
 	c.createTopic("in", 3, 3, nil)
 	c.createTopic("out", 3, 3, nil)
@@ -108,6 +110,7 @@ func TestExactlyOnceThroughFailures(t *testing.T) {
 // that never ends, and block all readers of committed offsets. Newer producers have another epoch by
 // then.
 func TestLateOffsetsOpenNoTransaction(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)
 	client := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"), kgo.MaxVersions(kversion.V3_9_0()))
@@ -159,6 +162,7 @@ func TestLateOffsetsOpenNoTransaction(t *testing.T) {
 
 // TestALaterProducerFencesTheEarlierOne: the later producer also aborts the open transaction.
 func TestALaterProducerFencesTheEarlierOne(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)
 	options := []kgo.Opt{kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t")}
@@ -183,6 +187,7 @@ func TestALaterProducerFencesTheEarlierOne(t *testing.T) {
 
 // TestTimedOutTransactionsAreAborted: they can be listed as long as they are open.
 func TestTimedOutTransactionsAreAborted(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)
 	producer := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"), kgo.TransactionTimeout(300*time.Millisecond))
@@ -210,6 +215,7 @@ func TestTimedOutTransactionsAreAborted(t *testing.T) {
 // TestIdleProducersAreForgotten: the broker forgets their sequences after
 // producer.id.expiration.ms, and transactional ids after transactional.id.expiration.ms.
 func TestIdleProducersAreForgotten(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)
 	producer := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))

@@ -11,6 +11,7 @@ import (
 
 // TestOffsetsInZooKeeper commits and reads offsets as consumers from before Kafka 0.8.2 do.
 func TestOffsetsInZooKeeper(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	c.createTopic("t", 2, 1, nil)
 	versions := kversion.Stable()
