@@ -19,8 +19,9 @@
 // Kafka's controller waits until the session of a dead broker ends. This one does not. When the
 // connection to a broker closes, new connections are refused, and the ensemble confirms that the
 // process is gone (channel.go), the controller treats the broker as one that is shutting down: it
-// moves the leaders away, and removes the broker from the ISRs. If the same incarnation answers after all, the controller uses it again. The other brokers
-// watch the controller in the same way, and one of them takes over (incumbent.go).
+// moves the leaders away, and removes the broker from the ISRs. If the same incarnation answers after
+// all, the controller uses it again. The other brokers watch the controller in the same way, and
+// one of them takes over (incumbent.go).
 //
 // Reference: Kafka 3.9 core/src/main/scala/kafka/controller.
 package controller
