@@ -12,9 +12,9 @@ import (
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/tools/fleet"
-	"understudy/internal/tools/trial"
 )
 
 // crowd sends requests about very many partitions. With so many, a client library would take more
@@ -273,7 +273,7 @@ func (c crowd) write(ctx context.Context, partitions []topicPartition) error {
 }
 
 func oneRecordEach(partitions []topicPartition) *kmsg.ProduceRequest {
-	request, batch := &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: crowdTimeoutMs}, trial.OneRecord([]byte("x"))
+	request, batch := &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: crowdTimeoutMs}, record.Single(time.Now().UnixMilli(), []byte("x"))
 	for i, tp := range partitions {
 		if i == 0 || partitions[i-1].Topic != tp.Topic {
 			request.Topics = append(request.Topics, kmsg.ProduceRequestTopic{Topic: tp.Topic})

@@ -20,8 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
-	"understudy/internal/tools/trial"
 )
 
 // closesOn sends bytes to a server and checks that it closes the connection without an answer.
@@ -123,7 +123,7 @@ func TestWrongProduceRequests(t *testing.T) {
 	defer client.Close()
 	createTopic(t, ctx, client, topic, 1, 3)
 	leader, follower := leaderOf(t, ctx, client, topic)
-	good := trial.OneRecord([]byte("one"))
+	good := record.Single(time.Now().UnixMilli(), []byte("one"))
 	flipped := bytes.Clone(good)
 	flipped[len(flipped)-2] ^= 0x40
 	for _, test := range []struct {

@@ -100,6 +100,8 @@ func forbidden(importer, imported string) string {
 		return "cmd wires; nothing depends on it"
 	case importer == streaming+"broker/api" && slices.Contains(zooKeeperMode, imported):
 		return "handlers reach the cluster's stored metadata through the interfaces of api.Mode"
+	case strings.HasPrefix(importer, "understudy/internal/tools/verify") && imported == "understudy/internal/tools/trial":
+		return "verify works with any cluster, and starts none"
 	case slices.Contains(deterministic, importer) && slices.Contains(impure, imported):
 		return "this package is deterministic: time, chance, disk and network are handed in by its shell"
 	}

@@ -55,6 +55,13 @@ func NewBuilder(options BuilderOptions) *Builder {
 	return &Builder{options: options, lastDelta: -1, maxTimestamp: NoTimestamp}
 }
 
+// Single returns an uncompressed batch of one record, without key and producer.
+func Single(timestampMs int64, value []byte) []byte {
+	b := NewBuilder(DefaultOptions())
+	b.Append(timestampMs, nil, value)
+	return b.mustBuild()
+}
+
 // Append adds a record at the next offset. A nil key or value is null.
 func (b *Builder) Append(timestampMs int64, key, value []byte, headers ...Header) {
 	b.AppendAt(b.lastDelta+1, timestampMs, key, value, headers...)

@@ -2,10 +2,8 @@ package trial
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"sync"
 	"time"
 
@@ -13,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/record"
 )
 
 // probePatience is how long a probe waits for one answer before it asks elsewhere.
@@ -106,7 +106,7 @@ func (p *Probe) produce(ctx context.Context, leader, partition int32) error {
 	request := kmsg.NewPtrProduceRequest()
 	request.Acks, request.TimeoutMillis = -1, int32(probePatience.Milliseconds())
 	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = partition, OneRecord([]byte("probe"))
+	part.Partition, part.Records = partition, record.Single(time.Now().UnixMilli(), []byte("probe"))
 	topic := kmsg.NewProduceRequestTopic()
 	topic.Topic, topic.Partitions = p.topic, []kmsg.ProduceRequestTopicPartition{part}
 	request.Topics = []kmsg.ProduceRequestTopic{topic}
@@ -182,19 +182,4 @@ func (p *Probe) Acknowledges(since time.Time) bool {
 		}
 	}
 	return true
-}
-
-// OneRecord builds a record batch of format 2 with one record. The batch has no producer id.
-func OneRecord(value []byte) []byte {
-	record := kmsg.Record{Value: value}
-	record.Length = int32(len(record.AppendTo(nil)) - 1)
-	now := time.Now().UnixMilli()
-	batch := kmsg.RecordBatch{
-		PartitionLeaderEpoch: -1, Magic: 2, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
-		FirstTimestamp: now, MaxTimestamp: now, NumRecords: 1, Records: record.AppendTo(nil),
-	}
-	raw := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(raw[8:], uint32(len(raw)-12))
-	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], crc32.MakeTable(crc32.Castagnoli)))
-	return raw
 }

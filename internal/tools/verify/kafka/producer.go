@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/tools/trial"
+	"understudy/internal/streaming/record"
 )
 
 // sender sends one record. It may return before the broker has answered.
@@ -169,7 +169,7 @@ func (p *single) produce(ctx context.Context, leader int32, topic string, partit
 	request := kmsg.NewPtrProduceRequest()
 	request.Acks, request.TimeoutMillis = -1, int32(singlePatience.Milliseconds())
 	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = partition, trial.OneRecord(value)
+	part.Partition, part.Records = partition, record.Single(time.Now().UnixMilli(), value)
 	requested := kmsg.NewProduceRequestTopic()
 	requested.Topic, requested.Partitions = topic, []kmsg.ProduceRequestTopicPartition{part}
 	request.Topics = []kmsg.ProduceRequestTopic{requested}
