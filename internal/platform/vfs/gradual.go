@@ -23,6 +23,9 @@ func (w *GradualWriter) Write(p []byte) (int, error) {
 // RemoveGradually removes a file, and on Linux frees its space in steps. Whoever has the file open, or
 // knows it by another name, keeps all of it.
 func RemoveGradually(fsys FS, path string) error {
+	if wrapped, ok := fsys.(*ballastFS); ok {
+		fsys = wrapped.FS
+	}
 	if _, real := fsys.(osFS); real {
 		return removeGradually(path)
 	}

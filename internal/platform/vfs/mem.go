@@ -25,6 +25,8 @@ type Mem struct {
 	mu    sync.Mutex
 	root  *memDir
 	locks map[string]bool
+
+	capacities map[string]int64 // by directory; see SetCapacity
 }
 
 // NewMem returns an empty file system.
@@ -58,7 +60,7 @@ func (m *Mem) Crash(chance *rand.Rand) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clones := make(map[memNode]memNode)
-	return &Mem{root: crashDir(m.root, chance, clones), locks: make(map[string]bool)}
+	return &Mem{root: crashDir(m.root, chance, clones), locks: make(map[string]bool), capacities: maps.Clone(m.capacities)}
 }
 
 // Clone returns a copy of everything that was written, synced or not.
@@ -66,7 +68,7 @@ func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	clones := make(map[memNode]memNode)
-	return &Mem{root: cloneNode(m.root, clones).(*memDir), locks: make(map[string]bool)}
+	return &Mem{root: cloneNode(m.root, clones).(*memDir), locks: make(map[string]bool), capacities: maps.Clone(m.capacities)}
 }
 
 func crashDir(dir *memDir, chance *rand.Rand, clones map[memNode]memNode) *memDir {
@@ -184,14 +186,14 @@ func (m *Mem) open(op, path string, create, truncate bool) (File, error) {
 		if truncate {
 			node.truncate(0)
 		}
-		return &memFile{mem: m, inode: node, name: name, position: int64(len(node.data))}, nil
+		return &memFile{mem: m, inode: node, name: name, path: path, position: int64(len(node.data))}, nil
 	}
 	if !create {
 		return nil, &fs.PathError{Op: op, Path: path, Err: fs.ErrNotExist}
 	}
 	inode := &memInode{modified: time.Now()}
 	dir.entries[name] = inode
-	return &memFile{mem: m, inode: inode, name: name}, nil
+	return &memFile{mem: m, inode: inode, name: name, path: path}, nil
 }
 
 // Create implements FS.
@@ -387,6 +389,7 @@ type memFile struct {
 	mem      *Mem
 	inode    *memInode
 	name     string
+	path     string
 	position int64
 	closed   bool
 }
@@ -422,8 +425,7 @@ func (f *memFile) WriteAt(p []byte, offset int64) (int, error) {
 		return 0, err
 	}
 	defer unlock()
-	f.inode.writeAt(p, offset)
-	return len(p), nil
+	return f.writeLocked(p, offset)
 }
 
 func (f *memFile) Write(p []byte) (int, error) {
@@ -432,9 +434,9 @@ func (f *memFile) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	defer unlock()
-	f.inode.writeAt(p, f.position)
-	f.position += int64(len(p))
-	return len(p), nil
+	n, err := f.writeLocked(p, f.position)
+	f.position += int64(n)
+	return n, err
 }
 
 func (f *memFile) Truncate(size int64) error {
