@@ -61,7 +61,7 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a new partition's folder is not made",
-		Edits:   call(inLog+"manager.go", "error", "m.config.FS.MkdirAll(l.home.path)", "nil"),
+		Edits:   call(inLog+"manager.go", "error", "m.config.FS.MkdirAll(l.home.path())", "nil"),
 		Caught:  []string{"disk"},
 		Because: "a good disk is given up",
 	},

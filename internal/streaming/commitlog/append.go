@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
@@ -99,7 +100,14 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 		rest = after
 	}
 	info.Last = next - 1
-	if err := l.writer.write(data, info.Last, valid.maxTimestamp, config, options.NowMs); err != nil {
+	err := l.home.dir().claim(len(data), l.home.purposeOf(options.Origin))
+	if err == nil {
+		err = l.writer.write(data, info.Last, valid.maxTimestamp, config, options.NowMs)
+	}
+	if err != nil {
+		if valid.producer && options.Origin == Client && errors.Is(err, ErrFull) {
+			l.producers.postpone(record.Batch(data), options.NowMs)
+		}
 		return AppendInfo{}, err
 	}
 	if valid.producer {
@@ -167,6 +175,9 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 		MaxTimestampMs: maxTimestamp, LogStart: l.published.start, LastLeaderEpoch: cluster.NoLeaderEpoch}
 	if valid == 0 {
 		return info, nil
+	}
+	if err := l.home.dir().claim(valid, l.home.purposeOf(Replication)); err != nil {
+		return AppendInfo{}, err
 	}
 	expected := end
 	if first := record.Batch(data); l.published.start == end && first.BaseOffset() < end && first.LastOffset() >= end {
@@ -266,8 +277,11 @@ func (w *writer) writeBytes(active *segment, data []byte) error {
 	if err != nil {
 		return w.home.fail(err)
 	}
+	defer w.home.files.release(&active.log)
 	n, err := file.WriteAt(data, active.size.Load())
-	w.home.files.release(&active.log)
+	if vfs.IsFull(err) && file.Truncate(active.size.Load()) == nil {
+		return w.home.dir().ranOut(err)
+	}
 	if err != nil {
 		return w.home.fail(fmt.Errorf("write %d bytes to %s (wrote %d): %w", len(data), active.log.path(), n, err))
 	}

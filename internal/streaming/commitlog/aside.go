@@ -48,7 +48,7 @@ func (l *Log) Truncations() []Truncation {
 	r.Lock()
 	defer r.Unlock()
 	if !r.listed {
-		entries, err := l.home.files.fs.List(l.home.path)
+		entries, err := l.home.files.fs.List(l.home.path())
 		r.listed, r.kept = err == nil, nil
 		for _, entry := range entries {
 			t := Truncation{Path: l.home.filePath(entry.Name())}
@@ -75,7 +75,7 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset) error {
 		if err := l.examiner.examining(func() error { return l.keepAside(&t) }); err != nil {
 			return fmt.Errorf("keep the committed records from offset %d on in %s: %w", t.From, t.Path, err)
 		}
-		l.home.dir.logger.Error("committed records are truncated; they are kept in a folder", "topic", l.home.tp.Topic,
+		l.home.dir().logger.Error("committed records are truncated; they are kept in a folder", "topic", l.home.tp.Topic,
 			"partition", l.home.tp.Partition, "from", t.From, "committed", t.Committed, "logEnd", t.End, "folder", t.Path)
 	}
 	l.removed.add(t)
@@ -141,7 +141,7 @@ func (l *Log) keepAside(t *Truncation) error {
 		err = fsys.Rename(folder, t.Path)
 	}
 	if err == nil {
-		err = fsys.SyncDir(l.home.path)
+		err = fsys.SyncDir(l.home.path())
 	}
 	if err != nil {
 		return l.home.storageError(errors.Join(err, fsys.RemoveAll(folder)))

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 const (
 	tickInterval               = time.Second
 	recoveryPointWriteInterval = time.Second // at most, after flushes
+	retentionWhenFull          = time.Second // instead of log.retention.check.interval.ms
 )
 
 // newEpochsPerTick limits the epoch checkpoints that are written because an epoch has begun. After
@@ -54,6 +56,7 @@ func (m *Manager) runFlusher() {
 func (m *Manager) Background() {
 	m.runChores()
 	m.tick(&m.stepped)
+	m.mover.step(m.config.Now)
 	if m.config.Compact && m.stepped.due("compaction", m.config.Now(), m.cleaner.config.Backoff) {
 		m.Compact()
 	}
@@ -134,7 +137,7 @@ func (l *Log) tidy(what chore) {
 		write = l.writeTopicID
 	}
 	if err := write(false); err != nil {
-		_ = l.home.fail(err)
+		_ = l.home.failUnlessFull(err) // the next flush writes them
 	}
 }
 
@@ -171,6 +174,9 @@ func (m *Manager) tick(due *schedule) {
 	m.work.newEpochs, m.work.newLogs = 0, 0
 	m.work.Unlock()
 	now := m.config.Now()
+	for d := range m.dirs.usable {
+		d.measure()
+	}
 	if due.due("recovery points", now, recoveryPointWriteInterval) {
 		_ = m.dirs.writeCheckpoints(func(d *logDirectory) []*offsetCheckpoint { return []*offsetCheckpoint{&d.recoveryPoints} })
 	}
@@ -180,7 +186,7 @@ func (m *Manager) tick(due *schedule) {
 	if due.due("high watermarks", now, m.config.Periods.HighWatermark) && m.dirs.takeMoved() {
 		_ = m.CheckpointHighWatermarks(nil)
 	}
-	if due.due("retention", now, m.config.Periods.RetentionCheck) {
+	if due.due("retention", now, m.config.Periods.RetentionCheck) || m.dirs.Full() != "" && due.due("full", now, retentionWhenFull) {
 		m.RunRetention()
 	}
 	if due.due("producers", now, m.config.Periods.ProducerExpirationCheck) {
@@ -192,7 +198,11 @@ func (m *Manager) tick(due *schedule) {
 	}
 	m.flushByTime(now.UnixMilli())
 	for d := range m.dirs.usable {
-		d.remover.run(now.UnixMilli())
+		if d.space.full.Load() {
+			d.remover.run(math.MaxInt64) // file.delete.delay.ms protects no reader here: they keep their files open
+		} else {
+			d.remover.run(now.UnixMilli())
+		}
 	}
 }
 

@@ -203,5 +203,8 @@ func writeFile(fsys vfs.FS, path string, data []byte, durable bool) error {
 	if closeErr := file.Close(); err == nil {
 		err = closeErr
 	}
+	if vfs.IsFull(err) { // the directory stays in use, so no part of the file may remain
+		return cmp.Or(fsys.Remove(path), err)
+	}
 	return err
 }

@@ -35,6 +35,9 @@ func DefaultCleanerConfig() CleanerConfig {
 // damaged batches by then.
 const uncleanablePause = 10 * time.Minute
 
+// fullPause is the pause after a log had no room for its new segment.
+const fullPause = time.Minute
+
 // cleaner compacts the logs of a Manager, the dirtiest one first. Package compaction has the rules.
 type cleaner struct {
 	m    *Manager
@@ -128,6 +131,9 @@ func (c *cleaner) due() []*cleaning {
 		if !l.home.configured.Load() || !l.home.config.Load().Compact || l.Failed() != nil || c.leftAlone(l, now) {
 			continue
 		}
+		if l.future.Load() != nil { // the move would have to copy the new segments
+			continue
+		}
 		cleaning, err := planCleaning(l, now.UnixMilli())
 		switch {
 		case err != nil:
@@ -153,14 +159,18 @@ func (c *cleaner) leftAlone(l *Log, now time.Time) bool {
 }
 
 func (c *cleaner) leaveAlone(l *Log, err error) {
-	if errors.Is(err, ErrSegmentsChanged) || errors.Is(err, errCleanerStopped) || l.Failed() != nil {
+	if errors.Is(err, ErrSegmentsChanged) || errors.Is(err, errCleanerStopped) || isForgotten(err) || l.Failed() != nil {
 		return
 	}
+	pause := uncleanablePause
+	if errors.Is(err, ErrFull) {
+		pause = fullPause
+	}
 	c.mu.Lock()
-	c.uncleanable[l] = c.m.config.Now().Add(uncleanablePause)
+	c.uncleanable[l] = c.m.config.Now().Add(pause)
 	c.mu.Unlock()
 	c.m.logger.Warn("cannot compact a log; it keeps old records until a later attempt succeeds", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
-		"retry", uncleanablePause, "error", err)
+		"retry", pause, "error", err)
 }
 
 func (c *cleaner) clean(cleaning *cleaning) {
@@ -227,7 +237,7 @@ func planCleaning(l *Log, nowMs int64) (*cleaning, error) {
 			}
 		}
 	}
-	cleaned, _ := l.home.dir.cleaned.get(l.home.tp)
+	cleaned, _ := l.home.dir().cleaned.get(l.home.tp)
 	return &cleaning{log: l, segments: segments, described: described, work: compaction.Plan(policy, described, cleaned, nowMs)}, nil
 }
 
@@ -248,9 +258,9 @@ func (c *cleaning) run() error {
 		return err
 	}
 	c.work.End = reading.End
-	c.log.home.dir.cleaned.set(c.log.home.tp, reading.End)
-	if err := c.log.home.dir.cleaned.write(false); err != nil {
-		return c.log.home.fail(err)
+	c.log.home.dir().cleaned.set(c.log.home.tp, reading.End)
+	if err := c.log.home.dir().cleaned.write(false); err != nil {
+		return c.log.home.failUnlessFull(err)
 	}
 	return nil
 }

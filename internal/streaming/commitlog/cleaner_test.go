@@ -194,7 +194,7 @@ func TestTruncationLowersTheCleanedOffset(t *testing.T) {
 	}
 	m.Background()
 	m.Compact()
-	if cleaned, _ := l.home.dir.cleaned.get(l.home.tp); cleaned < 50 {
+	if cleaned, _ := l.home.dir().cleaned.get(l.home.tp); cleaned < 50 {
 		t.Fatalf("cleaned up to %d", cleaned)
 	}
 	if err := l.TruncateTo(20); err != nil {
@@ -261,7 +261,7 @@ func TestRecoveryOfACompactedLogKeepsAllRecords(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		nameAsApache(t, killed, l.home.path)
+		nameAsApache(t, killed, l.home.path())
 		l = openLog(t, steppedCleaner(t, killed, now), smallSegments())
 		if got := readValues(t, l, 0, l.EndOffset(), 1000); !slices.Equal(got, want) {
 			t.Errorf("without %s %d records are left of %d", lost, len(got), len(want))

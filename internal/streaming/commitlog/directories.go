@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"understudy/internal/platform/vfs"
@@ -27,11 +28,12 @@ type Directories struct {
 }
 
 // open locks the directories, and checks their identity.
-func (ds *Directories) open(config *Config, figures *figures) error {
+func (ds *Directories) open(config *Config, figures *figures, ballasts []*vfs.Ballast) error {
 	ds.configured = len(config.Dirs)
-	for _, path := range config.Dirs {
+	for i, path := range config.Dirs {
 		d, err := openDirectory(config.FS, filepath.Clean(path), config.Logger, figures, config.OnDirFailure)
 		ds.all = append(ds.all, d)
+		d.space.start(ballasts[i], config.Now)
 		d.remover.nowMs = func() int64 { return config.Now().UnixMilli() }
 		if err := ds.doWithout(d, err); err != nil {
 			return err
@@ -131,25 +133,52 @@ func (ds *Directories) BrokerID() cluster.BrokerID {
 	return ds.identity.brokerID
 }
 
-// choose returns the directory for a new log: the usable one with the fewest logs. The caller holds
-// the manager's lock.
-func (ds *Directories) choose(tp cluster.TopicPartition, isNew bool) (*logDirectory, error) {
-	var best *logDirectory
+// choose returns the directory for a new log. It avoids those that are cordoned or full, unless all are.
+// Of the others it takes the preferred one, which may be nil, or else the one with the fewest logs among those that
+// have at least half as much room as any. The caller holds the manager's lock.
+func (ds *Directories) choose(tp cluster.TopicPartition, isNew bool, preferred *logDirectory) (*logDirectory, error) {
+	var candidates []*logDirectory
 	for _, d := range ds.all {
-		if err := d.failure(); err != nil {
-			if !isNew || d.creating == tp {
-				return nil, mayBeOffline(tp, err)
-			}
-			continue
-		}
-		if best == nil || d.logs < best.logs {
-			best = d
+		if err := d.failure(); err == nil {
+			candidates = append(candidates, d)
+		} else if !isNew || d.creating == tp {
+			return nil, mayBeOffline(tp, err)
 		}
 	}
-	if best == nil {
+	if len(candidates) == 0 {
 		return nil, fmt.Errorf("commitlog: create %s: no log directory is usable: %w", tp, kerr.KafkaStorageError)
 	}
-	return best, nil
+	prefer := func(good func(*logDirectory) bool) {
+		if slices.ContainsFunc(candidates, good) {
+			candidates = slices.DeleteFunc(candidates, func(d *logDirectory) bool { return !good(d) })
+		}
+	}
+	prefer(func(d *logDirectory) bool { return !d.cordoned.Load() })
+	prefer(func(d *logDirectory) bool { return !d.space.full.Load() })
+	prefer(func(d *logDirectory) bool { return d == preferred })
+	most := int64(0)
+	for _, d := range candidates {
+		most = max(most, d.space.room())
+	}
+	prefer(func(d *logDirectory) bool { return d.space.room() >= most/2 })
+	return slices.MinFunc(candidates, func(a, b *logDirectory) int { return cmp.Compare(a.logs.Load(), b.logs.Load()) }), nil
+}
+
+// find returns the directory of a path, which may be absolute where log.dirs is not. It returns nil for others.
+func (ds *Directories) find(path string) *logDirectory {
+	for _, d := range ds.all {
+		if absolute, err := filepath.Abs(d.path); d.path == path || err == nil && absolute == path {
+			return d
+		}
+	}
+	return nil
+}
+
+// SetCordoned closes these entries of log.dirs to new logs and moves, and opens the others (KIP-1066).
+func (ds *Directories) SetCordoned(paths []string) {
+	for _, d := range ds.all {
+		d.cordoned.Store(slices.ContainsFunc(paths, func(path string) bool { return filepath.Clean(path) == d.path }))
+	}
 }
 
 func mayBeOffline(tp cluster.TopicPartition, failure error) error {
@@ -185,7 +214,9 @@ func (ds *Directories) writeCheckpoints(of func(*logDirectory) []*offsetCheckpoi
 	var failures []error
 	for d := range ds.usable {
 		for _, checkpoint := range of(d) {
-			if err := checkpoint.write(false); err != nil {
+			if err := checkpoint.write(false); vfs.IsFull(err) {
+				failures = append(failures, d.ranOut(err)) // the old file stays until there is room
+			} else if err != nil {
 				failures = append(failures, d.fail(err))
 			}
 		}

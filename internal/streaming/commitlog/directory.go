@@ -37,6 +37,7 @@ type logDirectory struct {
 	cleaned        offsetCheckpoint // how far compacted logs were cleaned
 	remover        remover
 	turns          syncTurns
+	space          space
 
 	// some records what is true of at least one log. Periodic work visits the logs only then.
 	some struct {
@@ -47,7 +48,9 @@ type logDirectory struct {
 
 	cleanShutdown bool                              // the mark was there at start
 	found         map[cluster.TopicPartition]string // partition directories found at start
-	logs          int                               // hosted logs; under Manager.mu
+	futures       []foundFuture                     // the same
+	logs          atomic.Int64                      // hosted logs and futures
+	cordoned      atomic.Bool                       // it gets no new logs
 	deletions     atomic.Bool                       // logs were deleted since the names were synced
 
 	// creating is the last partition that was to get a folder here. If the directory has failed at that, the
@@ -147,6 +150,8 @@ func (d *logDirectory) list() error {
 		switch tp, kind := parseDirName(entry.Name()); kind {
 		case dirPartition:
 			d.found[tp] = path
+		case dirFuture:
+			d.futures = append(d.futures, foundFuture{tp, path})
 		case dirDelete:
 			d.remover.later(path, 0)
 		case dirOther:
@@ -157,6 +162,17 @@ func (d *logDirectory) list() error {
 			return fmt.Errorf("log directory %s contains %q, which is not a partition's directory: move it elsewhere, or set another log.dirs", d.path, entry.Name())
 		}
 	}
+	return nil
+}
+
+// discard renames a partition's folder for deletion, and has it removed after a delay.
+func (d *logDirectory) discard(tp cluster.TopicPartition, path string, delayMs int64) error {
+	target := filepath.Join(d.path, markedDirName(tp, deleteDirSuffix))
+	if err := d.fs.Rename(path, target); err != nil {
+		return d.fail(err)
+	}
+	d.deletions.Store(true)
+	d.remover.later(target, delayMs)
 	return nil
 }
 
@@ -253,6 +269,15 @@ func (c *offsetCheckpoint) remove(tp cluster.TopicPartition) {
 	if _, ok := c.offsets[tp]; ok {
 		delete(c.offsets, tp)
 		c.dirty = true
+	}
+}
+
+// adopt gives a partition the offset that it has in another checkpoint, or none.
+func (c *offsetCheckpoint) adopt(tp cluster.TopicPartition, from *offsetCheckpoint) {
+	if offset, ok := from.get(tp); ok {
+		c.set(tp, offset)
+	} else {
+		c.remove(tp)
 	}
 }
 

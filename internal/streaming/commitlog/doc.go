@@ -25,8 +25,8 @@
 // All methods may be called concurrently. Within a Log, one goroutine at a time writes. It holds
 // the writer's lock until the data is in the file. Readers never take that lock. They read the
 // published state (segments, sizes, end offset) under a lock that is held for nanoseconds. Locks
-// nest in this order: Manager.mu, Log.replacing, Log.begin, Log.maintenance, Log.writer, published,
-// then those of the file cache and the checkpoints.
+// nest in this order: Manager.mu, Log.moving, Log.replacing, Log.begin, Log.maintenance, Log.writer,
+// published, then those of the file cache and the checkpoints.
 //
 // An idle partition costs its Log value (some KiB), and no goroutine, timer or open file: files are
 // opened on use, and the least recently used ones are closed.
@@ -40,7 +40,8 @@
 // each fsync covers more.
 //
 // After a failed write or fsync, the logs of the directory accept nothing until the server restarts
-// (KAFKA_STORAGE_ERROR), because the content of the page cache is unknown after a failed fsync.
+// (KAFKA_STORAGE_ERROR), because the content of the page cache is unknown after a failed fsync. A
+// full disk is no such failure: see space.go.
 //
 // # Differences from Kafka in the same files
 //

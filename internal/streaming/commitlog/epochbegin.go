@@ -87,7 +87,7 @@ func (b *epochBegin) loadLocked(h *home) {
 		b.latest, err = decodeEpochBegin(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		h.dir.logger.Warn("leader-epoch-begin unreadable; ignoring it", "path", path, "error", err)
+		h.dir().logger.Warn("leader-epoch-begin unreadable; ignoring it", "path", path, "error", err)
 	}
 	b.read = true
 }

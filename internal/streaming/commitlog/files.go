@@ -154,6 +154,12 @@ func (c *fileCache) forget(f *cachedFile) {
 	closeFiles(victims)
 }
 
+func (c *fileCache) isForgotten(f *cachedFile) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return f.forgotten
+}
+
 func (c *fileCache) unlinkLocked(f *cachedFile) {
 	if f.next != nil {
 		f.prev.next, f.next.prev = f.next, f.prev

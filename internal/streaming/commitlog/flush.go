@@ -24,7 +24,7 @@ func (l *Log) Flush() error {
 func (l *Log) flush(closing bool) error {
 	plan, err := l.planFlush(closing)
 	if err != nil {
-		return l.home.fail(err)
+		return l.home.failUnlessFull(err)
 	}
 	if plan.nothing {
 		return l.smallFiles()
@@ -35,11 +35,14 @@ func (l *Log) flush(closing bool) error {
 	if plan.snapshot != nil {
 		path := l.home.filePath(offsetName(plan.target, snapshotSuffix))
 		if err := writeFile(l.home.files.fs, path, plan.snapshot, true); err != nil {
-			return l.home.fail(fmt.Errorf("write %s: %w", path, err))
+			return l.home.failUnlessFull(fmt.Errorf("write %s: %w", path, err))
 		}
+		l.writer.Lock() // a truncation must find the file, even if the rest has no room
+		l.producers.addSnapshot(plan.target)
+		l.writer.Unlock()
 	}
 	if err := l.writeSmallFiles(true); err != nil {
-		return l.home.fail(err)
+		return l.home.failUnlessFull(err)
 	}
 	if err := l.writer.syncNames(); err != nil {
 		return l.home.fail(err)
@@ -50,7 +53,7 @@ func (l *Log) flush(closing bool) error {
 
 func (l *Log) smallFiles() error {
 	if err := l.writeSmallFiles(true); err != nil {
-		return l.home.fail(err)
+		return l.home.failUnlessFull(err)
 	}
 	return nil
 }
@@ -96,16 +99,18 @@ func (l *Log) planFlush(closing bool) (flushPlan, error) {
 // syncNames makes the names in the partition's directory durable, and the directory's own name. The
 // caller does not hold the writer's lock.
 func (w *writer) syncNames() error {
-	if err := w.home.files.fs.SyncDir(w.home.path); err != nil {
+	at := w.home.folder.Load()
+	err := w.home.files.fs.SyncDir(at.path)
+	w.Lock()
+	known, moved := w.namesSynced, w.home.folder.Load() != at
+	w.Unlock()
+	if moved {
+		return nil // the move has synced all names
+	}
+	if known || err != nil {
 		return err
 	}
-	w.Lock()
-	known := w.namesSynced
-	w.Unlock()
-	if known {
-		return nil
-	}
-	if err := w.home.files.fs.SyncDir(w.home.dir.path); err != nil {
+	if err := w.home.files.fs.SyncDir(at.dir.path); err != nil {
 		return err
 	}
 	w.Lock()
@@ -123,14 +128,11 @@ func (l *Log) finishFlush(plan flushPlan, closing bool) {
 	for _, s := range plan.segments {
 		s.namesSynced = true
 	}
-	if plan.snapshot != nil {
-		l.producers.addSnapshot(plan.target)
-	}
 	l.producers.trimSnapshots(never)
 	l.writer.recoveryPoint = max(l.writer.recoveryPoint, plan.target)
 	truncations := l.writer.truncations
 	l.writer.Unlock()
-	l.home.dir.recoveryPoints.set(l.home.tp, plan.target)
+	l.home.dir().recoveryPoints.set(l.home.tp, plan.target)
 	l.synced.raise(plan.target, truncations)
 }
 
@@ -155,7 +157,7 @@ func (l *Log) SyncTo(offset cluster.Offset) error { return l.synced.await(offset
 // SyncInTurn is SyncTo for a log with many producers. It may first wait for other logs of the
 // directory. The fsync then also covers the records that arrive in the meantime.
 func (l *Log) SyncInTurn(offset cluster.Offset) error {
-	return l.synced.await(offset, &l.home.dir.turns)
+	return l.synced.await(offset, &l.home.dir().turns)
 }
 
 func (s *syncer) await(offset cluster.Offset, turns *syncTurns) error {

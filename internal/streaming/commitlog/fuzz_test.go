@@ -111,8 +111,8 @@ func FuzzNames(f *testing.F) {
 			if kind != dirPartition || again != tp {
 				t.Fatalf("%q is %v, whose name is %v", name, tp, again)
 			}
-			if _, kind := parseDirName(deleteDirName(tp)); kind != dirDelete || len(deleteDirName(tp)) > dirNameLengthMax {
-				t.Fatalf("%q", deleteDirName(tp))
+			if _, kind := parseDirName(markedDirName(tp, deleteDirSuffix)); kind != dirDelete || len(markedDirName(tp, deleteDirSuffix)) > dirNameLengthMax {
+				t.Fatalf("%q", markedDirName(tp, deleteDirSuffix))
 			}
 		}
 	})

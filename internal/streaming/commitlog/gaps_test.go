@@ -67,9 +67,9 @@ func TestGapTooLargeForASegment(t *testing.T) {
 	m := openManager(t, testConfig(mem, testDir))
 	l := openLog(t, m, smallSegments())
 	want := copyBatches(t, l, 1, 3, 5, 1<<32, 1<<32+1, 1<<40)
-	for _, mem := range []*vfs.Mem{mem, mem.Clone()} {
+	for i, mem := range []*vfs.Mem{mem, mem.Clone()} {
 		l := l
-		if mem != l.home.files.fs {
+		if i > 0 {
 			l = openManager(t, testConfig(mem, testDir)).Get(testPartition)
 		}
 		if got := readValues(t, l, 0, l.EndOffset(), 100); !slices.Equal(got, want) {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,11 +16,10 @@ import (
 
 // home has the location of a log's files, and the state that applies to all of them.
 type home struct {
-	tp    cluster.TopicPartition
-	dir   *logDirectory
-	path  string // of the partition's directory
-	files *fileCache
-	now   func() time.Time
+	tp     cluster.TopicPartition
+	folder atomic.Pointer[folder] // a move changes it, under all locks of the log
+	files  *fileCache
+	now    func() time.Time
 	// background asks the manager to look after the log: to write its small files, or to
 	// flush it. It does not block.
 	background func(chore)
@@ -30,14 +30,28 @@ type home struct {
 	bare       atomic.Bool // see bare.go; changed under the writer's lock
 }
 
+// folder is the partition's directory.
+type folder struct {
+	dir  *logDirectory
+	path string
+}
+
+func (h *home) dir() *logDirectory { return h.folder.Load().dir }
+func (h *home) path() string       { return h.folder.Load().path }
+
+// settle says in which log directory the log is.
+func (h *home) settle(d *logDirectory) {
+	h.folder.Store(&folder{d, filepath.Join(d.path, h.tp.String())})
+}
+
 // TopicPartition returns the partition whose log this is.
 func (l *Log) TopicPartition() cluster.TopicPartition { return l.home.tp }
 
 // Dir returns the log directory that holds the log, an entry of log.dirs.
-func (l *Log) Dir() string { return l.home.dir.path }
+func (l *Log) Dir() string { return l.home.dir().path }
 
 // Path returns the partition's directory.
-func (l *Log) Path() string { return l.home.path }
+func (l *Log) Path() string { return l.home.path() }
 
 // Config returns the topic's configuration.
 func (l *Log) Config() LogConfig { return *l.home.config.Load() }
@@ -48,7 +62,7 @@ func (l *Log) SetConfig(config LogConfig) {
 	l.home.config.Store(&config)
 	l.home.configured.Store(true)
 	if config.flushesByItself() {
-		l.home.dir.some.flushed.Store(true)
+		l.home.dir().some.flushed.Store(true)
 	}
 }
 
@@ -59,7 +73,7 @@ func (h *home) failure() error {
 	if h.closed.Load() {
 		return fmt.Errorf("commitlog: %s is closed: %w", h.tp, kerr.KafkaStorageError)
 	}
-	return h.dir.failure()
+	return h.dir().failure()
 }
 
 // fail marks the log's directory as failed. It returns the error for the caller's response.
@@ -67,7 +81,15 @@ func (h *home) fail(cause error) error {
 	if h.closed.Load() || errors.Is(cause, errForgotten) {
 		return h.storageError(cause)
 	}
-	return h.dir.fail(cause)
+	return h.dir().fail(cause)
+}
+
+// failUnlessFull is fail for work that has changed nothing, and is repeated later.
+func (h *home) failUnlessFull(cause error) error {
+	if vfs.IsFull(cause) {
+		return h.dir().ranOut(cause)
+	}
+	return h.fail(cause)
 }
 
 func (h *home) storageError(cause error) error {
@@ -84,7 +106,7 @@ func (h *home) lookError(cause error) error {
 	return h.fail(cause)
 }
 
-func (h *home) filePath(name string) string { return filepath.Join(h.path, name) }
+func (h *home) filePath(name string) string { return filepath.Join(h.path(), name) }
 
 func (h *home) nowMs() int64 { return h.now().UnixMilli() }
 
@@ -109,7 +131,7 @@ func (h *home) drop(dropped []*segment) error {
 			if err != nil {
 				return err
 			}
-			h.dir.remover.later(path+droppedSuffix, h.config.Load().FileDeleteDelayMs)
+			h.dir().remover.later(path+droppedSuffix, h.config.Load().FileDeleteDelayMs)
 		}
 	}
 	return nil
@@ -121,7 +143,7 @@ func (h *home) syncSegments(segments []*segment, indexes bool) error {
 	for _, s := range segments {
 		began := h.now()
 		err := syncCached(h.files, &s.log)
-		h.dir.figures.fsyncs.Add(h.now().Sub(began))
+		h.dir().figures.fsyncs.Add(h.now().Sub(began))
 		if err != nil {
 			if isForgotten(err) {
 				continue

@@ -106,11 +106,11 @@ func (e *entryFile) search(files *fileCache, buffer *searchBuffer, below func(en
 	return from + n, block[(n-1)*e.width : n*e.width], nil
 }
 
-// appendEntry adds an entry, and writes the tail to the file when it has grown enough.
+// appendEntry adds an entry, and writes the tail to the file when it has grown enough and there is room.
 func (e *entryFile) appendEntry(files *fileCache, entry []byte) error {
 	e.tail = append(e.tail, entry...)
 	if len(e.tail) >= indexTailBytes {
-		return e.flush(files)
+		return unlessFull(e.flush(files))
 	}
 	return nil
 }
@@ -126,6 +126,9 @@ func (e *entryFile) flush(files *fileCache) error {
 	}
 	defer files.release(&e.file)
 	if _, err := file.WriteAt(e.tail, int64(e.onDisk)*int64(e.width)); err != nil {
+		if undone := file.Truncate(int64(e.onDisk) * int64(e.width)); undone != nil {
+			err = undone
+		}
 		return fmt.Errorf("write %s: %w", e.file.path(), err)
 	}
 	e.onDisk += len(e.tail) / e.width

@@ -35,7 +35,7 @@ func newLoader(l *Log) *loader {
 
 // create begins a bare log. If the partition's directory has files after all, it loads them.
 func (l *loader) create() error {
-	entries, err := l.home.files.fs.List(l.home.path)
+	entries, err := l.home.files.fs.List(l.home.path())
 	if err != nil {
 		return err
 	}
@@ -102,15 +102,18 @@ func (l *loader) firstSegment(start cluster.Offset) (*segment, error) {
 // findFiles finishes interrupted replacements, and lists the segments. cleaned is the offset below
 // which the log was compacted.
 func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err error) {
-	entries, err := l.home.files.fs.List(l.home.path)
+	entries, err := l.home.files.fs.List(l.home.path())
 	if err != nil {
 		return nil, 0, err
 	}
 	replaced, changed, err := l.finishSwaps(entries)
 	if err == nil && changed {
-		entries, err = l.home.files.fs.List(l.home.path)
+		entries, err = l.home.files.fs.List(l.home.path())
 	}
 	if err != nil {
+		return nil, 0, err
+	}
+	if entries, err = l.home.removeMoveMarks(entries); err != nil {
 		return nil, 0, err
 	}
 	l.foundNothing = len(entries) == 0
@@ -122,7 +125,7 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 	for _, s := range segments {
 		s.replaced = slices.Contains(replaced, s.base)
 	}
-	cleaned, compacted := l.home.dir.cleaned.get(l.home.tp)
+	cleaned, compacted := l.home.dir().cleaned.get(l.home.tp)
 	if compacted || len(replaced) > 0 {
 		err = l.checker.expectGaps()
 	}
@@ -132,7 +135,7 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 // reachStart resolves a checkpointed start offset above the log's end: it ignores the offset, or drops
 // the segments. It returns the segments and the start that remain.
 func (l *loader) reachStart(segments []*segment, start, end, highWatermark cluster.Offset) ([]*segment, cluster.Offset, error) {
-	tp, logger := l.home.tp, l.home.dir.logger
+	tp, logger := l.home.tp, l.home.dir().logger
 	if end < start && start > highWatermark && len(segments) > 0 {
 		// Records are deleted only after they were committed.
 		logger.Error("checkpointed start offset ignored: it is beyond everything that was committed", "topic", tp.Topic,
@@ -202,7 +205,8 @@ func (l *loader) prepareWriter(clean bool, recoveryPoint, highWatermark cluster.
 		w.recoveryPoint, w.namesSynced = end, true
 	}
 	for i, s := range segments[:len(segments)-1] {
-		s.dataSynced = clean || segments[i+1].base < w.recoveryPoint
+		unwritten := len(s.index.offsets.tail)+len(s.index.times.tail) > 0 // the disk is full
+		s.dataSynced = !unwritten && (clean || segments[i+1].base < w.recoveryPoint)
 	}
 	w.synced.offset, w.proven = w.recoveryPoint, w.recoveryPoint
 }
@@ -293,8 +297,8 @@ func (l *loader) applySwaps(entries []fs.DirEntry, swaps []string) error {
 	if err := l.home.nameSwapped(swaps); err != nil {
 		return err
 	}
-	l.home.dir.logger.Info("completed an interrupted replacement of segments", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", to)
-	return l.home.files.fs.SyncDir(l.home.path)
+	l.home.dir().logger.Info("completed an interrupted replacement of segments", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", to)
+	return l.home.files.fs.SyncDir(l.home.path())
 }
 
 func (l *loader) endOfSwap(name string, base cluster.Offset) (cluster.Offset, error) {
@@ -397,7 +401,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 			if !errors.Is(err, ErrCorrupt) {
 				return nil, 0, err
 			}
-			l.home.dir.logger.Warn("last segment does not match a clean stop; checking all of it", "path", s.log.path(), "error", err)
+			l.home.dir().logger.Warn("last segment does not match a clean stop; checking all of it", "path", s.log.path(), "error", err)
 			damaged = true
 		}
 		if damaged && (clean || !last && segments[i+1].base < recoveryPoint) {
@@ -439,7 +443,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 		if !cut && unclean && !last && !follows(segments[i+1].base, s, end, recoveryPoint) {
 			// A power loss has left the files in different states. The later segments do not
 			// continue this one.
-			l.home.dir.logger.Warn("gap between segments; dropping the later ones", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+			l.home.dir().logger.Warn("gap between segments; dropping the later ones", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 				"end", end, "next", segments[i+1].base, "recoveryPoint", recoveryPoint)
 			cut = true
 		}
@@ -682,7 +686,7 @@ func (l *loader) recoverOne(s *segment, trusted cluster.Offset, unclean, last bo
 		}
 	}
 	if damage != nil {
-		l.home.dir.logger.Warn("removed the damaged end of a segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+		l.home.dir().logger.Warn("removed the damaged end of a segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 			"path", s.log.path(), "position", good, "bytes", size-good, "end", end, "cause", damage, "lastSegment", last)
 		file, err := l.home.files.acquire(&s.log)
 		if err != nil {
@@ -699,7 +703,7 @@ func (l *loader) recoverOne(s *segment, trusted cluster.Offset, unclean, last bo
 	s.index.Lock()
 	s.index.maxKnown = true
 	s.index.Unlock()
-	return end, damage != nil, s.flushIndexes(!last)
+	return end, damage != nil, unlessFull(s.flushIndexes(!last))
 }
 
 // endOfSegment reads the headers after the last index entry of an intact segment. It returns where
@@ -743,8 +747,8 @@ func (l *loader) loadEpochs() (known bool) {
 	}
 	l.epochs.entries = nil
 	if !errors.Is(err, fs.ErrNotExist) {
-		l.home.dir.logger.Warn("leader epoch checkpoint damaged; rebuilding it from the batches", "path", path, "error", err)
-		l.home.dir.figures.rebuilt(damagedCheckpoint)
+		l.home.dir().logger.Warn("leader epoch checkpoint damaged; rebuilding it from the batches", "path", path, "error", err)
+		l.home.dir().figures.rebuilt(damagedCheckpoint)
 	}
 	return false
 }
@@ -756,7 +760,7 @@ func (l *loader) loadTopicID() {
 		l.log.topicID.id, err = decodePartitionMetadata(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.home.dir.logger.Warn("partition.metadata damaged; using the topic id from the controller", "path", path, "error", err)
-		l.home.dir.figures.rebuilt(damagedCheckpoint)
+		l.home.dir().logger.Warn("partition.metadata damaged; using the topic id from the controller", "path", path, "error", err)
+		l.home.dir().figures.rebuilt(damagedCheckpoint)
 	}
 }

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -29,7 +30,11 @@ type Log struct {
 	removed truncations
 	topicID topicID
 
-	// replacing is held by one Replacement from its beginning to its end. It is taken first.
+	// moving is held during each step of a move to another log directory. It is taken first.
+	moving sync.Mutex
+	future atomic.Pointer[future] // the copy that the move makes; nil if there is no move
+
+	// replacing is held by one Replacement from its beginning to its end.
 	replacing sync.Mutex
 
 	// maintenance is held by one flush, truncation, deletion or replacement of segments at a time.
@@ -90,7 +95,7 @@ func (l *Log) checkpointHighWatermark(offset cluster.Offset) {
 	if committed := cluster.Offset(l.writer.startHighWatermark.Load()); l.EndOffset() < committed {
 		offset = committed
 	}
-	l.home.dir.highWatermarks.set(l.home.tp, offset)
+	l.home.dir().highWatermarks.set(l.home.tp, offset)
 }
 
 // Secure has the log flushed and its high watermark checkpointed soon. It is for a replica that has
@@ -126,7 +131,7 @@ func (l *Log) SetTopicID(id cluster.TopicID) error {
 		l.home.background(choreTopicID)
 	case known != id:
 		return fmt.Errorf("commitlog: %s in %s belongs to topic id %s, not %s: %w",
-			l.home.tp, l.home.dir.path, known, id, kerr.InconsistentTopicID)
+			l.home.tp, l.home.dir().path, known, id, kerr.InconsistentTopicID)
 	}
 	return nil
 }
@@ -260,6 +265,9 @@ func (l *Log) writeTopicID(durable bool) error {
 		return nil
 	}
 	if err := replaceFile(l.home.files.fs, l.home.filePath(partitionMetadataName), encodePartitionMetadata(id), durable); err != nil {
+		l.topicID.Lock()
+		defer l.topicID.Unlock()
+		l.topicID.dirty = true
 		return err
 	}
 	if !durable {

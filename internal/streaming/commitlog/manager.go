@@ -35,6 +35,8 @@ type Manager struct {
 		logs    map[cluster.TopicPartition]*Log
 		ordered cluster.Roster[Log] // the same
 		closed  bool
+		// preferred has the directories for logs that do not exist yet: see Move.
+		preferred map[cluster.TopicPartition]*logDirectory
 	}
 
 	work struct {
@@ -49,6 +51,7 @@ type Manager struct {
 
 	stepped schedule // of the periodic work in Background
 	cleaner *cleaner
+	mover   *mover
 
 	expirationMs atomic.Int64 // the current Config.Periods.ProducerExpiration
 }
@@ -63,6 +66,11 @@ func Open(config Config) (*Manager, error) {
 	if p := config.Periods; min(p.RetentionCheck, p.Checkpoint, p.HighWatermark, p.ProducerExpiration, p.ProducerExpirationCheck) <= 0 {
 		return nil, fmt.Errorf("commitlog: not all periods are set: %+v", p)
 	}
+	var ballasts []*vfs.Ballast
+	for _, dir := range config.Dirs {
+		ballasts = append(ballasts, vfs.NewBallast(config.FS, dir))
+	}
+	config.FS = vfs.WithBallast(config.FS, ballasts...)
 	m := &Manager{
 		config:  config,
 		files:   newFileCache(config.FS, config.OpenFilesMax),
@@ -70,11 +78,13 @@ func Open(config Config) (*Manager, error) {
 		wake:    queue.NewSignal(),
 		stop:    make(chan struct{}),
 		stepped: schedule{next: make(map[string]time.Time)},
+		mover:   newMover(),
 	}
 	m.expirationMs.Store(config.Periods.ProducerExpiration.Milliseconds())
 	m.mu.logs = make(map[cluster.TopicPartition]*Log)
+	m.mu.preferred = make(map[cluster.TopicPartition]*logDirectory)
 	m.work.chores = make(map[*Log]chore)
-	if err := m.open(); err != nil {
+	if err := m.open(ballasts); err != nil {
 		m.dirs.unlock()
 		return nil, err
 	}
@@ -85,6 +95,9 @@ func Open(config Config) (*Manager, error) {
 			m.stopped.Go(m.runCleaner)
 		}
 		m.stopped.Go(m.runFlusher)
+		if len(config.Dirs) > 1 {
+			m.stopped.Go(m.runMover)
+		}
 		if config.ScrubBytesPerSecond > 0 {
 			m.stopped.Go(m.runScrubber)
 		}
@@ -109,16 +122,18 @@ func setDefaults(config *Config) {
 
 func (m *Manager) nowMs() int64 { return m.config.Now().UnixMilli() }
 
-func (m *Manager) open() error {
+func (m *Manager) open(ballasts []*vfs.Ballast) error {
 	m.dirs.abandon = m.abandon
-	if err := m.dirs.open(&m.config, &m.figures); err != nil {
+	if err := m.dirs.open(&m.config, &m.figures, ballasts); err != nil {
 		return err
 	}
+	m.dirs.finishMoves()
 	for d := range m.dirs.usable {
 		if err := m.dirs.doWithout(d, m.loadAll(d)); err != nil {
 			return err
 		}
 	}
+	m.resumeMoves()
 	return nil
 }
 
@@ -126,12 +141,12 @@ func (m *Manager) abandon(d *logDirectory) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for tp, l := range m.mu.logs {
-		if l.home.dir == d {
+		if l.home.dir() == d {
 			delete(m.mu.logs, tp)
 			m.mu.ordered.Set(tp, nil)
 		}
 	}
-	d.logs = 0
+	d.logs.Store(0)
 }
 
 // Directories returns the log directories.
@@ -150,18 +165,18 @@ func (m *Manager) loadAll(d *logDirectory) error {
 	for _, tp := range slices.SortedFunc(maps.Keys(d.found), comparePartitions) { // in order, so that a simulation can be repeated
 		path := d.found[tp]
 		if m.mu.logs[tp] != nil {
-			return fmt.Errorf("partition %s is in two log directories, %s and %s: remove the one whose disk failed last", tp, m.mu.logs[tp].home.path, path)
+			return fmt.Errorf("partition %s is in two log directories, %s and %s: remove the one whose disk failed last", tp, m.mu.logs[tp].home.path(), path)
 		}
 		l := m.newLog(d, tp)
 		m.mu.logs[tp] = l
 		m.mu.ordered.Set(tp, l)
-		d.logs++
+		d.logs.Add(1)
 		group.Go(func() error {
 			recoveryPoint, _ := d.recoveryPoints.get(tp)
 			start, _ := d.starts.get(tp)
 			highWatermark, _ := d.highWatermarks.get(tp)
 			if err := newLoader(l).load(d.cleanShutdown, recoveryPoint, start, highWatermark); err != nil {
-				return fmt.Errorf("cannot load log %s: %w", l.home.path, err)
+				return fmt.Errorf("cannot load log %s: %w", l.home.path(), err)
 			}
 			return nil
 		})
@@ -169,8 +184,8 @@ func (m *Manager) loadAll(d *logDirectory) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	if d.logs > 0 {
-		m.logger.Info("logs loaded", "dir", d.path, "logs", d.logs, "clean", d.cleanShutdown, "took", m.config.Now().Sub(began))
+	if len(d.found) > 0 {
+		m.logger.Info("logs loaded", "dir", d.path, "logs", len(d.found), "clean", d.cleanShutdown, "took", m.config.Now().Sub(began))
 	}
 	return nil
 }
@@ -181,7 +196,8 @@ func (m *Manager) SetProducerExpiration(after time.Duration) {
 }
 
 func (m *Manager) newLog(d *logDirectory, tp cluster.TopicPartition) *Log {
-	at := &home{tp: tp, dir: d, path: filepath.Join(d.path, tp.String()), files: m.files, now: m.config.Now}
+	at := &home{tp: tp, files: m.files, now: m.config.Now}
+	at.settle(d)
 	l := newLog(at, m.config.FlushBytes)
 	at.background = func(what chore) { m.enqueue(l, what) }
 	return l
@@ -197,8 +213,8 @@ func (m *Manager) Get(tp cluster.TopicPartition) *Log {
 // recreated is the high watermark at the start of a log that was created for a partition that is not new.
 const recreated cluster.Offset = 1
 
-// GetOrCreate returns a partition's log. If there is none, it creates one in the directory with the
-// fewest logs. isNew means that the controller has just created the partition. Without isNew, it
+// GetOrCreate returns a partition's log. If there is none, it creates one in a directory with
+// room. isNew means that the controller has just created the partition. Without isNew, it
 // creates no log while a directory is offline, because the log may be there.
 func (m *Manager) GetOrCreate(tp cluster.TopicPartition, topicID cluster.TopicID, config LogConfig, isNew bool) (*Log, error) {
 	m.mu.Lock()
@@ -227,7 +243,7 @@ func (m *Manager) Unavailable(tp cluster.TopicPartition, isNew bool) error {
 	if l := m.mu.logs[tp]; l != nil {
 		return l.Failed()
 	}
-	_, err := m.dirs.choose(tp, isNew)
+	_, err := m.dirs.choose(tp, isNew, nil)
 	return err
 }
 
@@ -238,7 +254,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if !legalTopic(tp.Topic) || tp.Partition < 0 {
 		return nil, fmt.Errorf("commitlog: %s is not a valid partition name: %w", tp, kerr.InvalidTopicException)
 	}
-	best, err := m.dirs.choose(tp, isNew)
+	best, err := m.dirs.choose(tp, isNew, m.mu.preferred[tp])
 	if err != nil {
 		return nil, err
 	}
@@ -247,11 +263,11 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if err := best.dropStaleCheckpoints(tp); err != nil {
 		return nil, best.fail(err)
 	}
-	if err := m.config.FS.MkdirAll(l.home.path); err != nil {
+	if err := m.config.FS.MkdirAll(l.home.path()); err != nil {
 		return nil, best.fail(err)
 	}
 	loader := newLoader(l)
-	if err = loader.create(); err == nil && m.furnishesNow() {
+	if err = loader.create(); err == nil && !best.space.full.Load() && m.furnishesNow() {
 		err = loader.furnish()
 	}
 	if err != nil {
@@ -262,7 +278,8 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	}
 	m.mu.logs[tp] = l
 	m.mu.ordered.Set(tp, l)
-	best.logs++
+	delete(m.mu.preferred, tp)
+	best.logs.Add(1)
 	return l, nil
 }
 
@@ -274,28 +291,26 @@ func (m *Manager) Delete(tp cluster.TopicPartition) error {
 	l := m.mu.logs[tp]
 	delete(m.mu.logs, tp)
 	m.mu.ordered.Set(tp, nil)
-	if l != nil {
-		l.home.dir.logs--
-	}
 	m.mu.Unlock()
 	if l == nil {
 		return m.dirs.MayBeOffline(tp)
 	}
-	d := l.home.dir
+	l.moving.Lock()
+	l.cancelMoveLocked()
 	l.shut()
+	l.moving.Unlock()
+	d := l.home.dir()
+	d.logs.Add(-1)
 	for _, checkpoint := range d.checkpoints() {
 		checkpoint.remove(tp)
 	}
 	if err := d.failure(); err != nil {
 		return err
 	}
-	target := filepath.Join(d.path, deleteDirName(tp))
-	if err := m.config.FS.Rename(l.home.path, target); err != nil {
-		return d.fail(err)
+	if err := d.discard(tp, l.home.path(), l.Config().FileDeleteDelayMs); err != nil {
+		return err
 	}
-	d.deletions.Store(true)
 	d.some.moved.Store(true)
-	d.remover.later(target, l.Config().FileDeleteDelayMs)
 	m.logger.Debug("log deleted", "topic", tp.Topic, "partition", tp.Partition, "dir", d.path)
 	return nil
 }
@@ -357,8 +372,9 @@ func (m *Manager) CheckpointHighWatermarks(each func(yield func(cluster.TopicPar
 
 // CheckpointedHighWatermark returns a partition's high watermark in the checkpoint, or 0.
 func (m *Manager) CheckpointedHighWatermark(tp cluster.TopicPartition) cluster.Offset {
+	l := m.Get(tp)
 	for _, d := range m.dirs.all {
-		if offset, ok := d.highWatermarks.get(tp); ok {
+		if offset, ok := d.highWatermarks.get(tp); ok && (l == nil || l.home.dir() == d) {
 			return offset
 		}
 	}
@@ -406,7 +422,7 @@ func (m *Manager) closeClean() error {
 		group.SetLimit(1) // in order, so that the simulator can repeat a run
 	}
 	for _, l := range m.All() {
-		if l.home.dir.failure() != nil {
+		if l.home.dir().failure() != nil {
 			continue // the directory has failed already
 		}
 		group.Go(func() error {
@@ -420,7 +436,11 @@ func (m *Manager) closeClean() error {
 	}
 	_ = group.Wait()
 	failures.errs = append(failures.errs, m.CheckpointHighWatermarks(nil), m.writeAllCheckpoints())
+	full := slices.ContainsFunc(failures.errs, vfs.IsFull) // something is not flushed, so the next start recovers
 	for d := range m.dirs.usable {
+		if full {
+			break
+		}
 		path := filepath.Join(d.path, cleanShutdownName)
 		err := writeFile(d.fs, path, []byte(cleanMark), true)
 		if err == nil {
@@ -428,7 +448,7 @@ func (m *Manager) closeClean() error {
 		}
 		failures.errs = append(failures.errs, err)
 	}
-	return errors.Join(failures.errs...)
+	return errors.Join(slices.DeleteFunc(failures.errs, vfs.IsFull)...)
 }
 
 func (l *Log) closeClean() error {
@@ -444,7 +464,7 @@ func (m *Manager) writeAllCheckpoints() error {
 	hosted := func(d *logDirectory) func(cluster.TopicPartition) bool {
 		return func(tp cluster.TopicPartition) bool {
 			l := m.Get(tp)
-			return l != nil && l.home.dir == d
+			return l != nil && l.home.dir() == d
 		}
 	}
 	return m.dirs.writeCheckpoints(func(d *logDirectory) []*offsetCheckpoint {

@@ -32,6 +32,8 @@ const (
 	epochBeginName          = "leader-epoch-begin" // ours: see EpochBegin
 	offsetGapsName          = "offset-gaps"        // ours: see peculiarity
 	lowerEpochsName         = "leader-epochs-decrease"
+	moveSourceName          = "move-source" // ours: see future.takeOver
+	moveTargetName          = "move-target"
 	partitionMetadataName   = "partition.metadata"
 	lockName                = ".lock"
 	metaPropertiesName      = "meta.properties"
@@ -71,13 +73,14 @@ const (
 	dirForeign   dirKind = iota // Kafka does not create such directories
 	dirPartition                // a partition's log
 	dirDelete                   // scheduled for deletion
-	dirOther                    // Kafka's, but not for us: future and stray logs, KRaft's metadata
+	dirFuture                   // the copy that a move makes
+	dirOther                    // Kafka's, but not for us: stray logs, KRaft's metadata
 )
 
 var markedDir = regexp.MustCompile(`^(\S+)-(\S+)\.(\S+)(-delete|-future|-stray)$`)
 
-// parseDirName returns the purpose of a directory. For a partition's directory, it also returns the
-// partition.
+// parseDirName returns the purpose of a directory. For a partition's log and its future, it also
+// returns the partition.
 func parseDirName(name string) (cluster.TopicPartition, dirKind) {
 	if name == remoteIndexCacheDirName || name == clusterMetadataDirName {
 		return cluster.TopicPartition{}, dirOther
@@ -85,6 +88,9 @@ func parseDirName(name string) (cluster.TopicPartition, dirKind) {
 	if marked := markedDir.FindStringSubmatch(name); marked != nil {
 		if marked[4] == deleteDirSuffix {
 			return cluster.TopicPartition{}, dirDelete
+		}
+		if tp, kind := parseDirName(marked[1] + "-" + marked[2]); marked[4] == futureDirSuffix && kind == dirPartition {
+			return tp, dirFuture
 		}
 		return cluster.TopicPartition{}, dirOther
 	}
@@ -111,12 +117,15 @@ func legalTopic(name string) bool {
 
 const dirNameLengthMax = 255
 
-// deleteDirName returns the name that a partition's directory gets for deletion. Long topic names
-// are shortened so that the file system accepts the result.
-func deleteDirName(tp cluster.TopicPartition) string {
+// markedLength is how much longer than a partition's name that of its future is.
+const markedLength = len(".") + 32 + len(futureDirSuffix)
+
+// markedDirName returns a new name for a directory that is to be deleted, a future or a stray. Long
+// topic names are shortened so that the file system accepts the result.
+func markedDirName(tp cluster.TopicPartition, mark string) string {
 	var unique [16]byte
 	_, _ = rand.Read(unique[:]) // never fails
-	suffix := fmt.Sprintf("-%d.%s%s", tp.Partition, hex.EncodeToString(unique[:]), deleteDirSuffix)
+	suffix := fmt.Sprintf("-%d.%s%s", tp.Partition, hex.EncodeToString(unique[:]), mark)
 	topic := tp.Topic
 	if excess := len(topic) + len(suffix) - dirNameLengthMax; excess > 0 {
 		topic = topic[:len(topic)-excess]

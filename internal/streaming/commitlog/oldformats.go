@@ -99,18 +99,18 @@ func (l *loader) modernizeSegment(s *segment) error {
 		}
 		index.onDisk = -1
 	}
-	if err := l.home.files.fs.SyncDir(l.home.path); err != nil {
+	if err := l.home.files.fs.SyncDir(l.home.path()); err != nil {
 		return err
 	}
 	if err := l.home.files.fs.Rename(path+".tmp", path); err != nil {
 		return err
 	}
-	if err := l.home.files.fs.SyncDir(l.home.path); err != nil {
+	if err := l.home.files.fs.SyncDir(l.home.path()); err != nil {
 		return err
 	}
 	s.size.Store(size)
 	s.integrity.startFound(size)
-	l.home.dir.logger.Info("converted messages of an old format", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.home.dir().logger.Info("converted messages of an old format", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 		"path", path, "before", before, "after", size)
 	return nil
 }

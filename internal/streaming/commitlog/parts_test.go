@@ -19,7 +19,8 @@ func partsOfLog(t *testing.T, fsys vfs.FS, bases ...cluster.Offset) *Log {
 	dir := &logDirectory{path: testDir, fs: fsys, logger: slog.New(slog.DiscardHandler), figures: new(figures)}
 	dir.recoveryPoints.offsets = offsetsByPartition{}
 	dir.remover.nowMs = func() int64 { return 0 }
-	at := &home{tp: testPartition, dir: dir, path: "/data/songs-0", files: newFileCache(fsys, 10), now: time.Now, background: func(chore) {}}
+	at := &home{tp: testPartition, files: newFileCache(fsys, 10), now: time.Now, background: func(chore) {}}
+	at.settle(dir)
 	l := newLog(at, 1<<20)
 	for i, base := range bases {
 		s := newSegment(l.home, base)
@@ -71,7 +72,7 @@ func TestDroppedSegmentKeepsItsAbortedTransactions(t *testing.T) {
 func TestProducerStateTrimsSnapshots(t *testing.T) {
 	mem := vfs.NewMem()
 	l := partsOfLog(t, mem, 0, 20, 40)
-	l.home.dir.recoveryPoints.written = offsetsByPartition{testPartition: 30}
+	l.home.dir().recoveryPoints.written = offsetsByPartition{testPartition: 30}
 	state := &l.producers
 	for _, offset := range []cluster.Offset{10, 20, 25, 35, 45} {
 		if err := state.takeSnapshot(offset, false); err != nil {

@@ -45,7 +45,7 @@ func (c *checker) expectGaps() error {
 
 func (c *checker) expectLowerEpochs() error {
 	if !c.lowerEpochs.possible.Load() {
-		c.home.dir.logger.Warn("leader epochs decrease in this log: ZooKeeper's data went back in time; the records stay readable",
+		c.home.dir().logger.Warn("leader epochs decrease in this log: ZooKeeper's data went back in time; the records stay readable",
 			"topic", c.home.tp.Topic, "partition", c.home.tp.Partition)
 	}
 	return c.lowerEpochs.expect(c.home.files, c.home.filePath(lowerEpochsName))

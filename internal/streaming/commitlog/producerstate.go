@@ -69,8 +69,8 @@ func (ps *Producers) load(end cluster.Offset) error {
 					break
 				}
 			}
-			ps.home.dir.logger.Warn("producer snapshot damaged; using an older one", "path", ps.home.filePath(offsetName(newest, snapshotSuffix)), "error", err)
-			ps.home.dir.figures.rebuilt(damagedCheckpoint)
+			ps.home.dir().logger.Warn("producer snapshot damaged; using an older one", "path", ps.home.filePath(offsetName(newest, snapshotSuffix)), "error", err)
+			ps.home.dir().figures.rebuilt(damagedCheckpoint)
 		}
 		ps.snapshots = ps.snapshots[:len(ps.snapshots)-1]
 		ps.removeSnapshot(newest)
@@ -247,7 +247,7 @@ func (ps *Producers) trimSnapshots(drop func(cluster.Offset) bool) {
 		bases[s.base] = true
 	}
 	snapshots := ps.snapshots
-	recoveryPoint := ps.home.dir.recoveryPoints.onDisk(ps.home.tp)
+	recoveryPoint := ps.home.dir().recoveryPoints.onDisk(ps.home.tp)
 	kept := snapshots[:0]
 	for i, offset := range snapshots {
 		if !drop(offset) && (bases[offset] || i == len(snapshots)-1 || offset >= recoveryPoint) {
@@ -256,7 +256,7 @@ func (ps *Producers) trimSnapshots(drop func(cluster.Offset) bool) {
 		}
 		path := ps.home.filePath(offsetName(offset, snapshotSuffix))
 		if err := ps.home.files.fs.Remove(path); err != nil {
-			ps.home.dir.logger.Warn("cannot delete an old producer snapshot", "path", path, "error", err)
+			ps.home.dir().logger.Warn("cannot delete an old producer snapshot", "path", path, "error", err)
 		}
 	}
 	ps.snapshots = kept
@@ -278,6 +278,6 @@ func (ps *Producers) distrustSnapshots(above cluster.Offset) {
 func (ps *Producers) removeSnapshot(offset cluster.Offset) {
 	path := ps.home.filePath(offsetName(offset, snapshotSuffix))
 	if err := ps.home.files.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		ps.home.dir.logger.Warn("cannot delete a producer snapshot", "path", path, "error", err)
+		ps.home.dir().logger.Warn("cannot delete a producer snapshot", "path", path, "error", err)
 	}
 }

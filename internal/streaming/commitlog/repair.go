@@ -56,6 +56,7 @@ func (r Repairer) Repair(damage Damage, data []byte) error {
 		return l.home.fail(err)
 	}
 	defer l.home.files.release(&s.log)
+	s.edits.Add(1)
 	position := damage.To - int64(len(data))
 	if _, err := file.WriteAt(data, position); err != nil {
 		return l.home.fail(fmt.Errorf("repair %s: %w", damage.Path, err))
@@ -69,9 +70,9 @@ func (r Repairer) Repair(damage Damage, data []byte) error {
 	if err := l.writer.reloadProducers(l.published.end); err != nil {
 		return l.home.fail(err)
 	}
-	l.home.dir.logger.Warn("repaired damaged batches from another replica", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.home.dir().logger.Warn("repaired damaged batches from another replica", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 		"path", damage.Path, "position", damage.From, "bytes", damage.To-damage.From, "offset", damage.First, "next", damage.Next)
-	l.home.dir.figures.repaired.Add(damagedRecords, 1)
+	l.home.dir().figures.repaired.Add(damagedRecords, 1)
 	return nil
 }
 
@@ -153,8 +154,8 @@ func (r Repairer) RepairCompacted(agreed cluster.Offset, read Copy) error {
 	}
 	// The copy may have records that the cleaner had removed here, so the cleaner must read all of
 	// it again.
-	l.home.dir.cleaned.lower(l.home.tp, 0)
-	if err := l.home.dir.cleaned.write(false); err != nil {
+	l.home.dir().cleaned.lower(l.home.tp, 0)
+	if err := l.home.dir().cleaned.write(false); err != nil {
 		return l.home.fail(err)
 	}
 	if err := replacement.Commit(); err != nil {
@@ -165,9 +166,9 @@ func (r Repairer) RepairCompacted(agreed cluster.Offset, read Copy) error {
 	if err := l.writer.reloadProducers(l.published.end); err != nil {
 		return l.home.fail(err)
 	}
-	l.home.dir.logger.Warn("replaced a damaged log by another replica's, up to the active segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.home.dir().logger.Warn("replaced a damaged log by another replica's, up to the active segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 		"path", damages[0].Path, "position", damages[0].From, "next", end, "bytes", replacement.Size())
-	l.home.dir.figures.repaired.Add(damagedRecords, int64(len(damages)))
+	l.home.dir().figures.repaired.Add(damagedRecords, int64(len(damages)))
 	return nil
 }
 

@@ -70,12 +70,12 @@ func stableSegments(l *Log) (segments []ClosedSegment, err error) {
 		if err != nil {
 			return nil, l.home.lookError(err)
 		}
-		info, err := l.home.files.fs.Stat(s.log.path())
+		written, err := s.writtenMs()
 		if err != nil {
 			return nil, l.home.storageError(err)
 		}
 		segments = append(segments, ClosedSegment{
-			Base: s.base, Next: now.endOf(i), Size: now.limit(i), LargestTimestampMs: timestamp, ModifiedMs: info.ModTime().UnixMilli(),
+			Base: s.base, Next: now.endOf(i), Size: now.limit(i), LargestTimestampMs: timestamp, ModifiedMs: written,
 			log: l, segment: s,
 		})
 	}
@@ -312,6 +312,9 @@ func (r *Replacement) writeAt(data []byte, position int64) error {
 	if err := l.Failed(); err != nil {
 		return err
 	}
+	if err := l.home.dir().claim(len(data), forReplicas); err != nil {
+		return err
+	}
 	file, err := l.home.files.acquire(&r.segment.log)
 	if err != nil {
 		return l.home.storageError(err)
@@ -348,7 +351,7 @@ func (h *home) removeUnfinished(base cluster.Offset) {
 		}
 		path := h.filePath(offsetName(base, suffix+cleanedSuffix))
 		if err := h.files.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			h.dir.logger.Warn("cannot delete the files of an unfinished replacement", "path", path, "error", err)
+			h.dir().logger.Warn("cannot delete the files of an unfinished replacement", "path", path, "error", err)
 		}
 	}
 }
@@ -427,9 +430,9 @@ func (r *Replacement) commit() error {
 	}
 	// After a crash, recovery treats a gap at the end of a segment as lost records, unless it is
 	// below the recovery point.
-	if l.home.dir.recoveryPoints.onDisk(l.home.tp) < r.old[len(r.old)-1].Next {
-		l.home.dir.recoveryPoints.set(l.home.tp, recoveryPoint)
-		if err := l.home.dir.recoveryPoints.write(true); err != nil {
+	if l.home.dir().recoveryPoints.onDisk(l.home.tp) < r.old[len(r.old)-1].Next {
+		l.home.dir().recoveryPoints.set(l.home.tp, recoveryPoint)
+		if err := l.home.dir().recoveryPoints.write(true); err != nil {
 			return l.home.fail(err)
 		}
 	}
@@ -446,7 +449,7 @@ func (r *Replacement) commit() error {
 
 // swap makes the changes that cannot be undone. The caller holds maintenance.
 func (r *Replacement) swap(names []string) error {
-	fsys, dir := r.log.home.files.fs, r.log.home.path
+	fsys, dir := r.log.home.files.fs, r.log.home.path()
 	if err := fsys.SyncDir(dir); err != nil {
 		return err
 	}
@@ -518,7 +521,7 @@ func (r *Replacement) publish(names []string) error {
 	p.Unlock()
 	l.published.hints.clear()
 	l.producers.trimSnapshots(never)
-	l.home.dir.logger.Debug("segments replaced", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "base", r.old[0].Base,
+	l.home.dir().logger.Debug("segments replaced", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "base", r.old[0].Base,
 		"next", r.old[len(r.old)-1].Next, "segments", len(old), "before", before, "after", r.Size())
 	return nil
 }
@@ -528,7 +531,7 @@ func (r *Replacement) publish(names []string) error {
 // the suffix. It would mistake the new indexes for old ones.
 func (h *home) nameSwapped(names []string) error {
 	for _, logs := range []bool{true, false} {
-		if err := h.files.fs.SyncDir(h.path); err != nil {
+		if err := h.files.fs.SyncDir(h.path()); err != nil {
 			return err
 		}
 		for _, name := range names {

@@ -193,7 +193,7 @@ func TestReplacementOfChangedSegments(t *testing.T) {
 		if l.StartOffset() != start || l.EndOffset() != end {
 			t.Errorf("%s: the log has offsets %d to %d", name, l.StartOffset(), l.EndOffset())
 		}
-		entries, err := l.home.files.fs.List(l.home.path)
+		entries, err := l.home.files.fs.List(l.home.path())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,7 +40,9 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	segments := l.published.segments
 	if count == len(segments) {
 		// The active segment is due too: continue in a new one.
-		if _, err := l.writer.roll(l.published.end, nowMs); err != nil {
+		if _, err := l.writer.roll(l.published.end, nowMs); errors.Is(err, ErrFull) && count > 1 {
+			count-- // the others make room
+		} else if err != nil {
 			return err
 		}
 		segments = l.published.segments
@@ -62,11 +64,11 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	}
 	l.producers.trimSnapshots(func(offset cluster.Offset) bool { return offset < kept[0].base })
 	if start == kept[0].base {
-		l.home.dir.starts.remove(l.home.tp) // the files show the start
+		l.home.dir().starts.remove(l.home.tp) // the files show the start
 	} else {
-		l.home.dir.starts.set(l.home.tp, start)
+		l.home.dir().starts.set(l.home.tp, start)
 	}
-	l.home.dir.logger.Info("old segments deleted", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "segments", count, "from", from, "to", start)
+	l.home.dir().logger.Info("old segments deleted", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "segments", count, "from", from, "to", start)
 	return nil
 }
 

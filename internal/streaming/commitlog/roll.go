@@ -103,10 +103,10 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 		return old, nil // empty: nothing to roll
 	}
 	if err := old.flushIndexes(true); err != nil {
-		return nil, w.home.fail(err)
+		return nil, w.home.failUnlessFull(err)
 	}
 	if err := w.producers.takeSnapshot(base, false); err != nil {
-		return nil, w.home.fail(err)
+		return nil, w.home.failUnlessFull(err)
 	}
 	fresh := newSegment(w.home, base)
 	fresh.createdMs = nowMs
@@ -122,6 +122,6 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 		w.flushAsked = true
 		w.home.background(choreFlush)
 	}
-	w.home.dir.logger.Debug("segment rolled", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "base", base)
+	w.home.dir().logger.Debug("segment rolled", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "base", base)
 	return fresh, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -22,6 +23,9 @@ type segment struct {
 	// size is the number of valid bytes in the file. It is written under the log's writer
 	// lock. For the active segment readers use the size published with the end offset.
 	size atomic.Int64
+
+	// edits counts the changes of its files other than appends. They are made under the log's writer lock.
+	edits atomic.Uint64
 
 	hasTxnIndex atomic.Bool
 	replaced    bool // by compaction, before the start: its last batches may be missing
@@ -57,9 +61,9 @@ func newSegment(at *home, base cluster.Offset) *segment { return newSegmentNamed
 
 // newSegmentNamed returns a segment whose files have an additional suffix.
 func newSegmentNamed(at *home, base cluster.Offset, addition string) *segment {
-	s := &segment{base: base, files: at.files, log: cachedFile{dir: at.path, base: base, suffix: logSuffix + addition}}
-	s.index.offsets = entryFile{width: offsetEntrySize, file: cachedFile{dir: at.path, base: base, suffix: indexSuffix + addition}}
-	s.index.times = entryFile{width: timeEntrySize, file: cachedFile{dir: at.path, base: base, suffix: timeIndexSuffix + addition}}
+	s := &segment{base: base, files: at.files, log: cachedFile{dir: at.path(), base: base, suffix: logSuffix + addition}}
+	s.index.offsets = entryFile{width: offsetEntrySize, file: cachedFile{dir: at.path(), base: base, suffix: indexSuffix + addition}}
+	s.index.times = entryFile{width: timeEntrySize, file: cachedFile{dir: at.path(), base: base, suffix: timeIndexSuffix + addition}}
 	s.index.maxTimestamp, s.index.maxOffset = record.NoTimestamp, base
 	return s
 }
@@ -74,6 +78,25 @@ func (s *segment) renamed(at *home) *segment {
 	fresh.namesSynced, fresh.dataSynced = true, true
 	fresh.index.offsets.onDisk, fresh.index.times.onDisk = s.index.offsets.onDisk, s.index.times.onDisk
 	fresh.index.maxKnown, fresh.index.maxTimestamp, fresh.index.maxOffset = true, s.index.maxTimestamp, s.index.maxOffset
+	return fresh
+}
+
+// moved returns the segment for the copy of its files in the log's new folder. The caller holds the writer's lock.
+func (s *segment) moved(at *home) *segment {
+	fresh := newSegment(at, s.base)
+	fresh.size.Store(s.size.Load())
+	fresh.hasTxnIndex.Store(s.hasTxnIndex.Load())
+	fresh.timesChecked.Store(s.timesChecked.Load())
+	fresh.integrity.inherit(&s.integrity, fresh.log.path())
+	fresh.replaced, fresh.inherited, fresh.createdMs = s.replaced, s.inherited, s.createdMs
+	fresh.sinceEntry, fresh.firstTimestamp, fresh.hasFirst = s.sinceEntry, s.firstTimestamp, s.hasFirst
+	fresh.namesSynced, fresh.dataSynced = s.namesSynced, s.dataSynced
+	s.index.RLock()
+	defer s.index.RUnlock()
+	from, to := &s.index, &fresh.index
+	to.offsets.onDisk, to.offsets.tail = from.offsets.onDisk, slices.Clone(from.offsets.tail)
+	to.times.onDisk, to.times.tail = from.times.onDisk, slices.Clone(from.times.tail)
+	to.maxKnown, to.maxTimestamp, to.maxOffset = from.maxKnown, from.maxTimestamp, from.maxOffset
 	return fresh
 }
 
@@ -303,6 +326,7 @@ func (s *segment) loadMaxLocked() error {
 
 // rebuildIndexes rebuilds the indexes from the batches of a survey and those appended since then.
 func (s *segment) rebuildIndexes(found *survey, interval int32, active bool) error {
+	s.edits.Add(1)
 	s.index.Lock()
 	err := errors.Join(s.index.offsets.truncate(s.files, 0), s.index.times.truncate(s.files, 0))
 	s.index.maxKnown, s.index.maxTimestamp, s.index.maxOffset = true, record.NoTimestamp, s.base
@@ -323,7 +347,7 @@ func (s *segment) rebuildIndexes(found *survey, interval int32, active bool) err
 	if err != nil {
 		return err
 	}
-	return s.flushIndexes(!active)
+	return unlessFull(s.flushIndexes(!active))
 }
 
 // truncateIndexes drops the entries at and above an offset.

@@ -46,7 +46,7 @@ func (l *Log) truncateTo(offset cluster.Offset) error {
 	if err := l.writer.truncate(offset); err != nil {
 		return err
 	}
-	l.home.dir.logger.Info("log truncated", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", l.published.end)
+	l.home.dir().logger.Info("log truncated", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", l.published.end)
 	return nil
 }
 
@@ -173,6 +173,7 @@ func (s *segment) endAt(size int64) (end cluster.Offset, err error) {
 }
 
 func (s *segment) cut(size int64, end cluster.Offset) error {
+	s.edits.Add(1)
 	file, err := s.files.acquire(&s.log)
 	if err != nil {
 		return err
@@ -224,9 +225,9 @@ func (w *writer) lowerRecoveryPoint(offset cluster.Offset) error {
 		return nil
 	}
 	w.recoveryPoint = offset
-	w.home.dir.recoveryPoints.set(w.home.tp, offset)
-	w.home.dir.cleaned.lower(w.home.tp, offset)
-	return errors.Join(w.home.dir.recoveryPoints.write(true), w.home.dir.cleaned.write(false))
+	w.home.dir().recoveryPoints.set(w.home.tp, offset)
+	w.home.dir().cleaned.lower(w.home.tp, offset)
+	return errors.Join(w.home.dir().recoveryPoints.write(true), w.home.dir().cleaned.write(false))
 }
 
 // TruncateFullyAndStartAt removes everything and continues at an offset.
@@ -271,18 +272,18 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	w.dirty = true
 	w.synced.lower(base)
 	w.recoveryPoint = base
-	w.home.dir.recoveryPoints.set(w.home.tp, base)
+	w.home.dir().recoveryPoints.set(w.home.tp, base)
 	if start == base {
-		w.home.dir.starts.remove(w.home.tp) // the files show the start
+		w.home.dir().starts.remove(w.home.tp) // the files show the start
 	} else {
-		w.home.dir.starts.set(w.home.tp, start)
+		w.home.dir().starts.set(w.home.tp, start)
 	}
 	w.epochs.clear()
 	w.producers.trimSnapshots(func(cluster.Offset) bool { return true })
 	w.producers.producerTable = producerTable{}
 	w.checker.audited.reset(base)
 	w.home.background(choreFiles)
-	w.home.dir.logger.Info("log restarted", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "at", base, "start", start)
+	w.home.dir().logger.Info("log restarted", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "at", base, "start", start)
 	return nil
 }
 
@@ -310,9 +311,9 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 	if l.epochs.truncateFromStart(offset) {
 		l.home.background(choreFiles)
 	}
-	l.home.dir.starts.set(l.home.tp, offset)
+	l.home.dir().starts.set(l.home.tp, offset)
 	if passesDamage { // it is not repaired, so a kill must not move the start back: no replica may have a copy then
-		if err := l.home.dir.starts.write(false); err != nil {
+		if err := l.home.dir().starts.write(false); err != nil {
 			return l.home.fail(err)
 		}
 	}

@@ -172,6 +172,7 @@ func (s *segment) truncateTxnIndex(offset cluster.Offset) error {
 
 // writeTxnIndex replaces the content of the transaction index, which is in the order of the markers.
 func (s *segment) writeTxnIndex(entries []abortedEntry) error {
+	s.edits.Add(1)
 	if err := replaceFile(s.files.fs, s.txnIndexPath(), encodeTxnIndex(entries), false); err != nil {
 		return err
 	}

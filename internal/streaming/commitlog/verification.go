@@ -29,7 +29,8 @@ const (
 	firstGuard
 )
 
-// verification is about a producer whose transaction has no batch in the log yet.
+// verification is about a producer whose transaction has no batch in the log yet, or whose first batch
+// found no room.
 type verification struct {
 	guard Guard // 0: no question to the coordinator is open or answered
 	epoch int16
@@ -68,23 +69,37 @@ func (ps *Producers) BeginVerification(producerID int64, epoch int16, sequence i
 	if ps.hasTransaction(producerID, epoch) {
 		return GuardOpen, false
 	}
-	v := ps.verifications[producerID]
-	if v == nil {
-		v = &verification{epoch: epoch, first: sequence}
-		if ps.verifications == nil {
-			ps.verifications = map[int64]*verification{}
-		}
-		ps.verifications[producerID] = v
-	}
-	if epoch > v.epoch || epoch == v.epoch && sequence < v.first {
-		v.epoch, v.first = epoch, sequence
-	}
+	v := ps.await(producerID, epoch, sequence, ps.home.nowMs())
 	if v.guard == 0 {
 		ps.lastGuard = max(ps.lastGuard+1, firstGuard)
 		v.guard = ps.lastGuard
 	}
-	v.seenMs = ps.home.nowMs()
 	return v.guard, true
+}
+
+// await notes that a batch has arrived which later ones must not overtake.
+func (t *producerTable) await(producerID int64, epoch int16, sequence int32, nowMs int64) *verification {
+	v := t.verifications[producerID]
+	if v == nil {
+		v = &verification{epoch: epoch, first: sequence}
+		if t.verifications == nil {
+			t.verifications = map[int64]*verification{}
+		}
+		t.verifications[producerID] = v
+	}
+	if epoch > v.epoch || epoch == v.epoch && sequence < v.first {
+		v.epoch, v.first = epoch, sequence
+	}
+	v.seenMs = nowMs
+	return v
+}
+
+// postpone notes that a batch was refused for lack of room. The log takes any sequence number from a producer
+// that it does not know, so the next batch could otherwise be stored first.
+func (t *producerTable) postpone(batch record.Batch, nowMs int64) {
+	if t.producers[batch.ProducerID()] == nil {
+		t.await(batch.ProducerID(), batch.ProducerEpoch(), batch.BaseSequence(), nowMs)
+	}
 }
 
 // EndVerification forgets a guard that was not used.
@@ -99,7 +114,7 @@ func (ps *Producers) EndVerification(producerID int64, guard Guard) {
 // overtakes reports whether an earlier batch of a producer has arrived, and is not in the log.
 func (t *producerTable) overtakes(batch record.Batch) bool {
 	v := t.verifications[batch.ProducerID()]
-	return v != nil && batch.Transactional() && batch.ProducerEpoch() == v.epoch && batch.BaseSequence() > v.first
+	return v != nil && batch.ProducerEpoch() == v.epoch && batch.BaseSequence() > v.first
 }
 
 // checkGuard refuses a batch that would begin a transaction without a valid guard.

@@ -1,0 +1,276 @@
+package commitlog
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// takeOver makes the future the log, unless it lacks more than some bytes. Appends wait; readers keep the files that
+// they have, and find the new segments as after a compaction.
+//
+//  1. The rest is copied and synced, and the target's checkpoints get the log's offsets.
+//  2. Both folders get a mark. It says that the folder has not changed since it had a twin.
+//  3. The future gets the partition's name.
+//  4. The old folder is renamed for deletion, and the mark in the new one is removed.
+//
+// After a crash between 3 and 4 there are two complete logs, as in Kafka, whose broker then asks the operator to
+// remove one. finishMoves does that here. In the other order there would be a moment without any log, and Apache's
+// broker would create an empty one and truncate the future to it.
+func (f *future) takeOver(lagMax int64) error {
+	l := f.log
+	if !l.replacing.TryLock() {
+		return errBusy
+	}
+	defer l.replacing.Unlock()
+	l.begin.Lock()
+	defer l.begin.Unlock()
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	l.writer.Lock()
+	defer l.writer.Unlock()
+	if err := l.Failed(); err != nil {
+		return err
+	}
+	now := l.published.view()
+	if stale := f.takeStale(now); len(stale) > 0 {
+		return f.remove(stale)
+	}
+	if l.Size()-f.size.Load() > lagMax {
+		return nil
+	}
+	if err := f.complete(now); err != nil {
+		return err
+	}
+	old := l.home.folder.Load()
+	if err := f.rename(old); err != nil {
+		return err
+	}
+	f.publish(old.dir, now)
+	f.dropOriginal(old)
+	return nil
+}
+
+// complete copies what the future lacks. The caller holds all locks of the log.
+func (f *future) complete(now view) error {
+	l := f.log
+	for i, s := range now.segments {
+		if i == len(f.copies) {
+			f.unfinished(now)
+		}
+		c := f.copies[i]
+		if err := f.copyBatches(c, now.limit(i)); err != nil {
+			return err
+		}
+		if err := cmp.Or(f.copyCompanions(c), s.keepTxnIndex()); err != nil {
+			return err
+		}
+		if !c.finished {
+			if err := f.finish(c); err != nil {
+				return err
+			}
+		}
+	}
+	if err := cmp.Or(f.copyFolders(), f.copySmallFiles()); err != nil {
+		return err
+	}
+	l.checkpointHighWatermark(l.HighWatermark())
+	originals := l.home.dir().checkpoints()
+	for i, checkpoint := range f.dir.checkpoints() {
+		checkpoint.adopt(l.home.tp, originals[i])
+		if err := checkpoint.write(false); err != nil {
+			return f.failed(err)
+		}
+	}
+	return nil
+}
+
+// rename does steps 2 and 3. After an error the log continues in its old folder.
+func (f *future) rename(old *folder) error {
+	fsys, h := f.dir.fs, f.log.home
+	mark := func(folder, name string) error {
+		return cmp.Or(writeFile(fsys, filepath.Join(folder, name), nil, false), fsys.SyncDir(folder))
+	}
+	if err := mark(f.path, moveTargetName); err != nil {
+		return f.failed(err)
+	}
+	if err := mark(old.path, moveSourceName); err != nil {
+		return h.fail(err)
+	}
+	err := fsys.Rename(f.path, filepath.Join(f.dir.path, h.tp.String()))
+	if err == nil {
+		err = fsys.SyncDir(f.dir.path)
+	}
+	if err == nil {
+		return nil
+	}
+	if err := cmp.Or(fsys.Remove(h.filePath(moveSourceName)), fsys.SyncDir(old.path)); err != nil {
+		_ = h.fail(err)
+	}
+	return f.dir.fail(err)
+}
+
+// publish has the log use its new folder.
+func (f *future) publish(old *logDirectory, now view) {
+	l := f.log
+	l.home.settle(f.dir)
+	fresh := make([]*segment, len(now.segments))
+	for i, s := range now.segments {
+		fresh[i] = s.moved(l.home)
+	}
+	l.published.Lock()
+	l.published.segments = fresh
+	l.published.Unlock()
+	l.published.hints.clear()
+	for _, s := range now.segments {
+		s.forget()
+	}
+	l.writer.namesSynced = true
+	l.removed.Lock()
+	l.removed.listed = false
+	l.removed.Unlock()
+	if old.some.damaged.Load() {
+		f.dir.some.damaged.Store(true)
+	}
+	if old.some.flushed.Load() {
+		f.dir.some.flushed.Store(true)
+	}
+	old.logs.Add(-1)
+	l.future.Store(nil)
+}
+
+// dropOriginal does step 4. Failures are recorded and reported.
+func (f *future) dropOriginal(old *folder) {
+	fsys, h := f.dir.fs, f.log.home
+	err := old.dir.discard(h.tp, old.path, h.config.Load().FileDeleteDelayMs)
+	if err == nil {
+		if err = fsys.SyncDir(old.dir.path); err != nil {
+			_ = old.dir.fail(err)
+		}
+	}
+	if err == nil { // a twin that stays needs its offsets
+		for _, checkpoint := range old.dir.checkpoints() {
+			checkpoint.remove(h.tp)
+		}
+	}
+	if err := cmp.Or(fsys.Remove(h.filePath(moveTargetName)), fsys.SyncDir(h.path())); err != nil {
+		_ = h.fail(err)
+	}
+	f.dir.logger.Info("log moved", "topic", h.tp.Topic, "partition", h.tp.Partition, "from", old.dir.path, "bytes", f.size.Load())
+}
+
+// finishMoves removes one of two folders of a partition at the start, if a move has left them, and the other one
+// has everything. A twin in an offline directory is removed by a later start: the log in use loses its mark.
+func (ds *Directories) finishMoves() {
+	for _, mark := range []string{moveSourceName, moveTargetName} {
+		for d := range ds.usable {
+			for _, tp := range ds.duplicatesIn(d) {
+				if !ds.isLeftOver(d, tp, mark) {
+					continue
+				}
+				d.logger.Info("removing the second folder of an interrupted move", "path", d.found[tp])
+				if d.discard(tp, d.found[tp], 0) == nil {
+					delete(d.found, tp)
+				}
+			}
+		}
+	}
+	_ = ds.SecureDeletions() // failures are recorded and reported
+}
+
+func (ds *Directories) duplicatesIn(d *logDirectory) []cluster.TopicPartition {
+	if len(ds.all) == 1 {
+		return nil
+	}
+	duplicates := slices.DeleteFunc(slices.Collect(maps.Keys(d.found)), func(tp cluster.TopicPartition) bool { return ds.twin(d, tp) == "" })
+	slices.SortFunc(duplicates, comparePartitions)
+	return duplicates
+}
+
+// twin returns a partition's folder in another directory than d, or "".
+func (ds *Directories) twin(d *logDirectory, tp cluster.TopicPartition) string {
+	for other := range ds.usable {
+		if other != d && other.found[tp] != "" {
+			return other.found[tp]
+		}
+	}
+	return ""
+}
+
+// isLeftOver reports whether a folder has a mark, and does not go further than its twin. The second condition is
+// for Apache's broker, which uses a folder without removing the mark.
+func (ds *Directories) isLeftOver(d *logDirectory, tp cluster.TopicPartition, mark string) bool {
+	if _, err := d.fs.Stat(filepath.Join(d.found[tp], mark)); err != nil {
+		return false
+	}
+	base, size, err := d.lastSegment(d.found[tp])
+	twinBase, twinSize, twinErr := d.lastSegment(ds.twin(d, tp))
+	return err == nil && twinErr == nil && cmp.Or(cmp.Compare(base, twinBase), cmp.Compare(size, twinSize)) <= 0
+}
+
+func (d *logDirectory) lastSegment(folder string) (base cluster.Offset, size int64, err error) {
+	entries, err := d.fs.List(folder)
+	for _, entry := range slices.Backward(entries) {
+		if base, ok := parseOffsetName(entry.Name(), logSuffix); ok {
+			info, err := entry.Info()
+			if err != nil {
+				return 0, 0, err
+			}
+			return base, info.Size(), nil
+		}
+	}
+	return 0, 0, err
+}
+
+// removeMoveMarks is called before a log is loaded, and so changes. It returns the other entries of its folder.
+func (h *home) removeMoveMarks(entries []fs.DirEntry) ([]fs.DirEntry, error) {
+	var err error
+	entries = slices.DeleteFunc(entries, func(entry fs.DirEntry) bool {
+		marked := entry.Name() == moveSourceName || entry.Name() == moveTargetName
+		if marked {
+			err = errors.Join(err, h.files.fs.Remove(h.filePath(entry.Name())), h.files.fs.SyncDir(h.path()))
+		}
+		return marked
+	})
+	return entries, err
+}
+
+// foundFuture is the folder of a move that an earlier process has begun, of either kind of broker.
+type foundFuture struct {
+	tp   cluster.TopicPartition
+	path string
+}
+
+// resumeMoves begins the unfinished moves again. Nothing says that an old copy agrees with its log, so it is
+// deleted. Failures are recorded and reported.
+func (m *Manager) resumeMoves() {
+	for d := range m.dirs.usable {
+		for _, found := range d.futures {
+			l := m.mu.logs[found.tp]
+			switch {
+			case l == nil && m.dirs.MayBeOffline(found.tp) != nil:
+			case l == nil:
+				d.keepAsStray(found)
+			case d.discard(found.tp, found.path, 0) == nil && l.home.dir() != d && l.future.Load() == nil:
+				d.remover.run(0) // the new copy needs the room
+				_ = m.beginMoveLocked(l, d)
+			}
+		}
+		d.futures = nil
+	}
+}
+
+// keepAsStray keeps a future whose log is gone, because it may have the only copy of some records.
+func (d *logDirectory) keepAsStray(found foundFuture) {
+	stray := filepath.Join(d.path, markedDirName(found.tp, strayDirSuffix))
+	if err := d.fs.Rename(found.path, stray); err != nil {
+		_ = d.fail(err)
+		return
+	}
+	d.logger.Warn("the log of an unfinished move is gone; its incomplete copy is kept and not used", "path", stray)
+}
