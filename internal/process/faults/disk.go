@@ -1,14 +1,17 @@
 package faults
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"understudy/internal/platform/vfs"
 )
+
+// errNoSpace is not ENOSPC, which the broker would overcome with its reserve.
+var errNoSpace = errors.New("no space left on device")
 
 // Disk returns the broker's disk: disk with the faults of the list. Only writes of records fail.
 // The broker writes its other files when it likes, and a test would not repeat.
@@ -28,7 +31,7 @@ func (b *Broker) Disk(disk vfs.FS) vfs.FS {
 			return nil
 		}
 		b.diskFailed.Store(true)
-		return &os.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
+		return &os.PathError{Op: "write", Path: path, Err: errNoSpace}
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 type isrChanges struct {
 	shared
 	states        *stateWriter
+	elections     *elections
 	reassignments *reassignments
 }
 
@@ -84,8 +85,20 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 		c.tellAllBrokers(o.p)
 	}, func() {
 		c.reply(response)
-		c.reassignments.announceWithout(sortedPartitions(cancelled), cancelled, func() { c.reassignments.complete(parts, nothing) })
+		c.reassignments.announceWithout(sortedPartitions(cancelled), cancelled, func() {
+			c.reassignments.complete(parts, func() { c.relieveFullBrokers(parts) })
+		})
 	})
+}
+
+// relieveFullBrokers adjusts the partitions in which a replica with room has joined others without.
+func (c *isrChanges) relieveFullBrokers(parts []*partition) {
+	parts = filterPartitions(parts, func(p *partition) bool {
+		return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return c.spared(p, id) })
+	})
+	if len(parts) > 0 {
+		c.elections.adjust(parts, "disk is full", func(map[cluster.BrokerID]int) {})
+	}
 }
 
 func (c *isrChanges) parse(request *kmsg.AlterPartitionRequest, response *kmsg.AlterPartitionResponse) []*isrRequest {
@@ -166,7 +179,8 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	}
 	for i, id := range r.next.ISR {
 		stale := r.epochs != nil && r.epochs[i] != cluster.UnknownBrokerEpoch && c.registered(id) && r.epochs[i] != c.brokers[id].Epoch
-		if stale || !c.live(id) || c.joinsFromFailedDirectory(r.p, id) {
+		joinsFull := c.spared(r.p, id) && !slices.Contains(cached.ISR, id)
+		if stale || joinsFull || !c.live(id) || c.joinsFromFailedDirectory(r.p, id) {
 			if version < 2 {
 				return kerr.OperationNotAttempted
 			}

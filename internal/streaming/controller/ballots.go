@@ -72,6 +72,8 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 		return journal.DiskFailed
 	case e.suspect(p, id): // its log lacks records that another one has
 		return journal.Restarted
+	case e.spared(p, id):
+		return journal.DiskFull
 	case !slices.Contains(p.assignment.Target(), id):
 		return journal.Reassigned
 	}
@@ -107,6 +109,8 @@ func (e *electionRecords) standing(p *partition, id cluster.BrokerID) journal.St
 		return journal.NoDisk
 	case e.suspect(p, id):
 		return journal.Suspect
+	case e.spared(p, id):
+		return journal.NoRoom
 	case slices.Contains(p.state.ISR, id):
 		return journal.Ready
 	}

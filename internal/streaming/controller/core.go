@@ -80,7 +80,7 @@ func NewCore(config CoreConfig) *Core {
 		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments,
 		inquiries: c.inquiries, deletions: c.deletions, self: config.Self,
 	}
-	c.isrChanges = &isrChanges{shared: s, states: c.states, reassignments: c.reassignments}
+	c.isrChanges = &isrChanges{shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments}
 	c.producerIDs = &producerIDs{shared: s}
 	return c
 }

@@ -49,7 +49,9 @@ func (m *model) certainlyGone(p *partition, id cluster.BrokerID) bool {
 // needsAdjusting reports whether a partition needs a leader, or has ISR members that must leave.
 func (m *model) needsAdjusting(p *partition) bool {
 	return !p.known || !m.leaderOnline(p) || m.isBehind(p) ||
-		slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return !m.online(p.tp)(id) || m.bounced(p, id) })
+		slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool {
+			return !m.online(p.tp)(id) || m.bounced(p, id) || m.spared(p, id)
+		})
 }
 
 // suspect reports whether an ISR member may not be the process that was in sync. Then nothing is known
@@ -65,11 +67,22 @@ func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	return p.state.Leader < 0 // it was registered when the partition lost its leader, and could not lead
 }
 
-// eligible returns a function that reports whether a replica can be elected: it is online and not
-// suspect.
+// eligible returns a function that reports whether a replica can be elected: it is online, not
+// suspect, and not spared.
 func (m *model) eligible(p *partition) func(cluster.BrokerID) bool {
 	online := m.online(p.tp)
-	return func(id cluster.BrokerID) bool { return online(id) && !m.suspect(p, id) }
+	return func(id cluster.BrokerID) bool { return online(id) && !m.suspect(p, id) && !m.spared(p, id) }
+}
+
+// spared reports whether a broker's disk is full, and an in-sync replica with room can do without it. The broker then
+// neither leads nor is in the ISR. Otherwise it does: it still serves reads, and deletes records.
+func (m *model) spared(p *partition, id cluster.BrokerID) bool {
+	if b := m.brokers[id]; b == nil || !b.full {
+		return false
+	}
+	return slices.ContainsFunc(p.state.ISR, func(other cluster.BrokerID) bool {
+		return m.online(p.tp)(other) && !m.brokers[other].full && p.has(other) && !m.bounced(p, other) && !m.suspect(p, other)
+	})
 }
 
 // onlySuspects reports whether a partition has lost its leader, and the only ISR members that are

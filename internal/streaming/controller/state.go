@@ -72,6 +72,7 @@ type broker struct {
 	shuttingDown bool
 	suspected    bool
 	unresponsive *journal.UnresponsiveBroker
+	full         bool                                // it is live, but one of its log directories has no room: see spared
 	offline      map[cluster.TopicPartition]struct{} // replicas whose log directory has failed
 }
 
@@ -122,7 +123,9 @@ func (m *model) topicNames() []string {
 }
 
 func (m *model) addBroker(info cluster.Broker) {
-	m.brokers[info.ID] = &broker{Broker: info, unresponsive: m.verdict.Of(info.Epoch), offline: map[cluster.TopicPartition]struct{}{}}
+	m.brokers[info.ID] = &broker{
+		Broker: info, unresponsive: m.verdict.Of(info.Epoch), full: m.verdict.Full(info.Epoch), offline: map[cluster.TopicPartition]struct{}{},
+	}
 	m.ids = nil
 }
 

@@ -11,7 +11,8 @@ import (
 )
 
 // Witnesses find the brokers that stop working without closing a socket (package witness). The controller
-// treats them like those that are shutting down, for as long as the verdict names them.
+// treats them like those that are shutting down, for as long as the verdict names them. A broker whose disk is full
+// stays live, and only gives way to other replicas.
 
 type (
 	// verdictChanged has the brokers that are unresponsive now.
@@ -70,11 +71,18 @@ func (c *Controller) replace(event incumbentUnfit) {
 // onVerdict uses the brokers again that have recovered, and moves the leaders away from the others.
 func (m *membership) onVerdict(verdict journal.Verdict) {
 	m.verdict = verdict
-	var lost, recovered []cluster.BrokerID
+	var lost, recovered, full []cluster.BrokerID
 	for _, id := range m.brokerIDs() {
 		b := m.brokers[id]
 		was := b.live()
 		b.unresponsive = verdict.Of(b.Epoch)
+		if was := b.full; verdict.Full(b.Epoch) != was {
+			b.full = !was
+			m.log(slog.LevelInfo, "room on a broker's disk changed", "broker", id, "handsOver", b.full)
+		}
+		if b.full { // also if it was before: another broker may have room again
+			full = append(full, id)
+		}
 		switch {
 		case was && !b.live():
 			lost = append(lost, id)
@@ -84,9 +92,16 @@ func (m *membership) onVerdict(verdict journal.Verdict) {
 			m.log(slog.LevelInfo, "broker responds again", "broker", id, "brokerEpoch", b.Epoch)
 		}
 	}
+	rest := func() { m.startup(recovered) }
+	if len(full) > 0 {
+		rest = func() {
+			parts := filterPartitions(m.partitionsOn(full...), m.needsAdjusting)
+			m.elections.adjust(parts, "disk is full", func(map[cluster.BrokerID]int) { m.startup(recovered) })
+		}
+	}
 	if len(lost) == 0 {
-		m.startup(recovered)
+		rest()
 		return
 	}
-	m.electAway(lost, lost, "broker is unresponsive", func() { m.startup(recovered) })
+	m.electAway(lost, lost, "broker is unresponsive", rest)
 }

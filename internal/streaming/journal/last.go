@@ -19,7 +19,7 @@ type Failover struct {
 }
 
 func (c *Change) isFailover() bool {
-	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, Unrecorded}, c.Cause)
+	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, Unrecorded}, c.Cause)
 }
 
 // LastFailover returns the latest failover, or nil if the journal has none. The partitions of one
@@ -76,6 +76,8 @@ func (o *Overview) happened(f *Failover) string {
 		what = subject + " died"
 	case Silent:
 		what = subject + " stopped answering"
+	case DiskFull:
+		what = "A disk of " + strings.ToLower(subject[:1]) + subject[1:] + " was full"
 	case DiskHung:
 		what = "A disk of " + strings.ToLower(subject[:1]) + subject[1:] + " stopped answering"
 	case Lost:

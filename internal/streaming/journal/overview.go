@@ -208,6 +208,8 @@ func (c *Change) ended() string {
 		return who + " died"
 	case Silent:
 		return who + " stopped answering"
+	case DiskFull:
+		return "a disk of " + who + " was full"
 	case DiskHung:
 		return "a disk of " + who + " stopped answering"
 	case Lost:
@@ -257,7 +259,7 @@ func (c *Change) why() string {
 
 var standings = map[Standing]string{
 	Ready: "in sync", Behind: "not in sync", Gone: "not running", Leaving: "shutting down",
-	NoDisk: "disk failed", Unresponsive: "not answering", Suspect: "in sync before it restarted",
+	NoDisk: "disk failed", NoRoom: "disk full", Unresponsive: "not answering", Suspect: "in sync before it restarted",
 }
 
 func (c *Change) candidates() string {

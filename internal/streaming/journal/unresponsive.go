@@ -12,26 +12,32 @@ import (
 const WitnessesMax = 4
 
 // Silence is a witness's report that a broker does not answer. A broker reports itself if one of its log
-// directories does not answer.
+// directories does not answer, or is full.
 type Silence struct {
 	Witness     cluster.BrokerID    `json:"witness"`
 	Broker      cluster.BrokerID    `json:"broker"`
 	BrokerEpoch cluster.BrokerEpoch `json:"broker_epoch"`
 	Since       time.Time           `json:"since"`
 	Directory   string              `json:"directory,omitempty"`
+	Full        bool                `json:"full,omitempty"` // the directory answers
 }
 
-// UnresponsiveBroker is a registered broker that must not lead, although its session lives.
+// UnresponsiveBroker is a registered broker that must not lead, although its session lives. If its disk is full,
+// it answers after all, and still leads where no other replica can.
 type UnresponsiveBroker struct {
 	Broker    cluster.BrokerID    `json:"broker"`
 	Epoch     cluster.BrokerEpoch `json:"broker_epoch"`
 	Since     time.Time           `json:"since"`
-	Witnesses []cluster.BrokerID  `json:"witnesses,omitempty"` // that do not hear it; none: its disk hangs
+	Witnesses []cluster.BrokerID  `json:"witnesses,omitempty"` // that do not hear it; none: its disk hangs or is full
 	Directory string              `json:"directory,omitempty"`
+	Full      bool                `json:"full,omitempty"`
 }
 
 // Cause returns why the broker's leaderships end.
 func (u *UnresponsiveBroker) Cause() Cause {
+	if u.Full {
+		return DiskFull
+	}
 	if len(u.Witnesses) == 0 {
 		return DiskHung
 	}
@@ -40,14 +46,24 @@ func (u *UnresponsiveBroker) Cause() Cause {
 
 func (u *UnresponsiveBroker) String() string {
 	since := u.Since.UTC().Format(time.DateTime)
+	if u.Full {
+		return fmt.Sprintf("The disk of broker %d (%s) has been full since %s UTC.", u.Broker, u.Directory, since)
+	}
 	if u.Cause() == DiskHung {
 		return fmt.Sprintf("The disk of broker %d (%s) has not answered since %s UTC.", u.Broker, u.Directory, since)
 	}
 	return fmt.Sprintf("Broker %d has not answered brokers %s since %s UTC, although its session lives.", u.Broker, ids(u.Witnesses), since)
 }
 
+// RemedyForFullDisk says how to make room.
+const RemedyForFullDisk = "Lower retention.bytes or retention.ms of large topics, delete topics, move replicas, or enlarge the disk. " +
+	"Do not delete files by hand. No restart is needed."
+
 // Remedy says what to do.
 func (u *UnresponsiveBroker) Remedy() string {
+	if u.Full {
+		return RemedyForFullDisk
+	}
 	if u.Cause() == DiskHung {
 		return "Check that disk. The broker returns by itself when the write ends."
 	}
@@ -59,10 +75,15 @@ type Verdict []UnresponsiveBroker
 
 // Of returns the entry of a broker's registration, nil if that one responds.
 func (v Verdict) Of(epoch cluster.BrokerEpoch) *UnresponsiveBroker {
-	if at := slices.IndexFunc(v, func(u UnresponsiveBroker) bool { return u.Epoch == epoch }); at >= 0 {
+	if at := slices.IndexFunc(v, func(u UnresponsiveBroker) bool { return u.Epoch == epoch && !u.Full }); at >= 0 {
 		return &v[at]
 	}
 	return nil
+}
+
+// Full reports whether the broker with a registration responds, but has a full disk.
+func (v Verdict) Full(epoch cluster.BrokerEpoch) bool {
+	return slices.ContainsFunc(v, func(u UnresponsiveBroker) bool { return u.Epoch == epoch && u.Full })
 }
 
 // Judge decides which of the registered brokers, ordered by id, are unresponsive. All brokers and tools read
@@ -71,9 +92,9 @@ func (v Verdict) Of(epoch cluster.BrokerEpoch) *UnresponsiveBroker {
 // A broker and its witnesses are a group, and a majority of the group must report it. So one witness is never
 // enough, and a broker that is cut off cannot depose the others. A broker's report of its own disk counts
 // alone. At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
-// leaders would only add to it.
+// leaders would only add to it. Full disks are the first to be left out for that, and then disks that hang.
 func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
-	var silent, all Verdict
+	var silent, failed, all Verdict
 	for i := range brokers {
 		b := &brokers[i]
 		found := UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch}
@@ -98,12 +119,15 @@ func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
 		group := min(witnesses, WitnessesMax) + 1
 		switch {
 		case 2*len(found.Witnesses) > group:
-			silent, all = append(silent, found), append(all, found)
+			silent, failed, all = append(silent, found), append(failed, found), append(all, found)
 		case disk != nil:
-			all = append(all, UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory})
+			found = UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Full: disk.Full}
+			if all = append(all, found); !disk.Full {
+				failed = append(failed, found)
+			}
 		}
 	}
-	for _, verdict := range []Verdict{all, silent} {
+	for _, verdict := range []Verdict{all, failed, silent} {
 		if 2*len(verdict) <= len(brokers) {
 			return verdict
 		}

@@ -33,6 +33,7 @@ const (
 	DiskFailed Cause = "disk"       // the log directory failed
 	Silent     Cause = "silent"     // the broker stopped answering its witnesses
 	DiskHung   Cause = "disk-hung"  // a write to a log directory did not end
+	DiskFull   Cause = "disk-full"  // a log directory had no room for producers
 	Leaderless Cause = "leaderless" // there was no leader, and now a replica can lead
 	Preferred  Cause = "preferred"  // leadership returned to the preferred replica
 	Reassigned Cause = "reassigned" // the partition moves to other brokers
@@ -40,7 +41,7 @@ const (
 )
 
 // Causes are all causes for which a controller elects a leader.
-var Causes = []Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, Leaderless, Preferred, Reassigned}
+var Causes = []Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, Leaderless, Preferred, Reassigned}
 
 // Rule is why the new leader was chosen.
 type Rule string
@@ -65,6 +66,7 @@ const (
 	Leaving      Standing = "leaving"      // the broker was shutting down
 	Unresponsive Standing = "unresponsive" // the broker or its disk did not answer
 	NoDisk       Standing = "no-disk"      // the log directory had failed
+	NoRoom       Standing = "no-room"      // a log directory of the broker was full
 	Suspect      Standing = "suspect"      // the broker has restarted since it was in sync
 )
 

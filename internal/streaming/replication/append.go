@@ -137,7 +137,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		return
 	}
 
-	writing := h.disk.begin()
+	writing := h.beginWrite()
 	info, err := h.log.AppendValidated(batches, commitlog.AppendOptions{
 		LeaderEpoch: epoch, Origin: op.request.Origin, NowMs: nowMs, Repairable: repairable, Guard: op.request.Parts[part].Guard,
 		Connection: op.request.Connection,

@@ -57,6 +57,7 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 	if err != nil {
 		return next, err
 	}
+	var full error
 	if len(part.RecordBatches) > 0 {
 		if end := h.log.EndOffset(); end != next.offset {
 			// The log has changed since the request. The next fetch begins at the log's end, and
@@ -64,17 +65,19 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 			m.logger.Warn("fetched records dropped: they do not start at the end of the log", "topic", h.tp.Topic, "partition", h.tp.Partition, "fetchOffset", next.offset, "logEnd", end)
 			return positionOf(h.log, state.epoch), nil
 		}
-		writing := h.disk.begin()
+		writing := h.beginWrite()
 		info, err := h.log.AppendFollower(part.RecordBatches)
 		writing.Add(-1)
-		if err != nil {
-			if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.KafkaStorageError) {
-				return next, err
-			}
+		switch {
+		case errors.Is(err, commitlog.ErrFull): // the high watermark and the log start still count: they let retention make room
+			full = err
+		case errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.KafkaStorageError):
+			return next, err
+		case err != nil:
 			return next, fmt.Errorf("%w: %w", errBroken, err)
 		}
 		m.throttles.fetched(h, len(part.RecordBatches))
-		if info.Last >= info.First {
+		if full == nil && info.Last >= info.First {
 			next.offset, next.lastEpoch = info.Last+1, info.LastLeaderEpoch
 			if next.lastEpoch > state.epoch {
 				next.lastEpoch = h.log.LatestEpochUpTo(state.epoch)
@@ -98,7 +101,7 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 		h.highWatermarkMovedLocked(effects)
 	}
 	h.waiters.wakeFollowers(next.offset, effects) // here these are debugging consumers
-	return next, nil
+	return next, full
 }
 
 // truncateDiverging truncates the log where it diverges from the leader's, by leader epoch.

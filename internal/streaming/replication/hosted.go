@@ -20,7 +20,7 @@ type hosted struct {
 	m    *Manager
 	tp   cluster.TopicPartition
 	log  *commitlog.Log
-	disk *diskWrites
+	disk atomic.Pointer[diskWrites] // see beginWrite
 
 	// Appends hold role shared, from the check of the replica's role until the batch is in the log.
 	// A change of role and a truncation hold it exclusively.

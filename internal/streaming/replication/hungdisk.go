@@ -42,6 +42,16 @@ func (d *disks) of(directory string) *diskWrites {
 	return d.all[len(d.all)-1]
 }
 
+// beginWrite is diskWrites.begin for the directory that has the log now.
+func (h *hosted) beginWrite() *atomic.Int32 {
+	disk := h.disk.Load()
+	if directory := h.log.Dir(); disk == nil || disk.directory != directory {
+		disk = h.m.disks.of(directory)
+		h.disk.Store(disk)
+	}
+	return disk.begin()
+}
+
 // HungDirectory returns a log directory in which one write has lasted for so many calls, or "".
 func (m *Manager) HungDirectory(calls int) (hung string) {
 	m.disks.mu.Lock()

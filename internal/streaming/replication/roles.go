@@ -261,7 +261,7 @@ func (w *roleWork) hostNew(tp cluster.TopicPartition, id cluster.TopicID, isNew 
 		}
 	}
 	// The log's high watermark is the checkpointed one, limited to the log's range.
-	h := &hosted{m: m, tp: tp, log: log, disk: m.disks.of(log.Dir()), minISR: int(read.config.MinInsyncReplicas), topicID: log.TopicID()}
+	h := &hosted{m: m, tp: tp, log: log, minISR: int(read.config.MinInsyncReplicas), topicID: log.TopicID()}
 	h.replica = partition.New(&m.settings, log.HighWatermark(), log.ProvenOffset())
 	h.setDurableLocked(read.config.FlushMessages)
 	m.partitions.add(h)

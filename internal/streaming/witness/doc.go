@@ -15,5 +15,6 @@
 // that only its peers cannot reach still learns of the verdict. And a new controller, like every tool, reads
 // the same evidence as the old one.
 //
-// A broker also reports itself, if one write to a log directory lasts for three times the timeout.
+// A broker also reports itself, if one write to a log directory lasts for three times the timeout, or if
+// a log directory is full.
 package witness

@@ -110,7 +110,7 @@ func (w *Witness) exchangeOnce(ctx context.Context) (err error) {
 	}
 	next.verdict = journal.Judge(next.brokers, next.reports)
 	w.view.Store(next)
-	if !slices.EqualFunc(before.verdict, next.verdict, func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch }) {
+	if !slices.EqualFunc(before.verdict, next.verdict, func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Full == b.Full }) {
 		w.config.OnVerdict(next.verdict)
 	}
 	w.viewChanged.Wake()
@@ -131,5 +131,7 @@ func (w *Witness) exchangeOnce(ctx context.Context) (err error) {
 }
 
 func sameAs(a journal.Silence) func(journal.Silence) bool {
-	return func(b journal.Silence) bool { return a.Witness == b.Witness && a.BrokerEpoch == b.BrokerEpoch }
+	return func(b journal.Silence) bool {
+		return a.Witness == b.Witness && a.BrokerEpoch == b.BrokerEpoch && a.Full == b.Full
+	}
 }

@@ -32,6 +32,8 @@ type Config struct {
 	Controller func() cluster.BrokerID // according to this broker's metadata
 	// HungDirectory returns a log directory in which one write has lasted for so many calls, or "".
 	HungDirectory func(calls int) string
+	// FullDirectory returns a log directory that refuses producers for lack of room, or "". It may be nil.
+	FullDirectory func() string
 
 	OnVerdict func(journal.Verdict)
 	// OnStanding is called several times a second. If lease is not 0 and passes before the next call, this
@@ -246,17 +248,21 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 		Witness: self, Broker: self, BrokerEpoch: w.config.Epoch(),
 		Since: now.Add(-hungAfter * w.interval), Directory: w.config.HungDirectory(hungAfter),
 	}
+	hung := report.Directory != ""
+	if !hung && w.config.FullDirectory != nil {
+		report.Since, report.Directory, report.Full = now, w.config.FullDirectory(), true
+	}
 	at := slices.IndexFunc(before, func(r journal.Silence) bool { return r.Broker == self })
-	switch {
-	case report.Directory == "" && at >= 0:
+	switch hungBefore := at >= 0 && !before[at].Full; {
+	case hungBefore && !hung:
 		w.log(slog.LevelInfo, "disk answers again", "directory", before[at].Directory, "after", now.Sub(before[at].Since).Round(time.Millisecond))
-		return nil
-	case report.Directory == "":
-		return nil
+	case hung && !hungBefore:
+		w.log(slog.LevelError, "disk does not answer", "directory", report.Directory)
 	case at >= 0:
 		report.Since = before[at].Since
-	default:
-		w.log(slog.LevelError, "disk does not answer", "directory", report.Directory)
+	}
+	if report.Directory == "" {
+		return nil
 	}
 	return []journal.Silence{report}
 }
@@ -281,7 +287,9 @@ func (w *Witness) conclude() {
 		return
 	}
 	for i := range v.verdict {
-		w.config.ReplaceController(v.verdict[i].Epoch)
+		if !v.verdict[i].Full {
+			w.config.ReplaceController(v.verdict[i].Epoch)
+		}
 	}
 	// Leaders remove the followers that they do not hear, but only through a controller that reaches them.
 	for _, worse := range v.worseControllers(w.config.Self, w.brokenFor) {
