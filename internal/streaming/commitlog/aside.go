@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -17,7 +20,9 @@ import (
 //
 // Committed records are copied first, to a folder in the partition's folder. Its files are segments
 // without indexes. Apache's brokers ignore it. It stays until an operator deletes it, or the replica is
-// deleted. The name has the fields:
+// deleted. Records from before the start are copied, too: the checkpoint of the high watermark is some seconds
+// old, so they may have been committed. Usually they were not, and their folder is deleted after a week.
+// The name has the fields:
 //
 //	truncated-<TimeMs>-<From>-<Committed>-<End>
 type Truncation struct {
@@ -30,6 +35,7 @@ type Truncation struct {
 const (
 	truncationFormat = "truncated-%d-%d-%d-%d"
 	unfinishedCopy   = "truncated.tmp"
+	doubtfulCopyLife = 7 * 24 * time.Hour
 	// othersMax is how many truncations without a folder a log remembers.
 	othersMax = 4
 )
@@ -40,6 +46,31 @@ type truncations struct {
 	listed bool // kept is up to date
 	kept   []Truncation
 	others []Truncation
+}
+
+// load is called with the entries of the folder at the start. It saves most logs another listing.
+func (r *truncations) load(entries []fs.DirEntry) {
+	r.listed = !slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return strings.HasPrefix(entry.Name(), "truncated-") })
+}
+
+// deleteDoubtfulCopies deletes the old folders of records that are not known to have been committed.
+func (l *Log) deleteDoubtfulCopies(nowMs int64) error {
+	for _, t := range l.Truncations() {
+		if t.Path == "" || t.From < t.Committed || nowMs-t.TimeMs < doubtfulCopyLife.Milliseconds() {
+			continue
+		}
+		l.maintenance.Lock() // after a deletion of the log, the path may be another log's
+		err := l.Failed()
+		if err == nil {
+			err = l.home.files.fs.RemoveAll(t.Path)
+		}
+		l.maintenance.Unlock()
+		if err != nil {
+			return err
+		}
+		l.removed.add(t)
+	}
+	return nil
 }
 
 // Truncations returns the truncations that have a folder, and the latest others, the oldest first.
@@ -64,22 +95,38 @@ func (l *Log) Truncations() []Truncation {
 
 // BeforeTruncation records that a follower is about to remove the records from an offset on. If some of
 // them are below committed, it copies all of them to a folder, and logs that. After an error, the caller
-// must not truncate. The caller excludes appends.
+// must not truncate. It also tries to copy records from before the start. The caller excludes appends.
 func (l *Log) BeforeTruncation(from, committed cluster.Offset) error {
 	t := Truncation{From: max(from, l.StartOffset()), End: l.EndOffset(), Committed: committed, TimeMs: l.home.nowMs()}
 	if t.From >= t.End {
 		return nil
 	}
+	path := l.home.filePath(fmt.Sprintf(truncationFormat, t.TimeMs, t.From, t.Committed, t.End))
 	if t.From < committed {
-		t.Path = l.home.filePath(fmt.Sprintf(truncationFormat, t.TimeMs, t.From, t.Committed, t.End))
+		t.Path = path
 		if err := l.examiner.examining(func() error { return l.keepAside(&t) }); err != nil {
 			return fmt.Errorf("keep the committed records from offset %d on in %s: %w", t.From, t.Path, err)
 		}
 		l.home.dir().logger.Error("committed records are truncated; they are kept in a folder", "topic", l.home.tp.Topic,
 			"partition", l.home.tp.Partition, "from", t.From, "committed", t.Committed, "logEnd", t.End, "folder", t.Path)
+	} else if l.writer.inherits(t.From) {
+		t.Path = path
+		err := l.examiner.examining(func() error { return l.keepAside(&t) })
+		if err != nil {
+			t.Path = ""
+		}
+		l.home.dir().logger.Warn("records from before the start are truncated", "topic", l.home.tp.Topic,
+			"partition", l.home.tp.Partition, "from", t.From, "logEnd", t.End, "folder", t.Path, "error", err)
 	}
 	l.removed.add(t)
 	return nil
+}
+
+// inherits reports whether the record at an offset is from before the start. It takes the writer's lock.
+func (w *writer) inherits(offset cluster.Offset) bool {
+	w.Lock()
+	defer w.Unlock()
+	return offset < w.inheritedEnd
 }
 
 // NoteLostTail reports whether the log ends before records that were committed, and adds these to

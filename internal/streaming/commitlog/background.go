@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -210,7 +211,7 @@ func (m *Manager) tick(due *schedule) {
 func (m *Manager) RunRetention() {
 	nowMs := m.nowMs()
 	for _, l := range m.All() {
-		if err := l.deleteOld(nowMs); err != nil {
+		if err := cmp.Or(l.deleteOld(nowMs), l.deleteDoubtfulCopies(nowMs)); err != nil {
 			m.logger.Warn("cannot delete old segments", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "error", err)
 		}
 	}

@@ -42,6 +42,7 @@ func (l *loader) create() error {
 	if len(entries) > 0 {
 		return l.load(false, 0, 0, 0)
 	}
+	l.log.removed.load(entries)
 	first := bareSegment(l.home)
 	first.createdMs = l.home.nowMs()
 	l.published.segments = []*segment{first}
@@ -117,6 +118,7 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 		return nil, 0, err
 	}
 	l.foundNothing = len(entries) == 0
+	l.log.removed.load(entries)
 	l.checker.gaps.load(entries, offsetGapsName)
 	l.checker.lowerEpochs.load(entries, lowerEpochsName)
 	if segments, err = l.findSegments(entries); err != nil {
@@ -198,6 +200,7 @@ func (l *loader) fitTxnIndexes() error {
 func (l *loader) prepareWriter(clean bool, recoveryPoint, highWatermark cluster.Offset) {
 	w, segments, end := &l.log.writer, l.published.segments, l.published.end
 	w.publishUnstable()
+	w.inheritedEnd = end
 	w.startHighWatermark.Store(int64(highWatermark))
 	w.recoveryPoint = min(recoveryPoint, end)
 	w.dirty = !clean && end > segments[0].base

@@ -96,7 +96,7 @@ func (w *writer) truncate(offset cluster.Offset) error {
 	w.published.hints.clear()
 	w.tailIsComplete()
 	w.truncations++
-	w.dirty = true
+	w.dirty, w.inheritedEnd = true, min(w.inheritedEnd, end)
 	w.synced.lower(end)
 
 	if err := w.home.drop(dropped); err != nil {
@@ -165,7 +165,7 @@ func (s *segment) endAt(size int64) (end cluster.Offset, err error) {
 		return err
 	})
 	for _, d := range s.integrity.damages() {
-		if d.To <= size {
+		if d.To <= size && d.From < d.To { // see checkEnd
 			end = max(end, d.Next)
 		}
 	}
@@ -269,7 +269,7 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	w.published.hints.clear()
 	w.tailIsComplete()
 	w.truncations++
-	w.dirty = true
+	w.dirty, w.inheritedEnd = true, 0
 	w.synced.lower(base)
 	w.recoveryPoint = base
 	w.home.dir().recoveryPoints.set(w.home.tp, base)

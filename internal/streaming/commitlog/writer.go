@@ -30,5 +30,6 @@ type writer struct {
 	startHighWatermark atomic.Int64
 	truncations        uint64
 	proven             cluster.Offset // see ProvenOffset
+	inheritedEnd       cluster.Offset // the records below it are from before the start
 	dirty              bool           // a clean close would change the files
 }
