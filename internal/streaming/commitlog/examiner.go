@@ -54,6 +54,9 @@ func (e *examiner) examine(s *segment) error {
 		if err != nil {
 			return err
 		}
+		if e.checker.mustReachNext(now, at) {
+			found.addMissingEnd(s, now.endOf(at))
+		}
 		done, err := e.conclude(s, found, truncations)
 		if done || err != nil {
 			return err
@@ -76,6 +79,7 @@ func (e *examiner) conclude(s *segment, found *survey, truncations uint64) (done
 		return false, e.home.fail(err)
 	}
 	e.published.hints.clear()
+	s.endChecked.Store(s.endChecked.Load() || e.home.configured.Load())
 	if len(found.damaged) == 0 {
 		return true, e.checker.reconcileEpochs(found)
 	}

@@ -37,7 +37,9 @@ func (p *peculiarity) expect(files *fileCache, path string) error {
 }
 
 // Compacted reports whether a cleaner may have removed batches, here or in another replica.
-func (l *Log) Compacted() bool { return l.checker.gaps.possible.Load() || l.home.config.Load().Compact }
+func (l *Log) Compacted() bool { return l.checker.compacted() }
+
+func (c *checker) compacted() bool { return c.gaps.possible.Load() || c.home.config.Load().Compact }
 
 func (c *checker) expectGaps() error {
 	return c.gaps.expect(c.home.files, c.home.filePath(offsetGapsName))

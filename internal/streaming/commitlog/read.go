@@ -120,12 +120,15 @@ func (c *checker) readPublished(from cluster.Offset, maxBytes int, upTo cluster.
 	}
 	for i := now.floor(from); i < len(now.segments) && now.segments[i].base < upTo; i++ {
 		s, limit := now.segments[i], now.limit(i)
-		if limit == 0 {
-			continue
+		if err := c.checkEnd(now, i); err != nil {
+			return nil, err
 		}
 		reader := segmentReader{checker: c, segment: s, content: s, following: now.segments[i:], limit: limit, end: now.endOf(i), generation: generation}
 		if err := reader.avoidDamage(from); err != nil {
 			return nil, err
+		}
+		if limit == 0 {
+			continue
 		}
 		slice, err := reader.read(from, maxBytes, upTo, minOne)
 		if slice != nil || err != nil {

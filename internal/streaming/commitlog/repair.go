@@ -139,6 +139,45 @@ func (r Repairer) RepairCompacted(agreed cluster.Offset, read Copy) error {
 	if err != nil {
 		return err
 	}
+	return r.replace(old, damages, agreed, read)
+}
+
+// Shortened reports whether a damage reaches the end of a closed segment. Its file may then have lost its end, so
+// that the original batches have another length.
+func (r Repairer) Shortened(damage Damage) bool { return r.shortened(damage) != nil }
+
+func (r Repairer) shortened(damage Damage) []ClosedSegment {
+	now := r.log.published.view()
+	at := now.floor(damage.First)
+	if s := now.segments[at]; s != now.active() && s.log.path() == damage.Path && damage.To == now.limit(at) {
+		return []ClosedSegment{{Base: s.base, Next: now.endOf(at), Size: now.limit(at), log: r.log, segment: s}}
+	}
+	return nil
+}
+
+// RepairShortened replaces the segment of such a damage with another replica's batches, in a log that is not
+// compacted. Below agreed, both logs must be known to have the same history.
+func (r Repairer) RepairShortened(damage Damage, agreed cluster.Offset, read Copy) error {
+	if err := r.log.Flush(); err != nil { // a replacement must be below the recovery point
+		return err
+	}
+	old := r.shortened(damage)
+	if old == nil {
+		return nil // deleted, moved or repaired since then
+	}
+	if err := r.replace(old, old[0].segment.integrity.damages(), agreed, read); err != nil {
+		return err
+	}
+	// The copy's transaction index lacks what began in earlier segments.
+	_, err := r.log.examiner.auditAll(r.log.StartOffset(), old[0].Next)
+	return err
+}
+
+func (r Repairer) replace(old []ClosedSegment, damages []Damage, agreed cluster.Offset, read Copy) error {
+	l := r.log
+	if len(damages) == 0 {
+		return nil
+	}
 	end := old[len(old)-1].Next
 	if end > agreed {
 		return ErrMayDiverge
@@ -166,7 +205,7 @@ func (r Repairer) RepairCompacted(agreed cluster.Offset, read Copy) error {
 	if err := l.writer.reloadProducers(l.published.end); err != nil {
 		return l.home.fail(err)
 	}
-	l.home.dir().logger.Warn("replaced a damaged log by another replica's, up to the active segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.home.dir().logger.Warn("replaced damaged segments by another replica's", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 		"path", damages[0].Path, "position", damages[0].From, "next", end, "bytes", replacement.Size())
 	l.home.dir().figures.repaired.Add(damagedRecords, int64(len(damages)))
 	return nil
@@ -202,7 +241,7 @@ func (r Repairer) copyInto(replacement *Replacement, end cluster.Offset, read Co
 	l.writer.Lock()
 	latest := l.checker.latestEpochBefore(end)
 	l.writer.Unlock()
-	for next := l.StartOffset(); next < end; {
+	for next := max(l.StartOffset(), replacement.old[0].Base); next < end; {
 		data, committed, err := read(next)
 		if err != nil {
 			return err

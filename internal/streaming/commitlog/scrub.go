@@ -76,7 +76,13 @@ func (m *Manager) Scrub() {
 // audits their transaction indexes. It calls pace with the number of bytes read. pace reports whether
 // to continue.
 func (e *examiner) scrub(pace func(bytes int64) bool) {
-	segments := e.published.view().segments
+	now := e.published.view()
+	segments := now.segments
+	for i, s := range segments {
+		if e.home.failure() == nil && e.published.suspected(e.checker.checkEnd(now, i)) != nil {
+			_ = e.examine(s) // if it cannot be read, the loop below reports that
+		}
+	}
 	audited := segments[0].base
 	for _, s := range segments[:len(segments)-1] {
 		if e.home.failure() != nil {

@@ -34,6 +34,7 @@ type segment struct {
 	integrity integrity
 	// timesChecked reports that this process made the time index.
 	timesChecked atomic.Bool
+	endChecked   atomic.Bool                 // see checkEnd
 	inherited    bool                        // it had batches at the start
 	recordTimes  atomic.Pointer[recordTimes] // see largestOfRecords
 
@@ -74,6 +75,7 @@ func (s *segment) renamed(at *home) *segment {
 	fresh.size.Store(s.size.Load())
 	fresh.integrity.startOwn()
 	fresh.timesChecked.Store(true)
+	fresh.endChecked.Store(true)
 	fresh.sinceEntry, fresh.firstTimestamp, fresh.hasFirst = s.sinceEntry, s.firstTimestamp, s.hasFirst
 	fresh.namesSynced, fresh.dataSynced = true, true
 	fresh.index.offsets.onDisk, fresh.index.times.onDisk = s.index.offsets.onDisk, s.index.times.onDisk
@@ -122,6 +124,7 @@ func (s *segment) startEmpty() {
 	s.index.maxKnown = true
 	s.integrity.startOwn()
 	s.timesChecked.Store(true)
+	s.endChecked.Store(true)
 }
 
 // forget closes the segment's files when their last user releases them. The segment is unusable

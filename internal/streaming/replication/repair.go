@@ -34,6 +34,7 @@ const (
 //
 // Replicas of a compacted topic can differ, because each broker cleans its own log. If no replica
 // has the damaged batches as they were, the repairer copies the whole log up to the active segment.
+// A closed segment that has lost its end is copied whole.
 type repairer struct {
 	m     *Manager
 	found queue.Signal // a reader has met damage
@@ -129,11 +130,15 @@ func (r *repairer) repair(ctx context.Context, h *hosted, damage commitlog.Damag
 		}
 		return h.log.Repairer().Repair(damage, data)
 	})
-	if errors.Is(err, commitlog.ErrOtherBatches) && h.log.Compacted() {
+	if errors.Is(err, commitlog.ErrOtherBatches) && (h.log.Compacted() || h.log.Repairer().Shortened(damage)) {
 		err = r.copy(ctx, h, func(ask repairFetch) error {
-			return h.log.Repairer().RepairCompacted(agreed, func(from cluster.Offset) ([]byte, cluster.Offset, error) {
+			read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
 				return repairRecords(ask(repairRequest(h.tp, epoch, from, repairBytes)))
-			})
+			}
+			if h.log.Compacted() {
+				return h.log.Repairer().RepairCompacted(agreed, read)
+			}
+			return h.log.Repairer().RepairShortened(damage, agreed, read)
 		})
 	}
 	if err != nil {

@@ -1,0 +1,72 @@
+package commitlog
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"testing"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+)
+
+func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
+	mem := vfs.NewMem()
+	m := openManager(t, testConfig(mem, testDir))
+	l := openLog(t, m, movedConfig())
+	grow(t, l, 40, "v")
+	want, second := allValues(t, l), l.published.segments[1]
+	path, size := second.log.path(), second.length()
+	if err := m.Close(true); err != nil {
+		t.Fatal(err)
+	}
+	other := openLog(t, openManager(t, testConfig(mem.Clone(), testDir)), movedConfig())
+	read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
+		slice, err := other.Read(from, 700, other.EndOffset(), true)
+		if err != nil {
+			return nil, 0, err
+		}
+		defer slice.Close()
+		data, err := slice.ReadAll()
+		return data, other.EndOffset(), err
+	}
+	cut := func(size int64) func(*vfs.Mem) error {
+		return func(disk *vfs.Mem) error { return writeFile(disk, path, content(t, disk, path)[:size], true) }
+	}
+	for name, harm := range map[string]func(*vfs.Mem) error{
+		"emptied":            cut(0),
+		"cut after a batch":  cut(size / int64(l.published.segments[2].base-second.base)),
+		"cut within a batch": cut(size / 2),
+		"deleted":            func(disk *vfs.Mem) error { return disk.Remove(path) },
+	} {
+		for _, finder := range []string{"reader", "scrubber", "truncation"} {
+			disk := mem.Clone()
+			if err := harm(disk); err != nil {
+				t.Fatal(err)
+			}
+			m := openManager(t, testConfig(disk, testDir))
+			l := openLog(t, m, movedConfig())
+			if finder != "reader" {
+				m.Scrub()
+			} else if values, refused := readAround(t, l); len(refused) == 0 || !slices.Equal(values, without(want, refused)) {
+				t.Fatalf("%s: %d of %d values, refused %v", name, len(values), len(want), refused)
+			}
+			damages := l.Damages()
+			if len(damages) != 1 || !l.Repairer().Shortened(damages[0]) {
+				t.Fatalf("%s, %s: damages %v", name, finder, damages)
+			}
+			if finder == "truncation" {
+				if err := l.TruncateTo(damages[0].Next - 1); err != nil || l.EndOffset() != damages[0].First || len(l.Damages()) > 0 {
+					t.Errorf("%s: truncated to %d, with %v: %v", name, l.EndOffset(), l.Damages(), err)
+				}
+				continue
+			}
+			if err := l.Repairer().Repair(damages[0], nil); !errors.Is(err, ErrOtherBatches) {
+				t.Fatalf("%s: %v", name, err)
+			}
+			if err := l.Repairer().RepairShortened(damages[0], math.MaxInt64, read); err != nil || !slices.Equal(allValues(t, l), want) || l.Compacted() {
+				t.Errorf("%s, %s: after the repair: %v", name, finder, err)
+			}
+		}
+	}
+}
