@@ -1,16 +1,11 @@
 package broker
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
-
-	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/metadata"
 )
 
 // Tools guess a broker's version from its list of APIs, and some compare the whole list.
@@ -40,33 +35,6 @@ func TestToolsGuessOurVersion(t *testing.T) {
 		}
 		if hide == "true" && len(response.FinalizedFeatures) > 0 {
 			t.Errorf("features %v", response.FinalizedFeatures)
-		}
-	}
-}
-
-func TestNoMoveBetweenLogDirsIsReported(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 0, nil)
-	c.dirs = []string{"a", "b"}
-	b := c.start(1)
-	c.createTopic("t", 1, 1, nil)
-	tp := cluster.TopicPartition{Topic: "t"}
-	c.await("the replica", func(*metadata.Image) bool { return b.logs.Get(tp) != nil })
-	home := b.logs.Get(tp).Dir()
-	other := filepath.Join(filepath.Dir(home), map[string]string{"a": "b", "b": "a"}[filepath.Base(home)])
-	for _, test := range []struct {
-		topic, dir string
-		want       error
-	}{{"t", home, nil}, {"t", other, kerr.UnsupportedVersion}, {"t", "/nowhere", kerr.LogDirNotFound}, {"missing", home, kerr.UnknownTopicOrPartition}} {
-		request := &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{
-			{Dir: test.dir, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: test.topic, Partitions: []int32{0}}}},
-		}}
-		response, err := request.RequestWith(t.Context(), c.client().Broker(1))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode); got != test.want { //nolint:errorlint // nil is expected, too
-			t.Errorf("%s to %s: %v, want %v", test.topic, test.dir, got, test.want)
 		}
 	}
 }

@@ -17,6 +17,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		Connected:         func() bool { return b.session.Client().State() == zkclient.Connected },
 		Controller:        func() cluster.BrokerID { return b.metadata.Image().ControllerID() },
 		HungDirectory:     b.replicas.HungDirectory,
+		FullDirectory:     b.logs.Directories().Full,
 		OnVerdict:         b.controller.SetVerdict,
 		OnStanding:        b.setStanding,
 		ReplaceController: b.controller.Replace,

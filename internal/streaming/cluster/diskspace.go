@@ -1,6 +1,7 @@
 package cluster
 
-// DiskSpaceTag is a tagged field of a directory in understudy's DescribeLogDirs responses: its DiskSpace in JSON.
+// DiskSpaceTag is a tagged field of DescribeLogDirs. If a request has it, each directory in understudy's response
+// has it, too, with its DiskSpace in JSON.
 const DiskSpaceTag = 10003
 
 // DiskSpace describes the room in a log directory.

@@ -11,4 +11,6 @@ type Truncation struct {
 	Committed Offset `json:"committed"` // the replica knew that the records below it were committed
 	TimeMs    int64  `json:"time_ms"`
 	Path      string `json:"path,omitempty"` // of the folder that has a copy of the records
+	// DoubtfulPath replaces Path if none of the records is known to have been committed. That folder stays for a week.
+	DoubtfulPath string `json:"doubtful_path,omitempty"`
 }

@@ -3,8 +3,6 @@ package api
 import (
 	"encoding/json"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,7 +16,7 @@ import (
 
 // DescribeLogDirs (key 35), versions 0 to 4: the partitions in each log directory. A null list
 // means all partitions. v2 flexible; v3 an error code for the whole response; v4 the size of the
-// volume. cluster.OtherTopicIDTag and cluster.TruncationsTag are our own.
+// volume. cluster.OtherTopicIDTag, cluster.TruncationsTag and cluster.DiskSpaceTag are our own.
 
 func (h *partitionHandlers) describeLogDirsAPI() api {
 	return api{key: 35, max: 4, handle: h.handleDescribeLogDirs, needs: onCluster(access.Describe)}
@@ -35,18 +33,60 @@ func (h *partitionHandlers) handleDescribeLogDirs(request *wire.Request) {
 			}
 		}
 	}
+	withSpace := false
+	body.UnknownTags.Each(func(tag uint32, _ []byte) { withSpace = withSpace || tag == cluster.DiskSpaceTag })
 	go func() { // it asks the file system
 		response := respond[*kmsg.DescribeLogDirsResponse](request)
-		logs := h.logs.All()
+		replicas := h.describeReplicas(wanted)
 		for _, dir := range h.config.LogDirs {
-			response.Dirs = append(response.Dirs, h.describeLogDir(dir, logs, wanted))
+			response.Dirs = append(response.Dirs, h.describeLogDir(dir, replicas[filepath.Clean(dir)], withSpace))
 		}
 		request.Reply(response)
 	}()
 }
 
-// describeLogDir describes one directory, with the wanted logs (nil: all).
-func (h *partitionHandlers) describeLogDir(dir string, logs []*commitlog.Log, wanted map[cluster.TopicPartition]bool) kmsg.DescribeLogDirsResponseDir {
+// describeReplicas describes the wanted logs (nil: all) and their futures by directory, in order of topic and partition.
+func (h *partitionHandlers) describeReplicas(wanted map[cluster.TopicPartition]bool) map[string][]kmsg.DescribeLogDirsResponseDirTopic {
+	byDir := map[string][]kmsg.DescribeLogDirsResponseDirTopic{}
+	add := func(dir, topic string, partition kmsg.DescribeLogDirsResponseDirTopicPartition) {
+		topics := byDir[dir]
+		if len(topics) == 0 || topics[len(topics)-1].Topic != topic {
+			topics = append(topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: topic})
+		}
+		last := &topics[len(topics)-1]
+		last.Partitions, byDir[dir] = append(last.Partitions, partition), topics
+	}
+	for _, log := range h.logs.All() {
+		tp := log.TopicPartition()
+		if wanted != nil && !wanted[tp] {
+			continue
+		}
+		dir, future := log.Locate()
+		add(dir, tp.Topic, h.describeReplica(log))
+		if future != nil {
+			add(future.Dir, tp.Topic, kmsg.DescribeLogDirsResponseDirTopicPartition{
+				Partition: tp.Partition, Size: future.Size, OffsetLag: max(int64(log.EndOffset()-future.End), 0), IsFuture: true,
+			})
+		}
+	}
+	return byDir
+}
+
+func (h *partitionHandlers) describeReplica(log *commitlog.Log) kmsg.DescribeLogDirsResponseDirTopicPartition {
+	tp := log.TopicPartition()
+	partition := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
+	partition.Partition, partition.Size = tp.Partition, log.Size()
+	partition.OffsetLag = max(int64(log.HighWatermark()-log.EndOffset()), 0)
+	if id, current := log.TopicID(), h.metadata.Image().TopicID(tp.Topic); id != current && !id.IsZero() && !current.IsZero() {
+		partition.UnknownTags.Set(cluster.OtherTopicIDTag, id[:])
+	}
+	if truncations := encodeTruncations(log); truncations != nil {
+		partition.UnknownTags.Set(cluster.TruncationsTag, truncations)
+	}
+	return partition
+}
+
+func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLogDirsResponseDirTopic, withSpace bool) kmsg.DescribeLogDirsResponseDir {
 	answer := kmsg.NewDescribeLogDirsResponseDir()
 	answer.Dir = dir
 	if absolute, err := filepath.Abs(dir); err == nil {
@@ -56,36 +96,12 @@ func (h *partitionHandlers) describeLogDir(dir string, logs []*commitlog.Log, wa
 		answer.ErrorCode = kerr.KafkaStorageError.Code
 		return answer
 	}
+	answer.Topics = topics
 	answer.TotalBytes, answer.UsableBytes = vfs.VolumeSize(dir)
-	byTopic := map[string]*kmsg.DescribeLogDirsResponseDirTopic{}
-	for _, log := range logs {
-		tp := log.TopicPartition()
-		if log.Dir() != dir || wanted != nil && !wanted[tp] {
-			continue
-		}
-		topic := byTopic[tp.Topic]
-		if topic == nil {
-			topic = &kmsg.DescribeLogDirsResponseDirTopic{Topic: tp.Topic}
-			byTopic[tp.Topic] = topic
-		}
-		partition := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-		partition.Partition, partition.Size = tp.Partition, log.Size()
-		partition.OffsetLag = max(int64(log.HighWatermark()-log.EndOffset()), 0)
-		if id, current := log.TopicID(), h.metadata.Image().TopicID(tp.Topic); id != current && !id.IsZero() && !current.IsZero() {
-			partition.UnknownTags.Set(cluster.OtherTopicIDTag, id[:])
-		}
-		if truncations := encodeTruncations(log); truncations != nil {
-			partition.UnknownTags.Set(cluster.TruncationsTag, truncations)
-		}
-		topic.Partitions = append(topic.Partitions, partition)
+	if space, known := h.logs.Directories().Space(answer.Dir); known && withSpace {
+		data, _ := json.Marshal(space) // numbers cannot fail
+		answer.UnknownTags.Set(cluster.DiskSpaceTag, data)
 	}
-	for _, topic := range byTopic {
-		slices.SortFunc(topic.Partitions, func(a, b kmsg.DescribeLogDirsResponseDirTopicPartition) int {
-			return int(a.Partition) - int(b.Partition)
-		})
-		answer.Topics = append(answer.Topics, *topic)
-	}
-	slices.SortFunc(answer.Topics, func(a, b kmsg.DescribeLogDirsResponseDirTopic) int { return strings.Compare(a.Topic, b.Topic) })
 	return answer
 }
 
@@ -93,7 +109,11 @@ func (h *partitionHandlers) describeLogDir(dir string, logs []*commitlog.Log, wa
 func encodeTruncations(log *commitlog.Log) []byte {
 	var all []cluster.Truncation
 	for _, t := range log.Truncations() {
-		all = append(all, cluster.Truncation{From: t.From, End: t.End, Committed: t.Committed, TimeMs: t.TimeMs, Path: t.Path})
+		one := cluster.Truncation{From: t.From, End: t.End, Committed: t.Committed, TimeMs: t.TimeMs, Path: t.Path}
+		if t.From >= t.Committed {
+			one.Path, one.DoubtfulPath = "", t.Path
+		}
+		all = append(all, one)
 	}
 	if all == nil {
 		return nil

@@ -1,0 +1,117 @@
+package broker
+
+import (
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
+)
+
+func TestMoveBetweenLogDirs(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 0, nil)
+	c.dirs = []string{"a", "b"}
+	b := c.start(1)
+	client, tp := c.client(kgo.ProducerBatchCompression(kgo.NoCompression())), cluster.TopicPartition{Topic: "t"}
+	first, second := filepath.Join(c.dir, "1", "a"), filepath.Join(c.dir, "1", "b")
+	move := func(dir string, want error) {
+		t.Helper()
+		request := &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{
+			{Dir: dir, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{0}}}},
+		}}
+		response, err := request.RequestWith(t.Context(), client.Broker(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode); got != want { //nolint:errorlint // nil is expected, too
+			t.Fatalf("to %s: %v, want %v", dir, got, want)
+		}
+	}
+	poll := func(what string, done func() bool) {
+		t.Helper()
+		for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("waiting for " + what)
+			}
+		}
+	}
+	const throttle = "replica.alter.log.dirs.io.max.bytes.per.second"
+	set := func(name, value string) {
+		t.Helper()
+		answers, err := kadm.NewClient(client).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: &value}}, 1)
+		if err != nil || answers[0].Err != nil {
+			t.Fatal(answers, err)
+		}
+		poll(name, func() bool { return b.dynamic.Layers().Dynamic[name] == value })
+		b.applyRunning() // it may be about to
+	}
+	move("/nowhere", kerr.LogDirNotFound)
+	move(second, kerr.UnknownTopicOrPartition)
+	c.createTopic("t", 1, 1, nil)
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, 500_000)}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	if dir := b.logs.Get(tp).Dir(); dir != second {
+		t.Fatalf("created in %s", dir)
+	}
+	set("cordoned.log.dirs", first)
+	move(first, kerr.InvalidReplicaAssignment)
+	set("cordoned.log.dirs", "")
+
+	set(throttle, "1")
+	move(first, nil)
+	dirs, err := kadm.NewClient(client).DescribeBrokerLogDirs(t.Context(), 1, nil)
+	future, current := dirs[first].Topics["t"][0], dirs[second].Topics["t"][0]
+	if err != nil || !future.IsFuture || future.OffsetLag != 1 || current.IsFuture || current.Size <= future.Size {
+		t.Fatalf("future %+v, current %+v: %v", future, current, err)
+	}
+	set(throttle, "1000000000")
+	poll("the move", func() bool { return b.logs.Get(tp).Dir() == first })
+	if read := c.client(kgo.ConsumeTopics("t")).PollFetches(t.Context()).Records(); len(read) != 1 || len(read[0].Value) != 500_000 {
+		t.Errorf("read %d records", len(read))
+	}
+}
+
+func TestAFullBrokerHandsOverAndReturns(t *testing.T) {
+	t.Parallel()
+	c, mem := newTestCluster(t, 0, nil), vfs.NewMem()
+	c.fs = mem
+	capacity := func(id int, bytes int64) { mem.SetCapacity(filepath.Join(c.dir, strconv.Itoa(id), "log"), bytes) }
+	for id := 1; id <= 3; id++ {
+		capacity(id, 10<<20)
+		c.start(id)
+	}
+	c.awaitAlive(3)
+	c.createTopic("t", 1, 3, nil)
+	producer := c.client()
+	produce := func() {
+		t.Helper()
+		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("v")}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	produce()
+	full := c.leader("t", 0)
+	inSync := func(image *metadata.Image) bool {
+		return slices.Contains(image.Topic("t").Partitions[0].ISR, cluster.BrokerID(full))
+	}
+	capacity(full, 100)
+	c.await("another leader", func(image *metadata.Image) bool { return !inSync(image) })
+	produce()
+	if standing := c.brokers[full].replicas.Standing(); standing > cluster.Doubtful {
+		t.Errorf("the full broker is %v", standing)
+	}
+	capacity(full, 10<<20)
+	c.await("its return", inSync)
+	produce()
+}
