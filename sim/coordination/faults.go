@@ -101,10 +101,9 @@ var faults = engine.Faults[*world]{
 
 	// An operator changes the list of members, and restarts one after the other.
 	{Kind: "change-members", Longest: 600 * time.Millisecond, Do: (*world).changeMembers},
-	// The steps of routines.
+	// See routines.go.
 	{Kind: "replace-first", Longest: 600 * time.Millisecond, Do: (*world).replaceFirst},
-	{Kind: "edit-files", Longest: 600 * time.Millisecond, Do: (*world).editFiles},
-	{Kind: "roll", Longest: 600 * time.Millisecond, Do: (*world).roll},
+	{Kind: "edit-early", Longest: 600 * time.Millisecond, Do: (*world).editEarly},
 
 	// Clients.
 	{Kind: "break-client", Weight: 8, Longest: time.Second, Do: func(w *world, a engine.Action) { w.client(a).breakConnection(int(a.Seed % 3)) }},

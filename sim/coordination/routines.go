@@ -41,62 +41,72 @@ func (c *config) drawRoutine(seed uint64) {
 	if c.spare = 6 - c.members; c.routine == hangOnly {
 		c.spare = 0
 	}
-	c.duration = max(c.duration, 7*time.Second)
+	c.duration = max(c.duration, 8*time.Second)
 }
 
-// steps adds the actions of a routine, from a time on.
-func (r routine) steps(from time.Duration, rng *rand.Rand, add func(at time.Duration, kind string, longest time.Duration)) {
-	next := func(kind string, least, most time.Duration) {
-		from += engine.Between(rng, least, most)
-		add(from, kind, 600*time.Millisecond)
-	}
-	switch r {
+// begin adds the action that begins a routine, after a time.
+func (r routine) begin(after time.Duration, rng *rand.Rand, add func(at time.Duration, kind string, longest time.Duration)) {
+	switch at := after + engine.Between(rng, 200*time.Millisecond, 1500*time.Millisecond); r {
 	case growSlowly:
-		next("change-members", 200*time.Millisecond, 2*time.Second)
+		add(at, "change-members", 600*time.Millisecond)
 	case replaceFirst:
-		next("change-members", 0, 500*time.Millisecond)
-		next("replace-first", 1500*time.Millisecond, 2500*time.Millisecond)
+		add(at, "replace-first", 600*time.Millisecond)
 	case editEarly:
-		next("edit-files", time.Second, 2*time.Second)
-		next("change-members", 0, 500*time.Millisecond)
-		next("roll", time.Second, 2*time.Second)
+		add(at, "edit-early", 600*time.Millisecond)
 	case hangOnly:
-		add(from+engine.Between(rng, 2*time.Second, 3*time.Second), "hang-disk", 4*time.Second)
+		add(at+2*time.Second, "hang-disk", 4*time.Second)
 	}
 }
 
-// replaceFirst gives the first member an empty disk, and no other member reaches it for a while.
+// once takes the operator's next step as soon as all members have the state, and done is true. The operator gives up
+// when the time of faults ends.
+func (w *world) once(done func() bool, next func()) {
+	settled := !slices.ContainsFunc(w.members, func(m *member) bool { return m.list != nil && (!m.joined || m.copies()) })
+	switch {
+	case w.Now() > w.config.duration-time.Second:
+	case settled && done():
+		next()
+	default:
+		w.After(100*time.Millisecond, func() { w.once(done, next) })
+	}
+}
+
+func always() bool { return true }
+
+// reconfigThen orders a list, and continues when that has taken effect.
+func (w *world) reconfigThen(a engine.Action, next func()) {
+	w.once(always, func() {
+		w.changeMembers(a)
+		w.once(func() bool { return w.reconfigs.lastShown > 0 }, next)
+	})
+}
+
+// replaceFirst is the routine of that name.
 func (w *world) replaceFirst(a engine.Action) {
-	a.Who = 0
-	w.replaceDisk(a)
-	if w.members[0].disk.replaced {
-		a.For += soleVoterStart
-		w.isolate(a)
-	}
+	w.reconfigThen(a, func() {
+		a.Who = 0
+		if w.replaceDisk(a); w.members[0].disk.replaced {
+			a.For += soleVoterStart
+			w.isolate(a)
+		}
+	})
 }
 
-// editFiles writes a list into the files of all members, and restarts none. It is as late as a plan for a reconfig.
-func (w *world) editFiles(a engine.Action) {
-	if !w.allJoined() {
-		return
-	}
-	rng := a.Rand()
-	var list []listed
-	for _, m := range w.members {
-		if m.list != nil || rng.IntN(2) == 0 {
+// editEarly is the routine of that name. The files get more members, which start.
+func (w *world) editEarly(a engine.Action) {
+	w.once(always, func() {
+		var list []listed
+		for _, m := range w.members[:w.config.members+1+a.Other%w.config.spare] {
 			list = append(list, listed{id: m.id})
 		}
-	}
-	w.Trace("operator", "edits the files: %v", list)
-	w.reconfigs.plans = append(w.reconfigs.plans, &plan{seats: seatsOf(list)})
-	for _, l := range list {
-		w.members[l.id-1].list = list
-		w.members[l.id-1].start()
-	}
-}
-
-func (w *world) allJoined() bool {
-	return !slices.ContainsFunc(w.members, func(m *member) bool { return m.list != nil && !m.joined })
+		w.Trace("operator", "edits the files: %v", list)
+		w.reconfigs.plans = append(w.reconfigs.plans, &plan{seats: seatsOf(list)})
+		for _, m := range w.members[:len(list)] {
+			m.list = list
+			m.start()
+		}
+		w.reconfigThen(a, func() { w.roll(a) })
+	})
 }
 
 // roll restarts one member after the other with the file that it has.

@@ -122,7 +122,7 @@ func draw(seed uint64, scale float64) []engine.Action {
 	case 1: // with everything else well, only a touch can save the sessions
 		add(config.duration+2500*time.Millisecond, "false-death", time.Second)
 	}
-	config.routine.steps(config.firstWait(), rng, add)
+	config.routine.begin(config.firstWait(), rng, add)
 	if config.spare > 0 && config.routine == "" {
 		rng = rand.New(rand.NewPCG(seed, 0xc4a26e))
 		for range 1 + rng.IntN(3) {
