@@ -300,7 +300,7 @@ var moreCoordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a member with a hung disk campaigns",
-		Edits:   when(inEnsemble+"loop.go", "l.conduct().votes && !l.disk.hung()", "l.conduct().votes"),
+		Edits:   when(inEnsemble+"loop.go", "l.behaviour().votes && !l.disk.hung()", "l.behaviour().votes"),
 		Test:    "internal/coordination/ensemble.TestMemberWithAHungDiskIsNotElected",
 		Because: "the others would elect it",
 	},

@@ -135,7 +135,8 @@ type childrenState struct {
 
 func newChecker(w *world) *checker {
 	return &checker{
-		w: w, leaders: map[uint64]*member{}, votes: map[memberTerm]uint64{}, leadsSince: map[uint64]time.Duration{}, log: map[uint64]*canonical{}, machine: znode.New(), model: newTreeModel(w),
+		w: w, leaders: map[uint64]*member{}, votes: map[memberTerm]uint64{}, leadsSince: map[uint64]time.Duration{},
+		log: map[uint64]*canonical{}, machine: znode.New(), model: newTreeModel(w),
 		writes: map[writeKey]*outcome{}, sessions: map[jute.SessionID]*sessionTruth{}, clients: map[jute.SessionID]*session{},
 		happen: map[change]bool{}, nodes: map[string][]nodeState{}, children: map[string][]childrenState{},
 	}
@@ -173,7 +174,8 @@ func (c *checker) voted(m *member, term, candidate uint64) {
 	hs, _, _ := log.InitialState()
 	_ = log.Abandon()
 	if hs.GetTerm() < term || hs.GetTerm() == term && hs.GetVote() != candidate {
-		c.w.Fail("durable-before-answer", "%s votes for %d in term %d, and its disk has a vote for %d in term %d", m.name, candidate, term, hs.GetVote(), hs.GetTerm())
+		c.w.Fail("durable-before-answer", "%s votes for %d in term %d, and its disk has a vote for %d in term %d", m.name,
+			candidate, term, hs.GetVote(), hs.GetTerm())
 	}
 }
 
@@ -343,7 +345,8 @@ func (c *checker) applied(m *member, index uint64, req *znode.Request, r *znode.
 		s.attachedAt, s.lostAt = c.w.Now(), 0
 	case znode.KindConnectionLost:
 		if !r.Skipped && r.Code == jute.OK && (s == nil || !s.live || s.generation != req.Generation) {
-			c.w.Fail("connection-lost-stale", "generation %d of session %x lost its connection, and that counts for %+v", req.Generation, uint64(req.Session), s)
+			c.w.Fail("connection-lost-stale", "generation %d of session %x lost its connection, and that counts for %+v",
+				req.Generation, uint64(req.Session), s)
 		}
 		if !r.Skipped && s != nil {
 			s.lostAt = c.w.Now()
@@ -581,10 +584,12 @@ func (c *checker) written(client *client, r *request, h jute.ReplyHeader, body [
 		return
 	}
 	if o == nil || o.zxid != h.Zxid || o.code != h.Err || h.Err == jute.OK && !bytes.Equal(o.reply, body) {
-		c.w.Fail("acknowledged-lost", "%s was answered %v with zxid %x for write %d %s %s, the log has %+v", client.name, h.Err, uint64(h.Zxid), r.xid, r.op, r.path, o)
+		c.w.Fail("acknowledged-lost", "%s was answered %v with zxid %x for write %d %s %s, the log has %+v", client.name,
+			h.Err, uint64(h.Zxid), r.xid, r.op, r.path, o)
 	}
 	if o.zxid <= r.floor && h.Err == jute.OK {
-		c.w.Fail("linearizable-writes", "write %d of %s has zxid %x, and %x had been seen before it was sent", r.xid, client.name, uint64(o.zxid), uint64(r.floor))
+		c.w.Fail("linearizable-writes", "write %d of %s has zxid %x, and %x had been seen before it was sent", r.xid,
+			client.name, uint64(o.zxid), uint64(r.floor))
 	}
 }
 
@@ -668,7 +673,8 @@ func (c *checker) final() {
 		}
 	}
 	for _, cl := range w.clients {
-		if s := cl.sess; s != nil && !s.leaving && c.sessions[s.id] != nil && !c.sessions[s.id].live && cl.conn.attachedAt > 0 && cl.conn.attachedAt < w.config.duration {
+		if s := cl.sess; s != nil && !s.leaving && c.sessions[s.id] != nil && !c.sessions[s.id].live &&
+			cl.conn.attachedAt > 0 && cl.conn.attachedAt < w.config.duration {
 			w.Fail("ended-session-served", "%s is connected to %s with session %x, which has ended", cl.name, cl.conn.m.name, uint64(s.id))
 		}
 	}

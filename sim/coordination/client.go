@@ -655,7 +655,8 @@ func (c *client) event(zxid jute.Zxid, e jute.WatcherEvent) {
 			wanted = true
 			watch.checked++
 		} else if ok && next.zxid < zxid {
-			w.Fail("watch-order", "%s got the event %d %s of zxid %x before %d %s of zxid %x", c.name, e.Type, e.Path, uint64(zxid), next.t, next.path, uint64(next.zxid))
+			w.Fail("watch-order", "%s got the event %d %s of zxid %x before %d %s of zxid %x", c.name, e.Type, e.Path,
+				uint64(zxid), next.t, next.path, uint64(next.zxid))
 		} else if ok && next.zxid == zxid {
 			// Events of one transaction come in its order.
 			w.Fail("watch-order", "%s got the event %d %s of zxid %x before %d %s of the same", c.name, e.Type, e.Path, uint64(zxid), next.t, next.path)

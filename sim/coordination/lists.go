@@ -181,7 +181,8 @@ func (w *world) checkLists() {
 	for _, m := range running {
 		index, voters, before := m.stepped.MemberList()
 		if index != latest || len(before) > 0 {
-			w.Fail("lists-differ", "%s has the list of entry %d (voters %v, before %v), and %s that of entry %d", m.name, index, voters, before, running[0].name, latest)
+			w.Fail("lists-differ", "%s has the list of entry %d (voters %v, before %v), and %s that of entry %d", m.name,
+				index, voters, before, running[0].name, latest)
 		}
 	}
 }

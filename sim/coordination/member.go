@@ -543,7 +543,8 @@ func (m *member) checkAcknowledgement(frame []byte, label string) {
 	if message.GetType() == pb.MsgVoteResp {
 		m.w.check.voted(m, message.GetTerm(), message.GetTo())
 		if hs.GetTerm() == message.GetTerm() && hs.GetVote() != message.GetTo() {
-			m.w.Fail("durable-before-answer", "%s votes for %d in term %d and has stored a vote for %d", m.name, message.GetTo(), message.GetTerm(), hs.GetVote())
+			m.w.Fail("durable-before-answer", "%s votes for %d in term %d and has stored a vote for %d", m.name,
+				message.GetTo(), message.GetTerm(), hs.GetVote())
 		}
 		return
 	}

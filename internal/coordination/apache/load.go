@@ -64,7 +64,8 @@ func (s *state) checkLog(snapshot jute.Zxid, logs []file) error {
 	if len(logs) > 0 && (logs[len(logs)-1].zxid > snapshot || s.logged >= snapshot || uint32(snapshot) == 0) {
 		return nil
 	}
-	return fmt.Errorf("the newest snapshot has transaction %#x, and the log ends at %#x: %w. If there is no other log, make an empty file log.%x next to the snapshot",
+	return fmt.Errorf("the newest snapshot has transaction %#x, and the log ends at %#x: %w. If there is no other log, make "+
+		"an empty file log.%x next to the snapshot",
 		int64(snapshot), int64(s.logged), errLogMissing, int64(snapshot+1))
 }
 

@@ -47,7 +47,9 @@ func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 		}
 	}
 	if a.members.alone() && len(agreed.Everyone()) > 1 {
-		return store, fmt.Errorf("ensemble: %s belongs to an ensemble of the members %v, and the configuration has only this one; check dataDir. To continue alone with this member's state, stop all, and run understudy coordinator new-ensemble (see --help)", a.dir, agreed.Everyone())
+		return store, fmt.Errorf("ensemble: %s belongs to an ensemble of the members %v, and the configuration has only "+
+			"this one; check dataDir. To continue alone with this member's state, stop all, and run understudy coordinator "+
+			"new-ensemble (see --help)", a.dir, agreed.Everyone())
 	}
 	a.members.agreed.Store(agreed)
 	a.members.provisional = false

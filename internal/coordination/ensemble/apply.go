@@ -190,7 +190,7 @@ func (a *applier) applyBatch(term uint64, b *znode.Batch) {
 			subscriber.Applied(req, r, token)
 		}
 	})
-	a.outgrow()
+	a.raiseIncarnation()
 	a.treeMu.Unlock()
 	if f, ok := subscriber.(flusher); ok {
 		f.Flush()
@@ -217,11 +217,11 @@ func (a *applier) applyBatch(term uint64, b *znode.Batch) {
 	}
 }
 
-// outgrow takes a larger incarnation if this member's earlier process had a later one than this
+// raiseIncarnation takes a larger incarnation if this member's earlier process had a later one than this
 // process: Apply would skip every request. That happens to a member that lost its disk and whose
 // clock is behind.
-func (a *applier) outgrow() {
-	if a.m.forward.outgrow(a.machine.Incarnation(a.m.config.ID), a.m.log.Incarnation()) {
+func (a *applier) raiseIncarnation() {
+	if a.m.forward.raiseIncarnation(a.machine.Incarnation(a.m.config.ID), a.m.log.Incarnation()) {
 		a.m.events.Put(func(l *loop) { l.cursor.back() })
 	}
 }
@@ -256,7 +256,7 @@ func (a *applier) restore(id wal.SnapshotID) error {
 	}
 	dropped := m.forward.skipTo(machine.NextSequence(m.config.ID, m.forward.incarnation))
 	a.noteImport(id.Index)
-	a.outgrow()
+	a.raiseIncarnation()
 	subscriber := a.subscriber
 	a.treeMu.Unlock()
 	a.term.Store(id.Term)

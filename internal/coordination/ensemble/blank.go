@@ -18,10 +18,10 @@ import (
 // An empty member listens before it begins an ensemble, if a reconfig can have added members that its
 // configuration lacks.
 const (
-	// unlistedPatience lets those dial it four times.
-	unlistedPatience = 4 * transport.RedialMax
-	// soleVoterPatience is for a member that has no other to ask. It includes two attempts that time out.
-	soleVoterPatience = unlistedPatience + 2*transport.DialTimeout
+	// unlistedWait lets those dial it four times.
+	unlistedWait = 4 * transport.RedialMax
+	// soleVoterWait is for a member that has no other to ask. It includes two attempts that time out.
+	soleVoterWait = unlistedWait + 2*transport.DialTimeout
 )
 
 var errIrreplaceable = errors.New("ensemble: the data directory is empty, and the ensemble makes no decision without this member, " +
@@ -63,14 +63,14 @@ func (r *recovery) beginEnsemble() {
 		return // a member with state has told its list
 	}
 	waited := r.now.Sub(r.since)
-	if r.m.deaf || r.m.config.Joinable && waited < unlistedPatience || r.reliesOnSilence() && waited < soleVoterPatience {
+	if r.m.awaitsName || r.m.config.Joinable && waited < unlistedWait || r.reliesOnSilence() && waited < soleVoterWait {
 		return
 	}
 	missing := r.membersWithoutTerm()
 	switch {
-	case len(missing) == 0 && (len(r.silentMembers()) == 0 || waited > r.m.config.followerPatience()):
+	case len(missing) == 0 && (len(r.silentMembers()) == 0 || waited > r.m.config.syncTimeout()):
 		r.m.logger.Info("every participant answers that it is empty; a new ensemble begins")
-	case waited > r.m.config.initPatience() && r.vouchedFor() && r.members.majority(r.answered):
+	case waited > r.m.config.initTimeout() && r.vouchedFor() && r.members.majority(r.answered):
 		r.m.logger.Warn("a new ensemble begins without the members that do not answer", "missing", missing)
 	default:
 		return
@@ -134,8 +134,8 @@ func (r *recovery) memberWithState() (member znode.MemberID) {
 	return member
 }
 
-// tellBlank logs whom an empty member waits for.
-func (r *recovery) tellBlank() {
+// logWaiting logs whom an empty member waits for.
+func (r *recovery) logWaiting() {
 	var missing []string
 	for _, id := range r.membersWithoutTerm() {
 		what := "does not answer"
@@ -159,5 +159,5 @@ func (r *recovery) tellBlank() {
 const hintOnlyVotersOffer = "An ensemble begins only with the state of a participant: " +
 	"if none has one, copy the folder import into the dataDir of a participant, and restart that"
 
-// firstTell is how long an empty member waits before it says so. One that only listens has begun by then.
-const firstTell = soleVoterPatience + time.Second
+// firstWaitingLog is how long an empty member waits before it says so. One that only listens has begun by then.
+const firstWaitingLog = soleVoterWait + time.Second

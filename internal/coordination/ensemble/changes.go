@@ -22,7 +22,7 @@ import (
 // entries of the log (joint consensus): between them, every decision needs a majority of both lists.
 // Each leader continues the change that it finds.
 //
-// A change begins when a majority of the voters has been configured anew, with the same list, or
+// A change begins when a majority of the voters has a new configuration with the same list, or
 // a client has ordered one, and a majority of that list is in sync. Processes that are not on the list
 // get the log as guests, so that they can be in sync before they count. DESIGN.md has the argument.
 type changes struct {
@@ -30,10 +30,10 @@ type changes struct {
 	m      *Member
 	orders *orders
 	met    map[znode.MemberID]*introduction // of connected members
-	// pledged is the first ensemble that has introduced itself while this member had no id, and so accepted any
+	// ownEnsemble is the first ensemble that has introduced itself while this member had no id, and so accepted any
 	// stream. foreign are the members of others.
-	pledged uint64
-	foreign map[znode.MemberID]bool
+	ownEnsemble uint64
+	foreign     map[znode.MemberID]bool
 	// heard is the latest roster that another member has told. found: it, or the directory, has the
 	// ensemble's list, and not only that of the configuration.
 	heard *roster.Roster
@@ -72,7 +72,7 @@ type introduction struct {
 type wish struct {
 	List  []roster.Peer `json:"list,omitempty"`
 	Since uint64        `json:"since"` // Listed of the roster at that time
-	// New: this member was configured anew, and has not caught up with the ensemble since then.
+	// New: the configuration has changed, and the member has not caught up with the ensemble since then.
 	New bool `json:"new,omitempty"`
 	// Order is the last reconfig whose list this member was started with. A reconfig rewrites no file, so
 	// nothing else shows that a file is not older than the reconfig.
@@ -97,9 +97,9 @@ const (
 	// changeRetry is how long a leader waits for a change that it has proposed. Raft drops one while
 	// another is in progress.
 	changeRetry = 200 * time.Millisecond
-	// guestPatience is how long a guest may be away.
-	guestPatience  = 10 * time.Second
-	introduceEvery = time.Second
+	// guestAbsenceMax is how long a guest may be away.
+	guestAbsenceMax = 10 * time.Second
+	introduceEvery  = time.Second
 )
 
 func appendJSON(dst []byte, t transport.FrameType, content any) []byte {
@@ -165,16 +165,16 @@ func (c *changes) introduced(from znode.MemberID, in *introduction) {
 // isForeign reports whether an ensemble is another than the one that this member has joined, or is joining.
 func (c *changes) isForeign(ensemble uint64) bool {
 	if own := c.log.Ensemble(); own > wal.UnnamedEnsemble {
-		c.pledged = own
+		c.ownEnsemble = own
 	}
 	if ensemble <= wal.UnnamedEnsemble {
 		return false
 	}
-	c.pledged = cmp.Or(c.pledged, ensemble)
-	return ensemble != c.pledged
+	c.ownEnsemble = cmp.Or(c.ownEnsemble, ensemble)
+	return ensemble != c.ownEnsemble
 }
 
-// hear notes a roster that another member knows. A committed list is known to be so, whoever tells it.
+// hear notes a roster that another member knows. A committed list is known to be so, whichever member tells it.
 func (c *changes) hear(r *roster.Roster) {
 	if r != nil && (c.heard == nil || r.Index > c.heard.Index) {
 		c.heard = r
@@ -286,8 +286,8 @@ func (c *changes) tell() {
 	}
 }
 
-// caughtUp notes which list the ensemble has at the first time that this member serves after it was
-// configured anew. Until then, its wish may be older than what it did not know.
+// caughtUp notes which list the ensemble has at the first time that this member serves after its
+// configuration has changed. Until then, its wish may be older than what it did not know.
 func (c *changes) caughtUp() {
 	if c.served {
 		return
@@ -329,8 +329,8 @@ func (c *changes) awaitsOthers() bool {
 	return len(c.wish.List) > 1 && c.members.decidesAlone() && c.wish.changes(c.members.roster())
 }
 
-// joinsOneThatWaits reports whether this member is the guest of such a server.
-func (c *changes) joinsOneThatWaits() bool {
+// joinsGrowingServer reports whether this member is the guest of such a server.
+func (c *changes) joinsGrowingServer() bool {
 	in, r := c.met[c.leader], c.members.roster()
 	return in != nil && r.Listed == 0 && len(in.Wish.List) > 1 && len(r.Voters()) == 1 && (in.Wish.New || in.Wish.changes(r))
 }
@@ -397,7 +397,7 @@ func (c *changes) next() *roster.Roster {
 			next.ByLines = r.Order != 0
 			return next
 		}
-		if c.now.Sub(c.warned) > recoveryTellInterval {
+		if c.now.Sub(c.warned) > waitingLogInterval {
 			c.warned = c.now
 			c.m.logger.Warn("the new list of members waits for members that lack the data", "missing", slices.DeleteFunc(voters.IDs(), inSync))
 		}
@@ -471,7 +471,7 @@ func (c *changes) withGuests(r *roster.Roster) *roster.Roster {
 	next := *r
 	next.Peers = slices.DeleteFunc(slices.Clone(r.Peers), func(p roster.Peer) bool {
 		l := c.members.link(p.ID)
-		return p.Role == roster.Guest && !l.out && l.in == 0 && c.now.Sub(l.lostAt) > guestPatience
+		return p.Role == roster.Guest && !l.out && l.in == 0 && c.now.Sub(l.lostAt) > guestAbsenceMax
 	})
 	for id, in := range c.met {
 		if _, known := r.Find(id); !known && c.members.connected(id) {

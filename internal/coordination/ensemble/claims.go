@@ -21,7 +21,7 @@ type claims struct {
 	// operator has given up, and counts while it is repeated.
 	beganOnSilence bool
 	until          time.Time
-	toldAt         time.Time
+	loggedAt       time.Time
 }
 
 func (c *claims) contested() bool { return c.permanent() || c.now.Before(c.until) }
@@ -31,19 +31,19 @@ func (c *claims) permanent() bool { return c.changes.wish.Contested && !c.m.conf
 func (c *claims) tick() {
 	by := znode.MemberID(c.m.greeter.claimedBy.Swap(0))
 	if by != 0 && c.members.decidesAlone() && c.members.roster().Listed == 0 {
-		c.until = c.now.Add(c.m.config.initPatience())
+		c.until = c.now.Add(c.m.config.initTimeout())
 		if c.beganOnSilence && !c.changes.wish.Contested {
 			c.changes.wish.Contested = true
 			c.changes.storeWish()
 		}
 	}
-	if c.contested() && c.now.Sub(c.toldAt) >= recoveryTellInterval {
-		c.toldAt = c.now
-		c.tell(by)
+	if c.contested() && c.now.Sub(c.loggedAt) >= waitingLogInterval {
+		c.loggedAt = c.now
+		c.logWayOn(by)
 	}
 }
 
-func (c *claims) tell(by znode.MemberID) {
+func (c *claims) logWayOn(by znode.MemberID) {
 	hint := "this server has data of its own; " + transport.HintChooseState
 	if c.permanent() {
 		hint = "it began with an empty disk; to join that ensemble, stop this server, write all server.N lines into zoo.cfg, " +

@@ -180,28 +180,28 @@ type Status struct {
 var ErrStopped = errors.New("ensemble: the member is stopped")
 
 const (
-	raftTick          = 50 * time.Millisecond
-	electionTicks     = 10 // raft randomises to [10, 20) ticks: 500 to 1,000 ms
-	heartbeatTicks    = 1
-	servingPatience   = 1500 * time.Millisecond // without a leader, then clients are not served any longer
-	pendingBytesMax   = 64 << 20                // beyond it, Submit waits
-	batchBytesMax     = 1 << 20                 // requests of one raft entry, unless a single one is larger
-	batchRequestsMax  = 1024
-	uncommittedMax    = 64 << 20
-	requestBytesMax   = transport.FrameBytesMax - 64<<10 // leaves room for the frame's other content
-	reportIntervalMax = 250 * time.Millisecond
-	expiryBucketMax   = 100 * time.Millisecond
-	memberDeathGrace  = 300 * time.Millisecond
+	raftTick             = 50 * time.Millisecond
+	electionTicks        = 10 // raft randomises to [10, 20) ticks: 500 to 1,000 ms
+	heartbeatTicks       = 1
+	leaderlessServingMax = 1500 * time.Millisecond // without a leader, then clients are not served any longer
+	pendingBytesMax      = 64 << 20                // beyond it, Submit waits
+	batchBytesMax        = 1 << 20                 // requests of one raft entry, unless a single one is larger
+	batchRequestsMax     = 1024
+	uncommittedMax       = 64 << 20
+	requestBytesMax      = transport.FrameBytesMax - 64<<10 // leaves room for the frame's other content
+	reportIntervalMax    = 250 * time.Millisecond
+	expiryBucketMax      = 100 * time.Millisecond
+	memberDeathGrace     = 300 * time.Millisecond
 )
 
-// followerPatience is how long a member may be silent, or behind, before it no longer counts:
+// syncTimeout is how long a member may be silent, or behind, before it no longer counts:
 // syncLimit.
-func (c *Config) followerPatience() time.Duration {
+func (c *Config) syncTimeout() time.Duration {
 	return max(time.Second, time.Duration(c.SyncLimit)*c.TickTime)
 }
 
-// initPatience is initLimit.
-func (c *Config) initPatience() time.Duration { return time.Duration(c.InitLimit) * c.TickTime }
+// initTimeout is initLimit.
+func (c *Config) initTimeout() time.Duration { return time.Duration(c.InitLimit) * c.TickTime }
 
 // reportInterval is how often a member reports the heartbeats of its sessions to the leader.
 func (c *Config) reportInterval() time.Duration { return min(c.TickTime/2, reportIntervalMax) }

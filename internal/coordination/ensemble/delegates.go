@@ -31,12 +31,12 @@ type delegates struct {
 		confirmed map[uint64]uint64
 	}
 
-	of      *roster.Roster // from which benches is made
-	benches []bench
+	of          *roster.Roster // from which the delegations are made
+	delegations []delegation
 }
 
-// bench is an electorate with groups, and its delegates.
-type bench struct {
+// delegation is an electorate with groups, and its delegates.
+type delegation struct {
 	roster.Electorate
 	delegates []uint64
 }
@@ -76,14 +76,14 @@ func (d *delegates) confirm(by uint64, context []byte) {
 // speak gives raft the answers that are due.
 func (d *delegates) speak() {
 	if r := d.members.roster(); r != d.of {
-		d.of, d.benches = r, nil
+		d.of, d.delegations = r, nil
 		for _, e := range r.Electorates() {
 			if e.HasGroups() {
-				d.benches = append(d.benches, bench{e, e.Delegates()})
+				d.delegations = append(d.delegations, delegation{e, e.Delegates()})
 			}
 		}
 	}
-	for _, b := range d.benches {
+	for _, b := range d.delegations {
 		d.vote(b)
 		if now := d.current(); now.leads() {
 			d.follow(b, now.term)
@@ -91,7 +91,7 @@ func (d *delegates) speak() {
 	}
 }
 
-func (d *delegates) vote(b bench) {
+func (d *delegates) vote(b delegation) {
 	if d.ballot.granted[b.delegates[0]] || !b.Majority(func(id znode.MemberID) bool { return d.ballot.granted[uint64(id)] }) {
 		return
 	}
@@ -100,7 +100,7 @@ func (d *delegates) vote(b bench) {
 
 // follow acknowledges the entries and the reads that a majority has acknowledged, and answers heartbeats
 // while a majority does.
-func (d *delegates) follow(b bench, term uint64) {
+func (d *delegates) follow(b delegation, term uint64) {
 	stored, active := map[uint64]uint64{}, map[uint64]bool{uint64(d.members.self): true}
 	d.node.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		stored[id], active[id] = p.Match, active[id] || p.RecentActive
@@ -117,8 +117,8 @@ func (d *delegates) follow(b bench, term uint64) {
 	}
 }
 
-// say lets all delegates of a bench give one answer.
-func (d *delegates) say(b bench, answer *pb.Message) {
+// say lets a whole delegation give one answer.
+func (d *delegates) say(b delegation, answer *pb.Message) {
 	for _, id := range b.delegates {
 		m := &pb.Message{Type: answer.Type, Term: answer.Term, Index: answer.Index, Context: answer.Context, From: &id, To: new(uint64(d.members.self))}
 		d.heard(m)

@@ -13,7 +13,7 @@ import (
 // Submit appends, the apply loop removes from the front, and the raft loop reads (see cursor).
 type forwarder struct {
 	origin      znode.MemberID
-	incarnation uint64 // changed by the apply loop alone, see outgrow
+	incarnation uint64 // changed by the apply loop alone, see raiseIncarnation
 	mu          struct {
 		sync.Mutex
 		room   *sync.Cond
@@ -115,10 +115,10 @@ func (f *forwarder) popLocked() (token any) {
 	return s.token
 }
 
-// outgrow takes a larger incarnation than known, the latest that the tree has of this member, and
+// raiseIncarnation takes a larger incarnation than known, the latest that the tree has of this member, and
 // reports whether that was necessary. The pending requests were not applied under the old number,
 // and never will be.
-func (f *forwarder) outgrow(known, started uint64) bool {
+func (f *forwarder) raiseIncarnation(known, started uint64) bool {
 	if known <= f.incarnation {
 		return false
 	}

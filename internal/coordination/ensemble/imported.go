@@ -174,11 +174,14 @@ func (r *recovery) contradiction(from znode.MemberID) error {
 	}
 	began := r.answers[from]
 	if from != 0 && !BeganWith(began.ensemble, r.offer.checksum) && !(r.offer.found && began.offer.checksum != 0) {
-		return fmt.Errorf("ensemble: this member has a state to begin with, and member %d belongs to an ensemble that began without it. To copy the ensemble's state, move the folder import or version-2 away. To begin again with this member's, stop all members, and run on each other one: understudy coordinator new-ensemble copy", from)
+		return fmt.Errorf("ensemble: this member has a state to begin with, and member %d belongs to an ensemble that began "+
+			"without it. To copy the ensemble's state, move the folder import or version-2 away. To begin again with this "+
+			"member's, stop all members, and run on each other one: understudy coordinator new-ensemble copy", from)
 	}
 	for id, a := range r.answers {
 		if a.offer.checksum != 0 && a.offer.checksum != r.offer.checksum && !a.offer.found && !r.offer.found {
-			return fmt.Errorf("ensemble: member %d imports another state than this member. Give all members the same copy of the last leader's data in the folder import, or only one of them", id)
+			return fmt.Errorf("ensemble: member %d imports another state than this member. Give all members the same copy "+
+				"of the last leader's data in the folder import, or only one of them", id)
 		}
 	}
 	return nil

@@ -70,8 +70,8 @@ func newLoop(m *Member, node *raft.RawNode) *loop {
 	l.changes = &changes{consensus: c, m: m, orders: &orders{consensus: c, m: m}, met: make(map[znode.MemberID]*introduction)}
 	l.changes.foreign = make(map[znode.MemberID]bool)
 	l.serving = &serving{
-		consensus: c, barriers: l.barriers, disk: l.disk, diskPatience: m.config.followerPatience(),
-		events: m.events, announce: m.announcer.changes, changes: l.changes, conduct: l.conduct,
+		consensus: c, barriers: l.barriers, disk: l.disk, diskTimeout: m.config.syncTimeout(),
+		events: m.events, announce: m.announcer.changes, changes: l.changes, behaviour: l.behaviour,
 	}
 	l.handover = &handover{consensus: c}
 	l.delegates = &delegates{consensus: c}
@@ -160,7 +160,7 @@ func (l *loop) recoverRaft() {
 
 // mayLead reports whether this member could do a leader's work.
 func (l *loop) mayLead() bool {
-	return l.conduct().votes && !l.disk.hung() && !l.recovery.awaitsState()
+	return l.behaviour().votes && !l.disk.hung() && !l.recovery.awaitsState()
 }
 
 // wait is how long until something is due by time alone. Ticks are not included.

@@ -93,7 +93,10 @@ func (l *lostLogs) refusesLeader(m *pb.Message) bool {
 		// about to replace. It is applied soon, and the leader sends the message again.
 		return true
 	}
-	l.fail(fmt.Errorf("ensemble: member %d leads in term %d and has another entry %d (of term %d) than the one that was committed and is applied here (up to entry %d): it and others have lost the end of their logs. This member stops, so as to keep what they lost. Restore their files; or, to accept the loss, move %s away and start this member again: it then copies the others' state",
+	l.fail(fmt.Errorf("ensemble: member %d leads in term %d and has another entry %d (of term %d) than the one that was "+
+		"committed and is applied here (up to entry %d): it and others have lost the end of their logs. This member stops, "+
+		"so as to keep what they lost. Restore their files; or, to accept the loss, move %s away and start this member "+
+		"again: it then copies the others' state",
 		m.GetFrom(), m.GetTerm(), at, term, applied, l.dir))
 	return true
 }

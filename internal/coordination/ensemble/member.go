@@ -33,8 +33,8 @@ type Member struct {
 	lacksState  atomic.Bool    // recovery.active, for other goroutines
 	keeps       atomic.Uint64  // above the Index of the latest roster that is durable
 
-	deaf    bool // it does not listen yet; the raft loop's, once that runs
-	started time.Time
+	awaitsName bool // it does not listen yet; the raft loop's, once that runs
+	started    time.Time
 
 	// The parts. Each runs on its own goroutine, except for forward and snapshots.
 	loop      *loop
@@ -78,7 +78,7 @@ type carrier interface {
 	Send(to znode.MemberID, body transport.Frame) bool
 	// SendSnapshot sends a snapshot's frame and file, outside the streams, and calls done once with
 	// the result.
-	SendSnapshot(to znode.MemberID, frame []byte, body io.Reader, patience time.Duration, done func(error))
+	SendSnapshot(to znode.MemberID, frame []byte, body io.Reader, timeout time.Duration, done func(error))
 }
 
 // Start opens the data directory, recovers the tree from snapshot and log, and connects to the
@@ -95,7 +95,7 @@ func Start(ctx context.Context, config Config) (*Member, error) {
 	m.runAsync = m.wg.Go
 	streams, err := transport.New(transport.Options{
 		Ensemble: m.greeter, Handler: m.inbox, Security: config.Security, Login: config.Login,
-		StallAfter: config.followerPatience(), Seam: config.seam, Logger: m.logger,
+		StallAfter: config.syncTimeout(), Seam: config.seam, Logger: m.logger,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("ensemble: %w", err)
@@ -137,8 +137,9 @@ func (m *Member) listen() (net.Listener, error) {
 		return m.config.Listener, nil
 	}
 	listener, err := m.listenAtAll()
-	if m.deaf = IsLate(m.config.Peers[m.config.ID], err); err != nil && !m.deaf {
-		return nil, fmt.Errorf("ensemble: member %d cannot listen on its raft address %s: %w; free the port or change server.%d", m.config.ID, m.config.Peers[m.config.ID], err, m.config.ID)
+	if m.awaitsName = IsLate(m.config.Peers[m.config.ID], err); err != nil && !m.awaitsName {
+		return nil, fmt.Errorf("ensemble: member %d cannot listen on its raft address %s: %w; free the port or change "+
+			"server.%d", m.config.ID, m.config.Peers[m.config.ID], err, m.config.ID)
 	}
 	return listener, nil
 }
@@ -174,7 +175,7 @@ func (m *Member) recover() (err error) {
 	m.forward = newForwarder(m.config.ID, m.log.Incarnation())
 	m.applier = &applier{m: m, queue: queue.NewMailbox[applyItem](), machine: machine, subscriber: m.config.Subscriber}
 	m.applier.noteImport(id.Index)
-	m.applier.outgrow()
+	m.applier.raiseIncarnation()
 	m.applier.term.Store(id.Term)
 	m.applier.applied.Store(id.Index)
 	m.writer = &logWriter{
@@ -203,17 +204,17 @@ func (m *Member) recover() (err error) {
 }
 
 func (m *Member) start(listener net.Listener) {
-	deaf := m.deaf
+	awaitsName := m.awaitsName
 	m.wg.Go(func() { m.loop.run(m.stopping) })
 	m.wg.Go(func() { m.writer.run(m.stopping) })
 	m.wg.Go(func() { m.applier.run(m.stopping) })
 	m.wg.Go(func() { m.sessions.run(m.stopping) })
 	quit, announced := make(chan struct{}), make(chan struct{})
 	go func() { defer close(announced); m.announcer.run(quit) }()
-	if !deaf {
+	if !awaitsName {
 		m.transport.Start(eachListener(listener))
 	}
-	m.transport.Go(func(context.Context) { m.connect(deaf) })
+	m.transport.Go(func(context.Context) { m.connect(awaitsName) })
 	go m.finish(quit, announced)
 }
 
@@ -311,8 +312,8 @@ func (m *Member) askLoop(s *Status) {
 	}
 	select {
 	case a := <-answered:
-		s.CommittedIndex, s.Followers, s.SyncedFollowers, s.SyncedObservers, s.Peers = a.CommittedIndex, a.Followers, a.SyncedFollowers, a.SyncedObservers, a.Peers
-		s.SyncedGuests = a.SyncedGuests
+		s.CommittedIndex, s.Followers, s.Peers = a.CommittedIndex, a.Followers, a.Peers
+		s.SyncedFollowers, s.SyncedObservers, s.SyncedGuests = a.SyncedFollowers, a.SyncedObservers, a.SyncedGuests
 		s.Leading, s.Elections, s.Proposals, s.Proposed = a.Leading, a.Elections, a.Proposals, a.Proposed
 		s.Damaged, s.Recovering = a.Damaged, a.Recovering
 	case <-m.stopping:

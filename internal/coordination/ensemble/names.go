@@ -20,16 +20,16 @@ func IsLate(address string, err error) bool {
 		(errors.As(err, new(*net.DNSError)) || errors.Is(err, syscall.EADDRNOTAVAIL))
 }
 
-// connect opens the ports that come after the start. A deaf member first waits for its name, and only then starts
-// the transport: it does not dial the others before, because it may be a clone on another machine.
-func (m *Member) connect(deaf bool) {
-	if deaf {
+// connect opens the ports that come after the start. A member whose name is not known yet first waits for it,
+// and only then starts the transport: it must not dial the others before, because it may be a clone on another machine.
+func (m *Member) connect(awaitsName bool) {
+	if awaitsName {
 		listener := m.awaitListener()
 		if listener == nil {
 			return
 		}
 		m.transport.Start(eachListener(listener))
-		m.events.Put(func(l *loop) { m.deaf, l.recovery.since = false, l.now })
+		m.events.Put(func(l *loop) { m.awaitsName, l.recovery.since = false, l.now })
 	}
 	if !m.members.alone() && !m.config.OnAllInterfaces && m.config.Listener == nil {
 		m.transport.Go(m.listenBeyondLoopback)

@@ -61,14 +61,14 @@ type order struct {
 }
 
 const (
-	// orderPatience is how long a leader waits for a majority of the new list. The client gets no
+	// orderWait is how long a leader waits for a majority of the new list. The client gets no
 	// answers to its pings in the meantime.
-	orderPatience = time.Second
-	// joinPatience replaces it while a member of the new list is connected and copies the state.
-	joinPatience = 2500 * time.Millisecond
-	// outcomePatience is how long a member waits for the end of a change, on top of syncLimit.
-	outcomePatience = 10 * time.Second
-	retiredMax      = 255
+	orderWait = time.Second
+	// orderJoinWait replaces it while a member of the new list is connected and copies the state.
+	orderJoinWait = 2500 * time.Millisecond
+	// outcomeWait is how long a member waits for the end of a change, on top of syncLimit.
+	outcomeWait = 10 * time.Second
+	retiredMax  = 255
 )
 
 func parseOrder(payload []byte) (*order, error) {
@@ -155,13 +155,13 @@ func (s *orders) permitted() (same bool) {
 	return same
 }
 
-// patience is how long the taken order may wait.
-func (s *orders) patience() time.Duration {
+// timeout is how long the taken order may wait.
+func (s *orders) timeout() time.Duration {
 	joins := func(p roster.Peer) bool { return s.members.connected(p.ID) && !s.members.votes(p.ID) }
 	if !s.taken.proposed && slices.ContainsFunc(s.taken.List, joins) {
-		return joinPatience
+		return orderJoinWait
 	}
-	return orderPatience
+	return orderWait
 }
 
 // obstacle says why the taken order was not proposed.
@@ -189,7 +189,7 @@ func (s *orders) obstacle() string {
 func (s *orders) check() {
 	r, t := s.members.roster(), &s.taken
 	// A member that joins begins a new term. That does not end an order which waits for it.
-	if t.open && (r.Listed != t.Since || t.proposed && s.term != t.term || s.now.Sub(t.at) > s.patience()) {
+	if t.open && (r.Listed != t.Since || t.proposed && s.term != t.term || s.now.Sub(t.at) > s.timeout()) {
 		if t.open = false; !t.proposed {
 			s.send(t.from, &order{ID: t.ID, Refused: jute.NewConfigNoQuorum, Cause: s.obstacle()})
 		}
@@ -198,7 +198,7 @@ func (s *orders) check() {
 	case s.given.done == nil:
 	case r.Order == s.given.id && !r.Changing() && s.applier.applied.Load() >= r.Index:
 		s.finish()(nil)
-	case s.now.Sub(s.given.at) > outcomePatience+s.m.config.followerPatience():
+	case s.now.Sub(s.given.at) > outcomeWait+s.m.config.syncTimeout():
 		s.finish()(ErrOutcomeUnknown)
 	}
 }

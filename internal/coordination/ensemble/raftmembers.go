@@ -44,7 +44,8 @@ func (c *consensus) switchRaft(r *roster.Roster) {
 	}
 	if r.Changing() {
 		has = c.raftMembers()
-		apply(pb.ConfChangeTransition_ConfChangeTransitionJointExplicit, differences(has, want.Voters, append(slices.Clone(want.Learners), want.LearnersNext...))...)
+		changes := differences(has, want.Voters, slices.Concat(want.Learners, want.LearnersNext))
+		apply(pb.ConfChangeTransition_ConfChangeTransitionJointExplicit, changes...)
 	}
 }
 

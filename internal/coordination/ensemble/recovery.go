@@ -31,16 +31,16 @@ type recovery struct {
 	m        *Member
 	election *election
 
-	active  bool                          // false: the member has everything that it ever knew
-	damaged bool                          // this process has found that state was lost
-	blank   bool                          // see above
-	mark    wal.Recovery                  // its Term is 0 until the member follows
-	answers map[znode.MemberID]termAnswer // of the others, to the question of this process
-	held    map[znode.MemberID]*heldAnswer
-	since   time.Time
-	askedAt time.Time
-	toldAt  time.Time // when the log last said what the member waits for
-	storing bool      // the mark is being written or deleted
+	active   bool                          // false: the member has everything that it ever knew
+	damaged  bool                          // this process has found that state was lost
+	blank    bool                          // see above
+	mark     wal.Recovery                  // its Term is 0 until the member follows
+	answers  map[znode.MemberID]termAnswer // of the others, to the question of this process
+	held     map[znode.MemberID]*heldAnswer
+	since    time.Time
+	askedAt  time.Time
+	loggedAt time.Time // when the log last said what the member waits for
+	storing  bool      // the mark is being written or deleted
 }
 
 // termAnswer is what a member answers when it is asked for its term.
@@ -61,8 +61,8 @@ const (
 )
 
 const (
-	recoveryAskInterval  = 500 * time.Millisecond
-	recoveryTellInterval = 10 * time.Second
+	recoveryAskInterval = 500 * time.Millisecond
+	waitingLogInterval  = 10 * time.Second
 )
 
 // openLog opens the log. If it is damaged and the other members have everything that was committed,
@@ -83,7 +83,8 @@ func openLog(options wal.Options, members *membership) (*wal.Log, *wal.Recovery,
 	}
 	mark, err := wal.ReadRecovery(options.FS, options.Dir)
 	if err == nil && mark != nil && !members.provisional && members.isIrreplaceable() {
-		err = fmt.Errorf("ensemble: %s was damaged and set aside (%s), and there are too few members to recover from: restore a backup, or put the damaged files back, or delete recovering.json to start with an empty tree",
+		err = fmt.Errorf("ensemble: %s was damaged and set aside (%s), and there are too few members to recover from: "+
+			"restore a backup, or put the damaged files back, or delete recovering.json to start with an empty tree",
 			options.Dir, mark.Cause)
 	}
 	if err != nil {
@@ -105,9 +106,9 @@ func (r *recovery) begin(mark *wal.Recovery) {
 		r.own, r.offer, r.m.imported = r.m.imported, r.m.config.offerOf(r.m.imported), nil
 	}
 	r.answers, r.held = make(map[znode.MemberID]termAnswer), make(map[znode.MemberID]*heldAnswer)
-	r.since, r.askedAt, r.toldAt = r.now, r.now, r.now
+	r.since, r.askedAt, r.loggedAt = r.now, r.now, r.now
 	if r.blank {
-		r.toldAt = r.now.Add(firstTell - recoveryTellInterval)
+		r.loggedAt = r.now.Add(firstWaitingLog - waitingLogInterval)
 	}
 }
 
@@ -162,8 +163,8 @@ func (r *recovery) admits(m *pb.Message) bool {
 }
 
 func (r *recovery) tick() {
-	if r.awaitsState() && r.now.Sub(r.toldAt) >= recoveryTellInterval {
-		r.toldAt = r.now
+	if r.awaitsState() && r.now.Sub(r.loggedAt) >= waitingLogInterval {
+		r.loggedAt = r.now
 		hint := "start that member"
 		if !r.members.votes(r.copies) {
 			hint = hintOnlyVotersOffer
@@ -173,9 +174,9 @@ func (r *recovery) tick() {
 	if !r.active {
 		return
 	}
-	if r.blank && r.now.Sub(r.toldAt) >= recoveryTellInterval {
-		r.toldAt = r.now
-		r.tellBlank()
+	if r.blank && r.now.Sub(r.loggedAt) >= waitingLogInterval {
+		r.loggedAt = r.now
+		r.logWaiting()
 	}
 	switch {
 	case r.now.Sub(r.askedAt) < recoveryAskInterval:
@@ -189,8 +190,8 @@ func (r *recovery) tick() {
 		}
 	}
 	r.advance()
-	if r.active && r.now.Sub(r.toldAt) >= recoveryTellInterval {
-		r.toldAt = r.now
+	if r.active && r.now.Sub(r.loggedAt) >= waitingLogInterval {
+		r.loggedAt = r.now
 		r.m.logger.Warn("this member copies the others' state before it votes", "cause", r.mark.Cause, "term", r.mark.Term, "applied", r.applier.applied.Load(),
 			"members", len(r.members.ids()), "waitsFor", r.membersWithoutTerm(),
 			"hint", "members that recover, too, do not count; if too few others are left, see: understudy coordinator new-ensemble --help")

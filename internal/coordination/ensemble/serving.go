@@ -14,13 +14,13 @@ import (
 // are replaced sooner, and clients do not notice.
 type serving struct {
 	*consensus
-	barriers     *barriers
-	disk         *diskWatch
-	diskPatience time.Duration
-	events       *queue.Mailbox[event]
-	announce     *queue.Mailbox[bool] // to the announcer
-	changes      *changes
-	conduct      func() conduct
+	barriers    *barriers
+	disk        *diskWatch
+	diskTimeout time.Duration
+	events      *queue.Mailbox[event]
+	announce    *queue.Mailbox[bool] // to the announcer
+	changes     *changes
+	behaviour   func() behaviour
 
 	on      bool
 	attempt int // changes with the leader
@@ -61,15 +61,15 @@ func (s *serving) caughtUp(attempt int) {
 		return
 	}
 	s.changes.caughtUp()
-	if s.conduct().serves {
+	if s.behaviour().serves {
 		s.set(true)
 	}
 }
 
 // tick ends serving if its time has come.
 func (s *serving) tick() {
-	leaderless := !s.leaderlessSince.IsZero() && s.now.Sub(s.leaderlessSince) > servingPatience
-	if s.on && (leaderless || !s.conduct().serves || !s.members.alone() && s.disk.hungFor() > s.diskPatience) {
+	leaderless := !s.leaderlessSince.IsZero() && s.now.Sub(s.leaderlessSince) > leaderlessServingMax
+	if s.on && (leaderless || !s.behaviour().serves || !s.members.alone() && s.disk.hungFor() > s.diskTimeout) {
 		s.set(false)
 		s.barriers.fail()
 	}

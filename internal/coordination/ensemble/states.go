@@ -21,16 +21,16 @@ const (
 	stateContested state = "contested" // it is alone, and another ensemble counts it as a member
 )
 
-// conduct is what a member does in a state. In every state but stateAlone it connects to the others, and
+// behaviour is what a member does in a state. In every state but stateAlone it connects to the others, and
 // stops serving when it loses the leader.
-type conduct struct {
+type behaviour struct {
 	serves  bool   // clients
 	votes   bool   // and may lead; for one exception, see needed.go
 	mode    Mode   // what it reports while it serves, unless it leads
 	unready string // why the next member must not be restarted now; "": it may be
 }
 
-var conducts = map[state]conduct{
+var behaviours = map[state]behaviour{
 	stateAlone:     {serves: true, votes: true, mode: ModeStandalone},
 	stateEmpty:     {unready: "this member has no data, and waits for the other members"},
 	stateCopying:   {serves: true, mode: ModeObserver, unready: "this member copies the others' state, and does not vote yet"},
@@ -48,7 +48,7 @@ func (l *loop) state() state {
 		return stateAlone
 	case l.recovery.active && l.recovery.blank:
 		return stateEmpty
-	case l.changes.joinsOneThatWaits():
+	case l.changes.joinsGrowingServer():
 		return stateJoining
 	case l.recovery.active:
 		return stateCopying
@@ -64,7 +64,7 @@ func (l *loop) state() state {
 	return stateGuest
 }
 
-func (l *loop) conduct() conduct { return conducts[l.state()] }
+func (l *loop) behaviour() behaviour { return behaviours[l.state()] }
 
 // noteState publishes a change of the state.
 func (l *loop) noteState() {
@@ -74,7 +74,7 @@ func (l *loop) noteState() {
 		return
 	}
 	l.m.logger.Info("state of this member", "from", string(before), "to", string(now))
-	if !conducts[before].serves {
+	if !behaviours[before].serves {
 		l.serving.resume()
 	}
 }
@@ -90,21 +90,21 @@ func (l *loop) noteLeader() {
 	}
 }
 
-// Outlasted reports whether this member has been without a leader for longer than a session's timeout. The
+// LeaderlessFor reports whether this member has been without a leader for longer than a session's timeout. The
 // other members may have ended that session.
-func (m *Member) Outlasted(timeout time.Duration) bool {
+func (m *Member) LeaderlessFor(timeout time.Duration) bool {
 	without := m.config.now().Sub(m.started) - time.Duration(m.ledAt.Load())
 	return without > max(timeout, electionTicks*raftTick) && !m.members.decidesAlone()
 }
 
-func (m *Member) conduct() conduct {
+func (m *Member) behaviour() behaviour {
 	now, _ := m.state.Load().(state)
-	return conducts[now]
+	return behaviours[now]
 }
 
 // mode is the role that this member reports.
 func (m *Member) mode() Mode {
-	switch c := m.conduct(); {
+	switch c := m.behaviour(); {
 	case !m.Serving() || !c.serves:
 		return ModeLooking
 	case c.mode != ModeStandalone && m.view.Load().leader == m.config.ID:
@@ -119,8 +119,8 @@ func (m *Member) mode() Mode {
 // Ready reports whether clients should use this member, and the next one may be restarted.
 func (m *Member) Ready() (ready bool, reason string) {
 	switch status := m.Status(); {
-	case m.conduct().unready != "":
-		return false, m.conduct().unready
+	case m.behaviour().unready != "":
+		return false, m.behaviour().unready
 	case status.Leader == 0:
 		return false, fmt.Sprintf("there is no leader; this member is connected to %d of %d others", len(status.Peers), max(status.Members-1, 0))
 	case status.Mode == ModeLooking:

@@ -83,7 +83,7 @@ func (c *steppedCluster) change(t *testing.T, list []roster.Peer) {
 func (c *steppedCluster) awaitState(t *testing.T, id znode.MemberID, want state) *Stepped {
 	t.Helper()
 	m := c.members[id-1]
-	if !c.run(t, func() bool { return m.loop.state() == want && m.Serving() == conducts[want].serves }) {
+	if !c.run(t, func() bool { return m.loop.state() == want && m.Serving() == behaviours[want].serves }) {
 		t.Fatalf("member %d is %s and serves: %v; want %s", id, m.loop.state(), m.Serving(), want)
 	}
 	return m
@@ -156,7 +156,7 @@ func TestStates(t *testing.T) {
 			}
 			test.enter(t, c)
 			m := c.awaitState(t, 3, test.state)
-			if conducts[test.state].serves {
+			if behaviours[test.state].serves {
 				c.awaitLeader(t)
 			}
 			mode := m.Status().Mode
@@ -170,7 +170,7 @@ func TestStates(t *testing.T) {
 			c.awaitState(t, 3, stateVoting)
 		})
 	}
-	if len(shown) != len(conducts) {
+	if len(shown) != len(behaviours) {
 		t.Errorf("only %v are tested", shown)
 	}
 }
@@ -178,7 +178,7 @@ func TestStates(t *testing.T) {
 // checkWithoutLeader lets only the frames of elections through, and then none of member 3.
 func checkWithoutLeader(t *testing.T, c *steppedCluster, m *Stepped) {
 	t.Helper()
-	votes := m.loop.conduct().votes
+	votes := m.loop.behaviour().votes
 	c.loses = func(from, _ znode.MemberID, label string) bool {
 		if from == m.config.ID && strings.Contains(label, "Vote") && !votes {
 			t.Errorf("it sends %s", label)
@@ -188,7 +188,7 @@ func checkWithoutLeader(t *testing.T, c *steppedCluster, m *Stepped) {
 	if !c.run(t, func() bool { return !m.Serving() }) || c.run(t, m.Serving) {
 		t.Error("it serves without a leader")
 	}
-	if ready, _ := m.Ready(); ready || !m.Outlasted(time.Second) {
+	if ready, _ := m.Ready(); ready || !m.LeaderlessFor(time.Second) {
 		t.Error("it does not know that it has no leader")
 	}
 	c.loses = nil
@@ -197,12 +197,12 @@ func checkWithoutLeader(t *testing.T, c *steppedCluster, m *Stepped) {
 // TestSessionIsOutlastedBeforeServingEnds: a short session ends on the others sooner than a member gives up.
 func TestSessionIsOutlastedBeforeServingEnds(t *testing.T) {
 	c := begun(t, 1, 2, 3)
-	outlasted := func(m *Stepped) bool { return m.Outlasted(time.Second) }
-	if c.run(t, func() bool { return slices.ContainsFunc(c.members[:3], outlasted) }) {
-		t.Fatal("a session is outlasted next to a leader")
+	leaderless := func(m *Stepped) bool { return m.LeaderlessFor(time.Second) }
+	if c.run(t, func() bool { return slices.ContainsFunc(c.members[:3], leaderless) }) {
+		t.Fatal("a member with a leader reports none")
 	}
 	c.loses = func(_, _ znode.MemberID, _ string) bool { return true }
-	if !c.run(t, func() bool { return c.all(outlasted) }) || !c.all((*Stepped).Serving) {
+	if !c.run(t, func() bool { return c.all(leaderless) }) || !c.all((*Stepped).Serving) {
 		t.Error("the sessions are served until the members give up")
 	}
 }

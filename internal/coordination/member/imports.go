@@ -92,7 +92,8 @@ func (c *Config) checkSources(id uint64) error {
 			continue
 		}
 		return fmt.Errorf("%s has this server's own data, and %s has other data, up to %s. To continue with the server's own data, move %s away. "+
-			"To begin again with the other data, stop all members, and run on each: understudy coordinator new-ensemble import", c.DataDir, filepath.Join(c.DataDir, s.place), s.until, s.place)
+			"To begin again with the other data, stop all members, and run on each: understudy coordinator new-ensemble "+
+			"import", c.DataDir, filepath.Join(c.DataDir, s.place), s.until, s.place)
 	}
 	if changed {
 		return c.noteSources(sources)
@@ -128,7 +129,8 @@ func (c *Config) copied(fsys vfs.FS, folder string, entries []fs.DirEntry) (sour
 	for i, e := range entries {
 		names[i] = e.Name()
 		if e.Type()&fs.ModeSymlink != 0 {
-			return source{}, fmt.Errorf("%s is a symbolic link, which leads to other data on this machine than where it was copied: copy the directory again with cp -rL", filepath.Join(folder, e.Name()))
+			return source{}, fmt.Errorf("%s is a symbolic link, which leads to other data on this machine than where it was "+
+				"copied: copy the directory again with cp -rL", filepath.Join(folder, e.Name()))
 		}
 	}
 	if wal.IsDirectory(fsys, folder) {
@@ -140,13 +142,15 @@ func (c *Config) copied(fsys vfs.FS, folder string, entries []fs.DirEntry) (sour
 		s.place = importFolder
 		return s, err
 	}
-	return source{}, fmt.Errorf("%s has neither a coordinator's understudy-coordinator.json nor the files of Apache ZooKeeper in a folder version-2; it contains: %s. "+
+	return source{}, fmt.Errorf("%s has neither a coordinator's understudy-coordinator.json nor the files of Apache "+
+		"ZooKeeper in a folder version-2; it contains: %s. "+
 		"Copy the content of the old dataDir into it, or remove it to begin without", folder, cmp.Or(strings.Join(names, ", "), "nothing"))
 }
 
 func (c *Config) ofApache(fsys vfs.FS, dataDir, logDir string) (source, error) {
 	last, err := apache.Last(fsys, dataDir, logDir)
-	return source{"version-2", fmt.Sprintf("transaction %#x", int64(last)), func() (*znode.Machine, error) { return apache.Load(fsys, dataDir, logDir, c.TrustEmpty) }}, err
+	load := func() (*znode.Machine, error) { return apache.Load(fsys, dataDir, logDir, c.TrustEmpty) }
+	return source{"version-2", fmt.Sprintf("transaction %#x", int64(last)), load}, err
 }
 
 // notedSources reads beginningFile. known is false if there is none: the directory is older than that.

@@ -35,7 +35,8 @@ func placeLog(dataDir, logDir string, logger *slog.Logger) error {
 		return nil
 	}
 	if entries, err := os.ReadDir(target); err == nil && len(entries) > 0 {
-		return fmt.Errorf("dataLogDir: %s holds the log of another data directory than %s; give each server a dataLogDir of its own, or remove that log if its dataDir is lost", target, dataDir)
+		return fmt.Errorf("dataLogDir: %s holds the log of another data directory than %s; give each server a dataLogDir of "+
+			"its own, or remove that log if its dataDir is lost", target, dataDir)
 	}
 	if err := errors.Join(makeDurable(dataDir), makeDurable(target)); err != nil {
 		return fmt.Errorf("dataLogDir: %w", err)

@@ -79,8 +79,8 @@ func (c *Config) notedMembers() memberlist.List {
 	return config.Noted()
 }
 
-// tellNoted logs that a new directory takes its members from a note.
-func (c *Config) tellNoted() {
+// logNoted logs that a new directory takes its members from a note.
+func (c *Config) logNoted() {
 	if noted := c.notedMembers(); noted != nil && !wal.IsDirectory(vfs.OS(), c.DataDir) {
 		c.Logger.Warn("this member is empty, and takes the members of the last reconfig instead of those in zoo.cfg",
 			"members", noted.Numbers(), "hint", "to use zoo.cfg, remove "+strings.Join(c.notePaths(), " and "))
@@ -101,5 +101,6 @@ func (c *Config) FirstMembers(configured memberlist.List) string {
 	if err != nil || agreed == nil || roster.SameMembers(agreed, configured) {
 		return "" // the command is for damaged directories, too
 	}
-	return fmt.Sprintf("It begins with the server.N lines in zoo.cfg, which must be the same on all members. The old ensemble had other ones:\n%s", agreed.Lines())
+	return fmt.Sprintf("It begins with the server.N lines in zoo.cfg, which must be the same on all members. The old "+
+		"ensemble had other ones:\n%s", agreed.Lines())
 }

@@ -144,7 +144,7 @@ func (c *Server) start(ctx context.Context, config Config) error {
 			return err
 		}
 	}
-	config.tellNoted()
+	config.logNoted()
 	member, err := ensemble.Start(ctx, config.ofEnsemble())
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (c *Server) start(ctx context.Context, config Config) error {
 	c.serve(c.plain)
 	c.serve(c.secure)
 	move := func() error { return c.moveClientPort(&config) }
-	_ = move() // before anybody asks for Addr; FollowList reports a failure
+	_ = move() // before the caller asks for Addr; FollowList reports a failure
 	c.serving.Go(func() { member.FollowList(move) })
 	c.serving.Go(func() { config.keepNotes(member) })
 	return nil

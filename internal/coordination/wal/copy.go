@@ -19,7 +19,8 @@ func OpenCopy(fsys vfs.FS, dir string) (*Log, error) {
 		_ = l.Abandon()
 		var corrupt *CorruptionError
 		if errors.As(err, &corrupt) {
-			err = fmt.Errorf("wal: the copy %s is damaged or not complete (%s: %s); stop the server that it comes from, and copy the whole directory again, for example with cp -rL", dir, corrupt.File, corrupt.Cause)
+			err = fmt.Errorf("wal: the copy %s is damaged or not complete (%s: %s); stop the server that it comes from, and "+
+				"copy the whole directory again, for example with cp -rL", dir, corrupt.File, corrupt.Cause)
 		}
 		return nil, err
 	}

@@ -50,7 +50,8 @@ type CorruptionError struct {
 }
 
 func (e *CorruptionError) Error() string {
-	return fmt.Sprintf("wal: %s is corrupt at offset %d: %s; restore the file from a copy, or, if all other members of the ensemble run, start this one with an empty data directory: it then copies their state", e.File, e.Offset, e.Cause)
+	return fmt.Sprintf("wal: %s is corrupt at offset %d: %s; restore the file from a copy, or, if all other members of the "+
+		"ensemble run, start this one with an empty data directory: it then copies their state", e.File, e.Offset, e.Cause)
 }
 
 // Is makes errors.Is(err, ErrCorrupt) hold.

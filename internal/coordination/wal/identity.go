@@ -164,7 +164,8 @@ func readIdentity(fsys vfs.FS, path string) (identityRecord, error) {
 	if record.Format == 1 {
 		record.Ensemble = UnnamedEnsemble
 	} else if record.Format != identityVersion {
-		return record, fmt.Errorf("wal: %s has data format %d, this program reads %d; it was written by a newer understudy", path, record.Format, identityVersion)
+		return record, fmt.Errorf("wal: %s has data format %d, this program reads %d; it was written by a newer understudy",
+			path, record.Format, identityVersion)
 	}
 	return record, nil
 }

@@ -37,7 +37,8 @@ func checkOwner(fsys vfs.FS, dir string, known, next uint64) (uint64, error) {
 	case owner == 0:
 		return next, nil
 	case known != 0 && known != owner:
-		return 0, fmt.Errorf("wal: the log in %s belongs to another data directory than %s: put the right log there; or, if it is lost, start the member with an empty dataDir that has only myid", filepath.Join(dir, "log"), dir)
+		return 0, fmt.Errorf("wal: the log in %s belongs to another data directory than %s: put the right log there; or, if "+
+			"it is lost, start the member with an empty dataDir that has only myid", filepath.Join(dir, "log"), dir)
 	}
 	return owner, nil
 }

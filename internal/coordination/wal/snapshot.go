@@ -300,7 +300,8 @@ func verifySnapshot(f vfs.File, path string) (SnapshotID, error) {
 	}
 	// After the checksum: a flipped bit is no newer version.
 	if v := binary.LittleEndian.Uint32(header[8:]); v != snapshotVersion {
-		return SnapshotID{}, fmt.Errorf("wal: %s has snapshot format version %d, this program reads %d; it was written by a newer understudy", path, v, snapshotVersion)
+		return SnapshotID{}, fmt.Errorf("wal: %s has snapshot format version %d, this program reads %d; it was written by a "+
+			"newer understudy", path, v, snapshotVersion)
 	}
 	if body := binary.LittleEndian.Uint64(trailer[:]); body != uint64(size-snapshotHeader-snapshotTrailer) {
 		return SnapshotID{}, &CorruptionError{File: path, Cause: "the snapshot's length does not match"}

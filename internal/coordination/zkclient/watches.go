@@ -15,7 +15,9 @@ const (
 )
 
 // watcherTypes are the kinds by which removeWatches names the lists.
-var watcherTypes = [watchLists]jute.WatcherType{jute.WatcherData, jute.WatcherData, jute.WatcherChildren, jute.WatcherPersistent, jute.WatcherPersistentRecursive}
+var watcherTypes = [watchLists]jute.WatcherType{
+	jute.WatcherData, jute.WatcherData, jute.WatcherChildren, jute.WatcherPersistent, jute.WatcherPersistentRecursive,
+}
 
 // setWatchesBytesMax is where Java's client begins another setWatches packet.
 const setWatchesBytesMax = 128 << 10

@@ -61,7 +61,8 @@ func (h *adminHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			writeAnswer(w, status, name, object{"error": problem})
 		}
 	case name == "restore" || name == "rest":
-		writeAnswer(w, http.StatusNotImplemented, name, object{"error": "A running member keeps its state. Stop all members, and run on each: understudy coordinator restore FILE"})
+		writeAnswer(w, http.StatusNotImplemented, name, object{"error": "A running member keeps its state. Stop all " +
+			"members, and run on each: understudy coordinator restore FILE"})
 	case at < 0: // with status 200, like the next: health checks read "error"
 		writeAnswer(w, http.StatusOK, name, object{"error": "Unknown command: " + name})
 	case !h.commands[at].anytime && !h.server.member.Serving() && !h.server.readOnly():

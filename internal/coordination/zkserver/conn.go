@@ -171,8 +171,8 @@ func (c *conn) rest() bool {
 	return true
 }
 
-// errOutlasted ends a connection whose session the other members may have ended.
-var errOutlasted = errors.New("no leader for longer than the session's timeout")
+// errLeaderless ends a connection whose session the other members may have ended.
+var errLeaderless = errors.New("no leader for longer than the session's timeout")
 
 // errLast ends the reader if the connection closes once its output is written.
 var errLast = errors.New("last reply given")
@@ -235,8 +235,8 @@ func (c *conn) take(frame []byte) error {
 	if c.touched {
 		c.touched = false
 		c.current.received = time.Now()
-		if !c.readOnly.Load() && c.server.member.Outlasted(time.Duration(c.mu.timeoutMs)*time.Millisecond) {
-			return errOutlasted
+		if !c.readOnly.Load() && c.server.member.LeaderlessFor(time.Duration(c.mu.timeoutMs)*time.Millisecond) {
+			return errLeaderless
 		}
 		if c.local != nil {
 			c.local.heard.Store(int64(c.current.received.Sub(c.server.start)))

@@ -124,7 +124,7 @@ func (m *fakeMember) Serving() bool {
 	return m.serving
 }
 
-func (m *fakeMember) Outlasted(time.Duration) bool { return false }
+func (m *fakeMember) LeaderlessFor(time.Duration) bool { return false }
 
 func (m *fakeMember) WasPaused() bool { return m.paused.Load() }
 

@@ -164,16 +164,16 @@ func (c *conn) attach(h *handshake) error {
 		case <-c.done:
 			return net.ErrClosed
 		case now := <-look.C:
-			if now.Sub(began) >= c.outcomePatience(timeout) {
+			if now.Sub(began) >= c.outcomeWait(timeout) {
 				return errNoOutcome
 			}
 		}
 	}
 }
 
-// outcomePatience is how long a handshake may wait for its log entry. It is the session's timeout,
+// outcomeWait is how long a handshake may wait for its log entry. It is the session's timeout,
 // because a disk may be slow. Without a leader it is holdServing, as before the log entry.
-func (c *conn) outcomePatience(timeout time.Duration) time.Duration {
+func (c *conn) outcomeWait(timeout time.Duration) time.Duration {
 	if c.server.member.HasLeader() {
 		return timeout
 	}

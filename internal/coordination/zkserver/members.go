@@ -36,7 +36,8 @@ func (c *conn) reconfigure() error {
 		s.warn("reconfig refused", "client", c.remote, "err", err)
 	}
 	if s.config.Audit {
-		s.log.Info("audit", "session", sessionText(c.mu.session), "user", users(r.auth), "ip", c.addr, "operation", "reconfig", "znode", jute.ConfigPath, "result", result)
+		s.log.Info("audit", "session", sessionText(c.mu.session), "user", users(r.auth), "ip", c.addr,
+			"operation", "reconfig", "znode", jute.ConfigPath, "result", result)
 	}
 	c.perform()
 	return nil

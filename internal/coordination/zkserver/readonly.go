@@ -44,7 +44,8 @@ func (c *conn) attachReadOnly(request *jute.ConnectRequest) error {
 	}
 	if request.SessionID == 0 {
 		response.SessionID, response.Password = s.newSessionID(), s.newPassword()
-	} else if c.local = s.local.resume(request.SessionID, request.Password, response.TimeoutMs, time.Since(s.start)); c.local == nil && !s.continuesReadOnly(request) {
+	} else if c.local = s.local.resume(request.SessionID, request.Password, response.TimeoutMs, time.Since(s.start)); c.local == nil &&
+		!s.continuesReadOnly(request) {
 		return errNoQuorum // only a majority can say that a session has expired
 	}
 	c.mu.Lock()

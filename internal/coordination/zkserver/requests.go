@@ -109,7 +109,8 @@ func (s *Server) options() znode.Options {
 	if s.config.Options == 0 || s.member.CanApply(znode.BatchVersion) {
 		return s.config.Options
 	}
-	s.warn("zoo.cfg has options that wait for other members", "keys", "extendedTypesEnabled, enforceQuota", "why", "not all have been reached since the start, or one runs an older version")
+	s.warn("zoo.cfg has options that wait for other members", "keys", "extendedTypesEnabled, enforceQuota",
+		"why", "not all have been reached since the start, or one runs an older version")
 	return 0
 }
 

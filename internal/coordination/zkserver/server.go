@@ -37,7 +37,7 @@ type Member interface {
 	Status() ensemble.Status
 	Serving() bool
 	HasLeader() bool
-	Outlasted(timeout time.Duration) bool
+	LeaderlessFor(timeout time.Duration) bool
 	WasPaused() bool
 	CanApply(entryVersion int) bool
 	OnServing(f func(bool))

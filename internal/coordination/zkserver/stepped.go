@@ -171,7 +171,7 @@ func (sc *SteppedConn) caughtUp() (waits bool, err error) {
 	}
 	sc.waitsFor = forOutcome
 	sc.reading = func() (bool, error) {
-		sc.patience = sc.c.outcomePatience(timeout)
+		sc.patience = sc.c.outcomeWait(timeout)
 		return sc.attaching()
 	}
 	return false, nil

@@ -82,14 +82,14 @@ func (t *Transport) greet(conn net.Conn, to znode.MemberID, addr string, why Pur
 // lookupTimeout lets the system's resolver get past name servers that are down.
 const lookupTimeout = 30 * time.Second
 
-// dialWithin calls dial, which has patience from the moment at which the name is resolved.
-func dialWithin(ctx context.Context, patience time.Duration, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
+// dialWithin calls dial, with a timeout that counts from the moment at which the name is resolved.
+func dialWithin(ctx context.Context, timeout time.Duration, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timer := time.AfterFunc(lookupTimeout, cancel)
 	defer timer.Stop()
 	// The trace reaches every net.Dialer, not only those of HTTP.
-	conn, err := dial(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectStart: func(_, _ string) { timer.Reset(patience) }}))
+	conn, err := dial(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectStart: func(_, _ string) { timer.Reset(timeout) }}))
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("no answer in time: %w", err)
 	}

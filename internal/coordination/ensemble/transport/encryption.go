@@ -37,11 +37,11 @@ func (s *Security) start(logger *slog.Logger) (*encryption, error) {
 }
 
 func (e *encryption) dial(ctx context.Context, addr string) (net.Conn, error) {
-	dial, patience := new(net.Dialer).DialContext, DialTimeout
+	dial, timeout := new(net.Dialer).DialContext, DialTimeout
 	if e != nil && !e.DialPlain {
-		dial, patience = e.endpoint.Dial, DialTimeout+helloTimeout
+		dial, timeout = e.endpoint.Dial, DialTimeout+helloTimeout
 	}
-	conn, err := dialWithin(ctx, patience, func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) })
+	conn, err := dialWithin(ctx, timeout, func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) })
 	return socket.Quiet(conn), err
 }
 

@@ -54,7 +54,9 @@ func (s HelloStatus) String() string {
 	case HelloImpostor:
 		return "another process with the same number answers at that member's address; compare myid and the server.N lines"
 	case HelloCopiedDirectory:
-		return "one of the two members has a copied data directory: an older one, or that of a cloned ensemble. Start that member with an empty one that has only myid, and it copies the others' state; for a clone, see understudy coordinator new-ensemble --help"
+		return "one of the two members has a copied data directory: an older one, or that of a cloned ensemble. Start that " +
+			"member with an empty one that has only myid, and it copies the others' state; for a clone, see understudy " +
+			"coordinator new-ensemble --help"
 	case helloOtherHost:
 		return "its certificate is for another host than its server.N line, or neither zoo.cfg nor a reconfig has named it yet"
 	}

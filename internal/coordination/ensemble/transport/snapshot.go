@@ -13,7 +13,7 @@ import (
 
 // serveSnapshot receives one snapshot. The time limit is for each read, not for the whole.
 func (t *Transport) serveSnapshot(conn net.Conn, from znode.MemberID) error {
-	body := &progressReader{conn: conn, patience: t.stallAfter}
+	body := &progressReader{conn: conn, timeout: t.stallAfter}
 	kind, payload, err := ReadFrame(body)
 	if err != nil {
 		return err
@@ -31,31 +31,31 @@ func (t *Transport) serveSnapshot(conn net.Conn, from znode.MemberID) error {
 
 // progressReader reads with a deadline that moves with each read.
 type progressReader struct {
-	conn     net.Conn
-	patience time.Duration
+	conn    net.Conn
+	timeout time.Duration
 }
 
 func (r *progressReader) Read(p []byte) (int, error) {
-	_ = r.conn.SetReadDeadline(time.Now().Add(r.patience))
+	_ = r.conn.SetReadDeadline(time.Now().Add(r.timeout))
 	return r.conn.Read(p)
 }
 
 type progressWriter struct {
-	conn     net.Conn
-	patience time.Duration
+	conn    net.Conn
+	timeout time.Duration
 }
 
 func (w *progressWriter) Write(p []byte) (int, error) {
-	_ = w.conn.SetWriteDeadline(time.Now().Add(w.patience))
+	_ = w.conn.SetWriteDeadline(time.Now().Add(w.timeout))
 	return w.conn.Write(p)
 }
 
 // SendSnapshot sends a snapshot on a connection of its own, waits for the answer, and calls done.
-func (t *Transport) SendSnapshot(to znode.MemberID, frame []byte, body io.Reader, patience time.Duration, done func(error)) {
-	done(t.streamSnapshot(to, frame, body, patience))
+func (t *Transport) SendSnapshot(to znode.MemberID, frame []byte, body io.Reader, timeout time.Duration, done func(error)) {
+	done(t.streamSnapshot(to, frame, body, timeout))
 }
 
-func (t *Transport) streamSnapshot(to znode.MemberID, frame []byte, body io.Reader, patience time.Duration) error {
+func (t *Transport) streamSnapshot(to znode.MemberID, frame []byte, body io.Reader, timeout time.Duration) error {
 	p := t.peer(to)
 	if p == nil {
 		return errors.New("it has left the ensemble")
@@ -67,14 +67,14 @@ func (t *Transport) streamSnapshot(to znode.MemberID, frame []byte, body io.Read
 	stop := context.AfterFunc(t.ctx, func() { _ = conn.Close() })
 	defer stop()
 	defer conn.Close()
-	out := &progressWriter{conn: conn, patience: t.stallAfter}
+	out := &progressWriter{conn: conn, timeout: t.stallAfter}
 	if _, err := out.Write(frame); err != nil {
 		return err
 	}
 	if _, err := io.CopyBuffer(out, struct{ io.Reader }{body}, make([]byte, 256<<10)); err != nil {
 		return err
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(patience))
+	_ = conn.SetReadDeadline(time.Now().Add(timeout))
 	var one [1]byte
 	if _, err := io.ReadFull(conn, one[:]); err != nil {
 		return fmt.Errorf("the receiver did not confirm the snapshot: %w", err)
