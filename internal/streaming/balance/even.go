@@ -41,7 +41,7 @@ func indexes(n int) []int {
 
 // mayMove reports whether a replica can move without harm to the spread over racks.
 func (p *planner) mayMove(i, from, to int) bool {
-	return !slices.Contains(p.partitions[i].on, to) && (p.brokers[from].rack == p.brokers[to].rack || p.inRack(i, to) < p.inRack(i, from))
+	return p.takes(to, i) && (p.brokers[from].rack == p.brokers[to].rack || p.inRack(i, to) < p.inRack(i, from))
 }
 
 // probesMax is the number of replicas among which a step looks first. They are spread over the topics, and the

@@ -8,6 +8,9 @@
 //  3. The numbers of replicas on two brokers differ by at most one, as far as the racks allow.
 //  4. The bytes on two brokers differ by at most a tenth of the mean, as far as exchanges of two replicas get there.
 //  5. The numbers of preferred leaders are as even as the replicas allow. This copies nothing.
+//  6. The log directories of a broker have bytes in proportion to their disks, as far as single replicas get there.
+//
+// A closed broker or directory gets no replica, whatever that means for the later goals.
 package balance
 
 import (
@@ -21,25 +24,29 @@ import (
 
 // Broker is a broker that may have replicas.
 type Broker struct {
-	ID   int32
-	Rack string // of all brokers, or of none
+	ID          int32
+	Rack        string      // of all brokers, or of none
+	Closed      bool        // it gets no replica
+	Directories []Directory // nil: the plan does not choose among them
 }
 
 // Partition is a partition as it is, and how many replicas it is to have.
 type Partition struct {
 	cluster.TopicPartition
-	Replicas []int32 // the first is the preferred leader
-	Bytes    int64   // of one replica
-	Factor   int     // 0: as many as it has
+	Replicas    []int32          // the first is the preferred leader
+	Bytes       int64            // of one replica
+	Factor      int              // 0: as many as it has
+	Directories map[int32]string // of its replicas, by broker
 }
 
-// Move is a partition that gets other replicas, or another order of them.
+// Move is a partition that gets other replicas, another order of them, or other log directories.
 type Move struct {
-	Topic     string  `json:"topic"`
-	Partition int32   `json:"partition"`
-	From      []int32 `json:"from"`
-	To        []int32 `json:"to"`
-	Bytes     int64   `json:"bytes"` // to copy, for all new replicas together
+	Topic       string   `json:"topic"`
+	Partition   int32    `json:"partition"`
+	From        []int32  `json:"from"`
+	To          []int32  `json:"to"`
+	Bytes       int64    `json:"bytes"`              // to copy, for all new replicas together
+	Directories []string `json:"log_dirs,omitempty"` // of To, with AnyDirectory; nil: any for all
 }
 
 // Even returns the moves that reach all goals, sorted by partition.
@@ -53,6 +60,9 @@ func Even(brokers []Broker, partitions []Partition) ([]Move, error) {
 	for p.evenOut(p.count, p.moveForCount) || p.evenOut(p.size, p.exchangeForBytes) {
 	}
 	p.evenLeaders()
+	for b := range p.brokers {
+		p.evenDirectories(b)
+	}
 	return p.moves(), nil
 }
 
@@ -75,15 +85,24 @@ type planner struct {
 }
 
 type broker struct {
-	id    int32
-	rack  int
-	holds []int // partitions, in no order
-	bytes int64
+	id          int32
+	rack        int
+	closed      bool
+	directories []Directory
+	holds       []int // partitions, in no order
+	bytes       int64
 }
 
 type partition struct {
 	*Partition
-	on []int // brokers; vacant until the first goal is reached
+	on   []int // brokers; vacant until the first goal is reached
+	into []placed
+}
+
+// placed is a replica that gets a log directory.
+type placed struct {
+	broker int
+	path   string
 }
 
 const (
@@ -103,7 +122,7 @@ func newPlanner(brokers []Broker, partitions []Partition) (*planner, error) {
 			racks[b.Rack] = len(racks)
 		}
 		index[b.ID] = len(p.brokers)
-		p.brokers = append(p.brokers, broker{id: b.ID, rack: racks[b.Rack]})
+		p.brokers = append(p.brokers, broker{id: b.ID, rack: racks[b.Rack], closed: b.Closed, directories: b.Directories})
 	}
 	if _, rackless := racks[""]; rackless && len(racks) > 1 {
 		return nil, errors.New("some brokers have a rack, and others have none: set broker.rack on all")
@@ -119,7 +138,7 @@ func newPlanner(brokers []Broker, partitions []Partition) (*planner, error) {
 			return nil, fmt.Errorf("partition %s cannot have %d replicas on %d brokers", given.TopicPartition, given.Factor, len(brokers))
 		}
 		total += given.Bytes * int64(given.Factor)
-		p.partitions = append(p.partitions, partition{given, slices.Repeat([]int{vacant}, len(given.Replicas))})
+		p.partitions = append(p.partitions, partition{Partition: given, on: slices.Repeat([]int{vacant}, len(given.Replicas))})
 		for position, id := range given.Replicas {
 			if b, stays := index[id]; stays {
 				p.put(i, position, b)
@@ -128,7 +147,9 @@ func newPlanner(brokers []Broker, partitions []Partition) (*planner, error) {
 	}
 	p.tolerance = max(total/int64(max(len(brokers), 1))/10, toleranceMin)
 	for i := range p.partitions {
-		p.complete(i)
+		if of := &p.partitions[i]; !p.complete(i) {
+			return nil, fmt.Errorf("partition %s cannot have %d replicas: too few brokers take new ones", of.TopicPartition, of.Factor)
+		}
 	}
 	return p, nil
 }
@@ -168,11 +189,15 @@ func (p *planner) compare(i, a, b int) int {
 	return cmp.Or(cmp.Compare(p.inRack(i, a), p.inRack(i, b)), cmp.Compare(p.count(a), p.count(b)), cmp.Compare(p.size(a), p.size(b)))
 }
 
-// best returns the broker for another replica of a partition, or vacant if all have one.
+func (p *planner) takes(b, i int) bool {
+	return !p.brokers[b].closed && !slices.Contains(p.partitions[i].on, b)
+}
+
+// best returns the broker for another replica of a partition, or vacant if none can take one.
 func (p *planner) best(i int) int {
 	best := vacant
 	for b := range p.brokers {
-		if !slices.Contains(p.partitions[i].on, b) && (best == vacant || p.compare(i, b, best) < 0) {
+		if p.takes(b, i) && (best == vacant || p.compare(i, b, best) < 0) {
 			best = b
 		}
 	}
@@ -193,8 +218,8 @@ func (p *planner) worst(i int) int {
 	return worst
 }
 
-// complete gives a partition its number of replicas.
-func (p *planner) complete(i int) {
+// complete gives a partition its number of replicas, and reports whether that is possible.
+func (p *planner) complete(i int) bool {
 	of := &p.partitions[i]
 	for len(of.on) > of.Factor {
 		position := p.worst(i)
@@ -207,6 +232,7 @@ func (p *planner) complete(i int) {
 			p.put(i, position, p.best(i))
 		}
 	}
+	return !slices.Contains(of.on, vacant)
 }
 
 func (p *planner) spreadOverRacks() {
@@ -230,7 +256,15 @@ func (p *planner) moves() []Move {
 				move.Bytes += of.Bytes
 			}
 		}
-		if !slices.Equal(move.From, move.To) {
+		for _, one := range of.into {
+			if move.Directories == nil {
+				move.Directories = slices.Repeat([]string{AnyDirectory}, len(of.on))
+			}
+			if move.Directories[slices.Index(of.on, one.broker)] = one.path; slices.Contains(move.From, p.brokers[one.broker].id) {
+				move.Bytes += of.Bytes
+			}
+		}
+		if !slices.Equal(move.From, move.To) || move.Directories != nil {
 			moves = append(moves, move)
 		}
 	}
@@ -241,4 +275,9 @@ func (p *planner) moves() []Move {
 // Of returns the partition that moves.
 func (m *Move) Of() cluster.TopicPartition {
 	return cluster.TopicPartition{Topic: m.Topic, Partition: m.Partition}
+}
+
+// Added returns the brokers that get a replica.
+func (m *Move) Added() []int32 {
+	return slices.DeleteFunc(slices.Clone(m.To), func(id int32) bool { return slices.Contains(m.From, id) })
 }
