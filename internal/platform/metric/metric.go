@@ -78,6 +78,18 @@ func (d *Distribution) Merge(other *Distribution) {
 	}
 }
 
+// Since returns the durations that were added after an earlier copy, which may be nil. Min and Max remain those of all.
+func (d *Distribution) Since(earlier *Distribution) Distribution {
+	since := *d
+	if earlier != nil {
+		since.Count, since.Sum = d.Count-earlier.Count, d.Sum-earlier.Sum
+		for i, n := range earlier.buckets {
+			since.buckets[i] -= n
+		}
+	}
+	return since
+}
+
 // bucketOf numbers the buckets: one for each microsecond up to subBuckets, then subBuckets for each
 // doubling.
 func bucketOf(duration time.Duration) int {

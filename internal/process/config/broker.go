@@ -51,6 +51,7 @@ type Broker struct {
 	ZooKeeperKerberos                *kerberos.Config  // logs the user in instead of a password; nil does not
 	ZooKeeperACLs                    bool              // only brokers can change the znodes that brokers create
 	HTTPAddress                      string            // "": no HTTP server
+	CruiseControl                    *CruiseControl    // nil: metric.reporters does not name it
 	NewClusterID                     string            // "": random
 	InitialUsers                     map[string]string // SCRAM passwords by name, from the variables of a container
 
@@ -164,17 +165,18 @@ func ParseBroker(values map[string]string, strict bool) (*Broker, []Warning, err
 	s.logs(b)
 	s.groups(b)
 	s.transactions(b)
+	s.reporters(b)
 	s.consistency(b)
 	return b, s.warnings, s.err()
 }
 
 const connectionRate = "max.connection.creation.rate"
 
-// otherBrokerKey handles the keys of a single listener, listener.name.NAME.KEY.
+// otherBrokerKey handles the keys of a single listener, listener.name.NAME.KEY, and those of Cruise Control's reporter.
 func otherBrokerKey(s *settings, name, value string) bool {
 	rest, found := strings.CutPrefix(name, "listener.name.")
 	if !found {
-		return false
+		return s.cruiseControlKey(name, value)
 	}
 	_, suffix, _ := strings.Cut(rest, ".")
 	if suffix == connectionRate {

@@ -27,6 +27,14 @@ type Running struct {
 	DiskReserveBytes      int64
 	CordonedLogDirs       []string // entries of log.dirs, spelled as there
 	Cordoned              bool     // all of them are
+	AutoBalance           AutoBalance
+}
+
+// AutoBalance says whether and how the controller moves replicas by itself.
+type AutoBalance struct {
+	Enabled        bool
+	DeadAfter      time.Duration
+	BytesPerSecond int64 // 0: no limit
 }
 
 // Running returns the settings that are in effect.
@@ -56,6 +64,11 @@ func (b BrokerLayers) Running() Running {
 		DiskReserveBytes:      s.whole("understudy.disk.reserve.bytes"),
 		CordonedLogDirs:       cordoned,
 		Cordoned:              len(cordoned) > 0 && len(cordoned) == len(dirs),
+		AutoBalance: AutoBalance{
+			Enabled:        s.bool("understudy.auto.balance.enable"),
+			DeadAfter:      s.ms("understudy.auto.balance.dead.broker.ms"),
+			BytesPerSecond: s.whole("understudy.auto.balance.bytes.per.second"),
+		},
 		Cleaner: commitlog.CleanerConfig{
 			Threads:        s.int("log.cleaner.threads"),
 			KeyMapBytes:    s.whole("log.cleaner.dedupe.buffer.size"),

@@ -88,6 +88,7 @@ type Broker struct {
 
 	fatal  chan error // capacity 1: why the broker cannot continue
 	failed failedDirs
+	cordon cordon
 
 	background background.Runner // of loops that teardown waits for
 	stop       context.CancelFunc
@@ -215,6 +216,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	}
 	b.server.Enable()
 	b.background.Loop(b.checkAdvertised)
+	b.startBalancing()
 	return nil
 }
 
@@ -294,6 +296,9 @@ func (b *Broker) joinEnsemble(ctx context.Context) error {
 
 // register creates the broker's znode. The controller calls it again after an expired session.
 func (b *Broker) register(ctx context.Context) error {
+	if err := b.announceCordon(ctx, true); err != nil { // first, or the broker could get replicas in between
+		return err
+	}
 	err := b.session.Register(ctx, b.advertised, b.senders.BrokerRegistered)
 	if errors.Is(err, registry.ErrNodeExists) {
 		b.fail(err)
@@ -484,7 +489,12 @@ func (b *Broker) startController() error {
 	if err := b.storedQuotas.LoadAll(b.running); err != nil {
 		return err
 	}
-	b.configs = b.registry.ConfigChanges(b.configChanged)
+	b.configs = b.registry.ConfigChanges(func(kind, entity string) {
+		b.configChanged(kind, entity)
+		if kind == "brokers" || kind == "" {
+			_ = b.announceCordon(b.running, false) // it fails when the session has ended, and the next one announces it
+		}
+	})
 	b.witness = b.newWitness()
 	b.session.Follow(registration.Followers{Replicas: b.replicas, Controller: b.controller, Others: func(event zkclient.Event) {
 		b.witness.OnZkEvent(event)

@@ -87,9 +87,36 @@ func (r *Registry) SetEntityConfig(ctx context.Context, kind, entity string, con
 			return writeError(path, result.Err)
 		}
 	}
+	return r.announceConfig(ctx, kind, entity)
+}
+
+// UpdateEntityConfig edits the configuration of a topic or a broker without undoing what another writer changes in the
+// meantime, and notifies all brokers. A topic that is gone gets none.
+func (r *Registry) UpdateEntityConfig(ctx context.Context, kind, entity string, edit func(map[string]string)) error {
+	for path := ConfigPath(kind, entity); ; {
+		read := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: path}})[0]
+		config, err := configOf(path, &read)
+		if err != nil || read.Err != nil && kind == configTypeTopics {
+			return err
+		}
+		edit(config)
+		write := Op{Kind: OpSet, Path: path, Data: EncodeConfig(config), Version: read.Version}
+		if read.Err != nil {
+			write.Kind = OpCreate
+		}
+		switch err := r.Execute(ctx, nil, []Op{write})[0].Err; {
+		case err == nil:
+			return r.announceConfig(ctx, kind, entity)
+		case !errors.Is(err, ErrBadVersion) && !errors.Is(err, ErrNodeExists):
+			return writeError(path, err)
+		}
+	}
+}
+
+func (r *Registry) announceConfig(ctx context.Context, kind, entity string) error {
 	note := r.do(ctx, zkclient.CreateSequential(PathConfigChangePrefix, encodeConfigChange(kind+"/"+entity)))
 	if note.Err != nil {
-		return fmt.Errorf("announce the change of %s: %w", path, note.Err)
+		return fmt.Errorf("announce the change of %s: %w", ConfigPath(kind, entity), note.Err)
 	}
 	return nil
 }

@@ -24,10 +24,15 @@ func (r *Registry) MarkOurs(ctx context.Context, id cluster.BrokerID) error {
 }
 
 // MarkedOurs returns the brokers that have the mark of MarkOurs.
-func (r *Registry) MarkedOurs(ctx context.Context) (ids []cluster.BrokerID, err error) {
-	listing := r.Execute(ctx, nil, []Op{{Kind: OpChildren, Path: pathOurs}})[0]
+func (r *Registry) MarkedOurs(ctx context.Context) ([]cluster.BrokerID, error) {
+	return r.brokersBelow(ctx, pathOurs)
+}
+
+// brokersBelow returns the brokers after which the children of a znode are named; none if it does not exist.
+func (r *Registry) brokersBelow(ctx context.Context, path string) (ids []cluster.BrokerID, err error) {
+	listing := r.Execute(ctx, nil, []Op{{Kind: OpChildren, Path: path}})[0]
 	if listing.Err != nil && !errors.Is(listing.Err, ErrNoNode) {
-		return nil, fmt.Errorf("list %s: %w", pathOurs, listing.Err)
+		return nil, fmt.Errorf("list %s: %w", path, listing.Err)
 	}
 	for _, name := range listing.Children {
 		if id, err := strconv.ParseInt(name, 10, 32); err == nil {

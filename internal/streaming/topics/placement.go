@@ -13,8 +13,9 @@ import (
 // Placement places the replicas of new partitions with Kafka's default algorithm
 // (AdminUtils.assignReplicasToBrokers).
 type Placement struct {
-	Brokers    []cluster.Broker // live ones
-	Partitions int32            // how many to place
+	Brokers    []cluster.Broker   // live ones
+	Cordoned   []cluster.BrokerID // those among them that take no new replicas
+	Partitions int32              // how many to place
 	Factor     int16
 	First      int32 // number of the first partition placed: > 0 when a topic grows
 	// FixedStart is the index of partition 0's first replica among the brokers, and also the shift
@@ -36,14 +37,18 @@ func (p *Placement) Place() ([][]cluster.BrokerID, error) {
 		return nil, refusal.New(kerr.InvalidReplicationFactor, "Replication factor: %d larger than available brokers: %d.", p.Factor, len(p.Brokers))
 	}
 	racks := map[cluster.BrokerID]string{}
+	var ids []cluster.BrokerID
 	for i := range p.Brokers {
-		if p.Brokers[i].Rack != "" {
-			racks[p.Brokers[i].ID] = p.Brokers[i].Rack
+		if b := &p.Brokers[i]; !slices.Contains(p.Cordoned, b.ID) {
+			if ids = append(ids, b.ID); b.Rack != "" {
+				racks[b.ID] = b.Rack
+			}
 		}
 	}
-	ids := make([]cluster.BrokerID, len(p.Brokers))
-	for i := range p.Brokers {
-		ids[i] = p.Brokers[i].ID
+	if int(p.Factor) > len(ids) {
+		return nil, refusal.New(kerr.InvalidReplicationFactor,
+			"Replication factor: %d larger than available brokers: %d. The brokers %v have all their log directories in cordoned.log.dirs.",
+			p.Factor, len(ids), p.Cordoned)
 	}
 	slices.Sort(ids)
 	if len(racks) != 0 && len(racks) < len(ids) {
@@ -127,10 +132,10 @@ func countRacks(ids []cluster.BrokerID, racks map[cluster.BrokerID]string) map[s
 	return out
 }
 
-// AtRandom assigns the replicas of a new topic to live brokers.
-func AtRandom(brokers []cluster.Broker, partitions int32, factor int16) (map[int32]cluster.Assignment, error) {
+// AtRandom assigns the replicas of a new topic to live brokers that are not cordoned.
+func AtRandom(brokers []cluster.Broker, cordoned []cluster.BrokerID, partitions int32, factor int16) (map[int32]cluster.Assignment, error) {
 	placement := Placement{
-		Brokers: brokers, Partitions: partitions, Factor: factor,
+		Brokers: brokers, Cordoned: cordoned, Partitions: partitions, Factor: factor,
 		FixedStart: -1, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 	}
 	lists, err := placement.Place()

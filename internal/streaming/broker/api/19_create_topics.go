@@ -73,6 +73,11 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 		refuseAll(creations, err)
 		return creations
 	}
+	cordoned, err := h.store.Cordoned(ctx)
+	if err != nil {
+		refuseAll(creations, err)
+		return creations
+	}
 	quota := h.quotas.mutationsOf(request, 6)
 	seen := map[string]int{}
 	for _, creation := range creations {
@@ -84,7 +89,7 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 			continue
 		}
 		if creation.err = h.mayCreate(request, creation.asked.Topic); creation.err == nil {
-			creation.err = h.prepareTopic(creation, takenNames{all, marked})
+			creation.err = h.prepareTopic(creation, takenNames{all, marked}, cordoned)
 		}
 		if creation.err == nil && !body.ValidateOnly {
 			creation.err = quota.spend(int(creation.partitions))
@@ -106,7 +111,7 @@ func refuseAll(creations []*topicCreation, err error) {
 }
 
 // prepareTopic checks a topic, and chooses the brokers of its replicas.
-func (h *topicAdmin) prepareTopic(creation *topicCreation, existing takenNames) error {
+func (h *topicAdmin) prepareTopic(creation *topicCreation, existing takenNames, cordoned []cluster.BrokerID) error {
 	asked := creation.asked
 	if err := h.checkTopicName(asked.Topic, existing); err != nil {
 		return err
@@ -115,7 +120,7 @@ func (h *topicAdmin) prepareTopic(creation *topicCreation, existing takenNames) 
 	if err != nil {
 		return err
 	}
-	assignment, err := h.assignTopic(asked)
+	assignment, err := h.assignTopic(asked, cordoned)
 	if err != nil {
 		return err
 	}
@@ -143,13 +148,13 @@ func topicOverrides(configs []kmsg.CreateTopicsRequestTopicConfig) (map[string]s
 
 // assignTopic returns the replicas that the request names, or places them itself. The result has
 // partitions 0 to n-1, and at least one.
-func (h *topicAdmin) assignTopic(asked *kmsg.CreateTopicsRequestTopic) (map[int32]cluster.Assignment, error) {
+func (h *topicAdmin) assignTopic(asked *kmsg.CreateTopicsRequestTopic, cordoned []cluster.BrokerID) (map[int32]cluster.Assignment, error) {
 	if len(asked.ReplicaAssignment) > 0 {
 		if asked.NumPartitions != -1 || asked.ReplicationFactor != -1 {
 			return nil, refusal.New(kerr.InvalidRequest,
 				"Both numPartitions or replicationFactor and replicasAssignments were set. Both cannot be used at the same time.")
 		}
-		return givenAssignment(asked.ReplicaAssignment)
+		return givenAssignment(asked.ReplicaAssignment, cordoned)
 	}
 	partitions, factor := asked.NumPartitions, asked.ReplicationFactor
 	if partitions == -1 {
@@ -158,19 +163,19 @@ func (h *topicAdmin) assignTopic(asked *kmsg.CreateTopicsRequestTopic) (map[int3
 	if factor == -1 {
 		factor = h.config.DefaultReplicationFactor
 	}
-	return topics.AtRandom(h.metadata.Image().Brokers(), partitions, factor)
+	return topics.AtRandom(h.metadata.Image().Brokers(), cordoned, partitions, factor)
 }
 
 // givenAssignment checks replica lists as AdminZkClient.validateTopicCreate does. As in Kafka, it
 // accepts brokers that do not exist, and uses the last of several lists for the same partition.
-func givenAssignment(given []kmsg.CreateTopicsRequestTopicReplicaAssignment) (map[int32]cluster.Assignment, error) {
+func givenAssignment(given []kmsg.CreateTopicsRequestTopicReplicaAssignment, cordoned []cluster.BrokerID) (map[int32]cluster.Assignment, error) {
 	lists := make(map[int32][]int32, len(given))
 	for _, entry := range given {
 		lists[entry.Partition] = entry.Replicas
 	}
 	out := make(map[int32]cluster.Assignment, len(lists))
 	for _, number := range slices.Sorted(maps.Keys(lists)) {
-		replicas, err := checkReplicas(lists[number])
+		replicas, err := checkReplicas(lists[number], cordoned)
 		if err != nil {
 			return nil, err
 		}

@@ -131,13 +131,17 @@ func (h *topicAdmin) addedPartitions(ctx context.Context, asked *kmsg.CreatePart
 	if err != nil {
 		return nil, err
 	}
+	cordoned, err := h.store.Cordoned(ctx)
+	if err != nil {
+		return nil, err
+	}
 	first := assignment.Partitions[0].Replicas
 	if asked.Assignment != nil {
-		return givenPartitions(asked, old, len(first), live)
+		return givenPartitions(asked, old, len(first), live, cordoned)
 	}
 	start := slices.IndexFunc(live, func(broker cluster.Broker) bool { return len(first) > 0 && broker.ID == first[0] })
 	placement := topics.Placement{
-		Brokers: live, Partitions: asked.Count - old, Factor: int16(len(first)), First: old, FixedStart: max(start, 0),
+		Brokers: live, Cordoned: cordoned, Partitions: asked.Count - old, Factor: int16(len(first)), First: old, FixedStart: max(start, 0),
 	}
 	lists, err := placement.Place()
 	if err != nil {
@@ -146,7 +150,9 @@ func (h *topicAdmin) addedPartitions(ctx context.Context, asked *kmsg.CreatePart
 	return topics.Numbered(lists, old), nil
 }
 
-func givenPartitions(asked *kmsg.CreatePartitionsRequestTopic, old int32, factor int, live []cluster.Broker) (map[int32]cluster.Assignment, error) {
+func givenPartitions(
+	asked *kmsg.CreatePartitionsRequestTopic, old int32, factor int, live []cluster.Broker, cordoned []cluster.BrokerID,
+) (map[int32]cluster.Assignment, error) {
 	if len(asked.Assignment) != int(asked.Count-old) {
 		return nil, refusal.New(kerr.InvalidReplicaAssignment,
 			"Increasing the number of partitions by %d but %d assignments provided.", asked.Count-old, len(asked.Assignment))
@@ -154,7 +160,7 @@ func givenPartitions(asked *kmsg.CreatePartitionsRequestTopic, old int32, factor
 	var lists [][]cluster.BrokerID
 	var unknown []cluster.BrokerID
 	for _, entry := range asked.Assignment {
-		replicas, err := checkReplicas(entry.Replicas)
+		replicas, err := checkReplicas(entry.Replicas, cordoned)
 		if err != nil {
 			return nil, err
 		}

@@ -36,6 +36,7 @@ type Mode struct {
 // Store has the cluster's topics and configurations, and the offsets of consumers from before Kafka 0.9.
 type Store interface {
 	LiveBrokers(ctx context.Context) ([]cluster.Broker, error)
+	Cordoned(ctx context.Context) ([]cluster.BrokerID, error)
 
 	TopicNames(ctx context.Context) (all, marked []string, err error)
 	TopicAssignment(ctx context.Context, topic string) (cluster.TopicAssignment, error)

@@ -63,7 +63,7 @@ func checkPartitionCount(asked int64) error {
 		"Excessively large number of partitions per request: %d. At most %d can be created at once; ask for fewer, or send several requests.", asked, newPartitionsMax)
 }
 
-func checkReplicas(list []int32) ([]cluster.BrokerID, error) {
+func checkReplicas(list []int32, cordoned []cluster.BrokerID) ([]cluster.BrokerID, error) {
 	if len(list) == 0 {
 		return nil, refusal.New(kerr.InvalidReplicaAssignment, "Replica assignment has an empty replica list.")
 	}
@@ -71,6 +71,9 @@ func checkReplicas(list []int32) ([]cluster.BrokerID, error) {
 	for _, id := range list {
 		if id < 0 || slices.Contains(replicas, cluster.BrokerID(id)) {
 			return nil, refusal.New(kerr.InvalidReplicaAssignment, "Duplicate or negative replica in assignment: %v", list)
+		}
+		if slices.Contains(cordoned, cluster.BrokerID(id)) {
+			return nil, refusal.New(kerr.InvalidReplicaAssignment, "Broker %d has all its log directories in cordoned.log.dirs.", id)
 		}
 		replicas = append(replicas, cluster.BrokerID(id))
 	}

@@ -144,7 +144,11 @@ func (a *AutoCreator) write(ctx context.Context, topic string) error {
 	} else if len(topics.Colliding(topic, existing)) > 0 {
 		return kerr.InvalidTopicException
 	}
-	placed, err := topics.AtRandom(a.Metadata.Image().Brokers(), partitions, factor)
+	cordoned, err := a.Registry.Cordoned(ctx)
+	if err != nil {
+		return err
+	}
+	placed, err := topics.AtRandom(a.Metadata.Image().Brokers(), cordoned, partitions, factor)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,101 @@
+package balancer
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
+)
+
+// view is the cluster at one moment. The brokers that are down count as lost.
+type view struct {
+	brokers    []balance.Broker // those that run
+	cordoned   []cluster.BrokerID
+	room       map[int32]int64 // the bytes that brokers can take, where that is known
+	partitions []partition
+}
+
+type partition struct {
+	balance.Partition // as it will be when its move has ended
+	led               bool
+	settled           bool // it does not move, and all its replicas are in sync
+}
+
+// plan is what to do about a view.
+type plan struct {
+	moves     []balance.Move
+	repairs   bool  // they replace lost replicas, and do not wait for other moves
+	unsettled bool  // there are none because replicas are still catching up
+	obstacle  error // why some replicas stay lost or uneven
+}
+
+// choose replaces lost replicas. If there are none that it can replace, it evens out the partitions that are whole.
+func (v *view) choose() (p plan, err error) {
+	runs, lost := map[int32]bool{}, map[int32]bool{}
+	for _, broker := range v.brokers {
+		runs[broker.ID] = true
+	}
+	var whole, damaged []balance.Partition
+	for _, one := range v.partitions {
+		missing := 0
+		for _, id := range one.Replicas {
+			if !runs[id] {
+				missing, lost[id] = missing+1, true
+			}
+		}
+		switch {
+		case !one.led:
+			p.obstacle = fmt.Errorf("partition %s has no leader to copy from", one.TopicPartition)
+		case missing == 0:
+			whole, p.unsettled = append(whole, one.Partition), p.unsettled || !one.settled
+		case missing > v.candidates(one.Replicas):
+			p.obstacle = fmt.Errorf("too few brokers can take a replica of %s: add one", one.TopicPartition)
+		default:
+			damaged = append(damaged, one.Partition)
+		}
+	}
+	switch {
+	case len(lost) >= len(runs): // more likely an outage than a loss, and the rest could not carry it all
+		return plan{obstacle: errors.New(`half of the brokers or more are down: start them, or use "understudy broker retire"`)}, nil
+	case len(damaged) > 0:
+		p.repairs = true
+		p.moves, err = balance.Evacuate(v.brokers, slices.Concat(damaged, whole))
+	case !p.unsettled:
+		p.moves, err = balance.Even(v.brokers, whole)
+	}
+	v.fit(&p)
+	return p, err
+}
+
+// candidates counts the brokers that could get another replica of a partition.
+func (v *view) candidates(replicas []int32) (count int) {
+	for _, broker := range v.brokers {
+		if !broker.Closed && !slices.Contains(replicas, broker.ID) {
+			count++
+		}
+	}
+	return count
+}
+
+// fit drops the moves for which a broker has no room. A plan that evens out is only good as a whole: the next one would
+// take a part of it back.
+func (v *view) fit(p *plan) {
+	planned := len(p.moves)
+	p.moves = slices.DeleteFunc(p.moves, func(move balance.Move) bool {
+		added := move.Added()
+		for _, id := range added {
+			if room, known := v.room[id]; known {
+				if v.room[id] = room - move.Bytes/int64(len(added)); v.room[id] < 0 {
+					p.obstacle = fmt.Errorf("broker %d has no room for a replica of %s", id, move.Of())
+					return true
+				}
+			}
+		}
+		return false
+	})
+	if len(p.moves) < planned && !p.repairs {
+		p.moves = nil
+	}
+}

@@ -1,0 +1,69 @@
+package balancer
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
+)
+
+func TestChoose(t *testing.T) {
+	// A broker with * is closed. A partition with ! has no leader, and one with ~ is catching up. Each has 10 bytes.
+	for name, c := range map[string]struct {
+		brokers, partitions string
+		room                map[int32]int64
+		want                string
+	}{
+		"even":                            {"1 2", "12 21", nil, ""},
+		"a new broker":                    {"1 2", "1 1", nil, "[1]>[2]"},
+		"a cordoned one":                  {"1 2*", "1 1", nil, ""},
+		"a replica catches up":            {"1 2", "1 1~", nil, "unsettled"},
+		"a lost broker comes first":       {"1 2 4", "13 1 1 1~", nil, "[1 3]>[1 2] repairs"},
+		"no broker to spare":              {"1 2", "123 1 1", nil, "[1]>[2] too few brokers can take a replica of t-0: add one"},
+		"the last replica is lost":        {"1 2", "3! 31", nil, "[3 1]>[2 1] repairs partition t-0 has no leader to copy from"},
+		"half are down":                   {"1 2", "13 14", nil, `half of the brokers or more are down: start them, or use "understudy broker retire"`},
+		"room for one of two lost":        {"1 2", "13 13", map[int32]int64{2: 15}, "[1 3]>[1 2] repairs broker 2 has no room for a replica of t-1"},
+		"no room to even out altogether ": {"1 2", "1 1 1 1", map[int32]int64{2: 15}, "broker 2 has no room"},
+	} {
+		v := &view{room: c.room}
+		for word := range strings.FieldsSeq(c.brokers) {
+			v.brokers = append(v.brokers, balance.Broker{ID: int32(word[0] - '0'), Closed: strings.HasSuffix(word, "*")})
+		}
+		for i, word := range strings.Fields(c.partitions) {
+			p := partition{led: !strings.HasSuffix(word, "!"), settled: !strings.HasSuffix(word, "~")}
+			p.TopicPartition, p.Bytes = cluster.TopicPartition{Topic: "t", Partition: int32(i)}, 10
+			for _, digit := range strings.TrimRight(word, "!~") {
+				p.Replicas = append(p.Replicas, digit-'0')
+			}
+			v.partitions = append(v.partitions, p)
+		}
+		p, err := v.choose()
+		var words []string
+		for _, move := range p.moves {
+			words = append(words, fmt.Sprint(move.From, ">", move.To))
+		}
+		if p.repairs {
+			words = append(words, "repairs")
+		} else if p.unsettled {
+			words = append(words, "unsettled")
+		}
+		if p.obstacle != nil {
+			words = append(words, p.obstacle.Error())
+		}
+		if got := strings.Join(words, " "); err != nil || !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: %s, %v; want %s", name, got, err, c.want)
+		}
+	}
+}
+
+// One broker that may only be restarting holds everything back.
+func TestRestartIsNoLoss(t *testing.T) {
+	began := time.Unix(0, 0)
+	b := &Balancer{term: term{downSince: map[cluster.BrokerID]time.Time{1: began, 2: began.Add(time.Minute)}}}
+	if b.allLost(began.Add(time.Hour), time.Hour) || !b.allLost(began.Add(time.Hour+time.Minute), time.Hour) {
+		t.Error("the later broker does not decide")
+	}
+}

@@ -1,0 +1,151 @@
+package balancer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
+)
+
+// ask waits for the controller's response to a request.
+func ask[Request, Response any](ctx context.Context, send func(Request, func(Response)), request Request) (response Response, err error) {
+	answered := make(chan Response, 1)
+	send(request, func(response Response) { answered <- response })
+	select {
+	case response = <-answered:
+		return response, nil
+	case <-ctx.Done():
+		return response, ctx.Err()
+	}
+}
+
+// moving returns the reassignments that run.
+func (b *Balancer) moving(ctx context.Context) (map[cluster.TopicPartition]balance.Move, error) {
+	response, err := ask(ctx, b.Controller.ListPartitionReassignments, kmsg.NewPtrListPartitionReassignmentsRequest())
+	if err != nil {
+		return nil, err
+	}
+	moves := map[cluster.TopicPartition]balance.Move{}
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			without := func(ids []int32) []int32 {
+				return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(ids, id) })
+			}
+			move := balance.Move{Topic: topic.Topic, Partition: p.Partition, From: without(p.AddingReplicas), To: without(p.RemovingReplicas)}
+			moves[move.Of()] = move
+		}
+	}
+	return moves, kerr.ErrorForCode(response.ErrorCode)
+}
+
+// targetOf returns the replicas that a partition has when its move has ended.
+func targetOf(tp cluster.TopicPartition, p *metadata.Partition, moving map[cluster.TopicPartition]balance.Move) (ids []int32) {
+	if move, runs := moving[tp]; runs {
+		return move.To
+	}
+	for _, id := range p.Replicas {
+		ids = append(ids, int32(id))
+	}
+	return ids
+}
+
+func (b *Balancer) look(ctx context.Context, image *metadata.Image) (*view, error) {
+	moving, err := b.moving(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v := &view{}
+	if v.cordoned, err = b.Registry.Cordoned(ctx); err != nil {
+		return nil, err
+	}
+	sizes, room, err := b.measure(ctx, image)
+	if v.room = room; err != nil { // lost replicas must not wait for this
+		b.Logger.Warn("balancing without the sizes of partitions", "error", err)
+	}
+	for _, broker := range image.Brokers() {
+		left, known := room[int32(broker.ID)]
+		closed := slices.Contains(v.cordoned, broker.ID) || known && left <= 0
+		v.brokers = append(v.brokers, balance.Broker{ID: int32(broker.ID), Rack: broker.Rack, Closed: closed})
+	}
+	for topic := range image.Topics() {
+		for number, p := range topic.Partitions {
+			if tp := (cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)}); p != nil {
+				v.partitions = append(v.partitions, partition{
+					Partition: balance.Partition{TopicPartition: tp, Replicas: targetOf(tp, p, moving), Bytes: sizes[tp]},
+					led:       image.Alive(p.Leader), settled: moving[tp].To == nil && len(p.ISR) == len(p.Replicas),
+				})
+			}
+		}
+	}
+	return v, nil
+}
+
+// measure returns the bytes of each partition, and the room of each broker that tells it: that of its emptiest disk,
+// because several directories can share one. With an error it returns neither.
+func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (map[cluster.TopicPartition]int64, map[int32]int64, error) {
+	sizes, room := map[cluster.TopicPartition]int64{}, map[int32]int64{}
+	for _, broker := range image.Brokers() {
+		request := kmsg.NewPtrDescribeLogDirsRequest()
+		request.SetVersion(request.MaxVersion())
+		response, err := b.Peers.Ask(ctx, broker.ID, request)
+		if err == nil {
+			err = kerr.ErrorForCode(response.(*kmsg.DescribeLogDirsResponse).ErrorCode)
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("describe the log directories of broker %d: %w", broker.ID, err)
+		}
+		for _, dir := range response.(*kmsg.DescribeLogDirsResponse).Dirs {
+			if id := int32(broker.ID); dir.ErrorCode == 0 && dir.TotalBytes > 0 {
+				room[id] = max(room[id], balance.Room(dir.TotalBytes, dir.UsableBytes))
+			}
+			for _, topic := range dir.Topics {
+				for _, p := range topic.Partitions {
+					tp := cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}
+					sizes[tp] = max(sizes[tp], p.Size)
+				}
+			}
+		}
+	}
+	return sizes, room, nil
+}
+
+func (b *Balancer) reassign(ctx context.Context, moves []balance.Move) error {
+	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	for _, move := range moves {
+		request.Topics = append(request.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{
+			Topic: move.Topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: move.Partition, Replicas: move.To}},
+		})
+	}
+	response, err := ask(ctx, b.Controller.AlterPartitionReassignments, request)
+	if err != nil {
+		return err
+	}
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				return fmt.Errorf("move %s-%d: %w", topic.Topic, p.Partition, err)
+			}
+		}
+	}
+	return kerr.ErrorForCode(response.ErrorCode)
+}
+
+// electLeaders lets the first replicas lead where they can. The other partitions keep their leaders.
+func (b *Balancer) electLeaders(ctx context.Context, moves []balance.Move) error {
+	if len(moves) == 0 {
+		return nil // a request without topics would mean all
+	}
+	request := kmsg.NewPtrElectLeadersRequest()
+	for _, move := range moves {
+		request.Topics = append(request.Topics, kmsg.ElectLeadersRequestTopic{Topic: move.Topic, Partitions: []int32{move.Partition}})
+	}
+	_, err := ask(ctx, b.Controller.ElectLeaders, request)
+	return err
+}

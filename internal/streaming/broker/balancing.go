@@ -1,0 +1,52 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"understudy/internal/platform/metric"
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/balancer"
+	"understudy/internal/streaming/cruisecontrol"
+)
+
+// cordon is whether the other brokers have been told that this one takes no new replicas.
+type cordon struct {
+	sync.Mutex
+	announced bool
+}
+
+// announceCordon tells the other brokers of a change of cordoned.log.dirs. A new session has announced nothing.
+func (b *Broker) announceCordon(ctx context.Context, newSession bool) error {
+	b.cordon.Lock()
+	defer b.cordon.Unlock()
+	cordoned := b.dynamic.Layers().Running().Cordoned
+	if b.cordon.announced = b.cordon.announced && !newSession; cordoned == b.cordon.announced {
+		return nil
+	}
+	if err := b.registry.SetCordoned(ctx, b.id, cordoned); err != nil {
+		return err
+	}
+	b.cordon.announced = cordoned
+	b.logger.Info("whether this broker takes new replicas, by cordoned.log.dirs", "takes", !cordoned)
+	return nil
+}
+
+// startBalancing starts the controller's balancer, and the reports for Cruise Control.
+func (b *Broker) startBalancing() {
+	b.background.Loop((&balancer.Balancer{
+		Settings: func() config.AutoBalance { return b.dynamic.Layers().Running().AutoBalance },
+		Interval: b.config.LeaderImbalanceCheckInterval,
+		Metadata: b.metadata, Controller: b.controller, Registry: b.registry, Peers: b.outside.Network, Logger: b.logger,
+	}).Run)
+	if b.config.CruiseControl == nil {
+		return
+	}
+	b.background.Loop((&cruisecontrol.Reporter{
+		CruiseControl: *b.config.CruiseControl, Broker: b.id, Metadata: b.metadata, Peers: b.outside.Network, Logger: b.logger,
+		Metrics: func() []metric.Metric {
+			return slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.logs.Metrics(), b.partitionMetrics(), metric.Process())
+		},
+	}).Run)
+}

@@ -1,0 +1,155 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/registry"
+)
+
+// replicasOf counts the replicas of a topic by broker.
+func replicasOf(image *metadata.Image, topic string) map[cluster.BrokerID]int {
+	counts := map[cluster.BrokerID]int{}
+	if image.AllLed(topic) {
+		for _, p := range image.Topic(topic).Partitions {
+			for _, id := range p.Replicas {
+				counts[id]++
+			}
+		}
+	}
+	return counts
+}
+
+func (c *testCluster) awaitReplicas(topic string, want map[cluster.BrokerID]int) {
+	c.t.Helper()
+	c.await(fmt.Sprint(topic, " on ", want), func(image *metadata.Image) bool { return maps.Equal(replicasOf(image, topic), want) })
+}
+
+// awaitStored asks the ensemble until it has something. No event announces that to a test.
+func (c *testCluster) awaitStored(want string, read func(*registry.Registry) (any, error)) {
+	c.t.Helper()
+	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+		got, err := read(c.brokers[slices.Min(slices.Collect(maps.Keys(c.brokers)))].registry)
+		if err == nil && fmt.Sprint(got) == want {
+			return
+		}
+		if time.Since(began) > time.Minute {
+			c.t.Fatalf("the ensemble has %v, %v; want %s", got, err, want)
+		}
+	}
+}
+
+func TestCordonedBrokerGetsNoReplicas(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, map[string]string{"num.partitions": "4"})
+	admin := kadm.NewClient(c.client())
+	cordon := func(op kadm.IncrementalOp, want string) {
+		changes := []kadm.AlterConfig{{Op: op, Name: "cordoned.log.dirs", Value: kadm.StringPtr("*")}}
+		if answers, err := admin.AlterBrokerConfigs(t.Context(), changes, 2); err != nil || answers[0].Err != nil {
+			t.Fatal(err, answers)
+		}
+		c.awaitStored(want, func(r *registry.Registry) (any, error) { return r.Cordoned(t.Context()) })
+	}
+	cordon(kadm.SetConfig, "[2]")
+	c.createTopic("a", 4, 1, nil)
+	c.shutdown(2)
+	c.start(2)
+	c.awaitAlive(2)
+	admin = kadm.NewClient(c.client())
+	if grown, err := admin.CreatePartitions(t.Context(), 4, "a"); err != nil || grown.Error() != nil {
+		t.Fatal(err, grown)
+	}
+	c.awaitReplicas("a", map[cluster.BrokerID]int{1: 8})
+	if err := c.client().ProduceSync(t.Context(), &kgo.Record{Topic: "automatic"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitReplicas("automatic", map[cluster.BrokerID]int{1: 4})
+	if _, err := admin.CreateTopic(t.Context(), 1, 2, nil, "b"); !errors.Is(err, kerr.InvalidReplicationFactor) {
+		t.Errorf("two replicas: %v", err)
+	}
+	cordon(kadm.DeleteConfig, "[]")
+	c.createTopic("b", 1, 2, nil)
+}
+
+// A new broker fills, and the replicas of a dead one are made again. A limit of the operator stays, and those that an
+// earlier controller has listed go.
+func TestAutomaticBalance(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, map[string]string{
+		"understudy.auto.balance.enable": "true", "understudy.auto.balance.dead.broker.ms": "500", "leader.imbalance.check.interval.seconds": "1",
+	})
+	c.createTopic("a", 6, 2, map[string]*string{"follower.replication.throttled.replicas": kadm.StringPtr("*")})
+	const count = 600
+	records := make([]*kgo.Record, count)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: "a", Key: fmt.Append(nil, i)}
+	}
+	if err := c.client().ProduceSync(t.Context(), records...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	c.start(3)
+	c.awaitReplicas("a", map[cluster.BrokerID]int{1: 4, 2: 4, 3: 4})
+	limits := func(r *registry.Registry) (any, error) {
+		listed, listErr := r.BalancerLimits(t.Context())
+		topic, topicErr := r.TopicConfig(t.Context(), "a")
+		broker, brokerErr := r.BrokerConfig(t.Context(), 2)
+		return []any{listed, topic, broker}, errors.Join(listErr, topicErr, brokerErr)
+	}
+	const operators = "[[] map[follower.replication.throttled.replicas:*] map[]]"
+	c.awaitStored(operators, limits)
+
+	ensemble := c.brokers[2].registry
+	stored := ensemble.Execute(t.Context(), nil, []registry.Op{{
+		Kind: registry.OpCreate, Path: "/understudy/balancer",
+		Data: []byte(`{"version":1,"limits":[{"kind":"brokers","entity":"2","key":"leader.replication.throttled.rate","value":"7"}]}`),
+	}})[0]
+	if err := errors.Join(stored.Err, ensemble.SetBrokerConfig(t.Context(), 2, map[string]string{"leader.replication.throttled.rate": "7"})); err != nil {
+		t.Fatal(err)
+	}
+	c.crash(1) // the controller
+	c.awaitReplicas("a", map[cluster.BrokerID]int{2: 6, 3: 6})
+	c.awaitStored(operators, limits)
+	keys := map[string]bool{}
+	for _, record := range consume(t, c.client(kgo.ConsumeTopics("a")), count) {
+		keys[string(record.Key)] = true
+	}
+	if len(keys) != count {
+		t.Errorf("%d of %d records are left", len(keys), count)
+	}
+}
+
+// Cruise Control skips a broker unless it has every kind of value for brokers.
+func TestReportsForCruiseControl(t *testing.T) {
+	t.Parallel()
+	for name, create := range map[string]string{"by the reporter": "true", "on demand": "false"} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestCluster(t, 1, map[string]string{
+				"metric.reporters": "com.linkedin.kafka.cruisecontrol.metricsreporter.CruiseControlMetricsReporter", "num.partitions": "3",
+				"cruise.control.metrics.reporter.metrics.reporting.interval.ms": "50", "cruise.control.metrics.topic.auto.create": create,
+				"cruise.control.metrics.topic.num.partitions": "2", "cruise.control.metrics.topic.replication.factor": "1",
+			})
+			const topic = "__CruiseControlMetrics"
+			c.awaitReplicas(topic, map[cluster.BrokerID]int{1: map[string]int{"true": 2, "false": 3}[create]})
+			kinds := map[byte]bool{5: runtime.GOOS != "linux", 6: true, 11: true, 12: true} // of topics, Kafka has no replication, either
+			for _, record := range consume(t, c.client(kgo.ConsumeTopics(topic)), 300) {
+				kinds[record.Value[2]] = true
+			}
+			for kind := range byte(63) {
+				if !kinds[kind] {
+					t.Errorf("there is no value of kind %d", kind)
+				}
+			}
+		})
+	}
+}
