@@ -98,6 +98,9 @@ func (c *Cluster) provoke(ctx context.Context, fault Fault) (made provokedFault,
 	if rule.Request, err = c.faults.waiting.RequestKey(fault.Request); err != nil {
 		return made, err
 	}
+	if err := rule.Check(); err != nil {
+		return made, err
+	}
 	if fault.Kind == Refuse {
 		if rule.Error, err = faults.ErrorCode(fault.Error); err != nil {
 			return made, err

@@ -57,6 +57,9 @@ type Fault struct {
 	did     []string      // the last ones
 	ended   chan struct{} // closed by End
 	brokers []int         // on which it has taken effect
+	// A consumer fetches from several brokers. While the fault delays one of its fetches, the others wait, too.
+	heldClient string
+	heldUntil  time.Time
 }
 
 // accountMax bounds the effects of a fault that are listed.
@@ -148,6 +151,9 @@ func (l *List) take(broker int, of request) (rule Rule, ended <-chan struct{}, f
 		}
 		did := fault.rule.describe(broker, of)
 		fault.done++
+		if fault.rule.Action == Delay && of.key == fetchKey {
+			fault.heldClient, fault.heldUntil = of.client, time.Now().Add(fault.rule.Delay)
+		}
 		if !slices.Contains(fault.brokers, broker) {
 			fault.brokers = append(fault.brokers, broker)
 		}
@@ -157,6 +163,13 @@ func (l *List) take(broker int, of request) (rule Rule, ended <-chan struct{}, f
 		}
 		l.logger.Info("provoked a fault", "fault", fault.rule.Action, "effect", did)
 		return fault.rule, fault.ended, true
+	}
+	for _, fault := range l.all {
+		rule = fault.rule
+		rule.Delay = time.Until(fault.heldUntil)
+		if rule.Delay > 0 && of.key == fetchKey && of.client == fault.heldClient && rule.matches(broker, of) {
+			return rule, fault.ended, true
+		}
 	}
 	return Rule{}, nil, false
 }

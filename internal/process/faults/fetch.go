@@ -2,6 +2,7 @@ package faults
 
 import (
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,8 +18,11 @@ const fetchKey = int16(kmsg.Fetch)
 func (b *Broker) endSession(r *wire.Request, fetch *kmsg.FetchRequest) bool {
 	const noSession = -1
 	b.list.mu.Lock()
-	needed := slices.ContainsFunc(b.list.active, func(fault *Fault) bool {
+	needed := slices.ContainsFunc(b.list.all, func(fault *Fault) bool {
 		rule := &fault.rule
+		if fault.done == rule.Count && time.Now().After(fault.heldUntil) {
+			return false
+		}
 		return (rule.Broker == 0 || rule.Broker == b.id) && rule.concerns(fetchKey, r.ClientID) && rule.Group+rule.TransactionalID == "" &&
 			(rule.Topic != "" || rule.Action == Refuse && !isAboutSession(rule.Error))
 	})

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -65,8 +66,52 @@ func (n *names) search(value reflect.Value, field, topic string) {
 		if is("Group", "Groups", "CoordinatorKey", "CoordinatorKeys") {
 			n.groups[value.String()] = true
 		}
-		if is("TransactionalID", "TransactionalIDs", "CoordinatorKey", "CoordinatorKeys") {
+		if is("TransactionID", "TransactionalID", "TransactionalIDs", "CoordinatorKey", "CoordinatorKeys") {
 			n.transactions[value.String()] = true
+		}
+	}
+}
+
+// Check returns an error if a rule selects by something that its type of requests never names.
+func (r *Rule) Check() error {
+	if r.Request == AnyRequest {
+		return nil
+	}
+	sample := kmsg.RequestForKey(r.Request)
+	fillSample(reflect.ValueOf(sample).Elem())
+	has, what := namesOf(sample, func([16]byte) string { return "" }), ""
+	switch {
+	case r.Topic != "" && len(has.topics) == 0:
+		what = "topic"
+	case r.Partition != nil && len(has.partitions) == 0:
+		what = "partition"
+	case r.Group != "" && len(has.groups) == 0:
+		what = "group"
+	case r.TransactionalID != "" && len(has.transactions) == 0:
+		what = "transactionalId"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%s names no %s, so the fault would never happen: select by client or broker", kmsg.NameForKey(r.Request), what)
+}
+
+// fillSample gives each list of a request an element, and each text a value.
+func fillSample(value reflect.Value) {
+	switch {
+	case !value.CanSet():
+	case value.Type() == reflect.TypeFor[kmsg.ConfigResourceType]():
+		value.SetInt(int64(kmsg.ConfigResourceTypeTopic))
+	case value.Kind() == reflect.String:
+		value.SetString("sample")
+	case value.Kind() == reflect.Pointer:
+		value.Set(reflect.New(value.Type().Elem()))
+		fillSample(value.Elem())
+	case value.Kind() == reflect.Slice:
+		value.Set(reflect.MakeSlice(value.Type(), 1, 1))
+		fillSample(value.Index(0))
+	case value.Kind() == reflect.Struct:
+		for i := range value.NumField() {
+			fillSample(value.Field(i))
 		}
 	}
 }
@@ -81,6 +126,10 @@ func (n *names) addTopic(name string) {
 // topicOf returns the topic that a part of a request or response has as a name or an id, or "".
 func topicOf(part reflect.Value, topicName func(id [16]byte) string) string {
 	if name := reflect.Indirect(part.FieldByName("Topic")); name.Kind() == reflect.String && name.String() != "" {
+		return name.String()
+	}
+	kind, name := part.FieldByName("ResourceType"), part.FieldByName("ResourceName")
+	if kind.IsValid() && kind.Interface() == any(kmsg.ConfigResourceTypeTopic) {
 		return name.String()
 	}
 	if field := part.FieldByName("TopicID"); field.IsValid() && !field.IsZero() {

@@ -161,8 +161,10 @@ func answers(list reflect.Type, asked reflect.Value, code int16) reflect.Value {
 		named := false
 		for j := range part.NumField() {
 			field := part.Field(j)
-			if part.Type().Field(j).Name == "ErrorCode" {
+			if name := part.Type().Field(j).Name; name == "ErrorCode" {
 				field.SetInt(int64(code))
+			} else if name == "ErrorMessage" {
+				continue
 			} else if kind := field.Type(); !named && kind == element.Type() {
 				field.Set(element)
 				named = true
