@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"understudy/internal/streaming/record"
@@ -19,6 +21,7 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
 		return diagnoseMemberData(dir)
 	}
+	flushed, logs := readCheckpoint(dir, "recovery-point-offset-checkpoint"), map[string]*logOutline{}
 	segments, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*-*", strings.Repeat("[0-9]", 20)+".log"))
 	if err != nil {
 		return nil, err
@@ -33,8 +36,16 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 	for i, path := range segments { // sorted, so the last segment of a partition is the active one
 		progress(done, total)
 		active := i == len(segments)-1 || filepath.Dir(segments[i+1]) != filepath.Dir(path)
-		size, damage := checkSegment(path)
-		done += size
+		segment, damage := checkSegment(path)
+		done += segment.size
+		folder := filepath.Dir(path)
+		log, known := logs[folder]
+		if !known {
+			log = &logOutline{}
+			logs[folder] = log
+		}
+		log.add(segment, !known)
+		log.unsure = log.unsure || damage != nil && (!active || !errors.Is(damage, errTorn))
 		switch {
 		case damage == nil, errors.Is(damage, os.ErrNotExist): // deleted since
 		case active && errors.Is(damage, errTorn):
@@ -45,7 +56,7 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 		}
 	}
 	progress(total, total)
-	return found.Sorted(), nil
+	return append(found, checkOutlines(dir, logs, flushed)...).Sorted(), nil
 }
 
 // escapeGlob makes filepath.Glob take a directory literally.
@@ -55,47 +66,53 @@ func escapeGlob(dir string) string {
 
 var errTorn = errors.New("the file ends within a batch")
 
-// checkSegment checks the batches of a segment until the first that is damaged. It returns the size of
-// the file.
-func checkSegment(path string) (size int64, damage error) {
+// checkSegment checks the batches of a segment until the first that is damaged.
+func checkSegment(path string) (outline segmentOutline, damage error) {
+	outline.base, _ = strconv.ParseInt(strings.TrimSuffix(filepath.Base(path), ".log"), 10, 64) // it has digits
+	outline.next = outline.base
 	file, err := os.Open(path)
 	if err != nil {
-		return 0, err
+		return outline, err
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return 0, err
+		return outline, err
 	}
-	size = info.Size()
+	size := info.Size()
+	outline.size = size
 	var batch []byte
 	for at := int64(0); at < size; at += int64(len(batch)) {
 		var header [record.LengthOverhead]byte
 		if _, err := file.ReadAt(header[:], at); err != nil {
-			return size, tornOr(err)
+			return outline, tornOr(err)
 		}
 		if header == [record.LengthOverhead]byte{} { // space that was reserved, or that a crash left
-			return size, errTorn
+			return outline, errTorn
 		}
 		length, err := record.PeekSize(header[:])
 		if err != nil {
-			return size, fmt.Errorf("byte %d: %w", at, err)
+			return outline, fmt.Errorf("byte %d: %w", at, err)
 		}
 		if int64(length) > size-at {
-			return size, errTorn
+			return outline, errTorn
 		}
 		batch = slices.Grow(batch[:0], length)[:length] // bounded: the file has so many bytes
 		if _, err := file.ReadAt(batch, at); err != nil {
-			return size, tornOr(err)
+			return outline, tornOr(err)
 		}
 		if length < record.HeaderSize || record.Batch(batch).Magic() != record.CurrentMagic {
-			continue // a message of an old format
+			outline.next = int64(binary.BigEndian.Uint64(batch)) + 1 // a message of an old format has its last offset
+			continue
 		}
 		if err := record.Batch(batch).Check(); err != nil {
-			return size, fmt.Errorf("byte %d, offset %d: %w", at, record.Batch(batch).BaseOffset(), err)
+			return outline, fmt.Errorf("byte %d, offset %d: %w", at, record.Batch(batch).BaseOffset(), err)
 		}
+		first, next := int64(record.Batch(batch).BaseOffset()), int64(record.Batch(batch).LastOffset())+1
+		outline.sparse = outline.sparse || first != outline.next || int64(record.Batch(batch).Count()) != next-first
+		outline.next = next
 	}
-	return size, nil
+	return outline, nil
 }
 
 func tornOr(err error) error {

@@ -231,11 +231,13 @@ func TestDiagnoseData(t *testing.T) {
 		change func(first, last []byte) ([]byte, []byte) // the two segments of a partition
 		want   string
 	}{
-		"healthy":       {func(first, last []byte) ([]byte, []byte) { return first, last }, ""},
-		"a flipped bit": {func(first, last []byte) ([]byte, []byte) { last[len(last)-1] ^= 1; return first, last }, "critical: "},
-		"a torn end":    {func(first, last []byte) ([]byte, []byte) { return first, last[:len(last)-1] }, "note: "},
-		"reserved":      {func(first, last []byte) ([]byte, []byte) { return first, append(last, make([]byte, 100)...) }, "note: "},
-		"a cut segment": {func(first, last []byte) ([]byte, []byte) { return first[:len(first)-1], last }, "critical: "},
+		"healthy":          {func(first, last []byte) ([]byte, []byte) { return first, last }, ""},
+		"a flipped bit":    {func(first, last []byte) ([]byte, []byte) { last[len(last)-1] ^= 1; return first, last }, "critical: "},
+		"a torn end":       {func(first, last []byte) ([]byte, []byte) { return first, last[:len(last)-1] }, "note: "},
+		"reserved":         {func(first, last []byte) ([]byte, []byte) { return first, append(last, make([]byte, 100)...) }, "note: "},
+		"an empty segment": {func(_, last []byte) ([]byte, []byte) { return nil, last }, "critical: "},
+		"an empty end":     {func(first, _ []byte) ([]byte, []byte) { return first, nil }, "note: "},
+		"a cut segment":    {func(first, last []byte) ([]byte, []byte) { return first[:len(first)-1], last }, "critical: "},
 	} {
 		dir := t.TempDir()
 		var segments [2][]byte
@@ -252,7 +254,8 @@ func TestDiagnoseData(t *testing.T) {
 		}
 		first, last := test.change(segments[0], segments[1])
 		for path, data := range map[string][]byte{
-			"meta.properties": nil, "orders-0/00000000000000000000.log": first, "orders-0/00000000000000000001.log": last,
+			"meta.properties": nil, "recovery-point-offset-checkpoint": []byte("0\n1\norders 0 2\n"),
+			"orders-0/00000000000000000000.log": first, "orders-0/00000000000000000001.log": last,
 		} {
 			path = filepath.Join(dir, path)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)); err != nil {
