@@ -18,6 +18,15 @@ public class RunTools {
     private static final ByteArrayOutputStream output = new ByteArrayOutputStream(), errors = new ByteArrayOutputStream();
     private static String result;
 
+    // Scala's tools keep the first System.in that they see, so all calls share one.
+    private static class Input extends ByteArrayInputStream {
+        Input() { super(new byte[0]); }
+
+        void refill(byte[] data) { buf = data; pos = 0; count = data.length; }
+    }
+
+    private static final Input input = new Input();
+
     // Only the first exit counts: some tools catch Ended, print it, and exit again.
     private static void note(int status) {
         Base64.Encoder base64 = Base64.getEncoder();
@@ -33,6 +42,7 @@ public class RunTools {
     public static void main(String[] args) throws Exception {
         BufferedReader calls = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         PrintStream results = System.out;
+        System.setIn(input);
         Exit.setExitProcedure(RunTools::end);
         Exit.setHaltProcedure(RunTools::end);
         Exit.setShutdownHookAdder((name, hook) -> { });
@@ -45,7 +55,7 @@ public class RunTools {
                 output.reset();
                 errors.reset();
                 result = null;
-                System.setIn(new ByteArrayInputStream(fields[2].getBytes(StandardCharsets.UTF_8)));
+                input.refill(fields[2].getBytes(StandardCharsets.UTF_8));
                 System.setOut(new PrintStream(output, true));
                 System.setErr(new PrintStream(errors, true));
                 try {

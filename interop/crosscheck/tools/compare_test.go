@@ -93,7 +93,7 @@ func settle(t *testing.T, sides [2]*side, placed bool, patience time.Duration) (
 // failed includes the errors that kafka-consumer-groups prints before it exits with 0.
 func (r *result) failed() bool { return r.status != 0 || strings.Contains(r.stdout, "\nError: ") }
 
-var varying = regexp.MustCompile(`TopicId: \S+|127.0.0.1:\d+ +\(\d\)|(?s:Proposed partition.*)|Topic: __consumer_offsets.*|__consumer_offsets:.*`)
+var varying = regexp.MustCompile(`TopicId: \S+|127.0.0.1:\d+ +\(\d\)|(?s:Proposed partition.*)|Topic: __consumer_offsets.*|__consumer_offsets:.*|Exception: .*`)
 
 // differs says what differs. The texts of errors may: those of Apache's tools are Java's exceptions. Spaces may, too,
 // and the order of lines, which is that of a hash table.

@@ -22,6 +22,9 @@ var refusals = map[string]string{
 	"a duration that is negative":                                            `is not a duration`,
 	"an empty topic for the producer":                                        `name of the topic is empty`,
 	"more entity names than types":                                           `More entity names`,
+	"an empty entity name for `--alter`":                                     `entity name is empty`,
+	"`--dry-run` with a deletion":                                            `has no preview`,
+	"`--topic` with `--all-topics`":                                          `contradict each other`,
 	"a list of only commas":                                                  `but received: ,`,
 }
 
@@ -30,6 +33,7 @@ var others = map[string]string{
 	"a partition that is named twice":             `consumer-groups .*--topic a:0,0`,
 	"a time without milliseconds":                 `--to-datetime 2020-01-01T00:00:03 `,
 	"an operation with an underscore":             `--operation describe_configs`,
+	"a list without its closing bracket":          `=\[compact$`,
 	"a byte order mark":                           `@\x{feff}`,
 	"empty lines in `--from-file`":                `--from-file @(\S*\|\|\S*)? `,
 	"empty items in a list of settings to delete": `--delete-config ('' |''$|\S*,|'\S*,)`,

@@ -122,6 +122,12 @@ func runConfigs(ctx context.Context, terminal Terminal, args *arguments) error {
 	if args.has("alter") && unnamed >= 0 {
 		return usageError("an entity name must be specified with --alter of " + entities[unnamed].Kind)
 	}
+	isEmpty := func(g given) bool {
+		return g.value == "" && slices.Contains([]string{"entity-name", "broker", "user", "client", "ip"}, g.name)
+	}
+	if args.has("alter") && slices.ContainsFunc(args.given, isEmpty) {
+		return usageError("the entity name is empty: to change the default of all, use --entity-default")
+	}
 	if args.has("alter") && args.has("add-config") && args.has("add-config-file") {
 		return usageError("Only one of --add-config or --add-config-file must be specified")
 	}

@@ -80,6 +80,9 @@ func checkGroups(args *arguments) error {
 	if action != "list" && action != "delete-offsets" && !args.has("group") && !args.has("all-groups") {
 		return usageError(fmt.Sprintf("Option [%s] takes one of these options: [all-groups], [group]", action))
 	}
+	if args.has("dry-run") && strings.HasPrefix(action, "delete") {
+		return usageError("--dry-run is only for --reset-offsets; --" + action + " has no preview")
+	}
 	switch action {
 	case "describe":
 		if args.has("members") || args.has("offsets") || args.has("state") {
@@ -108,6 +111,9 @@ func checkGroups(args *arguments) error {
 		}
 		if args.one(resetPositions...) == "" {
 			return usageError("Option '[reset-offsets]' requires one of the following scenarios: [" + strings.Join(resetPositions, "], [") + "]")
+		}
+		if args.has("topic") && args.has("all-topics") {
+			return usageError("--topic and --all-topics contradict each other: give one of them")
 		}
 		if !args.has("topic") && !args.has("all-topics") && !args.has("from-file") {
 			return usageError("One of the reset scopes should be defined: --all-topics, --topic.")

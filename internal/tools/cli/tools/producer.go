@@ -115,8 +115,11 @@ func producerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 		return nil, usageError("--compression-codec " + codec + ": use none, gzip, snappy, lz4 or zstd")
 	}
 	options := []kgo.Opt{kgo.ProducerBatchCompression(compression), kgo.AllowAutoTopicCreation()}
-	acks := cmp.Or(args.text("request-required-acks"), take(properties, "acks"), "all")
+	acks := cmp.Or(take(properties, "acks"), "all")
 	delete(properties, "acks")
+	if args.has("request-required-acks") {
+		acks = args.text("request-required-acks") // also an empty one
+	}
 	switch acks {
 	case "all", "-1":
 		if take(properties, "enable.idempotence") == "false" {

@@ -34,6 +34,9 @@ func zkCliTool() *Tool {
 		},
 		takesCommand: true,
 		run: func(ctx context.Context, terminal Terminal, args *arguments) error {
+			if args.has("server") && args.text("server") == "" {
+				return usageError("-server is empty: give HOST:PORT.")
+			}
 			timeout := time.Duration(args.number("timeout", 30_000)) * time.Millisecond
 			client, err := shellClient("CLIENT_JVMFLAGS", args.text("client-configuration"))
 			if err != nil {
@@ -197,6 +200,9 @@ func (s *shell) execute(ctx context.Context, words []string) error {
 	}
 	if len(words) < command.words {
 		return errors.New(strings.TrimSpace(name + " " + command.usage))
+	}
+	if slices.Contains([]string{"delete", "deleteall", "set"}, name) && len(words) > command.words { // Apache's ignores it
+		return fmt.Errorf("%q is a word too many: write %s %s", words[command.words], name, command.usage)
 	}
 	return command.run(ctx, s, options, words)
 }
