@@ -250,6 +250,17 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 	return nil
 }
 
+// LimitedBrokers returns those of some brokers that are known to have a limit of their own for replication.
+func LimitedBrokers(ctx context.Context, client *Client, brokers []int32) (limited []int32) {
+	settings, _, _ := brokerSettings(ctx, client, brokers)
+	for id, own := range settings {
+		if own[leaderRate].Source == kmsg.ConfigSourceDynamicBrokerConfig || own[followerRate].Source == kmsg.ConfigSourceDynamicBrokerConfig {
+			limited = append(limited, id)
+		}
+	}
+	return limited
+}
+
 // EndLimits removes the limits of reassignments from brokers and topics.
 func EndLimits(ctx context.Context, client *Client, brokers []int32, topics []string) error {
 	var first error // which does not keep the other limits

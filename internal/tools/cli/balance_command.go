@@ -83,7 +83,8 @@ func retireCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "retire BROKER…", Short: "Move all replicas off brokers", Args: cobra.MinimumNArgs(1), ValidArgsFunction: t.complete(brokerNames),
 		Long: `Moves all replicas of the brokers to the others, and says when they may be stopped. They can be down already. No other
-replica moves. After an interruption, the same command continues.`,
+replica moves. Name all brokers that are to leave, also those that are retired already and still run: an empty broker is
+the first to get replicas. After an interruption, the same command continues.`,
 		RunE: t.do(move.retire),
 	}
 	t.register(cmd)
@@ -117,6 +118,13 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 	plan = slices.DeleteFunc(plan, func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) })
 	now.moving = slices.DeleteFunc(now.moving, func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) })
 	plan, stuck := now.movable(plan)
+	// A new broker looks like one that was retired before.
+	filled := slices.DeleteFunc(slices.Clone(now.Brokers), func(id int32) bool {
+		return len(now.on([]int32{id})) > 0 || !slices.ContainsFunc(plan, func(move balance.Move) bool { return slices.Contains(move.To, id) })
+	})
+	if len(filled) > 0 {
+		s.note("WARN: replicas move to %s, which had none. If that is to be stopped too, name it in this command.", admin.BrokerList(filled))
+	}
 	if err := errors.Join(m.run(ctx, s, now, plan), stuck); err != nil || m.dry {
 		return err
 	}
@@ -126,6 +134,10 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 	if left := now.on(ids); len(left) > 0 {
 		return fmt.Errorf("%s still has replicas, which are new or hidden from this user: %s; repeat the command", admin.BrokerList(ids), admin.Some(left))
 	}
-	s.say("No replicas are left on %s, which may be stopped. Until then, new topics can get replicas there.", admin.BrokerList(ids))
+	s.say("No replicas are left on %s, which may be stopped. "+
+		"Until then, new topics and later moves can put replicas there.", admin.BrokerList(ids))
+	if len(filled) > 0 {
+		s.say("Do not stop %s, which had no replicas before, and now has some.", admin.BrokerList(filled))
+	}
 	return nil
 }

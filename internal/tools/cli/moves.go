@@ -29,7 +29,7 @@ type mover struct {
 func (m *mover) register(cmd *cobra.Command, rate int64) {
 	cmd.Flags().Int64Var(&m.rate, "limit", rate, "the traffic for this of each broker, in bytes per second; 0: no limit")
 	cmd.Flags().BoolVar(&m.dry, "dry-run", false, "only show what would move")
-	cmd.Flags().StringVar(&m.save, "save", "", "write the plan to this file, for kafka-reassign-partitions")
+	cmd.Flags().StringVar(&m.save, "save", "", "also write the plan to this file; with --dry-run, kafka-reassign-partitions can carry it out")
 }
 
 // movesTogether is the number of partitions that move at a time. A partition needs the space of its old and its new
@@ -43,6 +43,14 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	}
 	if err := m.show(s, plan); err != nil || m.dry {
 		return err
+	}
+	if m.save != "" {
+		s.note("The plan is in %s, and is carried out now. With --dry-run, it is only saved.", m.save)
+	}
+	if m.rate > 0 && len(plan) > 0 && len(from.moving) == 0 {
+		if limited := admin.LimitedBrokers(ctx, s.Client, from.Brokers); len(limited) > 0 {
+			s.note("WARN: this replaces the limits of replication that are set for %s, and removes them at the end.", admin.BrokerList(limited))
+		}
 	}
 	// Moves that run continue with the limit of this call, unless the plan replaces them.
 	all := slices.Concat(slices.DeleteFunc(slices.Clone(from.moving), func(move balance.Move) bool {
@@ -81,9 +89,12 @@ func (m *mover) show(s *session, plan []balance.Move) error {
 	if err := showMoves(s, plan); err != nil {
 		return err
 	}
-	bytes := int64(0)
+	bytes, fewer := int64(0), 0
 	for _, move := range plan {
-		bytes += move.Bytes
+		bytes, fewer = bytes+move.Bytes, fewer+max(0, len(move.From)-len(move.To))
+	}
+	if fewer > 0 {
+		s.note("Replicas to delete without a replacement: %d", fewer)
 	}
 	s.note("Partitions to move: %d, to copy: %s", len(plan), bytesText(bytes))
 	return nil
