@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -66,6 +67,9 @@ func brokerFindings(ctx context.Context, server string, overview *journal.Overvi
 	state, err := admin.Examine(ctx, client, to)
 	if err != nil {
 		return nil, err
+	}
+	if state.Metadata.Cluster != overview.ClusterID {
+		return nil, fmt.Errorf("on this machine, %s is %w", to.Servers, admin.ErrOtherCluster)
 	}
 	return slices.DeleteFunc(state.Diagnose(), func(f admin.Finding) bool {
 		matters := f.Kind == admin.RecordsLost || f.Kind == admin.Incomplete || f.Severity == admin.Critical ||

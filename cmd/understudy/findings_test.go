@@ -373,3 +373,28 @@ func TestBrokerThatDoesNotAnswerIsTold(t *testing.T) {
 	a.console.Sees("/brokers", a.Kafka()[1]+" does not answer")
 	a.must(a.Heal(t.Context()))
 }
+
+func TestDeletedJournalProvesNothing(t *testing.T) {
+	a := newAccident(t, 2, nil)
+	a.topic("pair", 2, 1)
+	a.must(a.KillBroker(2))
+	a.explainSays("Broker 2", "No election has lost")
+	session, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: a.ZooKeeper()})
+	a.must(err)
+	defer func() { _ = session.Close() }()
+	a.until("the journal is not deleted", func() (string, bool) { // the controller may still be writing
+		return fmt.Sprint(admin.DeleteZnodes(t.Context(), session, registry.PathElections)),
+			session.Do(t.Context(), zkclient.Exists(registry.PathElections, false)).Err != nil
+	})
+	a.noReassurance(a.explainSays("is not known: the journal") + a.console.Sees("/", "is not known: the", "journal").Text)
+}
+
+// No controller sees that the only replica is away, but its disk may have lost records.
+func TestRestartOfTheOnlyBrokerProvesNothing(t *testing.T) {
+	a := newAccident(t, 1, nil)
+	a.topic("single", 1)
+	a.explainSays("No election has lost")
+	a.must(a.KillBroker(1))
+	a.must(a.StartBroker(t.Context(), 1))
+	a.noReassurance(a.explainSays("is not known: all in-sync replicas of a partition were down"))
+}

@@ -49,8 +49,45 @@ func (o *Overview) Account(since time.Time) Account {
 		a.Doubt = "the controller is Apache's, which keeps no record of its elections"
 	case slices.ContainsFunc(o.States, func(s State) bool { return !o.Runs(s.Leader) }):
 		a.Doubt = "some partitions have no leader"
+	case a.Doubt == "":
+		a.Doubt = o.Unrecorded(since)
 	}
 	return a
+}
+
+// recordLag is more than a controller needs to record an election.
+const recordLag = 10 * time.Second
+
+// allDown is a doubt: a machine that loses power loses what it has not flushed, and need not know that.
+const allDown = "all in-sync replicas of a partition were down at the same time"
+
+// Unrecorded returns a doubt about what the States show since a time, and the journal does not. It is "" if there is none.
+func (o *Overview) Unrecorded(since time.Time) string {
+	for i := range o.States {
+		s := &o.States[i]
+		if s.LeaderEpoch > 0 && s.ChangedAt.After(since) && (o.Began.IsZero() || s.ChangedAt.Add(recordLag).Before(o.Began)) {
+			return "the journal was deleted, or begins after some elections"
+		}
+		if o.ledAcrossRestart(s, since) {
+			return allDown
+		}
+	}
+	return ""
+}
+
+// ledAcrossRestart reports whether a partition's leader has registered again since a time, without an election after that.
+func (o *Overview) ledAcrossRestart(s *State, since time.Time) bool {
+	at := slices.IndexFunc(o.Brokers, func(b cluster.Broker) bool { return b.ID == s.Leader })
+	if at < 0 || int64(o.Brokers[at].Epoch) <= s.Created || time.UnixMilli(o.Brokers[at].RegisteredMs).Before(since) {
+		return false
+	}
+	elects := func(c Change) bool { return c.Partitions[s.Partition.Topic].Contains(s.Partition.Partition) }
+	for i := len(o.Waves) - 1; i >= 0; i-- {
+		if o.Waves[i].Zxid > int64(o.Brokers[at].Epoch) && slices.ContainsFunc(o.Waves[i].Changes, elects) {
+			return false
+		}
+	}
+	return true
 }
 
 // doubt returns why an election that is not known to lose records may have lost some, or "".
@@ -61,8 +98,7 @@ func (c *Change) doubt() string {
 	case c.Rule == InSync && c.From >= 0 && c.From != c.To:
 		return ""
 	}
-	// A machine that loses power loses what it has not flushed, and need not know that.
-	return "all in-sync replicas of a partition were down at the same time"
+	return allDown
 }
 
 // Evidence is what the brokers have added to the journal's view. The zero value adds nothing.

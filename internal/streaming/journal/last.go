@@ -231,15 +231,20 @@ func (o *Overview) verdict(f *Failover) (text string, proven bool) {
 	if f != nil && f.began.Before(since) {
 		since = f.began
 	}
+	var limit string
+	older := func(s State) bool { return s.LeaderEpoch > 0 && s.CreatedAt.Add(time.Minute).Before(o.Began) }
+	if o.Began.After(since) && slices.ContainsFunc(o.States, older) {
+		limit = "The journal begins at " + o.Began.UTC().Format(time.DateTime) + " UTC. "
+	}
 	switch account := o.Account(since); {
 	case len(account.Losses) > 0 || o.Evidence.Lost:
 		return "ACKNOWLEDGED RECORDS MAY BE LOST. ", false
 	case account.Doubt != "":
 		return "Whether acknowledged records are lost is not known: " + account.Doubt + ". ", false
 	case f == nil:
-		return "No election has lost a record written with acks=all. ", true
+		return "No election has lost a record written with acks=all. " + limit, true
 	}
-	return "No election has lost a record written with acks=all; with acks=1, the last ones may be lost. ", true
+	return "No election has lost a record written with acks=all; with acks=1, the last ones may be lost. " + limit, true
 }
 
 func plural(count int, noun string) string {

@@ -68,7 +68,8 @@ func DecodeLeaders(data []byte, zxid int64) (Leaders, error) {
 type Journal struct {
 	Waves   []Wave // oldest first
 	Leaders Leaders
-	Newer   int // records in a newer format, left out
+	Began   time.Time // when its znode was created; zero: there is none
+	Newer   int       // records in a newer format, left out
 }
 
 // Add adds the record of a wave. Records may be added in any order.

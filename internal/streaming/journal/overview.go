@@ -14,6 +14,8 @@ import (
 // Overview is the state of a cluster at one moment, with its past elections.
 type Overview struct {
 	At         time.Time
+	ClusterID  string
+	Began      time.Time        // see Journal
 	Controller cluster.BrokerID // NoBroker: none
 	Brokers    []cluster.Broker // registered ones, by id
 	States     []State          // by topic and partition

@@ -53,6 +53,7 @@ func (r *Registry) Journal(ctx context.Context) (*journal.Journal, error) {
 	if listing.Err != nil {
 		return nil, fmt.Errorf("list %s: %w", PathElections, listing.Err)
 	}
+	j.Began = time.UnixMilli(listing.CtimeMs)
 	ops := make([]Op, len(listing.Children))
 	for i, name := range listing.Children {
 		ops[i] = Op{Kind: OpGet, Path: PathElections + "/" + name}
@@ -148,7 +149,10 @@ func (r *Registry) Overview(ctx context.Context) (*journal.Overview, error) {
 	if o.Unreachable, err = r.Unreachable(ctx); err != nil {
 		return nil, err
 	}
-	o.At = time.Now()
+	if o.ClusterID, err = r.KnownClusterID(ctx); err != nil {
+		return nil, err
+	}
+	o.At, o.Began = time.Now(), kept.Began
 	o.Waves = append(kept.Waves, kept.Missed(o.States)...)
 	return o, nil
 }

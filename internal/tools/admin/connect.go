@@ -103,6 +103,7 @@ func ReadProperties(path string) (map[string]string, error) {
 type Client struct {
 	*kadm.Client
 	Requests *kgo.Client
+	warnings io.Writer // may be nil
 }
 
 // Connect connects to the brokers.
@@ -127,7 +128,12 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 		}
 		return nil, fmt.Errorf("no broker answers at %s: %w", c.Servers, err)
 	}
-	return &Client{kadm.NewClient(requests), requests}, nil
+	client := &Client{kadm.NewClient(requests), requests, warnings}
+	if err := client.checkAdvertised(ctx, addresses(c.Servers)); err != nil {
+		client.Close()
+		return nil, err
+	}
+	return client, nil
 }
 
 // The properties that a tool understands. Those that begin like unsafe are refused otherwise,

@@ -44,17 +44,15 @@ type ClusterState struct {
 
 // Examine reads all that Diagnose checks: what ReadCluster reads, and the consumers.
 func Examine(ctx context.Context, client *Client, to Connection) (*ClusterState, error) {
-	state, err := ReadCluster(ctx, client, to)
-	if err != nil {
-		return nil, err
-	}
-	state.ReadConsumers(ctx, client)
-	return state, nil
+	return readCluster(ctx, client, to, true)
 }
 
-// ReadConsumers adds the progress of all groups, and the open transactions.
-func (s *ClusterState) ReadConsumers(ctx context.Context, client *Client) {
-	groups, silent, _ := ListReachableGroups(ctx, client) // with an error, all brokers are silent
+// readConsumers adds the progress of all groups, and the open transactions.
+func (s *ClusterState) readConsumers(ctx context.Context, client *Client) {
+	groups, silent, err := ListReachableGroups(ctx, client)
+	if err != nil {
+		silent = slices.Clone(s.Brokers)
+	}
 	s.noteUnread("the groups", silent)
 	names := make([]string, len(groups))
 	for i, group := range groups {
@@ -77,7 +75,8 @@ func (s *ClusterState) ReadConsumers(ctx context.Context, client *Client) {
 
 // noteUnread notes the brokers that have failed to tell something. Those that answer nothing have a finding of their own.
 func (s *ClusterState) noteUnread(what string, brokers []int32) {
-	if brokers = slices.DeleteFunc(brokers, func(id int32) bool { return !s.Runs(id) || s.unanswered[id] != nil }); len(brokers) > 0 {
+	brokers = slices.DeleteFunc(brokers, func(id int32) bool { return !s.Runs(id) || s.unanswered[id] != nil })
+	if len(brokers) > 0 {
 		s.unread = append(s.unread, what+" of "+BrokerList(brokers))
 	}
 }
@@ -85,7 +84,11 @@ func (s *ClusterState) noteUnread(what string, brokers []int32) {
 // ReadCluster asks the brokers and the ensemble for their state. It leaves out brokers that do not
 // answer, and what the user may not see.
 func ReadCluster(ctx context.Context, client *Client, to Connection) (*ClusterState, error) {
-	state, err := ReadBrokers(ctx, client)
+	return readCluster(ctx, client, to, false)
+}
+
+func readCluster(ctx context.Context, client *Client, to Connection, withConsumers bool) (*ClusterState, error) {
+	state, err := readBrokers(ctx, client, withConsumers)
 	if err != nil {
 		return nil, err
 	}
@@ -96,20 +99,23 @@ func ReadCluster(ctx context.Context, client *Client, to Connection) (*ClusterSt
 	}
 	ensemble.Servers = cmp.Or(ensemble.Servers, zookeeperConnect(state.Settings))
 	state.Members = AskEnsemble(ctx, ensemble)
-	state.reportsErr = state.readReports(ctx, ensemble)
+	if state.reportsErr = state.readReports(ctx, ensemble); errors.Is(state.reportsErr, ErrOtherCluster) {
+		state.Members = nil
+	}
 	return state, nil
 }
 
-// ReadBrokers is the part of ReadCluster that needs no ensemble.
+// ReadBrokers is the part of Examine that needs no connection to the ensemble.
 func ReadBrokers(ctx context.Context, client *Client) (*ClusterState, error) {
+	return readBrokers(ctx, client, true)
+}
+
+func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*ClusterState, error) {
 	state, err := Survey(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 	state.at = time.Now()
-	if err := state.readTopics(ctx, client); err != nil {
-		return nil, err
-	}
 	state.Settings, state.unanswered, err = brokerSettings(ctx, client, state.Brokers)
 	if err := state.hide(err, "the settings of the brokers"); err != nil {
 		return nil, err
@@ -124,6 +130,14 @@ func ReadBrokers(ctx context.Context, client *Client) (*ClusterState, error) {
 	folders, failed := readFolders(asking, client)
 	state.Directories, state.folders = directories.Sorted(), folders
 	state.noteUnread("the log directories", failed)
+	state.dropNewFolders(asking, client)
+	if withConsumers {
+		state.readConsumers(ctx, client)
+	}
+	// This comes last. A broker without its ensemble does not answer it, nor later requests on the same connection.
+	if err := state.readTopics(ctx, client); err != nil {
+		return nil, err
+	}
 	return state, nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,7 +28,7 @@ func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config
 	}
 	ctx, cancel := context.WithTimeout(ctx, brokerBound)
 	defer cancel()
-	client, err := zkclient.Connect(ctx, ensemble)
+	client, err := Ensemble{ensemble, s.Metadata.Cluster}.Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -48,18 +47,10 @@ func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config
 // Probe returns why some of the running brokers do not answer at their addresses for clients. It costs the same in
 // a cluster with any number of partitions.
 func (s *ClusterState) Probe(ctx context.Context, client *Client) map[int32]error {
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
-	defer cancel()
-	errs := make([]error, len(s.Brokers))
-	var asking sync.WaitGroup
-	for i, id := range s.Brokers {
-		asking.Go(func() { _, errs[i] = client.Requests.Broker(int(id)).Request(ctx, kmsg.NewPtrApiVersionsRequest()) })
-	}
-	asking.Wait()
 	silent := map[int32]error{}
-	for i, err := range errs {
-		if err != nil {
-			silent[s.Brokers[i]] = err
+	for _, shard := range askBrokers(ctx, client, s.Brokers, func() kmsg.Request { return kmsg.NewPtrApiVersionsRequest() }) {
+		if shard.Err != nil {
+			silent[shard.Meta.NodeID] = shard.Err
 		}
 	}
 	return silent

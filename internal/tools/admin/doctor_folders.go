@@ -59,6 +59,22 @@ func readFolders(ctx context.Context, client *Client) (folders []folder, failed 
 	return folders, failed
 }
 
+// dropNewFolders forgets the folders of replicas that were assigned after the survey, which would look unused.
+func (s *ClusterState) dropNewFolders(ctx context.Context, client *Client) {
+	if !slices.ContainsFunc(s.folders, func(f folder) bool { return !s.assigns(&f) }) {
+		return
+	}
+	if later, err := Survey(ctx, client); err == nil {
+		s.folders = slices.DeleteFunc(s.folders, func(f folder) bool { return !s.assigns(&f) && later.assigns(&f) })
+	}
+}
+
+// assigns reports whether the cluster has a replica in a folder.
+func (s *ClusterState) assigns(f *folder) bool {
+	topic := s.Topic(f.topic)
+	return topic != nil && uint(f.partition) < uint(len(topic.Partitions)) && slices.Contains(topic.Partitions[f.partition].Replicas, f.broker)
+}
+
 // checkFolders finds partitions on disk that the cluster does not use.
 func (s *ClusterState) checkFolders() Findings {
 	var found Findings

@@ -20,9 +20,9 @@ func (s *ClusterState) CheckElection(at time.Time, change journal.Change) Findin
 	return Finding{
 		Severity: Warning, Kind: RecordsLost,
 		Problem: fmt.Sprintf("The election at %s may have lost acknowledged records of %s.", timeText(at), journal.Names([]journal.Change{change})),
-		Remedy: "A broker that was in sync before may still have them. understudy keeps them aside when it starts, and doctor then " +
-			"names their offsets. Apache Kafka deletes them, so copy its folders first. Otherwise let the producers send again what " +
-			"they wrote before that time. This tells what happened:",
+		Remedy: "A broker that was in sync before may still have them. Copy its folders of these partitions before you start it, " +
+			"because it then removes what the leader lacks. Otherwise let the producers send again what they wrote before that time. " +
+			"This tells what happened:",
 		Command: "understudy explain --cluster " + s.bootstrap() + " " + subject,
 	}
 }
@@ -62,6 +62,11 @@ func (s *ClusterState) checkTruncations() Findings {
 					name, f.broker, timeText(at), offsetsText(t)),
 					"If the broker runs with another disk or other log.dirs than before, stop it and the producers, and start it with its "+
 						"own. Otherwise let the producers send the records again.")
+			case slices.ContainsFunc(s.lossyElections, func(e journal.Event) bool {
+				return e.Change.Partitions[f.topic].Contains(f.partition) && e.Wave.At.Before(at)
+			}):
+				lost(fmt.Sprintf("Acknowledged records of %s may be lost: broker %d removed %s at %s, and kept no copy.",
+					name, f.broker, offsetsText(t), timeText(at)), "Let the producers send the records again.")
 			default:
 				uncommitted = append(uncommitted, fmt.Sprintf("%s of %s (broker %d, %s)", offsetsText(t), name, f.broker, timeText(at)))
 			}

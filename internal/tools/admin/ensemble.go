@@ -26,17 +26,31 @@ func FindEnsemble(ctx context.Context, cluster string) (zkclient.Config, error) 
 		return ensemble, err
 	}
 	ensemble, err = to.FindEnsemble(ctx)
-	if err != nil {
+	if err != nil && ensemble.Servers == "" {
 		return ensemble, fmt.Errorf("%s is no coordinator, and no broker that knows one: %w", cluster, err)
 	}
-	return ensemble, nil
+	return ensemble, err
 }
 
-// FindEnsemble returns how to connect to the ensemble. The brokers know where it is, unless the
-// properties have zookeeper.connect.
+// FindEnsemble is like LocateEnsemble, and checks that an ensemble which the brokers name is theirs.
 func (c Connection) FindEnsemble(ctx context.Context) (zkclient.Config, error) {
-	ensemble, err := ZooKeeperClient(c.ZooKeeper)
-	if err != nil || ensemble.Servers != "" {
+	ensemble, err := c.LocateEnsemble(ctx)
+	if err != nil || ensemble.ClusterID == "" {
+		return ensemble.Config, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	session, err := ensemble.Connect(ctx)
+	if err == nil {
+		_ = session.Close() // otherwise the session ends by its timeout
+	}
+	return ensemble.Config, err
+}
+
+// LocateEnsemble returns how to connect to the ensemble. The brokers know where it is, unless the
+// properties have zookeeper.connect.
+func (c Connection) LocateEnsemble(ctx context.Context) (ensemble Ensemble, err error) {
+	if ensemble.Config, err = ZooKeeperClient(c.ZooKeeper); err != nil || ensemble.Servers != "" {
 		return ensemble, err
 	}
 	client, err := c.Connect(io.Discard)
@@ -44,7 +58,12 @@ func (c Connection) FindEnsemble(ctx context.Context) (zkclient.Config, error) {
 		return ensemble, err
 	}
 	defer client.Close()
-	ensemble.Servers, err = findZooKeeper(ctx, client)
+	state, err := SurveyTopics(ctx, client)
+	if err != nil {
+		return ensemble, err
+	}
+	ensemble.ClusterID = state.Metadata.Cluster
+	ensemble.Servers, err = findZooKeeper(ctx, client, state.Brokers)
 	return ensemble, err
 }
 
@@ -110,12 +129,8 @@ func isZooKeeper(answer string) bool {
 	return strings.Contains(strings.ToLower(answer), "zookeeper") || strings.Contains(answer, "whitelist")
 }
 
-func findZooKeeper(ctx context.Context, client *Client) (string, error) {
-	brokers, err := client.ListBrokers(ctx)
-	if err != nil {
-		return "", err
-	}
-	for _, id := range brokers.NodeIDs() { // one that answers is enough
+func findZooKeeper(ctx context.Context, client *Client, brokers []int32) (string, error) {
+	for _, id := range brokers { // one that answers is enough
 		settings, _, err := brokerSettings(ctx, client, []int32{id})
 		if connect := zookeeperConnect(settings); err == nil && connect != "" {
 			return connect, nil

@@ -77,9 +77,11 @@ func (r Ranges) Progress(topic string, partition int32, committed int64) Progres
 // ListReachableGroups is like ListGroups, but leaves out the groups of brokers that do not answer, and returns
 // these brokers. It fails if none answers.
 func ListReachableGroups(ctx context.Context, client *Client) (groups []ListedGroup, silent []int32, err error) {
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
-	defer cancel()
-	shards := client.Requests.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest())
+	running, err := SurveyTopics(ctx, client)
+	if err != nil {
+		return nil, nil, err
+	}
+	shards := askBrokers(ctx, client, running.Brokers, func() kmsg.Request { return kmsg.NewPtrListGroupsRequest() })
 	for _, shard := range shards {
 		failure := shard.Err
 		if response, answered := shard.Resp.(*kmsg.ListGroupsResponse); answered && failure == nil {

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -80,6 +81,9 @@ func (s *ClusterState) CheckLeaderless(ctx context.Context, to Connection) (foun
 }
 
 func (s *ClusterState) checkKRaft(ctx context.Context, to Connection, partitions []cluster.TopicPartition) (Findings, error) {
+	if errors.Is(s.reportsErr, ErrOtherCluster) {
+		return nil, s.reportsErr
+	}
 	ensemble, err := ZooKeeperClient(to.ZooKeeper)
 	if err != nil {
 		return nil, err

@@ -10,9 +10,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
@@ -34,9 +37,11 @@ func SurveyTopics(ctx context.Context, client *Client, names ...string) (*Cluste
 }
 
 func survey(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*ClusterState, error) {
-	request := kmsg.NewPtrMetadataRequest()
-	request.Topics, request.AllowAutoTopicCreation = topics, false
-	response, err := request.RequestWith(ctx, client.Requests)
+	response, err := askAny(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
+		request := kmsg.NewPtrMetadataRequest()
+		request.Topics, request.AllowAutoTopicCreation = topics, false
+		return request.RequestWith(ctx, client.Requests)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -89,14 +94,16 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 	for i := range s.Topics {
 		names[i] = s.Topics[i].Name
 	}
-	configs, err := TopicSettings(ctx, client, names, minInSync, uncleanElection)
+	configs, err := glanceAtSettings(ctx, client, names, minInSync, uncleanElection)
 	if err != nil {
-		return err
+		s.unread = append(s.unread, "the settings and reassignments of topics, which brokers get from the coordinators")
+		return ctx.Err()
 	}
-	moves, err := ListMoves(ctx, client)
-	if err != nil && !isUnsupported(err) {
-		return err
+	moves, err := glanceAtMoves(ctx, client)
+	if err != nil {
+		s.unread = append(s.unread, "the reassignments, which the controller has")
 	}
+	var hidden []string
 	for i := range s.Topics {
 		topic := &s.Topics[i]
 		topic.Settings = map[string]string{}
@@ -106,7 +113,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 			return err
 		}
 		if topic.Hidden != "" {
-			s.Hidden = append(s.Hidden, "the settings of topic "+topic.Name)
+			hidden = append(hidden, "the settings of topic "+topic.Name)
 		}
 		for j := range topic.Partitions {
 			p := &topic.Partitions[j]
@@ -114,6 +121,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 			p.Adding, p.Removing = move.Adding, move.Removing
 		}
 	}
+	s.Hidden = append(hidden, s.Hidden...)
 	return nil
 }
 
@@ -163,11 +171,54 @@ func (s *ClusterState) Runs(id int32) bool { return slices.Contains(s.Brokers, i
 
 // MayAlterCluster reports whether the user may change the cluster and its access control lists.
 func MayAlterCluster(ctx context.Context, client *Client) (bool, error) {
-	request := kmsg.NewPtrDescribeClusterRequest()
-	request.IncludeClusterAuthorizedOperations = true
-	response, err := request.RequestWith(ctx, client.Requests)
+	response, err := askAny(ctx, func(ctx context.Context) (*kmsg.DescribeClusterResponse, error) {
+		request := kmsg.NewPtrDescribeClusterRequest()
+		request.IncludeClusterAuthorizedOperations = true
+		return request.RequestWith(ctx, client.Requests)
+	})
 	if err != nil {
 		return false, err
 	}
 	return response.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationAlter) != 0, RefusedCode(response.ErrorCode, response.ErrorMessage)
+}
+
+// askBrokers sends a request to each of some brokers. kgo and kadm would first ask one of them for metadata, and wait
+// if it hangs.
+func askBrokers(ctx context.Context, client *Client, ids []int32, request func() kmsg.Request) []kgo.ResponseShard {
+	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	defer cancel()
+	shards := make([]kgo.ResponseShard, len(ids))
+	var asking sync.WaitGroup
+	for i, id := range ids {
+		shards[i].Meta.NodeID = id
+		asking.Go(func() { shards[i].Resp, shards[i].Err = client.Requests.Broker(int(id)).Request(ctx, request()) })
+	}
+	asking.Wait()
+	return shards
+}
+
+// askAny asks a question that any broker can answer. If no answer comes within a second, it also asks the next
+// broker, because the first may hang. It returns the first result.
+func askAny[T any](ctx context.Context, ask func(ctx context.Context) (T, error)) (value T, err error) {
+	const attempts = 3
+	type result struct {
+		value T
+		err   error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan result, attempts)
+	for range attempts {
+		go func() {
+			value, err := ask(ctx)
+			results <- result{value, err}
+		}()
+		select {
+		case first := <-results:
+			return first.value, first.err
+		case <-time.After(time.Second):
+		}
+	}
+	first := <-results
+	return first.value, first.err
 }

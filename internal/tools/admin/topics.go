@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 
@@ -53,11 +55,14 @@ type Topic struct {
 	Partitions []Partition       `json:"partitions"`
 	Settings   map[string]string `json:"settings"` // those that are not Kafka's defaults
 	MinInSync  int               `json:"minInSync"`
-	// Hidden is why the settings are not known: the user may not see them.
+	// Hidden is why the settings are not known, such as that the user may not see them.
 	Hidden string `json:"settingsHidden,omitempty"`
 	// Internal topics belong to the brokers. Only Survey sets it.
 	Internal bool `json:"-"`
 }
+
+// SettingsUnread begins Topic.Hidden if the brokers have not answered.
+const SettingsUnread = "the brokers do not tell the settings, for which they need the coordinators: "
 
 // TopicSpec describes a new topic. Zero values take the cluster's defaults.
 type TopicSpec struct {
@@ -185,13 +190,12 @@ func DescribeTopics(ctx context.Context, client *Client, names []string) ([]Topi
 	if err != nil {
 		return nil, err
 	}
-	configs, err := TopicSettings(ctx, client, names)
-	if err != nil {
-		return nil, err
-	}
-	moves, err := ListMoves(ctx, client)
-	if err != nil && !isUnsupported(err) {
-		return nil, err
+	var moves map[cluster.TopicPartition]Partition
+	configs, unread := glanceAtSettings(ctx, client, names)
+	if unread == nil {
+		if moves, err = glanceAtMoves(ctx, client); err != nil && client.warnings != nil {
+			fmt.Fprintf(client.warnings, "WARN: the controller does not say which partitions move: %v\n", err)
+		}
 	}
 	topics := make([]Topic, 0, len(names))
 	for _, name := range names {
@@ -205,6 +209,9 @@ func DescribeTopics(ctx context.Context, client *Client, names []string) ([]Topi
 		}
 		if err := described.addSettings(configs[name]); err != nil {
 			return nil, err
+		}
+		if unread != nil {
+			described.Hidden = SettingsUnread + unread.Error()
 		}
 		for _, p := range detail.Partitions.Sorted() {
 			state := Partition{Topic: name, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR}
@@ -257,11 +264,16 @@ func TopicSettings(ctx context.Context, client *Client, names []string, settings
 	if len(names) == 0 {
 		return nil, nil
 	}
-	request := kmsg.NewPtrDescribeConfigsRequest()
+	var resources []kmsg.DescribeConfigsRequestResource
 	for _, name := range names {
-		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: settings})
+		resources = append(resources,
+			kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: settings})
 	}
-	response, err := request.RequestWith(ctx, client.Requests)
+	response, err := askAny(ctx, func(ctx context.Context) (*kmsg.DescribeConfigsResponse, error) {
+		request := kmsg.NewPtrDescribeConfigsRequest()
+		request.Resources = resources
+		return request.RequestWith(ctx, client.Requests)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -270,6 +282,25 @@ func TopicSettings(ctx context.Context, client *Client, names []string, settings
 		found[resource.ResourceName] = resource
 	}
 	return found, nil
+}
+
+// glanceAtSettings is TopicSettings for a description that must not wait: without their ensemble, brokers do not answer.
+func glanceAtSettings(ctx context.Context, client *Client, names []string, settings ...string,
+) (map[string]kmsg.DescribeConfigsResponseResource, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*brokerBound+time.Duration(len(names))*time.Millisecond)
+	defer cancel()
+	return TopicSettings(ctx, client, names, settings...)
+}
+
+// glanceAtMoves is the same for ListMoves.
+func glanceAtMoves(ctx context.Context, client *Client) (map[cluster.TopicPartition]Partition, error) {
+	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	defer cancel()
+	moves, err := ListMoves(ctx, client)
+	if isUnsupported(err) {
+		return nil, nil
+	}
+	return moves, err
 }
 
 // isUnsupported reports that the cluster does not know a request, or does not let this user send it.

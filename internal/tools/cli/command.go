@@ -55,6 +55,9 @@ func (t *target) check() error {
 	if t.format != "text" && t.format != "json" {
 		return fmt.Errorf("--output %s: use text or json", t.format)
 	}
+	if _, set := os.LookupEnv(clusterVariable); set && t.cluster == "" { // the default may be another cluster
+		return fmt.Errorf("$%s is empty: give it a value, or unset it", clusterVariable)
+	}
 	return nil
 }
 

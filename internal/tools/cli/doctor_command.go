@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -26,7 +27,9 @@ the remedy. It changes nothing. The exit status is 1 if there is more than notes
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				t.cluster = args[0]
+				if t.cluster = args[0]; t.cluster == "" {
+					return errors.New("the argument is empty: give a cluster, a file or a directory")
+				}
 			}
 			examine := t.examine
 			if kafka4 {

@@ -136,7 +136,7 @@ func (r *roller) topics(ctx context.Context) ([]admin.Topic, error) {
 	topics, err := admin.DescribeTopics(ctx, r.Client, names)
 	for _, topic := range topics {
 		if topic.Hidden != "" {
-			return nil, fmt.Errorf("this user may not see min.insync.replicas of topic %s, which decides what is safe: %s", topic.Name, topic.Hidden)
+			return nil, fmt.Errorf("min.insync.replicas of topic %s, which decides what is safe, is not known: %s", topic.Name, topic.Hidden)
 		}
 	}
 	return topics, err

@@ -3,6 +3,8 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -41,5 +43,8 @@ func (v *singleValue) Set(text string) error {
 		return fmt.Errorf("the flag has the value %q already; give it once", v.given)
 	}
 	v.given = text
+	if number, err := strconv.ParseInt(text, 10, 64); err == nil && strings.Contains(v.Type(), "int") {
+		text = strconv.FormatInt(number, 10) // pflag would take 010 for octal
+	}
 	return v.Value.Set(text)
 }

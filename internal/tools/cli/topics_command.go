@@ -207,6 +207,9 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 }
 
 func settingsText(t *admin.Topic) string {
+	if strings.HasPrefix(t.Hidden, admin.SettingsUnread) {
+		return "(not known; check the coordinators)"
+	}
 	if t.Hidden != "" {
 		return "(hidden from this user)"
 	}

@@ -98,11 +98,11 @@ func Start(config Config) (*web.Server, error) {
 func newConsole(config Config) *console {
 	c := &console{name: config.Name, schemas: config.SchemaRegistry, changes: config.Changes}
 	c.readers, c.exports = make(chan struct{}, readersMax), make(chan struct{}, readersMax)
-	c.ensemble = newEnsemble(func(ctx context.Context) (zkclient.Config, error) {
+	c.ensemble = newEnsemble(func(ctx context.Context) (admin.Ensemble, error) {
 		if config.Ensemble.Servers != "" {
-			return config.Ensemble, nil
+			return admin.Ensemble{Config: config.Ensemble}, nil
 		}
-		return config.Cluster.FindEnsemble(ctx)
+		return config.Cluster.LocateEnsemble(ctx)
 	})
 	return c
 }

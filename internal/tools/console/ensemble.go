@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -20,7 +21,7 @@ import (
 // session only while a page is in use.
 type ensemble struct {
 	pace       pace
-	config     cache[zkclient.Config]
+	config     cache[admin.Ensemble]
 	registered cache[[]kafka.Broker]
 	overview   cache[*journal.Overview]
 	history    cache[*history]
@@ -41,11 +42,11 @@ var errNoEnsemble = missing("The brokers name no coordinators. If the cluster ha
 
 var errSilentEnsemble = &problem{http.StatusServiceUnavailable, "The coordinators do not answer: check that a majority of them runs."}
 
-func newEnsemble(find func(ctx context.Context) (zkclient.Config, error)) *ensemble {
+func newEnsemble(find func(ctx context.Context) (admin.Ensemble, error)) *ensemble {
 	e := &ensemble{}
 	e.alive, e.end = context.WithCancel(context.Background())
-	e.config = cache[zkclient.Config]{ttl: fixedTTL[zkclient.Config](time.Hour), maxWait: readBound,
-		read: func(ctx context.Context, _ zkclient.Config) (zkclient.Config, error) { return find(ctx) }}
+	e.config = cache[admin.Ensemble]{ttl: fixedTTL[admin.Ensemble](time.Hour), maxWait: readBound,
+		read: func(ctx context.Context, _ admin.Ensemble) (admin.Ensemble, error) { return find(ctx) }}
 	e.registered = cache[[]kafka.Broker]{read: e.readRegistered, ttl: fixedTTL[[]kafka.Broker](minTTL), maxWait: readBound}
 	e.overview = cache[*journal.Overview]{read: e.readOverview, maxWait: readBound,
 		ttl: func(last *journal.Overview) time.Duration { return e.pace.ttl(len(last.States), thoroughTTL) }}
@@ -56,7 +57,7 @@ func newEnsemble(find func(ctx context.Context) (zkclient.Config, error)) *ensem
 }
 
 // address returns how to connect. The last answer of the brokers holds while they are down.
-func (e *ensemble) address(ctx context.Context) (zkclient.Config, error) {
+func (e *ensemble) address(ctx context.Context) (admin.Ensemble, error) {
 	config, err := e.config.get(ctx)
 	if config.Servers == "" {
 		return config, cmp.Or(err, errNoEnsemble)
@@ -85,7 +86,10 @@ func (e *ensemble) connect(ctx context.Context) (*zkclient.Client, error) {
 	if e.mu.client == nil {
 		ctx, cancel := context.WithTimeout(e.alive, readBound/2)
 		defer cancel()
-		client, err := zkclient.Connect(ctx, config)
+		client, err := config.Connect(ctx)
+		if errors.Is(err, admin.ErrOtherCluster) {
+			return nil, err
+		}
 		if err != nil {
 			e.mu.failed = time.Now()
 			return nil, &problem{errSilentEnsemble.status, errSilentEnsemble.text + " " + capital(err.Error())}
@@ -156,7 +160,10 @@ func (e *ensemble) readMembers(ctx context.Context, _ []admin.MemberState) ([]ad
 	if err != nil {
 		return nil, err
 	}
-	return admin.GlanceAtEnsemble(ctx, config), nil
+	if _, err := e.history.peek(); errors.Is(err, admin.ErrOtherCluster) {
+		return nil, nil
+	}
+	return admin.GlanceAtEnsemble(ctx, config.Config), nil
 }
 
 // firstChange returns the oldest of the times at which partitions last changed; zero: it is not known.

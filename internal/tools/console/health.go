@@ -43,7 +43,6 @@ func (v *viewer) readHealth(ctx context.Context, _ *health) (*health, error) {
 	if err != nil {
 		return nil, err
 	}
-	state.ReadConsumers(ctx, client)
 	return newHealth(state), nil
 }
 

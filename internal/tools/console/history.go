@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -73,7 +74,14 @@ func (e *ensemble) readHistory(ctx context.Context, last *history) (*history, er
 		h.sequence, h.waves, h.recorded = kept.Last(), kept.Waves, eventsOf(kept.Waves)
 	}
 	present := journal.Overview{Waves: h.waves}
+	since := time.Now().Add(-journal.Recent)
+	if h.written == 0 {
+		h.doubt = "there is no journal of elections"
+	}
 	if overview, _ := e.overview.peek(); overview != nil {
+		if !overview.Began.IsZero() { // otherwise it may be older than the journal
+			h.doubt = cmp.Or(h.doubt, overview.Unrecorded(since))
+		}
 		missed := unrecorded(overview.Waves, h.sequence)
 		h.unrecorded, present.Waves = eventsOf(missed), slices.Concat(h.waves, missed)
 	}
@@ -83,7 +91,7 @@ func (e *ensemble) readHistory(ctx context.Context, last *history) (*history, er
 	if present.Brokers, err = reg.Brokers(ctx, false); err != nil {
 		return nil, err
 	}
-	h.doubt = present.Account(time.Now().Add(-journal.Recent)).Doubt
+	h.doubt = cmp.Or(present.Account(since).Doubt, h.doubt)
 	if h.unresponsive, err = reg.Unresponsive(ctx); err != nil {
 		return nil, err
 	}

@@ -80,29 +80,3 @@ func (l *link) disconnect() {
 		l.mu.client = nil
 	}
 }
-
-// askAny asks a question that any broker can answer. If no answer comes within a second, it also asks the next
-// broker, because the first may hang. It returns the first result.
-func askAny[T any](ctx context.Context, ask func(ctx context.Context) (T, error)) (value T, err error) {
-	const attempts = 3
-	type result struct {
-		value T
-		err   error
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	results := make(chan result, attempts)
-	for range attempts {
-		go func() {
-			value, err := ask(ctx)
-			results <- result{value, err}
-		}()
-		select {
-		case first := <-results:
-			return first.value, first.err
-		case <-time.After(time.Second):
-		}
-	}
-	first := <-results
-	return first.value, first.err
-}

@@ -62,7 +62,7 @@ func (v *viewer) readSnapshot(ctx context.Context, last *clusterSnapshot) (*clus
 	s := &clusterSnapshot{}
 	client, err := v.clientOf(ctx, &v.bulk)
 	if err == nil {
-		s.ClusterState, err = askAny(ctx, func(ctx context.Context) (*admin.ClusterState, error) { return admin.Survey(ctx, client) })
+		s.ClusterState, err = admin.Survey(ctx, client)
 	}
 	if v.user == "" && (err != nil || v.seesNothing(ctx, s.ClusterState)) {
 		overview, failure := v.ensemble.overview.get(ctx)

@@ -64,7 +64,7 @@ func (v *viewer) readLiveBrokers(ctx context.Context, _ *admin.ClusterState) (*a
 	if err != nil {
 		return nil, err
 	}
-	running, err := askAny(ctx, func(ctx context.Context) (*admin.ClusterState, error) { return admin.SurveyTopics(ctx, client) })
+	running, err := admin.SurveyTopics(ctx, client)
 	if err != nil {
 		v.quick.disconnect() // other brokers may be the first to return
 		return nil, fmt.Errorf("no broker answers: %w", err)
@@ -80,9 +80,7 @@ func (v *viewer) topics(ctx context.Context, names ...string) (*admin.ClusterSta
 	if err != nil {
 		return nil, err
 	}
-	return askAny(ctx, func(ctx context.Context) (*admin.ClusterState, error) {
-		return admin.SurveyTopics(ctx, client, names...)
-	})
+	return admin.SurveyTopics(ctx, client, names...)
 }
 
 // groupListing has the groups of the brokers that answer.
@@ -109,5 +107,5 @@ func (v *viewer) readRights(ctx context.Context, _ bool) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return askAny(ctx, func(ctx context.Context) (bool, error) { return admin.MayAlterCluster(ctx, client) })
+	return admin.MayAlterCluster(ctx, client)
 }

@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
+)
+
+// An address that a cluster names, such as localhost:2181, can be that of another cluster on the user's machine.
+func TestAddressesOfAnotherCluster(t *testing.T) {
+	local := newStage(t, 1)
+	ensemble := admin.Ensemble{Config: zkclient.Config{Servers: local.ZooKeeper()}, ClusterID: "remote"}
+	if _, err := ensemble.Connect(t.Context()); !errors.Is(err, admin.ErrOtherCluster) {
+		t.Errorf("the ensemble of another cluster: %v", err)
+	}
+
+	remote := newStage(t, 1)
+	// The remote broker is reached by a name. Its advertised address leads to the local one.
+	_, err := admin.Connection{Servers: "remote:9092"}.Connect(io.Discard,
+		redirected(map[string]string{"remote:9092": remote.Kafka()[0], remote.Kafka()[0]: local.Kafka()[0]}))
+	if !errors.Is(err, admin.ErrOtherCluster) {
+		t.Errorf("the broker of another cluster: %v", err)
+	}
+}
+
+func redirected(addresses map[string]string) kgo.Opt {
+	return kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, addresses[address])
+	})
+}
+
+func TestMistakesChangeNothing(t *testing.T) {
+	s := newStage(t, 1)
+	s.expect("topic create a -p 010", "ok$")
+	s.await("topic list", " a 10 ")
+	s.expect("znode create /x old", "ok$")
+	for want, args := range map[string][]string{
+		"-server is empty":           {"-server", "", "version"},
+		`"/y" is a word too many`:    {"-server", s.ZooKeeper(), "deleteall", "/x", "/y"},
+		`"world" is a word too many`: {"-server", s.ZooKeeper(), "set", "/x", "hello", "world"},
+	} {
+		var out strings.Builder
+		status := tools.Find("zkCli").Run(t.Context(), args, tools.Terminal{Out: io.Discard, Err: &out})
+		if status != 1 || !strings.Contains(out.String(), want) {
+			t.Errorf("%q: status %d, %s", args, status, out.String())
+		}
+	}
+	s.expect("znode get /x", "^old ok$")
+	t.Setenv(clusterVariable, "")
+	if err := (&target{format: "text"}).check(); err == nil {
+		t.Error("an empty variable selects the default cluster")
+	}
+}
+
+func TestCommandsWithoutTheEnsemble(t *testing.T) {
+	longtest.Require(t)
+	s := newStage(t, 2)
+	s.topic("a", 1, []int32{1, 2})
+	s.provoke(understudy.Fault{Kind: understudy.StopEnsemble})
+	s.expect("doctor", "No coordinator answers")
+	s.expect("topic show a", "PARTITION .* ok$")
+	s.expect("cluster", "ok$")
+	s.must(s.Heal(t.Context()))
+}
+
+func TestRetiringOneAfterTheOtherWarns(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", 1, []int32{1})
+	s.expect("broker retire 2", "may be stopped")
+	s.expect("config set broker/1 leader.replication.throttled.rate=12345678", "ok$")
+	s.await("config show broker/1", "12345678")
+	s.expect("broker retire 1", "Do not stop broker 2.* WARN: replicas move to broker 2.* limits of replication that are set for broker 1")
+}
