@@ -166,6 +166,14 @@ func (s *ClusterState) bootstrap() string {
 	return cmp.Or(s.servers, cmp.Or(s.Addresses()...), "HOST:PORT")
 }
 
+// PartitionCount returns the number of partitions of all topics.
+func (s *ClusterState) PartitionCount() (count int) {
+	for i := range s.Topics {
+		count += len(s.Topics[i].Partitions)
+	}
+	return count
+}
+
 // Runs reports whether a broker is registered.
 func (s *ClusterState) Runs(id int32) bool { return slices.Contains(s.Brokers, id) }
 

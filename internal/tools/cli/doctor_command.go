@@ -82,13 +82,9 @@ func (t *target) examine(cmd *cobra.Command) (found admin.Findings, healthy stri
 	if err != nil {
 		return nil, "", err
 	}
-	partitions := 0
-	for _, topic := range state.Topics {
-		partitions += len(topic.Partitions)
-	}
 	found = append(state.CheckLeaderless(cmd.Context(), s.to), state.Diagnose()...).Sorted()
 	return found, fmt.Sprintf("Nothing is wrong. Brokers: %d, topics: %d, partitions: %d, coordinators: %d.",
-		len(state.Brokers), len(state.Topics), partitions, len(state.Members)), nil
+		len(state.Brokers), len(state.Topics), state.PartitionCount(), len(state.Members)), nil
 }
 
 // examineEnsemble checks an ensemble. If the target is no ensemble, it returns the error of the attempt

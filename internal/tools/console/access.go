@@ -86,7 +86,8 @@ func (a *access) withPassword(ctx context.Context) (admin.Connection, []kgo.Opt,
 
 // listeners finds the brokers' listeners with the first of the protocols that they have.
 func (a *access) listeners(ctx context.Context, protocols ...string) (admin.Connection, []kgo.Opt, error) {
-	brokers, err := a.console.ensemble.registered.get(ctx)
+	s := a.own.get(ctx, registeredPart)
+	brokers, err := s.registered, s.errs[registeredPart]
 	if len(brokers) == 0 { // otherwise the last ones that the ensemble named may still run
 		return admin.Connection{}, nil, cmp.Or[error](err, errNoBroker)
 	}
@@ -126,7 +127,7 @@ func (a *access) viewer(w http.ResponseWriter, r *http.Request) *viewer {
 	if !a.public {
 		return a.own
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readBound)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	_, _, err := a.withPassword(ctx)
 	switch {
@@ -144,8 +145,8 @@ func (a *access) nothingToHide(ctx context.Context) bool {
 	if a.sawBrokers.Load() {
 		return true
 	}
-	overview, err := a.console.ensemble.overview.get(ctx)
-	return err == nil && len(overview.States) == 0
+	s := a.own.get(ctx, overviewPart)
+	return s.errs[overviewPart] == nil && len(s.overview.States) == 0
 }
 
 func takesLogins(broker kafka.Broker) bool {

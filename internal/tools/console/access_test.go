@@ -137,10 +137,10 @@ func TestSessionsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := sessions{open: map[string]*session{}}
 		defer all.close()
-		alice := all.begin(newViewer("alice", nil, nil))
+		alice := all.begin(newViewer("alice", &ensemble{}, nil))
 		time.Sleep(time.Second)
 		for range 2 * sessionsMax {
-			all.begin(newViewer("bob", nil, nil))
+			all.begin(newViewer("bob", &ensemble{}, nil))
 		}
 		if len(all.open) != sessionsMax || all.find(alice) == nil {
 			t.Errorf("after the logins of bob, there are %d sessions, and alice has %v", len(all.open), all.find(alice))

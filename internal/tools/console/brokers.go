@@ -23,17 +23,11 @@ type storedBroker struct {
 	Full  int64 // percent of the fullest disk; -1: not known
 }
 
-func showBrokers(ctx context.Context, r *request) (*page, error) {
-	found, err := r.viewer.current(ctx)
-	if err != nil {
-		return nil, err
+func showBrokers(_ context.Context, r *request) (*page, error) {
+	list := brokerList{Members: r.members}
+	for _, b := range r.cluster.brokers {
+		list.Rows = append(list.Rows, stored(b, r.health))
 	}
-	health, _ := r.viewer.health.get(ctx) // disks are left out
-	list := brokerList{}
-	for _, b := range found.brokers {
-		list.Rows = append(list.Rows, stored(b, health))
-	}
-	list.Members, _ = r.ensemble.members.get(ctx) // none are shown
 	return &page{Title: "Brokers", Section: "brokers", Live: true, Body: list}, nil
 }
 
@@ -63,20 +57,15 @@ type brokerPage struct {
 }
 
 func showBroker(ctx context.Context, r *request) (*page, error) {
-	found, err := r.viewer.current(ctx)
-	if err != nil {
-		return nil, err
-	}
 	id, err := strconv.ParseInt(r.PathValue("broker"), 10, 32)
-	at := slices.IndexFunc(found.brokers, func(b brokerRow) bool { return err == nil && b.ID == int32(id) })
+	at := slices.IndexFunc(r.cluster.brokers, func(b brokerRow) bool { return err == nil && b.ID == int32(id) })
 	if at < 0 {
 		return nil, missing("There is no broker %s.", r.PathValue("broker"))
 	}
-	health, _ := r.viewer.health.get(ctx) // disks are left out
 	query := r.URL.Query()
-	b := brokerPage{storedBroker: stored(found.brokers[at], health), Query: query.Get("q"), All: query.Has("all")}
-	if health != nil {
-		for _, dir := range health.Directories {
+	b := brokerPage{storedBroker: stored(r.cluster.brokers[at], r.health), Query: query.Get("q"), All: query.Has("all")}
+	if r.health != nil {
+		for _, dir := range r.health.Directories {
 			if dir.Broker == b.ID {
 				b.Directories = append(b.Directories, dir)
 			}

@@ -2,121 +2,123 @@ package console
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 )
 
 const (
-	// readBound is how long the console waits for the cluster.
-	readBound = 10 * time.Second
+	// readTimeout is how long the console waits for the cluster.
+	readTimeout = 10 * time.Second
 	// staleWait is how long a page waits for news if it can show what was read before.
 	staleWait = 50 * time.Millisecond
-	// staleAfter is the time without a reader after which an old value would mislead.
+	// staleAfter is the time without a page after which an old value would mislead.
 	staleAfter = 10 * time.Second
-	// failureTTL is the longest pause after a reading that has failed.
-	failureTTL = 5 * time.Second
 )
 
-// cache holds a value for all pages, so that the cluster is not asked more often than it should bear. Only a reader
-// begins a reading, so a console without readers costs nothing. Readers must not change the value.
-type cache[T any] struct {
-	// read gets the last value, which is zero at first.
-	read func(ctx context.Context, last T) (T, error)
-	// ttl says how long a value lasts. It is asked each time, so its answer can follow events.
-	ttl func(last T) time.Duration
-	// maxWait is how long readers wait for a reading if they have nothing else to show.
-	maxWait time.Duration
-	// timeoutBackoff is the pause after a reading that has timed out: to repeat it would load a slow cluster more.
-	timeoutBackoff time.Duration
+// cache keeps the snapshot of one user, so that pages do not ask the cluster more often than it should bear. Only
+// pages begin readings, so a console that is not open costs nothing.
+type cache struct {
+	// read gets a part from the cluster. The cache applies the update unless there is an error.
+	read   func(ctx context.Context, p part) (update func(*snapshot), err error)
+	common *commonCache
+	latest snapshot // its ensembleParts are outdated
+	states [partCount]partState
+}
 
-	mu struct {
-		sync.Mutex
-		value    T
-		known    bool      // a reading has succeeded
-		err      error     // of the last reading
-		at       time.Time // when it ended; zero: there is none, or it has expired
-		asked    time.Time
-		reading  chan struct{} // closed at the end of the reading in progress; nil: there is none
-		waitedTo time.Time     // when readers stop waiting for it
+// commonCache has the parts that all users have in common. Its mutex also guards their caches.
+type commonCache struct {
+	mu     sync.Mutex
+	latest ensembleParts
+	states [brokersPart]partState
+}
+
+type partState struct {
+	known    bool      // a reading has succeeded
+	err      error     // of the last reading
+	at       time.Time // when it ended; zero: there is none, or it has expired
+	asked    time.Time
+	reading  chan struct{} // closed at the end of the reading in progress; nil: there is none
+	deadline time.Time     // when pages stop waiting for it
+}
+
+func (c *cache) stateLocked(p part) *partState {
+	if p < brokersPart {
+		return &c.common.states[p]
 	}
+	return &c.states[p]
 }
 
-// fixedTTL is the ttl of a value that is cheap to read.
-func fixedTTL[T any](pause time.Duration) func(T) time.Duration {
-	return func(T) time.Duration { return pause }
+func (c *cache) snapshotLocked() *snapshot {
+	s := c.latest
+	s.ensembleParts = c.common.latest
+	for p := range partCount {
+		state := c.stateLocked(p)
+		if s.errs[p] = state.err; !state.known && state.err == nil {
+			s.errs[p] = context.DeadlineExceeded
+		}
+	}
+	return &s
 }
 
-// get returns the newest value that does not keep the reader waiting. With an error, it returns the last good value.
-func (c *cache[T]) get(ctx context.Context) (T, error) {
-	if reading, until := c.begin(ctx); reading != nil {
+// get returns the snapshot. It first renews those of the parts that are due, as far as that does not keep the page waiting.
+func (c *cache) get(ctx context.Context, parts ...part) *snapshot {
+	for _, state := range c.begin(ctx, parts...) {
 		select {
-		case <-reading:
-		case <-time.After(time.Until(until)):
+		case <-state.reading:
+		case <-time.After(time.Until(state.deadline)):
 		case <-ctx.Done():
 		}
 	}
-	return c.peek()
+	c.common.mu.Lock()
+	defer c.common.mu.Unlock()
+	return c.snapshotLocked()
 }
 
-// peek is like get, but begins no reading and waits for none.
-func (c *cache[T]) peek() (T, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.mu.known && c.mu.err == nil {
-		return c.mu.value, context.DeadlineExceeded
-	}
-	return c.mu.value, c.mu.err
-}
-
-// begin starts a reading if it is time for one. It returns the reading in progress, or nil.
-func (c *cache[T]) begin(ctx context.Context) (reading <-chan struct{}, until time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	if c.mu.reading == nil && now.Sub(c.mu.at) >= c.ttlLocked() {
-		wait := c.maxWait
-		if !c.mu.at.IsZero() && now.Sub(c.mu.asked) < staleAfter {
-			wait = min(wait, staleWait)
+// begin starts to read the parts that are due. It returns the states of those that are being read.
+func (c *cache) begin(ctx context.Context, parts ...part) (inFlight []partState) {
+	c.common.mu.Lock()
+	defer c.common.mu.Unlock()
+	s, now := c.snapshotLocked(), time.Now()
+	for _, p := range parts {
+		state := c.stateLocked(p)
+		if state.reading == nil && s.due(p, state) {
+			wait := p.maxWait()
+			if !state.at.IsZero() && now.Sub(state.asked) < staleAfter {
+				wait = staleWait
+			}
+			state.reading, state.deadline = make(chan struct{}), now.Add(wait)
+			go c.renew(context.WithoutCancel(ctx), p, state.reading)
 		}
-		c.mu.reading, c.mu.waitedTo = make(chan struct{}), now.Add(wait)
-		go c.renew(context.WithoutCancel(ctx), c.mu.value, c.mu.reading)
+		if state.asked = now; state.reading != nil {
+			inFlight = append(inFlight, *state)
+		}
 	}
-	c.mu.asked = now
-	return c.mu.reading, c.mu.waitedTo
+	return inFlight
 }
 
-func (c *cache[T]) ttlLocked() time.Duration {
-	switch {
-	case c.timeoutBackoff > 0 && errors.Is(c.mu.err, context.DeadlineExceeded):
-		return c.timeoutBackoff
-	case !c.mu.known:
-		return time.Second
-	case c.mu.err != nil:
-		return min(c.ttl(c.mu.value), failureTTL)
-	}
-	return c.ttl(c.mu.value)
-}
-
-func (c *cache[T]) renew(ctx context.Context, last T, done chan struct{}) {
+func (c *cache) renew(ctx context.Context, p part, done chan struct{}) {
 	defer close(done)
-	ctx, cancel := context.WithTimeout(ctx, readBound)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	value, err := c.read(ctx, last)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.mu.reading != done { // it has expired on its way
+	update, err := c.read(ctx, p)
+	c.common.mu.Lock()
+	defer c.common.mu.Unlock()
+	state := c.stateLocked(p)
+	if state.reading != done { // it has expired on its way
 		return
 	}
-	c.mu.err, c.mu.at, c.mu.reading = err, time.Now(), nil
-	if err == nil {
-		c.mu.value, c.mu.known = value, true
+	if state.err, state.at, state.reading = err, time.Now(), nil; err == nil {
+		s := c.snapshotLocked()
+		update(s)
+		state.known, c.latest, c.common.latest = true, *s, s.ensembleParts
 	}
 }
 
-// expire makes the next reader wait for a reading that begins after this call.
-func (c *cache[T]) expire() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.mu.at, c.mu.reading = time.Time{}, nil
+// expire makes the next page wait for readings that begin after this call.
+func (c *cache) expire(parts ...part) {
+	c.common.mu.Lock()
+	defer c.common.mu.Unlock()
+	for _, p := range parts {
+		c.stateLocked(p).at, c.stateLocked(p).reading = time.Time{}, nil
+	}
 }

@@ -7,17 +7,18 @@ import (
 	"time"
 )
 
-func TestSlowReadingKeepsOnlyTheFirstReaderWaiting(t *testing.T) {
+func TestSlowReadingKeepsOnlyTheFirstPageWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow = 3 * time.Second
-		s := cache[int]{ttl: fixedTTL[int](time.Second), maxWait: readBound, read: func(_ context.Context, last int) (int, error) {
+		c := cache{common: &commonCache{}, read: func(context.Context, part) (func(*snapshot), error) {
 			time.Sleep(slow)
-			return last + 1, nil
+			return func(s *snapshot) { s.groups.silent = append(s.groups.silent, 1) }, nil
 		}}
 		expect := func(want int, wait time.Duration) {
 			t.Helper()
 			began := time.Now()
-			if got, err := s.get(t.Context()); got != want || err != nil || time.Since(began) != wait {
+			s := c.get(t.Context(), groupsPart)
+			if got, err := len(s.groups.silent), s.errs[groupsPart]; got != want || err != nil || time.Since(began) != wait {
 				t.Errorf("%d, %v after %v; want %d after %v", got, err, time.Since(began), want, wait)
 			}
 		}
@@ -25,27 +26,39 @@ func TestSlowReadingKeepsOnlyTheFirstReaderWaiting(t *testing.T) {
 		expect(1, 0)
 		time.Sleep(time.Second)
 		expect(1, staleWait)
-		time.Sleep(slow)
+		time.Sleep(slow - staleWait + minTTL/2)
 		expect(2, 0)
-		s.expire()
+		c.expire(groupsPart)
 		expect(3, slow)
 		time.Sleep(staleAfter)
 		expect(4, slow)
 	})
 }
 
-func TestTTLsAreShortAfterABrokerHasGone(t *testing.T) {
+func TestUsersShareOnlyThePartsOfTheEnsemble(t *testing.T) {
+	common := &commonCache{}
+	alice, bob := cache{common: common}, cache{common: common}
+	alice.read = func(context.Context, part) (func(*snapshot), error) {
+		return func(s *snapshot) { s.address.Servers, s.mayAlter = "here", true }, nil
+	}
+	alice.get(t.Context(), addressPart, rightsPart)
+	if s := bob.get(t.Context(), addressPart); s.address.Servers != "here" || s.mayAlter || s.errs[rightsPart] == nil {
+		t.Errorf("bob has %+v", s)
+	}
+}
+
+func TestPartsAreDueSoonAfterABrokerHasGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p pace
+		var s snapshot
 		expect := func(want time.Duration) {
 			t.Helper()
-			if got := p.ttl(20_000, snapshotTTL); got != want {
+			if got := s.scaled(20_000, partitionTTL); got != want {
 				t.Errorf("the ttl is %v, want %v", got, want)
 			}
 		}
-		p.note([]int32{1, 2})
+		s.noteRunning([]int32{1, 2})
 		expect(time.Minute)
-		p.note([]int32{1})
+		s.noteRunning([]int32{1})
 		expect(time.Minute / speedup)
 		time.Sleep(2 * time.Minute)
 		expect(time.Minute)

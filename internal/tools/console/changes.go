@@ -50,19 +50,18 @@ func (c *console) changeRoutes(mux *http.ServeMux) {
 				c.fail(w, r, viewer, mistaken("The form cannot be read: %v.", err))
 				return
 			}
-			ctx, cancel := context.WithTimeout(r.Context(), readBound)
+			ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 			defer cancel()
 			client, err := viewer.client(ctx)
 			next := ""
 			if err == nil {
-				next, err = change(ctx, &request{r, c, viewer}, client)
+				next, err = change(ctx, &request{r, c, viewer.current(ctx), viewer}, client)
 			}
 			if err != nil {
 				c.fail(w, r, viewer, err)
 				return
 			}
-			viewer.snapshot.expire()
-			viewer.groups.expire()
+			viewer.expire(clusterPart, groupsPart)
 			http.Redirect(w, r, next, http.StatusSeeOther)
 		})
 	}

@@ -3,8 +3,8 @@
 // charts. The pages are made here and work without JavaScript; with it, they follow every change. Their files are part
 // of the program, so they load nothing from the network.
 //
-// A viewer asks the cluster as one user. Its pages share caches. The larger the cluster, the longer their ttl:
-// see pace.
+// A viewer asks the cluster as one user. Its pages are made from one snapshot, whose parts are read again when
+// snapshot.due says so: the larger the cluster, the less often.
 package console
 
 import (
@@ -87,24 +87,13 @@ func Start(config Config) (*web.Server, error) {
 		}
 	}
 	server.Pages = func(mux *http.ServeMux, address *net.TCPAddr, secure bool) func() {
-		c := newConsole(config)
+		c := &console{name: config.Name, schemas: config.SchemaRegistry, changes: config.Changes, ensemble: newEnsemble(&config)}
+		c.readers, c.exports = make(chan struct{}, readersMax), make(chan struct{}, readersMax)
 		c.access = newAccess(c, config.Cluster, trust, address, secure)
 		c.routes(mux)
 		return c.close
 	}
 	return web.Start(server)
-}
-
-func newConsole(config Config) *console {
-	c := &console{name: config.Name, schemas: config.SchemaRegistry, changes: config.Changes}
-	c.readers, c.exports = make(chan struct{}, readersMax), make(chan struct{}, readersMax)
-	c.ensemble = newEnsemble(func(ctx context.Context) (admin.Ensemble, error) {
-		if config.Ensemble.Servers != "" {
-			return admin.Ensemble{Config: config.Ensemble}, nil
-		}
-		return config.Cluster.LocateEnsemble(ctx)
-	})
-	return c
 }
 
 func (c *console) close() {
@@ -131,31 +120,38 @@ type page struct {
 type request struct {
 	*http.Request
 	*console
+	*snapshot
 	viewer *viewer
+}
+
+// pageKind says how to make a page.
+type pageKind struct {
+	template string
+	show     func(ctx context.Context, r *request) (*page, error)
+	needs    part   // without which the page fails
+	renews   []part // besides those of the headline
 }
 
 // routes adds the pages to a mux.
 func (c *console) routes(mux *http.ServeMux) {
-	for pattern, show := range map[string]struct {
-		template string
-		show     func(ctx context.Context, r *request) (*page, error)
-	}{
-		"GET /{$}":                     {"overview", showOverview},
-		"GET /topics":                  {"topics", showTopics},
-		"GET /topics/{topic}":          {"topic", showTopic},
-		"GET /topics/{topic}/records":  {"records", showRecords},
-		"GET /topics/{topic}/delete":   {"delete", showDeletion},
-		"GET /topics/{topic}/settings": {"setting", showSettingChange},
-		"GET /group/reset":             {"reset", showReset},
-		"GET /groups":                  {"groups", showGroups},
-		"GET /group":                   {"group", showGroup},
-		"GET /brokers":                 {"brokers", showBrokers},
-		"GET /brokers/{broker}":        {"broker", showBroker},
-		"GET /acls":                    {"acls", showACLs},
-		"GET /elections":               {"elections", showElections},
-		"GET /znodes/{path...}":        {"znodes", showZnode},
+	sizesAndRates := []part{healthPart, flowPart}
+	for pattern, kind := range map[string]pageKind{
+		"GET /{$}":                     {"overview", showOverview, clusterPart, []part{flowPart}},
+		"GET /topics":                  {"topics", showTopics, clusterPart, sizesAndRates},
+		"GET /topics/{topic}":          {"topic", showTopic, clusterPart, sizesAndRates},
+		"GET /topics/{topic}/records":  {"records", showRecords, clusterPart, nil},
+		"GET /topics/{topic}/delete":   {"delete", showDeletion, clusterPart, sizesAndRates},
+		"GET /topics/{topic}/settings": {"setting", showSettingChange, clusterPart, nil},
+		"GET /group/reset":             {"reset", showReset, brokersPart, nil},
+		"GET /groups":                  {"groups", showGroups, groupsPart, []part{groupsPart, flowPart}},
+		"GET /group":                   {"group", showGroup, brokersPart, []part{flowPart}},
+		"GET /brokers":                 {"brokers", showBrokers, clusterPart, []part{healthPart}},
+		"GET /brokers/{broker}":        {"broker", showBroker, clusterPart, []part{healthPart}},
+		"GET /acls":                    {"acls", showACLs, brokersPart, nil},
+		"GET /elections":               {"elections", showElections, clusterPart, nil},
+		"GET /znodes/{path...}":        {"znodes", showZnode, noPart, nil},
 	} {
-		mux.HandleFunc(pattern, c.serve(layoutOf(show.template), show.show))
+		mux.HandleFunc(pattern, c.serve(kind))
 	}
 	for path, name := range map[string]string{"/page.css": "page.css", "/page.js": "page.js", "/font.woff2": "font/atkinson-hyperlegible-next.woff2"} {
 		mux.HandleFunc("GET "+path, fixed(name))
@@ -166,27 +162,31 @@ func (c *console) routes(mux *http.ServeMux) {
 }
 
 // serve returns the handler of a page.
-func (c *console) serve(shown layout, show func(ctx context.Context, r *request) (*page, error)) http.HandlerFunc {
+func (c *console) serve(kind pageKind) http.HandlerFunc {
+	shown := layoutOf(kind.template)
 	return func(w http.ResponseWriter, r *http.Request) {
 		viewer := c.access.viewer(w, r)
 		if viewer == nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), readBound)
+		ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 		defer cancel()
-		headline := viewer.headline(ctx)
-		p, err := show(ctx, &request{r, c, viewer})
+		s := viewer.current(ctx, kind.renews...)
+		if kind.needs != noPart && s.errs[kind.needs] != nil {
+			c.fail(w, r, viewer, s.errs[kind.needs])
+			return
+		}
+		p, err := kind.show(ctx, &request{r, c, s, viewer})
 		if err != nil {
 			c.fail(w, r, viewer, err)
 			return
 		}
-		p.Headline, p.Notice = headline, notices[r.URL.Query().Get("done")]
+		p.Headline, p.Notice = s.headline(), notices[r.URL.Query().Get("done")]
 		c.write(w, http.StatusOK, shown, viewer, p)
 		// The long readings begin after the page, so that they do not delay it. A later page has their results.
-		viewer.health.begin(ctx)
-		viewer.probe.begin(ctx)
-		if past, err := c.ensemble.history.peek(); err == nil && past.written != 0 {
-			c.ensemble.overview.begin(ctx) // for elections without a record
+		viewer.begin(ctx, healthPart, probePart)
+		if s.errs[historyPart] == nil && s.history.written != 0 {
+			viewer.begin(ctx, overviewPart) // for elections without a record
 		}
 	}
 }
@@ -209,7 +209,7 @@ func fixed(name string) http.HandlerFunc {
 func (c *console) write(w http.ResponseWriter, status int, shown layout, viewer *viewer, p *page) {
 	p.Changes, p.Cluster = c.changes, c.name
 	if viewer != nil {
-		if running, _ := viewer.liveBrokers.peek(); running != nil { // the last answer holds while the brokers are down
+		if running := viewer.get(context.Background()).brokers; running != nil { // the last answer holds while the brokers are down
 			p.ClusterID = running.Metadata.Cluster
 		}
 		p.Cluster = cmp.Or(c.name, fmt.Sprintf("%.8s", p.ClusterID))

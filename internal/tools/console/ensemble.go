@@ -17,17 +17,12 @@ import (
 	"understudy/internal/tools/admin"
 )
 
-// ensemble reads what only the ensemble knows, for all viewers: elections, registrations and znodes. It has a
-// session only while a page is in use.
+// ensemble is the connection of all viewers to the ensemble. It has a session only while a page is in use.
 type ensemble struct {
-	pace       pace
-	config     cache[admin.Ensemble]
-	registered cache[[]kafka.Broker]
-	overview   cache[*journal.Overview]
-	history    cache[*history]
-	members    cache[[]admin.MemberState]
-	alive      context.Context
-	end        context.CancelFunc
+	locate func(ctx context.Context) (admin.Ensemble, error)
+	cache  commonCache
+	alive  context.Context
+	end    context.CancelFunc
 
 	mu struct {
 		sync.Mutex
@@ -42,36 +37,32 @@ var errNoEnsemble = missing("The brokers name no coordinators. If the cluster ha
 
 var errSilentEnsemble = &problem{http.StatusServiceUnavailable, "The coordinators do not answer: check that a majority of them runs."}
 
-func newEnsemble(find func(ctx context.Context) (admin.Ensemble, error)) *ensemble {
-	e := &ensemble{}
+func newEnsemble(config *Config) *ensemble {
+	e := &ensemble{locate: config.Cluster.LocateEnsemble}
+	if config.Ensemble.Servers != "" {
+		e.locate = func(context.Context) (admin.Ensemble, error) { return admin.Ensemble{Config: config.Ensemble}, nil }
+	}
 	e.alive, e.end = context.WithCancel(context.Background())
-	e.config = cache[admin.Ensemble]{ttl: fixedTTL[admin.Ensemble](time.Hour), maxWait: readBound,
-		read: func(ctx context.Context, _ admin.Ensemble) (admin.Ensemble, error) { return find(ctx) }}
-	e.registered = cache[[]kafka.Broker]{read: e.readRegistered, ttl: fixedTTL[[]kafka.Broker](minTTL), maxWait: readBound}
-	e.overview = cache[*journal.Overview]{read: e.readOverview, maxWait: readBound,
-		ttl: func(last *journal.Overview) time.Duration { return e.pace.ttl(len(last.States), thoroughTTL) }}
-	e.history = cache[*history]{read: e.readHistory, maxWait: time.Second,
-		ttl: func(*history) time.Duration { return e.pace.ttl(journal.WavesMax, waveTTL) }}
-	e.members = cache[[]admin.MemberState]{read: e.readMembers, ttl: fixedTTL[[]admin.MemberState](2 * time.Second), maxWait: time.Second}
 	return e
 }
 
-// address returns how to connect. The last answer of the brokers holds while they are down.
-func (e *ensemble) address(ctx context.Context) (admin.Ensemble, error) {
-	config, err := e.config.get(ctx)
-	if config.Servers == "" {
-		return config, cmp.Or(err, errNoEnsemble)
+// ensembleAddress returns how to connect. The last answer of the brokers holds while they are down.
+func (v *viewer) ensembleAddress(ctx context.Context) (admin.Ensemble, error) {
+	s := v.get(ctx, addressPart)
+	if s.address.Servers == "" {
+		return s.address, cmp.Or(s.errs[addressPart], errNoEnsemble)
 	}
-	config.Logger = nil // a server's log is not about its page
-	return config, nil
+	s.address.Logger = nil // a server's log is not about its page
+	return s.address, nil
 }
 
-// connect returns the session, and begins one if there is none.
-func (e *ensemble) connect(ctx context.Context) (*zkclient.Client, error) {
-	config, err := e.address(ctx)
+// session returns the session with the ensemble, and begins one if there is none.
+func (v *viewer) session(ctx context.Context) (*zkclient.Client, error) {
+	config, err := v.ensembleAddress(ctx)
 	if err != nil {
 		return nil, err
 	}
+	e := v.ensemble
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.alive.Err() != nil {
@@ -84,7 +75,7 @@ func (e *ensemble) connect(ctx context.Context) (*zkclient.Client, error) {
 		return nil, errSilentEnsemble // each reading would wait in vain
 	}
 	if e.mu.client == nil {
-		ctx, cancel := context.WithTimeout(e.alive, readBound/2)
+		ctx, cancel := context.WithTimeout(e.alive, readTimeout/2)
 		defer cancel()
 		client, err := config.Connect(ctx)
 		if errors.Is(err, admin.ErrOtherCluster) {
@@ -122,62 +113,45 @@ func (e *ensemble) close() {
 	e.disconnectLocked()
 }
 
-func (e *ensemble) registry(ctx context.Context) (*registry.Registry, error) {
-	client, err := e.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return registry.New(client, slog.New(slog.DiscardHandler)), nil
+func registryOf(session *zkclient.Client) *registry.Registry {
+	return registry.New(session, slog.New(slog.DiscardHandler))
 }
 
-func (e *ensemble) readRegistered(ctx context.Context, _ []kafka.Broker) ([]kafka.Broker, error) {
-	reg, err := e.registry(ctx)
+// readZnodes reads a part that needs a session.
+func (v *viewer) readZnodes(ctx context.Context, p part) (update func(*snapshot), err error) {
+	session, err := v.session(ctx)
 	if err != nil {
 		return nil, err
 	}
-	brokers, err := reg.Brokers(ctx, false)
-	if err != nil {
-		return nil, err
+	switch p {
+	case registeredPart:
+		brokers, err := registryOf(session).Brokers(ctx, false)
+		ids := make([]int32, len(brokers))
+		for i := range brokers {
+			ids[i] = int32(brokers[i].ID)
+		}
+		return func(s *snapshot) { s.registered = brokers; s.noteRunning(ids) }, err
+	case overviewPart:
+		overview, err := registryOf(session).Overview(ctx)
+		return func(s *snapshot) { s.overview = overview }, err
+	default:
+		history, err := v.get(ctx).readHistory(ctx, session)
+		return func(s *snapshot) { s.history = history }, err
 	}
-	ids := make([]int32, len(brokers))
-	for i := range brokers {
-		ids[i] = int32(brokers[i].ID)
-	}
-	e.pace.note(ids)
-	return brokers, nil
-}
-
-func (e *ensemble) readOverview(ctx context.Context, _ *journal.Overview) (*journal.Overview, error) {
-	reg, err := e.registry(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return reg.Overview(ctx)
-}
-
-func (e *ensemble) readMembers(ctx context.Context, _ []admin.MemberState) ([]admin.MemberState, error) {
-	config, err := e.address(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := e.history.peek(); errors.Is(err, admin.ErrOtherCluster) {
-		return nil, nil
-	}
-	return admin.GlanceAtEnsemble(ctx, config.Config), nil
 }
 
 // firstChange returns the oldest of the times at which partitions last changed; zero: it is not known.
-func (e *ensemble) firstChange(ctx context.Context, partitions []kafka.TopicPartition) time.Time {
-	if _, err := e.history.get(ctx); err != nil { // the ensemble would keep the snapshot waiting
+func (v *viewer) firstChange(ctx context.Context, partitions []kafka.TopicPartition) time.Time {
+	if v.get(ctx, historyPart).errs[historyPart] != nil { // the ensemble would keep the page waiting
 		return time.Time{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	reg, err := e.registry(ctx)
+	session, err := v.session(ctx)
 	if err != nil {
 		return time.Time{}
 	}
-	states, err := reg.States(ctx, partitions)
+	states, err := registryOf(session).States(ctx, partitions)
 	if err != nil || len(states) == 0 {
 		return time.Time{}
 	}

@@ -23,7 +23,7 @@ func (c *console) export(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	file := &download{w: w, name: r.PathValue("topic") + ".jsonl"}
-	err := (&request{r, c, viewer}).exportTo(file)
+	err := (&request{r, c, viewer.current(r.Context()), viewer}).exportTo(file)
 	switch {
 	case err == nil:
 		_, _ = file.Write(nil) // an empty file needs its header, too
@@ -35,7 +35,7 @@ func (c *console) export(w http.ResponseWriter, r *http.Request) {
 }
 
 func (r *request) exportTo(file *download) error {
-	ctx, cancel := context.WithTimeout(r.Context(), readBound)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	_, query, err := r.recordQuery(ctx)
 	if err != nil {

@@ -69,7 +69,7 @@ func (f *flow) ttl() time.Duration {
 	if len(f.times) < 2 {
 		return samplePause
 	}
-	return max(samplePause, time.Duration(f.size)*flowTTL)
+	return max(samplePause, time.Duration(f.size)*offsetTTL)
 }
 
 // outdated reports whether the flow says nothing about the present any more. f may be nil.
@@ -78,35 +78,30 @@ func (f *flow) outdated() bool {
 }
 
 // measured returns the latest flow, which is empty before the first sample.
-func (v *viewer) measured(ctx context.Context) *flow {
-	if f, err := v.flow.get(ctx); err == nil && !f.outdated() {
-		return f
+func (s *snapshot) measured() *flow {
+	if s.errs[flowPart] != nil || s.flow.outdated() {
+		return &flow{}
 	}
-	return &flow{}
+	return s.flow
 }
 
-// readFlow asks each broker for the first offsets and ends of its logs, and the offsets of its groups, in one request of each kind.
-func (v *viewer) readFlow(ctx context.Context, last *flow) (*flow, error) {
-	client, err := v.clientOf(ctx, &v.bulk)
-	if err != nil {
+// readFlow asks each broker for the first offsets and ends of its logs, and the offsets of its groups, in one request
+// of each kind.
+func (s *snapshot) readFlow(ctx context.Context, client *admin.Client) (*flow, error) {
+	if err := s.errs[clusterPart]; err != nil {
 		return nil, err
 	}
-	state, err := v.snapshot.get(ctx)
-	if err != nil {
-		return nil, err
-	}
-	listing, _ := v.groups.get(ctx) // the last list will do
-	names := make([]string, len(listing.groups))
-	for i, group := range listing.groups {
+	last, names := s.flow, make([]string, len(s.groups.groups)) // after an error, the last list will do
+	for i, group := range s.groups.groups {
 		names[i] = group.Name
 	}
 	if last.outdated() {
 		last = &flow{}
 	}
 	// admin.ReadReaders says why in this order.
-	ranges := admin.Ranges{First: admin.ReadOffsets(ctx, client, v.reachable(state.Topics...), admin.FirstOffsets)}
+	ranges := admin.Ranges{First: admin.ReadOffsets(ctx, client, s.reachable(s.cluster.Topics...), admin.FirstOffsets)}
 	committed := client.FetchManyOffsets(ctx, names...)
-	ranges.End = state.ReadEnds(ctx, client).Offsets
+	ranges.End = s.cluster.ReadEnds(ctx, client).Offsets
 	return last.next(ranges, committed, time.Now()), nil
 }
 

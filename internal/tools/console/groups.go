@@ -11,6 +11,12 @@ import (
 	"understudy/internal/tools/admin"
 )
 
+// groupListing has the groups of the brokers that answer.
+type groupListing struct {
+	groups []admin.ListedGroup
+	silent []int32 // the other brokers
+}
+
 type groupRow struct {
 	admin.ListedGroup
 	reading
@@ -19,31 +25,18 @@ type groupRow struct {
 type groupList struct {
 	pager
 	Rows   []groupRow
-	Sort   string
 	Silent string // which groups are missing
 }
 
-// Keep returns what a search does not change.
-func (l groupList) Keep() map[string]string { return map[string]string{"sort": l.Sort} }
-
-// By returns the address of the list in another order.
-func (l groupList) By(sort string) string {
-	return addressWith(map[string]string{"sort": sort}, l.Query)
-}
-
-func showGroups(ctx context.Context, r *request) (*page, error) {
-	listing, err := r.viewer.groups.get(ctx)
-	if err != nil {
-		return nil, err
-	}
-	groups, query := listing.groups, r.URL.Query()
-	list := groupList{Sort: query.Get("sort")}
+func showGroups(_ context.Context, r *request) (*page, error) {
+	listing, groups, query := r.groups, r.groups.groups, r.URL.Query()
+	var list groupList
 	if len(listing.silent) > 0 {
 		list.Silent = "There is no answer from " + admin.BrokerList(listing.silent) + ", so some groups may be missing."
 	}
-	flow, matches := r.viewer.measured(ctx), search(query.Get("q"))
+	flow, matches := r.measured(), search(query.Get("q"))
 	matching := slices.DeleteFunc(slices.Clone(groups), func(group admin.ListedGroup) bool { return !matches(group.Name) })
-	if list.Sort != "name" {
+	if query.Get("sort") != "name" {
 		largestFirst(matching, func(group admin.ListedGroup) int64 { return flow.groups[group.Name].Lag })
 	}
 	matching, list.pager = paged(r, matching, len(groups))
@@ -78,8 +71,8 @@ func showGroup(ctx context.Context, r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := groupPage{Group: found, Reading: r.viewer.measured(ctx).groups[name]}
-	rows, err := g.readOffsets(ctx, r.viewer, client)
+	g := groupPage{Group: found, Reading: r.measured().groups[name]}
+	rows, err := g.readOffsets(ctx, r, client)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +91,7 @@ func showGroup(ctx context.Context, r *request) (*page, error) {
 
 // readOffsets returns how far the group has read each partition, by topic, and sets the findings. It leaves out
 // topics that are deleted, or that the user may not see.
-func (g *groupPage) readOffsets(ctx context.Context, v *viewer, client *admin.Client) ([]offsetRow, error) {
+func (g *groupPage) readOffsets(ctx context.Context, r *request, client *admin.Client) ([]offsetRow, error) {
 	committed, err := admin.CommittedOffsets(ctx, client, g.Name)
 	if err != nil {
 		return nil, err
@@ -115,11 +108,11 @@ func (g *groupPage) readOffsets(ctx context.Context, v *viewer, client *admin.Cl
 	if len(clients) == 0 {
 		return nil, nil
 	}
-	state, err := v.topics(ctx, slices.Collect(maps.Keys(topics))...)
+	state, err := r.viewer.topics(ctx, slices.Collect(maps.Keys(topics))...)
 	if err != nil {
 		return nil, err
 	}
-	readers := admin.ReadReaders(ctx, client, v.reachable(state.Topics...), g.Name)
+	readers := admin.ReadReaders(ctx, client, r.reachable(state.Topics...), g.Name)
 	for _, p := range readers.Groups[g.Name] { // read between the first offsets and the ends
 		committed[cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = &p.Committed
 	}

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,33 +24,29 @@ type headline struct {
 func (h *headline) Lines() string { return strings.ReplaceAll(h.Text, ". ", ".\n") }
 
 // headline returns nil if the state of the cluster is not known.
-func (v *viewer) headline(ctx context.Context) *headline {
-	s, err := v.current(ctx)
-	if err != nil {
+func (s *snapshot) headline() *headline {
+	if s.errs[clusterPart] != nil {
 		return nil
 	}
-	v.ensemble.members.begin(ctx)
-	past, err := v.ensemble.history.get(ctx) // the members say why there is none
-	doubt := "the journal of the coordinators cannot be read"
-	if err == nil {
+	past, doubt := s.history, "the journal of the coordinators cannot be read" // the members say why
+	if s.errs[historyPart] == nil {
 		doubt = past.doubt
 	}
-	members, _ := v.ensemble.members.get(ctx) // a cluster may have none
 	// The notes are about the members that doctor was given.
-	more := slices.DeleteFunc(admin.CheckEnsemble(members), func(f admin.Finding) bool { return f.Severity == admin.Note })
+	more := slices.DeleteFunc(admin.CheckEnsemble(s.members), func(f admin.Finding) bool { return f.Severity == admin.Note })
 	if past != nil {
 		more = slices.Concat(more, admin.CheckUnresponsive(past.unresponsive), admin.CheckConnections(past.unreachable))
 	}
-	lossy := past.events(v.sees(ctx, s), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
+	lossy := past.events(s.sees(), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
 	for _, e := range lossy {
-		more = append(more, s.CheckElection(e.At, e.Change))
+		more = append(more, s.cluster.CheckElection(e.At, e.Change))
 	}
-	return s.headline(more, doubt)
+	return s.cluster.headline(more, doubt)
 }
 
 // headline takes the findings that are not from the brokers, and the journal's doubt that its elections have kept
 // all records.
-func (s *clusterSnapshot) headline(more admin.Findings, doubt string) *headline {
+func (s *clusterView) headline(more admin.Findings, doubt string) *headline {
 	isDown := func(f admin.Finding) bool { return f.Kind == admin.BrokerDown }
 	findings := slices.DeleteFunc(slices.Concat(more, s.findings).Sorted(), isDown)
 	h := &headline{Class: "good", Text: s.summary(), Others: findings}
@@ -92,7 +87,7 @@ func (s *clusterSnapshot) headline(more admin.Findings, doubt string) *headline 
 }
 
 // summary counts the partitions that are not well.
-func (s *clusterSnapshot) summary() string {
+func (s *clusterView) summary() string {
 	switch all := count(s.partitions); {
 	case s.partitions == 0:
 		return "There are no topics yet."
@@ -106,7 +101,7 @@ func (s *clusterSnapshot) summary() string {
 }
 
 // outage says since when brokers are down, and what that means for the records.
-func (s *clusterSnapshot) outage(down []int32, lost bool, doubt string) (text, records string) {
+func (s *clusterView) outage(down []int32, lost bool, doubt string) (text, records string) {
 	is, less := " is down", " a copy less."
 	if len(down) > 1 {
 		is, less = " are down", " fewer copies."

@@ -29,7 +29,7 @@ func TestHeadline(t *testing.T) {
 		{"no leader", "false", -1, nil, "", "bad|" + down + "1 partition has no leader." + unknown},
 		{"something worse", "false", 1, admin.Findings{quorum}, "", "bad|" + down + safe + "|No quorum.|Start the coordinators."},
 	} {
-		s := &clusterSnapshot{downSince: map[int32]time.Time{3: time.Date(2020, 1, 1, 5, 58, 30, 0, time.UTC)}, ClusterState: &admin.ClusterState{
+		s := &clusterView{downSince: map[int32]time.Time{3: time.Date(2020, 1, 1, 5, 58, 30, 0, time.UTC)}, ClusterState: &admin.ClusterState{
 			Brokers: []int32{1}, Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1}}},
 			Topics: []admin.Topic{{
 				Name: "plays", Settings: map[string]string{"unclean.leader.election.enable": test.unclean},

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"understudy/internal/tools/admin"
@@ -15,7 +16,11 @@ type health struct {
 	logs    map[string]map[int32]int64 // bytes of the largest replica of each partition, by topic
 }
 
-func newHealth(state *admin.ClusterState) *health {
+func readHealth(ctx context.Context, client *admin.Client) (*health, error) {
+	state, err := admin.ReadBrokers(ctx, client)
+	if err != nil {
+		return nil, err
+	}
 	h := &health{state, map[string]int64{}, map[int32]int64{}, map[string]map[int32]int64{}}
 	for _, dir := range state.Directories {
 		for topic, partitions := range dir.Topics {
@@ -31,27 +36,8 @@ func newHealth(state *admin.ClusterState) *health {
 			}
 		}
 	}
-	return h
+	return h, nil
 }
-
-func (v *viewer) readHealth(ctx context.Context, _ *health) (*health, error) {
-	client, err := v.clientOf(ctx, &v.bulk)
-	if err != nil {
-		return nil, err
-	}
-	state, err := admin.ReadBrokers(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	return newHealth(state), nil
-}
-
-func (v *viewer) healthTTL(last *health) time.Duration {
-	return max(5*time.Second, v.ensemble.pace.ttl(partitionsIn(last.ClusterState), thoroughTTL))
-}
-
-// probeTTL is the time between two attempts to reach each broker.
-const probeTTL = 2 * time.Second
 
 // probe has the running brokers that did not answer.
 type probe struct {
@@ -60,35 +46,23 @@ type probe struct {
 	silent map[int32]error // in the last two attempts: a broker that has just died is still listed as running
 }
 
-func (v *viewer) readProbe(ctx context.Context, last *probe) (*probe, error) {
-	running, err := v.liveBrokers.get(ctx)
-	if err != nil {
-		return nil, err
-	}
-	client, err := v.quick.client(ctx, running)
-	if err != nil {
-		return nil, err
-	}
-	p := &probe{failed: running.Probe(ctx, client), at: time.Now(), silent: map[int32]error{}}
-	for id, err := range p.failed {
-		if last != nil && last.failed[id] != nil {
-			p.silent[id] = err
-		}
-	}
-	return p, nil
+func (p probe) next(failed map[int32]error) probe {
+	silent := maps.Clone(failed)
+	maps.DeleteFunc(silent, func(id int32, _ error) bool { return p.failed[id] == nil })
+	return probe{time.Now(), failed, silent}
 }
 
 // silentBrokers returns nothing if the last probe is outdated.
-func (v *viewer) silentBrokers() map[int32]error {
-	if p, err := v.probe.peek(); err == nil && time.Since(p.at) < staleAfter {
-		return p.silent
+func (s *snapshot) silentBrokers() map[int32]error {
+	if s.errs[probePart] == nil && time.Since(s.probe.at) < staleAfter {
+		return s.probe.silent
 	}
 	return nil
 }
 
 // reachable returns topics without the leaders that do not answer, so that a page does not wait for them.
-func (v *viewer) reachable(topics ...admin.Topic) []admin.Topic {
-	return admin.WithoutLeaders(topics, v.silentBrokers())
+func (s *snapshot) reachable(topics ...admin.Topic) []admin.Topic {
+	return admin.WithoutLeaders(topics, s.silentBrokers())
 }
 
 // topicBytes returns the size of all replicas of a topic, or -1 if that is not known. h may be nil.

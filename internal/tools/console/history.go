@@ -55,13 +55,9 @@ func eventsOf(waves []journal.Wave) []event {
 }
 
 // readHistory reads the journal if it has changed.
-func (e *ensemble) readHistory(ctx context.Context, last *history) (*history, error) {
-	reg, err := e.registry(ctx)
-	if err != nil {
-		return nil, err
-	}
-	h := &history{}
-	if h.written, err = e.journalWritten(ctx); err != nil {
+func (s *snapshot) readHistory(ctx context.Context, session *zkclient.Client) (h *history, err error) {
+	h, last, reg := &history{}, s.history, registryOf(session)
+	if h.written, err = journalWritten(ctx, session); err != nil {
 		return nil, err
 	}
 	if last != nil && last.written == h.written {
@@ -78,7 +74,7 @@ func (e *ensemble) readHistory(ctx context.Context, last *history) (*history, er
 	if h.written == 0 {
 		h.doubt = "there is no journal of elections"
 	}
-	if overview, _ := e.overview.peek(); overview != nil {
+	if overview := s.overview; overview != nil {
 		if !overview.Began.IsZero() { // otherwise it may be older than the journal
 			h.doubt = cmp.Or(h.doubt, overview.Unrecorded(since))
 		}
@@ -112,11 +108,7 @@ func unrecorded(waves []journal.Wave, sequence int64) []journal.Wave {
 }
 
 // journalWritten returns the zxid of the last write to the journal, without reading its records.
-func (e *ensemble) journalWritten(ctx context.Context) (zxid int64, err error) {
-	session, err := e.connect(ctx)
-	if err != nil {
-		return 0, err
-	}
+func journalWritten(ctx context.Context, session *zkclient.Client) (zxid int64, err error) {
 	listing := session.Do(ctx, zkclient.Children(registry.PathElections, false))
 	if listing.Err != nil && !errors.Is(listing.Err, jute.NoNode) {
 		return 0, listing.Err

@@ -2,19 +2,23 @@ package console
 
 import (
 	"cmp"
-	"fmt"
+	"maps"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // pager shows some of many rows.
 type pager struct {
 	Query      string // what the rows have in their names
-	From, To   int    // of the rows that match, from 1
+	Sort       string
+	Keep       map[string]string // the parameters that a search does not change
+	From, To   int               // of the rows that match, from 1
 	Matching   int
 	All        int
 	Back, Next string // addresses; "": there is none
+	query      url.Values
 }
 
 const rowsMax = 50
@@ -22,42 +26,38 @@ const rowsMax = 50
 // paged returns the part of the rows that the request asks for.
 func paged[T any](r *request, rows []T, all int) ([]T, pager) {
 	query := r.URL.Query()
-	from := 0
-	if _, err := fmt.Sscan(query.Get("from"), &from); err != nil || from < 0 || from >= len(rows) {
+	from, err := strconv.Atoi(query.Get("from"))
+	if err != nil || from < 0 || from >= len(rows) {
 		from = 0
 	}
 	to := min(from+rowsMax, len(rows))
-	p := pager{Query: query.Get("q"), From: from + 1, To: to, Matching: len(rows), All: all}
-	address := func(from int) string {
-		changed := r.URL.Query()
-		changed.Set("from", fmt.Sprint(from))
-		if from == 0 {
-			changed.Del("from")
-		}
-		changed.Del("done")
-		return "?" + changed.Encode()
+	p := pager{Query: query.Get("q"), Sort: query.Get("sort"), From: from + 1, To: to, Matching: len(rows), All: all, query: query}
+	p.Keep = map[string]string{"sort": p.Sort}
+	if query.Has("internal") {
+		p.Keep["internal"] = "1"
 	}
 	if from > 0 {
-		p.Back = address(max(0, from-rowsMax))
+		p.Back = addressWith(query, "from", strconv.Itoa(max(0, from-rowsMax)))
 	}
 	if to < len(rows) {
-		p.Next = address(to)
+		p.Next = addressWith(query, "from", strconv.Itoa(to))
 	}
 	return rows[from:to], p
 }
 
-// addressWith returns the address of the same page with other parameters.
-func addressWith(parameters map[string]string, query string) string {
-	values := url.Values{}
-	for name, value := range parameters {
-		if value != "" {
-			values.Set(name, value)
-		}
+// By returns the address of the list in another order.
+func (p pager) By(sort string) string { return addressWith(p.query, "sort", sort) }
+
+// addressWith returns the address of the beginning of the same list, with one parameter changed.
+func addressWith(query url.Values, name, value string) string {
+	changed := maps.Clone(query)
+	changed.Del("done")
+	if changed.Del("from"); value != "" && value != "0" {
+		changed.Set(name, value)
+	} else {
+		changed.Del(name)
 	}
-	if query != "" {
-		values.Set("q", query)
-	}
-	return "?" + values.Encode()
+	return "?" + changed.Encode()
 }
 
 // search returns a function that reports whether a name has all words of a query.

@@ -68,7 +68,7 @@ func (a *access) logIn(w http.ResponseWriter, r *http.Request) {
 	case <-r.Context().Done():
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readBound)
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	viewer, err := a.check(ctx, p.User, r.PostFormValue("password"))
 	if err != nil {

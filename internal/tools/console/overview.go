@@ -45,25 +45,21 @@ const (
 	mappedCells = 12
 )
 
-func showOverview(ctx context.Context, r *request) (*page, error) {
-	found, err := r.viewer.current(ctx)
-	if err != nil {
-		return nil, err
-	}
-	o := overview{Brokers: found.brokers, Partial: found.partial, Summary: found.summary(), Timeline: r.timeline(ctx, found, "", topMax)}
-	o.Members, _ = r.ensemble.members.get(ctx) // none are shown
-	flow := r.viewer.measured(ctx)
+func showOverview(_ context.Context, r *request) (*page, error) {
+	o := overview{Brokers: r.cluster.brokers, Members: r.members, Partial: r.cluster.partial, Summary: r.cluster.summary()}
+	o.Timeline = r.timeline("", topMax)
+	flow := r.measured()
 	o.Traffic, o.Slowest = flow.total, flow.readers(topMax, func(group reading) bool { return group.Lag > 0 })
 	for _, name := range flow.busiest[:min(len(flow.busiest), topMax)] {
 		o.Busiest = append(o.Busiest, busyTopic{name, flow.topic(name)})
 	}
-	for _, topic := range found.urgent[:min(len(found.urgent), mappedMax)] {
-		o.Topics = append(o.Topics, found.mapped(topic))
+	for _, topic := range r.cluster.urgent[:min(len(r.cluster.urgent), mappedMax)] {
+		o.Topics = append(o.Topics, r.cluster.mapped(topic))
 	}
 	return &page{Title: "Overview", Section: "overview", Live: true, Body: o}, nil
 }
 
-func (s *clusterSnapshot) mapped(topic *admin.Topic) mappedTopic {
+func (s *clusterView) mapped(topic *admin.Topic) mappedTopic {
 	m := mappedTopic{Name: topic.Name, Count: len(topic.Partitions), Trouble: s.troubles[topic.Name]}
 	for _, p := range topic.Partitions[:min(m.Count, mappedCells)] {
 		class := "insync"

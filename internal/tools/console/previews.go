@@ -35,10 +35,9 @@ func showDeletion(ctx context.Context, r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	health, _ := r.viewer.health.get(ctx) // the size is left out
-	d := deletionPreview{Name: topic.Name, ID: topic.ID, Partitions: len(topic.Partitions), Bytes: health.topicBytes(topic.Name)}
+	d := deletionPreview{Name: topic.Name, ID: topic.ID, Partitions: len(topic.Partitions), Bytes: r.health.topicBytes(topic.Name)}
 	d.Records, d.Unknown = admin.ReadRanges(ctx, client, *topic).Total(topic.Name)
-	d.Groups = r.viewer.measured(ctx).readersOf(topic.Name)
+	d.Groups = r.measured().readersOf(topic.Name)
 	return &page{Title: "Delete " + topic.Name, Section: "topics", Live: true, Body: d}, nil
 }
 

@@ -117,7 +117,7 @@ func (r *request) recordQuery(ctx context.Context) (*recordsPage, *admin.RecordQ
 	for _, partition := range topic.Partitions {
 		p.Partitions = append(p.Partitions, partition.Partition)
 	}
-	wanted, err := p.query(&r.viewer.reachable(*topic)[0])
+	wanted, err := p.query(&r.reachable(*topic)[0])
 	if err != nil {
 		return nil, nil, err
 	}

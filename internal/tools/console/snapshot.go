@@ -4,214 +4,130 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	kafka "understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/tools/admin"
 )
 
-// clusterSnapshot is the state of all partitions, with what the pages derive from it.
-type clusterSnapshot struct {
-	*admin.ClusterState
-	health      *health           // that is part of it; nil: none
-	partial     bool              // it is from the ensemble
-	silent      bool              // because the brokers did not answer
-	unreachable map[int32]error   // running brokers that do not answer
-	overview    *journal.Overview // that a partial one is from
-	partitions  int
-	trouble     trouble
-	troubles    map[string]trouble // of the topics that have some
-	unclean     bool               // one of them may elect replicas that lack records
-	urgent      []*admin.Topic     // all topics: those in trouble first, internal ones last
-	findings    admin.Findings
-	brokers     []brokerRow
-	downSince   map[int32]time.Time
-	at          time.Time
+// snapshot is what the console knows of a cluster at one moment, for one user. Nothing in it is ever changed.
+// A part keeps its last good value after an error, and is zero before its first one.
+type snapshot struct {
+	ensembleParts
+	brokers  *admin.ClusterState // the running ones, without topics
+	cluster  *clusterView
+	health   *health
+	probe    probe
+	flow     *flow
+	groups   groupListing
+	mayAlter bool // whether the user may alter the cluster
+	errs     [partCount]error
 }
 
-// trouble counts partitions that are not well.
-type trouble struct{ Leaderless, Behind int }
+// ensembleParts are the same for all users.
+type ensembleParts struct {
+	address    admin.Ensemble
+	registered []kafka.Broker
+	overview   *journal.Overview
+	history    *history
+	members    []admin.MemberState
 
-// current returns the newest snapshot. The list of live brokers decides whether it is time for another one.
-func (v *viewer) current(ctx context.Context) (*clusterSnapshot, error) {
-	_, silence := v.liveBrokers.get(ctx)
-	if silence != nil && v.user == "" {
-		v.ensemble.registered.begin(ctx) // which sets the pace instead
-	}
-	return v.snapshot.get(ctx)
+	running        []int32   // the brokers, sorted; nil: not known
+	runningChanged time.Time // when a broker last came or went
 }
 
-func (v *viewer) snapshotTTL(last *clusterSnapshot) time.Duration {
-	_, silence := v.liveBrokers.peek()
-	health, _ := v.health.peek()
-	overview, _ := v.ensemble.overview.peek()
-	if (silence != nil) != last.silent || last.partial && overview != last.overview || !last.partial && health != last.health {
-		return minTTL
-	}
-	if !last.partial && len(v.silentBrokers()) != len(last.unreachable) {
-		return minTTL
-	}
-	return v.ensemble.pace.ttl(last.partitions, snapshotTTL)
-}
+// part names a field of a snapshot. Each is read on its own, so that a slow one delays no other.
+type part int
 
-func (v *viewer) readSnapshot(ctx context.Context, last *clusterSnapshot) (*clusterSnapshot, error) {
-	s := &clusterSnapshot{}
-	client, err := v.clientOf(ctx, &v.bulk)
-	if err == nil {
-		s.ClusterState, err = admin.Survey(ctx, client)
+const (
+	addressPart part = iota
+	registeredPart
+	overviewPart
+	historyPart
+	membersPart
+	brokersPart // the first that belongs to a user
+	clusterPart
+	healthPart
+	probePart
+	flowPart
+	groupsPart
+	rightsPart
+	partCount
+
+	noPart part = -1
+)
+
+// How long a part lasts, for each partition or group in it. These are to keep an open console under 1 % of a core;
+// `go run ./bench console` measures that. They do not depend on how long a reading took: readings are slow when
+// something has failed, which is when news matter most.
+const (
+	partitionTTL = 3 * time.Millisecond
+	offsetTTL    = 2500 * time.Microsecond
+	groupTTL     = 5 * time.Millisecond
+	checkTTL     = 45 * time.Millisecond // all checks of doctor; all znodes of partitions
+	waveTTL      = 15 * time.Millisecond // for each place in the journal
+
+	minTTL = 250 * time.Millisecond
+	// speedup is how many times shorter they are when a broker has just come or gone.
+	speedup = 100
+)
+
+// due reports whether it is time to read a part again.
+func (s *snapshot) due(p part, last *partState) bool {
+	age, ttl := time.Since(last.at), minTTL
+	if p == healthPart && errors.Is(last.err, context.DeadlineExceeded) {
+		return age >= time.Minute // to repeat it would load a slow cluster more
 	}
-	if v.user == "" && (err != nil || v.seesNothing(ctx, s.ClusterState)) {
-		overview, failure := v.ensemble.overview.get(ctx)
-		if failure == nil {
-			s, err = &clusterSnapshot{ClusterState: stateOf(overview), overview: overview, partial: true, silent: err != nil}, nil
-		} else if errors.Is(err, errPrivate) {
-			err = failure
+	if !last.known {
+		return age >= time.Second
+	}
+	switch p {
+	case addressPart:
+		ttl = time.Hour
+	case overviewPart:
+		ttl = s.scaled(len(s.overview.States), checkTTL)
+	case historyPart:
+		ttl = s.scaled(journal.WavesMax, waveTTL)
+	case membersPart, probePart:
+		ttl = 2 * time.Second
+	case clusterPart:
+		if s.cluster.agreesWith(s) {
+			ttl = s.scaled(s.cluster.partitions, partitionTTL)
 		}
+	case healthPart:
+		ttl = max(5*time.Second, s.scaled(s.health.PartitionCount(), checkTTL))
+	case flowPart:
+		ttl = s.flow.ttl()
+	case groupsPart:
+		ttl = s.scaled(len(s.groups.groups), groupTTL)
+	case rightsPart:
+		ttl = 10 * time.Second
 	}
-	if err != nil {
-		return nil, err
-	}
-	if !s.partial {
-		if s.health, _ = v.health.peek(); s.health != nil {
-			s.ClusterState = s.health.Renewed(s.ClusterState)
-		}
-		s.unreachable = v.silentBrokers()
-		s.NoteSilent(s.unreachable)
-	}
-	s.derive()
-	if last != nil && s.trouble.Leaderless < last.trouble.Leaderless {
-		v.ensemble.history.expire() // the headline must know whether these elections have lost records
-	}
-	s.date(ctx, v.ensemble, last)
-	return s, nil
+	return age >= ttl || last.err != nil && age >= 5*time.Second
 }
 
-// seesNothing reports whether access control lists hide all topics from the user.
-func (v *viewer) seesNothing(ctx context.Context, state *admin.ClusterState) bool {
-	if len(state.Topics) > 0 {
-		return false
-	}
-	may, err := v.rights.get(ctx)
-	return err == nil && !may
+// scaled returns how long a part with so many items lasts. That is short after a broker has come or gone, because
+// partitions then change, and doubles until it has its usual length again.
+func (s *snapshot) scaled(items int, each time.Duration) time.Duration {
+	usual := time.Duration(items) * each
+	return max(minTTL, usual/speedup, min(usual, time.Since(s.runningChanged)/2))
 }
 
-// derive fills in what follows from the state of the cluster.
-func (s *clusterSnapshot) derive() {
-	s.at, s.partitions, s.troubles = time.Now(), partitionsIn(s.ClusterState), map[string]trouble{}
-	var ranks [2][3][]*admin.Topic
-	for i := range s.Topics {
-		topic := &s.Topics[i]
-		found := troubleOf(s.ClusterState, topic)
-		if found != (trouble{}) {
-			s.troubles[topic.Name] = found
-			s.trouble = trouble{s.trouble.Leaderless + found.Leaderless, s.trouble.Behind + found.Behind}
-			s.unclean = s.unclean || topic.ElectsUncleanly()
-		}
-		rank := &ranks[order(topic.Internal)][order(found.Leaderless == 0)+order(found == trouble{})]
-		*rank = append(*rank, topic)
+func (s *snapshot) noteRunning(brokers []int32) {
+	if s.running != nil && !slices.Equal(brokers, s.running) {
+		s.runningChanged = time.Now()
 	}
-	s.urgent = slices.Concat(append(ranks[0][:], ranks[1][:]...)...)
-	s.findings, s.brokers = s.Diagnose(), brokerRows(s.ClusterState)
-	for i := range s.brokers {
-		s.brokers[i].Unreachable = s.brokers[i].Running && s.unreachable[s.brokers[i].ID] != nil
-	}
+	s.running = append([]int32{}, brokers...)
 }
 
-// date finds out since when brokers are down. Later changes of partitions blur that, so it keeps what the last snapshot
-// knew, unless a broker can have returned in between without being seen.
-func (s *clusterSnapshot) date(ctx context.Context, e *ensemble, last *clusterSnapshot) {
-	s.downSince = map[int32]time.Time{}
-	watched := last != nil && s.at.Sub(last.at) < staleAfter+time.Duration(last.partitions)*snapshotTTL
-	for _, id := range s.down() {
-		if watched && !last.downSince[id].IsZero() {
-			s.downSince[id] = last.downSince[id]
-		} else {
-			s.downSince[id] = e.firstChange(ctx, s.missing(id))
-		}
+// maxWait is how long a page waits for a part of which it has no recent value.
+func (p part) maxWait() time.Duration {
+	switch p {
+	case healthPart, flowPart:
+		return staleWait
+	case historyPart, membersPart:
+		return time.Second
 	}
-}
-
-// down returns the brokers that have replicas and do not run.
-func (s *clusterSnapshot) down() []int32 {
-	var down []int32
-	for _, b := range s.brokers {
-		if !b.Running {
-			down = append(down, b.ID)
-		}
-	}
-	return down
-}
-
-// missing returns some partitions whose state the controller has changed because a broker went down.
-func (s *clusterSnapshot) missing(broker int32) []kafka.TopicPartition {
-	const enough = 100
-	var found []kafka.TopicPartition
-	for i := range s.Topics {
-		for _, p := range s.Topics[i].Partitions {
-			if len(found) < enough && slices.Contains(p.Replicas, broker) && (p.Leader < 0 || !slices.Contains(p.InSync, broker)) {
-				found = append(found, kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition})
-			}
-		}
-	}
-	return found
-}
-
-func troubleOf(state *admin.ClusterState, topic *admin.Topic) (found trouble) {
-	for i := range topic.Partitions {
-		switch p := &topic.Partitions[i]; {
-		case !state.Runs(p.Leader):
-			found.Leaderless++
-		case p.UnderReplicated() || slices.ContainsFunc(p.InSync, func(id int32) bool { return !state.Runs(id) }):
-			found.Behind++
-		}
-	}
-	return found
-}
-
-func partitionsIn(state *admin.ClusterState) (count int) {
-	for i := range state.Topics {
-		count += len(state.Topics[i].Partitions)
-	}
-	return count
-}
-
-// stateOf returns the state of the cluster as the ensemble knows it, in the form that brokers answer.
-func stateOf(o *journal.Overview) *admin.ClusterState {
-	state := &admin.ClusterState{Controller: int32(o.Controller)}
-	state.Metadata.Controller = state.Controller
-	for _, b := range o.Brokers {
-		detail := kadm.BrokerDetail{NodeID: int32(b.ID)}
-		if len(b.Endpoints) > 0 {
-			detail.Host, detail.Port = b.Endpoints[0].Host, b.Endpoints[0].Port
-		}
-		state.Metadata.Brokers, state.Brokers = append(state.Metadata.Brokers, detail), append(state.Brokers, detail.NodeID)
-	}
-	for from := 0; from < len(o.States); {
-		states := o.Topic(o.States[from].Partition.Topic)
-		from += len(states)
-		name := states[0].Partition.Topic
-		topic := admin.Topic{Name: name, MinInSync: 1, Internal: isInternal(name)}
-		for i := range states {
-			s := &states[i]
-			topic.Partitions = append(topic.Partitions, admin.Partition{
-				Topic: name, Partition: s.Partition.Partition, Leader: int32(s.Leader), Replicas: numbers(s.Replicas), InSync: numbers(s.ISR),
-			})
-		}
-		state.Topics = append(state.Topics, topic)
-	}
-	return state
-}
-
-func isInternal(topic string) bool { return strings.HasPrefix(topic, "__") }
-
-func numbers(ids []kafka.BrokerID) []int32 {
-	list := make([]int32, len(ids))
-	for i, id := range ids {
-		list[i] = int32(id)
-	}
-	return list
+	return readTimeout
 }

@@ -42,16 +42,16 @@ type topicPage struct {
 
 // topic returns the topic that the address names. It asks a broker, because the snapshot of a large cluster is old.
 func (r *request) topic(ctx context.Context) (*admin.ClusterState, *admin.Topic, error) {
-	found, err := r.viewer.current(ctx)
+	err := r.errs[clusterPart]
 	if err != nil {
 		return nil, nil, err
 	}
-	name, state := r.PathValue("topic"), found.ClusterState
-	if !found.partial {
+	name, state := r.PathValue("topic"), r.cluster.ClusterState
+	if !r.cluster.partial {
 		if state, err = r.viewer.topics(ctx, name); err != nil {
 			return nil, nil, err
 		}
-		state = found.Renewed(state)
+		state = r.cluster.Renewed(state)
 	}
 	topic := state.Topic(name)
 	if topic == nil {
@@ -65,8 +65,7 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	health, _ := r.viewer.health.get(ctx) // sizes are left out
-	flow := r.viewer.measured(ctx)
+	health, flow := r.health, r.measured()
 	t := topicPage{
 		Name: topic.Name, Internal: topic.Internal, Traffic: flow.topic(topic.Name), Trouble: troubleOf(state, topic),
 		Bytes: health.topicBytes(topic.Name), Replicas: replicasOf(topic),
@@ -79,7 +78,7 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 	client, err := r.viewer.client(ctx)
 	if err == nil {
 		t.Settings, err = topicSettings(ctx, client, topic.Name)
-		readers := admin.ReadReaders(ctx, client, r.viewer.reachable(*topic))
+		readers := admin.ReadReaders(ctx, client, r.reachable(*topic))
 		ranges, t.Findings = readers.Ranges, state.CheckTransactions(readers.Transactions, time.Now(), transactionShown)
 	}
 	if err != nil {

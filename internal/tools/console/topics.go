@@ -20,44 +20,21 @@ type topicList struct {
 	Rows     []topicRow
 	Internal bool // whether the topics of the brokers are shown, and not those of users
 	Others   int  // how many the other list has
-	Sort     string
 }
 
-// Keep returns what a search does not change.
-func (l topicList) Keep() map[string]string {
-	keep := map[string]string{"sort": l.Sort}
-	if l.Internal {
-		keep["internal"] = "1"
-	}
-	return keep
-}
-
-// By returns the address of the list in another order.
-func (l topicList) By(sort string) string {
-	keep := l.Keep()
-	keep["sort"] = sort
-	return addressWith(keep, l.Query)
-}
-
-func showTopics(ctx context.Context, r *request) (*page, error) {
-	found, err := r.viewer.current(ctx)
-	if err != nil {
-		return nil, err
-	}
+func showTopics(_ context.Context, r *request) (*page, error) {
 	query := r.URL.Query()
-	list := topicList{Internal: query.Has("internal"), Sort: query.Get("sort")}
-	health, _ := r.viewer.health.get(ctx) // sizes are left out
-	flow := r.viewer.measured(ctx)
-	matches := search(query.Get("q"))
-	topics := make([]*admin.Topic, 0, len(found.urgent))
-	for _, topic := range found.urgent {
+	list := topicList{Internal: query.Has("internal")}
+	health, flow, matches := r.health, r.measured(), search(query.Get("q"))
+	topics := make([]*admin.Topic, 0, len(r.cluster.urgent))
+	for _, topic := range r.cluster.urgent {
 		if topic.Internal != list.Internal {
 			list.Others++
 		} else if matches(topic.Name) {
 			topics = append(topics, topic)
 		}
 	}
-	switch list.Sort {
+	switch query.Get("sort") {
 	case "rate":
 		largestFirst(topics, func(t *admin.Topic) float32 { return flow.topic(t.Name).In.last() })
 	case "read":
@@ -69,10 +46,10 @@ func showTopics(ctx context.Context, r *request) (*page, error) {
 	case "partitions":
 		largestFirst(topics, func(t *admin.Topic) int { return len(t.Partitions) })
 	}
-	topics, list.pager = paged(r, topics, len(found.Topics)-list.Others)
+	topics, list.pager = paged(r, topics, len(r.cluster.Topics)-list.Others)
 	for _, t := range topics {
 		list.Rows = append(list.Rows, topicRow{
-			t.Name, len(t.Partitions), replicasOf(t), found.troubles[t.Name], flow.topic(t.Name), flow.records(t.Name), health.topicBytes(t.Name),
+			t.Name, len(t.Partitions), replicasOf(t), r.cluster.troubles[t.Name], flow.topic(t.Name), flow.records(t.Name), health.topicBytes(t.Name),
 		})
 	}
 	return &page{Title: "Topics", Section: "topics", Live: true, Body: list}, nil

@@ -2,14 +2,16 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"time"
+	"slices"
 
 	"understudy/internal/tools/admin"
 )
 
 // viewer asks the cluster as one user. Its pages show what the access control lists let that user see.
 type viewer struct {
+	cache
 	// user is "" for readers who have not logged in. For them, the ensemble answers if the brokers do not.
 	user     string
 	ensemble *ensemble
@@ -17,26 +19,13 @@ type viewer struct {
 	// all partitions, those have connections of their own.
 	quick, bulk link
 	end         context.CancelFunc
-
-	liveBrokers cache[*admin.ClusterState] // the running brokers, without topics
-	snapshot    cache[*clusterSnapshot]
-	health      cache[*health]
-	probe       cache[*probe]
-	flow        cache[*flow]
-	groups      cache[groupListing]
-	rights      cache[bool] // whether the user may alter the cluster
 }
 
 func newViewer(user string, ensemble *ensemble, route route) *viewer {
 	alive, end := context.WithCancel(context.Background())
-	v := &viewer{user: user, ensemble: ensemble, quick: link{route: route, alive: alive}, bulk: link{route: route, alive: alive}, end: end}
-	v.liveBrokers = cache[*admin.ClusterState]{read: v.readLiveBrokers, ttl: fixedTTL[*admin.ClusterState](minTTL), maxWait: readBound}
-	v.snapshot = cache[*clusterSnapshot]{read: v.readSnapshot, ttl: v.snapshotTTL, maxWait: readBound}
-	v.health = cache[*health]{read: v.readHealth, ttl: v.healthTTL, maxWait: staleWait, timeoutBackoff: time.Minute}
-	v.probe = cache[*probe]{read: v.readProbe, ttl: fixedTTL[*probe](probeTTL)}
-	v.flow = cache[*flow]{read: v.readFlow, ttl: (*flow).ttl, maxWait: staleWait}
-	v.groups = cache[groupListing]{read: v.readGroups, ttl: v.groupsTTL, maxWait: readBound}
-	v.rights = cache[bool]{read: v.readRights, ttl: fixedTTL[bool](10 * time.Second), maxWait: readBound}
+	v := &viewer{user: user, ensemble: ensemble, end: end}
+	v.quick, v.bulk = link{route: route, alive: alive}, link{route: route, alive: alive}
+	v.cache = cache{read: v.readPart, common: &ensemble.cache}
 	return v
 }
 
@@ -46,20 +35,86 @@ func (v *viewer) close() {
 	v.bulk.disconnect()
 }
 
-// client returns the connection for the questions of one page.
-func (v *viewer) client(ctx context.Context) (*admin.Client, error) { return v.clientOf(ctx, &v.quick) }
+// current returns the snapshot for a page: what every headline needs, and more parts.
+func (v *viewer) current(ctx context.Context, more ...part) *snapshot {
+	// The running brokers come first, because a change among them makes the others due.
+	if v.get(ctx, brokersPart).errs[brokersPart] != nil && v.user == "" {
+		v.begin(ctx, registeredPart)
+	}
+	first := v.get(ctx, clusterPart)
+	if first.errs[clusterPart] == nil {
+		more = append(slices.Clip(more), historyPart, membersPart)
+		if !first.cluster.partial {
+			more = append(more, rightsPart)
+		}
+	}
+	s := v.get(ctx, more...)
+	s.cluster, s.errs[clusterPart] = first.cluster, first.errs[clusterPart] // a newer one could show elections that the history lacks
+	return s
+}
 
-// clientOf fails immediately while no broker answers: readLiveBrokers finds out when one does again.
-func (v *viewer) clientOf(ctx context.Context, l *link) (*admin.Client, error) {
-	running, err := v.liveBrokers.get(ctx)
+func (v *viewer) readPart(ctx context.Context, p part) (update func(*snapshot), err error) {
+	switch p {
+	case addressPart:
+		address, err := v.ensemble.locate(ctx)
+		return func(s *snapshot) { s.address = address }, err
+	case registeredPart, overviewPart, historyPart:
+		return v.readZnodes(ctx, p)
+	case membersPart:
+		var members []admin.MemberState
+		address, err := v.ensembleAddress(ctx)
+		if err == nil && !errors.Is(v.get(ctx, historyPart).errs[historyPart], admin.ErrOtherCluster) {
+			members = admin.GlanceAtEnsemble(ctx, address.Config)
+		}
+		return func(s *snapshot) { s.members = members }, err
+	case brokersPart:
+		brokers, err := v.readBrokers(ctx)
+		return func(s *snapshot) { s.brokers = brokers; s.noteRunning(brokers.Brokers) }, err
+	case clusterPart:
+		cluster, err := v.readCluster(ctx)
+		return func(s *snapshot) { s.cluster = cluster }, err
+	}
+	connection := &v.quick
+	if p == healthPart || p == flowPart {
+		connection = &v.bulk
+	}
+	client, err := v.clientOf(ctx, connection)
 	if err != nil {
 		return nil, err
 	}
-	return l.client(ctx, running)
+	switch p {
+	case healthPart:
+		health, err := readHealth(ctx, client)
+		return func(s *snapshot) { s.health = health }, err
+	case probePart:
+		failed := v.get(ctx).brokers.Probe(ctx, client)
+		return func(s *snapshot) { s.probe = s.probe.next(failed) }, nil
+	case flowPart:
+		flow, err := v.get(ctx, clusterPart, groupsPart).readFlow(ctx, client)
+		return func(s *snapshot) { s.flow = flow }, err
+	case groupsPart:
+		groups, silent, err := admin.ListReachableGroups(ctx, client)
+		return func(s *snapshot) { s.groups = groupListing{groups, silent} }, err
+	default:
+		may, err := admin.MayAlterCluster(ctx, client)
+		return func(s *snapshot) { s.mayAlter = may }, err
+	}
 }
 
-// readLiveBrokers asks which brokers run. That costs the same in a cluster of any size.
-func (v *viewer) readLiveBrokers(ctx context.Context, _ *admin.ClusterState) (*admin.ClusterState, error) {
+// client returns the connection for the questions of one page.
+func (v *viewer) client(ctx context.Context) (*admin.Client, error) { return v.clientOf(ctx, &v.quick) }
+
+// clientOf fails immediately while no broker answers: readBrokers finds out when one does again.
+func (v *viewer) clientOf(ctx context.Context, l *link) (*admin.Client, error) {
+	s := v.get(ctx, brokersPart)
+	if err := s.errs[brokersPart]; err != nil {
+		return nil, err
+	}
+	return l.client(ctx, s.brokers)
+}
+
+// readBrokers asks which brokers run. That costs the same in a cluster of any size.
+func (v *viewer) readBrokers(ctx context.Context) (*admin.ClusterState, error) {
 	client, err := v.quick.client(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -69,7 +124,6 @@ func (v *viewer) readLiveBrokers(ctx context.Context, _ *admin.ClusterState) (*a
 		v.quick.disconnect() // other brokers may be the first to return
 		return nil, fmt.Errorf("no broker answers: %w", err)
 	}
-	v.ensemble.pace.note(running.Brokers)
 	_, err = v.quick.client(ctx, running)
 	return running, err
 }
@@ -81,31 +135,4 @@ func (v *viewer) topics(ctx context.Context, names ...string) (*admin.ClusterSta
 		return nil, err
 	}
 	return admin.SurveyTopics(ctx, client, names...)
-}
-
-// groupListing has the groups of the brokers that answer.
-type groupListing struct {
-	groups []admin.ListedGroup
-	silent []int32 // the other brokers
-}
-
-func (v *viewer) readGroups(ctx context.Context, _ groupListing) (listing groupListing, err error) {
-	client, err := v.client(ctx)
-	if err != nil {
-		return listing, err
-	}
-	listing.groups, listing.silent, err = admin.ListReachableGroups(ctx, client)
-	return listing, err
-}
-
-func (v *viewer) groupsTTL(last groupListing) time.Duration {
-	return v.ensemble.pace.ttl(len(last.groups), groupsTTL)
-}
-
-func (v *viewer) readRights(ctx context.Context, _ bool) (bool, error) {
-	client, err := v.client(ctx)
-	if err != nil {
-		return false, err
-	}
-	return admin.MayAlterCluster(ctx, client)
 }

@@ -39,7 +39,7 @@ func showZnode(ctx context.Context, r *request) (*page, error) {
 	if err := r.maySeeZnodes(ctx); err != nil {
 		return nil, err
 	}
-	session, err := r.ensemble.connect(ctx)
+	session, err := r.viewer.session(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -73,15 +73,15 @@ func showZnode(ctx context.Context, r *request) (*page, error) {
 // maySeeZnodes protects znodes, which the console reads with the rights of its server and not with those of the user.
 func (r *request) maySeeZnodes(ctx context.Context) error {
 	if !r.access.public && r.viewer.user == "" && !r.access.hasUsers.Load() {
-		if brokers, err := r.ensemble.registered.get(ctx); err != nil || len(brokers) == 0 {
-			return err // no broker can be asked, as in an ensemble without Kafka
+		if s := r.viewer.get(ctx, registeredPart); s.errs[registeredPart] != nil || len(s.registered) == 0 {
+			return s.errs[registeredPart] // no broker can be asked, as in an ensemble without Kafka
 		}
 	}
-	may, err := r.viewer.rights.get(ctx)
-	if err == nil && !may {
+	s := r.viewer.get(ctx, rightsPart)
+	if s.errs[rightsPart] == nil && !s.mayAlter {
 		return &problem{http.StatusForbidden, "Only users who may alter the cluster can see the znodes: they show the topics and settings of everybody."}
 	}
-	return err
+	return s.errs[rightsPart]
 }
 
 // isSecret also finds the secrets of clusters that have a chroot.

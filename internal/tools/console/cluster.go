@@ -1,0 +1,196 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	kafka "understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/tools/admin"
+)
+
+// clusterView is the state of all partitions, with what the pages derive from it.
+type clusterView struct {
+	*admin.ClusterState
+	health      *health           // that is part of it; nil: none
+	partial     bool              // it is from the ensemble
+	silent      bool              // because the brokers did not answer
+	unreachable map[int32]error   // running brokers that do not answer
+	overview    *journal.Overview // that a partial one is from
+	partitions  int
+	trouble     trouble
+	troubles    map[string]trouble // of the topics that have some
+	unclean     bool               // one of them may elect replicas that lack records
+	urgent      []*admin.Topic     // all topics: those in trouble first, internal ones last
+	findings    admin.Findings
+	brokers     []brokerRow
+	downSince   map[int32]time.Time
+	at          time.Time
+}
+
+// trouble counts partitions that are not well.
+type trouble struct{ Leaderless, Behind int }
+
+// agreesWith reports whether the other parts of a snapshot are still those from which the view was made.
+func (c *clusterView) agreesWith(s *snapshot) bool {
+	if c.partial {
+		return c.silent == (s.errs[brokersPart] != nil) && c.overview == s.overview
+	}
+	return s.errs[brokersPart] == nil && c.health == s.health && len(c.unreachable) == len(s.silentBrokers())
+}
+
+func (v *viewer) readCluster(ctx context.Context) (*clusterView, error) {
+	c := &clusterView{}
+	client, err := v.clientOf(ctx, &v.bulk)
+	if err == nil {
+		c.ClusterState, err = admin.Survey(ctx, client)
+	}
+	if v.user == "" && (err != nil || v.seesNothing(ctx, c.ClusterState)) {
+		if s := v.get(ctx, overviewPart); s.errs[overviewPart] == nil {
+			c, err = &clusterView{ClusterState: stateOf(s.overview), overview: s.overview, partial: true, silent: err != nil}, nil
+		} else if errors.Is(err, errPrivate) {
+			err = s.errs[overviewPart]
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	s := v.get(ctx)
+	if !c.partial {
+		if c.health = s.health; c.health != nil {
+			c.ClusterState = c.health.Renewed(c.ClusterState)
+		}
+		c.unreachable = s.silentBrokers()
+		c.NoteSilent(c.unreachable)
+	}
+	c.derive()
+	if s.cluster != nil && c.trouble.Leaderless < s.cluster.trouble.Leaderless {
+		v.expire(historyPart) // the headline must know whether these elections have lost records
+	}
+	c.findDownSince(ctx, v, s.cluster)
+	return c, nil
+}
+
+// seesNothing reports whether access control lists hide all topics from the user.
+func (v *viewer) seesNothing(ctx context.Context, state *admin.ClusterState) bool {
+	if len(state.Topics) > 0 {
+		return false
+	}
+	s := v.get(ctx, rightsPart)
+	return s.errs[rightsPart] == nil && !s.mayAlter
+}
+
+// derive fills in what follows from the state of the cluster.
+func (s *clusterView) derive() {
+	s.at, s.partitions, s.troubles = time.Now(), s.PartitionCount(), map[string]trouble{}
+	var ranks [2][3][]*admin.Topic
+	for i := range s.Topics {
+		topic := &s.Topics[i]
+		found := troubleOf(s.ClusterState, topic)
+		if found != (trouble{}) {
+			s.troubles[topic.Name] = found
+			s.trouble = trouble{s.trouble.Leaderless + found.Leaderless, s.trouble.Behind + found.Behind}
+			s.unclean = s.unclean || topic.ElectsUncleanly()
+		}
+		rank := &ranks[order(topic.Internal)][order(found.Leaderless == 0)+order(found == trouble{})]
+		*rank = append(*rank, topic)
+	}
+	s.urgent = slices.Concat(append(ranks[0][:], ranks[1][:]...)...)
+	s.findings, s.brokers = s.Diagnose(), brokerRows(s.ClusterState)
+	for i := range s.brokers {
+		s.brokers[i].Unreachable = s.brokers[i].Running && s.unreachable[s.brokers[i].ID] != nil
+	}
+}
+
+// findDownSince finds out since when brokers are down. Later changes of partitions blur that, so it keeps what the last
+// view knew, unless a broker can have returned in between without being seen.
+func (s *clusterView) findDownSince(ctx context.Context, v *viewer, last *clusterView) {
+	s.downSince = map[int32]time.Time{}
+	watched := last != nil && s.at.Sub(last.at) < staleAfter+time.Duration(last.partitions)*partitionTTL
+	for _, id := range s.down() {
+		if watched && !last.downSince[id].IsZero() {
+			s.downSince[id] = last.downSince[id]
+		} else {
+			s.downSince[id] = v.firstChange(ctx, s.missing(id))
+		}
+	}
+}
+
+// down returns the brokers that have replicas and do not run.
+func (s *clusterView) down() []int32 {
+	var down []int32
+	for _, b := range s.brokers {
+		if !b.Running {
+			down = append(down, b.ID)
+		}
+	}
+	return down
+}
+
+// missing returns some partitions whose state the controller has changed because a broker went down.
+func (s *clusterView) missing(broker int32) []kafka.TopicPartition {
+	const enough = 100
+	var found []kafka.TopicPartition
+	for i := range s.Topics {
+		for _, p := range s.Topics[i].Partitions {
+			if len(found) < enough && slices.Contains(p.Replicas, broker) && (p.Leader < 0 || !slices.Contains(p.InSync, broker)) {
+				found = append(found, kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition})
+			}
+		}
+	}
+	return found
+}
+
+func troubleOf(state *admin.ClusterState, topic *admin.Topic) (found trouble) {
+	for i := range topic.Partitions {
+		switch p := &topic.Partitions[i]; {
+		case !state.Runs(p.Leader):
+			found.Leaderless++
+		case p.UnderReplicated() || slices.ContainsFunc(p.InSync, func(id int32) bool { return !state.Runs(id) }):
+			found.Behind++
+		}
+	}
+	return found
+}
+
+// stateOf returns the state of the cluster as the ensemble knows it, in the form that brokers answer.
+func stateOf(o *journal.Overview) *admin.ClusterState {
+	state := &admin.ClusterState{Controller: int32(o.Controller)}
+	state.Metadata.Controller = state.Controller
+	for _, b := range o.Brokers {
+		detail := kadm.BrokerDetail{NodeID: int32(b.ID)}
+		if len(b.Endpoints) > 0 {
+			detail.Host, detail.Port = b.Endpoints[0].Host, b.Endpoints[0].Port
+		}
+		state.Metadata.Brokers, state.Brokers = append(state.Metadata.Brokers, detail), append(state.Brokers, detail.NodeID)
+	}
+	for from := 0; from < len(o.States); {
+		states := o.Topic(o.States[from].Partition.Topic)
+		from += len(states)
+		name := states[0].Partition.Topic
+		topic := admin.Topic{Name: name, MinInSync: 1, Internal: isInternal(name)}
+		for i := range states {
+			s := &states[i]
+			topic.Partitions = append(topic.Partitions, admin.Partition{
+				Topic: name, Partition: s.Partition.Partition, Leader: int32(s.Leader), Replicas: numbers(s.Replicas), InSync: numbers(s.ISR),
+			})
+		}
+		state.Topics = append(state.Topics, topic)
+	}
+	return state
+}
+
+func isInternal(topic string) bool { return strings.HasPrefix(topic, "__") }
+
+func numbers(ids []kafka.BrokerID) []int32 {
+	list := make([]int32, len(ids))
+	for i, id := range ids {
+		list[i] = int32(id)
+	}
+	return list
+}
