@@ -173,7 +173,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	if err := b.checkPorts(); err != nil {
 		return err
 	}
-	if err := b.startAuthenticator(); err != nil {
+	if err := b.startAuthenticator(ctx); err != nil {
 		return err
 	}
 	if err := registration.CheckBeforeLogs(ctx, b.sessionConfig(), b.config.FS); err != nil {
@@ -363,11 +363,16 @@ func (b *Broker) checkPorts() error {
 }
 
 // startAuthenticator prepares the listeners that encrypt connections or ask for passwords.
-func (b *Broker) startAuthenticator() (err error) {
+func (b *Broker) startAuthenticator(ctx context.Context) (err error) {
 	if b.config.Authenticator != nil || len(b.config.TLS)+len(b.config.SASL) == 0 {
 		return nil
 	}
 	if b.authenticator, err = authentication.New(b.config.TLS, b.config.SASL, b.logger); err != nil {
+		if renewed := b.renewedTLS(ctx); renewed != nil {
+			b.authenticator, err = authentication.New(renewed, b.config.SASL, b.logger)
+		}
+	}
+	if err != nil {
 		return err
 	}
 	b.authenticator.Keys = func(user, mechanism string) (authentication.SCRAMKeys, error) {

@@ -15,7 +15,8 @@ import (
 	"understudy/internal/security/keystore/testkeys"
 )
 
-// An administrator renews a certificate as Kafka's manual says. The new file counts after a restart, too.
+// An administrator renews a certificate as Kafka's manual says. The new file counts after a restart, too,
+// when the old one is gone.
 func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	t.Parallel()
 	const location, password = "listener.name.ssl.ssl.keystore.location", "listener.name.ssl.ssl.keystore.password"
@@ -81,6 +82,9 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	}
 	renewed := served()
 	c.shutdown(1)
+	if err := os.Remove(first); err != nil {
+		t.Fatal(err)
+	}
 	c.start(1)
 	if served().Cmp(renewed) != 0 {
 		t.Error("after a restart, the broker has the certificate of server.properties")

@@ -26,13 +26,18 @@ func CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) error {
 	if !cfg.TieredStorage && !slices.ContainsFunc(cfg.LogDirs, traces) {
 		return nil
 	}
+	return Ask(ctx, cfg, func(ensemble *registry.Registry) error { return checkServable(ctx, ensemble, true) })
+}
+
+// Ask reads the ensemble in a session of its own, before the broker has joined it.
+func Ask(ctx context.Context, cfg Config, read func(*registry.Registry) error) error {
 	session := New(cfg)
 	defer session.Stop()
 	if err := session.connect(ctx); err != nil {
 		return err
 	}
 	defer func() { _ = session.Client().Close() }() // otherwise it expires
-	return checkServable(ctx, session.registry, true)
+	return read(session.registry)
 }
 
 // checkServable asks the ensemble. Without traces, it reads the settings of all topics only if the

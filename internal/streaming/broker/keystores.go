@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/authentication"
+	"understudy/internal/streaming/broker/registration"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/registry"
+)
+
+// renewalWait is how long a start whose key stores cannot be used waits for the ensemble. Mostly they are just wrong.
+const renewalWait = 3 * time.Second
+
+// renewedTLS returns the listeners' TLS with the stores that kafka-configs has set, or nil if none are known. Those of
+// server.properties may have expired since, or be gone.
+func (b *Broker) renewedTLS(ctx context.Context) map[string]authentication.TLS {
+	if len(b.config.TLS) == 0 || b.id == cluster.NoBroker {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewalWait)
+	defer cancel()
+	layers := config.BrokerLayers{Static: b.config.Values}
+	err := registration.Ask(ctx, b.sessionConfig(), func(ensemble *registry.Registry) (err error) {
+		layers.Dynamic, err = ensemble.BrokerConfig(ctx, b.id)
+		return err
+	})
+	if err != nil || len(layers.Dynamic) == 0 {
+		return nil
+	}
+	stores, _ := layers.Stores() // a listener that is missing keeps its files, and their error
+	renewed := maps.Clone(b.config.TLS)
+	for listener, settings := range renewed {
+		if files, found := stores[listener]; found {
+			settings.Keys = files
+			renewed[listener] = settings
+		}
+	}
+	return renewed
+}
