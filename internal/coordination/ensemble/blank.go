@@ -85,8 +85,9 @@ func (r *recovery) beginEnsemble() {
 }
 
 // reliesOnSilence reports whether the only evidence for a first start is that no other process has dialled.
+// Without reconfig, the configuration names all members.
 func (r *recovery) reliesOnSilence() bool {
-	return r.members.decidesAlone() && r.own == nil && !r.m.config.FirstStart
+	return r.m.config.Joinable && r.members.decidesAlone() && r.own == nil && !r.m.config.FirstStart
 }
 
 // vouchedFor reports whether a majority may begin without the rest: the operator has said so, or has chosen
