@@ -61,6 +61,12 @@ const TransactionsTopic = "__transaction_state"
 // id in the partition's directory, if the cluster's topic has another one.
 const OtherTopicIDTag = 10001
 
+// UnknownTopicIDTag is the same if the cluster has no topic of that name.
+const UnknownTopicIDTag = 10004
+
+// StoppedTopicIDTag is a tagged field of a topic in the StopReplica requests of understudy's controllers: its id.
+const StoppedTopicIDTag = 10005
+
 // PartitionEpoch is the data version of the partition's state znode: it grows with every
 // change of leader or ISR.
 type PartitionEpoch int32

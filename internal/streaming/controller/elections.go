@@ -277,6 +277,8 @@ func isExists(err error) bool { return errors.Is(err, registry.ErrNodeExists) }
 type topicRules struct {
 	unclean bool
 	minISR  int
+	// changed is the zxid of the last change of the topic's configuration; 0 if there was none.
+	changed int64
 }
 
 func (e *elections) readRules(topics []*topic, then func(map[*topic]topicRules)) {
@@ -294,6 +296,9 @@ func (e *elections) readRules(topics []*topic, then func(map[*topic]topicRules))
 			}
 			if value, err := strconv.Atoi(strings.TrimSpace(config[minISRKey])); err == nil {
 				rules.minISR = value
+			}
+			if results[i].Version > 0 {
+				rules.changed = results[i].Mzxid
 			}
 			all[t] = rules
 		}

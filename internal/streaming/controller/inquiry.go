@@ -51,6 +51,12 @@ import (
 // leader began with, and the longer they are, the more of its records. If there are none, then
 // everything committed is what the leader began with, and all these logs have it.
 //
+// # What the ISR knows
+//
+// A note is missing while its leader is, and a log that retention has emptied has no last record. So each
+// answer also says how far the replica knows its log to be committed. A log that lacks what an ISR member
+// knows to be committed comes last, whatever its epoch (logEnd.contradicts).
+//
 // # Missing replicas, and lost records
 //
 //   - Nothing is elected before a member of the ISR has answered.
@@ -58,7 +64,8 @@ import (
 //     the missing replica may never return. The wait begins again with each replica that returns.
 //   - It waits longer (longWait) for an ISR member that is registered and has not answered: a broker
 //     answers only after it has opened its partitions. It also waits longer if the ISR seems outdated,
-//     because a log outside it goes further or a broker knows later epochs than the ensemble.
+//     because a log outside it goes further or a broker knows later epochs than the ensemble. And it waits
+//     longer while fewer than min.insync.replicas have answered: they could not take acks=all anyway.
 //   - If every ISR member that has answered knows that its log lacks committed records (commitlog's
 //     LostTail; the answer is OFFSET_NOT_AVAILABLE), it waits for all replicas, without a limit. Even
 //     then, one outside the ISR is only elected if it must have all committed records (survives).
@@ -106,6 +113,34 @@ type logEnd struct {
 	// damagedTo is the offset after the last damaged batches of the log. It is not positive if
 	// there are none.
 	damagedTo cluster.Offset
+	tail      cluster.LogTail
+	behind    bool // an ISR member contradicts it; set by assess
+}
+
+// contradicts reports whether another log lacks a record that this one, of an ISR member, knows to be committed.
+// After an unclean election the records of two logs can both have been committed. Then the later epoch counts,
+// or the ISR.
+func (e logEnd) contradicts(other logEnd, otherInSync bool) bool {
+	short, epoch := other.offset < e.tail.Committed, e.tail.CommittedEpoch()
+	switch {
+	case epoch == cluster.NoLeaderEpoch: // all committed records have been deleted
+		return short
+	case otherInSync || other.tail.CommittedEpoch() > epoch:
+		return false
+	}
+	there := other.tail.EpochAt(e.tail.Committed - 1)
+	return short || other.tail.Committed <= e.tail.Committed && there != cluster.NoLeaderEpoch && there != epoch
+}
+
+// markBehind sets logEnd.behind for the replicas that have answered.
+func (p *partition) markBehind(answered []cluster.BrokerID) {
+	for _, id := range answered {
+		end := p.inquiry.ends[id]
+		end.behind = slices.ContainsFunc(answered, func(member cluster.BrokerID) bool {
+			return slices.Contains(p.state.ISR, member) && p.inquiry.ends[member].contradicts(end, slices.Contains(p.state.ISR, id))
+		})
+		p.inquiry.ends[id] = end
+	}
 }
 
 // epochBegin is where a leader epoch began, according to one incarnation of its leader: at the
@@ -138,12 +173,14 @@ func (q *inquiry) effectiveEpoch(end logEnd) cluster.LeaderEpoch {
 func (q *inquiry) preferred(a, b cluster.BrokerID) int {
 	one, other := q.ends[a], q.ends[b]
 	further := cmp.Or(cmp.Compare(q.effectiveEpoch(other), q.effectiveEpoch(one)), cmp.Compare(other.epoch, one.epoch), cmp.Compare(other.offset, one.offset))
+	return cmp.Or(falseFirst(one.behind, other.behind), further, falseFirst(one.lost, other.lost))
+}
+
+func falseFirst(a, b bool) int {
 	switch {
-	case further != 0:
-		return further
-	case one.lost == other.lost:
+	case a == b:
 		return 0
-	case one.lost:
+	case a:
 		return 1
 	}
 	return -1
@@ -266,7 +303,16 @@ func (q *inquiries) onLogEnds(event logEndsAnswered) {
 		if answer.ErrorCode != 0 && !lost {
 			return false
 		}
-		p.inquiry.ends[event.id] = logEnd{event.epoch, cluster.LeaderEpoch(answer.LeaderEpoch), cluster.Offset(answer.Offset), lost, cluster.Offset(answer.Timestamp)}
+		end := logEnd{
+			broker: event.epoch, epoch: cluster.LeaderEpoch(answer.LeaderEpoch), offset: cluster.Offset(answer.Offset),
+			lost: lost, damagedTo: cluster.Offset(answer.Timestamp),
+		}
+		answer.UnknownTags.Each(func(tag uint32, value []byte) {
+			if tag == cluster.LogTailTag {
+				end.tail = cluster.DecodeLogTail(value)
+			}
+		})
+		p.inquiry.ends[event.id] = end
 		return true
 	})
 }
@@ -310,6 +356,7 @@ const (
 	waitOn     verdict = iota // wait for answers or replicas
 	ifUnclean                 // elect the furthest log if the topic allows unclean election
 	ifSurvives                // the same, or if enough replicas have kept their records
+	ifEnough                  // elect it if min.insync.replicas have answered
 	elect
 )
 
@@ -334,6 +381,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	if len(candidates) == 0 {
 		return nil, waitOn
 	}
+	p.markBehind(candidates)
 	slices.SortStableFunc(candidates, p.inquiry.preferred)
 	candidates = p.withoutUnrepairable(candidates)
 	furthestInSync := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool {
@@ -346,6 +394,8 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	switch {
 	case absent && q.now.Sub(p.inquiry.since) < wait:
 		return candidates, waitOn
+	case whole && absent && q.now.Sub(p.inquiry.since) < longWait*q.wait:
+		return candidates, ifEnough
 	case whole:
 		return candidates, elect
 	case absent:
@@ -357,8 +407,12 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 // survives reports whether the furthest log has all committed records, although no member of the ISR is
 // whole and all replicas have answered. The high watermark only moves while the ISR has minISR members. So
 // that many logs had each record, and it survives if fewer have lost their ends. Damaged batches are no
-// lost end: they are repaired from the other logs.
-func (p *partition) survives(minISR int) bool {
+// lost end: they are repaired from the other logs. A setting that may be younger than the ISR proves nothing.
+func (p *partition) survives(rules topicRules) bool {
+	minISR := rules.minISR
+	if rules.changed > int64(p.state.AsOf) {
+		minISR = 1
+	}
 	short := filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
 		end, answered := p.inquiry.ends[id]
 		return !answered || slices.Contains(p.inquiry.deleted, id) || end.lost && end.damagedTo <= 0
@@ -403,13 +457,8 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 	}
 	q.elections.readRules(topicsOf(doubtful), func(rules map[*topic]topicRules) {
 		for _, p := range doubtful {
-			allAnswered := verdicts[p] == ifSurvives
-			p.inquiry.vouched = allAnswered && p.survives(rules[p.topic].minISR)
-			// If all replicas are in sync, none is behind, and none is left for an operator to wait for.
-			if p.inquiry.vouched || rules[p.topic].unclean || allAnswered && len(p.state.ISR) == len(p.assignment.Replicas) {
+			if q.mayElect(p, verdicts[p], rules[p.topic]) {
 				ready = append(ready, p)
-			} else {
-				q.logStuck(p)
 			}
 		}
 		decide := func(p *partition) (cluster.PartitionState, bool, error) {
@@ -431,6 +480,28 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 			q.reassignments.complete(ready, done)
 		})
 	})
+}
+
+// mayElect decides a verdict that depends on the topic's settings.
+func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
+	if p.inquiry == nil {
+		return false
+	}
+	candidates, _ := q.assess(p)
+	if v == ifEnough {
+		p.inquiry.vouched = true
+		return len(candidates) >= min(rules.minISR, len(p.assignment.Replicas))
+	}
+	p.inquiry.vouched = v == ifSurvives && p.survives(rules)
+	// If all replicas are in sync, none is left for an operator to wait for. But if none has a record, the
+	// disks may not be mounted, or the records may have moved since a backup.
+	nothingBetter := v == ifSurvives && len(p.state.ISR) == len(p.assignment.Replicas) &&
+		slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.inquiry.ends[id].offset > 0 })
+	if p.inquiry.vouched || rules.unclean || nothingBetter {
+		return true
+	}
+	q.logStuck(p)
+	return false
 }
 
 // furthest returns the state in which the furthest log leads, and the equal logs are in sync.

@@ -47,6 +47,7 @@ func (w *world) tellLogEnds(ends map[cluster.BrokerID]logEnd, begins map[cluster
 		switch begin, noted := begins[send.To]; {
 		case !asksEpochBegins(request):
 			answer.LeaderEpoch, answer.Offset, answer.Timestamp = int32(end.epoch), int64(end.offset), int64(end.damagedTo)
+			answer.UnknownTags.Set(cluster.LogTailTag, end.tail.Encode())
 			if end.lost {
 				answer.ErrorCode = kerr.OffsetNotAvailable.Code
 			}
@@ -100,12 +101,21 @@ func TestRestarts(t *testing.T) {
 	damaged := func(epoch cluster.LeaderEpoch, offset, to cluster.Offset) logEnd {
 		return logEnd{epoch: epoch, offset: offset, lost: true, damagedTo: to}
 	}
+	// knowing adds how far a log is committed, and pairs of an epoch and its start.
+	knowing := func(end logEnd, committed cluster.Offset, epochs ...int) logEnd {
+		end.tail.Committed = committed
+		for pair := range slices.Chunk(epochs, 2) {
+			end.tail.Epochs = append(end.tail.Epochs, cluster.EpochStart{Epoch: cluster.LeaderEpoch(pair[0]), Start: cluster.Offset(pair[1])})
+		}
+		return end
+	}
 	tests := []struct {
 		name    string
 		isr     []cluster.BrokerID // when the last member stopped
 		back    []cluster.BrokerID
 		apache  []cluster.BrokerID // are back, too
 		minISR  string
+		raised  bool // minISR was set after the ISR was written
 		ends    ends
 		begins  begins
 		leader  cluster.BrokerID // elected immediately
@@ -165,6 +175,28 @@ func TestRestarts(t *testing.T) {
 			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1)},
 		{name: "it has lost records, and one does not answer", isr: ids(1), back: ids(1, 2, 3),
 			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: none, stuck: true},
+		{name: "it is alone, and could not take acks=all", isr: ids(1, 2, 3), back: ids(1), minISR: "2",
+			ends: ends{1: at(4, 90)}, leader: none, later: 1, isrThen: ids(1), long: true},
+		{name: "two are enough for acks=all", isr: ids(1, 2, 3), back: ids(1, 2), minISR: "2",
+			ends: ends{1: at(4, 90), 2: at(4, 90)}, leader: none, later: 1, isrThen: ids(1, 2)},
+		{name: "it has lost records, and the minimum may have been 1", isr: ids(1), back: ids(1, 2, 3), minISR: "2", raised: true,
+			ends: ends{1: short(-1, 0), 2: at(4, 80), 3: at(4, 80)}, leader: none, later: none, stuck: true},
+		{name: "all are in sync, and none has its folder", isr: ids(1, 2, 3), back: ids(1, 2, 3),
+			ends: ends{1: short(-1, 0), 2: short(-1, 0), 3: short(-1, 0)}, leader: none, later: none, stuck: true},
+
+		// The ISR knows what is committed.
+		{name: "retention has emptied the logs in sync", isr: ids(1, 2), back: ids(1, 2, 3),
+			ends: ends{1: knowing(at(-1, 200), 200), 2: knowing(at(-1, 200), 200), 3: knowing(at(0, 100), 100, 0, 0)}, leader: 1, later: 1, isrThen: ids(1, 2)},
+		{name: "an emptied log has lost newer records", isr: ids(1), back: ids(1, 2, 3),
+			ends: ends{1: knowing(at(-1, 200), 200), 2: knowing(at(4, 210), 200, 4, 200), 3: at(0, 100)}, leader: 2, later: 2, isrThen: ids(2)},
+		{name: "the leader that noted its epoch is missing", isr: ids(1), back: ids(1, 3),
+			ends: ends{1: knowing(at(0, 102), 102, 0, 0), 3: knowing(at(2, 110), 100, 0, 0, 1, 100, 2, 105)}, leader: none, later: 1, isrThen: ids(1)},
+		{name: "one outside continues what is committed", isr: ids(1), back: ids(1, 2, 3),
+			ends: ends{1: knowing(at(0, 105), 102, 0, 0), 2: at(0, 50), 3: knowing(at(1, 110), 100, 0, 0, 1, 102)}, leader: 3, later: 3, isrThen: ids(3)},
+		{name: "one outside has committed records after an unclean election", isr: ids(1), back: ids(1, 2, 3),
+			ends: ends{1: knowing(at(0, 200), 200, 0, 0), 2: at(0, 50), 3: knowing(at(3, 150), 150, 3, 100)}, leader: 3, later: 3, isrThen: ids(3)},
+		{name: "one outside has committed records whose loss was accepted", isr: ids(1), back: ids(1, 2, 3),
+			ends: ends{1: knowing(at(3, 150), 100, 0, 0, 3, 100), 2: at(0, 50), 3: knowing(at(0, 200), 200, 0, 0)}, leader: 1, later: 1, isrThen: ids(1)},
 
 		// A leader committed records of earlier leaders, and appended none of its own.
 		{name: "a leader in between has records that no other log has", isr: ids(3), back: ids(1, 2, 3),
@@ -203,6 +235,9 @@ func TestRestarts(t *testing.T) {
 				}
 				if test.minISR != "" {
 					w.create(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{minISRKey: test.minISR}))
+				}
+				if test.raised {
+					w.set(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{minISRKey: test.minISR}), 0)
 				}
 				comeBack := func() {
 					for _, id := range test.back {

@@ -336,6 +336,7 @@ func (o *outbox) flushStop(out *news) {
 			if current == nil || current.Topic != p.tp.Topic {
 				request.Topics = append(request.Topics, kmsg.StopReplicaRequestTopic{Topic: p.tp.Topic})
 				current = &request.Topics[len(request.Topics)-1]
+				current.UnknownTags.Set(cluster.StoppedTopicIDTag, slices.Clone(p.topic.id[:]))
 			}
 			epoch := p.state.LeaderEpoch
 			switch {

@@ -138,6 +138,14 @@ func (m *Manager) accept(block Block) error {
 	return nil
 }
 
+// Discard drops the ids that this broker has in stock. After a restore of the ensemble, a broker that starts
+// late may have records with them. It has ensured that later blocks are above those.
+func (m *Manager) Discard() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.next, m.mu.ahead = m.mu.end, nil
+}
+
 // Close stops requesting blocks, and waits until the last request has ended. Available ids are
 // still assigned.
 func (m *Manager) Close() {

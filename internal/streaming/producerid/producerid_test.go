@@ -119,3 +119,15 @@ func TestCloseEndsTheWaiting(t *testing.T) {
 		}
 	})
 }
+
+func TestDiscardedIDsAreNotAssigned(t *testing.T) {
+	start := int64(0)
+	m := New(func(context.Context) (Block, error) { start += 1000; return Block{Start: start, Count: 1000}, nil }, nil)
+	defer m.Close()
+	for _, want := range []int64{1000, 2000} {
+		if id, err := m.Next(t.Context()); id != want || err != nil {
+			t.Errorf("id %d, %v; want %d", id, err, want)
+		}
+		m.Discard()
+	}
+}

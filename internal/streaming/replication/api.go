@@ -188,6 +188,7 @@ type ListOffsetsResult struct {
 	Timestamp   int64
 	Offset      cluster.Offset
 	LeaderEpoch cluster.LeaderEpoch
+	Tail        *cluster.LogTail // only for the controller
 }
 
 // EndOffsetPart asks for the end offset of an epoch in the leader's log.

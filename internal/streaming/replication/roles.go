@@ -196,8 +196,8 @@ func (m *Manager) otherTopic(tp cluster.TopicPartition, id, logID cluster.TopicI
 	if log := m.config.Logs.Get(tp); log != nil {
 		folder = log.Path()
 	}
-	return fmt.Errorf("%w: the topic has the id %s, but the records in %s have the id %s; stop the broker, delete partition.metadata there "+
-		"to use these records, or move the folder away to do without them, and start the broker", kerr.InconsistentTopicID, id, folder, logID)
+	return fmt.Errorf("%w: the topic has the id %s, but the records in %s have the id %s; "+
+		"stop the broker, move the folder away, and start the broker", kerr.InconsistentTopicID, id, folder, logID)
 }
 
 // knowsLater reports whether the metadata has a later leader epoch of a partition that is not

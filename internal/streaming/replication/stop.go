@@ -47,7 +47,7 @@ func (m *Manager) StopReplica(request *kmsg.StopReplicaRequest) *kmsg.StopReplic
 			}
 		default:
 			for _, state := range topic.PartitionStates {
-				stop(topic.Topic, state.Partition, cluster.LeaderEpoch(state.LeaderEpoch), state.Delete)
+				stop(topic.Topic, state.Partition, cluster.LeaderEpoch(state.LeaderEpoch), state.Delete && !m.isOfOtherTopic(topic, state.Partition))
 			}
 		}
 	}
@@ -62,6 +62,25 @@ func (m *Manager) StopReplica(request *kmsg.StopReplicaRequest) *kmsg.StopReplic
 		}
 	}
 	return response
+}
+
+// isOfOtherTopic reports whether a log that is not hosted belongs to another topic than the request's. A restored
+// ensemble can repeat the deletion of a topic that was created again later.
+func (m *Manager) isOfOtherTopic(topic *kmsg.StopReplicaRequestTopic, number int32) (other bool) {
+	tp := cluster.TopicPartition{Topic: topic.Topic, Partition: number}
+	log := m.config.Logs.Get(tp)
+	if log == nil || log.TopicID().IsZero() || m.partitions.get(tp) != nil {
+		return false
+	}
+	topic.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == cluster.StoppedTopicIDTag && len(value) == len(cluster.TopicID{}) {
+			other = !cluster.TopicID(value).IsZero() && cluster.TopicID(value) != log.TopicID()
+		}
+	})
+	if other {
+		m.logger.Warn("replica not deleted: it is of another topic with the same name", "folder", log.Path(), "topicID", log.TopicID())
+	}
+	return other
 }
 
 // stopOne does the work of StopReplica for one partition.

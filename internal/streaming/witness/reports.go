@@ -113,6 +113,13 @@ func (w *Witness) exchangeOnce(ctx context.Context) (err error) {
 	if !slices.EqualFunc(before.verdict, next.verdict, func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Full == b.Full }) {
 		w.config.OnVerdict(next.verdict)
 	}
+	started := func(b cluster.Broker) bool {
+		known := before.broker(b.ID)
+		return b.FirstEpoch == 0 && (known == nil || known.Epoch != b.Epoch)
+	}
+	if slices.ContainsFunc(next.brokers, started) {
+		w.config.OnBrokerStart()
+	}
 	w.viewChanged.Wake()
 
 	// Each write fires the watch, so another reading follows.

@@ -36,6 +36,8 @@ type Config struct {
 	FullDirectory func() string
 
 	OnVerdict func(journal.Verdict)
+	// OnBrokerStart is called when a new process of a broker has registered.
+	OnBrokerStart func()
 	// OnStanding is called several times a second. If lease is not 0 and passes before the next call, this
 	// process was paused for so long that the others may have reported it.
 	OnStanding func(standing cluster.Standing, lease time.Duration)
@@ -117,6 +119,9 @@ func (w *Witness) Stop() {
 
 // Verdict returns the unresponsive brokers, as last read.
 func (w *Witness) Verdict() journal.Verdict { return w.view.Load().verdict }
+
+// Brokers returns the registrations, as last read.
+func (w *Witness) Brokers() []cluster.Broker { return w.view.Load().brokers }
 
 func (w *Witness) watch(ctx context.Context) {
 	runner := w.config.Runner

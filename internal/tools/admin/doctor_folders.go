@@ -91,7 +91,9 @@ func (s *ClusterState) checkFolders() Findings {
 		switch {
 		case f.otherID != "":
 			found.add(Critical, fmt.Sprintf("Broker %d does not serve %s: the topic has the id %s, but the records in %s have the id %s.", f.broker, name, ids[f.topic], f.path, f.otherID),
-				"The topic was created again while the old records stayed. Stop the brokers that have it. To use the old records, delete the file partition.metadata in the folder, and set the offsets of its groups again; to do without them, move the folder away. Then start the brokers.")
+				"The topic was created again while the old records stayed. Stop the broker, move the folder away, and start the broker. "+
+					"Only if no replica has a record of the new topic can it have the old ones instead: stop all its brokers, delete the file "+
+					"partition.metadata in all its folders, start the brokers, and set the offsets of its groups again.")
 		case !slices.Contains(replicas[name], f.broker):
 			unused[f.broker] = append(unused[f.broker], f.path)
 		}

@@ -92,6 +92,9 @@ func (h *partitionHandlers) listedOffset(version int16, asked kmsg.ListOffsetsRe
 	answer := kmsg.NewListOffsetsResponseTopicPartition()
 	answer.Partition = asked.Partition
 	answer.Timestamp, answer.Offset, answer.LeaderEpoch = -1, -1, -1
+	if result.Tail != nil {
+		answer.UnknownTags.Set(cluster.LogTailTag, result.Tail.Encode())
+	}
 	if result.Err != nil {
 		if errors.Is(result.Err, kerr.OffsetNotAvailable) && version < 5 {
 			result.Err = kerr.LeaderNotAvailable

@@ -89,7 +89,7 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 			continue
 		}
 		if creation.err = h.mayCreate(request, creation.asked.Topic); creation.err == nil {
-			creation.err = h.prepareTopic(creation, takenNames{all, marked}, cordoned)
+			creation.err = h.prepareTopic(ctx, creation, takenNames{all, marked}, cordoned)
 		}
 		if creation.err == nil && !body.ValidateOnly {
 			creation.err = quota.spend(int(creation.partitions))
@@ -111,7 +111,7 @@ func refuseAll(creations []*topicCreation, err error) {
 }
 
 // prepareTopic checks a topic, and chooses the brokers of its replicas.
-func (h *topicAdmin) prepareTopic(creation *topicCreation, existing takenNames, cordoned []cluster.BrokerID) error {
+func (h *topicAdmin) prepareTopic(ctx context.Context, creation *topicCreation, existing takenNames, cordoned []cluster.BrokerID) error {
 	asked := creation.asked
 	if err := h.checkTopicName(asked.Topic, existing); err != nil {
 		return err
@@ -128,9 +128,13 @@ func (h *topicAdmin) prepareTopic(creation *topicCreation, existing takenNames, 
 		return refuseConfig(err)
 	}
 	creation.partitions, creation.factor = int32(len(assignment)), int16(len(assignment[0].Replicas))
+	id, err := h.newID(ctx, asked.Topic, creation.partitions)
+	if err != nil {
+		return err
+	}
 	creation.topic = cluster.NewTopic{
 		Name: asked.Topic, Config: overrides,
-		Assignment: cluster.TopicAssignment{ID: h.newID(asked.Topic), Partitions: assignment},
+		Assignment: cluster.TopicAssignment{ID: id, Partitions: assignment},
 	}
 	return h.store.CheckTopicSize(&creation.topic)
 }

@@ -16,7 +16,7 @@ import (
 
 // DescribeLogDirs (key 35), versions 0 to 4: the partitions in each log directory. A null list
 // means all partitions. v2 flexible; v3 an error code for the whole response; v4 the size of the
-// volume. cluster.OtherTopicIDTag, cluster.TruncationsTag and cluster.DiskSpaceTag are our own.
+// volume. The tagged fields are our own.
 
 func (h *partitionHandlers) describeLogDirsAPI() api {
 	return api{key: 35, max: 4, handle: h.handleDescribeLogDirs, needs: onCluster(access.Describe)}
@@ -77,7 +77,11 @@ func (h *partitionHandlers) describeReplica(log *commitlog.Log) kmsg.DescribeLog
 	partition := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 	partition.Partition, partition.Size = tp.Partition, log.Size()
 	partition.OffsetLag = max(int64(log.HighWatermark()-log.EndOffset()), 0)
-	if id, current := log.TopicID(), h.metadata.Image().TopicID(tp.Topic); id != current && !id.IsZero() && !current.IsZero() {
+	switch id, current := log.TopicID(), h.metadata.Image().TopicID(tp.Topic); {
+	case id.IsZero() || id == current:
+	case current.IsZero():
+		partition.UnknownTags.Set(cluster.UnknownTopicIDTag, id[:])
+	default:
 		partition.UnknownTags.Set(cluster.OtherTopicIDTag, id[:])
 	}
 	if truncations := encodeTruncations(log); truncations != nil {

@@ -28,7 +28,7 @@ type Mode struct {
 	// AutoCreate creates topics with the broker's defaults. It calls answer once, with those that cannot be created.
 	AutoCreate func(topics []string, answer func(errs map[string]error))
 	// NewTopicID returns the id for a topic that is about to be created.
-	NewTopicID func(topic string) cluster.TopicID
+	NewTopicID func(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error)
 	// ListTopics begins to find out which topics exist, if the controller does not say it.
 	ListTopics func()
 }

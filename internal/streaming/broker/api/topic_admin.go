@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +27,7 @@ const (
 type topicAdmin struct {
 	*node
 	controller *controller.Controller
-	newID      func(topic string) cluster.TopicID
+	newID      func(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error)
 	placing    chan struct{} // held by requests that place partitions: placingMax
 }
 

@@ -150,19 +150,6 @@ func (k *Keeper) logsOf(topic string) []*commitlog.Log {
 	return slices.DeleteFunc(slices.Clone(k.logs.All()), func(l *commitlog.Log) bool { return l.TopicPartition().Topic != topic })
 }
 
-// IDForNewTopic returns the id for a topic that is about to be created. If the ensemble has lost its
-// data and this broker has the topic's logs, it is theirs, so that the records are there again.
-func (k *Keeper) IDForNewTopic(name string) cluster.TopicID {
-	if k.forgotten > 0 {
-		logs := k.logsOf(name)
-		if id := commonID(logs); !id.IsZero() {
-			k.logger.Warn("the new topic gets the records that this broker has of it", "topic", name, "topicID", id, "partitions", len(logs))
-			return id
-		}
-	}
-	return registry.NewTopicID()
-}
-
 // foldersNamed bounds how many folders a line of the log names.
 const foldersNamed = 10
 

@@ -31,9 +31,10 @@ const (
 // Concurrent requests for one topic cause one creation.
 type AutoCreator struct {
 	*Broker
-	sizes TopicSizes
-	newID func(topic string) cluster.TopicID
-	mu    struct {
+	sizes   TopicSizes
+	logs    *ForgottenLogs
+	refused sync.Map // the names of topics with forgotten logs
+	mu      struct {
 		sync.Mutex
 		waiting  int
 		inFlight map[string]*creation
@@ -46,9 +47,9 @@ type creation struct {
 	err  error
 }
 
-// NewAutoCreator returns an AutoCreator. newID returns the id of a new topic.
-func NewAutoCreator(b *Broker, sizes TopicSizes, newID func(topic string) cluster.TopicID) *AutoCreator {
-	a := &AutoCreator{Broker: b, sizes: sizes, newID: newID}
+// NewAutoCreator returns an AutoCreator.
+func NewAutoCreator(b *Broker, sizes TopicSizes, logs *ForgottenLogs) *AutoCreator {
+	a := &AutoCreator{Broker: b, sizes: sizes, logs: logs}
 	a.mu.inFlight = map[string]*creation{}
 	return a
 }
@@ -152,7 +153,19 @@ func (a *AutoCreator) write(ctx context.Context, topic string) error {
 	if err != nil {
 		return err
 	}
-	assignment := cluster.TopicAssignment{ID: a.newID(topic), Partitions: placed}
+	id, err := a.logs.find(ctx, topic, partitions)
+	switch {
+	case err != nil:
+		return kerr.LeaderNotAvailable
+	case id.IsZero():
+		id = registry.NewTopicID()
+	case config == nil: // the default retention might delete the records
+		if _, warned := a.refused.LoadOrStore(topic, true); !warned {
+			a.Logger.Warn("topic not created automatically: brokers have records of it; create it with its former settings", "topic", topic)
+		}
+		return kerr.LeaderNotAvailable
+	}
+	assignment := cluster.TopicAssignment{ID: id, Partitions: placed}
 	err = a.Registry.CreateTopics(ctx, []cluster.NewTopic{{Name: topic, Assignment: assignment, Config: config}})[0]
 	if errors.Is(err, registry.ErrNodeExists) {
 		return nil

@@ -1,0 +1,116 @@
+package broker
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/registry"
+)
+
+var t0 = cluster.TopicPartition{Topic: "t"}
+
+func (c *pastCluster) createOn(topic string, replicas ...int32) {
+	c.t.Helper()
+	create := kmsg.NewPtrCreateTopicsRequest()
+	create.TimeoutMillis = 30_000
+	create.Topics = []kmsg.CreateTopicsRequestTopic{{
+		Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
+		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}},
+	}}
+	response, err := create.RequestWith(c.t.Context(), c.client())
+	if err == nil {
+		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.awaitISR(topic, len(replicas))
+}
+
+// Broker 2 is away while more records are written, and then all are deleted. An empty log has no last epoch.
+func TestEmptiedLogBeatsAnOldOne(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createOn("t", 1, 2)
+	c.write("t", 2)
+	c.shutdown(2)
+	c.write("t", 2)
+	all := kadm.Offsets{}
+	all.AddOffset("t", 0, 4, -1)
+	if _, err := kadm.NewClient(c.client()).DeleteRecords(t.Context(), all); err != nil {
+		t.Fatal(err)
+	}
+	c.stopAll()
+	c.startAll()
+	c.awaitISR("t", 2)
+	if log := c.brokers[c.leader("t", 0)].logs.Get(t0); log.StartOffset() != 4 || log.EndOffset() != 4 {
+		t.Errorf("the leader has the offsets from %d to %d", log.StartOffset(), log.EndOffset())
+	}
+}
+
+// The controller has no folder of the topic. A client must not create it: the default retention would apply.
+func TestForgottenTopicOnOtherBrokers(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 3)
+	c.createOn("t", 2, 3)
+	c.write("t", 3)
+	c.stopAll()
+	c.restore(t.TempDir())
+	for id := 1; id <= 3; id++ {
+		if err := os.Remove(filepath.Join(c.logDir(id), "meta.properties")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.startAll()
+	for _, b := range c.brokers {
+		c.until("all registrations are read", func() bool { return len(b.witness.Brokers()) == 3 })
+	}
+	ask := kmsg.NewPtrMetadataRequest()
+	ask.AllowAutoTopicCreation, ask.Topics = true, []kmsg.MetadataRequestTopic{{Topic: new("t")}}
+	if _, err := ask.RequestWith(t.Context(), c.client()); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitLine("topic not created automatically")
+	c.createOn("t", 2, 3)
+	c.check("with a new ensemble", c.reader("t"))
+}
+
+// The backup has a deletion that was under way. The topic was created again after it.
+func TestRepeatedDeletionSparesTheNextTopic(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createOn("t", 1, 2)
+	gone := func() {
+		c.until("the deletion has ended", func() bool {
+			read := c.brokers[1].registry.Execute(t.Context(), nil, []registry.Op{{Kind: registry.OpGet, Path: registry.TopicPath("t")}})
+			return errors.Is(read[0].Err, registry.ErrNoNode)
+		})
+	}
+	c.shutdown(2)
+	mark := registry.Op{Kind: registry.OpCreate, Path: registry.PathDeleteTopics + "/t"}
+	if err := c.brokers[1].registry.Execute(t.Context(), nil, []registry.Op{mark})[0].Err; err != nil {
+		t.Fatal(err)
+	}
+	c.stopAll()
+	backup := c.backup()
+	c.startAll()
+	gone()
+	c.createOn("t", 1, 2)
+	c.write("t", 3)
+	c.stopAll()
+	c.restore(backup)
+	c.startAll()
+	gone()
+	for id, b := range c.brokers {
+		if log := b.logs.Get(t0); log == nil || log.EndOffset() != 3 {
+			t.Errorf("broker %d has lost the records", id)
+		}
+	}
+}

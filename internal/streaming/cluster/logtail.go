@@ -1,0 +1,56 @@
+package cluster
+
+import "encoding/binary"
+
+// LogTailTag is a tagged field of a partition in the answer to the controller's question where a log ends: an
+// encoded LogTail.
+const LogTailTag = 10003
+
+// LogTail describes a log from its last committed record on.
+type LogTail struct {
+	Committed Offset // the replica knows that the records below it are committed
+	// Epochs has the leader epoch of the last committed record, if the log knows it, and the later ones.
+	Epochs []EpochStart
+}
+
+// EpochStart is the first offset of a leader epoch in a log.
+type EpochStart struct {
+	Epoch LeaderEpoch
+	Start Offset
+}
+
+// EpochAt returns the leader epoch of a record of the tail, or NoLeaderEpoch.
+func (t LogTail) EpochAt(offset Offset) LeaderEpoch {
+	epoch := NoLeaderEpoch
+	for _, e := range t.Epochs {
+		if e.Start <= offset {
+			epoch = e.Epoch
+		}
+	}
+	return epoch
+}
+
+// CommittedEpoch returns the leader epoch of the last committed record, or NoLeaderEpoch.
+func (t LogTail) CommittedEpoch() LeaderEpoch { return t.EpochAt(t.Committed - 1) }
+
+// Encode returns Committed, and then each epoch and its start, as numbers of 64 bits.
+func (t LogTail) Encode() []byte {
+	data := binary.BigEndian.AppendUint64(nil, uint64(t.Committed))
+	for _, e := range t.Epochs {
+		data = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(data, uint64(e.Epoch)), uint64(e.Start))
+	}
+	return data
+}
+
+// DecodeLogTail returns a tail without committed records if data has another format.
+func DecodeLogTail(data []byte) (t LogTail) {
+	if len(data)%16 != 8 {
+		return t
+	}
+	number := func(at int) int64 { return int64(binary.BigEndian.Uint64(data[at:])) }
+	t.Committed = Offset(number(0))
+	for at := 8; at < len(data); at += 16 {
+		t.Epochs = append(t.Epochs, EpochStart{LeaderEpoch(number(at)), Offset(number(at + 8))})
+	}
+	return t
+}
