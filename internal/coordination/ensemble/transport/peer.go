@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -194,15 +195,21 @@ func (p *peer) search() bool {
 	p.mu.Lock()
 	listed := p.mu.addr
 	p.mu.Unlock()
-	for _, address := range []string{listed, p.t.members.OwnAddress(p.id)} {
-		if address == "" || address == p.address() {
-			continue
-		}
+	present := p.address()
+	others := slices.DeleteFunc([]string{listed, p.t.members.OwnAddress(p.id)}, func(a string) bool { return a == "" || a == present })
+	if len(others) == 0 {
+		return false
+	}
+	// The present address comes first: the member may have started since the last attempt, and have two names.
+	for _, address := range append([]string{present}, others...) {
 		probe, _, err := p.t.dialAt(p.id, address, PurposeWho)
 		if err != nil {
 			continue
 		}
 		_ = probe.Close()
+		if address == present {
+			return false
+		}
 		p.mu.Lock()
 		p.mu.foundAt = address
 		p.mu.Unlock()
