@@ -11,11 +11,11 @@ import (
 	"understudy/internal/security/keystore"
 )
 
-// handshakeBound is how long a new connection may take until its first request can be read.
-const handshakeBound = 5 * time.Second
+// handshakeTimeout is how long a new connection may take until its first request can be read.
+const handshakeTimeout = 5 * time.Second
 
-// unified is a port for HTTP and HTTPS. Programs that read metrics keep their addresses, and passwords are encrypted.
-type unified struct {
+// dualListener is a port for HTTP and HTTPS. Programs that read metrics keep their addresses, and passwords are encrypted.
+type dualListener struct {
 	net.Listener
 	endpoint *keystore.Endpoint
 	ready    chan net.Conn
@@ -24,16 +24,16 @@ type unified struct {
 	opening  sync.WaitGroup
 }
 
-func unify(listener net.Listener, endpoint *keystore.Endpoint) *unified {
-	u := &unified{Listener: listener, endpoint: endpoint, ready: make(chan net.Conn)}
-	u.ctx, u.stop = context.WithCancel(context.Background())
-	u.opening.Go(u.accept)
-	return u
+func newDualListener(listener net.Listener, endpoint *keystore.Endpoint) *dualListener {
+	l := &dualListener{Listener: listener, endpoint: endpoint, ready: make(chan net.Conn)}
+	l.ctx, l.stop = context.WithCancel(context.Background())
+	l.opening.Go(l.accept)
+	return l
 }
 
-func (u *unified) accept() {
-	for u.ctx.Err() == nil {
-		socket, err := u.Listener.Accept()
+func (l *dualListener) accept() {
+	for l.ctx.Err() == nil {
+		socket, err := l.Listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -41,25 +41,25 @@ func (u *unified) accept() {
 			time.Sleep(10 * time.Millisecond) // too many files are open; http.Server waits, too
 			continue
 		}
-		u.opening.Go(func() { u.open(socket) })
+		l.opening.Go(func() { l.open(socket) })
 	}
 }
 
 // open finds out which protocol a client speaks. A handshake of TLS begins with the byte 22.
-func (u *unified) open(socket net.Conn) {
-	_ = socket.SetDeadline(time.Now().Add(handshakeBound)) // a broken connection fails at the next read
-	end := context.AfterFunc(u.ctx, func() { _ = socket.Close() })
+func (l *dualListener) open(socket net.Conn) {
+	_ = socket.SetDeadline(time.Now().Add(handshakeTimeout)) // a broken connection fails at the next read
+	end := context.AfterFunc(l.ctx, func() { _ = socket.Close() })
 	defer end()
-	begun := &begun{Conn: socket, in: bufio.NewReaderSize(socket, 16)}
-	first, err := begun.in.Peek(1)
+	peeked := &peekedConn{Conn: socket, in: bufio.NewReaderSize(socket, 16)}
+	first, err := peeked.in.Peek(1)
 	if err != nil {
 		_ = socket.Close()
 		return
 	}
-	var connection net.Conn = begun
+	var connection net.Conn = peeked
 	if first[0] == 22 {
-		encrypted := u.endpoint.Server(begun)
-		if err := keystore.Handshake(u.ctx, encrypted); err != nil {
+		encrypted := l.endpoint.Server(peeked)
+		if err := keystore.Handshake(l.ctx, encrypted); err != nil {
 			_ = socket.Close()
 			return
 		}
@@ -67,33 +67,33 @@ func (u *unified) open(socket net.Conn) {
 	}
 	_ = socket.SetDeadline(time.Time{})
 	select {
-	case u.ready <- connection:
-	case <-u.ctx.Done():
+	case l.ready <- connection:
+	case <-l.ctx.Done():
 		_ = socket.Close()
 	}
 }
 
 // Accept returns the next client that has said how it speaks.
-func (u *unified) Accept() (net.Conn, error) {
+func (l *dualListener) Accept() (net.Conn, error) {
 	select {
-	case connection := <-u.ready:
+	case connection := <-l.ready:
 		return connection, nil
-	case <-u.ctx.Done():
+	case <-l.ctx.Done():
 		return nil, net.ErrClosed
 	}
 }
 
-func (u *unified) Close() error {
-	u.stop()
-	err := u.Listener.Close()
-	u.opening.Wait()
+func (l *dualListener) Close() error {
+	l.stop()
+	err := l.Listener.Close()
+	l.opening.Wait()
 	return err
 }
 
-// begun is a connection of which some bytes have been read ahead.
-type begun struct {
+// peekedConn is a connection of which some bytes have been read ahead.
+type peekedConn struct {
 	net.Conn
 	in *bufio.Reader
 }
 
-func (b *begun) Read(data []byte) (int, error) { return b.in.Read(data) }
+func (b *peekedConn) Read(data []byte) (int, error) { return b.in.Read(data) }

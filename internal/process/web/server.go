@@ -58,7 +58,7 @@ func Start(config Config) (*Server, error) {
 		}
 		s.secure = endpoint.HasCertificate()
 		if s.secure {
-			listener = unify(listener, endpoint)
+			listener = newDualListener(listener, endpoint)
 		}
 	}
 	mux := http.NewServeMux()

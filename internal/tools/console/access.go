@@ -39,7 +39,8 @@ type access struct {
 }
 
 func newAccess(c *console, cluster admin.Connection, trust *keystore.Endpoint, address *net.TCPAddr, secure bool) *access {
-	a := &access{console: c, cluster: cluster, trust: trust, public: !address.IP.IsLoopback(), secure: secure, cookie: "understudy-" + strconv.Itoa(address.Port), logins: make(chan struct{}, loginsMax)}
+	a := &access{console: c, cluster: cluster, trust: trust, public: !address.IP.IsLoopback(), secure: secure}
+	a.cookie, a.logins = "understudy-"+strconv.Itoa(address.Port), make(chan struct{}, loginsMax)
 	a.own = newViewer("", c.ensemble, a.anonymous)
 	a.sessions.open = map[string]*session{}
 	a.hasUsers.Store(strings.HasPrefix(strings.ToUpper(cluster.Properties["security.protocol"]), "SASL_"))
@@ -47,13 +48,14 @@ func newAccess(c *console, cluster admin.Connection, trust *keystore.Endpoint, a
 }
 
 var (
-	errLogin    = &problem{http.StatusUnauthorized, "Log in to see this."}
-	errNoBroker = &problem{http.StatusServiceUnavailable, "No broker runs. Start one."}
+	errLogin    = &pageError{http.StatusUnauthorized, "Log in to see this."}
+	errNoBroker = &pageError{http.StatusServiceUnavailable, "No broker runs. Start one."}
 )
 
 // errPrivate means that a page needs a user, and the cluster has none.
-var errPrivate = &problem{http.StatusForbidden, "Other machines can reach this address, and the cluster has no users who could log in, so the console shows only partitions and elections here. " +
-	"To see everything, use a loopback address: understudy console, or ssh -L 9091:127.0.0.1:9091 to the broker."}
+var errPrivate = &pageError{http.StatusForbidden, "Other machines can reach this address, and the cluster has no users " +
+	"who could log in, so the console shows only partitions and elections here. To see everything, " +
+	"use a loopback address: understudy console, or ssh -L 9091:127.0.0.1:9091 to the broker."}
 
 // anonymous returns how those who have not logged in reach the brokers.
 func (a *access) anonymous(ctx context.Context) (admin.Connection, []kgo.Opt, error) {

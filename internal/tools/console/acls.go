@@ -79,7 +79,7 @@ func aclRows(lists []admin.ACLList) []aclRow {
 		}
 	}
 	slices.SortFunc(rows, func(a, b aclRow) int {
-		return cmp.Or(cmp.Compare(a.Principal, b.Principal), order(b.Denied)-order(a.Denied), cmp.Compare(a.Kind, b.Kind),
+		return cmp.Or(cmp.Compare(a.Principal, b.Principal), lastIf(b.Denied)-lastIf(a.Denied), cmp.Compare(a.Kind, b.Kind),
 			cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host, b.Host))
 	})
 	return rows

@@ -60,7 +60,7 @@ func showBroker(ctx context.Context, r *request) (*page, error) {
 	id, err := strconv.ParseInt(r.PathValue("broker"), 10, 32)
 	at := slices.IndexFunc(r.cluster.brokers, func(b brokerRow) bool { return err == nil && b.ID == int32(id) })
 	if at < 0 {
-		return nil, missing("There is no broker %s.", r.PathValue("broker"))
+		return nil, notFound("There is no broker %s.", r.PathValue("broker"))
 	}
 	query := r.URL.Query()
 	b := brokerPage{storedBroker: stored(r.cluster.brokers[at], r.health), Query: query.Get("q"), All: query.Has("all")}
@@ -74,7 +74,7 @@ func showBroker(ctx context.Context, r *request) (*page, error) {
 	if !b.Running {
 		b.Hidden = "The broker does not run, so it cannot say how it is configured."
 	} else if err := b.readSettings(ctx, r); err != nil {
-		b.Hidden = problemOf(err).text
+		b.Hidden = pageErrorOf(err).text
 	}
 	return &page{Title: "Broker " + strconv.Itoa(int(b.ID)), Section: "brokers", Live: true, Body: b}, nil
 }
@@ -94,7 +94,7 @@ func (b *brokerPage) readSettings(ctx context.Context, r *request) error {
 			b.Settings = append(b.Settings, row)
 		}
 	}
-	slices.SortStableFunc(b.Settings, func(a, b settingRow) int { return cmp.Compare(order(a.Default), order(b.Default)) })
+	slices.SortStableFunc(b.Settings, func(a, b settingRow) int { return cmp.Compare(lastIf(a.Default), lastIf(b.Default)) })
 	return nil
 }
 

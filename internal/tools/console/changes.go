@@ -42,12 +42,12 @@ func (c *console) changeRoutes(mux *http.ServeMux) {
 				return
 			}
 			if !c.changes {
-				c.fail(w, r, viewer, &problem{http.StatusForbidden, "This console only shows. To change things, start it with understudy console --changes."})
+				c.fail(w, r, viewer, &pageError{http.StatusForbidden, "This console only shows. To change things, start it with understudy console --changes."})
 				return
 			}
 			r.Body = http.MaxBytesReader(w, r.Body, formMax)
 			if err := r.ParseForm(); err != nil {
-				c.fail(w, r, viewer, mistaken("The form cannot be read: %v.", err))
+				c.fail(w, r, viewer, badRequest("The form cannot be read: %v.", err))
 				return
 			}
 			ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
@@ -77,7 +77,7 @@ func (r *request) number(field string, bits int) (int64, error) {
 	}
 	value, err := strconv.ParseInt(text, 10, bits)
 	if err != nil || value < 1 {
-		return 0, mistaken("%s: %q is no number that fits.", field, text)
+		return 0, badRequest("%s: %q is no number that fits.", field, text)
 	}
 	return value, nil
 }
@@ -102,7 +102,7 @@ func createTopic(ctx context.Context, r *request, client *admin.Client) (string,
 // awaitTopic gives the brokers a moment to learn that a topic exists or not, so that the next page agrees. The client
 // asks one broker after the other.
 func (r *request) awaitTopic(ctx context.Context, name string, exists bool) {
-	ctx, cancel := context.WithTimeout(ctx, dialBound)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	for agreed := 0; ; agreed++ {
 		state, err := r.viewer.topics(ctx, name)
@@ -111,7 +111,7 @@ func (r *request) awaitTopic(ctx context.Context, name string, exists bool) {
 		}
 		if (state.Topic(name) != nil) != exists {
 			agreed = -1
-			time.Sleep(retryPause) // Kafka's protocol has no event for it
+			time.Sleep(retryBackoff) // Kafka's protocol has no event for it
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (r *request) awaitTopic(ctx context.Context, name string, exists bool) {
 func deleteTopic(ctx context.Context, r *request, client *admin.Client) (string, error) {
 	name := r.PathValue("topic")
 	if r.PostFormValue("name") != name {
-		return "", mistaken("To delete the topic, write its name: %s.", name)
+		return "", badRequest("To delete the topic, write its name: %s.", name)
 	}
 	if id := r.PostFormValue("topicId"); id != "" {
 		_, topic, err := r.topic(ctx)
@@ -127,7 +127,7 @@ func deleteTopic(ctx context.Context, r *request, client *admin.Client) (string,
 			return "", err
 		}
 		if topic.ID != id {
-			return "", &problem{http.StatusConflict, "The topic was created again since the preview. Look at it again."}
+			return "", &pageError{http.StatusConflict, "The topic was created again since the preview. Look at it again."}
 		}
 	}
 	err := admin.DeleteTopics(ctx, client, []string{name})
@@ -150,7 +150,7 @@ func alterTopic(ctx context.Context, r *request, client *admin.Client) (string, 
 // produce has a client of its own. A shared one would keep a record that it cannot deliver, and send it long after the
 // page has reported the failure.
 func produce(ctx context.Context, r *request, _ *admin.Client) (string, error) {
-	client, err := r.viewer.quick.route.connect(ctx, kgo.AllowIdempotentProduceCancellation())
+	client, err := r.viewer.quick.dialer.connect(ctx, kgo.AllowIdempotentProduceCancellation())
 	if err != nil {
 		return "", err
 	}

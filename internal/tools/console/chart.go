@@ -17,7 +17,8 @@ func chart(about string, all ...series) template.HTML {
 		longest = max(longest, len(samples))
 	}
 	var svg strings.Builder
-	fmt.Fprintf(&svg, `<svg class="chart" viewBox="0 0 %d %d" preserveAspectRatio="none" role="img" aria-label="%s">`, chartWidth, chartHeight, template.HTMLEscapeString(about))
+	fmt.Fprintf(&svg, `<svg class="chart" viewBox="0 0 %d %d" preserveAspectRatio="none" role="img" aria-label="%s">`,
+		chartWidth, chartHeight, template.HTMLEscapeString(about))
 	fmt.Fprintf(&svg, `<path class="line grid" d="M0 0H%[1]dM0 %[2]dH%[1]d"/>`, chartWidth, chartHeight/2)
 	for i, samples := range all {
 		if len(samples) == 0 {

@@ -86,45 +86,45 @@ func (v *viewer) seesNothing(ctx context.Context, state *admin.ClusterState) boo
 }
 
 // derive fills in what follows from the state of the cluster.
-func (s *clusterView) derive() {
-	s.at, s.partitions, s.troubles = time.Now(), s.PartitionCount(), map[string]trouble{}
+func (c *clusterView) derive() {
+	c.at, c.partitions, c.troubles = time.Now(), c.PartitionCount(), map[string]trouble{}
 	var ranks [2][3][]*admin.Topic
-	for i := range s.Topics {
-		topic := &s.Topics[i]
-		found := troubleOf(s.ClusterState, topic)
+	for i := range c.Topics {
+		topic := &c.Topics[i]
+		found := troubleOf(c.ClusterState, topic)
 		if found != (trouble{}) {
-			s.troubles[topic.Name] = found
-			s.trouble = trouble{s.trouble.Leaderless + found.Leaderless, s.trouble.Behind + found.Behind}
-			s.unclean = s.unclean || topic.ElectsUncleanly()
+			c.troubles[topic.Name] = found
+			c.trouble = trouble{c.trouble.Leaderless + found.Leaderless, c.trouble.Behind + found.Behind}
+			c.unclean = c.unclean || topic.ElectsUncleanly()
 		}
-		rank := &ranks[order(topic.Internal)][order(found.Leaderless == 0)+order(found == trouble{})]
+		rank := &ranks[lastIf(topic.Internal)][lastIf(found.Leaderless == 0)+lastIf(found == trouble{})]
 		*rank = append(*rank, topic)
 	}
-	s.urgent = slices.Concat(append(ranks[0][:], ranks[1][:]...)...)
-	s.findings, s.brokers = s.Diagnose(), brokerRows(s.ClusterState)
-	for i := range s.brokers {
-		s.brokers[i].Unreachable = s.brokers[i].Running && s.unreachable[s.brokers[i].ID] != nil
+	c.urgent = slices.Concat(append(ranks[0][:], ranks[1][:]...)...)
+	c.findings, c.brokers = c.Diagnose(), brokerRows(c.ClusterState)
+	for i := range c.brokers {
+		c.brokers[i].Unreachable = c.brokers[i].Running && c.unreachable[c.brokers[i].ID] != nil
 	}
 }
 
 // findDownSince finds out since when brokers are down. Later changes of partitions blur that, so it keeps what the last
 // view knew, unless a broker can have returned in between without being seen.
-func (s *clusterView) findDownSince(ctx context.Context, v *viewer, last *clusterView) {
-	s.downSince = map[int32]time.Time{}
-	watched := last != nil && s.at.Sub(last.at) < staleAfter+time.Duration(last.partitions)*partitionTTL
-	for _, id := range s.down() {
+func (c *clusterView) findDownSince(ctx context.Context, v *viewer, last *clusterView) {
+	c.downSince = map[int32]time.Time{}
+	watched := last != nil && c.at.Sub(last.at) < staleAfter+time.Duration(last.partitions)*partitionTTL
+	for _, id := range c.down() {
 		if watched && !last.downSince[id].IsZero() {
-			s.downSince[id] = last.downSince[id]
+			c.downSince[id] = last.downSince[id]
 		} else {
-			s.downSince[id] = v.firstChange(ctx, s.missing(id))
+			c.downSince[id] = v.firstChange(ctx, c.partitionsLeftBy(id))
 		}
 	}
 }
 
 // down returns the brokers that have replicas and do not run.
-func (s *clusterView) down() []int32 {
+func (c *clusterView) down() []int32 {
 	var down []int32
-	for _, b := range s.brokers {
+	for _, b := range c.brokers {
 		if !b.Running {
 			down = append(down, b.ID)
 		}
@@ -132,12 +132,12 @@ func (s *clusterView) down() []int32 {
 	return down
 }
 
-// missing returns some partitions whose state the controller has changed because a broker went down.
-func (s *clusterView) missing(broker int32) []kafka.TopicPartition {
+// partitionsLeftBy returns some partitions whose state the controller has changed because a broker went down.
+func (c *clusterView) partitionsLeftBy(broker int32) []kafka.TopicPartition {
 	const enough = 100
 	var found []kafka.TopicPartition
-	for i := range s.Topics {
-		for _, p := range s.Topics[i].Partitions {
+	for i := range c.Topics {
+		for _, p := range c.Topics[i].Partitions {
 			if len(found) < enough && slices.Contains(p.Replicas, broker) && (p.Leader < 0 || !slices.Contains(p.InSync, broker)) {
 				found = append(found, kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition})
 			}

@@ -153,7 +153,9 @@ func (c *console) routes(mux *http.ServeMux) {
 	} {
 		mux.HandleFunc(pattern, c.serve(kind))
 	}
-	for path, name := range map[string]string{"/page.css": "page.css", "/page.js": "page.js", "/font.woff2": "font/atkinson-hyperlegible-next.woff2"} {
+	for path, name := range map[string]string{
+		"/page.css": "page.css", "/page.js": "page.js", "/font.woff2": "font/atkinson-hyperlegible-next.woff2",
+	} {
 		mux.HandleFunc("GET "+path, fixed(name))
 	}
 	mux.HandleFunc("GET /topics/{topic}/export", c.export)
@@ -238,7 +240,7 @@ func (c *console) fail(w http.ResponseWriter, r *http.Request, viewer *viewer, e
 		http.Redirect(w, r, "/login?next="+url.QueryEscape(next), http.StatusSeeOther)
 		return
 	}
-	found := problemOf(err)
+	found := pageErrorOf(err)
 	p := &page{Title: "Not done", Body: found.text}
 	if reads {
 		p.Title, p.Live = "Not shown", found.status == http.StatusServiceUnavailable || found.status == http.StatusNotFound

@@ -33,9 +33,9 @@ type ensemble struct {
 }
 
 // errNoEnsemble means that the cluster has no ensemble, or that its brokers do not name it.
-var errNoEnsemble = missing("The brokers name no coordinators. If the cluster has some, add zookeeper.connect to the profile.")
+var errNoEnsemble = notFound("The brokers name no coordinators. If the cluster has some, add zookeeper.connect to the profile.")
 
-var errSilentEnsemble = &problem{http.StatusServiceUnavailable, "The coordinators do not answer: check that a majority of them runs."}
+var errSilentEnsemble = &pageError{http.StatusServiceUnavailable, "The coordinators do not answer: check that a majority of them runs."}
 
 func newEnsemble(config *Config) *ensemble {
 	e := &ensemble{locate: config.Cluster.LocateEnsemble}
@@ -83,10 +83,10 @@ func (v *viewer) session(ctx context.Context) (*zkclient.Client, error) {
 		}
 		if err != nil {
 			e.mu.failed = time.Now()
-			return nil, &problem{errSilentEnsemble.status, errSilentEnsemble.text + " " + capital(err.Error())}
+			return nil, &pageError{errSilentEnsemble.status, errSilentEnsemble.text + " " + capital(err.Error())}
 		}
 		e.mu.client = client
-		e.mu.idle = time.AfterFunc(idleAfter, func() {
+		e.mu.idle = time.AfterFunc(idleTimeout, func() {
 			e.mu.Lock()
 			defer e.mu.Unlock()
 			if e.mu.client == client {
@@ -94,7 +94,7 @@ func (v *viewer) session(ctx context.Context) (*zkclient.Client, error) {
 			}
 		})
 	}
-	e.mu.idle.Reset(idleAfter)
+	e.mu.idle.Reset(idleTimeout)
 	return e.mu.client, nil
 }
 

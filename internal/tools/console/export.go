@@ -12,8 +12,8 @@ import (
 	"understudy/internal/tools/cli/tools"
 )
 
-// exportStall is how long an export waits for a browser that takes no data.
-const exportStall = 30 * time.Second
+// exportWriteTimeout is how long an export waits for a browser that takes no data.
+const exportWriteTimeout = 30 * time.Second
 
 // export sends the committed records that the form of the records page selects, as `understudy consume -o json`
 // prints them.
@@ -45,10 +45,10 @@ func (r *request) exportTo(file *download) error {
 	case r.exports <- struct{}{}:
 		defer func() { <-r.exports }()
 	default:
-		return &problem{http.StatusServiceUnavailable, "Other exports are running. Try again when they have ended."}
+		return &pageError{http.StatusServiceUnavailable, "Other exports are running. Try again when they have ended."}
 	}
 	// The shared connections close when no page is open.
-	client, err := r.viewer.quick.route.connect(ctx, kgo.WithContext(r.Context()))
+	client, err := r.viewer.quick.dialer.connect(ctx, kgo.WithContext(r.Context()))
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (d *download) Write(data []byte) (int, error) {
 		d.w.Header().Set("Content-Type", "application/jsonl")
 		d.w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", d.name))
 	}
-	if err := http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(exportStall)); err != nil {
+	if err := http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(exportWriteTimeout)); err != nil {
 		return 0, err
 	}
 	return d.w.Write(data)

@@ -23,7 +23,7 @@ func parseCount(text string) (int64, bool) {
 func parseOffset(text string) (int64, error) {
 	number, ok := parseCount(text)
 	if !ok || number < 0 {
-		return 0, mistaken("%q is no offset: write a number, such as 1500.", text)
+		return 0, badRequest("%q is no offset: write a number, such as 1500.", text)
 	}
 	return number, nil
 }
@@ -38,7 +38,7 @@ func parseTime(text string) (time.Time, error) {
 	}
 	at, err := admin.ParseTime(iso)
 	if err != nil {
-		return at, mistaken("%q is no time: write 2026-12-24 18:30:00, in UTC.", text)
+		return at, badRequest("%q is no time: write 2026-12-24 18:30:00, in UTC.", text)
 	}
 	return at, nil
 }

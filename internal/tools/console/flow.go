@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	samplePause = 2 * time.Second // at least, between two samples
-	samplesMax  = 90              // that charts show
+	sampleInterval = 2 * time.Second // at least, between two samples
+	samplesMax     = 90              // that charts show
 )
 
 // series has the latest samples of a figure, oldest first.
@@ -42,7 +42,7 @@ type flow struct {
 	total     traffic
 	quiet     traffic            // of a topic without any
 	topics    map[string]traffic // that have some
-	groups    map[string]reading
+	groups    map[string]groupFlow
 	busiest   []string // topics with new records
 	slowest   []string // all groups, by their lag
 }
@@ -53,8 +53,8 @@ type traffic struct {
 	Span    time.Duration // that the samples cover
 }
 
-// reading is how a group reads.
-type reading struct {
+// groupFlow is how a group reads.
+type groupFlow struct {
 	Known     bool // whether Lag is
 	Lag       int64
 	Deleted   int64                 // records that it has not read
@@ -67,18 +67,18 @@ type reading struct {
 // ttl is short after the first sample, because rates need two.
 func (f *flow) ttl() time.Duration {
 	if len(f.times) < 2 {
-		return samplePause
+		return sampleInterval
 	}
-	return max(samplePause, time.Duration(f.size)*offsetTTL)
+	return max(sampleInterval, time.Duration(f.size)*offsetTTL)
 }
 
 // outdated reports whether the flow says nothing about the present any more. f may be nil.
 func (f *flow) outdated() bool {
-	return f == nil || time.Since(f.times[len(f.times)-1]) > f.ttl()+idleAfter
+	return f == nil || time.Since(f.times[len(f.times)-1]) > f.ttl()+idleTimeout
 }
 
-// measured returns the latest flow, which is empty before the first sample.
-func (s *snapshot) measured() *flow {
+// recentFlow returns the latest flow, which is empty before the first sample.
+func (s *snapshot) recentFlow() *flow {
 	if s.errs[flowPart] != nil || s.flow.outdated() {
 		return &flow{}
 	}
@@ -107,7 +107,7 @@ func (s *snapshot) readFlow(ctx context.Context, client *admin.Client) (*flow, e
 
 // next returns the flow after another sample.
 func (f *flow) next(ranges admin.Ranges, committed kadm.FetchOffsetsResponses, at time.Time) *flow {
-	n := &flow{times: extended(f.times, at), ranges: ranges, committed: committed, topics: map[string]traffic{}, groups: map[string]reading{}}
+	n := &flow{times: extended(f.times, at), ranges: ranges, committed: committed, topics: map[string]traffic{}, groups: map[string]groupFlow{}}
 	read := map[string]float32{}
 	for name := range committed {
 		n.addGroup(f, name, read)
@@ -125,7 +125,7 @@ func (f *flow) next(ranges admin.Ranges, committed kadm.FetchOffsetsResponses, a
 // group reads each topic to read.
 func (f *flow) addGroup(before *flow, name string, read map[string]float32) {
 	response, earlier := f.committed[name], before.groups[name]
-	now := reading{Known: response.Err == nil, Lags: earlier.Lags, Topics: slices.Sorted(maps.Keys(response.Fetched))}
+	now := groupFlow{Known: response.Err == nil, Lags: earlier.Lags, Topics: slices.Sorted(maps.Keys(response.Fetched))}
 	moved := map[string]int64{}
 	response.Fetched.Each(func(offset kadm.OffsetResponse) {
 		f.size++
@@ -214,16 +214,16 @@ func (f *flow) records(topic string) int64 {
 
 type slowGroup struct {
 	Name string
-	reading
+	groupFlow
 }
 
 // readersOf returns the slowest groups that read a topic.
 func (f *flow) readersOf(topic string) []slowGroup {
-	return f.readers(rowsMax, func(group reading) bool { return slices.Contains(group.Topics, topic) })
+	return f.readers(rowsMax, func(group groupFlow) bool { return slices.Contains(group.Topics, topic) })
 }
 
 // readers returns the slowest of some groups.
-func (f *flow) readers(most int, wanted func(reading) bool) []slowGroup {
+func (f *flow) readers(most int, wanted func(groupFlow) bool) []slowGroup {
 	var groups []slowGroup
 	for _, name := range f.slowest {
 		if len(groups) < most && wanted(f.groups[name]) {

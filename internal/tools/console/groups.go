@@ -19,7 +19,7 @@ type groupListing struct {
 
 type groupRow struct {
 	admin.ListedGroup
-	reading
+	groupFlow
 }
 
 type groupList struct {
@@ -34,7 +34,7 @@ func showGroups(_ context.Context, r *request) (*page, error) {
 	if len(listing.silent) > 0 {
 		list.Silent = "There is no answer from " + admin.BrokerList(listing.silent) + ", so some groups may be missing."
 	}
-	flow, matches := r.measured(), search(query.Get("q"))
+	flow, matches := r.recentFlow(), search(query.Get("q"))
 	matching := slices.DeleteFunc(slices.Clone(groups), func(group admin.ListedGroup) bool { return !matches(group.Name) })
 	if query.Get("sort") != "name" {
 		largestFirst(matching, func(group admin.ListedGroup) int64 { return flow.groups[group.Name].Lag })
@@ -49,7 +49,7 @@ func showGroups(_ context.Context, r *request) (*page, error) {
 type groupPage struct {
 	pager
 	*admin.Group
-	Reading  reading
+	Reading  groupFlow
 	Rows     []offsetRow
 	Total    int64 // lag
 	AtLeast  bool  // the ends of some partitions are not known
@@ -71,13 +71,13 @@ func showGroup(ctx context.Context, r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := groupPage{Group: found, Reading: r.measured().groups[name]}
+	g := groupPage{Group: found, Reading: r.recentFlow().groups[name]}
 	rows, err := g.readOffsets(ctx, r, client)
 	if err != nil {
 		return nil, err
 	}
 	if found.State == "Dead" && len(rows) == 0 {
-		return nil, missing("There is no group %s, or you may not see it.", name)
+		return nil, notFound("There is no group %s, or you may not see it.", name)
 	}
 	for _, row := range rows {
 		g.Total, g.AtLeast = g.Total+max(0, row.Lag()), g.AtLeast || row.End < 0

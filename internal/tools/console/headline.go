@@ -46,10 +46,10 @@ func (s *snapshot) headline() *headline {
 
 // headline takes the findings that are not from the brokers, and the journal's doubt that its elections have kept
 // all records.
-func (s *clusterView) headline(more admin.Findings, doubt string) *headline {
+func (c *clusterView) headline(more admin.Findings, doubt string) *headline {
 	isDown := func(f admin.Finding) bool { return f.Kind == admin.BrokerDown }
-	findings := slices.DeleteFunc(slices.Concat(more, s.findings).Sorted(), isDown)
-	h := &headline{Class: "good", Text: s.summary(), Others: findings}
+	findings := slices.DeleteFunc(slices.Concat(more, c.findings).Sorted(), isDown)
+	h := &headline{Class: "good", Text: c.summary(), Others: findings}
 	promote := func(class string, at int) {
 		h.Class, h.Finding, h.Others = class, findings[at], slices.Delete(slices.Clone(findings), at, at+1)
 	}
@@ -58,18 +58,18 @@ func (s *clusterView) headline(more admin.Findings, doubt string) *headline {
 		return f.Severity == admin.Critical ||
 			f.Severity == admin.Warning && (f.Kind == admin.RecordsLost || f.Kind == admin.ReadersHindered || slices.Contains(more, f))
 	})
-	if urgent < 0 && s.trouble != (trouble{}) && len(findings) > 0 && findings[0].Severity == admin.Warning {
+	if urgent < 0 && c.trouble != (trouble{}) && len(findings) > 0 && findings[0].Severity == admin.Warning {
 		urgent = 0
 	}
 	critical := urgent >= 0 && findings[urgent].Severity == admin.Critical
-	switch down := s.down(); {
-	case len(s.Brokers) == 0 && s.partitions == 0: // an ensemble without Kafka
+	switch down := c.down(); {
+	case len(c.Brokers) == 0 && c.partitions == 0: // an ensemble without Kafka
 		h.Others = more
-	case len(s.Brokers) == 0:
+	case len(c.Brokers) == 0:
 		*h = headline{Class: "bad", Text: "No broker runs, so clients can neither write nor read.", Others: more}
 		h.Remedy = "Start " + admin.BrokerList(down) + ". The records are on their disks."
 	case len(down) > 0:
-		h.Text, h.Records = s.outage(down, findings.ShowLoss(), doubt)
+		h.Text, h.Records = c.outage(down, findings.ShowLoss(), doubt)
 		if critical {
 			promote("bad", urgent)
 			break
@@ -87,21 +87,21 @@ func (s *clusterView) headline(more admin.Findings, doubt string) *headline {
 }
 
 // summary counts the partitions that are not well.
-func (s *clusterView) summary() string {
-	switch all := count(s.partitions); {
-	case s.partitions == 0:
+func (c *clusterView) summary() string {
+	switch all := count(c.partitions); {
+	case c.partitions == 0:
 		return "There are no topics yet."
-	case s.trouble.Leaderless > 0:
-		return fmt.Sprintf("%s of %s partitions have no leader.", count(s.trouble.Leaderless), all)
-	case s.trouble.Behind > 0:
-		return fmt.Sprintf("All %s partitions have a leader. In %s of them, a replica is behind.", all, count(s.trouble.Behind))
+	case c.trouble.Leaderless > 0:
+		return fmt.Sprintf("%s of %s partitions have no leader.", count(c.trouble.Leaderless), all)
+	case c.trouble.Behind > 0:
+		return fmt.Sprintf("All %s partitions have a leader. In %s of them, a replica is behind.", all, count(c.trouble.Behind))
 	default:
 		return fmt.Sprintf("All %s partitions have a leader, and all replicas are in sync.", all)
 	}
 }
 
 // outage says since when brokers are down, and what that means for the records.
-func (s *clusterView) outage(down []int32, lost bool, doubt string) (text, records string) {
+func (c *clusterView) outage(down []int32, lost bool, doubt string) (text, records string) {
 	is, less := " is down", " a copy less."
 	if len(down) > 1 {
 		is, less = " are down", " fewer copies."
@@ -109,21 +109,21 @@ func (s *clusterView) outage(down []int32, lost bool, doubt string) (text, recor
 	text = capital(admin.BrokerList(down)) + is
 	times := make([]time.Time, len(down))
 	for i, id := range down {
-		times[i] = s.downSince[id]
+		times[i] = c.downSince[id]
 	}
 	if !slices.ContainsFunc(times, time.Time.IsZero) {
 		text += " since " + clock(slices.MaxFunc(times, time.Time.Compare))
 	}
 	text += ". "
 	switch {
-	case s.trouble.Leaderless > 0:
+	case c.trouble.Leaderless > 0:
 		doubt = "only the brokers that had the partitions without a leader know that"
-	case s.unclean: // the journal may not have the latest election yet
+	case c.unclean: // the journal may not have the latest election yet
 		doubt = "unclean.leader.election.enable is true"
 	case doubt != "":
-	case s.health == nil:
+	case c.health == nil:
 		doubt = "the brokers have not been examined"
-	case slices.ContainsFunc(s.findings, func(f admin.Finding) bool { return f.Kind == admin.Incomplete }):
+	case slices.ContainsFunc(c.findings, func(f admin.Finding) bool { return f.Kind == admin.Incomplete }):
 		doubt = "the checks are incomplete"
 	}
 	switch {
@@ -135,10 +135,10 @@ func (s *clusterView) outage(down []int32, lost bool, doubt string) (text, recor
 		text += "Nothing written with acks=all is lost; "
 		records = "With acks=1, the last records of a leader that went down may be lost."
 	}
-	if s.trouble.Leaderless > 0 {
-		return text + partitionsHave(s.trouble.Leaderless) + " no leader.", records
+	if c.trouble.Leaderless > 0 {
+		return text + partitionsHave(c.trouble.Leaderless) + " no leader.", records
 	}
-	return text + partitionsHave(s.trouble.Behind) + less, records
+	return text + partitionsHave(c.trouble.Behind) + less, records
 }
 
 func partitionsHave(number int) string {

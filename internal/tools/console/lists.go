@@ -86,8 +86,8 @@ func largestFirst[T any, N cmp.Ordered](rows []T, figure func(T) N) {
 	}
 }
 
-// order is for sorting by a condition.
-func order(last bool) int {
+// lastIf is for sorting by a condition.
+func lastIf(last bool) int {
 	if last {
 		return 1
 	}

@@ -47,7 +47,8 @@ func (a *access) routes(mux *http.ServeMux) {
 
 func (a *access) ask(w http.ResponseWriter, r *http.Request, status int, p loginPage) {
 	if a.unsafe(r) {
-		p.Impossible = "Passwords are only accepted over TLS or on a loopback address. Set ssl.keystore.location in server.properties, or use ssh -L 9091:127.0.0.1:9091."
+		p.Impossible = "Passwords are only accepted over TLS or on a loopback address. " +
+			"Set ssl.keystore.location in server.properties, or use ssh -L 9091:127.0.0.1:9091."
 	}
 	a.console.write(w, status, loginTemplate, nil, &page{Title: "Log in", Body: p})
 }
@@ -72,30 +73,33 @@ func (a *access) logIn(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	viewer, err := a.check(ctx, p.User, r.PostFormValue("password"))
 	if err != nil {
-		p.Failure = problemOf(err).text
+		p.Failure = pageErrorOf(err).text
 		a.ask(w, r, http.StatusUnauthorized, p)
 		return
 	}
 	// Lax lets a link from a chat open its page. Other sites cannot change anything: package web refuses that.
-	http.SetCookie(w, &http.Cookie{Name: a.cookie, Value: a.sessions.begin(viewer), Path: "/", HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode})
-	if !strings.HasPrefix(p.Next, "/") || strings.HasPrefix(p.Next, "//") || strings.ContainsAny(p.Next, "\\\r\n\t") { // it would lead to another site
+	http.SetCookie(w, &http.Cookie{Name: a.cookie, Value: a.sessions.begin(viewer), Path: "/",
+		HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode})
+	// Anything else would lead to another site.
+	if !strings.HasPrefix(p.Next, "/") || strings.HasPrefix(p.Next, "//") || strings.ContainsAny(p.Next, "\\\r\n\t") {
 		p.Next = "/"
 	}
 	http.Redirect(w, r, p.Next, http.StatusSeeOther)
 }
 
-var errPassword = mistaken("The cluster does not accept this name and password.")
+var errPassword = badRequest("The cluster does not accept this name and password.")
 
 // check logs in to the cluster, by the first mechanism with which that works.
 func (a *access) check(ctx context.Context, user, password string) (*viewer, error) {
 	if user == "" || password == "" {
-		return nil, mistaken("Write a name and a password.")
+		return nil, badRequest("Write a name and a password.")
 	}
 	if _, _, err := a.withPassword(ctx); err != nil {
 		return nil, err
 	}
 	secret := scram.Auth{User: user, Pass: password}
-	for _, mechanism := range []sasl.Mechanism{secret.AsSha512Mechanism(), secret.AsSha256Mechanism(), plain.Auth{User: user, Pass: password}.AsMechanism()} {
+	inClear := plain.Auth{User: user, Pass: password}
+	for _, mechanism := range []sasl.Mechanism{secret.AsSha512Mechanism(), secret.AsSha256Mechanism(), inClear.AsMechanism()} {
 		viewer := newViewer(user, a.console.ensemble, func(ctx context.Context) (admin.Connection, []kgo.Opt, error) {
 			to, options, err := a.withPassword(ctx)
 			return to, append(options, kgo.SASL(mechanism)), err

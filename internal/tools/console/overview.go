@@ -48,8 +48,8 @@ const (
 func showOverview(_ context.Context, r *request) (*page, error) {
 	o := overview{Brokers: r.cluster.brokers, Members: r.members, Partial: r.cluster.partial, Summary: r.cluster.summary()}
 	o.Timeline = r.timeline("", topMax)
-	flow := r.measured()
-	o.Traffic, o.Slowest = flow.total, flow.readers(topMax, func(group reading) bool { return group.Lag > 0 })
+	flow := r.recentFlow()
+	o.Traffic, o.Slowest = flow.total, flow.readers(topMax, func(group groupFlow) bool { return group.Lag > 0 })
 	for _, name := range flow.busiest[:min(len(flow.busiest), topMax)] {
 		o.Busiest = append(o.Busiest, busyTopic{name, flow.topic(name)})
 	}
@@ -59,11 +59,11 @@ func showOverview(_ context.Context, r *request) (*page, error) {
 	return &page{Title: "Overview", Section: "overview", Live: true, Body: o}, nil
 }
 
-func (s *clusterView) mapped(topic *admin.Topic) mappedTopic {
-	m := mappedTopic{Name: topic.Name, Count: len(topic.Partitions), Trouble: s.troubles[topic.Name]}
+func (c *clusterView) mapped(topic *admin.Topic) mappedTopic {
+	m := mappedTopic{Name: topic.Name, Count: len(topic.Partitions), Trouble: c.troubles[topic.Name]}
 	for _, p := range topic.Partitions[:min(m.Count, mappedCells)] {
 		class := "insync"
-		if !s.Runs(p.Leader) {
+		if !c.Runs(p.Leader) {
 			class = "down"
 		} else if p.UnderReplicated() {
 			class = "behind"

@@ -37,7 +37,7 @@ func showDeletion(ctx context.Context, r *request) (*page, error) {
 	}
 	d := deletionPreview{Name: topic.Name, ID: topic.ID, Partitions: len(topic.Partitions), Bytes: r.health.topicBytes(topic.Name)}
 	d.Records, d.Unknown = admin.ReadRanges(ctx, client, *topic).Total(topic.Name)
-	d.Groups = r.measured().readersOf(topic.Name)
+	d.Groups = r.recentFlow().readersOf(topic.Name)
 	return &page{Title: "Delete " + topic.Name, Section: "topics", Live: true, Body: d}, nil
 }
 
@@ -67,7 +67,7 @@ func showSettingChange(ctx context.Context, r *request) (*page, error) {
 	before := valuesOf(settings)
 	at := slices.IndexFunc(settings, func(c kadm.Config) bool { return c.Key == p.Setting })
 	if at < 0 {
-		return nil, mistaken("Topics have no setting %q.", p.Setting)
+		return nil, badRequest("Topics have no setting %q.", p.Setting)
 	}
 	if p.Old, p.New = before[p.Setting], p.Value; p.Value == "" {
 		p.New = inheritedValue(ctx, client, topic, settings[at])

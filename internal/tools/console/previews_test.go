@@ -111,7 +111,7 @@ func TestChangesOfTopicsShowWhatTheyDestroy(t *testing.T) {
 	confirmed := append(hiddenFields(preview), "name", "orders")
 	r.Posts("/topics/orders/delete", confirmed...).Is(http.StatusOK, "The topic is deleted.")
 	for r.Posts("/topics", "name", "orders").Status != http.StatusOK { // the name is in use until the deletion is complete
-		time.Sleep(retryPause)
+		time.Sleep(retryBackoff)
 	}
 	r.Posts("/topics/orders/delete", confirmed...).Is(http.StatusConflict, "created again")
 	r.Posts("/topics", "name", "none", "partitions", "0").Is(http.StatusBadRequest, "no number")

@@ -75,7 +75,7 @@ func showRecords(ctx context.Context, r *request) (*page, error) {
 	case r.readers <- struct{}{}:
 		defer func() { <-r.readers }()
 	case <-ctx.Done():
-		return nil, &problem{http.StatusServiceUnavailable, "Other pages read records at the moment. Try again."}
+		return nil, &pageError{http.StatusServiceUnavailable, "Other pages read records at the moment. Try again."}
 	}
 	found, err := admin.ReadRecords(ctx, client, *wanted)
 	if err != nil {
@@ -129,13 +129,13 @@ func (r *request) recordQuery(ctx context.Context) (*recordsPage, *admin.RecordQ
 func (p *recordsPage) query(topic *admin.Topic) (*admin.RecordQuery, error) {
 	most, err := strconv.Atoi(strings.TrimSpace(p.Count))
 	if err != nil || most < 1 || most > recordsMax {
-		return nil, mistaken("A page has 1 to %d records, not %q.", recordsMax, p.Count)
+		return nil, badRequest("A page has 1 to %d records, not %q.", recordsMax, p.Count)
 	}
 	q := &admin.RecordQuery{Topic: topic, Text: p.Text, Max: most, Clip: clipShort}
 	if p.Partition != "" {
 		number, err := strconv.ParseInt(p.Partition, 10, 32)
 		if err != nil || !slices.Contains(p.Partitions, int32(number)) {
-			return nil, mistaken("Topic %s has no partition %s.", topic.Name, p.Partition)
+			return nil, badRequest("Topic %s has no partition %s.", topic.Name, p.Partition)
 		}
 		q.Partitions = []int32{int32(number)}
 	}
@@ -147,7 +147,7 @@ func (p *recordsPage) query(topic *admin.Topic) (*admin.RecordQuery, error) {
 	}
 	if p.Single {
 		if p.Partition == "" || p.From != "offset" {
-			return nil, mistaken("The address of a record has its partition and offset.")
+			return nil, badRequest("The address of a record has its partition and offset.")
 		}
 		q.Max, q.Clip = 1, clipLong
 	}
@@ -171,7 +171,7 @@ func (p *recordsPage) position() (from admin.Position, err error) {
 		at, err = parseTime(p.At)
 		from.Number = at.UnixMilli()
 	default:
-		err = mistaken("%q is no place to begin: choose one from the list.", p.From)
+		err = badRequest("%q is no place to begin: choose one from the list.", p.From)
 	}
 	return from, err
 }
@@ -186,7 +186,7 @@ func readNext(text string, q *admin.RecordQuery) error {
 		var number int32
 		var offset int64
 		if _, err := fmt.Sscanf(pair, "%d-%d", &number, &offset); err != nil {
-			return mistaken("The address is not complete.")
+			return badRequest("The address is not complete.")
 		}
 		q.Next[number] = offset
 	}

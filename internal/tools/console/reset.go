@@ -45,7 +45,7 @@ func decodeReset(text string) ([]resetRow, error) {
 	for one := range strings.SplitSeq(text, ",") {
 		var row resetRow
 		if _, err := fmt.Sscanf(one, "%d:%d:%d", &row.Partition, &row.Old, &row.New); err != nil || row.New < 0 {
-			return nil, mistaken("The form is not complete.")
+			return nil, badRequest("The form is not complete.")
 		}
 		rows = append(rows, row)
 	}
@@ -70,7 +70,7 @@ func resetPosition(form url.Values) (admin.Position, error) {
 	switch to.Name {
 	case "earliest", "latest":
 		if at != "" {
-			return to, mistaken("%q would be ignored. Choose a time, an offset or a distance as the place, or leave the field empty.", at)
+			return to, badRequest("%q would be ignored. Choose a time, an offset or a distance as the place, or leave the field empty.", at)
 		}
 		return to, nil
 	case "time":
@@ -84,11 +84,11 @@ func resetPosition(form url.Values) (admin.Position, error) {
 	case "shift":
 		var ok bool
 		if to.Number, ok = parseCount(at); !ok || max(to.Number, -to.Number) > math.MaxInt64/2 {
-			return to, mistaken("%q is no distance: write -100 to go back by 100 records.", at)
+			return to, badRequest("%q is no distance: write -100 to go back by 100 records.", at)
 		}
 		return to, nil
 	}
-	return to, mistaken("Choose where the group is to continue.")
+	return to, badRequest("Choose where the group is to continue.")
 }
 
 // chosenPartitions reads a list such as "0, 3-5". An empty one means all partitions.
@@ -98,10 +98,10 @@ func chosenPartitions(topic *admin.Topic, text string) ([]cluster.TopicPartition
 		var span journal.Spans
 		part = strings.TrimSpace(part)
 		if span.UnmarshalText([]byte(part)) != nil || part == "" && strings.TrimSpace(text) != "" {
-			return nil, mistaken("%q is no list of partitions: write 0, 3-5.", text)
+			return nil, badRequest("%q is no list of partitions: write 0, 3-5.", text)
 		}
 		if len(span) > 0 && int(span[0].Last) >= len(topic.Partitions) {
-			return nil, mistaken("Topic %s has no partition %d.", topic.Name, span[0].Last)
+			return nil, badRequest("Topic %s has no partition %d.", topic.Name, span[0].Last)
 		}
 		wanted = append(wanted, span...)
 	}
@@ -121,7 +121,7 @@ func (r *request) planReset(ctx context.Context, client *admin.Client, form url.
 		return nil, err
 	}
 	if plan.Topic == "" {
-		return nil, mistaken("Name the topic.")
+		return nil, badRequest("Name the topic.")
 	}
 	state, err := r.viewer.topics(ctx, plan.Topic)
 	if err != nil {
@@ -129,7 +129,7 @@ func (r *request) planReset(ctx context.Context, client *admin.Client, form url.
 	}
 	topic := state.Topic(plan.Topic)
 	if topic == nil {
-		return nil, mistaken("There is no topic %s, or you may not see it.", plan.Topic)
+		return nil, badRequest("There is no topic %s, or you may not see it.", plan.Topic)
 	}
 	partitions, err := chosenPartitions(topic, form.Get("partitions"))
 	if err != nil {
@@ -151,7 +151,7 @@ func (r *request) planReset(ctx context.Context, client *admin.Client, form url.
 			Old: committed(p), New: offsets[p],
 		}
 		if row.First < 0 || row.End < 0 {
-			return nil, &problem{http.StatusServiceUnavailable, fmt.Sprintf("The leader of %v does not answer.", p)}
+			return nil, &pageError{http.StatusServiceUnavailable, fmt.Sprintf("The leader of %v does not answer.", p)}
 		}
 		from := min(max(row.Old, row.First), row.End) // a group without an offset has read nothing
 		row.Skipped, row.Reread = max(0, row.New-from), max(0, from-row.New)
@@ -192,13 +192,13 @@ func resetOffsets(ctx context.Context, r *request, client *admin.Client) (string
 		return "", err
 	}
 	if len(group.Members) > 0 {
-		return "", &problem{http.StatusConflict, "The group has members. Stop them first: they would go on from where they are."}
+		return "", &pageError{http.StatusConflict, "The group has members. Stop them first: they would go on from where they are."}
 	}
 	offsets := map[cluster.TopicPartition]int64{}
 	for _, row := range plan.Rows {
 		p := cluster.TopicPartition{Topic: plan.Topic, Partition: row.Partition}
 		if committed(p) != row.Old {
-			return "", &problem{http.StatusConflict, fmt.Sprintf("The group's offset in %v has changed since the preview. Look at it again.", p)}
+			return "", &pageError{http.StatusConflict, fmt.Sprintf("The group's offset in %v has changed since the preview. Look at it again.", p)}
 		}
 		offsets[p] = row.New
 	}

@@ -55,7 +55,7 @@ func (r *request) topic(ctx context.Context) (*admin.ClusterState, *admin.Topic,
 	}
 	topic := state.Topic(name)
 	if topic == nil {
-		return nil, nil, missing("There is no topic %s, or you may not see it.", name)
+		return nil, nil, notFound("There is no topic %s, or you may not see it.", name)
 	}
 	return state, topic, nil
 }
@@ -65,14 +65,14 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	health, flow := r.health, r.measured()
+	health, flow := r.health, r.recentFlow()
 	t := topicPage{
 		Name: topic.Name, Internal: topic.Internal, Traffic: flow.topic(topic.Name), Trouble: troubleOf(state, topic),
 		Bytes: health.topicBytes(topic.Name), Replicas: replicasOf(topic),
 		Groups: flow.readersOf(topic.Name),
 	}
 	// The replicas are shown even if a broker does not answer for the rest.
-	ctx, cancel := context.WithTimeout(ctx, dialBound)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	var ranges admin.Ranges
 	client, err := r.viewer.client(ctx)
@@ -82,7 +82,7 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 		ranges, t.Findings = readers.Ranges, state.CheckTransactions(readers.Transactions, time.Now(), transactionShown)
 	}
 	if err != nil {
-		t.Hidden = problemOf(err).text
+		t.Hidden = pageErrorOf(err).text
 	}
 	var unknown int
 	t.Records, unknown = ranges.Total(topic.Name)

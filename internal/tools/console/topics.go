@@ -25,7 +25,7 @@ type topicList struct {
 func showTopics(_ context.Context, r *request) (*page, error) {
 	query := r.URL.Query()
 	list := topicList{Internal: query.Has("internal")}
-	health, flow, matches := r.health, r.measured(), search(query.Get("q"))
+	health, flow, matches := r.health, r.recentFlow(), search(query.Get("q"))
 	topics := make([]*admin.Topic, 0, len(r.cluster.urgent))
 	for _, topic := range r.cluster.urgent {
 		if topic.Internal != list.Internal {

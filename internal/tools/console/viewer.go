@@ -17,14 +17,14 @@ type viewer struct {
 	ensemble *ensemble
 	// A broker answers the requests of a connection in order. So that a page does not wait for a question about
 	// all partitions, those have connections of their own.
-	quick, bulk link
+	quick, bulk brokerConn
 	end         context.CancelFunc
 }
 
-func newViewer(user string, ensemble *ensemble, route route) *viewer {
+func newViewer(user string, ensemble *ensemble, dialer dialer) *viewer {
 	alive, end := context.WithCancel(context.Background())
 	v := &viewer{user: user, ensemble: ensemble, end: end}
-	v.quick, v.bulk = link{route: route, alive: alive}, link{route: route, alive: alive}
+	v.quick, v.bulk = brokerConn{dialer: dialer, alive: alive}, brokerConn{dialer: dialer, alive: alive}
 	v.cache = cache{read: v.readPart, common: &ensemble.cache}
 	return v
 }
@@ -105,7 +105,7 @@ func (v *viewer) readPart(ctx context.Context, p part) (update func(*snapshot), 
 func (v *viewer) client(ctx context.Context) (*admin.Client, error) { return v.clientOf(ctx, &v.quick) }
 
 // clientOf fails immediately while no broker answers: readBrokers finds out when one does again.
-func (v *viewer) clientOf(ctx context.Context, l *link) (*admin.Client, error) {
+func (v *viewer) clientOf(ctx context.Context, l *brokerConn) (*admin.Client, error) {
 	s := v.get(ctx, brokersPart)
 	if err := s.errs[brokersPart]; err != nil {
 		return nil, err

@@ -48,7 +48,7 @@ func showZnode(ctx context.Context, r *request) (*page, error) {
 	data, children := results[0], results[1]
 	switch {
 	case errors.Is(data.Err, jute.NoNode):
-		return nil, missing("There is no znode %s.", at)
+		return nil, notFound("There is no znode %s.", at)
 	case data.Err != nil && !errors.Is(data.Err, jute.NoAuth):
 		return nil, data.Err
 	}
@@ -79,7 +79,8 @@ func (r *request) maySeeZnodes(ctx context.Context) error {
 	}
 	s := r.viewer.get(ctx, rightsPart)
 	if s.errs[rightsPart] == nil && !s.mayAlter {
-		return &problem{http.StatusForbidden, "Only users who may alter the cluster can see the znodes: they show the topics and settings of everybody."}
+		return &pageError{http.StatusForbidden, "Only users who may alter the cluster can see the znodes: " +
+			"they show the topics and settings of everybody."}
 	}
 	return s.errs[rightsPart]
 }
@@ -97,8 +98,12 @@ func statRows(s *jute.Stat) []statRow {
 	}
 	return []statRow{
 		{"ctime", date(s.Ctime), "created"}, {"mtime", date(s.Mtime), "data changed"},
-		{"version", fmt.Sprint(s.Version), "changes of the data"}, {"cversion", fmt.Sprint(s.Cversion), "changes of the children"}, {"aversion", fmt.Sprint(s.Aversion), "changes of the access control list"},
-		{"czxid", fmt.Sprintf("0x%x", uint64(s.Czxid)), "transaction that created it"}, {"mzxid", fmt.Sprintf("0x%x", uint64(s.Mzxid)), "transaction that last changed the data"}, {"pzxid", fmt.Sprintf("0x%x", uint64(s.Pzxid)), "transaction that last changed the children"},
-		{"ephemeralOwner", owner, "session that it ends with"}, {"dataLength", fmt.Sprint(s.DataLength), "bytes"}, {"numChildren", fmt.Sprint(s.NumChildren), ""},
+		{"version", fmt.Sprint(s.Version), "changes of the data"}, {"cversion", fmt.Sprint(s.Cversion), "changes of the children"},
+		{"aversion", fmt.Sprint(s.Aversion), "changes of the access control list"},
+		{"czxid", fmt.Sprintf("0x%x", uint64(s.Czxid)), "transaction that created it"},
+		{"mzxid", fmt.Sprintf("0x%x", uint64(s.Mzxid)), "transaction that last changed the data"},
+		{"pzxid", fmt.Sprintf("0x%x", uint64(s.Pzxid)), "transaction that last changed the children"},
+		{"ephemeralOwner", owner, "session that it ends with"}, {"dataLength", fmt.Sprint(s.DataLength), "bytes"},
+		{"numChildren", fmt.Sprint(s.NumChildren), ""},
 	}
 }
