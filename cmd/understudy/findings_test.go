@@ -102,7 +102,7 @@ func (a *accident) awaitLeader(topic string, leader int32, inSync int) {
 	a.until(fmt.Sprintf("%s is not led by %d, with %d in sync", topic, leader, inSync), func() (string, bool) {
 		ctx, cancel := context.WithTimeout(a.t.Context(), time.Second)
 		defer cancel()
-		state, err := admin.SurveyTopics(ctx, a.client, topic)
+		state, err := admin.ReadTopicMetadata(ctx, a.client, topic)
 		if err != nil || state.Topic(topic) == nil {
 			return fmt.Sprint(err), false
 		}
@@ -125,7 +125,7 @@ func (a *accident) write(client *admin.Client, topic string, count int) {
 func (a *accident) left(topic string) (count int64) {
 	a.t.Helper()
 	a.until("the leader of "+topic+" does not answer", func() (string, bool) {
-		state, err := admin.SurveyTopics(a.t.Context(), a.client, topic)
+		state, err := admin.ReadTopicMetadata(a.t.Context(), a.client, topic)
 		if err != nil {
 			return err.Error(), false
 		}

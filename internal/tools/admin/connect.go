@@ -26,8 +26,8 @@ import (
 	"understudy/internal/tools/schemaregistry"
 )
 
-// Patience is how long a request is repeated while the cluster does not answer it.
-const Patience = 15 * time.Second
+// RequestTimeout is how long a request is repeated while the cluster does not answer it.
+const RequestTimeout = 15 * time.Second
 
 // Connection says how to reach a cluster: its brokers, and the properties of a Java client, which
 // Apache's tools read from a file.
@@ -119,7 +119,7 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
 	defer cancel()
 	if err := requests.Ping(ctx); err != nil {
 		requests.Close()
@@ -168,7 +168,7 @@ func (c Connection) options(warnings io.Writer) ([]kgo.Opt, error) {
 		}
 	}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(addresses(c.Servers)...), kgo.RetryTimeout(Patience), kgo.RequestRetries(30),
+		kgo.SeedBrokers(addresses(c.Servers)...), kgo.RetryTimeout(RequestTimeout), kgo.RequestRetries(30),
 	}
 	if id := c.Properties["client.id"]; id != "" {
 		options = append(options, kgo.ClientID(id))

@@ -111,7 +111,7 @@ func ReadBrokers(ctx context.Context, client *Client) (*ClusterState, error) {
 }
 
 func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*ClusterState, error) {
-	state, err := Survey(ctx, client)
+	state, err := ReadMetadata(ctx, client)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 		return nil, err
 	}
 	state.Ends = state.ReadEnds(ctx, client)
-	asking, cancel := context.WithTimeout(ctx, brokerBound)
+	asking, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	directories, err := client.DescribeAllLogDirs(asking, nil)
 	if err := state.hide(err, "their log directories"); err != nil && !errors.As(err, new(*kadm.ShardErrors)) {
@@ -182,14 +182,14 @@ func (s *ClusterState) checkGaps() Findings {
 	return found
 }
 
-// brokerBound is how long a broker may take to describe itself. One that died just now is still in the
+// brokerTimeout is how long a broker may take to describe itself. One that died just now is still in the
 // metadata.
-const brokerBound = 3 * time.Second
+const brokerTimeout = 3 * time.Second
 
 // brokerSettings returns the settings of brokers, by their name. For each broker that does not answer, it
 // returns the error: INVALID_REQUEST if another broker answers at its address.
 func brokerSettings(ctx context.Context, client *Client, brokers []int32) (all map[int32]map[string]kadm.Config, unanswered map[int32]error, err error) {
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	described, err := client.DescribeBrokerConfigs(ctx, brokers...)
 	failed := &kadm.ShardErrors{}

@@ -26,7 +26,7 @@ func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config
 	if !slices.ContainsFunc(s.Members, func(m MemberState) bool { return m.Serving }) {
 		return errors.New("no coordinator serves this machine")
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	client, err := Ensemble{ensemble, s.Metadata.Cluster}.Connect(ctx)
 	if err != nil {

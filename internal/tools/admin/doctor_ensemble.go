@@ -59,7 +59,7 @@ func askEach(client zkclient.Config, ask func(*MemberState)) []MemberState {
 }
 
 func (c *MemberState) Ask(ctx context.Context, client zkclient.Config) {
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	*c = MemberState{Address: c.Address}
 	if c.glance(ctx, client); c.Reached && !c.Foreign {
@@ -69,7 +69,7 @@ func (c *MemberState) Ask(ctx context.Context, client zkclient.Config) {
 }
 
 func (c *MemberState) glance(ctx context.Context, client zkclient.Config) {
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	answer, err := client.FourLetterWord(ctx, c.Address, "srvr")
 	var broken *net.OpError

@@ -59,12 +59,12 @@ func readFolders(ctx context.Context, client *Client) (folders []folder, failed 
 	return folders, failed
 }
 
-// dropNewFolders forgets the folders of replicas that were assigned after the survey, which would look unused.
+// dropNewFolders forgets the folders of replicas that were assigned after the metadata were read, which would look unused.
 func (s *ClusterState) dropNewFolders(ctx context.Context, client *Client) {
 	if !slices.ContainsFunc(s.folders, func(f folder) bool { return !s.assigns(&f) }) {
 		return
 	}
-	if later, err := Survey(ctx, client); err == nil {
+	if later, err := ReadMetadata(ctx, client); err == nil {
 		s.folders = slices.DeleteFunc(s.folders, func(f folder) bool { return !s.assigns(&f) && later.assigns(&f) })
 	}
 }

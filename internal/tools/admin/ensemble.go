@@ -38,7 +38,7 @@ func (c Connection) FindEnsemble(ctx context.Context) (zkclient.Config, error) {
 	if err != nil || ensemble.ClusterID == "" {
 		return ensemble.Config, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	session, err := ensemble.Connect(ctx)
 	if err == nil {
@@ -58,7 +58,7 @@ func (c Connection) LocateEnsemble(ctx context.Context) (ensemble Ensemble, err 
 		return ensemble, err
 	}
 	defer client.Close()
-	state, err := SurveyTopics(ctx, client)
+	state, err := ReadTopicMetadata(ctx, client)
 	if err != nil {
 		return ensemble, err
 	}

@@ -51,7 +51,7 @@ type Readers struct {
 func ReadReaders(ctx context.Context, client *Client, topics []Topic, groups ...string) *Readers {
 	r := &Readers{Groups: map[string][]Progress{}, failedGroups: map[string]error{}}
 	r.First = ReadOffsets(ctx, client, topics, FirstOffsets)
-	asking, cancel := context.WithTimeout(ctx, brokerBound)
+	asking, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	committed := client.FetchManyOffsets(asking, groups...)
 	r.End = ReadOffsets(ctx, client, topics, HighWatermarks)
@@ -77,7 +77,7 @@ func (r Ranges) Progress(topic string, partition int32, committed int64) Progres
 // ListReachableGroups is like ListGroups, but leaves out the groups of brokers that do not answer, and returns
 // these brokers. It fails if none answers.
 func ListReachableGroups(ctx context.Context, client *Client) (groups []ListedGroup, silent []int32, err error) {
-	running, err := SurveyTopics(ctx, client)
+	running, err := ReadTopicMetadata(ctx, client)
 	if err != nil {
 		return nil, nil, err
 	}

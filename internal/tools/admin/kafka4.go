@@ -49,7 +49,7 @@ func (s *ClusterState) CheckKafka4(ctx context.Context, client *Client, to Conne
 }
 
 func askKafka4Report(ctx context.Context, client *Client, broker int32) (*cluster.Kafka4Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.UnknownTags.Set(cluster.Kafka4Tag, []byte{})

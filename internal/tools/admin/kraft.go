@@ -23,14 +23,14 @@ type kraftLeftovers struct {
 // CheckKRaft names what a migration to KRaft that was rolled back has left in the ensemble. Of the partitions' states,
 // it reads those given. It finds nothing if the ensemble cannot be read, and returns why.
 func CheckKRaft(ctx context.Context, ensemble zkclient.Config, partitions []cluster.TopicPartition) (Findings, error) {
-	connecting, cancel := context.WithTimeout(ctx, brokerBound)
+	connecting, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	client, err := zkclient.Connect(connecting, ensemble)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
-	reading, cancel := context.WithTimeout(ctx, Patience)
+	reading, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	left, err := readKRaftLeftovers(reading, registry.New(client, slog.New(slog.DiscardHandler)), partitions)
 	if err != nil {

@@ -141,7 +141,7 @@ func adviseMembers(settings *config.Zoo) Findings {
 			others = append(others, settings.Members[number].QuorumAddress())
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), brokerBound)
+	ctx, cancel := context.WithTimeout(context.Background(), brokerTimeout)
 	defer cancel()
 	if routes, _ := quorum.BeyondLoopback(ctx, own.QuorumAddress(), others); len(routes) > 0 { // unknown names may come later
 		found.add(Warning, fmt.Sprintf("%s is a loopback address on this machine, so the coordinator also listens on %s.", own.Host, Some(routes)),

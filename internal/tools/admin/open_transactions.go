@@ -40,7 +40,7 @@ func ReadTransactions(ctx context.Context, client *Client, topics []Topic, ends 
 	if len(held) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	producers, _ := client.DescribeProducers(ctx, asked) // the transactions are listed without their producers
 	var open []OpenTransaction

@@ -102,7 +102,7 @@ func (a Assignment) Topics() []string {
 // ListMoves returns the reassignments in progress. kadm cannot ask for all of them.
 func ListMoves(ctx context.Context, client *Client) (map[cluster.TopicPartition]Partition, error) {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
-	request.TimeoutMillis = int32(Patience.Milliseconds())
+	request.TimeoutMillis = int32(RequestTimeout.Milliseconds())
 	response, err := request.RequestWith(ctx, client.Requests)
 	if err == nil {
 		err = RefusedCode(response.ErrorCode, response.ErrorMessage)
@@ -281,7 +281,7 @@ func EndIdleLimits(ctx context.Context, client *Client) (running bool, err error
 	if err != nil || len(moves) > 0 {
 		return len(moves) > 0, err
 	}
-	state, err := Survey(ctx, client)
+	state, err := ReadMetadata(ctx, client)
 	if err != nil {
 		return false, err
 	}

@@ -48,7 +48,7 @@ func TestReadRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	state, err := admin.Survey(t.Context(), client)
+	state, err := admin.ReadMetadata(t.Context(), client)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,9 +21,9 @@ import (
 // It fetches by itself, because a consumer cannot tell a broker that stalls from a compacted log whose last offsets
 // have no records: it waits in both cases.
 type Scan struct {
-	Topic    string
-	Ranges   map[int32]Extent // by partition
-	Patience time.Duration    // how long it may make no progress
+	Topic   string
+	Ranges  map[int32]Extent // by partition
+	MaxWait time.Duration    // how long it may make no progress
 	// Each gets the records of each partition in their order. Its error ends the scan.
 	Each func(*kgo.Record) error
 }
@@ -43,9 +43,9 @@ func (s Scan) Run(ctx context.Context, client *Client) error {
 		if err := cmp.Or(r.round(ctx), ctx.Err()); err != nil {
 			return err
 		}
-		if len(r.Ranges) > 0 && time.Since(r.advanced) >= r.Patience {
+		if len(r.Ranges) > 0 && time.Since(r.advanced) >= r.MaxWait {
 			for _, number := range slices.Sorted(maps.Keys(r.Ranges)) {
-				r.miss(number, cmp.Or(r.Ranges[number].Err, fmt.Errorf("no records came for %v", r.Patience)))
+				r.miss(number, cmp.Or(r.Ranges[number].Err, fmt.Errorf("no records came for %v", r.MaxWait)))
 			}
 		} else if len(r.Ranges) > 0 {
 			select {
@@ -68,7 +68,7 @@ type scanning struct {
 
 // round reads from each leader for as long as it has records. It returns only the error of Each.
 func (r *scanning) round(ctx context.Context) error {
-	bounded, cancel := context.WithTimeout(ctx, r.Patience)
+	bounded, cancel := context.WithTimeout(ctx, r.MaxWait)
 	topic, err := FindTopic(bounded, r.client, r.Topic)
 	cancel()
 	if err != nil {
@@ -107,13 +107,13 @@ func (r *scanning) fetch(ctx context.Context, leader int32, id [16]byte, numbers
 	request := kmsg.NewPtrFetchRequest()
 	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = int32(scanWait.Milliseconds()), 1, scanResponseBytes
 	request.Topics = append(request.Topics, asked)
-	ctx, cancel := context.WithTimeout(ctx, r.Patience)
+	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
 	response, err := request.RequestWith(ctx, r.client.Requests.Broker(int(leader)))
 	if err == nil {
 		err = RefusedCode(response.ErrorCode, nil)
 	} else if ctx.Err() != nil {
-		err = fmt.Errorf("broker %d has not answered for %v", leader, r.Patience)
+		err = fmt.Errorf("broker %d has not answered for %v", leader, r.MaxWait)
 	}
 	if err != nil {
 		r.fail(numbers, err)

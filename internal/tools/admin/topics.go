@@ -57,7 +57,7 @@ type Topic struct {
 	MinInSync  int               `json:"minInSync"`
 	// Hidden is why the settings are not known, such as that the user may not see them.
 	Hidden string `json:"settingsHidden,omitempty"`
-	// Internal topics belong to the brokers. Only Survey sets it.
+	// Internal topics belong to the brokers. Only ReadMetadata sets it.
 	Internal bool `json:"-"`
 }
 
@@ -75,7 +75,7 @@ type TopicSpec struct {
 
 func CreateTopic(ctx context.Context, client *Client, spec TopicSpec) error {
 	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = int32(Patience.Milliseconds())
+	request.TimeoutMillis = int32(RequestTimeout.Milliseconds())
 	created := kmsg.NewCreateTopicsRequestTopic()
 	created.Topic, created.NumPartitions, created.ReplicationFactor = spec.Name, -1, -1
 	if spec.Partitions > 0 {
@@ -102,7 +102,7 @@ func CreateTopic(ctx context.Context, client *Client, spec TopicSpec) error {
 // the cluster places them.
 func AddPartitions(ctx context.Context, client *Client, topic string, count int32, assignment [][]int32) error {
 	request := kmsg.NewPtrCreatePartitionsRequest()
-	request.TimeoutMillis = int32(Patience.Milliseconds())
+	request.TimeoutMillis = int32(RequestTimeout.Milliseconds())
 	grown := kmsg.CreatePartitionsRequestTopic{Topic: topic, Count: count}
 	if assignment != nil { // an empty one is wrong, and the broker says so
 		grown.Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{}
@@ -287,14 +287,14 @@ func TopicSettings(ctx context.Context, client *Client, names []string, settings
 // glanceAtSettings is TopicSettings for a description that must not wait: without their ensemble, brokers do not answer.
 func glanceAtSettings(ctx context.Context, client *Client, names []string, settings ...string,
 ) (map[string]kmsg.DescribeConfigsResponseResource, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*brokerBound+time.Duration(len(names))*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, 2*brokerTimeout+time.Duration(len(names))*time.Millisecond)
 	defer cancel()
 	return TopicSettings(ctx, client, names, settings...)
 }
 
 // glanceAtMoves is the same for ListMoves.
 func glanceAtMoves(ctx context.Context, client *Client) (map[cluster.TopicPartition]Partition, error) {
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	moves, err := ListMoves(ctx, client)
 	if isUnsupported(err) {

@@ -31,7 +31,7 @@ func DoZnode(ctx context.Context, session *zkclient.Client, op zkclient.Op) (zkc
 			return zkclient.Result{}, errors.New("Path must not end with / character")
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	result := session.Do(ctx, op)
 	return result, znodeError(op.Path, result.Err)

@@ -222,7 +222,7 @@ func TestCommands(t *testing.T) {
 			if strings.TrimSpace(got) == strings.TrimSpace(want.String()) {
 				break
 			}
-			if time.Since(began) > admin.Patience {
+			if time.Since(began) > admin.RequestTimeout {
 				t.Fatalf("understudy %s\ngot:\n%s\nwant:\n%s", command, got, want.String())
 			}
 		}

@@ -18,7 +18,7 @@ import (
 func (r *reading) printExisting(
 	ctx context.Context, client *admin.Client, printer *tools.RecordPrinter, partitions []cluster.TopicPartition, from admin.Position,
 ) error {
-	scan := admin.Scan{Topic: partitions[0].Topic, Ranges: map[int32]admin.Extent{}, Patience: cmp.Or(max(r.wait, 0), admin.Patience)}
+	scan := admin.Scan{Topic: partitions[0].Topic, Ranges: map[int32]admin.Extent{}, MaxWait: cmp.Or(max(r.wait, 0), admin.RequestTimeout)}
 	var readable []cluster.TopicPartition
 	var failures []error
 	extents := admin.ReadExtents(ctx, client, partitions)

@@ -27,7 +27,7 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	if _, err := admin.CurrentAssignment(ctx, s.Client, topics); err != nil { // they must exist
 		return nil, err
 	}
-	state, err := admin.Survey(ctx, s.Client)
+	state, err := admin.ReadMetadata(ctx, s.Client)
 	if err != nil {
 		return nil, err
 	}

@@ -119,7 +119,7 @@ func (r *ensembleRoller) roll(ctx context.Context, address, progress string) err
 			}
 		}
 	}
-	connecting, cancel := context.WithTimeout(ctx, admin.Patience)
+	connecting, cancel := context.WithTimeout(ctx, admin.RequestTimeout)
 	defer cancel()
 	session, err := zkclient.Connect(connecting, only)
 	if err != nil {

@@ -88,7 +88,7 @@ func (t *target) connectZooKeeper(ctx context.Context, named string) (*zkclient.
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, admin.Patience)
+	ctx, cancel := context.WithTimeout(ctx, admin.RequestTimeout)
 	defer cancel()
 	return zkclient.Connect(ctx, ensemble)
 }

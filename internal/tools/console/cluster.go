@@ -48,7 +48,7 @@ func (v *viewer) readCluster(ctx context.Context) (*clusterView, error) {
 	c := &clusterView{}
 	client, err := v.clientOf(ctx, &v.bulk)
 	if err == nil {
-		c.ClusterState, err = admin.Survey(ctx, client)
+		c.ClusterState, err = admin.ReadMetadata(ctx, client)
 	}
 	if v.user == "" && (err != nil || v.seesNothing(ctx, c.ClusterState)) {
 		if s := v.get(ctx, overviewPart); s.errs[overviewPart] == nil {

@@ -119,7 +119,7 @@ func (v *viewer) readBrokers(ctx context.Context) (*admin.ClusterState, error) {
 	if err != nil {
 		return nil, err
 	}
-	running, err := admin.SurveyTopics(ctx, client)
+	running, err := admin.ReadTopicMetadata(ctx, client)
 	if err != nil {
 		v.quick.disconnect() // other brokers may be the first to return
 		return nil, fmt.Errorf("no broker answers: %w", err)
@@ -134,5 +134,5 @@ func (v *viewer) topics(ctx context.Context, names ...string) (*admin.ClusterSta
 	if err != nil {
 		return nil, err
 	}
-	return admin.SurveyTopics(ctx, client, names...)
+	return admin.ReadTopicMetadata(ctx, client, names...)
 }

@@ -163,7 +163,7 @@ func (v *view) topics(ctx context.Context) error {
 	}
 	for p, log := range admin.ReadExtents(ctx, v.client, partitions) {
 		v.add("%s: offsets %d to %d", p, log.First, log.End)
-		scan := admin.Scan{Topic: p.Topic, Ranges: map[int32]admin.Extent{p.Partition: {First: 5, End: log.End}}, Patience: time.Minute}
+		scan := admin.Scan{Topic: p.Topic, Ranges: map[int32]admin.Extent{p.Partition: {First: 5, End: log.End}}, MaxWait: time.Minute}
 		scan.Each = func(r *kgo.Record) error {
 			v.add("%s: record %d, key %#v, value %q", p, r.Offset, r.Key, r.Value)
 			return nil

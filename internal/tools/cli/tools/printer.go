@@ -23,7 +23,7 @@ import (
 // their number. Negative limits do not apply. A group's offsets pass only records whose output was written.
 func PrintRecords(ctx context.Context, terminal Terminal, client *kgo.Client, printer *RecordPrinter, limit int64, timeout time.Duration) (count int64, err error) {
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), admin.Patience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), admin.RequestTimeout)
 		defer cancel()
 		if failed := client.CommitMarkedOffsets(ctx); failed != nil && (err == nil || errors.Is(err, context.Canceled)) {
 			err = fmt.Errorf("the offsets were not committed, so the group will read these records again: %w", admin.Refused(failed, ""))

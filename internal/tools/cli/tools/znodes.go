@@ -94,7 +94,7 @@ func ZnodeCommands() []string { return slices.Sorted(maps.Keys(shellCommands)) }
 
 func runShell(ctx context.Context, terminal Terminal, client zkclient.Config, command []string) error {
 	fmt.Fprintln(terminal.Out, "Connecting to", client.Servers)
-	connecting, cancel := context.WithTimeout(ctx, admin.Patience)
+	connecting, cancel := context.WithTimeout(ctx, admin.RequestTimeout)
 	defer cancel()
 	notify := func(kind jute.EventType, path string, zxid jute.Zxid) {
 		fmt.Fprintf(terminal.Out, "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:%s path:%s zxid: %d\n", kind, path, zxid)

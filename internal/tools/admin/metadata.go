@@ -21,22 +21,22 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// Survey asks one broker for all brokers, topics and partitions. It is a single request, whatever the size of
+// ReadMetadata asks one broker for all brokers, topics and partitions. It is a single request, whatever the size of
 // the cluster. The result has no settings.
-func Survey(ctx context.Context, client *Client) (*ClusterState, error) {
-	return survey(ctx, client, nil)
+func ReadMetadata(ctx context.Context, client *Client) (*ClusterState, error) {
+	return readMetadata(ctx, client, nil)
 }
 
-// SurveyTopics is like Survey for some topics, or none. It leaves out those that do not exist.
-func SurveyTopics(ctx context.Context, client *Client, names ...string) (*ClusterState, error) {
+// ReadTopicMetadata is like ReadMetadata for some topics, or none. It leaves out those that do not exist.
+func ReadTopicMetadata(ctx context.Context, client *Client, names ...string) (*ClusterState, error) {
 	topics := make([]kmsg.MetadataRequestTopic, len(names))
 	for i := range names {
 		topics[i].Topic = &names[i]
 	}
-	return survey(ctx, client, topics)
+	return readMetadata(ctx, client, topics)
 }
 
-func survey(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*ClusterState, error) {
+func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*ClusterState, error) {
 	response, err := askAny(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
 		request := kmsg.NewPtrMetadataRequest()
 		request.Topics, request.AllowAutoTopicCreation = topics, false
@@ -57,14 +57,14 @@ func survey(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTo
 	state.Brokers = state.Metadata.Brokers.NodeIDs()
 	for i := range response.Topics {
 		if t := &response.Topics[i]; t.Topic != nil && kerr.ErrorForCode(t.ErrorCode) == nil { // an error: it is being deleted
-			state.Topics = append(state.Topics, surveyed(t))
+			state.Topics = append(state.Topics, topicOf(t))
 		}
 	}
 	slices.SortFunc(state.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
 	return state, nil
 }
 
-func surveyed(t *kmsg.MetadataResponseTopic) Topic {
+func topicOf(t *kmsg.MetadataResponseTopic) Topic {
 	topic := Topic{Name: *t.Topic, Internal: t.IsInternal, MinInSync: 1, Partitions: make([]Partition, len(t.Partitions))}
 	if t.TopicID != [16]byte{} {
 		topic.ID = base64.RawURLEncoding.EncodeToString(t.TopicID[:])
@@ -125,13 +125,13 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 	return nil
 }
 
-// Renewed returns what a new survey has found, with the rest of an earlier reading of the same cluster.
-func (s *ClusterState) Renewed(survey *ClusterState) *ClusterState {
+// Renewed returns new metadata with the rest of an earlier reading of the same cluster.
+func (s *ClusterState) Renewed(metadata *ClusterState) *ClusterState {
 	state := *s
-	state.Metadata, state.Brokers, state.Controller = survey.Metadata, survey.Brokers, survey.Controller
+	state.Metadata, state.Brokers, state.Controller = metadata.Metadata, metadata.Brokers, metadata.Controller
 	state.unanswered = maps.Clone(s.unanswered) // a broker that did not answer then may have restarted
 	maps.DeleteFunc(state.unanswered, func(_ int32, err error) bool { return !errors.Is(err, kerr.InvalidRequest) })
-	state.Topics = slices.Clone(survey.Topics)
+	state.Topics = slices.Clone(metadata.Topics)
 	for i := range state.Topics {
 		topic := &state.Topics[i]
 		earlier := s.Topic(topic.Name)
@@ -193,7 +193,7 @@ func MayAlterCluster(ctx context.Context, client *Client) (bool, error) {
 // askBrokers sends a request to each of some brokers. kgo and kadm would first ask one of them for metadata, and wait
 // if it hangs.
 func askBrokers(ctx context.Context, client *Client, ids []int32, request func() kmsg.Request) []kgo.ResponseShard {
-	ctx, cancel := context.WithTimeout(ctx, brokerBound)
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	shards := make([]kgo.ResponseShard, len(ids))
 	var asking sync.WaitGroup
