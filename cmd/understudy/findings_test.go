@@ -220,7 +220,8 @@ func TestUncleanElectionIsToldWithItsOffsets(t *testing.T) {
 	a.electUncleanly("pair", 3)
 	a.noReassurance(a.allSay("may have lost acknowledged records of pair-0"))
 	a.must(a.StartBroker(t.Context(), 2))
-	a.noReassurance(a.allSay("may have lost acknowledged records of pair-0", fmt.Sprintf("offsets %d to 1099", a.left("pair"))))
+	a.noReassurance(a.allSay("may have lost acknowledged records of pair-0",
+		fmt.Sprintf("offsets %d to 1099", a.left("pair")), "/truncated-"))
 }
 
 func TestLostDiskIsTold(t *testing.T) {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -20,9 +21,9 @@ func (s *ClusterState) CheckElection(at time.Time, change journal.Change) Findin
 	return Finding{
 		Severity: Warning, Kind: RecordsLost,
 		Problem: fmt.Sprintf("The election at %s may have lost acknowledged records of %s.", timeText(at), journal.Names([]journal.Change{change})),
-		Remedy: "A broker that was in sync before may still have them. Copy its folders of these partitions before you start it, " +
-			"because it then removes what the leader lacks. Otherwise let the producers send again what they wrote before that time. " +
-			"This tells what happened:",
+		Remedy: "A broker that was in sync before may still have them. understudy keeps them aside when it starts, and doctor then " +
+			"names their offsets. Apache Kafka deletes them, so copy its folders first. Otherwise let the producers send again what " +
+			"they wrote before that time. This tells what happened:",
 		Command: "understudy explain --cluster " + s.bootstrap() + " " + subject,
 	}
 }
@@ -50,25 +51,38 @@ func (s *ClusterState) checkTruncations() Findings {
 				one := found.add(Warning, problem, remedy, command...)
 				one.Kind, one.Topic = RecordsLost, f.topic
 			}
+			afterLoss := slices.ContainsFunc(s.lossyElections, func(e journal.Event) bool {
+				return e.Change.Partitions[f.topic].Contains(f.partition) && e.Wave.At.Before(at)
+			})
 			switch {
-			case t.Path != "":
-				lost(fmt.Sprintf("Acknowledged records of %s are lost: broker %d removed %s at %s, because the leader lacks them.",
-					name, f.broker, offsetsText(t), timeText(at)),
-					"The broker has kept them in "+t.Path+". Send again what you need, then delete that folder. On that broker, Apache's tool shows them:",
-					"kafka-dump-log --print-data-log --files \"$(ls "+shellWord(t.Path)+"/*.log | paste -sd, -)\"")
+			case t.Path != "" || t.DoubtfulPath != "" && afterLoss:
+				are, path, until := "may be", cmp.Or(t.Path, t.DoubtfulPath), ""
+				if t.From < t.Committed {
+					are = "are"
+				}
+				if t.Path == "" {
+					until = " for a week"
+				}
+				lost(fmt.Sprintf("Acknowledged records of %s %s lost: broker %d removed %s at %s, because the leader lacks them.",
+					name, are, f.broker, offsetsText(t), timeText(at)),
+					"The broker has kept them in "+path+until+". Send again what you need, then delete that folder. "+
+						"On that broker, Apache's tool shows them:",
+					"kafka-dump-log --print-data-log --files \"$(ls "+shellWord(path)+"/*.log | paste -sd, -)\"")
 			case s.at.Sub(at) > journal.Recent:
 			case t.From < t.Committed:
 				lost(fmt.Sprintf("Acknowledged records of %s are or may be lost: broker %d began to lead at %s without %s.",
 					name, f.broker, timeText(at), offsetsText(t)),
 					"If the broker runs with another disk or other log.dirs than before, stop it and the producers, and start it with its "+
 						"own. Otherwise let the producers send the records again.")
-			case slices.ContainsFunc(s.lossyElections, func(e journal.Event) bool {
-				return e.Change.Partitions[f.topic].Contains(f.partition) && e.Wave.At.Before(at)
-			}):
+			case afterLoss:
 				lost(fmt.Sprintf("Acknowledged records of %s may be lost: broker %d removed %s at %s, and kept no copy.",
 					name, f.broker, offsetsText(t), timeText(at)), "Let the producers send the records again.")
 			default:
-				uncommitted = append(uncommitted, fmt.Sprintf("%s of %s (broker %d, %s)", offsetsText(t), name, f.broker, timeText(at)))
+				where := fmt.Sprintf("broker %d, %s", f.broker, timeText(at))
+				if t.DoubtfulPath != "" {
+					where += ", kept for a week in " + t.DoubtfulPath
+				}
+				uncommitted = append(uncommitted, fmt.Sprintf("%s of %s (%s)", offsetsText(t), name, where))
 			}
 		}
 	}
