@@ -19,13 +19,19 @@ func (b *Broker) newWitness() *witness.Witness {
 		HungDirectory:     b.replicas.HungDirectory,
 		FullDirectory:     b.logs.Directories().Full,
 		OnVerdict:         b.controller.SetVerdict,
-		OnBrokerStart:     func() { b.producerIDs.Discard() },
+		OnBrokerStart:     b.discardProducerIDs,
 		OnStanding:        b.setStanding,
 		ReplaceController: b.controller.Replace,
 		MoveCoordinators:  b.controller.MoveCoordinators,
 		FreeReaders:       func() { b.server.DisconnectReaders() },
 		Reconnect:         b.outside.Reconnect,
 	})
+}
+
+func (b *Broker) discardProducerIDs() {
+	if b.producerIDs != nil { // the simulator has its own
+		b.producerIDs.Discard()
+	}
 }
 
 // setStanding closes all connections when the broker steps aside. Their clients would otherwise wait for
