@@ -16,9 +16,9 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a batch overtakes one whose transaction could not be verified",
-		Edits:   when(inLog+"producers.go", "t.overtakes(batch)", "false"),
+		Edits:   when(inReplication+"order.go", "!log.Producers().Knows(part.Sequenced.ProducerID())", "false"),
 		Caught:  []string{"order"},
-		Test:    "internal/streaming/commitlog.TestUnverifiedBatchIsNotOvertaken",
+		Test:    "internal/streaming/replication.TestRefusedBatchIsNotOvertaken",
 		Because: "the earlier one is refused for ever",
 	},
 	{

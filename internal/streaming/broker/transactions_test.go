@@ -139,7 +139,7 @@ func TestLateOffsetsOpenNoTransaction(t *testing.T) {
 	if code := b.groups.Prepare("g"); code != nil {
 		t.Fatal(code)
 	}
-	guard, _ := b.logs.Get(tp).Producers().BeginVerification(id, epoch, 0)
+	guard, _ := b.logs.Get(tp).Producers().BeginVerification(id, epoch)
 	if code := b.verifier.Verify("tx", producer, []cluster.TopicPartition{tp}, false)[0]; code != nil {
 		t.Fatal(code)
 	}

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // Origin is the component that wrote a batch. It decides which checks apply.
@@ -105,9 +105,6 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 		err = l.writer.write(data, info.Last, valid.maxTimestamp, config, options.NowMs)
 	}
 	if err != nil {
-		if valid.producer && options.Origin == Client && errors.Is(err, ErrFull) {
-			l.producers.postpone(record.Batch(data), options.NowMs)
-		}
 		return AppendInfo{}, err
 	}
 	if valid.producer {

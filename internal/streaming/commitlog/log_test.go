@@ -2,7 +2,6 @@ package commitlog
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"math/rand"
 	"path/filepath"
@@ -10,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 func TestAppendAndRead(t *testing.T) {
@@ -649,46 +648,6 @@ func TestAppendAllocations(t *testing.T) {
 	})
 	if allocations > 1 {
 		t.Fatalf("%v allocations per append", allocations)
-	}
-}
-
-// A new producer has two batches in flight. The coordinator cannot be asked about the first one, so the
-// log refuses the second one, too, until the first one arrives again.
-func TestUnverifiedBatchIsNotOvertaken(t *testing.T) {
-	l := openLog(t, openManager(t, testConfig(vfs.NewMem(), testDir)), DefaultLogConfig())
-	const producer = 7
-	send := func(epoch int16, sequence int32) error {
-		options := idempotent(producer, epoch, sequence)
-		options.Transactional = true
-		guard, _ := l.Producers().BeginVerification(producer, epoch, sequence)
-		_, err := l.AppendLeader(batchOf(t, options, 1, "x"), AppendOptions{LeaderEpoch: 1, NowMs: 1, Guard: guard})
-		return err
-	}
-	guard, ask := l.Producers().BeginVerification(producer, 0, 0)
-	if !ask {
-		t.Fatal("the transaction counts as open")
-	}
-	l.Producers().EndVerification(producer, guard)
-	if err := send(0, 1); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
-		t.Errorf("the second batch, before the first one: %v", err)
-	}
-	for sequence := range int32(2) {
-		if err := send(0, sequence); err != nil {
-			t.Errorf("batch %d again: %v", sequence, err)
-		}
-	}
-}
-
-// A producer that gave the refused batch up continues in a new epoch.
-func TestUnverifiedBatchIsGivenUp(t *testing.T) {
-	l := openLog(t, openManager(t, testConfig(vfs.NewMem(), testDir)), DefaultLogConfig())
-	guard, _ := l.Producers().BeginVerification(7, 0, 5)
-	l.Producers().EndVerification(7, guard)
-	options := idempotent(7, 1, 9)
-	options.Transactional = true
-	guard, _ = l.Producers().BeginVerification(7, 1, 9)
-	if _, err := l.AppendLeader(batchOf(t, options, 1, "x"), AppendOptions{LeaderEpoch: 1, NowMs: 1, Guard: guard}); err != nil {
-		t.Error(err)
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // windowSize is how many batches of a producer the log remembers. A producer may have that many in
@@ -142,9 +142,6 @@ func (t *producerTable) duplicate(batch record.Batch) (producerBatch, bool) {
 func (t *producerTable) check(batch record.Batch, options AppendOptions) error {
 	id, epoch := batch.ProducerID(), batch.ProducerEpoch()
 	known := t.producers[id]
-	if known == nil && options.Origin == Client && t.overtakes(batch) {
-		return fmt.Errorf("producer %d sent sequence %d before an earlier one was stored: %w", id, batch.BaseSequence(), kerr.OutOfOrderSequenceNumber)
-	}
 	if known == nil {
 		return nil
 	}

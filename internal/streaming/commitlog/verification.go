@@ -29,15 +29,9 @@ const (
 	firstGuard
 )
 
-// verification is about a producer whose transaction has no batch in the log yet, or whose first batch
-// found no room.
+// verification is about a producer whose transaction has no batch in the log yet.
 type verification struct {
-	guard Guard // 0: no question to the coordinator is open or answered
-	epoch int16
-	// first is the lowest sequence number that has arrived in this epoch. If the coordinator could not be
-	// asked about that batch, the producer sends it again, and the log must not take a later one first
-	// (KAFKA-14920).
-	first  int32
+	guard  Guard
 	seenMs int64
 }
 
@@ -60,46 +54,25 @@ func (t *producerTable) hasTransaction(producerID int64, epoch int16) bool {
 	return known != nil && known.epoch == epoch && known.txnFirst != cluster.NoOffset
 }
 
-// BeginVerification returns the guard for a producer's next transactional batch, which begins with a
-// sequence number. The caller has to ask the coordinator if ask is true, and to call EndVerification
-// if the coordinator says no.
-func (ps *Producers) BeginVerification(producerID int64, epoch int16, sequence int32) (guard Guard, ask bool) {
+// BeginVerification returns the guard for a producer's next transactional batch. The caller has to ask
+// the coordinator if ask is true, and to call EndVerification if the coordinator says no.
+func (ps *Producers) BeginVerification(producerID int64, epoch int16) (guard Guard, ask bool) {
 	ps.writing.Lock()
 	defer ps.writing.Unlock()
 	if ps.hasTransaction(producerID, epoch) {
 		return GuardOpen, false
 	}
-	v := ps.await(producerID, epoch, sequence, ps.home.nowMs())
-	if v.guard == 0 {
-		ps.lastGuard = max(ps.lastGuard+1, firstGuard)
-		v.guard = ps.lastGuard
-	}
-	return v.guard, true
-}
-
-// await notes that a batch has arrived which later ones must not overtake.
-func (t *producerTable) await(producerID int64, epoch int16, sequence int32, nowMs int64) *verification {
-	v := t.verifications[producerID]
+	v := ps.verifications[producerID]
 	if v == nil {
-		v = &verification{epoch: epoch, first: sequence}
-		if t.verifications == nil {
-			t.verifications = map[int64]*verification{}
+		if ps.verifications == nil {
+			ps.verifications = map[int64]*verification{}
 		}
-		t.verifications[producerID] = v
+		ps.lastGuard = max(ps.lastGuard+1, firstGuard)
+		v = &verification{guard: ps.lastGuard}
+		ps.verifications[producerID] = v
 	}
-	if epoch > v.epoch || epoch == v.epoch && sequence < v.first {
-		v.epoch, v.first = epoch, sequence
-	}
-	v.seenMs = nowMs
-	return v
-}
-
-// postpone notes that a batch was refused for lack of room. The log takes any sequence number from a producer
-// that it does not know, so the next batch could otherwise be stored first.
-func (t *producerTable) postpone(batch record.Batch, nowMs int64) {
-	if t.producers[batch.ProducerID()] == nil {
-		t.await(batch.ProducerID(), batch.ProducerEpoch(), batch.BaseSequence(), nowMs)
-	}
+	v.seenMs = ps.home.nowMs()
+	return v.guard, true
 }
 
 // EndVerification forgets a guard that was not used.
@@ -107,14 +80,8 @@ func (ps *Producers) EndVerification(producerID int64, guard Guard) {
 	ps.writing.Lock()
 	defer ps.writing.Unlock()
 	if v := ps.verifications[producerID]; v != nil && v.guard == guard {
-		v.guard = 0
+		delete(ps.verifications, producerID)
 	}
-}
-
-// overtakes reports whether an earlier batch of a producer has arrived, and is not in the log.
-func (t *producerTable) overtakes(batch record.Batch) bool {
-	v := t.verifications[batch.ProducerID()]
-	return v != nil && batch.ProducerEpoch() == v.epoch && batch.BaseSequence() > v.first
 }
 
 // checkGuard refuses a batch that would begin a transaction without a valid guard.

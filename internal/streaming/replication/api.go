@@ -9,6 +9,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/record"
 )
 
 // ConsumerReplica and DebugReplica are the replica ids of fetches that are not from followers.
@@ -73,6 +74,8 @@ type AppendPart struct {
 	TP      cluster.TopicPartition
 	Records []byte
 	Guard   commitlog.Guard // of a transactional batch
+	// Sequenced is the first batch of Records if it is idempotent or transactional, and otherwise nil.
+	Sequenced record.Batch
 }
 
 // AppendRequest is one produce request, or a coordinator's append.

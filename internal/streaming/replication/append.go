@@ -88,6 +88,10 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 			op.refuse(i, errNotLeader)
 			continue
 		}
+		if err := m.CheckOrder(&request.Parts[i], h.log); err != nil {
+			op.results[i] = failedAppend(err)
+			continue
+		}
 		op.appendPart(i, h, now, effects)
 	}
 	effects.run()
@@ -159,6 +163,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		return
 	}
 	op.results[part].Info = info
+	op.m.refused.stored(&op.request.Parts[part])
 	env := h.environment()
 	if !info.Duplicate {
 		h.waiters.confirmCaughtUp(h.replica)
@@ -178,8 +183,13 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 }
 
 func (op *appendOp) refuse(part int, err error) {
-	op.results[part].Err = err
-	op.results[part].Info = commitlog.AppendInfo{First: cluster.NoOffset, Last: cluster.NoOffset, LogAppendTimeMs: -1, LogStart: cluster.NoOffset}
+	op.m.NoteRefusal(&op.request.Parts[part], err)
+	op.results[part] = failedAppend(err)
+}
+
+func failedAppend(err error) AppendResult {
+	none := commitlog.AppendInfo{First: cluster.NoOffset, Last: cluster.NoOffset, LogAppendTimeMs: -1, LogStart: cluster.NoOffset}
+	return AppendResult{Err: err, Info: none}
 }
 
 // complete sets the outcome of a waiting part.

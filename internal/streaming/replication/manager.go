@@ -30,6 +30,7 @@ type Manager struct {
 	configs     topicConfigs
 	right       leadershipRight
 	standing    standing
+	refused     refusedBatches
 	disks       disks
 	pulses      pulses
 	throttles   throttles

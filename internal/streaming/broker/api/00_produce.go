@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -39,7 +40,6 @@ type produce struct {
 	body    *kmsg.ProduceRequest
 	parts   []replication.AppendPart
 	refused map[cluster.TopicPartition]error
-	batches []record.Batch // for each part of a transactional request, as in produced
 }
 
 func (h *partitionHandlers) handleProduce(request *wire.Request) {
@@ -63,15 +63,16 @@ func (h *partitionHandlers) handleProduce(request *wire.Request) {
 			tp := cluster.TopicPartition{Topic: topic.Topic, Partition: topic.Partitions[j].Partition}
 			records := &frames[0]
 			frames = frames[1:]
-			if err := h.keepOrder(tp, records.batch(), p.refuse(image, tp, records)); err != nil {
-				p.noteRefusal(tp, err)
+			part := replication.AppendPart{TP: tp, Records: records.whole}
+			if records.batch != nil && (records.batch.ProducerID() >= 0 || records.batch.Transactional()) {
+				part.Sequenced = records.batch
+			}
+			if err := p.check(image, tp, records); err != nil {
+				p.refuse(&part, err)
 				continue
 			}
-			idempotent = idempotent || records.batch() != nil && records.batch().ProducerID() >= 0
-			p.parts = append(p.parts, replication.AppendPart{TP: tp, Records: records.whole})
-			if p.body.TransactionID != nil {
-				p.batches = append(p.batches, records.batch())
-			}
+			idempotent = idempotent || part.Sequenced != nil
+			p.parts = append(p.parts, part)
 		}
 	}
 	if idempotent && !h.onlyOurBrokers() {
@@ -95,6 +96,7 @@ func (h *partitionHandlers) onlyOurBrokers() bool {
 
 // append writes the batches that were not refused.
 func (p *produce) append() {
+	p.parts = slices.DeleteFunc(p.parts, func(part replication.AppendPart) bool { return p.refused[part.TP] != nil })
 	if len(p.parts) == 0 {
 		p.answer(nil)
 		return
@@ -134,8 +136,13 @@ func cutAll(frames []produced, topics []kmsg.ProduceRequestTopic) ([]produced, e
 	return frames, nil
 }
 
-// noteRefusal remembers why the records of a partition are not appended.
-func (p *produce) noteRefusal(tp cluster.TopicPartition, err error) {
+// refuse remembers why the records of a partition are not appended.
+func (p *produce) refuse(part *replication.AppendPart, err error) {
+	p.h.replicas.NoteRefusal(part, err)
+	p.setError(part.TP, err)
+}
+
+func (p *produce) setError(tp cluster.TopicPartition, err error) {
 	if p.refused == nil {
 		p.refused = map[cluster.TopicPartition]error{}
 	}
@@ -153,16 +160,16 @@ func (p *produce) refuseAll(err error) {
 	p.answer(nil)
 }
 
-// mergeProduced: see merged.
+// mergeProduced joins the entries of a topic or a partition that a request names several times.
 func mergeProduced(topics []kmsg.ProduceRequestTopic) []kmsg.ProduceRequestTopic {
 	return merged(topics, func(topic *kmsg.ProduceRequestTopic) (string, *[]kmsg.ProduceRequestTopicPartition) {
 		return topic.Topic, &topic.Partitions
 	}, func(partition *kmsg.ProduceRequestTopicPartition) int32 { return partition.Partition })
 }
 
-// refuse returns the error for records that are not given to the log, or nil. The checks have the
+// check returns the error for records that are not given to the log, or nil. The checks have the
 // order of KafkaApis.handleProduceRequest.
-func (p *produce) refuse(image *metadata.Image, tp cluster.TopicPartition, records *produced) error {
+func (p *produce) check(image *metadata.Image, tp cluster.TopicPartition, records *produced) error {
 	if err := p.h.may(p.request, access.Write, access.Topic(tp.Topic)); err != nil {
 		return err
 	}
@@ -177,7 +184,7 @@ func (p *produce) refuse(image *metadata.Image, tp cluster.TopicPartition, recor
 		return kerr.InvalidRequiredAcks
 	case isInternalTopic(tp.Topic) && p.request.ClientID != adminClientID:
 		return kerr.InvalidTopicException
-	case p.body.TransactionID == nil && records.batch() != nil && records.batch().Transactional():
+	case p.body.TransactionID == nil && records.batch != nil && records.batch.Transactional():
 		return kerr.TransactionalIDAuthorizationFailed
 	}
 	return nil
@@ -212,6 +219,9 @@ func (p *produce) answer(results []replication.AppendResult) {
 			var result replication.AppendResult
 			if err := p.refused[tp]; err != nil {
 				result.Err = err
+				if hinted(err, nil) {
+					result.Leader = p.h.replicas.LeaderOf(tp)
+				}
 			} else {
 				result, results = results[0], results[1:]
 			}

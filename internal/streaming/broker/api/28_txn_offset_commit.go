@@ -91,7 +91,7 @@ func (h *transactionHandlers) verifyOffsets(body *kmsg.TxnOffsetCommitRequest, p
 	if add {
 		ask = !log.Producers().HasTransaction(p.ID, p.Epoch)
 	} else {
-		guard, ask = log.Producers().BeginVerification(p.ID, p.Epoch, 0)
+		guard, ask = log.Producers().BeginVerification(p.ID, p.Epoch)
 	}
 	if !ask {
 		return guard, nil

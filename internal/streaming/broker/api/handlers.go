@@ -86,7 +86,6 @@ type (
 		logs      *commitlog.Manager
 		replicas  *replication.Manager
 		dirFailed func(dir string) bool
-		early     earlyBatches
 		fetches   *replication.FetchSessions
 		verifier  *leaders.Verifier
 	}

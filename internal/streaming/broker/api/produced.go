@@ -12,8 +12,9 @@ import (
 // produced is what the frames say about one partition's records in a produce request. The log checks
 // their content.
 type produced struct {
-	whole []byte // without an incomplete batch at the end, which Kafka ignores
-	first []byte // the first batch or message; nil if there is none
+	whole []byte       // without an incomplete batch at the end, which Kafka ignores
+	first []byte       // the first batch or message; nil if there is none
+	batch record.Batch // first, if it has format 2 and a whole header
 	// corruptNext reports that an invalid frame follows the whole batches.
 	corruptNext bool
 }
@@ -30,18 +31,14 @@ func cutProduced(records []byte) (produced, error) {
 	for {
 		batch, after, err := cutBatch(rest)
 		if batch == nil {
-			return produced{whole: records[:len(records)-len(rest)], first: first, corruptNext: err != nil}, nil
+			p := produced{whole: records[:len(records)-len(rest)], first: first, corruptNext: err != nil}
+			if len(first) >= record.HeaderSize && first[magicAt] == record.CurrentMagic {
+				p.batch = first
+			}
+			return p, nil
 		}
 		rest = after
 	}
-}
-
-// batch returns the first batch, or nil unless it has format 2 and a whole header.
-func (p *produced) batch() record.Batch {
-	if len(p.first) < record.HeaderSize || p.first[magicAt] != record.CurrentMagic {
-		return nil
-	}
-	return p.first
 }
 
 // check refuses what a version does not allow. From version 3 on, the records must be one batch of

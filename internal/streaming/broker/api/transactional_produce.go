@@ -1,8 +1,6 @@
 package api
 
 import (
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
@@ -24,52 +22,57 @@ func (p *produce) beginVerification() (verify func()) {
 		return nil
 	}
 	type question struct {
+		part  *replication.AppendPart
 		log   *commitlog.Log
 		guard commitlog.Guard
 	}
 	var producer lifecycle.Producer
-	var partitions, unhosted []cluster.TopicPartition
-	questions := map[cluster.TopicPartition]question{}
+	var questions []question
+	var partitions []cluster.TopicPartition
+	var unhosted []*replication.AppendPart
 	for i := range p.parts {
-		part, batch := &p.parts[i], p.batches[i]
-		log := p.h.logs.Get(part.TP)
-		if log == nil {
-			unhosted = append(unhosted, part.TP)
-		}
-		if batch == nil || log == nil || !batch.Transactional() {
-			continue // the append returns the error
-		}
-		producer = lifecycle.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch()}
-		guard, ask := log.Producers().BeginVerification(producer.ID, producer.Epoch, batch.BaseSequence())
-		if !add {
-			part.Guard = guard
-		}
-		if ask {
-			partitions = append(partitions, part.TP)
-			questions[part.TP] = question{log, guard}
+		part := &p.parts[i]
+		batch, log := part.Sequenced, p.h.logs.Get(part.TP)
+		switch {
+		case log == nil:
+			unhosted = append(unhosted, part)
+		case batch == nil || !batch.Transactional():
+		case p.h.replicas.StandsAside(part.TP): // a write that hangs may hold the log's lock
+			p.refuse(part, kerr.NotLeaderForPartition)
+		default:
+			if err := p.h.replicas.CheckOrder(part, log); err != nil {
+				p.setError(part.TP, err)
+				continue
+			}
+			producer = lifecycle.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch()}
+			guard, ask := log.Producers().BeginVerification(producer.ID, producer.Epoch)
+			if !add {
+				part.Guard = guard
+			}
+			if ask {
+				questions, partitions = append(questions, question{part, log, guard}), append(partitions, part.TP)
+			}
 		}
 	}
-	if len(partitions) == 0 {
+	if len(questions) == 0 {
 		return nil
 	}
 	return func() {
-		for _, tp := range unhosted { // after the wait, it may have a log that nobody has asked about
-			p.noteRefusal(tp, kerr.NotLeaderForPartition)
+		for _, part := range unhosted { // after the wait, it may have a log that no question was about
+			p.refuse(part, kerr.NotLeaderForPartition)
 		}
 		for i, code := range p.h.verifier.Verify(*p.body.TransactionID, producer, partitions, add) {
 			if code != nil {
-				asked := questions[partitions[i]]
-				asked.log.Producers().EndVerification(producer.ID, asked.guard)
-				p.refuseVerified(partitions[i], code)
+				questions[i].log.Producers().EndVerification(producer.ID, questions[i].guard)
+				p.refuseVerified(questions[i].part, code)
 			}
 		}
-		p.parts = slices.DeleteFunc(p.parts, func(part replication.AppendPart) bool { return p.refused[part.TP] != nil })
 	}
 }
 
 // refuseVerified refuses a partition's batch with an error that its producer understands
 // (AddPartitionsToTxnManager, ReplicaManager.maybeStartTransactionVerificationForPartition).
-func (p *produce) refuseVerified(tp cluster.TopicPartition, code *kerr.Error) {
+func (p *produce) refuseVerified(part *replication.AppendPart, code *kerr.Error) {
 	switch code {
 	case kerr.TransactionAbortable:
 		if p.request.Version < 11 {
@@ -80,5 +83,5 @@ func (p *produce) refuseVerified(tp cluster.TopicPartition, code *kerr.Error) {
 	case kerr.ConcurrentTransactions, kerr.CoordinatorLoadInProgress, kerr.CoordinatorNotAvailable, kerr.NotCoordinator:
 		code = kerr.NotEnoughReplicas // after which a producer retries
 	}
-	p.noteRefusal(tp, code)
+	p.refuse(part, code)
 }

@@ -1,0 +1,136 @@
+package replication
+
+import (
+	"errors"
+	"maps"
+	"math"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/metadata"
+)
+
+// refusedBatches keeps the order of a producer's first batches.
+//
+// A log accepts any sequence number from a producer that it does not know, because the producer's state may
+// have expired. Suppose that the first of several batches in flight is refused: this broker does not lead yet,
+// the ISR is too small, the disk is full, or the transaction coordinator does not answer (KAFKA-14920). If the
+// second batch were stored, the retry of the first one would be out of sequence for ever.
+type refusedBatches struct {
+	any atomic.Bool // first has entries
+
+	mu        sync.Mutex
+	first     map[producerAt]refusedBatch
+	nextSweep time.Duration
+}
+
+type producerAt struct {
+	tp    cluster.TopicPartition
+	id    int64
+	epoch int16
+}
+
+func producerOf(part *AppendPart) producerAt {
+	return producerAt{part.TP, part.Sequenced.ProducerID(), part.Sequenced.ProducerEpoch()}
+}
+
+// refusedBatch is a producer's earliest batch that was refused, and has not been stored here since.
+type refusedBatch struct {
+	sequence int32
+	later    error         // the error for later batches
+	at       time.Duration // Manager.running
+	// The partition at that time, according to the metadata.
+	topicID     cluster.TopicID
+	leaderEpoch cluster.LeaderEpoch
+}
+
+const (
+	// Later batches are refused for longRefusal if the producer does not repeat the first one. In another leader
+	// epoch it is only shortRefusal: another leader may have stored the batch, and the topic may have been emptied.
+	shortRefusal = 10 * time.Second
+	longRefusal  = 15 * time.Minute
+	// refusalsMax bounds the entries. Further batches are not noted.
+	refusalsMax  = 100_000
+	topicNameMax = 249
+)
+
+// running returns for how long the manager has run, without the pauses of the process.
+func (m *Manager) running() time.Duration { return time.Duration(m.now()) - m.Paused() }
+
+// holds reports whether later batches still have to wait for this one.
+func (r *refusedBatch) holds(tp cluster.TopicPartition, image *metadata.Image, now time.Duration) bool {
+	state, known := image.Partition(tp)
+	sameEpoch := known && r.topicID == image.TopicID(tp.Topic) && r.leaderEpoch == state.LeaderEpoch
+	return now < r.at+shortRefusal || sameEpoch && now < r.at+longRefusal
+}
+
+// earlierLocked returns the refused batch that a part would overtake, if there is one.
+func (m *Manager) earlierLocked(part *AppendPart) (first refusedBatch, found bool) {
+	r, image, now := &m.refused, m.config.Metadata.Image(), m.running()
+	if now >= r.nextSweep {
+		maps.DeleteFunc(r.first, func(at producerAt, old refusedBatch) bool { return !old.holds(at.tp, image, now) })
+		r.nextSweep = now + shortRefusal
+		r.any.Store(len(r.first) > 0)
+	}
+	first, found = r.first[producerOf(part)]
+	ahead := (part.Sequenced.BaseSequence() - first.sequence) & math.MaxInt32 // sequence numbers wrap
+	return first, found && ahead > 0 && ahead < 1<<30 && first.holds(part.TP, image, now)
+}
+
+// NoteRefusal is called for a part that is not appended, before the producer's next request is handled. Append
+// calls it for the parts that it refuses itself.
+func (m *Manager) NoteRefusal(part *AppendPart, err error) {
+	if part.Sequenced == nil || !kerr.IsRetriable(err) || errors.Is(err, kerr.CorruptMessage) || len(part.TP.Topic) > topicNameMax {
+		return
+	}
+	image := m.config.Metadata.Image()
+	state, _ := image.Partition(part.TP)
+	entry := refusedBatch{part.Sequenced.BaseSequence(), kerr.OutOfOrderSequenceNumber, m.running(), image.TopicID(part.TP.Topic), state.LeaderEpoch}
+	if errors.Is(err, errNotLeader) || errors.Is(err, kerr.UnknownTopicOrPartition) {
+		entry.later = errNotLeader
+	}
+	r, at := &m.refused, producerOf(part)
+	at.tp.Topic = strings.Clone(at.tp.Topic) // the request's buffer is used again
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if first, found := m.earlierLocked(part); found {
+		entry.sequence = first.sequence
+	}
+	if r.first == nil {
+		r.first = map[producerAt]refusedBatch{}
+	}
+	if _, noted := r.first[at]; noted || len(r.first) < refusalsMax {
+		r.first[at] = entry
+		r.any.Store(true)
+	}
+}
+
+// CheckOrder returns an error if a part would overtake a batch that was refused. Append calls it, and so does a
+// caller that waits before it appends. The error is not for NoteRefusal: the refusals would never end.
+func (m *Manager) CheckOrder(part *AppendPart, log *commitlog.Log) error {
+	if part.Sequenced == nil || !m.refused.any.Load() {
+		return nil
+	}
+	m.refused.mu.Lock()
+	first, found := m.earlierLocked(part)
+	m.refused.mu.Unlock()
+	if found && !log.Producers().Knows(part.Sequenced.ProducerID()) {
+		return first.later
+	}
+	return nil
+}
+
+// stored is called when a log has a part. From then on the log keeps the order.
+func (r *refusedBatches) stored(part *AppendPart) {
+	if part.Sequenced != nil && r.any.Load() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.first, producerOf(part))
+	}
+}

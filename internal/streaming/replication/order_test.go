@@ -1,0 +1,75 @@
+package replication
+
+import (
+	"errors"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/record"
+)
+
+// A new producer has two batches in flight. The first one is refused, and the reason is gone when the second arrives.
+func TestRefusedBatchIsNotOvertaken(t *testing.T) {
+	c := newTestCluster(t, 1, nil)
+	c.topic.MinInsyncReplicas = 2
+	m := c.brokers[1].manager
+	part := func(producer int64, epoch int16, sequence int32) AppendPart {
+		options := record.DefaultOptions()
+		options.ProducerID, options.ProducerEpoch, options.BaseSequence = producer, epoch, sequence
+		builder := record.NewBuilder(options)
+		builder.Append(time.Now().UnixMilli(), nil, []byte("x"))
+		batch, err := builder.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return AppendPart{TP: t0, Records: batch, Sequenced: batch}
+	}
+	send := func(part AppendPart, acks int16, want error) {
+		t.Helper()
+		done := make(chan AppendResult, 1)
+		m.Append(AppendRequest{Parts: []AppendPart{part}, Acks: acks, Timeout: time.Minute}, func(results []AppendResult) { done <- results[0] })
+		if err := c.await(done).Err; !errors.Is(err, want) {
+			t.Errorf("%v instead of %v", err, want)
+		}
+	}
+	send(part(1, 0, 0), AcksLeader, kerr.UnknownTopicOrPartition)
+	c.elect(t0, 1, ids(1, 2))
+	c.elect(t0, 1, ids(1))
+	send(part(1, 0, 1), AcksLeader, kerr.NotLeaderForPartition)
+
+	send(part(2, 0, math.MaxInt32), AcksAll, kerr.NotEnoughReplicas)
+	send(part(2, 0, 0), AcksAll, kerr.OutOfOrderSequenceNumber)
+	send(part(2, 0, 0), AcksLeader, kerr.OutOfOrderSequenceNumber)
+	send(part(2, 0, math.MaxInt32), AcksLeader, nil)
+	send(part(2, 0, 0), AcksLeader, nil)
+
+	m.NoteRefusal(new(part(3, 0, 5)), commitlog.ErrFull)
+	send(part(3, 0, 6), AcksLeader, kerr.OutOfOrderSequenceNumber)
+	send(part(3, 1, 9), AcksLeader, nil) // the producer has given the batch up
+
+	m.NoteRefusal(new(part(4, 0, 0)), kerr.MessageTooLarge) // which no producer sends again
+	send(part(4, 0, 1), AcksLeader, nil)
+}
+
+func TestRefusalsEnd(t *testing.T) {
+	refused := refusedBatch{topicID: cluster.TopicID{1}, leaderEpoch: 3}
+	for _, test := range []struct {
+		id    byte
+		epoch int32
+		life  time.Duration
+	}{{1, 3, longRefusal}, {1, 4, shortRefusal}, {2, 3, shortRefusal}} {
+		image := metadata.New().ApplyUpdateMetadata(&kmsg.UpdateMetadataRequest{Version: 8, TopicStates: []kmsg.UpdateMetadataRequestTopicState{{
+			Topic: t0.Topic, TopicID: [16]byte{test.id}, PartitionStates: []kmsg.UpdateMetadataRequestTopicPartition{{LeaderEpoch: test.epoch}},
+		}}}).Image
+		if !refused.holds(t0, image, test.life-1) || refused.holds(t0, image, test.life) {
+			t.Errorf("%+v: the refusal has another life", test)
+		}
+	}
+}
