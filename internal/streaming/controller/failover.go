@@ -9,14 +9,49 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
+// A step continues with next when the ensemble has answered its operations. After a failed one, nothing follows.
+type step func(next func())
+
+// inOrder takes steps one after the other.
+func inOrder(steps ...step) {
+	if len(steps) > 0 {
+		steps[0](func() { inOrder(steps[1:]...) })
+	}
+}
+
+// takeover is the failover of a new controller, with the results of its steps so far.
+type takeover struct {
+	*Core
+	// deposed is the broker epoch of a dead controller, or 0. Its registration may exist for some time
+	// after its process.
+	deposed cluster.BrokerEpoch
+	began   time.Time
+
+	brokerNodes, topicNodeNames, deleted []string
+	notifications                        []registry.Op // deletes them
+}
+
 // failover reads the cluster's state in three batches, and takes over (Kafka:
-// KafkaController.onControllerFailover). The first batch lists brokers, topics and requests that
-// are stored in znodes. The second reads brokers and topics, and the third the partitions' states.
-// deposed is the broker epoch of a dead controller, or 0. Its registration may exist for some time
-// after its process.
+// KafkaController.onControllerFailover). Then it continues what earlier controllers have begun.
 func (c *Core) failover(deposed cluster.BrokerEpoch) {
-	since := c.now
-	c.execute([]registry.Op{
+	t := &takeover{Core: c, deposed: deposed, began: c.now}
+	inOrder(
+		t.listZnodes,
+		t.readBrokersAndTopics,
+		t.readStates,
+		func(next func()) { c.topicNodes.addIDs(t.topicNodeNames, next) },
+		func(next func()) { c.deletions.mark(t.deleted, next) },
+		t.electAndAnnounce,
+		c.reassignments.read,
+		func(next func()) { c.reassignments.resume(nil, next) },
+		c.requested.readPreferred,
+		func(func()) { c.deletions.advance() },
+	)
+}
+
+// listZnodes lists brokers, topics and the requests that are stored in znodes, and sets the watches.
+func (t *takeover) listZnodes(next func()) {
+	t.execute([]registry.Op{
 		{Kind: registry.OpChildren, Path: registry.PathBrokerIDs, Watch: true},
 		{Kind: registry.OpChildren, Path: registry.PathTopics, Watch: true},
 		{Kind: registry.OpChildren, Path: registry.PathDeleteTopics, Watch: true},
@@ -25,20 +60,17 @@ func (c *Core) failover(deposed cluster.BrokerEpoch) {
 		{Kind: registry.OpExists, Path: registry.PathPreferredElection, Watch: true},
 		{Kind: registry.OpExists, Path: registry.PathReassignPartitions, Watch: true},
 	}, func(results []registry.OpResult) {
-		names, deleted := results[1].Children, results[2].Children
-		brokerOps, ids := brokerReads(results[0].Children)
-		notes := append(children(registry.PathLogDirEvents, results[3]), children(registry.PathISRChanges, results[4])...)
-		c.execute(slices.Concat(brokerOps, topicReads(names)), func(results []registry.OpResult) {
-			c.adopt(ids, names, results, deposed)
-			c.readStates(notes, func() {
-				c.topicNodes.addIDs(names, func() {
-					c.deletions.mark(deleted, func() {
-						c.log(slog.LevelInfo, "controller state read", "brokers", len(c.brokers), "topics", len(c.topics), "took", c.now.Sub(since))
-						c.takeOver()
-					})
-				})
-			})
-		})
+		t.brokerNodes, t.topicNodeNames, t.deleted = results[0].Children, results[1].Children, results[2].Children
+		t.notifications = append(children(registry.PathLogDirEvents, results[3]), children(registry.PathISRChanges, results[4])...)
+		next()
+	})
+}
+
+func (t *takeover) readBrokersAndTopics(next func()) {
+	brokerOps, ids := brokerReads(t.brokerNodes)
+	t.execute(slices.Concat(brokerOps, topicReads(t.topicNodeNames)), func(results []registry.OpResult) {
+		t.adopt(ids, t.topicNodeNames, results, t.deposed)
+		next()
 	})
 }
 
@@ -75,77 +107,71 @@ func (c *Core) adopt(ids []cluster.BrokerID, names []string, results []registry.
 
 // readStates reads the partitions' states. It also deletes the notifications of changes, which have
 // become superfluous.
-func (c *Core) readStates(notes []registry.Op, then func()) {
+func (t *takeover) readStates(next func()) {
 	var parts []*partition
-	ops := notes
-	c.eachPartition(func(p *partition) {
+	ops := t.notifications
+	t.eachPartition(func(p *partition) {
 		parts = append(parts, p)
 		ops = append(ops, registry.Op{Kind: registry.OpGet, Path: registry.StatePath(p.tp)})
 	})
-	c.execute(ops, func(results []registry.OpResult) {
+	t.execute(ops, func(results []registry.OpResult) {
 		for i, p := range parts {
-			result := &results[len(notes)+i]
+			result := &results[len(t.notifications)+i]
 			if result.Err != nil {
 				continue
 			}
 			state, err := decodeState(p.tp, result)
 			if err != nil {
-				c.log(slog.LevelError, "ignoring an unreadable partition state", "topic", p.tp.Topic, "partition", p.tp.Partition, "error", err)
+				t.log(slog.LevelError, "ignoring an unreadable partition state", "topic", p.tp.Topic, "partition", p.tp.Partition, "error", err)
 				continue
 			}
 			p.state, p.known = state, true
 			p.status = statusOffline
-			if c.leaderOnline(p) {
+			if t.leaderOnline(p) {
 				p.status = statusOnline
 			}
 		}
-		then()
+		next()
 	})
 }
 
-// takeOver elects the missing leaders, and tells each broker about all its partitions. Then it
-// continues what earlier controllers have begun.
-func (c *Core) takeOver() {
+// electAndAnnounce elects the missing leaders, and tells each broker about all its partitions.
+func (t *takeover) electAndAnnounce(next func()) {
+	t.log(slog.LevelInfo, "controller state read", "brokers", len(t.brokers), "topics", len(t.topics), "took", t.now.Sub(t.began))
 	var parts []*partition
-	since := c.now
+	since := t.now
 	missing := map[cluster.BrokerID]bool{}
-	c.eachPartition(func(p *partition) {
+	t.eachPartition(func(p *partition) {
 		if p.topic.deletion == nil {
 			parts = append(parts, p)
-			if p.known && p.state.Leader >= 0 && !c.leaderOnline(p) {
+			if p.known && p.state.Leader >= 0 && !t.leaderOnline(p) {
 				missing[p.state.Leader] = true
 			}
 		}
 	})
 	for _, id := range sortedIDs(missing) {
-		if !c.registered(id) { // its registration ended before this controller was elected
-			c.log(slog.LevelInfo, "broker lost", "broker", id, "brokerEpoch", cluster.UnknownBrokerEpoch, "evidence", "session",
-				"at", c.now.UTC().Format(time.RFC3339Nano))
+		if !t.registered(id) { // its registration ended before this controller was elected
+			t.log(slog.LevelInfo, "broker lost", "broker", id, "brokerEpoch", cluster.UnknownBrokerEpoch, "evidence", "session",
+				"at", t.now.UTC().Format(time.RFC3339Nano))
 		}
 	}
-	unsettled := filterPartitions(parts, c.needsAdjusting)
-	c.elections.adjust(unsettled, "controller failover", func(electedFrom map[cluster.BrokerID]int) {
+	unsettled := filterPartitions(parts, t.needsAdjusting)
+	t.elections.adjust(unsettled, "controller failover", func(electedFrom map[cluster.BrokerID]int) {
 		for _, id := range sortedIDs(missing) {
-			c.log(slog.LevelInfo, "partitions elected", "broker", id, "partitions", electedFrom[id], "took", c.now.Sub(since))
+			t.log(slog.LevelInfo, "partitions elected", "broker", id, "partitions", electedFrom[id], "took", t.now.Sub(since))
 		}
-		c.flush()
+		t.flush()
 		for _, p := range parts {
 			if p.known {
-				c.tellLeader(p.assignment.Replicas, p, false)
+				t.tellLeader(p.assignment.Replicas, p, false)
 			}
 		}
-		for _, id := range c.brokerIDs() {
-			c.tellMetadata(id, true)
+		for _, id := range t.brokerIDs() {
+			t.tellMetadata(id, true)
 		}
-		c.inquiries.ask()
-		c.flush()
-		c.reassignments.read(func() {
-			c.reassignments.resume(nil, func() {
-				c.requested.readPreferred(func() {
-					c.deletions.advance()
-				})
-			})
-		})
+		t.inquiries.ask()
+		t.flush()
+		next()
 	})
 }
 
