@@ -44,7 +44,7 @@ var testsOfLimits = map[string]string{
 	"broker: bytes of a request before the client has logged in": "streaming/broker.TestSASL",
 	"broker: such requests above 16 KiB, in progress":            "streaming/wire.TestLogins",
 	"broker: time until the client has logged in":                "streaming/wire.TestLogins",
-	"broker: TLS handshake":                                      "streaming/authentication.TestHandshakeTimeout",
+	"broker: TLS handshake":                                      "security/authentication.TestHandshakeTimeout",
 	"broker: TLS handshakes that use a processor":                "security/keystore.TestHandshakesLeaveProcessors",
 	"broker: elements of an array":                               "streaming/broker.TestLimits",
 	"broker: elements of all arrays of a request":                "streaming/wire.TestTooManyElements",

@@ -15,7 +15,7 @@ var testsOfVulnerabilities = map[string]string{
 	"CVE-2025-27818":  "streaming/broker.TestSecretsOfClients",
 	"CVE-2025-27819":  "streaming/broker.TestSecretsOfClients",
 	"CVE-2026-33558":  "streaming/broker.TestSecretsOfClients",
-	"CVE-2026-110952": "streaming/authentication.TestUnboundTokens",
+	"CVE-2026-110952": "security/authentication.TestUnboundTokens",
 	"CVE-2026-111073": "streaming/broker.TestMetricsOfClientsAreNotTaken",
 	"CVE-2026-111108": "streaming/wire.TestTooManyElements",
 	"CVE-2026-111115": "streaming/wire.TestTaggedFieldsTakeNoMemory",

@@ -16,9 +16,9 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/javatext"
+	"understudy/internal/security/authentication"
 	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/access"
-	"understudy/internal/streaming/authentication"
 	"understudy/interop/foreign"
 )
 

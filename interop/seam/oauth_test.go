@@ -3,7 +3,7 @@ package seam
 import (
 	"testing"
 
-	"understudy/internal/streaming/authentication/testtokens"
+	"understudy/internal/security/authentication/testtokens"
 )
 
 // TestTokensBetweenBrokers makes both kinds of broker log in to each other with tokens of an

@@ -102,6 +102,8 @@ func forbidden(importer, imported string) string {
 		return "handlers reach the cluster's stored metadata through the interfaces of api.Mode"
 	case strings.HasPrefix(importer, "understudy/internal/tools/verify") && imported == "understudy/internal/tools/trial":
 		return "verify works with any cluster, and starts none"
+	case importer == "understudy/internal/process/config" && strings.HasPrefix(imported, streaming) && imported != streaming+"cluster":
+		return "config hands out plain values; of the streaming half it knows only ids and endpoints (cluster)"
 	case slices.Contains(deterministic, importer) && slices.Contains(impure, imported):
 		return "this package is deterministic: time, chance, disk and network are handed in by its shell"
 	}

@@ -9,11 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"understudy/internal/security/authentication"
 	"understudy/internal/security/kerberos"
 	"understudy/internal/security/keystore"
-	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 )
 
 // Broker is a checked server.properties as plain values. All values are within their bounds and
@@ -93,7 +92,7 @@ type Broker struct {
 	QueuedMaxRequestBytes         int64          // not positive: the broker's default
 	RequestTimeout                time.Duration
 	NumRecoveryThreadsPerDataDir  int
-	LogPeriods                    commitlog.Periods
+	LogPeriods                    LogPeriods
 	LogScrubBytesPerSecond        int64
 	LogCleaner                    bool
 	GroupMinSessionTimeout        time.Duration
@@ -117,6 +116,19 @@ type Broker struct {
 	OffsetsCommitTimeout          time.Duration
 	OffsetsCommitRequiredAcks     int16
 	InterBrokerProtocol           string // "3.9-IV0"
+}
+
+// LogPeriods has the fields of commitlog.Periods, which explains them.
+type LogPeriods = struct {
+	RetentionCheck, Checkpoint, HighWatermark, ProducerExpiration, ProducerExpirationCheck time.Duration
+}
+
+// Cleaner has the fields of commitlog.CleanerConfig.
+type Cleaner = struct {
+	Threads        int
+	KeyMapBytes    int64
+	BytesPerSecond float64
+	Backoff        time.Duration
 }
 
 // Replication has the fields of replication.Settings, which explains them.

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"understudy/internal/streaming/commitlog"
 )
 
 // Running holds the broker's settings that administrators can change while it runs. They can also
@@ -22,7 +20,7 @@ type Running struct {
 	VerifyPartitions      bool
 	LeaderThrottle        int64 // bytes per second; negative: none
 	FollowerThrottle      int64
-	Cleaner               commitlog.CleanerConfig
+	Cleaner               Cleaner
 	MoveThrottle          int64 // of moves between log directories, like LeaderThrottle
 	DiskReserveBytes      int64
 	CordonedLogDirs       []string // entries of log.dirs, spelled as there
@@ -69,7 +67,7 @@ func (b BrokerLayers) Running() Running {
 			DeadAfter:      s.ms("understudy.auto.balance.dead.broker.ms"),
 			BytesPerSecond: s.whole("understudy.auto.balance.bytes.per.second"),
 		},
-		Cleaner: commitlog.CleanerConfig{
+		Cleaner: Cleaner{
 			Threads:        s.int("log.cleaner.threads"),
 			KeyMapBytes:    s.whole("log.cleaner.dedupe.buffer.size"),
 			BytesPerSecond: s.double("log.cleaner.io.max.bytes.per.second"),

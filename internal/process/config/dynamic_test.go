@@ -42,8 +42,8 @@ func TestEveryDynamicKeyTakesEffectOrIsRefused(t *testing.T) {
 		before := BrokerLayers{Static: static}
 		next := map[string]string{k.name: anotherValue(t, k)}
 		after := BrokerLayers{Static: static, DynamicDefault: next}
-		logsBefore, _ := LogConfig(before, nil)
-		logsAfter, _ := LogConfig(after, nil)
+		logsBefore, _ := logConfig(before, nil)
+		logsAfter, _ := logConfig(after, nil)
 		effect := !reflect.DeepEqual(before.Running(), after.Running()) || !reflect.DeepEqual(logsBefore, logsAfter)
 		err := before.CheckDynamic(next, true)
 		switch {

@@ -43,7 +43,7 @@ func TestMigrationToKRaftIsRefused(t *testing.T) {
 // retention and the cleaner work for two days, and returns what is left.
 func life(t *testing.T, topic map[string]string) (keys string, size int64, deletedFiles int, refused error) {
 	t.Helper()
-	config, err := LogConfig(BrokerLayers{}, topic)
+	config, err := logConfig(BrokerLayers{}, topic)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"understudy/internal/security/authentication"
 	"understudy/internal/security/jaas"
-	"understudy/internal/streaming/authentication"
 )
 
 // Java reads these files from properties of the JVM only.

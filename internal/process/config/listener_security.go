@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"understudy/internal/streaming/authentication"
+	"understudy/internal/security/authentication"
 )
 
 // Kafka lets one listener have its own value of any key, as listener.name.NAME.KEY, and one of its mechanisms as

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"understudy/internal/streaming/authentication"
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/cluster"
 )
 

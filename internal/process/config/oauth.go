@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"understudy/internal/security/authentication"
 	"understudy/internal/security/keystore"
-	"understudy/internal/streaming/authentication"
 )
 
 // oauthKeys configure the mechanism OAUTHBEARER. listener.name.NAME.KEY applies to one listener, KEY

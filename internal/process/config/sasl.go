@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"understudy/internal/streaming/authentication"
+	"understudy/internal/security/authentication"
 )
 
 // These end the keys listener.name.NAME.MECHANISM.KEY.

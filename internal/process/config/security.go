@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"understudy/internal/security/authentication"
 	"understudy/internal/security/keystore"
-	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/cluster"
 )
 

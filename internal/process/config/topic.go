@@ -151,3 +151,29 @@ func suggestTopicKey(name string) string {
 	}
 	return "did you mean " + near + "?"
 }
+
+// TopicValues is Effective without Java's spellings of lists and fractions. Like Kafka, it skips invalid values of
+// the topic, which a znode can have if it was written by hand or by a newer Kafka. The error reports them, and
+// the values are usable anyway.
+func TopicValues(broker BrokerLayers, topic map[string]string) (map[string]string, error) {
+	valid, err := usable(topic)
+	values := Effective(broker, valid)
+	values["cleanup.policy"] = strings.Join(list(values["cleanup.policy"]), ",")
+	values["min.cleanable.dirty.ratio"] = javaDouble(values["min.cleanable.dirty.ratio"])
+	return values, err
+}
+
+// usable returns the valid values of a topic, and an error that reports the others.
+func usable(topic map[string]string) (map[string]string, error) {
+	err := ValidateTopic(topic)
+	if err == nil {
+		return topic, nil
+	}
+	valid := make(map[string]string, len(topic))
+	for name, value := range topic {
+		if ValidateTopic(map[string]string{name: value}) == nil {
+			valid[name] = value
+		}
+	}
+	return valid, err
+}

@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/logconfig"
 	"understudy/internal/streaming/record"
 )
 
 func TestLogConfigDefaultsAgreeWithTheLogs(t *testing.T) {
-	got, err := LogConfig(BrokerLayers{}, nil)
+	got, err := logConfig(BrokerLayers{}, nil)
 	if want := commitlog.DefaultLogConfig(); err != nil || got != want {
 		t.Errorf("got %+v %v\nwant %+v", got, err, want)
 	}
@@ -24,7 +25,7 @@ func TestLogConfigLayers(t *testing.T) {
 		DynamicDefault: map[string]string{"log.retention.minutes": "3", "message.max.bytes": "junk"},
 	}
 	topic := map[string]string{"cleanup.policy": "compact , delete", "compression.type": "zstd", "compression.zstd.level": "7", "flush.ms": "junk"}
-	c, err := LogConfig(broker, topic)
+	c, err := logConfig(broker, topic)
 	if err == nil || !strings.Contains(err.Error(), "flush.ms=junk") {
 		t.Errorf("the bad value must be reported: %v", err)
 	}
@@ -142,4 +143,9 @@ func TestDescribedValuesAreParsed(t *testing.T) {
 			t.Errorf("%s: %q from %q, want %q from %q", entry.Name, *entry.Value, *entry.Synonyms[0].Value, want, written[entry.Name])
 		}
 	}
+}
+
+func logConfig(broker BrokerLayers, topic map[string]string) (commitlog.LogConfig, error) {
+	values, err := TopicValues(broker, topic)
+	return logconfig.Of(values), err
 }

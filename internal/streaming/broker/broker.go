@@ -12,8 +12,8 @@ import (
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port"
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/access"
-	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/broker/api"
 	"understudy/internal/streaming/broker/registration"

@@ -11,7 +11,7 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
-	"understudy/internal/streaming/authentication"
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/registry"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"understudy/internal/process/config"
-	"understudy/internal/streaming/authentication"
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"

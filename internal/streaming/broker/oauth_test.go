@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
-	"understudy/internal/streaming/authentication/testtokens"
+	"understudy/internal/security/authentication/testtokens"
 )
 
 // TestOAuth: clients and brokers log in with tokens of an authorization server.

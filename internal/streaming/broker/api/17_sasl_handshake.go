@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/access"
-	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/wire"
 )

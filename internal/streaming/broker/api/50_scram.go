@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/xdg-go/scram"
 
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/access"
-	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/quota"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/wire"

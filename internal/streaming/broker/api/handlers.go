@@ -6,8 +6,8 @@ import (
 
 	"understudy/internal/process/config"
 	"understudy/internal/process/faults"
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/access"
-	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/broker/upgrade"
 	"understudy/internal/streaming/cluster"

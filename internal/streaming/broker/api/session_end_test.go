@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/streaming/authentication"
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/wire"
 )
 

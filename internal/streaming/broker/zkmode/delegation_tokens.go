@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/access"
-	"understudy/internal/streaming/authentication"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/registry"
 )

@@ -9,6 +9,7 @@ import (
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/logconfig"
 	"understudy/internal/streaming/registry"
 )
 
@@ -62,15 +63,15 @@ func (d *DynamicConfig) TopicLog(topic string) (commitlog.LogConfig, error) {
 	if err != nil {
 		return commitlog.LogConfig{}, err
 	}
-	effective, err := config.LogConfig(d.Layers(), overrides)
+	values, err := config.TopicValues(d.Layers(), overrides)
 	if err != nil {
 		d.Logger.Warn("skipping invalid values of a topic's configuration", "topic", topic, "error", err)
 	}
-	return effective, nil
+	return logconfig.Of(values), nil
 }
 
 // TopicDefaults returns the configuration of the logs of a topic without settings of its own.
 func (d *DynamicConfig) TopicDefaults() commitlog.LogConfig {
-	defaults, _ := config.LogConfig(d.Layers(), nil) // TopicLog reports invalid values
-	return defaults
+	defaults, _ := config.TopicValues(d.Layers(), nil) // TopicLog reports invalid values
+	return logconfig.Of(defaults)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/xdg-go/scram"
 
-	"understudy/internal/streaming/authentication"
+	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/registry"
 )
 

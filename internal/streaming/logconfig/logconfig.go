@@ -1,6 +1,9 @@
-package config
+// Package logconfig turns the keys of a topic into the settings of its logs.
+package logconfig
 
 import (
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,27 +13,26 @@ import (
 	"understudy/internal/streaming/record"
 )
 
-// LogConfig builds the settings of a topic's logs from the broker's layers and the topic's own
-// values. Like Kafka, it skips invalid values of the topic, which a znode can have if it was
-// written by hand or by a newer Kafka. The error reports them, and the settings are usable anyway.
-func LogConfig(broker BrokerLayers, topic map[string]string) (commitlog.LogConfig, error) {
-	valid, err := usable(topic)
-	values := Effective(broker, valid)
+// deleteDelayMaxMs is a hundred years. Longer times overflow a time.Duration.
+const deleteDelayMaxMs = 100 * 365 * 24 * 3600 * 1000
+
+// Of returns the settings that follow from a valid value for each key (config.TopicValues).
+func Of(values map[string]string) commitlog.LogConfig {
 	whole := func(name string) int64 {
 		number, _ := strconv.ParseInt(values[name], 10, 64)
 		return number
 	}
 	is := func(name string) bool { return strings.EqualFold(values[name], "true") }
-	policies := list(values["cleanup.policy"])
-	ratio, _ := strconv.ParseFloat(javaDouble(values["min.cleanable.dirty.ratio"]), 64)
+	policies := strings.Split(values["cleanup.policy"], ",")
+	ratio, _ := strconv.ParseFloat(values["min.cleanable.dirty.ratio"], 64)
 	c := commitlog.LogConfig{
 		SegmentBytes:       whole("segment.bytes"),
 		SegmentMs:          whole("segment.ms"),
 		SegmentJitterMs:    whole("segment.jitter.ms"),
 		SegmentIndexBytes:  int32(whole("segment.index.bytes")),
 		IndexIntervalBytes: int32(whole("index.interval.bytes")),
-		Delete:             contains(policies, "delete"),
-		Compact:            contains(policies, "compact"),
+		Delete:             slices.Contains(policies, "delete"),
+		Compact:            slices.Contains(policies, "compact"),
 		Compaction: compaction.Policy{
 			MinDirtyRatio:     ratio,
 			MinLagMs:          whole("min.compaction.lag.ms"),
@@ -39,7 +41,7 @@ func LogConfig(broker BrokerLayers, topic map[string]string) (commitlog.LogConfi
 		},
 		RetentionMs:           whole("retention.ms"),
 		RetentionBytes:        whole("retention.bytes"),
-		FileDeleteDelayMs:     min(whole("file.delete.delay.ms"), forever.Milliseconds()),
+		FileDeleteDelayMs:     min(whole("file.delete.delay.ms"), deleteDelayMaxMs),
 		MaxMessageBytes:       int32(whole("max.message.bytes")),
 		MinInsyncReplicas:     int32(whole("min.insync.replicas")),
 		ThrottledLeaders:      quota.ParseReplicas(values["leader.replication.throttled.replicas"]),
@@ -57,11 +59,11 @@ func LogConfig(broker BrokerLayers, topic map[string]string) (commitlog.LogConfi
 	}
 	// The deprecated key limits each direction whose newer key has its default
 	// (LogConfig.messageTimestampBeforeMaxMs and …AfterMaxMs).
-	if difference := whole("message.timestamp.difference.max.ms"); values["message.timestamp.difference.max.ms"] != longMax {
-		if values["message.timestamp.before.max.ms"] == longMax {
+	if difference := whole("message.timestamp.difference.max.ms"); difference != math.MaxInt64 {
+		if whole("message.timestamp.before.max.ms") == math.MaxInt64 {
 			c.TimestampBeforeMs = difference
 		}
-		if values["message.timestamp.after.max.ms"] == longMax {
+		if whole("message.timestamp.after.max.ms") == math.MaxInt64 {
 			c.TimestampAfterMs = difference
 		}
 	}
@@ -75,20 +77,5 @@ func LogConfig(broker BrokerLayers, topic map[string]string) (commitlog.LogConfi
 			c.CompressionLevel = level
 		}
 	}
-	return c, err
-}
-
-// usable returns the valid values of a topic, and an error that reports the others.
-func usable(topic map[string]string) (map[string]string, error) {
-	err := ValidateTopic(topic)
-	if err == nil {
-		return topic, nil
-	}
-	valid := make(map[string]string, len(topic))
-	for name, value := range topic {
-		if ValidateTopic(map[string]string{name: value}) == nil {
-			valid[name] = value
-		}
-	}
-	return valid, err
+	return c
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"understudy/internal/streaming/authentication/testtokens"
+	"understudy/internal/security/authentication/testtokens"
 )
 
 // Authorization servers publish their keys in all these ways, and Kafka reads them.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"understudy/internal/security/authentication/testtokens"
 	"understudy/internal/security/keystore"
-	"understudy/internal/streaming/authentication/testtokens"
 )
 
 func newTestTokens(t *testing.T, config OAuth) *tokens {
