@@ -9,6 +9,9 @@ type Kafka4Report struct {
 	SinceMs     int64       `json:"sinceMs"` // when the broker began to note clients
 	OldClients  []OldClient `json:"oldClients"`
 	MoreClients bool        `json:"moreClients"` // some were left out
+	// NewTransactions are the clients that have ended a transaction with Kafka 4's protocol (KIP-890), which Apache's
+	// brokers lack on the way there.
+	NewTransactions []OldClient `json:"newTransactions"`
 
 	// Partitions of __consumer_offsets with a replica on this broker.
 	Unloadable []int32 `json:"unloadable"` // Kafka 4 would refuse a record

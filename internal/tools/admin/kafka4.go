@@ -31,7 +31,7 @@ func (s *ClusterState) CheckKafka4(ctx context.Context, client *Client, to Conne
 	if err != nil {
 		return nil, err
 	}
-	found := slices.Concat(checkOldClients(reports), checkOffsetsReplicas(reports), removed)
+	found := slices.Concat(checkOldClients(reports), checkNewTransactions(reports), checkOffsetsReplicas(reports), removed)
 	for _, cause := range slices.Sorted(maps.Keys(failures)) {
 		found.add(Warning, "Old clients and __consumer_offsets are not checked on "+BrokerList(failures[cause])+": "+cause+".",
 			"Check before the first broker is replaced by Apache's, as a user who may describe the cluster.")
@@ -90,6 +90,21 @@ func checkOldClients(reports map[int32]*cluster.Kafka4Report) Findings {
 	if len(reports) > 0 {
 		found.add(Note, "Old clients are known only if they have sent a request since "+moment(since)+", the last start of a broker.",
 			"Check again when programs that run rarely have run.")
+	}
+	return found
+}
+
+func checkNewTransactions(reports map[int32]*cluster.Kafka4Report) (found Findings) {
+	var clients []string
+	for _, report := range reports {
+		for _, client := range report.NewTransactions {
+			clients = append(clients, fmt.Sprintf("%q at %s", client.ID, client.Host))
+		}
+	}
+	if slices.Sort(clients); len(clients) > 0 {
+		found.add(Warning, "Producers with Kafka 4's transactions, which Apache's brokers serve only at the end of the migration: "+
+			Some(slices.Compact(clients))+".",
+			"Restart them as soon as the first of Apache's brokers runs. Otherwise some libraries abort every transaction from then on.")
 	}
 	return found
 }

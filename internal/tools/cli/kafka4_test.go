@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -43,6 +44,12 @@ func TestDoctorForKafka4(t *testing.T) {
 	}
 	old := client(kgo.ClientID("ancient"), kgo.MaxVersions(kversion.V0_10_2()), kgo.DisableIdempotentWrite())
 	if err := old.ProduceSync(t.Context(), &kgo.Record{Topic: "songs"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	payer := client(kgo.ClientID("payer"), kgo.TransactionalID("payer"))
+	err = errors.Join(payer.Ping(t.Context()), payer.BeginTransaction(), payer.ProduceSync(t.Context(), &kgo.Record{Topic: "songs"}).FirstErr(),
+		payer.EndTransaction(t.Context(), kgo.TryCommit))
+	if err != nil {
 		t.Fatal(err)
 	}
 	modern := client(kgo.ClientID("modern"), kgo.ConsumerGroup("choir"), kgo.ConsumeTopics("songs"), kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
@@ -90,7 +97,7 @@ func TestDoctorForKafka4(t *testing.T) {
 		}
 	}
 	run(await([]string{
-		`The client "ancient" at 127.0.0.1`, "Produce v2", "delegation.token.master.key, which is set on broker 1",
+		`The client "ancient" at 127.0.0.1`, "Produce v2", `migration: "payer" at`, "delegation.token.master.key, which is set on broker 1",
 		"message.timestamp.difference.max.ms, which these topics have: songs", "end of the migration: choir", "/migration shows",
 	}, []string{`"modern"`, "not checked", "cannot load"}))
 	run(await([]string{"a later controller epoch in their state: songs-0"}, []string{"/migration"}))

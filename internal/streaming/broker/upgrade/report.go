@@ -21,6 +21,8 @@ var kafka4Oldest = map[int16]int16{
 }
 
 const (
+	endTxn, endTxnOfKafka4 = 26, 5 // key and version
+
 	oldClientsMax       = 1000
 	oldClientIDBytesMax = 200
 )
@@ -35,14 +37,15 @@ type Notes struct {
 	offsets map[*commitlog.Log]bool
 }
 
-// NotingOldClients returns a handler that first notes the clients of versions that Kafka 4 has removed.
+// NotingOldClients returns a handler that first notes the clients of versions that Kafka 4 has removed, or that only
+// it has.
 func (k *Notes) NotingOldClients(key int16, now func() time.Time, handle func(*wire.Request)) func(*wire.Request) {
 	oldest := kafka4Oldest[key]
-	if oldest == 0 {
+	if oldest == 0 && key != endTxn {
 		return handle
 	}
 	return func(request *wire.Request) {
-		if request.Version < oldest {
+		if request.Version < oldest || key == endTxn && request.Version >= endTxnOfKafka4 {
 			id := request.ClientID[:min(len(request.ClientID), oldClientIDBytesMax)]
 			k.noteClient(cluster.OldClient{ID: id, Host: request.Host, Key: key, Version: request.Version}, now().UnixMilli())
 		}
@@ -85,7 +88,11 @@ func (k *Notes) Report(logs []*commitlog.Log) cluster.Kafka4Report {
 		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))
 	}) {
 		client.LastMs = k.clients[client]
-		report.OldClients = append(report.OldClients, client)
+		if client.Key == endTxn {
+			report.NewTransactions = append(report.NewTransactions, client)
+		} else {
+			report.OldClients = append(report.OldClients, client)
+		}
 	}
 	for _, log := range logs {
 		loadable, checked := k.offsets[log]
