@@ -44,6 +44,9 @@ type Reporter struct {
 
 // Run reports at each interval until ctx ends. A report that fails is not repeated: the next one replaces it.
 func (r *Reporter) Run(ctx context.Context) {
+	if _, err := r.Metadata.WaitFor(ctx, func(image *metadata.Image) bool { return image.Alive(r.Broker) && image.Complete() }); err != nil {
+		return
+	}
 	ticker := time.NewTicker(r.Interval)
 	defer ticker.Stop()
 	before := newReading(time.Now(), r.Metrics())
