@@ -16,6 +16,8 @@ type overview struct {
 	Slowest  []slowGroup
 	Summary  string
 	Topics   []mappedTopic
+	Moving   []*admin.Partition // the first ones
+	Moves    int
 	Partial  bool
 }
 
@@ -55,6 +57,15 @@ func showOverview(_ context.Context, r *request) (*page, error) {
 	}
 	for _, topic := range r.cluster.urgent[:min(len(r.cluster.urgent), mappedMax)] {
 		o.Topics = append(o.Topics, r.cluster.mapped(topic))
+	}
+	for i := range r.cluster.Topics {
+		for j := range r.cluster.Topics[i].Partitions {
+			if p := &r.cluster.Topics[i].Partitions[j]; p.Moves() {
+				if o.Moves++; o.Moves <= mappedMax {
+					o.Moving = append(o.Moving, p)
+				}
+			}
+		}
 	}
 	return &page{Title: "Overview", Section: "overview", Live: true, Body: o}, nil
 }
