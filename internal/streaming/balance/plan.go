@@ -257,10 +257,7 @@ func (p *planner) moves() []Move {
 			}
 		}
 		for _, one := range of.into {
-			if move.Directories == nil {
-				move.Directories = slices.Repeat([]string{AnyDirectory}, len(of.on))
-			}
-			if move.Directories[slices.Index(of.on, one.broker)] = one.path; slices.Contains(move.From, p.brokers[one.broker].id) {
+			if move.SetDirectory(slices.Index(of.on, one.broker), one.path); slices.Contains(move.From, p.brokers[one.broker].id) {
 				move.Bytes += of.Bytes
 			}
 		}
@@ -280,4 +277,12 @@ func (m *Move) Of() cluster.TopicPartition {
 // Added returns the brokers that get a replica.
 func (m *Move) Added() []int32 {
 	return slices.DeleteFunc(slices.Clone(m.To), func(id int32) bool { return slices.Contains(m.From, id) })
+}
+
+// SetDirectory names the log directory of the replica at a position of To.
+func (m *Move) SetDirectory(position int, path string) {
+	if m.Directories == nil {
+		m.Directories = slices.Repeat([]string{AnyDirectory}, len(m.To))
+	}
+	m.Directories[position] = path
 }

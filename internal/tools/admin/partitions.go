@@ -9,12 +9,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/balance"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/topics"
 )
@@ -186,50 +186,23 @@ func Spread(current Assignment, brokers kadm.BrokerDetails, ids []int32, byRack 
 	return proposed, nil
 }
 
-// The settings that limit the traffic of reassignments: rates in bytes per second for each broker,
-// and lists of PARTITION:BROKER for each topic.
-const (
-	leaderRate       = "leader.replication.throttled.rate"
-	followerRate     = "follower.replication.throttled.rate"
-	leaderReplicas   = "leader.replication.throttled.replicas"
-	followerReplicas = "follower.replication.throttled.replicas"
-)
-
-// throttled returns for each topic which replicas are limited when partitions move from their current
-// to the target brokers, and all brokers that take part.
-func throttled(current, target Assignment, moves map[cluster.TopicPartition]Partition) (leaders, followers map[string][]string, brokers []int32) {
-	leaders, followers = map[string][]string{}, map[string][]string{}
-	sources, destinations := Assignment{}, Assignment{}
-	for p, move := range moves {
-		sources[p] = move.Origin()
-		destinations[p] = move.Adding
-	}
-	for p, replicas := range target {
-		if sources[p] == nil {
-			sources[p] = current[p]
-		}
-		destinations[p] = replicasExcept(replicas, sources[p])
-	}
-	for p := range sources {
-		for _, id := range sources[p] {
-			leaders[p.Topic] = append(leaders[p.Topic], fmt.Sprintf("%d:%d", p.Partition, id))
-		}
-		for _, id := range destinations[p] {
-			followers[p.Topic] = append(followers[p.Topic], fmt.Sprintf("%d:%d", p.Partition, id))
-		}
-		brokers = append(brokers, append(slices.Clone(sources[p]), destinations[p]...)...)
-	}
-	slices.Sort(brokers)
-	return leaders, followers, slices.Compact(brokers)
-}
-
 // LimitMoves limits the traffic of reassignments to a rate in bytes per second.
 func LimitMoves(ctx context.Context, client *Client, current, target Assignment, moves map[cluster.TopicPartition]Partition, rate int64) error {
-	leaders, followers, brokers := throttled(current, target, moves)
-	for topic := range leaders {
-		slices.Sort(leaders[topic])
-		slices.Sort(followers[topic])
-		lists := map[string]string{leaderReplicas: strings.Join(leaders[topic], ","), followerReplicas: strings.Join(followers[topic], ",")}
+	var all []balance.Move
+	for p, move := range moves {
+		if target[p] == nil {
+			all = append(all, balance.Move{Topic: p.Topic, Partition: p.Partition, From: move.Origin(), To: move.Target()})
+		}
+	}
+	for p, replicas := range target {
+		from := current[p]
+		if move, runs := moves[p]; runs {
+			from = move.Origin()
+		}
+		all = append(all, balance.Move{Topic: p.Topic, Partition: p.Partition, From: from, To: replicas})
+	}
+	topics, brokers := balance.Throttled(all)
+	for topic, lists := range topics {
 		if err := AlterSettings(ctx, client, Resource{"topic", topic}, lists, nil); err != nil {
 			return err
 		}
@@ -238,12 +211,11 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 	if err != nil {
 		return err
 	}
-	text := strconv.FormatInt(rate, 10)
 	for _, id := range brokers {
 		if !slices.Contains(running.NodeIDs(), id) { // only the broker itself can change its settings
 			continue
 		}
-		if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, map[string]string{leaderRate: text, followerRate: text}, nil); err != nil {
+		if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, balance.Rates(rate), nil); err != nil {
 			return err
 		}
 	}
@@ -254,7 +226,7 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 func LimitedBrokers(ctx context.Context, client *Client, brokers []int32) (limited []int32) {
 	settings, _, _ := brokerSettings(ctx, client, brokers)
 	for id, own := range settings {
-		if own[leaderRate].Source == kmsg.ConfigSourceDynamicBrokerConfig || own[followerRate].Source == kmsg.ConfigSourceDynamicBrokerConfig {
+		if own[balance.LeaderRate].Source == kmsg.ConfigSourceDynamicBrokerConfig || own[balance.FollowerRate].Source == kmsg.ConfigSourceDynamicBrokerConfig {
 			limited = append(limited, id)
 		}
 	}
@@ -265,11 +237,11 @@ func LimitedBrokers(ctx context.Context, client *Client, brokers []int32) (limit
 func EndLimits(ctx context.Context, client *Client, brokers []int32, topics []string) error {
 	var first error // which does not keep the other limits
 	for _, id := range brokers {
-		rates := []string{leaderRate, followerRate, "replica.alter.log.dirs.io.max.bytes.per.second"}
+		rates := []string{balance.LeaderRate, balance.FollowerRate, directoryRate}
 		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, nil, rates))
 	}
 	for _, topic := range topics {
-		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"topic", topic}, nil, []string{leaderReplicas, followerReplicas}))
+		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"topic", topic}, nil, []string{balance.LeaderReplicas, balance.FollowerReplicas}))
 	}
 	return first
 }
@@ -281,6 +253,12 @@ func EndIdleLimits(ctx context.Context, client *Client) (running bool, err error
 	if err != nil || len(moves) > 0 {
 		return len(moves) > 0, err
 	}
+	storage, _ := ReadStorage(ctx, client, nil) // a broker that does not answer cannot keep the limits of the others
+	for p := range storage.Replicas {
+		if storage.Moves(p) {
+			return true, nil
+		}
+	}
 	state, err := ReadMetadata(ctx, client)
 	if err != nil {
 		return false, err
@@ -289,7 +267,7 @@ func EndIdleLimits(ctx context.Context, client *Client) (running bool, err error
 	for _, topic := range state.Topics {
 		names = append(names, topic.Name)
 	}
-	settings, err := TopicSettings(ctx, client, names, leaderReplicas, followerReplicas)
+	settings, err := TopicSettings(ctx, client, names, balance.LeaderReplicas, balance.FollowerReplicas)
 	if err != nil {
 		return false, err
 	}

@@ -80,5 +80,8 @@ func TestRetiringOneAfterTheOtherWarns(t *testing.T) {
 	s.expect("broker retire 2", "may be stopped")
 	s.expect("config set broker/1 leader.replication.throttled.rate=12345678", "ok$")
 	s.await("config show broker/1", "12345678")
+	s.await("broker retire 1 --dry-run", "No new replicas go to broker 2.* too few brokers take new ones")
+	s.expect("config unset broker/2 cordoned.log.dirs", "ok$") // as Apache's brokers are
+	s.await("broker retire 1 --dry-run", "ok$")
 	s.expect("broker retire 1", "Do not stop broker 2.* WARN: replicas move to broker 2.* limits of replication that are set for broker 1")
 }

@@ -21,9 +21,9 @@ func balanceCommand(t *target) *cobra.Command {
 	var factor int
 	cmd := &cobra.Command{
 		Use: "balance [TOPIC…]", Short: "Even out replicas, bytes and leaders over the brokers", ValidArgsFunction: t.complete(topicNames),
-		Long: `Spreads each partition over the racks, and evens out the replicas, bytes and leaders of the topics over the brokers, with
-few moves. Without a topic, it takes all. It shows the plan, and waits until the partitions have moved. After an
-interruption, the same command continues.`,
+		Long: `Spreads each partition over the racks, and evens out the replicas, bytes and leaders of the topics over the brokers and
+their log directories, with few moves. Without a topic, it takes all. It shows the plan, and waits until the partitions
+have moved. After an interruption, the same command continues.`,
 	}
 	cmd.RunE = t.do(func(ctx context.Context, s *session, topics []string) error {
 		if cmd.Flags().Changed("replicas") && (factor < 1 || len(topics) == 0) {
@@ -48,8 +48,15 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 			return fmt.Errorf("broker %d does not run", to[i])
 		}
 		brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !slices.Contains(to, b.ID) })
+		for i := range brokers {
+			if brokers[i].Directories = nil; brokers[i].Closed {
+				s.noteClosed([]int32{brokers[i].ID})
+			}
+		}
 	} else if err := now.checkRunning(now.partitions, nil); err != nil {
 		return err
+	} else {
+		s.noteClosed(now.closed())
 	}
 	if factor > 0 {
 		if err := checkFactor(ctx, s, topics, factor); err != nil {
@@ -67,6 +74,13 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 	return errors.Join(m.run(ctx, s, now, plan), stuck)
 }
 
+func (s *session) noteClosed(ids []int32) {
+	if len(ids) > 0 {
+		s.note(`No new replicas go to %s: full, or cordoned. "understudy config unset broker/%d %s" opens a broker.`,
+			admin.BrokerList(ids), ids[0], admin.CordonedLogDirs)
+	}
+}
+
 // checkFactor returns an error if a topic would refuse all writes with acks=all.
 func checkFactor(ctx context.Context, s *session, names []string, factor int) error {
 	topics, err := admin.DescribeTopics(ctx, s.Client, names)
@@ -82,9 +96,9 @@ func retireCommand(t *target) *cobra.Command {
 	var move mover
 	cmd := &cobra.Command{
 		Use: "retire BROKER…", Short: "Move all replicas off brokers", Args: cobra.MinimumNArgs(1), ValidArgsFunction: t.complete(brokerNames),
-		Long: `Moves all replicas of the brokers to the others, and says when they may be stopped. They can be down already. No other
-replica moves. Name all brokers that are to leave, also those that are retired already and still run: an empty broker is
-the first to get replicas. After an interruption, the same command continues.`,
+		Long: `Closes the brokers to new replicas, moves all their replicas to the others, and says when they may be stopped. They can be
+down already. No other replica moves. After an interruption, the same command continues. Apache's 3.9 brokers cannot be
+closed: name all that are to leave, also those that are retired already and still run.`,
 		RunE: t.do(move.retire),
 	}
 	t.register(cmd)
@@ -110,6 +124,7 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 	if err := now.checkRunning(affected, ids); err != nil {
 		return err
 	}
+	s.noteClosed(slices.DeleteFunc(now.closed(), retiring))
 	plan, err := balance.Evacuate(slices.DeleteFunc(slices.Clone(now.brokers), func(b balance.Broker) bool { return retiring(b.ID) }), now.partitions)
 	if err != nil {
 		return fmt.Errorf(`%w; "understudy cluster balance TOPIC --replicas" changes the number of replicas`, err)
@@ -125,6 +140,10 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 	if len(filled) > 0 {
 		s.note("WARN: replicas move to %s, which had none. If that is to be stopped too, name it in this command.", admin.BrokerList(filled))
 	}
+	var open []int32
+	if !m.dry && m.rate >= 0 {
+		open = now.cordon(ctx, s, ids)
+	}
 	if err := errors.Join(m.run(ctx, s, now, plan), stuck); err != nil || m.dry {
 		return err
 	}
@@ -134,10 +153,33 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 	if left := now.on(ids); len(left) > 0 {
 		return fmt.Errorf("%s still has replicas, which are new or hidden from this user: %s; repeat the command", admin.BrokerList(ids), admin.Some(left))
 	}
-	s.say("No replicas are left on %s, which may be stopped. "+
-		"Until then, new topics and later moves can put replicas there.", admin.BrokerList(ids))
+	s.say("No replicas are left on %s, which may be stopped.", admin.BrokerList(ids))
+	if len(open) > 0 {
+		s.say("Until then, new topics and later moves can put replicas on %s.", admin.BrokerList(open))
+	}
 	if len(filled) > 0 {
 		s.say("Do not stop %s, which had no replicas before, and now has some.", admin.BrokerList(filled))
 	}
 	return nil
+}
+
+// cordon closes running brokers to new replicas, and returns those that stay open.
+func (p *placement) cordon(ctx context.Context, s *session, ids []int32) (open []int32) {
+	for _, id := range ids {
+		if _, can := p.cordons[id]; !can {
+			if p.Runs(id) {
+				open = append(open, id)
+			}
+			continue
+		}
+		broker := admin.Resource{Kind: "broker", Name: strconv.Itoa(int(id))}
+		if err := admin.AlterSettings(ctx, s.Client, broker, map[string]string{admin.CordonedLogDirs: "*"}, nil); err != nil {
+			s.note("WARN: broker %d cannot be closed to new replicas: %v", id, err)
+			open = append(open, id)
+			continue
+		}
+		s.note(`Broker %d takes no new replicas, nor will a later one with its id, until "understudy config unset broker/%[1]d %s".`,
+			id, admin.CordonedLogDirs)
+	}
+	return open
 }

@@ -39,12 +39,16 @@ func (p *progress) await(ctx context.Context, moves []balance.Move) error {
 	}
 	for moves = slices.Clone(moves); ; {
 		running, err := admin.ListMoves(ctx, p.Client)
+		storage := &admin.Storage{}
+		if err == nil && slices.ContainsFunc(moves, func(move balance.Move) bool { return move.Directories != nil }) {
+			storage, err = admin.ReadStorage(ctx, p.Client, partitionsOf(moves))
+		}
 		if err != nil {
 			return fmt.Errorf(`%w; the moves continue: see "understudy partition wait"`, err)
 		}
 		moves = slices.DeleteFunc(moves, func(move balance.Move) bool {
 			_, runs := running[move.Of()]
-			if !runs {
+			if runs = runs || storage.Moves(move.Of()); !runs {
 				p.moved, p.copied = p.moved+1, p.copied+move.Bytes
 			}
 			return !runs
@@ -63,18 +67,21 @@ func (p *progress) await(ctx context.Context, moves []balance.Move) error {
 	}
 }
 
-// partlyCopied returns the bytes of the new replicas, as far as their brokers answer.
-func (p *progress) partlyCopied(ctx context.Context, moves []balance.Move) (bytes int64) {
-	var set kadm.TopicsSet
+func partitionsOf(moves []balance.Move) (set kadm.TopicsSet) {
 	for _, move := range moves {
 		set.Add(move.Topic, move.Partition)
 	}
-	sizes, _ := readSizes(ctx, p.Client, set)
+	return set
+}
+
+// partlyCopied returns the bytes of the new replicas, as far as their brokers answer.
+func (p *progress) partlyCopied(ctx context.Context, moves []balance.Move) (bytes int64) {
+	storage, _ := admin.ReadStorage(ctx, p.Client, partitionsOf(moves))
 	for _, move := range moves {
 		copied := int64(0)
-		for _, id := range move.To {
-			if !slices.Contains(move.From, id) {
-				copied += sizes[move.Of()][id]
+		for id, stored := range storage.Replicas[move.Of()] {
+			if copied += stored.FutureBytes; !slices.Contains(move.From, id) {
+				copied += stored.Bytes
 			}
 		}
 		bytes += min(copied, move.Bytes)

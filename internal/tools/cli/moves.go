@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,10 +33,6 @@ func (m *mover) register(cmd *cobra.Command, rate int64) {
 	cmd.Flags().StringVar(&m.save, "save", "", "also write the plan to this file; with --dry-run, kafka-reassign-partitions can carry it out")
 }
 
-// movesTogether is the number of partitions that move at a time. A partition needs the space of its old and its new
-// replicas while it moves.
-const movesTogether = 200
-
 // run shows a plan, carries it out, and waits for it. It also waits for the partitions of the placement that move already.
 func (m *mover) run(ctx context.Context, s *session, from *placement, plan []balance.Move) error {
 	if m.rate < 0 {
@@ -58,7 +55,7 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	}), plan)
 	shown := newProgress(s, all)
 	var err error
-	for wave := range slices.Chunk(all, movesTogether) {
+	for wave := range slices.Chunk(all, balance.MovesTogether) {
 		if err = m.start(ctx, s, wave); err == nil {
 			err = shown.await(ctx, wave)
 		}
@@ -81,8 +78,7 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 
 func (m *mover) show(s *session, plan []balance.Move) error {
 	if m.save != "" {
-		_, target := assignments(plan)
-		if err := os.WriteFile(m.save, []byte(tools.AssignmentJSON(target)+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(m.save, []byte(tools.PlanJSON(plan)+"\n"), 0o644); err != nil {
 			return err
 		}
 	}
@@ -103,7 +99,13 @@ func (m *mover) show(s *session, plan []balance.Move) error {
 func showMoves(s *session, moves []balance.Move) error {
 	var rows [][]string
 	for _, move := range moves {
-		rows = append(rows, []string{move.Topic, strconv.Itoa(int(move.Partition)), admin.Join(move.From, ","), admin.Join(move.To, ",")})
+		to := strings.Split(admin.Join(move.To, ","), ",")
+		for i, dir := range move.Directories {
+			if dir != balance.AnyDirectory {
+				to[i] += ":" + dir
+			}
+		}
+		rows = append(rows, []string{move.Topic, strconv.Itoa(int(move.Partition)), admin.Join(move.From, ","), strings.Join(to, ",")})
 	}
 	return s.show(moves, "TOPIC PARTITION FROM TO", rows)
 }
@@ -117,8 +119,11 @@ func assignments(moves []balance.Move) (current, target admin.Assignment) {
 }
 
 func (m *mover) start(ctx context.Context, s *session, moves []balance.Move) error {
-	current, target := assignments(moves)
-	if m.rate > 0 {
+	if err := admin.MoveDirectories(ctx, s.Client, moves, m.rate); err != nil {
+		return err
+	}
+	current, target := assignments(betweenBrokers(moves))
+	if m.rate > 0 && len(target) > 0 {
 		running, err := admin.ListMoves(ctx, s.Client) // which keep their places in the lists of limited replicas
 		if err == nil {
 			err = admin.LimitMoves(ctx, s.Client, current, target, running, m.rate)
@@ -128,6 +133,11 @@ func (m *mover) start(ctx context.Context, s *session, moves []balance.Move) err
 		}
 	}
 	return alterMoves(ctx, s, target)
+}
+
+// betweenBrokers returns the moves that change more than log directories.
+func betweenBrokers(moves []balance.Move) []balance.Move {
+	return slices.DeleteFunc(slices.Clone(moves), func(move balance.Move) bool { return slices.Equal(move.From, move.To) })
 }
 
 // alterMoves starts or cancels moves.
@@ -145,10 +155,29 @@ func finish(ctx context.Context, s *session, moves []balance.Move) error {
 	if err := awaitReplicas(ctx, s, target); err != nil {
 		return err
 	}
+	if err := checkDirectories(ctx, s, moves); err != nil {
+		return err
+	}
 	results, err := admin.ElectLeaders(ctx, s.Client, target.Sorted(), false)
 	for _, result := range results {
 		if result.Err != nil && !errors.Is(result.Err, kerr.ElectionNotNeeded) {
 			s.note("WARN: partition %s keeps its leader: %v", result.Partition, result.Err)
+		}
+	}
+	return err
+}
+
+// checkDirectories returns an error unless the replicas are in the log directories that the moves name.
+func checkDirectories(ctx context.Context, s *session, moves []balance.Move) error {
+	if moves = slices.DeleteFunc(slices.Clone(moves), func(move balance.Move) bool { return move.Directories == nil }); len(moves) == 0 {
+		return nil
+	}
+	storage, err := admin.ReadStorage(ctx, s.Client, partitionsOf(moves))
+	for _, move := range moves {
+		for i, dir := range move.Directories {
+			if is := storage.Replicas[move.Of()][move.To[i]].Directory; err == nil && dir != balance.AnyDirectory && is != dir {
+				err = fmt.Errorf("a move was cancelled or has failed: %s is in %q on broker %d instead of %s", move.Of(), is, move.To[i], dir)
+			}
 		}
 	}
 	return err
@@ -214,7 +243,7 @@ func awaitAllMoves(ctx context.Context, s *session) error {
 		return err
 	}
 	_, target := assignments(now.moving)
-	return errors.Join(awaitReplicas(ctx, s, target), endLimits(ctx, s))
+	return errors.Join(awaitReplicas(ctx, s, target), checkDirectories(ctx, s, now.moving), endLimits(ctx, s))
 }
 
 func cancelMoves(ctx context.Context, s *session, topics []string) error {
@@ -224,12 +253,20 @@ func cancelMoves(ctx context.Context, s *session, topics []string) error {
 	}
 	back, cancelled := []balance.Move{}, admin.Assignment{}
 	for _, move := range now.moving {
-		back, cancelled[move.Of()] = append(back, balance.Move{Topic: move.Topic, Partition: move.Partition, From: move.To, To: move.From}), nil
+		reverse := balance.Move{Topic: move.Topic, Partition: move.Partition, From: move.To, To: move.From}
+		for i, id := range reverse.To {
+			if stored := now.storage.Replicas[move.Of()][id]; stored.Future != "" {
+				reverse.SetDirectory(i, stored.Directory)
+			}
+		}
+		if back = append(back, reverse); !slices.Equal(move.From, move.To) {
+			cancelled[move.Of()] = nil
+		}
 	}
 	if err := showMoves(s, back); err != nil {
 		return err
 	}
-	if err := alterMoves(ctx, s, cancelled); err != nil {
+	if err := errors.Join(alterMoves(ctx, s, cancelled), admin.MoveDirectories(ctx, s.Client, back, 0)); err != nil {
 		return err
 	}
 	shown := newProgress(s, back)

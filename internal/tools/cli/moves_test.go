@@ -92,7 +92,9 @@ func TestBalanceAndRetire(t *testing.T) {
 
 	s.expect("broker retire 9", "error: there is no broker 9")
 	s.expect("broker retire 2 3 4", "error: partition a-. cannot have 2 replicas on 1 brokers")
-	s.expect("broker retire 4", "No replicas are left on broker 4, .*ok$")
+	s.expect("broker retire 4", "No replicas are left on broker 4, .*Broker 4 takes no new replicas.*ok$")
+	s.await("cluster balance --dry-run", `^TOPIC PARTITION FROM TO (\S+ \d [123,]+ [123,]+ )*No new replicas go to broker 4`)
+	s.expect("config unset broker/4 cordoned.log.dirs", "ok$")
 	s.expect("cluster balance --replicas 2", "error: --replicas needs")
 	s.expect("partition move a --to 1,2,3", "ok$")
 	s.expect("cluster balance single --replicas 2", "ok$")

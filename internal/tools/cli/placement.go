@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strings"
 
 	"understudy/internal/streaming/balance"
 	"understudy/internal/streaming/cluster"
@@ -19,7 +22,8 @@ type placement struct {
 	brokers    []balance.Broker    // that run
 	partitions []balance.Partition // as they will be when the moves have ended
 	moving     []balance.Move
-	sizes      replicaSizes
+	storage    *admin.Storage
+	cordons    map[int32][]string // of the brokers that know cordoned.log.dirs
 }
 
 // readPlacement reads the topics, or without any, all.
@@ -35,55 +39,74 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	if err != nil {
 		return nil, err
 	}
-	now := &placement{ClusterState: state, moving: []balance.Move{}}
-	if now.sizes, err = readSizes(ctx, s.Client, nil); err != nil {
+	now := &placement{ClusterState: state, moving: []balance.Move{}, cordons: admin.Cordons(ctx, s.Client, state.Brokers)}
+	if now.storage, err = admin.ReadStorage(ctx, s.Client, nil); err != nil {
 		s.note("WARN: the sizes of some partitions are unknown, and count as 0: %v", err)
 	}
 	for _, b := range state.Metadata.Brokers {
-		broker := balance.Broker{ID: b.NodeID}
-		if b.Rack != nil {
-			broker.Rack = *b.Rack
-		}
-		now.brokers = append(now.brokers, broker)
+		now.brokers = append(now.brokers, now.broker(b))
 	}
 	for _, topic := range state.Topics {
 		if len(topics) > 0 && !slices.Contains(topics, topic.Name) {
 			continue
 		}
 		for _, p := range topic.Partitions {
-			planned := balance.Partition{TopicPartition: cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}, Replicas: p.Replicas}
-			for _, bytes := range now.sizes[planned.TopicPartition] {
-				planned.Bytes = max(planned.Bytes, bytes)
+			if move, runs := moves[cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; runs {
+				p = move
 			}
-			if move, runs := moves[planned.TopicPartition]; runs {
-				planned.Replicas = move.Target()
-				now.moving = append(now.moving, balance.Move{
-					Topic: p.Topic, Partition: p.Partition, From: move.Origin(), To: move.Target(), Bytes: planned.Bytes * int64(len(move.Adding)),
-				})
-			}
-			now.partitions = append(now.partitions, planned)
+			now.add(&p)
 		}
 	}
 	return now, ctx.Err()
 }
 
-// replicaSizes has the bytes of partitions on each broker.
-type replicaSizes map[cluster.TopicPartition]map[int32]int64
-
-// readSizes returns the sizes of partitions, or of all for nil. With an error, some are missing.
-func readSizes(ctx context.Context, client *admin.Client, partitions kadm.TopicsSet) (replicaSizes, error) {
-	described, err := client.DescribeAllLogDirs(ctx, partitions)
-	sizes := replicaSizes{}
-	for id, directories := range described {
-		directories.EachPartition(func(replica kadm.DescribedLogDirPartition) {
-			p := cluster.TopicPartition{Topic: replica.Topic, Partition: replica.Partition}
-			if sizes[p] == nil {
-				sizes[p] = map[int32]int64{}
-			}
-			sizes[p][id] = max(sizes[p][id], replica.Size)
+// broker is closed if none of its log directories takes replicas.
+func (p *placement) broker(b kadm.BrokerDetail) balance.Broker {
+	broker := balance.Broker{ID: b.NodeID, Directories: p.storage.Directories[b.NodeID]}
+	if b.Rack != nil {
+		broker.Rack = *b.Rack
+	}
+	cordoned := func(dir string) bool {
+		return slices.ContainsFunc(p.cordons[b.NodeID], func(name string) bool { // which can be relative
+			name = strings.TrimSpace(name)
+			return name == "*" || dir == path.Clean(name) || !path.IsAbs(name) && strings.HasSuffix(dir, path.Join("/", name))
 		})
 	}
-	return sizes, err
+	broker.Closed = len(broker.Directories) > 0 || cordoned("")
+	for i := range broker.Directories {
+		dir := &broker.Directories[i]
+		dir.Closed = cordoned(dir.Path) || dir.Room <= 0
+		broker.Closed = broker.Closed && dir.Closed
+	}
+	return broker
+}
+
+// add adds a partition as it will be, and its move if one runs.
+func (p *placement) add(partition *admin.Partition) {
+	move := balance.Move{Topic: partition.Topic, Partition: partition.Partition, From: partition.Origin(), To: partition.Target()}
+	planned := balance.Partition{TopicPartition: move.Of(), Replicas: move.To, Directories: map[int32]string{}}
+	copies := len(partition.Adding)
+	for id, stored := range p.storage.Replicas[move.Of()] {
+		planned.Bytes, planned.Directories[id] = max(planned.Bytes, stored.Bytes), cmp.Or(stored.Future, stored.Directory)
+		if at := slices.Index(move.To, id); stored.Future != "" && at >= 0 {
+			move.SetDirectory(at, stored.Future)
+			copies++
+		}
+	}
+	if move.Bytes = planned.Bytes * int64(copies); partition.Moves() || move.Directories != nil {
+		p.moving = append(p.moving, move)
+	}
+	p.partitions = append(p.partitions, planned)
+}
+
+// closed returns the brokers that take no replicas.
+func (p *placement) closed() (ids []int32) {
+	for _, broker := range p.brokers {
+		if broker.Closed {
+			ids = append(ids, broker.ID)
+		}
+	}
+	return ids
 }
 
 // on returns the partitions that have replicas on some of the brokers.
@@ -96,8 +119,8 @@ func (p *placement) on(ids []int32) (names []string) {
 			}
 		}
 	}
-	for partition, sizes := range p.sizes { // the directories also have topics that the user may not see
-		if p.Topic(partition.Topic) == nil && slices.ContainsFunc(slices.Collect(maps.Keys(sizes)), named) {
+	for partition, stored := range p.storage.Replicas { // the directories also have topics that the user may not see
+		if p.Topic(partition.Topic) == nil && slices.ContainsFunc(slices.Collect(maps.Keys(stored)), named) {
 			names = append(names, partition.String())
 		}
 	}

@@ -31,9 +31,13 @@ type stage struct {
 
 func newStage(t *testing.T, brokers int) *stage {
 	t.Helper()
-	servers, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: brokers, Faults: true, Properties: map[string]string{
-		"offsets.topic.num.partitions": "1", "group.initial.rebalance.delay.ms": "0",
-	}})
+	return newStageWith(t, brokers, map[string]string{})
+}
+
+func newStageWith(t *testing.T, brokers int, properties map[string]string) *stage {
+	t.Helper()
+	properties["offsets.topic.num.partitions"], properties["group.initial.rebalance.delay.ms"] = "1", "0"
+	servers, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: brokers, Faults: true, Properties: properties})
 	if err != nil {
 		t.Fatal(err)
 	}
