@@ -81,7 +81,7 @@ type broker struct {
 	rep     *replication.Stepped
 	groups  *group.Coordinator
 	// producing are the produce requests without a response yet, except those that may wait for a
-	// transaction coordinator.
+	// transaction coordinator, or for the controller's first announcement.
 	producing   []*kmsg.ProduceRequest
 	closedDir   string // the failed directory whose partitions the broker has closed, and when
 	closedDirAt time.Duration
@@ -330,7 +330,7 @@ func (b *broker) serve(request kmsg.Request, client node, done func(kmsg.Respons
 
 // serveOn is serve for a request that comes on a connection whose number matters.
 func (b *broker) serveOn(connection uint64, request kmsg.Request, client node, done func(kmsg.Response, error)) {
-	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.TransactionID == nil {
+	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.TransactionID == nil && b.meta.Image().Complete() {
 		b.producing = append(b.producing, produce)
 	}
 	b.serving.Serve(request, fmt.Sprintf("client-%d", client), connection, func(response kmsg.Response, err error) {
