@@ -49,7 +49,7 @@ var kafkajsScript []byte
 const (
 	javaShort       = "request.timeout.ms=1500\nsocket.connection.setup.timeout.ms=1000\n"
 	librdkafkaShort = `{"socket.timeout.ms": 1600, "request.timeout.ms": 1500, "socket.connection.setup.timeout.ms": 1000}`
-	kafkajsShort    = `{"requestTimeout": 1500, "consumer": {"maxWaitTimeInMs": 500}}`
+	kafkajsShort    = `{"requestTimeout": 1500, "metadataMaxAge": 1000, "maxWaitTimeInMs": 500, "sessionTimeout": 6000, "heartbeatInterval": 1000}`
 )
 
 // runClient calls tick with the partition of each record that was acknowledged or read, until ctx ends.

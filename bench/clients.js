@@ -13,11 +13,11 @@ async function produce(producer, partition) {
 
 async function main() {
   if (role === 'producer') {
-    const producer = kafka.producer()
+    const producer = kafka.producer(JSON.parse(settings))
     await producer.connect()
     return Promise.all(Array.from({ length: Number(partitions) }, (_, partition) => produce(producer, partition)))
   }
-  const consumer = kafka.consumer({ groupId: 'kafkajs', ...JSON.parse(settings).consumer })
+  const consumer = kafka.consumer({ groupId: 'kafkajs', ...JSON.parse(settings) })
   await consumer.connect()
   await consumer.subscribe({ topics: [topic] })
   await consumer.run({ eachBatch: async ({ batch }) => console.log(`${batch.partition}`) })

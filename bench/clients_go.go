@@ -30,7 +30,8 @@ func franzOptions(bootstrap []string, short bool, more ...kgo.Opt) []kgo.Opt {
 
 func franzProducer(short bool) runClient {
 	return func(ctx context.Context, bootstrap []string, tick func(int32)) error {
-		client, err := kgo.NewClient(franzOptions(bootstrap, short, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+		client, err := kgo.NewClient(franzOptions(bootstrap, short, kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			kgo.ProducerBatchCompression(kgo.NoCompression()))...) // kafkajs cannot read snappy
 		if err != nil {
 			return err
 		}
