@@ -203,11 +203,14 @@ func (n *Network) filter(ctx context.Context, verb string, node *fleet.Node, hoo
 	return nil
 }
 
-// Close removes everything; cables go with their namespaces.
+// Close removes everything.
 func (n *Network) Close() {
 	ctx := context.Background()
+	for _, port := range n.ports {
+		_ = Command(ctx, "ip link del "+port) // it may not exist; with its namespace, it would only go later
+	}
 	for _, space := range n.spaces {
-		_ = Command(ctx, "ip netns del "+space) // it may not exist
+		_ = Command(ctx, "ip netns del "+space) // as above
 	}
 	_ = Command(ctx, "ip link del "+n.bridge) // as above
 }

@@ -19,8 +19,8 @@ import (
 const probePatience = 50 * time.Millisecond
 
 // Probe finds out when a partition can be written to again. It sends records to each partition of a
-// topic, one at a time, with a pause of 10 ms after each attempt. After a failure, it asks the next
-// broker for the leader. A full client would distort the result: it waits for a server that hangs,
+// topic, one at a time, with a pause of 10 ms after each attempt. After a failure, it asks
+// another broker for the leader. A full client would distort the result: it waits for a server that hangs,
 // even after another one has taken over. The records of a probe are not part of a ledger.
 type Probe struct {
 	topic   string
@@ -93,7 +93,9 @@ func (p *Probe) run(ctx context.Context, partition int32) {
 		if err := p.produce(ctx, leader, partition); err == nil {
 			p.gaps[partition].Success(sent)
 		} else {
-			ask++
+			if ask++; p.brokers.inTurn(ask) == leader {
+				ask++
+			}
 			if known, err := p.leaderOf(ctx, p.brokers.inTurn(ask), partition); err == nil && known >= 0 {
 				leader = known
 			}
