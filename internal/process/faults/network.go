@@ -118,6 +118,9 @@ type connection struct {
 	closed  chan struct{}
 }
 
+// NetConn returns the socket.
+func (c *connection) NetConn() net.Conn { return c.Conn }
+
 func (c *connection) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if cut := c.network.pass(c.closed); cut != nil {

@@ -32,6 +32,9 @@ type handshaking struct {
 	placed bool
 }
 
+// NetConn returns the socket.
+func (h *handshaking) NetConn() net.Conn { return h.Conn }
+
 func (h *handshaking) Read(b []byte) (int, error) {
 	h.rest()
 	n, err := h.Conn.Read(b)

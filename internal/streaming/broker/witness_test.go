@@ -164,6 +164,17 @@ func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 	c.mu.Unlock()
 	c.write(producer, tp, "during")
 
+	// A new client that asks the victim first gets an error after which it tries again.
+	c.awaitStanding(victim, cluster.Excluded)
+	asker, err := kgo.NewClient(kgo.SeedBrokers(address(victim.Endpoints()[0])))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer asker.Close()
+	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), asker.SeedBrokers()[0]); err == nil || !kgo.IsRetryableBrokerErr(err) {
+		t.Errorf("metadata from the excluded broker: %v", err)
+	}
+
 	overview, err := victim.registry.Overview(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -83,7 +83,9 @@ func (c *conn) drain() {
 }
 
 // close ends the connection immediately. It calls the OnClose functions of unanswered requests.
-func (c *conn) close(err error) {
+func (c *conn) close(err error) { c.closeBy(c.socket, err) }
+
+func (c *conn) closeBy(socket net.Conn, err error) {
 	c.mu.Lock()
 	if c.mu.err != nil {
 		c.mu.Unlock()
@@ -99,7 +101,7 @@ func (c *conn) close(err error) {
 	}
 	c.mu.room.Broadcast()
 	c.mu.Unlock()
-	_ = c.socket.Close()
+	_ = socket.Close()
 	c.wake.Wake()
 	for _, f := range told {
 		f()

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"crypto/tls"
 	"errors"
 	"net"
 
@@ -33,14 +34,14 @@ func (c *conn) noteUse(request kmsg.Request) {
 	}
 }
 
-// DisconnectReaders closes the connections on which consumers only read. That makes them ask for metadata, and
+// DisconnectReaders resets the connections on which consumers only read. That makes them ask for metadata, and
 // can neither repeat nor reorder a record. It does not wait.
 func (s *Server) DisconnectReaders() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.conns {
 		if c.use.Load() == usedForReading {
-			s.wait.Go(func() { c.close(errDisconnected) })
+			s.wait.Go(c.reset)
 		}
 	}
 }
@@ -51,13 +52,33 @@ func (s *Server) Disconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.conns {
-		socket := c.socket
-		if secured, ok := socket.(interface{ NetConn() net.Conn }); ok {
-			socket = secured.NetConn()
-		}
-		if tcp, ok := socket.(interface{ SetLinger(int) error }); ok {
-			_ = tcp.SetLinger(0) // fails if it is closed already
-		}
-		s.wait.Go(func() { c.close(errDisconnected) })
+		s.wait.Go(c.reset)
 	}
+}
+
+// ResetConnection is CloseConnection for a client that should try again, or elsewhere. franz-go takes an orderly
+// close before the first response for a missing login, and fails its records.
+func (r *Request) ResetConnection() {
+	if r.carried == nil {
+		r.conn.reset()
+	}
+	r.CloseConnection()
+}
+
+func (c *conn) reset() {
+	for layer := c.socket; layer != nil; {
+		switch socket := layer.(type) {
+		case interface{ SetLinger(int) error }:
+			_, layer = socket.SetLinger(0), nil // fails if it is closed already
+		case interface{ NetConn() net.Conn }:
+			layer = socket.NetConn()
+		default:
+			layer = nil
+		}
+	}
+	socket := c.socket
+	if secured, ok := socket.(*tls.Conn); ok { // TLS would say that the end is orderly
+		socket = secured.NetConn()
+	}
+	c.closeBy(socket, errDisconnected)
 }

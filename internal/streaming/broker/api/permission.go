@@ -111,7 +111,7 @@ func (n *node) admit(api api) func(*wire.Request) {
 		}
 		request.Hold(func() {
 			if early && !n.knowsTopics() {
-				request.CloseConnection()
+				request.ResetConnection()
 				return
 			}
 			if coordinated {

@@ -21,7 +21,7 @@ func (h *Handlers) unlessExcluded(key int16, handle func(*wire.Request)) func(*w
 	}
 	return func(request *wire.Request) {
 		if h.partitions.replicas.Standing() == cluster.Excluded {
-			request.CloseConnection()
+			request.ResetConnection()
 			return
 		}
 		handle(request)
