@@ -59,6 +59,10 @@ The files from before are kept in the folder replaced-TIME.`,
 				aside = "; the files from before are in " + aside
 			}
 			fmt.Printf("%s is ready for a new ensemble%s\n%s", settings.DataDir, aside, members)
+			if part == member.KeepState {
+				fmt.Println("Run new-ensemble copy on every other member of the old ensemble, also on those that leave: " +
+					"otherwise they can continue it.")
+			}
 			return nil
 		},
 	}

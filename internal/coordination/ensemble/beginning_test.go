@@ -198,3 +198,30 @@ func TestEnsemblesFromOneBackup(t *testing.T) {
 		t.Errorf("four ensembles have the ids %v", ids)
 	}
 }
+
+// TestLateImportNextToAnEmptyDisk: all were given a backup, and two have begun with it. One of those is down and the
+// other has a new disk when the third starts for the first time.
+func TestLateImportNextToAnEmptyDisk(t *testing.T) {
+	c := newMachines()
+	c.imports = map[znode.MemberID]importer{1: importing("x"), 2: importing("x"), 3: importing("x")}
+	c.startWith(t, ids{1, 2, 3}, 1, 2)
+	c.write(t, c.awaitLeader(t), 7)
+	c.kill(1)
+	c.replaceDisk(2)
+	delete(c.imports, 2)
+	c.startWith(t, ids{1, 2, 3}, 2, 3)
+	if c.run(t, c.anyServes) {
+		t.Fatal("a second ensemble begins with the backup")
+	}
+}
+
+// TestCopyWithoutAMember: the operator has prepared a majority, and the third machine does not exist.
+func TestCopyWithoutAMember(t *testing.T) {
+	c := newMachines()
+	c.imports = map[znode.MemberID]importer{1: importing("x"), 2: func() (*znode.Machine, error) { return nil, ErrCopyFirst }}
+	c.startWith(t, ids{1, 2, 3}, 1, 2)
+	c.awaitLeader(t)
+	if !c.all(hasImport) {
+		t.Error("the members do not have the state")
+	}
+}

@@ -90,15 +90,21 @@ func (r *recovery) reliesOnSilence() bool {
 	return r.m.config.Joinable && r.members.decidesAlone() && r.own == nil && !r.m.config.FirstStart
 }
 
-// vouchedFor reports whether a majority may begin without the rest: the operator has said so, or has chosen
-// a state to begin with, or a majority has found the data of its servers of Apache ZooKeeper.
+// vouchedFor reports whether a majority may begin without the rest. Without a state to begin with, that needs the
+// operator's word on this member. With one, each of the majority must have a state, or have been told to copy the one
+// that the operator has chosen. A member that is merely empty does not count: it may have lost its disk after this
+// very ensemble had begun.
 func (r *recovery) vouchedFor() bool {
 	_, best := r.bestOffer()
-	if !best.found {
-		return best.checksum != 0 || r.m.config.FirstStart
+	if best.checksum == 0 {
+		return r.m.config.FirstStart
 	}
 	return r.members.roster().Majority(func(id znode.MemberID) bool {
-		return id == r.members.self && r.own != nil || r.answers[id].offer.checksum != 0
+		if id == r.members.self {
+			return r.own != nil || r.m.copiesFirst && !best.found
+		}
+		in := r.m.loop.changes.met[id]
+		return r.answers[id].offer.checksum != 0 || r.answered(id) && in != nil && in.CopiesFirst && !best.found
 	})
 }
 

@@ -62,6 +62,8 @@ type introduction struct {
 	// Stored is how far its disk is.
 	Stored stored      `json:"stored"`
 	Held   *heldAnswer `json:"held,omitempty"`
+	// CopiesFirst: the operator has told it to copy the state of a new ensemble (ErrCopyFirst).
+	CopiesFirst bool `json:"copies_first,omitempty"`
 	// Asks: the other member is to introduce itself, too.
 	Asks bool `json:"asks,omitempty"`
 }
@@ -135,7 +137,7 @@ func (c *changes) introduce(to znode.MemberID, in introduction) {
 	if !c.members.link(to).introduces {
 		return
 	}
-	in.Ready, in.Wish, in.Stored = !c.m.lacksState.Load(), c.wish, c.stored()
+	in.Ready, in.Wish, in.Stored, in.CopiesFirst = !c.m.lacksState.Load(), c.wish, c.stored(), c.m.copiesFirst
 	in.Self, _ = (&roster.Roster{Peers: c.members.configured}).Find(c.members.self)
 	if in.Ensemble = c.log.Ensemble(); in.Ensemble != 0 {
 		in.Roster = c.members.roster()
