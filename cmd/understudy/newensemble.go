@@ -38,7 +38,8 @@ Stop all members. Run it with keep on one member, and with copy on each other on
   - Several servers with data of their own were configured as one ensemble: keep the data that counts.
   - Apache ZooKeeper has run again after understudy: import its data on every member.
 
-The files from before are kept in the folder replaced-TIME.`,
+The files from before are kept in the folder replaced-TIME. To begin with those after all, rename that folder to
+import, and run the command with import.`,
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"keep", "copy", "import", "empty"},
 		RunE: func(_ *cobra.Command, args []string) error {

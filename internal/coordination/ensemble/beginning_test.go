@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/vfs"
 )
@@ -224,4 +225,36 @@ func TestCopyWithoutAMember(t *testing.T) {
 	if !c.all(hasImport) {
 		t.Error("the members do not have the state")
 	}
+}
+
+// TestTwoListsBeginNoEnsemble: a majority of this list is prepared, and member 3 runs with another one.
+func TestTwoListsBeginNoEnsemble(t *testing.T) {
+	c, others := newMachines(), newMachines()
+	c.imports = map[znode.MemberID]importer{1: importing("x"), 2: importing("x")}
+	c.startWith(t, ids{1, 2, 3}, 1, 2)
+	others.startWith(t, ids{1, 2, 3, 4, 5}, 3)
+	if c.run(t, func() bool {
+		for _, m := range c.members[:2] {
+			if m.Check(others.members[2].Hello(m.config.ID)) == nil {
+				t.Fatal("a member with another list is let in")
+			}
+		}
+		return c.anyServes()
+	}) {
+		t.Fatal("an ensemble begins next to members with another list")
+	}
+	c.awaitLeader(t) // member 3 is stopped
+}
+
+// TestParticipantWithoutWeightIsAwaited: it may be a single server that is to grow.
+func TestParticipantWithoutWeightIsAwaited(t *testing.T) {
+	c := newMachines()
+	c.config.Observers = ids{1}
+	c.config.Seats = map[znode.MemberID]memberlist.Seat{1: {Group: "1"}, 2: {Group: "1", Weight: 1}, 3: {Group: "1", Weight: 1}}
+	c.startWith(t, ids{1, 2, 3}, 2, 3)
+	if c.run(t, c.anyServes) {
+		t.Fatal("an ensemble begins without its answer")
+	}
+	c.startWith(t, ids{1, 2, 3}, 1)
+	c.awaitLeader(t)
 }

@@ -66,11 +66,11 @@ func (r *recovery) beginEnsemble() {
 	if r.m.awaitsName || r.m.config.Joinable && waited < unlistedWait || r.reliesOnSilence() && waited < soleVoterWait {
 		return
 	}
-	missing := r.membersWithoutTerm()
+	missing := r.silentParticipants()
 	switch {
 	case len(missing) == 0 && (len(r.silentMembers()) == 0 || waited > r.m.config.syncTimeout()):
 		r.m.logger.Info("every participant answers that it is empty; a new ensemble begins")
-	case waited > r.m.config.initTimeout() && r.vouchedFor() && r.members.majority(r.answered):
+	case waited > r.m.config.initTimeout() && r.vouchedFor() && r.members.majority(r.answered) && r.memberWithOtherList() == 0:
 		r.m.logger.Warn("a new ensemble begins without the members that do not answer", "missing", missing)
 	default:
 		return
@@ -115,6 +115,24 @@ func (r *recovery) silentMembers() []znode.MemberID {
 	return slices.DeleteFunc(r.members.others(), r.answered)
 }
 
+// silentParticipants are those of them that operators know as participants: voters, and members without weight.
+func (r *recovery) silentParticipants() []znode.MemberID {
+	list := r.members.roster()
+	return slices.DeleteFunc(r.silentMembers(), func(id znode.MemberID) bool { return !list.Votes(id) && !list.Weightless(id) })
+}
+
+// memberWithOtherList is a member that is trying to begin an ensemble with another list; 0 if there is none. It is not
+// down, and a majority of each list could begin an ensemble of its own.
+func (r *recovery) memberWithOtherList() znode.MemberID {
+	if id := znode.MemberID(r.m.greeter.otherList.Swap(0)); id != 0 {
+		r.otherList, r.otherListAt = id, r.now
+	}
+	if r.now.Sub(r.otherListAt) > soleVoterWait { // it would have dialled again
+		return 0
+	}
+	return r.otherList
+}
+
 // askAll forgets the answers, which change while an ensemble starts, and asks every process that is connected.
 func (r *recovery) askAll() {
 	clear(r.answers)
@@ -144,7 +162,7 @@ func (r *recovery) memberWithState() (member znode.MemberID) {
 // logWaiting logs whom an empty member waits for.
 func (r *recovery) logWaiting() {
 	var missing []string
-	for _, id := range r.membersWithoutTerm() {
+	for _, id := range r.silentParticipants() {
 		what := "does not answer"
 		if r.members.link(id).refuses(r.now) {
 			what = "refuses connections"
@@ -154,7 +172,12 @@ func (r *recovery) logWaiting() {
 	hint := "start them; a single server that is to grow needs a restart with the new server.N lines. " +
 		"For a first start without them, see: understudy coordinator new-ensemble --help"
 	if len(missing) == 0 {
-		hint = "start the member that has the ensemble's state"
+		hint = "start the member that has the ensemble's state; if new-ensemble copy was run on it, too, see new-ensemble --help"
+	}
+	if other := r.memberWithOtherList(); other != 0 {
+		hint = fmt.Sprintf("server.%d has another list of members than this one, which has %v. Give all the same server.N lines, "+
+			"remove the notes of the last reconfig that differ (understudy-members.json, zoo.cfg.members.N), and restart them",
+			roster.NumberOf(other), Members{Peers: r.members.roster().Peers}.List().Numbers())
 	}
 	if r.own != nil && !r.members.votes(r.members.self) {
 		hint += ". " + hintOnlyVotersOffer

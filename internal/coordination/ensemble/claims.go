@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"fmt"
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
@@ -10,7 +11,8 @@ import (
 
 // claims keeps a server that has always been alone from serving, if members of another ensemble dial it as one of
 // theirs. Either its disk was replaced while its configuration was older than that ensemble's list, or two servers
-// with data of their own were configured as one ensemble. Only the operator knows whose data counts.
+// with data of their own were configured as one ensemble. The same holds for the only voter if its directory is an
+// older copy, from before its ensemble grew. Only the operator knows whose data counts.
 type claims struct {
 	*consensus
 	m       *Member
@@ -32,10 +34,13 @@ func (c *claims) tick() {
 	by := znode.MemberID(c.m.greeter.claimedBy.Swap(0))
 	if by != 0 && c.members.decidesAlone() && c.members.roster().Listed == 0 {
 		c.until = c.now.Add(c.m.config.initTimeout())
-		if c.beganOnSilence && !c.changes.wish.Contested {
-			c.changes.wish.Contested = true
-			c.changes.storeWish()
+		if c.beganOnSilence {
+			c.remember()
 		}
+	}
+	if heard := c.changes.heard; heard != nil && c.leads() && c.m.lacksOwnChange(heard.Index) {
+		c.until = c.now.Add(c.m.config.initTimeout())
+		c.remember()
 	}
 	if c.contested() && c.now.Sub(c.loggedAt) >= waitingLogInterval {
 		c.loggedAt = c.now
@@ -43,10 +48,36 @@ func (c *claims) tick() {
 	}
 }
 
+func (c *claims) remember() {
+	if !c.changes.wish.Contested {
+		c.changes.wish.Contested = true
+		c.changes.storeWish()
+	}
+}
+
+// lacksOwnChange reports whether this member is the only voter, and its directory lacks the list of members that an entry
+// has made. No such entry is committed without it, so the directory has been replaced by an older copy.
+func (m *Member) lacksOwnChange(entry uint64) bool {
+	return m.members.decidesAlone() && entry > max(m.members.roster().Index, m.log.MembersEntry())
+}
+
+// checkNote returns an error if the note shows a reconfig that the directory of the only voter has never seen.
+func (m *Member) checkNote(noted *roster.Roster) error {
+	r := m.members.roster()
+	if noted == nil || len(noted.Peers) == 1 || r.Order != 0 || m.log.Ensemble() == 0 || !m.lacksOwnChange(r.Index+1) {
+		return nil
+	}
+	return fmt.Errorf("ensemble: %s is an older copy: this member is alone in it, and has since noted the members %v. "+
+		"To join them, run understudy coordinator new-ensemble copy. To continue alone with the older data, stop them, run "+
+		"that command on each, and remove this member's note next to zoo.cfg (zoo.cfg.members.%d)",
+		m.config.Dir, noted.Everyone(), roster.NumberOf(m.config.ID))
+}
+
 func (c *claims) logWayOn(by znode.MemberID) {
-	hint := "this server has data of its own; " + transport.HintChooseState
+	hint := "this server has data of its own. If the other ensemble has been given up, stop its members: " +
+		"this server then serves again after initLimit. Otherwise, " + transport.HintChooseState
 	if c.permanent() {
-		hint = "it began with an empty disk; to join that ensemble, stop this server, write all server.N lines into zoo.cfg, " +
+		hint = "its disk was empty or is an older copy; to join that ensemble, stop this server, write all server.N lines into zoo.cfg, " +
 			"and run understudy coordinator new-ensemble copy. To stay alone, stop that ensemble, and run new-ensemble keep here, " +
 			"or new-ensemble empty if this server has no data"
 	}

@@ -18,6 +18,7 @@ type greeter struct {
 	incarnation uint64        // with which the process has started
 	copies      sync.Map      // the incarnations of processes with copied directories
 	claimedBy   atomic.Uint32 // a member of another ensemble that has dialled this one as its own
+	otherList   atomic.Uint32 // a member that has dialled this one with another list, before any ensemble has begun
 }
 
 // Hello makes this member's hello.
@@ -37,6 +38,9 @@ func (g *greeter) Check(h transport.Hello) transport.HelloStatus {
 	case h.Status < transport.HelloMembers && g.roster().Index > 0:
 		return transport.HelloVersionWrong // it does not know that the members can change
 	case (h.Members != g.hash() || !slices.Contains(g.ids(), h.From)) && !g.mayDiffer(h, mine) || h.From == g.self || h.From == 0:
+		if h.To == g.self && h.From != g.self && h.Members != g.hash() {
+			g.otherList.Store(uint32(h.From))
+		}
 		return transport.HelloOtherMembers
 	case g.m.isUnnamed():
 		return transport.HelloOtherMembers

@@ -25,6 +25,9 @@ var ErrCopyFirst = errors.New("this member was told to copy the state of another
 // immediately. A member of several first asks the others whether this is the first start (recovery). If
 // this member has a state already, Config.CheckImport decides whether it may continue with that.
 func (m *Member) readImport() error {
+	if err := m.checkNote(m.config.noted()); err != nil {
+		return err
+	}
 	last, err := m.log.LastIndex()
 	if m.config.Import == nil || err != nil {
 		return err
@@ -133,6 +136,9 @@ type beginning struct {
 	offer     offer          // of that state, or of own
 	refusal   error          // why this member stops
 	refusedAt time.Time
+
+	otherList   znode.MemberID // see memberWithOtherList
+	otherListAt time.Time
 }
 
 // offer describes a state that an ensemble can begin with.

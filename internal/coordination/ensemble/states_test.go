@@ -268,6 +268,41 @@ func TestClaimIsNotForgotten(t *testing.T) {
 	c.awaitState(t, 1, stateVoting)
 }
 
+// TestOlderCopyOfASoleVoter: the first member gets back its directory from before the ensemble grew.
+func TestOlderCopyOfASoleVoter(t *testing.T) {
+	c := begun(t, 1)
+	c.kill(1)
+	older := c.disks[0].Clone()
+	c.startWith(t, ids{1}, 1)
+	c.startWith(t, ids{1, 2, 3}, 2, 3)
+	c.change(t, peersOf(1, 2, 3))
+	config := c.members[0].config
+	note, _ := c.members[0].Note()
+	around := c.members[0].around
+	for _, id := range (ids{1, 2, 3}) {
+		c.kill(id)
+	}
+
+	config.FS, config.Notes = older.Clone(), [][]byte{note}
+	if _, err := NewStepped(config, around); !strings.Contains(fmt.Sprint(err), "is an older copy") {
+		t.Errorf("with its note, it starts: %v", err)
+	}
+
+	c.disks[0] = older
+	c.startWith(t, ids{1}, 1)
+	c.awaitLeader(t)
+	c.loses = func(from, to znode.MemberID, label string) bool { // the others refuse it (lineage.go)
+		return from == 1 || to == 1 && strings.HasPrefix(label, "Msg")
+	}
+	c.startWith(t, ids{1, 2, 3}, 2, 3)
+	c.awaitState(t, 1, stateContested)
+	c.kill(2)
+	c.kill(3)
+	if c.startWith(t, ids{1}, 1); c.run(t, c.anyServes) {
+		t.Error("it serves again after a restart")
+	}
+}
+
 // TestSoleVoterListensForItsEnsemble: the first attempts of the others time out, as its machine was down.
 func TestSoleVoterListensForItsEnsemble(t *testing.T) {
 	c := begun(t, 1)

@@ -149,6 +149,10 @@ func copyState(dataDir, unfinished string) error {
 	if mark, err := wal.ReadRecovery(vfs.OS(), dataDir); err != nil || mark != nil {
 		return errors.Join(err, fmt.Errorf("%s has lost a part of its state (%s): choose another member's", dataDir, wal.RecoveryFile))
 	}
+	if !wal.IsDirectory(vfs.OS(), dataDir) {
+		return fmt.Errorf("%s has no state that an ensemble could begin with. If an earlier command has set it aside, "+
+			"rename its folder replaced-TIME to import, and run new-ensemble import", dataDir)
+	}
 	machine, err := ensemble.ReadState(vfs.OS(), dataDir)
 	if err != nil {
 		return err

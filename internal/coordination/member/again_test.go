@@ -2,7 +2,9 @@ package member
 
 import (
 	"log/slog"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -50,4 +52,24 @@ func TestBeginAgainWithoutAState(t *testing.T) {
 	if _, err := BeginAgain(dir, KeepState); err == nil {
 		t.Error("a new ensemble was to begin with nothing")
 	}
+}
+
+// TestCopyOnTheWrongMember is undone as the refusal of keep says.
+func TestCopyOnTheWrongMember(t *testing.T) {
+	dir := t.TempDir()
+	expect(t, dir, "own", "", "/own")
+	aside, err := BeginAgain(dir, CopyState)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := BeginAgain(dir, KeepState); err == nil || !strings.Contains(err.Error(), "replaced-TIME to import") {
+		t.Errorf("keep says %v", err)
+	}
+	if err := os.Rename(aside, filepath.Join(dir, importFolder)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := BeginAgain(dir, ImportState); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, dir, "own", "")
 }
