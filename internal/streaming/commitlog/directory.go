@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -155,7 +156,9 @@ func (d *logDirectory) list() error {
 		case dirDelete:
 			d.remover.later(path, 0)
 		case dirOther:
-			if entry.Name() != clusterMetadataDirName { // in a container, the data of the ensemble's member
+			if strings.HasSuffix(entry.Name(), strayDirSuffix) {
+				d.logger.Warn("a folder has records that are not part of a log; delete it when you no longer need them", "path", path)
+			} else if entry.Name() != clusterMetadataDirName { // in a container, the data of the ensemble's member
 				d.logger.Warn("ignoring a directory of an unsupported feature", "path", path)
 			}
 		case dirForeign:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
-	"maps"
 	"path/filepath"
 	"slices"
 
@@ -20,7 +19,7 @@ import (
 //  4. The old folder is renamed for deletion, and the mark in the new one is removed.
 //
 // After a crash between 3 and 4 there are two complete logs, as in Kafka, whose broker then asks the operator to
-// remove one. finishMoves does that here. In the other order there would be a moment without any log, and Apache's
+// remove one. removeDuplicates does that here. In the other order there would be a moment without any log, and Apache's
 // broker would create an empty one and truncate the future to it.
 func (f *future) takeOver(lagMax int64) error {
 	l := f.log
@@ -164,69 +163,6 @@ func (f *future) dropOriginal(old *folder) {
 	f.dir.logger.Info("log moved", "topic", h.tp.Topic, "partition", h.tp.Partition, "from", old.dir.path, "bytes", f.size.Load())
 }
 
-// finishMoves removes one of two folders of a partition at the start, if a move has left them, and the other one
-// has everything. A twin in an offline directory is removed by a later start: the log in use loses its mark.
-func (ds *Directories) finishMoves() {
-	for _, mark := range []string{moveSourceName, moveTargetName} {
-		for d := range ds.usable {
-			for _, tp := range ds.duplicatesIn(d) {
-				if !ds.isLeftOver(d, tp, mark) {
-					continue
-				}
-				d.logger.Info("removing the second folder of an interrupted move", "path", d.found[tp])
-				if d.discard(tp, d.found[tp], 0) == nil {
-					delete(d.found, tp)
-				}
-			}
-		}
-	}
-	_ = ds.SecureDeletions() // failures are recorded and reported
-}
-
-func (ds *Directories) duplicatesIn(d *logDirectory) []cluster.TopicPartition {
-	if len(ds.all) == 1 {
-		return nil
-	}
-	duplicates := slices.DeleteFunc(slices.Collect(maps.Keys(d.found)), func(tp cluster.TopicPartition) bool { return ds.twin(d, tp) == "" })
-	slices.SortFunc(duplicates, comparePartitions)
-	return duplicates
-}
-
-// twin returns a partition's folder in another directory than d, or "".
-func (ds *Directories) twin(d *logDirectory, tp cluster.TopicPartition) string {
-	for other := range ds.usable {
-		if other != d && other.found[tp] != "" {
-			return other.found[tp]
-		}
-	}
-	return ""
-}
-
-// isLeftOver reports whether a folder has a mark, and does not go further than its twin. The second condition is
-// for Apache's broker, which uses a folder without removing the mark.
-func (ds *Directories) isLeftOver(d *logDirectory, tp cluster.TopicPartition, mark string) bool {
-	if _, err := d.fs.Stat(filepath.Join(d.found[tp], mark)); err != nil {
-		return false
-	}
-	base, size, err := d.lastSegment(d.found[tp])
-	twinBase, twinSize, twinErr := d.lastSegment(ds.twin(d, tp))
-	return err == nil && twinErr == nil && cmp.Or(cmp.Compare(base, twinBase), cmp.Compare(size, twinSize)) <= 0
-}
-
-func (d *logDirectory) lastSegment(folder string) (base cluster.Offset, size int64, err error) {
-	entries, err := d.fs.List(folder)
-	for _, entry := range slices.Backward(entries) {
-		if base, ok := parseOffsetName(entry.Name(), logSuffix); ok {
-			info, err := entry.Info()
-			if err != nil {
-				return 0, 0, err
-			}
-			return base, info.Size(), nil
-		}
-	}
-	return 0, 0, err
-}
-
 // removeMoveMarks is called before a log is loaded, and so changes. It returns the other entries of its folder.
 func (h *home) removeMoveMarks(entries []fs.DirEntry) ([]fs.DirEntry, error) {
 	var err error
@@ -263,14 +199,4 @@ func (m *Manager) resumeMoves() {
 		}
 		d.futures = nil
 	}
-}
-
-// keepAsStray keeps a future whose log is gone, because it may have the only copy of some records.
-func (d *logDirectory) keepAsStray(found foundFuture) {
-	stray := filepath.Join(d.path, markedDirName(found.tp, strayDirSuffix))
-	if err := d.fs.Rename(found.path, stray); err != nil {
-		_ = d.fail(err)
-		return
-	}
-	d.logger.Warn("the log of an unfinished move is gone; its incomplete copy is kept and not used", "path", stray)
 }

@@ -127,7 +127,7 @@ func (m *Manager) open(ballasts []*vfs.Ballast) error {
 	if err := m.dirs.open(&m.config, &m.figures, ballasts); err != nil {
 		return err
 	}
-	m.dirs.finishMoves()
+	m.dirs.removeDuplicates()
 	for d := range m.dirs.usable {
 		if err := m.dirs.doWithout(d, m.loadAll(d)); err != nil {
 			return err
@@ -165,7 +165,7 @@ func (m *Manager) loadAll(d *logDirectory) error {
 	for _, tp := range slices.SortedFunc(maps.Keys(d.found), comparePartitions) { // in order, so that a simulation can be repeated
 		path := d.found[tp]
 		if m.mu.logs[tp] != nil {
-			return fmt.Errorf("partition %s is in two log directories, %s and %s: remove the one whose disk failed last", tp, m.mu.logs[tp].home.path(), path)
+			return errors.Join(d.duplicateError(tp, m.mu.logs[tp].home.path(), path), group.Wait())
 		}
 		l := m.newLog(d, tp)
 		m.mu.logs[tp] = l
@@ -286,7 +286,13 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 // Delete renames the log's directory for deletion. The files are removed after
 // file.delete.delay.ms, and slices in use stay readable. If there is no such log, Delete returns
 // nil, unless the log may be in a failed directory.
-func (m *Manager) Delete(tp cluster.TopicPartition) error {
+func (m *Manager) Delete(tp cluster.TopicPartition) error { return m.delete(tp, false) }
+
+// DeleteReplica is Delete for a partition that continues on other brokers. It keeps the copies of
+// committed records that the replica had to truncate, because no other replica has these.
+func (m *Manager) DeleteReplica(tp cluster.TopicPartition) error { return m.delete(tp, true) }
+
+func (m *Manager) delete(tp cluster.TopicPartition, keepTruncated bool) error {
 	m.mu.Lock()
 	l := m.mu.logs[tp]
 	delete(m.mu.logs, tp)
@@ -306,6 +312,11 @@ func (m *Manager) Delete(tp cluster.TopicPartition) error {
 	}
 	if err := d.failure(); err != nil {
 		return err
+	}
+	if keepTruncated {
+		if err := l.keepTruncatedAsStray(); err != nil {
+			return d.fail(err)
+		}
 	}
 	if err := d.discard(tp, l.home.path(), l.Config().FileDeleteDelayMs); err != nil {
 		return err

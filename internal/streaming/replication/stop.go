@@ -91,7 +91,7 @@ func (m *Manager) stopOne(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, 
 	h := m.partitions.get(tp)
 	if h == nil {
 		if remove {
-			return m.deleteLog(tp)
+			return m.deleteLog(tp, epoch)
 		}
 		return nil
 	}
@@ -120,11 +120,15 @@ func (m *Manager) stopOne(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, 
 	h.releaseAllLocked(errNotLeader, effects)
 	h.wakeAllLocked(effects)
 	h.mu.Unlock()
-	return m.deleteLog(tp)
+	return m.deleteLog(tp, epoch)
 }
 
-func (m *Manager) deleteLog(tp cluster.TopicPartition) error {
-	if err := m.config.Logs.Delete(tp); err != nil {
+func (m *Manager) deleteLog(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) error {
+	remove := m.config.Logs.DeleteReplica
+	if epoch == cluster.EpochDuringDelete {
+		remove = m.config.Logs.Delete
+	}
+	if err := remove(tp); err != nil {
 		m.logger.Error("cannot delete a log", "topic", tp.Topic, "partition", tp.Partition, "err", err)
 		return kerr.KafkaStorageError
 	}

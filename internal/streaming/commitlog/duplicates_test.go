@@ -1,0 +1,67 @@
+package commitlog
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"understudy/internal/platform/vfs"
+)
+
+// The broker has run without one of its disks, and has created the log again on the other.
+func TestADiskReturns(t *testing.T) {
+	for _, away := range []string{"/a", "/b"} {
+		for _, written := range []int{0, 2} {
+			mem := vfs.NewMem()
+			var want []string
+			for _, dir := range []string{"/a", "/b"} {
+				m := openManager(t, testConfig(mem, dir))
+				if l := openLog(t, m, movedConfig()); dir == away {
+					grow(t, l, 30, "old")
+					want = allValues(t, l)
+				} else {
+					grow(t, l, written, "new")
+				}
+				if err := m.Close(true); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if written == 0 {
+				if got := allValues(t, twoDirs(t, mem).Get(testPartition)); !slices.Equal(got, want) {
+					t.Errorf("%s returns: %d of %d values", away, len(got), len(want))
+				}
+				continue
+			}
+			config := testConfig(mem, "/a")
+			config.Dirs = append(config.Dirs, "/b")
+			if _, err := Open(config); err == nil || strings.Count(err.Error(), "its last segment has") != 2 {
+				t.Errorf("both have records: %v", err)
+			}
+		}
+	}
+}
+
+func TestTruncatedRecordsOutliveTheirReplica(t *testing.T) {
+	for strays, remove := range []func(*Manager) error{
+		func(m *Manager) error { return m.Delete(testPartition) },
+		func(m *Manager) error { return m.DeleteReplica(testPartition) },
+	} {
+		mem := vfs.NewMem()
+		m := twoDirs(t, mem)
+		l := openLog(t, m, movedConfig())
+		grow(t, l, 5, "v")
+		if err := errors.Join(l.BeforeTruncation(2, 5), l.TruncateTo(2), remove(m)); err != nil {
+			t.Fatal(err)
+		}
+		disk := mem.Clone()
+		twoDirs(t, disk).Background()
+		if kept := folders(t, disk, dirOther); len(kept) != strays || len(folders(t, disk, dirDelete)) > 0 {
+			t.Fatalf("strays %v, want %d", kept, strays)
+		} else if strays > 0 {
+			if entries, _ := disk.List(kept[0]); len(entries) != 1 || !strings.HasPrefix(entries[0].Name(), "truncated-") {
+				t.Errorf("entries %v", entries)
+			}
+		}
+	}
+}

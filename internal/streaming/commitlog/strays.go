@@ -1,0 +1,46 @@
+package commitlog
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+)
+
+// A folder that ends with -stray has records that are not part of a log, and may be nowhere else. Neither kind of
+// broker serves or deletes it.
+
+// keepAsStray keeps a future whose log is gone, because it may have the only copy of some records.
+func (d *logDirectory) keepAsStray(found foundFuture) {
+	stray := filepath.Join(d.path, markedDirName(found.tp, strayDirSuffix))
+	if err := d.fs.Rename(found.path, stray); err != nil {
+		_ = d.fail(err)
+		return
+	}
+	d.logger.Warn("the log of an unfinished move is gone; its incomplete copy is kept and not used", "path", stray)
+}
+
+// keepTruncatedAsStray takes the copies of committed records out of the folder of a log that is shut.
+func (l *Log) keepTruncatedAsStray() error {
+	d := l.home.dir()
+	for _, t := range l.Truncations() {
+		if t.Path == "" || t.From >= t.Committed {
+			continue
+		}
+		stray := filepath.Join(d.path, markedDirName(l.home.tp, strayDirSuffix))
+		if err := d.fs.MkdirAll(stray); err != nil {
+			return err
+		}
+		kept := filepath.Join(stray, filepath.Base(t.Path))
+		err := d.fs.Rename(t.Path, kept)
+		if errors.Is(err, fs.ErrNotExist) { // an operator has deleted it
+			err = d.fs.Remove(stray)
+		} else if err == nil {
+			d.logger.Error("a deleted replica had the only copy of committed records; they are kept in a folder", "folder", kept)
+			err = errors.Join(d.fs.SyncDir(stray), d.fs.SyncDir(d.path))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
