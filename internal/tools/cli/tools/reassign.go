@@ -16,8 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-const noMovesBetweenDirectories = "leave it out; understudy does not move replicas between log directories"
-
 func reassignTool() *Tool {
 	return &Tool{
 		Name: "kafka-reassign-partitions", About: "Move partitions to other brokers.",
@@ -36,8 +34,8 @@ func reassignTool() *Tool {
 			{"throttle", numberValue, "Limit the traffic of the moves, in bytes per second.", ""},
 			{"additional", noValue, "Move these partitions in addition to others.", ""},
 			{"preserve-throttles", noValue, "Keep the limits.", ""},
-			{"replica-alter-log-dirs-throttle", numberValue, "", noMovesBetweenDirectories},
-			{"timeout", numberValue, noEffect, ""},
+			{"replica-alter-log-dirs-throttle", numberValue, "Limit the moves between log directories, in bytes per second.", ""},
+			{"timeout", numberValue, "How long to wait for new replicas that get a log directory, in ms.", ""},
 		},
 		run: runReassign,
 		failed: func(terminal Terminal, _ []string, err error) int {
@@ -50,7 +48,7 @@ func reassignTool() *Tool {
 // reassignOptions are the options of each action, except --bootstrap-server and --command-config.
 var reassignOptions = map[string]struct{ required, allowed []string }{
 	"generate": {[]string{"topics-to-move-json-file", "broker-list"}, []string{"disable-rack-aware"}},
-	"execute":  {[]string{"reassignment-json-file"}, []string{"additional", "throttle", "timeout"}},
+	"execute":  {[]string{"reassignment-json-file"}, []string{"additional", "throttle", "replica-alter-log-dirs-throttle", "timeout"}},
 	"verify":   {[]string{"reassignment-json-file"}, []string{"preserve-throttles"}},
 	"cancel":   {[]string{"reassignment-json-file"}, []string{"preserve-throttles", "timeout"}},
 	"list":     {},
@@ -74,9 +72,10 @@ func runReassign(ctx context.Context, terminal Terminal, args *arguments) error 
 		}
 	}
 	var target admin.Assignment
+	dirs := logDirs{}
 	if args.has("reassignment-json-file") {
 		var err error
-		if target, err = readAssignment(args.text("reassignment-json-file")); err != nil {
+		if target, err = readAssignment(args.text("reassignment-json-file"), dirs); err != nil {
 			return err
 		}
 	}
@@ -89,11 +88,11 @@ func runReassign(ctx context.Context, terminal Terminal, args *arguments) error 
 	case "generate":
 		return toolProposesMoves(ctx, terminal, args, client)
 	case "execute":
-		return toolStartsMoves(ctx, terminal, args, client, target)
+		return toolStartsMoves(ctx, terminal, args, client, target, dirs)
 	case "verify":
-		return toolVerifiesMoves(ctx, terminal, args, client, target)
+		return toolVerifiesMoves(ctx, terminal, args, client, target, dirs)
 	case "cancel":
-		return toolCancelsMoves(ctx, terminal, args, client, target)
+		return toolCancelsMoves(ctx, terminal, args, client, target, dirs)
 	}
 	return toolListsMoves(ctx, terminal, client)
 }
@@ -121,8 +120,8 @@ func AssignmentJSON(a admin.Assignment) string {
 	return string(text)
 }
 
-// readAssignment reads the file of --execute, --verify and --cancel.
-func readAssignment(path string) (admin.Assignment, error) {
+// readAssignment reads the file of --execute, --verify and --cancel. It adds the log directories to dirs.
+func readAssignment(path string, dirs logDirs) (admin.Assignment, error) {
 	file, err := readJSON(path)
 	if err == nil {
 		err = file.checkVersion()
@@ -142,7 +141,7 @@ func readAssignment(path string) (admin.Assignment, error) {
 	}
 	target := admin.Assignment{}
 	for i, p := range partitions {
-		if target[p], err = readReplicas(entries[i], p); err != nil {
+		if target[p], err = readReplicas(entries[i], p, dirs); err != nil {
 			return nil, err
 		}
 	}
@@ -152,7 +151,7 @@ func readAssignment(path string) (admin.Assignment, error) {
 	return target, nil
 }
 
-func readReplicas(entry jsonObject, p cluster.TopicPartition) ([]int32, error) {
+func readReplicas(entry jsonObject, p cluster.TopicPartition, wanted logDirs) ([]int32, error) {
 	replicas, err := jsonList[int32](entry, "replicas")
 	if err != nil {
 		return nil, err
@@ -164,8 +163,12 @@ func readReplicas(entry jsonObject, p cluster.TopicPartition) ([]int32, error) {
 		case len(dirs) != len(replicas):
 			return nil, fmt.Errorf("Size of replicas list [%s] is different from size of log dirs list [%s] for partition %s",
 				admin.Join(replicas, ", "), strings.Join(dirs, ", "), p)
-		case slices.ContainsFunc(dirs, func(dir string) bool { return dir != "any" }):
-			return nil, fmt.Errorf(`partition %s: write "any" for each of log_dirs, or %s`, p, noMovesBetweenDirectories)
+		default:
+			for i, dir := range dirs {
+				if dir != "any" {
+					wanted[replica{p, replicas[i]}] = dir
+				}
+			}
 		}
 	}
 	if len(replicas) == 0 {
@@ -226,7 +229,7 @@ func toolProposesMoves(ctx context.Context, terminal Terminal, args *arguments, 
 	return nil
 }
 
-func toolStartsMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, target admin.Assignment) error {
+func toolStartsMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, target admin.Assignment, dirs logDirs) error {
 	moves, err := admin.ListMoves(ctx, client)
 	if err != nil {
 		return err
@@ -257,12 +260,21 @@ func toolStartsMoves(ctx context.Context, terminal Terminal, args *arguments, cl
 		}
 	}
 	fmt.Fprintf(terminal.Out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n", AssignmentJSON(before))
-	if rate := args.number("throttle", -1); rate >= 0 {
+	rate, dirRate := args.number("throttle", -1), args.number("replica-alter-log-dirs-throttle", -1)
+	if rate >= 0 || dirRate >= 0 {
 		fmt.Fprintln(terminal.Out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
+	}
+	if rate >= 0 {
 		if err := admin.LimitMoves(ctx, client, before, target, moves, rate); err != nil {
 			return err
 		}
 		fmt.Fprintf(terminal.Out, "The inter-broker throttle limit was set to %d B/s\n", rate)
+	}
+	if dirRate >= 0 {
+		if err := dirs.limit(ctx, client, dirRate); err != nil {
+			return err
+		}
+		fmt.Fprintf(terminal.Out, "The replica-alter-dir throttle limit was set to %d B/s\n", dirRate)
 	}
 	failed, err := admin.Move(ctx, client, target)
 	if err != nil {
@@ -272,7 +284,7 @@ func toolStartsMoves(ctx context.Context, terminal Terminal, args *arguments, cl
 		return printRefusedMoves(terminal, "Error reassigning partition(s):", failed)
 	}
 	fmt.Fprintf(terminal.Out, "Successfully started partition reassignment%s for %s\n", admin.Plural(len(target)), admin.Join(target.Sorted(), ","))
-	return nil
+	return dirs.start(ctx, terminal, args, client)
 }
 
 func printRefusedMoves(terminal Terminal, heading string, failed map[cluster.TopicPartition]error) error {
@@ -283,7 +295,7 @@ func printRefusedMoves(terminal Terminal, heading string, failed map[cluster.Top
 	return ExitStatus(1)
 }
 
-func toolVerifiesMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, target admin.Assignment) error {
+func toolVerifiesMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, target admin.Assignment, dirs logDirs) error {
 	moves, err := admin.ListMoves(ctx, client)
 	if err != nil {
 		return err
@@ -313,8 +325,11 @@ func toolVerifiesMoves(ctx context.Context, terminal Terminal, args *arguments, 
 			fmt.Fprintf(terminal.Out, "There is no active reassignment of partition %s, but replica set is %s rather than %s.\n", p, admin.Join(current[p], ","), admin.Join(target[p], ","))
 		}
 	}
-	fmt.Fprintln(terminal.Out)
-	if len(moves) > 0 || args.has("preserve-throttles") {
+	copying, err := dirs.verify(ctx, terminal, client)
+	if err != nil {
+		return err
+	}
+	if len(moves) > 0 || copying || args.has("preserve-throttles") {
 		return nil
 	}
 	return toolEndsLimits(ctx, terminal, client, target)
@@ -338,7 +353,7 @@ func toolEndsLimits(ctx context.Context, terminal Terminal, client *admin.Client
 	return admin.EndLimits(ctx, client, brokers, topics)
 }
 
-func toolCancelsMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, target admin.Assignment) error {
+func toolCancelsMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, target admin.Assignment, dirs logDirs) error {
 	moves, err := admin.ListMoves(ctx, client)
 	if err != nil {
 		return err
@@ -361,7 +376,9 @@ func toolCancelsMoves(ctx context.Context, terminal Terminal, args *arguments, c
 		}
 		fmt.Fprintf(terminal.Out, "Successfully cancelled partition reassignment%s for: %s\n", admin.Plural(len(cancelled)), admin.Join(cancelled.Sorted(), ","))
 	}
-	fmt.Fprint(terminal.Out, "None of the specified partition moves are active.") // without an end of line, as in Kafka
+	if err := dirs.cancel(ctx, terminal, args, client); err != nil {
+		return err
+	}
 	if args.has("preserve-throttles") {
 		return nil
 	}
