@@ -30,6 +30,7 @@ type ClusterState struct {
 	Ends        *Ends                            // of all logs
 	Directories []kadm.DescribedLogDir
 	folders     []folder
+	spaces      []dirSpace
 	Members     []MemberState
 	unreachable []journal.Unreachable // running brokers that others cannot connect to
 	Hidden      []string              // what the user may not see
@@ -129,6 +130,7 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 	}
 	folders, failed := readFolders(asking, client)
 	state.Directories, state.folders = directories.Sorted(), folders
+	state.spaces = readSpace(asking, client)
 	state.noteUnread("the log directories", failed)
 	state.dropNewFolders(asking, client)
 	if withConsumers {
@@ -239,6 +241,7 @@ func (s *ClusterState) Diagnose() Findings {
 	}
 	return slices.Concat(
 		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
+		checkSpace(s.spaces, s.unresponsive),
 		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
 		s.checkTokens(), CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive),
 		s.CheckTransactions(open, s.at, transactionNoteAge), s.checkGaps(),
