@@ -13,6 +13,7 @@ import (
 var seeds = map[string]struct{ usual, long int }{
 	"streaming":    {usual: 8, long: 120},
 	"machines":     {usual: 4, long: 60},
+	"disks":        {usual: 4, long: 30},
 	"coordination": {usual: 30, long: 500},
 }
 
@@ -20,6 +21,7 @@ var seeds = map[string]struct{ usual, long int }{
 var does = map[string]map[string]int{
 	"streaming":    {"records committed": 100, "acknowledged batches": 50},
 	"machines":     {"records committed": 100, "acknowledged batches": 50},
+	"disks":        {"records committed": 100, "logs moved": 2, "moments on a full disk": 5},
 	"coordination": {"entries": 30, "answers": 50},
 }
 

@@ -73,6 +73,7 @@ type broker struct {
 	diskFault diskFault // of the present process
 	failed    bool      // it has given a log directory up
 	deadDir   string    // whose disk does not work, in this process and the next; "": none
+	filledDir string    // whose volume another program has filled; "": none
 	opening   bool      // its logs are being opened
 
 	loops   *engine.Coroutines // of the present process
@@ -263,6 +264,9 @@ func (b *broker) start() {
 	b.formerEpoch = max(b.epoch, b.formerEpoch)
 	b.epoch = cluster.UnknownBrokerEpoch
 	w.Trace("start", "broker %d", b.id)
+	if w.config.smallDisks {
+		b.useSmallDisks()
+	}
 	b.opening = true
 	logs, err := commitlog.Open(commitlog.Config{
 		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), ClusterID: "sim", BrokerID: b.id,
@@ -280,6 +284,9 @@ func (b *broker) start() {
 	b.every(w.Between(300*time.Millisecond, 1200*time.Millisecond), b.logs.Background)
 	if w.config.compacts || w.config.compactsTransactions {
 		b.every(w.Between(200*time.Millisecond, 2*time.Second), b.logs.Compact)
+	}
+	if w.config.smallDisks {
+		b.every(w.Between(5*time.Millisecond, 40*time.Millisecond), b.workOnDisks)
 	}
 	if w.config.disk {
 		b.every(100*time.Millisecond, b.repair)

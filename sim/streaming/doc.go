@@ -75,8 +75,10 @@
 //     lose data.
 //   - A failed fsync of one log. The broker gives up the log directory, acknowledges nothing more
 //     for it, and exits soon. Data that was not synced may be gone.
-//   - A full disk. Writes fail for a while, some after a part of their bytes. The broker gives up
-//     the log directory and exits. No data is lost.
+//   - Writes fail for a while, some after a part of their bytes, and no reserve helps. The broker
+//     gives up the log directory and exits. No data is lost.
+//   - In the world Disks, another program fills a volume, or one of each broker. The broker must not
+//     give the directory up. Logs move between the directories, and brokers are killed during that.
 //   - One of two log directories fails, until an operator repairs the disk and restarts the
 //     broker. That happens soon, or only if a partition cannot do without it after the last fault.
 //     The rest of the broker keeps working.

@@ -54,6 +54,8 @@ var usage = engine.Faults[*world]{
 	{Kind: actTransactor, Do: func(w *world, a engine.Action) { w.transactors[a.Who].replace(a.For, a.Flag) }},
 	// The process of consumer Who ends, and another one starts after a while; with Flag it leaves the group.
 	{Kind: actConsumer, Do: func(w *world, a engine.Action) { w.consumers[a.Who].replace(a.For, a.Flag) }},
+	// Broker Who moves a log to its other directory; with Flag it is killed during that.
+	{Kind: actRelocate, Do: func(w *world, a engine.Action) { w.broker(a).relocate(a.Flag, a.Rand()) }},
 	// Group member Who repeats a request of an earlier generation.
 	{Kind: "late-sync", Every: time.Second, Do: func(w *world, a engine.Action) {
 		if len(w.members) > 0 {
@@ -118,6 +120,14 @@ var faults = engine.Faults[*world]{
 	}},
 	// The disk of one of broker Who's log directories fails; with Flag it is not repaired soon.
 	{Kind: actDir, Do: func(w *world, a engine.Action) { w.broker(a).failDir(a.Flag, a.Rand()) }},
+	// Another program fills a volume of broker Who for a while; with Flag, one of each broker.
+	{Kind: actFill, Do: func(w *world, a engine.Action) {
+		for _, b := range w.brokers {
+			if a.Flag || b == w.broker(a) {
+				b.fill(a.For, a.Rand())
+			}
+		}
+	}},
 	// The disks of broker Who hang for a while. With Flag and witnesses, only one write does.
 	{Kind: actHang, Do: func(w *world, a engine.Action) {
 		if a.Flag && w.config.silenceTimeout > 0 {

@@ -73,6 +73,7 @@ type config struct {
 	deposes                     bool          // leaders are killed one after another
 	topics                      bool          // one is created, grows, and is deleted, repeatedly
 	dirs                        int           // log directories of a broker, each on a disk of its own
+	smallDisks                  bool          // see Disks
 	trims                       bool          // records are deleted, up to anywhere in a batch
 	reconfigures                bool          // the topics' configuration changes, and cannot always be read
 	compacts                    bool          // the producers' topics have cleanup.policy=compact

@@ -26,7 +26,7 @@ type Mem struct {
 	root  *memDir
 	locks map[string]bool
 
-	capacities map[string]int64 // by directory; see SetCapacity
+	capacities map[string]capacity // by directory; see SetCapacity
 }
 
 // NewMem returns an empty file system.

@@ -7,15 +7,35 @@ import (
 	"syscall"
 )
 
+// capacity is the size of a volume, and how much of it another program has taken.
+type capacity struct{ total, taken int64 }
+
 // SetCapacity makes a directory a volume whose files can have so many bytes together. A write that exceeds them
 // stores what fits, and fails with ENOSPC. The capacity may be less than the files have already.
 func (m *Mem) SetCapacity(dir string, bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.capacities == nil {
-		m.capacities = map[string]int64{}
+		m.capacities = map[string]capacity{}
 	}
-	m.capacities[strings.Join(splitPath(dir), "/")] = bytes
+	volume := strings.Join(splitPath(dir), "/")
+	m.capacities[volume] = capacity{bytes, m.capacities[volume].taken}
+}
+
+// Fill has another program take all but some bytes of a volume. If leave is negative, it gives everything back.
+func (m *Mem) Fill(dir string, leave int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	volume := strings.Join(splitPath(dir), "/")
+	size, found := m.capacities[volume]
+	if !found {
+		return
+	}
+	if size.taken = 0; leave >= 0 {
+		node, _ := m.lookup("statfs", volume) // a missing directory has no bytes
+		size.taken = max(size.total-bytesIn(node)-leave, 0)
+	}
+	m.capacities[volume] = size
 }
 
 func (m *Mem) space(dir string) (total, usable int64) {
@@ -30,9 +50,9 @@ func (m *Mem) spaceLocked(path string) (total, usable int64) {
 	}
 	for names := splitPath(path); len(names) > 0; names = names[:len(names)-1] {
 		volume := strings.Join(names, "/")
-		if total, found := m.capacities[volume]; found {
+		if size, found := m.capacities[volume]; found {
 			node, _ := m.lookup("statfs", volume) // a missing directory has no bytes
-			return total, max(total-bytesIn(node), 0)
+			return size.total, max(size.total-size.taken-bytesIn(node), 0)
 		}
 	}
 	return -1, -1

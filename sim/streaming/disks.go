@@ -1,0 +1,116 @@
+package streaming
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"understudy/internal/streaming/commitlog"
+	"understudy/sim/engine"
+)
+
+// Disks is World with two small log directories on each broker. Replicas move between them, and another program
+// fills them. Half of its runs have witnesses, so that full brokers hand over their leaderships.
+var Disks = engine.World{
+	Name: "disks",
+	Draw: func(seed uint64, scale float64) []engine.Action {
+		c, schedule := draw(seed, scale)
+		return append(schedule, c.drawDisks(rand.New(rand.NewPCG(seed, 0xd15c5)))...)
+	},
+	Live: func(r *engine.Run) {
+		w := newWorld(r)
+		w.config.dirs, w.config.smallDisks = 2, true
+		if r.Seed%2 == 0 {
+			w.config.silenceTimeout = time.Duration(120+r.Seed%3*60) * time.Millisecond
+		}
+		w.live()
+	},
+	EarlyEnds: earlyEnds,
+}
+
+const (
+	actRelocate = "relocate"
+	actFill     = "fill"
+
+	volumeBytes  = 4 << 20
+	reserveBytes = volumeBytes / 10
+)
+
+func (c *config) drawDisks(rng *rand.Rand) (all []engine.Action) {
+	every := func(kind string, longest time.Duration) {
+		for at := time.Second; at < c.duration; at += engine.Between(rng, 0, longest) {
+			all = append(all, engine.Action{
+				At: at, Kind: kind, Who: rng.IntN(60), For: engine.Between(rng, 0, 2*time.Second), Flag: rng.IntN(3) == 0, Seed: rng.Uint64(),
+			})
+		}
+	}
+	every(actRelocate, engine.Between(rng, 200*time.Millisecond, 2*time.Second))
+	if rng.IntN(4) > 0 {
+		every(actFill, 4*time.Second)
+	}
+	return all
+}
+
+// useSmallDisks is called before a process opens its logs. The disk may be an older copy.
+func (b *broker) useSmallDisks() {
+	for _, dir := range b.w.config.logDirs() {
+		b.disk.SetCapacity(dir, volumeBytes)
+		if dir != b.filledDir || b.wiped {
+			b.disk.Fill(dir, -1)
+		}
+	}
+}
+
+// relocate moves one of the broker's logs to its other directory, or ends such a move. With dies, the broker is
+// killed during that.
+func (b *broker) relocate(dies bool, rng *rand.Rand) {
+	if !b.registered || b.paused || len(b.logs.All()) == 0 {
+		return
+	}
+	logs, dirs := b.logs.All(), b.w.config.logDirs()
+	log, target := logs[rng.IntN(len(logs))], dirs[0]
+	if (log.Dir() == target) == (rng.IntN(8) > 0) {
+		target = dirs[1]
+	}
+	if dies && !b.w.check.fragile() {
+		b.dieAt, b.dieByPower = b.diskOps+1+rng.IntN(150), b.w.config.power && rng.IntN(2) == 0 && b.w.check.mayLosePower(b)
+	}
+	b.step(func() {
+		b.logs.SetMoveThrottle([]int64{-1, -1, 20_000}[rng.IntN(3)])
+		err := b.logs.Move(log.TopicPartition(), target)
+		b.w.Trace("relocate", "broker %d: %v to %s: %v", b.id, log.TopicPartition(), target, err)
+	})
+}
+
+// workOnDisks runs the background work of the logs so often that moves end within a run.
+func (b *broker) workOnDisks() {
+	dirs := map[*commitlog.Log]string{}
+	for _, log := range b.logs.All() {
+		dirs[log] = log.Dir()
+	}
+	b.logs.Background()
+	for log, dir := range dirs {
+		if log.Dir() != dir {
+			b.w.Counts["logs moved"]++
+		}
+	}
+	if b.logs.Directories().Full() != "" {
+		b.w.Counts["moments on a full disk"]++
+	}
+}
+
+// fill has another program fill one of the broker's volumes for a while: to the last byte, or so far that followers
+// or producers soon reach their limits.
+func (b *broker) fill(d time.Duration, rng *rand.Rand) {
+	if b.filledDir != "" || !b.registered { // a process has made its ballast
+		return
+	}
+	dirs := b.w.config.logDirs()
+	b.filledDir = dirs[rng.IntN(len(dirs))]
+	leave := []int64{0, reserveBytes / 2, reserveBytes}[rng.IntN(3)] + rng.Int64N(2)*rng.Int64N(3000)
+	b.w.Trace("disk", "broker %d: %d bytes of %s are left for %v", b.id, leave, b.filledDir, d)
+	b.disk.Fill(b.filledDir, leave)
+	b.w.After(d, func() {
+		b.disk.Fill(b.filledDir, -1)
+		b.filledDir = ""
+	})
+}
