@@ -152,6 +152,7 @@ type Status struct {
 	FirstIndex, LastIndex        uint64
 	SnapshotIndex                uint64
 	LastSnapshot                 LastSnapshot
+	Room                         wal.Room
 	LogBytes                     int64
 
 	// Pending counts requests submitted here and not yet applied here.

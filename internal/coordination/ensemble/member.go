@@ -289,8 +289,8 @@ func (m *Member) Status() Status {
 		ID: m.config.ID, Leader: view.leader, Term: view.term, Members: len(members.Members()), Voters: len(members.Voters()),
 		AppliedIndex: m.applier.applied.Load(), SnapshotIndex: m.log.NewestSnapshot().Index, LogBytes: m.log.Bytes(),
 		Entries: m.applier.entries.Load(), Requests: m.applier.requests.Load(), Expired: m.applier.expired.Load(),
-		SnapshotsSent: m.snapshots.sent.Load(),
-		Syncs:         m.log.Syncs(), Snapshots: m.snapshots.times.Read(), Propagation: m.applier.propagation.Read(),
+		SnapshotsSent: m.snapshots.sent.Load(), Room: m.log.Room(),
+		Syncs: m.log.Syncs(), Snapshots: m.snapshots.times.Read(), Propagation: m.applier.propagation.Read(),
 	}
 	s.LastSnapshot, _ = m.snapshots.last.Load().(LastSnapshot)
 	s.FirstIndex, _ = m.log.FirstIndex()

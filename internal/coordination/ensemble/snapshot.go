@@ -61,6 +61,10 @@ func (s *snapshots) save(id wal.SnapshotID, frozen *znode.Snapshot) {
 	if err == nil {
 		err = m.log.Compact(s.compactTo(id, size))
 	}
+	if m.log.SurvivesFullDisk(err) {
+		m.logger.Warn("no room for a snapshot; the log keeps growing", "error", err)
+		return
+	}
 	if err != nil {
 		if !m.stopped() {
 			m.fail(err)

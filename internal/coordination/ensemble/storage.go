@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"errors"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
@@ -32,6 +33,7 @@ func (w *logWriter) put(m *pb.Message) {
 }
 
 func (w *logWriter) run(stop <-chan struct{}) {
+	w.log.AwaitRoomUntil(stop)
 	for {
 		select {
 		case <-stop:
@@ -51,7 +53,9 @@ func (w *logWriter) round() bool {
 		return true
 	}
 	if err := w.store(messages); err != nil {
-		w.fail(err) // neither this round nor a later one is acknowledged
+		if !errors.Is(err, wal.ErrGaveUp) {
+			w.fail(err) // neither this round nor a later one is acknowledged
+		}
 		return false
 	}
 	w.answer(messages)

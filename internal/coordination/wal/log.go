@@ -66,6 +66,7 @@ type Log struct {
 	failed     error
 
 	syncs metric.Times
+	room  *room // nil in a copy
 
 	mu struct {
 		sync.Mutex
@@ -205,7 +206,7 @@ func (l *Log) lastLocked() entryID {
 func (l *Log) writeFrame(frame []byte) error {
 	endFrame(frame, l.sequence)
 	start := l.active.size
-	if _, err := l.active.file.WriteAt(frame, start); err != nil {
+	if err := l.writeAt(frame, start); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -222,6 +223,14 @@ func (l *Log) writeFrame(frame []byte) error {
 		return l.replayLocked(r, l.active.number, start+int64(at))
 	})
 	return err
+}
+
+// writeAt writes to the active segment. It may be repeated after a part has found room, because nothing was synced.
+func (l *Log) writeAt(data []byte, position int64) error {
+	return l.room.await(func() error {
+		_, err := l.active.file.WriteAt(data, position)
+		return err
+	})
 }
 
 // replayLocked adds a durable record to the state in memory, after writing and in recovery.
@@ -317,12 +326,16 @@ func (l *Log) roll(state hardState) error {
 // list: Compact keeps only the last one for certain, and until then the one before has the hard state.
 func (l *Log) beginSegment(number uint32, frame []byte) error {
 	path := l.segmentPath(number)
-	file, err := l.fs.Create(path)
+	var file vfs.File
+	err := l.room.await(func() (err error) {
+		file, err = l.fs.Create(path)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	l.active = &segment{number: number, path: path, file: file, size: segmentHeader}
-	if _, err = file.WriteAt(appendSegmentHeader(nil), 0); err == nil {
+	if err = l.writeAt(appendSegmentHeader(nil), 0); err == nil {
 		err = l.writeFrame(frame)
 	}
 	if err == nil {
@@ -445,7 +458,9 @@ func (l *Log) Close() error {
 	if l.failed == nil {
 		frame := beginFrame(nil)
 		frame = appendHardStateRecord(frame, l.hardState.term, l.hardState.vote, l.hardState.commit)
-		errs = append(errs, l.writeFrame(frame))
+		if err := l.writeFrame(frame); !vfs.IsFull(err) { // only the commit index is new, as before a crash
+			errs = append(errs, err)
+		}
 	}
 	return errors.Join(append(errs, l.Abandon())...)
 }
@@ -455,6 +470,7 @@ func (l *Log) Abandon() error {
 	if l.failed == nil {
 		l.failed = errors.New("wal: the log is closed")
 	}
+	l.room.close()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var errs []error

@@ -25,9 +25,10 @@ func Open(o Options) (*Log, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
 	}
+	room := newRoom(&o)
 	l := &Log{
 		snapshots: snapshots{fs: o.FS, dir: o.Dir}, logger: o.Logger,
-		segmentBytes: o.SegmentBytes, cacheBytes: o.CacheBytes, sequence: 1,
+		segmentBytes: o.SegmentBytes, cacheBytes: o.CacheBytes, sequence: 1, room: room,
 	}
 	if o.Now == nil {
 		o.Now = time.Now
@@ -35,6 +36,9 @@ func Open(o Options) (*Log, error) {
 	if err := l.open(o); err != nil {
 		_ = l.Abandon()
 		return nil, err
+	}
+	if !o.Stepped {
+		room.start()
 	}
 	return l, nil
 }

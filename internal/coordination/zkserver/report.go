@@ -208,12 +208,16 @@ func (r reporter) environment() []setting {
 
 // Metrics are the server's figures, under the names that ZooKeeper gives them for Prometheus and,
 // for older dashboards, under those that the JMX exporter gives them. ZooKeeper has no figures for
-// damage on its disk.
+// damage and room on its disk.
 func (s *Server) Metrics() []metric.Metric {
 	status := s.member.Status()
 	list := append(reporter{s}.metrics(),
 		metric.Metric{Name: "understudy_coordinator_damage_found_total", Kind: metric.Counter, Value: one(status.Damaged)},
-		metric.Metric{Name: "understudy_coordinator_damage_repaired_total", Kind: metric.Counter, Value: one(status.Damaged && !status.Recovering)})
+		metric.Metric{Name: "understudy_coordinator_damage_repaired_total", Kind: metric.Counter, Value: one(status.Damaged && !status.Recovering)},
+		metric.Metric{Name: "understudy_coordinator_disk_full", Value: one(status.Room.Full)})
+	if status.Room.Lasts >= 0 {
+		list = append(list, metric.Metric{Name: "understudy_coordinator_seconds_until_full", Value: float64(int64(status.Room.Lasts.Seconds()))})
+	}
 	for _, m := range list {
 		if name, known := jmxNames[m.Name]; known {
 			m.Name = "zookeeper_" + name

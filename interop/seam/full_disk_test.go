@@ -1,0 +1,218 @@
+package seam
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/fleet"
+	"understudy/internal/tools/trial"
+)
+
+// smallDisks starts a cluster under load in which each server has a volume of 48 MiB.
+func smallDisks(t *testing.T) *stage {
+	t.Helper()
+	longtest.Require(t)
+	root := t.TempDir()
+	for _, server := range []string{"coordinator-1", "coordinator-2", "coordinator-3", "broker-1", "broker-2", "broker-3"} {
+		dir := filepath.Join(root, server, "data")
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if text, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=48m", "tmpfs", dir).CombinedOutput(); err != nil {
+			t.Skipf("needs root, to mount a tmpfs: %v: %s", err, text)
+		}
+		t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() })
+	}
+	c, err := trial.NewCluster(fleet.Options{Binary: program, Dir: root, StartTimeout: patience})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		c.KillAll()
+		keepLogs(t, c)
+	})
+	s := &stage{Cluster: c, replicas: 3, kinds: map[int]kind{1: ours, 2: ours, 3: ours}}
+	s.startTogether(t, s.Members)
+	s.connect(t)
+	s.open(t, 1)
+	s.begin(t, 1)
+	return s
+}
+
+// fill takes the last byte of a server's volume, as another program would. It returns how to undo that.
+func fill(t *testing.T, node *fleet.Node) (empty func()) {
+	t.Helper()
+	path := filepath.Join(node.Dir(), "data", "filler")
+	if err := os.WriteFile(path, make([]byte, 48<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatal(err)
+	}
+	return func() {
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func (s *stage) awaitProgress(t *testing.T, what string) {
+	t.Helper()
+	if _, err := s.Load.Strike(limited(t), what, s.Load.Partitions(), trial.Sudden(func() error { return nil })); err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
+}
+
+func awaitLine(t *testing.T, node *fleet.Node, line string) {
+	t.Helper()
+	until(t, node.Name+" logs "+line, func() string {
+		if text, _ := os.ReadFile(node.LogFile()); !strings.Contains(string(text), line) {
+			return "it has not"
+		}
+		return ""
+	})
+}
+
+// A topic fills the disks of all brokers. They refuse producers, serve readers, and restart. A lower retention.bytes
+// ends it. Then another program fills one broker's disk.
+func TestFullDisksOfBrokers(t *testing.T) {
+	s := smallDisks(t)
+	admin := s.Load.Admin()
+	if _, err := admin.CreateTopic(limited(t), 3, 3, map[string]*string{"segment.bytes": new("1048576")}, "large"); err != nil {
+		t.Fatal(err)
+	}
+	hog, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap()...), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableIdempotentWrite(),
+		kgo.RecordRetries(1), kgo.MetadataMinAge(10*time.Millisecond), kgo.ConsumeTopics("large"), kgo.ConsumerGroup("late"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hog.Close()
+	hog.PauseFetchTopics("large")
+	written := 0
+	until(t, "full disks", func() string {
+		err := hog.ProduceSync(limited(t), &kgo.Record{Topic: "large", Value: make([]byte, 300<<10)}).FirstErr()
+		if err == nil {
+			written++
+		}
+		if !errors.Is(err, kerr.NotEnoughReplicas) {
+			return fmt.Sprint(written, " records: ", err)
+		}
+		return ""
+	})
+	for _, node := range s.Brokers {
+		awaitLine(t, node, "disk is full")
+	}
+	s.broker(2).Kill()
+	s.restart(t, s.broker(2))
+	hog.ResumeFetchTopics("large")
+	for read := 0; read < written; {
+		ctx := limited(t)
+		if read += hog.PollFetches(ctx).NumRecords(); ctx.Err() != nil {
+			t.Fatalf("read %d of %d records", read, written)
+		}
+	}
+	until(t, "a commit", func() string {
+		if err := hog.CommitUncommittedOffsets(limited(t)); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	report, _ := exec.CommandContext(limited(t), program, "doctor", s.broker(1).Addr).CombinedOutput()
+	if !strings.Contains(strings.Join(strings.Fields(string(report)), " "), "is full: it refuses producers") {
+		t.Errorf("doctor:\n%s", report)
+	}
+	t.Logf("%d records of 300 KiB fill the disks", written)
+	if answers, err := admin.AlterTopicConfigs(limited(t), []kadm.AlterConfig{{Name: "retention.bytes", Value: new("1")}}, "large"); err != nil || answers[0].Err != nil {
+		t.Fatal(answers, err)
+	}
+	s.awaitProgress(t, "after retention")
+	s.settle(t)
+
+	var empty func()
+	s.strike(t, "a full disk", s.broker(3), trial.Sudden(func() error {
+		empty = fill(t, s.broker(3))
+		return nil
+	}))
+	until(t, "other leaders", func() string {
+		if led, err := s.Load.LedBy(limited(t), 3); err != nil || len(led) > 0 {
+			return fmt.Sprint(led, err)
+		}
+		return ""
+	})
+	s.awaitProgress(t, "without broker 3")
+	s.broker(3).Kill()
+	s.restart(t, s.broker(3))
+	empty()
+	s.settle(t)
+	s.finish(t)
+}
+
+// All coordinators continue on their reserves, and restart. One that has used its reserve up gives way, and returns.
+func TestFullDisksOfCoordinators(t *testing.T) {
+	s := smallDisks(t)
+	leader, err := s.EnsembleLeader()
+	if err != nil {
+		t.Fatal(err)
+	}
+	writes := 0
+	write := func(bytes int) string {
+		if _, err := s.zk.Create(fmt.Sprint("/n", writes), make([]byte, bytes), 0, zk.WorldACL(zk.PermAll)); err != nil && !errors.Is(err, zk.ErrNodeExists) {
+			return err.Error()
+		}
+		writes++
+		return ""
+	}
+	empty := map[*fleet.Node]func(){}
+	for _, node := range s.Members {
+		empty[node] = fill(t, node)
+	}
+	for _, node := range s.Members {
+		until(t, "a write", func() string { return write(10_000) })
+		awaitLine(t, node, "disk is full")
+		if node != leader {
+			node.Kill()
+			s.restart(t, node)
+			empty[node]()
+		}
+	}
+	if leader, err = s.EnsembleLeader(); err != nil {
+		t.Fatal(err)
+	}
+	process := leader.Process()
+	for writes < 20 {
+		until(t, "a large write", func() string { return write(500_000) })
+	}
+	awaitLine(t, leader, "this member will not lead")
+	until(t, "another leader", func() string {
+		write(10)
+		if now, err := s.EnsembleLeader(); err != nil || now == leader {
+			return fmt.Sprint("the same, or ", err)
+		}
+		return ""
+	})
+	empty[leader]()
+	awaitLine(t, leader, "the log's disk answers again")
+	for number := range writes {
+		until(t, "an acknowledged znode", func() string {
+			if exists, _, err := s.zk.Exists(fmt.Sprint("/n", number)); !exists {
+				return fmt.Sprint(number, " is missing: ", err)
+			}
+			return ""
+		})
+	}
+	if leader.Process() != process {
+		t.Error("the coordinator has ended")
+	}
+	s.awaitProgress(t, "afterwards")
+	s.finish(t)
+}
