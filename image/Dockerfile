@@ -12,6 +12,7 @@ COPY --chown=1000:0 --chmod=775 empty/ /home/appuser/
 COPY --chown=1000:0 --chmod=775 empty/ /var/lib/kafka/data/
 COPY --chown=1000:0 --chmod=775 empty/ /var/lib/zookeeper/data/
 COPY --chown=1000:0 --chmod=775 empty/ /var/lib/zookeeper/log/
+COPY --chown=1000:0 --chmod=775 empty/ /conf/
 COPY --chown=1000:0 --chmod=775 empty/ /data/
 COPY --chown=1000:0 --chmod=775 empty/ /datalog/
 # The volumes of Bitnami's images, whose user is 1001.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -15,9 +16,16 @@ const (
 	bitnamiZooKeeper = "/bitnami/zookeeper"
 )
 
-// replacesBitnami reports whether the image is the variant for Bitnami's, or has one of their volumes.
-func replacesBitnami(environment map[string]string, files fs.FS, volume string) bool {
-	return environment["UNDERSTUDY_IMAGE"] == "bitnami" || isMounted(files, volume)
+// replacesBitnami reports whether the image is the variant for Bitnami's, or has one of their volumes. Files for other
+// images can have such a mount left over, so the data decide first, and then a volume for the other images' folders.
+func replacesBitnami(environment map[string]string, files fs.FS, volume string, hasData func(folder string) bool, others ...string) bool {
+	if environment["UNDERSTUDY_IMAGE"] == "bitnami" {
+		return true
+	}
+	elsewhere := slices.ContainsFunc(others, func(folder string) bool {
+		return !strings.HasPrefix(folder, volume) && (hasData(folder) || onVolume(files, folder))
+	})
+	return isMounted(files, volume) && (hasData(volume+"/data") || !elsewhere)
 }
 
 // isYes reads a variable as Bitnami's scripts do.

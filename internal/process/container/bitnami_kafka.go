@@ -62,7 +62,8 @@ func bitnamiFile(environment map[string]string, files fs.FS, name string) string
 // isBitnamiKafka reports whether the container replaces bitnami/kafka. Files for other images often
 // have a leftover such as ALLOW_PLAINTEXT_LISTENER=yes, which must not move their data.
 func isBitnamiKafka(environment map[string]string, files fs.FS) bool {
-	return replacesBitnami(environment, files, bitnamiKafka) ||
+	records := func(folder string) bool { return hasRecords(files, folder) }
+	return replacesBitnami(environment, files, bitnamiKafka, records, kafkaDataDir) ||
 		has(environment, "KAFKA_CFG_ZOOKEEPER_CONNECT", "KAFKA_CFG_PROCESS_ROLES", "KAFKA_CFG_LISTENERS") &&
 			environment["KAFKA_ZOOKEEPER_CONNECT"]+environment["KAFKA_PROCESS_ROLES"] == ""
 }
@@ -74,6 +75,7 @@ func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, er
 	for old, name := range map[string]string{
 		"KAFKA_BROKER_USER": "KAFKA_CLIENT_USERS", "KAFKA_BROKER_PASSWORD": "KAFKA_CLIENT_PASSWORDS",
 		"KAFKA_CLIENT_LISTENER": "KAFKA_CLIENT_LISTENER_NAME", "KAFKA_CFG_TLS_CLIENT_AUTH": "KAFKA_TLS_CLIENT_AUTH",
+		"KAFKA_CFG_TLS_TYPE": "KAFKA_TLS_TYPE",
 	} {
 		environment[name] = cmp.Or(environment[old], environment[name])
 		delete(environment, old)
@@ -87,6 +89,11 @@ func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, er
 	}
 	if err != nil {
 		return Plan{}, err
+	}
+	if values["zookeeper.connect"]+values["process.roles"] == "" && mounted != "" &&
+		has(environment, "KAFKA_CFG_ZOOKEEPER_CONNECT", "KAFKA_ZOOKEEPER_CONNECT", "KAFKA_CFG_PROCESS_ROLES") {
+		return Plan{}, errors.New(mounted + " replaces all variables, and has neither zookeeper.connect nor process.roles: " +
+			"complete it, or write its keys as KAFKA_CFG_ variables and remove it")
 	}
 	if values["log.dir"] == "" {
 		setDefault(values, "log.dirs", bitnamiDefaults["log.dirs"])
@@ -115,7 +122,7 @@ func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, er
 	if plan, err = planKafka(values, environment, files); err != nil || plan.Broker == nil {
 		return plan, err
 	}
-	plan.Warnings = append(plan.Warnings, ignoredByBitnami(environment)...)
+	plan.Warnings = slices.Concat(plan.Warnings, ignoredByBitnami(environment), checkLogDirs(values, files))
 	plan.Users = logins.scramUsers(values)
 	client := logins.clientProperties(values, listeners, environment)
 	plan.ClientFiles = map[string]string{bitnamiConfig + "/producer.properties": client, bitnamiConfig + "/consumer.properties": client}

@@ -47,7 +47,8 @@ var bitnamiZooConfigs = []string{bitnamiZooConfig, bitnamiZooKeeper + "/conf"}
 // isBitnamiZooKeeper reports whether the container replaces bitnami/zookeeper. Files for other images
 // often have a leftover such as ALLOW_ANONYMOUS_LOGIN=yes, which must not move their data.
 func isBitnamiZooKeeper(environment map[string]string, files fs.FS) bool {
-	if replacesBitnami(environment, files, bitnamiZooKeeper) {
+	znodes := func(folder string) bool { return hasZnodes(files, folder) }
+	if replacesBitnami(environment, files, bitnamiZooKeeper, znodes, confluentData, cmp.Or(environment["ZOO_DATA_DIR"], officialData)) {
 		return true
 	}
 	if has(environment, "ZOO_MY_ID", "ZOOKEEPER_CLIENT_PORT", "ZOOKEEPER_SECURE_CLIENT_PORT") {

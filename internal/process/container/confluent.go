@@ -97,10 +97,22 @@ func confluent(environment map[string]string, files fs.FS) (map[string]string, e
 			}
 		}
 	}
+	added, err := confluentFile(files, "zookeeper")
+	maps.Copy(values, added)
 	if values["clientPort"] == "" && values["secureClientPort"] == "" {
 		values["clientPort"] = clientPort
 	}
-	return values, nil
+	return values, err
+}
+
+// confluentFile returns the keys in the file that Confluent's images write from their template, and start a server
+// with. Here nothing else writes it, so it has only what a command has added.
+func confluentFile(files fs.FS, server string) (map[string]string, error) {
+	file := "/etc/kafka/" + server + ".properties"
+	if template := firstFile(files, server+".properties.template", "/etc/confluent/docker"); template != "" {
+		return nil, fmt.Errorf("%s is not read: remove it, and put the keys that you have added there into %s", template, file)
+	}
+	return readProperties(files, file)
 }
 
 // confluentFolders returns dataDir and dataLogDir. In cp-zookeeper no variable changes them. Another folder
@@ -119,12 +131,10 @@ func confluentFolders(environment map[string]string, files fs.FS) (dataDir, logD
 		index = max(0, slices.IndexFunc(places, func(p place) bool { return onVolume(files, p.data) }))
 	}
 	chosen := places[index]
-	hasLog := func(folder string) bool { return firstFile(files, "log/owner", folder) != "" }
-	unused := !hasApacheZnodes(files, chosen.log) && !hasLog(chosen.log)
-	if unused && (hasLog(chosen.data) || (index > 0 || onVolume(files, chosen.data)) && !onVolume(files, chosen.log)) {
-		return chosen.data, chosen.data, nil // the log belongs on the volume, too
+	if index > 0 && !onVolume(files, chosen.log) && !hasLog(files, chosen.log) {
+		return chosen.data, chosen.data, nil
 	}
-	return chosen.data, chosen.log, nil
+	return chosen.data, logFolder(files, chosen.data, chosen.log), nil
 }
 
 // ignoredVariables names the variables that look like settings of ZooKeeper, and have no effect.

@@ -87,12 +87,17 @@ func readApache(environment map[string]string, files fs.FS) (values map[string]s
 	mounted, mountedErr := readProperties(files, mountedProperties)
 	location, locationErr := readProperties(files, LocationFile)
 	settings, settingsErr := kafkaSettings(environment)
-	if err := cmp.Or(mountedErr, locationErr, settingsErr); err != nil {
+	added, addedErr := confluentFile(files, "kafka")
+	fallback, fallbackErr := readProperties(files, "/etc/kafka/docker/server.properties")
+	if err := cmp.Or(mountedErr, locationErr, settingsErr, addedErr, fallbackErr); err != nil {
 		return nil, nil, err
 	}
 	values = map[string]string{}
-	for _, layer := range []map[string]string{mounted, location, settings} {
+	for _, layer := range []map[string]string{mounted, location, settings, added} {
 		maps.Copy(values, layer)
+	}
+	if len(values) == 0 {
+		maps.Copy(values, fallback)
 	}
 	if len(values) == 0 {
 		maps.Copy(values, withoutConfiguration)
@@ -154,6 +159,9 @@ func readSecrets(values map[string]string, files fs.FS) error {
 		name, credentials := values[store+".filename"], values[store+".credentials"]
 		delete(values, store+".filename")
 		delete(values, store+".credentials")
+		if !strings.Contains(values["advertised.listeners"], "SSL://") && values[store+".location"] != "" {
+			continue // the images then read neither
+		}
 		needed := uses(values, "SSL") && (store != "ssl.truststore" || checksClients)
 		if name != "" && (needed || firstFile(files, name, secretsDir) != "") {
 			values[store+".location"] = secretsDir + name

@@ -61,3 +61,16 @@ func hasApacheZnodes(files fs.FS, folder string) bool {
 func hasZnodes(files fs.FS, folder string) bool {
 	return hasOurZnodes(files, folder) || hasApacheZnodes(files, folder)
 }
+
+// hasLog reports whether a folder is the dataLogDir of a member, or of Apache ZooKeeper.
+func hasLog(files fs.FS, folder string) bool {
+	return hasApacheZnodes(files, folder) || firstFile(files, "log/owner", folder) != ""
+}
+
+// logFolder returns dataLogDir for an image's usual one. If only dataDir is on a volume, a new log belongs there, too.
+func logFolder(files fs.FS, dataDir, usual string) string {
+	if !hasLog(files, usual) && (firstFile(files, "log/owner", dataDir) != "" || onVolume(files, dataDir) && !onVolume(files, usual)) {
+		return dataDir
+	}
+	return usual
+}

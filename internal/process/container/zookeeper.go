@@ -116,8 +116,8 @@ func readZooCfg(environment map[string]string, files fs.FS, bitnami bool) (dir s
 // checkVolumes warns if only one of a member's two folders outlives the container.
 func checkVolumes(values map[string]string, files fs.FS) []config.Warning {
 	for _, keys := range [][2]string{{"dataDir", "dataLogDir"}, {"dataLogDir", "dataDir"}} {
-		if kept, lost := values[keys[0]], values[keys[1]]; lost != "" && onVolume(files, kept) && !isMounted(files, lost) {
-			return []config.Warning{{Key: keys[1], Value: lost, Message: "is on no volume, unlike " + keys[0] +
+		if kept, lost := values[keys[0]], values[keys[1]]; lost != "" && onVolume(files, kept) && !onVolume(files, lost) {
+			return []config.Warning{{Key: keys[1], Value: lost, Message: "is on no volume of yours, unlike " + keys[0] +
 				": a new container would lack these files, and not start; copy them to a volume, and mount it there"}}
 		}
 	}
@@ -148,6 +148,9 @@ func official(environment map[string]string, files fs.FS) (map[string]string, er
 		if err := set(values, key, "ZOO_CFG_EXTRA", value); err != nil {
 			return nil, err
 		}
+	}
+	if values["dataLogDir"] == officialLog {
+		values["dataLogDir"] = logFolder(files, values["dataDir"], officialLog)
 	}
 	return values, nil
 }
