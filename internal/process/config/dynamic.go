@@ -114,6 +114,23 @@ func (b BrokerLayers) Ignored() []string {
 	return names
 }
 
+// protections are the keys for which Kafka takes a listener's value from kafka-configs, and whose loss admits more clients.
+var protections = []string{"principal.builder.class", "sasl.enabled.mechanisms", "ssl.cipher.suites", "ssl.client.auth", "ssl.enabled.protocols"}
+
+// CheckProtections returns an error if Apache's broker has stored such a value, and server.properties has another one.
+func (b BrokerLayers) CheckProtections() error {
+	s := &settings{table: brokerKeys, values: b.Static}
+	for _, name := range sortedKeys(b.Dynamic) {
+		listener, mechanism, k := listenerKey(name)
+		value := strings.TrimSpace(b.Dynamic[name])
+		if k != nil && mechanism == "" && slices.Contains(protections, k.name) && value != s.ofListener(listener, k.name) {
+			s.problems.add(name, value, "protects this broker, and was set with kafka-configs, which has no effect here",
+				"write it into server.properties, too")
+		}
+	}
+	return s.problems.err()
+}
+
 // holds reports whether a value is the one in effect.
 func (k *key) holds(merged map[string]string, value string) bool {
 	if now, given := merged[k.name]; given {

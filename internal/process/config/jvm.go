@@ -79,7 +79,7 @@ var loggers = []string{"zookeeper.jmx.log4j.disable", "zookeeper.log.dir", "zook
 func jvmOptions(variables []string, environment func(name string) string, others ...string) map[string]string {
 	options := map[string]string{}
 	for _, variable := range variables {
-		for _, option := range strings.Fields(environment(variable)) {
+		for _, option := range jvmArguments(environment(variable)) {
 			definition, isProperty := strings.CutPrefix(option, "-D")
 			name, value, _ := strings.Cut(definition, "=")
 			concerned := strings.HasPrefix(name, "zookeeper.") || strings.HasPrefix(name, "java.security.") || strings.HasPrefix(name, "jute.")
@@ -89,6 +89,23 @@ func jvmOptions(variables []string, environment func(name string) string, others
 		}
 	}
 	return options
+}
+
+// jvmArguments splits the options in a variable. @FILE stands for those in a file.
+func jvmArguments(text string) (arguments []string) {
+	for word := range strings.FieldsSeq(text) {
+		path, isFile := strings.CutPrefix(word, "@")
+		if !isFile {
+			arguments = append(arguments, word)
+			continue
+		}
+		content, _ := readFile(path) // a file with options for the heap may have stayed behind with the JVM
+		for line := range strings.Lines(string(content)) {
+			line, _, _ = strings.Cut(line, "#")
+			arguments = append(arguments, strings.Fields(line)...)
+		}
+	}
+	return arguments
 }
 
 // ZooKey returns the key of a member for a name without dots, in any case, such as

@@ -72,3 +72,24 @@ func TestTLSOptionsOfJava(t *testing.T) {
 		}
 	}
 }
+
+func TestFileOfOptions(t *testing.T) {
+	file, member := filepath.Join(t.TempDir(), "jvm.options"), map[string]string{}
+	if err := os.WriteFile(file, []byte("# -Djute.no=1\n-Xmx1g\n-Djute.maxbuffer=5\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	AddMemberOptions(member, func(name string) string { return map[string]string{"JVMFLAGS": "@" + file}[name] })
+	if fmt.Sprint(member) != "map[jute.maxbuffer:5]" {
+		t.Error(member)
+	}
+}
+
+func TestStoredProtections(t *testing.T) {
+	const name = "listener.name.a.ssl.client.auth"
+	for static, enforced := range map[string]bool{"broker.rack": false, name: true, "ssl.client.auth": true} {
+		layers := BrokerLayers{Static: map[string]string{static: "required"}, Dynamic: map[string]string{name: "required"}}
+		if err := layers.CheckProtections(); (err == nil) != enforced {
+			t.Errorf("with %s in the file: %v", static, err)
+		}
+	}
+}

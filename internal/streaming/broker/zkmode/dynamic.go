@@ -47,6 +47,9 @@ func (d *DynamicConfig) Load(ctx context.Context) error {
 			return fmt.Errorf("read the dynamic configuration: %w", err)
 		}
 	}
+	if err := layers.CheckProtections(); err != nil && d.Layers().Dynamic == nil { // at the start
+		return err
+	}
 	d.current.Store(&layers)
 	if ignored := layers.Ignored(); len(ignored) > 0 {
 		d.Logger.Warn("ignoring dynamic settings that have no effect here; delete them with kafka-configs, or set them in server.properties", "keys", ignored)
