@@ -174,6 +174,7 @@ func (c *connection) Versions(ctx context.Context) (map[int16]wire.VersionRange,
 	return nil, err
 }
 
+func (c *connection) Received() int64         { return 0 } // responses arrive whole
 func (c *connection) Closed() <-chan struct{} { return c.closed }
 func (c *connection) Err() error              { return c.err }
 func (c *connection) Close()                  { c.end(wire.ErrClientClosed) }

@@ -19,6 +19,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		HungDirectory:     b.replicas.HungDirectory,
 		FullDirectory:     b.logs.Directories().Full,
 		OnVerdict:         b.controller.SetVerdict,
+		Stalled:           b.replicas.Stalled,
 		OnBrokerStart:     b.discardProducerIDs,
 		OnStanding:        b.setStanding,
 		ReplaceController: b.controller.Replace,

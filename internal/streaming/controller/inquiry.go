@@ -492,12 +492,14 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 		p.inquiry.vouched = true
 		return len(candidates) >= min(rules.minISR, len(p.assignment.Replicas))
 	}
-	p.inquiry.vouched = v == ifSurvives && p.survives(rules)
+	survives := v == ifSurvives && p.survives(rules)
+	// Nothing shows since when the brokers have had their default.
+	p.inquiry.vouched = survives && (rules.ownMinISR || p.survives(topicRules{minISR: 1}))
 	// If all replicas are in sync, none is left for an operator to wait for. But if none has a record, the
 	// disks may not be mounted, or the records may have moved since a backup.
 	nothingBetter := v == ifSurvives && len(p.state.ISR) == len(p.assignment.Replicas) &&
 		slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.inquiry.ends[id].offset > 0 })
-	if p.inquiry.vouched || rules.unclean || nothingBetter {
+	if survives || rules.unclean || nothingBetter {
 		return true
 	}
 	q.logStuck(p)

@@ -60,6 +60,7 @@ type Connection interface {
 	Do(ctx context.Context, request kmsg.Request) (kmsg.Response, error)
 	Start(request kmsg.Request, done func(kmsg.Response, error))
 	Versions(ctx context.Context) (map[int16]wire.VersionRange, error)
+	Received() int64
 	Closed() <-chan struct{}
 	Err() error
 	Close()

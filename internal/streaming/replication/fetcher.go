@@ -88,6 +88,7 @@ type fetcher struct {
 	grown        time.Time     // when a request last named added partitions
 	grace        time.Duration // of the request in flight: see preemptGrace
 	retry        background.Retry
+	stall        stall
 }
 
 type partitionID struct {
@@ -251,8 +252,11 @@ func (f *fetcher) rename(tp cluster.TopicPartition, id cluster.TopicID) {
 // are replicated.
 func (f *fetcher) run(ctx context.Context) {
 	defer f.disconnect()
+	f.stall.count = f.m.stallsOf(f.key.leader)
+	defer f.stall.end()
 	for ctx.Err() == nil {
 		if !f.anyReady() {
+			f.stall.end()
 			if f.idle(ctx) {
 				return
 			}
@@ -411,13 +415,14 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 	runner := f.m.background
 	deadline := runner.Now().Add(f.m.config.SocketTimeout + f.m.config.FetchMaxWait)
 	var grace time.Time
-	for {
-		runner.Wait(ctx, earlier(deadline, grace), answered, f.wake.Ready())
+	for check := runner.Now().Add(stallCheck); ; {
+		runner.Wait(ctx, earlier(earlier(deadline, grace), check), answered, f.wake.Ready())
 		select {
 		case <-answered:
 			if err != nil {
 				return nil, err
 			}
+			f.stall.end()
 			return response.(*kmsg.FetchResponse), nil
 		default:
 		}
@@ -429,8 +434,14 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 			return nil, errPreempted
 		case !now.Before(deadline):
 			return nil, fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.m.config.SocketTimeout)
+		case !now.Before(check):
+			f.stall.check(f.client.Received(), f.m.config.FetchMaxWait)
+			check = now.Add(stallCheck)
 		}
 		f.mu.Lock()
+		if len(f.parts) == 0 {
+			f.stall.end()
+		}
 		if f.urgent && grace.IsZero() {
 			grace = now.Add(f.grace)
 		}

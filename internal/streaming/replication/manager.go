@@ -30,6 +30,7 @@ type Manager struct {
 	configs     topicConfigs
 	right       leadershipRight
 	standing    standing
+	stalls      sync.Map // see stallsOf
 	refused     refusedBatches
 	disks       disks
 	pulses      pulses

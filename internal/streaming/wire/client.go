@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"understudy/internal/platform/queue"
@@ -87,6 +88,7 @@ type Client struct {
 	poisonBuffer     bool
 	closed           chan struct{} // closed when the connection has ended
 	wake             queue.Signal  // there are frames to write
+	received         atomic.Int64  // bytes
 
 	mu struct {
 		sync.Mutex
@@ -307,7 +309,7 @@ func (c *Client) writeLoop() {
 
 // readLoop reads responses until the connection ends. Then it fails the pending requests.
 func (c *Client) readLoop() {
-	reader := bufio.NewReaderSize(c.conn, 32<<10)
+	reader := bufio.NewReaderSize(countingReader{c.conn, &c.received}, 32<<10)
 	var reused reusedBuffer
 	for {
 		if c.poisonBuffer {
@@ -328,6 +330,20 @@ func (c *Client) readLoop() {
 			return
 		}
 	}
+}
+
+// Received returns how many bytes have arrived, also of a response that is not complete.
+func (c *Client) Received() int64 { return c.received.Load() }
+
+type countingReader struct {
+	conn  net.Conn
+	count *atomic.Int64
+}
+
+func (r countingReader) Read(p []byte) (int, error) {
+	n, err := r.conn.Read(p)
+	r.count.Add(int64(n))
+	return n, err
 }
 
 // deliver passes a response to the oldest pending request.

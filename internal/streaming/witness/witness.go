@@ -28,8 +28,9 @@ type Config struct {
 	Runner   background.Runner // Stop stops it
 	Logger   *slog.Logger
 
-	Connected  func() bool             // reports whether the session has a connection
-	Controller func() cluster.BrokerID // according to this broker's metadata
+	Connected  func() bool                 // reports whether the session has a connection
+	Stalled    func(cluster.BrokerID) bool // reports whether no records arrive from a leader that this broker follows
+	Controller func() cluster.BrokerID     // according to this broker's metadata
 	// HungDirectory returns a log directory in which one write has lasted for so many calls, or "".
 	HungDirectory func(calls int) string
 	// FullDirectory returns a log directory that refuses producers for lack of room, or "". It may be nil.
@@ -190,6 +191,9 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	w.evidence = evidence{connected: w.config.Connected(), peers: len(w.peers)}
 	for _, p := range w.peers {
 		seen := p.tick(ctx, now, late, !w.evidence.connected)
+		if seen.silentSince.IsZero() && w.config.Stalled(p.broker.ID) {
+			seen.silentSince = now
+		}
 		w.evidence.unlisted = w.evidence.unlisted || seen.unlisted
 		report := journal.Silence{Witness: self, Broker: p.broker.ID, BrokerEpoch: p.broker.Epoch, Since: seen.silentSince}
 		switch reported := slices.ContainsFunc(before, sameAs(report)); {

@@ -1,0 +1,57 @@
+package replication
+
+import (
+	"sync/atomic"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// A leader can answer pings and yet send no records: the network drops large packets, or its disk hangs when it
+// is read. Its followers notice that no byte of a response arrives, and tell their broker's witness.
+
+const (
+	stallCheck = time.Second
+	// stallAfter is how many checks must find no new byte, beyond the time for which a leader may hold a fetch.
+	// Checks are counted, not the time, so that a pause of this process is not held against the leader.
+	stallAfter = 3
+)
+
+// stall watches the requests of one fetcher. Only the fetcher's loop uses it.
+type stall struct {
+	received int64
+	quiet    int // checks in a row
+	stalled  bool
+	count    *atomic.Int32 // of the stalled fetchers of the same leader
+}
+
+// check is called while a response is awaited, with the bytes that the connection has received.
+func (s *stall) check(received int64, maxWait time.Duration) {
+	if s.quiet++; received != s.received {
+		s.received, s.quiet = received, 0
+	}
+	if !s.stalled && s.quiet >= stallAfter+int(maxWait/stallCheck) {
+		s.stalled = true
+		s.count.Add(1)
+	}
+}
+
+// end is called after a response, and when there is nothing to fetch.
+func (s *stall) end() {
+	if s.stalled {
+		s.count.Add(-1)
+	}
+	s.quiet, s.stalled = 0, false
+}
+
+func (m *Manager) stallsOf(leader cluster.BrokerID) *atomic.Int32 {
+	count, found := m.stalls.Load(leader)
+	if !found {
+		count, _ = m.stalls.LoadOrStore(leader, new(atomic.Int32))
+	}
+	return count.(*atomic.Int32)
+}
+
+// Stalled reports whether this broker follows partitions of a leader from which no records arrive. It takes no
+// lock that a write to a disk may hold.
+func (m *Manager) Stalled(leader cluster.BrokerID) bool { return m.stallsOf(leader).Load() > 0 }
