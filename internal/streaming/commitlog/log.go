@@ -102,6 +102,17 @@ func (l *Log) checkpointHighWatermark(offset cluster.Offset) {
 // become the only one in sync. If that one loses records nevertheless, LostTail reports it.
 func (l *Log) Secure() { l.home.background(choreSecure) }
 
+// CopiesUpTo is called before a follower takes records, with the leader's high watermark. A log that has lost its
+// end lacks records until it has caught up.
+func (l *Log) CopiesUpTo(committed cluster.Offset) {
+	if known := cluster.Offset(l.writer.startHighWatermark.Load()); known > 0 && l.EndOffset() < known && known < committed {
+		l.writer.startHighWatermark.Store(int64(committed))
+		if known == recreated { // so that the next process knows it, too
+			l.Secure()
+		}
+	}
+}
+
 // LeaderIsEmpty makes LostTail return false for an empty follower: its leader has no records either.
 func (l *Log) LeaderIsEmpty() { l.writer.tailIsComplete() }
 

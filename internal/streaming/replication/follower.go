@@ -59,6 +59,7 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 	}
 	var full error
 	if len(part.RecordBatches) > 0 {
+		h.log.CopiesUpTo(cluster.Offset(part.HighWatermark))
 		if end := h.log.EndOffset(); end != next.offset {
 			// The log has changed since the request. The next fetch begins at the log's end, and
 			// the leader checks it for divergence like any other.

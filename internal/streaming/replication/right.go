@@ -196,8 +196,8 @@ func (m *Manager) tick(ctx context.Context) {
 type tickState struct {
 	lastISRCheck partition.Instant
 	pausesSeen   uint64
-	silent       int               // silent followers at the last tick
-	nextDrop     partition.Instant // no search for their partitions before this
+	silent       bool              // a follower was silent at the last tick
+	lastDrop     partition.Instant // the end of the last search for their partitions
 }
 
 func (m *Manager) tickOnce(state *tickState) {
@@ -208,15 +208,26 @@ func (m *Manager) tickOnce(state *tickState) {
 		m.pulses.reset(now)
 	}
 	// A follower has to be silent at two ticks: its last fetch may only be read now.
-	before := state.silent
-	if state.silent = m.pulses.fallenSilent(now, m.config.FollowerSilenceMax); state.silent > 0 && before > 0 && now >= state.nextDrop {
+	silent, recently := m.pulses.anySilent(now, m.config.FollowerSilenceMax)
+	if silent && state.silent && time.Duration(now-state.lastDrop) >= m.dropPause(recently) {
 		m.shrinkISRs((*partition.Replica).DropSilent)
-		state.nextDrop = m.now() + partition.Instant(min(time.Duration(len(m.partitions.all()))*dropRest, m.config.FollowerSilenceMax))
+		state.lastDrop = m.now()
 	}
+	state.silent = silent
 	if time.Duration(now-state.lastISRCheck) >= m.config.ReplicaLagTimeMax/2 {
 		state.lastISRCheck = now
 		m.shrinkISRs((*partition.Replica).MaybeShrink)
 	}
+}
+
+// dropPause is the time between two searches for the partitions of silent followers. They go on during a long
+// silence, because an idle partition keeps such a follower until it is written to.
+func (m *Manager) dropPause(recently bool) time.Duration {
+	pause := time.Duration(len(m.partitions.all())) * dropRest
+	if recently {
+		return min(pause, m.config.FollowerSilenceMax)
+	}
+	return max(pause, m.config.FollowerSilenceMax)
 }
 
 // shrinkISRs takes followers that have fallen behind out of the ISRs. The high watermark no longer waits

@@ -54,16 +54,16 @@ func (p *pulses) silent(id cluster.BrokerID, now partition.Instant, limit time.D
 	return follower.waiting.Load() == 0 && time.Duration(int64(now)-follower.last.Load()) > limit
 }
 
-// fallenSilent counts the followers that have become silent recently. A broker that no longer
-// follows any partition of this one is silent forever.
-func (p *pulses) fallenSilent(now partition.Instant, limit time.Duration) (silent int) {
+// anySilent reports whether any follower is silent, and whether one has become so recently. A broker that no
+// longer follows any partition of this one is silent forever.
+func (p *pulses) anySilent(now partition.Instant, limit time.Duration) (silent, recently bool) {
 	p.byID.Range(func(key, _ any) bool {
-		if id := key.(cluster.BrokerID); p.silent(id, now, limit) && !p.silent(id, now, 20*limit) {
-			silent++
+		if id := key.(cluster.BrokerID); p.silent(id, now, limit) {
+			silent, recently = true, recently || !p.silent(id, now, 20*limit)
 		}
 		return true
 	})
-	return silent
+	return silent, recently
 }
 
 // reset is called after a pause of this process. Every follower counts as if it had just fetched.

@@ -40,6 +40,7 @@ type ClusterState struct {
 	at             time.Time // when the brokers were asked
 	readers        *Readers  // nil: not read
 	unresponsive   journal.Verdict
+	silences       []journal.Silence
 	lossyElections []journal.Event
 }
 
@@ -243,7 +244,7 @@ func (s *ClusterState) Diagnose() Findings {
 		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
 		checkSpace(s.spaces, s.unresponsive),
 		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
-		s.checkTokens(), CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive),
+		s.checkTokens(), CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive), s.checkLinks(),
 		s.CheckTransactions(open, s.at, transactionNoteAge), s.checkGaps(),
 	).Sorted()
 }

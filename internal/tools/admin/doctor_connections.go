@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
@@ -37,6 +38,9 @@ func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config
 	var connections, silences error
 	s.unreachable, connections = znodes.Unreachable(ctx)
 	s.unresponsive, silences = znodes.Unresponsive(ctx)
+	if silences == nil {
+		s.silences, silences = znodes.Silences(ctx, false)
+	}
 	kept, err := znodes.Journal(ctx)
 	if err == nil {
 		s.lossyElections = (&journal.Overview{Waves: kept.Waves}).Account(time.Now().Add(-journal.Recent)).Losses
@@ -78,6 +82,21 @@ func CheckUnresponsive(verdict journal.Verdict) Findings {
 	var found Findings
 	for i := range verdict {
 		found.add(Critical, verdict[i].String(), verdict[i].Remedy()).Kind = NoConnection
+	}
+	return found
+}
+
+// checkLinks finds running brokers that hear nothing of each other, while the rest hear both.
+func (s *ClusterState) checkLinks() Findings {
+	var found Findings
+	responsive := func(id cluster.BrokerID) bool {
+		return slices.Contains(s.Brokers, int32(id)) && !slices.ContainsFunc(s.unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Broker == id })
+	}
+	for _, report := range s.silences {
+		if report.Witness != report.Broker && responsive(report.Witness) && responsive(report.Broker) {
+			found.add(Warning, fmt.Sprintf("Broker %d has got no answer from broker %d since %s.", report.Witness, report.Broker, timeText(report.Since)),
+				"Check the network and the firewalls between the two. Neither can copy the other's records.").Kind = NoConnection
+		}
 	}
 	return found
 }

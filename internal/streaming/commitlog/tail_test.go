@@ -1,0 +1,28 @@
+package commitlog
+
+import (
+	"testing"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/record"
+)
+
+func TestAPartOfACopyLacksRecords(t *testing.T) {
+	l, err := openManager(t, testConfig(vfs.NewMem(), "/logs")).GetOrCreate(testPartition, cluster.TopicID{}, DefaultLogConfig(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The leader's high watermark rises while the copy is made, and after it.
+	for i, step := range []struct {
+		committed cluster.Offset
+		lost      bool
+	}{{2, true}, {3, true}, {3, false}, {9, false}} {
+		l.CopiesUpTo(step.committed)
+		batch := batchOf(t, record.BuilderOptions{}, 1, "v")
+		batch.SetBaseOffset(cluster.Offset(i))
+		if _, err := l.AppendFollower(batch); err != nil || l.LostTail() != step.lost {
+			t.Errorf("with %d of %d records: lost %v, %v", i+1, step.committed, l.LostTail(), err)
+		}
+	}
+}
