@@ -324,7 +324,8 @@ func TestLoginInABrowser(t *testing.T) {
 	b.sees("all replicas are in sync")
 
 	must(t, s.KillBroker(2))
-	b.sees("Nothing written with acks=all is lost; 1 partition has a copy less.")
+	b.sees("1 partition has a copy less.")
+	b.sees("is not known: the checks are incomplete") // she may not see what the brokers have truncated
 	b.sees("plays-0")
 	b.inspect("alice")
 	if page := b.eval("document.body.innerHTML"); strings.Contains(page, "secret") {
