@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"os"
@@ -46,6 +47,26 @@ func readCheckpoint(dir, name string) map[string]int64 {
 	return offsets
 }
 
+// indexes reports whether the time index of the segment that had a hole's first offset ends within the hole.
+// Compaction replaces a segment together with its indexes.
+func indexes(folder string, hole [2]int64) bool {
+	const entrySize = 12 // a timestamp, and the offset after the segment's base
+	paths, _ := filepath.Glob(filepath.Join(escapeGlob(folder), "*.timeindex"))
+	for _, path := range slices.Backward(paths) {
+		base, err := strconv.ParseInt(strings.TrimSuffix(filepath.Base(path), ".timeindex"), 10, 64)
+		if err != nil || base > hole[0] {
+			continue
+		}
+		data, _ := os.ReadFile(path) // a missing index proves nothing
+		if len(data) < entrySize || len(data)%entrySize != 0 {
+			return false
+		}
+		last := base + int64(binary.BigEndian.Uint32(data[len(data)-4:]))
+		return hole[0] <= last && last < hole[1]
+	}
+	return false
+}
+
 const lostFilesRemedy = "If other brokers have the partition, stop this broker, move the partition's folder away, and start it: " +
 	"it copies the records from the others. Otherwise restore the files from a backup."
 
@@ -53,17 +74,24 @@ const lostFilesRemedy = "If other brokers have the partition, stop this broker, 
 func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]int64) Findings {
 	var found Findings
 	cleaned := readCheckpoint(dir, "cleaner-offset-checkpoint")
+	_, err := os.Stat(filepath.Join(dir, ".kafka_cleanshutdown"))
+	stopped := err == nil
 	for _, folder := range slices.Sorted(maps.Keys(logs)) {
-		for _, hole := range logs[folder].holes {
-			if !logs[folder].sparse && !logs[folder].unsure && hole[1] > cleaned[folder] {
-				found.add(Critical, fmt.Sprintf("%s lacks the offsets %d to %d. Unless the topic is or was compacted, "+
-					"a segment is missing or was cut.", folder, hole[0], hole[1]-1), lostFilesRemedy)
+		log := logs[folder]
+		for _, hole := range log.holes {
+			lacks := fmt.Sprintf("%s lacks the offsets %d to %d", folder, hole[0], hole[1]-1)
+			switch {
+			case log.unsure:
+			case indexes(folder, hole):
+				found.add(Critical, lacks+", which its indexes have: a segment is missing or was cut.", lostFilesRemedy)
+			case stopped && !log.sparse && hole[1] > cleaned[folder]: // a cleaner that runs is ahead of its checkpoint
+				found.add(Warning, lacks+". Unless the topic is or was compacted, a segment is missing.", lostFilesRemedy)
 			}
 		}
 	}
 	// The checkpoint of a broker that runs can be older than a truncation or a deletion.
 	severity, unless := Note, " A broker that runs may just have truncated or deleted it."
-	if _, err := os.Stat(filepath.Join(dir, ".kafka_cleanshutdown")); err == nil {
+	if stopped {
 		severity, unless = Critical, ""
 	}
 	for _, folder := range slices.Sorted(maps.Keys(flushed)) {

@@ -236,6 +236,7 @@ func TestDiagnoseData(t *testing.T) {
 		"a torn end":       {func(first, last []byte) ([]byte, []byte) { return first, last[:len(last)-1] }, "note: "},
 		"reserved":         {func(first, last []byte) ([]byte, []byte) { return first, append(last, make([]byte, 100)...) }, "note: "},
 		"an empty segment": {func(_, last []byte) ([]byte, []byte) { return nil, last }, "critical: "},
+		"compacted away":   {func(_, last []byte) ([]byte, []byte) { return nil, last }, ""},
 		"an empty end":     {func(first, _ []byte) ([]byte, []byte) { return first, nil }, "note: "},
 		"a cut segment":    {func(first, last []byte) ([]byte, []byte) { return first[:len(first)-1], last }, "critical: "},
 	} {
@@ -253,9 +254,14 @@ func TestDiagnoseData(t *testing.T) {
 			segments[i] = batch
 		}
 		first, last := test.change(segments[0], segments[1])
+		index := []byte{7: 1, 11: 0}
+		if name == "compacted away" {
+			index = nil
+		}
 		for path, data := range map[string][]byte{
 			"meta.properties": nil, "recovery-point-offset-checkpoint": []byte("0\n1\norders 0 2\n"),
-			"orders-0/00000000000000000000.log": first, "orders-0/00000000000000000001.log": last,
+			"orders-0/00000000000000000000.timeindex": index,
+			"orders-0/00000000000000000000.log":       first, "orders-0/00000000000000000001.log": last,
 		} {
 			path = filepath.Join(dir, path)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)); err != nil {

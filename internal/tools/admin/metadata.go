@@ -216,14 +216,16 @@ func askAny[T any](ctx context.Context, ask func(ctx context.Context) (T, error)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan result, attempts)
-	for range attempts {
+	for attempt := range attempts {
 		go func() {
 			value, err := ask(ctx)
 			results <- result{value, err}
 		}()
 		select {
 		case first := <-results:
-			return first.value, first.err
+			if attempt == attempts-1 || !errors.As(first.err, new(*net.DNSError)) { // for which kgo tries no other broker
+				return first.value, first.err
+			}
 		case <-time.After(time.Second):
 		}
 	}
