@@ -316,9 +316,16 @@ func TestOpenTransactionIsTold(t *testing.T) {
 	if strings.Count(all, "Value v") != 5 || strings.Count(all, "do not get it") != 3 {
 		t.Errorf("the list: %s", all)
 	}
-	if exported := a.console.Sees("/topics/orders/export").HTML; strings.Count(exported, "\n") != 2 {
+	if exported := a.console.Sees("/topics/orders/export").HTML; strings.Count(exported, "\n") != 3 {
 		t.Errorf("the export has other records than the committed ones: %s", exported)
 	}
+	other := a.connect(kgo.TransactionalID("other"))
+	a.must(other.Requests.BeginTransaction())
+	a.write(other, "orders", 1)
+	a.must(other.Requests.EndTransaction(t.Context(), kgo.TryCommit))
+	a.console.Sees("/topics/orders/export", "An open transaction hides whether offset 7")
+	a.must(importer.Requests.EndTransaction(t.Context(), kgo.TryAbort))
+	a.console.Sees("/topics/orders/export", `"offset":6`, `"offset":7`).Lacks(`"offset":5`)
 }
 
 func TestSettingsAreJudgedByTheRulesOfTheBrokers(t *testing.T) {

@@ -107,9 +107,11 @@ func ReadRecords(ctx context.Context, client *Client, query RecordQuery) (*Found
 }
 
 // ScanRecords passes all records that a query matches to a function, one partition after the other and up to the
-// present ends. From "last" means all records. It fails if any record is missing.
+// present ends. From "last" means all records. It fails if any record is missing. Transactions that are open get
+// a moment to end first.
 func ScanRecords(ctx context.Context, client *Client, query RecordQuery, each func(*kgo.Record, Visibility) error) (err error) {
 	r := locateRecords(ctx, client, query)
+	r.awaitTransactions(ctx)
 	r.visit = func(one *kgo.Record, visibility Visibility) bool {
 		if r.matches(ctx, one) {
 			err = each(one, visibility)
@@ -125,6 +127,18 @@ func ScanRecords(ctx context.Context, client *Client, query RecordQuery, each fu
 		return errors.New(r.skipped[0])
 	}
 	return cmp.Or(err, r.undecoded)
+}
+
+// awaitTransactions waits for a moment until no transaction is open within the spans.
+func (r *recordReading) awaitTransactions(ctx context.Context) {
+	ends := LogOffsets{r.topic.Name: make([]int64, len(r.topic.Partitions))}
+	for number, left := range r.spans {
+		ends[r.topic.Name][number] = left.end
+	}
+	for until := time.Now().Add(readingTimeMax); len(r.open) > 0 && ctx.Err() == nil && time.Now().Before(until); {
+		time.Sleep(fetchWait) // Kafka's protocol has no event for it
+		r.open = ReadTransactions(ctx, r.client, []Topic{*r.topic}, ends)
+	}
 }
 
 // locateRecords finds where to begin and where to stop.

@@ -116,19 +116,31 @@ func (r *request) awaitTopic(ctx context.Context, name string, exists bool) {
 	}
 }
 
+// checkTopicID returns an error if the form is from the preview of an earlier topic with the same name.
+func (r *request) checkTopicID(ctx context.Context, name string) error {
+	id := r.PostFormValue("topicId")
+	if id == "" {
+		return nil
+	}
+	state, err := r.viewer.topics(ctx, name)
+	switch {
+	case err != nil:
+		return err
+	case state.Topic(name) == nil:
+		return notFound("There is no topic %s, or you may not see it.", name)
+	case state.Topic(name).ID != id:
+		return &pageError{http.StatusConflict, "The topic was created again since the preview. Look at it again."}
+	}
+	return nil
+}
+
 func deleteTopic(ctx context.Context, r *request, client *admin.Client) (string, error) {
 	name := r.PathValue("topic")
 	if r.PostFormValue("name") != name {
 		return "", badRequest("To delete the topic, write its name: %s.", name)
 	}
-	if id := r.PostFormValue("topicId"); id != "" {
-		_, topic, err := r.topic(ctx)
-		if err != nil {
-			return "", err
-		}
-		if topic.ID != id {
-			return "", &pageError{http.StatusConflict, "The topic was created again since the preview. Look at it again."}
-		}
+	if err := r.checkTopicID(ctx, name); err != nil {
+		return "", err
 	}
 	err := admin.DeleteTopics(ctx, client, []string{name})
 	if err == nil {

@@ -61,8 +61,12 @@ func (r *request) exportTo(file *download) error {
 		printer.Registry = r.schemas
 	}
 	err = admin.ScanRecords(r.Context(), client, *query, func(record *kgo.Record, visibility admin.Visibility) error {
-		if visibility != "" {
+		switch {
+		case visibility == admin.Aborted, visibility == admin.Open:
 			return nil
+		case visibility == admin.HeldBack && record.Attrs.IsTransactional(): // brokers tell its outcome only later
+			return &pageError{http.StatusConflict, fmt.Sprintf("An open transaction hides whether offset %d of partition %d is "+
+				"committed. Export when it has ended: the page of the topic names it.", record.Offset, record.Partition)}
 		}
 		return printer.Print(r.Context(), record)
 	})

@@ -106,6 +106,7 @@ func TestChanges(t *testing.T) {
 	r.Posts("/topics/plays/records", "key", "hamlet", "value", "to be\r\nor not").Is(http.StatusOK, "hamlet to be or not").Lacks("\r")
 	s.commit("critics", "plays", 1)
 	r.Posts("/group", "id", "critics", "topic", "plays", "to", "earliest").Is(http.StatusOK, "1 record behind")
+	r.Posts("/group", "id", "critics", "topic", "plays", "plan", "0:0:1", "topicId", "earlier").Is(http.StatusConflict, "created again")
 	r.Posts("/topics/plays/delete", "name", "operas").Is(http.StatusBadRequest, "write its name")
 
 	shows := s.reader(Config{})

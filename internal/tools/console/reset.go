@@ -19,6 +19,7 @@ import (
 // exactly the offsets that it has shown.
 type resetPlan struct {
 	Group, Topic    string
+	TopicID         string
 	Rows            []resetRow
 	Skipped, Reread int64 // records, in all partitions
 	Members         int
@@ -139,7 +140,7 @@ func (r *request) planReset(ctx context.Context, client *admin.Client, form url.
 	if err != nil {
 		return nil, err
 	}
-	plan.Members = len(group.Members)
+	plan.Members, plan.TopicID = len(group.Members), topic.ID
 	offsets, err := admin.NewOffsets(ctx, client, plan.Group, partitions, to)
 	if err != nil {
 		return nil, err
@@ -185,6 +186,9 @@ func resetOffsets(ctx context.Context, r *request, client *admin.Client) (string
 		plan, err = r.planReset(ctx, client, r.PostForm)
 	}
 	if err != nil {
+		return "", err
+	}
+	if err := r.checkTopicID(ctx, plan.Topic); err != nil {
 		return "", err
 	}
 	group, committed, err := readGroupOffsets(ctx, client, plan.Group)
