@@ -78,7 +78,7 @@ func (l *Log) Truncations() []Truncation {
 	r := &l.removed
 	r.Lock()
 	defer r.Unlock()
-	if !r.listed {
+	if !r.listed || len(r.kept) > 0 { // an operator may have deleted one
 		entries, err := l.home.files.fs.List(l.home.path())
 		r.listed, r.kept = err == nil, nil
 		for _, entry := range entries {

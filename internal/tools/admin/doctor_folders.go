@@ -59,6 +59,28 @@ func readFolders(ctx context.Context, client *Client) (folders []folder, failed 
 	return folders, failed
 }
 
+// KeptCopy is a folder in which a broker keeps acknowledged records that its partition has lost. It goes with the replica.
+type KeptCopy struct {
+	Partition cluster.TopicPartition
+	Broker    int32
+	Path      string
+}
+
+// KeptCopies returns those of the brokers that answer.
+func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	folders, _ := readFolders(ctx, client)
+	for _, f := range folders {
+		for _, t := range f.truncations {
+			if t.Path != "" {
+				copies = append(copies, KeptCopy{cluster.TopicPartition{Topic: f.topic, Partition: f.partition}, f.broker, t.Path})
+			}
+		}
+	}
+	return copies
+}
+
 // dropNewFolders forgets the folders of replicas that were assigned after the metadata were read, which would look unused.
 func (s *ClusterState) dropNewFolders(ctx context.Context, client *Client) {
 	if !slices.ContainsFunc(s.folders, func(f folder) bool { return !s.assigns(&f) }) {

@@ -44,6 +44,10 @@ func TestMistakesChangeNothing(t *testing.T) {
 	s := newStage(t, 1)
 	s.expect("topic create a -p 010", "ok$")
 	s.await("topic list", " a 10 ")
+	s.expect("topic delete a --dry-run --dry-run=false", "error: .* give it once")
+	s.expect("cluster balance a --save --dry-run", "error: .* looks like a flag")
+	s.expect("config set brokers log.retention.ms=1000 --dry-run", `to "1000" WARN: with a shorter retention`)
+	s.expect("config unset brokers log.retention.mss", "error: brokers has no setting")
 	s.expect("znode create /x old", "ok$")
 	for want, args := range map[string][]string{
 		"-server is empty":           {"-server", "", "version"},

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"understudy/internal/tools/admin"
@@ -111,6 +113,22 @@ func showSettings(ctx context.Context, s *session, name string, all bool) error 
 	return s.show(shown, "KEY SOURCE VALUE", rows)
 }
 
+func settingsOfAnyBroker(ctx context.Context, client *admin.Client) ([]kadm.Config, error) {
+	names, err := brokerNames(ctx, client)
+	if err != nil || len(names) == 0 {
+		return nil, cmp.Or(err, errors.New("no broker runs"))
+	}
+	return admin.DescribeSettings(ctx, client, admin.Resource{Kind: "broker", Name: names[0]}, true)
+}
+
+// shortensRetention reports whether a change may let the brokers delete more records. Negative means no limit.
+func shortensRetention(key, before, after string) bool {
+	old, unknown := strconv.ParseInt(before, 10, 64)
+	limit, err := strconv.ParseInt(after, 10, 64)
+	return strings.HasPrefix(strings.TrimPrefix(key, "log."), "retention.") && err == nil && limit >= 0 &&
+		(unknown != nil || old < 0 || limit < old)
+}
+
 // changeSettings says first which values it replaces.
 func changeSettings(ctx context.Context, s *session, name string, set map[string]string, unset []string, dry bool) error {
 	of, err := parseResource(name)
@@ -123,6 +141,10 @@ func changeSettings(ctx context.Context, s *session, name string, set map[string
 		return err
 	}
 	complete := err == nil && of.Kind == "topic"
+	if err == nil && of.Name == "" {
+		inEffect, err := settingsOfAnyBroker(ctx, s.Client)
+		current, complete = append(current, inEffect...), err == nil
+	}
 	for _, key := range append(slices.Sorted(maps.Keys(set)), unset...) {
 		i := slices.IndexFunc(current, func(c kadm.Config) bool { return c.Key == key })
 		value, isSet := set[key]
@@ -133,6 +155,9 @@ func changeSettings(ctx context.Context, s *session, name string, set map[string
 			return fmt.Errorf("%s has no setting %s", name, key)
 		case i >= 0 && !current[i].Sensitive && isSet:
 			s.note("%s: from %q to %q", key, current[i].MaybeValue(), value)
+			if shortensRetention(key, current[i].MaybeValue(), value) {
+				s.note("WARN: with a shorter retention, the brokers delete the records beyond it.")
+			}
 		case i >= 0 && !current[i].Sensitive:
 			s.note("%s: from %q to the default", key, current[i].MaybeValue())
 		}

@@ -25,9 +25,11 @@ type mover struct {
 	rate int64
 	dry  bool
 	save string
+	cmd  *cobra.Command
 }
 
 func (m *mover) register(cmd *cobra.Command, rate int64) {
+	m.cmd = cmd
 	cmd.Flags().Int64Var(&m.rate, "limit", rate, "the traffic for this of each broker, in bytes per second; 0: no limit")
 	cmd.Flags().BoolVar(&m.dry, "dry-run", false, "only show what would move")
 	cmd.Flags().StringVar(&m.save, "save", "", "also write the plan to this file; with --dry-run, kafka-reassign-partitions can carry it out")
@@ -38,6 +40,9 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	if m.rate < 0 {
 		return fmt.Errorf("--limit %d: give a number of bytes per second, or 0", m.rate)
 	}
+	if err := checkKeptCopies(ctx, s, plan); err != nil {
+		return err
+	}
 	if err := m.show(s, plan); err != nil || m.dry {
 		return err
 	}
@@ -47,6 +52,12 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	if m.rate > 0 && len(plan) > 0 && len(from.moving) == 0 {
 		if limited := admin.LimitedBrokers(ctx, s.Client, from.Brokers); len(limited) > 0 {
 			s.note("WARN: this replaces the limits of replication that are set for %s, and removes them at the end.", admin.BrokerList(limited))
+		}
+	}
+	if m.rate == 0 && m.cmd.Flags().Changed("limit") && len(from.moving) > 0 {
+		s.note("Removing the limits of replication, also for other moves.")
+		if err := admin.EndLimits(ctx, s.Client, from.Brokers, nil); err != nil {
+			return err
 		}
 	}
 	// Moves that run continue with the limit of this call, unless the plan replaces them.
@@ -70,7 +81,7 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	if ctx.Err() != nil {
 		return errors.New(`interrupted; moves that have begun continue: repeat the command, or use "understudy partition cancel"`)
 	}
-	if m.rate > 0 {
+	if m.rate > 0 || len(from.moving) > 0 {
 		err = errors.Join(err, endLimits(ctx, s))
 	}
 	return err

@@ -107,3 +107,14 @@ func TestBalanceAndRetire(t *testing.T) {
 		t.Errorf("there were %d records, and are %d", len(before), len(after))
 	}
 }
+
+func TestRepeatedMoveLiftsItsLimit(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", lasting, []int32{1})
+	result, interrupt := s.background("partition move a --to 2 --limit 1000")
+	s.await("kafka-reassign-partitions --list", "a-0")
+	interrupt()
+	<-result
+	s.expect("partition move a --to 2 --limit 0", "Removing the limits .* ok$")
+	s.expectNoLimits("a")
+}

@@ -17,9 +17,7 @@ func strictFlags(commands ...*cobra.Command) []*cobra.Command {
 		switch flag.Value.(type) {
 		case pflag.SliceValue, *singleValue:
 		default:
-			if flag.NoOptDefVal == "" {
-				flag.Value = &singleValue{Value: flag.Value}
-			}
+			flag.Value = &singleValue{Value: flag.Value, isFile: flag.Name == "save"}
 		}
 	}
 	for _, cmd := range commands {
@@ -32,13 +30,16 @@ func strictFlags(commands ...*cobra.Command) []*cobra.Command {
 
 type singleValue struct {
 	pflag.Value
-	given string
+	given  string
+	isFile bool
 }
 
 func (v *singleValue) Set(text string) error {
 	switch {
 	case text == "":
 		return errors.New("it is empty; give a value, or leave the flag out")
+	case strings.HasPrefix(text, "--") && v.isFile: // the name is missing, and the next flag would lose its effect
+		return errors.New("it looks like a flag; give the name of a file")
 	case v.given != "" && v.given != text:
 		return fmt.Errorf("the flag has the value %q already; give it once", v.given)
 	}

@@ -1,0 +1,30 @@
+package cli
+
+import (
+	"os"
+	"regexp"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/checks/longtest"
+)
+
+func TestMoveSparesTheCopyOfLostRecords(t *testing.T) {
+	longtest.Require(t)
+	s := newStage(t, 3)
+	s.topic("a", 1, []int32{2, 3})
+	s.must(s.KillBroker(3))
+	s.await("topic show a", "END 0 2 2,3 2 ")
+	s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("only on 2")}).FirstErr())
+	s.must(s.KillBroker(2))
+	s.must(s.StartBroker(t.Context(), 3))
+	s.await("kafka-leader-election --election-type unclean --topic a --partition 0", "Successfully")
+	s.must(s.StartBroker(t.Context(), 2))
+	s.await("doctor", "has kept them in")
+
+	s.expect("broker retire 2", "error: the move of a-0 would delete the only copy")
+	folder := regexp.MustCompile(`(\S+) on broker 2`).FindStringSubmatch(s.run(t.Context(), "broker retire 2 --dry-run"))
+	s.must(os.RemoveAll(folder[1]))
+	s.await("broker retire 2", "may be stopped")
+}
