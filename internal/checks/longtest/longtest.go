@@ -21,6 +21,15 @@ func Require(t testing.TB) {
 	}
 }
 
+// RequireNightly skips the test unless UNDERSTUDY_NIGHTLY=1 is set, too: it takes minutes.
+func RequireNightly(t testing.TB) {
+	t.Helper()
+	Require(t)
+	if os.Getenv("UNDERSTUDY_NIGHTLY") != "1" {
+		t.Skip("runs with UNDERSTUDY_NIGHTLY=1")
+	}
+}
+
 // Seed returns the seed of a test's randomness, and logs it: 1, unless UNDERSTUDY_SEED is another number,
 // or "fresh" for a new one in each run.
 func Seed(t testing.TB) uint64 {

@@ -1,0 +1,163 @@
+package seam
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/trial"
+)
+
+// TestGrowAndShrink balances and retires under load, with brokers of either kind. A third broker joins, with two
+// disks. A slow balance is interrupted and cancelled, and another one continued. Then a running broker is retired, and
+// with ours also a dead one.
+func TestGrowAndShrink(t *testing.T) {
+	longtest.RequireNightly(t)
+	for _, of := range []kind{ours, apache} {
+		t.Run(string(of), func(t *testing.T) {
+			s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{of, of, of}, properties: map[string]string{
+				"zookeeper.session.timeout.ms": "18000", "offsets.topic.replication.factor": "2",
+			}})
+			s.startTogether(t, s.Brokers[:2])
+			s.loadTwoBrokers(t)
+			joining := s.broker(3)
+			s.addDisk(t, 3)
+			s.startTogether(t, s.Brokers[2:])
+			s.awaitReplicas(t, "map[1:6 2:6 3:0]")
+
+			s.interrupt(t, "cluster balance --limit 1000")
+			s.understudy(t, "partition cancel")
+			s.expectNoLimits(t)
+			s.interrupt(t, "cluster balance --limit 1000")
+			s.understudy(t, "cluster balance")
+			s.awaitReplicas(t, "map[1:4 2:4 3:4]")
+			s.expectNoLimits(t)
+			for _, disk := range []string{"data", "disk"} {
+				if logs, _ := filepath.Glob(filepath.Join(joining.Dir(), disk, topic+"-?")); len(logs) == 0 {
+					t.Errorf("broker 3 has no replica in %s", disk)
+				}
+			}
+
+			s.understudy(t, "broker retire 1")
+			s.awaitReplicas(t, "map[1:0 2:6 3:6]")
+			s.expectNoLimits(t)
+			if of == ours {
+				s.understudy(t, "config unset broker/1 cordoned.log.dirs")
+				joining.Kill()
+				s.awaitReplicas(t, "map[1:0 2:6]")
+				s.understudy(t, "broker retire 3")
+				s.awaitReplicas(t, "map[1:6 2:6]")
+			}
+			s.finish(t)
+			s.Load.Ledger().Forget() // the consumer has read most records before they moved
+			if _, err := s.Load.ReadBack(limited(t)); err != nil || !s.Load.Ledger().Account().Clean() {
+				t.Errorf("read again: %v, %+v", err, s.Load.Ledger().Account())
+			}
+		})
+	}
+}
+
+// loadTwoBrokers starts a load on six partitions, and waits until each has more than a follower fetches at a time.
+func (s *stage) loadTwoBrokers(t *testing.T) {
+	const large = 6 * 30
+	noise, sent := rand.NewChaCha8([32]byte{}), 0
+	err := s.StartLoad(limited(t), trial.LoadConfig{
+		Topic: topic, Partitions: 6, Replicas: 2, MinInsync: 1, Every: 50 * time.Millisecond, ProducerLogger: &s.diary,
+		Next: func() ([]byte, error) {
+			value := make([]byte, 100)
+			if sent++; sent <= large {
+				value = make([]byte, 100_000)
+			}
+			_, err := noise.Read(value)
+			return value, err
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	until(t, "the large records", func() string {
+		if account := s.Load.Ledger().Account(); account.Acknowledged < 2*large {
+			return fmt.Sprintf("%+v", account)
+		}
+		return ""
+	})
+}
+
+// addDisk gives a stopped broker a second log directory.
+func (s *stage) addDisk(t *testing.T, id int) {
+	dir := s.broker(id).Dir()
+	file := filepath.Join(dir, "server.properties")
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = os.WriteFile(file, fmt.Appendf(text, "log.dirs=%s,%s\n", filepath.Join(dir, "data"), filepath.Join(dir, "disk")), 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *stage) command(t *testing.T, line string) *exec.Cmd {
+	return exec.CommandContext(limited(t), program, append(strings.Fields(line), "-c", s.broker(2).Addr)...)
+}
+
+func (s *stage) understudy(t *testing.T, line string) string {
+	t.Helper()
+	return output(t, s.command(t, line))
+}
+
+// interrupt presses Ctrl-C when a command has begun to move partitions.
+func (s *stage) interrupt(t *testing.T, line string) {
+	t.Helper()
+	command, said := s.command(t, line), &bytes.Buffer{}
+	command.Stderr = said
+	if err := command.Start(); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "a move", func() string {
+		if listed := s.understudy(t, "topic list"); !strings.Contains(listed, "moving") {
+			return listed
+		}
+		return ""
+	})
+	if err := command.Process.Signal(os.Interrupt); err != nil || command.Wait() == nil || !strings.Contains(said.String(), "interrupted") {
+		t.Fatalf("%s: %v, %s", line, err, said)
+	}
+}
+
+// awaitReplicas waits until the running brokers have these numbers of replicas of the load's topic.
+func (s *stage) awaitReplicas(t *testing.T, want string) {
+	t.Helper()
+	until(t, "the replicas "+want, func() string {
+		metadata, err := s.admin.Metadata(limited(t), topic)
+		counts := map[int32]int{}
+		for _, id := range metadata.Brokers.NodeIDs() {
+			counts[id] = 0
+			for p := range maps.Values(metadata.Topics[topic].Partitions) {
+				counts[id] += min(slices.Index(p.Replicas, id)+1, 1)
+			}
+		}
+		if got := fmt.Sprint(counts); got != want {
+			return fmt.Sprint(got, err)
+		}
+		return ""
+	})
+}
+
+func (s *stage) expectNoLimits(t *testing.T) {
+	t.Helper()
+	for _, entity := range []string{"topics/" + topic, "topics/__consumer_offsets", "brokers/1", "brokers/2", "brokers/3"} {
+		data, _, _ := s.zk.Get("/config/" + entity) // a broker may have no znode
+		if bytes.Contains(data, []byte("throttled")) || bytes.Contains(data, []byte("per.second")) {
+			t.Errorf("%s has %s", entity, data)
+		}
+	}
+}
