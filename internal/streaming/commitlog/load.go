@@ -248,7 +248,7 @@ func (l *loader) finishSwaps(entries []fs.DirEntry) (replaced []cluster.Offset, 
 		return drop
 	})
 	for _, name := range remove {
-		if err := l.home.files.fs.Remove(l.home.filePath(name)); err != nil {
+		if err := l.home.files.fs.RemoveAll(l.home.filePath(name)); err != nil { // unfinishedCopy is a folder
 			return nil, false, err
 		}
 	}

@@ -26,3 +26,17 @@ func TestAPartOfACopyLacksRecords(t *testing.T) {
 		}
 	}
 }
+
+// The process was killed while it kept records aside.
+func TestUnfinishedCopyDoesNotStopTheStart(t *testing.T) {
+	fsys := vfs.NewMem()
+	m := openManager(t, testConfig(fsys, "/logs"))
+	l := openLog(t, m, DefaultLogConfig())
+	mustAppend(t, l, batchOf(t, record.BuilderOptions{}, 1, "v"))
+	if err := fsys.MkdirAll(l.Path() + "/" + unfinishedCopy + "/segment"); err != nil {
+		t.Fatal(err)
+	}
+	if again := openManager(t, testConfig(fsys.Clone(), "/logs")).Get(testPartition); again == nil || again.EndOffset() != 1 {
+		t.Error("the log is not there")
+	}
+}
