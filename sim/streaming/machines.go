@@ -43,6 +43,7 @@ func (w *world) outage() {
 	}
 	kind := []string{"frozen", "disk", "plug", "peers", "link"}[w.Rand.IntN(5)]
 	w.Trace("outage", "of broker %d: %s", victim.id, kind)
+	o.peers = kind == "peers"
 	switch kind {
 	case "frozen": // and its session lives
 		victim.hang(outageBound)
@@ -81,6 +82,7 @@ type outage struct {
 	victim  *broker
 	cutFrom []cluster.BrokerID
 	oneLink bool
+	peers   bool // it runs, and is cut off from all other brokers
 }
 
 // stalls reports whether a partition that the other replicas could serve does not commit what it is given.
@@ -97,6 +99,12 @@ func (o *outage) stalls(p *partitionTruth) bool {
 		return false
 	case state.Leader < 0:
 		return true
+	case o.peers && slices.Equal(state.ISR, []cluster.BrokerID{victim}):
+		// The simulator's lag time can be shorter than the witnesses' limit. Then the leader has removed its
+		// followers first, and no other replica may lead. It must go on alone if the minimum allows that.
+		if o.w.config.minISR > 1 {
+			return false
+		}
 	case !o.oneLink && slices.Contains(state.ISR, victim):
 		return true
 	}

@@ -10,6 +10,7 @@ import (
 	"understudy/internal/tools/fleet"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Cluster is a fleet under load. The caller starts and kills the servers, and starts the load when
@@ -50,17 +51,20 @@ func (c *Cluster) Unsettled(ctx context.Context) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	metadata, err := c.Load.admin.Metadata(ctx)
-	if err != nil {
-		return fmt.Sprintf("no metadata: %v", err)
-	}
-	if len(metadata.Brokers) != len(c.Brokers) {
-		return fmt.Sprintf("brokers %v are registered", metadata.Brokers.NodeIDs())
-	}
-	for _, topic := range metadata.Topics.Sorted() {
-		for _, partition := range topic.Partitions.Sorted() {
-			if !inSync(partition) {
-				return fmt.Sprintf("%s-%d has leader %d, in sync %v of %v, %v", topic.Topic, partition.Partition, partition.Leader, partition.ISR, partition.Replicas, partition.Err)
+	for _, node := range c.Brokers { // one that was cut off still knows the cluster as it was
+		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.Load.producer.Broker(node.ID))
+		if err != nil {
+			c.Load.producer.ForceMetadataRefresh()
+			return fmt.Sprintf("no metadata from %s: %v", node.Name, err)
+		}
+		if len(metadata.Brokers) != len(c.Brokers) {
+			return fmt.Sprintf("%s knows %d brokers", node.Name, len(metadata.Brokers))
+		}
+		for _, topic := range metadata.Topics {
+			for _, p := range topic.Partitions {
+				if p.ErrorCode != 0 || p.Leader < 0 || len(p.ISR) != len(p.Replicas) {
+					return fmt.Sprintf("%s-%d has leader %d, in sync %v of %v, error %d", *topic.Topic, p.Partition, p.Leader, p.ISR, p.Replicas, p.ErrorCode)
+				}
 			}
 		}
 	}
