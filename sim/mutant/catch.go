@@ -43,8 +43,8 @@ const (
 	fromVariable = "SIM_MUTATION_FROM"
 	// writeVariable has the file of seeds updated.
 	writeVariable = "SIM_MUTATION_WRITE"
-	// patience is several times what a thousand seeds take on one processor.
-	patience = 20 * time.Minute
+	// runTimeout is several times what a thousand seeds take on one processor.
+	runTimeout = 20 * time.Minute
 )
 
 var (
@@ -226,14 +226,14 @@ func (c *catcher) program(t *testing.T, folder string, verb ...string) string {
 // run runs a program with a bug; -1 is none. failed reports its exit status.
 func (c *catcher) run(t *testing.T, bug int, folder, program string, args ...string) (out string, failed bool) {
 	t.Helper()
-	bounded, cancel := context.WithTimeout(t.Context(), patience)
+	bounded, cancel := context.WithTimeout(t.Context(), runTimeout)
 	defer cancel()
 	command := exec.CommandContext(bounded, program, args...)
 	command.Dir = filepath.Join(c.root, folder)
 	command.Env = append(os.Environ(), variable+"="+strconv.Itoa(bug), "GOGC=400") // there is memory, and little time
 	text, err := command.CombinedOutput()
 	if bounded.Err() != nil {
-		t.Fatalf("no result in %v", patience)
+		t.Fatalf("no result in %v", runTimeout)
 	}
 	if err != nil && !errors.As(err, new(*exec.ExitError)) {
 		t.Fatal(err)

@@ -303,8 +303,8 @@ func (p *partitionTruth) takeDeleted(m *mirror) bool {
 	return true
 }
 
-// spoiled reports whether the broker has damaged data that the cluster needs.
-func (b *broker) spoiled() bool { return b.harmed && !b.stray }
+// hasNeededDamage reports whether the broker has damaged data that the cluster needs.
+func (b *broker) hasNeededDamage() bool { return b.harmed && !b.stray }
 
 // harmed reports whether a broker's disk has been damaged.
 func (c *checker) harmed(b *broker) bool { return b.harmed }
@@ -454,10 +454,12 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 	if m.led == b.incarnation && d.HighWatermark < m.hw {
 		c.w.Fail("hw-goes-back", "leader %d of %v, epoch %d: from %d to %d", b.id, p, d.LeaderEpoch, m.hw, d.HighWatermark)
 	}
-	if least := min(c.w.config.minISR, len(d.Replicas)); m.led == b.incarnation && d.HighWatermark > m.hw && len(d.ISR) < least && !p.doomed {
+	least := min(c.w.config.minISR, len(d.Replicas))
+	leadsTooFew := m.led == b.incarnation && len(d.ISR) < least && !p.doomed
+	if leadsTooFew && d.HighWatermark > m.hw {
 		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: the high watermark goes from %d to %d with the ISR %v; %d must be in it", b.id, p, d.LeaderEpoch, m.hw, d.HighWatermark, d.ISR, least)
 	}
-	if least := min(c.w.config.minISR, len(d.Replicas)); p.data && m.led == b.incarnation && len(m.entries) > m.ledEnd && len(d.ISR) < least && !p.doomed && !c.harmed(b) {
+	if leadsTooFew && p.data && len(m.entries) > m.ledEnd && !c.harmed(b) {
 		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: takes records at %d with the ISR %v; %d must be in it", b.id, p, d.LeaderEpoch, m.ledEnd, d.ISR, least)
 	}
 	m.led, m.hw, m.ledEnd = b.incarnation, d.HighWatermark, len(m.entries)
@@ -773,7 +775,10 @@ func (c *checker) started(b *broker) {
 			end = int(log.EndOffset())
 		}
 		// If only a restored ensemble has it in the ISR, its records need not be synced.
-		if state := p.state(); !b.wiped && !b.harmed && !p.doomed && !p.outdated && end < len(m.entries) && end < len(p.ledger) && state != nil && slices.Contains(state.ISR, b.id) {
+		state := p.state()
+		inSync := !p.outdated && state != nil && slices.Contains(state.ISR, b.id)
+		excused := b.wiped || b.harmed || p.doomed
+		if inSync && !excused && end < len(m.entries) && end < len(p.ledger) {
 			c.w.Fail("committed-lost", "broker %d was killed with %d records of %v, %d committed, and finds %d", b.id, len(m.entries), p, len(p.ledger), end)
 		}
 		// Everything is read again: what recovery made of the files is to be seen.
@@ -820,7 +825,7 @@ func (c *checker) fragile() bool {
 
 // anyHarmed: some broker's files are damaged and not whole again.
 func (c *checker) anyHarmed() bool {
-	return slices.ContainsFunc(c.w.brokers, (*broker).spoiled)
+	return slices.ContainsFunc(c.w.brokers, (*broker).hasNeededDamage)
 }
 
 // mayLosePower: nothing that counts can be lost with the broker's power.
@@ -849,7 +854,9 @@ func (c *checker) mayBeDamaged(b *broker) bool {
 		}
 		if !slices.ContainsFunc(state.ISR, func(id cluster.BrokerID) bool {
 			other := c.w.brokers[id-1]
-			return other != b && other.registered && other.epoch <= state.AsOf && !other.failed && !other.harmed && !other.diskFault.badSync && !other.paused && !other.expired && !other.wiped && p.holds(id) && !c.w.network.isolated(node(id))
+			soundDisk := !other.failed && !other.harmed && !other.diskFault.badSync && !other.wiped
+			runs := other.registered && other.epoch <= state.AsOf && !other.paused && !other.expired
+			return other != b && soundDisk && runs && p.holds(id) && !c.w.network.isolated(node(id))
 		}) {
 			return false
 		}
@@ -985,7 +992,7 @@ func (w *world) settled() bool {
 			return false
 		}
 		for _, id := range online {
-			if b := w.brokers[id-1]; !b.registered || b.paused || b.spoiled() || len(p.mirror(id).entries) != length {
+			if b := w.brokers[id-1]; !b.registered || b.paused || b.hasNeededDamage() || len(p.mirror(id).entries) != length {
 				return false
 			}
 			// A follower that does not learn the high watermark shows its readers too few records.

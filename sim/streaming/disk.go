@@ -61,7 +61,7 @@ func (b *broker) dirFailed(dir string, err error) {
 	last := b.failed || w.config.dirs == 1
 	b.failed = true
 	incarnation := b.incarnation
-	patience := 200 * time.Millisecond
+	maxDelay := 200 * time.Millisecond
 	if !last {
 		if !b.opening {
 			w.After(0, func() { w.inProcess(b, time.Microsecond, func() { b.dirOffline(dir) }) })
@@ -69,9 +69,9 @@ func (b *broker) dirFailed(dir string, err error) {
 		if b.deadDir != "" {
 			return // see failDir
 		}
-		patience = 3 * time.Second
+		maxDelay = 3 * time.Second
 	}
-	w.After(w.Between(0, patience), func() {
+	w.After(w.Between(0, maxDelay), func() {
 		if b.incarnation == incarnation && b.up {
 			b.kill(errors.Is(err, errBadSync) && (last || w.check.mayLosePower(b))) // data that was not synced may be lost
 		}
@@ -106,12 +106,12 @@ func (b *broker) damage(rng *rand.Rand) {
 		files = some
 	}
 	if len(files) > 0 {
-		b.spoil(files[rng.IntN(len(files))], rng)
+		b.corrupt(files[rng.IntN(len(files))], rng)
 	}
 }
 
-// spoil flips a bit of a file, or overwrites a stretch with data from another place.
-func (b *broker) spoil(name string, rng *rand.Rand) {
+// corrupt flips a bit of a file, or overwrites a stretch with data from another place.
+func (b *broker) corrupt(name string, rng *rand.Rand) {
 	file, err := b.disk.Open(name)
 	if err != nil {
 		return

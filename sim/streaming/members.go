@@ -318,7 +318,7 @@ func (m *member) position() {
 		m.rejoin(0)
 		return
 	}
-	fetchOffsets(&m.links, m.coordinator, memberGroup, m.assigned, m.living2(func(offsets map[cluster.TopicPartition]cluster.Offset, err error) {
+	fetchOffsets(&m.links, m.coordinator, memberGroup, m.assigned, m.whileSameProcess(func(offsets map[cluster.TopicPartition]cluster.Offset, err error) {
 		if err != nil {
 			m.refused("offset fetch", err)
 			return
@@ -338,7 +338,7 @@ func (m *member) position() {
 	}))
 }
 
-func (m *member) living2(do func(map[cluster.TopicPartition]cluster.Offset, error)) func(map[cluster.TopicPartition]cluster.Offset, error) {
+func (m *member) whileSameProcess(do func(map[cluster.TopicPartition]cluster.Offset, error)) func(map[cluster.TopicPartition]cluster.Offset, error) {
 	life := m.life
 	return func(offsets map[cluster.TopicPartition]cluster.Offset, err error) {
 		if m.life == life && m.alive {

@@ -99,13 +99,13 @@ func (t *Table) Allows(client Client, operation access.Operation, resource acces
 		return true
 	}
 	v := verdict{client: client, operation: operation}
-	v.hear(t.lists[Pattern{Literal, resource.Kind, resource.Name}])
-	v.hear(t.lists[Pattern{Literal, resource.Kind, Wildcard}])
+	v.add(t.lists[Pattern{Literal, resource.Kind, resource.Name}])
+	v.add(t.lists[Pattern{Literal, resource.Kind, Wildcard}])
 	for _, length := range t.lengths[resource.Kind] {
 		if length > len(resource.Name) {
 			break
 		}
-		v.hear(t.lists[Pattern{Prefixed, resource.Kind, resource.Name[:length]}])
+		v.add(t.lists[Pattern{Prefixed, resource.Kind, resource.Name[:length]}])
 	}
 	if !v.listed {
 		return t.AllowUnlisted
@@ -124,16 +124,16 @@ func (t *Table) AllowsAny(client Client, operation access.Operation, kind access
 			continue
 		}
 		v := verdict{client: client, operation: operation}
-		v.hear(entries)
+		v.add(entries)
 		if !v.allowed || v.denied {
 			continue
 		}
 		// The pattern allows the operation. It counts unless another pattern denies all of its
 		// resources.
-		v.hear(t.lists[Pattern{Literal, kind, Wildcard}])
+		v.add(t.lists[Pattern{Literal, kind, Wildcard}])
 		for _, length := range t.lengths[kind] {
 			if length <= len(pattern.Name) && pattern.Name != Wildcard {
-				v.hear(t.lists[Pattern{Prefixed, kind, pattern.Name[:length]}])
+				v.add(t.lists[Pattern{Prefixed, kind, pattern.Name[:length]}])
 			}
 		}
 		if !v.denied {
@@ -143,7 +143,7 @@ func (t *Table) AllowsAny(client Client, operation access.Operation, kind access
 	// Some resources have no entry. AllowUnlisted holds for them, unless an entry denies all
 	// resources.
 	everything := verdict{client: client, operation: operation}
-	everything.hear(t.lists[Pattern{Literal, kind, Wildcard}])
+	everything.add(t.lists[Pattern{Literal, kind, Wildcard}])
 	return t.AllowUnlisted && !everything.denied
 }
 
@@ -154,7 +154,7 @@ type verdict struct {
 	listed, allowed, denied bool
 }
 
-func (v *verdict) hear(entries []Entry) {
+func (v *verdict) add(entries []Entry) {
 	for i := range entries {
 		e := &entries[i]
 		v.listed = true

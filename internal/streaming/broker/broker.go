@@ -534,25 +534,25 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// tellingPatience bounds how long a controller that stops waits until the brokers have confirmed
+// announceMaxWait bounds how long a controller that stops waits until the brokers have confirmed
 // their new leaders. They usually do so within milliseconds, and a JVM under load within some
 // hundred.
-const tellingPatience = time.Second
+const announceMaxWait = time.Second
 
-// farewell is how long a broker continues to answer after it has handed over. Requests in flight
+// lingerTime is how long a broker continues to answer after it has handed over. Requests in flight
 // then get NOT_LEADER_OR_FOLLOWER with the new leader's address. After a closed connection their
 // clients would have to search for it.
-const farewell = 30 * time.Millisecond
+const lingerTime = 30 * time.Millisecond
 
 func (b *Broker) linger(ctx context.Context) {
 	if b.alone(b.metadata.Image()) || b.controller == nil {
 		return
 	}
-	telling, cancel := context.WithTimeout(ctx, tellingPatience)
-	b.controller.AwaitAnswers(telling)
+	announcing, cancel := context.WithTimeout(ctx, announceMaxWait)
+	b.controller.AwaitAnswers(announcing)
 	cancel()
 	select {
-	case <-time.After(farewell):
+	case <-time.After(lingerTime):
 	case <-ctx.Done():
 	}
 }

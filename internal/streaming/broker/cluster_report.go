@@ -42,8 +42,8 @@ func (r *clusterReport) read() []metric.Metric {
 	return r.mu.metrics
 }
 
-// part is one broker's contribution to a report.
-type part struct {
+// brokerReport is one broker's contribution to a report.
+type brokerReport struct {
 	oldest, newest map[cluster.TopicPartition]int64 // offsets of the partitions that it leads
 	members        map[string]int                   // by group that it coordinates
 	committed      []kmsg.OffsetFetchResponseGroup
@@ -53,7 +53,7 @@ func (r *clusterReport) collect() []metric.Metric {
 	ctx, cancel := context.WithTimeout(context.Background(), collectTimeout)
 	defer cancel()
 	image := r.metadata.Image()
-	parts := make([]part, len(image.Brokers()))
+	parts := make([]brokerReport, len(image.Brokers()))
 	var asking sync.WaitGroup
 	for i, broker := range image.Brokers() {
 		asking.Go(func() {
@@ -88,7 +88,7 @@ func (r *clusterReport) collect() []metric.Metric {
 }
 
 // ask collects a broker's part. If the broker fails, the result has what it answered before.
-func (r *clusterReport) ask(ctx context.Context, image *metadata.Image, id cluster.BrokerID) (p part, err error) {
+func (r *clusterReport) ask(ctx context.Context, image *metadata.Image, id cluster.BrokerID) (p brokerReport, err error) {
 	const oldest, newest = -2, -1 // timestamps with a special meaning
 	if p.newest, err = r.offsets(ctx, image, id, newest); err != nil {
 		return p, err
@@ -210,10 +210,10 @@ func topicMetrics(image *metadata.Image) (list []metric.Metric) {
 			labels := partitionLabels(cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)})
 			for name, value := range map[string]int64{
 				"leader":                     int64(p.Leader),
-				"leader_is_preferred":        one(len(p.Replicas) > 0 && p.Leader == p.Replicas[0]),
+				"leader_is_preferred":        oneIf(len(p.Replicas) > 0 && p.Leader == p.Replicas[0]),
 				"replicas":                   int64(len(p.Replicas)),
 				"in_sync_replica":            int64(len(p.ISR)),
-				"under_replicated_partition": one(len(p.ISR) < len(p.Replicas)),
+				"under_replicated_partition": oneIf(len(p.ISR) < len(p.Replicas)),
 			} {
 				list = append(list, gauge("kafka_topic_partition_"+name, value, labels...))
 			}

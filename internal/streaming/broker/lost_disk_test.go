@@ -209,12 +209,12 @@ func TestLeftoverFolderIsNoRestore(t *testing.T) {
 	}
 	for _, topic := range []string{"deleted", "t"} {
 		leave(cluster.TopicPartition{Topic: topic}, cluster.TopicID{7})
-		if c.startUpToRegistration(1).session.Self().Forgotten != 0 {
+		if c.startUpToRegistration(1).session.Self().EpochFloor != 0 {
 			t.Errorf("the folder of topic %s counts as a sign of a restore", topic)
 		}
 	}
 	leave(cluster.TopicPartition{Topic: "t", Partition: 1}, old)
-	if b := c.startUpToRegistration(1).session.Self(); b.Forgotten == 0 || !slices.Contains(b.ForgottenTopics, old) {
+	if b := c.startUpToRegistration(1).session.Self(); b.EpochFloor == 0 || !slices.Contains(b.ForgottenTopics, old) {
 		t.Error("a forgotten partition of a known topic is not reported")
 	}
 }

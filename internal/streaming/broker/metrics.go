@@ -22,7 +22,7 @@ func counter(name string, value int64, labels ...metric.Label) metric.Metric {
 	return metric.Metric{Name: name, Kind: metric.Counter, Value: float64(value), Labels: labels}
 }
 
-func one(yes bool) int64 {
+func oneIf(yes bool) int64 {
 	if yes {
 		return 1
 	}
@@ -77,13 +77,13 @@ func (b *Broker) partitionMetrics() []metric.Metric {
 			leading++
 			replicas, inSync = len(p.Replicas), len(p.ISR)
 		}
-		under += one(inSync < replicas)
-		underMinimum += one(p.IsLeader && inSync < minimum)
+		under += oneIf(inSync < replicas)
+		underMinimum += oneIf(p.IsLeader && inSync < minimum)
 		add("kafka_cluster_partition_replicascount", int64(replicas))
 		add("kafka_cluster_partition_insyncreplicascount", int64(inSync))
-		add("kafka_cluster_partition_underreplicated", one(inSync < replicas))
-		add("kafka_cluster_partition_underminisr", one(p.IsLeader && inSync < minimum))
-		add("kafka_cluster_partition_atminisr", one(p.IsLeader && inSync == minimum))
+		add("kafka_cluster_partition_underreplicated", oneIf(inSync < replicas))
+		add("kafka_cluster_partition_underminisr", oneIf(p.IsLeader && inSync < minimum))
+		add("kafka_cluster_partition_atminisr", oneIf(p.IsLeader && inSync == minimum))
 	}
 	return append(list,
 		gauge("kafka_server_replicamanager_partitioncount", count),
@@ -119,13 +119,13 @@ func (b *Broker) clusterMetrics() []metric.Metric {
 					continue
 				}
 				partitions++
-				offline += one(p.Leader == cluster.NoBroker)
-				imbalance += one(len(p.Replicas) > 0 && p.Leader != p.Replicas[0])
+				offline += oneIf(p.Leader == cluster.NoBroker)
+				imbalance += oneIf(len(p.Replicas) > 0 && p.Leader != p.Replicas[0])
 			}
 		}
 	}
 	return []metric.Metric{
-		gauge("kafka_controller_kafkacontroller_activecontrollercount", one(active)),
+		gauge("kafka_controller_kafkacontroller_activecontrollercount", oneIf(active)),
 		gauge("kafka_controller_kafkacontroller_globaltopiccount", topics),
 		gauge("kafka_controller_kafkacontroller_globalpartitioncount", partitions),
 		gauge("kafka_controller_kafkacontroller_offlinepartitionscount", offline),
@@ -152,7 +152,7 @@ func (b *Broker) groupMetrics() []metric.Metric {
 // be restarted when this one is ready. reason says why the broker is not ready.
 //
 // A broker is not ready while one of its replicas is out of sync and needed: if the partition lost
-// one more broker, it would have fewer in-sync replicas than min.insync.replicas.
+// oneIf more broker, it would have fewer in-sync replicas than min.insync.replicas.
 func (b *Broker) Ready() (ready bool, reason string) {
 	image := b.metadata.Image()
 	switch {

@@ -98,7 +98,7 @@ func (b *Broker) Reorder(ctx context.Context, tp cluster.TopicPartition, replica
 	assign.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
 		Topic: tp.Topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{ordered},
 	}}
-	if err := b.order(ctx, assign); err != nil {
+	if err := b.askController(ctx, assign); err != nil {
 		return err
 	}
 	_, err := b.metadata.WaitFor(ctx, settled)
@@ -131,7 +131,7 @@ func (b *Broker) ElectPreferred(ctx context.Context, chosen func(cluster.TopicPa
 			return fmt.Errorf("the preferred replicas of %s do not lead: %w", elect.Topics[0].Topic, ctx.Err())
 		}
 		// This broker's metadata can be behind the controller's.
-		if err := b.order(ctx, elect); err != nil && !errors.Is(err, kerr.ElectionNotNeeded) && !kerr.IsRetriable(err) {
+		if err := b.askController(ctx, elect); err != nil && !errors.Is(err, kerr.ElectionNotNeeded) && !kerr.IsRetriable(err) {
 			return err
 		}
 	}
@@ -150,13 +150,13 @@ func (b *Broker) CoordinatorPartition(groupID, transactionalID string) cluster.T
 	return tp
 }
 
-// order sends a request about partitions to the controller, and returns the first error of the response.
+// askController sends a request about partitions to the controller, and returns the first error of the response.
 // It asks again until a controller answers: there may be an election.
-func (b *Broker) order(ctx context.Context, request kmsg.Request) error {
+func (b *Broker) askController(ctx context.Context, request kmsg.Request) error {
 	for retry := registry.Retry(); ; {
 		response, err := b.peers.AskController(ctx, request)
 		if err == nil {
-			if err = orderError(response); !errors.Is(err, kerr.NotController) {
+			if err = firstError(response); !errors.Is(err, kerr.NotController) {
 				return err
 			}
 		}
@@ -166,7 +166,7 @@ func (b *Broker) order(ctx context.Context, request kmsg.Request) error {
 	}
 }
 
-func orderError(response kmsg.Response) error {
+func firstError(response kmsg.Response) error {
 	var codes []int16
 	switch response := response.(type) {
 	case *kmsg.AlterPartitionAssignmentsResponse:

@@ -35,7 +35,7 @@ func (b *Broker) controlledShutdown(ctx context.Context) {
 			b.logger.Info("controlled shutdown succeeded")
 			return
 		}
-		hopeless := func(now *metadata.Image) bool { return b.alone(now) || err == nil && b.irreplaceable(now, remaining) }
+		hopeless := func(now *metadata.Image) bool { return b.alone(now) || err == nil && b.noOtherLeader(now, remaining) }
 		last := attempt >= b.config.ControlledShutdownMaxRetries || hopeless(b.metadata.Image()) || ctx.Err() != nil
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
@@ -84,9 +84,9 @@ func (b *Broker) whileEnsembleAnswers(ctx context.Context) (context.Context, con
 	return ctx, func() { cancel(nil) }
 }
 
-// irreplaceable reports whether no other broker can take over any of the partitions. Those with a
+// noOtherLeader reports whether no other broker can take over any of the partitions. Those with a
 // replica have died, or are shutting down too: then the controller lists their replicas as offline.
-func (b *Broker) irreplaceable(image *metadata.Image, partitions []cluster.TopicPartition) bool {
+func (b *Broker) noOtherLeader(image *metadata.Image, partitions []cluster.TopicPartition) bool {
 	for _, tp := range partitions {
 		state, found := image.Partition(tp)
 		if found && slices.ContainsFunc(state.Replicas, func(id cluster.BrokerID) bool {

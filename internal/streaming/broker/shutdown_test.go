@@ -103,7 +103,7 @@ func TestIrreplaceable(t *testing.T) {
 				Leader: 1, ISR: []int32{1}, Replicas: test.replicas, OfflineReplicas: test.offline,
 			}}}}
 			b.metadata.ApplyUpdateMetadata(update)
-			if got := b.irreplaceable(b.metadata.Image(), []cluster.TopicPartition{tp}); got != test.want {
+			if got := b.noOtherLeader(b.metadata.Image(), []cluster.TopicPartition{tp}); got != test.want {
 				t.Errorf("got %v", got)
 			}
 		})

@@ -139,10 +139,10 @@ type Broker struct {
 	// RegisteredMs is when the registration was created, by the ensemble's clock; 0 if the source does
 	// not have it.
 	RegisteredMs int64
-	// Forgotten is not 0 if the ensemble's data are older than the broker's logs, after a restored
+	// EpochFloor is not 0 if the ensemble's data are older than the broker's logs, after a restored
 	// backup or a lost ensemble. Then the logs have leader epochs below it that the ensemble does not
 	// know of.
-	Forgotten LeaderEpoch
+	EpochFloor LeaderEpoch
 	// ForgottenTopics are then the topics of which the broker has partitions that the ensemble does not
 	// know. The zero id represents any topic.
 	ForgottenTopics []TopicID
@@ -155,17 +155,17 @@ const EpochReserve = 1000
 // Plausible excludes leader epochs that no cluster reaches. No checksum covers an epoch in a log.
 func (e LeaderEpoch) Plausible() bool { return e < 1<<30 }
 
-// Behind reports whether the epoch has to rise because the ensemble has forgotten some (Broker.Forgotten).
+// Behind reports whether the epoch has to rise because the ensemble has forgotten some (Broker.EpochFloor).
 // That includes epochs just above the forgotten ones: they are from elections before any broker had noticed
 // the loss.
-func (e LeaderEpoch) Behind(forgotten LeaderEpoch) bool {
-	return forgotten > 0 && e < forgotten+EpochReserve/2
+func (e LeaderEpoch) Behind(floor LeaderEpoch) bool {
+	return floor > 0 && e < floor+EpochReserve/2
 }
 
 // Above returns the epoch, or a higher one if it is Behind.
-func (e LeaderEpoch) Above(forgotten LeaderEpoch) LeaderEpoch {
-	if e.Behind(forgotten) {
-		return forgotten + EpochReserve
+func (e LeaderEpoch) Above(floor LeaderEpoch) LeaderEpoch {
+	if e.Behind(floor) {
+		return floor + EpochReserve
 	}
 	return e
 }

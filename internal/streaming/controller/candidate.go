@@ -129,10 +129,10 @@ func (c *Controller) beginTerm(ctx context.Context, fence registry.Fence, depose
 	}
 }
 
-// abdicate ends a term after an operation has failed. If the session is still valid and no other
+// triggerControllerMove ends a term after an operation has failed. If the session is still valid and no other
 // controller was elected, it deletes /controller, so that any broker can be elected
 // (KafkaController.triggerControllerMove).
-func (c *Controller) abdicate(reason error) {
+func (c *Controller) triggerControllerMove(reason error) {
 	ctx, fence := c.context(), c.fence
 	c.resign(reason.Error())
 	if ctx.Err() != nil || errors.Is(reason, zkclient.ErrSessionExpired) || errors.Is(reason, zkclient.ErrClosed) {

@@ -86,7 +86,7 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 			continue
 		}
 		if next.LeaderEpoch > p.state.LeaderEpoch {
-			next.LeaderEpoch = w.raised(next.LeaderEpoch)
+			next.LeaderEpoch = w.aboveFloor(next.LeaderEpoch)
 		}
 		next.ControllerEpoch, next.AsOf = w.epoch, newest
 		if w.keepsAsOf(p, &next) {

@@ -164,7 +164,7 @@ func (e *elections) initialise(parts []*partition, done func()) {
 			continue
 		}
 		p.state = cluster.PartitionState{
-			Leader: replicas[0], LeaderEpoch: e.raised(0), ISR: replicas, ControllerEpoch: e.states.epoch, AsOf: asOf,
+			Leader: replicas[0], LeaderEpoch: e.aboveFloor(0), ISR: replicas, ControllerEpoch: e.states.epoch, AsOf: asOf,
 		}
 		if len(p.assignment.Replicas) > 1 && e.mayHaveLogs(p) {
 			p.state.Leader, p.state.ISR, p.state.AsOf = cluster.NoBroker, p.assignment.Replicas, beforeAllRegistrations

@@ -10,26 +10,26 @@ func (m *model) leaderOnline(p *partition) bool {
 	return p.state.Leader >= 0 && m.eligible(p)(p.state.Leader)
 }
 
-// forgotten returns the first leader epoch that no log has, as far as that is known, if the ensemble's data
+// epochFloor returns the first leader epoch that no log has, as far as that is known, if the ensemble's data
 // are older than the logs. Otherwise it returns 0. If an epoch were used again, logs with different records
 // would look the same. Consumers that know a later epoch than the leader's would wait for it.
 //
 // What one broker has noticed holds for all partitions: the replicas that are behind cannot notice it.
-func (m *model) forgotten() (next cluster.LeaderEpoch) {
+func (m *model) epochFloor() (next cluster.LeaderEpoch) {
 	for _, b := range m.brokers {
-		next = max(next, b.Forgotten)
+		next = max(next, b.EpochFloor)
 	}
 	return next
 }
 
 // isBehind reports whether a partition's leader epoch must rise because logs may have a later one.
 func (m *model) isBehind(p *partition) bool {
-	return p.state.LeaderEpoch.Behind(m.forgotten())
+	return p.state.LeaderEpoch.Behind(m.epochFloor())
 }
 
-// raised returns a new leader epoch, or a higher one if the ensemble has forgotten some.
-func (m *model) raised(epoch cluster.LeaderEpoch) cluster.LeaderEpoch {
-	return epoch.Above(m.forgotten())
+// aboveFloor returns a new leader epoch, or a higher one if the ensemble has forgotten some.
+func (m *model) aboveFloor(epoch cluster.LeaderEpoch) cluster.LeaderEpoch {
+	return epoch.Above(m.epochFloor())
 }
 
 // mayHaveLogs reports whether brokers have reported folders that may belong to a new partition.

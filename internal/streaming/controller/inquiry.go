@@ -388,7 +388,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		return slices.Contains(p.state.ISR, id) && p.inquiry.preferred(id, candidates[0]) == 0
 	})
 	wait := q.wait
-	if silentISR || !furthestInSync || q.forgotten() > 0 {
+	if silentISR || !furthestInSync || q.epochFloor() > 0 {
 		wait *= longWait
 	}
 	switch {

@@ -110,20 +110,20 @@ func TestRestarts(t *testing.T) {
 		return end
 	}
 	tests := []struct {
-		name    string
-		isr     []cluster.BrokerID // when the last member stopped
-		back    []cluster.BrokerID
-		apache  []cluster.BrokerID // are back, too
-		minISR  string
-		raised  bool // minISR was set after the ISR was written
-		ends    ends
-		begins  begins
-		leader  cluster.BrokerID // elected immediately
-		later   cluster.BrokerID // elected when the controller stops waiting
-		isrThen []cluster.BrokerID
-		unclean bool
-		stuck   bool
-		long    bool // the controller waits longer
+		name       string
+		isr        []cluster.BrokerID // when the last member stopped
+		back       []cluster.BrokerID
+		apache     []cluster.BrokerID // are back, too
+		minISR     string
+		aboveFloor bool // minISR was set after the ISR was written
+		ends       ends
+		begins     begins
+		leader     cluster.BrokerID // elected immediately
+		later      cluster.BrokerID // elected when the controller stops waiting
+		isrThen    []cluster.BrokerID
+		unclean    bool
+		stuck      bool
+		long       bool // the controller waits longer
 	}{
 		{name: "no member is back", isr: ids(1), back: ids(2, 3), ends: ends{2: at(4, 80), 3: at(4, 80)}, leader: none, later: none},
 		{name: "Apache's is not asked", isr: ids(1), apache: ids(1), leader: 1, later: 1, isrThen: ids(1)},
@@ -179,7 +179,7 @@ func TestRestarts(t *testing.T) {
 			ends: ends{1: at(4, 90)}, leader: none, later: 1, isrThen: ids(1), long: true},
 		{name: "two are enough for acks=all", isr: ids(1, 2, 3), back: ids(1, 2), minISR: "2",
 			ends: ends{1: at(4, 90), 2: at(4, 90)}, leader: none, later: 1, isrThen: ids(1, 2)},
-		{name: "it has lost records, and the minimum may have been 1", isr: ids(1), back: ids(1, 2, 3), minISR: "2", raised: true,
+		{name: "it has lost records, and the minimum may have been 1", isr: ids(1), back: ids(1, 2, 3), minISR: "2", aboveFloor: true,
 			ends: ends{1: short(-1, 0), 2: at(4, 80), 3: at(4, 80)}, leader: none, later: none, stuck: true},
 		{name: "all are in sync, and none has its folder", isr: ids(1, 2, 3), back: ids(1, 2, 3),
 			ends: ends{1: short(-1, 0), 2: short(-1, 0), 3: short(-1, 0)}, leader: none, later: none, stuck: true},
@@ -236,7 +236,7 @@ func TestRestarts(t *testing.T) {
 				if test.minISR != "" {
 					w.create(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{minISRKey: test.minISR}))
 				}
-				if test.raised {
+				if test.aboveFloor {
 					w.set(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{minISRKey: test.minISR}), 0)
 				}
 				comeBack := func() {

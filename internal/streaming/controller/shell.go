@@ -243,7 +243,7 @@ func (c *Controller) process(next item) {
 		c.elect()
 	case incumbentRefused:
 		c.depose(event)
-	case incumbentUnfit:
+	case controllerUnresponsive:
 		c.replace(event)
 	case sessionExpired:
 		c.expired = true
@@ -330,7 +330,7 @@ func (c *Controller) perform(effects Effects, request *item) {
 			request.answer(response)
 		}
 		if effects.Resign != nil {
-			c.abdicate(effects.Resign)
+			c.triggerControllerMove(effects.Resign)
 			return
 		}
 		if effects.WakeAfter > 0 {

@@ -17,15 +17,15 @@ import (
 type (
 	// verdictChanged has the brokers that are unresponsive now.
 	verdictChanged struct{ verdict *journal.Verdict }
-	// incumbentUnfit: the broker with this registration must not be the controller. Only the shell handles it.
-	incumbentUnfit struct{ epoch cluster.BrokerEpoch }
+	// controllerUnresponsive: the broker with this registration must not be the controller. Only the shell handles it.
+	controllerUnresponsive struct{ epoch cluster.BrokerEpoch }
 	// linksBroken has the responsive brokers that do not reach all others.
 	linksBroken struct{ ends *[]cluster.BrokerID }
 )
 
-func (verdictChanged) event() {}
-func (incumbentUnfit) event() {}
-func (linksBroken) event()    {}
+func (verdictChanged) event()         {}
+func (controllerUnresponsive) event() {}
+func (linksBroken) event()            {}
 
 // SetVerdict says which brokers are unresponsive. It does not block.
 func (c *Controller) SetVerdict(verdict journal.Verdict) {
@@ -34,7 +34,9 @@ func (c *Controller) SetVerdict(verdict journal.Verdict) {
 }
 
 // Replace makes this broker the controller if the broker with this registration is it. It does not block.
-func (c *Controller) Replace(epoch cluster.BrokerEpoch) { c.inbox.pushOnce(incumbentUnfit{epoch}) }
+func (c *Controller) Replace(epoch cluster.BrokerEpoch) {
+	c.inbox.pushOnce(controllerUnresponsive{epoch})
+}
 
 // MoveCoordinators takes the transactions from the brokers at the ends of broken links. It does not block.
 func (c *Controller) MoveCoordinators(ends []cluster.BrokerID) {
@@ -62,7 +64,7 @@ func (e *elections) onLinksBroken(ends []cluster.BrokerID) {
 	}
 }
 
-func (c *Controller) replace(event incumbentUnfit) {
+func (c *Controller) replace(event controllerUnresponsive) {
 	if c.mayDepose() && c.incumbent.broker.Epoch == event.epoch {
 		c.takeOverFrom("controller does not answer: taking over", 0)
 	}

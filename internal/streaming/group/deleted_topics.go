@@ -39,12 +39,12 @@ func (c *Coordinator) TopicsChanged(topics Topics, removed []cluster.TopicPartit
 	}
 	if topics.Current() {
 		c.EachNew(func(g *Group, now time.Time, out *statemachine.Effects) {
-			doomed := func(tp cluster.TopicPartition) bool {
+			isDeleted := func(tp cluster.TopicPartition) bool {
 				offset, _ := g.Offsets().Get(tp)
 				return offset.TopicID.IsZero() && topics.Deleted(tp)
 			}
-			if slices.ContainsFunc(g.Offsets().Recorded(), doomed) { // an empty group may stay
-				g.PartitionsDeleted(doomed, now, out)
+			if slices.ContainsFunc(g.Offsets().Recorded(), isDeleted) { // an empty group may stay
+				g.PartitionsDeleted(isDeleted, now, out)
 			}
 		})
 	}

@@ -78,7 +78,7 @@ type brokerExtension struct {
 	// controllers of earlier versions compare the logs after every restart, too.
 	UncleanStop     *bool               `json:"unclean_stop,omitempty"`
 	FirstEpoch      cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
-	Forgotten       cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
+	EpochFloor      cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
 	ForgottenTopics []string            `json:"forgotten_topic_ids,omitempty"`
 }
 
@@ -102,7 +102,7 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 	if broker.Rack != "" {
 		doc.Rack = &broker.Rack
 	}
-	doc.FirstEpoch, doc.Forgotten = broker.FirstEpoch, broker.Forgotten
+	doc.FirstEpoch, doc.EpochFloor = broker.FirstEpoch, broker.EpochFloor
 	for _, id := range broker.ForgottenTopics {
 		doc.ForgottenTopics = append(doc.ForgottenTopics, id.String())
 	}
@@ -134,7 +134,7 @@ func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 		return broker, malformed(what, data, err)
 	}
 	broker.Rack, broker.Ours = doc.Rack, doc.UncleanStop != nil
-	broker.FirstEpoch, broker.Forgotten = doc.FirstEpoch, doc.Forgotten
+	broker.FirstEpoch, broker.EpochFloor = doc.FirstEpoch, doc.EpochFloor
 	for _, text := range doc.ForgottenTopics {
 		topic, err := cluster.ParseTopicID(text)
 		if err != nil {

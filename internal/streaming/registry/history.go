@@ -14,7 +14,7 @@ import (
 // RestoreTopicID writes a topic's id into its znode if that has lost it: tools of the time before
 // Kafka 2.8 replace the whole document.
 func (r *Registry) RestoreTopicID(ctx context.Context, topic string, id cluster.TopicID) (restored bool, err error) {
-	err = r.amend(ctx, TopicPath(topic), func(data []byte) ([]byte, error) {
+	err = r.update(ctx, TopicPath(topic), func(data []byte) ([]byte, error) {
 		document, err := DecodeTopic(topic, data)
 		if err != nil || !document.ID.IsZero() {
 			return nil, err
@@ -33,7 +33,7 @@ const producerIDReserve = 1_000_000
 // a broker knows. It changes nothing if the next id is higher, unless the ensemble's data are older than
 // the broker's.
 func (r *Registry) SkipProducerIDs(ctx context.Context, broker cluster.BrokerID, used int64, older bool) (next int64, err error) {
-	err = r.amend(ctx, PathProducerIDBlock, func(data []byte) ([]byte, error) {
+	err = r.update(ctx, PathProducerIDBlock, func(data []byte) ([]byte, error) {
 		known, err := NextProducerID(data)
 		if next = known; err != nil || known > used && !older {
 			return nil, err
@@ -44,9 +44,9 @@ func (r *Registry) SkipProducerIDs(ctx context.Context, broker cluster.BrokerID,
 	return next, err
 }
 
-// amend replaces a znode's data, on condition that the znode has not changed since it was read. It
+// update replaces a znode's data, on condition that the znode has not changed since it was read. It
 // writes nothing if change returns nil.
-func (r *Registry) amend(ctx context.Context, path string, change func([]byte) ([]byte, error)) error {
+func (r *Registry) update(ctx context.Context, path string, change func([]byte) ([]byte, error)) error {
 	for {
 		read := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: path}})[0]
 		if read.Err != nil {

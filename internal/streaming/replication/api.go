@@ -123,13 +123,13 @@ type FetchPart struct {
 type FetchRequest struct {
 	Replica      cluster.BrokerID // ConsumerReplica, DebugReplica, or the follower
 	ReplicaEpoch cluster.BrokerEpoch
-	// Unproven: the epoch is not that of the follower's registration, so another program may have
+	// UnverifiedSender: the epoch is not that of the follower's registration, so another program may have
 	// sent the fetch. It gets STALE_BROKER_EPOCH and acknowledges nothing.
-	Unproven  bool
-	MaxWait   time.Duration
-	MinBytes  int32
-	MaxBytes  int32
-	Isolation int8
+	UnverifiedSender bool
+	MaxWait          time.Duration
+	MinBytes         int32
+	MaxBytes         int32
+	Isolation        int8
 	// LeaderOnly does not read from a replica that follows (Fetch up to version 10, and fetches of
 	// followers).
 	LeaderOnly bool

@@ -122,15 +122,15 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	h.role.RLock()
 	defer h.role.RUnlock()
 
-	unfit := h.unfit()
+	notLeading := h.leadershipError()
 	h.mu.Lock()
 	err := h.usableLocked()
 	switch {
 	case err != nil:
 	case !h.replica.IsLeader():
 		err = errNotLeader
-	case unfit != nil:
-		err = unfit
+	case notLeading != nil:
+		err = notLeading
 	case op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR):
 		err = kerr.NotEnoughReplicas
 	}

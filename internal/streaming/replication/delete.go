@@ -85,7 +85,7 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 	}
 	h.role.RLock()
 	defer h.role.RUnlock()
-	unfit := h.unfit()
+	notLeading := h.leadershipError()
 	h.mu.Lock()
 	leads, highWatermark := h.replica.IsLeader(), h.replica.HighWatermark()
 	h.mu.Unlock()
@@ -96,8 +96,8 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 	switch config := h.log.Config(); {
 	case !leads:
 		result.Err = errNotLeader
-	case unfit != nil:
-		result.Err = unfit
+	case notLeading != nil:
+		result.Err = notLeading
 	case config.Compact && !config.Delete:
 		result.Err = kerr.PolicyViolation
 	case target < 0 || target > highWatermark:
@@ -110,8 +110,8 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.waiters.wakeSessions(effects)                // followers with a quiet partition need the new log start
-	if result.Err = h.unfit(); result.Err != nil { // since then; no event would end a wait
+	h.waiters.wakeSessions(effects)                          // followers with a quiet partition need the new log start
+	if result.Err = h.leadershipError(); result.Err != nil { // since then; no event would end a wait
 		return
 	}
 	result.LowWatermark = h.replica.LowWatermark(h.log.StartOffset(), m.aliveFunc)
@@ -176,8 +176,8 @@ func (op *deleteOp) close() {
 	op.m.wheel.remove(&op.entry)
 	for i := range op.waits {
 		if h := op.waits[i].host; h != nil && op.results[i].Err == nil {
-			if unfit := h.mayLead(); unfit != nil {
-				op.results[i] = DeleteRecordsResult{Err: unfit, LowWatermark: cluster.NoOffset}
+			if notLeading := h.mayLead(); notLeading != nil {
+				op.results[i] = DeleteRecordsResult{Err: notLeading, LowWatermark: cluster.NoOffset}
 			}
 		}
 	}

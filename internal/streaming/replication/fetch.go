@@ -59,7 +59,7 @@ func (op *fetchOp) isFollower() bool { return op.request.Replica >= 0 }
 // block. cancel ends the wait, because the connection was closed; it may be called at any time.
 func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel func()) {
 	op := &fetchOp{m: m, request: request, done: done}
-	if op.isFollower() && !request.Unproven {
+	if op.isFollower() && !request.UnverifiedSender {
 		m.pulses.fetched(request.Replica, m.now())
 	}
 	effects := takeEffects()
@@ -80,7 +80,7 @@ func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel 
 		views = op.leaveQuiet(views)
 	}
 	parts := op.request.Parts
-	if request.MaxWait <= 0 || len(parts) == 0 && session == nil || m.right.closed.Load() || op.worthAnswering(parts, views) {
+	if request.MaxWait <= 0 || len(parts) == 0 && session == nil || m.right.closed.Load() || op.canComplete(parts, views) {
 		op.answer(parts, views)
 		return func() {}
 	}
@@ -183,7 +183,7 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 			}
 			return errNotLeader
 		}
-		if op.request.Unproven || h.replica.RefusesIncarnation(op.request.Replica, op.request.ReplicaEpoch) {
+		if op.request.UnverifiedSender || h.replica.RefusesIncarnation(op.request.Replica, op.request.ReplicaEpoch) {
 			return kerr.StaleBrokerEpoch
 		}
 	}
@@ -191,7 +191,7 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if v.nearReader = op.nearReaderLocked(h, part.FetchOffset); v.nearReader != nil {
 		return nil // the nearer replica checks the rest
 	}
-	if part.LastFetchedEpoch != cluster.NoLeaderEpoch && !(op.isFollower() && h.hasForgotten(part)) {
+	if part.LastFetchedEpoch != cluster.NoLeaderEpoch && !(op.isFollower() && h.agreesDespiteEpochCache(part)) {
 		epoch, end := h.log.EndOffsetForEpoch(part.LastFetchedEpoch)
 		if op.isFollower() && epoch == cluster.NoLeaderEpoch { // the follower has a later epoch: it goes back to what both know
 			epoch, end = h.log.EndOffsetForEpoch(h.log.LatestEpoch())
@@ -211,9 +211,9 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	return nil
 }
 
-// worthAnswering reports whether the fetch can be answered now: with an error that no LeaderAndIsr
+// canComplete reports whether the fetch can be answered now: with an error that no LeaderAndIsr
 // will resolve, a divergence, a nearer replica, or enough bytes.
-func (op *fetchOp) worthAnswering(parts []FetchPart, views []view) bool {
+func (op *fetchOp) canComplete(parts []FetchPart, views []view) bool {
 	available := 0
 	for i := range views {
 		v := &views[i]
@@ -292,7 +292,7 @@ func (op *fetchOp) answer(parts []FetchPart, views []view) {
 }
 
 func (op *fetchOp) respond(parts []FetchPart, views []view) {
-	if op.isFollower() && !op.request.Unproven {
+	if op.isFollower() && !op.request.UnverifiedSender {
 		op.m.pulses.answered(op.request.Replica, op.m.now())
 	}
 	results := make([]FetchResult, len(views))
@@ -430,7 +430,7 @@ func (op *fetchOp) wake() {
 		return
 	}
 	parts, views := op.lookAgain()
-	if op.worthAnswering(parts, views) || op.gotAwaitedRole(views) {
+	if op.canComplete(parts, views) || op.gotAwaitedRole(views) {
 		op.finish(parts, views)
 	}
 }

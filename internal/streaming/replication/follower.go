@@ -20,10 +20,10 @@ func positionOf(log *commitlog.Log, leaderEpoch cluster.LeaderEpoch) position {
 	return position{offset: log.EndOffset(), lastEpoch: log.LatestEpochUpTo(leaderEpoch), logStart: log.StartOffset()}
 }
 
-// hasForgotten reports whether a leader's log agrees with a follower's although the epoch cache does not
+// agreesDespiteEpochCache reports whether a leader's log agrees with a follower's although the epoch cache does not
 // know the follower's last epoch: it is later than the leader's. See positionOf. The leader's own batch
 // before the offset then has the same epoch.
-func (h *hosted) hasForgotten(part *FetchPart) bool {
+func (h *hosted) agreesDespiteEpochCache(part *FetchPart) bool {
 	if part.LastFetchedEpoch <= h.log.LatestEpoch() {
 		return false
 	}

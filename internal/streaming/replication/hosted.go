@@ -139,8 +139,8 @@ func (h *hosted) highWatermarkMovedLocked(effects *effects) {
 	h.waiters.wakeConsumers(h.replica.Readable(), effects)
 }
 
-// secureIfAloneLocked writes the log to disk if this replica is now the only one in sync.
-func (h *hosted) secureIfAloneLocked() {
+// flushIfAloneLocked writes the log to disk if this replica is now the only one in sync.
+func (h *hosted) flushIfAloneLocked() {
 	if len(h.replica.ISR()) == 1 && len(h.replica.Replicas()) > 1 {
 		h.log.Secure()
 	}
@@ -180,7 +180,7 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	if moved {
 		h.highWatermarkMovedLocked(effects)
 	}
-	h.secureIfAloneLocked()
+	h.flushIfAloneLocked()
 	effects.submit(h, again)
 	h.waiters.wakeSessions(effects)
 	h.mu.Unlock()

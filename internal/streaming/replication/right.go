@@ -47,7 +47,7 @@ func (r *leadershipRight) close() { r.closed.Store(true) }
 // called when an acknowledgement leaves. The caller does not hold the role lock.
 func (h *hosted) mayLead() error {
 	h.m.right.detectPause()
-	return h.unfit()
+	return h.leadershipError()
 }
 
 // MayLead reports whether the right to lead is not suspended for a partition of this broker.
@@ -56,10 +56,10 @@ func (m *Manager) MayLead(tp cluster.TopicPartition) bool {
 	return h != nil && h.mayLead() == nil && !m.StandsAside(tp)
 }
 
-// unfit does the checks of mayLead except that of the clock. A leader whose log has failed must not
+// leadershipError does the checks of mayLead except that of the clock. A leader whose log has failed must not
 // acknowledge either: the high watermark counts the leader among the replicas that have the
 // records.
-func (h *hosted) unfit() error {
+func (h *hosted) leadershipError() error {
 	switch {
 	case h.log.Failed() != nil:
 		return kerr.KafkaStorageError

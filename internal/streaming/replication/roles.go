@@ -170,7 +170,7 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 		return nil
 	}
 	if next.host == nil {
-		if m.knowsLater(tp, id, next.assignment.LeaderEpoch) {
+		if m.knowsLaterEpoch(tp, id, next.assignment.LeaderEpoch) {
 			return kerr.StaleControllerEpoch
 		}
 		if next.host, err = w.hostNew(tp, id, createdJustNow(m.config.Self, state)); err != nil {
@@ -200,10 +200,10 @@ func (m *Manager) otherTopic(tp cluster.TopicPartition, id, logID cluster.TopicI
 		"stop the broker, move the folder away, and start the broker", kerr.InconsistentTopicID, id, folder, logID)
 }
 
-// knowsLater reports whether the metadata has a later leader epoch of a partition that is not
+// knowsLaterEpoch reports whether the metadata has a later leader epoch of a partition that is not
 // hosted. Then the LeaderAndIsr of that epoch has already arrived, and was refused. If the replica
 // began in an earlier epoch now, no request would move it to the later one.
-func (m *Manager) knowsLater(tp cluster.TopicPartition, id cluster.TopicID, epoch cluster.LeaderEpoch) bool {
+func (m *Manager) knowsLaterEpoch(tp cluster.TopicPartition, id cluster.TopicID, epoch cluster.LeaderEpoch) bool {
 	image := m.config.Metadata.Image()
 	known, found := image.Partition(tp)
 	return found && !id.IsZero() && image.TopicID(tp.Topic) == id && known.LeaderEpoch > epoch
@@ -316,7 +316,7 @@ func (w *roleWork) makeLeader(t *transition) {
 	h.syncSoonLocked()
 	w.pendingBegins = h.appendPendingBeginLocked(w.pendingBegins)
 	h.highWatermarkMovedLocked(w.effects)
-	h.secureIfAloneLocked()
+	h.flushIfAloneLocked()
 	h.wakeAllLocked(w.effects)
 	w.notify(h, t.assignment.LeaderEpoch, true)
 	m.logger.Debug("became leader", "topic", h.tp.Topic, "partition", h.tp.Partition, "leaderEpoch", t.assignment.LeaderEpoch,

@@ -239,7 +239,7 @@ func (c *conn) waitForRoom() bool {
 		if ended || idle || c.essential || !c.server.memory.short() {
 			return !ended
 		}
-		c.server.relieve()
+		c.server.closeSlowAndWait()
 	}
 }
 
@@ -353,8 +353,8 @@ func (c *conn) requestFrame(reader *bufio.Reader, request *Request) ([]byte, err
 func (c *conn) awaitMemory(request *Request, capacity int) error {
 	if capacity > partBytes && !c.essential && c.server.memory.short() {
 		c.incoming.end() // the client is not slow: the server waits for memory
-		for patience := time.Now().Add(shortageWait); c.server.memory.short(); c.server.relieve() {
-			if c.ended() || time.Now().After(patience) {
+		for deadline := time.Now().Add(shortageWait); c.server.memory.short(); c.server.closeSlowAndWait() {
+			if c.ended() || time.Now().After(deadline) {
 				return errNoMemory
 			}
 		}

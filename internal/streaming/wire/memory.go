@@ -76,9 +76,9 @@ func (i *incoming) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// relieve closes slow connections, and then sleeps for a moment. Callers use it when memory is
+// closeSlowAndWait closes slow connections, and then sleeps for a moment. Callers use it when memory is
 // short.
-func (s *Server) relieve() {
+func (s *Server) closeSlowAndWait() {
 	now := time.Now()
 	var slow []*conn
 	s.mu.Lock()

@@ -51,8 +51,8 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 	}
 	p.mu.unlisted = p.mu.unlisted && askList
 	seen.unlisted = p.mu.unlisted
-	connection, patience, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)
-	overdue := p.mu.busy && connection != nil && !late && waited > patience
+	connection, maxWait, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)
+	overdue := p.mu.busy && connection != nil && !late && waited > maxWait
 	due := !p.mu.busy && (connection != nil || p.mu.heard && !p.mu.silent || waited >= redialPause)
 	if due {
 		p.mu.busy, p.mu.began = true, now
@@ -65,7 +65,7 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 	case due && connection != nil:
 		p.ping(connection, askList)
 	case due:
-		p.w.config.Runner.Do(func() { p.dial(ctx, patience+redialPause) })
+		p.w.config.Runner.Do(func() { p.dial(ctx, maxWait+redialPause) })
 	}
 	return seen
 }

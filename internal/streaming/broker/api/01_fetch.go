@@ -51,15 +51,15 @@ func (h *partitionHandlers) handleFetch(request *wire.Request) {
 	})
 }
 
-// fetch serves a request whose sender is known. unproven is replication.FetchRequest.Unproven.
-func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerID, epoch cluster.BrokerEpoch, unproven bool) {
+// fetch serves a request whose sender is known. unverified is replication.FetchRequest.UnverifiedSender.
+func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerID, epoch cluster.BrokerEpoch, unverified bool) {
 	body := request.Body.(*kmsg.FetchRequest)
 	follower, debug := replica >= 0, replica == replication.DebugReplica
 	if replica < 0 && replica != futureReplica {
 		replica = replication.ConsumerReplica // FetchRequest.isConsumer
 	}
 	body.Topics = mergeFetched(body.Topics)
-	request.Exempt = follower && !unproven
+	request.Exempt = follower && !unverified
 	f := &fetch{h: h, request: request, replica: replica, version: request.Version, isolation: body.IsolationLevel, image: h.metadata.Image()}
 	if f.follower = follower; follower {
 		request.CountAs("FetchFollower")
@@ -70,15 +70,15 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 		f.isolation = replication.ReadUncommitted // others read to the log end in any case
 	}
 	fetchRequest := replication.FetchRequest{
-		Replica:      replica,
-		ReplicaEpoch: epoch,
-		Unproven:     unproven,
-		MaxWait:      time.Duration(max(body.MaxWaitMillis, 0)) * time.Millisecond,
-		MinBytes:     body.MinBytes,
-		MaxBytes:     max(min(body.MaxBytes, h.config.FetchMaxBytes), 1), // 0 also returns the first batch
-		Isolation:    body.IsolationLevel,
-		OnlyRecords:  replica == replication.ConsumerReplica && !debug,
-		LeaderOnly:   follower || replica == replication.ConsumerReplica && request.Version <= 10,
+		Replica:          replica,
+		ReplicaEpoch:     epoch,
+		UnverifiedSender: unverified,
+		MaxWait:          time.Duration(max(body.MaxWaitMillis, 0)) * time.Millisecond,
+		MinBytes:         body.MinBytes,
+		MaxBytes:         max(min(body.MaxBytes, h.config.FetchMaxBytes), 1), // 0 also returns the first batch
+		Isolation:        body.IsolationLevel,
+		OnlyRecords:      replica == replication.ConsumerReplica && !debug,
+		LeaderOnly:       follower || replica == replication.ConsumerReplica && request.Version <= 10,
 	}
 	if follower {
 		fetchRequest.MaxBytes = max(body.MaxBytes, 1)

@@ -100,8 +100,10 @@ func (h *saslHandlers) handleAuthenticate(request *wire.Request) {
 	}
 	// This may read the user's keys from ZooKeeper. Only this connection waits for it.
 	reply, principal, err := state.step(request.Body.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes)
-	if before := request.Principal; err == nil && principal != (access.Principal{}) && before != (access.Principal{}) && principal != before {
-		err = fmt.Errorf("Cannot change principals during re-authentication from %s.%s: %s.%s", before.Type, before.Name, principal.Type, principal.Name) //nolint:staticcheck // Kafka's words
+	before, none := request.Principal, access.Principal{}
+	if changed := principal != none && before != none && principal != before; err == nil && changed {
+		//nolint:staticcheck // Kafka's words
+		err = fmt.Errorf("Cannot change principals during re-authentication from %s.%s: %s.%s", before.Type, before.Name, principal.Type, principal.Name)
 	}
 	if errors.Is(err, authentication.ErrUnavailable) { // the client tries again
 		request.Warn("a client could not authenticate", "client", request.Address, "listener", request.Listener, "mechanism", state.mechanism, "reason", err)

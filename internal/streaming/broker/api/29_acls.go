@@ -139,6 +139,7 @@ func (h *aclHandlers) handleCreateACLs(request *wire.Request) {
 
 func (h *aclHandlers) create(c *kmsg.CreateACLsRequestCreation) error {
 	operation := access.Operation(c.Operation)
+	allowsOrDenies := c.PermissionType == kmsg.ACLPermissionTypeAllow || c.PermissionType == kmsg.ACLPermissionTypeDeny
 	switch {
 	case c.ResourcePatternType != kmsg.ACLResourcePatternTypeLiteral && c.ResourcePatternType != kmsg.ACLResourcePatternTypePrefixed:
 		return refusal.New(kerr.InvalidRequest, "The pattern type of a new ACL is LITERAL or PREFIXED")
@@ -146,7 +147,7 @@ func (h *aclHandlers) create(c *kmsg.CreateACLsRequestCreation) error {
 		return refusal.New(kerr.InvalidRequest, "Invalid resource")
 	case c.ResourceType == kmsg.ACLResourceTypeCluster && c.ResourceName != access.Cluster.Name:
 		return refusal.New(kerr.InvalidRequest, "The only valid name for the CLUSTER resource is %s", access.Cluster.Name)
-	case operation < acl.All || operation > access.DescribeTokens || c.PermissionType != kmsg.ACLPermissionTypeAllow && c.PermissionType != kmsg.ACLPermissionTypeDeny:
+	case operation < acl.All || operation > access.DescribeTokens || !allowsOrDenies:
 		return refusal.New(kerr.InvalidRequest, "Invalid operation or permission type")
 	case !strings.Contains(c.Principal, ":") || c.Host == "":
 		return refusal.New(kerr.InvalidRequest, "Could not parse the principal %q or the host %q", c.Principal, c.Host)

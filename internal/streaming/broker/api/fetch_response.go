@@ -110,9 +110,10 @@ func (f *fetch) tryEncodePartition(out *fetchBody, p *fetched, leaders *leaderEn
 			out.int64(int64(result.LogStartOffset))
 		}
 	}
+	readsRecords := result.Err == nil && result.Diverging == nil && result.NearReader == nil
 	switch {
 	case f.version < 4:
-	case f.isolation == replication.ReadCommitted && result.Err == nil && result.Diverging == nil && result.NearReader == nil && !f.cutShort(p) || f.notInCluster(p):
+	case f.isolation == replication.ReadCommitted && readsRecords && !f.cutShort(p), f.notInCluster(p):
 		out.arrayLen(len(result.Aborted), flexible)
 	default: // null: not requested, or no records are read
 		out.arrayLen(-1, flexible)

@@ -40,9 +40,9 @@ func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
 	k.reportUnassigned(logs, known)
 	older := unbound && len(logs) > 0 && len(known) == 0 || k.ensembleIsOlder(logs, known, states)
 	if older {
-		k.forgotten, k.forgottenTopics = latestEpoch(logs)+1, unknownTopics(logs, known)
+		k.epochFloor, k.forgottenTopics = latestEpoch(logs)+1, unknownTopics(logs, known)
 		k.logger.Warn("the data of ZooKeeper are older than this broker's logs; leader epochs and producer ids continue above those in the logs",
-			"leaderEpochsBelow", k.forgotten)
+			"leaderEpochsBelow", k.epochFloor)
 	}
 	return k.skipProducerIDs(ctx, logs, older)
 }

@@ -36,7 +36,7 @@ type Keeper struct {
 	epoch     atomic.Int64 // cluster.BrokerEpoch of the present registration
 	// These are for the registration; see cluster.Broker. Only Register uses firstEpoch.
 	firstEpoch      cluster.BrokerEpoch
-	forgotten       cluster.LeaderEpoch
+	epochFloor      cluster.LeaderEpoch
 	forgottenTopics []cluster.TopicID
 
 	registry *registry.Registry

@@ -116,8 +116,8 @@ func (g *Group) PartitionsDeleted(deleted func(TopicPartition) bool, now time.Ti
 
 // end deletes offsets, and the group itself if it has neither offsets nor members then. As in
 // Kafka, member ids that were given out and not used do not keep the group.
-func (g *Group) end(doomed []TopicPartition, now time.Time, out *Effects) {
-	write := Write{Records: g.offsets.Forget(doomed)}
+func (g *Group) end(deleted []TopicPartition, now time.Time, out *Effects) {
+	write := Write{Records: g.offsets.Forget(deleted)}
 	if g.state == Empty && g.offsets.Empty() {
 		since := g.stateSince
 		g.transition(Dead, now)

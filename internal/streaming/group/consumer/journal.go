@@ -14,10 +14,10 @@ import (
 // made in the meantime share the next one, together with those of a flight that failed. So the log
 // never has a change without an earlier one on which it depends.
 type journal struct {
-	changed []recordName // in the order of the changes
-	noted   map[recordName]bool
-	waiting []answer // for a flight with all changes until now
-	flight  *flight  // nil: none is in progress
+	changed      []recordName // in the order of the changes
+	noted        map[recordName]bool
+	waiting      []answer      // for a flight with all changes until now
+	pendingWrite *pendingWrite // nil: none is in progress
 
 	// released are the partitions that a member may have given up since the last flight began. The log can
 	// still name that member as their owner, so no other gets them: Kafka 4 does not load a partition with
@@ -61,7 +61,7 @@ func (j *journal) release(one partition) {
 
 // releasing reports whether the log may still have an earlier owner of a partition.
 func (j *journal) releasing(one partition) bool {
-	return j.released[one] || j.flight != nil && j.flight.released[one]
+	return j.released[one] || j.pendingWrite != nil && j.pendingWrite.released[one]
 }
 
 // again notes changes whose write has failed, or may still fail.
@@ -73,8 +73,8 @@ func (j *journal) again(parts ...[]change) {
 	}
 }
 
-// flight is a set of changes that is being written, in parts.
-type flight struct {
+// pendingWrite is a set of changes that is being written, in parts.
+type pendingWrite struct {
 	parts    [][]change // the first one is being written
 	answers  []answer
 	released map[partition]bool // see journal
@@ -98,19 +98,19 @@ func (g *Group) finish(to Token, body any, refuse func(*kerr.Error) any, out *Ef
 	case to == nil:
 	case len(j.changed) > 0:
 		j.waiting = append(j.waiting, answer{to, body, refuse})
-	case j.flight != nil:
-		j.flight.answers = append(j.flight.answers, answer{to, body, refuse})
+	case j.pendingWrite != nil:
+		j.pendingWrite.answers = append(j.pendingWrite.answers, answer{to, body, refuse})
 	default:
 		out.Reply(to, body)
 	}
-	if j.flight == nil && len(j.changed) > 0 {
-		g.launch(out)
+	if j.pendingWrite == nil && len(j.changed) > 0 {
+		g.startWrite(out)
 	}
 }
 
-// launch writes what has changed.
-func (g *Group) launch(out *Effects) {
-	f := &flight{answers: g.journal.waiting, released: g.journal.released}
+// startWrite writes what has changed.
+func (g *Group) startWrite(out *Effects) {
+	f := &pendingWrite{answers: g.journal.waiting, released: g.journal.released}
 	size := 0
 	headless := g.journal.noted[recordName{kind: records.GroupKey}] // the log would have no group after this part
 	for _, c := range g.takeChanges() {
@@ -122,7 +122,7 @@ func (g *Group) launch(out *Effects) {
 		f.parts[last], size = append(f.parts[last], c), size+added
 		headless = headless && c.record.Value == nil
 	}
-	g.journal.flight, g.journal.waiting, g.journal.released = f, nil, nil
+	g.journal.pendingWrite, g.journal.waiting, g.journal.released = f, nil, nil
 	g.writePart(out)
 }
 
@@ -172,7 +172,7 @@ func (g *Group) takeChanges() []change {
 
 // dissolve ends the group, and returns the tombstones of all its records.
 func (g *Group) dissolve(out *Effects) []change {
-	g.journal.recall(out)
+	g.journal.abandonWrite(out)
 	for _, m := range g.inOrder() {
 		g.drop(m)
 		g.forgetRegex(m.regex())
@@ -193,9 +193,9 @@ func recordsOf(changes []change) []Record {
 }
 
 func (g *Group) writePart(out *Effects) {
-	f := g.journal.flight
+	f := g.journal.pendingWrite
 	out.Write(Write{Records: recordsOf(f.parts[0]), Acknowledged: true, OnComplete: func(now time.Time, err error, out *Effects) {
-		if g.journal.flight == f {
+		if g.journal.pendingWrite == f {
 			g.partWritten(now, err, out)
 		}
 	}})
@@ -204,13 +204,13 @@ func (g *Group) writePart(out *Effects) {
 // partWritten is called when the first part of the flight is durable or has failed.
 func (g *Group) partWritten(now time.Time, err error, out *Effects) {
 	j := &g.journal
-	f := j.flight
+	f := j.pendingWrite
 	if err == nil && len(f.parts) > 1 {
 		f.parts = f.parts[1:]
 		g.writePart(out)
 		return
 	}
-	j.flight = nil
+	j.pendingWrite = nil
 	for _, a := range f.answers {
 		if err != nil {
 			a.body = a.refuse(writeError(err))
@@ -227,19 +227,19 @@ func (g *Group) partWritten(now time.Time, err error, out *Effects) {
 		g.schedule(now.Add(records.RewriteRetry)) // a group without members has no other events
 	}
 	if len(j.waiting) > 0 || err == nil && len(j.changed) > 0 {
-		g.launch(out) // after a failure, it waits for the next event
+		g.startWrite(out) // after a failure, it waits for the next event
 	}
 }
 
-// recall ends the flight, because the group ends. All its changes are noted again: a part that is being
+// abandonWrite ends the flight, because the group ends. All its changes are noted again: a part that is being
 // written may fail. The clients that wait have to ask again.
-func (j *journal) recall(out *Effects) {
+func (j *journal) abandonWrite(out *Effects) {
 	waiting := j.waiting
-	if f := j.flight; f != nil {
+	if f := j.pendingWrite; f != nil {
 		j.again(f.parts...)
 		waiting = append(f.answers, waiting...)
 	}
-	j.flight, j.waiting = nil, nil
+	j.pendingWrite, j.waiting = nil, nil
 	for _, a := range waiting {
 		out.Reply(a.to, a.refuse(kerr.CoordinatorNotAvailable))
 	}

@@ -79,7 +79,7 @@ func (g *Group) Delete(_ time.Time, token Token, out *Effects) {
 		out.Reply(token, kerr.NonEmptyGroup)
 		return
 	}
-	write := g.die(g.offsets.Tombstones(g.offsets.Recorded()), out)
+	write := g.markDead(g.offsets.Tombstones(g.offsets.Recorded()), out)
 	restore := write.OnComplete
 	write.OnComplete = func(now time.Time, err error, out *Effects) {
 		restore(now, err, out)
@@ -88,9 +88,9 @@ func (g *Group) Delete(_ time.Time, token Token, out *Effects) {
 	out.Write(write)
 }
 
-// die ends a group without members. It returns the write that deletes the group's records, besides
+// markDead ends a group without members. It returns the write that deletes the group's records, besides
 // others. If the write fails, the group continues.
-func (g *Group) die(tombstones []Record, out *Effects) Write {
+func (g *Group) markDead(tombstones []Record, out *Effects) Write {
 	changes := g.dissolve(out)
 	tombstones = append(tombstones, recordsOf(changes)...)
 	return Write{Records: tombstones, Acknowledged: true, OnComplete: func(_ time.Time, err error, _ *Effects) {
@@ -128,10 +128,10 @@ func (g *Group) PartitionsDeleted(deleted func(cluster.TopicPartition) bool, _ t
 }
 
 // end deletes offsets, and the group itself if it has neither offsets nor members then.
-func (g *Group) end(doomed []cluster.TopicPartition, out *Effects) {
-	write := Write{Records: g.offsets.Forget(doomed)}
+func (g *Group) end(deleted []cluster.TopicPartition, out *Effects) {
+	write := Write{Records: g.offsets.Forget(deleted)}
 	if !g.dead && len(g.members) == 0 && g.offsets.Empty() {
-		write = g.die(write.Records, out)
+		write = g.markDead(write.Records, out)
 	}
 	if len(write.Records) > 0 {
 		out.Write(write)

@@ -102,22 +102,22 @@ type DeleteResult struct {
 func (t *Table) DeleteUnsubscribed(now time.Time, r *DeleteRequest, subscribed func(topic string) bool, end func(time.Time, *statemachine.Effects), out *statemachine.Effects) {
 	result := DeleteResult{Errs: make([]*kerr.Error, len(r.Partitions))}
 	recorded := t.Recorded()
-	var doomed []cluster.TopicPartition
+	var deleted []cluster.TopicPartition
 	for i, tp := range r.Partitions {
 		if subscribed(tp.Topic) {
 			result.Errs[i] = kerr.GroupSubscribedToTopic
 		} else if slices.Contains(recorded, tp) {
-			doomed = append(doomed, tp)
+			deleted = append(deleted, tp)
 		}
 	}
-	if len(doomed) == 0 {
+	if len(deleted) == 0 {
 		if len(r.Partitions) > 0 {
 			end(now, out) // also if it had none
 		}
 		out.Reply(r.Token, result)
 		return
 	}
-	out.Write(t.Delete(doomed, func(now time.Time, err error, out *statemachine.Effects) {
+	out.Write(t.Delete(deleted, func(now time.Time, err error, out *statemachine.Effects) {
 		if result.Err = records.GroupError(err); result.Err == nil {
 			end(now, out)
 		}

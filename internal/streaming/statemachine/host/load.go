@@ -22,8 +22,8 @@ const (
 	decompressedBytesMax = 64 << 20
 	// readMax bounds one read, even if LoadBufferBytes is more: a larger buffer only costs memory.
 	readMax = 1 << 20
-	// repairPatience is how long loading waits until damaged records are repaired from another replica.
-	repairPatience = 30 * time.Second
+	// repairMaxWait is how long loading waits until damaged records are repaired from another replica.
+	repairMaxWait = 30 * time.Second
 )
 
 // load reads the partition until it succeeds or the shard is closed.
@@ -84,7 +84,7 @@ func (s *shard[M]) readSome(r *reading[M]) (done bool, err error) {
 	}
 	data, after, end, err := s.host.config.Log.Read(s.tp, r.next, min(s.host.config.LoadBufferBytes, readMax), r.buffer)
 	var lost *LostError
-	if errors.As(err, &lost) && (!lost.Repairable || s.host.background.Now().Sub(r.begun) >= repairPatience) {
+	if errors.As(err, &lost) && (!lost.Repairable || s.host.background.Now().Sub(r.begun) >= repairMaxWait) {
 		s.logger().Error(s.host.config.Name+" continues without damaged records that no replica has: what they changed has its earlier state, or none",
 			"offset", r.next, "next", lost.Next, "error", err)
 		r.image.Lost()
