@@ -35,8 +35,9 @@ var accidentBugs = []mutant.Bug{
 		Because: "its log may be short, or the ISR that of a backup",
 	},
 	{
-		Name:    "a state without a leader vouches for newer processes",
-		Edits:   always(inController+"eligible.go", "return next.Leader < 0 || next.Leader == p.state.Leader", "return next.Leader < 0 && !planted(BUG) || next.Leader >= 0 && next.Leader == p.state.Leader"),
+		Name: "a state without a leader vouches for newer processes",
+		Edits: always(inController+"eligible.go", "return next.Leader < 0 || next.Leader == p.state.Leader",
+			"return next.Leader < 0 && !planted(BUG) || next.Leader >= 0 && next.Leader == p.state.Leader"),
 		Test:    "internal/streaming/controller.TestNewSessionIsNoRestart",
 		Because: "a restarted broker passes for the old process after its second session",
 	},
@@ -54,8 +55,9 @@ var accidentBugs = []mutant.Bug{
 		Because: "nobody can get them back, or learns of the loss",
 	},
 	{
-		Name:    "an entry of the ensemble lacks its last byte",
-		Edits:   always(inZnode+"batch.go", "		before = b.Requests[i].Auth\n	}\n	return dst\n", "		before = b.Requests[i].Auth\n	}\n	return plantedOr(BUG, dst[:len(dst)-1], dst)\n"),
+		Name: "an entry of the ensemble lacks its last byte",
+		Edits: always(inZnode+"batch.go", "		before = b.Requests[i].Auth\n	}\n	return dst\n",
+			"		before = b.Requests[i].Auth\n	}\n	return plantedOr(BUG, dst[:len(dst)-1], dst)\n"),
 		Caught:  []string{"entry-codec"},
 		Because: "no member can apply it",
 	},

@@ -59,8 +59,9 @@ var compactionBugs = []mutant.Bug{
 		Because: "the key's row is lost",
 	},
 	{
-		Name:    "cleaning forgets which transactions were aborted",
-		Edits:   append(call(inCompaction+"filter.go", "bool", "f.transactions.data(batch)", "false"), stmt(inLog+"replacement.go", "			r.kept = append(r.kept, entry)\n", "")...),
+		Name: "cleaning forgets which transactions were aborted",
+		Edits: append(call(inCompaction+"filter.go", "bool", "f.transactions.data(batch)", "false"),
+			stmt(inLog+"replacement.go", "			r.kept = append(r.kept, entry)\n", "")...),
 		Caught:  ofCompaction,
 		Test:    "internal/streaming/compaction.TestCleaningKeepsTheTable",
 		Because: "readers of committed records see the records of aborted transactions",

@@ -7,7 +7,8 @@ import "understudy/sim/mutant"
 // anyStateBug are the invariants that a bug in central code can break.
 var anyStateBug = []string{"tree-model", "identical-state", "snapshot-state", "log-kept", "hard-state-kept", "start-refused", "stopped-by-itself",
 	"panic", "no-progress", "no-convergence", "watch-order", "watch-lost", "read-content", "sync-read", "fifo", "acknowledged-lost",
-	"zxid-epoch", "session-expired-early", "reply-order", "applied-twice", "identical-result", "ended-session-acts", "ended-session-served", "log-matching", "zxid-monotone"}
+	"zxid-epoch", "session-expired-early", "reply-order", "applied-twice", "identical-result",
+	"ended-session-acts", "ended-session-served", "log-matching", "zxid-monotone"}
 
 // These bugs are what a careless change could do.
 var moreCoordinationBugs = []mutant.Bug{
@@ -31,20 +32,23 @@ var moreCoordinationBugs = []mutant.Bug{
 		Because: "conditional writes succeed that must not",
 	},
 	{
-		Name:    "mzxid of a change is that of the one before",
-		Edits:   stmt(inZnode+"apply_op.go", "	n.data, n.mzxid, n.mtime = c.data, m.result.Zxid, timeMs\n", "	n.data, n.mzxid, n.mtime = c.data, m.result.Zxid-1, timeMs\n"),
+		Name: "mzxid of a change is that of the one before",
+		Edits: stmt(inZnode+"apply_op.go", "	n.data, n.mzxid, n.mtime = c.data, m.result.Zxid, timeMs\n",
+			"	n.data, n.mzxid, n.mtime = c.data, m.result.Zxid-1, timeMs\n"),
 		Caught:  anyStateBug,
 		Because: "data watches that were missed are found by it",
 	},
 	{
-		Name:    "multi is not atomic",
-		Edits:   stmt(inZnode+"apply_op.go", "			m.endReply(appendFailedMulti(m.beginReply(), len(operations), i, code))\n", "			for j := range m.changes {\n				m.perform(&m.changes[j], timeMs)\n			}\n			m.endReply(appendFailedMulti(m.beginReply(), len(operations), i, code))\n"),
+		Name: "multi is not atomic",
+		Edits: stmt(inZnode+"apply_op.go", "			m.endReply(appendFailedMulti(m.beginReply(), len(operations), i, code))\n",
+			"			for j := range m.changes {\n				m.perform(&m.changes[j], timeMs)\n			}\n			m.endReply(appendFailedMulti(m.beginReply(), len(operations), i, code))\n"),
 		Caught:  anyStateBug,
 		Because: "the operations before the failed one take effect",
 	},
 	{
-		Name:    "a multi does not see what it creates",
-		Edits:   stmt(inZnode+"check.go", "		c.pending[path] = view{exists: true, ephemeral: r.Flags.Ephemeral(), dataBytes: len(r.Data), acl: acl}\n", ""),
+		Name: "a multi does not see what it creates",
+		Edits: stmt(inZnode+"check.go",
+			"		c.pending[path] = view{exists: true, ephemeral: r.Flags.Ephemeral(), dataBytes: len(r.Data), acl: acl}\n", ""),
 		Caught:  anyStateBug,
 		Because: "a create and a set of the same node in one multi",
 	},
@@ -61,14 +65,16 @@ var moreCoordinationBugs = []mutant.Bug{
 		Because: "its second conditional write is refused, or one that must be is not",
 	},
 	{
-		Name:    "delete does not look at the version",
-		Edits:   always(inZnode+"check.go", "	case version != jute.AnyVersion && version != node.version:\n", "	case version != jute.AnyVersion && version != node.version && !planted(BUG):\n"),
+		Name: "delete does not look at the version",
+		Edits: always(inZnode+"check.go", "	case version != jute.AnyVersion && version != node.version:\n",
+			"	case version != jute.AnyVersion && version != node.version && !planted(BUG):\n"),
 		Caught:  anyStateBug,
 		Because: "another client has changed it since",
 	},
 	{
-		Name:    "check does not look at the version",
-		Edits:   always(inZnode+"check.go", "		return change{}, jute.BadVersion\n	}\n	return change{op: jute.OpCheck, path: path}, jute.OK\n", "		if !planted(BUG) {\n			return change{}, jute.BadVersion\n		}\n	}\n	return change{op: jute.OpCheck, path: path}, jute.OK\n"),
+		Name: "check does not look at the version",
+		Edits: always(inZnode+"check.go", "		return change{}, jute.BadVersion\n	}\n	return change{op: jute.OpCheck, path: path}, jute.OK\n",
+			"		if !planted(BUG) {\n			return change{}, jute.BadVersion\n		}\n	}\n	return change{op: jute.OpCheck, path: path}, jute.OK\n"),
 		Caught:  anyStateBug,
 		Because: "fences of controllers are checks in multis",
 	},
@@ -98,8 +104,9 @@ var moreCoordinationBugs = []mutant.Bug{
 		Because: "a persistent watch at a path with a one-shot one goes with it",
 	},
 	{
-		Name:    "child watches of a deleted node are not told",
-		Edits:   always(inWatch+"watch.go", "		dst = t.fireAbove(dst, path)\n		return t.fireAt(dst, path, modeChild|modePersistent)\n", "		dst = t.fireAbove(dst, path)\n		if planted(BUG) {\n			return dst\n		}\n		return t.fireAt(dst, path, modeChild|modePersistent)\n"),
+		Name: "child watches of a deleted node are not told",
+		Edits: always(inWatch+"watch.go", "		dst = t.fireAbove(dst, path)\n		return t.fireAt(dst, path, modeChild|modePersistent)\n",
+			"		dst = t.fireAbove(dst, path)\n		if planted(BUG) {\n			return dst\n		}\n		return t.fireAt(dst, path, modeChild|modePersistent)\n"),
 		Caught:  anyStateBug,
 		Test:    "internal/coordination/watch.TestFire",
 		Because: "its client waits for a node that was deleted",

@@ -14,8 +14,9 @@ var loopBugs = []mutant.Bug{
 		Because: "a firewall deposes controllers that run",
 	},
 	{
-		Name:    "a channel drops a request without an answer",
-		Edits:   always(inController+"channel.go", "			return err\n		}\n		ch.dropHead()", "			if planted(BUG) { ch.dropHead() }\n			return err\n		}\n		ch.dropHead()"),
+		Name: "a channel drops a request without an answer",
+		Edits: always(inController+"channel.go", "			return err\n		}\n		ch.dropHead()",
+			"			if planted(BUG) { ch.dropHead() }\n			return err\n		}\n		ch.dropHead()"),
 		Caught:  anything,
 		Because: "the broker never learns its role",
 	},
@@ -56,8 +57,9 @@ var loopBugs = []mutant.Bug{
 		Because: "in the end no broker is a candidate",
 	},
 	{
-		Name:    "a new controller is deposed without evidence",
-		Edits:   stmt(inController+"incumbent.go", "c.incumbent = &incumbent{broker, fence, channel}", "c.incumbent = &incumbent{broker, fence, channel}; c.inbox.pushOnce(incumbentRefused{fence})"),
+		Name: "a new controller is deposed without evidence",
+		Edits: stmt(inController+"incumbent.go", "c.incumbent = &incumbent{broker, fence, channel}",
+			"c.incumbent = &incumbent{broker, fence, channel}; c.inbox.pushOnce(incumbentRefused{fence})"),
 		Caught:  []string{"live-controller"},
 		Because: "controllers that run replace each other",
 	},

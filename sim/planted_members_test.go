@@ -32,8 +32,9 @@ var memberBugs = []mutant.Bug{
 		Because: "a leader that was replaced does not have the latest writes",
 	},
 	{
-		Name:    "a guest votes",
-		Edits:   always(inEnsemble+"roster/roster.go", "		case p.Role == Voter:\n			state", "		case p.Role == Voter || planted(BUG) && p.Role == Guest:\n			state"),
+		Name: "a guest votes",
+		Edits: always(inEnsemble+"roster/roster.go", "		case p.Role == Voter:\n			state",
+			"		case p.Role == Voter || planted(BUG) && p.Role == Guest:\n			state"),
 		Caught:  append([]string{"two-majorities", "observer-votes", "one-leader-per-term", "majority-durable", "lists-differ"}, anyStateBug...),
 		Because: "it is on no list that the ensemble has agreed on",
 	},
@@ -44,8 +45,9 @@ var memberBugs = []mutant.Bug{
 		Because: "it was away when the list changed, and the leader no longer sends it the log",
 	},
 	{
-		Name:    "a change is lost with its leader",
-		Edits:   always(inEnsemble+"changes.go", "	if r.Changing() {\n		return c.end(r)\n	}\n", "	if r.Changing() {\n		if planted(BUG) && c.asked.IsZero() {\n			return nil\n		}\n		return c.end(r)\n	}\n"),
+		Name: "a change is lost with its leader",
+		Edits: always(inEnsemble+"changes.go", "	if r.Changing() {\n		return c.end(r)\n	}\n",
+			"	if r.Changing() {\n		if planted(BUG) && c.asked.IsZero() {\n			return nil\n		}\n		return c.end(r)\n	}\n"),
 		Caught:  append([]string{"lists-differ"}, anyStateBug...),
 		Because: "both majorities count until the end of the change",
 	},

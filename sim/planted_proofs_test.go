@@ -27,8 +27,9 @@ var (
 		Caught:  anything,
 		Because: "it cannot continue",
 	}, {
-		Name:    "every other batch is acknowledged at once",
-		Edits:   always(inReplication+"append.go", "h.replica.Await(info.Last+1, &op", "h.replica.Await(plantedOr(BUG, (info.Last+1)*(info.Last%2), info.Last+1), &op"),
+		Name: "every other batch is acknowledged at once",
+		Edits: always(inReplication+"append.go", "h.replica.Await(info.Last+1, &op",
+			"h.replica.Await(plantedOr(BUG, (info.Last+1)*(info.Last%2), info.Last+1), &op"),
 		Caught:  anything,
 		Because: "its answer overtakes that of a batch that waits for the followers",
 	}, {
@@ -38,8 +39,9 @@ var (
 		Caught:  append([]string{"corrupt-read"}, anything...),
 		Because: "no client can read the batch",
 	}, {
-		Name:    "a commit is stored too far ahead",
-		Edits:   always(inGroup+"offsets/commit.go", "Offset: commit.Offset, LeaderEpoch", "Offset: plantedOr(BUG, commit.Offset+5, commit.Offset), LeaderEpoch"),
+		Name: "a commit is stored too far ahead",
+		Edits: always(inGroup+"offsets/commit.go", "Offset: commit.Offset, LeaderEpoch",
+			"Offset: plantedOr(BUG, commit.Offset+5, commit.Offset), LeaderEpoch"),
 		Caught:  append([]string{"poll-skip"}, anything...),
 		Because: "the next member skips records",
 	}, {
@@ -55,13 +57,15 @@ var (
 		Because: "members stay with a coordinator that has been replaced",
 	}}
 	bluntCoordinationBugs = []mutant.Bug{{
-		Name:    "answers have wrong zxids",
-		Edits:   always(inServer+"conn.go", "Xid: r.xid, Zxid: zxid, Err: code}", "Xid: r.xid, Zxid: plantedOr(BUG, zxid*jute.Zxid(r.xid%3), zxid), Err: code}"),
+		Name: "answers have wrong zxids",
+		Edits: always(inServer+"conn.go", "Xid: r.xid, Zxid: zxid, Err: code}",
+			"Xid: r.xid, Zxid: plantedOr(BUG, zxid*jute.Zxid(r.xid%3), zxid), Err: code}"),
 		Caught:  []string{"zxid-monotone", "read-content", "linearizable-writes", "acknowledged-lost", "sync-read", "watch-order"},
 		Because: "clients order events by them",
 	}, {
-		Name:    "some writes are never submitted",
-		Edits:   always(inServer+"requests.go", "	r.waits = true\n", "	if planted(BUG) && r.xid%7 == 0 {\n		return nil\n	}\n	r.waits = true\n"),
+		Name: "some writes are never submitted",
+		Edits: always(inServer+"requests.go", "	r.waits = true\n",
+			"	if planted(BUG) && r.xid%7 == 0 {\n		return nil\n	}\n	r.waits = true\n"),
 		Caught:  anyStateBug,
 		Because: "later writes of the session take effect without them",
 	}, {
@@ -70,8 +74,9 @@ var (
 		Caught:  anyStateBug,
 		Because: "the client reads what no client has written",
 	}, {
-		Name:    "a session moves only once",
-		Edits:   when(inZnode+"apply_session.go", "before == nil || !bytes.Equal(before.password, r.Password)", "before == nil || !bytes.Equal(before.password, r.Password) || before.generation > 1"),
+		Name: "a session moves only once",
+		Edits: when(inZnode+"apply_session.go", "before == nil || !bytes.Equal(before.password, r.Password)",
+			"before == nil || !bytes.Equal(before.password, r.Password) || before.generation > 1"),
 		Caught:  []string{"live-session-refused"},
 		Because: "its client is told that it has expired",
 	}, {

@@ -5,12 +5,15 @@ package main
 import "understudy/sim/mutant"
 
 // ofTransactions are the invariants of transactions.
-var ofTransactions = []string{"transaction-torn", "transaction-early", "transaction-hangs", "transaction-offset", "fenced-producer", "last-stable-offset", "read-committed"}
+var ofTransactions = []string{
+	"transaction-torn", "transaction-early", "transaction-hangs", "transaction-offset", "fenced-producer", "last-stable-offset", "read-committed",
+}
 
 var transactionBugs = []mutant.Bug{
 	{
-		Name:    "markers are sent before the decision is stored",
-		Edits:   always(inTxn+"lifecycle/transaction.go", "	t.marked = false\n", "	t.marked = false\n	if planted(BUG) {\n		t.decisions++\n		out.Reply(t.settings.Markers, Markers{t.id, next.Producer(), next.Status == PrepareCommit, t.Partitions, t, t.decisions})\n	}\n"),
+		Name: "markers are sent before the decision is stored",
+		Edits: always(inTxn+"lifecycle/transaction.go", "	t.marked = false\n",
+			"	t.marked = false\n	if planted(BUG) {\n		t.decisions++\n		out.Reply(t.settings.Markers, Markers{t.id, next.Producer(), next.Status == PrepareCommit, t.Partitions, t, t.decisions})\n	}\n"),
 		Caught:  []string{"transaction-early"},
 		Test:    "internal/streaming/txn/lifecycle.TestATransaction",
 		Because: "the next coordinator may decide otherwise",

@@ -92,7 +92,10 @@ func (c *ensemble) copy() *backup {
 	if _, err := snapshot.WriteTo(&tree); err != nil {
 		c.w.Fail("identical-state", "snapshot: %v", err)
 	}
-	copied := &backup{tree: tree.Bytes(), sessions: map[jute.SessionID]*zkSession{}, order: slices.Clone(c.order), epoch: c.w.check.epoch, states: map[*partitionTruth][]cluster.PartitionState{}}
+	copied := &backup{
+		tree: tree.Bytes(), sessions: map[jute.SessionID]*zkSession{}, order: slices.Clone(c.order),
+		epoch: c.w.check.epoch, states: map[*partitionTruth][]cluster.PartitionState{},
+	}
 	for id, s := range c.sessions {
 		copied.sessions[id] = &zkSession{id: id, broker: s.broker, timeout: s.timeout}
 	}

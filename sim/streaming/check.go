@@ -117,7 +117,8 @@ func (c *checker) partOf(tp cluster.TopicPartition, id cluster.TopicID) *partiti
 func (c *checker) newPart(tp cluster.TopicPartition, id cluster.TopicID) *partitionTruth {
 	p := &partitionTruth{
 		tp: tp, id: id, data: ofProducers(tp.Topic), leaders: map[cluster.LeaderEpoch]cluster.BrokerID{}, chains: map[place]uint64{},
-		mirrors: make([]*mirror, c.w.config.brokers+1), compacted: c.w.config.compactsTopic(tp.Topic), keepsDeletions: c.w.config.keepsDeletions, newest: map[int]int{},
+		mirrors: make([]*mirror, c.w.config.brokers+1), compacted: c.w.config.compactsTopic(tp.Topic),
+		keepsDeletions: c.w.config.keepsDeletions, newest: map[int]int{},
 	}
 	if tp.Topic == transactional {
 		p.fates = c.transactions.fatesOf(tp)
@@ -210,7 +211,8 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 	if end < len(m.entries) {
 		c.w.Trace("truncated", "broker %d %v from %d to %d", b.id, p, len(m.entries), end)
 		if state := p.state(); end < len(p.ledger) && !b.wiped && !p.doomed && state != nil && slices.Contains(state.ISR, b.id) {
-			c.w.Fail("committed-lost", "broker %d is in the ISR %v of %v and cut its log to %d; %d records are committed", b.id, state.ISR, p, end, len(p.ledger))
+			c.w.Fail("committed-lost", "broker %d is in the ISR %v of %v and cut its log to %d; %d records are committed",
+				b.id, state.ISR, p, end, len(p.ledger))
 		}
 		m.cut(end)
 		c.lookInside(p, b, log, m)
@@ -371,7 +373,8 @@ func (c *checker) lookInside(p *partitionTruth, b *broker, log *commitlog.Log, m
 			continue
 		}
 		if sequence, found := known[producerID(owner)]; !found || sequence != sequenceOf(owner, serial) {
-			c.w.Fail("producer-state", "broker %d %v: the last record of producer %d has sequence %d; known is %v (%v)", b.id, p, owner, sequenceOf(owner, serial), sequence, found)
+			c.w.Fail("producer-state", "broker %d %v: the last record of producer %d has sequence %d; known is %v (%v)",
+				b.id, p, owner, sequenceOf(owner, serial), sequence, found)
 		}
 	}
 	maps.DeleteFunc(kept, func(_ int, has bool) bool { return !has })
@@ -457,10 +460,12 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 	least := min(c.w.config.minISR, len(d.Replicas))
 	leadsTooFew := m.led == b.incarnation && len(d.ISR) < least && !p.doomed
 	if leadsTooFew && d.HighWatermark > m.hw {
-		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: the high watermark goes from %d to %d with the ISR %v; %d must be in it", b.id, p, d.LeaderEpoch, m.hw, d.HighWatermark, d.ISR, least)
+		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: the high watermark goes from %d to %d with the ISR %v; %d must be in it",
+			b.id, p, d.LeaderEpoch, m.hw, d.HighWatermark, d.ISR, least)
 	}
 	if leadsTooFew && p.data && len(m.entries) > m.ledEnd && !c.harmed(b) {
-		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: takes records at %d with the ISR %v; %d must be in it", b.id, p, d.LeaderEpoch, m.ledEnd, d.ISR, least)
+		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: takes records at %d with the ISR %v; %d must be in it",
+			b.id, p, d.LeaderEpoch, m.ledEnd, d.ISR, least)
 	}
 	m.led, m.hw, m.ledEnd = b.incarnation, d.HighWatermark, len(m.entries)
 	if p.doomed {
@@ -491,7 +496,8 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 			continue
 		}
 		if len(other.entries) < int(d.HighWatermark) || other.entries[d.HighWatermark-1].chain != m.entries[d.HighWatermark-1].chain {
-			c.w.Fail("hw-beyond-isr", "leader %d of %v, epoch %d, has high watermark %d; broker %d of the ISR %v has %d records", b.id, p, d.LeaderEpoch, d.HighWatermark, id, state.ISR, len(other.entries))
+			c.w.Fail("hw-beyond-isr", "leader %d of %v, epoch %d, has high watermark %d; broker %d of the ISR %v has %d records",
+				b.id, p, d.LeaderEpoch, d.HighWatermark, id, state.ISR, len(other.entries))
 		}
 	}
 }
@@ -515,7 +521,8 @@ func (c *checker) lookAtFollower(p *partitionTruth, b *broker, m *mirror, hw int
 		return // a leader whose log cannot be read here may have committed them
 	}
 	if hw > len(p.ledger) || m.entries[hw-1].chain != p.ledger[hw-1].chain {
-		c.w.Fail("hw-beyond-commit", "follower %d of %v has high watermark %d; %d records are committed, and not all of its below that", b.id, p, hw, len(p.ledger))
+		c.w.Fail("hw-beyond-commit", "follower %d of %v has high watermark %d; %d records are committed, and not all of its below that",
+			b.id, p, hw, len(p.ledger))
 	}
 }
 
@@ -711,7 +718,8 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 	before := p.state()
 	switch {
 	case c.writer != c.epoch || state.ControllerEpoch != c.epoch:
-		c.w.Fail("isr-by-controller", "%s was written in epoch %d as of controller epoch %d; the controller's epoch is %d", path, c.writer, state.ControllerEpoch, c.epoch)
+		c.w.Fail("isr-by-controller", "%s was written in epoch %d as of controller epoch %d; the controller's epoch is %d",
+			path, c.writer, state.ControllerEpoch, c.epoch)
 	case int(stat.Version) != len(p.states):
 		c.w.Fail("state-node", "%s has version %d after %d writes", path, stat.Version, len(p.states))
 	case len(state.ISR) == 0 || state.Leader >= 0 && !slices.Contains(state.ISR, state.Leader):
@@ -929,7 +937,8 @@ func (c *checker) producerRefused(client *client, b *batch, by cluster.BrokerID,
 			}
 		}
 		if last == "" || serialOf(last)+1 == serialOf(values[0]) {
-			c.w.Fail("producer-forgotten", "broker %d refuses batch %d of client %d (%v), whose last record there is %q: %v", by, b.sequence, client.node, values, last, err)
+			c.w.Fail("producer-forgotten", "broker %d refuses batch %d of client %d (%v), whose last record there is %q: %v",
+				by, b.sequence, client.node, values, last, err)
 		}
 	}
 	c.w.Trace("stuck", "client %d batch %d: %v", client.node, b.sequence, err)
@@ -1024,7 +1033,8 @@ func (c *checker) final() {
 			c.w.Trace("stuck", "%v (doomed %v, gone %v): %+v, %d committed", p, p.doomed, p.gone, p.state(), len(p.ledger))
 		}
 		for _, client := range c.w.clients {
-			c.w.Trace("stuck", "client %d: leader %d epoch %d window %d position %d waiting %v", client.node, client.leader, client.epoch, len(client.window), client.position, client.waiting)
+			c.w.Trace("stuck", "client %d: leader %d epoch %d window %d position %d waiting %v",
+				client.node, client.leader, client.epoch, len(client.window), client.position, client.waiting)
 		}
 		c.w.Fail("no-convergence", "20 s after the last fault something is still missing (the trace says what)")
 	}

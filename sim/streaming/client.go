@@ -294,7 +294,8 @@ func (c *client) acknowledged(b *batch) {
 
 func (c *client) failed(b *batch, id cluster.BrokerID, err error, hint leaders) {
 	c.w.Trace("refused", "client %d batch %d by broker %d: %v", c.node, b.sequence, id, err)
-	if b == c.window[0] && (errors.Is(err, kerr.OutOfOrderSequenceNumber) || errors.Is(err, kerr.UnknownProducerID) || errors.Is(err, kerr.InvalidProducerEpoch)) {
+	if b == c.window[0] && (errors.Is(err, kerr.OutOfOrderSequenceNumber) ||
+		errors.Is(err, kerr.UnknownProducerID) || errors.Is(err, kerr.InvalidProducerEpoch)) {
 		c.w.check.producerRefused(c, b, id, err)
 		return
 	}

@@ -126,7 +126,9 @@ func (c *ensemble) fire(event znode.Event) {
 func (c *ensemble) newSession(b *broker) jute.SessionID {
 	c.lastID++
 	id := c.lastID
-	c.apply(znode.Request{Kind: znode.KindCreateSession, Session: id, TimeoutMs: int32(c.w.config.sessionTimeout.Milliseconds()), Password: []byte("secret"), Owner: 1})
+	c.apply(znode.Request{
+		Kind: znode.KindCreateSession, Session: id, TimeoutMs: int32(c.w.config.sessionTimeout.Milliseconds()), Password: []byte("secret"), Owner: 1,
+	})
 	c.sessions[id] = &zkSession{id: id, broker: b, heard: c.w.Now(), timeout: c.w.config.sessionTimeout}
 	c.order = append(c.order, id)
 	return id

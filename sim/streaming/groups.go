@@ -66,8 +66,10 @@ type ownership struct {
 
 func newGroupTruth(c *checker) *groupTruth {
 	return &groupTruth{
-		c: c, seen: map[cluster.TopicPartition]int{}, offsets: map[offsetKey]*offsetPast{}, until: map[int]time.Duration{}, metas: map[string][]groupMeta{}, joined: map[term]map[string]joined{},
-		owners: map[ownership]string{}, commitTo: map[int]cluster.TopicID{}, fenced: map[string]int32{}, static: map[string]string{}, consumed: map[cluster.TopicPartition]cluster.Offset{},
+		c: c, seen: map[cluster.TopicPartition]int{}, offsets: map[offsetKey]*offsetPast{},
+		until: map[int]time.Duration{}, metas: map[string][]groupMeta{}, joined: map[term]map[string]joined{},
+		owners: map[ownership]string{}, commitTo: map[int]cluster.TopicID{}, fenced: map[string]int32{},
+		static: map[string]string{}, consumed: map[cluster.TopicPartition]cluster.Offset{},
 		holders: map[cluster.TopicPartition]*consumer{}, worked: map[cluster.TopicPartition]cluster.Offset{},
 	}
 }
@@ -235,7 +237,8 @@ func (g *groupTruth) syncAnswered(b *broker, name, owner string, generation int3
 		// A coordinator goes by all that was in its log when it was elected.
 		value := fmt.Sprintf("group %s %d", name, generation)
 		if !slices.ContainsFunc(g.home(name).mirror(b.id).entries, func(e entry) bool { return e.value == value && e.epoch < t.epoch }) {
-			g.c.w.Fail("commit-unreplicated", "group %s: coordinator %d gives out the assignment of generation %d, which is not committed", name, b.id, generation)
+			g.c.w.Fail("commit-unreplicated",
+				"group %s: coordinator %d gives out the assignment of generation %d, which is not committed", name, b.id, generation)
 		}
 		return
 	}
@@ -273,7 +276,8 @@ func (g *groupTruth) commitAnswered(b *broker, c *offsetCommit, given int32, fen
 	past := g.past(c.key)
 	i := slices.Index(past.ids, c.id)
 	if i < 0 {
-		g.c.w.Fail("commit-unreplicated", "group %s: coordinator %d acknowledges offset %d of %v (commit %d), which is not committed", c.key.group, b.id, c.offset, c.key.tp, c.id)
+		g.c.w.Fail("commit-unreplicated", "group %s: coordinator %d acknowledges offset %d of %v (commit %d), which is not committed",
+			c.key.group, b.id, c.offset, c.key.tp, c.id)
 	}
 	if c.generation >= 0 {
 		newest := int32(0)
@@ -286,7 +290,8 @@ func (g *groupTruth) commitAnswered(b *broker, c *offsetCommit, given int32, fen
 			g.c.w.Fail("stale-commit", "group %s: commit %d of generation %d comes after generation %d", c.key.group, c.id, c.generation, newest)
 		}
 		if c.generation < given || fenced {
-			g.c.w.Fail("stale-commit", "group %s: coordinator %d takes commit %d of generation %d from %s; it had given out generation %d (member fenced: %v)", c.key.group, b.id, c.id, c.generation, c.member, given, fenced)
+			g.c.w.Fail("stale-commit", "group %s: coordinator %d takes commit %d of generation %d from %s; it had given out generation %d (member fenced: %v)",
+				c.key.group, b.id, c.id, c.generation, c.member, given, fenced)
 		}
 	}
 	past.acked = max(past.acked, past.at[i])
@@ -328,7 +333,8 @@ func (g *groupTruth) fetched(b *broker, key offsetKey, offset int64, id, bound i
 	} else if !slices.Contains(past.ids, id) {
 		return // on its way: it may be seen before it is committed, after a change of coordinators
 	}
-	g.c.w.Fail("commit-lost", "group %s: coordinator %d says offset %d (commit %d) for %v; the latest acknowledged one is %d", key.group, b.id, offset, id, key.tp, bound)
+	g.c.w.Fail("commit-lost", "group %s: coordinator %d says offset %d (commit %d) for %v; the latest acknowledged one is %d",
+		key.group, b.id, offset, id, key.tp, bound)
 }
 
 // fetchedDisposable checks the offset of a topic that can be deleted and created again: id is its commit's, 0 if
@@ -336,7 +342,8 @@ func (g *groupTruth) fetched(b *broker, key offsetKey, offset int64, id, bound i
 func (g *groupTruth) fetchedDisposable(b *broker, tp cluster.TopicPartition, id int) {
 	known := b.meta.Image().TopicID(tp.Topic)
 	if p := g.c.live[tp]; p != nil && !p.doomed && p.id == known && id != 0 && g.commitTo[id] != known {
-		g.c.w.Fail("offset-outlives-topic", "coordinator %d returns commit %d for %v; that was for topic %v, and this is %v", b.id, id, tp, g.commitTo[id], known)
+		g.c.w.Fail("offset-outlives-topic", "coordinator %d returns commit %d for %v; that was for topic %v, and this is %v",
+			b.id, id, tp, g.commitTo[id], known)
 	}
 }
 

@@ -228,7 +228,9 @@ func (m *member) share(response *kmsg.JoinGroupResponse) (assignments []kmsg.Syn
 				mine = append(mine, strconv.Itoa(p))
 			}
 		}
-		assignments = append(assignments, kmsg.SyncGroupRequestGroupAssignment{MemberID: response.Members[i].MemberID, MemberAssignment: []byte(strings.Join(mine, ","))})
+		assignments = append(assignments, kmsg.SyncGroupRequestGroupAssignment{
+			MemberID: response.Members[i].MemberID, MemberAssignment: []byte(strings.Join(mine, ",")),
+		})
 	}
 	return assignments
 }
@@ -349,7 +351,9 @@ func (m *member) whileSameProcess(do func(map[cluster.TopicPartition]cluster.Off
 
 // fetchOffsets asks a coordinator for the offsets of a group in partitions of one topic, and checks the
 // answer.
-func fetchOffsets(l *links, coordinator cluster.BrokerID, name string, partitions []cluster.TopicPartition, done func(map[cluster.TopicPartition]cluster.Offset, error)) {
+func fetchOffsets(
+	l *links, coordinator cluster.BrokerID, name string, partitions []cluster.TopicPartition, done func(map[cluster.TopicPartition]cluster.Offset, error),
+) {
 	w := l.w
 	request := kmsg.NewPtrOffsetFetchRequest()
 	request.Version = 8
@@ -455,7 +459,8 @@ func (m *member) expelled() {
 	t := m.okTerm
 	b := m.w.brokers[max(m.coordinator, 1)-1]
 	if now, ok := m.termIf(b); ok && now == t && m.w.Now()-m.lastOK < memberSession*7/10 && m.lastOK > 0 {
-		m.w.Fail("member-expelled", "member %d (%s): coordinator %d said at %v that all is well, and does not know it at %v", m.node, m.id, b.id, m.lastOK, m.w.Now())
+		m.w.Fail("member-expelled", "member %d (%s): coordinator %d said at %v that all is well, and does not know it at %v",
+			m.node, m.id, b.id, m.lastOK, m.w.Now())
 	}
 }
 
@@ -539,7 +544,8 @@ func (m *member) poll() {
 			case errors.Is(answer.err, kerr.OffsetOutOfRange) && wants[tp].epoch < w.check.live[tp].state().LeaderEpoch:
 				stale = true // that leader has been replaced; clients know by the epoch committed with the offset (KIP-320)
 			case errors.Is(answer.err, kerr.OffsetOutOfRange):
-				w.Fail("reader-goes-on", "member %d: broker %d, leader of %v in epoch %d, has no offset %d, which the group has read", m.node, target, tp, wants[tp].epoch, wants[tp].position)
+				w.Fail("reader-goes-on", "member %d: broker %d, leader of %v in epoch %d, has no offset %d, which the group has read",
+					m.node, target, tp, wants[tp].epoch, wants[tp].position)
 			case answer.err != nil:
 				stale = true
 			default:
@@ -603,7 +609,9 @@ func (m *member) commit() {
 	var commits []*offsetCommit
 	for _, tp := range moved {
 		m.w.commits++
-		commits = append(commits, &offsetCommit{key: offsetKey{memberGroup, tp}, id: m.w.commits, member: m.id, generation: m.generation, offset: m.positions[tp]})
+		commits = append(commits, &offsetCommit{
+			key: offsetKey{memberGroup, tp}, id: m.w.commits, member: m.id, generation: m.generation, offset: m.positions[tp],
+		})
 	}
 	life, to := m.life, m.coordinator
 	sendCommits(&m.links, to, m.instance, -1, commits, func(err error) {
@@ -715,7 +723,8 @@ func (k *keeper) act() {
 	case 0:
 		k.delete(tp, again)
 	case 1, 2, 3:
-		fetchOffsets(&k.links, k.coordinator, plainGroup, []cluster.TopicPartition{tp}, func(_ map[cluster.TopicPartition]cluster.Offset, err error) { again(err) })
+		fetchOffsets(&k.links, k.coordinator, plainGroup, []cluster.TopicPartition{tp},
+			func(_ map[cluster.TopicPartition]cluster.Offset, err error) { again(err) })
 	default:
 		k.count++
 		w.commits++
@@ -737,7 +746,8 @@ func (k *keeper) delete(tp cluster.TopicPartition, done func(error)) {
 	w := k.w
 	request := kmsg.NewPtrOffsetDeleteRequest()
 	request.Group = plainGroup
-	request.Topics = append(request.Topics, kmsg.OffsetDeleteRequestTopic{Topic: tp.Topic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: tp.Partition}}})
+	request.Topics = append(request.Topics,
+		kmsg.OffsetDeleteRequestTopic{Topic: tp.Topic, Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: tp.Partition}}})
 	b := w.brokers[k.coordinator-1]
 	k.links.linkTo(k.coordinator).call(800*time.Millisecond, func(reply func(any)) {
 		sent := len(w.check.groups.home(plainGroup).ledger)

@@ -48,7 +48,9 @@ func newFetching(w *world, links *links) *fetching {
 }
 
 // fetch asks a broker for partitions; done gets what there is of each that the answer names.
-func (f *fetching) fetch(to cluster.BrokerID, wants map[cluster.TopicPartition]wanted, order []cluster.TopicPartition, done func(map[cluster.TopicPartition]found, error)) {
+func (f *fetching) fetch(
+	to cluster.BrokerID, wants map[cluster.TopicPartition]wanted, order []cluster.TopicPartition, done func(map[cluster.TopicPartition]found, error),
+) {
 	s := f.sessions[to]
 	if s == nil {
 		s = &clientSession{}
@@ -160,7 +162,8 @@ func foundIn(response *kmsg.FetchResponse, ids map[cluster.TopicPartition]cluste
 			part := &response.Topics[i].Partitions[j]
 			tp := cluster.TopicPartition{Topic: response.Topics[i].Topic, Partition: part.Partition}
 			all[tp] = found{
-				err: kerr.ErrorForCode(part.ErrorCode), data: part.RecordBatches, aborted: part.AbortedTransactions, id: ids[tp], visible: cluster.Offset(part.HighWatermark),
+				err: kerr.ErrorForCode(part.ErrorCode), data: part.RecordBatches,
+				aborted: part.AbortedTransactions, id: ids[tp], visible: cluster.Offset(part.HighWatermark),
 				hint: leaders{leader: cluster.BrokerID(part.CurrentLeader.LeaderID), epoch: cluster.LeaderEpoch(part.CurrentLeader.LeaderEpoch)},
 			}
 		}
@@ -244,7 +247,9 @@ func (c *client) consume(from cluster.BrokerID, answer found) {
 
 // eachRecord decodes the records that a broker sent, from an offset on. It returns the offset after
 // the last batch, which may have no records any longer.
-func eachRecord(w *world, from cluster.BrokerID, data []byte, position cluster.Offset, each func(cluster.Offset, cluster.LeaderEpoch, string)) (next cluster.Offset) {
+func eachRecord(
+	w *world, from cluster.BrokerID, data []byte, position cluster.Offset, each func(cluster.Offset, cluster.LeaderEpoch, string),
+) (next cluster.Offset) {
 	for batch, err := range record.All(data) {
 		if err == nil {
 			err = batch.Check()
@@ -321,8 +326,10 @@ func (c *client) validate(target cluster.BrokerID, epoch cluster.LeaderEpoch, ag
 		}
 		// The leader may no longer know an epoch, or where it ended, if nothing is left of its last records.
 		forgotten := c.w.check.replaced(c.tp, id, cluster.Offset(part.EndOffset), position)
-		if id == c.id && !c.w.check.doomed(c.tp, id) && !forgotten && (cluster.LeaderEpoch(part.LeaderEpoch) != readTo || cluster.Offset(part.EndOffset) < position) {
-			c.w.Fail("reader-goes-on", "reader of %v has read to %d, epoch %d; broker %d, leader in epoch %d, says that epoch %d ends at %d", c.tp, position, readTo, target, epoch, part.LeaderEpoch, part.EndOffset)
+		if id == c.id && !c.w.check.doomed(c.tp, id) && !forgotten &&
+			(cluster.LeaderEpoch(part.LeaderEpoch) != readTo || cluster.Offset(part.EndOffset) < position) {
+			c.w.Fail("reader-goes-on", "reader of %v has read to %d, epoch %d; broker %d, leader in epoch %d, says that epoch %d ends at %d",
+				c.tp, position, readTo, target, epoch, part.LeaderEpoch, part.EndOffset)
 		}
 		again()
 	})

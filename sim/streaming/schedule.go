@@ -20,7 +20,9 @@ func (c *config) draw(rng *rand.Rand) []engine.Action {
 		}
 	}
 	for at := 2 * time.Second; at < c.duration && c.members > 0; at += between(300*time.Millisecond, 3*time.Second) {
-		all = append(all, engine.Action{At: at, Kind: actMember, Who: rng.IntN(c.members), For: between(20*time.Millisecond, 2*time.Second), Flag: rng.IntN(3) == 0})
+		all = append(all, engine.Action{
+			At: at, Kind: actMember, Who: rng.IntN(c.members), For: between(20*time.Millisecond, 2*time.Second), Flag: rng.IntN(3) == 0,
+		})
 	}
 	for client := range c.producers() {
 		for at := between(0, 50*time.Millisecond); at < c.duration; at += between(20*time.Millisecond, 160*time.Millisecond) {

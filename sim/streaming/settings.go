@@ -30,7 +30,8 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 			ZooKeeperSessionTimeout: w.config.sessionTimeout, ZooKeeperConnectionTimeout: 5 * time.Second, ZooKeeperRequestMaxBytes: jute.DefaultMaxBuffer,
 			AutoLeaderRebalance: true, LeaderImbalancePerBroker: 10, LeaderImbalanceCheckInterval: w.Between(time.Second, 3*time.Second),
 			DeleteTopics: true, ControllerSocketTimeout: 400 * time.Millisecond, RequestTimeout: 500 * time.Millisecond,
-			SilenceTimeout: w.config.silenceTimeout, ElectionReplicaWait: replicaWait, FetchMaxBytes: 5000, MaxFetchSessions: 8, MessageMaxBytes: messageMaxBytes,
+			SilenceTimeout: w.config.silenceTimeout, ElectionReplicaWait: replicaWait,
+			FetchMaxBytes: 5000, MaxFetchSessions: 8, MessageMaxBytes: messageMaxBytes,
 
 			GroupMinSessionTimeout: 200 * time.Millisecond, GroupInitialRebalanceDelay: 60 * time.Millisecond, GroupMaxSize: keys.DefaultBroker().GroupMaxSize,
 			GroupMaxSessionTimeout: keys.DefaultBroker().GroupMaxSessionTimeout, OffsetsCommitRequiredAcks: -1,

@@ -61,7 +61,9 @@ func (w *world) growTopic() {
 	}
 	assignment := found[disposable]
 	count := len(assignment.Partitions)
-	if count == disposablePartitions || slices.ContainsFunc(w.check.parts, func(p *partitionTruth) bool { return p.tp.Topic == disposable && !p.gone && p.moving }) {
+	if count == disposablePartitions || slices.ContainsFunc(w.check.parts, func(p *partitionTruth) bool {
+		return p.tp.Topic == disposable && !p.gone && p.moving
+	}) {
 		return // as a broker refuses it while there is a reassignment
 	}
 	w.Trace("grow", "topic %s to %d partitions", disposable, count+1)

@@ -74,7 +74,10 @@ type fates struct {
 }
 
 func newTransactionTruth(c *checker) *transactionTruth {
-	return &transactionTruth{c: c, seen: map[cluster.TopicPartition]int{}, states: map[string][]lifecycle.Status{}, latest: map[string]lifecycle.Producer{}, fates: map[cluster.TopicPartition]*fates{}}
+	return &transactionTruth{
+		c: c, seen: map[cluster.TopicPartition]int{}, states: map[string][]lifecycle.Status{},
+		latest: map[string]lifecycle.Producer{}, fates: map[cluster.TopicPartition]*fates{},
+	}
 }
 
 func (t *transactionTruth) fatesOf(tp cluster.TopicPartition) *fates {
@@ -203,13 +206,15 @@ func (t *transactionTruth) transactionAt(p *partitionTruth, offset int) *transac
 // ended: a record of a transaction has a marker, or was treated by a broker as if it had one.
 func (t *transactionTruth) ended(p *partitionTruth, x *transaction, outcome fate) {
 	if !t.stored(x, outcome) {
-		t.c.w.Fail("transaction-early", "transaction %d of %s is %v in %v; its coordinator has stored only the states %v", x.number, x.id, outcome, p, t.states[x.id][x.since:])
+		t.c.w.Fail("transaction-early", "transaction %d of %s is %v in %v; its coordinator has stored only the states %v",
+			x.number, x.id, outcome, p, t.states[x.id][x.since:])
 	}
 	if x.fate == undecided {
 		x.fate = outcome
 	}
 	if x.fate != outcome || x.told != undecided && x.told != outcome {
-		t.c.w.Fail("transaction-torn", "transaction %d of %s is %v in %v; before it was %v, and its producer was told %v", x.number, x.id, outcome, p, x.fate, x.told)
+		t.c.w.Fail("transaction-torn", "transaction %d of %s is %v in %v; before it was %v, and its producer was told %v",
+			x.number, x.id, outcome, p, x.fate, x.told)
 	}
 }
 
@@ -220,7 +225,10 @@ func (t *transactionTruth) stored(x *transaction, outcome fate) bool {
 
 // begin makes a transaction.
 func (t *transactionTruth) begin(id string) *transaction {
-	x := &transaction{number: len(t.all), id: id, since: len(t.states[id]), stored: map[cluster.TopicPartition]int{}, next: map[cluster.TopicPartition]int{}, visible: map[cluster.TopicPartition]int{}}
+	x := &transaction{
+		number: len(t.all), id: id, since: len(t.states[id]), stored: map[cluster.TopicPartition]int{},
+		next: map[cluster.TopicPartition]int{}, visible: map[cluster.TopicPartition]int{},
+	}
 	t.all = append(t.all, x)
 	return x
 }
@@ -233,7 +241,8 @@ func (t *transactionTruth) endAnswered(b *broker, x *transaction, outcome fate) 
 		t.c.lookAtRole(p, b)
 	}
 	if !t.stored(x, outcome) {
-		t.c.w.Fail("transaction-early", "coordinator %d says that transaction %d of %s is %v; it has stored only the states %v", b.id, x.number, x.id, outcome, t.states[x.id][x.since:])
+		t.c.w.Fail("transaction-early", "coordinator %d says that transaction %d of %s is %v; it has stored only the states %v",
+			b.id, x.number, x.id, outcome, t.states[x.id][x.since:])
 	}
 	if x.fate != undecided && x.fate != outcome {
 		t.c.w.Fail("transaction-torn", "coordinator %d says that transaction %d of %s is %v; it is %v", b.id, x.number, x.id, outcome, x.fate)
@@ -270,7 +279,8 @@ func (t *transactionTruth) answered(b *broker, by asker, latest lifecycle.Produc
 		t.endAnswered(b, by.ending, outcome)
 	}
 	if by.producer.ID == latest.ID && by.producer.Epoch < latest.Epoch {
-		t.c.w.Fail("fenced-producer", "broker %d accepts a request (%s) of epoch %d of %s; epoch %d was given out before", b.id, kmsg.NameForKey(request.Key()), by.producer.Epoch, by.id, latest.Epoch)
+		t.c.w.Fail("fenced-producer", "broker %d accepts a request (%s) of epoch %d of %s; epoch %d was given out before",
+			b.id, kmsg.NameForKey(request.Key()), by.producer.Epoch, by.id, latest.Epoch)
 	}
 }
 
@@ -306,8 +316,10 @@ func (t *transactionTruth) lookAtStable(p *partitionTruth, b *broker, log *commi
 	if p.doomed || b.wiped || t.c.harmed(b) || p.mirror(b.id).lacksMarker || highWatermark >= len(f.stable) {
 		return
 	}
-	if got := int(log.LastStableOffset()); got < f.stable[highWatermark] || got > f.stable[highWatermark] && got > p.openFrom(p.mirror(b.id), f.stable[highWatermark], highWatermark) {
-		t.c.w.Fail("last-stable-offset", "broker %d %v: the last stable offset is %d with the high watermark %d; it should be %d", b.id, p, got, highWatermark, f.stable[highWatermark])
+	if got := int(log.LastStableOffset()); got < f.stable[highWatermark] ||
+		got > f.stable[highWatermark] && got > p.openFrom(p.mirror(b.id), f.stable[highWatermark], highWatermark) {
+		t.c.w.Fail("last-stable-offset", "broker %d %v: the last stable offset is %d with the high watermark %d; it should be %d",
+			b.id, p, got, highWatermark, f.stable[highWatermark])
 	}
 }
 
@@ -353,7 +365,8 @@ func (t *transactionTruth) wasRead(tp cluster.TopicPartition, from cluster.Broke
 			continue
 		}
 		if visible != (f.of[at] == committed) || visible && value != p.ledger[at].value {
-			t.c.w.Fail("read-committed", "a reader of %v was shown %q at offset %d by broker %d; %q there is %v", p, value, at, from, p.ledger[at].value, f.of[at])
+			t.c.w.Fail("read-committed", "a reader of %v was shown %q at offset %d by broker %d; %q there is %v",
+				p, value, at, from, p.ledger[at].value, f.of[at])
 		}
 	}
 }
@@ -400,7 +413,8 @@ func (t *transactionTruth) final() {
 	for _, x := range t.all {
 		for tp, stored := range x.stored {
 			if x.told == committed && x.visible[tp] < stored {
-				t.c.w.Fail("transaction-torn", "transaction %d of %s is committed; %d of its %d records in %v are visible", x.number, x.id, x.visible[tp], stored, tp)
+				t.c.w.Fail("transaction-torn", "transaction %d of %s is committed; %d of its %d records in %v are visible",
+					x.number, x.id, x.visible[tp], stored, tp)
 			}
 		}
 	}

@@ -75,8 +75,9 @@ type transactor struct {
 // before is still there.
 func (w *world) startTransactor(index int) {
 	t := &transactor{
-		w: w, index: index, id: fmt.Sprintf("id-%d", index), links: newLinks(w, firstTransactor+node(index)), producer: lifecycle.Producer{ID: lifecycle.NoProducer, Epoch: -1},
-		leaders: map[cluster.TopicPartition]cluster.BrokerID{}, coordinators: map[int8]cluster.BrokerID{},
+		w: w, index: index, id: fmt.Sprintf("id-%d", index), links: newLinks(w, firstTransactor+node(index)),
+		producer: lifecycle.Producer{ID: lifecycle.NoProducer, Epoch: -1},
+		leaders:  map[cluster.TopicPartition]cluster.BrokerID{}, coordinators: map[int8]cluster.BrokerID{},
 	}
 	w.transactors[index] = t
 	w.After(w.Between(0, 100*time.Millisecond), t.initialise)

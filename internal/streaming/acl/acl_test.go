@@ -97,7 +97,9 @@ func BenchmarkAllows(b *testing.B) {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			bindings := make([]Binding, count)
 			for i := range bindings {
-				bindings[i] = Binding{Pattern{Literal, access.TopicKind, fmt.Sprint("topic-", i)}, Entry{Principal: "User:alice", Host: Wildcard, Operation: access.Write}}
+				bindings[i] = Binding{
+					Pattern{Literal, access.TopicKind, fmt.Sprint("topic-", i)}, Entry{Principal: "User:alice", Host: Wildcard, Operation: access.Write},
+				}
 			}
 			table := NewTable(bindings, nil, false)
 			for b.Loop() {

@@ -57,7 +57,9 @@ func TestTopicAdministration(t *testing.T) {
 		t.Errorf("configuration %+v", got.Configs)
 	}
 	manual := topic("m", -1, -1)
-	manual.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Partition: 0, Replicas: []int32{3, 1}}, {Partition: 1, Replicas: []int32{1, 2}}}
+	manual.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{
+		{Partition: 0, Replicas: []int32{3, 1}}, {Partition: 1, Replicas: []int32{1, 2}},
+	}
 	if got := create(manual, false); got.ErrorCode != 0 {
 		t.Fatalf("created: %+v", got)
 	}
@@ -70,7 +72,8 @@ func TestTopicAdministration(t *testing.T) {
 		want  *kerr.Error
 	}{
 		{topic("t", 1, 1), kerr.TopicAlreadyExists}, {topic("a b", 1, 1), kerr.InvalidTopicException}, {topic("n.1", 1, 9), kerr.InvalidReplicationFactor},
-		{topic("n", 0, 1), kerr.InvalidPartitions}, {topic("n", 1, 1, "no.such.key", "1"), kerr.InvalidConfig}, {topic("n", 1, 1, "retention.ms", "soon"), kerr.InvalidConfig},
+		{topic("n", 0, 1), kerr.InvalidPartitions}, {topic("n", 1, 1, "no.such.key", "1"), kerr.InvalidConfig},
+		{topic("n", 1, 1, "retention.ms", "soon"), kerr.InvalidConfig},
 		{both, kerr.InvalidRequest}, {gap, kerr.InvalidReplicaAssignment}, {uneven, kerr.InvalidReplicaAssignment},
 	} {
 		if got := create(test.asked, false); got.ErrorCode != test.want.Code || got.ErrorMessage == nil {
@@ -228,10 +231,12 @@ func TestDescribeClusterAndBrokers(t *testing.T) {
 	}
 	admin := kadm.NewClient(client)
 	text := "4321"
-	if answers, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "log.retention.ms", Value: &text}}, 1); err != nil || answers[0].Err != nil {
+	if answers, err := admin.AlterBrokerConfigs(t.Context(),
+		[]kadm.AlterConfig{{Op: kadm.SetConfig, Name: "log.retention.ms", Value: &text}}, 1); err != nil || answers[0].Err != nil {
 		t.Fatalf("altered %+v, %v", answers, err)
 	}
-	if answers, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "broker.id", Value: &text}}, 1); err != nil || !errors.Is(answers[0].Err, kerr.InvalidRequest) {
+	if answers, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "broker.id", Value: &text}},
+		1); err != nil || !errors.Is(answers[0].Err, kerr.InvalidRequest) {
 		t.Errorf("altered %+v, %v", answers, err)
 	}
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {

@@ -30,7 +30,8 @@ func advertise(listeners, advertised []cluster.Endpoint, bound []net.Listener) (
 			endpoint.Host = host
 		}
 		if ip := net.ParseIP(endpoint.Host); ip != nil && ip.IsUnspecified() {
-			return nil, fmt.Errorf("advertised.listeners: clients cannot connect to %s: set advertised.listeners to an address that clients and brokers can reach", endpoint.Host)
+			return nil, fmt.Errorf("advertised.listeners: clients cannot connect to %s: set "+
+				"advertised.listeners to an address that clients and brokers can reach", endpoint.Host)
 		}
 		out = append(out, endpoint)
 	}

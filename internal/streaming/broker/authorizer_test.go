@@ -23,7 +23,8 @@ func TestACLs(t *testing.T) {
 	c.createTopic("songs", 2, 2, nil)
 	admin := kadm.NewClient(c.client())
 	c.dial = kgo.DialTLSConfig(ca.Client("alice"))
-	alice := c.client(kgo.DefaultProduceTopic("songs"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.AllISRAcks()))
+	alice := c.client(kgo.DefaultProduceTopic("songs"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
+		kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.AllISRAcks()))
 	produce := func() error { return alice.ProduceSync(t.Context(), kgo.StringRecord("la")).FirstErr() }
 	if err := produce(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Fatalf("alice has no rights, and gets %v", err)
@@ -96,7 +97,9 @@ func TestUnknownValuesInACLs(t *testing.T) {
 		kind, pattern := kmsg.ACLResourceType(values[0]), kmsg.ACLResourcePatternType(values[1])
 		operation, permission := kmsg.ACLOperation(values[2]), kmsg.ACLPermissionType(values[3])
 		describe := &kmsg.DescribeACLsRequest{ResourceType: kind, ResourcePatternType: pattern, Operation: operation, PermissionType: permission}
-		remove := &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: kind, ResourcePatternType: pattern, Operation: operation, PermissionType: permission}}}
+		remove := &kmsg.DeleteACLsRequest{
+			Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: kind, ResourcePatternType: pattern, Operation: operation, PermissionType: permission}},
+		}
 		for _, request := range []kmsg.Request{describe, remove} {
 			if codes := send(3, request); !slices.Equal(codes, invalid) {
 				t.Errorf("%s with %v: error codes %v", kmsg.NameForKey(request.Key()), values, codes)

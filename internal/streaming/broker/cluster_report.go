@@ -151,7 +151,9 @@ func (r *clusterReport) send(ctx context.Context, id cluster.BrokerID, request k
 }
 
 // offsets asks for an offset of each partition that the broker leads.
-func (r *clusterReport) offsets(ctx context.Context, image *metadata.Image, leader cluster.BrokerID, timestamp int64) (map[cluster.TopicPartition]int64, error) {
+func (r *clusterReport) offsets(
+	ctx context.Context, image *metadata.Image, leader cluster.BrokerID, timestamp int64,
+) (map[cluster.TopicPartition]int64, error) {
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.ReplicaID = int32(cluster.NoBroker) // a consumer
 	for topic := range image.Topics() {

@@ -34,15 +34,22 @@ func TestValuesOfClientsAreNotLookedUp(t *testing.T) {
 	for _, resource := range []struct {
 		kind      kmsg.ConfigResourceType
 		name, key string
-	}{{kmsg.ConfigResourceTypeBroker, "", "log.cleaner.threads"}, {kmsg.ConfigResourceTypeBroker, "1", "ssl.keystore.location"}, {kmsg.ConfigResourceTypeTopic, "t", "retention.ms"}} {
+	}{
+		{kmsg.ConfigResourceTypeBroker, "", "log.cleaner.threads"},
+		{kmsg.ConfigResourceTypeBroker, "1", "ssl.keystore.location"}, {kmsg.ConfigResourceTypeTopic, "t", "retention.ms"},
+	} {
 		entry := func(name, value string) kmsg.IncrementalAlterConfigsRequestResourceConfig {
 			return kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value}
 		}
 		request := &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 			ResourceType: resource.kind, ResourceName: resource.name,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{entry(resource.key, lookup), entry("config.providers", provider), entry("config.providers.file.class", class)},
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+				entry(resource.key, lookup), entry("config.providers", provider), entry("config.providers.file.class", class),
+			},
 		}}}
-		describe := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: resource.kind, ResourceName: resource.name}}}
+		describe := &kmsg.DescribeConfigsRequest{
+			Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: resource.kind, ResourceName: resource.name}},
+		}
 		for _, request := range []kmsg.Request{request, describe} {
 			response, err := client.Do(t.Context(), request)
 			if err != nil {

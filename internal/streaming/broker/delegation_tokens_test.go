@@ -19,7 +19,9 @@ import (
 
 // tokenCluster starts a cluster with delegation tokens and access control lists. as returns a
 // client that logs in, and allow creates a list.
-func tokenCluster(t *testing.T) (as func(sasl.Mechanism) *kadm.Client, allow func(user string, operation kmsg.ACLOperation, kind kmsg.ACLResourceType, name string)) {
+func tokenCluster(
+	t *testing.T,
+) (as func(sasl.Mechanism) *kadm.Client, allow func(user string, operation kmsg.ACLOperation, kind kmsg.ACLResourceType, name string)) {
 	c := newTestCluster(t, 2, map[string]string{
 		"listeners": "SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol": "SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol": "PLAIN",
@@ -116,7 +118,8 @@ func TestDelegationTokensOfOthers(t *testing.T) {
 	if _, err := alice.CreateDelegationToken(ctx, forBob); !errors.Is(err, kerr.DelegationTokenAuthorizationFailed) {
 		t.Errorf("alice makes a token for bob, and gets %v", err)
 	}
-	if _, err := alice.CreateDelegationToken(ctx, kadm.CreateDelegationToken{Renewers: []kadm.Principal{{Type: "Group", Name: "x"}}}); !errors.Is(err, kerr.InvalidPrincipalType) {
+	if _, err := alice.CreateDelegationToken(ctx,
+		kadm.CreateDelegationToken{Renewers: []kadm.Principal{{Type: "Group", Name: "x"}}}); !errors.Is(err, kerr.InvalidPrincipalType) {
 		t.Errorf("a group as a renewer: %v", err)
 	}
 	token, err := broker.CreateDelegationToken(ctx, forBob)

@@ -145,7 +145,8 @@ func TestGroupOfTwoAndItsTools(t *testing.T) {
 			if err != nil || listed["g"].ProtocolType != "consumer" {
 				t.Fatalf("listed %v %v", listed, err)
 			}
-			if deleted, err := admin.DeleteGroups(t.Context(), "g", "none"); err != nil || deleted["g"].Err != nil || !errors.Is(deleted["none"].Err, kerr.GroupIDNotFound) {
+			if deleted, err := admin.DeleteGroups(t.Context(), "g", "none"); err != nil ||
+				deleted["g"].Err != nil || !errors.Is(deleted["none"].Err, kerr.GroupIDNotFound) {
 				t.Fatalf("deleted %v %v", deleted, err)
 			}
 		})

@@ -48,7 +48,10 @@ func TestStrangersAreNoControllers(t *testing.T) {
 	for _, epochs := range []struct {
 		controller int32
 		broker     int64
-	}{{math.MaxInt32, -1}, {controller, -1}, {controller + 1, int64(c.brokers[1].Epoch())}, {controller, math.MaxInt64}, {controller, int64(c.brokers[1].Epoch()) + 1}} {
+	}{
+		{math.MaxInt32, -1}, {controller, -1}, {controller + 1, int64(c.brokers[1].Epoch())},
+		{controller, math.MaxInt64}, {controller, int64(c.brokers[1].Epoch()) + 1},
+	} {
 		for version := range int16(9) {
 			if version <= 7 {
 				request := kmsg.NewPtrLeaderAndISRRequest()
@@ -60,7 +63,9 @@ func TestStrangersAreNoControllers(t *testing.T) {
 			if version <= 4 {
 				request := kmsg.NewPtrStopReplicaRequest()
 				request.ControllerEpoch, request.BrokerEpoch, request.DeletePartitions = epochs.controller, epochs.broker, true
-				request.Topics = []kmsg.StopReplicaRequestTopic{{Topic: "kept", Partitions: []int32{0}, PartitionStates: []kmsg.StopReplicaRequestTopicPartitionState{{LeaderEpoch: -1, Delete: true}}}}
+				request.Topics = []kmsg.StopReplicaRequestTopic{
+					{Topic: "kept", Partitions: []int32{0}, PartitionStates: []kmsg.StopReplicaRequestTopicPartitionState{{LeaderEpoch: -1, Delete: true}}},
+				}
 				if codes := send(version, request); len(codes) == 0 {
 					t.Errorf("StopReplica %d with epochs %+v was accepted", version, epochs)
 				}

@@ -63,7 +63,10 @@ func TestMalformedLogins(t *testing.T) {
 		"connection.failed.authentication.delay.ms": "0",
 	})
 	c.dial = kgo.SASL(plain.Auth{User: "broker", Pass: "between us"}.AsMechanism())
-	users := []kadm.UpsertSCRAM{{User: "bob", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "x"}, {User: "bob", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "x"}}
+	users := []kadm.UpsertSCRAM{
+		{User: "bob", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "x"},
+		{User: "bob", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "x"},
+	}
 	if created, err := kadm.NewClient(c.client()).AlterUserSCRAMs(t.Context(), nil, users); err != nil || created.Error() != nil {
 		t.Fatal(err, created.Error())
 	}

@@ -107,7 +107,9 @@ func (f *fetchedFrom) OnFetchBatchRead(meta kgo.BrokerMetadata, _ string, _ int3
 // replaced.
 func TestConsumersReadInTheirRack(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 0, map[string]string{"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector", "replica.fetch.wait.max.ms": "50"})
+	c := newTestCluster(t, 0, map[string]string{
+		"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector", "replica.fetch.wait.max.ms": "50",
+	})
 	racks := map[int]string{1: "a", 2: "b", 3: "c"}
 	for id := 1; id <= 3; id++ {
 		c.extra["broker.rack"] = racks[id]
@@ -120,7 +122,8 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 	leader := c.leader("t", 0)
 	near := 1 + leader%3
 	from := &fetchedFrom{brokers: map[int32]int{}}
-	consumer := c.client(kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.Rack(racks[near]), kgo.WithHooks(from), kgo.FetchMaxWait(100*time.Millisecond))
+	consumer := c.client(kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.Rack(racks[near]), kgo.WithHooks(from), kgo.FetchMaxWait(100*time.Millisecond))
 	next := int64(0)
 	exchange := func(count int) {
 		t.Helper()

@@ -30,15 +30,20 @@ func TestNotTheController(t *testing.T) {
 		{"controlled shutdown", 3, &kmsg.ControlledShutdownRequest{BrokerID: 1}, fmt.Sprint(kerr.StaleControllerEpoch.Code), func(r kmsg.Response) string {
 			return fmt.Sprint(r.(*kmsg.ControlledShutdownResponse).ErrorCode)
 		}},
-		{"a topic without a name is deleted", 6, &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{}, {Topic: &name}}}, fmt.Sprint(code, code), func(r kmsg.Response) string {
+		{"a topic without a name is deleted", 6, &kmsg.DeleteTopicsRequest{
+			Topics: []kmsg.DeleteTopicsRequestTopic{{}, {Topic: &name}},
+		}, fmt.Sprint(code, code), func(r kmsg.Response) string {
 			topics := r.(*kmsg.DeleteTopicsResponse).Topics
 			return fmt.Sprint(topics[0].ErrorCode, topics[1].ErrorCode)
 		}},
-		{"create partitions", 3, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: name}}}, fmt.Sprint(code, true), func(r kmsg.Response) string {
-			topic := r.(*kmsg.CreatePartitionsResponse).Topics[0]
-			return fmt.Sprint(topic.ErrorCode, topic.ErrorMessage == nil)
-		}},
-		{"elect leaders", 2, &kmsg.ElectLeadersRequest{Topics: []kmsg.ElectLeadersRequestTopic{{Topic: name, Partitions: twice}}}, fmt.Sprint(0, 1, code), func(r kmsg.Response) string {
+		{"create partitions", 3, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: name}}},
+			fmt.Sprint(code, true), func(r kmsg.Response) string {
+				topic := r.(*kmsg.CreatePartitionsResponse).Topics[0]
+				return fmt.Sprint(topic.ErrorCode, topic.ErrorMessage == nil)
+			}},
+		{"elect leaders", 2, &kmsg.ElectLeadersRequest{
+			Topics: []kmsg.ElectLeadersRequestTopic{{Topic: name, Partitions: twice}},
+		}, fmt.Sprint(0, 1, code), func(r kmsg.Response) string {
 			partitions := r.(*kmsg.ElectLeadersResponse).Topics[0].Partitions
 			return fmt.Sprint(r.(*kmsg.ElectLeadersResponse).ErrorCode, len(partitions), partitions[0].ErrorCode)
 		}},

@@ -40,11 +40,13 @@ func TestOAuth(t *testing.T) {
 		auth    oauth.Auth
 		refused bool
 	}{
-		"as herself":          {oauth.Auth{Token: valid, Zid: "alice"}, false},
-		"with extensions":     {oauth.Auth{Token: valid, Extensions: map[string]string{"a": "b"}}, false},
-		"as somebody else":    {oauth.Auth{Token: valid, Zid: "bob"}, true},
-		"of another issuer":   {oauth.Auth{Token: stranger.Token("alice", nil)}, true},
-		"expired":             {oauth.Auth{Token: us.Token("alice", func(c *jwt.Claims) { c.Expiry = jwt.NewNumericDate(time.Now().Add(-time.Minute)) })}, true},
+		"as herself":        {oauth.Auth{Token: valid, Zid: "alice"}, false},
+		"with extensions":   {oauth.Auth{Token: valid, Extensions: map[string]string{"a": "b"}}, false},
+		"as somebody else":  {oauth.Auth{Token: valid, Zid: "bob"}, true},
+		"of another issuer": {oauth.Auth{Token: stranger.Token("alice", nil)}, true},
+		"expired": {
+			oauth.Auth{Token: us.Token("alice", func(c *jwt.Claims) { c.Expiry = jwt.NewNumericDate(time.Now().Add(-time.Minute)) })}, true,
+		},
 		"for ever":            {oauth.Auth{Token: us.Token("alice", func(c *jwt.Claims) { c.Expiry = nil })}, true},
 		"for other servers":   {oauth.Auth{Token: us.Token("alice", func(c *jwt.Claims) { c.Audience = jwt.Audience{"mail"} })}, true},
 		"without a date":      {oauth.Auth{Token: us.Token("alice", func(c *jwt.Claims) { c.IssuedAt = nil })}, true},

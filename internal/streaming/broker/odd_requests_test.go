@@ -24,11 +24,15 @@ func TestOddRequests(t *testing.T) {
 		}
 		return response
 	}
-	deleted := ask(6, &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}, {Topic: &name, TopicID: [16]byte{9}}}}).(*kmsg.DeleteTopicsResponse)
+	deleted := ask(6, &kmsg.DeleteTopicsRequest{
+		Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}, {Topic: &name, TopicID: [16]byte{9}}},
+	}).(*kmsg.DeleteTopicsResponse)
 	if got := fmt.Sprint(deleted.Topics[0].ErrorCode, deleted.Topics[1].ErrorCode); got != "42 42" {
 		t.Errorf("a topic by name and id spoils the request: error codes %s, want 42 42", got)
 	}
-	metadata := ask(10, &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &empty}}}).(*kmsg.MetadataResponse)
+	metadata := ask(10, &kmsg.MetadataRequest{
+		IncludeTopicAuthorizedOperations: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &empty}},
+	}).(*kmsg.MetadataResponse)
 	if got := metadata.Topics[0].AuthorizedOperations; got != 0b1101_1111_1000 {
 		t.Errorf("authorized operations %d of a topic without a name, want %d", got, 0b1101_1111_1000)
 	}
@@ -37,7 +41,9 @@ func TestOddRequests(t *testing.T) {
 	}}})
 	var configs []kmsg.DescribeConfigsResponseResourceConfig
 	for deadline := time.Now().Add(20 * time.Second); len(configs) == 0 && time.Now().Before(deadline); { // the change arrives through the ensemble
-		described := ask(3, &kmsg.DescribeConfigsRequest{IncludeSynonyms: true, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker}}})
+		described := ask(3, &kmsg.DescribeConfigsRequest{
+			IncludeSynonyms: true, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker}},
+		})
 		configs = described.(*kmsg.DescribeConfigsResponse).Resources[0].Configs
 	}
 	if len(configs) != 1 || len(configs[0].ConfigSynonyms) != 1 {

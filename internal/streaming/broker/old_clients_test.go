@@ -65,7 +65,9 @@ func TestOldClients(t *testing.T) {
 		t.Helper()
 		request := kmsg.NewPtrFetchRequest()
 		request.MaxBytes = 1 << 20
-		request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: offset, PartitionMaxBytes: 1 << 20}}}}
+		request.Topics = []kmsg.FetchRequestTopic{
+			{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: offset, PartitionMaxBytes: 1 << 20}}},
+		}
 		got := ask(request, version).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		return oldMessages(got.RecordBatches), kerr.ErrorForCode(got.ErrorCode)
 	}

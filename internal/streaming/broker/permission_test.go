@@ -101,18 +101,42 @@ func permissionTests(name string) []permissionTest {
 	numbers := []int32{0}
 	topicConfigs, brokerConfigs := kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker
 	return []permissionTest{
-		{9, &kmsg.ProduceRequest{Acks: 1, Topics: []kmsg.ProduceRequestTopic{{Topic: name, Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)}}}, "write topic", topic},
-		{9, &kmsg.ProduceRequest{Acks: 1, TransactionID: &name, Topics: []kmsg.ProduceRequestTopic{{Topic: name, Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)}}}, "write id", id},
-		{12, &kmsg.FetchRequest{ReplicaID: -1, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{Topic: name, Partitions: make([]kmsg.FetchRequestTopicPartition, 1)}}}, "read topic", topic},
-		{12, &kmsg.FetchRequest{ReplicaID: 7, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{Topic: name, Partitions: make([]kmsg.FetchRequestTopicPartition, 1)}}}, "cluster-action cluster", topic},
-		{7, &kmsg.ListOffsetsRequest{Topics: []kmsg.ListOffsetsRequestTopic{{Topic: name, Partitions: make([]kmsg.ListOffsetsRequestTopicPartition, 1)}}}, "describe topic", topic},
+		{
+			9, &kmsg.ProduceRequest{
+				Acks: 1, Topics: []kmsg.ProduceRequestTopic{{Topic: name, Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)}},
+			}, "write topic", topic,
+		},
+		{
+			9, &kmsg.ProduceRequest{
+				Acks: 1, TransactionID: &name, Topics: []kmsg.ProduceRequestTopic{{Topic: name, Partitions: make([]kmsg.ProduceRequestTopicPartition, 1)}},
+			}, "write id", id,
+		},
+		{
+			12, &kmsg.FetchRequest{
+				ReplicaID: -1, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{Topic: name, Partitions: make([]kmsg.FetchRequestTopicPartition, 1)}},
+			}, "read topic", topic,
+		},
+		{
+			12, &kmsg.FetchRequest{
+				ReplicaID: 7, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{{Topic: name, Partitions: make([]kmsg.FetchRequestTopicPartition, 1)}},
+			}, "cluster-action cluster", topic,
+		},
+		{
+			7, &kmsg.ListOffsetsRequest{
+				Topics: []kmsg.ListOffsetsRequestTopic{{Topic: name, Partitions: make([]kmsg.ListOffsetsRequestTopicPartition, 1)}},
+			}, "describe topic", topic,
+		},
 		{12, &kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}}, "describe topic", topic},
 		{12, &kmsg.MetadataRequest{}, "describe topic", 0},
 		{7, &kmsg.LeaderAndISRRequest{}, "cluster-action cluster", cluster},
 		{4, &kmsg.StopReplicaRequest{}, "cluster-action cluster", cluster},
 		{8, &kmsg.UpdateMetadataRequest{}, "cluster-action cluster", cluster},
 		{3, &kmsg.ControlledShutdownRequest{}, "cluster-action cluster", cluster},
-		{8, &kmsg.OffsetCommitRequest{Group: "g", Topics: []kmsg.OffsetCommitRequestTopic{{Topic: name, Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)}}}, "read group, read topic", group},
+		{
+			8, &kmsg.OffsetCommitRequest{
+				Group: "g", Topics: []kmsg.OffsetCommitRequestTopic{{Topic: name, Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)}},
+			}, "read group, read topic", group,
+		},
 		{7, &kmsg.OffsetFetchRequest{Group: "g"}, "describe group", group},
 		{8, &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g"}}}, "describe group", group},
 		{4, &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}, "describe group", group},
@@ -125,24 +149,60 @@ func permissionTests(name string) []permissionTest {
 		{5, &kmsg.ListGroupsRequest{}, "describe cluster", 0},
 		{1, &kmsg.SASLHandshakeRequest{}, "", 34},
 		{3, &kmsg.ApiVersionsRequest{ClientSoftwareName: "a", ClientSoftwareVersion: "1"}, "", 0},
-		{7, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "u", NumPartitions: 1, ReplicationFactor: 1}}}, "create cluster, create topic", topic},
+		{
+			7, &kmsg.CreateTopicsRequest{
+				Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "u", NumPartitions: 1, ReplicationFactor: 1}},
+			}, "create cluster, create topic", topic,
+		},
 		{6, &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}}}, "delete topic", topic},
-		{2, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: name, Partitions: make([]kmsg.DeleteRecordsRequestTopicPartition, 1)}}}, "delete topic", topic},
+		{
+			2, &kmsg.DeleteRecordsRequest{
+				Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: name, Partitions: make([]kmsg.DeleteRecordsRequestTopicPartition, 1)}},
+			}, "delete topic", topic,
+		},
 		{4, &kmsg.InitProducerIDRequest{ProducerID: -1, ProducerEpoch: -1}, "idempotent-write cluster, write topic", cluster},
 		{4, &kmsg.InitProducerIDRequest{TransactionalID: &name, ProducerID: -1, ProducerEpoch: -1}, "write id", id},
-		{4, &kmsg.OffsetForLeaderEpochRequest{Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: name, Partitions: make([]kmsg.OffsetForLeaderEpochRequestTopicPartition, 1)}}}, "cluster-action cluster, describe topic", topic},
-		{3, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: name, Partitions: numbers}}}, "write id, write topic", id},
+		{
+			4, &kmsg.OffsetForLeaderEpochRequest{
+				Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: name, Partitions: make([]kmsg.OffsetForLeaderEpochRequestTopicPartition, 1)}},
+			}, "cluster-action cluster, describe topic", topic,
+		},
+		{
+			3, &kmsg.AddPartitionsToTxnRequest{
+				TransactionalID: "x", Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: name, Partitions: numbers}},
+			}, "write id, write topic", id,
+		},
 		{4, &kmsg.AddPartitionsToTxnRequest{}, "cluster-action cluster", cluster},
 		{3, &kmsg.AddOffsetsToTxnRequest{TransactionalID: "x", Group: "g"}, "write id, read group", id},
 		{3, &kmsg.EndTxnRequest{TransactionalID: "x"}, "write id", id},
-		{1, &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{{Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: name, Partitions: numbers}}}}}, "alter cluster, cluster-action cluster", cluster},
-		{3, &kmsg.TxnOffsetCommitRequest{Group: "g", Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: name, Partitions: make([]kmsg.TxnOffsetCommitRequestTopicPartition, 1)}}}, "write id, read group, read topic", id},
+		{
+			1, &kmsg.WriteTxnMarkersRequest{
+				Markers: []kmsg.WriteTxnMarkersRequestMarker{{Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: name, Partitions: numbers}}}},
+			}, "alter cluster, cluster-action cluster", cluster,
+		},
+		{
+			3, &kmsg.TxnOffsetCommitRequest{
+				Group: "g", Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: name, Partitions: make([]kmsg.TxnOffsetCommitRequestTopicPartition, 1)}},
+			}, "write id, read group, read topic", id,
+		},
 		{3, &kmsg.DescribeACLsRequest{}, "describe cluster", cluster},
 		{3, &kmsg.CreateACLsRequest{Creations: make([]kmsg.CreateACLsRequestCreation, 1)}, "alter cluster", cluster},
 		{3, &kmsg.DeleteACLsRequest{Filters: make([]kmsg.DeleteACLsRequestFilter, 1)}, "alter cluster", cluster},
-		{4, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: topicConfigs, ResourceName: name}}}, "describe-configs topic", topic},
-		{4, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: brokerConfigs, ResourceName: "1"}}}, "describe-configs cluster", cluster},
-		{2, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: topicConfigs, ResourceName: name}}}, "alter-configs topic", topic},
+		{
+			4, &kmsg.DescribeConfigsRequest{
+				Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: topicConfigs, ResourceName: name}},
+			}, "describe-configs topic", topic,
+		},
+		{
+			4, &kmsg.DescribeConfigsRequest{
+				Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: brokerConfigs, ResourceName: "1"}},
+			}, "describe-configs cluster", cluster,
+		},
+		{
+			2, &kmsg.AlterConfigsRequest{
+				Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: topicConfigs, ResourceName: name}},
+			}, "alter-configs topic", topic,
+		},
 		{2, &kmsg.AlterReplicaLogDirsRequest{Dirs: []kmsg.AlterReplicaLogDirsRequestDir{{Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{
 			{Topic: name, Partitions: []int32{0}},
 		}}}}, "alter cluster", cluster},
@@ -152,7 +212,11 @@ func permissionTests(name string) []permissionTest {
 		{3, &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: 2}}}, "alter topic", topic},
 		{2, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, "delete group", group},
 		{2, &kmsg.ElectLeadersRequest{Topics: []kmsg.ElectLeadersRequestTopic{{Topic: name, Partitions: numbers}}}, "alter cluster", cluster},
-		{1, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: brokerConfigs}}}, "alter-configs cluster", cluster},
+		{
+			1, &kmsg.IncrementalAlterConfigsRequest{
+				Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: brokerConfigs}},
+			}, "alter-configs cluster", cluster,
+		},
 		{0, &kmsg.AlterPartitionAssignmentsRequest{}, "alter cluster", cluster},
 		{0, &kmsg.ListPartitionReassignmentsRequest{}, "describe cluster", cluster},
 		{0, &kmsg.OffsetDeleteRequest{Group: "g"}, "delete group", group},

@@ -92,7 +92,8 @@ func TestClientsAreThrottled(t *testing.T) {
 	t.Parallel()
 	q := quotaTest{t, newTestCluster(t, 1, nil)}
 	q.c.createTopic("t", 1, 1, nil)
-	if err := q.c.client(kgo.ProducerBatchCompression(kgo.NoCompression())).ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, 3000)}).FirstErr(); err != nil {
+	if err := q.c.client(kgo.ProducerBatchCompression(kgo.NoCompression())).ProduceSync(t.Context(),
+		&kgo.Record{Topic: "t", Value: make([]byte, 3000)}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	produce := func(clientID string) int32 {
@@ -232,7 +233,8 @@ func TestQuotasOfEntities(t *testing.T) {
 		slices.Sort(got)
 		slices.Sort(test.want)
 		if response.ErrorCode != 0 || !slices.Equal(got, test.want) {
-			t.Errorf("strict %v, %+v: %s, want %s (error %d)", test.strict, test.components, strings.Join(got, " "), strings.Join(test.want, " "), response.ErrorCode)
+			t.Errorf("strict %v, %+v: %s, want %s (error %d)",
+				test.strict, test.components, strings.Join(got, " "), strings.Join(test.want, " "), response.ErrorCode)
 		}
 	}
 }

@@ -24,7 +24,8 @@ func TestSecureEnsemble(t *testing.T) {
 	ca, dir := testkeys.New(t), t.TempDir()
 	keys, jaas := filepath.Join(dir, "keys.pem"), filepath.Join(dir, "jaas.conf")
 	ca.Issue(keys, "server")
-	if err := os.WriteFile(jaas, []byte(`Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="kafka" password="secret"; };`), 0o600); err != nil {
+	if err := os.WriteFile(jaas,
+		[]byte(`Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="kafka" password="secret"; };`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	servers := startEnsemble(t, member.Config{

@@ -48,7 +48,8 @@ func TestLimitsOfTopics(t *testing.T) {
 			request.TimeoutMillis, request.ValidateOnly = 20_000, validateOnly
 			for i := range test.topics {
 				topic := kmsg.NewCreateTopicsRequestTopic()
-				topic.Topic, topic.NumPartitions, topic.ReplicationFactor, topic.ReplicaAssignment = "x"+strings.Repeat("x", i), test.partitions, test.factor, test.given
+				topic.Topic, topic.NumPartitions, topic.ReplicationFactor, topic.ReplicaAssignment = "x"+strings.Repeat("x", i),
+					test.partitions, test.factor, test.given
 				request.Topics = append(request.Topics, topic)
 			}
 			var before, after runtime.MemStats
@@ -75,7 +76,8 @@ func TestLimitsOfTopics(t *testing.T) {
 		}
 	}
 	value := strings.Repeat("1:1,", 300_000) + "1:1"
-	altered, err := kadm.NewClient(client).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "leader.replication.throttled.replicas", Value: &value}}, "t")
+	altered, err := kadm.NewClient(client).AlterTopicConfigs(t.Context(),
+		[]kadm.AlterConfig{{Op: kadm.SetConfig, Name: "leader.replication.throttled.replicas", Value: &value}}, "t")
 	if err != nil || !strings.Contains(altered[0].ErrMessage, "the ensemble takes 1048575") {
 		t.Errorf("a configuration too large for ZooKeeper: %.300v, %v", altered, err)
 	}

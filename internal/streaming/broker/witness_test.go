@@ -207,7 +207,8 @@ func TestMarkersDoNotWaitForAReplacedLeader(t *testing.T) {
 	c.write(producer, tp, "paid")
 	victim := c.brokers[c.leader("t", tp.Partition)]
 	// The victim must not hold up the decision, or the markers would only be sent after it was replaced.
-	if err := c.brokers[coordinator].askController(t.Context(), reassignment("__transaction_state", int32(coordinator), int32(6-coordinator)-int32(victim.id))); err != nil {
+	if err := c.brokers[coordinator].askController(t.Context(),
+		reassignment("__transaction_state", int32(coordinator), int32(6-coordinator)-int32(victim.id))); err != nil {
 		t.Fatal(err)
 	}
 	c.await("two replicas of the transactions", func(image *metadata.Image) bool {

@@ -21,7 +21,9 @@ func TestOffsetsInZooKeeper(t *testing.T) {
 	for _, offset := range []int64{5, 7} {
 		commit := kmsg.NewPtrOffsetCommitRequest()
 		commit.Group = "g"
-		commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 0, Offset: offset}, {Partition: 2}}}}
+		commit.Topics = []kmsg.OffsetCommitRequestTopic{
+			{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 0, Offset: offset}, {Partition: 2}}},
+		}
 		committed, err := commit.RequestWith(t.Context(), old)
 		if err != nil {
 			t.Fatal(err)

@@ -267,7 +267,10 @@ func TestPlan(t *testing.T) {
 
 func TestGroupSize(t *testing.T) {
 	far := cluster.Offset(math.MaxInt32) + 21
-	segments := []Segment{{Base: 0, Next: 10, Bytes: 60}, {Base: 10, Next: 20, Bytes: 40}, {Base: 20, Next: 30, Bytes: 1}, {Base: 30, Next: far + 1, Bytes: 1}, {Base: far + 1, Next: far + 2}}
+	segments := []Segment{
+		{Base: 0, Next: 10, Bytes: 60}, {Base: 10, Next: 20, Bytes: 40}, {Base: 20, Next: 30, Bytes: 1},
+		{Base: 30, Next: far + 1, Bytes: 1}, {Base: far + 1, Next: far + 2},
+	}
 	var got []int
 	for len(segments) > 0 {
 		got = append(got, GroupSize(segments, far+1, 100))

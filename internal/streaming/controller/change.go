@@ -151,7 +151,8 @@ func (w *stateWriter) reread(parts []*partition, each func(outcome), then func(f
 				var state cluster.PartitionState
 				state, err = decodeState(p.tp, &results[i])
 				if p.known && state.PartitionEpoch < p.state.PartitionEpoch {
-					err = fmt.Errorf("the state of %v has version %d, and had %d: ZooKeeper's data have become older", p.tp, state.PartitionEpoch, p.state.PartitionEpoch)
+					err = fmt.Errorf("the state of %v has version %d, and had %d: ZooKeeper's data have become older",
+						p.tp, state.PartitionEpoch, p.state.PartitionEpoch)
 				}
 				if err == nil {
 					p.state, p.known = state, true

@@ -240,7 +240,9 @@ func TestControlledShutdown(t *testing.T) {
 	}
 }
 
-func alterRequest(w *world, broker cluster.BrokerID, leaderEpoch cluster.LeaderEpoch, partitionEpoch cluster.PartitionEpoch, isr ...cluster.BrokerID) alterPartition {
+func alterRequest(
+	w *world, broker cluster.BrokerID, leaderEpoch cluster.LeaderEpoch, partitionEpoch cluster.PartitionEpoch, isr ...cluster.BrokerID,
+) alterPartition {
 	request := kmsg.NewPtrAlterPartitionRequest()
 	request.Version, request.BrokerID, request.BrokerEpoch = 3, int32(broker), int64(w.epochOf(broker))
 	part := kmsg.NewAlterPartitionRequestTopicPartition()
@@ -297,16 +299,47 @@ func TestAlterPartitionChecks(t *testing.T) {
 		{name: "broker epoch differs", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.BrokerEpoch++ }, top: kerr.StaleBrokerEpoch},
 		{name: "broker unknown", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.BrokerID = 9 }, top: kerr.StaleBrokerEpoch},
 		{name: "topic id unknown", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.Topics[0].TopicID[3] = 9 }, want: kerr.UnknownTopicID},
-		{name: "partition unknown", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.Topics[0].Partitions[0].Partition = 5 }, want: kerr.UnknownTopicOrPartition},
-		{name: "partition epoch ahead", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.Topics[0].Partitions[0].PartitionEpoch = 2 }, want: kerr.NotController},
-		{name: "leader epoch ahead", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.Topics[0].Partitions[0].LeaderEpoch = 2 }, want: kerr.NotController},
-		{name: "leader epoch behind", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.Topics[0].Partitions[0].LeaderEpoch = 0 }, want: kerr.FencedLeaderEpoch},
+		{
+			name: "partition unknown", change: func(
+				_ *world, r *kmsg.AlterPartitionRequest,
+			) {
+				r.Topics[0].Partitions[0].Partition = 5
+			}, want: kerr.UnknownTopicOrPartition,
+		},
+		{
+			name: "partition epoch ahead", change: func(_ *world, r *kmsg.AlterPartitionRequest) {
+				r.Topics[0].Partitions[0].PartitionEpoch = 2
+			}, want: kerr.NotController,
+		},
+		{
+			name: "leader epoch ahead", change: func(
+				_ *world, r *kmsg.AlterPartitionRequest,
+			) {
+				r.Topics[0].Partitions[0].LeaderEpoch = 2
+			}, want: kerr.NotController,
+		},
+		{
+			name: "leader epoch behind", change: func(
+				_ *world, r *kmsg.AlterPartitionRequest,
+			) {
+				r.Topics[0].Partitions[0].LeaderEpoch = 0
+			}, want: kerr.FencedLeaderEpoch,
+		},
 		{name: "same as it is, partition epoch behind", change: func(_ *world, r *kmsg.AlterPartitionRequest) {
 			r.Topics[0].Partitions[0].PartitionEpoch = 0
-			r.Topics[0].Partitions[0].NewEpochISR = append(r.Topics[0].Partitions[0].NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: 1, BrokerEpoch: -1})
+			r.Topics[0].Partitions[0].NewEpochISR = append(r.Topics[0].Partitions[0].NewEpochISR,
+				kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: 1, BrokerEpoch: -1})
 		}},
-		{name: "partition epoch behind", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.Topics[0].Partitions[0].PartitionEpoch = 0 }, want: kerr.InvalidUpdateVersion},
-		{name: "recovering", change: func(_ *world, r *kmsg.AlterPartitionRequest) { r.Topics[0].Partitions[0].LeaderRecoveryState = 1 }, want: kerr.InvalidRequest},
+		{
+			name: "partition epoch behind", change: func(_ *world, r *kmsg.AlterPartitionRequest) {
+				r.Topics[0].Partitions[0].PartitionEpoch = 0
+			}, want: kerr.InvalidUpdateVersion,
+		},
+		{
+			name: "recovering", change: func(_ *world, r *kmsg.AlterPartitionRequest) {
+				r.Topics[0].Partitions[0].LeaderRecoveryState = 1
+			}, want: kerr.InvalidRequest,
+		},
 		{name: "a dead member", change: func(_ *world, r *kmsg.AlterPartitionRequest) {
 			r.Topics[0].Partitions[0].NewEpochISR[0].BrokerID = 2
 		}, want: kerr.IneligibleReplica},

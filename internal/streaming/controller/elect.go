@@ -13,7 +13,9 @@ import (
 // electOffline finds a leader for a partition that has lost its own: the first assigned replica
 // that is online and in sync. If there is none and unclean is set, it takes the first that is
 // online. That replica is then the whole ISR, and recovers (KIP-704).
-func electOffline(assigned []cluster.BrokerID, state *cluster.PartitionState, online func(cluster.BrokerID) bool, unclean bool) (next cluster.PartitionState, wasUnclean, ok bool) {
+func electOffline(
+	assigned []cluster.BrokerID, state *cluster.PartitionState, online func(cluster.BrokerID) bool, unclean bool,
+) (next cluster.PartitionState, wasUnclean, ok bool) {
 	next = *state
 	next.LeaderEpoch++
 	for _, id := range assigned {
@@ -72,7 +74,9 @@ func electPreferred(assigned []cluster.BrokerID, state *cluster.PartitionState, 
 
 // electShutdown finds a leader that is not shutting down: the first such assigned replica that is
 // in sync and has its log online. The brokers that are shutting down leave the ISR.
-func electShutdown(assigned []cluster.BrokerID, state *cluster.PartitionState, onlineOrLeaving, leaving func(cluster.BrokerID) bool) (cluster.PartitionState, bool) {
+func electShutdown(
+	assigned []cluster.BrokerID, state *cluster.PartitionState, onlineOrLeaving, leaving func(cluster.BrokerID) bool,
+) (cluster.PartitionState, bool) {
 	for _, id := range assigned {
 		if slices.Contains(state.ISR, id) && onlineOrLeaving(id) && !leaving(id) {
 			next := *state

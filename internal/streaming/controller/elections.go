@@ -160,7 +160,8 @@ func (e *elections) initialise(parts []*partition, done func()) {
 	for _, p := range parts {
 		replicas := filter(p.assignment.Replicas, e.online(p.tp))
 		if len(replicas) == 0 {
-			e.log(slog.LevelWarn, "no replica is alive to lead a new partition", "topic", p.tp.Topic, "partition", p.tp.Partition, "replicas", p.assignment.Replicas)
+			e.log(slog.LevelWarn, "no replica is alive to lead a new partition",
+				"topic", p.tp.Topic, "partition", p.tp.Partition, "replicas", p.assignment.Replicas)
 			continue
 		}
 		p.state = cluster.PartitionState{

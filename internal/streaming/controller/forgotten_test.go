@@ -34,11 +34,23 @@ func TestRestoredEnsemble(t *testing.T) {
 		leader   cluster.BrokerID
 		isr      []cluster.BrokerID
 	}{
-		{name: "three replicas", replicas: ids(1, 2, 3), before: cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1)}, first: ids(1, 2, 3), leader: 2, isr: ids(2, 3)},
-		{name: "three replicas, one by one", replicas: ids(1, 2, 3), before: cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1, 2, 3)}, leader: 2, isr: ids(2, 3)},
-		{name: "three replicas, without a leader", replicas: ids(1, 2, 3), before: cluster.PartitionState{Leader: -1, LeaderEpoch: 5, ISR: ids(1)}, first: ids(1, 2), leader: 2, isr: ids(2, 3)},
+		{
+			name: "three replicas", replicas: ids(1, 2, 3), before: cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1)},
+			first: ids(1, 2, 3), leader: 2, isr: ids(2, 3),
+		},
+		{
+			name: "three replicas, one by one", replicas: ids(1, 2, 3),
+			before: cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1, 2, 3)}, leader: 2, isr: ids(2, 3),
+		},
+		{
+			name: "three replicas, without a leader", replicas: ids(1, 2, 3),
+			before: cluster.PartitionState{Leader: -1, LeaderEpoch: 5, ISR: ids(1)}, first: ids(1, 2), leader: 2, isr: ids(2, 3),
+		},
 		{name: "one replica", replicas: ids(3), before: cluster.PartitionState{Leader: 3, LeaderEpoch: 4, ISR: ids(3)}, leader: 3, isr: ids(3)},
-		{name: "one replica, which is there first", replicas: ids(3), before: cluster.PartitionState{Leader: 3, LeaderEpoch: 4, ISR: ids(3)}, first: ids(3), leader: 3, isr: ids(3)},
+		{
+			name: "one replica, which is there first", replicas: ids(3),
+			before: cluster.PartitionState{Leader: 3, LeaderEpoch: 4, ISR: ids(3)}, first: ids(3), leader: 3, isr: ids(3),
+		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t)

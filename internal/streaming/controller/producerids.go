@@ -57,7 +57,9 @@ func (p *producerIDs) allocate(broker cluster.BrokerID, attempt int, done func(i
 			done(0, err)
 			return
 		}
-		write := registry.Op{Kind: registry.OpSet, Path: registry.PathProducerIDBlock, Data: registry.EncodeProducerIDBlock(broker, start), Version: results[0].Version}
+		write := registry.Op{
+			Kind: registry.OpSet, Path: registry.PathProducerIDBlock, Data: registry.EncodeProducerIDBlock(broker, start), Version: results[0].Version,
+		}
 		p.execute([]registry.Op{write}, func(results []registry.OpResult) {
 			if results[0].Err != nil {
 				// Another controller took this block, or the response to the write was lost. The

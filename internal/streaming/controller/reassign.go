@@ -112,7 +112,9 @@ func (r *reassignments) topicWrites(topics map[*topic]bool) []registry.Op {
 	for _, name := range r.topicNames() {
 		if t := r.topics[name]; topics[t] {
 			document := t.assignmentDocument()
-			ops = append(ops, registry.Op{Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: registry.AnyVersion})
+			ops = append(ops, registry.Op{
+				Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: registry.AnyVersion,
+			})
 		}
 	}
 	return ops
@@ -227,7 +229,9 @@ func (r *reassignments) zkMoveWrites() []registry.Op {
 			{Kind: registry.OpExists, Path: registry.PathReassignPartitions, Watch: true},
 		}
 	}
-	return []registry.Op{{Kind: registry.OpSet, Path: registry.PathReassignPartitions, Data: registry.EncodeReassignments(r.zkMoves), Version: registry.AnyVersion}}
+	return []registry.Op{
+		{Kind: registry.OpSet, Path: registry.PathReassignPartitions, Data: registry.EncodeReassignments(r.zkMoves), Version: registry.AnyVersion},
+	}
 }
 
 // resume continues reassignments after a failover (started is nil), or after brokers have started.

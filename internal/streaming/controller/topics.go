@@ -84,7 +84,9 @@ func (n *topicNodes) addIDs(names []string, then func()) {
 		}
 		n.setTopicID(t, n.idOf(name))
 		document := t.assignmentDocument()
-		ops = append(ops, registry.Op{Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: registry.AnyVersion})
+		ops = append(ops, registry.Op{
+			Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: registry.AnyVersion,
+		})
 	}
 	n.executeIgnoring(ops, then)
 }
@@ -109,7 +111,9 @@ func (n *topicNodes) read(name string) {
 			}
 		}
 		correct := func(document registry.TopicAssignment) { // the watch then calls read again
-			n.executeIgnoring([]registry.Op{{Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: results[0].Version}}, nothing)
+			n.executeIgnoring([]registry.Op{
+				{Kind: registry.OpSet, Path: registry.TopicPath(name), Data: registry.EncodeTopic(&document), Version: results[0].Version},
+			}, nothing)
 		}
 		switch {
 		case t.deletion != nil && len(fresh) > 0: // a topic that is being deleted does not grow

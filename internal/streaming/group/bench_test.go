@@ -16,7 +16,8 @@ func BenchmarkReplay(b *testing.B) {
 		builder := record.NewBuilder(record.DefaultOptions())
 		for partition := range int32(100) {
 			offset := records.Offset{Offset: 1000, LeaderEpoch: 3, CommitMs: 1_700_000_000_000, ExpireMs: records.NoTimestamp}
-			builder.Append(1, records.EncodeOffsetKey(fmt.Sprintf("group-%d", group), cluster.TopicPartition{Topic: "orders", Partition: partition}), records.EncodeOffset(&offset))
+			builder.Append(1, records.EncodeOffsetKey(fmt.Sprintf("group-%d", group),
+				cluster.TopicPartition{Topic: "orders", Partition: partition}), records.EncodeOffset(&offset))
 		}
 		batch, err := builder.Build()
 		if err != nil {

@@ -152,7 +152,9 @@ func TestGroupsMigrateWithTheirMembers(t *testing.T) {
 			}
 			all := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{0, 1, 2}}}}
 			synced := await(t, func(done func(classic.SyncResult)) {
-				c.Sync("g", &classic.SyncRequest{MemberID: old.MemberID, Generation: generation, Assignments: map[string][]byte{old.MemberID: all.AppendTo(nil)}}, done)
+				c.Sync("g", &classic.SyncRequest{
+					MemberID: old.MemberID, Generation: generation, Assignments: map[string][]byte{old.MemberID: all.AppendTo(nil)},
+				}, done)
 			})
 			var assigned kmsg.ConsumerMemberAssignment
 			if err := assigned.ReadFrom(synced.Assignment); synced.Err != nil || err != nil || len(assigned.Topics) != 1 {

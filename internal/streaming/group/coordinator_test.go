@@ -195,7 +195,8 @@ func TestTheNextCoordinatorContinues(t *testing.T) {
 		if code := commit(t, second, "g", member, 43); code != nil || committed(t, second, "g") != 43 {
 			t.Fatal(code)
 		}
-		if description, _ := second.Describe("g"); description.State != classic.Stable || len(description.Members) != 1 || string(description.Members[0].Assignment) != "all" {
+		if description, _ := second.Describe("g"); description.State != classic.Stable ||
+			len(description.Members) != 1 || string(description.Members[0].Assignment) != "all" {
 			t.Fatalf("got %+v", description)
 		}
 		time.Sleep(time.Minute) // the member dies
@@ -213,7 +214,9 @@ func TestATransactionEndsDuringLoading(t *testing.T) {
 		elect(before, 1)
 		synctest.Wait()
 		tp := cluster.TopicPartition{Topic: "t"}
-		before.Commit("g", &classic.CommitRequest{Generation: -1, Producer: &statemachine.Producer{ID: 7}, Offsets: []classic.CommitOffset{{TP: tp, Offset: 5, Retention: -1}}},
+		before.Commit("g", &classic.CommitRequest{
+			Generation: -1, Producer: &statemachine.Producer{ID: 7}, Offsets: []classic.CommitOffset{{TP: tp, Offset: 5, Retention: -1}},
+		},
 			func(classic.CommitResult) {})
 		time.Sleep(time.Second)
 

@@ -87,7 +87,8 @@ func (o *Overview) happened(f *Failover) string {
 	case Stopped:
 		what = subject + verb + " shut down"
 	case Unrecorded:
-		return fmt.Sprintf("%s lost partitions by %s UTC, %s ago; why was not recorded.", subject, f.Wave.At.UTC().Format("2006-01-02 15:04:05"), round(o.At.Sub(f.Wave.At)))
+		return fmt.Sprintf("%s lost partitions by %s UTC, %s ago; why was not recorded.",
+			subject, f.Wave.At.UTC().Format("2006-01-02 15:04:05"), round(o.At.Sub(f.Wave.At)))
 	case DiskFailed:
 		what = "A disk of " + strings.ToLower(subject[:1]) + subject[1:] + " failed"
 	}

@@ -43,7 +43,10 @@ func TestWhatIsMissingIsNotDeleted(t *testing.T) {
 		{name: "another controller", request: of(2), complete: true},
 		{name: "its first topics", request: of(2, topicState("a", 1, partitionState(0, 1, 2))), complete: true},
 		{name: "a topic without a state", request: all(of(2), "missing", "a", "b"), complete: true, current: true},
-		{name: "its deletion", request: of(2, topicState("missing", 3, partitionState(0, int32(cluster.LeaderDuringDelete), 0))), complete: true, current: true, deleted: true},
+		{
+			name: "its deletion", request: of(2, topicState("missing", 3, partitionState(0, int32(cluster.LeaderDuringDelete), 0))),
+			complete: true, current: true, deleted: true,
+		},
 	} {
 		image := cache.ApplyUpdateMetadata(step.request).Image
 		if image.Complete() != step.complete || image.Current() != step.current || image.Deleted(missing) != step.deleted {

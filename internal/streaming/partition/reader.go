@@ -21,7 +21,8 @@ func (r *Replica) NearReader(offset cluster.Offset, near func(cluster.BrokerID) 
 		if follower.logEnd < offset || follower.logStart > offset || !slices.Contains(r.isr.committed, follower.id) || !near(follower.id) {
 			continue
 		}
-		if best == nil || cmp.Or(cmp.Compare(follower.logEnd, best.logEnd), cmp.Compare(follower.lastCaughtUp, best.lastCaughtUp), cmp.Compare(follower.id, best.id)) > 0 {
+		if best == nil || cmp.Or(cmp.Compare(follower.logEnd, best.logEnd),
+			cmp.Compare(follower.lastCaughtUp, best.lastCaughtUp), cmp.Compare(follower.id, best.id)) > 0 {
 			best = follower
 		}
 	}

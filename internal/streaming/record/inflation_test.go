@@ -50,7 +50,8 @@ func TestSmallBatchesTakeLittleMemory(t *testing.T) {
 					if used := after.TotalAlloc - before.TotalAlloc; used > memoryMax {
 						t.Errorf("%s: %d bytes were allocated for a batch of %d", use, used, len(batch))
 					}
-					if use != "recompress" && !errors.Is(err, kerr.InvalidRecord) || use == "recompress" && len(payload) > limit && !errors.Is(err, kerr.InvalidRecord) {
+					if use != "recompress" && !errors.Is(err, kerr.InvalidRecord) ||
+						use == "recompress" && len(payload) > limit && !errors.Is(err, kerr.InvalidRecord) {
 						t.Errorf("%s: %v", use, err)
 					}
 				}

@@ -38,7 +38,8 @@ var (
 	aclOperations = map[access.Operation]string{
 		acl.All: "All", access.Read: "Read", access.Write: "Write", access.Create: "Create", access.Delete: "Delete", access.Alter: "Alter",
 		access.Describe: "Describe", access.ClusterAction: "ClusterAction", access.DescribeConfigs: "DescribeConfigs",
-		access.AlterConfigs: "AlterConfigs", access.IdempotentWrite: "IdempotentWrite", access.CreateTokens: "CreateTokens", access.DescribeTokens: "DescribeTokens",
+		access.AlterConfigs: "AlterConfigs", access.IdempotentWrite: "IdempotentWrite",
+		access.CreateTokens: "CreateTokens", access.DescribeTokens: "DescribeTokens",
 		access.TwoPhaseCommit: "TwoPhaseCommit",
 	}
 )
@@ -172,7 +173,8 @@ func (r *Registry) ACLs(ctx context.Context) ([]acl.Binding, error) {
 		entries, err := decodeACL(reads[i].Path, result.Data)
 		for _, entry := range entries {
 			if entry.Stored != "" {
-				r.logger.Warn("an access control list has an unreadable entry, which allows nothing and denies what it may deny", "path", reads[i].Path, "entry", entry.Stored, "error", err)
+				r.logger.Warn("an access control list has an unreadable entry, which allows nothing and denies what it may deny",
+					"path", reads[i].Path, "entry", entry.Stored, "error", err)
 			}
 			bindings = append(bindings, acl.Binding{Pattern: found[i], Entry: entry})
 		}

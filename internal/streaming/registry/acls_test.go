@@ -43,7 +43,8 @@ func TestUnreadableACLs(t *testing.T) {
 	}
 	const future = `{"principal":"User:eve","permissionType":"Allow","operation":"Teleport","host":"*"}`
 	const vague = `{"principal":"User:mallory","permissionType":"Forbid","operation":"Read","host":"*"}`
-	store("/kafka-acl/Topic/songs", `{"version":1,"acls":[`+future+`,{"principal":"User:alice","permissionType":"Allow","operation":"Read","host":"*"},`+vague+`]}`)
+	store("/kafka-acl/Topic/songs",
+		`{"version":1,"acls":[`+future+`,{"principal":"User:alice","permissionType":"Allow","operation":"Read","host":"*"},`+vague+`]}`)
 	store("/kafka-acl/Topic/broken", `{"version":1,"acls":`)
 	store("/kafka-acl/Topic/odd", `{"version":1,"acls":[7,{"principal":"User:alice","permissionType":"Allow","operation":"All","host":"*"}]}`)
 

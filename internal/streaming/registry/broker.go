@@ -210,7 +210,8 @@ func takenError(broker *cluster.Broker, current *zkclient.Result) error {
 		other = addresses(&registered)
 	}
 	return fmt.Errorf("another broker with broker.id=%d is running at %s, and this one would be at %s: "+
-		"if this machine or its disk is a copy, give it another broker.id and empty log.dirs; if the other one is the copy, stop it first (%s belongs to session 0x%x: %w)",
+		"if this machine or its disk is a copy, give it another broker.id and empty log.dirs; if the "+
+		"other one is the copy, stop it first (%s belongs to session 0x%x: %w)",
 		broker.ID, other, addresses(broker), BrokerPath(broker.ID), uint64(current.Stat.EphemeralOwner), ErrNodeExists)
 }
 

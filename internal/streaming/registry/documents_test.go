@@ -45,7 +45,9 @@ func TestDocumentsAreKafkas(t *testing.T) {
 		got  []byte
 		want string
 	}{
-		{"delegation token", encodeToken(&access.Token{ID: "pI6p", Owner: alice, Requester: bob, Renewers: []access.Principal{bob}, IssueMs: 1, MaxMs: 3, ExpiryMs: 2}),
+		{"delegation token", encodeToken(&access.Token{
+			ID: "pI6p", Owner: alice, Requester: bob, Renewers: []access.Principal{bob}, IssueMs: 1, MaxMs: 3, ExpiryMs: 2,
+		}),
 			`{"version":3,"owner":"User%3Aalice","tokenRequester":"User%3ACN%3Dbob","renewers":["User%3ACN%3Dbob"],"issueTimestamp":1,"maxTimestamp":3,"expiryTimestamp":2,"tokenId":"pI6p"}`},
 		{"delegation token without renewers", encodeToken(&access.Token{Owner: alice, Requester: alice}),
 			`{"version":3,"owner":"User%3Aalice","tokenRequester":"User%3Aalice","renewers":[],"issueTimestamp":0,"maxTimestamp":0,"expiryTimestamp":0,"tokenId":""}`},
@@ -60,7 +62,8 @@ func TestDocumentsAreKafkas(t *testing.T) {
 		}}), `{"version":3,"topic_id":"pI6pNSVbQVSmVvX3AvxGGw","partitions":{"0":[4,2,1],"1":[2,3]},"adding_replicas":{"0":[4]},"removing_replicas":{"0":[1]}}`},
 		{"state", EncodePartitionState(&cluster.PartitionState{Leader: 1, LeaderEpoch: 5, ControllerEpoch: 17, ISR: ids(3, 1)}),
 			`{"version":1,"leader":1,"leader_epoch":5,"controller_epoch":17,"isr":[3,1]}`},
-		{"state, as of a registration", EncodePartitionState(&cluster.PartitionState{Leader: 1, LeaderEpoch: 5, ControllerEpoch: 17, ISR: ids(3, 1), AsOf: 4711}),
+		{"state, as of a registration",
+			EncodePartitionState(&cluster.PartitionState{Leader: 1, LeaderEpoch: 5, ControllerEpoch: 17, ISR: ids(3, 1), AsOf: 4711}),
 			`{"version":1,"leader":1,"leader_epoch":5,"controller_epoch":17,"as_of_broker_epoch":4711,"isr":[3,1]}`},
 		{"state, recovering", EncodePartitionState(&cluster.PartitionState{Leader: -1, ISR: ids(3), Recovery: cluster.Recovering}),
 			`{"version":1,"leader":-1,"leader_epoch":0,"controller_epoch":0,"isr":[3],"leader_recovery_state":1}`},
@@ -110,7 +113,8 @@ func TestOldDocumentsAreUnderstood(t *testing.T) {
 
 // One value of the wrong type does not cost the others.
 func TestConfigWithOtherTypes(t *testing.T) {
-	config, err := DecodeConfig("/config/topics/t", []byte(`{"version":1,"config":{"cleanup.policy":"compact","retention.ms":1000,"preallocate":true,"odd":{"a":[1]}}}`))
+	config, err := DecodeConfig("/config/topics/t",
+		[]byte(`{"version":1,"config":{"cleanup.policy":"compact","retention.ms":1000,"preallocate":true,"odd":{"a":[1]}}}`))
 	want := map[string]string{"cleanup.policy": "compact", "retention.ms": "1000", "preallocate": "true", "odd": `{"a":[1]}`}
 	if err != nil || !reflect.DeepEqual(config, want) {
 		t.Errorf("%v, %v", config, err)

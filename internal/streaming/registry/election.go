@@ -90,13 +90,17 @@ func (r *Registry) Incumbent(ctx context.Context, id cluster.BrokerID) (cluster.
 // yet. incumbent is the fence from Incumbent, which must have been read before the process died.
 // Every election changes /controller_epoch, so the transaction fails if there has been one since
 // then. The version of /controller would not show it: each new ephemeral znode has version 0.
-func (r *Registry) DeposeController(ctx context.Context, self cluster.BrokerID, nowMs int64, incumbent Fence) (fence Fence, won bool, current cluster.BrokerID, err error) {
+func (r *Registry) DeposeController(
+	ctx context.Context, self cluster.BrokerID, nowMs int64, incumbent Fence,
+) (fence Fence, won bool, current cluster.BrokerID, err error) {
 	return r.claimController(ctx, self, nowMs, incumbent, zkclient.Delete(PathController, AnyVersion))
 }
 
 // claimController creates /controller and raises the controller epoch in one transaction, which
 // begins with first. It fails if there has been an election since last.
-func (r *Registry) claimController(ctx context.Context, self cluster.BrokerID, nowMs int64, last Fence, first ...zkclient.Op) (fence Fence, won bool, current cluster.BrokerID, err error) {
+func (r *Registry) claimController(
+	ctx context.Context, self cluster.BrokerID, nowMs int64, last Fence, first ...zkclient.Op,
+) (fence Fence, won bool, current cluster.BrokerID, err error) {
 	next := last.Epoch + 1
 	result := r.do(ctx, zkclient.Multi(append(first,
 		zkclient.CreateEphemeral(PathController, encodeController(self, nowMs)),

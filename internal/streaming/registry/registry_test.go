@@ -155,7 +155,8 @@ func testController(t *testing.T, r *Registry, servers string, events chan zkcli
 		t.Fatalf("fenced write: %+v", result)
 	}
 	for _, op := range []Op{
-		{Kind: OpSet, Path: PathISRChanges, Version: 0}, {Kind: OpSet, Path: "/missing", Version: AnyVersion}, {Kind: OpCreate, Path: PathISRChanges}, {Kind: OpDelete, Path: PathBrokers, Version: AnyVersion},
+		{Kind: OpSet, Path: PathISRChanges, Version: 0}, {Kind: OpSet, Path: "/missing", Version: AnyVersion},
+		{Kind: OpCreate, Path: PathISRChanges}, {Kind: OpDelete, Path: PathBrokers, Version: AnyVersion},
 	} {
 		result := r.Execute(ctx, &fence, []Op{op})[0]
 		if result.Err == nil || errors.Is(result.Err, ErrControllerMoved) {
@@ -255,7 +256,8 @@ func testTopics(t *testing.T, r *Registry) {
 	tp := cluster.TopicPartition{Topic: "t", Partition: 1}
 	state := cluster.PartitionState{Leader: 1, ISR: ids(1)}
 	r.Execute(ctx, nil, []Op{
-		{Kind: OpCreate, Path: PartitionsPath("t")}, {Kind: OpCreate, Path: PartitionPath(tp)}, {Kind: OpCreate, Path: StatePath(tp), Data: EncodePartitionState(&state)},
+		{Kind: OpCreate, Path: PartitionsPath("t")}, {Kind: OpCreate, Path: PartitionPath(tp)},
+		{Kind: OpCreate, Path: StatePath(tp), Data: EncodePartitionState(&state)},
 	})
 	states, err := r.States(ctx, []cluster.TopicPartition{{Topic: "t"}, tp})
 	if err != nil || len(states) != 1 || states[0].Partition != tp || states[0].Leader != 1 {
@@ -337,7 +339,8 @@ func testEntities(t *testing.T, r *Registry) {
 				t.Fatal(err)
 			}
 		}
-		if configs, err := r.EntityConfigs(ctx, Users); len(configs) != 2 || configs["u"]["producer_byte_rate"] != "1" || configs[both]["producer_byte_rate"] != "1" || err != nil {
+		if configs, err := r.EntityConfigs(ctx, Users); len(configs) != 2 ||
+			configs["u"]["producer_byte_rate"] != "1" || configs[both]["producer_byte_rate"] != "1" || err != nil {
 			t.Errorf("configurations %v, %v", configs, err)
 		}
 		for i, entity := range order {
@@ -382,7 +385,8 @@ func testComingBack(t *testing.T, servers string) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "session")
-	if err := SaveSession(file, SavedSession{Servers: servers, ClusterID: "c", BrokerID: 7, ID: old.Session().ID, Password: old.Session().Password}); err != nil {
+	if err := SaveSession(file,
+		SavedSession{Servers: servers, ClusterID: "c", BrokerID: 7, ID: old.Session().ID, Password: old.Session().Password}); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {

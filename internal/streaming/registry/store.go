@@ -257,8 +257,9 @@ func (r *Registry) do(ctx context.Context, op zkclient.Op) zkclient.Result {
 
 func (r *Registry) checkSize(op *zkclient.Op) error {
 	if size := requestBytes(op); size > r.RequestBytesMax {
-		return refusal.Wrap(kerr.PolicyViolation, fmt.Errorf("%w: the request has %d bytes, and the ensemble takes %d (its jute.maxbuffer, which understudy.zookeeper.request.max.bytes must repeat)",
-			ErrTooLarge, size, r.RequestBytesMax))
+		return refusal.Wrap(kerr.PolicyViolation,
+			fmt.Errorf("%w: the request has %d bytes, and the ensemble takes %d (its jute.maxbuffer, which understudy.zookeeper.request.max.bytes must repeat)",
+				ErrTooLarge, size, r.RequestBytesMax))
 	}
 	return nil
 }

@@ -57,7 +57,8 @@ func TestDeleteRecordsDoesNotWaitForTheDead(t *testing.T) {
 	c.elect(t0, 1, ids(1, 2))
 	c.mustProduce(1, t0, "a", "b")
 	c.kill(2)
-	if got := c.awaitDeleted(c.deleteRecords(1, 20*time.Millisecond, DeleteRecordsPart{t0, 1})); !errors.Is(got.Err, kerr.RequestTimedOut) || got.LowWatermark != 0 {
+	if got := c.awaitDeleted(c.deleteRecords(1, 20*time.Millisecond, DeleteRecordsPart{t0, 1})); !errors.Is(got.Err,
+		kerr.RequestTimedOut) || got.LowWatermark != 0 {
 		t.Errorf("before the follower is known to be dead: %+v", got)
 	}
 	waiting := c.deleteRecords(1, time.Minute, DeleteRecordsPart{t0, 2})

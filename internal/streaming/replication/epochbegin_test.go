@@ -27,7 +27,8 @@ func TestEpochBeginIsSaved(t *testing.T) {
 		c.eventually("broker 2 has the record", func() bool { return c.describe(2, t0).LogEnd == 3 })
 		c.kill(1)
 		ask := func(id cluster.BrokerID) ListOffsetsResult {
-			return c.brokers[id].manager.ListOffsets(DebugReplica, ReadUncommitted, []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: cluster.EpochBeginTimestamp}})[0]
+			return c.brokers[id].manager.ListOffsets(DebugReplica, ReadUncommitted,
+				[]ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: cluster.EpochBeginTimestamp}})[0]
 		}
 		if got := ask(2); got.Err != nil || got.LeaderEpoch != cluster.NoLeaderEpoch || got.Offset != cluster.NoOffset {
 			t.Errorf("before it leads: %+v", got)

@@ -63,7 +63,8 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 		if end := h.log.EndOffset(); end != next.offset {
 			// The log has changed since the request. The next fetch begins at the log's end, and
 			// the leader checks it for divergence like any other.
-			m.logger.Warn("fetched records dropped: they do not start at the end of the log", "topic", h.tp.Topic, "partition", h.tp.Partition, "fetchOffset", next.offset, "logEnd", end)
+			m.logger.Warn("fetched records dropped: they do not start at the end of the log",
+				"topic", h.tp.Topic, "partition", h.tp.Partition, "fetchOffset", next.offset, "logEnd", end)
 			return positionOf(h.log, state.epoch), nil
 		}
 		writing := h.beginWrite()

@@ -322,7 +322,8 @@ func (b *testBroker) handleListOffsets(request *wire.Request) {
 		answer.Topic = topic.Topic
 		for _, part := range topic.Partitions {
 			result := b.manager.ListOffsets(cluster.BrokerID(body.ReplicaID), 0, []ListOffsetsPart{{
-				TP: cluster.TopicPartition{Topic: topic.Topic, Partition: part.Partition}, CurrentLeaderEpoch: cluster.LeaderEpoch(part.CurrentLeaderEpoch), Timestamp: part.Timestamp,
+				TP:                 cluster.TopicPartition{Topic: topic.Topic, Partition: part.Partition},
+				CurrentLeaderEpoch: cluster.LeaderEpoch(part.CurrentLeaderEpoch), Timestamp: part.Timestamp,
 			}})[0]
 			entry := kmsg.NewListOffsetsResponseTopicPartition()
 			entry.Partition, entry.ErrorCode, entry.Offset = part.Partition, refusal.Code(result.Err), int64(result.Offset)

@@ -370,7 +370,8 @@ func TestFollowerEndsBeforeItJoins(t *testing.T) {
 	c.elect(t0, 1, ids(1), 1)
 	answered := make(chan struct{})
 	c.brokers[1].manager.Fetch(FetchRequest{
-		Replica: 2, ReplicaEpoch: c.brokers[2].epoch, MaxWait: time.Hour, MinBytes: 1, Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}},
+		Replica: 2, ReplicaEpoch: c.brokers[2].epoch, MaxWait: time.Hour, MinBytes: 1,
+		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}},
 	}, func([]FetchResult) { close(answered) })
 	done := c.produce(1, t0, AcksAll, "a")
 	<-answered

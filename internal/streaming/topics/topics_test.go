@@ -25,14 +25,24 @@ func TestPlacement(t *testing.T) {
 		{name: "the example in AdminUtils", p: Placement{Brokers: brokers(",,,,"), Partitions: 10, Factor: 3}, want: [][]cluster.BrokerID{
 			{0, 1, 2}, {1, 2, 3}, {2, 3, 4}, {3, 4, 0}, {4, 0, 1}, {0, 2, 3}, {1, 3, 4}, {2, 4, 0}, {3, 0, 1}, {4, 1, 2},
 		}},
-		{name: "growing goes on where it stopped", p: Placement{Brokers: brokers(",,"), Partitions: 2, Factor: 2, First: 3, FixedStart: 1}, want: [][]cluster.BrokerID{{1, 2}, {2, 0}}},
+		{
+			name: "growing goes on where it stopped", p: Placement{
+				Brokers: brokers(",,"), Partitions: 2, Factor: 2, First: 3, FixedStart: 1,
+			}, want: [][]cluster.BrokerID{{1, 2}, {2, 0}},
+		},
 		{name: "racks", p: Placement{Brokers: brokers("a,b,c,a,b,c"), Partitions: 6, Factor: 3}, want: [][]cluster.BrokerID{
 			{0, 1, 2}, {1, 2, 3}, {2, 3, 4}, {3, 4, 5}, {4, 5, 0}, {5, 0, 1},
 		}},
-		{name: "too many replicas", p: Placement{Brokers: brokers(","), Partitions: 1, Factor: 3}, err: "Replication factor: 3 larger than available brokers: 2."},
+		{
+			name: "too many replicas", p: Placement{Brokers: brokers(","), Partitions: 1, Factor: 3},
+			err: "Replication factor: 3 larger than available brokers: 2.",
+		},
 		{name: "no partitions", p: Placement{Brokers: brokers(","), Factor: 1}, err: "Number of partitions must be larger than 0."},
 		{name: "no replicas", p: Placement{Brokers: brokers(","), Partitions: 1}, err: "Replication factor must be larger than 0."},
-		{name: "some without a rack", p: Placement{Brokers: brokers("a,"), Partitions: 1, Factor: 1}, err: "Not all brokers have rack information for replica rack aware assignment."},
+		{
+			name: "some without a rack", p: Placement{Brokers: brokers("a,"), Partitions: 1, Factor: 1},
+			err: "Not all brokers have rack information for replica rack aware assignment.",
+		},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

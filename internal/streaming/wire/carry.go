@@ -70,7 +70,10 @@ func (c *Carrier) Carry(request kmsg.Request, clientID, listener string, connect
 	if err := readBody(body, appendBody(nil, request)); err != nil {
 		return nil, err
 	}
-	r := &Request{Key: request.Key(), Version: request.GetVersion(), ClientID: clientID, Body: body, Origin: &access.Origin{Principal: access.Anonymous, Listener: listener}, Connection: connection, carried: &carried{done: done}}
+	r := &Request{
+		Key: request.Key(), Version: request.GetVersion(), ClientID: clientID, Body: body,
+		Origin: &access.Origin{Principal: access.Anonymous, Listener: listener}, Connection: connection, carried: &carried{done: done},
+	}
 	c.handle(r)
 	return func() { r.carried.hangUp(r) }, nil
 }

@@ -635,7 +635,8 @@ func (c *conn) report(err error) {
 	switch {
 	case errors.As(err, &size), errors.As(err, &request):
 		c.server.peers.warn(c.ip, "connection closed: invalid request", "peer", c.socket.RemoteAddr().String(), "listener", c.listener, "error", err)
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
+		errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
 		errors.Is(err, errHandlerClosed), errors.Is(err, errServerClosed), errors.Is(err, errIdle):
 		c.server.logger.Debug("connection closed", "peer", c.socket.RemoteAddr().String(), "listener", c.listener, "reason", err)
 	default:

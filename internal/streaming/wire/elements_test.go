@@ -96,7 +96,8 @@ func TestElementsAreCounted(t *testing.T) {
 					counted = 2*counted + allocatedFree
 				}
 				if err != nil || used > uint64(counted+counted/4+64<<10) {
-					t.Errorf("%s %d, array %d: %d bytes are used for %d elements, and %d are counted; %v", kmsg.NameForKey(api.Key), version, array, used, found.elements, counted, err)
+					t.Errorf("%s %d, array %d: %d bytes are used for %d elements, and %d are counted; %v",
+						kmsg.NameForKey(api.Key), version, array, used, found.elements, counted, err)
 				}
 			}
 		}

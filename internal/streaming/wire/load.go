@@ -94,7 +94,9 @@ func (s *Server) loadMetrics() []metric.Metric {
 	for _, purgatory := range purgatories {
 		labels := []metric.Label{{Name: "delayedOperation", Value: purgatory.name}}
 		for _, name := range []string{"purgatorysize", "numdelayedoperations"} {
-			list = append(list, metric.Metric{Name: "kafka_server_delayedoperationpurgatory_" + name, Value: float64(load.waiting[purgatory.key]), Labels: labels})
+			list = append(list, metric.Metric{
+				Name: "kafka_server_delayedoperationpurgatory_" + name, Value: float64(load.waiting[purgatory.key]), Labels: labels,
+			})
 		}
 	}
 	for listener, count := range connections {

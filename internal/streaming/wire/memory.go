@@ -89,7 +89,8 @@ func (s *Server) closeSlowAndWait() {
 	}
 	s.mu.Unlock()
 	for _, c := range slow {
-		s.peers.warn(c.ip, "connection closed: memory is short and the client is slow", "peer", c.socket.RemoteAddr().String(), "limit", "queued.max.request.bytes")
+		s.peers.warn(c.ip, "connection closed: memory is short and the client is slow",
+			"peer", c.socket.RemoteAddr().String(), "limit", "queued.max.request.bytes")
 		c.close(errSlow)
 	}
 	time.Sleep(shortagePause)

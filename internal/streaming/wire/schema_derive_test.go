@@ -51,7 +51,8 @@ func TestSchemasAreWhatKmsgReads(t *testing.T) {
 			tokens := deriver{t: t, message: name}.fields(decoders[name].Body.List)
 			return strings.Join(tokens, " ")
 		}
-		fmt.Fprintf(&out, "\t%d: { // %s\n\t\trequest:  %q,\n\t\tresponse: %q,\n\t},\n", key, kmsg.NameForKey(key), derive(request), derive(request.ResponseKind()))
+		fmt.Fprintf(&out, "\t%d: { // %s\n\t\trequest:  %q,\n\t\tresponse: %q,\n\t},\n",
+			key, kmsg.NameForKey(key), derive(request), derive(request.ResponseKind()))
 	}
 	out.WriteString("}\n")
 	if *rewriteSchemas {

@@ -128,10 +128,14 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 		body []byte
 		want string
 	}{
-		"tags that do not follow": {[]byte{0, 1, 1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f}, "malformed at byte 9 of the body, 0 bytes before its end: 4294967295 tagged fields are announced"},
-		"elements that do not":    {append([]byte{40}, make([]byte, 50)...), "malformed at byte 1 of the body, 50 bytes before its end: 39 elements of at least 2 bytes are announced"},
-		"a tag's bytes":           {[]byte{0, 1, 1, 1, 1, 7, 3, 0, 0}, "malformed at byte 7 of the body, 2 bytes before its end: 3 bytes are announced for tag 7"},
-		"a long varint":           {[]byte{0x80, 0x80, 0x80, 0x80, 0x10, 0}, "malformed at byte 0 of the body, 6 bytes before its end: no varint of 32 bits"},
+		"tags that do not follow": {
+			[]byte{0, 1, 1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f}, "malformed at byte 9 of the body, 0 bytes before its end: 4294967295 tagged fields are announced",
+		},
+		"elements that do not": {
+			append([]byte{40}, make([]byte, 50)...), "malformed at byte 1 of the body, 50 bytes before its end: 39 elements of at least 2 bytes are announced",
+		},
+		"a tag's bytes": {[]byte{0, 1, 1, 1, 1, 7, 3, 0, 0}, "malformed at byte 7 of the body, 2 bytes before its end: 3 bytes are announced for tag 7"},
+		"a long varint": {[]byte{0x80, 0x80, 0x80, 0x80, 0x10, 0}, "malformed at byte 0 of the body, 6 bytes before its end: no varint of 32 bits"},
 	} {
 		request := kmsg.NewPtrMetadataRequest()
 		request.SetVersion(9)
@@ -234,7 +238,8 @@ func FuzzResponse(f *testing.F) {
 			return
 		}
 		request.SetVersion(version)
-		fuzzMessage(t, request.ResponseKind(), append(bytes.Clone(header), body...), func(into kmsg.Response, rest []byte) error { return readResponse(into, rest) },
+		fuzzMessage(t, request.ResponseKind(), append(bytes.Clone(header), body...),
+			func(into kmsg.Response, rest []byte) error { return readResponse(into, rest) },
 			func(dst []byte, from kmsg.Response) []byte {
 				dst = appendResponseHeader(dst, from.Key(), from.IsFlexible(), 0)
 				return from.AppendTo(dst[4:])

@@ -88,7 +88,9 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 	request.Reply(response)
 }
 
-func (h *partitionHandlers) listedOffset(version int16, asked kmsg.ListOffsetsRequestTopicPartition, result replication.ListOffsetsResult) kmsg.ListOffsetsResponseTopicPartition {
+func (h *partitionHandlers) listedOffset(
+	version int16, asked kmsg.ListOffsetsRequestTopicPartition, result replication.ListOffsetsResult,
+) kmsg.ListOffsetsResponseTopicPartition {
 	answer := kmsg.NewListOffsetsResponseTopicPartition()
 	answer.Partition = asked.Partition
 	answer.Timestamp, answer.Offset, answer.LeaderEpoch = -1, -1, -1

@@ -44,7 +44,9 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 	response.FinalizedFeaturesEpoch = epoch
 	if ours {
 		response.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: transactionFeature, MaxVersion: transactionVersion}}
-		response.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{Name: transactionFeature, MinVersionLevel: transactionVersion, MaxVersionLevel: transactionVersion}}
+		response.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
+			{Name: transactionFeature, MinVersionLevel: transactionVersion, MaxVersionLevel: transactionVersion},
+		}
 	}
 	for _, api := range h.served {
 		key := kmsg.NewApiVersionsResponseApiKey()

@@ -57,9 +57,10 @@ func (h *transactionHandlers) handleAddPartitionsToTxn(request *wire.Request) {
 			response.Topics = append(response.Topics, answer)
 		}
 		if refused { // then Apache's broker has the errors in a map, and names each partition once
-			response.Topics = merged(response.Topics, func(topic *kmsg.AddPartitionsToTxnResponseTopic) (string, *[]kmsg.AddPartitionsToTxnResponseTopicPartition) {
-				return topic.Topic, &topic.Partitions
-			}, func(partition *kmsg.AddPartitionsToTxnResponseTopicPartition) int32 { return partition.Partition })
+			response.Topics = merged(response.Topics,
+				func(topic *kmsg.AddPartitionsToTxnResponseTopic) (string, *[]kmsg.AddPartitionsToTxnResponseTopicPartition) {
+					return topic.Topic, &topic.Partitions
+				}, func(partition *kmsg.AddPartitionsToTxnResponseTopicPartition) int32 { return partition.Partition })
 		}
 		request.Reply(response)
 	})
@@ -67,7 +68,9 @@ func (h *transactionHandlers) handleAddPartitionsToTxn(request *wire.Request) {
 
 // addPartitions adds partitions to a transaction, or only verifies that it has them. One that does
 // not exist, or that the client may not write to, fails them all.
-func (h *transactionHandlers) addPartitions(request *wire.Request, id string, p lifecycle.Producer, partitions []cluster.TopicPartition, verifyOnly bool, done func(errs []*kerr.Error)) {
+func (h *transactionHandlers) addPartitions(
+	request *wire.Request, id string, p lifecycle.Producer, partitions []cluster.TopicPartition, verifyOnly bool, done func(errs []*kerr.Error),
+) {
 	image := h.metadata.Image()
 	errs := slices.Repeat([]*kerr.Error{kerr.OperationNotAttempted}, len(partitions))
 	failed := false
@@ -113,7 +116,8 @@ func (h *transactionHandlers) addBatched(request *wire.Request, body *kmsg.AddPa
 			for _, topic := range asked.Topics {
 				out := kmsg.AddPartitionsToTxnResponseTransactionTopic{Topic: topic.Topic}
 				for _, partition := range topic.Partitions {
-					out.Partitions = append(out.Partitions, kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: partition, ErrorCode: refusal.Code(errs[0])})
+					out.Partitions = append(out.Partitions,
+						kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: partition, ErrorCode: refusal.Code(errs[0])})
 					errs = errs[1:]
 				}
 				answer.Topics = append(answer.Topics, out)

@@ -35,7 +35,8 @@ func (h *transactionHandlers) handleWriteTxnMarkers(request *wire.Request) {
 	markers := make([]txn.Marker, len(body.Markers))
 	for i, m := range body.Markers {
 		markers[i] = txn.Marker{
-			Producer: lifecycle.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}, Commit: m.Committed, CoordinatorEpoch: cluster.LeaderEpoch(m.CoordinatorEpoch),
+			Producer: lifecycle.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch},
+			Commit:   m.Committed, CoordinatorEpoch: cluster.LeaderEpoch(m.CoordinatorEpoch),
 		}
 		for _, topic := range m.Topics {
 			for _, partition := range topic.Partitions {
@@ -75,7 +76,9 @@ func (h *transactionHandlers) awaitCoordinators(markers []txn.Marker) bool {
 	}
 	return h.awaitMetadata(coordinatorWait, func(image *metadata.Image) bool {
 		coordinators := image.Topic(txn.Topic)
-		return coordinators != nil && slices.ContainsFunc(coordinators.Partitions, func(p *metadata.Partition) bool { return p != nil && p.LeaderEpoch >= newest })
+		return coordinators != nil && slices.ContainsFunc(coordinators.Partitions, func(p *metadata.Partition) bool {
+			return p != nil && p.LeaderEpoch >= newest
+		})
 	})
 }
 
@@ -105,7 +108,8 @@ func replyMarkers(request *wire.Request, errs [][]*kerr.Error) {
 		for _, topic := range m.Topics {
 			answer := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: topic.Topic}
 			for _, partition := range topic.Partitions {
-				answer.Partitions = append(answer.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: partition, ErrorCode: refusal.Code(errs[i][0])})
+				answer.Partitions = append(answer.Partitions,
+					kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: partition, ErrorCode: refusal.Code(errs[i][0])})
 				errs[i] = errs[i][1:]
 			}
 			marker.Topics = append(marker.Topics, answer)

@@ -94,7 +94,10 @@ func permissionOf(deny bool) kmsg.ACLPermissionType {
 // filterOf returns the filter of a DescribeAcls or DeleteAcls request. For the resource type,
 // operation and permission, ANY leaves the filter's field empty, which matches all values. A value
 // that this release does not know is an error: it must not match everything.
-func filterOf(kind kmsg.ACLResourceType, name *string, pattern kmsg.ACLResourcePatternType, principal, host *string, operation kmsg.ACLOperation, permission kmsg.ACLPermissionType) (acl.Filter, error) {
+func filterOf(
+	kind kmsg.ACLResourceType, name *string, pattern kmsg.ACLResourcePatternType,
+	principal, host *string, operation kmsg.ACLOperation, permission kmsg.ACLPermissionType,
+) (acl.Filter, error) {
 	filter := acl.Filter{Type: acl.PatternType(pattern), Name: name, Principal: principal, Host: host}
 	if kind < kmsg.ACLResourceTypeAny || kind > kmsg.ACLResourceTypeUser || filter.Type < acl.AnyPattern || filter.Type > acl.Prefixed ||
 		operation < kmsg.ACLOperationAny || access.Operation(operation) > access.TwoPhaseCommit ||
@@ -209,7 +212,8 @@ func (h *aclHandlers) remove(f *kmsg.DeleteACLsRequestFilter) kmsg.DeleteACLsRes
 	for _, b := range bindings {
 		matching := kmsg.NewDeleteACLsResponseResultMatchingACL()
 		matching.ResourceType, matching.ResourceName, matching.ResourcePatternType = kmsg.ACLResourceType(b.Kind), b.Name, kmsg.ACLResourcePatternType(b.Type)
-		matching.Principal, matching.Host, matching.Operation, matching.PermissionType = b.Principal, b.Host, kmsg.ACLOperation(b.Operation), permissionOf(b.Deny)
+		matching.Principal, matching.Host, matching.Operation, matching.PermissionType = b.Principal,
+			b.Host, kmsg.ACLOperation(b.Operation), permissionOf(b.Deny)
 		err := h.change(b.Pattern, func(entries []acl.Entry) []acl.Entry {
 			return slices.DeleteFunc(entries, func(e acl.Entry) bool { return e == b.Entry })
 		})

@@ -107,7 +107,8 @@ var undescribed = map[string]bool{
 	"group.consumer.migration.policy": true, "group.coordinator.new.enable": true, "group.share.enable": true,
 	"log.initial.task.delay.ms": true, "metadata.log.segment.min.bytes": true, "producer.id.expiration.check.interval.ms": true,
 	"remote.log.manager.task.retry.backoff.max.ms": true, "remote.log.manager.task.retry.backoff.ms": true, "remote.log.manager.task.retry.jitter": true,
-	"server.max.startup.time.ms": true, "unclean.leader.election.interval.ms": true, "unstable.api.versions.enable": true, "unstable.feature.versions.enable": true,
+	"server.max.startup.time.ms": true, "unclean.leader.election.interval.ms": true,
+	"unstable.api.versions.enable": true, "unstable.feature.versions.enable": true,
 	"zookeeper.metadata.migration.min.batch.size": true, "zookeeper.sasl.clientconfig": true,
 	"javax.net.ssl.trustStore": true, "javax.net.ssl.trustStorePassword": true,
 	"zookeeper.sasl.client": true, "zookeeper.sasl.client.username": true, "zookeeper.server.principal": true,
@@ -115,10 +116,13 @@ var undescribed = map[string]bool{
 
 func (h *configHandlers) describeBroker() []config.Entry {
 	entries := config.DescribeBroker(h.layers())
-	if at := slices.IndexFunc(entries, func(entry config.Entry) bool { return entry.Name == "node.id" }); at >= 0 && entries[at].Source == config.SourceDefault {
+	if at := slices.IndexFunc(entries, func(entry config.Entry) bool { return entry.Name == "node.id" }); at >= 0 &&
+		entries[at].Source == config.SourceDefault {
 		value := strconv.Itoa(int(h.id)) // it follows broker.id
 		entries[at].Value, entries[at].Source = &value, config.SourceStaticBroker
-		entries[at].Synonyms = []config.Synonym{{Name: "node.id", Value: &value, Source: config.SourceStaticBroker}, {Name: "node.id", Value: kmsg.StringPtr("-1"), Source: config.SourceDefault}}
+		entries[at].Synonyms = []config.Synonym{
+			{Name: "node.id", Value: &value, Source: config.SourceStaticBroker}, {Name: "node.id", Value: kmsg.StringPtr("-1"), Source: config.SourceDefault},
+		}
 	}
 	return slices.DeleteFunc(entries, func(entry config.Entry) bool {
 		return entry.Source == config.SourceDefault && (undescribed[entry.Name] || strings.HasPrefix(entry.Name, "understudy."))

@@ -59,7 +59,9 @@ func (h *topicAdmin) handleCreatePartitions(request *wire.Request) {
 }
 
 // growTopic checks one topic of the request and writes its new assignment.
-func (h *topicAdmin) growTopic(ctx context.Context, request *wire.Request, body *kmsg.CreatePartitionsRequest, asked *kmsg.CreatePartitionsRequestTopic, quota *mutations) error {
+func (h *topicAdmin) growTopic(
+	ctx context.Context, request *wire.Request, body *kmsg.CreatePartitionsRequest, asked *kmsg.CreatePartitionsRequestTopic, quota *mutations,
+) error {
 	if !h.controller.Active() {
 		return kerr.NotController
 	}
@@ -111,7 +113,9 @@ func (h *topicAdmin) growTopic(ctx context.Context, request *wire.Request, body 
 	return h.store.SetTopicAssignment(ctx, asked.Topic, &assignment)
 }
 
-func (h *topicAdmin) addedPartitions(ctx context.Context, asked *kmsg.CreatePartitionsRequestTopic, assignment *cluster.TopicAssignment) (map[int32]cluster.Assignment, error) {
+func (h *topicAdmin) addedPartitions(
+	ctx context.Context, asked *kmsg.CreatePartitionsRequestTopic, assignment *cluster.TopicAssignment,
+) (map[int32]cluster.Assignment, error) {
 	old := int32(len(assignment.Partitions))
 	for _, p := range assignment.Partitions {
 		if p.Reassigning() {

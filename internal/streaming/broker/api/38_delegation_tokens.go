@@ -187,7 +187,8 @@ func (h *tokenHandlers) describe(token *access.Token) kmsg.DescribeDelegationTok
 	detail.IssueTimestamp, detail.ExpiryTimestamp, detail.MaxTimestamp = token.IssueMs, token.ExpiryMs, token.MaxMs
 	detail.TokenID, detail.HMAC = token.ID, h.tokens.Password(token.ID)
 	for _, renewer := range token.Renewers {
-		detail.Renewers = append(detail.Renewers, kmsg.DescribeDelegationTokenResponseTokenDetailRenewer{PrincipalType: renewer.Type, PrincipalName: renewer.Name})
+		detail.Renewers = append(detail.Renewers,
+			kmsg.DescribeDelegationTokenResponseTokenDetailRenewer{PrincipalType: renewer.Type, PrincipalName: renewer.Name})
 	}
 	return detail
 }

@@ -79,7 +79,8 @@ func (h *groupHandlers) emptyAndUnknown(request *wire.Request, image *metadata.I
 	body := request.Body.(*kmsg.OffsetDeleteRequest)
 	var out []string
 	for i := range body.Topics {
-		if topic := &body.Topics[i]; len(topic.Partitions) == 0 && (image.Topic(topic.Topic) == nil || h.may(request, access.Describe, access.Topic(topic.Topic)) != nil) {
+		if topic := &body.Topics[i]; len(topic.Partitions) == 0 &&
+			(image.Topic(topic.Topic) == nil || h.may(request, access.Describe, access.Topic(topic.Topic)) != nil) {
 			out = append(out, topic.Topic)
 		}
 	}

@@ -43,7 +43,9 @@ func (h *partitionHandlers) handleDescribeProducers(request *wire.Request) {
 	request.Reply(response)
 }
 
-func (h *partitionHandlers) describeProducers(request *wire.Request, image *metadata.Image, tp cluster.TopicPartition) kmsg.DescribeProducersResponseTopicPartition {
+func (h *partitionHandlers) describeProducers(
+	request *wire.Request, image *metadata.Image, tp cluster.TopicPartition,
+) kmsg.DescribeProducersResponseTopicPartition {
 	answer := kmsg.NewDescribeProducersResponseTopicPartition()
 	answer.Partition = tp.Partition
 	var refused error

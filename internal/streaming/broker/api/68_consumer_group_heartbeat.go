@@ -99,7 +99,8 @@ func (h *groupHandlers) checkHeartbeat(request *wire.Request, body *kmsg.Consume
 		return err
 	}
 	if name := body.ServerAssignor; name != nil && !h.groups.HasAssignor(*name) {
-		return refusal.New(kerr.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *name, strings.Join(h.config.ConsumerAssignors, ", "))
+		return refusal.New(kerr.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.",
+			*name, strings.Join(h.config.ConsumerAssignors, ", "))
 	}
 	if joins {
 		return h.mixed.Check()
@@ -148,7 +149,8 @@ func heartbeatResponse(request *wire.Request, result *consumer.HeartbeatResult) 
 	if result.Assignment != nil {
 		assignment := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 		for _, topic := range *result.Assignment {
-			assignment.Topics = append(assignment.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: topic.Topic, Partitions: topic.Partitions})
+			assignment.Topics = append(assignment.Topics,
+				kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: topic.Topic, Partitions: topic.Partitions})
 		}
 		response.Assignment = &assignment
 	}

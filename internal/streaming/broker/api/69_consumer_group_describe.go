@@ -57,7 +57,9 @@ func (h *groupHandlers) describeConsumers(request *wire.Request, answer *kmsg.Co
 
 var errHiddenTopics = refusal.New(kerr.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.")
 
-func (h *groupHandlers) describeConsumer(request *wire.Request, from *consumer.MemberDescription) (member kmsg.ConsumerGroupDescribeResponseGroupMember, err error) {
+func (h *groupHandlers) describeConsumer(
+	request *wire.Request, from *consumer.MemberDescription,
+) (member kmsg.ConsumerGroupDescribeResponseGroupMember, err error) {
 	member = kmsg.NewConsumerGroupDescribeResponseGroupMember()
 	member.MemberID, member.MemberEpoch = from.MemberID, from.Epoch
 	s := &from.Subscription

@@ -38,7 +38,8 @@ func TestClientsWaitForTheFirstAnnouncement(t *testing.T) {
 		ask := func(request kmsg.Request) (answered chan error) {
 			here, there := net.Pipe()
 			listener <- there
-			client, err := wire.Dial(t.Context(), "server", wire.ClientOptions{DialContext: func(context.Context, string, string) (net.Conn, error) { return here, nil }})
+			client, err := wire.Dial(t.Context(), "server",
+				wire.ClientOptions{DialContext: func(context.Context, string, string) (net.Conn, error) { return here, nil }})
 			if err != nil {
 				t.Fatal(err)
 			}

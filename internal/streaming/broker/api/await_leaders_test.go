@@ -42,11 +42,14 @@ func TestMetadataWaitsForTheNextLeader(t *testing.T) {
 		update := kmsg.NewPtrUpdateMetadataRequest()
 		update.Version = 8
 		for i, listener := range []net.Listener{alive, dead} {
-			update.LiveBrokers = append(update.LiveBrokers, kmsg.UpdateMetadataRequestLiveBroker{ID: int32(2 + i), Endpoints: []kmsg.UpdateMetadataRequestLiveBrokerEndpoint{
-				{Host: "127.0.0.1", Port: int32(listener.Addr().(*net.TCPAddr).Port), ListenerName: "PLAINTEXT"},
-			}})
+			update.LiveBrokers = append(update.LiveBrokers,
+				kmsg.UpdateMetadataRequestLiveBroker{ID: int32(2 + i), Endpoints: []kmsg.UpdateMetadataRequestLiveBrokerEndpoint{
+					{Host: "127.0.0.1", Port: int32(listener.Addr().(*net.TCPAddr).Port), ListenerName: "PLAINTEXT"},
+				}})
 		}
-		update.TopicStates = []kmsg.UpdateMetadataRequestTopicState{{Topic: topic, PartitionStates: []kmsg.UpdateMetadataRequestTopicPartition{{Leader: leader, LeaderEpoch: epoch}}}}
+		update.TopicStates = []kmsg.UpdateMetadataRequestTopicState{
+			{Topic: topic, PartitionStates: []kmsg.UpdateMetadataRequestTopicPartition{{Leader: leader, LeaderEpoch: epoch}}},
+		}
 		check.metadata.ApplyUpdateMetadata(update)
 	}
 	told := make(chan cluster.BrokerID, 1)

@@ -65,8 +65,10 @@ func TestDowngraded(t *testing.T) {
 		stored [][]byte
 		want   string
 	}{
-		"converted":                {[][]byte{plain, long}, "11 70 part"},
-		"larger when converted":    {[][]byte{tiny}, "12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31 32 33 34 35 36 37 38 39 40 41 42 43 44 45 46 47 48 49 50 51 52 53 54 55 56 57 58 59 60 61 62"},
+		"converted": {[][]byte{plain, long}, "11 70 part"},
+		"larger when converted": {
+			[][]byte{tiny}, "12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31 32 33 34 35 36 37 38 39 40 41 42 43 44 45 46 47 48 49 50 51 52 53 54 55 56 57 58 59 60 61 62",
+		},
 		"no room for the last one": {[][]byte{plain, tiny}, "11 12 13 14 15 16 17 18 19 20 21 22 23 24 part"},
 		"control records":          {[][]byte{marker, plain, marker}, "11 part"},
 		"only control records":     {[][]byte{marker}, "part"},

@@ -60,7 +60,10 @@ func TestFetchEncodingAgainstKmsg(t *testing.T) {
 		b := bare(t)
 		b.metadata.ApplyUpdateMetadata(oneBroker(5))
 		small, large := bytes.Repeat([]byte{7}, 100), bytes.Repeat([]byte{9}, copiedSliceBytes+1)
-		f := &fetch{h: &partitionHandlers{node: b.node}, version: version, image: b.metadata.Image(), request: &wire.Request{Version: version, Origin: &access.Origin{Listener: "PLAINTEXT"}}}
+		f := &fetch{
+			h: &partitionHandlers{node: b.node}, version: version, image: b.metadata.Image(),
+			request: &wire.Request{Version: version, Origin: &access.Origin{Listener: "PLAINTEXT"}},
+		}
 		partition := func(topic string, number int32) *replication.SessionPart {
 			p := &replication.SessionPart{}
 			p.Part.TP = cluster.TopicPartition{Topic: topic, Partition: number}
@@ -72,9 +75,18 @@ func TestFetchEncodingAgainstKmsg(t *testing.T) {
 		}
 		body := newFetchBody()
 		f.encode(body, 0, []fetched{
-			{partition: partition("a", 0), result: replication.FetchResult{HighWatermark: 10, LastStableOffset: 9, LogStartOffset: 1}, records: &memorySlice{data: small}},
+			{
+				partition: partition("a", 0), result: replication.FetchResult{
+					HighWatermark: 10, LastStableOffset: 9, LogStartOffset: 1,
+				}, records: &memorySlice{data: small},
+			},
 			{partition: partition("a", 1), result: replication.FetchResult{HighWatermark: 20}, records: &memorySlice{data: large}},
-			{partition: partition("b", 2), result: replication.FetchResult{Err: kerr.NotLeaderForPartition, HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1, Leader: replication.LeaderHint{Leader: 5, Epoch: 3}}},
+			{
+				partition: partition("b", 2), result: replication.FetchResult{
+					Err: kerr.NotLeaderForPartition, HighWatermark: -1, LastStableOffset: -1,
+					LogStartOffset: -1, Leader: replication.LeaderHint{Leader: 5, Epoch: 3},
+				},
+			},
 			{partition: partition("b", 3), result: replication.FetchResult{Diverging: &replication.DivergingEpoch{Epoch: 4, EndOffset: 44}}},
 			{partition: partition("b", 4), records: &memorySlice{data: small, err: errors.New("on purpose")}},
 		})

@@ -47,7 +47,8 @@ func TestSessionsEnd(t *testing.T) {
 		server.Enable()
 		here, there := net.Pipe()
 		listener <- there
-		client, err := wire.Dial(t.Context(), "server", wire.ClientOptions{DialContext: func(context.Context, string, string) (net.Conn, error) { return here, nil }})
+		client, err := wire.Dial(t.Context(), "server",
+			wire.ClientOptions{DialContext: func(context.Context, string, string) (net.Conn, error) { return here, nil }})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -61,7 +61,8 @@ func checkPartitionCount(asked int64) error {
 		return nil
 	}
 	return refusal.New(kerr.PolicyViolation,
-		"Excessively large number of partitions per request: %d. At most %d can be created at once; ask for fewer, or send several requests.", asked, newPartitionsMax)
+		"Excessively large number of partitions per request: %d. At most %d can be created at once; ask for fewer, or send several requests.",
+		asked, newPartitionsMax)
 }
 
 func checkReplicas(list []int32, cordoned []cluster.BrokerID) ([]cluster.BrokerID, error) {

@@ -252,7 +252,8 @@ func (k *Keeper) Close() {
 	defer cancel()
 	if client.WaitConnected(waiting) != nil {
 		client.Abandon()
-		k.logger.Warn("cannot close the zookeeper session, because no server answers; it will expire", "session", fmt.Sprintf("0x%x", uint64(client.Session().ID)))
+		k.logger.Warn("cannot close the zookeeper session, because no server answers; it will expire",
+			"session", fmt.Sprintf("0x%x", uint64(client.Session().ID)))
 		return // keep the file: the next start closes the session
 	}
 	if err := client.Close(); err != nil {

@@ -88,8 +88,9 @@ func (m *MixedCluster) Check() error {
 	case !known || gone || m.mu.read.IsZero():
 		return kerr.CoordinatorLoadInProgress
 	case apache != cluster.NoBroker:
-		return refusal.New(kerr.UnsupportedVersion, "Broker %d runs Apache Kafka in ZooKeeper mode, which does not support the consumer protocol (group.protocol=consumer). "+
-			"Use the classic protocol until all brokers run understudy.", apache)
+		return refusal.New(kerr.UnsupportedVersion,
+			"Broker %d runs Apache Kafka in ZooKeeper mode, which does not support the consumer protocol (group.protocol=consumer). "+
+				"Use the classic protocol until all brokers run understudy.", apache)
 	}
 	return nil
 }

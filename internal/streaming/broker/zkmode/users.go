@@ -41,7 +41,9 @@ func storeUser(ctx context.Context, cluster *registry.Registry, name, password s
 		return nil
 	}
 	// That write notifies running brokers, and needs a controller. A cluster that starts has neither.
-	write := registry.Op{Kind: registry.OpCreate, Path: registry.ConfigPath(registry.Users, node), Data: registry.EncodeConfig(values), Version: registry.AnyVersion}
+	write := registry.Op{
+		Kind: registry.OpCreate, Path: registry.ConfigPath(registry.Users, node), Data: registry.EncodeConfig(values), Version: registry.AnyVersion,
+	}
 	if err := cluster.Execute(ctx, nil, []registry.Op{write})[0].Err; !errors.Is(err, registry.ErrNodeExists) {
 		return err
 	}

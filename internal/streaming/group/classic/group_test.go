@@ -585,7 +585,8 @@ func FuzzRecords(f *testing.F) {
 	b.members.add(&member{id: "m", protocols: []Protocol{{Name: "range", Metadata: subscription("t")}}})
 	record := b.metadataRecords(map[string][]byte{"m": {1}})[0]
 	f.Add(record.Key, record.Value)
-	f.Add(records.EncodeOffsetKey("g", TopicPartition{Topic: "t", Partition: 3}), records.EncodeOffset(&records.Offset{Offset: 4, Metadata: "m", ExpireMs: records.NoTimestamp}))
+	f.Add(records.EncodeOffsetKey("g", TopicPartition{Topic: "t", Partition: 3}),
+		records.EncodeOffset(&records.Offset{Offset: 4, Metadata: "m", ExpireMs: records.NoTimestamp}))
 	f.Add(records.EncodeOffsetKey("g", TopicPartition{Topic: "t"}), records.EncodeOffset(&records.Offset{ExpireMs: 5}))
 	f.Add([]byte{0, 3}, []byte{0, 4, 1, 2})
 	f.Fuzz(func(t *testing.T, key, value []byte) {

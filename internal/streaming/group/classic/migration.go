@@ -32,7 +32,9 @@ func (g *Group) Members() []MovedMember {
 // Continue makes the group that continues another, and asks the members to join again. superseded are the
 // tombstones of the other group. They are written together with the first assignment of this one, so that
 // a new coordinator finds one of the two groups.
-func Continue(id string, settings *Settings, generation int32, moved []MovedMember, superseded []Record, table *offsets.Table, now time.Time, out *Effects) *Group {
+func Continue(
+	id string, settings *Settings, generation int32, moved []MovedMember, superseded []Record, table *offsets.Table, now time.Time, out *Effects,
+) *Group {
 	g := newGroup(id, settings, table, now)
 	g.generation, g.protocolType, g.superseded = generation, ConsumerProtocolType, superseded
 	if len(moved) == 0 {

@@ -38,7 +38,8 @@ func (w *world) classicHeartbeat(c *client) {
 	w.serial++
 	metadata := kmsg.ConsumerMemberMetadata{Version: 1, Topics: c.topics}
 	for _, one := range c.uses.byTopic() {
-		metadata.OwnedPartitions = append(metadata.OwnedPartitions, kmsg.ConsumerMemberMetadataOwnedPartition{Topic: w.topics.name(one.Topic), Partitions: one.Partitions})
+		metadata.OwnedPartitions = append(metadata.OwnedPartitions,
+			kmsg.ConsumerMemberMetadataOwnedPartition{Topic: w.topics.name(one.Topic), Partitions: one.Partitions})
 	}
 	r := &classic.JoinRequest{
 		Token: c, MemberID: c.id, NewMemberID: fmt.Sprintf("%s-%d", c.name, w.serial), InstanceID: c.instance,

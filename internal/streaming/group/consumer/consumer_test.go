@@ -203,7 +203,9 @@ func TestNewPartitionsAndTopicsAreAssigned(t *testing.T) {
 	}{{"a", 7, 7}, {"new", 2, 9}, {"anew", 1, 9}, {"a", 0, 2}} {
 		w.topics.set(step.topic, step.count)
 		r := w.ask(HeartbeatRequest{MemberID: "one", Epoch: w.g.members["one"].epoch, RebalanceTimeoutMs: -1})
-		if w.ask(HeartbeatRequest{MemberID: "one", Epoch: r.Epoch, RebalanceTimeoutMs: -1, Owned: r.Assignment}); len(w.g.members["one"].assigned) != step.want {
+		if w.ask(HeartbeatRequest{
+			MemberID: "one", Epoch: r.Epoch, RebalanceTimeoutMs: -1, Owned: r.Assignment,
+		}); len(w.g.members["one"].assigned) != step.want {
 			t.Errorf("%s with %d partitions: %d assigned, want %d", step.topic, step.count, len(w.g.members["one"].assigned), step.want)
 		}
 	}

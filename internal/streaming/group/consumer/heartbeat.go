@@ -116,7 +116,8 @@ func (g *Group) admit(r *HeartbeatRequest) (*member, error) {
 		}
 		if old := g.static[*r.InstanceID]; old != nil {
 			if old.epoch != leftEpoch && old.subscription.Classic == nil && r.Classic == nil {
-				return nil, refusal.New(kerr.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
+				return nil, refusal.New(kerr.UnreleasedInstanceID,
+					"Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
 					r.MemberID, *r.InstanceID, old.id)
 			}
 			return g.replace(old, r.MemberID), nil
@@ -164,7 +165,9 @@ func (m *member) check(r *HeartbeatRequest) error {
 			return nil
 		}
 	}
-	return refusal.New(kerr.FencedMemberEpoch, "The consumer group member has a %s member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.",
+	return refusal.New(kerr.FencedMemberEpoch,
+		"The consumer group member has a %s member epoch (%d) than the one known by the group coordinator "+
+			"(%d). The member must abandon all its partitions and rejoin.",
 		than, r.Epoch, m.epoch)
 }
 

@@ -99,7 +99,9 @@ type DeleteResult struct {
 // DeleteUnsubscribed handles a DeleteRequest that the group has checked. It keeps the offsets of
 // topics to which members are subscribed. end is called afterwards: as in Kafka, an empty group ends
 // with its last offset.
-func (t *Table) DeleteUnsubscribed(now time.Time, r *DeleteRequest, subscribed func(topic string) bool, end func(time.Time, *statemachine.Effects), out *statemachine.Effects) {
+func (t *Table) DeleteUnsubscribed(
+	now time.Time, r *DeleteRequest, subscribed func(topic string) bool, end func(time.Time, *statemachine.Effects), out *statemachine.Effects,
+) {
 	result := DeleteResult{Errs: make([]*kerr.Error, len(r.Partitions))}
 	recorded := t.Recorded()
 	var deleted []cluster.TopicPartition
