@@ -45,8 +45,9 @@ var (
 		Caught:  append([]string{"poll-skip"}, anything...),
 		Because: "the next member skips records",
 	}, {
-		Name:    "offsets have no topic id",
-		Edits:   always(inGroup+"offsets/commit.go", "TopicID: commit.TopicID,", "TopicID: plantedOr(BUG, cluster.TopicID{}, commit.TopicID),"),
+		Name: "offsets outlive their topic",
+		Edits: slices.Concat(when(inGroup+"deleted_topics.go", "len(removed) > 0", "false"),
+			when(inGroup+"deleted_topics.go", "present != offset.TopicID", "false")),
 		Caught:  []string{"offset-outlives-topic"},
 		Because: "a group skips the first records of a topic that was created again",
 	}, {
@@ -135,7 +136,7 @@ var streamingProofs = map[string]string{
 	"log-matching":             "divergence by epoch alone",
 	"member-expelled":          "heartbeats do not count",
 	"no-convergence":           "epochs survive a truncation",
-	"offset-outlives-topic":    "offsets have no topic id",
+	"offset-outlives-topic":    "offsets outlive their topic",
 	"one-leader-per-epoch":     "followers lead",
 	"order":                    "a batch overtakes one whose transaction could not be verified",
 	"poll-skip":                "a commit is stored too far ahead",

@@ -282,6 +282,9 @@ func (m *matrix) episode(ctx context.Context, s *stage, r *result) error {
 			}
 		}
 	}
+	if r.role.kind == both && r.fault.losesZnodes != "" { // no server takes a client that has seen later writes
+		s.writers.reconnect()
+	}
 	if err := s.settled(ctx, true); err != nil {
 		return err
 	}
