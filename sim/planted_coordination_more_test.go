@@ -264,7 +264,7 @@ var moreCoordinationBugs = []mutant.Bug{
 	{
 		Name:    "an empty directory votes",
 		Edits:   when(inEnsemble+"recovery.go", "mark == nil && !r.members.alone() && r.log.Blank()", "false"),
-		Caught:  append([]string{"one-vote-per-term", "one-leader-per-term", "majority-durable"}, anyStateBug...),
+		Caught:  append([]string{"one-vote-per-term", "one-leader-per-term", "majority-durable", "second-ensemble"}, anyStateBug...),
 		Because: "it forgot whom it voted for and what it acknowledged",
 	},
 	{
