@@ -4,14 +4,18 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 )
 
+// randomName matches the part of a folder's name that no seed decides.
+var randomName = regexp.MustCompile(`\.[0-9a-f]{32}-`)
+
 // Trace writes a line to the trace, if there is one.
 func (r *Run) Trace(what, format string, args ...any) {
 	if r.out != nil {
-		fmt.Fprintf(r.out, "%10.3fms %-12s %s\n", float64(r.now)/1e6, what, fmt.Sprintf(format, args...))
+		fmt.Fprintf(r.out, "%10.3fms %-12s %s\n", float64(r.now)/1e6, what, randomName.ReplaceAllString(fmt.Sprintf(format, args...), ".ID-"))
 	}
 }
 
