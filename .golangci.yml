@@ -51,7 +51,7 @@ linters:
     rules:
       - path: _test\.go
         linters: [errcheck]
-      - path: internal/(admin|cli)/ # error texts of Apache's tools, as they are
+      - path: internal/tools/(admin|cli)/ # error texts of Apache's tools, as they are
         text: ST1005
 formatters:
   enable: [gofmt]

@@ -40,16 +40,6 @@ func need(t testing.TB, what string, programs ...string) {
 	}
 }
 
-// cached returns a folder that install filled; see installed.
-func cached(t testing.TB, kind, key string, install func(dir string) error) string {
-	t.Helper()
-	dir, err := installed(kind, key, install)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
 // installed returns a folder that install filled. It runs install if the folder does not exist yet.
 // The key changes with everything that decides the content.
 func installed(kind, key string, install func(dir string) error) (string, error) {

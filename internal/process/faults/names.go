@@ -79,7 +79,8 @@ func (r *Rule) Check() error {
 	}
 	sample := kmsg.RequestForKey(r.Request)
 	fillSample(reflect.ValueOf(sample).Elem())
-	has, what := namesOf(sample, func([16]byte) string { return "" }), ""
+	has := namesOf(sample, func([16]byte) string { return "" })
+	var what string
 	switch {
 	case r.Topic != "" && len(has.topics) == 0:
 		what = "topic"

@@ -56,7 +56,7 @@ func (c *Client) checkAdvertised(ctx context.Context, seeds []string) error {
 	}
 	named, err := request().RequestWith(ctx, c.Requests.SeedBrokers()[0])
 	if err != nil || named.ClusterID == nil || len(named.Brokers) == 0 {
-		return nil //nolint:nilerr // see above
+		return nil
 	}
 	addressOf := func(b kmsg.MetadataResponseBroker) string { return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))) }
 	first := named.Brokers[0]
