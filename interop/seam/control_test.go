@@ -55,7 +55,7 @@ type controlStep struct {
 }
 
 // withoutMarks removes the fields with which our controller says whether an UpdateMetadata has all
-// topics. Apache's brokers ignore them.
+// topics, and which topic a StopReplica means. Apache's brokers ignore them.
 func (s *controlStep) withoutMarks(t *testing.T) {
 	t.Helper()
 	for _, request := range s.requests {
@@ -64,6 +64,14 @@ func (s *controlStep) withoutMarks(t *testing.T) {
 				t.Errorf("%s: an UpdateMetadata does not say whether it has all topics", s.name)
 			}
 			update.UnknownTags = kmsg.Tags{}
+		}
+		if stop, ok := request.(*kmsg.StopReplicaRequest); ok {
+			for i := range stop.Topics {
+				if stop.Topics[i].UnknownTags.Len() != 1 {
+					t.Errorf("%s: a StopReplica does not have the id of %s", s.name, stop.Topics[i].Topic)
+				}
+				stop.Topics[i].UnknownTags = kmsg.Tags{}
+			}
 		}
 	}
 }
