@@ -197,3 +197,21 @@ func TestRegistrationFromTheBackup(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// The partition has moved to broker 4 since the backup. Its former replicas have no folder.
+func TestOperatorDecidesAfterARestoreWithoutFolders(t *testing.T) {
+	w := newStoppedWorld(t, ids(1, 2, 3))
+	w.remembers(4, 9)
+	for id := cluster.BrokerID(1); id <= 3; id++ {
+		w.returned(id)
+	}
+	w.electedCore(9)
+	missing := logEnd{epoch: cluster.NoLeaderEpoch, lost: true}
+	for asked := []cluster.BrokerID{0}; len(asked) > 0; {
+		asked = w.tellLogEnds(map[cluster.BrokerID]logEnd{1: missing, 2: missing, 3: missing}, nil)
+	}
+	w.waitForAnswers(time.Hour)
+	if got := w.state("t", 0); got.Leader != cluster.NoBroker {
+		t.Errorf("%d leads", got.Leader)
+	}
+}

@@ -495,12 +495,18 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 	survives := v == ifSurvives && p.survives(rules)
 	// Nothing shows since when the brokers have had their default.
 	p.inquiry.vouched = survives && (rules.ownMinISR || p.survives(topicRules{minISR: 1}))
-	// If all replicas are in sync, none is left for an operator to wait for. But if none has a record, the
-	// disks may not be mounted, or the records may have moved since a backup.
-	nothingBetter := v == ifSurvives && len(p.state.ISR) == len(p.assignment.Replicas) &&
-		slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.inquiry.ends[id].offset > 0 })
-	if survives || rules.unclean || nothingBetter {
+	if survives || rules.unclean {
 		return true
+	}
+	// If all replicas are in sync, none is left for an operator to wait for. If none has a record, the partition
+	// may have been too new for a folder. Or its records have moved since a backup, which their brokers report.
+	if v == ifSurvives && len(p.state.ISR) == len(p.assignment.Replicas) {
+		if slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.inquiry.ends[id].offset > 0 }) {
+			return true
+		}
+		if q.epochFloor() == 0 {
+			return q.now.Sub(p.inquiry.since) >= q.wait
+		}
 	}
 	q.logStuck(p)
 	return false

@@ -182,7 +182,7 @@ func TestRestarts(t *testing.T) {
 		{name: "it has lost records, and the minimum may have been 1", isr: ids(1), back: ids(1, 2, 3), minISR: "2", aboveFloor: true,
 			ends: ends{1: short(-1, 0), 2: at(4, 80), 3: at(4, 80)}, leader: none, later: none, stuck: true},
 		{name: "all are in sync, and none has its folder", isr: ids(1, 2, 3), back: ids(1, 2, 3),
-			ends: ends{1: short(-1, 0), 2: short(-1, 0), 3: short(-1, 0)}, leader: none, later: none, stuck: true},
+			ends: ends{1: short(-1, 0), 2: short(-1, 0), 3: short(-1, 0)}, leader: none, later: 1, isrThen: ids(1, 2, 3)},
 
 		// The ISR knows what is committed.
 		{name: "retention has emptied the logs in sync", isr: ids(1, 2), back: ids(1, 2, 3),
