@@ -22,6 +22,9 @@ const (
 	// autoCreateWait bounds how long a request waits for the leaders of a missing topic. After that
 	// the response is the one that Kafka sends immediately.
 	autoCreateWait = 900 * time.Millisecond
+	// internalWait replaces it for the topics of coordinators, which have many partitions. Not every client
+	// asks again for a coordinator that is not available.
+	internalWait = 4 * time.Second
 	// autoCreateMax bounds the requests that wait for topics. Further ones are answered
 	// immediately.
 	autoCreateMax = 256
@@ -75,7 +78,11 @@ func (a *AutoCreator) Create(topics []string, answer func(errs map[string]error)
 }
 
 func (a *AutoCreator) createAndWait(topics []string) map[string]error {
-	ctx, cancel := a.Runner.WithTimeout(context.Background(), autoCreateWait)
+	wait := autoCreateWait
+	if len(topics) == 1 && (topics[0] == group.Topic || topics[0] == txn.Topic) {
+		wait = internalWait
+	}
+	ctx, cancel := a.Runner.WithTimeout(context.Background(), wait)
 	defer cancel()
 	errs := map[string]error{}
 	for _, topic := range topics {
