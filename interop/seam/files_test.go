@@ -318,6 +318,14 @@ func (a *archive) transact(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	until(t, "the last marker", func() string { // Apache's coordinator answers before it is written
+		stable, stableErr := a.admin.ListCommittedOffsets(limited(t), transactionsTopic)
+		ends, endErr := a.admin.ListEndOffsets(limited(t), transactionsTopic)
+		if from, to := stable[transactionsTopic][0].Offset, ends[transactionsTopic][0].Offset; from != to || stableErr != nil || endErr != nil {
+			return fmt.Sprint("stable up to ", from, " of ", to, stableErr, endErr)
+		}
+		return ""
+	})
 }
 
 // compact writes the same keys repeatedly, and deletes some of them. Then it waits until the broker
