@@ -26,7 +26,7 @@ min.insync.replicas 2. These clients work from before the fault until the cluste
 
 The victim is the server that has the role at that moment, according to the cluster itself.
 Partition leader, follower, controller and group coordinator are different brokers. "All at once" is
-all six servers, or all three that have such a file. A fault *for good* does not heal before all
+all six servers, or all three that have such a file. A *lasting* fault does not heal before all
 these clients work again. The command prints how long each client waited;
 [performance.md](../performance.md) has such times, next to those of Apache's servers.
 
@@ -124,7 +124,7 @@ func (m *matrix) writeTable(text *strings.Builder) {
 func (m *matrix) tableRow(f *fault, columns []*role) string {
 	row := "| `" + f.name + "`: " + f.title
 	if f.lasts {
-		row += ", for good"
+		row += ", lasting"
 	}
 	row += " |"
 	for _, r := range columns {

@@ -18,7 +18,7 @@ const (
 	floodTopic = "flood"
 )
 
-// strains are no failures, and must not be taken for any.
+// strains are kinds of load. The witnesses must not mistake them for failures.
 var strains = []*fault{
 	{
 		name: "flood", title: "a producer writes at full speed", scope: both, notAlone: everywhere, hold: strainHold,

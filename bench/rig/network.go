@@ -154,7 +154,7 @@ func (n *Network) Restore(ctx context.Context, node *fleet.Node, which Direction
 }
 
 // Separate drops the packets between a server and some others, and with clients those of this process, too.
-// Each side sends them to a hardware address that nobody has.
+// Each side sends them to an unused MAC address.
 func (n *Network) Separate(ctx context.Context, node *fleet.Node, others fleet.Nodes, clients bool) error {
 	return n.neighbours(ctx, "replace %s lladdr 02:00:00:00:00:01", node, others, clients)
 }

@@ -91,7 +91,7 @@ func jvmOptions(variables []string, environment func(name string) string, others
 	return options
 }
 
-// jvmArguments splits the options in a variable. @FILE stands for those in a file.
+// jvmArguments splits the options in a variable. It replaces @FILE by the options in that file.
 func jvmArguments(text string) (arguments []string) {
 	for word := range strings.FieldsSeq(text) {
 		path, isFile := strings.CutPrefix(word, "@")

@@ -163,7 +163,7 @@ func (r Repairer) RepairShortened(damage Damage, agreed cluster.Offset, read Cop
 	}
 	old := r.shortened(damage)
 	if old == nil {
-		return nil // deleted, moved or repaired since then
+		return nil // deleted, moved or repaired since the damage was found
 	}
 	if err := r.replace(old, old[0].segment.integrity.damages(), agreed, read); err != nil {
 		return err

@@ -68,7 +68,7 @@ type space struct {
 	setting    atomic.Int64 // SetReserve; negative before its first call
 	reserve    atomic.Int64 // for this volume; 0: none
 	usable     atomic.Int64 // as last measured; negative: unknown
-	unmeasured atomic.Int64 // claimed since then
+	unmeasured atomic.Int64 // claimed since the last measurement
 	full       atomic.Bool
 
 	measuring sync.Mutex

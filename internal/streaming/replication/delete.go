@@ -111,7 +111,7 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.waiters.wakeSessions(effects)                          // followers with a quiet partition need the new log start
-	if result.Err = h.leadershipError(); result.Err != nil { // since then; no event would end a wait
+	if result.Err = h.leadershipError(); result.Err != nil { // the role may have ended; no event would end a wait
 		return
 	}
 	result.LowWatermark = h.replica.LowWatermark(h.log.StartOffset(), m.aliveFunc)
