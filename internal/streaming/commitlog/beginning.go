@@ -92,6 +92,9 @@ func (l *loader) standInForBeginning(
 	if err == nil {
 		err = s.createFiles()
 	}
+	if err == nil { // after a power loss, the traces would not be enough
+		err = l.home.files.fs.SyncDir(l.home.path())
+	}
 	if err != nil {
 		s.forget()
 		return segments, recoveryPoint, unlessFull(err)

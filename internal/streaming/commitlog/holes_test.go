@@ -91,3 +91,28 @@ func TestOldLeaderEpochsAfterACrashAreNoLostBeginning(t *testing.T) {
 		t.Errorf("it starts at %d, not %d, with %v", l.StartOffset(), first, l.Damages())
 	}
 }
+
+// The first start removes the traces of the deleted segment, so what it puts in their place has to be durable.
+func TestALostBeginningOutlastsAPowerLoss(t *testing.T) {
+	mem := vfs.NewMem()
+	m := openManager(t, testConfig(mem, testDir))
+	l := openLog(t, m, movedConfig())
+	grow(t, l, 40, "v")
+	next := l.published.segments[1].base
+	err := m.Close(true)
+	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
+		err = errors.Join(err, mem.Remove(l.home.filePath(offsetName(0, suffix))))
+	}
+	if err = errors.Join(err, mem.SyncDir(l.home.path())); err != nil {
+		t.Fatal(err)
+	}
+	for start := range 3 {
+		m := openManager(t, testConfig(mem, testDir))
+		l := openLog(t, m, movedConfig())
+		mem = mem.Crash(nil)
+		m.Scrub()
+		if found := l.Damages(); l.StartOffset() != 0 || len(found) != 1 || found[0].Next != next || !l.Repairer().IsLostBeginning(found[0]) {
+			t.Fatalf("start %d: the log starts at %d, with %v", start, l.StartOffset(), found)
+		}
+	}
+}
