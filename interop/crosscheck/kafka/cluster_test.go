@@ -49,8 +49,10 @@ func TestThreeBrokers(t *testing.T) {
 		r.stop(1)
 		r.look("while broker 2 is alone")
 		r.alone()
+		orphans := r.loosen()
 		r.resume(3)
 		r.resume(1)
+		r.alignLeaders(orphans)
 		r.look("after the return of brokers 1 and 3")
 		r.elect(0, nil)
 		r.look("after the election of preferred leaders")
@@ -369,15 +371,29 @@ func (r *run) stop(broker int) {
 	r.settleController()
 }
 
-// loosen remembers the topics that have a partition without a leader. Apache's next controller
-// raises its leader epoch without need.
-func (r *run) loosen() {
+// loosen returns the partitions without a leader, and remembers their topics. Apache's next controller
+// raises their leader epochs without need, and our next election raises them by more than one.
+func (r *run) loosen() (orphans []kmsg.ElectLeadersRequestTopic) {
 	for _, topic := range r.gen.topics {
-		for _, one := range r.pair.reference.states(topic.name) {
+		found := kmsg.ElectLeadersRequestTopic{Topic: topic.name}
+		for number, one := range r.pair.reference.states(topic.name) {
 			if one.Leader < 0 {
-				r.loose[topic.name] = true
+				found.Partitions = append(found.Partitions, number)
 			}
 		}
+		if len(found.Partitions) > 0 {
+			r.loose[topic.name], orphans = true, append(orphans, found)
+		}
+	}
+	return orphans
+}
+
+// alignLeaders elects the preferred leaders of partitions whose whole ISR has restarted, and compares nothing. Apache's
+// controller has elected the last in-sync replica there, and ours the first of the furthest logs.
+func (r *run) alignLeaders(partitions []kmsg.ElectLeadersRequestTopic) {
+	for _, s := range []*side{r.pair.reference, r.pair.candidate} {
+		_, err := s.ask(int(s.controller()), &kmsg.ElectLeadersRequest{Version: 2, Topics: partitions, TimeoutMillis: 60_000})
+		r.must(err)
 	}
 }
 
