@@ -526,8 +526,10 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	}
 	started := time.Now()
 	if b.config.ControlledShutdown && b.server != nil {
-		b.controlledShutdown(ctx)
-		b.linger(ctx)
+		handing, cancel := b.whileEnsembleAnswers(ctx)
+		b.controlledShutdown(handing)
+		b.linger(handing)
+		cancel()
 	}
 	err := b.teardown(ctx)
 	b.logger.Info("broker stopped", "took", time.Since(started).Round(time.Millisecond))
@@ -535,9 +537,9 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 }
 
 // announceMaxWait bounds how long a controller that stops waits until the brokers have confirmed
-// their new leaders. They usually do so within milliseconds, and a JVM under load within some
-// hundred.
-const announceMaxWait = time.Second
+// their new leaders. Only a broker that is slow, but responds, uses much of it. A process has 30 s
+// for its stop.
+const announceMaxWait = 10 * time.Second
 
 // lingerTime is how long a broker continues to answer after it has handed over. Requests in flight
 // then get NOT_LEADER_OR_FOLLOWER with the new leader's address. After a closed connection their

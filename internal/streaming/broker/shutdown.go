@@ -25,8 +25,6 @@ var errEnsembleGone = fmt.Errorf("no zookeeper server has answered for %v", ense
 // configured. It stops early if ctx ends, or if no other broker can lead. The controller then
 // learns from the closed connections that this broker has stopped.
 func (b *Broker) controlledShutdown(ctx context.Context) {
-	ctx, cancel := b.whileEnsembleAnswers(ctx)
-	defer cancel()
 	b.replicas.Leave()
 	for attempt := 1; ; attempt++ {
 		image := b.metadata.Image()

@@ -128,6 +128,39 @@ func (ch *channel) awaitAnswers(ctx context.Context) {
 	ch.runner.Wait(ctx, time.Time{}, answered, ch.ctx.Done())
 }
 
+// Brokers usually answer within milliseconds. A JVM under load can need seconds for many partitions, and meanwhile
+// answers a ping, unless it pauses to collect garbage.
+const (
+	answerPatience = time.Second
+	pingTimeout    = 2 * time.Second
+)
+
+// awaitWhileResponsive is awaitAnswers for a broker that may be dead or frozen. It also returns when the witnesses
+// have reported the broker, or when the broker is late and does not answer a ping either.
+func (ch *channel) awaitWhileResponsive(ctx context.Context, reported func(cluster.BrokerEpoch) bool) {
+	for !reported(ch.brokerEpoch) {
+		patience, cancel := ch.runner.WithTimeout(ctx, answerPatience)
+		ch.awaitAnswers(patience)
+		late := patience.Err() != nil
+		if cancel(); !late || reported(ch.brokerEpoch) || ch.ping(ctx) != nil {
+			return
+		}
+	}
+}
+
+// ping uses a connection of its own: a broker answers the requests of one connection in order.
+func (ch *channel) ping(ctx context.Context) error {
+	ctx, cancel := ch.runner.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	_, err = client.Do(ctx, kmsg.NewPtrApiVersionsRequest())
+	return err
+}
+
 // ledAt returns when the broker last confirmed which partitions it leads.
 func (ch *channel) ledAt() time.Time {
 	ch.mu.Lock()

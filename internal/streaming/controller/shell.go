@@ -73,9 +73,9 @@ type (
 	controllerMoved struct{} // /controller has changed, or a failed election is to be tried again
 
 	answersAwaited struct { // from AwaitAnswers and AwaitAnnouncements
-		ctx     context.Context
-		journal bool
-		done    chan struct{}
+		ctx      context.Context
+		stopping bool
+		done     chan struct{}
 	}
 )
 
@@ -265,7 +265,7 @@ func (c *Controller) process(next item) {
 	}
 }
 
-// AwaitAnswers returns when the brokers have answered all requests that this controller has sent or
+// AwaitAnswers returns when the brokers that respond have answered all requests that this controller has sent or
 // queued, and the journal is written, or when ctx ends. A controller that stops calls it after it
 // has handed over its own partitions. A request may still be queued because the broker is busy with
 // an earlier one. If that request were lost, the broker would have to wait for the next controller.
@@ -275,24 +275,43 @@ func (c *Controller) AwaitAnswers(ctx context.Context) { c.awaitAnswers(ctx, tru
 // ctx ends.
 func (c *Controller) AwaitAnnouncements(ctx context.Context) { c.awaitAnswers(ctx, false) }
 
-func (c *Controller) awaitAnswers(ctx context.Context, journal bool) {
-	awaited := &answersAwaited{ctx, journal, make(chan struct{})}
+func (c *Controller) awaitAnswers(ctx context.Context, stopping bool) {
+	awaited := &answersAwaited{ctx, stopping, make(chan struct{})}
 	c.inbox.push(item{event: awaited})
 	c.runner.Wait(ctx, time.Time{}, awaited.done, c.done)
 }
 
 func (c *Controller) awaitChannels(awaited *answersAwaited) {
-	channels := slices.Collect(maps.Values(c.channels))
+	ctx, channels := awaited.ctx, slices.Collect(maps.Values(c.channels))
+	if !awaited.stopping {
+		c.runner.Do(func() {
+			for _, channel := range channels {
+				channel.awaitAnswers(ctx)
+			}
+			close(awaited.done)
+		})
+		return
+	}
+	var left atomic.Int64 // the waits run side by side, so that those in vain do not add up
+	left.Store(int64(len(channels) + 1))
+	start := func(wait func()) {
+		c.runner.Do(func() {
+			if wait(); left.Add(-1) == 0 {
+				close(awaited.done)
+			}
+		})
+	}
+	for _, channel := range channels {
+		start(func() { channel.awaitWhileResponsive(ctx, c.reported) })
+	}
 	recorded := func(context.Context) {}
-	if awaited.journal && c.recorder != nil {
+	if c.recorder != nil {
 		recorded = c.recorder.finish(c.core)
 	}
-	c.runner.Do(func() {
-		for _, channel := range channels {
-			channel.awaitAnswers(awaited.ctx)
-		}
-		recorded(awaited.ctx)
-		close(awaited.done)
+	start(func() {
+		patience, cancel := c.runner.WithTimeout(ctx, answerPatience)
+		defer cancel()
+		recorded(patience)
 	})
 }
 

@@ -19,6 +19,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
@@ -91,8 +92,9 @@ type scriptedBroker struct {
 	follower   atomic.Pointer[Controller] // gets the watch events
 	epoch      cluster.BrokerEpoch
 	once       sync.Once
-	busy       sync.Mutex // a test locks it to keep the broker from answering
-	answered   sync.Map   // the topics of the LeaderAndIsr requests that it has answered
+	busy       sync.Mutex  // a test locks it to keep the broker from answering
+	frozen     atomic.Bool // busy also holds up pings
+	answered   sync.Map    // the topics of the LeaderAndIsr requests that it has answered
 }
 
 func testLogger(t testing.TB) *slog.Logger {
@@ -160,6 +162,14 @@ func (b *scriptedBroker) serve(listener net.Listener) {
 			request.Reply(request.Body.ResponseKind())
 		})
 	}
+	b.server.Handle(kmsg.ApiVersions.Int16(), 0, 3, func(request *wire.Request) {
+		b.s.received <- received{b.id, request.Body}
+		if b.frozen.Load() {
+			b.busy.Lock()
+			defer b.busy.Unlock()
+		}
+		request.Reply(request.Body.ResponseKind())
+	})
 	b.server.Serve(listener, "PLAINTEXT")
 	b.server.Enable()
 }
@@ -383,17 +393,24 @@ func testDeadController(t *testing.T, grace time.Duration) {
 // A controller that stops waits until its requests have been answered. If a broker is busy with an
 // earlier request, a queued one would be lost. The partitions in it would have no leader until the
 // next controller notices.
-func TestAwaitAnswersWaitsForWhatIsQueued(t *testing.T) {
-	s := newStage(t, 2)
-	controller := s.awaitController(0)
-	slow := s.brokers[3-controller.id]
+// withBusyBroker returns the controller, and the other broker. That owes an answer until the caller unlocks busy.
+func (s *stage) withBusyBroker() (controller, slow *scriptedBroker) {
+	controller = s.awaitController(0)
+	slow = s.brokers[3-controller.id]
 	s.createTopic("first", ids(slow.id, controller.id))
 	s.awaitLeader(slow.id, slow.id, "first")
 	slow.busy.Lock()
-	release := sync.OnceFunc(slow.busy.Unlock)
-	defer release()
 	s.createTopic("second", ids(slow.id, controller.id))
 	s.awaitLeader(controller.id, slow.id, "second") // so the request for the slow broker is queued or in flight too
+	return controller, slow
+}
+
+func TestAwaitAnswersWaitsForWhatIsQueued(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, 2)
+	controller, slow := s.withBusyBroker()
+	release := sync.OnceFunc(slow.busy.Unlock)
+	defer release()
 
 	cut, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -403,12 +420,37 @@ func TestAwaitAnswersWaitsForWhatIsQueued(t *testing.T) {
 		defer close(answered)
 		controller.controller.AwaitAnswers(t.Context())
 	}()
+	for range 2 { // a second ping shows that the controller has continued to wait after the first
+		s.await("a ping", func(got received) bool { return got.request.Key() == kmsg.ApiVersions.Int16() })
+	}
 	release()
 	<-answered
 	if _, told := slow.answered.Load("second"); !told {
 		t.Error("the slow broker has not been told of its partition")
 	}
 	slow.controller.AwaitAnswers(t.Context()) // returns immediately: this broker is not the controller
+}
+
+func TestAwaitAnswersGivesUpOnABrokerThatDoesNotRespond(t *testing.T) {
+	for name, fail := range map[string]func(controller, other *scriptedBroker){
+		"dead":   func(_, other *scriptedBroker) { _ = other.listener.Close() },
+		"frozen": func(controller, other *scriptedBroker) { other.frozen.Store(true) },
+		"reported": func(controller, other *scriptedBroker) {
+			controller.controller.SetVerdict(journal.Verdict{{Broker: other.id, Epoch: other.epoch, Directory: "hangs"}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			controller, other := newStage(t, 2).withBusyBroker()
+			defer other.busy.Unlock()
+			fail(controller, other)
+			ctx, cancel := context.WithTimeout(t.Context(), awaitLimit)
+			defer cancel()
+			if controller.controller.AwaitAnswers(ctx); ctx.Err() != nil {
+				t.Error("the controller has used all its time")
+			}
+		})
+	}
 }
 
 func TestShellSurvivesItsOwnExpiry(t *testing.T) {

@@ -33,6 +33,12 @@ func (c *Controller) SetVerdict(verdict journal.Verdict) {
 	c.inbox.push(item{event: verdictChanged{&verdict}})
 }
 
+// reported reports whether the broker with a registration is unresponsive.
+func (c *Controller) reported(epoch cluster.BrokerEpoch) bool {
+	verdict := c.verdict.Load()
+	return verdict != nil && verdict.Of(epoch) != nil
+}
+
 // Replace makes this broker the controller if the broker with this registration is it. It does not block.
 func (c *Controller) Replace(epoch cluster.BrokerEpoch) {
 	c.inbox.pushOnce(controllerUnresponsive{epoch})
