@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -86,11 +87,9 @@ func MoveDirectories(ctx context.Context, client *Client, moves []balance.Move, 
 	}
 	for _, id := range slices.Sorted(maps.Keys(requests)) {
 		if rate > 0 {
-			limit := map[string]string{directoryRate: strconv.FormatInt(rate, 10)}
-			if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, limit, nil); err != nil {
+			if err := LimitDirectoryMoves(ctx, client, id, rate); err != nil {
 				return err
 			}
-			awaitSetting(ctx, client, id, directoryRate, limit[directoryRate])
 		}
 		responses, err := client.AlterBrokerReplicaLogDirs(ctx, id, requests[id])
 		for _, r := range responses.Sorted() {
@@ -105,39 +104,81 @@ func MoveDirectories(ctx context.Context, client *Client, moves []balance.Move, 
 	return nil
 }
 
-// awaitSetting gives a broker the time to apply a change, which it learns of through the ensemble. It ends early if
-// the broker does not show the setting.
-func awaitSetting(ctx context.Context, client *Client, broker int32, key, value string) {
+// LimitDirectoryMoves limits the bytes per second that a broker copies between its log directories.
+func LimitDirectoryMoves(ctx context.Context, client *Client, broker int32, rate int64) error {
+	return applySetting(ctx, client, broker, directoryRate, strconv.FormatInt(rate, 10))
+}
+
+// Cordon closes a broker that runs to new replicas.
+func Cordon(ctx context.Context, client *Client, broker int32) error {
+	return applySetting(ctx, client, broker, CordonedLogDirs, "*")
+}
+
+// applySetting changes a setting, and gives the broker the time to apply it: it learns of the change through the
+// ensemble. The wait ends early if the broker does not show the setting.
+func applySetting(ctx context.Context, client *Client, broker int32, key, value string) error {
+	if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(broker))}, map[string]string{key: value}, nil); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	for {
 		settings, _, _ := brokerSettings(ctx, client, []int32{broker})
 		if own, answered := settings[broker]; !answered || own[key].Sensitive || own[key].Value != nil && *own[key].Value == value {
-			return
+			return nil
 		}
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
-			return
+			return nil
 		}
 	}
 }
 
-// Cordons returns the entries of cordoned.log.dirs of the brokers that are known to have this key. Apache's 3.9 has not.
-func Cordons(ctx context.Context, client *Client, brokers []int32) map[int32][]string {
+// Cordons has the entries of cordoned.log.dirs of the brokers that are known to have this key. Apache's 3.9 has not.
+type Cordons map[int32][]string
+
+// ReadCordons asks some brokers.
+func ReadCordons(ctx context.Context, client *Client, brokers []int32) Cordons {
 	settings, _, _ := brokerSettings(ctx, client, brokers)
-	cordons := map[int32][]string{}
+	return cordonsOf(settings)
+}
+
+func cordonsOf(settings map[int32]map[string]kadm.Config) Cordons {
+	cordons := Cordons{}
 	for id, own := range settings {
 		if setting, known := own[CordonedLogDirs]; known && !setting.Sensitive {
-			cordons[id] = strings.FieldsFunc(setting.MaybeValue(), func(r rune) bool { return r == ',' })
+			cordons[id] = entriesOf(setting)
 		}
 	}
 	return cordons
 }
 
-// CordonStopped closes a broker that does not run to new replicas. No other broker can change its settings, so they
-// are written to the ensemble.
+// entriesOf splits a setting that is a list.
+func entriesOf(setting kadm.Config) (entries []string) {
+	for entry := range strings.SplitSeq(setting.MaybeValue(), ",") {
+		if entry = strings.TrimSpace(entry); entry != "" {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
+}
+
+// Has reports whether a log directory of a broker is cordoned. With "", it reports whether the entry is *.
+func (c Cordons) Has(broker int32, dir string) bool {
+	return slices.ContainsFunc(c[broker], func(name string) bool { // which can be relative
+		return name == "*" || path.Clean(dir) == path.Clean(name) || !path.IsAbs(name) && strings.HasSuffix(dir, path.Join("/", name))
+	})
+}
+
+// CordonStopped closes a broker that does not run to new replicas.
 func CordonStopped(ctx context.Context, to Connection, broker int32) error {
+	return alterStopped(ctx, to, []int32{broker}, func(settings map[string]string) { settings[CordonedLogDirs] = "*" })
+}
+
+// alterStopped changes the settings of brokers that do not run. No other broker can do that, so they are written to the
+// ensemble.
+func alterStopped(ctx context.Context, to Connection, brokers []int32, edit func(map[string]string)) error {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	ensemble, err := to.LocateEnsemble(ctx)
@@ -149,6 +190,17 @@ func CordonStopped(ctx context.Context, to Connection, broker int32) error {
 		return err
 	}
 	defer func() { _ = session.Close() }() // otherwise the session ends by its timeout
-	return registry.New(session, slog.New(slog.DiscardHandler)).UpdateEntityConfig(ctx, "brokers", strconv.Itoa(int(broker)),
-		func(settings map[string]string) { settings[CordonedLogDirs] = "*" })
+	stored := registry.New(session, slog.New(slog.DiscardHandler))
+	for _, id := range brokers {
+		before, err := stored.BrokerConfig(ctx, cluster.BrokerID(id))
+		after := map[string]string{}
+		maps.Copy(after, before)
+		if edit(after); err == nil && !maps.Equal(before, after) {
+			err = stored.UpdateEntityConfig(ctx, "brokers", strconv.Itoa(int(id)), edit)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"understudy/internal/streaming/journal"
 )
@@ -234,12 +233,13 @@ func (s *ClusterState) checkCoordinators(down []int32) Findings {
 
 // cordoned returns the running brokers all of whose log directories are closed to new replicas.
 func (s *ClusterState) cordoned() (ids []int32) {
+	cordons := cordonsOf(s.Settings)
 	for _, id := range s.Brokers {
-		list := func(key string) []string {
-			setting := s.Settings[id][key]
-			return strings.FieldsFunc(setting.MaybeValue(), func(r rune) bool { return r == ',' || r == ' ' })
+		dirs := entriesOf(s.Settings[id]["log.dirs"])
+		if len(dirs) == 0 {
+			dirs = entriesOf(s.Settings[id]["log.dir"])
 		}
-		if closed := list(CordonedLogDirs); slices.Contains(closed, "*") || len(closed) >= max(len(list("log.dirs")), 1) {
+		if len(cordons[id]) > 0 && !slices.ContainsFunc(dirs, func(dir string) bool { return !cordons.Has(id, dir) }) {
 			ids = append(ids, id)
 		}
 	}

@@ -199,8 +199,7 @@ func (p *placement) cordon(ctx context.Context, s *session, ids []int32) (open [
 		var err error
 		switch _, can := p.cordons[id]; {
 		case can:
-			broker := admin.Resource{Kind: "broker", Name: strconv.Itoa(int(id))}
-			err = admin.AlterSettings(ctx, s.Client, broker, map[string]string{admin.CordonedLogDirs: "*"}, nil)
+			err = admin.Cordon(ctx, s.Client, id)
 		case !p.Runs(id) && len(p.cordons) == len(p.Brokers): // it is likely to know the key if all others do
 			err = admin.CordonStopped(ctx, s.to, id)
 		default:

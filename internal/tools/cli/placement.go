@@ -5,9 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
-	"strings"
 
 	"understudy/internal/streaming/balance"
 	"understudy/internal/streaming/cluster"
@@ -23,7 +21,7 @@ type placement struct {
 	partitions []balance.Partition // as they will be when the moves have ended
 	moving     []balance.Move
 	storage    *admin.Storage
-	cordons    map[int32][]string // of the brokers that know cordoned.log.dirs
+	cordons    admin.Cordons
 }
 
 // readPlacement reads the topics, or without any, all.
@@ -39,7 +37,7 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	if err != nil {
 		return nil, err
 	}
-	now := &placement{ClusterState: state, moving: []balance.Move{}, cordons: admin.Cordons(ctx, s.Client, state.Brokers)}
+	now := &placement{ClusterState: state, moving: []balance.Move{}, cordons: admin.ReadCordons(ctx, s.Client, state.Brokers)}
 	if now.storage, err = admin.ReadStorage(ctx, s.Client, nil); err != nil {
 		s.note("WARN: the sizes of some partitions are unknown, and count as 0: %v", err)
 	}
@@ -66,16 +64,10 @@ func (p *placement) broker(b kadm.BrokerDetail) balance.Broker {
 	if b.Rack != nil {
 		broker.Rack = *b.Rack
 	}
-	cordoned := func(dir string) bool {
-		return slices.ContainsFunc(p.cordons[b.NodeID], func(name string) bool { // which can be relative
-			name = strings.TrimSpace(name)
-			return name == "*" || dir == path.Clean(name) || !path.IsAbs(name) && strings.HasSuffix(dir, path.Join("/", name))
-		})
-	}
-	broker.Closed = len(broker.Directories) > 0 || cordoned("")
+	broker.Closed = len(broker.Directories) > 0 || p.cordons.Has(b.NodeID, "")
 	for i := range broker.Directories {
 		dir := &broker.Directories[i]
-		dir.Closed = cordoned(dir.Path) || dir.Room <= 0
+		dir.Closed = p.cordons.Has(b.NodeID, dir.Path) || dir.Room <= 0
 		broker.Closed = broker.Closed && dir.Closed
 	}
 	return broker

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -43,9 +42,8 @@ func (d logDirs) brokers() (ids []int32) {
 }
 
 func (d logDirs) limit(ctx context.Context, client *admin.Client, rate int64) error {
-	setting := map[string]string{"replica.alter.log.dirs.io.max.bytes.per.second": strconv.FormatInt(rate, 10)}
 	for _, id := range d.brokers() {
-		if err := admin.AlterSettings(ctx, client, admin.Resource{Kind: "broker", Name: strconv.Itoa(int(id))}, setting, nil); err != nil {
+		if err := admin.LimitDirectoryMoves(ctx, client, id, rate); err != nil {
 			return err
 		}
 	}
