@@ -233,11 +233,13 @@ func LimitedBrokers(ctx context.Context, client *Client, brokers []int32) (limit
 	return limited
 }
 
+// rates are the settings of a broker that limit moves.
+var rates = []string{balance.LeaderRate, balance.FollowerRate, directoryRate}
+
 // EndLimits removes the limits of reassignments from brokers and topics.
 func EndLimits(ctx context.Context, client *Client, brokers []int32, topics []string) error {
 	var first error // which does not keep the other limits
 	for _, id := range brokers {
-		rates := []string{balance.LeaderRate, balance.FollowerRate, directoryRate}
 		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, nil, rates))
 	}
 	for _, topic := range topics {
@@ -246,42 +248,66 @@ func EndLimits(ctx context.Context, client *Client, brokers []int32, topics []st
 	return first
 }
 
-// EndIdleLimits removes the limits of all reassignments, unless one still runs, which it reports. A topic whose
-// replicas are all limited (*) was meant to be so: it keeps that, and the brokers keep their rates.
-func EndIdleLimits(ctx context.Context, client *Client) (running bool, err error) {
+// KeptLimits says which limits EndIdleLimits has left.
+type KeptLimits struct {
+	Moving  bool    // all, because partitions still move
+	Stopped []int32 // those of brokers that are down, because the ensemble cannot be written
+	Why     error
+}
+
+// EndIdleLimits removes the limits of all reassignments, unless one still runs. A topic whose replicas are all limited
+// (*) was meant to be so: it keeps that, and the brokers keep their rates. Of the brokers that are down, it knows those
+// with replicas, and the given ones.
+func EndIdleLimits(ctx context.Context, client *Client, to Connection, brokers []int32) (kept KeptLimits, err error) {
 	moves, err := ListMoves(ctx, client)
 	if err != nil || len(moves) > 0 {
-		return len(moves) > 0, err
+		return KeptLimits{Moving: len(moves) > 0}, err
 	}
 	storage, _ := ReadStorage(ctx, client, nil) // a broker that does not answer cannot keep the limits of the others
 	for p := range storage.Replicas {
 		if storage.Moves(p) {
-			return true, nil
+			return KeptLimits{Moving: true}, nil
 		}
 	}
 	state, err := ReadMetadata(ctx, client)
 	if err != nil {
-		return false, err
+		return kept, err
 	}
 	var names, limited []string
+	stopped := slices.Clone(brokers)
 	for _, topic := range state.Topics {
 		names = append(names, topic.Name)
+		for _, p := range topic.Partitions {
+			stopped = append(stopped, p.Replicas...)
+		}
 	}
+	slices.Sort(stopped)
+	stopped = slices.DeleteFunc(slices.Compact(stopped), state.Runs)
 	settings, err := TopicSettings(ctx, client, names, balance.LeaderReplicas, balance.FollowerReplicas)
 	if err != nil {
-		return false, err
+		return kept, err
 	}
 	for _, name := range names {
 		has := func(is func(kmsg.DescribeConfigsResponseResourceConfig) bool) bool {
 			return slices.ContainsFunc(settings[name].Configs, is)
 		}
 		if has(func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return c.Value != nil && *c.Value == "*" }) {
-			state.Brokers = nil
+			state.Brokers, stopped = nil, nil
 		} else if has(func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 			return c.Source == kmsg.ConfigSourceDynamicTopicConfig
 		}) {
 			limited = append(limited, name)
 		}
 	}
-	return false, EndLimits(ctx, client, state.Brokers, limited)
+	err = EndLimits(ctx, client, state.Brokers, limited)
+	if len(stopped) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, brokerTimeout) // many users cannot reach the ensemble
+		defer cancel()
+		if why := alterStopped(ctx, to, stopped, func(settings map[string]string) {
+			maps.DeleteFunc(settings, func(key, _ string) bool { return slices.Contains(rates, key) })
+		}); why != nil {
+			kept = KeptLimits{Stopped: stopped, Why: why}
+		}
+	}
+	return kept, err
 }

@@ -97,7 +97,7 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 		return errors.New(`interrupted; moves that have begun continue: repeat the command, or use "understudy partition cancel"`)
 	}
 	if m.rate > 0 || len(from.moving) > 0 {
-		err = errors.Join(err, endLimits(ctx, s, slices.DeleteFunc(brokersOf(all), func(id int32) bool { return !from.Runs(id) })))
+		err = errors.Join(err, endLimits(ctx, s, brokersOf(all)))
 	}
 	return err
 }
@@ -298,12 +298,12 @@ func untilNextPoll(ctx context.Context) error {
 
 // endLimits is called when moves have ended that may have set limits on some brokers.
 func endLimits(ctx context.Context, s *session, limited []int32) error {
-	running, err := admin.EndIdleLimits(ctx, s.Client)
-	if running {
+	kept, err := admin.EndIdleLimits(ctx, s.Client, s.to, limited)
+	if kept.Moving {
 		s.note(`Partitions still move, so the limits stay. "understudy partition wait" removes them.`)
-	} else if down := s.stopped(ctx, limited); len(down) > 0 {
-		s.note(`WARN: a broker that is down keeps its limits. When %s runs again, "understudy partition wait" removes them.`,
-			admin.BrokerList(down))
+	} else if kept.Why != nil {
+		s.note(`WARN: a broker that is down keeps its limits, if it has any. When %s runs again, "understudy partition wait" removes them. `+
+			"The coordinators cannot do it now: %v", admin.BrokerList(kept.Stopped), kept.Why)
 	}
 	return err
 }

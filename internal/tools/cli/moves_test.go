@@ -148,7 +148,10 @@ func TestTheTargetOfAMoveDies(t *testing.T) {
 	s.expect("cluster balance --dry-run", "Partitions that move already: 1")
 	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 2})
 	s.await("broker list", " 2 down 0 ")
-	s.expect("partition cancel", "keeps its limits. When broker 2 runs again")
+	s.expect("partition cancel", "TO a 0 2 1 ok$")
+	s.must(s.StartBroker(t.Context(), 2))
+	s.await("config show broker/2", "ok$")
+	s.expect("config show broker/2", "^No settings")
 }
 
 func TestOnFewerRacks(t *testing.T) {
