@@ -331,9 +331,12 @@ func cancelMoves(ctx context.Context, s *session, topics []string) error {
 	if err != nil {
 		return err
 	}
-	back, cancelled := []balance.Move{}, admin.Assignment{}
+	back, cancelled, reordered := []balance.Move{}, admin.Assignment{}, admin.Assignment{}
 	for _, move := range now.moving {
-		reverse := balance.Move{Topic: move.Topic, Partition: move.Partition, From: move.To, To: move.From}
+		reverse := balance.Move{Topic: move.Topic, Partition: move.Partition, From: move.To, To: now.restored(&move)}
+		if !slices.Equal(reverse.To, move.From) {
+			reordered[move.Of()] = reverse.To
+		}
 		for i, id := range reverse.To {
 			if stored := now.storage.Replicas[move.Of()][id]; stored.Future != "" {
 				reverse.SetDirectory(i, stored.Directory)
@@ -347,6 +350,9 @@ func cancelMoves(ctx context.Context, s *session, topics []string) error {
 		return err
 	}
 	if err := errors.Join(alterMoves(ctx, s, cancelled), admin.MoveDirectories(ctx, s.Client, back, 0)); err != nil {
+		return err
+	}
+	if err := alterMoves(ctx, s, reordered); err != nil {
 		return err
 	}
 	shown := newProgress(s, back)

@@ -154,6 +154,16 @@ func TestTheTargetOfAMoveDies(t *testing.T) {
 	s.expect("config show broker/2", "^No settings")
 }
 
+func TestCancelKeepsThePreferredLeader(t *testing.T) {
+	s := newStage(t, 3)
+	s.topic("a", lasting, []int32{1, 2})
+	plan := s.file(`{"partitions":[{"topic":"a","partition":0,"replicas":[3,2]}]}`)
+	s.expect("kafka-reassign-partitions --execute --throttle 1000 --reassignment-json-file "+plan, "Successfully started")
+	s.await("kafka-topics --describe --topic a", "Replicas: 3,2,1 ")
+	s.expect("partition cancel", "TO a 0 3,2 1,2 ok$")
+	s.await("kafka-topics --describe --topic a", "Leader: 1 Replicas: 1,2 ")
+}
+
 func TestOnFewerRacks(t *testing.T) {
 	now := &placement{brokers: []balance.Broker{{ID: 1, Rack: "a"}, {ID: 2, Rack: "a"}, {ID: 3, Rack: "b"}}}
 	got := now.onFewerRacks([]balance.Move{

@@ -91,6 +91,17 @@ func (p *placement) add(partition *admin.Partition) {
 	p.partitions = append(p.partitions, planned)
 }
 
+// restored returns the replicas to which a cancelled move returns. Kafka lists the target of a move first, and so forgets
+// which replica was the preferred one. It is most likely the leader, if all are in sync.
+func (p *placement) restored(move *balance.Move) []int32 {
+	now := p.Topic(move.Topic).Partitions[move.Partition]
+	at := slices.Index(move.From, now.Leader)
+	if at < 0 || slices.Equal(move.From, move.To) || slices.ContainsFunc(move.From, func(id int32) bool { return !slices.Contains(now.InSync, id) }) {
+		return move.From
+	}
+	return slices.Concat([]int32{now.Leader}, move.From[:at], move.From[at+1:])
+}
+
 // closed returns the brokers that take no replicas.
 func (p *placement) closed() (ids []int32) {
 	for _, broker := range p.brokers {
