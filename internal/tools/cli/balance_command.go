@@ -56,7 +56,7 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 	} else if err := now.checkRunning(now.partitions, nil); err != nil {
 		return err
 	} else {
-		s.noteClosed(now.closed())
+		s.noteClosed(now.closedExcept(nil))
 	}
 	if factor > 0 {
 		if err := checkFactor(ctx, s, topics, factor); err != nil {
@@ -124,39 +124,24 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 		}
 		ids = append(ids, int32(id))
 	}
-	retiring := func(id int32) bool { return slices.Contains(ids, id) }
-	affected := slices.DeleteFunc(slices.Clone(now.partitions), func(p balance.Partition) bool { return !slices.ContainsFunc(p.Replicas, retiring) })
-	if err := now.checkRunning(affected, ids); err != nil {
+	if _, _, err := now.evacuate(ids); err != nil { // a retirement that is refused closes no broker
+		s.noteClosed(now.closedExcept(ids))
 		return err
-	}
-	s.noteClosed(slices.DeleteFunc(now.closed(), retiring))
-	plan, err := balance.Evacuate(slices.DeleteFunc(slices.Clone(now.brokers), func(b balance.Broker) bool { return retiring(b.ID) }), now.partitions)
-	if err != nil {
-		return fmt.Errorf(`%w; "understudy cluster balance TOPIC --replicas" changes the number of replicas`, err)
-	}
-	// The others have replicas on other brokers that are down, or move for another reason.
-	plan = slices.DeleteFunc(plan, func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) })
-	now.moving = slices.DeleteFunc(now.moving, func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) })
-	plan, stuck := now.movable(plan)
-	// A new broker looks like one that was retired before.
-	filled := slices.DeleteFunc(slices.Clone(now.Brokers), func(id int32) bool {
-		return len(now.on([]int32{id})) > 0 || !slices.ContainsFunc(plan, func(move balance.Move) bool { return slices.Contains(move.To, id) })
-	})
-	if len(filled) > 0 {
-		s.note("WARN: replicas move to %s, which had none. If that is to be stopped too, name it in this command.", admin.BrokerList(filled))
 	}
 	var open []int32
 	if !m.dry && m.rate >= 0 {
+		// The plan is made after this. So of two commands that begin together, at least one sees the other's cordon.
 		open = now.cordon(ctx, s, ids)
 	}
-	if err := errors.Join(m.run(ctx, s, now, plan), stuck); err != nil || m.dry {
-		return err
+	filled, err := m.empty(ctx, s, ids)
+	for plans := 1; plans < plansMax && errors.As(err, new(outdatedError)); plans++ {
+		s.note("Other changes have outdated the plan. Planning again.")
+		var more []int32
+		more, err = m.empty(ctx, s, ids)
+		filled = append(filled, more...)
 	}
-	if now, err = readPlacement(ctx, s, nil); err != nil {
+	if err != nil || m.dry {
 		return err
-	}
-	if left := now.on(ids); len(left) > 0 {
-		return fmt.Errorf("%s still has replicas, which are new or hidden from this user: %s; repeat the command", admin.BrokerList(ids), admin.Some(left))
 	}
 	s.say("No replicas are left on %s, which may be stopped.", admin.BrokerList(ids))
 	if len(open) > 0 {
@@ -166,6 +151,60 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 		s.say("Do not stop %s, which had no replicas before, and now has some.", admin.BrokerList(filled))
 	}
 	return nil
+}
+
+// plansMax bounds how often a retirement is planned, in case another tool keeps moving replicas back.
+const plansMax = 10
+
+// empty plans and carries out the moves off some brokers. It returns the brokers that had no replicas before, and get some.
+func (m *mover) empty(ctx context.Context, s *session, ids []int32) (filled []int32, err error) {
+	now, err := readPlacement(ctx, s, nil)
+	if err != nil {
+		return nil, err
+	}
+	s.noteClosed(now.closedExcept(ids))
+	plan, moving, err := now.evacuate(ids)
+	if err != nil {
+		return nil, err
+	}
+	now.moving = moving
+	plan, stuck := now.movable(plan)
+	// A new broker looks like one that was retired before.
+	filled = slices.DeleteFunc(slices.Clone(now.Brokers), func(id int32) bool {
+		return len(now.on([]int32{id})) > 0 || !slices.ContainsFunc(plan, func(move balance.Move) bool { return slices.Contains(move.To, id) })
+	})
+	if len(filled) > 0 {
+		s.note("WARN: replicas move to %s, which had none. If that is to be stopped too, name it in this command.", admin.BrokerList(filled))
+	}
+	if err := errors.Join(m.run(ctx, s, now, plan), stuck); err != nil || m.dry {
+		return filled, err
+	}
+	if now, err = readPlacement(ctx, s, nil); err != nil {
+		return filled, err
+	}
+	if left := now.on(ids); len(left) > 0 {
+		err = fmt.Errorf("%s still has replicas, which are new or hidden from this user: %s; repeat the command", admin.BrokerList(ids), admin.Some(left))
+		if plan, moving, _ = now.evacuate(ids); len(plan)+len(moving) > 0 {
+			err = outdatedError{err}
+		}
+	}
+	return filled, err
+}
+
+// evacuate returns the moves that take all replicas off some brokers: those that are to begin, and those that run.
+func (p *placement) evacuate(ids []int32) (plan, moving []balance.Move, err error) {
+	retiring := func(id int32) bool { return slices.Contains(ids, id) }
+	affected := slices.DeleteFunc(slices.Clone(p.partitions), func(p balance.Partition) bool { return !slices.ContainsFunc(p.Replicas, retiring) })
+	if err := p.checkRunning(affected, ids); err != nil {
+		return nil, nil, err
+	}
+	plan, err = balance.Evacuate(slices.DeleteFunc(slices.Clone(p.brokers), func(b balance.Broker) bool { return retiring(b.ID) }), p.partitions)
+	if err != nil {
+		return nil, nil, fmt.Errorf(`%w; "understudy cluster balance TOPIC --replicas" changes the number of replicas`, err)
+	}
+	// The others have replicas on other brokers that are down, or move for another reason.
+	other := func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) }
+	return slices.DeleteFunc(plan, other), slices.DeleteFunc(slices.Clone(p.moving), other), nil
 }
 
 // checkStopped says what the retirement of a broker that is down leaves on its disk. It is an error if there is nothing to move.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,9 +77,8 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	shown := newProgress(s, all)
 	var err error
 	for wave := range slices.Chunk(all, balance.MovesTogether) {
-		if shown.moved > 0 { // the plan may be hours old
-			err = checkUnchanged(ctx, s, wave)
-		}
+		var origins admin.Assignment
+		origins, err = from.checkUnchanged(ctx, s, wave) // the plan may be hours old, or another command has just begun
 		if err == nil {
 			err = m.start(ctx, s, wave)
 		}
@@ -86,7 +86,7 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 			err = shown.await(ctx, wave)
 		}
 		if err == nil {
-			err = finish(ctx, s, wave)
+			err = finish(ctx, s, wave, origins)
 		}
 		if err != nil {
 			break
@@ -102,35 +102,53 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	return err
 }
 
-// checkUnchanged returns an error if a partition has other replicas than when its move was planned. The move would undo
-// an operator's later change.
-func checkUnchanged(ctx context.Context, s *session, moves []balance.Move) error {
-	const outdated = "the rest of the plan is out of date, so repeat the command"
+// outdatedError says that another command or operator has changed what a plan relies on. Nothing was cancelled.
+type outdatedError struct{ error }
+
+func (e outdatedError) Unwrap() error { return e.error }
+
+func outdated(why error) error {
+	return outdatedError{fmt.Errorf("the rest of the plan is out of date, so repeat the command: %w", why)}
+}
+
+// checkUnchanged returns an error if a partition has other replicas than when its move was planned, or if its target has
+// been cordoned since. The move would undo an operator's later change. It returns the replicas to which a cancellation
+// would take the partitions back.
+func (p *placement) checkUnchanged(ctx context.Context, s *session, moves []balance.Move) (origins admin.Assignment, err error) {
 	planned, _ := assignments(moves)
+	cordons := admin.ReadCordons(ctx, s.Client, slices.DeleteFunc(brokersOf(moves), func(id int32) bool { return !p.Runs(id) }))
 	running, err := admin.ListMoves(ctx, s.Client)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	current, err := admin.CurrentAssignment(ctx, s.Client, planned.Topics())
+	origins, err = admin.CurrentAssignment(ctx, s.Client, planned.Topics())
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return fmt.Errorf("%s: %w", outdated, err)
+		return nil, outdated(err)
 	} else if err != nil {
-		return err
+		return nil, err
 	}
 	var changed []string
 	for _, move := range moves {
-		replicas := current[move.Of()]
-		if p, runs := running[move.Of()]; runs {
-			replicas = p.Target()
+		replicas := origins[move.Of()]
+		if other, runs := running[move.Of()]; runs {
+			replicas, origins[move.Of()] = other.Target(), other.Origin()
 		}
-		if !slices.Equal(replicas, move.From) && !slices.Equal(replicas, move.To) {
+		if slices.Equal(replicas, move.To) {
+			continue
+		}
+		if !slices.Equal(replicas, move.From) {
 			changed = append(changed, move.Of().String())
+		}
+		for _, id := range move.Added() {
+			if cordons.Has(id, "") && !p.cordons.Has(id, "") {
+				return nil, outdated(fmt.Errorf("broker %d takes no new replicas any more", id))
+			}
 		}
 	}
 	if len(changed) > 0 {
-		return fmt.Errorf("%s: %s got other replicas", outdated, admin.Some(changed))
+		return nil, outdated(fmt.Errorf("%s got other replicas", admin.Some(changed)))
 	}
-	return nil
+	return origins, nil
 }
 
 // brokersOf returns the brokers that take part in some moves, sorted.
@@ -199,16 +217,26 @@ func (m *mover) start(ctx context.Context, s *session, moves []balance.Move) err
 		return err
 	}
 	current, target := assignments(betweenBrokers(moves))
-	if m.rate > 0 && len(target) > 0 {
-		running, err := admin.ListMoves(ctx, s.Client) // which keep their places in the lists of limited replicas
-		if err == nil {
-			err = admin.LimitMoves(ctx, s.Client, current, target, running, m.rate)
-		}
-		if err != nil {
-			return err
+	if m.rate == 0 || len(target) == 0 {
+		return alterMoves(ctx, s, target)
+	}
+	running, err := admin.ListMoves(ctx, s.Client) // which keep their places in the lists of limited replicas
+	if err == nil {
+		err = admin.LimitMoves(ctx, s.Client, current, target, running, m.rate)
+	}
+	if err == nil {
+		err = alterMoves(ctx, s, target)
+	}
+	// Another command may have written its lists meanwhile, without these moves. The last one to start sees all moves.
+	if err == nil {
+		running, err = admin.ListMoves(ctx, s.Client)
+	}
+	for p, move := range running {
+		if err == nil && !slices.Equal(move.Target(), target[p]) {
+			return admin.LimitMoves(ctx, s.Client, nil, nil, running, m.rate)
 		}
 	}
-	return alterMoves(ctx, s, target)
+	return err
 }
 
 // betweenBrokers returns the moves that change more than log directories.
@@ -226,13 +254,14 @@ func alterMoves(ctx context.Context, s *session, target admin.Assignment) error 
 }
 
 // finish checks that partitions that no longer move have arrived, and lets their first replicas lead.
-func finish(ctx context.Context, s *session, moves []balance.Move) error {
+func finish(ctx context.Context, s *session, moves []balance.Move, origins admin.Assignment) error {
 	_, target := assignments(moves)
-	if err := awaitReplicas(ctx, s, target); err != nil {
-		return err
+	replaced := awaitReplicas(ctx, s, target, origins)
+	if replaced != nil && !errors.As(replaced, new(outdatedError)) {
+		return replaced
 	}
 	if err := checkDirectories(ctx, s, moves); err != nil {
-		return err
+		return cmp.Or(replaced, err)
 	}
 	results, err := admin.ElectLeaders(ctx, s.Client, target.Sorted(), false)
 	for _, result := range results {
@@ -240,7 +269,7 @@ func finish(ctx context.Context, s *session, moves []balance.Move) error {
 			s.note("WARN: partition %s keeps its leader: %v", result.Partition, result.Err)
 		}
 	}
-	return err
+	return cmp.Or(err, replaced)
 }
 
 // checkDirectories returns an error unless the replicas are in the log directories that the moves name.
@@ -262,16 +291,19 @@ func checkDirectories(ctx context.Context, s *session, moves []balance.Move) err
 // learning is how long a broker may take to learn from the controller that a move has ended.
 const learning = 5 * time.Second
 
-// awaitReplicas returns an error unless the partitions have these replicas. A move also ends when it is cancelled.
-func awaitReplicas(ctx context.Context, s *session, target admin.Assignment) error {
+// awaitReplicas returns an error unless the partitions have these replicas. A move also ends when it is cancelled, and
+// is back at its origin, or when it is replaced. If all were replaced, the error is an outdatedError.
+func awaitReplicas(ctx context.Context, s *session, target, origins admin.Assignment) error {
 	for began := time.Now(); ; {
 		current, err := admin.CurrentAssignment(ctx, s.Client, target.Topics())
 		if err != nil {
 			return err
 		}
 		var others []string
+		cancelled := false
 		for _, p := range target.Sorted() {
 			if !slices.Equal(current[p], target[p]) {
+				cancelled = cancelled || slices.Equal(slices.Sorted(slices.Values(current[p])), slices.Sorted(slices.Values(origins[p])))
 				others = append(others, fmt.Sprintf("%s is on %s instead of %s", p, admin.Join(current[p], ","), admin.Join(target[p], ",")))
 			}
 		}
@@ -279,7 +311,10 @@ func awaitReplicas(ctx context.Context, s *session, target admin.Assignment) err
 			return nil
 		}
 		if time.Since(began) > learning {
-			return errors.New("a move was cancelled or replaced: " + admin.Some(others))
+			if err = errors.New("a move was cancelled or replaced: " + admin.Some(others)); cancelled {
+				return err
+			}
+			return outdatedError{err}
 		}
 		if err := untilNextPoll(ctx); err != nil {
 			return err
@@ -322,8 +357,8 @@ func awaitAllMoves(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	_, target := assignments(now.moving)
-	return errors.Join(awaitReplicas(ctx, s, target), checkDirectories(ctx, s, now.moving), endLimits(ctx, s, brokersOf(now.moving)))
+	origins, target := assignments(now.moving)
+	return errors.Join(awaitReplicas(ctx, s, target, origins), checkDirectories(ctx, s, now.moving), endLimits(ctx, s, brokersOf(now.moving)))
 }
 
 func cancelMoves(ctx context.Context, s *session, topics []string) error {

@@ -127,7 +127,7 @@ func TestAnOutdatedPlanEnds(t *testing.T) {
 	s.topic("a", lasting, []int32{2})
 	s.topic("b", 0, slices.Repeat([][]int32{{2}}, balance.MovesTogether-1)...)
 	s.topic("z", 0, []int32{2})
-	result, _ := s.background("broker retire 2 --limit 1000")
+	result, _ := s.background("partition move a b z --to 1,3 --limit 1000")
 	s.await("kafka-reassign-partitions --list", "a-0")
 	s.expect("topic delete z", "ok$")
 	s.await("kafka-topics --create --topic z --replica-assignment 3:1", "ok$")
@@ -136,6 +136,41 @@ func TestAnOutdatedPlanEnds(t *testing.T) {
 		t.Error(got)
 	}
 	s.expect("topic list", " z 1 2 ")
+}
+
+// The second retirement replaces the move of the first one, which is not cancelled by that.
+func TestTwoRetirementsOverlap(t *testing.T) {
+	longtest.Require(t)
+	s := newStage(t, 4)
+	s.topic("a", lasting, []int32{3, 4})
+	first, _ := s.background("broker retire 3 --limit 1000")
+	s.await("kafka-reassign-partitions --list", "a-0")
+	s.expect("broker retire 4 --limit 1000000000", "No replicas are left on broker 4")
+	if got := <-first; !strings.Contains(got, "No replicas are left on broker 3") {
+		t.Error(got)
+	}
+	s.await("kafka-topics --describe --topic a", "Replicas: [12],[12] ")
+	s.expectNoLimits("a")
+}
+
+// The rest of a plan must not fill a broker that has been retired since, and may be stopped.
+func TestAPlanRespectsALaterRetirement(t *testing.T) {
+	longtest.Require(t)
+	s := newStage(t, 3)
+	s.topic("a", lasting, []int32{1})
+	s.topic("b", 0, slices.Repeat([][]int32{{1}}, balance.MovesTogether+10)...)
+	result, _ := s.background("broker retire 1 --limit 1000")
+	s.await("kafka-reassign-partitions --list", "a-0")
+	closed := "2" // the broker that a-0 does not move to
+	if strings.Contains(s.run(t.Context(), "kafka-reassign-partitions --list"), "a-0: replicas: 2") {
+		closed = "3"
+	}
+	s.await("broker retire "+closed, "may be stopped")
+	s.expect("config unset topic/a leader.replication.throttled.replicas follower.replication.throttled.replicas", "ok$")
+	if got := <-result; !strings.Contains(got, "No replicas are left on broker 1") {
+		t.Error(got)
+	}
+	s.await("broker list", " "+closed+` \S+ \w+ 0 0 `)
 }
 
 func TestTheTargetOfAMoveDies(t *testing.T) {

@@ -102,10 +102,10 @@ func (p *placement) restored(move *balance.Move) []int32 {
 	return slices.Concat([]int32{now.Leader}, move.From[:at], move.From[at+1:])
 }
 
-// closed returns the brokers that take no replicas.
-func (p *placement) closed() (ids []int32) {
+// closedExcept returns the other brokers that take no replicas.
+func (p *placement) closedExcept(known []int32) (ids []int32) {
 	for _, broker := range p.brokers {
-		if broker.Closed {
+		if broker.Closed && !slices.Contains(known, broker.ID) {
 			ids = append(ids, broker.ID)
 		}
 	}
