@@ -105,7 +105,7 @@ func adviseMember(settings *config.Zoo) Findings {
 	}
 	for _, dir := range slices.Compact([]string{settings.DataDir, settings.DataLogDir}) {
 		if total, usable := vfs.VolumeSize(dir); isFull(total, usable) {
-			found.add(Warning, fmt.Sprintf("The disk with %s is %d %% full. A coordinator ends when it cannot write.", dir, 100-usable*100/total), "Enlarge the disk, or remove other files from it.")
+			found.add(Warning, fmt.Sprintf("The disk with %s is %d %% full. When it is full, the coordinator cannot store changes.", dir, 100-usable*100/total), "Enlarge the disk, or remove other files from it.")
 		}
 	}
 	return append(found, adviseMembers(settings)...)
