@@ -1,10 +1,14 @@
 package cli
 
 import (
+	"bufio"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"understudy/internal/streaming/balance"
 )
 
 // TestBalanceOverDirectories fills a second disk. The slow moves are cancelled, and then continued without their limit.
@@ -35,4 +39,23 @@ func TestBalanceOverDirectories(t *testing.T) {
 	if keys := s.keys("a"); len(keys) != 6000 {
 		t.Errorf("%d records are left", len(keys))
 	}
+}
+
+// A broker that is down shows no copy, but its move has not ended.
+func TestAMoveBetweenDirectoriesWaitsForItsBroker(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", 1, []int32{1, 2})
+	s.must(s.KillBroker(2))
+	s.await("broker list", " 2 down 0 ")
+	moves := []balance.Move{{Topic: "a", From: []int32{1, 2}, To: []int32{1, 2}, Directories: []string{balance.AnyDirectory, "/disk"}}}
+	notes, stderr := io.Pipe()
+	go func() {
+		stderr.CloseWithError(newProgress(&session{Client: s.client, err: stderr}, moves).await(t.Context(), moves))
+	}()
+	if note, err := bufio.NewReader(notes).ReadString('\n'); !strings.Contains(note, "wait for the start of broker 2") {
+		t.Fatal(note, err)
+	}
+	s.must(s.StartBroker(t.Context(), 2))
+	_, err := io.Copy(io.Discard, notes)
+	s.must(err)
 }

@@ -42,14 +42,15 @@ func (p *progress) await(ctx context.Context, moves []balance.Move) error {
 		running, err := admin.ListMoves(ctx, p.Client)
 		storage := &admin.Storage{}
 		if err == nil && slices.ContainsFunc(moves, func(move balance.Move) bool { return move.Directories != nil }) {
-			storage, err = admin.ReadStorage(ctx, p.Client, partitionsOf(moves))
+			storage, _ = admin.ReadStorage(ctx, p.Client, partitionsOf(moves)) // a broker that does not answer is waited for
 		}
 		if err != nil {
 			return fmt.Errorf(`%w; the moves continue: see "understudy partition wait"`, err)
 		}
 		moves = slices.DeleteFunc(moves, func(move balance.Move) bool {
 			_, runs := running[move.Of()]
-			if runs = runs || storage.Moves(move.Of()); !runs {
+			unknown := slices.ContainsFunc(relocating(&move), func(id int32) bool { return storage.Directories[id] == nil })
+			if runs = runs || unknown || storage.Moves(move.Of()); !runs {
 				p.moved, p.copied = p.moved+1, p.copied+move.Bytes
 			}
 			return !runs
@@ -69,11 +70,21 @@ func (p *progress) await(ctx context.Context, moves []balance.Move) error {
 	}
 }
 
+// relocating returns the brokers for which a move names a log directory. After a restart, they continue with it.
+func relocating(move *balance.Move) (ids []int32) {
+	for i, dir := range move.Directories {
+		if dir != balance.AnyDirectory {
+			ids = append(ids, move.To[i])
+		}
+	}
+	return ids
+}
+
 // noteStopped says why moves do not end.
 func (p *progress) noteStopped(ctx context.Context, moves []balance.Move) {
 	var targets []int32
 	for _, move := range moves {
-		targets = append(targets, move.Added()...)
+		targets = append(append(targets, move.Added()...), relocating(&move)...)
 	}
 	slices.Sort(targets)
 	down := p.stopped(ctx, slices.Compact(targets))
