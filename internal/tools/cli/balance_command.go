@@ -67,6 +67,9 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 		now.partitions[i].Factor = factor
 	}
 	plan, err := balance.Even(brokers, now.partitions)
+	if err == nil {
+		err = now.checkRoom(plan)
+	}
 	if err != nil {
 		return err
 	}
@@ -204,7 +207,8 @@ func (p *placement) evacuate(ids []int32) (plan, moving []balance.Move, err erro
 	}
 	// The others have replicas on other brokers that are down, or move for another reason.
 	other := func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) }
-	return slices.DeleteFunc(plan, other), slices.DeleteFunc(slices.Clone(p.moving), other), nil
+	plan = slices.DeleteFunc(plan, other)
+	return plan, slices.DeleteFunc(slices.Clone(p.moving), other), p.checkRoom(plan)
 }
 
 // checkStopped says what the retirement of a broker that is down leaves on its disk. It is an error if there is nothing to move.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/balance"
+	"understudy/internal/tools/admin"
 )
 
 // lasting is a number of records whose move takes hours at 1,000 bytes per second.
@@ -197,6 +199,19 @@ func TestCancelKeepsThePreferredLeader(t *testing.T) {
 	s.await("kafka-topics --describe --topic a", "Replicas: 3,2,1 ")
 	s.expect("partition cancel", "TO a 0 3,2 1,2 ok$")
 	s.await("kafka-topics --describe --topic a", "Leader: 1 Replicas: 1,2 ")
+}
+
+func TestARetirementNeedsRoom(t *testing.T) {
+	for room, want := range map[int64]string{300: "broker 2 would get 1000 B, and lacks the room for 400 B", 500: "<nil>", 1 << 62: "<nil>"} {
+		now := &placement{
+			ClusterState: &admin.ClusterState{Brokers: []int32{1, 2}},
+			brokers:      []balance.Broker{{ID: 1}, {ID: 2, Directories: []balance.Directory{{Room: room}, {Room: room}, {Room: 1000, Closed: true}}}},
+			partitions:   []balance.Partition{{Replicas: []int32{1}, Bytes: 1000}},
+		}
+		if _, _, err := now.evacuate([]int32{1}); !strings.HasPrefix(fmt.Sprint(err), want) {
+			t.Errorf("with two disks of %d bytes: %v", room, err)
+		}
+	}
 }
 
 func TestOnFewerRacks(t *testing.T) {

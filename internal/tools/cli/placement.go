@@ -144,6 +144,36 @@ func (p *placement) checkRunning(partitions []balance.Partition, except []int32)
 	return nil
 }
 
+// checkRoom returns an error if a plan leaves a broker with more bytes than its disks take. The broker would refuse
+// producers, and the moves would never end.
+func (p *placement) checkRoom(plan []balance.Move) error {
+	sizes, gains := map[cluster.TopicPartition]int64{}, map[int32]int64{}
+	for _, partition := range p.partitions {
+		sizes[partition.TopicPartition] = partition.Bytes
+	}
+	for _, move := range plan {
+		for _, id := range move.To {
+			gains[id] += sizes[move.Of()]
+		}
+		for _, id := range move.From {
+			gains[id] -= sizes[move.Of()]
+		}
+	}
+	for _, broker := range p.brokers {
+		lacks := gains[broker.ID]
+		for _, dir := range broker.Directories {
+			if !dir.Closed && lacks > 0 {
+				lacks -= dir.Room
+			}
+		}
+		if lacks > 0 && len(broker.Directories) > 0 {
+			return fmt.Errorf(`broker %d would get %s, and lacks the room for %s of that: make room, add a broker, or leave it out with `+
+				`"understudy config set broker/%[1]d '%[4]s=*'"`, broker.ID, bytesText(gains[broker.ID]), bytesText(lacks), admin.CordonedLogDirs)
+		}
+	}
+	return nil
+}
+
 // onFewerRacks returns the partitions that a plan takes off a rack although they keep their number of replicas.
 func (p *placement) onFewerRacks(plan []balance.Move) (names []string) {
 	rackOf := map[int32]string{}
