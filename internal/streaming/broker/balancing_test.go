@@ -141,9 +141,16 @@ func TestReportsForCruiseControl(t *testing.T) {
 			})
 			const topic = "__CruiseControlMetrics"
 			c.awaitReplicas(topic, map[cluster.BrokerID]int{1: map[string]int{"true": 2, "false": 3}[create]})
-			kinds := map[byte]bool{5: runtime.GOOS != "linux", 6: true, 11: true, 12: true} // of topics, Kafka has no replication, either
+			kinds := map[byte]bool{5: runtime.GOOS != "linux", 11: true, 12: true}        // of topics, Kafka has no replication, either
+			classes := map[byte]byte{2: 1, 3: 1, 4: 2, 11: 1, 12: 1, 13: 1, 14: 1, 15: 1} // the scopes in RawMetricType; 0: a broker
 			for _, record := range consume(t, c.client(kgo.ConsumeTopics(topic)), 300) {
-				kinds[record.Value[2]] = true
+				class, kind, length := record.Value[0], record.Value[2], 23
+				if kinds[kind] = true; class > 0 {
+					length += 4*int(class) + len(topic)
+				}
+				if class != classes[kind] || record.Value[1] != 0 || len(record.Value) != length {
+					t.Fatalf("Cruise Control cannot read %x", record.Value)
+				}
 			}
 			for kind := range byte(63) {
 				if !kinds[kind] {

@@ -81,7 +81,6 @@ func newReading(at time.Time, metrics []metric.Metric) reading {
 func samples(before, now reading, processors int) (all []sample) {
 	seconds := now.at.Sub(before.at).Seconds()
 	rate := func(of series) float64 { return max(now.metrics[of].Value-before.metrics[of].Value, 0) / seconds } // a new topic begins at 0
-	hosts := false
 	for of, m := range now.metrics {
 		topic := strings.ReplaceAll(of.topic, ".", "_") // as in the names of Kafka's metrics
 		counter := strings.TrimSuffix(strings.TrimPrefix(of.name, "kafka_server_brokertopicmetrics_"), "_total")
@@ -92,14 +91,13 @@ func samples(before, now reading, processors int) (all []sample) {
 			all = append(all, sample{kind: gaugeKinds[of.name], value: m.Value})
 		case of.name == "kafka_log_log_size":
 			partition, _ := strconv.ParseInt(of.partition, 10, 32) // the broker has written it
-			all, hosts = append(all, sample{partitionSize, topic, int32(partition), m.Value}), true
+			all = append(all, sample{partitionSize, topic, int32(partition), m.Value})
 		case of.name == "process_cpu_seconds_total":
 			all = append(all, sample{kind: processorShare, value: min(rate(of)/float64(processors), 1)})
 		}
 	}
-	if !hosts { // otherwise Cruise Control takes the sum of the topics' values, whatever a broker reports
-		all = append(all, sample{kind: replicationBytesIn})
-	}
+	// Cruise Control replaces this by the sum of the topics' values. It needs it while it knows of other topics than the broker.
+	all = append(all, sample{kind: replicationBytesIn})
 	return append(all, timeSamples(before, now)...)
 }
 

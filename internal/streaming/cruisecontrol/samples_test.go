@@ -39,7 +39,7 @@ func TestSamplesDescribeOneInterval(t *testing.T) {
 		got[fmt.Sprint(s.kind, " ", s.topic, " ", s.partition)] = s.value
 	}
 	for of, want := range map[string]float64{
-		"2 a_b 0": 100, "0  0": 300, "4 a_b 3": 60, "5  0": 0.25, "17  0": 2, "30  0": 0.001, "31  0": 0.001, "52  0": 0.001, "28  0": 0,
+		"2 a_b 0": 100, "0  0": 300, "4 a_b 3": 60, "5  0": 0.25, "6  0": 0, "17  0": 2, "30  0": 0.001, "31  0": 0.001, "52  0": 0.001, "28  0": 0,
 	} {
 		if value, found := got[of]; !found || fmt.Sprintf("%.6f", value) != fmt.Sprintf("%.6f", want) {
 			t.Errorf("%s: %v, %t; want %v", of, value, found, want)
