@@ -63,10 +63,7 @@ func (h *partitionHandlers) handleProduce(request *wire.Request) {
 			tp := cluster.TopicPartition{Topic: topic.Topic, Partition: topic.Partitions[j].Partition}
 			records := &frames[0]
 			frames = frames[1:]
-			part := replication.AppendPart{TP: tp, Records: records.whole}
-			if records.batch != nil && (records.batch.ProducerID() >= 0 || records.batch.Transactional()) {
-				part.Sequenced = records.batch
-			}
+			part := records.part(tp)
 			if err := p.check(image, tp, records); err != nil {
 				p.refuse(&part, err)
 				continue

@@ -7,17 +7,17 @@ import (
 
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/wire"
 )
 
 // noteRefused makes a provoked refusal count like a real one.
 func (h *partitionHandlers) noteRefused(request *kmsg.ProduceRequest, cause error) {
+	refusing := produce{h: h}
 	for _, topic := range request.Topics {
 		for _, p := range topic.Partitions {
-			if records, err := cutProduced(p.Records); err == nil && records.batch != nil && records.batch.ProducerID() >= 0 {
-				tp := cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}
-				h.replicas.NoteRefusal(&replication.AppendPart{TP: tp, Sequenced: records.batch}, cause)
+			if records, err := cutProduced(p.Records); err == nil {
+				part := records.part(cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition})
+				refusing.refuse(&part, cause)
 			}
 		}
 	}

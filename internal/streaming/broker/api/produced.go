@@ -5,8 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/refusal"
+	"understudy/internal/streaming/replication"
 )
 
 // produced is what the frames say about one partition's records in a produce request. The log checks
@@ -86,4 +88,13 @@ func cutBatch(records []byte) (batch, rest []byte, err error) {
 	}
 	end := record.LengthOverhead + int(size)
 	return records[:end], records[end:], nil
+}
+
+// part returns the records as the part of an append that goes to a partition.
+func (p *produced) part(tp cluster.TopicPartition) replication.AppendPart {
+	part := replication.AppendPart{TP: tp, Records: p.whole}
+	if p.batch != nil && (p.batch.ProducerID() >= 0 || p.batch.Transactional()) {
+		part.Sequenced = p.batch
+	}
+	return part
 }
