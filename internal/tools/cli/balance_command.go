@@ -213,7 +213,7 @@ func (p *placement) evacuate(ids []int32) (plan, moving []balance.Move, err erro
 
 // checkStopped says what the retirement of a broker that is down leaves on its disk. It is an error if there is nothing to move.
 func (p *placement) checkStopped(ctx context.Context, s *session, id int32) error {
-	state, err := admin.ReadCluster(ctx, s.Client, s.to)
+	state, err := p.readReports(ctx, s)
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	if m.rate < 0 {
 		return fmt.Errorf("--limit %d: give a number of bytes per second, or 0", m.rate)
 	}
-	if err := checkKeptCopies(ctx, s, plan); err != nil {
+	if err := from.checkKeptCopies(ctx, s, plan); err != nil {
 		return err
 	}
 	if err := m.show(s, plan); err != nil {

@@ -22,6 +22,15 @@ type placement struct {
 	moving     []balance.Move
 	storage    *admin.Storage
 	cordons    admin.Cordons
+	reports    *admin.ClusterState // nil until readReports
+}
+
+// readReports returns the state with what the ensemble reports. It reads that once, because it asks every server.
+func (p *placement) readReports(ctx context.Context, s *session) (_ *admin.ClusterState, err error) {
+	if p.reports == nil {
+		p.reports, err = admin.ReadCluster(ctx, s.Client, s.to)
+	}
+	return p.reports, err
 }
 
 // readPlacement reads the topics, or without any, all.
