@@ -47,11 +47,11 @@ func AddACLs(ctx context.Context, client *Client, list ACLList) error {
 	}
 	response, err := request.RequestWith(ctx, client.Requests)
 	if err != nil {
-		return err
+		return Outcome(err)
 	}
 	var errs []error
 	for _, result := range response.Results {
-		errs = append(errs, RefusedCode(result.ErrorCode, result.ErrorMessage))
+		errs = append(errs, Outcome(RefusedCode(result.ErrorCode, result.ErrorMessage)))
 	}
 	return errors.Join(errs...)
 }
@@ -72,11 +72,11 @@ func RemoveACLs(ctx context.Context, client *Client, list ACLList) error {
 	}
 	response, err := request.RequestWith(ctx, client.Requests)
 	if err != nil {
-		return err
+		return Outcome(err)
 	}
 	var errs []error
 	for _, result := range response.Results {
-		errs = append(errs, RefusedCode(result.ErrorCode, result.ErrorMessage))
+		errs = append(errs, Outcome(RefusedCode(result.ErrorCode, result.ErrorMessage)))
 	}
 	return errors.Join(errs...)
 }

@@ -30,7 +30,7 @@ func (r Resource) own() kmsg.ConfigSource {
 }
 
 func (r Resource) brokers() ([]int32, error) {
-	if r.Name == "" {
+	if r.Name == "" || r.Kind == "topic" {
 		return nil, nil
 	}
 	id, err := strconv.ParseInt(r.Name, 10, 32)
@@ -69,6 +69,23 @@ func DescribeSettings(ctx context.Context, client *Client, of Resource, all bool
 
 // AlterSettings sets and deletes settings of a resource.
 func AlterSettings(ctx context.Context, client *Client, of Resource, set map[string]string, deleted []string) error {
+	if _, err := of.brokers(); err != nil {
+		return err
+	}
+	return Outcome(alterSettings(ctx, of, set, deleted, client.AlterTopicConfigs, client.AlterBrokerConfigs))
+}
+
+// ValidateSettings returns the error with which the cluster would refuse AlterSettings. It changes nothing.
+func ValidateSettings(ctx context.Context, client *Client, of Resource, set map[string]string, deleted []string) error {
+	return alterSettings(ctx, of, set, deleted, client.ValidateAlterTopicConfigs, client.ValidateAlterBrokerConfigs)
+}
+
+// settingsRequest is one of kadm's functions that change the settings of topics or brokers.
+type settingsRequest[Name any] func(context.Context, []kadm.AlterConfig, ...Name) (kadm.AlterConfigsResponses, error)
+
+func alterSettings(
+	ctx context.Context, of Resource, set map[string]string, deleted []string, ofTopics settingsRequest[string], ofBrokers settingsRequest[int32],
+) error {
 	var changes []kadm.AlterConfig
 	for name, value := range set {
 		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value})
@@ -77,14 +94,11 @@ func AlterSettings(ctx context.Context, client *Client, of Resource, set map[str
 		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
 	}
 	var responses kadm.AlterConfigsResponses
-	var err error
+	brokers, err := of.brokers()
 	if of.Kind == "topic" {
-		responses, err = client.AlterTopicConfigs(ctx, changes, of.Name)
-	} else {
-		var brokers []int32
-		if brokers, err = of.brokers(); err == nil {
-			responses, err = client.AlterBrokerConfigs(ctx, changes, brokers...)
-		}
+		responses, err = ofTopics(ctx, changes, of.Name)
+	} else if err == nil {
+		responses, err = ofBrokers(ctx, changes, brokers...)
 	}
 	if err != nil {
 		return err

@@ -2,7 +2,9 @@ package admin
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -45,4 +47,17 @@ func RefusedCode(code int16, text *string) error {
 // IsAny reports whether err is one of the targets.
 func IsAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
+
+// ErrOutcomeUnknown marks the error of a change that the cluster has neither confirmed nor refused.
+var ErrOutcomeUnknown = errors.New("it is not known whether the change was made, or will be: look before you repeat it")
+
+// Outcome takes the error of a request for a change. Unless that is nil or a refusal, it adds ErrOutcomeUnknown.
+func Outcome(err error) error {
+	refused := errors.As(err, new(*kerr.Error)) &&
+		!IsAny(err, kerr.RequestTimedOut, kerr.NetworkException, kerr.UnknownServerError, kerr.NotEnoughReplicasAfterAppend)
+	if err == nil || refused {
+		return err
+	}
+	return fmt.Errorf("%w; %w", Refused(err, strings.TrimSuffix(err.Error(), ".")), ErrOutcomeUnknown)
 }

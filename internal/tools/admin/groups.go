@@ -273,9 +273,21 @@ func CommitOffsets(ctx context.Context, client *Client, name string, offsets map
 	}
 	responses, err := client.CommitOffsets(ctx, name, commits)
 	if err != nil {
-		return err
+		return Outcome(err)
 	}
-	return Refused(responses.Error(), "")
+	var changed, failed []string
+	for _, response := range responses.Sorted() {
+		if p := fmt.Sprintf("%s-%d", response.Topic, response.Partition); response.Err == nil {
+			changed = append(changed, p)
+		} else {
+			failed = append(failed, p)
+		}
+	}
+	err = Outcome(Refused(responses.Error(), ""))
+	if err != nil && len(changed) > 0 {
+		return fmt.Errorf("the offsets of %s are changed, but for %s: %w", Some(changed), Some(failed), err)
+	}
+	return err
 }
 
 // ParseTime reads a time: 2026-12-17T13:00:00.000. Without a time zone it is in UTC.

@@ -56,7 +56,7 @@ func ElectLeaders(ctx context.Context, client *Client, partitions []cluster.Topi
 		err = RefusedCode(response.ErrorCode, nil)
 	}
 	if err != nil {
-		return nil, err
+		return nil, Outcome(err)
 	}
 	var all []Elected
 	for _, topic := range response.Topics {

@@ -70,11 +70,11 @@ func AlterQuotas(ctx context.Context, client *Client, entities []Entity, set map
 	}
 	altered, err := client.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
 	if err != nil {
-		return err
+		return Outcome(err)
 	}
 	for _, result := range altered {
 		if result.Err != nil {
-			return Refused(result.Err, result.ErrMessage)
+			return Outcome(Refused(result.Err, result.ErrMessage))
 		}
 	}
 	return nil

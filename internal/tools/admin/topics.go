@@ -93,9 +93,9 @@ func CreateTopic(ctx context.Context, client *Client, spec TopicSpec) error {
 	request.Topics = append(request.Topics, created)
 	response, err := request.RequestWith(ctx, client.Requests)
 	if err != nil {
-		return err
+		return Outcome(err)
 	}
-	return RefusedCode(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage)
+	return Outcome(RefusedCode(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage))
 }
 
 // AddPartitions raises the number of partitions. assignment has the replicas of the new ones; nil:
@@ -113,19 +113,19 @@ func AddPartitions(ctx context.Context, client *Client, topic string, count int3
 	request.Topics = append(request.Topics, grown)
 	response, err := request.RequestWith(ctx, client.Requests)
 	if err != nil {
-		return err
+		return Outcome(err)
 	}
-	return RefusedCode(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage)
+	return Outcome(RefusedCode(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage))
 }
 
 func DeleteTopics(ctx context.Context, client *Client, names []string) error {
 	responses, err := client.DeleteTopics(ctx, names...)
 	if err != nil {
-		return err
+		return Outcome(err)
 	}
 	for _, name := range names {
 		if response := responses[name]; response.Err != nil {
-			return Refused(response.Err, response.ErrMessage)
+			return Outcome(Refused(response.Err, response.ErrMessage))
 		}
 	}
 	return nil

@@ -34,7 +34,16 @@ func DoZnode(ctx context.Context, session *zkclient.Client, op zkclient.Op) (zkc
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	result := session.Do(ctx, op)
-	return result, znodeError(op.Path, result.Err)
+	err := znodeError(op.Path, result.Err)
+	refused := errors.As(result.Err, new(jute.Code)) && !IsAny(result.Err, jute.ConnectionLoss, jute.OperationTimeout, jute.SessionExpired)
+	if !refused && slices.Contains(znodeChanges, op.Code) {
+		err = Outcome(err)
+	}
+	return result, err
+}
+
+var znodeChanges = []jute.OpCode{
+	jute.OpCreate, jute.OpCreate2, jute.OpCreateContainer, jute.OpCreateTTL, jute.OpDelete, jute.OpSetData, jute.OpSetACL, jute.OpReconfig,
 }
 
 func znodeError(name string, err error) error {

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/tools/cli/tools"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -102,8 +103,10 @@ func deleteGroups(ctx context.Context, s *session, names []string, dry bool) err
 		return s.wouldDelete(names)
 	}
 	for i, name := range names {
-		if response, err := s.DeleteGroup(ctx, name); err != nil {
-			return errors.Join(fmt.Errorf("group %s: %w", name, admin.Refused(err, response.ErrMessage)), s.deleted(names[:i]))
+		// The client repeats a request whose response was lost, and then finds no group.
+		if response, err := s.DeleteGroup(ctx, name); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+			err = admin.Outcome(admin.Refused(err, response.ErrMessage))
+			return errors.Join(fmt.Errorf("group %s: %w", name, err), s.deleted(names[:i]))
 		}
 	}
 	return s.deleted(names)

@@ -179,7 +179,7 @@ func produce(ctx context.Context, r *request, _ *admin.Client) (string, error) {
 	if key := r.PostFormValue("key"); key != "" {
 		record.Key = []byte(key)
 	}
-	err = client.Requests.ProduceSync(ctx, record).FirstErr()
+	err = admin.Outcome(client.Requests.ProduceSync(ctx, record).FirstErr())
 	return topicURL(topic) + "/records?done=produced", err
 }
 

@@ -36,6 +36,8 @@ func pageErrorOf(err error) *pageError {
 	switch {
 	case errors.As(err, &known):
 		return known
+	case errors.Is(err, admin.ErrOutcomeUnknown):
+		return &pageError{http.StatusServiceUnavailable, capital(strings.Replace(text, context.DeadlineExceeded.Error(), "the cluster does not answer", 1))}
 	case admin.IsAny(err, kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed):
 		return &pageError{http.StatusForbidden, "The access control lists do not allow you this."}
 	case errors.Is(err, context.DeadlineExceeded):

@@ -66,18 +66,10 @@ func showSettingChange(ctx context.Context, r *request) (*page, error) {
 	set, unset := map[string]string{p.Setting: p.Value}, []string(nil)
 	if p.Value == "" {
 		set, unset = nil, []string{p.Setting}
-	} else if err := validateSetting(ctx, client, &p); err != nil {
+	} else if err := admin.ValidateSettings(ctx, client, of, set, nil); err != nil {
 		return nil, err
 	}
 	effects := admin.PreviewSettings(ctx, client, of, settings, set, unset)
 	p.Old, p.New, p.Losses = effects.Before[p.Setting], effects.After[p.Setting], effects.Losses
 	return &page{Title: "Change " + p.Setting, Section: "topics", Body: p}, nil
-}
-
-func validateSetting(ctx context.Context, client *admin.Client, p *settingPreview) error {
-	responses, err := client.ValidateAlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: p.Setting, Value: &p.Value}}, p.Topic)
-	if err != nil || len(responses) == 0 {
-		return err
-	}
-	return admin.Refused(responses[0].Err, responses[0].ErrMessage)
 }

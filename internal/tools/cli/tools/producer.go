@@ -150,7 +150,7 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 		if err != nil {
 			failed++
 			fmt.Fprintf(terminal.Err, "Error when sending message to topic %s with key: %s, value: %s with error: %v\n",
-				record.Topic, sizeText(record.Key), sizeText(record.Value), err)
+				record.Topic, sizeText(record.Key), sizeText(record.Value), admin.Outcome(err))
 		}
 	}
 	stopped := func() error {
@@ -172,6 +172,9 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 		return nil
 	}()
 	if err := client.Flush(ctx); err != nil {
+		if client.BufferedProduceRecords() > 0 {
+			return 0, fmt.Errorf("%w; it is not known whether the last records were written", err)
+		}
 		return 0, err
 	}
 	if stopped == nil && failed > 0 {

@@ -1,0 +1,28 @@
+package cli
+
+import (
+	"testing"
+
+	"understudy"
+)
+
+func TestChangesWithoutAnAnswer(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 5, []int32{1}, []int32{1})
+	s.await("group reset g --topic a --to 1", "ok$")
+	for request, line := range map[string]string{
+		"CreateTopics": "topic create b", "CreatePartitions": "topic grow a 3", "DeleteTopics": "topic delete a",
+		"IncrementalAlterConfigs": "kafka-configs --alter --topic a --add-config retention.ms=-1",
+		"OffsetCommit":            "group reset g --to 2", "ElectLeaders": "partition elect a",
+	} {
+		s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: request, Error: "REQUEST_TIMED_OUT"})
+		s.expect(line, "not known whether the change was made")
+	}
+	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "DeleteGroups", Error: "UNKNOWN_SERVER_ERROR"})
+	s.expect("group delete g", "not known whether the change was made")
+	s.expect("topic grow a 1", "error: [^;]*$")
+	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "OffsetCommit", Topic: "a", Partition: 1, Error: "OFFSET_METADATA_TOO_LARGE"})
+	s.expect("group reset g --to 3", "error: the offsets of a-0 are changed, but for a-1: ")
+	s.provoke(understudy.Fault{Kind: understudy.DropResponse, Request: "DeleteGroups"})
+	s.expect("group delete g", `^Deleted: g\..* ok$`)
+}
