@@ -2,9 +2,14 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/registry"
 )
@@ -16,23 +21,101 @@ import (
 const DeletionRemedy = "Until then, the records stay on the disks, and no topic can have that name. " +
 	"For a broker that is gone, start one with the same broker.id and empty log.dirs."
 
-// DeletionWouldAwait returns the brokers that are down and have replicas of a topic. It returns none for a cluster in
-// KRaft mode, which does not wait.
-func DeletionWouldAwait(ctx context.Context, client *Client, name string) ([]int32, error) {
+// Deletion is the deletion of a topic.
+type Deletion struct {
+	Topic
+	Down  []int32 // the brokers with replicas that do not run
+	waits bool    // false in KRaft mode
+}
+
+// PlanDeletion changes nothing.
+func PlanDeletion(ctx context.Context, client *Client, name string) (*Deletion, error) {
 	state, err := ReadTopicMetadata(ctx, client, name)
-	if err != nil || state.Topic(name) == nil {
+	if err != nil {
 		return nil, err
 	}
-	var down []int32
-	for _, p := range state.Topic(name).Partitions {
-		down = append(down, state.notRunning(p.Replicas)...)
+	if state.Topic(name) == nil {
+		return nil, Refused(kerr.UnknownTopicOrPartition, "there is no topic "+name)
 	}
-	if len(down) > 0 {
-		if settings, _, _ := brokerSettings(ctx, client, state.Brokers); len(settings) > 0 && zookeeperConnect(settings) == "" {
-			return nil, nil
+	d := &Deletion{Topic: *state.Topic(name)}
+	settings, _, _ := brokerSettings(ctx, client, state.Brokers) // not every user may see them
+	if d.waits = len(settings) == 0 || zookeeperConnect(settings) != ""; d.waits {
+		d.Down = state.notRunning(d.brokers())
+	}
+	return d, nil
+}
+
+func (d *Deletion) brokers() (ids []int32) {
+	for _, p := range d.Partitions {
+		ids = append(ids, p.Replicas...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(ids)))
+}
+
+// Begin deletes the topic for clients.
+func (d *Deletion) Begin(ctx context.Context, client *Client) error {
+	err := DeleteTopics(ctx, client, []string{d.Name})
+	if errors.Is(err, kerr.UnknownTopicOrPartition) { // the client repeats a request whose response was lost
+		if _, lookup := FindTopic(ctx, client, d.Name); errors.Is(lookup, kerr.UnknownTopicOrPartition) {
+			return nil
 		}
 	}
-	return down, nil
+	return err
+}
+
+// Await gives the running brokers some seconds to drop their replicas. It returns those that have not shown it: one
+// that hangs is still registered. A user who may not describe the cluster only learns that a broker answers.
+func (d *Deletion) Await(ctx context.Context, client *Client) (unconfirmed []int32) {
+	if !d.waits {
+		return nil
+	}
+	asked := kmsg.DescribeLogDirsRequestTopic{Topic: d.Name}
+	for _, p := range d.Partitions {
+		asked.Partitions = append(asked.Partitions, p.Partition)
+	}
+	request := func() kmsg.Request {
+		return &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{asked}}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*brokerTimeout)
+	defer cancel()
+	for unconfirmed = replicasExcept(d.brokers(), d.Down); ; {
+		shards := askBrokers(ctx, client, unconfirmed, request)
+		unconfirmed = nil
+		for _, shard := range shards {
+			response, answered := shard.Resp.(*kmsg.DescribeLogDirsResponse)
+			if shard.Err != nil || !answered || !hasDropped(response) {
+				unconfirmed = append(unconfirmed, shard.Meta.NodeID)
+			}
+		}
+		if len(unconfirmed) == 0 || d.createdAgain(ctx, client) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return unconfirmed
+		case <-time.After(20 * time.Millisecond): // Kafka's protocol has no event for it
+		}
+	}
+}
+
+func hasDropped(response *kmsg.DescribeLogDirsResponse) bool {
+	if response.ErrorCode != 0 {
+		return response.ErrorCode == kerr.ClusterAuthorizationFailed.Code
+	}
+	for _, dir := range response.Dirs {
+		for _, topic := range dir.Topics {
+			if len(topic.Partitions) > 0 { // a broker may list the other topics, without partitions
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// createdAgain reports whether another topic has the name, which is free only after the deletion has ended.
+func (d *Deletion) createdAgain(ctx context.Context, client *Client) bool {
+	state, err := ReadTopicMetadata(ctx, client, d.Name)
+	return err == nil && state.Topic(d.Name) != nil && state.Topic(d.Name).ID != d.ID
 }
 
 // readDeletions notes the topics whose deletion waits for brokers that are down.

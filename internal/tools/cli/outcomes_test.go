@@ -1,9 +1,13 @@
 package cli
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/admin"
 )
 
 func TestChangesWithoutAnAnswer(t *testing.T) {
@@ -25,4 +29,23 @@ func TestChangesWithoutAnAnswer(t *testing.T) {
 	s.expect("group reset g --to 3", "error: the offsets of a-0 are changed, but for a-1: ")
 	s.provoke(understudy.Fault{Kind: understudy.DropResponse, Request: "DeleteGroups"})
 	s.expect("group delete g", `^Deleted: g\..* ok$`)
+}
+
+func TestDeletionWhileAFollowerHangs(t *testing.T) {
+	longtest.Require(t)
+	s := newStageWith(t, 2, map[string]string{"zookeeper.session.timeout.ms": "40000"})
+	state, err := admin.ReadMetadata(t.Context(), s.client)
+	s.must(err)
+	follower := 3 - state.Controller
+	s.topic("a", 1, []int32{state.Controller, follower})
+	s.topic("b", 1, []int32{state.Controller})
+	s.topic("c", 1, []int32{state.Controller})
+	// The client repeats a request only on a connection that has worked before.
+	s.provoke(understudy.Fault{Kind: understudy.Delay, Request: "DeleteTopics", Delay: time.Millisecond})
+	s.provoke(understudy.Fault{Kind: understudy.DropResponse, Request: "DeleteTopics"})
+	s.expect("topic delete b c", `^Deleted: b, c\..* ok$`)
+	t.Setenv(clusterVariable, s.Kafka()[state.Controller-1])
+	s.provoke(understudy.Fault{Kind: understudy.Pause, Broker: int(follower)})
+	s.expect("topic delete a", fmt.Sprintf("^Topic a.* error: topic a is gone for clients, but its deletion waits for .* broker %d", follower))
+	s.must(s.Heal(t.Context()))
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
@@ -93,7 +94,7 @@ func distinct(names []string) (once []string) {
 // deleteTopics deletes none of the topics unless all exist, and says first what they have.
 func deleteTopics(ctx context.Context, s *session, names []string, dry bool) error {
 	var contents []string
-	awaited := map[string][]int32{}
+	var deletions []*admin.Deletion
 	for _, name := range names {
 		partitions, err := tools.PartitionsOf(ctx, s.Client, []string{name})
 		if strings.Contains(name, ":") { // no partition can be deleted
@@ -113,13 +114,17 @@ func deleteTopics(ctx context.Context, s *session, names []string, dry bool) err
 		if unknown > 0 {
 			text += fmt.Sprintf(", and those of %d partition%s without an answer", unknown, admin.Plural(unknown))
 		}
-		if awaited[name], err = admin.DeletionWouldAwait(ctx, s.Client, name); err != nil {
+		deletion, err := admin.PlanDeletion(ctx, s.Client, name)
+		if err != nil {
 			return aboutTopic(name, err)
 		}
-		if len(awaited[name]) > 0 {
-			text += "; down: " + admin.BrokerList(awaited[name])
+		if deletion.Internal {
+			text += "; the brokers keep the state of all groups or transactions in it"
 		}
-		contents = append(contents, text)
+		if len(deletion.Down) > 0 {
+			text += "; down: " + admin.BrokerList(deletion.Down)
+		}
+		contents, deletions = append(contents, text), append(deletions, deletion)
 	}
 	for _, text := range contents {
 		s.note("%s", text)
@@ -127,21 +132,39 @@ func deleteTopics(ctx context.Context, s *session, names []string, dry bool) err
 	if dry {
 		return s.wouldDelete(names)
 	}
-	var gone []string
-	var unfinished []error
-	for _, name := range names {
-		if err := admin.DeleteTopics(ctx, s.Client, []string{name}); err != nil {
-			unfinished = append(unfinished, aboutTopic(name, err))
+	return s.carryOut(ctx, deletions)
+}
+
+// carryOut reports only those topics as deleted whose replicas all brokers have dropped.
+func (s *session) carryOut(ctx context.Context, deletions []*admin.Deletion) error {
+	var failed error
+	var waiting sync.WaitGroup
+	unconfirmed := make([][]int32, len(deletions))
+	for i, d := range deletions {
+		if err := d.Begin(ctx, s.Client); err != nil {
+			failed, deletions = aboutTopic(d.Name, err), deletions[:i]
 			break
 		}
-		if len(awaited[name]) == 0 {
-			gone = append(gone, name)
+		waiting.Go(func() { unconfirmed[i] = d.Await(ctx, s.Client) })
+	}
+	waiting.Wait()
+	var gone []string
+	for i, d := range deletions {
+		var awaited []string
+		if len(d.Down) > 0 {
+			awaited = append(awaited, "the start of "+admin.BrokerList(d.Down))
+		}
+		if len(unconfirmed[i]) > 0 {
+			awaited = append(awaited, "a confirmation from "+admin.BrokerList(unconfirmed[i]))
+		}
+		if len(awaited) == 0 {
+			gone = append(gone, d.Name)
 			continue
 		}
-		unfinished = append(unfinished, fmt.Errorf("topic %s is gone for clients, but its deletion waits for the start of %s. %s",
-			name, admin.BrokerList(awaited[name]), admin.DeletionRemedy))
+		failed = errors.Join(failed, fmt.Errorf("topic %s is gone for clients, but its deletion waits for %s. %s",
+			d.Name, strings.Join(awaited, ", and for "), admin.DeletionRemedy))
 	}
-	return errors.Join(append(unfinished, s.deleted(gone))...)
+	return errors.Join(failed, s.deleted(gone))
 }
 
 func (s *session) deleted(names []string) error {

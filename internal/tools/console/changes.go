@@ -24,7 +24,7 @@ const formMax = 2 << 20
 var notices = map[string]string{
 	"created": "The topic is created.", "deleted": "The topic is deleted.", "set": "The setting is changed.", "produced": "The record is stored.",
 	"reset": "The group continues from there.", "elected": "The preferred replicas lead, where they are in sync.",
-	"deleting": "The topic is gone for clients, but its deletion waits for a broker that is down. " + admin.DeletionRemedy,
+	"deleting": "The topic is gone for clients, but its deletion waits for a broker that is down or has not confirmed it. " + admin.DeletionRemedy,
 }
 
 // changeRoutes adds the routes that change the cluster. Without Config.Changes they refuse.
@@ -143,14 +143,15 @@ func deleteTopic(ctx context.Context, r *request, client *admin.Client) (string,
 	if err := r.checkTopicID(ctx, name); err != nil {
 		return "", err
 	}
-	awaited, err := admin.DeletionWouldAwait(ctx, client, name)
+	deletion, err := admin.PlanDeletion(ctx, client, name)
 	if err == nil {
-		err = admin.DeleteTopics(ctx, client, []string{name})
+		err = deletion.Begin(ctx, client)
 	}
 	if err != nil {
 		return "", err
 	}
-	if r.awaitTopic(ctx, name, false); len(awaited) > 0 {
+	unconfirmed := deletion.Await(ctx, client)
+	if r.awaitTopic(ctx, name, false); len(deletion.Down)+len(unconfirmed) > 0 {
 		return "/topics?done=deleting", nil
 	}
 	return "/topics?done=deleted", nil
