@@ -44,6 +44,7 @@ type Member struct {
 	Client     string                   `json:"client"`
 	Host       string                   `json:"host"`
 	Partitions []cluster.TopicPartition `json:"-"`
+	topics     []string                 // that it has subscribed to
 }
 
 // GroupOffset is how far a group has read a partition.
@@ -94,15 +95,64 @@ func ListGroups(ctx context.Context, client *Client) ([]ListedGroup, error) {
 	return groups, nil
 }
 
-// DescribeGroup reads a group. withOffsets also reads its offsets, and the ends of the partitions.
-func DescribeGroup(ctx context.Context, client *Client, name string, withOffsets bool) (*Group, error) {
+// Topics returns the topics that a group has read, reads, or has subscribed to.
+func (g *Group) Topics(committed map[cluster.TopicPartition]*int64) (names []string) {
+	for p := range committed {
+		names = append(names, p.Topic)
+	}
+	for _, member := range g.Members {
+		names = append(names, member.topics...)
+		for _, p := range member.Partitions {
+			names = append(names, p.Topic)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// Uncommitted returns the partitions of a group's topics in which it has no offset.
+func (g *Group) Uncommitted(ctx context.Context, client *Client, committed map[cluster.TopicPartition]*int64) ([]cluster.TopicPartition, error) {
+	state, err := ReadTopicMetadata(ctx, client, g.Topics(committed)...)
+	if err != nil {
+		return nil, err
+	}
+	var partitions []cluster.TopicPartition
+	for _, topic := range state.Topics {
+		for _, p := range topic.Partitions {
+			if tp := (cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}); committed[tp] == nil {
+				partitions = append(partitions, tp)
+			}
+		}
+	}
+	return partitions, nil
+}
+
+// GroupDetail says which offsets DescribeGroup reads, with the ends of their partitions.
+type GroupDetail int
+
+const (
+	NoOffsets   GroupDetail = iota
+	UsedOffsets             // of the partitions that are assigned or have a commit, as in Apache's tool
+	AllOffsets              // of all partitions of the group's topics
+)
+
+// DescribeGroup reads a group.
+func DescribeGroup(ctx context.Context, client *Client, name string, detail GroupDetail) (*Group, error) {
 	found, err := FindGroup(ctx, client, name)
-	if err != nil || !withOffsets {
+	if err != nil || detail == NoOffsets {
 		return found, err
 	}
 	committed, err := CommittedOffsets(ctx, client, name)
 	if err != nil {
 		return nil, err
+	}
+	if detail == AllOffsets {
+		uncommitted, err := found.Uncommitted(ctx, client, committed)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range uncommitted {
+			committed[p] = nil
+		}
 	}
 	assigned := map[cluster.TopicPartition]bool{}
 	for i := range found.Members {
@@ -160,6 +210,9 @@ func FindGroup(ctx context.Context, client *Client, name string) (*Group, error)
 		if m.InstanceID != nil {
 			joined.Instance = *m.InstanceID
 		}
+		if subscription, ok := m.Join.AsConsumer(); ok {
+			joined.topics = subscription.Topics
+		}
 		if assignment, ok := m.Assigned.AsConsumer(); ok {
 			for _, topic := range assignment.Topics {
 				for _, number := range topic.Partitions {
@@ -180,6 +233,7 @@ func newerGroup(described kadm.DescribedConsumerGroup) *Group {
 		if m.InstanceID != nil {
 			joined.Instance = *m.InstanceID
 		}
+		joined.topics = m.SubscribedTopics
 		m.Assignment.Each(func(topic string, number int32) {
 			joined.Partitions = append(joined.Partitions, cluster.TopicPartition{Topic: topic, Partition: number})
 		})

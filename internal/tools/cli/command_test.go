@@ -79,6 +79,7 @@ $ group reset readers --to latest
 error: group readers has read nothing yet: name a topic with --topic
 $ group reset readers --to 1 --topic lines
 Group readers, records to skip unread: up to 1, to read again: up to 0
+WARN: there is no group readers yet: the reset creates it
 TOPIC  PARTITION  FROM  TO
 lines          0     -   1
 $ group list

@@ -113,7 +113,7 @@ func deleteGroups(ctx context.Context, s *session, names []string, dry bool) err
 }
 
 func showGroup(ctx context.Context, s *session, name string) error {
-	group, err := admin.DescribeGroup(ctx, s.Client, name, true)
+	group, err := admin.DescribeGroup(ctx, s.Client, name, admin.AllOffsets)
 	if err != nil {
 		return err
 	}
@@ -124,11 +124,13 @@ func showGroup(ctx context.Context, s *session, name string) error {
 		s.note("WARN: %v", err)
 	}
 	var rows [][]string
-	total := int64(0)
+	var total, uncommitted int64
 	for _, offset := range group.Offsets {
 		committed, behind, reader := "-", "-", "-"
 		if offset.Committed != nil {
 			committed = tools.OffsetText(*offset.Committed)
+		} else {
+			uncommitted += offset.End - offset.First
 		}
 		if left, deleted, known := offset.Unread(); known {
 			total += left
@@ -148,6 +150,9 @@ func showGroup(ctx context.Context, s *session, name string) error {
 	amount := strconv.FormatInt(total, 10)
 	if len(group.Unknown) > 0 {
 		amount = "at least " + amount
+	}
+	if uncommitted > 0 {
+		amount += fmt.Sprintf(", and up to %d in partitions without a committed offset", uncommitted)
 	}
 	s.say("Group %s: %s, members: %d, records to read: %s\n", name, strings.ToLower(group.State), len(group.Members), amount)
 	return s.show(group, "TOPIC PARTITION COMMITTED END LAG READER", rows)
@@ -225,6 +230,18 @@ func resetGroup(ctx context.Context, s *session, name string, topics []string, t
 	}
 	if skipped+repeated > 0 {
 		s.note("Group %s, records to skip unread: up to %d, to read again: up to %d", name, skipped, repeated)
+	}
+	if group.State == "Dead" {
+		s.note("WARN: there is no group %s yet: the reset creates it", name)
+	}
+	if len(topics) == 0 {
+		left, err := group.Uncommitted(ctx, s.Client, committed)
+		if err != nil {
+			return err
+		}
+		if len(left) > 0 {
+			s.note("WARN: partitions without a committed offset get none unless --topic names them: %d, such as %s", len(left), left[0])
+		}
 	}
 	if !dry {
 		if err := admin.CommitOffsets(ctx, s.Client, name, offsets); err != nil {

@@ -49,3 +49,12 @@ func TestDeletionWhileAFollowerHangs(t *testing.T) {
 	s.expect("topic delete a", fmt.Sprintf("^Topic a.* error: topic a is gone for clients, but its deletion waits for .* broker %d", follower))
 	s.must(s.Heal(t.Context()))
 }
+
+func TestPartitionsWithoutACommit(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 5, []int32{1}, []int32{1})
+	s.await("group reset g --topic a:0 --to earliest --dry-run", "WARN: there is no group g yet")
+	s.expect("group reset g --topic a:0 --to latest", "ok$")
+	s.expect("group show g", "records to read: 0, and up to 5 in partitions without a committed offset .* a 0 5 5 0 - a 1 - 5 - - ok$")
+	s.expect("group reset g --to earliest --dry-run", "WARN: partitions without a committed offset get none .* a-1")
+}

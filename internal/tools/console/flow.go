@@ -142,6 +142,7 @@ func (f *flow) addGroup(before *flow, name string, read map[string]float32) {
 	if now.Known {
 		now.Lags = extended(now.Lags, float32(now.Lag))
 	}
+	now.Known = now.Known && !f.hasUncommitted(response.Fetched) // the chart continues
 	if len(before.times) > 0 {
 		var all float32
 		now.rates = make(map[string]commitRate, len(moved))
@@ -154,6 +155,18 @@ func (f *flow) addGroup(before *flow, name string, read map[string]float32) {
 	}
 	now.Span = f.span(len(now.Lags))
 	f.groups[name] = now
+}
+
+// hasUncommitted reports whether the topics of a group have records in a partition in which it has no offset.
+func (f *flow) hasUncommitted(offsets kadm.OffsetResponses) bool {
+	for topic, committed := range offsets {
+		for i := range int32(len(f.ranges.End[topic])) {
+			if offset, found := committed[i]; (!found || offset.At < 0) && f.ranges.Count(topic, i) > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (f *flow) addTopics(before *flow, read map[string]float32) {

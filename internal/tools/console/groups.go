@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -52,7 +51,7 @@ type groupPage struct {
 	Reading  groupFlow
 	Rows     []offsetRow
 	Total    int64 // lag
-	AtLeast  bool  // the ends of some partitions are not known
+	AtLeast  bool  // the ends of some partitions are not known, or they have records and no commit
 	Findings admin.Findings
 }
 
@@ -80,7 +79,7 @@ func showGroup(ctx context.Context, r *request) (*page, error) {
 		return nil, notFound("There is no group %s, or you may not see it.", name)
 	}
 	for _, row := range rows {
-		g.Total, g.AtLeast = g.Total+max(0, row.Lag()), g.AtLeast || row.End < 0
+		g.Total, g.AtLeast = g.Total+max(0, row.Lag()), g.AtLeast || row.End < 0 || row.Committed < 0 && row.End > row.First
 	}
 	if r.URL.Query().Get("sort") == "lag" {
 		largestFirst(rows, offsetRow.Lag)
@@ -96,19 +95,17 @@ func (g *groupPage) readOffsets(ctx context.Context, r *request, client *admin.C
 	if err != nil {
 		return nil, err
 	}
-	clients, topics := map[cluster.TopicPartition]string{}, map[string]bool{}
-	for p := range committed {
-		clients[p], topics[p.Topic] = "", true
-	}
-	for _, member := range g.Members {
-		for _, p := range member.Partitions {
-			clients[p], topics[p.Topic] = member.Client, true
-		}
-	}
-	if len(clients) == 0 {
+	topics := g.Topics(committed)
+	if len(topics) == 0 {
 		return nil, nil
 	}
-	state, err := r.viewer.topics(ctx, slices.Collect(maps.Keys(topics))...)
+	clients := map[cluster.TopicPartition]string{}
+	for _, member := range g.Members {
+		for _, p := range member.Partitions {
+			clients[p] = member.Client
+		}
+	}
+	state, err := r.viewer.topics(ctx, topics...)
 	if err != nil {
 		return nil, err
 	}
@@ -117,8 +114,12 @@ func (g *groupPage) readOffsets(ctx context.Context, r *request, client *admin.C
 		committed[cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = &p.Committed
 	}
 	var rows []offsetRow
-	for _, p := range slices.SortedFunc(maps.Keys(clients), cluster.TopicPartition.Compare) {
-		if state.Topic(p.Topic) != nil {
+	for _, topic := range topics {
+		if state.Topic(topic) == nil {
+			continue
+		}
+		for _, partition := range state.Topic(topic).Partitions {
+			p := cluster.TopicPartition{Topic: topic, Partition: partition.Partition}
 			rows = append(rows, offsetRow{readers.Progress(p.Topic, p.Partition, *cmp.Or(committed[p], new(int64(-1)))), clients[p]})
 		}
 	}

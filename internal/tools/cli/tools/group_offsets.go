@@ -129,7 +129,7 @@ func toolResetsOffsets(ctx context.Context, terminal Terminal, args *arguments, 
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}
 	hashOrder(names, 16, hashText)
 	for _, name := range names {
-		group, err := admin.DescribeGroup(ctx, client, name, false)
+		group, err := admin.FindGroup(ctx, client, name)
 		if err != nil {
 			return err
 		}

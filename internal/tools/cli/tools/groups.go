@@ -174,8 +174,12 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 	case args.has("reset-offsets"):
 		return toolResetsOffsets(ctx, terminal, args, client, names)
 	}
+	detail := admin.UsedOffsets
+	if args.has("members") || args.has("state") {
+		detail = admin.NoOffsets
+	}
 	for _, name := range names {
-		group, err := admin.DescribeGroup(ctx, client, name, !args.has("members") && !args.has("state"))
+		group, err := admin.DescribeGroup(ctx, client, name, detail)
 		if err != nil {
 			return err
 		}
