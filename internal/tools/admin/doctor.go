@@ -166,6 +166,17 @@ func (s *ClusterState) hide(err error, what string) error {
 	return err
 }
 
+// Gaps describes what running brokers have not told.
+func (s *ClusterState) Gaps() (gaps []string) {
+	if len(s.unanswered) > 0 {
+		gaps = append(gaps, "there is no answer from "+BrokerList(slices.Collect(maps.Keys(s.unanswered))))
+	}
+	if len(s.unread) > 0 {
+		gaps = append(gaps, "these could not be read: "+strings.Join(s.unread, "; "))
+	}
+	return gaps
+}
+
 // checkGaps says what could not be checked, so that the lack of a finding is not taken for health.
 func (s *ClusterState) checkGaps() Findings {
 	var found Findings

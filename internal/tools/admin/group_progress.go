@@ -74,10 +74,10 @@ func (r Ranges) Progress(topic string, partition int32, committed int64) Progres
 	return Progress{topic, partition, r.First.Of(topic, partition), committed, r.End.Of(topic, partition)}
 }
 
-// ListReachableGroups is like ListGroups, but leaves out the groups of brokers that do not answer, and returns
-// these brokers. It fails if none answers.
+// ListReachableGroups is like ListGroups, but leaves out the groups of brokers that do not answer or are down,
+// and returns these brokers. It fails if none answers.
 func ListReachableGroups(ctx context.Context, client *Client) (groups []ListedGroup, silent []int32, err error) {
-	running, err := ReadTopicMetadata(ctx, client)
+	running, err := ReadTopicMetadata(ctx, client, offsetsTopic)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -100,7 +100,7 @@ func ListReachableGroups(ctx context.Context, client *Client) (groups []ListedGr
 		err = nil
 	}
 	slices.SortFunc(groups, func(a, b ListedGroup) int { return strings.Compare(a.Name, b.Name) })
-	return groups, silent, err
+	return groups, append(silent, running.lostCoordinators()...), err
 }
 
 // CheckGroups finds groups that have missed records, or will. r may be nil.

@@ -73,16 +73,21 @@ func (o *GroupOffset) Unread() (left, deleted int64, known bool) {
 	return max(o.End-max(*o.Committed, o.First), 0), max(o.First-*o.Committed, 0), true
 }
 
-// ListGroups returns the consumer groups, sorted by name.
+// ListGroups returns the consumer groups, sorted by name. With an error, it returns those of the other brokers.
 func ListGroups(ctx context.Context, client *Client) ([]ListedGroup, error) {
 	groups := []ListedGroup{}
+	var failed error
 	for _, shard := range client.Requests.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
-		if shard.Err != nil {
-			return nil, shard.Err
+		response, answered := shard.Resp.(*kmsg.ListGroupsResponse)
+		if shard.Err == nil && answered {
+			shard.Err = RefusedCode(response.ErrorCode, nil)
 		}
-		response := shard.Resp.(*kmsg.ListGroupsResponse)
-		if err := RefusedCode(response.ErrorCode, nil); err != nil {
-			return nil, err
+		if shard.Err != nil && shard.Meta.NodeID < 0 { // no broker was asked
+			return groups, shard.Err
+		}
+		if shard.Err != nil {
+			failed = errors.Join(failed, fmt.Errorf("the groups of broker %d are missing: %w", shard.Meta.NodeID, shard.Err))
+			continue
 		}
 		for _, g := range response.Groups {
 			if g.ProtocolType == "consumer" || g.ProtocolType == "" {
@@ -92,7 +97,40 @@ func ListGroups(ctx context.Context, client *Client) ([]ListedGroup, error) {
 		}
 	}
 	slices.SortFunc(groups, func(a, b ListedGroup) int { return strings.Compare(a.Name, b.Name) })
-	return groups, nil
+	return groups, failed
+}
+
+const offsetsTopic = "__consumer_offsets"
+
+// CheckCoordinators returns an error if some groups have no coordinator. No broker lists them.
+func CheckCoordinators(ctx context.Context, client *Client) error {
+	state, err := ReadTopicMetadata(ctx, client, offsetsTopic)
+	if err != nil {
+		return err
+	}
+	if lost := state.lostCoordinators(); len(lost) > 0 {
+		return fmt.Errorf("groups may be missing: partitions of %s have no leader, and wait for %s", offsetsTopic, BrokerList(lost))
+	}
+	return nil
+}
+
+// lostCoordinators returns the brokers for which the partitions of the groups without a coordinator wait.
+func (s *ClusterState) lostCoordinators() (brokers []int32) {
+	topic := s.Topic(offsetsTopic)
+	if topic == nil {
+		return nil
+	}
+	for _, p := range topic.Partitions {
+		if s.Runs(p.Leader) {
+			continue
+		}
+		if down := s.notRunning(p.Replicas); len(down) > 0 {
+			brokers = append(brokers, down...)
+		} else {
+			brokers = append(brokers, p.Replicas...)
+		}
+	}
+	return brokers
 }
 
 // Topics returns the topics that a group has read, reads, or has subscribed to.

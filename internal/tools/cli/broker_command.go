@@ -101,6 +101,9 @@ func (s *session) warnHidden(state *admin.ClusterState) {
 	if len(state.Hidden) > 0 {
 		fmt.Fprintf(s.err, "WARN: this user may not see %s\n", admin.Some(state.Hidden))
 	}
+	for _, gap := range state.Gaps() {
+		s.note("WARN: %s", gap)
+	}
 }
 
 // showBrokers prints a table of brokers, or data as JSON.

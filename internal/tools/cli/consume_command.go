@@ -128,7 +128,18 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 		return err
 	}
 	defer consumer.Close()
-	_, err = tools.PrintRecords(ctx, tools.Terminal{Out: s.out, Err: s.err}, consumer.Requests, printer, r.limit, r.wait)
+	count, err := tools.PrintRecords(ctx, tools.Terminal{Out: s.out, Err: s.err}, consumer.Requests, printer, r.limit, r.wait)
+	if err != nil || count == r.limit {
+		return err
+	}
+	// No record has come for --wait. That says nothing about a partition whose leader does not answer.
+	extents := admin.ReadExtents(ctx, s.Client, partitions)
+	for _, p := range partitions {
+		err = errors.Join(err, extents[p].Err)
+	}
+	if err == nil && r.group != "" { // nor does a group without a coordinator get any
+		_, err = admin.FindGroup(ctx, s.Client, r.group)
+	}
 	return err
 }
 

@@ -36,14 +36,14 @@ func groupCommand() *cobra.Command {
 		Use: "list", Short: "List the groups", Args: cobra.NoArgs,
 		RunE: t.do(func(ctx context.Context, s *session, _ []string) error {
 			groups, err := admin.ListGroups(ctx, s.Client)
-			if err != nil {
+			if err != nil && len(groups) == 0 {
 				return err
 			}
 			var rows [][]string
 			for _, group := range groups {
 				rows = append(rows, []string{group.Name, group.State})
 			}
-			return s.show(groups, "GROUP STATE", rows)
+			return errors.Join(s.show(groups, "GROUP STATE", rows), err, admin.CheckCoordinators(ctx, s.Client))
 		}),
 	}
 	show := &cobra.Command{

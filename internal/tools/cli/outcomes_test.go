@@ -58,3 +58,22 @@ func TestPartitionsWithoutACommit(t *testing.T) {
 	s.expect("group show g", "records to read: 0, and up to 5 in partitions without a committed offset .* a 0 5 5 0 - a 1 - 5 - - ok$")
 	s.expect("group reset g --to earliest --dry-run", "WARN: partitions without a committed offset get none .* a-1")
 }
+
+func TestPartialAnswersSaySo(t *testing.T) {
+	s := newStageWith(t, 2, map[string]string{"offsets.topic.replication.factor": "1"})
+	s.topic("a", 1, []int32{1}, []int32{2})
+	s.await("group reset g --topic a --to earliest", "ok$")
+	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "DescribeConfigs", Broker: 2, Error: "UNKNOWN_SERVER_ERROR"})
+	s.expect("broker list", "WARN: there is no answer from broker 2")
+	group, err := admin.FindGroup(t.Context(), s.client, "g")
+	s.must(err)
+	s.must(s.KillBroker(int(group.Broker)))
+	other := s.Kafka()[len(s.Kafka())-1]
+	if group.Broker == 2 {
+		other = s.Kafka()[0]
+	}
+	t.Setenv(clusterVariable, other)
+	s.await("topic list", "without leader")
+	s.await("group list", fmt.Sprintf("error: groups may be missing: .* broker %d$", group.Broker))
+	s.expect("consume a --wait 100ms -f %k", "error: partition a-. has no leader")
+}

@@ -157,7 +157,7 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 	}
 	names := args.all("group")
 	if args.has("all-groups") {
-		listed, err := admin.ListGroups(ctx, client)
+		listed, err := listGroups(ctx, terminal, client)
 		if err != nil {
 			return err
 		}
@@ -198,8 +198,16 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 	return nil
 }
 
+// listGroups warns of groups without a coordinator, which Apache's tool leaves out silently.
+func listGroups(ctx context.Context, terminal Terminal, client *admin.Client) ([]admin.ListedGroup, error) {
+	if err := admin.CheckCoordinators(ctx, client); err != nil {
+		fmt.Fprintln(terminal.Err, "WARN:", err)
+	}
+	return admin.ListGroups(ctx, client)
+}
+
 func toolListsGroups(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client) error {
-	groups, err := admin.ListGroups(ctx, client)
+	groups, err := listGroups(ctx, terminal, client)
 	if err != nil {
 		return err
 	}
