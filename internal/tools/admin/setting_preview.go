@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -13,24 +12,40 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/balance"
 )
 
 // SettingsPreview is what a change of settings does.
 type SettingsPreview struct {
 	Before, After map[string]string // the values in effect; "": not known
 	Losses        []string          // what it destroys, or puts at risk
+	Sensitive     map[string]bool   // the settings whose values are secret
+	Own           map[string]bool   // those that a broker has itself, so that the default of all does not apply
+	// ByBroker has the values of each broker, for the default of all brokers.
+	ByBroker map[int32]SettingsPreview
+	Unknown  []int32 // the running brokers whose values could not be read
 }
 
-// PreviewSettings changes nothing. current has all settings in effect; for the default of all brokers, those of any
-// broker, and then the defaults themselves. Brokers can differ, so the losses are the worst on any of them.
+// PreviewSettings changes nothing. current has all settings that the resource describes. Brokers can differ, so the
+// losses are the worst on any of them.
 func PreviewSettings(
 	ctx context.Context, client *Client, of Resource, current []kadm.Config, set map[string]string, unset []string,
 ) SettingsPreview {
+	p := SettingsPreview{ByBroker: map[int32]SettingsPreview{}}
 	var views []SettingsPreview
-	for _, settings := range viewsOf(ctx, client, of, current) {
-		views = append(views, changed(of, settings, set, unset))
+	var seen map[int32][]kadm.Config
+	seen, p.Unknown = viewsOf(ctx, client, of, current)
+	for _, id := range slices.Sorted(maps.Keys(seen)) {
+		view := changed(of, seen[id], set, unset)
+		if views = append(views, view); of.Name == "" {
+			p.ByBroker[id] = view
+		}
 	}
-	p := SettingsPreview{Before: maps.Clone(views[0].Before), After: maps.Clone(views[0].After)}
+	if len(views) == 0 {
+		views = append(views, changed(of, current, set, unset))
+	}
+	p.Before, p.After, p.Sensitive, p.Own = maps.Clone(views[0].Before), maps.Clone(views[0].After), views[0].Sensitive, views[0].Own
 	prefix, whose := "", ""
 	if of.Kind == "broker" {
 		prefix, whose = "log.", "In topics without a value of their own: "
@@ -80,14 +95,23 @@ func PreviewSettings(
 	return p
 }
 
-// viewsOf returns a resource's settings as each broker has them; at least current.
-func viewsOf(ctx context.Context, client *Client, of Resource, current []kadm.Config) (views [][]kadm.Config) {
+// Knows reports whether a setting exists. Brokers describe those of listeners and of throttles only once they are set.
+func (p *SettingsPreview) Knows(of Resource, key string) bool {
+	_, described := p.Before[key]
+	throttles := []string{balance.LeaderRate, balance.FollowerRate, "replica.alter.log.dirs.io.max.bytes.per.second"}
+	return described || of.Kind == "broker" && (strings.HasPrefix(key, "listener.name.") || slices.Contains(throttles, key))
+}
+
+// viewsOf returns the settings of a topic or of all brokers as each broker has them, and the brokers that do not answer.
+func viewsOf(ctx context.Context, client *Client, of Resource, current []kadm.Config) (views map[int32][]kadm.Config, silent []int32) {
 	var brokers map[int32]map[string]kadm.Config
+	var unanswered map[int32]error
 	if of.Kind == "topic" || of.Name == "" {
 		if state, err := ReadTopicMetadata(ctx, client); err == nil {
-			brokers, _, _ = brokerSettings(ctx, client, state.Brokers) // not every user may see them
+			brokers, unanswered, _ = brokerSettings(ctx, client, state.Brokers) // not every user may see them
 		}
 	}
+	views = map[int32][]kadm.Config{}
 	for _, id := range slices.Sorted(maps.Keys(brokers)) {
 		view := slices.Collect(maps.Values(brokers[id]))
 		if of.Kind == "topic" {
@@ -104,42 +128,28 @@ func viewsOf(ctx context.Context, client *Client, of Resource, current []kadm.Co
 				}
 			}
 		}
-		views = append(views, view)
+		views[id] = view
 	}
-	if len(views) == 0 {
-		views = append(views, current)
-	}
-	return views
+	return views, slices.Collect(maps.Keys(unanswered))
 }
 
 // changed applies a change to the settings as one broker has them.
 func changed(of Resource, settings []kadm.Config, set map[string]string, unset []string) SettingsPreview {
-	p := SettingsPreview{Before: valuesOf(settings), After: valuesOf(settings)}
+	p := SettingsPreview{Before: valuesOf(settings), After: valuesOf(settings), Sensitive: map[string]bool{}, Own: map[string]bool{}}
 	maps.Copy(p.After, set)
 	for _, setting := range settings {
+		p.Sensitive[setting.Key] = setting.Sensitive
 		if slices.Contains(unset, setting.Key) {
 			p.After[setting.Key] = inheritedValue(of, &setting)
 		}
 		if of.Name == "" && setting.Source == kmsg.ConfigSourceDynamicBrokerConfig { // it comes before the default
-			p.After[setting.Key] = p.Before[setting.Key]
+			p.After[setting.Key], p.Own[setting.Key] = p.Before[setting.Key], true
 		}
 	}
 	if of.Kind == "broker" {
 		p.Before["log.retention.ms"], p.After["log.retention.ms"] = retentionMs(p.Before), retentionMs(p.After)
 	}
 	return p
-}
-
-// SettingsOfAnyBroker returns all settings that are in effect on one of the brokers.
-func SettingsOfAnyBroker(ctx context.Context, client *Client) ([]kadm.Config, error) {
-	state, err := ReadTopicMetadata(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	if len(state.Brokers) == 0 {
-		return nil, errors.New("no broker runs")
-	}
-	return DescribeSettings(ctx, client, Resource{Kind: "broker", Name: strconv.Itoa(int(state.Brokers[0]))}, true)
 }
 
 func valuesOf(settings []kadm.Config) map[string]string {

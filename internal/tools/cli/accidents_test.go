@@ -50,6 +50,11 @@ func TestMistakesChangeNothing(t *testing.T) {
 	s.expect("config set brokers log.retention.ms=1000 --dry-run", `to "1000" WARN: In topics without .* may delete the records`)
 	s.expect("config set brokers log.retention.ms=99999999999 --dry-run", `to "99999999999" ok$`)
 	s.expect("config unset brokers log.retention.mss", "error: brokers has no setting")
+	s.expect("config unset broker/1 log.retention.mss", "^error: broker/1 has no setting")
+	s.expect("config set brokers log.retention.mss=1", "^error: brokers has no setting")
+	s.expect("config set topic/a retention.mss=1 --dry-run", "^error: .*retention.mss")
+	s.expect("config set topic/a retention.ms=soon --dry-run", "^error: .*soon")
+	s.expect("config set broker/1 log.dirs=/other --dry-run", "^error: .*log.dirs")
 	s.expect("znode create /x old", "ok$")
 	s.expect("znode deleteall /", "^error: .* nothing was deleted")
 	s.topic("b", 5, []int32{1})
@@ -155,5 +160,6 @@ func TestSettingsAreJudgedByTheWorstBroker(t *testing.T) {
 	s.expect("config set broker/1 log.retention.ms=-1", "ok$")
 	s.expect("config set brokers log.retention.ms=-1", "ok$")
 	s.await("config show broker/2 --all", "log.retention.ms dynamic default broker -1")
-	s.expect("config unset brokers log.retention.ms --dry-run", "to the default WARN: .* may delete the records")
+	s.expect("config unset brokers log.retention.ms --dry-run",
+		`on broker 2: from "-1" to the default, "604800000" log.retention.ms on broker 1: stays "-1".* WARN: .* may delete the records`)
 }

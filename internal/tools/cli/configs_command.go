@@ -11,7 +11,7 @@ import (
 	"understudy/internal/tools/admin"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 func configCommand() *cobra.Command {
@@ -117,33 +117,36 @@ func changeSettings(ctx context.Context, s *session, name string, set map[string
 	if err != nil {
 		return err
 	}
-	// Not every user who may change settings may see them, and the default of all brokers lists only those that are set.
-	current, err := admin.DescribeSettings(ctx, s.Client, of, true)
-	if err != nil && dry {
-		return err
+	keys := append(slices.Sorted(maps.Keys(set)), unset...)
+	if slices.Contains(keys, "") {
+		return errors.New("the name of a setting is empty")
 	}
-	complete := err == nil && of.Kind == "topic"
-	if err == nil && of.Name == "" {
-		inEffect, err := admin.SettingsOfAnyBroker(ctx, s.Client)
-		current, complete = append(inEffect, current...), err == nil
+	current, unread := admin.DescribeSettings(ctx, s.Client, of, true)
+	// Not every user who may change settings may see them.
+	if unread != nil && (dry || !admin.IsAny(unread, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed)) {
+		return unread
 	}
 	effects := admin.PreviewSettings(ctx, s.Client, of, current, set, unset)
-	for _, key := range append(slices.Sorted(maps.Keys(set)), unset...) {
-		i := slices.IndexFunc(current, func(c kadm.Config) bool { return c.Key == key })
-		value, isSet := set[key]
-		switch {
-		case key == "":
-			return errors.New("the name of a setting is empty")
-		case i < 0 && complete && !isSet: // the broker would report success
+	complete := unread == nil && (of.Name != "" || len(effects.ByBroker) > 0) // the default of all lists only those that are set
+	for _, key := range keys {
+		_, isSet := set[key]
+		// Brokers accept any key for themselves, and the removal of any key.
+		if complete && (of.Kind == "broker" || !isSet) && !effects.Knows(of, key) {
 			return fmt.Errorf("%s has no setting %s", name, key)
-		case i < 0 || current[i].Sensitive:
-		case isSet:
-			s.note("%s: from %q to %q", key, effects.Before[key], value)
-		case effects.After[key] == "":
-			s.note("%s: from %q to the default", key, effects.Before[key])
-		default:
-			s.note("%s: from %q to the default, %q", key, effects.Before[key], effects.After[key])
 		}
+	}
+	if err := admin.ValidateSettings(ctx, s.Client, of, set, unset); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		_, isSet := set[key]
+		s.noteChange(&effects, key, isSet)
+	}
+	if unread != nil {
+		s.note("WARN: this user may not see the values that are replaced")
+	}
+	if len(effects.Unknown) > 0 {
+		s.note("WARN: there is no answer from %s, where the change can have other effects", admin.BrokerList(effects.Unknown))
 	}
 	for _, loss := range effects.Losses {
 		s.note("WARN: %s", loss)
@@ -155,4 +158,35 @@ func changeSettings(ctx context.Context, s *session, name string, set map[string
 		return err
 	}
 	return s.done(map[string]string{"changed": name}, "Changed the settings of %s.", name)
+}
+
+// noteChange shows the old and the new value of a setting: for each broker, if they differ.
+func (s *session) noteChange(effects *admin.SettingsPreview, key string, isSet bool) {
+	describe := func(values *admin.SettingsPreview) string {
+		before, after := values.Before[key], values.After[key]
+		switch {
+		case values.Own[key]:
+			return fmt.Sprintf("stays %q, the broker's own value", before)
+		case isSet:
+			return fmt.Sprintf("from %q to %q", before, after)
+		case after == "":
+			return fmt.Sprintf("from %q to the default", before)
+		}
+		return fmt.Sprintf("from %q to the default, %q", before, after)
+	}
+	if _, known := effects.Before[key]; !known || effects.Sensitive[key] {
+		return
+	}
+	brokers := map[string][]int32{}
+	for id, values := range effects.ByBroker {
+		text := describe(&values)
+		brokers[text] = append(brokers[text], id)
+	}
+	if len(brokers) < 2 {
+		s.note("%s: %s", key, describe(effects))
+		return
+	}
+	for _, text := range slices.Sorted(maps.Keys(brokers)) {
+		s.note("%s on %s: %s", key, admin.BrokerList(brokers[text]), text)
+	}
 }

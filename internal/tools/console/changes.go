@@ -164,6 +164,9 @@ func alterTopic(ctx context.Context, r *request, client *admin.Client) (string, 
 		set, deleted = nil, []string{name}
 	}
 	topic := r.PathValue("topic")
+	if err := r.checkTopicID(ctx, topic); err != nil {
+		return "", err
+	}
 	return topicURL(topic) + "?done=set", admin.AlterSettings(ctx, client, admin.Resource{Kind: "topic", Name: topic}, set, deleted)
 }
 

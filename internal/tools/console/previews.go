@@ -39,6 +39,7 @@ func showDeletion(ctx context.Context, r *request) (*page, error) {
 // settingPreview is what the change of a topic's setting does.
 type settingPreview struct {
 	Topic, Setting string
+	TopicID        string
 	Value          string // as the user wrote it; "": the default
 	Old, New       string
 	Losses         []string // what it destroys, or puts at risk
@@ -54,7 +55,7 @@ func showSettingChange(ctx context.Context, r *request) (*page, error) {
 		return nil, err
 	}
 	query := r.URL.Query()
-	p := settingPreview{Topic: topic.Name, Setting: strings.TrimSpace(query.Get("setting")), Value: strings.TrimSpace(query.Get("value"))}
+	p := settingPreview{Topic: topic.Name, TopicID: topic.ID, Setting: strings.TrimSpace(query.Get("setting")), Value: strings.TrimSpace(query.Get("value"))}
 	of := admin.Resource{Kind: "topic", Name: topic.Name}
 	settings, err := admin.DescribeSettings(ctx, client, of, true)
 	if err != nil {
@@ -71,5 +72,8 @@ func showSettingChange(ctx context.Context, r *request) (*page, error) {
 	}
 	effects := admin.PreviewSettings(ctx, client, of, settings, set, unset)
 	p.Old, p.New, p.Losses = effects.Before[p.Setting], effects.After[p.Setting], effects.Losses
+	if len(effects.Unknown) > 0 {
+		p.Losses = append(p.Losses, "There is no answer from "+admin.BrokerList(effects.Unknown)+", where the change can have other effects.")
+	}
 	return &page{Title: "Change " + p.Setting, Section: "topics", Body: p}, nil
 }
