@@ -34,7 +34,7 @@ func DoZnode(ctx context.Context, session *zkclient.Client, op zkclient.Op) (zkc
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	result := session.Do(ctx, op)
-	err := znodeError(op.Path, result.Err)
+	err := ZnodeError(op.Path, result.Err)
 	refused := errors.As(result.Err, new(jute.Code)) && !IsAny(result.Err, jute.ConnectionLoss, jute.OperationTimeout, jute.SessionExpired)
 	if !refused && slices.Contains(znodeChanges, op.Code) {
 		err = Outcome(err)
@@ -46,7 +46,8 @@ var znodeChanges = []jute.OpCode{
 	jute.OpCreate, jute.OpCreate2, jute.OpCreateContainer, jute.OpCreateTTL, jute.OpDelete, jute.OpSetData, jute.OpSetACL, jute.OpReconfig,
 }
 
-func znodeError(name string, err error) error {
+// ZnodeError returns an error with the text of ZooKeeper's command line, or nil for no error.
+func ZnodeError(name string, err error) error {
 	var code jute.Code
 	if errors.As(err, &code) && znodeErrors[code] != "" {
 		return errors.New(znodeErrors[code] + name)
@@ -55,6 +56,14 @@ func znodeError(name string, err error) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
+}
+
+// secrets are the znodes below which data are credentials of users.
+var secrets = []string{"/config/users", "/config/brokers", "/delegation_token"}
+
+// IsSecretZnode reports whether a znode can have credentials, also in a cluster that has a chroot.
+func IsSecretZnode(at string) bool {
+	return slices.ContainsFunc(secrets, func(root string) bool { return strings.Contains(at, root+"/") })
 }
 
 // ZnodeTree returns a znode and all below it. Each comes after its parent.
@@ -74,7 +83,7 @@ func ZnodeTree(ctx context.Context, session *zkclient.Client, root string) ([]st
 				continue
 			}
 			if result.Err != nil {
-				return nil, znodeError(level[i], result.Err)
+				return nil, ZnodeError(level[i], result.Err)
 			}
 			slices.Sort(result.Children)
 			for _, child := range result.Children {
@@ -110,7 +119,7 @@ func DeleteZnodes(ctx context.Context, session *zkclient.Client, root string) er
 		}
 		for i, result := range session.DoAll(ctx, ops) {
 			if result.Err != nil && !errors.Is(result.Err, jute.NoNode) {
-				return fmt.Errorf("%w; other znodes below %s may have been deleted", znodeError(batch[i], result.Err), root)
+				return fmt.Errorf("%w; other znodes below %s may have been deleted", ZnodeError(batch[i], result.Err), root)
 			}
 		}
 	}

@@ -59,7 +59,7 @@ its name: understudy znode ls -R /brokers. The cluster's brokers say where the c
 	}
 	t.register(cmd)
 	cmd.Flags().StringVar(&zookeeper, "zookeeper", "", "the coordinators, HOST:PORT,HOST:PORT/CHROOT; default: those of the cluster")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what deleteall would delete")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show what the command would delete or replace")
 	cmd.Flags().SetInterspersed(false)
 	return cmd
 }

@@ -128,7 +128,7 @@ func TestClusterWithoutUsersShowsOthersOnlyItsPartitions(t *testing.T) {
 }
 
 func TestSecretsBelowAChroot(t *testing.T) {
-	if !isSecret("/kafka/config/users/alice") || isSecret("/kafka/config/topics/plays") {
+	if !admin.IsSecretZnode("/kafka/config/users/alice") || admin.IsSecretZnode("/kafka/config/topics/plays") {
 		t.Error("only the znodes with credentials are secret")
 	}
 }

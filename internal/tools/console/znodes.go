@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/tools/admin"
 )
 
 type znodePage struct {
@@ -31,9 +31,6 @@ const (
 	liveChildrenMax = 1000
 	liveBytesMax    = 64 << 10
 )
-
-// secrets are the znodes below which data are credentials of users.
-var secrets = []string{"/config/users", "/config/brokers", "/delegation_token"}
 
 func showZnode(ctx context.Context, r *request) (*page, error) {
 	if err := r.maySeeZnodes(ctx); err != nil {
@@ -56,7 +53,7 @@ func showZnode(ctx context.Context, r *request) (*page, error) {
 	if data.Err != nil {
 		z.Hidden = "Its access control list does not let this console read the data."
 	} else {
-		z.Secret = isSecret(at) && len(data.Data) > 0
+		z.Secret = admin.IsSecretZnode(at) && len(data.Data) > 0
 		if !z.Secret {
 			z.Data = newContent(data.Data[:min(len(data.Data), clipLong)], len(data.Data))
 		}
@@ -83,11 +80,6 @@ func (r *request) maySeeZnodes(ctx context.Context) error {
 			"they show the topics and settings of everybody."}
 	}
 	return s.errs[rightsPart]
-}
-
-// isSecret also finds the secrets of clusters that have a chroot.
-func isSecret(at string) bool {
-	return slices.ContainsFunc(secrets, func(root string) bool { return strings.Contains(at, root+"/") })
 }
 
 func statRows(s *jute.Stat) []statRow {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,7 +17,7 @@ import (
 // ZnodeCall is a call of understudy's own command for znodes, which has the commands of zkCli.
 type ZnodeCall struct {
 	Words []string
-	Dry   bool // only say what deleteall would delete
+	Dry   bool // only say what the command would delete or replace
 }
 
 // wordsMax is the number of words that commands take after their options; the default is 1. zkCli ignores the rest.
@@ -26,8 +27,8 @@ var wordsMax = map[string]int{"addauth": 2, "create": 3, "set": 2, "setAcl": 2}
 func (c ZnodeCall) split() (options map[string]string, words []string, err error) {
 	name := c.Words[0]
 	command, known := shellCommands[name]
-	if c.Dry && name != "deleteall" {
-		return nil, nil, errors.New("--dry-run is only for deleteall")
+	if c.Dry && previews[name] == nil {
+		return nil, nil, errors.New("--dry-run is only for " + strings.Join(slices.Sorted(maps.Keys(previews)), ", "))
 	}
 	if !known || name == "reconfig" { // which has only options
 		return nil, nil, nil
@@ -41,16 +42,18 @@ func (c ZnodeCall) split() (options map[string]string, words []string, err error
 
 // Run runs the command, and prints what zkCli prints.
 func (c ZnodeCall) Run(ctx context.Context, terminal Terminal, session *zkclient.Client) error {
-	_, words, err := c.split()
+	options, words, err := c.split()
 	if err != nil {
 		return err
 	}
-	if c.Words[0] == "deleteall" && len(words) > 0 {
-		paths, err := admin.DeletableTree(ctx, session, words[0])
+	if name := c.Words[0]; previews[name] != nil && len(words) >= shellCommands[name].words {
+		text, err := previews[name](ctx, session, options, words[0])
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(terminal.Err, "Znodes to delete: %d (%s)\n", len(paths), admin.Some(paths))
+		if text != "" {
+			fmt.Fprintln(terminal.Err, Printable(text))
+		}
 		if c.Dry {
 			return nil
 		}
