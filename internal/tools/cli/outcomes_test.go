@@ -24,6 +24,7 @@ func TestChangesWithoutAnAnswer(t *testing.T) {
 	}
 	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "DeleteGroups", Error: "UNKNOWN_SERVER_ERROR"})
 	s.expect("group delete g", "not known whether the change was made")
+	s.expect("topic grow __consumer_offsets 9", "^error: .* belongs to the brokers")
 	s.expect("topic grow a 1", "error: [^;]*$")
 	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "OffsetCommit", Topic: "a", Partition: 1, Error: "OFFSET_METADATA_TOO_LARGE"})
 	s.expect("group reset g --to 3", "error: the offsets of a-0 are changed, but for a-1: ")

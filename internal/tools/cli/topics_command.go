@@ -63,6 +63,9 @@ func topicCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s: give the new number of partitions, up to %d", args[1], math.MaxInt32)
 			}
+			if found, err := admin.FindTopic(ctx, s.Client, args[0]); err == nil && found.IsInternal {
+				return fmt.Errorf("topic %s belongs to the brokers: with more partitions, they would no longer find groups or transactions", args[0])
+			}
 			if err := admin.AddPartitions(ctx, s.Client, args[0], int32(count), nil); err != nil {
 				return aboutTopic(args[0], err)
 			}
