@@ -46,7 +46,9 @@ func DescribeSettings(ctx context.Context, client *Client, of Resource, all bool
 	var described kadm.ResourceConfigs
 	var err error
 	if of.Kind == "topic" {
-		described, err = client.DescribeTopicConfigs(ctx, of.Name)
+		described, err = askAny(ctx, func(ctx context.Context) (kadm.ResourceConfigs, error) {
+			return client.DescribeTopicConfigs(ctx, of.Name)
+		})
 	} else {
 		var brokers []int32
 		if brokers, err = of.brokers(); err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
@@ -119,9 +120,8 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
-	defer cancel()
-	if err := requests.Ping(ctx); err != nil {
+	seeds, err := ping(requests, addresses(c.Servers))
+	if err != nil {
 		requests.Close()
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
 			return nil, fmt.Errorf("the broker at %s refuses the login: %w", c.Servers, err)
@@ -129,11 +129,39 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 		return nil, fmt.Errorf("no broker answers at %s: %w", c.Servers, err)
 	}
 	client := &Client{kadm.NewClient(requests), requests, warnings}
-	if err := client.checkAdvertised(ctx, addresses(c.Servers)); err != nil {
+	if err := client.checkAdvertised(context.Background(), seeds); err != nil {
 		client.Close()
 		return nil, err
 	}
 	return client, nil
+}
+
+// ping waits for an answer from one of the seeds, and returns them in their new order. kgo would spend all the time on
+// the first one if it hangs.
+func ping(requests *kgo.Client, seeds []string) ([]string, error) {
+	within := func(limit time.Duration) error {
+		ctx, cancel := context.WithTimeout(context.Background(), limit)
+		defer cancel()
+		return requests.Ping(ctx)
+	}
+	for range len(seeds) - 1 {
+		if err := within(brokerTimeout); !IsAny(err, context.DeadlineExceeded, os.ErrDeadlineExceeded) {
+			return seeds, err
+		}
+		seeds = append(seeds[1:], seeds[0])
+		if err := requests.UpdateSeedBrokers(seeds...); err != nil {
+			return nil, err
+		}
+	}
+	return seeds, within(RequestTimeout)
+}
+
+// retryTimeout lets a question that any broker answers outlast one that hangs, for which kgo waits up to 20 s.
+func retryTimeout(key int16) time.Duration {
+	if kmsg.Key(key) == kmsg.Metadata || kmsg.Key(key) == kmsg.FindCoordinator {
+		return RequestTimeout + 10*time.Second
+	}
+	return RequestTimeout
 }
 
 // The properties that a tool understands. Those that begin like unsafe are refused otherwise,
@@ -168,7 +196,7 @@ func (c Connection) options(warnings io.Writer) ([]kgo.Opt, error) {
 		}
 	}
 	options := []kgo.Opt{
-		kgo.SeedBrokers(addresses(c.Servers)...), kgo.RetryTimeout(RequestTimeout), kgo.RequestRetries(30),
+		kgo.SeedBrokers(addresses(c.Servers)...), kgo.RetryTimeoutFn(retryTimeout), kgo.RequestRetries(30),
 	}
 	if id := c.Properties["client.id"]; id != "" {
 		options = append(options, kgo.ClientID(id))

@@ -36,12 +36,16 @@ func ReadTopicMetadata(ctx context.Context, client *Client, names ...string) (*C
 	return readMetadata(ctx, client, topics)
 }
 
-func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*ClusterState, error) {
-	response, err := askAny(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
+func askMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
+	return askAny(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
 		request := kmsg.NewPtrMetadataRequest()
 		request.Topics, request.AllowAutoTopicCreation = topics, false
 		return request.RequestWith(ctx, client.Requests)
 	})
+}
+
+func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*ClusterState, error) {
+	response, err := askMetadata(ctx, client, topics)
 	if err != nil {
 		return nil, err
 	}

@@ -146,16 +146,16 @@ func findTopics(ctx context.Context, client *Client, names []string) ([]kmsg.Met
 	if slices.Contains(names, "") {
 		return nil, Refused(kerr.InvalidTopicException, "the name of a topic is empty")
 	}
-	request := kmsg.NewPtrMetadataRequest()
+	var asked []kmsg.MetadataRequestTopic
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		asked = append(asked, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	response, err := request.RequestWith(ctx, client.Requests)
+	response, err := askMetadata(ctx, client, asked)
 	if err != nil {
 		return nil, err
 	}
 	unnamed := slices.ContainsFunc(response.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic == nil })
-	if unnamed || len(response.Topics) != len(request.Topics) {
+	if unnamed || len(response.Topics) != len(asked) {
 		return nil, errors.New("the broker has not answered for each topic")
 	}
 	return response.Topics, nil

@@ -78,3 +78,16 @@ func TestPartialAnswersSaySo(t *testing.T) {
 	s.await("group list", fmt.Sprintf("error: groups may be missing: .* broker %d$", group.Broker))
 	s.expect("consume a --wait 100ms -f %k", "error: partition a-. has no leader")
 }
+
+func TestFirstAddressHangs(t *testing.T) {
+	longtest.Require(t)
+	s := newStageWith(t, 3, map[string]string{"zookeeper.session.timeout.ms": "40000"})
+	state, err := admin.ReadMetadata(t.Context(), s.client)
+	s.must(err)
+	hanging := state.Controller%3 + 1
+	s.topic("a", 1, []int32{hanging})
+	t.Setenv(clusterVariable, s.Kafka()[hanging-1]+","+s.Kafka()[state.Controller-1])
+	s.provoke(understudy.Fault{Kind: understudy.Pause, Broker: int(hanging)})
+	s.expect("config show topic/a", "ok$")
+	s.must(s.Heal(t.Context()))
+}
