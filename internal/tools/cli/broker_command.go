@@ -182,7 +182,11 @@ func showBroker(ctx context.Context, s *session, name string) error {
 				role = "in sync"
 			}
 			replicas = append(replicas, shownReplica{p.Topic, p.Partition, role, bytes[p.String()]})
-			rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), role, bytesText(bytes[p.String()])})
+			size := "-"
+			if stored, known := bytes[p.String()]; known {
+				size = bytesText(stored)
+			}
+			rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), role, size})
 		}
 	}
 	return s.show(struct {

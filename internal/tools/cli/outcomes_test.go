@@ -76,6 +76,7 @@ func TestPartialAnswersSaySo(t *testing.T) {
 	t.Setenv(clusterVariable, other)
 	s.await("topic list", "without leader")
 	s.await("group list", fmt.Sprintf("error: groups may be missing: .* broker %d$", group.Broker))
+	s.expect(fmt.Sprintf("broker show %d", group.Broker), " a . (not )?in sync - ")
 	s.expect("consume a --wait 100ms -f %k", "error: partition a-. has no leader")
 }
 
@@ -89,5 +90,6 @@ func TestFirstAddressHangs(t *testing.T) {
 	t.Setenv(clusterVariable, s.Kafka()[hanging-1]+","+s.Kafka()[state.Controller-1])
 	s.provoke(understudy.Fault{Kind: understudy.Pause, Broker: int(hanging)})
 	s.expect("config show topic/a", "ok$")
+	s.expect("topic list", " a 1 1 1 without (an answer|leader) ")
 	s.must(s.Heal(t.Context()))
 }

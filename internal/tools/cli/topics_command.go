@@ -217,22 +217,36 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 	if err != nil {
 		return err
 	}
+	running, err := admin.ReadTopicMetadata(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	silent := running.Probe(ctx, s.Client) // one that hangs stays the leader of partitions without other replicas
+	if len(silent) > 0 {
+		s.note("WARN: there is no answer from %s", admin.BrokerList(slices.Collect(maps.Keys(silent))))
+	}
 	var rows [][]string
 	for _, topic := range topics {
-		offline, behind, moving := 0, 0, 0
+		offline, unanswered, behind, moving := 0, 0, 0, 0
 		for _, p := range topic.Partitions {
 			if p.Moves() {
 				moving++
 			}
-			if p.Leader < 0 {
+			switch {
+			case p.Leader < 0:
 				offline++
-			} else if p.UnderReplicated() {
+			case silent[p.Leader] != nil:
+				unanswered++
+			case p.UnderReplicated():
 				behind++
 			}
 		}
 		var state []string
 		if offline > 0 {
 			state = append(state, fmt.Sprintf("%d without leader", offline))
+		}
+		if unanswered > 0 {
+			state = append(state, fmt.Sprintf("%d without an answer", unanswered))
 		}
 		if behind > 0 {
 			state = append(state, fmt.Sprintf("%d not in sync", behind))
