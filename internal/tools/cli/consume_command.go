@@ -49,6 +49,9 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 			if cmd.Flags().Changed("last") && r.last < 1 {
 				return fmt.Errorf("--last %d: give a number of records, at least 1", r.last)
 			}
+			if r.limit < -1 {
+				return fmt.Errorf("--number %d: give a number of records", r.limit)
+			}
 			return t.with(cmd, nil, func(ctx context.Context, s *session) error {
 				err := r.run(ctx, s, args[0])
 				switch {
@@ -123,6 +126,13 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 	default:
 		options = append(options, kgo.ConsumeTopics(topic))
 	}
+	var unread *backlog
+	if r.wait >= 0 {
+		if unread, err = readBacklog(ctx, s.Client, found.TopicID, partitions, from); err != nil {
+			return err
+		}
+		options = append(options, kgo.WithHooks(unread))
+	}
 	consumer, err := s.to.Connect(io.Discard, options...)
 	if err != nil {
 		return err
@@ -132,15 +142,12 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 	if err != nil || count == r.limit {
 		return err
 	}
-	// No record has come for --wait. That says nothing about a partition whose leader does not answer.
-	extents := admin.ReadExtents(ctx, s.Client, partitions)
-	for _, p := range partitions {
-		err = errors.Join(err, extents[p].Err)
-	}
-	if err == nil && r.group != "" { // nor does a group without a coordinator get any
+	// No record has come for --wait, which can also mean that a broker is down or slow.
+	if r.group != "" { // other members can have the records
 		_, err = admin.FindGroup(ctx, s.Client, r.group)
+		return errors.Join(unread.failed, err)
 	}
-	return err
+	return unread.check(ctx, s.Client)
 }
 
 func (r *reading) printer(s *session) (*tools.RecordPrinter, error) {

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -13,45 +15,71 @@ import (
 	"understudy/internal/tools/cli/tools"
 )
 
+// backlog is the records that exist when a command begins, from a position on.
+type backlog struct {
+	failed error // why partitions are missing from the scan
+
+	mu   sync.Mutex // for the ranges, while a consumer runs
+	scan admin.Scan
+}
+
+func readBacklog(ctx context.Context, client *admin.Client, id [16]byte, partitions []cluster.TopicPartition, from admin.Position) (*backlog, error) {
+	b := &backlog{scan: admin.Scan{Topic: partitions[0].Topic, TopicID: id, Ranges: map[int32]admin.Extent{}, MaxWait: admin.RequestTimeout}}
+	var readable []cluster.TopicPartition
+	extents := admin.ReadExtents(ctx, client, partitions)
+	for _, p := range partitions {
+		if b.failed = errors.Join(b.failed, extents[p].Err); extents[p].Err == nil {
+			readable = append(readable, p)
+		}
+	}
+	starts, err := admin.NewOffsets(ctx, client, "", readable, from)
+	for p, start := range starts {
+		b.scan.Ranges[p.Partition] = admin.Extent{First: start, End: extents[p].End}
+	}
+	return b, err
+}
+
+// OnFetchRecordUnbuffered takes the records that a consumer gets out of the backlog.
+func (b *backlog) OnFetchRecordUnbuffered(record *kgo.Record, polled bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if left, known := b.scan.Ranges[record.Partition]; known && polled {
+		b.scan.Ranges[record.Partition] = admin.Extent{First: max(left.First, min(record.Offset+1, left.End)), End: left.End}
+	}
+}
+
+// check returns an error unless the consumer has got all records. The offsets that are left need not have any.
+func (b *backlog) check(ctx context.Context, client *admin.Client) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.scan.Each = func(record *kgo.Record) error {
+		return fmt.Errorf("records were not read in time, such as offset %d of partition %d: give a longer --wait, or --to-end",
+			record.Offset, record.Partition)
+	}
+	return errors.Join(b.failed, b.scan.Run(ctx, client))
+}
+
 // printExisting prints records that exist when it begins, for --last and --to-end. If some partitions cannot be
 // read, it prints the records of the others, and fails.
 func (r *reading) printExisting(
 	ctx context.Context, client *admin.Client, printer *tools.RecordPrinter, id [16]byte, partitions []cluster.TopicPartition,
 	from admin.Position,
 ) error {
-	scan := admin.Scan{
-		Topic: partitions[0].Topic, TopicID: id, Ranges: map[int32]admin.Extent{}, MaxWait: cmp.Or(max(r.wait, 0), admin.RequestTimeout),
+	existing, err := readBacklog(ctx, client, id, partitions, from)
+	existing.scan.MaxWait = cmp.Or(max(r.wait, 0), admin.RequestTimeout)
+	switch {
+	case err != nil:
+	case r.last > 0:
+		err = r.printLast(ctx, client, printer, existing.scan)
+	case r.limit != 0:
+		err = r.printToEnd(ctx, client, printer, existing.scan)
 	}
-	var readable []cluster.TopicPartition
-	var failures []error
-	extents := admin.ReadExtents(ctx, client, partitions)
-	for _, p := range partitions {
-		if failures = append(failures, extents[p].Err); extents[p].Err == nil {
-			readable, scan.Ranges[p.Partition] = append(readable, p), extents[p]
-		}
-	}
-	var err error
-	if r.last > 0 {
-		err = r.printLast(ctx, client, printer, scan)
-	} else {
-		err = r.printToEnd(ctx, client, printer, scan, readable, from)
-	}
-	return errors.Join(append(failures, cmp.Or(printer.Flush(), err))...)
+	return errors.Join(existing.failed, cmp.Or(printer.Flush(), err))
 }
 
 var errEnough = errors.New("enough records")
 
-func (r *reading) printToEnd(
-	ctx context.Context, client *admin.Client, printer *tools.RecordPrinter, scan admin.Scan,
-	partitions []cluster.TopicPartition, from admin.Position,
-) error {
-	starts, err := admin.NewOffsets(ctx, client, "", partitions, from)
-	if err != nil || r.limit == 0 {
-		return err
-	}
-	for p, start := range starts {
-		scan.Ranges[p.Partition] = admin.Extent{First: start, End: scan.Ranges[p.Partition].End}
-	}
+func (r *reading) printToEnd(ctx context.Context, client *admin.Client, printer *tools.RecordPrinter, scan admin.Scan) error {
 	count := int64(0)
 	scan.Each = func(record *kgo.Record) error {
 		err := printer.Print(ctx, record)
