@@ -92,7 +92,24 @@ func PreviewSettings(
 	if worst.bytes < math.MaxInt64 {
 		lose(fmt.Sprintf("The brokers delete the oldest records of each partition that is larger than %d bytes.", worst.bytes))
 	}
+	if needed, err := strconv.Atoi(strings.TrimSpace(set[minInSync])); err == nil && of.Kind == "topic" {
+		if short := lackingInSync(ctx, client, of.Name, needed); len(short) > 0 {
+			lose(fmt.Sprintf("Producers with acks=all can no longer write to %s: fewer than %d replicas are in sync.", Some(short), needed))
+		}
+	}
 	return p
+}
+
+// lackingInSync returns the partitions of a topic that have fewer replicas in sync than needed.
+func lackingInSync(ctx context.Context, client *Client, name string, needed int) (short []string) {
+	if state, err := ReadTopicMetadata(ctx, client, name); err == nil && state.Topic(name) != nil {
+		for _, p := range state.Topic(name).Partitions {
+			if len(p.InSync) < needed {
+				short = append(short, p.String())
+			}
+		}
+	}
+	return short
 }
 
 // Knows reports whether a setting exists. Brokers describe those of listeners and of throttles only once they are set.

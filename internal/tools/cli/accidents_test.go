@@ -63,11 +63,18 @@ func TestMistakesChangeNothing(t *testing.T) {
 	s.expect("znode --dry-run setAcl /x world:anyone:r", "^ACL to replace: /x, world:anyone:cdrwa ok$")
 	s.expect("znode create /config/users/alice secret", "ok$")
 	s.expect("znode delete /config/users/alice", "^Znode to delete: .* 6 bytes ok$")
+	s.expect("znode delete -v 5 -v 0 /x", "^error: -v has two values")
+	s.expect("znode --dry-run setAcl /x nonsense", "^error: nonsense")
+	s.expect("config set topic/a min.insync.replicas=2 --dry-run", "WARN: Producers with acks=all can no longer write to a-0")
+	s.expect("config set topic/none retention.ms=1", "^error: there is no topic none")
+	s.expect("config show broker/9", "^error: no broker with the id 9 runs")
+	s.expect("roll --run true --brokers 1,1", "^error: clients cannot write")
 	notes := s.file("notes")
 	s.expect("znode --dry-run backup "+notes, "^File to replace: .* 5 bytes, .* ok$")
 	s.expect("znode backup "+notes, "^Saved .* File to replace: .* 5 bytes")
 	s.topic("b", 5, []int32{1})
 	s.await("group reset g --topic b --to latest --dry-run", "to skip unread: up to 5")
+	s.expect("group reset g --topic b --to 2026 --dry-run", "WARN: partitions that do not have offset 2026 get the nearest")
 	for want, args := range map[string][]string{
 		"-server is empty":           {"-server", "", "version"},
 		`"/y" is a word too many`:    {"-server", s.ZooKeeper(), "deleteall", "/x", "/y"},

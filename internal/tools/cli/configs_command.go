@@ -11,6 +11,7 @@ import (
 	"understudy/internal/tools/admin"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -75,6 +76,21 @@ func parseResource(text string) (admin.Resource, error) {
 	return admin.Resource{}, fmt.Errorf("%s: write topic/NAME, broker/ID or brokers", text)
 }
 
+// describeSettings names the resource in its errors.
+func (s *session) describeSettings(ctx context.Context, of admin.Resource, all bool) ([]kadm.Config, error) {
+	settings, err := admin.DescribeSettings(ctx, s.Client, of, all)
+	switch {
+	case err == nil || of.Name == "":
+		return settings, err
+	case of.Kind == "topic":
+		return nil, aboutTopic(of.Name, err)
+	}
+	if running, unread := brokerNames(ctx, s.Client); unread == nil && !slices.Contains(running, of.Name) {
+		return nil, fmt.Errorf("no broker with the id %s runs", of.Name)
+	}
+	return nil, fmt.Errorf("broker %s: %w", of.Name, err)
+}
+
 // shownSetting is a setting as the command shows it.
 type shownSetting struct {
 	Key    string `json:"key"`
@@ -87,7 +103,7 @@ func showSettings(ctx context.Context, s *session, name string, all bool) error 
 	if err != nil {
 		return err
 	}
-	settings, err := admin.DescribeSettings(ctx, s.Client, of, all)
+	settings, err := s.describeSettings(ctx, of, all)
 	if err != nil {
 		return err
 	}
@@ -121,7 +137,7 @@ func changeSettings(ctx context.Context, s *session, name string, set map[string
 	if slices.Contains(keys, "") {
 		return errors.New("the name of a setting is empty")
 	}
-	current, unread := admin.DescribeSettings(ctx, s.Client, of, true)
+	current, unread := s.describeSettings(ctx, of, true)
 	// Not every user who may change settings may see them.
 	if unread != nil && (dry || !admin.IsAny(unread, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed)) {
 		return unread

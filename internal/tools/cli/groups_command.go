@@ -231,6 +231,10 @@ func resetGroup(ctx context.Context, s *session, name string, topics []string, t
 	if skipped+repeated > 0 {
 		s.note("Group %s, records to skip unread: up to %d, to read again: up to %d", name, skipped, repeated)
 	}
+	outside := slices.DeleteFunc(partitions, func(p cluster.TopicPartition) bool { return offsets[p] == to.Number })
+	if to.Name == "offset" && len(outside) > 0 {
+		s.note("WARN: partitions that do not have offset %d get the nearest one: %d, such as %s", to.Number, len(outside), outside[0])
+	}
 	if group.State == "Dead" {
 		s.note("WARN: there is no group %s yet: the reset creates it", name)
 	}

@@ -99,7 +99,7 @@ func (r *roller) run(ctx context.Context, only []int32) error {
 	brokers := slices.DeleteFunc(slices.Clone(metadata.Brokers), func(b kadm.BrokerDetail) bool {
 		return len(only) > 0 && !slices.Contains(only, b.NodeID)
 	})
-	if len(only) > len(brokers) {
+	if len(slices.Compact(slices.Sorted(slices.Values(only)))) > len(brokers) {
 		return fmt.Errorf("not all of %s run", admin.BrokerList(only))
 	}
 	isController := func(b kadm.BrokerDetail) int {

@@ -47,7 +47,7 @@ func (c ZnodeCall) Run(ctx context.Context, terminal Terminal, session *zkclient
 		return err
 	}
 	if name := c.Words[0]; previews[name] != nil && len(words) >= shellCommands[name].words {
-		text, err := previews[name](ctx, session, options, words[0])
+		text, err := previews[name](ctx, session, options, words)
 		if err != nil {
 			return err
 		}

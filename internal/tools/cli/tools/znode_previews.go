@@ -13,35 +13,39 @@ import (
 	"understudy/internal/tools/admin"
 )
 
-// preview describes what a command would destroy at a path, or returns the error that it would have.
-type preview func(ctx context.Context, session *zkclient.Client, options map[string]string, path string) (string, error)
+// preview describes what a command would destroy at the path in its first word, or returns the error that it would have.
+type preview func(ctx context.Context, session *zkclient.Client, options map[string]string, words []string) (string, error)
 
 var previews = map[string]preview{
 	"backup": previewBackup, "delete": previewDelete, "deleteall": previewDeleteAll, "set": previewSet, "setAcl": previewSetACL,
 }
 
-func previewBackup(_ context.Context, _ *zkclient.Client, _ map[string]string, name string) (string, error) {
+func previewBackup(_ context.Context, _ *zkclient.Client, _ map[string]string, words []string) (string, error) {
+	name := words[0]
+	if name == "" {
+		return "", errors.New("the name of the file is empty")
+	}
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
 		return fmt.Sprintf("File to replace: %s, %d bytes, written at %s", name, info.Size(), info.ModTime().Format(time.RFC3339)), nil
 	}
 	return "", nil
 }
 
-func previewDeleteAll(ctx context.Context, session *zkclient.Client, _ map[string]string, path string) (string, error) {
-	paths, err := admin.DeletableTree(ctx, session, path)
+func previewDeleteAll(ctx context.Context, session *zkclient.Client, _ map[string]string, words []string) (string, error) {
+	paths, err := admin.DeletableTree(ctx, session, words[0])
 	return fmt.Sprintf("Znodes to delete: %d (%s)", len(paths), admin.Some(paths)), err
 }
 
-func previewDelete(ctx context.Context, session *zkclient.Client, options map[string]string, path string) (string, error) {
-	text, stat, err := describeData(ctx, session, options, path)
+func previewDelete(ctx context.Context, session *zkclient.Client, options map[string]string, words []string) (string, error) {
+	text, stat, err := describeData(ctx, session, options, words[0])
 	if err == nil && stat.NumChildren > 0 {
-		err = admin.ZnodeError(path, jute.NotEmpty)
+		err = admin.ZnodeError(words[0], jute.NotEmpty)
 	}
 	return "Znode to delete: " + text, err
 }
 
-func previewSet(ctx context.Context, session *zkclient.Client, options map[string]string, path string) (string, error) {
-	text, _, err := describeData(ctx, session, options, path)
+func previewSet(ctx context.Context, session *zkclient.Client, options map[string]string, words []string) (string, error) {
+	text, _, err := describeData(ctx, session, options, words[0])
 	return "Data to replace: " + text, err
 }
 
@@ -73,7 +77,11 @@ func describeData(ctx context.Context, session *zkclient.Client, options map[str
 	return text, found.Stat, nil
 }
 
-func previewSetACL(ctx context.Context, session *zkclient.Client, options map[string]string, path string) (string, error) {
+func previewSetACL(ctx context.Context, session *zkclient.Client, options map[string]string, words []string) (string, error) {
+	if _, err := admin.ParseACL(words[1]); err != nil {
+		return "", err
+	}
+	path := words[0]
 	found, err := admin.DoZnode(ctx, session, zkclient.GetACL(path))
 	var entries []string
 	for _, acl := range found.ACL {

@@ -244,6 +244,9 @@ func shellOptions(known string, words []string) (options map[string]string, rest
 				}
 				letters = words[i]
 			}
+			if earlier, repeated := options[letter]; repeated && earlier != letters && letter == "v" {
+				return nil, nil, errors.New("-v has two values; give it once")
+			}
 			options[letter], letters = letters, ""
 		}
 	}
