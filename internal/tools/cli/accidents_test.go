@@ -69,6 +69,7 @@ func TestMistakesChangeNothing(t *testing.T) {
 	s.expect("config set topic/none retention.ms=1", "^error: there is no topic none")
 	s.expect("config show broker/9", "^error: no broker with the id 9 runs")
 	s.expect("roll --run true --brokers 1,1", "^error: clients cannot write")
+	s.expect("kafka-get-offsets --topic-partitions a:4294967296-", "too large .* error: ")
 	notes := s.file("notes")
 	s.expect("znode --dry-run backup "+notes, "^File to replace: .* 5 bytes, .* ok$")
 	s.expect("znode backup "+notes, "^Saved .* File to replace: .* 5 bytes")

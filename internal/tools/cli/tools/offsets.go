@@ -121,15 +121,22 @@ func partitionFilter(args *arguments) (func(cluster.TopicPartition) bool, error)
 			return nil, err
 		}
 		number := func(text string, fallback int64) int64 {
-			if n, err := strconv.ParseInt(text, 10, 32); err == nil {
-				return n
+			if text == "" {
+				return fallback
 			}
-			return fallback
+			n, tooLarge := strconv.ParseInt(text, 10, 32)
+			if tooLarge != nil {
+				err = fmt.Errorf("%s is too large for the number of a partition", text)
+			}
+			return n
 		}
 		first, end := number(parts[3], 0), number(parts[4], math.MaxInt32)
 		if parts[2] != "" {
 			first = number(parts[2], math.MaxInt32)
 			end = first + 1
+		}
+		if err != nil {
+			return nil, err
 		}
 		rules = append(rules, func(p cluster.TopicPartition) bool {
 			return matches(p.Topic) && int64(p.Partition) >= first && int64(p.Partition) < end
