@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy"
 	"understudy/internal/tools/console/consoletest"
 )
 
@@ -104,7 +105,8 @@ func TestChangesOfTopicsShowWhatTheyDestroy(t *testing.T) {
 	r.Sees(change+"unclean.leader.election.enable&value=true", "are then lost")
 	r.Sees(change+"retention&value=1").Is(http.StatusBadRequest, "no setting")
 	r.Sees(change+"retention.ms&value=long").Is(http.StatusBadRequest, "retention.ms")
-	r.Posts("/topics/orders/settings", hiddenFields(r.Sees(change+"segment.ms&value=86400123", "Then 86400123").Lacks("danger"))...)
+	setting := hiddenFields(r.Sees(change+"segment.ms&value=86400123", "Then 86400123").Lacks("danger"))
+	r.Posts("/topics/orders/settings", setting...)
 	r.Sees("/topics/orders", "segment.ms 86400123")
 
 	preview := r.Sees("/topics/orders/delete", "This deletes 10 records in 1 partition", "billing 6")
@@ -113,6 +115,25 @@ func TestChangesOfTopicsShowWhatTheyDestroy(t *testing.T) {
 	for r.Posts("/topics", "name", "orders").Status != http.StatusOK { // the name is in use until the deletion is complete
 		time.Sleep(retryBackoff)
 	}
+	r.Posts("/topics/orders/settings", setting...).Is(http.StatusConflict, "created again")
 	r.Posts("/topics/orders/delete", confirmed...).Is(http.StatusConflict, "created again")
 	r.Posts("/topics", "name", "none", "partitions", "0").Is(http.StatusBadRequest, "no number")
+}
+
+func TestPagesSayWhatIsNotKnown(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, 2, map[string]string{"offsets.topic.replication.factor": "1"})
+	s.topic("orders", []int32{1, 2})
+	s.commit("billing", "orders", 0)
+	r := s.reader(Config{Changes: true})
+	r.Sees("/groups", "billing")
+	provoke := func(fault understudy.Fault) {
+		_, err := s.Provoke(t.Context(), fault)
+		must(t, err)
+	}
+	provoke(understudy.Fault{Kind: understudy.Refuse, Request: "CreateTopics", Error: "REQUEST_TIMED_OUT"})
+	r.Posts("/topics", "name", "late").Is(http.StatusServiceUnavailable, "not known whether the change was made")
+	provoke(understudy.Fault{Kind: understudy.Kill, Group: "billing"})
+	r.Sees("/", "no leader")
+	r.Sees("/groups", "some groups may be missing")
 }
