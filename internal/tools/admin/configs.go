@@ -43,18 +43,16 @@ func (r Resource) brokers() ([]int32, error) {
 // DescribeSettings returns the settings of a resource by name: all that are in effect, or only those
 // that were made for the resource itself.
 func DescribeSettings(ctx context.Context, client *Client, of Resource, all bool) ([]kadm.Config, error) {
-	var described kadm.ResourceConfigs
-	var err error
-	if of.Kind == "topic" {
-		described, err = askAny(ctx, func(ctx context.Context) (kadm.ResourceConfigs, error) {
-			return client.DescribeTopicConfigs(ctx, of.Name)
-		})
-	} else {
-		var brokers []int32
-		if brokers, err = of.brokers(); err == nil {
-			described, err = client.DescribeBrokerConfigs(ctx, brokers...)
-		}
+	brokers, err := of.brokers()
+	if err != nil {
+		return nil, err
 	}
+	described, err := askAny(ctx, func(ctx context.Context) (kadm.ResourceConfigs, error) {
+		if of.Kind == "topic" {
+			return client.DescribeTopicConfigs(ctx, of.Name)
+		}
+		return client.DescribeBrokerConfigs(ctx, brokers...)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +77,10 @@ func AlterSettings(ctx context.Context, client *Client, of Resource, set map[str
 
 // ValidateSettings returns the error with which the cluster would refuse AlterSettings. It changes nothing.
 func ValidateSettings(ctx context.Context, client *Client, of Resource, set map[string]string, deleted []string) error {
-	return alterSettings(ctx, of, set, deleted, client.ValidateAlterTopicConfigs, client.ValidateAlterBrokerConfigs)
+	_, err := askAny(ctx, func(ctx context.Context) (none struct{}, err error) {
+		return none, alterSettings(ctx, of, set, deleted, client.ValidateAlterTopicConfigs, client.ValidateAlterBrokerConfigs)
+	})
+	return err
 }
 
 // settingsRequest is one of kadm's functions that change the settings of topics or brokers.

@@ -156,9 +156,9 @@ func ping(requests *kgo.Client, seeds []string) ([]string, error) {
 	return seeds, within(RequestTimeout)
 }
 
-// retryTimeout lets a question that any broker answers outlast one that hangs, for which kgo waits up to 20 s.
+// retryTimeout lets a question that another broker can take over outlast one that hangs, for which kgo waits up to 20 s.
 func retryTimeout(key int16) time.Duration {
-	if kmsg.Key(key) == kmsg.Metadata || kmsg.Key(key) == kmsg.FindCoordinator {
+	if slices.Contains([]kmsg.Key{kmsg.Metadata, kmsg.FindCoordinator, kmsg.DescribeGroups, kmsg.OffsetFetch}, kmsg.Key(key)) {
 		return RequestTimeout + 10*time.Second
 	}
 	return RequestTimeout

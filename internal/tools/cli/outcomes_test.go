@@ -90,6 +90,7 @@ func TestFirstAddressHangs(t *testing.T) {
 	t.Setenv(clusterVariable, s.Kafka()[hanging-1]+","+s.Kafka()[state.Controller-1])
 	s.provoke(understudy.Fault{Kind: understudy.Pause, Broker: int(hanging)})
 	s.expect("config show topic/a", "ok$")
+	s.expect("config set brokers log.retention.ms=-1 --dry-run", "ok$")
 	s.expect("topic list", " a 1 1 1 without (an answer|leader) ")
 	s.must(s.Heal(t.Context()))
 }
