@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"os/exec"
 	"testing"
 	"time"
@@ -47,6 +48,8 @@ func TestConsoleOfApachesCluster(t *testing.T) {
 	r.Posts("/topics/plays/settings", "setting", "retention.ms", "value", "86400123")
 	r.Sees("/topics/plays", "retention.ms 86400123 set for the topic")
 	r.Sees("/topics/plays/settings?setting=retention.ms", "Then 604800000 the default")
+	r.Posts("/topics", "name", "drafts", "replicas", "2").Is(http.StatusOK, "The topic is created.")
+	r.Posts("/topics/drafts/delete", "name", "drafts").Is(http.StatusOK, "The topic is deleted.")
 
 	if err := f.Brokers[0].Stop(t.Context()); err != nil {
 		t.Fatal(err)

@@ -248,7 +248,7 @@ func expiringRecords(ctx context.Context, client *Client, of Resource, until tim
 	}
 	text := fmt.Sprintf("The brokers may delete %d of %d records now: those from before %s.", expiring, all, timeText(until))
 	if len(unknown) > 0 {
-		text += " The records of " + Some(unknown) + " could not be counted."
+		text += " They may also delete those of " + Some(unknown) + ", which could not be counted."
 	}
 	return text
 }

@@ -167,7 +167,13 @@ func alterTopic(ctx context.Context, r *request, client *admin.Client) (string, 
 	if err := r.checkTopicID(ctx, topic); err != nil {
 		return "", err
 	}
-	return topicURL(topic) + "?done=set", admin.AlterSettings(ctx, client, admin.Resource{Kind: "topic", Name: topic}, set, deleted)
+	of := admin.Resource{Kind: "topic", Name: topic}
+	if value == "" { // brokers accept the removal of any key
+		if _, err := settingsWith(ctx, client, of, name); err != nil {
+			return "", err
+		}
+	}
+	return topicURL(topic) + "?done=set", admin.AlterSettings(ctx, client, of, set, deleted)
 }
 
 // produce has a client of its own. A shared one would keep a record that it cannot deliver, and send it long after the

@@ -242,6 +242,9 @@ func (c *console) fail(w http.ResponseWriter, r *http.Request, viewer *viewer, e
 	}
 	found := pageErrorOf(err)
 	p := &page{Title: "Not done", Body: found.text}
+	if errors.Is(err, admin.ErrOutcomeUnknown) {
+		p.Title = "Not confirmed"
+	}
 	if reads {
 		p.Title, p.Live = "Not shown", found.status == http.StatusServiceUnavailable || found.status == http.StatusNotFound
 	}

@@ -57,12 +57,9 @@ func showSettingChange(ctx context.Context, r *request) (*page, error) {
 	query := r.URL.Query()
 	p := settingPreview{Topic: topic.Name, TopicID: topic.ID, Setting: strings.TrimSpace(query.Get("setting")), Value: strings.TrimSpace(query.Get("value"))}
 	of := admin.Resource{Kind: "topic", Name: topic.Name}
-	settings, err := admin.DescribeSettings(ctx, client, of, true)
+	settings, err := settingsWith(ctx, client, of, p.Setting)
 	if err != nil {
 		return nil, err
-	}
-	if !slices.ContainsFunc(settings, func(c kadm.Config) bool { return c.Key == p.Setting }) {
-		return nil, badRequest("Topics have no setting %q.", p.Setting)
 	}
 	set, unset := map[string]string{p.Setting: p.Value}, []string(nil)
 	if p.Value == "" {
@@ -76,4 +73,13 @@ func showSettingChange(ctx context.Context, r *request) (*page, error) {
 		p.Losses = append(p.Losses, "There is no answer from "+admin.BrokerList(effects.Unknown)+", where the change can have other effects.")
 	}
 	return &page{Title: "Change " + p.Setting, Section: "topics", Body: p}, nil
+}
+
+// settingsWith returns all settings of a topic. It is an error if none has the key.
+func settingsWith(ctx context.Context, client *admin.Client, of admin.Resource, key string) ([]kadm.Config, error) {
+	settings, err := admin.DescribeSettings(ctx, client, of, true)
+	if err == nil && !slices.ContainsFunc(settings, func(c kadm.Config) bool { return c.Key == key }) {
+		err = badRequest("Topics have no setting %q.", key)
+	}
+	return settings, err
 }

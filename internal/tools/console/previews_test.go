@@ -124,6 +124,7 @@ func TestPagesSayWhatIsNotKnown(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 2, map[string]string{"offsets.topic.replication.factor": "1"})
 	s.topic("orders", []int32{1, 2})
+	s.topic("split", []int32{1}, []int32{2})
 	s.commit("billing", "orders", 0)
 	r := s.reader(Config{Changes: true})
 	r.Sees("/groups", "billing")
@@ -132,8 +133,12 @@ func TestPagesSayWhatIsNotKnown(t *testing.T) {
 		must(t, err)
 	}
 	provoke(understudy.Fault{Kind: understudy.Refuse, Request: "CreateTopics", Error: "REQUEST_TIMED_OUT"})
-	r.Posts("/topics", "name", "late").Is(http.StatusServiceUnavailable, "not known whether the change was made")
+	r.Posts("/topics", "name", "late").Is(http.StatusServiceUnavailable, "not known whether the change was made").Lacks("Not done")
+	r.Posts("/topics/orders/settings", "setting", "retention.mss").Is(http.StatusBadRequest, "no setting")
+	r.Posts("/group", "topic", "orders", "to", "latest").Is(http.StatusBadRequest, "Name the group")
 	provoke(understudy.Fault{Kind: understudy.Kill, Group: "billing"})
 	r.Sees("/", "no leader")
 	r.Sees("/groups", "some groups may be missing")
+	r.Sees("/topics/split/delete", "deletes at least 0 records")
+	r.Sees("/topics/split/records", "No record was found in what could be read")
 }

@@ -167,6 +167,9 @@ func readGroupOffsets(ctx context.Context, client *admin.Client, name string) (*
 	if err != nil {
 		return nil, nil, err
 	}
+	if name == "" && group.State == "Dead" { // old clients can have a group without a name
+		return nil, nil, badRequest("Name the group.")
+	}
 	committed, err := admin.CommittedOffsets(ctx, client, name)
 	return group, func(p cluster.TopicPartition) int64 {
 		if committed[p] == nil {
