@@ -49,6 +49,7 @@ func TestMistakesChangeNothing(t *testing.T) {
 	s.expect("cluster balance a --save --dry-run", "error: .* looks like a flag")
 	s.expect("config set brokers log.retention.ms=1000 --dry-run", `to "1000" WARN: In topics without .* may delete the records`)
 	s.expect("config set brokers log.retention.ms=99999999999 --dry-run", `to "99999999999" ok$`)
+	s.expect("znode ls /config/brokers", `^\[\] ok$`) // a dry run stores nothing
 	s.expect("config unset brokers log.retention.mss", "error: brokers has no setting")
 	s.expect("config unset broker/1 log.retention.mss", "^error: broker/1 has no setting")
 	s.expect("config set brokers log.retention.mss=1", "^error: brokers has no setting")
