@@ -186,9 +186,9 @@ func (b *broker) pause(d time.Duration) {
 	}
 	w.Trace("pause", "broker %d for %v", b.id, d)
 	b.paused, b.pausedAt = true, w.Now()
-	incarnation := b.incarnation
+	incarnation, began := b.incarnation, w.Now()
 	w.After(d, func() {
-		if b.incarnation == incarnation {
+		if b.incarnation == incarnation && b.pausedAt == began { // this pause may have ended early, and another begun
 			b.resume()
 		}
 	})
@@ -224,7 +224,11 @@ func (w *world) cut(cuts [][2]node, d time.Duration) {
 			}
 		}
 	}
+	calm := w.Calm
 	w.After(d, func() {
+		if w.Calm != calm { // heal has ended it, and an outage may have cut the same links since
+			return
+		}
 		for _, cut := range cuts {
 			delete(w.network.cut, cut)
 		}
