@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"understudy/internal/tools/cli"
 	"understudy/internal/tools/cli/tools"
@@ -21,6 +22,7 @@ func main() {
 	if err == nil {
 		err = errors.Join(root.ExecuteContext(context.Background()), stop())
 	}
+	serverLog.await(5 * time.Second)
 	if err != nil {
 		var done exitStatus
 		if errors.As(err, &done) {

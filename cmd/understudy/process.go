@@ -16,6 +16,9 @@ import (
 // shutdownBound limits how long a server may take to shut down.
 const shutdownBound = 30 * time.Second
 
+// serverLog is stderr, for the servers of this process.
+var serverLog = logWriter{out: os.Stderr}
+
 // logging holds the flags that every server has.
 type logging struct {
 	format string
@@ -34,13 +37,17 @@ func (l *logging) logger() (*slog.Logger, error) {
 		return nil, fmt.Errorf("--log-level %s: give debug, info, warn or error", l.level)
 	}
 	options := &slog.HandlerOptions{Level: level, ReplaceAttr: inUTC}
+	var logger *slog.Logger
 	switch l.format {
 	case "text":
-		return slog.New(slog.NewTextHandler(os.Stderr, options)), nil
+		logger = slog.New(slog.NewTextHandler(&serverLog, options))
 	case "json":
-		return slog.New(slog.NewJSONHandler(os.Stderr, options)), nil
+		logger = slog.New(slog.NewJSONHandler(&serverLog, options))
+	default:
+		return nil, fmt.Errorf("--log-format %s: give text or json", l.format)
 	}
-	return nil, fmt.Errorf("--log-format %s: give text or json", l.format)
+	serverLog.dropped = func(lines int) { logger.Warn("lines of this log are missing, because it was blocked", "lines", lines) }
+	return logger, nil
 }
 
 func inUTC(_ []string, attribute slog.Attr) slog.Attr {
