@@ -185,6 +185,7 @@ const (
 	electionTicks        = 10 // raft randomises to [10, 20) ticks: 500 to 1,000 ms
 	heartbeatTicks       = 1
 	leaderlessServingMax = 1500 * time.Millisecond // without a leader, then clients are not served any longer
+	unheardServingMax    = time.Second             // the same with a leader that says that it does not hear this member
 	pendingBytesMax      = 64 << 20                // beyond it, Submit waits
 	batchBytesMax        = 1 << 20                 // requests of one raft entry, unless a single one is larger
 	batchRequestsMax     = 1024

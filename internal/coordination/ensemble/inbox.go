@@ -76,7 +76,13 @@ func (b *inbox) open(from znode.MemberID, t transport.FrameType, payload []byte)
 		if err != nil {
 			return nil, err
 		}
-		m.events.Put(func(l *loop) { l.cursor.refused(from, term) })
+		m.events.Put(func(l *loop) {
+			if term != unheardTerm {
+				l.cursor.refused(from, term)
+			} else if from == l.leader {
+				l.serving.unheard.told(l.now)
+			}
+		})
 		return nil, nil
 	case transport.FrameTermAsk:
 		incarnation, err := parseTermAsk(payload)

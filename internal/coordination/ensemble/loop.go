@@ -70,7 +70,7 @@ func newLoop(m *Member, node *raft.RawNode) *loop {
 	l.changes = &changes{consensus: c, m: m, orders: &orders{consensus: c, m: m}, met: make(map[znode.MemberID]*introduction)}
 	l.changes.foreign = make(map[znode.MemberID]bool)
 	l.serving = &serving{
-		consensus: c, barriers: l.barriers, disk: l.disk, diskTimeout: m.config.syncTimeout(),
+		consensus: c, logger: m.logger, barriers: l.barriers, disk: l.disk, diskTimeout: m.config.syncTimeout(),
 		events: m.events, announce: m.announcer.changes, changes: l.changes, behaviour: l.behaviour,
 	}
 	l.handover = &handover{consensus: c}
@@ -215,6 +215,8 @@ func (l *loop) tick() {
 	l.m.snapshots.tick()
 	l.checkQuorum()
 	l.protectSessions()
+	l.tellSilentMembers()
+	l.noteStall()
 	l.cursor.tick()
 	l.barriers.tick()
 	l.serving.tick()
@@ -225,7 +227,7 @@ func (l *loop) tick() {
 // checkQuorum tells the sessions' clock whether this leader hears from a majority.
 func (l *loop) checkQuorum() {
 	hears := l.leads() && l.members.majority(func(id znode.MemberID) bool {
-		return l.now.Sub(l.members.link(id).heard) < 6*raftTick
+		return l.now.Sub(l.members.link(id).heard) < silentMember
 	})
 	if hears != l.hearsQuorum {
 		l.hearsQuorum = hears
@@ -239,7 +241,7 @@ func (l *loop) protectSessions() {
 		return
 	}
 	for _, id := range l.members.others() {
-		if silence := l.now.Sub(l.members.link(id).heard); silence >= 6*raftTick && silence < 12*raftTick {
+		if silence := l.now.Sub(l.members.link(id).heard); silence >= silentMember && silence < 2*silentMember {
 			l.m.sessions.onClock(func(c *session.Clock, now time.Duration) { c.MemberSilent(id, now) })
 		}
 	}

@@ -32,6 +32,7 @@ type Member struct {
 	copiesFirst bool           // see ErrCopyFirst
 	lacksState  atomic.Bool    // recovery.active, for other goroutines
 	lacksRoom   atomic.Bool    // see LacksRoom
+	stalled     atomic.Bool    // see Stalled
 	keeps       atomic.Uint64  // above the Index of the latest roster that is durable
 
 	awaitsName bool // it does not listen yet; the raft loop's, once that runs

@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,10 +11,11 @@ import (
 
 // serving decides whether this member may serve clients. It begins when the member knows a leader
 // and has applied everything that was committed when it found the leader. It ends after a while
-// without a leader, or with a disk that hangs, so that clients move to another member. Most leaders
-// are replaced sooner, and clients do not notice.
+// without a leader that hears it, or with a disk that hangs, so that clients move to another member. Most
+// leaders are replaced sooner, and clients do not notice.
 type serving struct {
 	*consensus
+	logger      *slog.Logger
 	barriers    *barriers
 	disk        *diskWatch
 	diskTimeout time.Duration
@@ -24,6 +26,7 @@ type serving struct {
 
 	on      bool
 	attempt int // changes with the leader
+	unheard unheard
 }
 
 // barrier adds a client's barrier. It fails immediately while clients are not served.
@@ -60,6 +63,7 @@ func (s *serving) caughtUp(attempt int) {
 	if attempt != s.attempt || !s.members.alone() && s.log.Ensemble() == 0 {
 		return
 	}
+	s.unheard = unheard{}
 	s.changes.caughtUp()
 	if s.behaviour().serves {
 		s.set(true)
@@ -69,9 +73,15 @@ func (s *serving) caughtUp(attempt int) {
 // tick ends serving if its time has come.
 func (s *serving) tick() {
 	leaderless := !s.leaderlessSince.IsZero() && s.now.Sub(s.leaderlessSince) > leaderlessServingMax
-	if s.on && (leaderless || !s.behaviour().serves || !s.members.alone() && s.disk.hungFor() > s.diskTimeout) {
+	unheard := s.unheard.longerThan(unheardServingMax, s.now)
+	hung := !s.members.alone() && s.disk.hungFor() > s.diskTimeout
+	if s.on && (leaderless || unheard || hung || !s.behaviour().serves) {
 		s.set(false)
 		s.barriers.fail()
+		if unheard {
+			s.logger.Warn("the leader does not hear this member; it serves no clients until then", "leader", uint64(s.leader))
+			s.resume() // its barrier passes when the leader hears again
+		}
 	}
 }
 

@@ -31,8 +31,9 @@ func liveServers(t testing.TB) string {
 // server is an ensemble of one member.
 type server struct {
 	*zkserver.Server
-	member *ensemble.Member
-	addr   string
+	member  *ensemble.Member
+	addr    string
+	stalled *atomic.Bool
 }
 
 func startServer(t testing.TB) *server {
@@ -41,7 +42,8 @@ func startServer(t testing.TB) *server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := zkserver.New(zkserver.Config{Member: member, TickTime: 500 * time.Millisecond, MaxClientConnections: -1, MaxSessionTimeout: time.Minute, Logger: logger(t)})
+	stalling := &stallingMember{Member: member}
+	s, err := zkserver.New(zkserver.Config{Member: stalling, TickTime: 500 * time.Millisecond, MaxClientConnections: -1, MaxSessionTimeout: time.Minute, Logger: logger(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,8 +59,16 @@ func startServer(t testing.TB) *server {
 			t.Error(err)
 		}
 	})
-	return &server{s, member, ln.Addr().String()}
+	return &server{s, member, ln.Addr().String(), &stalling.stalled}
 }
+
+// stallingMember is stalled when a test says so.
+type stallingMember struct {
+	*ensemble.Member
+	stalled atomic.Bool
+}
+
+func (m *stallingMember) Stalled() bool { return m.stalled.Load() }
 
 func logger(t testing.TB) *slog.Logger {
 	if !testing.Verbose() {

@@ -7,13 +7,14 @@ import (
 const (
 	// pingsPerSilence is how many pings go unanswered before the client leaves a server.
 	pingsPerSilence = 3
+	pingsPerStall   = 2 // the same for answers which say that the server is stalled
 	// A server that is only slow must not drive the client from one to the next. So each move doubles the
 	// silence that the client accepts, until it has not moved for movesForgottenAfter.
 	movesForgottenAfter = 30 * time.Second
 )
 
-// silenceWatch finds a server that has stopped answering. It counts its own ticks and not the time, so
-// that a pause of this process does not look like the server's.
+// silenceWatch finds a server that has stopped answering, or only answers that it is stalled. It counts its own
+// ticks and not the time, so that a pause of this process does not look like the server's.
 type silenceWatch struct {
 	moves    int
 	movedAt  int64
@@ -38,11 +39,14 @@ func (w *silenceWatch) limit(cfg *Config, l *link, session Session) time.Duratio
 
 // tick reports whether the client must leave the server.
 func (w *silenceWatch) tick(l *link) bool {
-	if lastRecv := l.lastRecv.Load(); l != w.link || lastRecv != w.lastRecv {
+	if lastRecv := l.lastRecv.Load(); l != w.link || lastRecv != w.lastRecv && !l.stalled.Load() {
 		w.link, w.lastRecv, w.missed = l, lastRecv, 0
 		return false
 	}
-	if w.missed++; w.missed != pingsPerSilence {
+	if w.missed++; l.stalled.Load() { // a server that says so is not merely slow
+		return w.missed >= pingsPerStall
+	}
+	if w.missed != pingsPerSilence {
 		return false
 	}
 	w.moves, w.movedAt = w.moves+1, monotonic()
@@ -78,7 +82,7 @@ func (c *Client) keepalive() {
 		switch silent := time.Duration(now - l.lastRecv.Load()); {
 		case limit > 0 && watch.tick(l):
 			l.leave()
-			c.log.Warn("zookeeper server does not answer; moving to another one", "server", c.ServerAddr(), "for", silent)
+			c.log.Warn("zookeeper server does not answer; moving to another one", "server", c.ServerAddr(), "for", silent, "stalled", l.stalled.Load())
 		case silent > session.Timeout*2/3:
 			l.leave()
 			c.log.Warn("zookeeper server does not answer; reconnecting", "server", c.ServerAddr(), "for", silent)

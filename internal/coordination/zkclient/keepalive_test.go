@@ -112,6 +112,28 @@ func TestSessionLeavesASilentServer(t *testing.T) {
 	}
 }
 
+// A client without another server has nothing to gain by leaving.
+func TestSessionLeavesAStalledServerIfThereIsAnother(t *testing.T) {
+	s := startServer(t)
+	config := Config{Servers: s.addr, SessionTimeout: 40 * time.Second, SilenceTimeout: 60 * time.Millisecond, FastExpiryGrace: time.Second}
+	var left atomic.Bool
+	config.OnState = func(state State) { left.CompareAndSwap(false, state == Disconnected) }
+	connect(t, config)
+	states := make(chan State, 1000)
+	config.OnState = func(state State) { states <- state }
+	config.Servers += "," + startRelay(t, "127.0.0.1:0", s).Addr().String()
+	connect(t, config)
+	s.stalled.Store(true)
+	for moves := 0; moves < 2; {
+		if <-states == Disconnected {
+			moves++
+		}
+	}
+	if left.Load() {
+		t.Error("a client has left its only server")
+	}
+}
+
 func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
 	config, session := &Config{SilenceTimeout: 300 * time.Millisecond}, Session{Timeout: 6 * time.Second, Grace: time.Second}
 	var watch silenceWatch

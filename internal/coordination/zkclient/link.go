@@ -34,6 +34,7 @@ type link struct {
 	pingDue  atomic.Bool // keepalive asks the writer for a ping
 	lastSend atomic.Int64
 	lastRecv atomic.Int64
+	stalled  atomic.Bool // the last answer to a ping said that other servers would serve better
 }
 
 // Clock readings are nanoseconds since start, on the monotonic clock.
@@ -402,7 +403,7 @@ func (c *Client) gather(l *link, buf []byte) []byte {
 		l.pending.Push(call)
 		buf = appendRequest(buf, call.xid, &call.op, c.chroot, c.cfg.ACL)
 	}
-	if l.pingDue.Swap(false) && len(buf) == 0 {
+	if l.pingDue.Swap(false) && (len(buf) == 0 || l.stalled.Load()) {
 		buf = appendPing(buf)
 	}
 	return buf
@@ -452,6 +453,7 @@ func (c *Client) receive(l *link, body []byte, batch []item) ([]item, error) {
 		}
 		return append(batch, item{event: &event}), nil
 	case jute.XidPing:
+		l.stalled.Store(header.Err != jute.OK)
 		return batch, nil
 	}
 	call, err := c.answered(l, header)

@@ -132,6 +132,8 @@ func (m *fakeMember) WasPaused() bool { return m.paused.Load() }
 
 func (m *fakeMember) LacksRoom() bool { return m.full.Load() }
 
+func (m *fakeMember) Stalled() bool { return false }
+
 func (m *fakeMember) HasLeader() bool { return !m.leaderless.Load() }
 
 func (m *fakeMember) CanApply(int) bool { return !m.upgrading.Load() }

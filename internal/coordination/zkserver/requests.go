@@ -244,7 +244,11 @@ func (c *conn) performLocked(m *znode.Machine, r *request) {
 	case jute.OpPing:
 		pong := *r // statistics use the xid that the client sent
 		pong.xid = jute.XidPing
-		c.replyLocked(&pong, zxid, jute.OK, nil)
+		code := jute.OK
+		if c.mu.graceMs > 0 && c.server.member.Stalled() { // other clients would not expect an error
+			code = jute.OperationTimeout
+		}
+		c.replyLocked(&pong, zxid, code, nil)
 		c.mu.stats.lastXid(r.xid)
 	case jute.OpAuth:
 		c.replyLocked(r, 0, jute.OK, nil)

@@ -40,6 +40,7 @@ type Member interface {
 	LeaderlessFor(timeout time.Duration) bool
 	WasPaused() bool
 	LacksRoom() bool
+	Stalled() bool
 	CanApply(entryVersion int) bool
 	OnServing(f func(bool))
 	Freeze() *znode.Snapshot

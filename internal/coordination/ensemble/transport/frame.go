@@ -28,7 +28,7 @@ import (
 //
 //	type 1 raft      one raftpb.Message
 //	type 2 forward   term u64 | znode.Batch      a member's requests, for the leader of term
-//	type 3 refused   term u64                    the leader refused a forward: send it again
+//	type 3 refused   term u64                    the leader refused a forward: send it again; with 0, it hears nothing
 //	type 4 touches   count × (session u64 | age in ms u32)
 //	type 5 snapshot  size u64 | ensemble u64 | one raftpb.Message (MsgSnap without data); size
 //	                 bytes of the snapshot's file follow, outside the framing, and one byte 1 answers
