@@ -125,7 +125,26 @@ func (r *roller) run(ctx context.Context, only []int32) error {
 			return fmt.Errorf("broker %d: %w", broker.NodeID, err)
 		}
 	}
+	if missed := unlisted(topics, metadata.Brokers); len(only) == 0 && len(missed) > 0 {
+		return fmt.Errorf("not restarted, because down or silent when the roll began: %s; name them with --brokers", admin.BrokerList(missed))
+	}
 	return nil
+}
+
+// unlisted returns the brokers that have replicas, and are not in the list.
+func unlisted(topics []admin.Topic, list kadm.BrokerDetails) (ids []int32) {
+	known := list.NodeIDs()
+	for _, topic := range topics {
+		for _, p := range topic.Partitions {
+			for _, id := range p.Replicas {
+				if !slices.Contains(known, id) {
+					known, ids = append(known, id), append(ids, id)
+				}
+			}
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 func (r *roller) topics(ctx context.Context) ([]admin.Topic, error) {

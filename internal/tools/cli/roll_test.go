@@ -31,6 +31,9 @@ func TestObstacles(t *testing.T) {
 	if got := behind(topics, 3); !slices.Equal(got, []string{"wait-0", "elsewhere-0"}) {
 		t.Errorf("not in sync: %v", got)
 	}
+	if got := unlisted(topics, kadm.BrokerDetails{{NodeID: 1}, {NodeID: 3}}); !slices.Equal(got, []int32{2, 4}) {
+		t.Errorf("not in the list: %v", got)
+	}
 }
 
 // TestRoll restarts two brokers of a cluster in this process.
