@@ -25,6 +25,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		ReplaceController: b.controller.Replace,
 		MoveCoordinators:  b.controller.MoveCoordinators,
 		FreeReaders:       func() { b.server.DisconnectReaders() },
+		FreeClients:       b.freeClients,
 		Reconnect:         b.outside.Reconnect,
 	})
 }
@@ -41,6 +42,13 @@ func (b *Broker) setStanding(standing cluster.Standing, lease time.Duration) {
 	before := b.replicas.Standing()
 	b.replicas.SetStanding(standing, lease)
 	if standing >= cluster.Isolated && before < cluster.Isolated {
+		b.server.Disconnect()
+	}
+}
+
+// freeClients closes all connections again. Under Apache's controller this broker stays the leader, and that would not help.
+func (b *Broker) freeClients() {
+	if b.replicas.Standing() == cluster.Excluded {
 		b.server.Disconnect()
 	}
 }

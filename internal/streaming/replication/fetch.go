@@ -123,6 +123,10 @@ func (op *fetchOp) lookAt(part *FetchPart, v *view, first bool, effects *effects
 		return
 	}
 	h := v.host
+	if !op.isFollower() && m.StandsAside(h.tp) {
+		v.err = errNotLeader
+		return
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	v.err = op.admitLocked(part, v)
@@ -173,7 +177,7 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if !h.replica.IsLeader() && (op.request.LeaderOnly || op.isFollower() || h.replica.Role() != partition.Follower) {
 		return errNotLeader
 	}
-	if !op.isFollower() && (op.m.StandsAside(h.tp) || h.replica.IsLeader() && op.m.right.lost(h)) {
+	if !op.isFollower() && h.replica.IsLeader() && op.m.right.lost(h) {
 		return errNotLeader
 	}
 	if op.isFollower() {

@@ -101,6 +101,9 @@ func (m *Manager) alive(id cluster.BrokerID) bool { return m.config.Metadata.Ima
 // LeaderOf returns a partition's leader: from the last LeaderAndIsr if this broker hosts the
 // partition, otherwise from the metadata cache.
 func (m *Manager) LeaderOf(tp cluster.TopicPartition) LeaderHint {
+	if m.StandsAside(tp) { // what this broker knows is outdated
+		return LeaderHint{Leader: cluster.NoBroker, Epoch: cluster.NoLeaderEpoch}
+	}
 	if h := m.partitions.get(tp); h != nil {
 		return h.leaderHint()
 	}

@@ -23,6 +23,9 @@ func (m *Manager) leaderAccess(tp cluster.TopicPartition, epoch cluster.LeaderEp
 	if h == nil {
 		return nil, m.notHosted(tp)
 	}
+	if m.StandsAside(tp) {
+		return nil, errNotLeader
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err := h.usableLocked(); err != nil {
@@ -31,7 +34,7 @@ func (m *Manager) leaderAccess(tp cluster.TopicPartition, epoch cluster.LeaderEp
 	if err := h.replica.CheckEpoch(epoch); err != nil {
 		return nil, err
 	}
-	if !h.replica.IsLeader() || m.StandsAside(tp) || m.right.lost(h) {
+	if !h.replica.IsLeader() || m.right.lost(h) {
 		return nil, errNotLeader
 	}
 	return h, nil

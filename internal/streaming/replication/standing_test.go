@@ -77,3 +77,21 @@ func TestDoubtDoesNotStopAPartitionWithTooFewReplicas(t *testing.T) {
 		t.Error(result.Err)
 	}
 }
+
+// A change of the role that hangs on the disk holds the partition's lock.
+func TestExcludedBrokerRefusesConsumersWithoutThePartitionsLock(t *testing.T) {
+	tp, all := t0, []cluster.BrokerID{1, 2, 3}
+	c := newTestCluster(t, 3, nil)
+	c.elect(tp, 1, all, all...)
+	old := c.brokers[1].manager
+	old.SetStanding(cluster.Excluded, 0)
+	h := old.partitions.get(tp)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if result := c.fetchOnce(1, 0); !errors.Is(result.Err, errNotLeader) {
+		t.Errorf("a fetch: %v", result.Err)
+	}
+	if _, err := old.leaderAccess(tp, cluster.NoLeaderEpoch); !errors.Is(err, errNotLeader) || old.LeaderOf(tp).Leader != cluster.NoBroker {
+		t.Errorf("a question for offsets: %v, with the leader %v", err, old.LeaderOf(tp))
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
@@ -15,6 +16,16 @@ import (
 
 // ClientID marks the pings, which no quota and no provoked fault may delay.
 const ClientID = "understudy-witness"
+
+// Pong completes the answer to a ping. An isolated broker refuses its partitions, and cannot tell the ensemble. So
+// it asks the witnesses that still reach it to report it. Silence would do that, too. But then brokers that are all
+// isolated would never hear each other again.
+func (w *Witness) Pong(response *kmsg.ApiVersionsResponse) *kmsg.ApiVersionsResponse {
+	if w.isolated.Load() {
+		response.ErrorCode = kerr.BrokerNotAvailable.Code
+	}
+	return response
+}
 
 // redialPause is the least time between two connections to a broker that is silent.
 const redialPause = time.Second
@@ -32,6 +43,7 @@ type peer struct {
 		busy       bool             // dialling, or waiting for an answer
 		began      time.Time        // when busy was set
 		unlisted   bool             // the broker's list of brokers lacks this one
+		isolated   bool             // the broker has said so in its last answer
 		closed     bool
 	}
 }
@@ -40,6 +52,7 @@ type peer struct {
 type observation struct {
 	silentSince time.Time // zero: it answers
 	unlisted    bool
+	isolated    bool
 }
 
 // tick sends the next ping if the previous one is answered. With askList, the ping asks for the list of brokers.
@@ -50,7 +63,7 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 		seen.silentSince = p.mu.since
 	}
 	p.mu.unlisted = p.mu.unlisted && askList
-	seen.unlisted = p.mu.unlisted
+	seen.unlisted, seen.isolated = p.mu.unlisted, p.mu.isolated
 	connection, maxWait, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)
 	overdue := p.mu.busy && connection != nil && !late && waited > maxWait
 	due := !p.mu.busy && (connection != nil || p.mu.heard && !p.mu.silent || waited >= redialPause)
@@ -103,6 +116,8 @@ func (p *peer) ping(connection peers.Connection, askList bool) {
 			return
 		}
 		p.mu.answered(p.w.config.Runner.Now())
+		pong, _ := response.(*kmsg.ApiVersionsResponse)
+		p.mu.isolated = pong != nil && pong.ErrorCode == kerr.BrokerNotAvailable.Code
 		if list, ok := response.(*kmsg.MetadataResponse); ok { // a broker that has just started lists none
 			p.mu.unlisted = lists(list, p.broker.ID) && !lists(list, p.w.config.Self)
 		}

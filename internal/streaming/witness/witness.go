@@ -49,6 +49,9 @@ type Config struct {
 	// FreeReaders is called once when another broker has been silent for about a second. Its machine may be dead,
 	// and then nothing else tells its consumers of the new leaders.
 	FreeReaders func()
+	// FreeClients is called once when this broker's disk has hung for about a second more. Clients that returned
+	// before there were new leaders and coordinators may wait behind the write again.
+	FreeClients func()
 	// Reconnect says that a broker can be reached again. Connections from before may never recover.
 	Reconnect func(cluster.Endpoint)
 }
@@ -76,6 +79,7 @@ type Witness struct {
 	wanted      atomic.Pointer[[]journal.Silence] // this witness's reports
 	changed     queue.Signal                      // wanted, or something in the ensemble
 	brokersRead atomic.Bool                       // view has the present registrations
+	isolated    atomic.Bool                       // that is the standing
 
 	// Used by watch alone.
 	seen      *view
@@ -194,13 +198,18 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 		if seen.silentSince.IsZero() && w.config.Stalled(p.broker.ID) {
 			seen.silentSince = now
 		}
+		if !seen.silentSince.IsZero() {
+			w.evidence.silent++
+		} else if seen.isolated {
+			seen.silentSince = now
+		}
 		w.evidence.unlisted = w.evidence.unlisted || seen.unlisted
 		report := journal.Silence{Witness: self, Broker: p.broker.ID, BrokerEpoch: p.broker.Epoch, Since: seen.silentSince}
 		switch reported := slices.ContainsFunc(before, sameAs(report)); {
 		case !seen.silentSince.IsZero():
-			w.evidence.silent++
 			if reports = append(reports, report); !reported {
-				w.log(slog.LevelWarn, "broker does not answer", "broker", p.broker.ID, "for", now.Sub(seen.silentSince).Round(time.Millisecond))
+				w.log(slog.LevelWarn, "broker does not answer", "broker", p.broker.ID, "for", now.Sub(seen.silentSince).Round(time.Millisecond),
+					"isolated", seen.isolated)
 			}
 		case reported:
 			w.log(slog.LevelInfo, "broker answers again", "broker", p.broker.ID)
@@ -229,20 +238,24 @@ func (w *Witness) checkLinks() {
 	}
 }
 
-// checkSilences frees the readers of a broker whose silence is too long for a false alarm. By then its
+// checkSilences frees the clients of a broker whose silence is too long for a false alarm. By then its
 // partitions have new leaders.
 func (w *Witness) checkSilences() {
 	before := w.silentFor
 	w.silentFor = nil
 	for _, found := range w.seen.verdict {
-		if found.Cause() != journal.Silent || found.Broker == w.config.Self {
+		free, cause := w.config.FreeReaders, journal.Silent
+		if found.Broker == w.config.Self {
+			free, cause = w.config.FreeClients, journal.DiskHung
+		}
+		if found.Cause() != cause {
 			continue
 		}
 		if w.silentFor == nil {
 			w.silentFor = map[cluster.BrokerEpoch]int{}
 		}
 		if w.silentFor[found.Epoch] = before[found.Epoch] + 1; w.silentFor[found.Epoch] == brokenAfter {
-			w.config.FreeReaders()
+			free()
 		}
 	}
 }
@@ -286,6 +299,7 @@ func (w *Witness) conclude() {
 		lease = 0
 	}
 	w.config.OnStanding(standing, lease)
+	w.isolated.Store(standing == cluster.Isolated)
 	if before := w.standing; standing != before {
 		w.standing = standing
 		if max(before, standing) >= cluster.Isolated {

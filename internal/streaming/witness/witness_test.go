@@ -1,14 +1,19 @@
 package witness
 
 import (
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/peers"
 )
 
 const (
@@ -184,8 +189,8 @@ func TestControllerThatDoesNotReachAllIsReplaced(t *testing.T) {
 }
 
 func TestReadersAreFreedOnceAndOnlyAfterALongSilence(t *testing.T) {
-	freed := 0
-	w := New(Config{Self: 1, FreeReaders: func() { freed++ }})
+	freed, own := 0, 0
+	w := New(Config{Self: 1, FreeReaders: func() { freed++ }, FreeClients: func() { own++ }})
 	lasts := func(ticks int, verdict ...journal.UnresponsiveBroker) {
 		w.seen = &view{verdict: verdict}
 		for range ticks {
@@ -203,5 +208,39 @@ func TestReadersAreFreedOnceAndOnlyAfterALongSilence(t *testing.T) {
 	}
 	if lasts(100, silent); freed != 1 {
 		t.Errorf("freed %d times in one long silence", freed)
+	}
+	if lasts(100, journal.UnresponsiveBroker{Broker: 1, Epoch: 10, Directory: "/logs"}); freed != 1 || own != 1 {
+		t.Errorf("while its own disk hung, it freed readers %d times, and all clients %d times", freed-1, own)
+	}
+}
+
+// answering is a connection to another broker.
+type answering struct {
+	peers.Connection
+	witness Witness
+}
+
+func (a *answering) Start(_ kmsg.Request, done func(kmsg.Response, error)) {
+	done(a.witness.Pong(kmsg.NewPtrApiVersionsResponse()), nil)
+}
+
+// A firewall can let connections in, and none out.
+func TestIsolatedBrokerIsReportedAndStillCountsAsHeard(t *testing.T) {
+	w := New(Config{
+		Self: 1, Timeout: time.Second, Runner: background.New(), Logger: slog.New(slog.DiscardHandler),
+		Epoch: func() cluster.BrokerEpoch { return 10 }, Connected: func() bool { return true }, Reconnect: func(cluster.Endpoint) {},
+		Stalled: func(cluster.BrokerID) bool { return false }, HungDirectory: func(int) string { return "" },
+	})
+	defer w.Stop()
+	other, p := &answering{}, &peer{w: w, broker: cluster.Broker{ID: 2, Epoch: 20}}
+	p.mu.connection, p.mu.floor, w.peers = other, time.Second, []*peer{p}
+	for _, isolated := range []bool{false, true, false} {
+		other.witness.isolated.Store(isolated)
+		for range 2 {
+			w.tick(t.Context(), time.Now(), false)
+		}
+		if reports := *w.wanted.Load(); len(reports) > 0 != isolated || w.evidence.silent > 0 {
+			t.Errorf("isolated: %v; reports %v, with %d silent", isolated, reports, w.evidence.silent)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/wire"
+	"understudy/internal/streaming/witness"
 )
 
 // ApiVersions (key 18), versions 0 to 4: the APIs that this broker serves. v3 the client's name and
@@ -32,6 +33,10 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 	body := request.Body.(*kmsg.ApiVersionsRequest)
 	response := respond[*kmsg.ApiVersionsResponse](request)
 	response.FinalizedFeaturesEpoch = -1
+	if request.Version == 0 && request.ClientID == witness.ClientID {
+		request.Reply(h.witness.Pong(response))
+		return
+	}
 	if request.Version >= 3 && !(softwareName.MatchString(body.ClientSoftwareName) && softwareName.MatchString(body.ClientSoftwareVersion)) {
 		response.ErrorCode = kerr.InvalidRequest.Code
 		request.Reply(response)
