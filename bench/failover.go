@@ -65,7 +65,9 @@ var faults = []fault{
 	{name: "machine-leading", what: "the same, and they are the controller and the coordinators' leader", target: "median < 1000",
 		wanted: isController, silence: frozen(leadingMember)},
 	{name: "disk", what: "a leader's disk hangs (60000: it never ended)", target: "median < 1500", rigged: true,
-		wanted: notController, silence: hangingDisk},
+		wanted: notController, silence: hangingDisk(noMember)},
+	{name: "disk-leading", what: "so does that of the coordinators' leader; the broker is the controller", target: "median < 1500", rigged: true,
+		wanted: isController, silence: hangingDisk(leadingMember)},
 	{name: "port", what: "a leader is cut off from brokers and clients; its session lives", target: "median < 1000", rigged: true,
 		wanted: notController, silence: separated(true)},
 	{name: "peers", what: "a leader is cut off from the other brokers only", target: "median < 1000", rigged: true,
@@ -174,14 +176,14 @@ type testbed struct {
 	disks          []rig.Disk
 }
 
-// rig gives each server a network namespace, and each broker a disk.
+// rig gives each server a network namespace, and a disk.
 func (t *testbed) rig(ctx context.Context, options *fleet.Options) (err error) {
 	if t.network, err = rig.OpenNetwork(ctx); err != nil {
 		return err
 	}
 	t.network.Place(options)
-	for id := 1; id <= 3; id++ {
-		disk, err := rig.MountDisk(ctx, filepath.Join(options.Dir, fmt.Sprint("broker-", id), "data"))
+	for _, name := range []string{"broker-1", "broker-2", "broker-3", "coordinator-1", "coordinator-2", "coordinator-3"} {
+		disk, err := rig.MountDisk(ctx, filepath.Join(options.Dir, name, "data"))
 		if err != nil {
 			return err
 		}

@@ -43,9 +43,18 @@ func frozen(with memberChoice) silence {
 	}
 }
 
-func hangingDisk(ctx context.Context, _ *testbed, broker *fleet.Node) (begin, end func() error, err error) {
-	disk := rig.Disk(filepath.Join(broker.Dir(), "data"))
-	return func() error { return disk.Hang(ctx) }, func() error { return disk.Resume(context.WithoutCancel(ctx)) }, nil
+func hangingDisk(with memberChoice) silence {
+	return func(ctx context.Context, t *testbed, broker *fleet.Node) (begin, end func() error, err error) {
+		leader, err := t.EnsembleLeader()
+		each := func(ctx context.Context, do func(rig.Disk, context.Context) error) (err error) {
+			for _, node := range append(with(t.Members, leader), broker) {
+				err = errors.Join(err, do(rig.Disk(filepath.Join(node.Dir(), "data")), ctx))
+			}
+			return err
+		}
+		begin = func() error { return each(ctx, rig.Disk.Hang) }
+		return begin, func() error { return each(context.WithoutCancel(ctx), rig.Disk.Resume) }, err
+	}
 }
 
 func separated(fromClients bool) silence {
