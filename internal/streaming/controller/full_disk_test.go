@@ -55,3 +55,13 @@ func TestAFullBrokerLeadsUntilAnotherCan(t *testing.T) {
 	}
 	wantState(t, w, 1, 1, 1)
 }
+
+func TestAFullBrokerLeadsNoNewPartition(t *testing.T) {
+	w, _ := threeBrokers(t)
+	w.fill(2)
+	w.addTopic("new", ids(2, 3))
+	w.step(topicsChanged{})
+	if leader := w.state("new", 0).Leader; leader != 3 {
+		t.Errorf("broker %d leads", leader)
+	}
+}
