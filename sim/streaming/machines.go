@@ -31,7 +31,18 @@ const outageBound = 40 * time.Second
 
 // outage silences one broker, and checks that the others continue while that lasts.
 func (w *world) outage() {
-	if w.config.silenceTimeout == 0 || !w.settled() || slices.ContainsFunc(w.brokers, func(b *broker) bool { return !b.listening() }) {
+	if w.config.silenceTimeout == 0 {
+		return
+	}
+	for _, b := range w.brokers {
+		if b.deadDir != "" { // it would be a second failure, and its repair a third
+			b.repairDir()
+		}
+	}
+	whole := func() bool {
+		return w.settled() && !slices.ContainsFunc(w.brokers, func(b *broker) bool { return !b.listening() })
+	}
+	if w.Advance(w.Now()+20*time.Second, whole); !whole() {
 		return
 	}
 	victim := w.brokers[w.Rand.IntN(len(w.brokers))]
