@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/socket"
 )
 
 // accept serves a connection on a goroutine of its own.
@@ -81,6 +82,12 @@ func (t *Transport) serve(conn net.Conn) error {
 		return nil
 	case PurposeSnapshot:
 		return t.serveSnapshot(conn, h.From)
+	}
+	// If the sender gives the stream up during a cut, its end never arrives. It would hide that member's death.
+	if tcp, ok := socket.Innermost(conn).(interface {
+		SetKeepAliveConfig(net.KeepAliveConfig) error
+	}); ok {
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: streamSilenceMin, Interval: time.Second})
 	}
 	t.mu.Lock()
 	t.mu.streams[conn] = h

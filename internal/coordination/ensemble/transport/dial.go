@@ -15,13 +15,9 @@ import (
 // Dial opens a connection to the first address of a member that answers, and exchanges hellos. A refusal
 // is evidence that the process is dead, so dial reports one only if all addresses refuse.
 func (t *Transport) Dial(to znode.MemberID, first string, why Purpose) (conn net.Conn, answer Hello, failed error) {
-	addresses := t.members.Addresses(to, first)
-	for _, addr := range addresses {
+	for _, addr := range t.members.Addresses(to, first) {
 		conn, answer, err := t.dialAt(to, addr, why)
 		if err == nil {
-			if len(addresses) > 1 {
-				breakWhenSilent(conn, t.stallAfter)
-			}
 			return conn, answer, nil
 		}
 		if failed == nil || errors.Is(failed, syscall.ECONNREFUSED) {
@@ -43,12 +39,18 @@ func (t *Transport) dialAt(to znode.MemberID, addr string, why Purpose) (net.Con
 		return nil, Hello{}, err
 	}
 	release := context.AfterFunc(t.ctx, func() { _ = conn.Close() })
+	began := time.Now()
 	answer, err := t.greet(conn, to, addr, why)
 	release()
 	if err != nil {
 		_ = conn.Close()
 		return nil, Hello{}, err
 	}
+	limit := t.stallAfter // the receiver of a snapshot may wait for its disk
+	if why == PurposeStream {
+		limit = streamSilenceMin + 4*time.Since(began)
+	}
+	breakWhenSilent(conn, limit)
 	return conn, answer, nil
 }
 

@@ -3,12 +3,15 @@ package transport
 import (
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/socket"
 )
 
@@ -24,13 +27,56 @@ func TestSilenceIsLimitedBelowAllLayers(t *testing.T) {
 	}
 	defer func() { _ = conn.Close() }()
 	breakWhenSilent(tls.Client(tls.Client(socket.Quiet(conn), nil), nil), 7*time.Second)
-	raw, err := conn.(*net.TCPConn).SyscallConn()
+	if limit := silenceLimit(t, conn); limit != 7*time.Second {
+		t.Errorf("the limit is %v", limit)
+	}
+}
+
+func silenceLimit(t *testing.T, conn net.Conn) time.Duration {
+	t.Helper()
+	raw, err := socket.Innermost(conn).(syscall.Conn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var limit int
 	unread := raw.Control(func(fd uintptr) { limit, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT) })
-	if err := errors.Join(unread, err); err != nil || limit != 7000 {
-		t.Errorf("the limit is %d ms: %v", limit, err)
+	if err := errors.Join(unread, err); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(limit) * time.Millisecond
+}
+
+// firstMember says hello, and knows nothing else.
+type firstMember struct{ Ensemble }
+
+func (firstMember) Hello(to znode.MemberID, why Purpose, status HelloStatus) Hello {
+	return Hello{Version: HelloVersion, Purpose: why, Status: status, From: 1, To: to, Incarnation: 1}
+}
+
+func (firstMember) IsCopy(uint64) bool { return false }
+
+func TestSilentStreamsEndSoonerThanSnapshots(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = listener.Close() }()
+	transport := &Transport{ctx: t.Context(), members: firstMember{}, stallAfter: time.Hour}
+	for _, why := range []Purpose{PurposeStream, PurposeSnapshot} {
+		go func() {
+			if conn, err := listener.Accept(); err == nil {
+				_, _ = conn.Write(Hello{Version: HelloVersion, Purpose: why, From: 2, To: 1, Incarnation: 2}.Append(nil))
+				_, _ = io.Copy(io.Discard, conn)
+				_ = conn.Close()
+			}
+		}()
+		conn, _, err := transport.dialAt(2, listener.Addr().String(), why)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if limit := silenceLimit(t, conn); limit < streamSilenceMin || limit < time.Hour != (why == PurposeStream) {
+			t.Errorf("purpose %v has the limit %v", why, limit)
+		}
+		_ = conn.Close()
 	}
 }

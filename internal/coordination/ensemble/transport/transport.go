@@ -26,6 +26,9 @@ const (
 	DialTimeout  = time.Second
 	helloTimeout = time.Second
 	RedialMax    = 250 * time.Millisecond
+	// streamSilenceMin is how long a stream's bytes may stay unacknowledged, apart from some round trips. TCP doubles
+	// its pause with each repetition, so after a cut it would stay silent for as long again. A new stream does not.
+	streamSilenceMin = 2 * time.Second
 	// peerQueueBytes may be queued for one peer, and one more frame of any size. Beyond it, raft's
 	// messages are dropped (raft resends).
 	peerQueueBytes = 32 << 20
