@@ -59,6 +59,13 @@ var memberBugs = []mutant.Bug{
 		Because: "the members that were on the old list still have it in their files",
 	},
 	{
+		Name:    "a member gets a vote while it copies",
+		Edits:   expr(inEnsemble+"changes.go", "slices.DeleteFunc(missing, c.members.votes)", "missing[:0]"),
+		Caught:  []string{"vote-without-state"},
+		Test:    "internal/coordination/ensemble.TestNoVoteBeforeTheData",
+		Because: "it cannot finish without a leader, and the loss of one more member leaves none",
+	},
+	{
 		Name:    "a reconfig is confirmed when it begins",
 		Edits:   when(inEnsemble+"orders.go", "!r.Changing() && s.applier.applied.Load() >= r.Index", "true"),
 		Caught:  []string{"reconfig-answer"},

@@ -82,6 +82,7 @@
 //	observer-votes            an observer neither votes nor leads
 //	lists-differ              in the end, all members have the same list, and no change is unfinished
 //	two-majorities            each list of members needs a majority of the voters of the one before
+//	vote-without-state        a change of the list gives no vote to a member that still copies the state
 //	second-ensemble           all members that belong to an ensemble belong to the same one
 //	reconfig-undone           no file that is older than a reconfig changes the list
 //	served-without-leader     a member without a leader serves no client for longer than its session, and none for 3 s

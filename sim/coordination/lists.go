@@ -62,6 +62,7 @@ func (m *member) agreed() memberList {
 	if _, known := m.w.lists[index]; !known && (index > 0 || m.joined) {
 		m.w.checkStep(index, list)
 		m.w.checkPlanned(index, list)
+		m.w.checkNewVoters(index, list)
 		m.w.lists[index] = list
 		m.w.Counts["lists"]++
 	}
@@ -77,6 +78,16 @@ func (w *world) checkStep(index uint64, list memberList) {
 	}
 	if old := w.lists[last].seats; last > 0 && last < index && !maps.Equal(old, list.seats) && !maps.Equal(old, list.seatsBefore) {
 		w.Fail("two-majorities", "the list of entry %d (%+v) decides without the voters %v", index, list, old)
+	}
+}
+
+// checkNewVoters checks that a change gives a vote only to members that have the state, or have lost it to a fault.
+func (w *world) checkNewVoters(index uint64, list memberList) {
+	for _, id := range list.voters {
+		m := w.members[id-1]
+		if len(list.before) > 0 && !slices.Contains(list.before, id) && !m.disk.damaged && !m.disk.replaced && (!m.joined || m.copies()) {
+			w.Fail("vote-without-state", "the list of entry %d gives a vote to %s, which has not copied the state", index, m.name)
+		}
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 // Each leader continues the change that it finds.
 //
 // A change begins when a majority of the voters has a new configuration with the same list, or
-// a client has ordered one, and a majority of that list is in sync. Processes that are not on the list
+// a client has ordered one, and that list is ready (awaited). Processes that are not on the list
 // get the log as guests, so that they can be in sync before they count. DESIGN.md has the argument.
 type changes struct {
 	*consensus
@@ -411,17 +411,15 @@ func (c *changes) next() *roster.Roster {
 		return next
 	}
 	if list := c.wanted(r); list != nil {
-		voters, inSync := roster.ElectorateOf(list), c.inSync()
-		// A server that has always been alone knows nothing of the others: each may have data of its own.
-		unknown := func(id znode.MemberID) bool { return id != c.members.self && c.met[id] == nil }
-		if voters.Majority(inSync) && (r.Listed != 0 || !c.members.decidesAlone() || !slices.ContainsFunc(voters.IDs(), unknown)) {
+		missing := c.awaited(list)
+		if len(missing) == 0 {
 			next := c.begin(r, list)
 			next.ByLines = r.Order != 0
 			return next
 		}
 		if c.now.Sub(c.warned) > waitingLogInterval {
 			c.warned = c.now
-			c.m.logger.Warn("the new list of members waits for members that lack the data", "missing", slices.DeleteFunc(voters.IDs(), inSync))
+			c.m.logger.Warn("the new list of members waits for members that lack the data", "missing", missing)
 		}
 	}
 	return c.withGuests(r)
@@ -437,7 +435,7 @@ func (c *changes) ordered(r *roster.Roster) *roster.Roster {
 	if !c.orders.taken.open {
 		return nil
 	}
-	o := c.orders.due(c.inSync())
+	o := c.orders.due(len(c.awaited(c.orders.taken.List)) == 0)
 	if o == nil {
 		return nil
 	}
@@ -510,6 +508,18 @@ func (c *changes) withGuests(r *roster.Roster) *roster.Roster {
 	}
 	slices.SortFunc(next.Peers, roster.ByID)
 	return &next
+}
+
+// awaited returns the voters of a list for which the change to it waits. A majority of the list must be in sync, and so
+// must each member that gets a vote. One that still copies would count and could not vote. It needs a leader to
+// finish, so the loss of another member could stop the ensemble until that one returns.
+func (c *changes) awaited(list []roster.Peer) []znode.MemberID {
+	voters, inSync := roster.ElectorateOf(list), c.inSync()
+	missing := slices.DeleteFunc(voters.IDs(), inSync)
+	if voters.Majority(inSync) {
+		return slices.DeleteFunc(missing, c.members.votes)
+	}
+	return missing
 }
 
 // inSync returns a function that reports whether a member has the log and can vote.

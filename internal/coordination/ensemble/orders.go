@@ -61,7 +61,7 @@ type order struct {
 }
 
 const (
-	// orderWait is how long a leader waits for a majority of the new list. The client gets no
+	// orderWait is how long a leader waits for the members of the new list. The client gets no
 	// answers to its pings in the meantime.
 	orderWait = time.Second
 	// orderJoinWait replaces it while a member of the new list is connected and copies the state.
@@ -129,10 +129,9 @@ func (s *orders) receive(from znode.MemberID, o *order) {
 	}
 }
 
-// due returns the order that the leader is to propose now, because a majority of its list is ready; nil
-// if there is none.
-func (s *orders) due(ready func(znode.MemberID) bool) *order {
-	if !s.taken.open || !roster.ElectorateOf(s.taken.List).Majority(ready) {
+// due returns the order that the leader is to propose now, if its list is ready; nil if there is none.
+func (s *orders) due(ready bool) *order {
+	if !s.taken.open || !ready {
 		return nil
 	}
 	if !s.taken.proposed && !s.permitted() {
@@ -173,8 +172,8 @@ func (s *orders) obstacle() string {
 	case c.hasOlderVersion():
 		return "a member runs a version that cannot change the members; upgrade it"
 	}
-	causes := []string{"a majority of the new list must have the data"}
-	for _, id := range slices.DeleteFunc(roster.ElectorateOf(s.taken.List).IDs(), c.inSync()) {
+	causes := []string{"each new participant, and a majority of the new list, must have the data"}
+	for _, id := range c.awaited(s.taken.List) {
 		what := "is not connected to the leader"
 		if s.members.connected(id) {
 			what = "still copies the state"

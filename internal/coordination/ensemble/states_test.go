@@ -551,3 +551,33 @@ func TestSingleServerWithAGuest(t *testing.T) {
 		t.Errorf("it does not grow again: %v", c.members[0].members.roster())
 	}
 }
+
+// TestNoVoteBeforeTheData: members 4 and 5 still copy when the list is to change. Then an old member dies.
+func TestNoVoteBeforeTheData(t *testing.T) {
+	for _, byLines := range []bool{true, false} {
+		c, all := begun(t, 1, 2, 3), ids{1, 2, 3, 4, 5}
+		c.loses = func(_, to znode.MemberID, label string) bool { return to > 3 && label == "MsgApp" }
+		c.startWith(t, all, 4, 5)
+		if byLines {
+			c.startWith(t, all, 1, 2)
+		}
+		if c.run(t, func() bool { return c.members[0].members.votes(4) }) {
+			t.Fatal("the lines give a vote to a member without data")
+		}
+		if m := c.members[0]; !byLines {
+			err := c.reconfig(t, m, m.Members(), peersOf(all...))
+			if !errors.Is(err, jute.NewConfigNoQuorum) || !strings.Contains(fmt.Sprint(err), "server.4 still copies the state; server.5 still") {
+				t.Fatalf("the reconfig: %v", err)
+			}
+		}
+		c.kill(3)
+		c.loses = nil
+		c.write(t, c.awaitLeader(t), 2)
+		if !byLines {
+			c.change(t, peersOf(all...))
+		}
+		if !c.run(t, c.haveVoters(all...)) {
+			t.Errorf("the list is %v", c.members[0].members.roster())
+		}
+	}
+}
