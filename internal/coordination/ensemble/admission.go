@@ -62,8 +62,8 @@ func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 	}
 	if a.members.alone() && len(agreed.Everyone()) > 1 {
 		return store, fmt.Errorf("ensemble: %s belongs to an ensemble of the members %v, and the configuration has only "+
-			"this one; check dataDir. To continue alone with this member's state, stop all, and run understudy coordinator "+
-			"new-ensemble (see --help)", a.dir, agreed.Everyone())
+			"this one; write their server.N lines into zoo.cfg, or check dataDir. To continue alone with this member's state, "+
+			"stop all, and run understudy coordinator new-ensemble (see --help)", a.dir, agreed.Everyone())
 	}
 	a.members.agreed.Store(agreed)
 	a.members.provisional = false
@@ -75,7 +75,7 @@ func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 		}
 		return store, nil
 	}
-	a.wish.New = true
+	a.wish.New, a.wish.Contested = true, last.Contested && a.members.decidesAlone()
 	store.Configured = a.wish.encode()
 	if found.Agreed == nil {
 		store.Agreed = agreed.Encode() // the identity gets the new configuration

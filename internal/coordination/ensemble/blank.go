@@ -75,7 +75,6 @@ func (r *recovery) beginEnsemble() {
 	default:
 		return
 	}
-	r.m.loop.claims.beganOnSilence = r.reliesOnSilence()
 	if r.copies, r.offer = r.bestOffer(); r.copies == 0 && r.own != nil {
 		r.install(r.takePart)
 		return

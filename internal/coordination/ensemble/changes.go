@@ -83,7 +83,7 @@ type wish struct {
 	// Order is the last reconfig whose list this member was started with. A reconfig rewrites no file, so
 	// nothing else shows that a file is not older than the reconfig.
 	Order uint64 `json:"order,omitempty"`
-	// Contested: the member began alone with this list, and another ensemble has claimed it since (claims.go).
+	// Contested: the member began alone, and another ensemble has claimed it since (claims.go).
 	Contested bool `json:"contested,omitempty"`
 }
 
@@ -315,7 +315,7 @@ func (c *changes) caughtUp() {
 		c.m.logger.Warn("zoo.cfg has another list of members than the ensemble; it counts once a majority of the members have it",
 			"ensemble", r.String())
 	case r.Votes(c.members.self):
-		c.m.logger.Warn("the server.N lines in zoo.cfg are out of date, and do not count; copy them from /zookeeper/config",
+		c.m.logger.Warn("the server.N lines in zoo.cfg are out of date; copy them from /zookeeper/config, before more members get them",
 			"ensemble", r.String())
 	}
 	c.reach()
@@ -404,7 +404,7 @@ func (c *changes) next() *roster.Roster {
 	if r.Changing() {
 		return c.end(r)
 	}
-	if c.hasOlderVersion() {
+	if c.hasOlderVersion() || c.m.loop.claims.contested() {
 		return nil
 	}
 	if next := c.ordered(r); next != nil {

@@ -9,42 +9,40 @@ import (
 	"understudy/internal/coordination/znode"
 )
 
-// claims keeps a server that has always been alone from serving, if members of another ensemble dial it as one of
-// theirs. Either its disk was replaced while its configuration was older than that ensemble's list, or two servers
-// with data of their own were configured as one ensemble. The same holds for the only voter if its directory is an
-// older copy, from before its ensemble grew. Only the operator knows whose data counts.
+// claims keeps a server that has always been alone from serving, once a member of another ensemble has dialled it as
+// one of its own. The server began because no other had dialled it, and the claim proves that wrong: its disk was replaced
+// while its configuration was older than that ensemble's list. The same holds for the only voter if its directory is
+// an older copy, from before its ensemble grew. Only the operator knows whose data counts, so the claim is stored
+// (wish.Contested). A server whose state the operator has chosen continues: the claim comes from the ensemble before.
 type claims struct {
 	*consensus
 	m       *Member
 	changes *changes
 
-	// beganOnSilence: this process has begun an empty ensemble because no other had dialled it. A claim proves
-	// that wrong, so it counts permanently (wish.Contested). Any other claim may come from an ensemble that the
-	// operator has given up, and counts while it is repeated.
-	beganOnSilence bool
-	until          time.Time
-	loggedAt       time.Time
+	olderCopy bool
+	loggedAt  time.Time
 }
 
-func (c *claims) contested() bool { return c.permanent() || c.now.Before(c.until) }
-
-func (c *claims) permanent() bool { return c.changes.wish.Contested && !c.m.config.FirstStart }
+func (c *claims) contested() bool {
+	return c.olderCopy || c.changes.wish.Contested && !c.m.config.FirstStart
+}
 
 func (c *claims) tick() {
-	by := znode.MemberID(c.m.greeter.claimedBy.Swap(0))
-	if by != 0 && c.members.decidesAlone() && c.members.roster().Listed == 0 {
-		c.until = c.now.Add(c.m.config.initTimeout())
-		if c.beganOnSilence {
-			c.remember()
-		}
+	stranger := c.m.greeter.stranger.Swap(nil)
+	if !c.members.decidesAlone() || c.members.roster().Listed != 0 {
+		stranger = nil
 	}
-	if heard := c.changes.heard; heard != nil && c.leads() && c.m.lacksOwnChange(heard.Index) {
-		c.until = c.now.Add(c.m.config.initTimeout())
+	claimed := stranger != nil && stranger.Members != noClaim
+	if claimed && !c.m.config.Chosen && !c.m.config.FirstStart {
 		c.remember()
 	}
-	if c.contested() && c.now.Sub(c.loggedAt) >= waitingLogInterval {
+	if heard := c.changes.heard; heard != nil && c.leads() && c.m.lacksOwnChange(heard.Index) {
+		c.olderCopy = true
+		c.remember()
+	}
+	if (c.contested() || claimed || stranger != nil && c.changes.awaitsOthers()) && c.now.Sub(c.loggedAt) >= waitingLogInterval {
 		c.loggedAt = c.now
-		c.logWayOn(by)
+		c.logWayOn(stranger)
 	}
 }
 
@@ -73,18 +71,22 @@ func (m *Member) checkNote(noted *roster.Roster) error {
 		m.config.Dir, noted.Everyone(), roster.NumberOf(m.config.ID))
 }
 
-func (c *claims) logWayOn(by znode.MemberID) {
-	hint := "this server has data of its own. If the other ensemble has been given up, stop its members: " +
-		"this server then serves again after initLimit. Otherwise, " + transport.HintChooseState
-	if c.permanent() {
-		hint = "its disk was empty or is an older copy; to join that ensemble, stop this server, write all server.N lines into zoo.cfg, " +
-			"and run understudy coordinator new-ensemble copy. To stay alone, stop that ensemble, and run new-ensemble keep here, " +
-			"or new-ensemble empty if this server has no data"
-	}
+func (c *claims) logWayOn(stranger *transport.Hello) {
 	var attributes []any
-	if by != 0 {
-		attributes = append(attributes, "member", roster.NumberOf(by))
+	if stranger != nil {
+		attributes = append(attributes, "member", roster.NumberOf(stranger.From))
 	}
 	c.m.View(func(machine *znode.Machine) { attributes = append(attributes, "znodesHere", machine.NodeCount()) })
+	hint := "this server has data of its own; " + transport.HintChooseState
+	switch {
+	case c.contested():
+		hint = "its disk may have been empty, or an older copy. To join that ensemble, stop this server, write all server.N lines into zoo.cfg, " +
+			"and run understudy coordinator new-ensemble copy. To stay alone, stop that ensemble, and run new-ensemble keep here, " +
+			"or new-ensemble empty if this server has no data"
+	case !c.changes.awaitsOthers():
+		c.m.logger.Error("a member of an earlier ensemble still runs; with a majority, that ensemble serves clients, too",
+			append(attributes, "hint", "stop its members, and run understudy coordinator new-ensemble copy on each")...)
+		return
+	}
 	c.m.logger.Error("another ensemble counts this server as its member; it serves no clients", append(attributes, "hint", hint)...)
 }

@@ -42,6 +42,8 @@ type Config struct {
 	// FirstStart is the operator's word that no listed member has data. An empty majority then begins an
 	// ensemble after InitLimit. Otherwise all members must answer.
 	FirstStart bool
+	// Chosen: the operator has chosen the state that this member began with. No other ensemble contests that.
+	Chosen bool
 	// Dir is the data directory; it is created if missing, and locked.
 	Dir string
 	// FS is the file system; nil is the operating system's.

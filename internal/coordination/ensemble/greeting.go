@@ -15,18 +15,28 @@ import (
 type greeter struct {
 	*membership
 	m           *Member
-	incarnation uint64        // with which the process has started
-	copies      sync.Map      // the incarnations of processes with copied directories
-	claimedBy   atomic.Uint32 // a member of another ensemble that has dialled this one as its own
-	otherList   atomic.Uint32 // a member that has dialled this one with another list, before any ensemble has begun
+	incarnation uint64                          // with which the process has started
+	copies      sync.Map                        // the incarnations of processes with copied directories
+	stranger    atomic.Pointer[transport.Hello] // of a member of another ensemble that has dialled this one
+	otherList   atomic.Uint32                   // a member that has dialled this one with another list, before any ensemble has begun
 }
+
+// noClaim replaces the hash of the list in a hello, unless sender and receiver are both on it (claims.go). Once the
+// ensemble has an id, the hash decides nothing else.
+const noClaim = 0
 
 // Hello makes this member's hello.
 func (g *greeter) Hello(to znode.MemberID, why transport.Purpose, status transport.HelloStatus) transport.Hello {
-	return transport.Hello{
+	h := transport.Hello{
 		Version: transport.HelloVersion, Purpose: why, Status: status, From: g.self, To: to,
 		Ensemble: g.m.log.Ensemble(), Members: g.hash(), Incarnation: g.incarnation,
 	}
+	r := g.roster()
+	listed := func(id znode.MemberID) bool { return r.Votes(id) || r.Observes(id) }
+	if h.Ensemble > wal.UnnamedEnsemble && (!listed(g.self) || !listed(to)) {
+		h.Members = noClaim
+	}
+	return h
 }
 
 // Check decides whether a hello comes from another member of this ensemble.
@@ -46,7 +56,7 @@ func (g *greeter) Check(h transport.Hello) transport.HelloStatus {
 		return transport.HelloOtherMembers
 	case h.Ensemble > wal.UnnamedEnsemble && mine > wal.UnnamedEnsemble && h.Ensemble != mine:
 		if h.To == g.self {
-			g.claimedBy.Store(uint32(h.From))
+			g.stranger.Store(&h)
 		}
 		return transport.HelloOtherEnsemble
 	case h.To != g.self:

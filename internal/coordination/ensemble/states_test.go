@@ -105,7 +105,8 @@ func (c *steppedCluster) anyServes() bool {
 // claim lets a member of another ensemble dial a member as one of its own.
 func claim(m *Stepped) error {
 	return m.Check(transport.Hello{
-		Version: transport.HelloVersion, Purpose: transport.PurposeStream, Status: transport.HelloMembers, From: 5, To: m.config.ID, Ensemble: 99,
+		Version: transport.HelloVersion, Purpose: transport.PurposeStream, Status: transport.HelloMembers, From: 5, To: m.config.ID,
+		Ensemble: 99, Members: 1,
 	}.Append(nil))
 }
 
@@ -146,7 +147,10 @@ func TestStates(t *testing.T) {
 			if claim(c.members[2]) == nil {
 				t.Error("a member of another ensemble is let in")
 			}
-		}, stateContested, ModeLooking, false, func(*testing.T, *steppedCluster) {}},
+		}, stateContested, ModeLooking, false, func(t *testing.T, c *steppedCluster) {
+			c.replaceDisk(3)
+			c.startWith(t, ids{1, 2, 3}, 1, 2, 3)
+		}},
 	} {
 		shown[test.state] = true
 		t.Run(test.name, func(t *testing.T) {
@@ -249,6 +253,7 @@ func TestTwoSingleServers(t *testing.T) {
 // before the others reached it. They are then down, or cut off.
 func TestClaimIsNotForgotten(t *testing.T) {
 	c := begun(t, 1)
+	c.startWith(t, ids{1}, 1) // how it began must outlast the process
 	if claim(c.members[0]) == nil {
 		t.Fatal("a member of another ensemble is let in")
 	}
@@ -263,9 +268,45 @@ func TestClaimIsNotForgotten(t *testing.T) {
 	if !wal.WasAlone(c.disks[0], "/data") {
 		t.Error("its directory counts as that of a member of several")
 	}
+	c.startWith(t, ids{1, 2}, 1, 2)
+	if c.run(t, func() bool { return c.members[0].members.votes(2) }) {
+		t.Error("it grows")
+	}
+	c.kill(2)
+	if c.startWith(t, ids{1}, 1); c.run(t, c.anyServes) {
+		t.Error("it serves after its lines were edited, and put back")
+	}
 	c.config.FirstStart = true
 	c.startWith(t, ids{1}, 1)
 	c.awaitState(t, 1, stateVoting)
+}
+
+// TestWhoContests: the machine of a member of an ensemble gets a single server of its own.
+func TestWhoContests(t *testing.T) {
+	old := begun(t, 1, 2, 3)
+	old.change(t, peersOf(1, 2))
+	old.awaitState(t, 3, stateGuest)
+	for _, test := range []struct {
+		name             string
+		from, to         znode.MemberID
+		chosen, contests bool
+	}{
+		{"a voter dials a member", 1, 2, false, true},
+		{"the operator has chosen the state", 1, 2, true, false},
+		{"a removed member dials", 3, 2, false, false},
+		{"a removed member is dialled", 1, 3, false, false},
+	} {
+		c := newMachines()
+		c.config.Joinable, c.config.Chosen, c.now = true, test.chosen, old.now
+		c.startWith(t, ids{test.to}, test.to)
+		m := c.awaitLeader(t)
+		if m.Check(old.members[test.from-1].Hello(test.to)) == nil {
+			t.Errorf("%s: a member of another ensemble is let in", test.name)
+		}
+		if stops := c.run(t, func() bool { return !m.Serving() }); stops != test.contests {
+			t.Errorf("%s: it stops serving: %v", test.name, stops)
+		}
+	}
 }
 
 // TestOlderCopyOfASoleVoter: the first member gets back its directory from before the ensemble grew.

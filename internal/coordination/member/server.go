@@ -127,7 +127,8 @@ func (c *Config) ofEnsemble() ensemble.Config {
 	noted, _ := c.notedSources()
 	return ensemble.Config{
 		ID: c.ID, Peers: c.Members, Observers: c.Observers, Seats: c.Seats, Lines: c.MemberLines,
-		Joinable: len(c.Members) > 0 && c.Reconfig.Enabled, Notes: c.readNotes(), FirstStart: noted[firstStart] != "",
+		Joinable: len(c.Members) > 0 && c.Reconfig.Enabled, Notes: c.readNotes(),
+		FirstStart: noted[firstStart] != "", Chosen: noted[importFolder] != "",
 		OnAllInterfaces: c.QuorumOnAllInterfaces, Security: c.MemberSecurity, Login: c.MemberLogin,
 		Dir: c.DataDir, FS: c.FS, Import: c.firstState, Found: c.found, CheckImport: c.checkSources,
 		TickTime: c.TickTime, InitLimit: c.InitLimit, SyncLimit: c.SyncLimit,

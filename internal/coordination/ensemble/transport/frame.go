@@ -42,7 +42,8 @@ import (
 //
 // members is a hash of the members' numbers and roles, and ensemble the id that the ensemble got at its first
 // start (0: not yet known). Members of another ensemble are refused. Addresses are not part of the
-// hash, as the same member may be known by several.
+// hash, as the same member may be known by several. A member with an id sends 0 instead, unless its list has
+// both itself and the receiver.
 const (
 	helloMagic       = "USTDYRFT"
 	HelloVersion     = 2
