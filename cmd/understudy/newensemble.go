@@ -5,7 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/member"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
 	"understudy/internal/process/server"
 )
@@ -14,6 +16,15 @@ import (
 func firstMembers(settings *config.Zoo) string {
 	converted := server.Member(settings, nil)
 	return converted.FirstMembers(settings.Members)
+}
+
+// lastTransaction says how far the state in a directory goes; "" if it has none that can be read.
+func lastTransaction(dataDir string) string {
+	machine, err := ensemble.ReadState(vfs.OS(), dataDir)
+	if err != nil || machine.LastZxid() == 0 {
+		return ""
+	}
+	return fmt.Sprintf("This member's state ends at transaction 0x%016x. A member with a higher number has later writes.\n", int64(machine.LastZxid()))
 }
 
 func newEnsembleCommand() *cobra.Command {
@@ -34,12 +45,12 @@ Stop all members. Run it with keep on one member, and with copy on each other on
     had acknowledged is lost.
   - The coordinators were cloned, or restored from a backup, while the original ones exist: run it on the
     clones, so that the members of the two ensembles refuse each other.
-  - The server.N lines have changed: keep the state of the last leader.
+  - The server.N lines have changed: stop the followers first and the leader last, and keep the leader's state.
   - Several servers with data of their own were configured as one ensemble: keep the data that counts.
   - Apache ZooKeeper has run again after understudy: import its data on every member.
 
-The files from before are kept in the folder replaced-TIME. To begin with those after all, rename that folder to
-import, and run the command with import.`,
+The command prints the member's last transaction, and keeps its files in the folder replaced-TIME. To begin with
+those after all, rename that folder to import, and run the command with import, and with copy on each other member.`,
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"keep", "copy", "import", "empty"},
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -51,7 +62,7 @@ import, and run the command with import.`,
 			if err := converted.CheckPart(part); err != nil {
 				return err
 			}
-			members := firstMembers(settings)
+			members := lastTransaction(settings.DataDir) + firstMembers(settings)
 			aside, err := member.BeginAgain(settings.DataDir, part)
 			if err != nil {
 				return err
