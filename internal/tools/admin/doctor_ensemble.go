@@ -151,7 +151,8 @@ func CheckEnsemble(members []MemberState) Findings {
 	case len(silent) == len(members):
 		found.add(Warning, "No coordinator answers on this machine's network: "+Some(silent)+".", "Check whether they run. If they do, run doctor on the machine of a broker.")
 	case len(missing) == len(members):
-		found.add(Critical, "The coordinators have no quorum, so no partition can get a new leader. These do not serve: "+Some(missing)+".", "Start those that are down. A majority must run and reach each other.")
+		found.add(Critical, "The coordinators have no quorum, so no partition can get a new leader. These do not serve: "+Some(missing)+".",
+			"Start those that are down. A majority must run and reach each other. The log of each one that runs says what it waits for.")
 	case len(idle) > 0:
 		found.add(Warning, "Coordinators that do not serve: "+Some(missing)+".", "These run, and their log says what they wait for: "+
 			Some(idle)+". They may be cut off, or have the data of another ensemble. Start any others.")

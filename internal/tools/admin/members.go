@@ -90,8 +90,9 @@ func (r RollCall) Needed() []string {
 func (r RollCall) check() (found Findings) {
 	if guests := r.Guests(); len(guests) > 0 {
 		found.add(Warning, fmt.Sprintf("These coordinators are not on the ensemble's list %v, and do not vote: %s.", r.List.Numbers(), Some(guests)),
-			"Stop them if they were removed. Otherwise stop no other member yet: add them with reconfig, "+
-				"or restart a majority of the listed members with the new server.N lines.")
+			"Stop them if they were removed. Otherwise stop no other member yet: start all new members, and add them with reconfig, "+
+				"or restart a majority of the listed members with the new server.N lines. If a reconfig has made the present list, "+
+				"restart those with the lines of /zookeeper/config first.")
 	}
 	if copying := r.Copying(); len(copying) > 0 {
 		found.add(Warning, "These coordinators copy the others' state, and do not vote yet: "+Some(copying)+".",

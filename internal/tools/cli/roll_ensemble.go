@@ -91,7 +91,8 @@ func (r *ensembleRoller) check(members []admin.MemberState) error {
 		needed = []string{r.ensemble.Servers}
 	}
 	if len(needed) > 0 && !r.downtime {
-		return fmt.Errorf("without one of %s, there is no quorum, and clients wait: name all members of the ensemble, or use --accept-downtime",
+		return fmt.Errorf("without one of %s, there is no quorum among the named members, and clients may have to wait: "+
+			"name all members of the ensemble, also those that leave, or use --accept-downtime",
 			admin.Some(needed))
 	}
 	return nil
