@@ -204,6 +204,10 @@ func (c *Config) syncTimeout() time.Duration {
 	return max(time.Second, time.Duration(c.SyncLimit)*c.TickTime)
 }
 
+// showsEnsemble reports whether clients see an ensemble, also if this server is alone: it then has a line, as with
+// ZooKeeper's standaloneEnabled=false.
+func (c *Config) showsEnsemble() bool { return c.Lines[c.ID] != "" }
+
 // initTimeout is initLimit.
 func (c *Config) initTimeout() time.Duration { return time.Duration(c.InitLimit) * c.TickTime }
 

@@ -22,7 +22,7 @@ func ReadMembers(fsys vfs.FS, dir string) (memberlist.List, error) {
 
 // Members is the list of members at one moment.
 type Members struct {
-	Peers    []roster.Peer // ascending; nil for a server that no other can join
+	Peers    []roster.Peer // ascending; nil for a single server without a line
 	Changing bool          // the list before still counts, too
 	// ACLVersion is for Reconfigure: the version of the ACL of /zookeeper/config that has permitted the change.
 	// nil: the ACL does not count.
@@ -45,7 +45,7 @@ func (m Members) List() memberlist.List {
 // Members returns the latest list that this member knows. It takes no lock. Until the first reconfig,
 // the addresses are those of this member's configuration.
 func (m *Member) Members() Members {
-	if m.members.alone() {
+	if m.members.alone() && !m.config.showsEnsemble() {
 		return Members{}
 	}
 	r := m.members.roster()

@@ -107,7 +107,7 @@ func (m *Member) mode() Mode {
 	switch c := m.behaviour(); {
 	case !m.Serving() || !c.serves:
 		return ModeLooking
-	case c.mode != ModeStandalone && m.view.Load().leader == m.config.ID:
+	case (c.mode != ModeStandalone || m.config.showsEnsemble()) && m.view.Load().leader == m.config.ID:
 		return ModeLeader
 	case m.members.roster().Weightless(m.config.ID):
 		return ModeFollower

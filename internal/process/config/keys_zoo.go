@@ -134,7 +134,7 @@ var zooKeys = index(sorted(zooTLSKeys("ssl.", "clients"), zooTLSKeys("ssl.quorum
 	{"snapshotSizeFactor", Double, "0.33", nil, readOnly, noEffect, "chooses how a follower catches up"},
 	{"sslQuorum", Bool, "false", nil, readOnly, supported, "Whether members connect to each other with TLS."},
 	{"sslQuorumReloadCertFiles", Bool, "false", nil, readOnly, noEffect, "reads changed certificates again; that is always done"},
-	{"standaloneEnabled", Bool, "true", nil, readOnly, supported, "With false and reconfigEnabled, an ensemble can have a single participant, and grow without a restart."},
+	{"standaloneEnabled", Bool, "true", nil, readOnly, supported, "With false, a single server reports itself as a leader. With reconfigEnabled, too, it can grow without a restart."},
 	{"superUser", String, "", nil, readOnly, supported, "A user of SASL whom no ACL restricts. superUser.N adds others."},
 	{"syncEnabled", Bool, "true", nil, readOnly, noEffect, "lets observers keep no log; they do"},
 	{"syncLimit", Int, unset, atLeast(1), readOnly, supported, "Ticks after which a stalled connection between members is closed."},

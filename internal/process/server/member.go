@@ -54,6 +54,8 @@ func Member(settings *config.Zoo, logger *slog.Logger) member.Config {
 	}
 	if len(settings.Members) > 1 || settings.Reconfig && !settings.Standalone {
 		converted.LocalSessions = zkserver.LocalSessions{Enabled: settings.LocalSessions, Upgrade: settings.UpgradeSessions} // a single server has none
+	}
+	if len(settings.Members) > 1 || !settings.Standalone && (settings.Reconfig || !settings.Members[settings.MyID].Observer) {
 		converted.Members, converted.MemberLines = map[znode.MemberID]string{}, map[znode.MemberID]string{}
 		converted.Seats = map[znode.MemberID]memberlist.Seat{}
 		for _, p := range roster.PeersOf(settings.Members) {
