@@ -420,9 +420,23 @@ func (c *changes) next() *roster.Roster {
 		if c.now.Sub(c.warned) > waitingLogInterval {
 			c.warned = c.now
 			c.m.logger.Warn("the new list of members waits for members that lack the data", "missing", missing)
+			c.handOverFor(missing, r)
 		}
 	}
 	return c.withGuests(r)
+}
+
+// handOverFor lets a member with the new lines lead, if this one lacks them and does not reach a member that the change waits for. A
+// leader that is to leave is never restarted, so it would neither dial that member nor let it in.
+func (c *changes) handOverFor(missing []znode.MemberID, r *roster.Roster) {
+	unknown := func(id znode.MemberID) bool { return !c.members.connected(id) && !r.Votes(id) }
+	if c.wish.changes(r) || !slices.ContainsFunc(missing, unknown) {
+		return
+	}
+	edited := slices.DeleteFunc(r.Voters(), func(id znode.MemberID) bool { return c.met[id] == nil || !c.met[id].Wish.changes(r) })
+	if successor := c.successorOf(edited); successor != 0 {
+		c.node.TransferLeader(uint64(successor))
+	}
 }
 
 // hasOlderVersion reports whether a member may be of a version that does not know changes.

@@ -20,6 +20,7 @@ type claims struct {
 	changes *changes
 
 	olderCopy bool
+	dialledAt time.Time // by any member of another ensemble
 	loggedAt  time.Time
 }
 
@@ -27,10 +28,19 @@ func (c *claims) contested() bool {
 	return c.olderCopy || c.changes.wish.Contested && !c.m.config.FirstStart
 }
 
+// hasRival reports whether a server that waits for a longer list is dialled by another ensemble. It serves no clients in
+// any case, so this only names the likely cause.
+func (c *claims) hasRival() bool {
+	return c.now.Sub(c.dialledAt) < c.m.config.initTimeout() && c.changes.awaitsOthers()
+}
+
 func (c *claims) tick() {
 	stranger := c.m.greeter.stranger.Swap(nil)
 	if !c.members.decidesAlone() || c.members.roster().Listed != 0 {
 		stranger = nil
+	}
+	if stranger != nil {
+		c.dialledAt = c.now
 	}
 	claimed := stranger != nil && stranger.Members != noClaim
 	if claimed && !c.m.config.Chosen && !c.m.config.FirstStart {
@@ -40,7 +50,7 @@ func (c *claims) tick() {
 		c.olderCopy = true
 		c.remember()
 	}
-	if (c.contested() || claimed || stranger != nil && c.changes.awaitsOthers()) && c.now.Sub(c.loggedAt) >= waitingLogInterval {
+	if (c.contested() || claimed || c.hasRival()) && c.now.Sub(c.loggedAt) >= waitingLogInterval {
 		c.loggedAt = c.now
 		c.logWayOn(stranger)
 	}

@@ -52,7 +52,7 @@ func (l *loop) state() state {
 		return stateJoining
 	case l.recovery.active:
 		return stateCopying
-	case l.claims.contested():
+	case l.claims.contested(), l.claims.hasRival():
 		return stateContested
 	case l.changes.awaitsOthers():
 		return stateGrowing

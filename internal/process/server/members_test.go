@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -555,4 +556,81 @@ func TestTwoServersWithData(t *testing.T) {
 		m.hasData()
 		m.awaitMembers(3)
 	}
+}
+
+// TestLeaderLeavesForALateMember: only the followers get the new lines, so the leader and the new member do not know each other.
+func TestLeaderLeavesForALateMember(t *testing.T) {
+	all := newMachines(t, 4)
+	for _, m := range all[:3] {
+		m.configure(lines(all[:3]...)).start()
+	}
+	all[0].write()
+	next := slices.DeleteFunc(slices.Clone(all), func(m *machine) bool { return m.running != nil && m.mode() == "leader" })
+	for _, m := range next {
+		m.configure(lines(next...)).start()
+		m.awaitReady()
+	}
+	last := all[3]
+	last.eventually(func() error {
+		if mode := last.mode(); mode == "observer" {
+			return errors.New(mode)
+		}
+		return nil
+	})
+}
+
+func (m *machine) mode() string {
+	m.awaitReady()
+	return admin.GlanceAtEnsemble(m.t.Context(), zkclient.Config{Servers: m.addr})[0].Mode
+}
+
+// TestEnsembleOfOne: without reconfig, it needs no port for members, and keeps the data of a single server.
+func TestEnsembleOfOne(t *testing.T) {
+	m := newMachines(t, 1)[0]
+	const line = "server.1=unknown.invalid:2888:3888"
+	m.configure(line).start()
+	m.write()
+	m.configure(line, "standaloneEnabled=false").start()
+	m.hasData()
+	if mode, list := m.mode(), string(m.do(zkclient.GetConfig(false)).Data); mode != "leader" || !strings.HasPrefix(list, line) {
+		t.Errorf("it reports %s, and the list %q", mode, list)
+	}
+}
+
+// TestKeptStateIsChosen: only the operator's choice protects a single server from the claims of another ensemble.
+func TestKeptStateIsChosen(t *testing.T) {
+	all := grown(t)
+	for _, m := range all {
+		m.stop()
+	}
+	kept := all[0].configure(reconfigurable, strings.Replace(all[0].line, ":1;", ":2;", 1)) // the note no longer counts
+	kept.beginAgain(member.KeepState)
+	kept.start()
+	kept.awaitReady()
+	_, converted := kept.settings() // it restarts with a log that the test reads
+	log := &awaitedLog{text: "another ensemble counts|an earlier ensemble", found: make(chan struct{}, 1)}
+	converted.Logger = slog.New(slog.NewTextHandler(log, nil))
+	kept.stop()
+	var err error
+	kept.running, err = member.Start(t.Context(), converted)
+	kept.must(err)
+	all[1].start()
+	<-log.found
+	kept.hasData()
+}
+
+// awaitedLog signals a line that matches a regular expression.
+type awaitedLog struct {
+	text  string
+	found chan struct{}
+}
+
+func (l *awaitedLog) Write(line []byte) (int, error) {
+	if regexp.MustCompile(l.text).Match(line) {
+		select {
+		case l.found <- struct{}{}:
+		default:
+		}
+	}
+	return len(line), nil
 }
