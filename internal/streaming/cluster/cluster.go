@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -146,6 +147,17 @@ type Broker struct {
 	// ForgottenTopics are then the topics of which the broker has partitions that the ensemble does not
 	// know. The zero id represents any topic.
 	ForgottenTopics []TopicID
+	// UnassignedTopics are the topics of which the broker had records at its start, in partitions that were
+	// assigned to other brokers only.
+	UnassignedTopics []TopicID
+	// LacksRecords is set if, at the broker's start, a partition without other replicas had lost its folder or
+	// committed records.
+	LacksRecords bool
+}
+
+// HasForgotten reports whether a topic is among ForgottenTopics.
+func (b *Broker) HasForgotten(id TopicID) bool {
+	return slices.Contains(b.ForgottenTopics, id) || slices.Contains(b.ForgottenTopics, TopicID{})
 }
 
 // EpochReserve is how many leader epochs are left out above those that the logs show. Replicas that

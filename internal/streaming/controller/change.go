@@ -86,7 +86,7 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 			continue
 		}
 		if next.LeaderEpoch > p.state.LeaderEpoch {
-			next.LeaderEpoch = w.aboveFloor(next.LeaderEpoch)
+			next.LeaderEpoch = w.aboveFloor(next.LeaderEpoch) + w.gap(p, &next)
 		}
 		next.ControllerEpoch, next.AsOf = w.epoch, newest
 		if w.keepsAsOf(p, &next) {
@@ -125,6 +125,18 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 			w.changeChunk(fresh, wanted, decide, each, done)
 		})
 	})
+}
+
+// gap returns how many leader epochs are left out before a leader begins that has not been in sync all the time.
+// Nothing shows whether the cluster has been in this state before, and was then restored. A client, another
+// broker or a copy of a disk may have the epochs that followed then. If they were used again, logs with
+// different records would look the same. So the clock varies the distance.
+func (w *stateWriter) gap(p *partition, next *cluster.PartitionState) cluster.LeaderEpoch {
+	leader := w.brokers[next.Leader]
+	if leader == nil || !leader.Ours || !next.LeaderEpoch.Plausible() || p.inquiry == nil && !w.restarted(p, leader) {
+		return 0
+	}
+	return cluster.EpochReserve + cluster.LeaderEpoch(w.now.UnixMilli()%(10*cluster.EpochReserve))
 }
 
 // refuseLaterController reports a partition that a later controller has written. So this controller

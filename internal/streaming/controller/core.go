@@ -70,6 +70,7 @@ func NewCore(config CoreConfig) *Core {
 	c.inquiries = &inquiries{
 		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments, wait: settings.ReplicaWait,
 	}
+	c.reassignments.ask = c.inquiries.ask
 	c.requested = &requestedElections{shared: s, elections: c.elections, inquiries: c.inquiries, imbalancePercent: settings.LeaderImbalancePercent}
 	c.topicNodes = &topicNodes{shared: s, elections: c.elections, inquiries: c.inquiries, idOf: config.TopicID}
 	c.deletions = &deletions{

@@ -722,20 +722,9 @@ func suspectsDuringAMove(t *testing.T) *world {
 	return w
 }
 
-// Broker 4 is asked where its log ends. Then the log is deleted, and the replica is added again.
-func TestAnswerAboutADeletedLogDoesNotCount(t *testing.T) {
-	w := suspectsDuringAMove(t)
-	w.move(2, 3, 1)
-	w.move(4, 5)
-	end := logEnd{epoch: 1, offset: 100}
-	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: end, 2: end, 3: end, 4: end}, nil)
-	if state := w.state("t", 0); state.Leader != 2 || slices.Contains(state.ISR, 4) {
-		t.Errorf("state %+v", state)
-	}
-}
-
 // A reassignment is overridden by one whose target is in sync, but that cannot complete: all brokers are
-// suspect. The replica that only the first one had added must not stay in the ISR without its log.
+// suspect. The replica that only the first one had added leaves the ISR. It keeps its log, which may be
+// the only copy.
 func TestOverriddenReassignmentLeavesTheISR(t *testing.T) {
 	for name, override := range map[string]func(*world){
 		"by this controller": func(w *world) { w.move(2, 3) },
@@ -754,7 +743,11 @@ func TestOverriddenReassignmentLeavesTheISR(t *testing.T) {
 			if state := w.state("t", 0); state.Leader >= 0 || !slices.Equal(state.ISR, ids(2, 3, 1)) {
 				t.Errorf("state %+v", state)
 			}
-			wantDeleted(t, w, 4)
+			for _, send := range w.sends {
+				if r, ok := send.Request.(*kmsg.StopReplicaRequest); ok && r.Topics[0].PartitionStates[0].Delete {
+					t.Errorf("broker %d deletes its log", send.To)
+				}
+			}
 		})
 	}
 }

@@ -35,7 +35,7 @@ func (m *model) aboveFloor(epoch cluster.LeaderEpoch) cluster.LeaderEpoch {
 // mayHaveLogs reports whether brokers have reported folders that may belong to a new partition.
 func (m *model) mayHaveLogs(p *partition) bool {
 	for _, b := range m.brokers {
-		if slices.Contains(b.ForgottenTopics, p.topic.id) || slices.Contains(b.ForgottenTopics, cluster.TopicID{}) {
+		if b.HasForgotten(p.topic.id) {
 			return true
 		}
 	}
@@ -55,16 +55,22 @@ func (m *model) needsAdjusting(p *partition) bool {
 }
 
 // suspect reports whether an ISR member may not be the process that was in sync. Then nothing is known
-// about its log. Apache's brokers cannot be asked about theirs, and a single replica has no rival.
+// about its log. Apache's brokers cannot be asked about theirs, and a single replica has no rival
+// unless it lacks records.
 func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	if b == nil || !b.Ours || len(p.assignment.Replicas) < 2 || !slices.Contains(p.state.ISR, id) {
+	if b == nil || !b.Ours || len(p.assignment.Replicas) < 2 && !b.LacksRecords || !slices.Contains(p.state.ISR, id) {
 		return false
 	}
-	if m.bounced(p, id) { // a new session of the same process is no restart
-		return b.FirstEpoch == 0 || p.state.Predates(b.FirstEpoch)
+	if m.bounced(p, id) {
+		return m.restarted(p, b)
 	}
 	return p.state.Leader < 0 // it was registered when the partition lost its leader, and could not lead
+}
+
+// restarted reports whether a broker's process is newer than a partition's state. A new session is no restart.
+func (m *model) restarted(p *partition, b *broker) bool {
+	return p.state.Predates(b.Epoch) && (b.FirstEpoch == 0 || p.state.Predates(b.FirstEpoch))
 }
 
 // eligible returns a function that reports whether a replica can be elected: it is online, not

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )
@@ -213,5 +215,37 @@ func TestOperatorDecidesAfterARestoreWithoutFolders(t *testing.T) {
 	w.waitForAnswers(time.Hour)
 	if got := w.state("t", 0); got.Leader != cluster.NoBroker {
 		t.Errorf("%d leads", got.Leader)
+	}
+}
+
+// The only replica has no folder. It leads after the wait, unless another broker has records of the topic. Then
+// the operator repeats the reassignment, and the election waits for the answer of that broker.
+func TestSingleReplicaWithoutAFolder(t *testing.T) {
+	for _, moved := range []bool{false, true} {
+		w := newWorld(t)
+		id := w.addTopic("t", ids(1))
+		w.addState("t", &cluster.PartitionState{Leader: 1, ISR: ids(1)})
+		w.registerOurs(cluster.Broker{ID: 1, LacksRecords: true})
+		w.electedCore(1)
+		ends := map[cluster.BrokerID]logEnd{1: {epoch: cluster.NoLeaderEpoch, lost: true}, 2: {epoch: 1, offset: 100}}
+		w.tellLogEnds(ends, nil)
+		want := cluster.BrokerID(1)
+		if moved {
+			want = 2
+			w.registerOurs(cluster.Broker{ID: 2, UnassignedTopics: []cluster.TopicID{id}})
+			w.step(brokersChanged{})
+		}
+		w.waitForAnswers(time.Hour)
+		if moved {
+			unclean := kmsg.NewPtrElectLeadersRequest()
+			unclean.Version, unclean.ElectionType = 2, electionUnclean
+			w.move(2)
+			w.step(electLeaders{unclean})
+			w.tellLogEnds(ends, nil)
+			w.step(electLeaders{unclean})
+		}
+		if got := w.state("t", 0); got.Leader != want {
+			t.Errorf("moved: %v: %+v", moved, got)
+		}
 	}
 }

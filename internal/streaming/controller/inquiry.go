@@ -96,10 +96,7 @@ type inquiry struct {
 	// but each incarnation is asked, because an earlier one may not have made it yet.
 	begins map[cluster.BrokerID]epochBegin
 	asked  map[cluster.BrokerID]cluster.BrokerEpoch // since the last tick, so that no broker is asked twice in a row
-	// deleted are the replicas that a reassignment has dropped since the inquiry began. Their answers no longer
-	// hold, and without a leader their logs stay empty if they are added again.
-	deleted []cluster.BrokerID
-	logged  bool // logStuck has logged why there is no leader
+	logged bool                                     // logStuck has logged why there is no leader
 	// vouched is set if, according to the last assessment, the furthest log has all committed records.
 	vouched bool
 }
@@ -373,7 +370,6 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		case b == nil || !q.online(p.tp)(id):
 			absent = true
 		case !b.Ours: // Apache's broker, outside the ISR: it is not asked
-		case slices.Contains(p.inquiry.deleted, id):
 		case !p.inquiry.knows(b): // no answer yet, or none possible: the broker does not host the replica
 			absent, silent, silentISR = true, true, silentISR || member
 		default:
@@ -422,7 +418,7 @@ func (p *partition) survives(rules topicRules) bool {
 	}
 	short := filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
 		end, answered := p.inquiry.ends[id]
-		return !answered || slices.Contains(p.inquiry.deleted, id) || end.lost && end.damagedTo <= 0
+		return !answered || end.lost && end.damagedTo <= 0
 	})
 	kept := func(id cluster.BrokerID) bool { return p.has(id) && !slices.Contains(short, id) }
 	return slices.ContainsFunc(p.state.ISR, kept) || len(short) < min(minISR, len(p.assignment.Replicas))
@@ -506,12 +502,12 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 		return true
 	}
 	// If all replicas are in sync, none is left for an operator to wait for. If none has a record, the partition
-	// may have been too new for a folder. Or its records have moved since a backup, which their brokers report.
+	// may have been too new for a folder, unless there is a sign of its records on another broker.
 	if v == ifSurvives && len(p.state.ISR) == len(p.assignment.Replicas) {
 		if slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.inquiry.ends[id].offset > 0 }) {
 			return true
 		}
-		if q.epochFloor() == 0 {
+		if !q.mayBeElsewhere(p) {
 			return q.now.Sub(p.inquiry.since) >= q.wait
 		}
 	}
@@ -519,6 +515,25 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 		q.logStuck(p)
 	}
 	return false
+}
+
+// mayBeElsewhere reports whether a broker that is no replica may have a partition's records. They can have
+// moved there since a backup.
+func (q *inquiries) mayBeElsewhere(p *partition) bool {
+	for id, b := range q.brokers {
+		if b.EpochFloor > 0 || !p.has(id) && (p.inquiry.ends[id].offset > 0 || slices.Contains(b.UnassignedTopics, p.topic.id)) {
+			return true
+		}
+	}
+	return false
+}
+
+// expectsAnswer reports whether a running replica has not answered, and has not had the time for it.
+func (q *inquiries) expectsAnswer(p *partition) bool {
+	return slices.ContainsFunc(p.assignment.Replicas, func(id cluster.BrokerID) bool {
+		return q.canBeAsked(p, id) && !p.inquiry.knows(q.brokers[id]) &&
+			(!slices.Contains(p.inquiry.returned, id) || q.now.Sub(p.inquiry.since) < q.wait)
+	})
 }
 
 // furthest returns the state in which the furthest log leads, and the equal logs are in sync.
@@ -533,30 +548,21 @@ func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool
 	}
 	next = p.state
 	next.Leader = candidates[0]
-	next.LeaderEpoch = q.nextEpoch(p, len(candidates) < len(p.assignment.Replicas))
+	next.LeaderEpoch = p.nextEpoch()
 	next.Recovery = cluster.Recovered
 	next.ISR = filter(candidates, func(id cluster.BrokerID) bool { return p.inquiry.preferred(id, next.Leader) == 0 })
 	return next, true
 }
 
-// nextEpoch returns a leader epoch well above the state's and all answers. If the ensemble has forgotten
-// epochs, a client or a missing replica may know later ones. That replica may even have records of the epoch
-// that this same calculation gave before the restore, and logs with different records would look the same.
-// So the clock varies the distance.
-func (q *inquiries) nextEpoch(p *partition, missing bool) cluster.LeaderEpoch {
+// nextEpoch returns a leader epoch above the state's and all answers. stateWriter adds a gap.
+func (p *partition) nextEpoch() cluster.LeaderEpoch {
 	epoch := p.state.LeaderEpoch
 	for _, end := range p.inquiry.ends {
 		if end.epoch.Plausible() {
 			epoch = max(epoch, end.epoch)
 		}
 	}
-	switch {
-	case !epoch.Plausible(): // there is no room left for gaps
-		return epoch + 1
-	case missing:
-		return epoch + cluster.EpochReserve + cluster.LeaderEpoch(q.now.UnixMilli()%(10*cluster.EpochReserve))
-	}
-	return epoch + cluster.EpochReserve
+	return epoch + 1
 }
 
 // logStuck logs once why a partition has no leader.
@@ -566,7 +572,7 @@ func (q *inquiries) logStuck(p *partition) {
 	}
 	p.inquiry.logged = true
 	q.log(slog.LevelError, "no leader: committed records are missing from every in-sync replica that is back; "+
-		"return its disk, start the absent brokers, or accept the loss "+
+		"return its disk, start the absent brokers, reassign it to brokers that have its folder, or accept the loss "+
 		"with unclean.leader.election.enable or kafka-leader-election --election-type unclean",
 		"topic", p.tp.Topic, "partition", p.tp.Partition, "replicas", p.assignment.Replicas, "isr", p.state.ISR,
 		"absent", filter(p.assignment.Replicas, func(id cluster.BrokerID) bool { return !q.online(p.tp)(id) }))

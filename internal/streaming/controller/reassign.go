@@ -22,6 +22,7 @@ import (
 type reassignments struct {
 	shared
 	states *stateWriter
+	ask    func() // inquiries.ask, for the added replicas of a partition without a leader
 	// zkMoves is the unfinished rest of /admin/reassign_partitions; nil if the znode does not
 	// exist.
 	zkMoves map[cluster.TopicPartition][]cluster.BrokerID
@@ -76,7 +77,12 @@ func (r *reassignments) start(moves []move, done func()) {
 				waiting = append(waiting, m.p)
 			}
 		}
-		r.announceWithout(waiting, dropped, func() { r.complete(parts, done) })
+		r.announceWithout(waiting, dropped, func() {
+			if slices.ContainsFunc(parts, func(p *partition) bool { return p.state.Leader < 0 }) {
+				r.ask()
+			}
+			r.complete(parts, done)
+		})
 	})
 }
 
@@ -256,17 +262,22 @@ func (r *reassignments) resume(started []cluster.BrokerID, done func()) {
 }
 
 // announceWithout is announce, and then deletes the replicas that cancellations have left, once they are out
-// of the ISR.
+// of the ISR. If the partition has had no leader, they only stop: they may have the only copies of its records.
 func (r *reassignments) announceWithout(parts []*partition, cancelled map[*partition][]cluster.BrokerID, done func()) {
+	led := map[*partition]bool{}
+	for _, p := range parts {
+		led[p] = p.state.Leader >= 0 || !p.known
+	}
 	r.announce(parts, func() {
 		for _, p := range parts {
 			for _, id := range cancelled[p] {
 				if slices.Contains(p.state.ISR, id) {
 					continue
 				}
-				r.tellStop(id, p, true)
-				if p.inquiry != nil {
-					p.inquiry.deleted = append(p.inquiry.deleted, id)
+				r.tellStop(id, p, led[p])
+				if !led[p] {
+					r.log(slog.LevelWarn, "a dropped replica keeps its folder, because the partition has no leader",
+						"topic", p.tp.Topic, "partition", p.tp.Partition, "broker", id)
 				}
 			}
 		}

@@ -71,6 +71,8 @@ func (r *requestedElections) check(p *partition, unclean bool) error {
 		return kerr.InvalidTopicException
 	case unclean && p.known && r.leaderOnline(p):
 		return kerr.ElectionNotNeeded
+	case unclean && p.inquiry != nil && r.inquiries.expectsAnswer(p): // that replica may have the only copy
+		return refusal.New(kerr.EligibleLeadersNotAvailable, "A running replica of %v has not yet said where its log ends. Try again.", p.tp)
 	case !unclean && p.known && len(p.assignment.Replicas) > 0 && p.state.Leader == p.assignment.Replicas[0]:
 		return kerr.ElectionNotNeeded
 	case !p.known && unclean:

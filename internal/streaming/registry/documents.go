@@ -76,10 +76,12 @@ type brokerDocument struct {
 type brokerExtension struct {
 	// UncleanStop marks a broker of understudy, whatever its value. It is written as true, so that the
 	// controllers of earlier versions compare the logs after every restart, too.
-	UncleanStop     *bool               `json:"unclean_stop,omitempty"`
-	FirstEpoch      cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
-	EpochFloor      cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
-	ForgottenTopics []string            `json:"forgotten_topic_ids,omitempty"`
+	UncleanStop      *bool               `json:"unclean_stop,omitempty"`
+	FirstEpoch       cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
+	EpochFloor       cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
+	ForgottenTopics  []string            `json:"forgotten_topic_ids,omitempty"`
+	UnassignedTopics []string            `json:"unassigned_topic_ids,omitempty"`
+	LacksRecords     bool                `json:"lacks_records,omitempty"`
 }
 
 // EncodeBroker returns a broker's registration, in version 5.
@@ -102,14 +104,30 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 	if broker.Rack != "" {
 		doc.Rack = &broker.Rack
 	}
-	doc.FirstEpoch, doc.EpochFloor = broker.FirstEpoch, broker.EpochFloor
-	for _, id := range broker.ForgottenTopics {
-		doc.ForgottenTopics = append(doc.ForgottenTopics, id.String())
-	}
+	doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords = broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords
+	doc.ForgottenTopics, doc.UnassignedTopics = formatTopicIDs(broker.ForgottenTopics), formatTopicIDs(broker.UnassignedTopics)
 	if broker.Ours {
 		doc.UncleanStop = &broker.Ours
 	}
 	return mustMarshal(doc)
+}
+
+func formatTopicIDs(ids []cluster.TopicID) (texts []string) {
+	for _, id := range ids {
+		texts = append(texts, id.String())
+	}
+	return texts
+}
+
+func parseTopicIDs(ids *[]cluster.TopicID, texts []string) error {
+	for _, text := range texts {
+		id, err := cluster.ParseTopicID(text)
+		if err != nil {
+			return err
+		}
+		*ids = append(*ids, id)
+	}
+	return nil
 }
 
 func formatEndpoint(endpoint cluster.Endpoint) string {
@@ -134,13 +152,9 @@ func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 		return broker, malformed(what, data, err)
 	}
 	broker.Rack, broker.Ours = doc.Rack, doc.UncleanStop != nil
-	broker.FirstEpoch, broker.EpochFloor = doc.FirstEpoch, doc.EpochFloor
-	for _, text := range doc.ForgottenTopics {
-		topic, err := cluster.ParseTopicID(text)
-		if err != nil {
-			return broker, malformed(what, data, err)
-		}
-		broker.ForgottenTopics = append(broker.ForgottenTopics, topic)
+	broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords = doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords
+	if err := errors.Join(parseTopicIDs(&broker.ForgottenTopics, doc.ForgottenTopics), parseTopicIDs(&broker.UnassignedTopics, doc.UnassignedTopics)); err != nil {
+		return broker, malformed(what, data, err)
 	}
 	if doc.Version < 1 {
 		return broker, malformed(what, data, "no version")
