@@ -281,7 +281,7 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 			return
 		}
 		kept := filterPartitions(m.partitionsOn(event.id), func(p *partition) bool { // see mayAllBeDead
-			return m.leaderOnline(p) && slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return m.bounced(p, id) })
+			return m.leaderOnline(p) && slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return m.bounced(p, id) || !m.online(p.tp)(id) })
 		})
 		if len(kept) > 0 {
 			m.elections.adjust(kept, "broker restarted", func(map[cluster.BrokerID]int) {})

@@ -71,11 +71,24 @@ func (e *elections) electionsFirst(parts []*partition) []*partition {
 // decide returns the next state of a partition, and whether it has to be written.
 func (e *elections) decide(p *partition, unclean bool) (cluster.PartitionState, bool, error) {
 	next, write, err := e.decideLeader(p, unclean)
+	if write && e.mayAllHaveDiedBefore(p, &next) { // the others stay until onLeaderAndISR
+		next.ISR, write = p.state.ISR, next.Leader != p.state.Leader
+	}
 	if err != nil || !e.isBehind(p) {
 		return next, write, err
 	}
 	next.LeaderEpoch = max(next.LeaderEpoch, p.state.LeaderEpoch+1) // which raises it
 	return next, true, nil
+}
+
+// mayAllHaveDiedBefore reports whether an ISR would shrink to brokers that may have died before this one started,
+// as when all machines have lost power. If such a broker became the only member, the partition would wait for it.
+func (e *elections) mayAllHaveDiedBefore(p *partition, next *cluster.PartitionState) bool {
+	self := e.brokers[e.self]
+	older := func(id cluster.BrokerID) bool {
+		return slices.Contains(p.state.ISR, id) && e.registered(id) && e.brokers[id].Epoch < self.Epoch
+	}
+	return self != nil && next.Leader >= 0 && len(filter(next.ISR, older)) == len(next.ISR) && e.mayAllBeDead(p, next)
 }
 
 func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionState, bool, error) {

@@ -513,20 +513,58 @@ func TestUncleanElectionTakesTheFurthestLog(t *testing.T) {
 	}
 }
 
-// The same state of a backup is used twice, with a replica missing that has records of the first time.
-func TestEpochsDifferIfAReplicaIsMissing(t *testing.T) {
-	var epochs []cluster.LeaderEpoch
-	for _, later := range []time.Duration{0, 1234 * time.Millisecond} {
-		w := newStoppedWorld(t, ids(1))
-		w.now = w.now.Add(later)
-		w.returned(1)
-		w.electedCore(9)
-		w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 7000, offset: 10}}, nil)
-		w.waitForAnswers(defaultReplicaWait)
-		epochs = append(epochs, w.state("t", 0).LeaderEpoch)
+// The same state of a backup is used twice. A copy of a disk may have records of the first time.
+func TestEpochsDifferAfterEachRestore(t *testing.T) {
+	for _, replicas := range [][]cluster.BrokerID{ids(1), ids(1, 2)} {
+		var epochs []cluster.LeaderEpoch
+		for _, later := range []time.Duration{0, 1234 * time.Millisecond} {
+			w := newWorld(t)
+			w.now = w.now.Add(later)
+			w.addTopic("t", replicas)
+			w.addState("t", &cluster.PartitionState{Leader: 1, LeaderEpoch: 7000, ISR: replicas})
+			w.returned(1)
+			w.returned(2)
+			w.electedCore(1)
+			w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 7000, offset: 10}, 2: {epoch: 7000, offset: 10}}, nil)
+			epochs = append(epochs, w.state("t", 0).LeaderEpoch)
+		}
+		if epochs[0] == epochs[1] || slices.Min(epochs) < 7000+cluster.EpochReserve {
+			t.Errorf("replicas %v: leader epochs %v", replicas, epochs)
+		}
 	}
-	if epochs[0] == epochs[1] || slices.Min(epochs) < 7000+cluster.EpochReserve {
-		t.Errorf("leader epochs %v", epochs)
+}
+
+// All machines have lost power, and the ensemble still has the old registrations. Broker 3 never returns.
+func TestISRDoesNotShrinkToADeadBroker(t *testing.T) {
+	for _, dead := range []bool{true, false} {
+		w := newWorld(t)
+		for _, id := range ids(1, 2, 3) {
+			w.returned(id)
+		}
+		w.addTopic("t", ids(1, 2, 3))
+		w.addState("t", &cluster.PartitionState{Leader: 1, ISR: ids(1, 2, 3)})
+		w.returned(4)
+		w.electedCore(4)
+		for _, id := range ids(1, 2) {
+			w.unregister(id)
+			w.step(brokersChanged{})
+		}
+		want := ids(3)
+		if dead {
+			want = ids(1, 2)
+			w.returned(1)
+			w.returned(2)
+			w.step(brokersChanged{})
+			w.unregister(3)
+			w.step(brokersChanged{})
+			w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 20}, 2: {offset: 20}}, nil)
+			w.waitForAnswers(defaultReplicaWait)
+		} else {
+			w.step(leaderAndISRAnswered{3, w.epochOf(3), &kmsg.LeaderAndISRResponse{}})
+		}
+		if got := w.state("t", 0); got.Leader != want[0] || !slices.Equal(got.ISR, want) {
+			t.Errorf("dead: %v: %+v", dead, got)
+		}
 	}
 }
 
