@@ -114,3 +114,74 @@ func TestRepeatedDeletionSparesTheNextTopic(t *testing.T) {
 		}
 	}
 }
+
+// No leader has changed since the backup, so only the id of the topic shows that the ensemble is older.
+func TestTopicNewerThanTheBackup(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 1)
+	c.stopAll()
+	backup := c.backup()
+	c.startAll()
+	c.createOn("t", 1)
+	c.write("t", 3)
+	c.stopAll()
+	c.restore(backup)
+	c.startAll()
+	c.until("the registration is read", func() bool { return len(c.brokers[1].witness.Brokers()) == 1 })
+	c.createOn("t", 1)
+	c.check("after the restore", c.reader("t"))
+}
+
+// A folder is left over from a topic that was deleted before the backup. A restore does not bring it back.
+func TestDeletedTopicIsNotForgotten(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 1)
+	c.createOn("t", 1)
+	c.write("t", 3)
+	deleted := c.brokers[1].logs.Get(t0).TopicID()
+	if err := c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.TopicPath("t")); err != nil {
+		t.Fatal(err)
+	}
+	c.stopAll()
+	backup := c.backup()
+	c.startAll()
+	c.createOn("newer", 1)
+	c.write("newer", 1)
+	c.stopAll()
+	c.restore(backup)
+	c.startAll()
+	if self := c.brokers[1].session.Self(); len(self.ForgottenTopics) != 1 || self.HasForgotten(deleted) {
+		t.Errorf("forgotten: %v, deleted: %v", self.ForgottenTopics, deleted)
+	}
+}
+
+// The only replica has moved since the backup. Both brokers say so when they register.
+func TestSingleReplicaMovedSinceTheBackup(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createOn("t", 1)
+	c.write("t", 3)
+	c.stopAll()
+	backup := c.backup()
+	move := func() {
+		moved, err := kadm.NewClient(c.client()).AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"t": {0: {2}}})
+		if err = errors.Join(err, moved.Error()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.startAll()
+	move()
+	c.until("the move has ended", func() bool { return c.brokers[1].logs.Get(t0) == nil })
+	c.stopAll()
+	c.restore(backup)
+	c.startAll()
+	if one, two := c.brokers[1].session.Self(), c.brokers[2].session.Self(); !one.LacksRecords || len(two.UnassignedTopics) != 1 {
+		t.Fatalf("registrations: %+v, %+v", one, two)
+	}
+	move()
+	c.until("an unclean election succeeds", func() bool {
+		results, err := kadm.NewClient(c.client()).ElectLeaders(t.Context(), kadm.ElectLiveReplica, kadm.TopicsSet{"t": {0: {}}})
+		return err == nil && results["t"][0].Err == nil
+	})
+	c.check("after the restore", c.reader("t"))
+}

@@ -30,7 +30,15 @@ func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
 	if err != nil {
 		return err
 	}
-	known, err := k.registry.TopicAssignments(ctx, slices.Sorted(maps.Keys(topics)), false)
+	clock, err := k.registry.TopicClock(ctx)
+	if err != nil {
+		return err
+	}
+	names, err := k.registry.Topics(ctx, false)
+	if err != nil {
+		return err
+	}
+	known, err := k.registry.TopicAssignments(ctx, names, false)
 	if err != nil {
 		return err
 	}
@@ -38,21 +46,37 @@ func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
 		return err
 	}
 	k.reportUnassigned(logs, known)
-	older := unbound && len(logs) > 0 && len(known) == 0 || k.ensembleIsOlder(logs, known, states)
+	k.lacksRecords = k.lacksOnlyCopy(known)
+	exists := func(l *commitlog.Log) bool { _, found := known[l.TopicPartition().Topic]; return found }
+	older := unbound && len(logs) > 0 && !slices.ContainsFunc(logs, exists) || k.ensembleIsOlder(logs, known, states, clock)
 	if older {
-		k.epochFloor, k.forgottenTopics = latestEpoch(logs)+1, unknownTopics(logs, known)
+		k.epochFloor, k.forgottenTopics = latestEpoch(logs)+1, unknownTopics(logs, known, clock)
 		k.logger.Warn("the data of ZooKeeper are older than this broker's logs; leader epochs and producer ids continue above those in the logs",
 			"leaderEpochsBelow", k.epochFloor)
 	}
 	return k.skipProducerIDs(ctx, logs, older)
 }
 
-// ensembleIsOlder reports whether the ensemble has forgotten a partition or a leader epoch of a topic that
-// it knows. Elections do not depend on the answer: it only keeps numbers from being used again.
+// lacksOnlyCopy returns cluster.Broker.LacksRecords.
+func (k *Keeper) lacksOnlyCopy(known map[string]registry.TopicAssignment) bool {
+	for name, topic := range known {
+		for number, assignment := range topic.Partitions {
+			if !slices.Equal(assignment.Replicas, []cluster.BrokerID{k.id}) {
+				continue
+			}
+			if l := k.logs.Get(cluster.TopicPartition{Topic: name, Partition: number}); l == nil || l.LostTail() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// ensembleIsOlder reports whether the ensemble has forgotten a topic, a partition or a leader epoch.
 //
-// A topic is its id. A folder with another id is left over from a topic that was deleted, and says nothing
-// about the ensemble. A folder without an id belongs to the topic if the partition is assigned to this broker.
-func (k *Keeper) ensembleIsOlder(logs []*commitlog.Log, known map[string]registry.TopicAssignment, states []journal.State) bool {
+// A topic is its id. A folder with another id is left over from a topic that was deleted, unless the id is
+// newer than the ensemble. A folder without an id belongs to the topic if the partition is assigned to this broker.
+func (k *Keeper) ensembleIsOlder(logs []*commitlog.Log, known map[string]registry.TopicAssignment, states []journal.State, clock registry.TopicClock) bool {
 	epochs := make(map[cluster.TopicPartition]cluster.LeaderEpoch, len(states))
 	for i := range states {
 		epochs[states[i].Partition] = states[i].LeaderEpoch
@@ -62,6 +86,8 @@ func (k *Keeper) ensembleIsOlder(logs []*commitlog.Log, known map[string]registr
 		topic, found := known[tp.Topic]
 		assignment, exists := topic.Partitions[tp.Partition]
 		switch {
+		case id != topic.ID && clock.Before(id):
+			return true
 		case !found:
 			return false
 		case id.IsZero() || topic.ID.IsZero():
@@ -80,9 +106,11 @@ func (k *Keeper) ensembleIsOlder(logs []*commitlog.Log, known map[string]registr
 const unknownTopicsMax = 10_000
 
 // unknownTopics returns cluster.Broker.ForgottenTopics.
-func unknownTopics(logs []*commitlog.Log, known map[string]registry.TopicAssignment) (ids []cluster.TopicID) {
+func unknownTopics(logs []*commitlog.Log, known map[string]registry.TopicAssignment, clock registry.TopicClock) (ids []cluster.TopicID) {
 	for _, l := range logs {
-		if _, exists := known[l.TopicPartition().Topic].Partitions[l.TopicPartition().Partition]; !exists {
+		topic := known[l.TopicPartition().Topic]
+		_, exists := topic.Partitions[l.TopicPartition().Partition]
+		if other := topic.ID != l.TopicID(); other && clock.Before(l.TopicID()) || !exists && (!other || !clock.After(l.TopicID())) {
 			ids = append(ids, l.TopicID())
 		}
 	}
@@ -154,13 +182,16 @@ func (k *Keeper) logsOf(topic string) []*commitlog.Log {
 const foldersNamed = 10
 
 // reportUnassigned names the folders that the ensemble does not know, or has not assigned to this
-// broker. They take space, but nothing reads them.
+// broker. They take space, but nothing reads them. The registration names their topics.
 func (k *Keeper) reportUnassigned(logs []*commitlog.Log, known map[string]registry.TopicAssignment) {
 	var unassigned []string
 	for _, l := range logs {
 		tp := l.TopicPartition()
 		if assignment, found := known[tp.Topic].Partitions[tp.Partition]; !found || !slices.Contains(assignment.Replicas, k.id) {
 			unassigned = append(unassigned, l.Path())
+			if found && l.TopicID() == known[tp.Topic].ID && l.EndOffset() > 0 && len(k.unassignedTopics) < unknownTopicsMax {
+				k.unassignedTopics = slices.Compact(append(k.unassignedTopics, l.TopicID()))
+			}
 		}
 	}
 	if len(unassigned) > 0 {

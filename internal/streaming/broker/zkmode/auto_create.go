@@ -165,7 +165,9 @@ func (a *AutoCreator) write(ctx context.Context, topic string) error {
 	case err != nil:
 		return kerr.LeaderNotAvailable
 	case id.IsZero():
-		id = registry.NewTopicID()
+		if id, err = a.logs.unusedID(ctx); err != nil {
+			return err
+		}
 	case config == nil: // the default retention might delete the records
 		if _, warned := a.refused.LoadOrStore(topic, true); !warned {
 			a.Logger.Warn("topic not created automatically: brokers have records of it; create it with its former settings", "topic", topic)

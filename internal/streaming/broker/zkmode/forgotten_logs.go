@@ -9,7 +9,6 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/refusal"
-	"understudy/internal/streaming/registry"
 )
 
 // ForgottenLogs finds the logs of topics that the ensemble has forgotten, after it was lost or restored. A topic
@@ -23,11 +22,19 @@ type ForgottenLogs struct {
 // NewTopicID returns the id for a topic that is about to be created.
 func (f *ForgottenLogs) NewTopicID(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error) {
 	id, err := f.find(ctx, topic, partitions)
-	if err != nil || id.IsZero() {
-		return registry.NewTopicID(), err
+	if err != nil {
+		return id, err
+	}
+	if id.IsZero() {
+		return f.unusedID(ctx)
 	}
 	f.Logger.Warn("the new topic gets the records that brokers have of it", "topic", topic, "topicID", id)
 	return id, nil
+}
+
+func (f *ForgottenLogs) unusedID(ctx context.Context) (cluster.TopicID, error) {
+	clock, err := f.Registry.TopicClock(ctx)
+	return clock.NewID(), err
 }
 
 // find returns the id that most forgotten logs of the topic's first partitions have, or the zero id.
@@ -42,6 +49,9 @@ func (f *ForgottenLogs) find(ctx context.Context, topic string, partitions int32
 			return most, refusal.New(kerr.BrokerNotAvailable, "Broker %d may have records of this topic, and does not answer: %v.", b.ID, err)
 		}
 		for _, id := range ids {
+			if !b.HasForgotten(id) { // the topic was deleted
+				continue
+			}
 			if counts[id]++; counts[id] > counts[most] {
 				most = id
 			}
