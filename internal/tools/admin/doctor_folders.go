@@ -20,6 +20,7 @@ type folder struct {
 	path      string
 	topic     string
 	partition int32
+	size      int64
 	otherID   string // the topic id on disk, if the cluster's topic has another one
 
 	truncations []cluster.Truncation
@@ -43,7 +44,7 @@ func readFolders(ctx context.Context, client *Client) (folders []folder, failed 
 					if p.IsFuture {
 						continue
 					}
-					f := folder{broker: shard.Meta.NodeID, path: path.Join(dir.Dir, fmt.Sprintf("%s-%d", topic.Topic, p.Partition)), topic: topic.Topic, partition: p.Partition}
+					f := folder{broker: shard.Meta.NodeID, path: path.Join(dir.Dir, fmt.Sprintf("%s-%d", topic.Topic, p.Partition)), topic: topic.Topic, partition: p.Partition, size: p.Size}
 					p.UnknownTags.Each(func(tag uint32, value []byte) {
 						if tag == cluster.OtherTopicIDTag && len(value) == len(cluster.TopicID{}) {
 							f.otherID = cluster.TopicID(value).String()
@@ -99,6 +100,20 @@ func (s *ClusterState) assigns(f *folder) bool {
 	return topic != nil && uint(f.partition) < uint(len(topic.Partitions)) && slices.Contains(topic.Partitions[f.partition].Replicas, f.broker)
 }
 
+// largerCopies returns the folders of a partition that have more bytes than those of its in-sync replicas.
+func (s *ClusterState) largerCopies(p *Partition) (copies []folder) {
+	var largest int64
+	for _, f := range s.folders {
+		if f.topic != p.Topic || f.partition != p.Partition || f.otherID != "" {
+			continue
+		}
+		if copies = append(copies, f); slices.Contains(p.InSync, f.broker) {
+			largest = max(largest, f.size)
+		}
+	}
+	return slices.DeleteFunc(copies, func(f folder) bool { return f.size <= largest })
+}
+
 // checkFolders finds partitions on disk that the cluster does not use.
 func (s *ClusterState) checkFolders() Findings {
 	var found Findings
@@ -115,9 +130,9 @@ func (s *ClusterState) checkFolders() Findings {
 		switch {
 		case f.otherID != "":
 			found.add(Critical, fmt.Sprintf("Broker %d does not serve %s: the topic has the id %s, but the records in %s have the id %s.", f.broker, name, ids[f.topic], f.path, f.otherID),
-				"The topic was created again while the old records stayed. Stop the broker, move the folder away, and start the broker. "+
-					"Only if no replica has a record of the new topic can it have the old ones instead: stop all its brokers, delete the file "+
-					"partition.metadata in all its folders, start the brokers, and set the offsets of its groups again.")
+				"The topic was created again, or ZooKeeper was restored. To serve the folder's records, if no replica has others: stop all "+
+					"brokers of the topic, delete the file partition.metadata in all its folders, start the brokers, and set the offsets of "+
+					"its groups again. If the records are of a deleted topic, stop the broker, move the folder away, and start the broker.")
 		case !slices.Contains(replicas[name], f.broker):
 			unused[f.broker] = append(unused[f.broker], f.path)
 		}
@@ -125,7 +140,8 @@ func (s *ClusterState) checkFolders() Findings {
 	for _, id := range s.Brokers {
 		if len(unused[id]) > 0 {
 			found.add(Note, fmt.Sprintf("Broker %d has partitions on disk that the cluster has not assigned to it: %s.", id, Some(unused[id])),
-				"If ZooKeeper has lost the topics, create them again with the same number of partitions. Otherwise stop the broker, and move the folders away.")
+				"After a restore or a loss of ZooKeeper they may be the only copies: before producers start, create the topics again with "+
+					"the same partitions and brokers, and repeat the reassignments. Otherwise stop the broker, and move the folders away.")
 		}
 	}
 	return found

@@ -147,7 +147,7 @@ func (s *ClusterState) checkLeaders(g *partitionGroups) Findings {
 		f := found.add(Critical, "Partitions without a leader, which clients can neither write nor read: "+namesOf(partitions)+".", remedy)
 		p := partitions[0]
 		f.Kind = NoLeader
-		f.LastResort = fmt.Sprintf("Only if these disks are lost: this elects a leader of %v that lacks acknowledged records.", p)
+		f.LastResort = fmt.Sprintf("Only if these disks are lost: this elects a leader of %v that may lack acknowledged records.", p)
 		f.LastResortCommand = fmt.Sprintf("kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d",
 			s.bootstrap(), p.Topic, p.Partition)
 	}
@@ -168,8 +168,29 @@ func (s *ClusterState) checkLeaders(g *partitionGroups) Findings {
 			remedy = "Start " + BrokerList(down) + ". " + remedy
 		}
 		add(g.waiting, remedy)
+		s.adviseOnMovedRecords(&found[len(found)-1], g.waiting[0])
 	}
 	return found
+}
+
+// adviseOnMovedRecords adds to the finding about a partition without a leader where its records may have moved.
+func (s *ClusterState) adviseOnMovedRecords(finding *Finding, p *Partition) {
+	var assigned, unassigned []int32
+	for _, f := range s.largerCopies(p) {
+		if s.assigns(&f) {
+			assigned = append(assigned, f.broker)
+		} else {
+			unassigned = append(unassigned, f.broker)
+		}
+	}
+	switch {
+	case len(unassigned) > 0:
+		finding.Remedy = fmt.Sprintf("More of %v is on %s, unassigned. If ZooKeeper was restored, repeat the reassignments since the backup, "+
+			"and run doctor again. Otherwise: ", p, BrokerList(unassigned)) + finding.Remedy
+	case len(assigned) > 0:
+		finding.LastResort = fmt.Sprintf("More of %v is on %s. If it has moved there since a restored backup, this election finds its records. "+
+			"Otherwise run it only if the disks are lost: the leader may lack acknowledged records.", p, BrokerList(assigned))
+	}
 }
 
 // coordinatorTopics are the topics in which coordinators keep their state.

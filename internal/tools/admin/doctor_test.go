@@ -331,3 +331,17 @@ func TestDiagnoseApacheData(t *testing.T) {
 		}
 	}
 }
+
+// After a restore, the records of a partition without a leader are on broker 2.
+func TestAdviceOnMovedRecords(t *testing.T) {
+	for want, replicas := range map[string][]int32{"repeat the reassignments": {1}, "this election finds its records": {2, 1}} {
+		s := &ClusterState{
+			Brokers: []int32{1, 2},
+			Topics:  []Topic{{Name: "t", Partitions: []Partition{{Topic: "t", Leader: -1, Replicas: replicas, InSync: []int32{1}}}}},
+			folders: []folder{{broker: 1, topic: "t"}, {broker: 2, topic: "t", size: 100}},
+		}
+		if f := s.checkLeaders(s.group())[0]; !strings.Contains(f.Remedy+f.LastResort, want) {
+			t.Errorf("replicas %v: %+v", replicas, f)
+		}
+	}
+}
