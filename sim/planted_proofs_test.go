@@ -202,6 +202,7 @@ var coordinationProofs = map[string]string{
 	"sync-read":             "sync without asking the leader",
 	"tree-model":            "a create does not count in its parent",
 	"two-majorities":        "the new list counts without the old one",
+	"vote-without-state":    "a member gets a vote while it copies",
 	"watch-lost":            "setWatches forgets children",
 	"watch-order":           "exists of a missing node leaves no watch",
 	"watch-spurious":        "one-shot watch stays",
