@@ -184,8 +184,8 @@ func TestRollEnsemble(t *testing.T) {
 	}
 }
 
-// The files list two more members, which do not run. With the second restart that list counts, and all three are needed.
-func TestRollEndsWhenALongerListCounts(t *testing.T) {
+// The files give one member most of the weight. With the second restart that list counts, and the member is needed.
+func TestRollEndsWhenAnEditedListCounts(t *testing.T) {
 	longtest.Require(t)
 	binary, _, remove, err := fleet.Build(t.Context())
 	if err != nil {
@@ -206,7 +206,7 @@ func TestRollEndsWhenALongerListCounts(t *testing.T) {
 	files, _ := filepath.Glob(filepath.Join(dir, "*", "zoo.cfg"))
 	for _, file := range files {
 		lines, err := os.ReadFile(file)
-		lines = append(lines, "\nserver.4=127.0.0.1:1:2\nserver.5=127.0.0.1:3:4\n"...)
+		lines = append(lines, "\ngroup.1=1:2:3\nweight.1=5\n"...)
 		if err := errors.Join(err, os.WriteFile(file, lines, 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -221,7 +221,7 @@ func TestRollEndsWhenALongerListCounts(t *testing.T) {
 		}
 		return r.poll(ctx, 0, func() string {
 			if len(admin.CallRoll(admin.AskEnsemble(ctx, ensemble)).Needed()) == 0 {
-				return "the longer list does not count"
+				return "the edited list does not count"
 			}
 			return ""
 		})
