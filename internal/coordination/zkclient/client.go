@@ -95,6 +95,9 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	if deadline, ok := ctx.Deadline(); ok && cfg.ConnectTimeout <= 0 { // one silent server must not use up all the time
+		c.cfg.ConnectTimeout = min(c.cfg.ConnectTimeout, max(time.Until(deadline)/time.Duration(len(c.servers)), time.Second))
+	}
 	go c.deliver()
 	go c.run()
 	go c.keepalive()

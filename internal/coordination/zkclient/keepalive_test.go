@@ -134,6 +134,20 @@ func TestSessionLeavesAStalledServerIfThereIsAnother(t *testing.T) {
 	}
 }
 
+func TestEveryServerGetsAShareOfTheCallersTime(t *testing.T) {
+	s := startServer(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	c, err := Connect(ctx, Config{Servers: s.addr + strings.Repeat(","+s.addr, 9), SessionTimeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Abandon()
+	if c.cfg.ConnectTimeout > 2*time.Second {
+		t.Errorf("each of ten servers gets %v", c.cfg.ConnectTimeout)
+	}
+}
+
 func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
 	config, session := &Config{SilenceTimeout: 300 * time.Millisecond}, Session{Timeout: 6 * time.Second, Grace: time.Second}
 	var watch silenceWatch
