@@ -200,6 +200,10 @@ func TestExplainLast(t *testing.T) {
 			o.Controller, o.Brokers = 2, o.Brokers[1:]
 			o.States[0].ISR = o.States[0].ISR[:2]
 		}, []string{"", "", "", "", proven + "Start broker 1 again: until then, 1 partition has fewer copies."}},
+		{"its disk hangs", []Wave{died}, func(o *Overview) {
+			o.Unresponsive = Verdict{{Broker: 1, Directory: "/logs"}}
+			o.States[0].ISR = o.States[0].ISR[:2]
+		}, []string{"", "", "", "", proven + "Until broker 1 works again, 1 partition has fewer copies.", ""}},
 		{"some partitions are elected later", []Wave{died, wave(2, time.Second, election("b", 0, 1, -1, Lost, NoRule, 0))}, func(o *Overview) {
 			o.Controller, o.Brokers = 2, o.Brokers[1:]
 			o.States[1].Leader = -1

@@ -220,6 +220,8 @@ func (o *Overview) outlook(f *Failover) string {
 		return fmt.Sprintf("%sLook into the controller's log: %s.", lost, haveNoLeader(leaderless))
 	case len(missing) > 0:
 		return fmt.Sprintf("%s%s again: until then, %s fewer copies.", lost, start, partitionsHave(len(lagging)))
+	case len(lagging) > 0 && len(o.Unresponsive) > 0:
+		return fmt.Sprintf("%sUntil broker %d works again, %s fewer copies.", lost, o.Unresponsive[0].Broker, partitionsHave(len(lagging)))
 	case len(lagging) > 0:
 		return fmt.Sprintf("%sWait: %s replicas that are catching up.", lost, partitionsHave(len(lagging)))
 	}

@@ -113,6 +113,9 @@ func (s *ClusterState) checkPartitions() Findings {
 	add(Critical, g.refusing, "Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync", catchUp)
 	lastInSync := brokersOf(slices.Concat(g.offline, g.waiting), func(p *Partition) []int32 { return p.InSync })
 	for _, id := range slices.Sorted(maps.Keys(g.byDeadBroker)) {
+		if slices.ContainsFunc(s.unresponsive, func(u journal.UnresponsiveBroker) bool { return int32(u.Broker) == id }) {
+			continue // it runs, and metadata only leaves it out; see CheckUnresponsive
+		}
 		remedy := DownRemedy
 		if slices.Contains(lastInSync, id) {
 			remedy = "Start it with its own disk: it may have records that no other broker has."

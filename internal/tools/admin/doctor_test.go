@@ -63,6 +63,11 @@ func TestDiagnoseCluster(t *testing.T) {
 				s.unresponsive = journal.Verdict{{Broker: 2, Directory: "/data", Since: time.Unix(0, 0)}}
 			}, "critical: The disk of broker 2 (/data) has not answered since 1970-01-01 00:00:00 UTC.",
 		},
+		"a silent broker, which metadata leaves out": {
+			func(s *ClusterState, _ *Partition) {
+				s.Brokers, s.unresponsive = []int32{1, 2}, journal.Verdict{{Broker: 3, Witnesses: []cluster.BrokerID{1, 2}, Since: time.Unix(0, 0)}}
+			}, "critical: Broker 3 has not answered brokers 1, 2 since 1970-01-01 00:00:00 UTC, although its session lives.",
+		},
 		"a dead broker": {
 			func(s *ClusterState, p *Partition) {
 				s.Brokers = []int32{1, 2}
