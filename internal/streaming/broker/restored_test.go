@@ -127,6 +127,9 @@ func TestTopicNewerThanTheBackup(t *testing.T) {
 	c.stopAll()
 	c.restore(backup)
 	c.startAll()
+	c.createOn("other", 1) // neither this nor a restart hides it
+	c.stopAll()
+	c.startAll()
 	c.until("the registration is read", func() bool { return len(c.brokers[1].witness.Brokers()) == 1 })
 	c.createOn("t", 1)
 	c.check("after the restore", c.reader("t"))

@@ -30,15 +30,15 @@ func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
 	if err != nil {
 		return err
 	}
-	clock, err := k.registry.TopicClock(ctx)
-	if err != nil {
-		return err
-	}
 	names, err := k.registry.Topics(ctx, false)
 	if err != nil {
 		return err
 	}
 	known, err := k.registry.TopicAssignments(ctx, names, false)
+	if err != nil {
+		return err
+	}
+	clock, err := k.registry.TopicClock(ctx) // after the topics: one may be deleted in between
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (k *Keeper) ensembleIsOlder(logs []*commitlog.Log, known map[string]registr
 		topic, found := known[tp.Topic]
 		assignment, exists := topic.Partitions[tp.Partition]
 		switch {
-		case id != topic.ID && clock.Before(id):
+		case isOther(known, l) && clock.Before(id):
 			return true
 		case !found:
 			return false
@@ -102,15 +102,20 @@ func (k *Keeper) ensembleIsOlder(logs []*commitlog.Log, known map[string]registr
 	})
 }
 
+// isOther reports whether the ensemble has no topic of a log's name, or one with another id.
+func isOther(known map[string]registry.TopicAssignment, l *commitlog.Log) bool {
+	topic, found := known[l.TopicPartition().Topic]
+	return !found || !topic.ID.IsZero() && topic.ID != l.TopicID()
+}
+
 // unknownTopicsMax keeps a registration far below the size that a znode can have.
 const unknownTopicsMax = 10_000
 
 // unknownTopics returns cluster.Broker.ForgottenTopics.
 func unknownTopics(logs []*commitlog.Log, known map[string]registry.TopicAssignment, clock registry.TopicClock) (ids []cluster.TopicID) {
 	for _, l := range logs {
-		topic := known[l.TopicPartition().Topic]
-		_, exists := topic.Partitions[l.TopicPartition().Partition]
-		if other := topic.ID != l.TopicID(); other && clock.Before(l.TopicID()) || !exists && (!other || !clock.After(l.TopicID())) {
+		_, exists := known[l.TopicPartition().Topic].Partitions[l.TopicPartition().Partition]
+		if other := isOther(known, l); other && clock.Before(l.TopicID()) || !exists && (!other || !clock.After(l.TopicID())) {
 			ids = append(ids, l.TopicID())
 		}
 	}
