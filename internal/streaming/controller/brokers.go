@@ -118,7 +118,12 @@ func (m *membership) startup(started []cluster.BrokerID) {
 	for _, p := range m.partitionsOn(started...) {
 		m.tellLeader(filter(p.assignment.Replicas, func(id cluster.BrokerID) bool { return slices.Contains(started, id) }), p, false)
 	}
-	m.elections.retry("broker started", func(p *partition) bool { return p.status != statusOnline || m.isBehind(p) }, func() {
+	unsettled := func(p *partition) bool {
+		// An ISR keeps its lost members while its leader is suspected, too. The leader could add no other next to them.
+		lost := func(id cluster.BrokerID) bool { return !m.online(p.tp)(id) }
+		return p.status != statusOnline || m.isBehind(p) || slices.Contains(started, p.state.Leader) && slices.ContainsFunc(p.state.ISR, lost)
+	}
+	m.elections.retry("broker started", unsettled, func() {
 		m.inquiries.ask()
 		m.reassignments.resume(started, func() {
 			m.deletions.resume(started)

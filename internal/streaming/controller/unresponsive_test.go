@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 )
 
 func TestOnlyTransactionCoordinatorsLeaveABrokenLink(t *testing.T) {
@@ -25,4 +26,19 @@ func TestOnlyTransactionCoordinatorsLeaveABrokenLink(t *testing.T) {
 	if got := w.state("t", 0); got.Leader != 1 {
 		t.Errorf("another topic's leader has moved: %+v", got)
 	}
+}
+
+func TestADeadFollowerLeavesTheISRWhenItsLeaderRespondsAgain(t *testing.T) {
+	w := newWorld(t)
+	for id := cluster.BrokerID(1); id <= 3; id++ {
+		w.register(id)
+	}
+	w.addTopic("t", ids(2, 3))
+	w.electedCore(1)
+	w.step(verdictChanged{&journal.Verdict{{Broker: 2, Epoch: w.epochOf(2)}, {Broker: 3, Epoch: w.epochOf(3)}}})
+	w.unregister(3)
+	w.step(brokersChanged{})
+	wantState(t, w, 2, 0, 2, 3)
+	w.step(verdictChanged{&journal.Verdict{}})
+	wantState(t, w, 2, 1, 2)
 }
