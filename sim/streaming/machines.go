@@ -46,7 +46,7 @@ func (w *world) outage() {
 		return
 	}
 	victim := w.brokers[w.Rand.IntN(len(w.brokers))]
-	o := outage{w: w, victim: victim}
+	o := outage{w: w, victim: victim, incarnation: victim.incarnation}
 	for _, b := range w.brokers {
 		if b != victim {
 			o.cutFrom = append(o.cutFrom, b.id)
@@ -89,17 +89,19 @@ func (w *world) outage() {
 }
 
 type outage struct {
-	w       *world
-	victim  *broker
-	cutFrom []cluster.BrokerID
-	oneLink bool
-	peers   bool // it runs, and is cut off from all other brokers
+	w      *world
+	victim *broker
+	// incarnation is the victim's. A fault from before may still kill it, and then it is silent no longer.
+	incarnation int
+	cutFrom     []cluster.BrokerID
+	oneLink     bool
+	peers       bool // it runs, and is cut off from all other brokers
 }
 
 // stalls reports whether a partition that the other replicas could serve does not commit what it is given.
 func (o *outage) stalls(p *partitionTruth) bool {
 	state, victim := p.state(), o.victim.id
-	if p.gone || state == nil {
+	if p.gone || state == nil || o.victim.incarnation != o.incarnation {
 		return false
 	}
 	healthy := slices.DeleteFunc(slices.Clone(p.replicas), func(id cluster.BrokerID) bool {
@@ -108,7 +110,7 @@ func (o *outage) stalls(p *partitionTruth) bool {
 	switch {
 	case len(healthy) < o.w.config.minISR:
 		return false
-	case state.Leader < 0:
+	case state.Leader < 0 || !o.w.brokers[state.Leader-1].listening():
 		return true
 	case o.peers && slices.Equal(state.ISR, []cluster.BrokerID{victim}):
 		// The simulator's lag time can be shorter than the witnesses' limit. Then the leader has removed its
