@@ -17,10 +17,11 @@ import (
 // ClientID marks the pings, which no quota and no provoked fault may delay.
 const ClientID = "understudy-witness"
 
-// Pong completes the answer to a ping. An isolated broker refuses its partitions, and cannot tell the ensemble. So
-// it asks the witnesses that still reach it to report it. Silence would do that, too. But then brokers that are all
-// isolated would never hear each other again.
+// Pong completes the answer to a ping. A broker that reaches no other can neither follow nor lead transactions, and its
+// own word does not count. So it asks the witnesses that still reach it to report it. Silence would do that, too. But then
+// brokers that are all isolated would never hear each other again.
 func (w *Witness) Pong(response *kmsg.ApiVersionsResponse) *kmsg.ApiVersionsResponse {
+	w.pinged.Store(true)
 	if w.isolated.Load() {
 		response.ErrorCode = kerr.BrokerNotAvailable.Code
 	}

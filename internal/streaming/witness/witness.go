@@ -79,13 +79,15 @@ type Witness struct {
 	wanted      atomic.Pointer[[]journal.Silence] // this witness's reports
 	changed     queue.Signal                      // wanted, or something in the ensemble
 	brokersRead atomic.Bool                       // view has the present registrations
-	isolated    atomic.Bool                       // that is the standing
+	isolated    atomic.Bool                       // see Pong
+	pinged      atomic.Bool                       // since the last tick
 
 	// Used by watch alone.
 	seen      *view
 	peers     []*peer
 	evidence  evidence
 	brokenFor int                         // ticks in a row at which a link was broken
+	oneWayFor int                         // ticks at which others reached this broker, since it has heard none of them
 	silentFor map[cluster.BrokerEpoch]int // ticks since each silent broker has been in the verdict
 	standing  cluster.Standing
 }
@@ -221,6 +223,11 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 		w.wanted.Store(&reports)
 		w.changed.Wake()
 	}
+	if pinged := w.pinged.Swap(false); !w.evidence.hearsNobody() {
+		w.oneWayFor = 0
+	} else if pinged {
+		w.oneWayFor++
+	}
 	w.checkLinks()
 	w.checkSilences()
 }
@@ -299,7 +306,7 @@ func (w *Witness) conclude() {
 		lease = 0
 	}
 	w.config.OnStanding(standing, lease)
-	w.isolated.Store(standing == cluster.Isolated)
+	w.isolated.Store(standing == cluster.Isolated || w.oneWayFor >= ticksPerTimeout) // peers that have just woken answer sooner
 	if before := w.standing; standing != before {
 		w.standing = standing
 		if max(before, standing) >= cluster.Isolated {
@@ -320,13 +327,14 @@ func (w *Witness) conclude() {
 	}
 }
 
+func (e *evidence) hearsNobody() bool { return e.peers > 1 && e.silent == e.peers }
+
 // standing decides whether this broker may have been replaced. Apache's controllers do not heed a verdict.
 func (e *evidence) standing(unresponsive, heeded bool) cluster.Standing {
-	hearsNobody := e.peers > 1 && e.silent == e.peers
 	switch {
 	case unresponsive && heeded, e.unlisted:
 		return cluster.Excluded
-	case !e.connected && hearsNobody:
+	case !e.connected && e.hearsNobody():
 		return cluster.Isolated
 	case unresponsive, !e.connected, e.peers > 1 && 2*e.silent > e.peers:
 		return cluster.Doubtful

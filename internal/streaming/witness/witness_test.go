@@ -224,14 +224,48 @@ func (a *answering) Start(_ kmsg.Request, done func(kmsg.Response, error)) {
 	done(a.witness.Pong(kmsg.NewPtrApiVersionsResponse()), nil)
 }
 
-// A firewall can let connections in, and none out.
-func TestIsolatedBrokerIsReportedAndStillCountsAsHeard(t *testing.T) {
+// connectedWitness has a session, and a disk that works.
+func connectedWitness(t *testing.T) *Witness {
 	w := New(Config{
+		Controller: func() cluster.BrokerID { return 1 }, OnStanding: func(cluster.Standing, time.Duration) {},
 		Self: 1, Timeout: time.Second, Runner: background.New(), Logger: slog.New(slog.DiscardHandler),
 		Epoch: func() cluster.BrokerEpoch { return 10 }, Connected: func() bool { return true }, Reconnect: func(cluster.Endpoint) {},
 		Stalled: func(cluster.BrokerID) bool { return false }, HungDirectory: func(int) string { return "" },
 	})
-	defer w.Stop()
+	t.Cleanup(w.Stop)
+	return w
+}
+
+// A firewall can let connections in, and none out.
+func TestBrokerThatIsReachedAndReachesNobodySaysSo(t *testing.T) {
+	w := connectedWitness(t)
+	for id := range cluster.BrokerID(2) {
+		p := &peer{w: w, broker: cluster.Broker{ID: 2 + id}}
+		p.mu.busy, p.mu.silent, p.mu.since = true, true, time.Now()
+		w.peers = append(w.peers, p)
+	}
+	tick := func() { w.tick(t.Context(), time.Now(), false); w.conclude() }
+	says := func() bool { return w.Pong(kmsg.NewPtrApiVersionsResponse()).ErrorCode != 0 }
+	for range 100 { // the others may be frozen
+		tick()
+	}
+	for range ticksPerTimeout {
+		if says() {
+			t.Fatal("it has not waited for the answers of peers that wake")
+		}
+		tick()
+	}
+	if !says() {
+		t.Fatal("it does not say so")
+	}
+	w.peers[0].mu.answered(time.Now())
+	if tick(); says() {
+		t.Error("it says so although it hears a peer")
+	}
+}
+
+func TestIsolatedBrokerIsReportedAndStillCountsAsHeard(t *testing.T) {
+	w := connectedWitness(t)
 	other, p := &answering{}, &peer{w: w, broker: cluster.Broker{ID: 2, Epoch: 20}}
 	p.mu.connection, p.mu.floor, w.peers = other, time.Second, []*peer{p}
 	for _, isolated := range []bool{false, true, false} {
