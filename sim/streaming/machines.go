@@ -40,7 +40,7 @@ func (w *world) outage() {
 		}
 	}
 	whole := func() bool {
-		return w.settled() && !slices.ContainsFunc(w.brokers, func(b *broker) bool { return !b.listening() })
+		return w.settled() && !w.hasReports() && !slices.ContainsFunc(w.brokers, func(b *broker) bool { return !b.listening() })
 	}
 	if w.Advance(w.Now()+20*time.Second, whole); !whole() {
 		return
@@ -154,6 +154,12 @@ func (c *zkClient) State() zkclient.State {
 		return zkclient.Disconnected
 	}
 	return zkclient.Connected
+}
+
+// hasReports reports whether a witness has not yet withdrawn a report.
+func (w *world) hasReports() bool {
+	stat, _ := w.ensemble.machine.Exists(registry.PathSilences)
+	return stat.NumChildren > 0
 }
 
 // noteReports remembers which witnesses have reported which brokers.
