@@ -116,6 +116,8 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 	options := []kgo.Opt{kgo.ConsumeResetOffset(start)}
 	switch {
 	case r.group != "":
+		ctx = kgo.PreCommitFnContext(ctx, func(*kmsg.OffsetCommitRequest) error { return checkSameTopic(s.Client, topic, found.TopicID) })
+		options = append(options, kgo.WithContext(context.WithoutCancel(ctx)))
 		options = append(options, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(), tools.GroupBalancers())
 	case len(r.partitions) > 0:
 		offsets := map[int32]kgo.Offset{}
@@ -148,6 +150,20 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 		return errors.Join(unread.failed, err)
 	}
 	return unread.check(ctx, s.Client)
+}
+
+// checkSameTopic returns an error if another topic has got the name. Commits go by name, so the group would skip its records.
+func checkSameTopic(client *admin.Client, name string, id [16]byte) error {
+	ctx, cancel := context.WithTimeout(context.Background(), admin.RequestTimeout)
+	defer cancel()
+	found, err := admin.FindTopic(ctx, client, name)
+	if err != nil {
+		return aboutTopic(name, err)
+	}
+	if found.TopicID != id {
+		return fmt.Errorf("topic %s was deleted, and created again", name)
+	}
+	return nil
 }
 
 func (r *reading) printer(s *session) (*tools.RecordPrinter, error) {

@@ -170,3 +170,24 @@ func TestReadingDoesNotContinueInANewTopic(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// recreating deletes and creates a topic when the first record of it is printed.
+type recreating struct{ s *stage }
+
+func (r recreating) Write(text []byte) (int, error) {
+	r.s.expect("topic delete a", "ok$")
+	r.s.await("topic create a", "ok$")
+	return len(text), nil
+}
+
+func TestAGroupCommitsNothingIntoANewTopic(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 1, []int32{1})
+	if _, err := s.execute(t.Context(), "consume a -g g --from earliest -n 1", recreating{s}); err == nil || !strings.Contains(err.Error(), "created again") {
+		t.Errorf("the command: %v", err)
+	}
+	offsets, err := s.client.FetchOffsets(t.Context(), "g")
+	if s.must(err); len(offsets) > 0 {
+		t.Errorf("the group has %v", offsets)
+	}
+}
