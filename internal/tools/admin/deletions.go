@@ -45,8 +45,9 @@ func PlanDeletion(ctx context.Context, client *Client, name string) (*Deletion, 
 	return d, nil
 }
 
-func (d *Deletion) brokers() (ids []int32) {
-	for _, p := range d.Partitions {
+// brokers returns those that have replicas.
+func (t *Topic) brokers() (ids []int32) {
+	for _, p := range t.Partitions {
 		ids = append(ids, p.Replicas...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(ids)))

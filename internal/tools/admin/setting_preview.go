@@ -24,7 +24,7 @@ type SettingsPreview struct {
 	Own           map[string]bool   // those that a broker has itself, so that the default of all does not apply
 	// ByBroker has the values of each broker, for the default of all brokers.
 	ByBroker map[int32]SettingsPreview
-	Unknown  []int32 // the running brokers whose values could not be read
+	Unknown  []int32 // the brokers whose values could not be read
 }
 
 // PreviewSettings changes nothing. current has all settings that the resource describes. Brokers can differ, so the
@@ -92,6 +92,14 @@ func PreviewSettings(
 	if worst.bytes < math.MaxInt64 {
 		lose(fmt.Sprintf("The brokers delete the oldest records of each partition that is larger than %d bytes.", worst.bytes))
 	}
+	if of.Kind == "broker" && len(p.Losses) > 0 {
+		keys := slices.DeleteFunc(slices.Clone(retentionKeys), func(key string) bool {
+			return !slices.ContainsFunc(views, func(view SettingsPreview) bool { return view.Before[prefix+key] != view.After[prefix+key] })
+		})
+		if names, err := inheriting(ctx, client, keys); err == nil && len(names) > 0 {
+			p.Losses = append(p.Losses, "These topics have no value of their own: "+Some(names)+".")
+		}
+	}
 	if needed, err := strconv.Atoi(strings.TrimSpace(set[minInSync])); err == nil && of.Kind == "topic" {
 		if short := lackingInSync(ctx, client, of.Name, needed); len(short) > 0 {
 			lose(fmt.Sprintf("Producers with acks=all can no longer write to %s: fewer than %d replicas are in sync.", Some(short), needed))
@@ -124,8 +132,11 @@ func viewsOf(ctx context.Context, client *Client, of Resource, current []kadm.Co
 	var brokers map[int32]map[string]kadm.Config
 	var unanswered map[int32]error
 	if of.Kind == "topic" || of.Name == "" {
-		if state, err := ReadTopicMetadata(ctx, client); err == nil {
+		if state, err := affectedBy(ctx, client, of); err == nil {
 			brokers, unanswered, _ = brokerSettings(ctx, client, state.Brokers) // not every user may see them
+			for _, topic := range state.Topics {
+				silent = append(silent, state.notRunning(topic.brokers())...)
+			}
 		}
 	}
 	views = map[int32][]kadm.Config{}
@@ -137,7 +148,7 @@ func viewsOf(ctx context.Context, client *Client, of Resource, current []kadm.Co
 			view = slices.Clone(current)
 			for i := range view {
 				value := inherited["log."+view[i].Key]
-				if value == "" || !slices.Contains([]string{"retention.ms", "retention.bytes", "cleanup.policy"}, view[i].Key) {
+				if value == "" || !slices.Contains(retentionKeys, view[i].Key) {
 					continue
 				}
 				if view[i].Synonyms = []kadm.ConfigSynonym{{Value: &value}}; view[i].Source != of.own() {
@@ -147,7 +158,62 @@ func viewsOf(ctx context.Context, client *Client, of Resource, current []kadm.Co
 		}
 		views[id] = view
 	}
-	return views, slices.Collect(maps.Keys(unanswered))
+	return views, slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(silent, maps.Keys(unanswered)))))
+}
+
+// affectedBy reads the metadata of the topics that a resource's settings can concern.
+func affectedBy(ctx context.Context, client *Client, of Resource) (*ClusterState, error) {
+	if of.Kind == "topic" {
+		return ReadTopicMetadata(ctx, client, of.Name)
+	}
+	return readMetadata(ctx, client, nil)
+}
+
+// UnequalRetention describes the settings that remove a topic's records, if it inherits different ones from different
+// brokers. A description of the topic has those of any one broker.
+func UnequalRetention(ctx context.Context, client *Client, topic string) (texts []string) {
+	of := Resource{Kind: "topic", Name: topic}
+	current, err := DescribeSettings(ctx, client, of, true)
+	if err != nil {
+		return nil
+	}
+	views, _ := viewsOf(ctx, client, of, current)
+	for _, key := range retentionKeys {
+		brokers := map[string][]int32{}
+		for id, view := range views {
+			value := valuesOf(view)[key]
+			brokers[value] = append(brokers[value], id)
+		}
+		var values []string
+		for _, value := range slices.Sorted(maps.Keys(brokers)) {
+			values = append(values, fmt.Sprintf("%q on %s", value, BrokerList(brokers[value])))
+		}
+		if len(values) > 1 {
+			texts = append(texts, key+" depends on the broker: "+strings.Join(values, "; "))
+		}
+	}
+	return texts
+}
+
+// retentionKeys are the settings of a topic that decide which records are removed.
+var retentionKeys = []string{"retention.ms", "retention.bytes", "cleanup.policy"}
+
+// inheriting returns the topics that take one of these settings from the brokers.
+func inheriting(ctx context.Context, client *Client, keys []string) (names []string, err error) {
+	if names, err = ListTopics(ctx, client, true); err != nil {
+		return nil, err
+	}
+	topics, err := DescribeTopics(ctx, client, names)
+	names = nil
+	for _, topic := range topics {
+		if slices.ContainsFunc(keys, func(key string) bool {
+			_, set := topic.Settings[key]
+			return !set || slices.Contains(topic.Inherited, key)
+		}) {
+			names = append(names, topic.Name)
+		}
+	}
+	return names, err
 }
 
 // changed applies a change to the settings as one broker has them.

@@ -54,7 +54,9 @@ type Topic struct {
 	ID         string            `json:"id,omitempty"`
 	Partitions []Partition       `json:"partitions"`
 	Settings   map[string]string `json:"settings"` // those that are not Kafka's defaults
-	MinInSync  int               `json:"minInSync"`
+	// Inherited are the keys of the Settings that come from the broker which has answered.
+	Inherited []string `json:"inherited,omitempty"`
+	MinInSync int      `json:"minInSync"`
 	// Hidden is why the settings are not known, such as that the user may not see them.
 	Hidden string `json:"settingsHidden,omitempty"`
 	// Internal topics belong to the brokers. Only ReadMetadata sets it.
@@ -241,11 +243,15 @@ func (t *Topic) addSettings(config kmsg.DescribeConfigsResponseResource) error {
 		}
 		if c.Source != kmsg.ConfigSourceDefaultConfig {
 			t.Settings[c.Name] = value
+			if c.Source != kmsg.ConfigSourceDynamicTopicConfig {
+				t.Inherited = append(t.Inherited, c.Name)
+			}
 		}
 		if c.Name == minInSync {
 			t.MinInSync, _ = strconv.Atoi(value)
 		}
 	}
+	slices.Sort(t.Inherited)
 	return nil
 }
 

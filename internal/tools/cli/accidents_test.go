@@ -181,3 +181,18 @@ func TestSettingsAreJudgedByTheWorstBroker(t *testing.T) {
 	s.expect("config unset brokers log.retention.ms --dry-run",
 		`on broker 2: from "-1" to the default, "604800000" log.retention.ms on broker 1: stays "-1".* WARN: .* may delete the records`)
 }
+
+func TestInheritedSettingsAreShownAsSuch(t *testing.T) {
+	s := newStage(t, 2)
+	s.expect("config set brokers log.retention.ms=-1", "ok$")
+	s.topic("ledger", 1, []int32{2, 1})
+	s.expect("topic create audit --set retention.ms=-1", "ok$")
+	s.await("topic list", `retention.ms is the brokers' value in ledger\.`)
+	s.expect("config set brokers log.retention.ms=1000 --dry-run", `no value of their own: ledger\. ok$`)
+	s.expect("config set broker/2 log.retention.ms=3600000", "ok$")
+	const unequal = `WARN: retention.ms depends on the broker: "-1" on broker 1; "3600000" on broker 2`
+	s.await("topic show ledger", unequal)
+	s.expect("config show topic/ledger --all", unequal)
+	s.must(s.KillBroker(2))
+	s.await("config unset topic/ledger retention.ms --dry-run", "WARN: there is no answer from broker 2")
+}

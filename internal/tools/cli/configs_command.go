@@ -107,6 +107,9 @@ func showSettings(ctx context.Context, s *session, name string, all bool) error 
 	if err != nil {
 		return err
 	}
+	if all && of.Kind == "topic" {
+		s.warnUnequalRetention(ctx, of.Name)
+	}
 	shown := []shownSetting{}
 	var rows [][]string
 	for _, setting := range settings {

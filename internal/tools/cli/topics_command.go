@@ -259,7 +259,29 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 			cmp.Or(strings.Join(state, ", "), "ok"), settingsText(&topic),
 		})
 	}
+	s.noteInherited(topics...)
 	return s.show(append([]admin.Topic{}, topics...), "TOPIC PARTITIONS REPLICAS STATE SETTINGS", rows)
+}
+
+// noteInherited says which of the settings that are shown change with those of the brokers.
+func (s *session) noteInherited(topics ...admin.Topic) {
+	byKey := map[string][]string{}
+	for _, topic := range topics {
+		for _, key := range topic.Inherited {
+			byKey[key] = append(byKey[key], topic.Name)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		if !s.json {
+			s.note("%s is the brokers' value in %s.", key, admin.Some(byKey[key]))
+		}
+	}
+}
+
+func (s *session) warnUnequalRetention(ctx context.Context, topic string) {
+	for _, text := range admin.UnequalRetention(ctx, s.Client, topic) {
+		s.note("WARN: %s", text)
+	}
 }
 
 func settingsText(t *admin.Topic) string {
@@ -311,6 +333,10 @@ func showTopic(ctx context.Context, s *session, name string) error {
 			strconv.Itoa(int(p.Partition)), tools.OffsetText(int64(p.Leader)), admin.Join(p.Replicas, ","), admin.Join(p.InSync, ","),
 			tools.OffsetText(log.First), tools.OffsetText(log.End),
 		})
+	}
+	s.noteInherited(topics[0])
+	if topics[0].Hidden == "" {
+		s.warnUnequalRetention(ctx, name)
 	}
 	s.say("Topic %s, settings: %s\n", name, cmp.Or(settingsText(&topics[0]), "the cluster's defaults"))
 	return s.show(struct {
