@@ -115,3 +115,36 @@ func TestAFullBrokerHandsOverAndReturns(t *testing.T) {
 	c.await("its return", inSync)
 	produce()
 }
+
+func TestAFullDirectoryConcernsOnlyItsReplicas(t *testing.T) {
+	t.Parallel()
+	c, mem := newTestCluster(t, 0, nil), vfs.NewMem()
+	c.fs, c.dirs = mem, []string{"a", "b"}
+	for id := 1; id <= 3; id++ {
+		for _, dir := range c.dirs {
+			mem.SetCapacity(filepath.Join(c.dir, strconv.Itoa(id), dir), 10<<20)
+		}
+		c.start(id)
+	}
+	c.awaitAlive(3)
+	c.createTopic("t", 2, 3, nil)
+	inSync := func(first, second bool) func(*metadata.Image) bool {
+		return func(image *metadata.Image) bool {
+			partitions := image.Topic("t").Partitions
+			return len(c.brokers[2].logs.All()) == 2 && slices.Contains(partitions[0].ISR, 2) == first && slices.Contains(partitions[1].ISR, 2) == second
+		}
+	}
+	for number := range int32(2) { // after this, all replicas have their logs
+		record := &kgo.Record{Topic: "t", Partition: number}
+		if err := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), record).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	logs := c.brokers[2].logs.All()
+	mem.SetCapacity(logs[0].Dir(), 100)
+	c.await("one replica to give way", inSync(false, true))
+	mem.SetCapacity(logs[1].Dir(), 100)
+	c.await("both to give way", inSync(false, false))
+	mem.SetCapacity(logs[0].Dir(), 10<<20)
+	c.await("one to return", inSync(true, false))
+}

@@ -23,6 +23,8 @@ import (
 
 // Manager owns the logs of a broker.
 type Manager struct {
+	lastListed atomic.Pointer[[]*Log] // by Full
+
 	config Config
 	files  *fileCache
 	dirs   Directories

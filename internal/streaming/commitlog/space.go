@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"sync"
@@ -220,6 +221,34 @@ func (ds *Directories) Full() string {
 		}
 	}
 	return ""
+}
+
+// Full returns a directory that refuses producers, and the replicas in all such directories. Without a replica there,
+// it returns neither.
+func (m *Manager) Full() (dir string, replicas cluster.Replicas) {
+	if dir = m.dirs.Full(); dir == "" {
+		return "", ""
+	}
+	hasRoom := false
+	for d := range m.dirs.usable {
+		hasRoom = hasRoom || !d.space.full.Load()
+	}
+	if !hasRoom {
+		return dir, cluster.AllReplicas
+	}
+	// A disk that hangs can hold the lock, and the caller is the one to report that.
+	if m.mu.TryLock() {
+		m.lastListed.Store(new(m.mu.ordered.All()))
+		m.mu.Unlock()
+	}
+	var in []cluster.TopicPartition
+	dir = ""
+	for _, l := range *cmp.Or(m.lastListed.Load(), new([]*Log)) {
+		if d := l.home.dir(); d.space.full.Load() && d.failure() == nil {
+			dir, in = d.path, append(in, l.home.tp)
+		}
+	}
+	return dir, cluster.ReplicasOf(in)
 }
 
 // Space describes the room in an entry of log.dirs. ok is false if nothing is known of it.

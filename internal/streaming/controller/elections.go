@@ -180,7 +180,7 @@ func (e *elections) initialise(parts []*partition, done func()) {
 				"topic", p.tp.Topic, "partition", p.tp.Partition, "replicas", p.assignment.Replicas)
 			continue
 		}
-		if roomy := filter(replicas, func(id cluster.BrokerID) bool { return !e.brokers[id].full }); len(roomy) > 0 {
+		if roomy := filter(replicas, func(id cluster.BrokerID) bool { return !e.full(p, id) }); len(roomy) > 0 {
 			replicas = roomy // see spared
 		}
 		p.state = cluster.PartitionState{

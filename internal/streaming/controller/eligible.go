@@ -80,15 +80,27 @@ func (m *model) eligible(p *partition) func(cluster.BrokerID) bool {
 	return func(id cluster.BrokerID) bool { return online(id) && !m.suspect(p, id) && !m.spared(p, id) }
 }
 
-// spared reports whether a broker's disk is full, and an in-sync replica with room can do without it. The broker then
-// neither leads nor is in the ISR. Otherwise it does: it still serves reads, and deletes records.
+// full reports whether a replica is in a log directory without room.
+func (m *model) full(p *partition, id cluster.BrokerID) bool {
+	b := m.brokers[id]
+	return b != nil && b.full != nil && b.full(p.tp)
+}
+
+// spared reports whether a replica's disk is full, and the in-sync replicas with room can do without it. It then neither
+// leads nor is in the ISR. Otherwise it does: it still serves reads, deletes records, and takes commits and markers, for
+// which an ISR of the rest could be too small.
 func (m *model) spared(p *partition, id cluster.BrokerID) bool {
-	if b := m.brokers[id]; b == nil || !b.full {
+	replicas, full := p.assignment.Replicas, func(id cluster.BrokerID) bool { return m.full(p, id) }
+	if !full(id) || 2*len(filter(replicas, full)) > len(replicas) {
 		return false
 	}
-	return slices.ContainsFunc(p.state.ISR, func(other cluster.BrokerID) bool {
-		return m.online(p.tp)(other) && !m.brokers[other].full && p.has(other) && !m.bounced(p, other) && !m.suspect(p, other)
+	rest := filter(p.state.ISR, func(other cluster.BrokerID) bool {
+		return m.online(p.tp)(other) && !full(other) && p.has(other) && !m.bounced(p, other) && !m.suspect(p, other)
 	})
+	if p.tp.Topic == "__consumer_offsets" || p.tp.Topic == cluster.TransactionsTopic { // a full disk does not stop their writers
+		return 2*len(rest) >= len(replicas)
+	}
+	return len(rest) > 0
 }
 
 // onlySuspects reports whether a partition has lost its leader, and the only ISR members that are

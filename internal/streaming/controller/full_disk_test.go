@@ -14,7 +14,7 @@ import (
 func (w *world) fill(full ...cluster.BrokerID) {
 	var verdict journal.Verdict
 	for _, id := range full {
-		verdict = append(verdict, journal.UnresponsiveBroker{Broker: id, Epoch: w.epochOf(id), Full: true})
+		verdict = append(verdict, journal.UnresponsiveBroker{Broker: id, Epoch: w.epochOf(id), Full: true, Replicas: cluster.AllReplicas})
 	}
 	w.step(verdictChanged{&verdict})
 }
@@ -63,5 +63,34 @@ func TestAFullBrokerLeadsNoNewPartition(t *testing.T) {
 	w.step(topicsChanged{})
 	if leader := w.state("new", 0).Leader; leader != 3 {
 		t.Errorf("broker %d leads", leader)
+	}
+}
+
+func TestAFullDirectoryConcernsOnlyItsReplicas(t *testing.T) {
+	w, _ := threeBrokers(t)
+	fill := func(replicas cluster.Replicas) {
+		w.step(verdictChanged{&journal.Verdict{{Broker: 2, Epoch: w.epochOf(2), Full: true, Replicas: replicas}}})
+	}
+	fill("other 0,t 1")
+	wantState(t, w, 2, 0, 2, 3, 1)
+	fill("other 0,t 0 1")
+	wantState(t, w, 3, 1, 3, 1)
+}
+
+func TestAllReplicasStayIfMostAreFull(t *testing.T) {
+	w, _ := threeBrokers(t)
+	w.fill(2, 3)
+	wantState(t, w, 2, 0, 2, 3, 1)
+}
+
+func TestCommitsKeepAFullReplicaWhileAnotherIsOutOfSync(t *testing.T) {
+	w, _ := threeBrokers(t)
+	w.addTopic("__consumer_offsets", ids(1, 2, 3))
+	w.step(topicsChanged{})
+	p := w.core.partition(cluster.TopicPartition{Topic: "__consumer_offsets"})
+	p.state.ISR = ids(1, 2)
+	w.fill(2)
+	if len(p.state.ISR) != 2 {
+		t.Errorf("the ISR is %v", p.state.ISR)
 	}
 }

@@ -73,7 +73,7 @@ type broker struct {
 	suspected    bool
 	unresponsive *journal.UnresponsiveBroker
 	answered     bool                                // this controller has had a response to LeaderAndIsr from it
-	full         bool                                // it is live, but one of its log directories has no room: see spared
+	full         func(cluster.TopicPartition) bool   // whether a replica's log directory has no room: see spared
 	offline      map[cluster.TopicPartition]struct{} // replicas whose log directory has failed
 }
 
@@ -125,7 +125,7 @@ func (m *model) topicNames() []string {
 
 func (m *model) addBroker(info cluster.Broker) {
 	m.brokers[info.ID] = &broker{
-		Broker: info, unresponsive: m.verdict.Of(info.Epoch), full: m.verdict.Full(info.Epoch), offline: map[cluster.TopicPartition]struct{}{},
+		Broker: info, unresponsive: m.verdict.Of(info.Epoch), full: m.verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
 	}
 	m.ids = nil
 }

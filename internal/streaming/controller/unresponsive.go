@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 
@@ -12,7 +13,7 @@ import (
 
 // Witnesses find the brokers that stop working without closing a socket (package witness). The controller
 // treats them like those that are shutting down, for as long as the verdict names them. A broker whose disk is full
-// stays live, and only gives way to other replicas.
+// stays live, and only its replicas on that disk give way to others.
 
 type (
 	// verdictChanged has the brokers that are unresponsive now.
@@ -31,6 +32,16 @@ func (linksBroken) event()            {}
 func (c *Controller) SetVerdict(verdict journal.Verdict) {
 	c.verdict.Store(&verdict)
 	c.inbox.push(item{event: verdictChanged{&verdict}})
+}
+
+// UpdateVerdict calls SetVerdict if the current verdict is news. Several goroutines may call it.
+func (c *Controller) UpdateVerdict(current func() journal.Verdict) {
+	c.updatingVerdict.Lock()
+	defer c.updatingVerdict.Unlock()
+	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
+	if verdict := current(); !slices.EqualFunc(*cmp.Or(c.verdict.Load(), new(journal.Verdict)), verdict, same) {
+		c.SetVerdict(verdict)
+	}
 }
 
 // reported reports whether the broker with a registration is unresponsive.
@@ -78,17 +89,18 @@ func (c *Controller) replace(event controllerUnresponsive) {
 
 // onVerdict uses the brokers again that have recovered, and moves the leaders away from the others.
 func (m *membership) onVerdict(verdict journal.Verdict) {
+	before := m.verdict
 	m.verdict = verdict
 	var lost, recovered, full []cluster.BrokerID
 	for _, id := range m.brokerIDs() {
 		b := m.brokers[id]
 		was := b.live()
 		b.unresponsive = verdict.Of(b.Epoch)
-		if was := b.full; verdict.Full(b.Epoch) != was {
-			b.full = !was
-			m.log(slog.LevelInfo, "room on a broker's disk changed", "broker", id, "handsOver", b.full)
+		replicas := verdict.Full(b.Epoch)
+		if b.full = replicas.Set(); (replicas == "") != (before.Full(b.Epoch) == "") {
+			m.log(slog.LevelInfo, "room on a broker's disk changed", "broker", id, "handsOver", replicas != "")
 		}
-		if b.full { // also if it was before: another broker may have room again
+		if replicas != "" { // also if it was before: another broker may have room again
 			full = append(full, id)
 		}
 		switch {

@@ -19,7 +19,7 @@ type Silence struct {
 	BrokerEpoch cluster.BrokerEpoch `json:"broker_epoch"`
 	Since       time.Time           `json:"since"`
 	Directory   string              `json:"directory,omitempty"`
-	Full        bool                `json:"full,omitempty"` // the directory answers
+	Full        cluster.Replicas    `json:"full,omitempty"` // those in full directories; "": the directory hangs
 }
 
 // UnresponsiveBroker is a registered broker that must not lead, although its session lives. If its disk is full,
@@ -31,6 +31,7 @@ type UnresponsiveBroker struct {
 	Witnesses []cluster.BrokerID  `json:"witnesses,omitempty"` // that do not hear it; none: its disk hangs or is full
 	Directory string              `json:"directory,omitempty"`
 	Full      bool                `json:"full,omitempty"`
+	Replicas  cluster.Replicas    `json:"-"` // those in full directories
 }
 
 // Cause returns why the broker's leaderships end.
@@ -57,7 +58,7 @@ func (u *UnresponsiveBroker) String() string {
 
 // RemedyForFullDisk says how to make room.
 const RemedyForFullDisk = "Lower retention.bytes or retention.ms of large topics, delete topics, move replicas, or enlarge the disk. " +
-	"Do not delete files by hand. No restart is needed."
+	"Delete only the files of other programs by hand. No restart is needed."
 
 // Remedy says what to do.
 func (u *UnresponsiveBroker) Remedy() string {
@@ -81,9 +82,12 @@ func (v Verdict) Of(epoch cluster.BrokerEpoch) *UnresponsiveBroker {
 	return nil
 }
 
-// Full reports whether the broker with a registration responds, but has a full disk.
-func (v Verdict) Full(epoch cluster.BrokerEpoch) bool {
-	return slices.ContainsFunc(v, func(u UnresponsiveBroker) bool { return u.Epoch == epoch && u.Full })
+// Full returns the replicas that the broker with a registration has in full directories, if it responds.
+func (v Verdict) Full(epoch cluster.BrokerEpoch) cluster.Replicas {
+	if at := slices.IndexFunc(v, func(u UnresponsiveBroker) bool { return u.Epoch == epoch }); at >= 0 {
+		return v[at].Replicas
+	}
+	return ""
 }
 
 // Judge decides which of the registered brokers, ordered by id, are unresponsive. All brokers and tools read
@@ -92,9 +96,10 @@ func (v Verdict) Full(epoch cluster.BrokerEpoch) bool {
 // A broker and its witnesses are a group, and a majority of the group must report it. So one witness is never
 // enough, and a broker that is cut off cannot depose the others. A broker's report of its own disk counts
 // alone. At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
-// leaders would only add to it. Full disks are the first to be left out for that, and then disks that hang.
+// leaders would only add to it. Disks that hang are the first to be left out for that. Full disks do not count:
+// the controller judges them for each partition.
 func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
-	var silent, failed, all Verdict
+	var silent, failed, full Verdict
 	for i := range brokers {
 		b := &brokers[i]
 		found := UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch}
@@ -119,18 +124,20 @@ func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
 		group := min(witnesses, WitnessesMax) + 1
 		switch {
 		case 2*len(found.Witnesses) > group:
-			silent, failed, all = append(silent, found), append(failed, found), append(all, found)
+			silent, failed = append(silent, found), append(failed, found)
 		case disk != nil:
-			found = UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Full: disk.Full}
-			if all = append(all, found); !disk.Full {
+			found = UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Replicas: disk.Full}
+			if found.Full = disk.Full != ""; found.Full {
+				full = append(full, found)
+			} else {
 				failed = append(failed, found)
 			}
 		}
 	}
-	for _, verdict := range []Verdict{all, failed, silent} {
+	for _, verdict := range []Verdict{failed, silent} {
 		if 2*len(verdict) <= len(brokers) {
-			return verdict
+			return slices.SortedFunc(slices.Values(slices.Concat(verdict, full)), func(a, b UnresponsiveBroker) int { return int(a.Broker - b.Broker) })
 		}
 	}
-	return nil
+	return full
 }

@@ -60,15 +60,15 @@ func TestJudge(t *testing.T) {
 func TestJudgeFullDisks(t *testing.T) {
 	brokers := []cluster.Broker{{ID: 1, Epoch: 101, Ours: true}, {ID: 2, Epoch: 102, Ours: true}, {ID: 3, Epoch: 103, Ours: true}}
 	disk := func(id cluster.BrokerID, full bool) Silence {
-		return Silence{Witness: id, Broker: id, BrokerEpoch: cluster.BrokerEpoch(id + 100), Directory: "/data", Full: full}
+		return Silence{Witness: id, Broker: id, BrokerEpoch: cluster.BrokerEpoch(id + 100), Directory: "/data", Full: map[bool]cluster.Replicas{true: "t 0"}[full]}
 	}
-	if verdict := Judge(brokers, []Silence{disk(2, true)}); !verdict.Full(102) || verdict.Of(102) != nil || verdict[0].Cause() != DiskFull {
+	if verdict := Judge(brokers, []Silence{disk(2, true)}); verdict.Full(102) != "t 0" || verdict.Of(102) != nil || verdict[0].Cause() != DiskFull {
 		t.Errorf("one is full: %v", verdict)
 	}
-	if verdict := Judge(brokers, []Silence{disk(1, true), disk(2, true)}); len(verdict) > 0 {
+	if verdict := Judge(brokers, []Silence{disk(1, true), disk(2, true)}); len(verdict) != 2 {
 		t.Errorf("most are full: %v", verdict)
 	}
-	if verdict := Judge(brokers, []Silence{disk(1, false), disk(2, true)}); len(verdict) != 1 || verdict.Of(101) == nil {
+	if verdict := Judge(brokers, []Silence{disk(1, false), disk(2, true)}); verdict.Of(102) != nil || verdict.Of(101) == nil {
 		t.Errorf("a full disk brings back one that hangs: %v", verdict)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/journal"
@@ -14,7 +15,11 @@ import (
 const PathSilences = "/understudy/silent"
 
 func silencePath(report *journal.Silence) string {
-	return fmt.Sprintf("%s/%d-%d-%d", PathSilences, report.Witness, report.Broker, report.BrokerEpoch)
+	path := fmt.Sprintf("%s/%d-%d-%d", PathSilences, report.Witness, report.Broker, report.BrokerEpoch)
+	if report.Full != "" { // other replicas make another report, which is stored before the old one is withdrawn
+		path += fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(report.Full)))
+	}
+	return path
 }
 
 // ReportSilence stores a report, unless it is stored already.

@@ -33,8 +33,9 @@ type Config struct {
 	Controller func() cluster.BrokerID     // according to this broker's metadata
 	// HungDirectory returns a log directory in which one write has lasted for so many calls, or "".
 	HungDirectory func(calls int) string
-	// FullDirectory returns a log directory that refuses producers for lack of room, or "". It may be nil.
-	FullDirectory func() string
+	// FullDirectory returns a log directory that refuses producers for lack of room, or "", and the replicas that
+	// lack it. It may be nil.
+	FullDirectory func() (string, cluster.Replicas)
 
 	OnVerdict func(journal.Verdict)
 	// OnBrokerStart is called when a new process of a broker has registered.
@@ -279,10 +280,11 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 	}
 	hung := report.Directory != ""
 	if !hung && w.config.FullDirectory != nil {
-		report.Since, report.Directory, report.Full = now, w.config.FullDirectory(), true
+		report.Since = now
+		report.Directory, report.Full = w.config.FullDirectory()
 	}
 	at := slices.IndexFunc(before, func(r journal.Silence) bool { return r.Broker == self })
-	switch hungBefore := at >= 0 && !before[at].Full; {
+	switch hungBefore := at >= 0 && before[at].Full == ""; {
 	case hungBefore && !hung:
 		w.log(slog.LevelInfo, "disk answers again", "directory", before[at].Directory, "after", now.Sub(before[at].Since).Round(time.Millisecond))
 	case hung && !hungBefore:

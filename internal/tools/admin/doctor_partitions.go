@@ -110,6 +110,9 @@ func (s *ClusterState) checkPartitions() Findings {
 	if down := brokersOf(g.refusing, func(p *Partition) []int32 { return s.notRunning(p.Replicas) }); len(down) > 0 {
 		catchUp = "Start " + BrokerList(down) + ", and wait until the replicas have caught up."
 	}
+	if slices.ContainsFunc(s.unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Full }) {
+		catchUp = "Make room: replicas on a full disk stay out of sync. " + catchUp
+	}
 	add(Critical, g.refusing, "Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync", catchUp)
 	lastInSync := brokersOf(slices.Concat(g.offline, g.waiting), func(p *Partition) []int32 { return p.InSync })
 	for _, id := range slices.Sorted(maps.Keys(g.byDeadBroker)) {

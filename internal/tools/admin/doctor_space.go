@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -50,8 +51,11 @@ func checkSpace(spaces []dirSpace, verdict journal.Verdict) Findings {
 	var found Findings
 	for _, s := range spaces {
 		disk := fmt.Sprintf("The disk of broker %d with %s", s.broker, s.dir)
+		named := func(u journal.UnresponsiveBroker) bool { // its path can be relative
+			return u.Full && int32(u.Broker) == s.broker && strings.HasSuffix(s.dir, u.Directory)
+		}
 		switch {
-		case slices.ContainsFunc(verdict, func(u journal.UnresponsiveBroker) bool { return u.Full && int32(u.Broker) == s.broker }):
+		case slices.ContainsFunc(verdict, named):
 		case s.Full:
 			found.add(Critical, disk+" is full: it refuses producers.", journal.RemedyForFullDisk)
 		case s.SecondsLeft != nil && *s.SecondsLeft < 7*secondsPerDay:

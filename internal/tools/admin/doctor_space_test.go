@@ -44,3 +44,11 @@ func TestAReplicaWithoutRoomForItsCopyIsNamed(t *testing.T) {
 		t.Errorf("in sync: %+v", found)
 	}
 }
+
+func TestEachFullDiskOfABrokerIsNamed(t *testing.T) {
+	full := cluster.DiskSpace{Full: true}
+	found := checkSpace([]dirSpace{{1, "/a", full}, {1, "/b", full}}, journal.Verdict{{Broker: 1, Directory: "/a", Full: true}})
+	if len(found) != 1 {
+		t.Errorf("besides the verdict: %v", found)
+	}
+}
