@@ -25,4 +25,12 @@ func Space(fsys FS, dir string) (total, usable int64) {
 // VolumeSize is Space for the file system of the operating system.
 func VolumeSize(dir string) (total, usable int64) { return Space(osFS{}, dir) }
 
+// VolumeID returns a name that the directories on one volume of this machine share, or "" if it is unknown.
+func VolumeID(dir string) string {
+	if volumes, ok := FS(osFS{}).(interface{ volumeID(dir string) string }); ok {
+		return volumes.volumeID(dir)
+	}
+	return ""
+}
+
 func (f *faultFS) space(dir string) (total, usable int64) { return Space(f.FS, dir) }

@@ -2,7 +2,11 @@
 
 package vfs
 
-import "golang.org/x/sys/unix"
+import (
+	"fmt"
+
+	"golang.org/x/sys/unix"
+)
 
 func (osFS) space(dir string) (total, usable int64) {
 	var stat unix.Statfs_t
@@ -11,4 +15,12 @@ func (osFS) space(dir string) (total, usable int64) {
 	}
 	block := uint64(stat.Bsize)
 	return int64(min(stat.Blocks*block, 1<<62)), int64(min(stat.Bavail*block, 1<<62))
+}
+
+func (osFS) volumeID(dir string) string {
+	var stat unix.Stat_t
+	if unix.Stat(dir, &stat) != nil {
+		return ""
+	}
+	return fmt.Sprint(stat.Dev)
 }

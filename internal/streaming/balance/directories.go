@@ -11,9 +11,10 @@ const AnyDirectory = "any"
 // Directory is a log directory of a broker.
 type Directory struct {
 	Path   string
-	Size   int64 // of its disk; 0: unknown
-	Room   int64 // how many more bytes it can take
-	Closed bool  // it gets no replica
+	Volume string // the same for directories that share their room; "": it shares none
+	Size   int64  // of its disk; 0: unknown
+	Room   int64  // how many more bytes it can take
+	Closed bool   // it gets no replica
 }
 
 // directory is a Directory while replicas come and go.
@@ -84,12 +85,15 @@ func (d *directories) emptiestFirst() []*directory {
 	return d.all
 }
 
-func (dir *directory) takes(bytes int64) bool { return !dir.Closed && bytes <= dir.Room }
+func (dir *Directory) takes(bytes int64) bool { return !dir.Closed && bytes <= dir.Room }
 
 // add does not count on the room that other replicas leave: they may move at the same time.
 func (d *directories) add(to *directory, i int) {
 	bytes := d.partitions[i].Bytes
-	to.holds, to.surplus, to.Room = append(to.holds, i), to.surplus+bytes, to.Room-bytes
+	to.holds, to.surplus = append(to.holds, i), to.surplus+bytes
+	for _, dir := range d.all {
+		dir.share(&to.Directory, bytes)
+	}
 }
 
 // step moves the replica that comes closest to making two directories even, the most unequal two first. Their gap must
@@ -118,6 +122,3 @@ func (d *directories) step(tolerance int64) bool {
 	}
 	return false
 }
-
-// Room returns how many more bytes a plan may put on a disk. It leaves a tenth of it free, and at most 1 GiB.
-func Room(total, usable int64) int64 { return usable - min(total/10, 1<<30) }

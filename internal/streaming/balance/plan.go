@@ -10,7 +10,8 @@
 //  5. The numbers of preferred leaders are as even as the replicas allow. This copies nothing.
 //  6. The log directories of a broker have bytes in proportion to their disks, as far as single replicas get there.
 //
-// A closed broker or directory gets no replica, whatever that means for the later goals.
+// A closed broker or directory gets no replica, whatever that means for the later goals. The first goal prefers the
+// brokers with room. Fit checks the room for a whole plan.
 package balance
 
 import (
@@ -49,8 +50,27 @@ type Move struct {
 	Directories []string `json:"log_dirs,omitempty"` // of To, with AnyDirectory; nil: any for all
 }
 
-// Even returns the moves that reach all goals, sorted by partition.
+// Even returns the moves that reach all goals, sorted by partition. A broker that has room for its share, but not for the
+// exchanges that lead there, counts as closed. So a plan can relieve brokers that are nearly full.
 func Even(brokers []Broker, partitions []Partition) ([]Move, error) {
+	moves, err := even(brokers, partitions)
+	if err != nil {
+		return nil, err
+	}
+	if _, lack := Fit(brokers, partitions, moves); lack != nil {
+		brokers = slices.Clone(brokers)
+		b := &brokers[slices.IndexFunc(brokers, func(b Broker) bool { return b.ID == lack.Broker })]
+		if !b.Closed && roomiest(b.Directories, gain(b.ID, partitions, moves)) != nil {
+			b.Closed = true
+			if fewer, err := Even(brokers, partitions); err == nil {
+				return fewer, nil
+			}
+		}
+	}
+	return moves, nil
+}
+
+func even(brokers []Broker, partitions []Partition) ([]Move, error) {
 	p, err := newPlanner(brokers, partitions)
 	if err != nil {
 		return nil, err
@@ -89,7 +109,8 @@ type broker struct {
 	rack        int
 	closed      bool
 	directories []Directory
-	holds       []int // partitions, in no order
+	left        []Directory // with the room that the first goal leaves
+	holds       []int       // partitions, in no order
 	bytes       int64
 }
 
@@ -122,7 +143,7 @@ func newPlanner(brokers []Broker, partitions []Partition) (*planner, error) {
 			racks[b.Rack] = len(racks)
 		}
 		index[b.ID] = len(p.brokers)
-		p.brokers = append(p.brokers, broker{id: b.ID, rack: racks[b.Rack], closed: b.Closed, directories: b.Directories})
+		p.brokers = append(p.brokers, broker{id: b.ID, rack: racks[b.Rack], closed: b.Closed, directories: b.Directories, left: slices.Clone(b.Directories)})
 	}
 	if _, rackless := racks[""]; rackless && len(racks) > 1 {
 		return nil, errors.New("some brokers have a rack, and others have none: set broker.rack on all")
@@ -194,15 +215,18 @@ func (p *planner) takes(b, i int) bool {
 }
 
 // best returns the broker for another replica of a partition, or vacant if none can take one.
-func (p *planner) best(i int) int {
+// It chooses among those for which a condition holds.
+func (p *planner) best(i int, among func(b int) bool) int {
 	best := vacant
 	for b := range p.brokers {
-		if p.takes(b, i) && (best == vacant || p.compare(i, b, best) < 0) {
+		if p.takes(b, i) && among(b) && (best == vacant || p.compare(i, b, best) < 0) {
 			best = b
 		}
 	}
 	return best
 }
+
+func anyBroker(int) bool { return true }
 
 // worst returns the position of the replica that a partition loses first. Among equals, the leader stays.
 func (p *planner) worst(i int) int {
@@ -227,10 +251,18 @@ func (p *planner) complete(i int) bool {
 		of.on = slices.Delete(of.on, position, position+1)
 	}
 	of.on = append(of.on, slices.Repeat([]int{vacant}, of.Factor-len(of.on))...)
+	hasRoom := func(b int) bool { return len(p.brokers[b].left) == 0 || roomiest(p.brokers[b].left, of.Bytes) != nil }
 	for position := range of.on {
-		if of.on[position] == vacant {
-			p.put(i, position, p.best(i))
+		if of.on[position] != vacant {
+			continue
 		}
+		to := p.best(i, hasRoom)
+		if to != vacant {
+			Claim(p.brokers[to].left, AnyDirectory, of.Bytes)
+		} else {
+			to = p.best(i, anyBroker) // Fit names the lack
+		}
+		p.put(i, position, to)
 	}
 	return !slices.Contains(of.on, vacant)
 }
@@ -238,7 +270,7 @@ func (p *planner) complete(i int) bool {
 func (p *planner) spreadOverRacks() {
 	for i := range p.partitions {
 		for {
-			position, to := p.worst(i), p.best(i)
+			position, to := p.worst(i), p.best(i, anyBroker)
 			if to == vacant || p.inRack(i, to)+2 > p.inRack(i, p.partitions[i].on[position]) {
 				break
 			}

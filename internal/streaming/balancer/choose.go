@@ -13,7 +13,6 @@ import (
 type view struct {
 	brokers    []balance.Broker // those that run
 	cordoned   []cluster.BrokerID
-	room       map[int32]int64 // the bytes that brokers can take, where that is known
 	partitions []partition
 }
 
@@ -63,9 +62,13 @@ func (v *view) choose() (p plan, err error) {
 		p.repairs = true
 		p.moves, err = balance.Evacuate(v.brokers, slices.Concat(damaged, whole))
 	case !p.unsettled:
-		p.moves, err = balance.Even(v.brokers, whole)
+		brokers := slices.Clone(v.brokers)
+		for i := range brokers {
+			brokers[i].Directories = nil // no replica moves between them
+		}
+		p.moves, err = balance.Even(brokers, whole)
 	}
-	v.fit(&p)
+	v.fit(&p, slices.Concat(damaged, whole))
 	return p, err
 }
 
@@ -81,21 +84,11 @@ func (v *view) candidates(replicas []int32) (count int) {
 
 // fit drops the moves for which a broker has no room. A plan that evens out is only good as a whole: the next one would
 // take a part of it back.
-func (v *view) fit(p *plan) {
-	planned := len(p.moves)
-	p.moves = slices.DeleteFunc(p.moves, func(move balance.Move) bool {
-		added := move.Added()
-		for _, id := range added {
-			if room, known := v.room[id]; known {
-				if v.room[id] = room - move.Bytes/int64(len(added)); v.room[id] < 0 {
-					p.obstacle = fmt.Errorf("broker %d has no room for a replica of %s", id, move.Of())
-					return true
-				}
-			}
+func (v *view) fit(p *plan, partitions []balance.Partition) {
+	var lack *balance.NoRoomError
+	if p.moves, lack = balance.Fit(v.brokers, partitions, p.moves); lack != nil {
+		if p.obstacle = lack; !p.repairs {
+			p.moves = nil
 		}
-		return false
-	})
-	if len(p.moves) < planned && !p.repairs {
-		p.moves = nil
 	}
 }

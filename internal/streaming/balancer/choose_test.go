@@ -28,9 +28,13 @@ func TestChoose(t *testing.T) {
 		"room for one of two lost":        {"1 2", "13 13", map[int32]int64{2: 15}, "[1 3]>[1 2] repairs broker 2 has no room for a replica of t-1"},
 		"no room to even out altogether ": {"1 2", "1 1 1 1", map[int32]int64{2: 15}, "broker 2 has no room"},
 	} {
-		v := &view{room: c.room}
+		v := &view{}
 		for word := range strings.FieldsSeq(c.brokers) {
-			v.brokers = append(v.brokers, balance.Broker{ID: int32(word[0] - '0'), Closed: strings.HasSuffix(word, "*")})
+			broker := balance.Broker{ID: int32(word[0] - '0'), Closed: strings.HasSuffix(word, "*")}
+			if room, known := c.room[broker.ID]; known {
+				broker.Directories = []balance.Directory{{Room: room}}
+			}
+			v.brokers = append(v.brokers, broker)
 		}
 		for i, word := range strings.Fields(c.partitions) {
 			p := partition{led: !strings.HasSuffix(word, "!"), settled: !strings.HasSuffix(word, "~")}

@@ -2,8 +2,10 @@ package balancer
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -65,14 +67,14 @@ func (b *Balancer) look(ctx context.Context, image *metadata.Image) (*view, erro
 	if v.cordoned, err = b.Registry.Cordoned(ctx); err != nil {
 		return nil, err
 	}
-	sizes, room, err := b.measure(ctx, image)
-	if v.room = room; err != nil { // lost replicas must not wait for this
+	sizes, dirs, err := b.measure(ctx, image)
+	if err != nil { // lost replicas must not wait for this
 		b.Logger.Warn("balancing without the sizes of partitions", "error", err)
 	}
 	for _, broker := range image.Brokers() {
-		left, known := room[int32(broker.ID)]
-		closed := slices.Contains(v.cordoned, broker.ID) || known && left <= 0
-		v.brokers = append(v.brokers, balance.Broker{ID: int32(broker.ID), Rack: broker.Rack, Closed: closed})
+		own := dirs[broker.ID]
+		closed := slices.Contains(v.cordoned, broker.ID) || len(own) > 0 && !slices.ContainsFunc(own, func(dir balance.Directory) bool { return !dir.Closed })
+		v.brokers = append(v.brokers, balance.Broker{ID: int32(broker.ID), Rack: broker.Rack, Closed: closed, Directories: own})
 	}
 	for topic := range image.Topics() {
 		for number, p := range topic.Partitions {
@@ -87,13 +89,13 @@ func (b *Balancer) look(ctx context.Context, image *metadata.Image) (*view, erro
 	return v, nil
 }
 
-// measure returns the bytes of each partition, and the room of each broker that tells it: that of its emptiest disk,
-// because several directories can share one. With an error it returns neither.
-func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (map[cluster.TopicPartition]int64, map[int32]int64, error) {
-	sizes, room := map[cluster.TopicPartition]int64{}, map[int32]int64{}
+// measure returns the bytes of each partition, and the log directories that work. With an error it returns neither.
+func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (map[cluster.TopicPartition]int64, map[cluster.BrokerID][]balance.Directory, error) {
+	sizes, dirs := map[cluster.TopicPartition]int64{}, map[cluster.BrokerID][]balance.Directory{}
 	for _, broker := range image.Brokers() {
 		request := kmsg.NewPtrDescribeLogDirsRequest()
 		request.SetVersion(request.MaxVersion())
+		request.UnknownTags.Set(cluster.DiskSpaceTag, nil)
 		response, err := b.Peers.Ask(ctx, broker.ID, request)
 		if err == nil {
 			err = kerr.ErrorForCode(response.(*kmsg.DescribeLogDirsResponse).ErrorCode)
@@ -102,8 +104,14 @@ func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (map[clus
 			return nil, nil, fmt.Errorf("describe the log directories of broker %d: %w", broker.ID, err)
 		}
 		for _, dir := range response.(*kmsg.DescribeLogDirsResponse).Dirs {
-			if id := int32(broker.ID); dir.ErrorCode == 0 && dir.TotalBytes > 0 {
-				room[id] = max(room[id], balance.Room(dir.TotalBytes, dir.UsableBytes))
+			var space *cluster.DiskSpace
+			dir.UnknownTags.Each(func(tag uint32, value []byte) {
+				if tag == cluster.DiskSpaceTag && json.Unmarshal(value, &space) != nil {
+					space = nil
+				}
+			})
+			if dir.ErrorCode == 0 {
+				dirs[broker.ID] = append(dirs[broker.ID], balance.NewDirectory(dir.Dir, dir.TotalBytes, dir.UsableBytes, space))
 			}
 			for _, topic := range dir.Topics {
 				for _, p := range topic.Partitions {
@@ -113,10 +121,31 @@ func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (map[clus
 			}
 		}
 	}
-	return sizes, room, nil
+	return sizes, dirs, nil
+}
+
+// announce tells the brokers in which log directories to create the replicas of some moves. Lost replicas must not wait
+// for this, so a broker that refuses chooses by itself.
+func (b *Balancer) announce(ctx context.Context, moves []balance.Move) {
+	dirs := map[int32][]kmsg.AlterReplicaLogDirsRequestDir{}
+	for _, move := range moves {
+		for i, dir := range move.Directories {
+			if dir != balance.AnyDirectory {
+				topics := []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: move.Topic, Partitions: []int32{move.Partition}}}
+				dirs[move.To[i]] = append(dirs[move.To[i]], kmsg.AlterReplicaLogDirsRequestDir{Dir: dir, Topics: topics})
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(dirs)) {
+		request := &kmsg.AlterReplicaLogDirsRequest{Version: 2, Dirs: dirs[id]}
+		if _, err := b.Peers.Ask(ctx, cluster.BrokerID(id), request); err != nil {
+			b.Logger.Warn("balancing without a choice of log directories", "broker", id, "error", err)
+		}
+	}
 }
 
 func (b *Balancer) reassign(ctx context.Context, moves []balance.Move) error {
+	b.announce(ctx, moves)
 	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	for _, move := range moves {
 		request.Topics = append(request.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{

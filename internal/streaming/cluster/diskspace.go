@@ -6,9 +6,11 @@ const DiskSpaceTag = 10003
 
 // DiskSpace describes the room in a log directory.
 type DiskSpace struct {
-	Full         bool  `json:"full,omitempty"` // producers are refused
-	ReserveBytes int64 `json:"reserve_bytes"`
-	RoomBytes    int64 `json:"room_bytes"` // what producers can still write
+	Full         bool   `json:"full,omitempty"` // producers are refused
+	Cordoned     bool   `json:"cordoned,omitempty"`
+	Volume       string `json:"volume,omitempty"` // the same for a broker's directories on one volume
+	ReserveBytes int64  `json:"reserve_bytes"`
+	RoomBytes    int64  `json:"room_bytes"` // what producers can still write
 	// SecondsLeft is how long the room lasts at the rate of the last hour. It is nil if the free space does not
 	// shrink, or if the broker has not watched it for long enough.
 	SecondsLeft *int64 `json:"seconds_left,omitempty"`

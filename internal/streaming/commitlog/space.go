@@ -261,7 +261,7 @@ func (ds *Directories) Space(path string) (found cluster.DiskSpace, ok bool) {
 
 func (d *logDirectory) describeSpace() (found cluster.DiskSpace, ok bool) {
 	s := &d.space
-	found = cluster.DiskSpace{Full: s.full.Load(), ReserveBytes: s.reserve.Load()}
+	found = cluster.DiskSpace{Full: s.full.Load(), Cordoned: d.cordoned.Load(), ReserveBytes: s.reserve.Load()}
 	if s.usable.Load() < 0 {
 		return found, found.Full
 	}

@@ -42,15 +42,19 @@ type Storage struct {
 func ReadStorage(ctx context.Context, client *Client, partitions kadm.TopicsSet) (*Storage, error) {
 	described, err := client.DescribeAllLogDirs(ctx, partitions)
 	s := &Storage{map[cluster.TopicPartition]map[int32]Stored{}, map[int32][]balance.Directory{}}
+	var spaces []dirSpace
+	if partitions == nil { // only plans need it
+		spaces = readSpace(ctx, client)
+	}
 	for _, dir := range described.Sorted() {
 		if dir.Err != nil {
 			continue
 		}
-		room := int64(1 << 62) // brokers before Kafka 3.3 do not tell
-		if dir.TotalBytes > 0 {
-			room = balance.Room(dir.TotalBytes, dir.UsableBytes)
+		var space *cluster.DiskSpace
+		if at := slices.IndexFunc(spaces, func(of dirSpace) bool { return of.broker == dir.Broker && of.dir == dir.Dir }); at >= 0 {
+			space = &spaces[at].DiskSpace
 		}
-		s.Directories[dir.Broker] = append(s.Directories[dir.Broker], balance.Directory{Path: dir.Dir, Size: dir.TotalBytes, Room: room})
+		s.Directories[dir.Broker] = append(s.Directories[dir.Broker], balance.NewDirectory(dir.Dir, dir.TotalBytes, dir.UsableBytes, space))
 		dir.Topics.Each(func(replica kadm.DescribedLogDirPartition) {
 			p := cluster.TopicPartition{Topic: replica.Topic, Partition: replica.Partition}
 			if s.Replicas[p] == nil {

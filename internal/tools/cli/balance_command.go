@@ -68,7 +68,7 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 	}
 	plan, err := balance.Even(brokers, now.partitions)
 	if err == nil {
-		err = now.checkRoom(plan)
+		plan, err = now.fit(plan)
 	}
 	if err != nil {
 		return err
@@ -207,8 +207,8 @@ func (p *placement) evacuate(ids []int32) (plan, moving []balance.Move, err erro
 	}
 	// The others have replicas on other brokers that are down, or move for another reason.
 	other := func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) }
-	plan = slices.DeleteFunc(plan, other)
-	return plan, slices.DeleteFunc(slices.Clone(p.moving), other), p.checkRoom(plan)
+	plan, err = p.fit(slices.DeleteFunc(plan, other))
+	return plan, slices.DeleteFunc(slices.Clone(p.moving), other), err
 }
 
 // checkStopped says what the retirement of a broker that is down leaves on its disk. It is an error if there is nothing to move.

@@ -202,7 +202,7 @@ func TestCancelKeepsThePreferredLeader(t *testing.T) {
 }
 
 func TestARetirementNeedsRoom(t *testing.T) {
-	for room, want := range map[int64]string{300: "broker 2 would get 1000 B, and lacks the room for 400 B", 500: "<nil>", 1 << 62: "<nil>"} {
+	for room, want := range map[int64]string{500: "broker 2 has no room for a replica of -0 (1000 B)", 1000: "<nil>", 1 << 62: "<nil>"} {
 		now := &placement{
 			ClusterState: &admin.ClusterState{Brokers: []int32{1, 2}},
 			brokers:      []balance.Broker{{ID: 1}, {ID: 2, Directories: []balance.Directory{{Room: room}, {Room: room}, {Room: 1000, Closed: true}}}},

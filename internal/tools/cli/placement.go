@@ -76,7 +76,7 @@ func (p *placement) broker(b kadm.BrokerDetail) balance.Broker {
 	broker.Closed = len(broker.Directories) > 0 || p.cordons.Has(b.NodeID, "")
 	for i := range broker.Directories {
 		dir := &broker.Directories[i]
-		dir.Closed = p.cordons.Has(b.NodeID, dir.Path) || dir.Room <= 0
+		dir.Closed = dir.Closed || p.cordons.Has(b.NodeID, dir.Path)
 		broker.Closed = broker.Closed && dir.Closed
 	}
 	return broker
@@ -92,6 +92,13 @@ func (p *placement) add(partition *admin.Partition) {
 		if at := slices.Index(move.To, id); stored.Future != "" && at >= 0 {
 			move.SetDirectory(at, stored.Future)
 			copies++
+		}
+	}
+	for _, id := range move.To { // the copies that are under way need their room
+		if stored := p.storage.Replicas[move.Of()][id]; stored.Future != "" {
+			balance.Claim(p.storage.Directories[id], stored.Future, planned.Bytes-stored.FutureBytes)
+		} else if slices.Contains(partition.Adding, id) {
+			balance.Claim(p.storage.Directories[id], stored.Directory, planned.Bytes-stored.Bytes)
 		}
 	}
 	if move.Bytes = planned.Bytes * int64(copies); partition.Moves() || move.Directories != nil {
@@ -153,34 +160,15 @@ func (p *placement) checkRunning(partitions []balance.Partition, except []int32)
 	return nil
 }
 
-// checkRoom returns an error if a plan leaves a broker with more bytes than its disks take. The broker would refuse
-// producers, and the moves would never end.
-func (p *placement) checkRoom(plan []balance.Move) error {
-	sizes, gains := map[cluster.TopicPartition]int64{}, map[int32]int64{}
-	for _, partition := range p.partitions {
-		sizes[partition.TopicPartition] = partition.Bytes
+// fit returns a plan with log directories for its new replicas, or an error if one of them lacks the room. Its disk would
+// refuse producers, and the move would never end.
+func (p *placement) fit(plan []balance.Move) ([]balance.Move, error) {
+	plan, lack := balance.Fit(p.brokers, p.partitions, plan)
+	if lack != nil {
+		return nil, fmt.Errorf(`%w (%s) on any of its disks, with the rest of the plan: make room, add a broker, or leave it out with `+
+			`"understudy config set broker/%d '%s=*'"`, lack, bytesText(lack.Bytes), lack.Broker, admin.CordonedLogDirs)
 	}
-	for _, move := range plan {
-		for _, id := range move.To {
-			gains[id] += sizes[move.Of()]
-		}
-		for _, id := range move.From {
-			gains[id] -= sizes[move.Of()]
-		}
-	}
-	for _, broker := range p.brokers {
-		lacks := gains[broker.ID]
-		for _, dir := range broker.Directories {
-			if !dir.Closed && lacks > 0 {
-				lacks -= dir.Room
-			}
-		}
-		if lacks > 0 && len(broker.Directories) > 0 {
-			return fmt.Errorf(`broker %d would get %s, and lacks the room for %s of that: make room, add a broker, or leave it out with `+
-				`"understudy config set broker/%[1]d '%[4]s=*'"`, broker.ID, bytesText(gains[broker.ID]), bytesText(lacks), admin.CordonedLogDirs)
-		}
-	}
-	return nil
+	return plan, nil
 }
 
 // onFewerRacks returns the partitions that a plan takes off a rack although they keep their number of replicas.

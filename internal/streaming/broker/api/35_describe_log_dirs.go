@@ -103,7 +103,8 @@ func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLog
 	answer.Topics = topics
 	answer.TotalBytes, answer.UsableBytes = vfs.VolumeSize(dir)
 	if space, known := h.logs.Directories().Space(answer.Dir); known && withSpace {
-		data, _ := json.Marshal(space) // numbers cannot fail
+		space.Volume = vfs.VolumeID(dir)
+		data, _ := json.Marshal(space) // numbers and strings cannot fail
 		answer.UnknownTags.Set(cluster.DiskSpaceTag, data)
 	}
 	return answer
