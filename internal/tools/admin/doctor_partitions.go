@@ -110,10 +110,11 @@ func (s *ClusterState) checkPartitions() Findings {
 	if down := brokersOf(g.refusing, func(p *Partition) []int32 { return s.notRunning(p.Replicas) }); len(down) > 0 {
 		catchUp = "Start " + BrokerList(down) + ", and wait until the replicas have caught up."
 	}
+	makeRoom := ""
 	if slices.ContainsFunc(s.unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Full }) {
-		catchUp = "Make room: replicas on a full disk stay out of sync. " + catchUp
+		makeRoom = "Make room: replicas on a full disk stay out of sync. "
 	}
-	add(Critical, g.refusing, "Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync", catchUp)
+	add(Critical, g.refusing, "Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync", makeRoom+catchUp)
 	lastInSync := brokersOf(slices.Concat(g.offline, g.waiting), func(p *Partition) []int32 { return p.InSync })
 	for _, id := range slices.Sorted(maps.Keys(g.byDeadBroker)) {
 		if slices.ContainsFunc(s.unresponsive, func(u journal.UnresponsiveBroker) bool { return int32(u.Broker) == id }) {
@@ -126,7 +127,7 @@ func (s *ClusterState) checkPartitions() Findings {
 		found.add(Warning, fmt.Sprintf("Broker %d is down. Its replicas: %d.", id, g.byDeadBroker[id]), remedy).Kind = BrokerDown
 	}
 	add(Warning, g.lagging, "Partitions with replicas that are not in sync, although their brokers run",
-		"If "+BrokerList(g.laggards)+" started recently, wait. Otherwise look for errors of disk and network in the log.")
+		makeRoom+"If "+BrokerList(g.laggards)+" started recently, wait. Otherwise look for errors of disk and network in the log.")
 	add(Warning, g.fewerCopies, "Partitions that acknowledge records with fewer copies than min.insync.replicas, "+
 		"because they do not have so many replicas", "Add replicas with kafka-reassign-partitions.")
 	if len(g.noSpare) > 0 {

@@ -52,3 +52,14 @@ func TestEachFullDiskOfABrokerIsNamed(t *testing.T) {
 		t.Errorf("besides the verdict: %v", found)
 	}
 }
+
+func TestReplicasOnAFullDiskDoNotCatchUp(t *testing.T) {
+	for _, minInSync := range []int{1, 2} {
+		s := &ClusterState{Brokers: []int32{1, 2}, unresponsive: journal.Verdict{{Broker: 2, Full: true}}, Topics: []Topic{
+			{Name: "t", MinInSync: minInSync, Partitions: []Partition{{Topic: "t", Leader: 1, Replicas: []int32{1, 2}, InSync: []int32{1}}}},
+		}}
+		if found := s.checkPartitions(); len(found) == 0 || !strings.HasPrefix(found[0].Remedy, "Make room") {
+			t.Errorf("min.insync.replicas=%d: %v", minInSync, found)
+		}
+	}
+}
