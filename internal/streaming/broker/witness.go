@@ -18,7 +18,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		Controller:        func() cluster.BrokerID { return b.metadata.Image().ControllerID() },
 		HungDirectory:     b.replicas.HungDirectory,
 		FullDirectory:     b.logs.Full,
-		OnVerdict:         func(journal.Verdict) { b.passVerdict() },
+		OnVerdict:         b.controller.SetVerdict,
 		Stalled:           b.replicas.Stalled,
 		OnBrokerStart:     b.discardProducerIDs,
 		OnStanding:        b.setStanding,
@@ -30,8 +30,6 @@ func (b *Broker) newWitness() *witness.Witness {
 	})
 }
 
-func (b *Broker) passVerdict() { b.controller.UpdateVerdict(b.witness.Verdict) }
-
 func (b *Broker) discardProducerIDs() {
 	if b.producerIDs != nil { // the simulator has its own
 		b.producerIDs.Discard()
@@ -41,7 +39,6 @@ func (b *Broker) discardProducerIDs() {
 // setStanding closes all connections when the broker steps aside. Their clients would otherwise wait for
 // requests that cannot succeed, until their own timeouts.
 func (b *Broker) setStanding(standing cluster.Standing, lease time.Duration) {
-	b.passVerdict() // OnVerdict is not called if only the replicas in full directories change
 	before := b.replicas.Standing()
 	b.replicas.SetStanding(standing, lease)
 	if standing >= cluster.Isolated && before < cluster.Isolated {

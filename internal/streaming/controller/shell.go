@@ -35,12 +35,11 @@ type Controller struct {
 	active atomic.Bool
 	epoch  atomic.Int32
 	// unclean is the current value of Settings.UncleanLeaderElection.
-	unclean         atomic.Bool
-	verdict         atomic.Pointer[journal.Verdict] // for the next term
-	updatingVerdict sync.Mutex
-	inbox           *inbox
-	runner          background.Runner
-	done            chan struct{} // closed when run has returned
+	unclean atomic.Bool
+	verdict atomic.Pointer[journal.Verdict] // for the next term
+	inbox   *inbox
+	runner  background.Runner
+	done    chan struct{} // closed when run has returned
 
 	session struct { // for the znode operations in flight
 		sync.Mutex

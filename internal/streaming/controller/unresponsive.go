@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"log/slog"
 	"slices"
 
@@ -32,16 +31,6 @@ func (linksBroken) event()            {}
 func (c *Controller) SetVerdict(verdict journal.Verdict) {
 	c.verdict.Store(&verdict)
 	c.inbox.push(item{event: verdictChanged{&verdict}})
-}
-
-// UpdateVerdict calls SetVerdict if the current verdict is news. Several goroutines may call it.
-func (c *Controller) UpdateVerdict(current func() journal.Verdict) {
-	c.updatingVerdict.Lock()
-	defer c.updatingVerdict.Unlock()
-	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
-	if verdict := current(); !slices.EqualFunc(*cmp.Or(c.verdict.Load(), new(journal.Verdict)), verdict, same) {
-		c.SetVerdict(verdict)
-	}
 }
 
 // reported reports whether the broker with a registration is unresponsive.

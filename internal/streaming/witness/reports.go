@@ -110,7 +110,8 @@ func (w *Witness) exchangeOnce(ctx context.Context) (err error) {
 	}
 	next.verdict = journal.Judge(next.brokers, next.reports)
 	w.view.Store(next)
-	if !slices.EqualFunc(before.verdict, next.verdict, func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Full == b.Full }) {
+	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
+	if !slices.EqualFunc(before.verdict, next.verdict, same) {
 		w.config.OnVerdict(next.verdict)
 	}
 	started := func(b cluster.Broker) bool {
