@@ -104,10 +104,7 @@ func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionS
 		}
 	}
 	if e.onlySuspects(p) { // the partition has no leader until the inquiry is over
-		next := p.state
-		next.Leader = cluster.NoBroker
-		next.LeaderEpoch++
-		return next, p.state.Leader >= 0, nil
+		return withoutLeader(p.state), p.state.Leader >= 0, nil
 	}
 	if e.leaderOnline(p) {
 		next, changed := removeFromISR(&p.state, func(id cluster.BrokerID) bool { return !eligible(id) })
@@ -120,11 +117,20 @@ func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionS
 	if ok {
 		return next, true, nil
 	}
+	if mayServe && e.restarted(p, e.brokers[p.state.Leader]) { // the new process must not continue in the old one's epoch
+		return withoutLeader(p.state), true, nil
+	}
 	if mayServe {
 		return p.state, false, nil
 	}
 	next, changed := removeFromISR(&p.state, func(id cluster.BrokerID) bool { return e.certainlyGone(p, id) })
 	return next, changed, nil
+}
+
+func withoutLeader(state cluster.PartitionState) cluster.PartitionState {
+	state.Leader = cluster.NoBroker
+	state.LeaderEpoch++
+	return state
 }
 
 func (e *elections) adjusted(o outcome, reason string) {

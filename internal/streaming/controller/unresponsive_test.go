@@ -42,3 +42,23 @@ func TestADeadFollowerLeavesTheISRWhenItsLeaderRespondsAgain(t *testing.T) {
 	w.step(verdictChanged{&journal.Verdict{}})
 	wantState(t, w, 2, 1, 2)
 }
+
+// Its log may be shorter than before. In the same epoch, it would give offsets that others have to other records.
+func TestARestartedLeaderThatIsUnresponsiveDoesNotKeepItsEpoch(t *testing.T) {
+	w := newWorld(t)
+	for id := cluster.BrokerID(1); id <= 3; id++ {
+		w.returned(id)
+	}
+	w.addTopic("t", ids(2, 3))
+	w.electedCore(1)
+	w.unregister(2)
+	w.unregister(3)
+	w.returned(2)
+	w.newVerdict = journal.Verdict{{Broker: 2, Epoch: w.epochOf(2)}}
+	w.electedCore(1)
+	wantState(t, w, cluster.NoBroker, 1, 2, 3)
+	w.step(verdictChanged{&journal.Verdict{}})
+	if asked := w.tellLogEnds(nil, nil); len(asked) != 1 || w.state("t", 0).Leader >= 0 {
+		t.Errorf("when it responds, %v are asked, and the state is %+v", asked, w.state("t", 0))
+	}
+}

@@ -12,28 +12,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
 
 // world is a cluster without I/O around a core. The znodes are in a map, and brokers accept every
 // request. It checks each write of a state znode.
 type world struct {
-	t       testing.TB
-	nodes   map[string]*znode
-	zxid    int64
-	core    *Core
-	fence   registry.Fence
-	now     time.Time
-	ids     uint64
-	known   cluster.TopicID // of every topic, according to the brokers; zero: none
-	sends   []Send
-	logs    []string
-	resign  error
-	before  func() // called once, before the next batch of operations
-	largest int    // size of the data that the ensemble accepts; 0: any
-	lossy   bool   // the response to every write is lost, and the registry repeats the write
-	history map[string]map[cluster.LeaderEpoch]cluster.BrokerID
-	work    int // operations, and partitions in requests
+	newVerdict journal.Verdict // for the next controller
+	t          testing.TB
+	nodes      map[string]*znode
+	zxid       int64
+	core       *Core
+	fence      registry.Fence
+	now        time.Time
+	ids        uint64
+	known      cluster.TopicID // of every topic, according to the brokers; zero: none
+	sends      []Send
+	logs       []string
+	resign     error
+	before     func() // called once, before the next batch of operations
+	largest    int    // size of the data that the ensemble accepts; 0: any
+	lossy      bool   // the response to every write is lost, and the registry repeats the write
+	history    map[string]map[cluster.LeaderEpoch]cluster.BrokerID
+	work       int // operations, and partitions in requests
 }
 
 type znode struct {
@@ -71,7 +73,7 @@ func (w *world) startCore(self cluster.BrokerID, event elected) {
 
 func (w *world) newCore(self cluster.BrokerID) *Core {
 	return NewCore(CoreConfig{
-		Self: self, Epoch: w.fence.Epoch, Listener: "PLAINTEXT",
+		Self: self, Epoch: w.fence.Epoch, Listener: "PLAINTEXT", Verdict: w.newVerdict,
 		Settings: Settings{LeaderImbalancePercent: 10, DeleteTopics: true},
 		TopicID: func(string) cluster.TopicID {
 			if !w.known.IsZero() {
