@@ -112,7 +112,7 @@ func PreviewSettings(
 func lackingInSync(ctx context.Context, client *Client, name string, needed int) (short []string) {
 	if state, err := ReadTopicMetadata(ctx, client, name); err == nil && state.Topic(name) != nil {
 		for _, p := range state.Topic(name).Partitions {
-			if len(p.InSync) < needed {
+			if (&Topic{MinInSync: needed}).refusesAcksAll(&p) {
 				short = append(short, p.String())
 			}
 		}

@@ -66,7 +66,7 @@ func TestMistakesChangeNothing(t *testing.T) {
 	s.expect("znode delete /config/users/alice", "^Znode to delete: .* 6 bytes ok$")
 	s.expect("znode delete -v 5 -v 0 /x", "^error: -v has two values")
 	s.expect("znode --dry-run setAcl /x nonsense", "^error: nonsense")
-	s.expect("config set topic/a min.insync.replicas=2 --dry-run", "WARN: Producers with acks=all can no longer write to a-0")
+	s.expect("config set topic/a min.insync.replicas=2 --dry-run", `to "2" ok$`) // brokers require no more replicas than there are
 	s.expect("config set topic/none retention.ms=1", "^error: there is no topic none")
 	s.expect("config show broker/9", "^error: no broker with the id 9 runs")
 	s.expect("roll --run true --brokers 1,1", "^error: clients cannot write")
@@ -195,4 +195,5 @@ func TestInheritedSettingsAreShownAsSuch(t *testing.T) {
 	s.expect("config show topic/ledger --all", unequal)
 	s.must(s.KillBroker(2))
 	s.await("config unset topic/ledger retention.ms --dry-run", "WARN: there is no answer from broker 2")
+	s.await("config set topic/ledger min.insync.replicas=2 --dry-run", "WARN: Producers with acks=all can no longer write to ledger-0")
 }

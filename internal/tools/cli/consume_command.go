@@ -117,7 +117,8 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 	switch {
 	case r.group != "":
 		ctx = kgo.PreCommitFnContext(ctx, func(*kmsg.OffsetCommitRequest) error { return checkSameTopic(s.Client, topic, found.TopicID) })
-		options = append(options, kgo.WithContext(context.WithoutCancel(ctx)))
+		// A group whose next record is deleted continues with the first one that is left, whatever --from says.
+		options = []kgo.Opt{kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.WithContext(context.WithoutCancel(ctx))}
 		options = append(options, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(), tools.GroupBalancers())
 	case len(r.partitions) > 0:
 		offsets := map[int32]kgo.Offset{}

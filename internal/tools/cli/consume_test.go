@@ -102,6 +102,7 @@ func TestGroupBehindTheLog(t *testing.T) {
 	s.await("group reset g --topic a --to 1", "ok$")
 	s.expect("kafka-delete-records --offset-json-file "+s.file(`{"partitions":[{"topic":"a","partition":0,"offset":8}]}`), "low_watermark: 8")
 	s.expect("group show g", "records to read: 2 .* the offsets 1 to 7 were deleted before the group read them")
+	s.expect("consume a -g g --from latest -n 1 --format %o", "^8 ok$")
 	s.expect("kafka-consumer-groups --reset-offsets --group g --execute --from-file "+s.file("a,0,999999"), " g a 0 10 WARN")
 	s.expect("group show g", "READER a 0 10 10 0 - ok$")
 }

@@ -35,6 +35,7 @@ func groupCommand() *cobra.Command {
 	list := &cobra.Command{
 		Use: "list", Short: "List the groups", Args: cobra.NoArgs,
 		RunE: t.do(func(ctx context.Context, s *session, _ []string) error {
+			before := admin.CheckCoordinators(ctx, s.Client) // one may return between the listing and the check after it
 			groups, err := admin.ListGroups(ctx, s.Client)
 			if err != nil && len(groups) == 0 {
 				return err
@@ -43,7 +44,7 @@ func groupCommand() *cobra.Command {
 			for _, group := range groups {
 				rows = append(rows, []string{group.Name, group.State})
 			}
-			return errors.Join(s.show(groups, "GROUP STATE", rows), err, admin.CheckCoordinators(ctx, s.Client))
+			return errors.Join(s.show(groups, "GROUP STATE", rows), err, cmp.Or(before, admin.CheckCoordinators(ctx, s.Client)))
 		}),
 	}
 	show := &cobra.Command{
