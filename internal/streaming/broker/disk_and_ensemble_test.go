@@ -329,6 +329,7 @@ func TestLostEnsemble(t *testing.T) {
 		}
 	}
 	c.startAll()
+	c.createTopic("__consumer_offsets", c.brokers[1].config.OffsetsTopicPartitions, 2, map[string]*string{"cleanup.policy": new("compact")})
 	c.createTopic("t", 1, 2, nil)
 	c.awaitISR("t", 2)
 	c.check("with a new ensemble", c.reader("t"))

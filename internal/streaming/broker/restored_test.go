@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/registry"
 )
 
@@ -60,6 +61,7 @@ func TestForgottenTopicOnOtherBrokers(t *testing.T) {
 	t.Parallel()
 	c := newPastCluster(t, 3)
 	c.createOn("t", 2, 3)
+	c.createOn(group.Topic, 2, 3)
 	c.write("t", 3)
 	c.stopAll()
 	c.restore(t.TempDir())
@@ -72,12 +74,14 @@ func TestForgottenTopicOnOtherBrokers(t *testing.T) {
 	for _, b := range c.brokers {
 		c.until("all registrations are read", func() bool { return len(b.witness.Brokers()) == 3 })
 	}
-	ask := kmsg.NewPtrMetadataRequest()
-	ask.AllowAutoTopicCreation, ask.Topics = true, []kmsg.MetadataRequestTopic{{Topic: new("t")}}
-	if _, err := ask.RequestWith(t.Context(), c.client()); err != nil {
-		t.Fatal(err)
+	for _, topic := range []string{"t", group.Topic} {
+		ask := kmsg.NewPtrMetadataRequest()
+		ask.AllowAutoTopicCreation, ask.Topics = true, []kmsg.MetadataRequestTopic{{Topic: &topic}}
+		if _, err := ask.RequestWith(t.Context(), c.client()); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitLine("topic=" + topic + " remedy=")
 	}
-	c.awaitLine("topic not created automatically")
 	c.createOn("t", 2, 3)
 	c.check("with a new ensemble", c.reader("t"))
 }

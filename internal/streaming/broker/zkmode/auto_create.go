@@ -168,9 +168,10 @@ func (a *AutoCreator) write(ctx context.Context, topic string) error {
 		if id, err = a.logs.unusedID(ctx); err != nil {
 			return err
 		}
-	case config == nil: // the default retention might delete the records
+	default: // other brokers would lack the records, and the default retention might delete them
 		if _, warned := a.refused.LoadOrStore(topic, true); !warned {
-			a.Logger.Warn("topic not created automatically: brokers have records of it; create it with its former settings", "topic", topic)
+			a.Logger.Warn("topic not created automatically: brokers have records of it", "topic", topic,
+				"remedy", "create it with its former brokers and settings")
 		}
 		return kerr.LeaderNotAvailable
 	}
