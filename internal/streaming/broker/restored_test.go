@@ -19,6 +19,11 @@ var t0 = cluster.TopicPartition{Topic: "t"}
 
 func (c *pastCluster) createOn(topic string, replicas ...int32) {
 	c.t.Helper()
+	c.createWithISR(topic, len(replicas), replicas...)
+}
+
+func (c *pastCluster) createWithISR(topic string, inSync int, replicas ...int32) {
+	c.t.Helper()
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.TimeoutMillis = 30_000
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{
@@ -32,7 +37,7 @@ func (c *pastCluster) createOn(topic string, replicas ...int32) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.awaitISR(topic, len(replicas))
+	c.awaitISR(topic, inSync)
 }
 
 // Broker 2 is away while more records are written, and then all are deleted. An empty log has no last epoch.
@@ -191,4 +196,20 @@ func TestSingleReplicaMovedSinceTheBackup(t *testing.T) {
 		return err == nil && results["t"][0].Err == nil
 	})
 	c.check("after the restore", c.reader("t"))
+}
+
+// Broker 2 has a folder of a deleted topic. It cannot serve the new topic of that name, so it must not lead it.
+func TestLeftoverFolderDoesNotLead(t *testing.T) {
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createOn("t", 2)
+	if err := c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.TopicPath("t")); err != nil {
+		t.Fatal(err)
+	}
+	c.stopAll()
+	c.startAll()
+	c.until("all registrations are read", func() bool { return len(c.brokers[1].witness.Brokers()) == 2 })
+	c.createWithISR("t", 1, 2, 1)
+	c.write("t", 3)
+	c.check("in the new topic", c.reader("t"))
 }

@@ -251,8 +251,8 @@ func without(list []cluster.BrokerID, id cluster.BrokerID) []cluster.BrokerID {
 	return filter(list, func(other cluster.BrokerID) bool { return other != id })
 }
 
-// onLeaderAndISR learns that a broker is alive, and which of its replicas are on failed log directories. No
-// other error of a partition matters here.
+// onLeaderAndISR learns that a broker is alive, and which of its replicas are offline: their log directory has failed,
+// or their folder is from another topic of the same name. No other error of a partition matters here.
 func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 	b := m.brokers[event.id]
 	if b == nil || b.Epoch != event.epoch || event.response.ErrorCode != 0 {
@@ -271,7 +271,7 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 			}
 			_, known := b.offline[p.tp]
 			switch {
-			case answer.ErrorCode == kerr.KafkaStorageError.Code && !known:
+			case answer.ErrorCode == kerr.KafkaStorageError.Code && !known, answer.ErrorCode == kerr.InconsistentTopicID.Code && !known:
 				b.offline[p.tp] = struct{}{}
 				failed = append(failed, p)
 			case answer.ErrorCode == 0 || answer.ErrorCode == kerr.StaleControllerEpoch.Code: // it had the role already
@@ -296,7 +296,7 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 		dropBounced(nil)
 		return
 	}
-	m.log(slog.LevelWarn, "replicas on a failed log directory", "broker", event.id, "partitions", len(failed))
+	m.log(slog.LevelWarn, "replicas on a failed log directory, or with the folder of another topic", "broker", event.id, "partitions", len(failed))
 	slices.SortFunc(failed, comparePartitions)
 	m.elections.adjust(failed, "log directory failed", dropBounced)
 }

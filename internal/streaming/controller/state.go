@@ -74,7 +74,7 @@ type broker struct {
 	unresponsive *journal.UnresponsiveBroker
 	answered     bool                                // this controller has had a response to LeaderAndIsr from it
 	full         func(cluster.TopicPartition) bool   // whether a replica's log directory has no room: see spared
-	offline      map[cluster.TopicPartition]struct{} // replicas whose log directory has failed
+	offline      map[cluster.TopicPartition]struct{} // replicas that the broker cannot serve: see onLeaderAndISR
 }
 
 func (b *broker) live() bool { return !b.shuttingDown && !b.suspected && b.unresponsive == nil }
@@ -161,6 +161,11 @@ func (m *model) removeTopic(name string) {
 		delete(m.byTopicID, t.id)
 		delete(m.topics, name)
 		m.names = nil
+		for _, b := range m.brokers { // they may be able to serve the next topic of this name
+			for _, p := range t.partitions {
+				delete(b.offline, p.tp)
+			}
+		}
 	}
 }
 
