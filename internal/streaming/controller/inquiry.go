@@ -412,7 +412,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 // that many logs had each record, and it survives if fewer have lost their ends. Damaged batches are no
 // lost end: they are repaired from the other logs. A setting that may be younger than the ISR proves nothing.
 func (p *partition) survives(rules topicRules) bool {
-	minISR := rules.minISR
+	minISR := min(rules.minISR, len(p.assignment.Origin())) // fewer replicas than that commit, too
 	if rules.changed > int64(p.state.AsOf) {
 		minISR = 1
 	}
@@ -421,7 +421,7 @@ func (p *partition) survives(rules topicRules) bool {
 		return !answered || end.lost && end.damagedTo <= 0
 	})
 	kept := func(id cluster.BrokerID) bool { return p.has(id) && !slices.Contains(short, id) }
-	return slices.ContainsFunc(p.state.ISR, kept) || len(short) < min(minISR, len(p.assignment.Replicas))
+	return slices.ContainsFunc(p.state.ISR, kept) || len(short) < minISR
 }
 
 // withoutUnrepairable leaves out damaged logs if no other log goes beyond the damage, and if an ISR
@@ -496,8 +496,8 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 		return len(candidates) >= min(rules.minISR, len(p.assignment.Replicas))
 	}
 	survives := v == ifSurvives && p.survives(rules)
-	// Nothing shows since when the brokers have had their default.
-	p.inquiry.vouched = survives && (rules.ownMinISR || p.survives(topicRules{minISR: 1}))
+	// Nothing shows since when the brokers have had their default, or what a changed topic had before.
+	p.inquiry.vouched = survives && (rules.ownMinISR && rules.changed == 0 || p.survives(topicRules{minISR: 1}))
 	if survives || rules.unclean {
 		return true
 	}

@@ -600,3 +600,39 @@ func TestUncleanElectionCompletesAReassignment(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// The only replica has committed records alone, whatever min.insync.replicas says. It loses them while two are added.
+func TestAddedReplicasProveNothing(t *testing.T) {
+	p := &partition{
+		assignment: registry.Assignment{Replicas: ids(1, 2, 3), Adding: ids(2, 3)},
+		state:      cluster.PartitionState{ISR: ids(1)},
+		inquiry:    &inquiry{ends: map[cluster.BrokerID]logEnd{1: {lost: true}, 2: {offset: 10}, 3: {offset: 10}}},
+	}
+	if p.survives(topicRules{minISR: 2}) {
+		t.Error("the records count as surviving")
+	}
+}
+
+// min.insync.replicas may have been raised after the last replica in sync had committed records alone.
+func TestTakeoverAfterAChangeOfSettingsIsReported(t *testing.T) {
+	for _, changed := range []bool{false, true} {
+		w := newWorld(t)
+		w.addTopic("t", ids(1, 2, 3))
+		config := registry.EncodeConfig(map[string]string{minISRKey: "2"})
+		w.create(registry.TopicConfigPath("t"), config)
+		if changed {
+			w.set(registry.TopicConfigPath("t"), config, 0)
+		}
+		w.register(9)
+		w.addState("t", &cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1)})
+		for _, id := range ids(1, 2, 3) {
+			w.returned(id)
+		}
+		w.electedCore(9)
+		w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 5, lost: true}, 2: {epoch: 4, offset: 80}, 3: {epoch: 4, offset: 80}}, nil)
+		reported := strings.Contains(strings.Join(w.logs, ";"), "committed records may be missing")
+		if got := w.state("t", 0); got.Leader != 2 || reported != changed {
+			t.Errorf("changed: %v, reported: %v, %+v", changed, reported, got)
+		}
+	}
+}
