@@ -184,10 +184,11 @@ func TestSingleReplicaMovedSinceTheBackup(t *testing.T) {
 	c.startAll()
 	move()
 	c.until("the move has ended", func() bool { return c.brokers[1].logs.Get(t0) == nil })
+	c.write("t", 2)
 	c.stopAll()
 	c.restore(backup)
 	c.startAll()
-	if one, two := c.brokers[1].session.Self(), c.brokers[2].session.Self(); !one.LacksRecords || len(two.UnassignedTopics) != 1 {
+	if one, two := c.brokers[1].session.Self(), c.brokers[2].session.Self(); !one.LacksRecords || len(two.UnassignedLogs) != 1 {
 		t.Fatalf("registrations: %+v, %+v", one, two)
 	}
 	move()

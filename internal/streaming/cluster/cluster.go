@@ -147,12 +147,20 @@ type Broker struct {
 	// ForgottenTopics are then the topics of which the broker has partitions that the ensemble does not
 	// know. The zero id represents any topic.
 	ForgottenTopics []TopicID
-	// UnassignedTopics are the topics of which the broker had records at its start, in partitions that were
+	// UnassignedLogs are the logs with records that the broker had at its start, of partitions that were
 	// assigned to other brokers only.
-	UnassignedTopics []TopicID
+	UnassignedLogs []UnassignedLog
 	// LacksRecords is set if, at the broker's start, a partition without other replicas had lost its folder or
 	// committed records.
 	LacksRecords bool
+}
+
+// UnassignedLog is where a log ends that a move has left over, or that has moved since a restored backup.
+type UnassignedLog struct {
+	Topic     TopicID
+	Partition int32
+	Epoch     LeaderEpoch // of the last record
+	End       Offset
 }
 
 // HasForgotten reports whether a topic is among ForgottenTopics.

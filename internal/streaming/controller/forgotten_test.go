@@ -232,7 +232,7 @@ func TestSingleReplicaWithoutAFolder(t *testing.T) {
 		want := cluster.BrokerID(1)
 		if moved {
 			want = 2
-			w.registerOurs(cluster.Broker{ID: 2, UnassignedTopics: []cluster.TopicID{id}})
+			w.registerOurs(cluster.Broker{ID: 2, UnassignedLogs: []cluster.UnassignedLog{{Topic: id, Epoch: 1, End: 100}}})
 			w.step(brokersChanged{})
 		}
 		w.waitForAnswers(time.Hour)
@@ -247,5 +247,57 @@ func TestSingleReplicaWithoutAFolder(t *testing.T) {
 		if got := w.state("t", 0); got.Leader != want {
 			t.Errorf("moved: %v: %+v", moved, got)
 		}
+	}
+}
+
+// Broker 4 is no replica, and reports a log of the topic. It registers
+// after the replicas have answered. Broker 2 was away during the move, and has kept its folder.
+func TestPartitionMovedSinceTheBackup(t *testing.T) {
+	for _, test := range []struct {
+		name  string
+		log   cluster.UnassignedLog
+		floor cluster.LeaderEpoch
+		held  bool
+	}{
+		{"a further log", cluster.UnassignedLog{Epoch: 8, End: 200}, 9, true},
+		{"no restore", cluster.UnassignedLog{Epoch: 8, End: 200}, 0, false},
+		{"another partition", cluster.UnassignedLog{Partition: 1, Epoch: 8, End: 200}, 9, false},
+		{"no further log", cluster.UnassignedLog{Epoch: 4, End: 100}, 9, false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			w := newWorld(t)
+			test.log.Topic = w.addTopic("t", ids(1, 2))
+			w.addState("t", &cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1, 2)})
+			w.returned(1)
+			w.returned(2)
+			w.electedCore(1)
+			ends := map[cluster.BrokerID]logEnd{1: {epoch: cluster.NoLeaderEpoch, lost: true}, 2: {epoch: 4, offset: 100}, 4: {epoch: 8, offset: 200}}
+			w.tellLogEnds(ends, nil)
+			w.registerOurs(cluster.Broker{ID: 4, EpochFloor: test.floor, UnassignedLogs: []cluster.UnassignedLog{test.log}})
+			w.step(brokersChanged{})
+			w.waitForAnswers(time.Hour)
+			want := cluster.BrokerID(2)
+			if test.held {
+				want = 4
+				w.move(4)
+				w.tellLogEnds(ends, nil)
+				w.waitForAnswers(defaultReplicaWait)
+			}
+			if got := w.state("t", 0); got.Leader != want {
+				t.Errorf("%+v", got)
+			}
+		})
+	}
+}
+
+// A replica that has refused a topic is not offline for the next topic of that name.
+func TestOfflineReplicaEndsWithItsTopic(t *testing.T) {
+	m, tp := newModel(), cluster.TopicPartition{Topic: "t"}
+	m.addBroker(cluster.Broker{ID: 1})
+	m.topics["t"] = &topic{name: "t", partitions: []*partition{{tp: tp}}}
+	m.brokers[1].offline[tp] = struct{}{}
+	m.removeTopic("t")
+	if m.logFailed(1, tp) {
+		t.Error("the replica is still offline")
 	}
 }

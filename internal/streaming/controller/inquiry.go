@@ -70,6 +70,9 @@ import (
 //     LostTail; the answer is OFFSET_NOT_AVAILABLE), it waits for all replicas, without a limit. Even
 //     then, one outside the ISR is only elected if it must have all committed records (survives).
 //     Otherwise an operator has to accept the loss with an unclean election.
+//   - After a restore, the furthest log may be on a broker that is no replica (movedAway). Then the partition
+//     waits for a reassignment to that broker, or for an operator's election. If an ISR member has no log, as
+//     after a move, such brokers get Settings.ReplicaWait to register.
 //
 // While the whole ISR is away, the other replicas are asked too, so that an unclean election takes the
 // furthest log among them.
@@ -363,7 +366,7 @@ const (
 // assess decides whether the partition's furthest log can be elected. candidates are the replicas
 // that have answered, the furthest log first. Equal logs are in the order of the assignment.
 func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdict) {
-	var whole, absent, silent, silentISR bool
+	var whole, absent, silent, silentISR, emptied bool
 	for _, id := range p.assignment.Replicas {
 		member := slices.Contains(p.state.ISR, id)
 		switch b := q.brokers[id]; {
@@ -375,6 +378,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		default:
 			candidates = append(candidates, id)
 			whole = whole || member && !p.inquiry.ends[id].lost
+			emptied = emptied || member && p.inquiry.ends[id].lost && p.inquiry.ends[id].offset <= 0
 		}
 	}
 	if len(candidates) == 0 {
@@ -391,6 +395,8 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		wait *= longWait
 	}
 	switch rivals := q.onlyRivals(p); {
+	case len(q.movedAway(p)) > 0, emptied && q.now.Sub(p.inquiry.since) < q.wait:
+		return candidates, waitOn
 	case rivals && silent && q.now.Sub(p.inquiry.since) < q.wait:
 		return candidates, waitOn
 	case rivals:
@@ -405,6 +411,38 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		return candidates, ifUnclean
 	}
 	return candidates, ifSurvives
+}
+
+// movedAway returns the brokers that are no replicas, and have reported a log that goes further than all answers.
+// Only after a restore can such a log have committed records that no replica ever had. The report of any broker
+// counts: the first one raises all leader epochs, and then the others cannot notice the restore.
+func (q *inquiries) movedAway(p *partition) (to []cluster.BrokerID) {
+	if q.epochFloor() == 0 {
+		return nil
+	}
+	further := func(l cluster.UnassignedLog) bool {
+		if !p.owns(l) {
+			return false
+		}
+		for _, end := range p.inquiry.ends {
+			byEpoch := end.epoch != cluster.NoLeaderEpoch && l.Epoch != cluster.NoLeaderEpoch && end.epoch != l.Epoch
+			if byEpoch && end.epoch > l.Epoch || !byEpoch && end.offset >= l.End {
+				return false
+			}
+		}
+		return true
+	}
+	for id, b := range q.brokers {
+		if !p.has(id) && slices.ContainsFunc(b.UnassignedLogs, further) {
+			to = append(to, id)
+		}
+	}
+	slices.Sort(to)
+	return to
+}
+
+func (p *partition) owns(l cluster.UnassignedLog) bool {
+	return l.Partition == p.tp.Partition && l.Topic == p.topic.id
 }
 
 // survives reports whether the furthest log has all committed records, although no member of the ISR is
@@ -456,6 +494,8 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 			ready = append(ready, p)
 		} else if v != waitOn {
 			doubtful = append(doubtful, p)
+		} else {
+			q.logMoved(p)
 		}
 	}
 	q.elections.readRules(topicsOf(doubtful), func(rules map[*topic]topicRules) {
@@ -521,7 +561,7 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 // moved there since a backup.
 func (q *inquiries) mayBeElsewhere(p *partition) bool {
 	for id, b := range q.brokers {
-		if b.EpochFloor > 0 || !p.has(id) && (p.inquiry.ends[id].offset > 0 || slices.Contains(b.UnassignedTopics, p.topic.id)) {
+		if b.EpochFloor > 0 || !p.has(id) && (p.inquiry.ends[id].offset > 0 || slices.ContainsFunc(b.UnassignedLogs, p.owns)) {
 			return true
 		}
 	}
@@ -576,6 +616,18 @@ func (q *inquiries) logStuck(p *partition) {
 		"with unclean.leader.election.enable or kafka-leader-election --election-type unclean",
 		"topic", p.tp.Topic, "partition", p.tp.Partition, "replicas", p.assignment.Replicas, "isr", p.state.ISR,
 		"absent", filter(p.assignment.Replicas, func(id cluster.BrokerID) bool { return !q.online(p.tp)(id) }))
+}
+
+// logMoved logs once that a partition waits for a reassignment, if it does.
+func (q *inquiries) logMoved(p *partition) {
+	if p.inquiry.logged || q.expectsAnswer(p) || len(p.inquiry.ends) == 0 {
+		return
+	}
+	if to := q.movedAway(p); len(to) > 0 {
+		p.inquiry.logged = true
+		q.log(slog.LevelError, "no leader: the partition has moved since the backup of ZooKeeper; repeat the reassignment",
+			"topic", p.tp.Topic, "partition", p.tp.Partition, "replicas", p.assignment.Replicas, "movedTo", to)
+	}
 }
 
 func (q *inquiries) logFurthest(o outcome) {

@@ -139,7 +139,7 @@ func TestRestarts(t *testing.T) {
 		{name: "it has lost records that it may have committed alone", isr: ids(1), back: ids(1, 2, 3),
 			ends: ends{1: short(-1, 0), 2: at(4, 80), 3: at(4, 80)}, leader: none, later: none, stuck: true},
 		{name: "it has lost records that it may have committed alone, and that is accepted", isr: ids(1), back: ids(1, 2, 3),
-			ends: ends{1: short(-1, 0), 2: at(4, 70), 3: at(4, 80)}, leader: 3, later: 3, isrThen: ids(3), unclean: true},
+			ends: ends{1: short(-1, 0), 2: at(4, 70), 3: at(4, 80)}, leader: none, later: 3, isrThen: ids(3), unclean: true},
 		{name: "two have lost records that two had", isr: ids(1), back: ids(1, 2, 3), minISR: "2",
 			ends: ends{1: short(-1, 0), 2: short(4, 60), 3: at(4, 70)}, leader: none, later: none, stuck: true},
 		{name: "all are in sync, and have lost records", isr: ids(1, 2, 3), back: ids(1, 2, 3),

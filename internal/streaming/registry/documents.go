@@ -76,12 +76,19 @@ type brokerDocument struct {
 type brokerExtension struct {
 	// UncleanStop marks a broker of understudy, whatever its value. It is written as true, so that the
 	// controllers of earlier versions compare the logs after every restart, too.
-	UncleanStop      *bool               `json:"unclean_stop,omitempty"`
-	FirstEpoch       cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
-	EpochFloor       cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
-	ForgottenTopics  []string            `json:"forgotten_topic_ids,omitempty"`
-	UnassignedTopics []string            `json:"unassigned_topic_ids,omitempty"`
-	LacksRecords     bool                `json:"lacks_records,omitempty"`
+	UncleanStop     *bool               `json:"unclean_stop,omitempty"`
+	FirstEpoch      cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
+	EpochFloor      cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
+	ForgottenTopics []string            `json:"forgotten_topic_ids,omitempty"`
+	LacksRecords    bool                `json:"lacks_records,omitempty"`
+	UnassignedLogs  []unassignedLog     `json:"unassigned_logs,omitempty"`
+}
+
+type unassignedLog struct {
+	Topic     string              `json:"topic_id"`
+	Partition int32               `json:"partition"`
+	Epoch     cluster.LeaderEpoch `json:"leader_epoch"`
+	End       cluster.Offset      `json:"end_offset"`
 }
 
 // EncodeBroker returns a broker's registration, in version 5.
@@ -105,7 +112,10 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 		doc.Rack = &broker.Rack
 	}
 	doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords = broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords
-	doc.ForgottenTopics, doc.UnassignedTopics = formatTopicIDs(broker.ForgottenTopics), formatTopicIDs(broker.UnassignedTopics)
+	doc.ForgottenTopics = formatTopicIDs(broker.ForgottenTopics)
+	for _, l := range broker.UnassignedLogs {
+		doc.UnassignedLogs = append(doc.UnassignedLogs, unassignedLog{l.Topic.String(), l.Partition, l.Epoch, l.End})
+	}
 	if broker.Ours {
 		doc.UncleanStop = &broker.Ours
 	}
@@ -153,8 +163,15 @@ func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 	}
 	broker.Rack, broker.Ours = doc.Rack, doc.UncleanStop != nil
 	broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords = doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords
-	if err := errors.Join(parseTopicIDs(&broker.ForgottenTopics, doc.ForgottenTopics), parseTopicIDs(&broker.UnassignedTopics, doc.UnassignedTopics)); err != nil {
+	if err := parseTopicIDs(&broker.ForgottenTopics, doc.ForgottenTopics); err != nil {
 		return broker, malformed(what, data, err)
+	}
+	for _, l := range doc.UnassignedLogs {
+		topic, err := cluster.ParseTopicID(l.Topic)
+		if err != nil {
+			return broker, malformed(what, data, err)
+		}
+		broker.UnassignedLogs = append(broker.UnassignedLogs, cluster.UnassignedLog{Topic: topic, Partition: l.Partition, Epoch: l.Epoch, End: l.End})
 	}
 	if doc.Version < 1 {
 		return broker, malformed(what, data, "no version")

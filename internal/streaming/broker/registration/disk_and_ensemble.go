@@ -186,16 +186,20 @@ func (k *Keeper) logsOf(topic string) []*commitlog.Log {
 // foldersNamed bounds how many folders a line of the log names.
 const foldersNamed = 10
 
+// unassignedLogsMax keeps a registration below the size that a znode can have.
+const unassignedLogsMax = 4000
+
 // reportUnassigned names the folders that the ensemble does not know, or has not assigned to this
-// broker. They take space, but nothing reads them. The registration names their topics.
+// broker. They take space, but nothing reads them. The registration says where they end.
 func (k *Keeper) reportUnassigned(logs []*commitlog.Log, known map[string]registry.TopicAssignment) {
 	var unassigned []string
 	for _, l := range logs {
 		tp := l.TopicPartition()
 		if assignment, found := known[tp.Topic].Partitions[tp.Partition]; !found || !slices.Contains(assignment.Replicas, k.id) {
 			unassigned = append(unassigned, l.Path())
-			if found && l.TopicID() == known[tp.Topic].ID && l.EndOffset() > 0 && len(k.unassignedTopics) < unknownTopicsMax {
-				k.unassignedTopics = slices.Compact(append(k.unassignedTopics, l.TopicID()))
+			if found && l.TopicID() == known[tp.Topic].ID && l.EndOffset() > 0 && len(k.unassignedLogs) < unassignedLogsMax {
+				k.unassignedLogs = append(k.unassignedLogs,
+					cluster.UnassignedLog{Topic: l.TopicID(), Partition: tp.Partition, Epoch: l.LatestEpoch(), End: l.EndOffset()})
 			}
 		}
 	}

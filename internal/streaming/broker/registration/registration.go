@@ -122,7 +122,7 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 func (k *Keeper) Self() cluster.Broker {
 	return cluster.Broker{
 		ID: k.id, Rack: k.config.Rack, Ours: true, FirstEpoch: k.firstEpoch, EpochFloor: k.epochFloor, ForgottenTopics: k.forgottenTopics,
-		UnassignedTopics: k.unassignedTopics, LacksRecords: k.lacksRecords,
+		UnassignedLogs: k.unassignedLogs, LacksRecords: k.lacksRecords,
 	}
 }
 
