@@ -41,7 +41,11 @@ func (b *Broker) discardProducerIDs() {
 func (b *Broker) setStanding(standing cluster.Standing, lease time.Duration) {
 	before := b.replicas.Standing()
 	b.replicas.SetStanding(standing, lease)
-	if standing >= cluster.Isolated && before < cluster.Isolated {
+	switch {
+	case before >= cluster.Isolated:
+	case standing == cluster.Isolated:
+		b.server.DisconnectOrderly()
+	case standing == cluster.Excluded:
 		b.server.Disconnect()
 	}
 }

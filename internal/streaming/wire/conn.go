@@ -53,6 +53,7 @@ type conn struct {
 	muted     atomic.Int32   // pauses of the client that are not over
 	state     any            // see Request.State
 	use       atomic.Int32   // see noteUse
+	asked     atomic.Int64   // requests after the handshake and the login
 
 	mu struct {
 		sync.Mutex

@@ -25,11 +25,13 @@ func (c *conn) noteUse(request kmsg.Request) {
 		if request.ReplicaID < 0 && request.ReplicaState.ID < 0 {
 			use = usedForReading
 		}
-	case *kmsg.ApiVersionsRequest, *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest, *kmsg.MetadataRequest,
-		*kmsg.FindCoordinatorRequest, *kmsg.ListOffsetsRequest, *kmsg.OffsetForLeaderEpochRequest,
+	case *kmsg.ApiVersionsRequest, *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
+		return
+	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.ListOffsetsRequest, *kmsg.OffsetForLeaderEpochRequest,
 		*kmsg.GetTelemetrySubscriptionsRequest, *kmsg.PushTelemetryRequest:
 		use = usedForQuestions
 	}
+	c.asked.Add(1)
 	if use > c.use.Load() {
 		c.use.Store(use)
 	}
@@ -57,6 +59,30 @@ func (s *Server) Disconnect() {
 	}
 }
 
+// DisconnectOrderly is Disconnect for a machine whose network may be down. A reset is sent once. If it is lost, a client
+// that has nothing to repeat waits for its response even when the network is back. The kernel repeats an orderly close.
+func (s *Server) DisconnectOrderly() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.mu.conns {
+		s.wait.Go(func() {
+			if c.hasAnswered() {
+				c.disconnect()
+			} else {
+				c.reset() // see ResetConnection
+			}
+		})
+	}
+}
+
+// hasAnswered reports whether a request after the login has had its response.
+func (c *conn) hasAnswered() bool {
+	asked := c.asked.Load()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return asked > int64(len(c.mu.queue)-c.mu.head)
+}
+
 // ResetConnection is CloseConnection for a client that should try again, or elsewhere. franz-go takes an orderly
 // close before the first response for a missing login, and fails its records.
 func (r *Request) ResetConnection() {
@@ -70,8 +96,12 @@ func (c *conn) reset() {
 	if tcp, ok := socket.Innermost(c.socket).(interface{ SetLinger(int) error }); ok {
 		_ = tcp.SetLinger(0) // fails if it is closed already
 	}
+	c.disconnect()
+}
+
+func (c *conn) disconnect() {
 	plain := c.socket
-	if secured, ok := plain.(*tls.Conn); ok { // TLS would say that the end is orderly
+	if secured, ok := plain.(*tls.Conn); ok { // TLS would write a last message, which can wait
 		plain = secured.NetConn()
 	}
 	c.closeBy(plain, errDisconnected)

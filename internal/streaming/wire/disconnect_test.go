@@ -1,6 +1,9 @@
 package wire
 
 import (
+	"errors"
+	"io"
+	"net"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,6 +29,33 @@ func TestOnlyConsumersThatOnlyReadAreReaders(t *testing.T) {
 		}
 		if reader := c.use.Load() == usedForReading; reader != test.reader {
 			t.Errorf("%s: reader is %v", name, reader)
+		}
+	}
+}
+
+func TestAnOrderlyDisconnectionResetsOnlyConnectionsWithoutAResponse(t *testing.T) {
+	var server *Server
+	waits := make(chan struct{})
+	addr := startServer(t, ServerOptions{}, func(s *Server) {
+		server = s
+		s.Handle(keyMetadata, 0, 12, func(r *Request) { r.Reply(r.Body.ResponseKind()) })
+		s.Handle(kmsg.JoinGroup.Int16(), 0, 9, func(*Request) { waits <- struct{}{} })
+	})
+	for _, answered := range []bool{true, false} {
+		conn, err := net.Dial("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		if answered {
+			_, _ = conn.Write(encodedRequest(kmsg.NewPtrMetadataRequest()))
+			readAnswer(t, conn)
+		}
+		_, _ = conn.Write(encodedRequest(kmsg.NewPtrJoinGroupRequest()))
+		<-waits
+		server.DisconnectOrderly()
+		if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, io.EOF) != answered {
+			t.Errorf("answered: %v; the connection ends with %v", answered, err)
 		}
 	}
 }
