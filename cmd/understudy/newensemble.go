@@ -50,7 +50,8 @@ Stop all members. Run it with keep on one member, and with copy on each other on
   - Apache ZooKeeper has run again after understudy: import its data on every member.
 
 The command prints the member's last transaction, and keeps its files in the folder replaced-TIME. To begin with
-those after all, rename that folder to import, and run the command with import, and with copy on each other member.`,
+those after all, copy that folder to import with cp -rL, and run the command with import. Run it with copy on each
+other member; where keep has run, first move the folder import away.`,
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"keep", "copy", "import", "empty"},
 		RunE: func(_ *cobra.Command, args []string) error {

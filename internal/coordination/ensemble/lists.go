@@ -1,6 +1,8 @@
 package ensemble
 
 import (
+	"slices"
+
 	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/wal"
@@ -24,6 +26,7 @@ func ReadMembers(fsys vfs.FS, dir string) (memberlist.List, error) {
 type Members struct {
 	Peers    []roster.Peer // ascending; nil for a single server without a line
 	Changing bool          // the list before still counts, too
+	Leaving  []roster.Peer // its voters that are not among the Peers
 	// ACLVersion is for Reconfigure: the version of the ACL of /zookeeper/config that has permitted the change.
 	// nil: the ACL does not count.
 	ACLVersion *int32
@@ -56,5 +59,12 @@ func (m *Member) Members() Members {
 			peers[i].Address, peers[i].Line = known.Address, known.Line
 		}
 	}
-	return Members{Peers: peers, Changing: r.Changing(), listed: r.Listed}
+	var leaving []roster.Peer
+	for _, id := range r.Before {
+		if !slices.ContainsFunc(peers, func(p roster.Peer) bool { return p.ID == id }) {
+			known := m.members.describe(r, id)
+			leaving = append(leaving, roster.Peer{ID: id, Address: known.Address, Line: known.Line, Role: roster.Voter, Seat: r.SeatsBefore[id]})
+		}
+	}
+	return Members{Peers: peers, Changing: r.Changing(), Leaving: leaving, listed: r.Listed}
 }

@@ -464,6 +464,21 @@ func TestShrinkToTwoWithALostDisk(t *testing.T) {
 	}
 }
 
+// An operator stops a member as soon as the list no longer shows it.
+func TestALeavingMemberIsShownWhileItsVoteCounts(t *testing.T) {
+	c := begun(t, 1, 2, 3)
+	leader := c.leader()
+	c.latency = 5 * time.Millisecond
+	leader.Reconfigure(leader.Members(), peersOf(1, 2), func(error) {})
+	m := c.members[0]
+	if !c.run(t, func() bool { return m.Members().Changing }) || len(m.Members().Leaving) != 1 || m.Members().Leaving[0].ID != 3 {
+		t.Fatalf("during the change: %+v", m.Members())
+	}
+	if !c.run(t, func() bool { return !m.Members().Changing }) || len(m.Members().Leaving) > 0 {
+		t.Errorf("after it: %+v", m.Members())
+	}
+}
+
 // TestRecoveringMemberElectsTheMostRecentLog: member 1 lacks an entry that 2 and 3 have committed. 2 loses its
 // disk, and no leader is elected without it.
 func TestRecoveringMemberElectsTheMostRecentLog(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"understudy/internal/coordination/ensemble"
@@ -141,6 +142,7 @@ const unknownAddress = "unknown.invalid:2888:3888"
 // firstList is the content of /zookeeper/config until the first reconfig; nil on a single server.
 func (s *Server) firstList() []byte {
 	members := s.member.Members()
+	members.Peers = slices.Concat(members.Peers, members.Leaving) // they must not be stopped yet
 	for i, p := range members.Peers {
 		if p.Line == "" && len(members.Peers) > 1 { // this member's zoo.cfg no longer has it, and it still counts
 			members.Peers[i].Line = unknownAddress
