@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -599,11 +600,16 @@ func TestProducerIDBlocks(t *testing.T) {
 	w, _ := threeBrokers(t)
 	request := kmsg.NewPtrAllocateProducerIDsRequest()
 	request.BrokerID, request.BrokerEpoch = 2, int64(w.epochOf(2))
-	for want := range int64(3) {
-		response := w.step(allocateProducerIDs{request})[0].(*kmsg.AllocateProducerIDsResponse)
-		if response.ErrorCode != 0 || response.ProducerIDStart != want*1000 || response.ProducerIDLen != 1000 {
-			t.Fatalf("response %+v", response)
+	var end int64
+	for block := range 6 {
+		if block == 3 { // the ensemble forgets
+			w.nodes[registry.PathProducerIDBlock].data, w.now = nil, w.now.Add(time.Second)
 		}
+		response := w.step(allocateProducerIDs{request})[0].(*kmsg.AllocateProducerIDsResponse)
+		if response.ErrorCode != 0 || response.ProducerIDStart < end || response.ProducerIDLen != 1000 {
+			t.Fatalf("after the ids below %d: %+v", end, response)
+		}
+		end = response.ProducerIDStart + 1000
 	}
 }
 

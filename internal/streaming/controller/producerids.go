@@ -57,6 +57,9 @@ func (p *producerIDs) allocate(broker cluster.BrokerID, attempt int, done func(i
 			done(0, err)
 			return
 		}
+		// The ensemble may have been restored or replaced, and nothing need show that yet. A producer with the id of an earlier
+		// one would have its records taken for repetitions. So the ids keep up with the clock, by a block each millisecond.
+		start = max(start, p.now.UnixMilli()*registry.ProducerIDBlockSize)
 		write := registry.Op{
 			Kind: registry.OpSet, Path: registry.PathProducerIDBlock, Data: registry.EncodeProducerIDBlock(broker, start), Version: results[0].Version,
 		}
