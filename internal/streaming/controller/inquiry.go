@@ -62,7 +62,7 @@ import (
 //   - Only an unclean election takes place before a member of the ISR has answered.
 //   - The controller waits for missing replicas for Settings.ReplicaWait. Most restarts lose nothing, and
 //     the missing replica may never return. The wait begins again with each replica that returns.
-//   - It waits longer (longWait) for an ISR member that is registered and has not answered: a broker
+//   - It waits longer (longWait) for a replica that is registered and has not answered: a broker
 //     answers only after it has opened its partitions. It also waits longer if the ISR seems outdated,
 //     because a log outside it goes further or a broker knows later epochs than the ensemble. And it waits
 //     longer while fewer than min.insync.replicas have answered: they could not take acks=all anyway.
@@ -366,7 +366,7 @@ const (
 // assess decides whether the partition's furthest log can be elected. candidates are the replicas
 // that have answered, the furthest log first. Equal logs are in the order of the assignment.
 func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdict) {
-	var whole, absent, silent, silentISR, emptied bool
+	var whole, absent, silent, emptied bool
 	for _, id := range p.assignment.Replicas {
 		member := slices.Contains(p.state.ISR, id)
 		switch b := q.brokers[id]; {
@@ -374,7 +374,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 			absent = true
 		case !b.Ours: // Apache's broker, outside the ISR: it is not asked
 		case !p.inquiry.knows(b): // no answer yet, or none possible: the broker does not host the replica
-			absent, silent, silentISR = true, true, silentISR || member
+			absent, silent = true, true
 		default:
 			candidates = append(candidates, id)
 			whole = whole || member && !p.inquiry.ends[id].lost
@@ -391,7 +391,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		return slices.Contains(p.state.ISR, id) && p.inquiry.preferred(id, candidates[0]) == 0
 	})
 	wait := q.wait
-	if silentISR || !furthestInSync || q.epochFloor() > 0 {
+	if silent || !furthestInSync || q.epochFloor() > 0 {
 		wait *= longWait
 	}
 	switch rivals := q.onlyRivals(p); {

@@ -173,7 +173,7 @@ func TestRestarts(t *testing.T) {
 		{name: "one does not answer", isr: ids(1, 2), back: ids(1, 2),
 			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1), long: true},
 		{name: "one outside the isr does not answer", isr: ids(1), back: ids(1, 2),
-			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1)},
+			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1), long: true},
 		{name: "it has lost records, and one does not answer", isr: ids(1), back: ids(1, 2, 3),
 			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: none, stuck: true},
 		{name: "it is alone, and could not take acks=all", isr: ids(1, 2, 3), back: ids(1), minISR: "2",
