@@ -114,13 +114,19 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 	if result.Err = h.leadershipError(); result.Err != nil { // the role may have ended; no event would end a wait
 		return
 	}
-	result.LowWatermark = h.replica.LowWatermark(h.log.StartOffset(), m.aliveFunc)
+	result.LowWatermark = h.replica.LowWatermark(h.log.StartOffset(), h.awaitsDeletionLocked)
 	if result.LowWatermark >= target {
 		return
 	}
 	op.open.Add(1)
 	op.waits[part] = deleteWait{op: op, part: part, host: h, target: target}
 	h.deletes = append(h.deletes, &op.waits[part])
+}
+
+// awaitsDeletionLocked reports whether a deletion waits for a follower. One that has fallen silent and left the ISR
+// is like a dead one, although its session may live.
+func (h *hosted) awaitsDeletionLocked(id cluster.BrokerID) bool {
+	return h.m.alive(id) && (slices.Contains(h.replica.ISR(), id) || !h.m.silent(id))
 }
 
 // progressDeletesLocked checks the waiting deletions after a follower's fetch or a change of the
@@ -133,7 +139,7 @@ func (h *hosted) progressDeletesLocked(effects *effects) {
 		h.endDeletesLocked(errNotLeader, effects)
 		return
 	}
-	low := h.replica.LowWatermark(h.log.StartOffset(), h.deletes[0].op.m.aliveFunc)
+	low := h.replica.LowWatermark(h.log.StartOffset(), h.awaitsDeletionLocked)
 	h.deletes = slices.DeleteFunc(h.deletes, func(wait *deleteWait) bool {
 		if low < wait.target {
 			return false

@@ -69,6 +69,17 @@ func TestDeleteRecordsDoesNotWaitForTheDead(t *testing.T) {
 	}
 }
 
+func TestDeleteRecordsDoesNotWaitForAFollowerThatHasBeenReplaced(t *testing.T) {
+	c := newTestCluster(t, 3, func(config *Config) { config.FollowerSilenceMax = 100 * time.Millisecond })
+	c.elect(t0, 1, ids(1, 2, 3))
+	c.mustProduce(1, t0, "a")
+	c.kill(3) // and metadata still has it
+	c.mustProduce(1, t0, "b")
+	if got := c.awaitDeleted(c.deleteRecords(1, time.Minute, DeleteRecordsPart{t0, 1})); got.Err != nil || got.LowWatermark != 1 {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestDeleteRecordsEndsWithTheLeadership(t *testing.T) {
 	for name, test := range map[string]struct {
 		end  func(c *testCluster)
