@@ -128,7 +128,7 @@ func TestFullDisksOfBrokers(t *testing.T) {
 		return ""
 	})
 	report, _ := exec.CommandContext(limited(t), program, "doctor", s.broker(1).Addr).CombinedOutput()
-	if !strings.Contains(strings.Join(strings.Fields(string(report)), " "), "is full: it refuses producers") {
+	if strings.Count(strings.Join(strings.Fields(string(report)), " "), "has been full since") != len(s.Brokers) {
 		t.Errorf("doctor:\n%s", report)
 	}
 	t.Logf("%d records of 300 KiB fill the disks", written)
