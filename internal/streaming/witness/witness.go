@@ -50,8 +50,8 @@ type Config struct {
 	// FreeReaders is called once when another broker has been silent for about a second. Its machine may be dead,
 	// and then nothing else tells its consumers of the new leaders.
 	FreeReaders func()
-	// FreeClients is called once when this broker's disk has hung for about a second more. Clients that returned
-	// before there were new leaders and coordinators may wait behind the write again.
+	// FreeClients is called once when this broker has been unresponsive for about a second. Clients that returned
+	// before there were new leaders and coordinators may hang again, behind a write or a packet that is dropped.
 	FreeClients func()
 	// Reconnect says that a broker can be reached again. Connections from before may never recover.
 	Reconnect func(cluster.Endpoint)
@@ -252,11 +252,10 @@ func (w *Witness) checkSilences() {
 	before := w.silentFor
 	w.silentFor = nil
 	for _, found := range w.seen.verdict {
-		free, cause := w.config.FreeReaders, journal.Silent
-		if found.Broker == w.config.Self {
-			free, cause = w.config.FreeClients, journal.DiskHung
-		}
-		if found.Cause() != cause {
+		free := w.config.FreeReaders
+		if found.Broker == w.config.Self && !found.Full {
+			free = w.config.FreeClients
+		} else if found.Cause() != journal.Silent {
 			continue
 		}
 		if w.silentFor == nil {

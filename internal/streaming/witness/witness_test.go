@@ -212,6 +212,10 @@ func TestReadersAreFreedOnceAndOnlyAfterALongSilence(t *testing.T) {
 	if lasts(100, journal.UnresponsiveBroker{Broker: 1, Epoch: 10, Directory: "/logs"}); freed != 1 || own != 1 {
 		t.Errorf("while its own disk hung, it freed readers %d times, and all clients %d times", freed-1, own)
 	}
+	lasts(100, journal.UnresponsiveBroker{Broker: 1, Epoch: 11, Directory: "/logs", Full: true})
+	if lasts(100, journal.UnresponsiveBroker{Broker: 1, Epoch: 12, Witnesses: []cluster.BrokerID{2, 3}}); own != 2 {
+		t.Errorf("with a full disk, and while others did not hear it, it freed all clients %d times", own-1)
+	}
 }
 
 // answering is a connection to another broker.
