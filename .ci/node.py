@@ -4,6 +4,7 @@ etcd, the API server, the controllers, the scheduler, the kubelet, kube-proxy, c
 plugins are the real programs. dnsmasq answers in the place of CoreDNS, and this module gives load
 balancers their addresses. Limits for memory and processors, and NetworkPolicies, are not enforced.
 """
+import functools
 import json
 import os
 import pathlib
@@ -159,7 +160,8 @@ class Node:
             cni = {{bin_dir = "/usr/lib/cni", conf_dir = "{self.folder}/cni"}}"""))
         until("containerd", lambda: run("ctr", "version"))
         for name, archive in self.images.items():
-            run("ctr", "-n", "k8s.io", "images", "import", f"--index-name={name}", archive)
+            # containerd's collector of garbage can remove a part of an image during the import.
+            until(name, functools.partial(run, "ctr", "-n", "k8s.io", "images", "import", f"--index-name={name}", archive))
         self.start("kubelet", f"--kubeconfig={self.kubeconfig}", f"--root-dir={self.folder}/kubelet", f"--node-ip={ADDRESS}",
                    "--config", self.file("kubelet.json", {
                        "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
