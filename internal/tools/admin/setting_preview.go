@@ -81,6 +81,14 @@ func PreviewSettings(
 		if after.compacts && !before.compacts {
 			lose("The brokers delete all records but the newest of each key, and all records without a key.")
 		}
+		if after.compacts || of.Kind == "broker" {
+			for _, text := range soonerCompaction(of, &view) {
+				lose(text)
+			}
+		}
+		if key := prefix + "message.timestamp.type"; view.Before[key] == "LogAppendTime" && view.After[key] != view.Before[key] {
+			lose("The age of new records depends on their producer's time. The brokers may delete those with an old one immediately.")
+		}
 		const unclean = "unclean.leader.election.enable"
 		if strings.EqualFold(view.After[unclean], "true") && !strings.EqualFold(view.Before[unclean], "true") {
 			lose("A replica that lacks acknowledged records can become the leader. These records are then lost.")
@@ -147,8 +155,8 @@ func viewsOf(ctx context.Context, client *Client, of Resource, current []kadm.Co
 			inherited["log.retention.ms"] = retentionMs(inherited)
 			view = slices.Clone(current)
 			for i := range view {
-				value := inherited["log."+view[i].Key]
-				if value == "" || !slices.Contains(retentionKeys, view[i].Key) {
+				value, described := inherited[brokerKeyOf(view[i].Key)]
+				if !described || value == "" && view[i].Key != "cleanup.policy" {
 					continue
 				}
 				if view[i].Synonyms = []kadm.ConfigSynonym{{Value: &value}}; view[i].Source != of.own() {
@@ -277,7 +285,7 @@ type retention struct {
 }
 
 func retentionOf(settings map[string]string, prefix string) retention {
-	policy := settings[prefix+"cleanup.policy"]
+	policy, described := settings[prefix+"cleanup.policy"]
 	limit := func(name string) int64 {
 		number, err := strconv.ParseInt(strings.TrimSpace(settings[prefix+name]), 10, 64)
 		if err != nil || number < 0 {
@@ -285,7 +293,7 @@ func retentionOf(settings map[string]string, prefix string) retention {
 		}
 		return number
 	}
-	deletes := policy == "" || strings.Contains(policy, "delete")
+	deletes := !described || strings.Contains(policy, "delete") // an empty policy keeps all records
 	return retention{limit("retention.ms"), limit("retention.bytes"), deletes, strings.Contains(policy, "compact")}
 }
 

@@ -134,6 +134,25 @@ func TestSettingsThatDeleteRecordsWarn(t *testing.T) {
 	s.await("config unset brokers log.retention.ms --dry-run", `"604800000" WARN: .* may delete the records`)
 }
 
+func TestSettingsThatEndTheKeepingOfRecordsWarn(t *testing.T) {
+	s := newStage(t, 1)
+	s.expect("config show brokers --all", "config show broker/ID --all")
+	s.expect("topic create kept --set cleanup.policy= --set message.timestamp.type=LogAppendTime", "ok$")
+	s.await("config set topic/kept cleanup.policy=delete --dry-run", "WARN: .* may delete 0 of 0 records")
+	s.expect("config unset topic/kept cleanup.policy --dry-run", "WARN: .* may delete 0 of 0 records")
+	s.expect("config unset topic/kept message.timestamp.type --dry-run", "WARN: The age of new records")
+	s.expect("config set topic/kept segment.ms=1000 --dry-run", `to "1000" ok$`)
+	s.expect("topic create keyed --set cleanup.policy=compact --set min.compaction.lag.ms=5000", "ok$")
+	s.await("config unset topic/keyed min.compaction.lag.ms --dry-run", "WARN: .* older records of each key sooner")
+	s.expect("config set topic/keyed min.compaction.lag.ms=6000 --dry-run", `to "6000" ok$`)
+	for _, setting := range []string{"max.compaction.lag.ms=9000", "min.cleanable.dirty.ratio=0.1", "delete.retention.ms=1", "segment.ms=1000"} {
+		s.expect("config set topic/keyed --dry-run "+setting, "WARN: .* sooner")
+	}
+	s.expect("config set brokers log.cleaner.delete.retention.ms=1 --dry-run", "WARN: .* tombstones sooner")
+	s.expect("config set brokers log.cleanup.policy=", "ok$")
+	s.await("config unset brokers log.cleanup.policy --dry-run", "WARN: .* begin to delete")
+}
+
 func TestDeletionThatWaitsForABroker(t *testing.T) {
 	s := newStage(t, 3)
 	s.topic("waits", 1, []int32{1, 3})

@@ -122,7 +122,11 @@ func showSettings(ctx context.Context, s *session, name string, all bool) error 
 		rows = append(rows, []string{setting.Key, source, value})
 	}
 	if len(rows) == 0 {
-		s.say("No settings were made for %s. --all shows those in effect.", name)
+		hint := "--all"
+		if of.Name == "" {
+			hint = "`config show broker/ID --all`"
+		}
+		s.say("No settings were made for %s. %s shows those in effect.", name, hint)
 		if !s.json {
 			return nil
 		}
