@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
@@ -35,6 +36,7 @@ func OffsetsAt(ctx context.Context, client *Client, partitions []cluster.TopicPa
 		return listed
 	}
 	request := kmsg.NewPtrListOffsetsRequest()
+	request.IsolationLevel, _ = client.Requests.OptValue(kgo.FetchIsolationLevel).(int8) // the end that this client can read
 	for topic, asked := range byTopic {
 		request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic, Partitions: asked})
 	}

@@ -69,7 +69,6 @@ $ consume lines --to-end --from 1 -p 0
 $ consume lines --to-end --from 1h -n 1
 1
 $ consume lines --wait 1ms --from latest
-Error processing message, terminating consumer process: no record came in time
 $ topic show lines
 Topic lines, settings: the cluster's defaults
 

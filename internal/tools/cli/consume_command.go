@@ -107,19 +107,27 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 	if err != nil {
 		return err
 	}
+	if from.Name == "offset" && r.group == "" {
+		for p, log := range admin.ReadExtents(ctx, s.Client, partitions) {
+			if log.First > from.Number {
+				s.note("WARN: partition %s begins at offset %d: the earlier records are deleted", p, log.First)
+			}
+		}
+	}
 	if r.last > 0 || r.toEnd {
 		return r.printExisting(ctx, s.Client, printer, found.TopicID, partitions, from)
 	}
 	start := map[string]kgo.Offset{
 		"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(), "offset": kgo.NewOffset().At(from.Number), "time": kgo.NewOffset().AfterMilli(max(from.Number, 0)),
 	}[from.Name]
-	options := []kgo.Opt{kgo.ConsumeResetOffset(start)}
+	options, at := []kgo.Opt{kgo.ConsumeResetOffset(start)}, &tools.Positions{}
 	switch {
 	case r.group != "":
 		ctx = kgo.PreCommitFnContext(ctx, func(*kmsg.OffsetCommitRequest) error { return checkSameTopic(s.Client, topic, found.TopicID) })
 		// A group whose next record is deleted continues with the first one that is left, whatever --from says.
 		options = []kgo.Opt{kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.WithContext(context.WithoutCancel(ctx))}
-		options = append(options, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(), tools.GroupBalancers())
+		options = append(options, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(r.group), tools.GroupBalancers())
+		options = append(options, at.InGroup(start, from)...)
 	case len(r.partitions) > 0:
 		offsets := map[int32]kgo.Offset{}
 		for _, p := range partitions {
@@ -135,22 +143,51 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 			return err
 		}
 		options = append(options, kgo.WithHooks(unread))
+		for number, left := range unread.scan.Ranges {
+			if r.group == "" {
+				at.Set(cluster.TopicPartition{Topic: topic, Partition: number}, left.First)
+			}
+		}
 	}
-	consumer, err := s.to.Connect(io.Discard, options...)
+	consumer, err := s.to.Connect(io.Discard, append(options, kgo.KeepControlRecords())...)
 	if err != nil {
 		return err
 	}
 	defer consumer.Close()
-	count, err := tools.PrintRecords(ctx, tools.Terminal{Out: s.out, Err: s.err}, consumer.Requests, printer, r.limit, r.wait)
-	if err != nil || count == r.limit {
-		return err
+	_, err = tools.PrintRecords(ctx, tools.Terminal{Out: s.out, Err: s.err}, consumer.Requests, at, printer, r.limit, r.wait)
+	if errors.Is(err, tools.ErrIdle) {
+		err = r.checkIdle(ctx, s.Client, unread, at, len(found.Partitions))
 	}
-	// No record has come for --wait, which can also mean that a broker is down or slow.
-	if r.group != "" { // other members can have the records
-		_, err = admin.FindGroup(ctx, s.Client, r.group)
+	if err == nil && at.Skipped && r.group == "" {
+		return errors.New("records were deleted before they were read")
+	}
+	return err
+}
+
+// checkIdle returns an error if no record has come for another reason than that there is none: a broker can be down
+// or slow, and the consumer does not notice immediately that the topic has changed. It had so many partitions.
+func (r *reading) checkIdle(ctx context.Context, client *admin.Client, unread *backlog, at *tools.Positions, partitions int) error {
+	topic := unread.scan.Topic
+	if err := checkSameTopic(client, topic, unread.scan.TopicID); err != nil {
 		return errors.Join(unread.failed, err)
 	}
-	return unread.check(ctx, s.Client)
+	if r.group != "" { // other members can have the records
+		_, err := admin.FindGroup(ctx, client, r.group)
+		return errors.Join(unread.failed, err)
+	}
+	if now, err := admin.FindTopic(ctx, client, topic); err == nil && len(r.partitions) == 0 {
+		var added []cluster.TopicPartition
+		for number := partitions; number < len(now.Partitions); number++ {
+			added = append(added, cluster.TopicPartition{Topic: topic, Partition: int32(number)})
+		}
+		read := at.All()
+		for p, log := range admin.ReadExtents(ctx, client, added) {
+			if log.End > max(log.First, read[p]) {
+				return fmt.Errorf("partition %s was added in the meantime, and has unread records", p)
+			}
+		}
+	}
+	return unread.check(ctx, client)
 }
 
 // checkSameTopic returns an error if another topic has got the name. Commits go by name, so the group would skip its records.

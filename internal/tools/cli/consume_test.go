@@ -102,7 +102,7 @@ func TestGroupBehindTheLog(t *testing.T) {
 	s.await("group reset g --topic a --to 1", "ok$")
 	s.expect("kafka-delete-records --offset-json-file "+s.file(`{"partitions":[{"topic":"a","partition":0,"offset":8}]}`), "low_watermark: 8")
 	s.expect("group show g", "records to read: 2 .* the offsets 1 to 7 were deleted before the group read them")
-	s.expect("consume a -g g --from latest -n 1 --format %o", "^8 ok$")
+	s.expect("consume a -g g --from latest -n 1 --format %o", "^8 WARN: partition a-0: the offsets 1 to 7 were deleted before they were read ok$")
 	s.expect("kafka-consumer-groups --reset-offsets --group g --execute --from-file "+s.file("a,0,999999"), " g a 0 10 WARN")
 	s.expect("group show g", "READER a 0 10 10 0 - ok$")
 }
@@ -173,22 +173,82 @@ func TestReadingDoesNotContinueInANewTopic(t *testing.T) {
 }
 
 // recreating deletes and creates a topic when the first record of it is printed.
-type recreating struct{ s *stage }
+type recreating struct {
+	s     *stage
+	topic string
+}
 
 func (r recreating) Write(text []byte) (int, error) {
-	r.s.expect("topic delete a", "ok$")
-	r.s.await("topic create a", "ok$")
+	r.s.expect("topic delete "+r.topic, "ok$")
+	r.s.await("topic create "+r.topic, "ok$")
 	return len(text), nil
 }
 
 func TestAGroupCommitsNothingIntoANewTopic(t *testing.T) {
 	s := newStage(t, 1)
 	s.topic("a", 1, []int32{1})
-	if _, err := s.execute(t.Context(), "consume a -g g --from earliest -n 1", recreating{s}); err == nil || !strings.Contains(err.Error(), "created again") {
+	if _, err := s.execute(t.Context(), "consume a -g g --from earliest -n 1", recreating{s, "a"}); err == nil || !strings.Contains(err.Error(), "created again") {
 		t.Errorf("the command: %v", err)
 	}
 	offsets, err := s.client.FetchOffsets(t.Context(), "g")
 	if s.must(err); len(offsets) > 0 {
 		t.Errorf("the group has %v", offsets)
+	}
+}
+
+func TestGroupCommitsItsStart(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 2, []int32{1}, []int32{1})
+	for group, line := range map[string]string{"g": "consume a --from latest -g g", "h": "kafka-console-consumer --topic a --group h"} {
+		result, interrupt := s.background(line)
+		s.await("group show "+group, " a 0 2 2 0 .* a 1 2 2 0 ")
+		interrupt()
+		<-result
+	}
+}
+
+// meanwhile calls a function when the first record is printed.
+type meanwhile struct{ do func() }
+
+func (m *meanwhile) Write(text []byte) (int, error) {
+	if do := m.do; do != nil {
+		m.do = nil
+		do()
+	}
+	return len(text), nil
+}
+
+func TestChangesWhileReadingAreReported(t *testing.T) {
+	s := newStage(t, 1)
+	write := func(topic string, partition int32) {
+		s.must(s.connect(kgo.RecordPartitioner(kgo.ManualPartitioner())).Requests.ProduceSync(t.Context(),
+			&kgo.Record{Topic: topic, Partition: partition}).FirstErr())
+	}
+	s.topic("a", 1, []int32{1})
+	s.topic("b", 1, []int32{1})
+	stderr, err := s.execute(t.Context(), "consume a -n 2", &meanwhile{func() {
+		s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "Fetch", Error: "NOT_LEADER_OR_FOLLOWER", Count: 100_000})
+		for s.Faults()[0].Done == 0 {
+			s.must(untilNextPoll(t.Context()))
+		}
+		write("a", 0)
+		write("a", 0)
+		s.expect("kafka-delete-records --offset-json-file "+s.file(`{"partitions":[{"topic":"a","partition":0,"offset":2}]}`), "low_watermark: 2")
+		s.must(s.Heal(t.Context()))
+	}})
+	if err == nil || !strings.Contains(stderr, "a-0: the offsets 1 to 1 were deleted") {
+		t.Errorf("deleted records: %q and %v", stderr, err)
+	}
+	s.expect("consume a --from 1 --to-end --format %o", "^2 WARN: partition a-0 begins at offset 2")
+	_, err = s.execute(t.Context(), "consume b --wait 1s", &meanwhile{func() {
+		s.expect("topic grow b 2", "ok$")
+		s.await("topic show b", " 1 1 1 1 0 0 ok$")
+		write("b", 1)
+	}})
+	if err == nil {
+		t.Error("the record of a new partition is unread, without an error")
+	}
+	if _, err = s.execute(t.Context(), "consume b -p 0 --wait 1s", recreating{s, "b"}); err == nil {
+		t.Error("the topic is a new one, without an error")
 	}
 }

@@ -98,7 +98,7 @@ func TestFirstAddressHangs(t *testing.T) {
 func TestWaitThatEndsBeforeTheRecords(t *testing.T) {
 	s := newStage(t, 1)
 	s.topic("a", 2, []int32{1})
-	s.await("consume a --wait 300ms -f %k", "^0 1 .* ok$")
+	s.await("consume a --wait 300ms -f %k", "^0 1 ok$")
 	s.expect("consume a --wait 1ns --from latest", "ok$")
 	s.await("consume a --wait 1ns", "error: records were not read in time, such as offset 0 of partition 0")
 	s.expect("consume a -n -5", "^error: --number")

@@ -3,6 +3,7 @@ package tools
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -88,7 +89,8 @@ func runConsumer(ctx context.Context, terminal Terminal, args *arguments) error 
 	if err != nil {
 		return err
 	}
-	options, err := consumerOptions(args, properties)
+	at := &Positions{}
+	options, err := consumerOptions(args, properties, at)
 	if err != nil {
 		return err
 	}
@@ -98,14 +100,18 @@ func runConsumer(ctx context.Context, terminal Terminal, args *arguments) error 
 		return err
 	}
 	defer client.Close()
-	count, err := PrintRecords(ctx, terminal, client.Requests, printer, args.number("max-messages", -1), time.Duration(args.number("timeout-ms", -1))*time.Millisecond)
+	count, err := PrintRecords(ctx, terminal, client.Requests, at, printer, args.number("max-messages", -1), time.Duration(args.number("timeout-ms", -1))*time.Millisecond)
+	if errors.Is(err, ErrIdle) {
+		fmt.Fprintln(terminal.Err, "Error processing message, terminating consumer process:", err)
+		err = nil
+	}
 	fmt.Fprintf(terminal.Err, "Processed a total of %d messages\n", count)
 	return err
 }
 
-func consumerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, error) {
+func consumerOptions(args *arguments, properties map[string]string, positions *Positions) ([]kgo.Opt, error) {
 	properties["client.id"] = cmp.Or(properties["client.id"], "console-consumer")
-	start := kgo.NewOffset().AtEnd()
+	start, from := kgo.NewOffset().AtEnd(), "latest"
 	reset, at := strings.ToLower(take(properties, "auto.offset.reset")), strings.ToLower(args.text("offset"))
 	switch {
 	case args.has("from-beginning") && reset != "" && reset != "earliest":
@@ -113,9 +119,9 @@ func consumerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 	case !slices.Contains([]string{"", "earliest", "latest", "none"}, reset):
 		return nil, usageError("auto.offset.reset=" + reset + ": use earliest, latest or none")
 	case args.has("from-beginning"), at == "earliest", reset == "earliest" && !args.has("partition"):
-		start = kgo.NewOffset().AtStart()
+		start, from = kgo.NewOffset().AtStart(), "earliest"
 	case reset == "none" && !args.has("partition"):
-		start = kgo.NewOffset().AtCommitted()
+		start, from = kgo.NewOffset().AtCommitted(), ""
 	}
 	if at != "" && at != "earliest" && at != "latest" {
 		offset, err := strconv.ParseInt(at, 10, 64)
@@ -124,7 +130,7 @@ func consumerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 		}
 		start = kgo.NewOffset().At(offset)
 	}
-	options := []kgo.Opt{kgo.ConsumeResetOffset(start)}
+	options := []kgo.Opt{kgo.ConsumeResetOffset(start), kgo.KeepControlRecords()}
 	pattern := cmp.Or(args.text("include"), args.text("whitelist"))
 	switch {
 	case args.has("partition"):
@@ -141,7 +147,7 @@ func consumerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 	if group = cmp.Or(args.text("group"), group); group != "" && !args.has("partition") {
 		options = append(options, kgo.ConsumerGroup(group), GroupBalancers())
 		if commits {
-			options = append(options, kgo.AutoCommitMarks())
+			options = append(options, positions.InGroup(start, admin.Position{Name: from})...)
 		} else {
 			options = append(options, kgo.DisableAutoCommit())
 		}

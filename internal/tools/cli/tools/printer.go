@@ -19,13 +19,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// ErrIdle is the result of PrintRecords if no record has come in time.
+var ErrIdle = errors.New("no record came in time")
+
 // PrintRecords prints records until there were enough, or until none comes for a time. It returns
 // their number. Negative limits do not apply. A group's offsets pass only records whose output was written.
-func PrintRecords(ctx context.Context, terminal Terminal, client *kgo.Client, printer *RecordPrinter, limit int64, timeout time.Duration) (count int64, err error) {
+func PrintRecords(
+	ctx context.Context, terminal Terminal, client *kgo.Client, at *Positions, printer *RecordPrinter, limit int64, timeout time.Duration,
+) (count int64, err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), admin.RequestTimeout)
 		defer cancel()
-		if failed := client.CommitMarkedOffsets(ctx); failed != nil && (err == nil || errors.Is(err, context.Canceled)) {
+		if failed := client.CommitMarkedOffsets(ctx); failed != nil && (err == nil || admin.IsAny(err, context.Canceled, ErrIdle)) {
 			err = fmt.Errorf("the offsets were not committed, so the group will read these records again: %w", admin.Refused(failed, ""))
 		}
 	}()
@@ -37,10 +42,7 @@ func PrintRecords(ctx context.Context, terminal Terminal, client *kgo.Client, pr
 		}
 		fetches := client.PollFetches(waiting)
 		cancel()
-		records := fetches.Records()
-		if limit >= 0 {
-			records = records[:min(int64(len(records)), limit-count)]
-		}
+		records := at.advance(ctx, terminal.Err, client, fetches.Records(), limit-count)
 		printed, err := printer.printAll(ctx, records)
 		client.MarkCommitRecords(records[:printed]...)
 		if count += int64(printed); err != nil {
@@ -51,8 +53,10 @@ func PrintRecords(ctx context.Context, terminal Terminal, client *kgo.Client, pr
 			case ctx.Err() != nil:
 				return count, ctx.Err()
 			case errors.Is(failed.Err, context.DeadlineExceeded) && fetches.Empty():
-				fmt.Fprintln(terminal.Err, "Error processing message, terminating consumer process: no record came in time")
-				return count, nil
+				at.finish(ctx, terminal.Err, client)
+				return count, ErrIdle
+			case errors.Is(failed.Err, kerr.UnknownTopicID):
+				return count, fmt.Errorf("topic %s was deleted: %w", failed.Topic, failed.Err)
 			case admin.IsAny(failed.Err, kerr.UnknownTopicOrPartition, kerr.LeaderNotAvailable):
 				if !warned {
 					fmt.Fprintf(terminal.Err, "WARN: %s does not exist yet; waiting for it\n", failed.Topic)
