@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli/tools"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func produceCommand() *cobra.Command {
@@ -30,10 +32,13 @@ func produceCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			batchBytes := int32(defaultBatchBytes) // kgo asks for it again after the first record
+			options = append(options, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes }))
 			return t.with(cmd, options, func(ctx context.Context, s *session) error {
 				if _, err := admin.FindTopic(ctx, s.Client, args[0]); errors.Is(err, kerr.UnknownTopicOrPartition) {
 					fmt.Fprintf(s.err, "WARN: there is no topic %s yet: the first record creates it, if the brokers allow that\n", args[0])
 				}
+				batchBytes = batchBytesOf(ctx, s.Client, args[0])
 				count, err := tools.ProduceLines(ctx, tools.Terminal{In: cmd.InOrStdin(), Out: s.out, Err: s.err}, reader, s.Requests, false)
 				if err != nil || !s.json {
 					return err
@@ -45,4 +50,17 @@ func produceCommand() *cobra.Command {
 	t.register(cmd)
 	cmd.Flags().StringVarP(&separator, "key", "k", "", "the text between key and value, for example : ; default: records have no key")
 	return cmd
+}
+
+const defaultBatchBytes = 1_000_012 // kgo's
+
+// batchBytesOf returns the size of the largest batch that a topic accepts, within the limits of kgo.
+func batchBytesOf(ctx context.Context, client *admin.Client, topic string) int32 {
+	settings, _ := admin.DescribeSettings(ctx, client, admin.Resource{Kind: "topic", Name: topic}, true) // not every writer may see them
+	for _, setting := range settings {
+		if size, err := strconv.ParseInt(setting.MaybeValue(), 10, 32); err == nil && setting.Key == "max.message.bytes" {
+			return int32(min(max(size, 512), 64<<20))
+		}
+	}
+	return defaultBatchBytes
 }

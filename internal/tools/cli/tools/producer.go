@@ -29,7 +29,7 @@ func producerTool() *Tool {
 			{"request-required-acks", textValue, "all (-1), 1 or 0.", ""},
 			{"batch-size", numberValue, noEffect, ""},
 			{"timeout", numberValue, noEffect, ""},
-			{"message-send-max-retries", numberValue, noEffect, ""},
+			{"message-send-max-retries", numberValue, "How often a refused record is sent again; default: 10.", ""},
 			{"retry-backoff-ms", numberValue, noEffect, ""},
 			{"request-timeout-ms", numberValue, noEffect, ""},
 			{"metadata-expiry-ms", numberValue, noEffect, ""},
@@ -115,6 +115,7 @@ func producerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 		return nil, usageError("--compression-codec " + codec + ": use none, gzip, snappy, lz4 or zstd")
 	}
 	options := []kgo.Opt{kgo.ProducerBatchCompression(compression), kgo.AllowAutoTopicCreation()}
+	options = append(options, kgo.RecordRetries(int(args.number("message-send-max-retries", 10))))
 	acks := cmp.Or(take(properties, "acks"), "all")
 	delete(properties, "acks")
 	if args.has("request-required-acks") {
