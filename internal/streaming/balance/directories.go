@@ -15,6 +15,7 @@ type Directory struct {
 	Size   int64  // of its disk; 0: unknown
 	Room   int64  // how many more bytes it can take
 	Closed bool   // it gets no replica
+	Full   bool   // its replicas copy nothing, and so do not get in sync
 }
 
 // directory is a Directory while replicas come and go.

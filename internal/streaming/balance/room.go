@@ -16,7 +16,7 @@ func NewDirectory(path string, total, usable int64, space *cluster.DiskSpace) Di
 		dir.Room = usable - min(total/10, 1<<30)
 	}
 	if space != nil {
-		dir.Volume, dir.Room = space.Volume, min(dir.Room, space.RoomBytes)
+		dir.Volume, dir.Room, dir.Full = space.Volume, min(dir.Room, space.RoomBytes), space.Full
 	}
 	dir.Closed = dir.Room <= 0 || space != nil && space.Cordoned
 	return dir

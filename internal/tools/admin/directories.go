@@ -77,6 +77,31 @@ func (s *Storage) Moves(p cluster.TopicPartition) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Replicas[p])), func(stored Stored) bool { return stored.Future != "" })
 }
 
+// FullDisks returns the brokers on whose full disks a move makes room, and those for whose full disks it waits: a move
+// ends only when all replicas of its target are in sync.
+func (s *Storage) FullDisks(move *balance.Move) (relieved, awaited []int32) {
+	full := func(id int32, path string) bool { // a replica without a directory can get any
+		dirs := s.Directories[id]
+		return len(dirs) > 0 && !slices.ContainsFunc(dirs, func(dir balance.Directory) bool { return !dir.Full && (path == "" || dir.Path == path) })
+	}
+	stored := s.Replicas[move.Of()]
+	for i, id := range move.To {
+		path := stored[id].Directory
+		if move.Directories != nil && move.Directories[i] != balance.AnyDirectory {
+			path = move.Directories[i]
+		}
+		if full(id, path) {
+			awaited = append(awaited, id)
+		}
+	}
+	for _, id := range move.From {
+		if full(id, stored[id].Directory) && !slices.Contains(awaited, id) {
+			relieved = append(relieved, id)
+		}
+	}
+	return relieved, awaited
+}
+
 // MoveDirectories begins the moves between log directories of a plan, or takes them back. A broker that has no replica yet
 // notes the directory for it. With a rate, it first limits these moves.
 func MoveDirectories(ctx context.Context, client *Client, moves []balance.Move, rate int64) error {

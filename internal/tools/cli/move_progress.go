@@ -34,6 +34,12 @@ func newProgress(s *session, moves []balance.Move) *progress {
 
 // await returns when none of the partitions moves any more.
 func (p *progress) await(ctx context.Context, moves []balance.Move) error {
+	_, _, err := p.awaitAllBut(ctx, moves, 0)
+	return err
+}
+
+// awaitAllBut returns when at most so many of the partitions still move.
+func (p *progress) awaitAllBut(ctx context.Context, moves []balance.Move, left int) (ended, rest []balance.Move, _ error) {
 	interval := 30 * time.Second
 	if p.overwrites {
 		interval = time.Second
@@ -45,18 +51,18 @@ func (p *progress) await(ctx context.Context, moves []balance.Move) error {
 			storage, _ = admin.ReadStorage(ctx, p.Client, partitionsOf(moves)) // a broker that does not answer is waited for
 		}
 		if err != nil {
-			return fmt.Errorf(`%w; the moves continue: see "understudy partition wait"`, err)
+			return nil, nil, fmt.Errorf(`%w; the moves continue: see "understudy partition wait"`, err)
 		}
 		moves = slices.DeleteFunc(moves, func(move balance.Move) bool {
 			_, runs := running[move.Of()]
 			unknown := slices.ContainsFunc(relocating(&move), func(id int32) bool { return storage.Directories[id] == nil })
 			if runs = runs || unknown || storage.Moves(move.Of()); !runs {
-				p.moved, p.copied = p.moved+1, p.copied+move.Bytes
+				p.moved, p.copied, ended = p.moved+1, p.copied+move.Bytes, append(ended, move)
 			}
 			return !runs
 		})
 		if len(moves) == 0 {
-			return nil
+			return ended, nil, nil
 		}
 		p.noteStopped(ctx, moves)
 		if p.copiedBefore < 0 {
@@ -64,8 +70,11 @@ func (p *progress) await(ctx context.Context, moves []balance.Move) error {
 		} else if time.Since(p.printed) >= interval {
 			p.print(p.copied + p.partlyCopied(ctx, moves))
 		}
+		if len(moves) <= left {
+			return ended, moves, nil
+		}
 		if err := untilNextPoll(ctx); err != nil {
-			return err
+			return nil, nil, err
 		}
 	}
 }

@@ -23,10 +23,11 @@ import (
 
 // mover carries out plans. It has the flags that all commands for moves share.
 type mover struct {
-	rate int64
-	dry  bool
-	save string
-	cmd  *cobra.Command
+	rate     int64
+	dry      bool
+	save     string
+	together uint // how many partitions move at a time
+	cmd      *cobra.Command
 }
 
 func (m *mover) register(cmd *cobra.Command, rate int64) {
@@ -34,6 +35,8 @@ func (m *mover) register(cmd *cobra.Command, rate int64) {
 	cmd.Flags().Int64Var(&m.rate, "limit", rate, "the traffic for this of each broker, in bytes per second; 0: no limit")
 	cmd.Flags().BoolVar(&m.dry, "dry-run", false, "only show what would move")
 	cmd.Flags().StringVar(&m.save, "save", "", "also write the plan to this file; with --dry-run, kafka-reassign-partitions can carry it out")
+	cmd.Flags().UintVar(&m.together, "together", balance.MovesTogether, "for tests")
+	_ = cmd.Flags().MarkHidden("together") // it exists
 }
 
 // run shows a plan, carries it out, and waits for it. It also waits for the partitions of the placement that move already.
@@ -74,25 +77,8 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	all := slices.Concat(slices.DeleteFunc(slices.Clone(from.moving), func(move balance.Move) bool {
 		return slices.ContainsFunc(plan, func(other balance.Move) bool { return other.Of() == move.Of() })
 	}), plan)
-	shown := newProgress(s, all)
-	var err error
-	for wave := range slices.Chunk(all, balance.MovesTogether) {
-		var origins admin.Assignment
-		origins, err = from.checkUnchanged(ctx, s, wave) // the plan may be hours old, or another command has just begun
-		if err == nil {
-			err = m.start(ctx, s, wave)
-		}
-		if err == nil {
-			err = shown.await(ctx, wave)
-		}
-		if err == nil {
-			err = finish(ctx, s, wave, origins)
-		}
-		if err != nil {
-			break
-		}
-	}
-	shown.end()
+	sortForRoom(all, from.storage)
+	err := m.carryOut(ctx, s, from, all)
 	if ctx.Err() != nil {
 		return errors.New(`interrupted; moves that have begun continue: repeat the command, or use "understudy partition cancel"`)
 	}
@@ -100,6 +86,59 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 		err = errors.Join(err, endLimits(ctx, s, brokersOf(all)))
 	}
 	return err
+}
+
+// sortForRoom puts the moves first that make room on a full disk, and those last that wait for this room.
+func sortForRoom(moves []balance.Move, storage *admin.Storage) {
+	ranks := map[cluster.TopicPartition]int{}
+	for _, move := range moves {
+		relieved, awaited := storage.FullDisks(&move)
+		ranks[move.Of()] = 2*min(len(awaited), 1) - min(len(relieved), 1)
+	}
+	slices.SortStableFunc(moves, func(a, b balance.Move) int { return cmp.Compare(ranks[a.Of()], ranks[b.Of()]) })
+}
+
+// carryOut begins moves in their order, the next ones as others end. After an error it begins no more, but waits for
+// those that run, so that their limits can be removed.
+func (m *mover) carryOut(ctx context.Context, s *session, from *placement, pending []balance.Move) (failure error) {
+	shown := newProgress(s, pending)
+	defer shown.end()
+	fail := func(err error) {
+		if pending = nil; failure == nil || errors.As(failure, new(outdatedError)) { // a cancellation must not lead to a new plan
+			failure = err
+		}
+	}
+	var running []balance.Move
+	origins := admin.Assignment{}
+	for len(pending)+len(running) > 0 {
+		if next := pending[:min(len(pending), max(int(m.together), 1)-len(running))]; len(next) > 0 {
+			found, err := from.checkUnchanged(ctx, s, next) // the plan may be hours old, or another command has just begun
+			if err == nil {
+				err = m.start(ctx, s, next, running)
+			}
+			if err != nil {
+				fail(err)
+				continue
+			}
+			for _, move := range next {
+				origins[move.Of()] = found[move.Of()]
+			}
+			running, pending = append(running, next...), pending[len(next):]
+		}
+		left := 0
+		if len(pending) > 0 {
+			left = len(running) - 1
+		}
+		ended, rest, err := shown.awaitAllBut(ctx, running, left)
+		if err != nil {
+			return err
+		}
+		if err := finish(ctx, s, ended, origins); err != nil {
+			fail(err)
+		}
+		running = rest
+	}
+	return failure
 }
 
 // outdatedError says that another command or operator has changed what a plan relies on. Nothing was cancelled.
@@ -212,7 +251,8 @@ func assignments(moves []balance.Move) (current, target admin.Assignment) {
 	return current, target
 }
 
-func (m *mover) start(ctx context.Context, s *session, moves []balance.Move) error {
+// start begins moves. The earlier ones of this command have their limits already.
+func (m *mover) start(ctx context.Context, s *session, moves, earlier []balance.Move) error {
 	if err := admin.MoveDirectories(ctx, s.Client, moves, m.rate); err != nil {
 		return err
 	}
@@ -222,6 +262,8 @@ func (m *mover) start(ctx context.Context, s *session, moves []balance.Move) err
 	}
 	running, err := admin.ListMoves(ctx, s.Client) // which keep their places in the lists of limited replicas
 	if err == nil {
+		topics := target.Topics()
+		maps.DeleteFunc(running, func(p cluster.TopicPartition, _ admin.Partition) bool { return !slices.Contains(topics, p.Topic) })
 		err = admin.LimitMoves(ctx, s.Client, current, target, running, m.rate)
 	}
 	if err == nil {
@@ -231,8 +273,9 @@ func (m *mover) start(ctx context.Context, s *session, moves []balance.Move) err
 	if err == nil {
 		running, err = admin.ListMoves(ctx, s.Client)
 	}
+	_, own := assignments(slices.Concat(earlier, moves))
 	for p, move := range running {
-		if err == nil && !slices.Equal(move.Target(), target[p]) {
+		if err == nil && !slices.Equal(move.Target(), own[p]) {
 			return admin.LimitMoves(ctx, s.Client, nil, nil, running, m.rate)
 		}
 	}

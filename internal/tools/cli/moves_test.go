@@ -9,6 +9,7 @@ import (
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
 )
 
@@ -127,9 +128,8 @@ func TestAnOutdatedPlanEnds(t *testing.T) {
 	longtest.Require(t)
 	s := newStage(t, 3)
 	s.topic("a", lasting, []int32{2})
-	s.topic("b", 0, slices.Repeat([][]int32{{2}}, balance.MovesTogether-1)...)
 	s.topic("z", 0, []int32{2})
-	result, _ := s.background("partition move a b z --to 1,3 --limit 1000")
+	result, _ := s.background("partition move a z --to 1,3 --limit 1000 --together 1")
 	s.await("kafka-reassign-partitions --list", "a-0")
 	s.expect("topic delete z", "ok$")
 	s.await("kafka-topics --create --topic z --replica-assignment 3:1", "ok$")
@@ -160,8 +160,8 @@ func TestAPlanRespectsALaterRetirement(t *testing.T) {
 	longtest.Require(t)
 	s := newStage(t, 3)
 	s.topic("a", lasting, []int32{1})
-	s.topic("b", 0, slices.Repeat([][]int32{{1}}, balance.MovesTogether+10)...)
-	result, _ := s.background("broker retire 1 --limit 1000")
+	s.topic("b", 0, slices.Repeat([][]int32{{1}}, 10)...)
+	result, _ := s.background("broker retire 1 --limit 1000 --together 1")
 	s.await("kafka-reassign-partitions --list", "a-0")
 	closed := "2" // the broker that a-0 does not move to
 	if strings.Contains(s.run(t.Context(), "kafka-reassign-partitions --list"), "a-0: replicas: 2") {
@@ -222,6 +222,55 @@ func TestOnFewerRacks(t *testing.T) {
 		{Topic: "shrunk", From: []int32{1, 3}, To: []int32{1}},
 	})
 	if !slices.Equal(got, []string{"narrowed-0"}) {
+		t.Error(got)
+	}
+}
+
+func TestASlowMoveDoesNotHoldUpTheRest(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", lasting, []int32{1})
+	s.topic("b", 0, []int32{1}, []int32{1}, []int32{1})
+	result, _ := s.background("broker retire 1 --limit 1000 --together 2")
+	s.await("topic show b", `END( \d 2 2 2 0 0){3} ok$`)
+	s.expect("kafka-reassign-partitions --list", "a-0")
+	s.expect("config unset topic/a leader.replication.throttled.replicas follower.replication.throttled.replicas", "ok$")
+	if got := <-result; !strings.Contains(got, "No replicas are left on broker 1") {
+		t.Error(got)
+	}
+	s.await("config show topic/b", "^No settings")
+	s.await("config show broker/2", "^No settings")
+}
+
+// movesWithAFullDisk returns moves, each the only one of its topic, and a storage in which /a of broker 1 is full.
+func movesWithAFullDisk() ([]balance.Move, *admin.Storage) {
+	moves := []balance.Move{
+		{Topic: "stays", From: []int32{1, 2}, To: []int32{1, 3}},
+		{Topic: "elsewhere", From: []int32{2}, To: []int32{3}},
+		{Topic: "arrives", From: []int32{2}, To: []int32{1}},
+		{Topic: "leaves", From: []int32{1, 2}, To: []int32{3, 2}},
+		{Topic: "relocates", From: []int32{1}, To: []int32{1}, Directories: []string{"/b"}},
+	}
+	full := cluster.DiskSpace{Full: true}
+	storage := &admin.Storage{
+		Replicas:    map[cluster.TopicPartition]map[int32]admin.Stored{},
+		Directories: map[int32][]balance.Directory{1: {balance.NewDirectory("/a", 100, 1, &full), {Path: "/b"}}},
+	}
+	for _, move := range moves {
+		if slices.Contains(move.From, 1) {
+			storage.Replicas[move.Of()] = map[int32]admin.Stored{1: {Directory: "/a"}}
+		}
+	}
+	return moves, storage
+}
+
+func TestMovesOffAFullDiskComeFirst(t *testing.T) {
+	moves, storage := movesWithAFullDisk()
+	sortForRoom(moves, storage)
+	var order []string
+	for _, move := range moves {
+		order = append(order, move.Topic)
+	}
+	if got := strings.Join(order, " "); got != "leaves relocates elsewhere arrives stays" {
 		t.Error(got)
 	}
 }
