@@ -50,13 +50,13 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 		brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !slices.Contains(to, b.ID) })
 		for i := range brokers {
 			if brokers[i].Directories = nil; brokers[i].Closed {
-				s.noteClosed([]int32{brokers[i].ID})
+				now.noteClosed(s, []int32{brokers[i].ID})
 			}
 		}
 	} else if err := now.checkRunning(now.partitions, nil); err != nil {
 		return err
 	} else {
-		s.noteClosed(now.closedExcept(nil))
+		now.noteClosed(s, now.closedExcept(nil))
 	}
 	if factor > 0 {
 		if err := checkFactor(ctx, s, topics, factor); err != nil {
@@ -77,10 +77,22 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 	return errors.Join(m.run(ctx, s, now, plan), stuck)
 }
 
-func (s *session) noteClosed(ids []int32) {
-	if len(ids) > 0 {
-		s.note(`No new replicas go to %s: full, or cordoned. "understudy config unset broker/%d %s" opens a broker.`,
-			admin.BrokerList(ids), ids[0], admin.CordonedLogDirs)
+// noteClosed says why some brokers get no replicas.
+func (p *placement) noteClosed(s *session, ids []int32) {
+	var cordoned, full []int32
+	for _, id := range ids {
+		if len(p.cordons[id]) > 0 {
+			cordoned = append(cordoned, id)
+		} else {
+			full = append(full, id)
+		}
+	}
+	if len(cordoned) > 0 {
+		s.note(`No new replicas go to %s: cordoned. "understudy config unset broker/%d %s" opens a broker.`,
+			admin.BrokerList(cordoned), cordoned[0], admin.CordonedLogDirs)
+	}
+	if len(full) > 0 {
+		s.note("No new replicas go to %s: full, or nearly so.", admin.BrokerList(full))
 	}
 }
 
@@ -128,7 +140,7 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 		ids = append(ids, int32(id))
 	}
 	if _, _, err := now.evacuate(ids); err != nil { // a retirement that is refused closes no broker
-		s.noteClosed(now.closedExcept(ids))
+		now.noteClosed(s, now.closedExcept(ids))
 		return err
 	}
 	var open []int32
@@ -165,7 +177,7 @@ func (m *mover) empty(ctx context.Context, s *session, ids []int32) (filled []in
 	if err != nil {
 		return nil, err
 	}
-	s.noteClosed(now.closedExcept(ids))
+	now.noteClosed(s, now.closedExcept(ids))
 	plan, moving, err := now.evacuate(ids)
 	if err != nil {
 		return nil, err

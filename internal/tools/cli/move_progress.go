@@ -13,15 +13,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
+// measureInterval is how often a wait looks for full disks. The answers list all replicas of the cluster.
+const measureInterval = 10 * time.Second
+
 // progress waits for moves, and says on stderr how far they are.
 type progress struct {
 	*session
 	partitions, moved int
 	bytes, copied     int64 // copied: by the moves that have ended
 	began, printed    time.Time
-	copiedBefore      int64   // when it first looked; -1: it has not
-	overwrites        bool    // each line replaces the one before
-	down              []int32 // the brokers whose absence has been reported
+	copiedBefore      int64     // when it first looked; -1: it has not
+	overwrites        bool      // each line replaces the one before
+	down              []int32   // the brokers whose absence has been reported
+	full              []int32   // the same for full disks
+	measured          time.Time // when it last looked for full disks
 }
 
 func newProgress(s *session, moves []balance.Move) *progress {
@@ -65,6 +70,10 @@ func (p *progress) awaitAllBut(ctx context.Context, moves []balance.Move, left i
 			return ended, nil, nil
 		}
 		p.noteStopped(ctx, moves)
+		if time.Since(p.measured) >= measureInterval {
+			all, _ := admin.ReadStorage(ctx, p.Client, nil) // as far as the brokers answer
+			p.noteFull(moves, all)
+		}
 		if p.copiedBefore < 0 {
 			p.began, p.copiedBefore = time.Now(), p.copied+p.partlyCopied(ctx, moves)
 		} else if time.Since(p.printed) >= interval {
@@ -102,6 +111,22 @@ func (p *progress) noteStopped(ctx context.Context, moves []balance.Move) {
 		p.note(`WARN: moves wait for the start of %s. "understudy partition cancel" takes them back.`, admin.BrokerList(down))
 	}
 	p.down = down
+}
+
+// noteFull names the full disks that keep moves from ending.
+func (p *progress) noteFull(moves []balance.Move, storage *admin.Storage) {
+	var full []int32
+	for _, move := range moves {
+		_, awaited := storage.FullDisks(&move)
+		full = append(full, awaited...)
+	}
+	slices.Sort(full)
+	if full = slices.Compact(full); len(full) > 0 && !slices.Equal(full, p.full) {
+		p.end()
+		p.note(`WARN: moves wait for room on %s: replicas on a full disk do not get in sync. "understudy doctor" says how to make room, `+
+			`and "understudy partition cancel" takes the moves back.`, admin.BrokerList(full))
+	}
+	p.full, p.measured = full, time.Now()
 }
 
 func partitionsOf(moves []balance.Move) (set kadm.TopicsSet) {

@@ -274,3 +274,20 @@ func TestMovesOffAFullDiskComeFirst(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestFullDisksAreNamed(t *testing.T) {
+	var notes strings.Builder
+	s := &session{err: &notes}
+	moves, storage := movesWithAFullDisk()
+	shown := newProgress(s, moves)
+	if shown.noteFull(moves[1:], storage); notes.Len() > 0 {
+		t.Errorf("no move waits: %s", &notes)
+	}
+	shown.noteFull(moves, storage)
+	if shown.noteFull(moves, storage); strings.Count(notes.String(), "moves wait for room on broker 1:") != 1 {
+		t.Errorf("a move waits: %s", &notes)
+	}
+	if new(placement).noteClosed(s, []int32{1}); strings.Contains(notes.String(), "cordoned") {
+		t.Errorf("no broker is cordoned: %s", &notes)
+	}
+}
