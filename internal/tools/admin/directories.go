@@ -202,12 +202,12 @@ func (c Cordons) Has(broker int32, dir string) bool {
 
 // CordonStopped closes a broker that does not run to new replicas.
 func CordonStopped(ctx context.Context, to Connection, broker int32) error {
-	return alterStopped(ctx, to, []int32{broker}, func(settings map[string]string) { settings[CordonedLogDirs] = "*" })
+	return alterStopped(ctx, to, broker, func(settings map[string]string) { settings[CordonedLogDirs] = "*" })
 }
 
-// alterStopped changes the settings of brokers that do not run. No other broker can do that, so they are written to the
+// alterStopped changes the settings of a broker that does not run. No other broker can do that, so they are written to the
 // ensemble.
-func alterStopped(ctx context.Context, to Connection, brokers []int32, edit func(map[string]string)) error {
+func alterStopped(ctx context.Context, to Connection, id int32, edit func(map[string]string)) error {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
 	ensemble, err := to.LocateEnsemble(ctx)
@@ -220,16 +220,11 @@ func alterStopped(ctx context.Context, to Connection, brokers []int32, edit func
 	}
 	defer func() { _ = session.Close() }() // otherwise the session ends by its timeout
 	stored := registry.New(session, slog.New(slog.DiscardHandler))
-	for _, id := range brokers {
-		before, err := stored.BrokerConfig(ctx, cluster.BrokerID(id))
-		after := map[string]string{}
-		maps.Copy(after, before)
-		if edit(after); err == nil && !maps.Equal(before, after) {
-			err = stored.UpdateEntityConfig(ctx, "brokers", strconv.Itoa(int(id)), edit)
-		}
-		if err != nil {
-			return err
-		}
+	before, err := stored.BrokerConfig(ctx, cluster.BrokerID(id))
+	after := map[string]string{}
+	maps.Copy(after, before)
+	if edit(after); err != nil || maps.Equal(before, after) {
+		return err
 	}
-	return nil
+	return stored.UpdateEntityConfig(ctx, "brokers", strconv.Itoa(int(id)), edit)
 }

@@ -28,6 +28,7 @@ type mover struct {
 	save     string
 	together uint // how many partitions move at a time
 	cmd      *cobra.Command
+	former   admin.Rates // from before the command set its limit; nil: it has not
 }
 
 func (m *mover) register(cmd *cobra.Command, rate int64) {
@@ -62,9 +63,9 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	if m.save != "" {
 		s.note("The plan is in %s, and is carried out now. With --dry-run, it is only saved.", m.save)
 	}
-	if m.rate > 0 && len(plan) > 0 && len(from.moving) == 0 {
-		if limited := admin.LimitedBrokers(ctx, s.Client, from.Brokers); len(limited) > 0 {
-			s.note("WARN: this replaces the limits of replication that are set for %s, and removes them at the end.", admin.BrokerList(limited))
+	if m.rate > 0 && len(plan)+len(from.moving) > 0 && m.former == nil {
+		if err := m.readFormerRates(ctx, s, from); err != nil {
+			return err
 		}
 	}
 	if m.rate == 0 && m.cmd.Flags().Changed("limit") && len(from.moving) > 0 {
@@ -83,7 +84,26 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 		return errors.New(`interrupted; moves that have begun continue: repeat the command, or use "understudy partition cancel"`)
 	}
 	if m.rate > 0 || len(from.moving) > 0 {
-		err = errors.Join(err, endLimits(ctx, s, brokersOf(all)))
+		err = errors.Join(err, endLimits(ctx, s, brokersOf(all), m.former))
+	}
+	return err
+}
+
+// readFormerRates names the limits that the command replaces, because it forgets them if it is interrupted.
+func (m *mover) readFormerRates(ctx context.Context, s *session, from *placement) error {
+	m.former = admin.ReadRates(ctx, s.Client, from.Brokers)
+	if limits := m.former.String(); limits != "" {
+		s.note("WARN: this replaces the limits of replication that are set for %s. "+
+			"They are removed at the end, unless they serve a topic whose replicas are all limited.", limits)
+	}
+	// The rates of brokers with moves were set for these moves. The placement can lack those of other topics.
+	running, err := admin.ListMoves(ctx, s.Client)
+	busy := brokersOf(from.moving)
+	for _, move := range running {
+		busy = append(busy, move.Replicas...)
+	}
+	for _, id := range busy {
+		clear(m.former[id])
 	}
 	return err
 }
@@ -264,7 +284,7 @@ func (m *mover) start(ctx context.Context, s *session, moves, earlier []balance.
 	if err == nil {
 		topics := target.Topics()
 		maps.DeleteFunc(running, func(p cluster.TopicPartition, _ admin.Partition) bool { return !slices.Contains(topics, p.Topic) })
-		err = admin.LimitMoves(ctx, s.Client, current, target, running, m.rate)
+		err = admin.LimitMoves(ctx, s.Client, current, target, running, m.rate, true)
 	}
 	if err == nil {
 		err = alterMoves(ctx, s, target)
@@ -276,7 +296,7 @@ func (m *mover) start(ctx context.Context, s *session, moves, earlier []balance.
 	_, own := assignments(slices.Concat(earlier, moves))
 	for p, move := range running {
 		if err == nil && !slices.Equal(move.Target(), own[p]) {
-			return admin.LimitMoves(ctx, s.Client, nil, nil, running, m.rate)
+			return admin.LimitMoves(ctx, s.Client, nil, nil, running, m.rate, true)
 		}
 	}
 	return err
@@ -375,8 +395,11 @@ func untilNextPoll(ctx context.Context) error {
 }
 
 // endLimits is called when moves have ended that may have set limits on some brokers.
-func endLimits(ctx context.Context, s *session, limited []int32) error {
-	kept, err := admin.EndIdleLimits(ctx, s.Client, s.to, limited)
+func endLimits(ctx context.Context, s *session, limited []int32, former admin.Rates) error {
+	kept, err := admin.EndIdleLimits(ctx, s.Client, s.to, limited, former)
+	if limits := kept.Rates.String(); limits != "" {
+		s.note(`All replicas of topic %s are limited, so these limits stay: %s. "understudy config unset" removes them.`, admin.Some(kept.Topics), limits)
+	}
 	if kept.Moving {
 		s.note(`Partitions still move, so the limits stay. "understudy partition wait" removes them.`)
 	} else if kept.Why != nil {
@@ -401,7 +424,7 @@ func awaitAllMoves(ctx context.Context, s *session) error {
 		return err
 	}
 	origins, target := assignments(now.moving)
-	return errors.Join(awaitReplicas(ctx, s, target, origins), checkDirectories(ctx, s, now.moving), endLimits(ctx, s, brokersOf(now.moving)))
+	return errors.Join(awaitReplicas(ctx, s, target, origins), checkDirectories(ctx, s, now.moving), endLimits(ctx, s, brokersOf(now.moving), nil))
 }
 
 func cancelMoves(ctx context.Context, s *session, topics []string) error {
@@ -438,5 +461,5 @@ func cancelMoves(ctx context.Context, s *session, topics []string) error {
 	if err := shown.await(ctx, back); err != nil {
 		return err
 	}
-	return endLimits(ctx, s, brokersOf(back))
+	return endLimits(ctx, s, brokersOf(back), nil)
 }

@@ -291,3 +291,18 @@ func TestFullDisksAreNamed(t *testing.T) {
 		t.Errorf("no broker is cordoned: %s", &notes)
 	}
 }
+
+// An operator limits all replicas of a topic, with a rate on one broker. The topic moves, too.
+func TestFormerLimitsReturn(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", 1, []int32{1})
+	s.expect("config set topic/a leader.replication.throttled.replicas=*", "ok$")
+	s.expect("config set broker/1 leader.replication.throttled.rate=7000000", "ok$")
+	s.await("config show broker/1", "7000000")
+	const named = `broker 1 \(leader.replication.throttled.rate=7000000\)\.`
+	s.expect("partition move a --to 2 --limit 300000", "replaces the limits .* for "+named+".* these limits stay: "+named+".* ok$")
+	s.await("config show broker/1", `VALUE leader.replication.throttled.rate dynamic broker 7000000 ok$`)
+	s.await("config show broker/2", "^No settings")
+	s.await("config show topic/a", `VALUE leader.replication.throttled.replicas [a-z ]+ \* ok$`)
+	s.expect("partition wait", "these limits stay: "+named)
+}
