@@ -48,7 +48,7 @@ func (u *UnresponsiveBroker) Cause() Cause {
 func (u *UnresponsiveBroker) String() string {
 	since := u.Since.UTC().Format(time.DateTime)
 	if u.Full {
-		return fmt.Sprintf("The disk of broker %d (%s) has been full since %s UTC.", u.Broker, u.Directory, since)
+		return fmt.Sprintf("The disk of broker %d (%s) has been full since %s UTC: it refuses producers.", u.Broker, u.Directory, since)
 	}
 	if u.Cause() == DiskHung {
 		return fmt.Sprintf("The disk of broker %d (%s) has not answered since %s UTC.", u.Broker, u.Directory, since)
@@ -57,7 +57,8 @@ func (u *UnresponsiveBroker) String() string {
 }
 
 // RemedyForFullDisk says how to make room.
-const RemedyForFullDisk = "Lower retention.bytes or retention.ms of large topics, delete topics, move replicas, or enlarge the disk. " +
+const RemedyForFullDisk = "Lower retention.ms or retention.bytes of large topics, delete topics, move replicas, or enlarge the disk. " +
+	"retention.bytes frees only whole segments (segment.bytes). Commits of offsets continue only while the reserve lasts. " +
 	"Delete only the files of other programs by hand. No restart is needed."
 
 // Remedy says what to do.

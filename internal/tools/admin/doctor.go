@@ -281,6 +281,8 @@ func (s *ClusterState) checkDirectories() Findings {
 		switch {
 		case d.Err != nil:
 			found.add(Critical, fmt.Sprintf("Broker %d cannot use its log directory %s: %v.", d.Broker, d.Dir, d.Err), "Check the disk and the log of the broker. After the repair, restart the broker.")
+		case slices.ContainsFunc(s.spaces, func(of dirSpace) bool { return of.Full && of.broker == d.Broker && of.dir == d.Dir }):
+			// checkSpace or the verdict reports it.
 		case isFull(d.TotalBytes, d.UsableBytes):
 			found.add(Warning, fmt.Sprintf("The disk of broker %d with %s is %d %% full.", d.Broker, d.Dir, 100-d.UsableBytes*100/d.TotalBytes), "Shorten the retention of large topics, move partitions to other brokers, or enlarge the disk.")
 		}

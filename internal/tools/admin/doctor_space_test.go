@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 )
@@ -60,6 +62,20 @@ func TestReplicasOnAFullDiskDoNotCatchUp(t *testing.T) {
 		}}
 		if found := s.checkPartitions(); len(found) == 0 || !strings.HasPrefix(found[0].Remedy, "Make room") {
 			t.Errorf("min.insync.replicas=%d: %v", minInSync, found)
+		}
+	}
+}
+
+func TestAFullDiskIsReportedOnce(t *testing.T) {
+	for _, verdict := range []journal.Verdict{nil, {{Broker: 1, Directory: "/a", Full: true}}} {
+		s := &ClusterState{
+			Directories: []kadm.DescribedLogDir{{Broker: 1, Dir: "/a", TotalBytes: 100, UsableBytes: 9}},
+			spaces:      []dirSpace{{1, "/a", cluster.DiskSpace{Full: true}}},
+		}
+		found := append(append(checkSpace(s.spaces, verdict), CheckUnresponsive(verdict)...), s.checkDirectories()...)
+		if len(found) != 1 || !strings.Contains(found[0].Problem, "refuses producers") ||
+			!strings.Contains(found[0].Remedy, "whole segments") || !strings.Contains(found[0].Remedy, "while the reserve lasts") {
+			t.Errorf("with the verdict %v: %+v", verdict, found)
 		}
 	}
 }
