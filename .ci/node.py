@@ -4,7 +4,6 @@ etcd, the API server, the controllers, the scheduler, the kubelet, kube-proxy, c
 plugins are the real programs. dnsmasq answers in the place of CoreDNS, and this module gives load
 balancers their addresses. Limits for memory and processors, and NetworkPolicies, are not enforced.
 """
-import functools
 import json
 import os
 import pathlib
@@ -54,8 +53,8 @@ def until(what: str, condition: Callable[[], T]) -> T:
 
 
 class Node:
-    def __init__(self, folder: str, images: dict[str, str]) -> None:
-        """images has the archives of the images by their names. One is localhost/pause:latest."""
+    def __init__(self, folder: str, images: list[str]) -> None:
+        """images are archives, which have the names of their images. One is localhost/pause:latest."""
         self.folder, self.images = pathlib.Path(folder), images
         self.programs: dict[str, subprocess.Popen[bytes]] = {}
         self.token, self.stopping = secrets.token_hex(), threading.Event()
@@ -159,9 +158,8 @@ class Node:
             restrict_oom_score_adj = true
             cni = {{bin_dir = "/usr/lib/cni", conf_dir = "{self.folder}/cni"}}"""))
         until("containerd", lambda: run("ctr", "version"))
-        for name, archive in self.images.items():
-            # containerd's collector of garbage can remove a part of an image during the import.
-            until(name, functools.partial(run, "ctr", "-n", "k8s.io", "images", "import", f"--index-name={name}", archive))
+        for archive in self.images:
+            run("ctr", "-n", "k8s.io", "images", "import", archive)
         self.start("kubelet", f"--kubeconfig={self.kubeconfig}", f"--root-dir={self.folder}/kubelet", f"--node-ip={ADDRESS}",
                    "--config", self.file("kubelet.json", {
                        "apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
