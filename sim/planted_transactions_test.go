@@ -41,7 +41,7 @@ var transactionBugs = []mutant.Bug{
 	{
 		Name:    "a fenced producer still commits",
 		Edits:   when(inTxn+"lifecycle/transaction.go", "t.ProducerEpoch != p.Epoch", "false"),
-		Caught:  []string{"fenced-producer"},
+		Caught:  []string{"fenced-producer", "transaction-torn"},
 		Because: "two processes write as one",
 	},
 	{
