@@ -25,6 +25,13 @@ var diskBugs = []mutant.Bug{
 		Because: "a broker that was killed during the switch does not start",
 	},
 	{
+		Name:    "a refusal counts although an earlier request had no answer",
+		Edits:   when(inPartition+"isr.go", "r.isr.pending == expand && r.isr.inDoubt", "false"),
+		Caught:  []string{"hw-beyond-isr"},
+		Test:    "internal/streaming/partition.TestExpansionInDoubtIsWithdrawn",
+		Because: "the earlier request adds a replica to the ISR that the high watermark has left behind",
+	},
+	{
 		Name:    "the reserve is open to followers",
 		Edits:   when(inLog+"space.go", "left >= reserve/2", "left >= 0"),
 		Test:    "internal/streaming/commitlog.TestWritersStopOneAfterTheOther",

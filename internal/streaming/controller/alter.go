@@ -167,6 +167,9 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	case r.next.LeaderEpoch < cached.LeaderEpoch:
 		return kerr.FencedLeaderEpoch
 	case r.next.Leader == cached.Leader && slices.Equal(r.next.ISR, cached.ISR) && r.next.Recovery == cached.Recovery:
+		if r.expected == cached.PartitionEpoch {
+			return nil // the leader withdraws a request that may still arrive: the write fences it
+		}
 		return errUnchanged
 	case r.expected < cached.PartitionEpoch:
 		return kerr.InvalidUpdateVersion

@@ -403,6 +403,22 @@ func TestLostReplies(t *testing.T) {
 	}
 }
 
+// A leader asks for the ISR that it has, so that its earlier request is refused if it arrives later.
+func TestWithdrawalFencesALateRequest(t *testing.T) {
+	w, _ := threeBrokers(t)
+	w.unregister(2)
+	w.step(brokersChanged{})
+	w.step(alterRequest(w, 3, 1, 1, 3))
+	for range 2 { // a repetition writes nothing
+		answer := w.step(alterRequest(w, 3, 1, 2, 3))[0].(*kmsg.AlterPartitionResponse).Topics[0].Partitions[0]
+		if answer.ErrorCode != 0 || answer.PartitionEpoch != 3 {
+			t.Fatalf("answer %+v", answer)
+		}
+	}
+	w.step(alterRequest(w, 3, 1, 2, 3, 1))
+	wantState(t, w, 3, 1, 3)
+}
+
 // TestRefusedLeaderLearnsTheState: without the current state, the leader could never ask for a
 // change again.
 func TestRefusedLeaderLearnsTheState(t *testing.T) {

@@ -19,12 +19,19 @@ import (
 //
 // So the high watermark and acks=all use the maximal set, and min.insync.replicas the committed
 // one.
+//
+// A refusal does not show that an expansion has failed if an earlier attempt had no clear answer:
+// that request may still arrive, and be accepted. The leader then withdraws the expansion. It asks
+// for the committed set, which raises the partition epoch and so fences the request. (Apache's
+// controllers agree without raising it, and Apache's leaders believe the refusal.)
 type isrState struct {
 	committed []cluster.BrokerID // in order of joining; never sorted
 	pending   pendingKind
 	proposed  []cluster.BrokerID
 	sequence  uint64 // of the pending change; answers to earlier ones are ignored
 	refused   bool   // the controller refused the change; MaybeShrink repeats it
+	inDoubt   bool   // an attempt had no clear answer
+	withdrawn bool   // the leader asks for the committed set, but the proposed one still counts
 }
 
 type pendingKind uint8
@@ -52,7 +59,7 @@ func (s *isrState) commit(isr []cluster.BrokerID) {
 func (s *isrState) revert() {
 	s.pending = noChange
 	s.proposed = nil
-	s.refused = false
+	s.refused, s.inDoubt, s.withdrawn = false, false, false
 	s.sequence++
 }
 
@@ -65,7 +72,8 @@ type Change struct {
 	ISR            []cluster.BrokerID
 	Epochs         []cluster.BrokerEpoch // per member; UnknownBrokerEpoch for this broker, and if not known
 	Recovery       cluster.LeaderRecoveryState
-	Expands        bool // it adds a member; otherwise it removes some
+	Expands        bool // it adds a member; otherwise it removes some, or withdraws
+	Withdraws      bool // it changes only the partition epoch
 	Silent         bool // the removed members no longer fetch
 }
 
@@ -80,6 +88,9 @@ func (r *Replica) currentChange() *Change {
 	change := &Change{
 		Sequence: r.isr.sequence, LeaderEpoch: r.leaderEpoch, PartitionEpoch: r.partitionEpoch,
 		ISR: slices.Clone(r.isr.proposed), Recovery: r.recovery, Expands: r.isr.pending == expand, Silent: r.isr.pending == shrinkSilent,
+	}
+	if r.isr.withdrawn {
+		change.ISR, change.Expands, change.Withdraws = slices.Clone(r.isr.committed), false, true
 	}
 	for _, id := range change.ISR {
 		epoch := cluster.UnknownBrokerEpoch
@@ -148,6 +159,13 @@ func (r *Replica) DropSilent(env *Environment) *Change {
 	return r.propose(shrinkSilent, keep)
 }
 
+// ChangeUnanswered records that the change with this sequence was sent, and no answer came.
+func (r *Replica) ChangeUnanswered(sequence uint64) {
+	if r.isr.pending != noChange && r.isr.sequence == sequence {
+		r.isr.inDoubt = true
+	}
+}
+
 // ChangeDone handles the controller's answer to the change with this sequence. It reports whether
 // the high watermark moved. If the change has to be sent again, it returns the change.
 func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState, err error, env *Environment) (moved bool, again *Change) {
@@ -174,12 +192,21 @@ func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState,
 				r.remotes[i].ineligible = slices.Contains(r.isr.proposed, r.remotes[i].id) && !slices.Contains(r.isr.committed, r.remotes[i].id)
 			}
 		}
+		if r.isr.withdrawn {
+			r.isr.refused = true
+			return false, nil
+		}
+		if r.isr.pending == expand && r.isr.inDoubt {
+			r.isr.withdrawn = true
+			return false, r.currentChange()
+		}
 		r.isr.revert()
 		return r.advanceHighWatermark(env), nil
 	case stayPending:
 		r.isr.refused = true
 		return false, nil
 	default:
+		r.isr.inDoubt = true // the controller may not know whether its write has succeeded
 		return false, r.currentChange()
 	}
 }

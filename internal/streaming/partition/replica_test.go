@@ -263,6 +263,34 @@ func TestRefusedChangeIsNotTheLast(t *testing.T) {
 	}
 }
 
+// The first request for an expansion is late, and the second one is refused. The first may still be accepted.
+func TestExpansionInDoubtIsWithdrawn(t *testing.T) {
+	for name, doubt := range map[string]func(r *Replica, sequence uint64){
+		"no answer":     (*Replica).ChangeUnanswered,
+		"unclear error": func(r *Replica, sequence uint64) { r.ChangeDone(sequence, nil, kerr.UnknownServerError, at(second)) },
+	} {
+		for _, accepted := range []bool{false, true} {
+			r := leaderOf(t, 10, 1)
+			_, change := fetched(r, 2, 10, second)
+			doubt(r, change.Sequence)
+			r.Appended(20, at(second))
+			_, again := r.ChangeDone(change.Sequence, nil, kerr.IneligibleReplica, at(second))
+			if again == nil || !slices.Equal(again.ISR, r.ISR()) || again.PartitionEpoch != change.PartitionEpoch || r.HighWatermark() != 10 {
+				t.Fatalf("%s: asks for %+v with high watermark %d", name, again, r.HighWatermark())
+			}
+			state, err := &cluster.PartitionState{LeaderEpoch: 5, PartitionEpoch: change.PartitionEpoch + 1, ISR: again.ISR}, error(nil)
+			want := cluster.Offset(20)
+			if accepted {
+				state.ISR, err, want = change.ISR, kerr.InvalidUpdateVersion, 10
+			}
+			r.ChangeDone(again.Sequence, state, err, at(second))
+			if r.ChangePending() || !slices.Equal(r.ISR(), state.ISR) || r.HighWatermark() != want {
+				t.Errorf("%s, accepted %v: ISR %v, high watermark %d", name, accepted, r.ISR(), r.HighWatermark())
+			}
+		}
+	}
+}
+
 func TestExpandConditions(t *testing.T) {
 	r := leaderOf(t, 10, 1) // high watermark 10, epoch started at 10
 	if _, change := fetched(r, 2, 9, second); change != nil {

@@ -100,9 +100,19 @@ func (c *alterPartitionChannel) send(ctx context.Context, items []*isrChange) er
 	defer cancel()
 	answer, err := c.m.config.Peers.AskController(ctx, c.build(items))
 	if err != nil {
-		return err
+		return unanswered(items, err)
 	}
 	return c.accept(items, answer.(*kmsg.AlterPartitionResponse))
+}
+
+// unanswered tells the partitions that the controller may still commit their changes. It returns the cause.
+func unanswered(items []*isrChange, cause error) error {
+	for _, item := range items {
+		item.host.mu.Lock()
+		item.host.replica.ChangeUnanswered(item.Sequence)
+		item.host.mu.Unlock()
+	}
+	return cause
 }
 
 // accept passes an answer on to the partitions. After an error, the changes are sent again.
@@ -208,6 +218,7 @@ func (c *alterPartitionChannel) count(change *partition.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
+	case change.Withdraws:
 	case change.Expands:
 		c.committed.Expanded++
 	case change.Silent:
