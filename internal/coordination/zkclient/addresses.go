@@ -44,6 +44,19 @@ type addressBook struct {
 	lastTry  map[string]map[string]int // by server and address: the value of attempts
 }
 
+func lookUp(ctx context.Context, _, host string) ([]netip.Addr, error) {
+	return socket.Lookup(ctx, host)
+}
+
+// prepare looks up all names, and does not wait. A move to another server then needs no name server.
+func (b *addressBook) prepare(ctx context.Context, servers []string) {
+	for _, server := range servers {
+		if host, _, err := net.SplitHostPort(server); err == nil {
+			go func() { _, _ = b.lookup(ctx, "ip", host) }()
+		}
+	}
+}
+
 // targets returns the addresses of a server, the one that was tried longest ago first. several reports
 // whether they may belong to different members: one machine often has an IPv4 and an IPv6 address.
 func (b *addressBook) targets(ctx context.Context, server string) (targets []target, several bool, err error) {

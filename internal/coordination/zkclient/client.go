@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"runtime"
 	"strings"
 	"sync"
@@ -98,6 +97,9 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 	if deadline, ok := ctx.Deadline(); ok && cfg.ConnectTimeout <= 0 { // one silent server must not use up all the time
 		c.cfg.ConnectTimeout = min(c.cfg.ConnectTimeout, max(time.Until(deadline)/time.Duration(len(c.servers)), time.Second))
 	}
+	if cfg.SilenceTimeout > 0 && cfg.Dial == nil {
+		c.addresses.prepare(c.ctx, c.servers)
+	}
 	go c.deliver()
 	go c.run()
 	go c.keepalive()
@@ -140,7 +142,7 @@ func newClient(cfg Config) (*Client, error) {
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.watches.init()
-	c.addresses = addressBook{lookup: net.DefaultResolver.LookupNetIP, timeout: cfg.ConnectTimeout, lastTry: map[string]map[string]int{}}
+	c.addresses = addressBook{lookup: lookUp, timeout: cfg.ConnectTimeout, lastTry: map[string]map[string]int{}}
 	if cfg.lookup != nil {
 		c.addresses.lookup = cfg.lookup
 	}

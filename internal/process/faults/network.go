@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"sync"
+
+	"understudy/internal/platform/socket"
 )
 
 // Network is all connections of a broker. While it is paused, nothing that the broker does reaches
@@ -34,8 +36,8 @@ func (n *Network) Resume() bool {
 	if n.resumed == nil {
 		return false
 	}
-	for _, socket := range n.closing {
-		_ = socket.Close()
+	for _, conn := range n.closing {
+		_ = conn.Close()
 	}
 	close(n.resumed)
 	n.resumed, n.closing = nil, nil
@@ -84,7 +86,7 @@ type Dialer = func(ctx context.Context, network, address string) (net.Conn, erro
 // Dial returns a dialer whose connections belong to the network; nil: TCP.
 func (n *Network) Dial(dial Dialer) Dialer {
 	if dial == nil {
-		dial = new(net.Dialer).DialContext
+		dial = socket.Dial
 	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if err := n.pass(ctx.Done()); err != nil {
@@ -104,11 +106,11 @@ type pausable struct {
 
 func (p *pausable) Accept() (net.Conn, error) { return p.network.adopt(p.Listener.Accept()) }
 
-func (n *Network) adopt(socket net.Conn, err error) (net.Conn, error) {
+func (n *Network) adopt(conn net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &connection{Conn: socket, network: n, closed: make(chan struct{})}, nil
+	return &connection{Conn: conn, network: n, closed: make(chan struct{})}, nil
 }
 
 type connection struct {

@@ -6,19 +6,19 @@ import (
 	"testing"
 )
 
-// socket records what reaches the other end.
-type socket struct {
+// recordedConn records what reaches the other end.
+type recordedConn struct {
 	net.Conn
 	written chan string
 	closed  bool
 }
 
-func (s *socket) Write(p []byte) (int, error) {
+func (s *recordedConn) Write(p []byte) (int, error) {
 	s.written <- string(p)
 	return len(p), nil
 }
 
-func (s *socket) Close() error {
+func (s *recordedConn) Close() error {
 	s.closed = true
 	return nil
 }
@@ -27,7 +27,7 @@ func (s *socket) Close() error {
 // connection. That would prove its end, and a stopped process proves nothing.
 func TestPausedNetworkIsSilent(t *testing.T) {
 	var network Network
-	writing, closing := &socket{written: make(chan string, 1)}, &socket{}
+	writing, closing := &recordedConn{written: make(chan string, 1)}, &recordedConn{}
 	first, _ := network.adopt(writing, nil)
 	second, _ := network.adopt(closing, nil)
 	if !network.Pause() || network.Pause() || !network.Paused() {
@@ -53,7 +53,7 @@ func TestPausedNetworkIsSilent(t *testing.T) {
 // What a killed broker still writes never arrives, also if it was paused.
 func TestCutNetwork(t *testing.T) {
 	var network Network
-	connection, _ := network.adopt(&socket{written: make(chan string, 1)}, nil)
+	connection, _ := network.adopt(&recordedConn{written: make(chan string, 1)}, nil)
 	network.Pause()
 	wrote := make(chan error, 1)
 	go func() {

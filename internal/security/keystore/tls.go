@@ -9,6 +9,8 @@ import (
 	"net"
 	"os"
 	"runtime"
+
+	"understudy/internal/platform/socket"
 )
 
 // TLS configures one end of encrypted connections.
@@ -78,12 +80,11 @@ var ErrHandshake = errors.New("TLS handshake")
 
 // Dial connects to an address and makes the handshake.
 func (e *Endpoint) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	var dialer net.Dialer
-	socket, err := dialer.DialContext(ctx, network, address)
+	conn, err := socket.Dial(ctx, network, address)
 	if err != nil {
 		return nil, err // unchanged: it may prove that the process has died
 	}
-	return e.Secure(ctx, socket, address)
+	return e.Secure(ctx, conn, address)
 }
 
 // Secure makes the handshake on a connection to an address. It closes the connection after a failure.

@@ -9,7 +9,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"understudy/internal/platform/queue"
 	"understudy/internal/platform/socket"
@@ -118,7 +117,7 @@ type pending struct {
 func Dial(ctx context.Context, addr string, options ClientOptions) (*Client, error) {
 	dial := options.DialContext
 	if dial == nil {
-		dial = (&net.Dialer{KeepAlive: 30 * time.Second}).DialContext
+		dial = socket.Dial
 	}
 	conn, err := dial(ctx, "tcp", addr)
 	if err != nil {

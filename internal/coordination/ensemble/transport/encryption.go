@@ -37,7 +37,7 @@ func (s *Security) start(logger *slog.Logger) (*encryption, error) {
 }
 
 func (e *encryption) dial(ctx context.Context, addr string) (net.Conn, error) {
-	dial, timeout := new(net.Dialer).DialContext, DialTimeout
+	dial, timeout := socket.Dial, DialTimeout
 	if e != nil && !e.DialPlain {
 		dial, timeout = e.endpoint.Dial, DialTimeout+helloTimeout
 	}
