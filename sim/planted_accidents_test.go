@@ -55,6 +55,12 @@ var accidentBugs = []mutant.Bug{
 		Because: "nobody can get them back, or learns of the loss",
 	},
 	{
+		Name:    "a log forgets the epochs of deleted records",
+		Edits:   when(inLog+"epochhistory.go", "start <= h.end", "true"),
+		Test:    "internal/streaming/replication.TestLateReplicaBelowTheLeadersStart",
+		Because: "a late replica deletes the only copy of committed records, as if they had expired",
+	},
+	{
 		Name: "an entry of the ensemble lacks its last byte",
 		Edits: always(inZnode+"batch.go", "		before = b.Requests[i].Auth\n	}\n	return dst\n",
 			"		before = b.Requests[i].Auth\n	}\n	return plantedOr(BUG, dst[:len(dst)-1], dst)\n"),

@@ -3,7 +3,7 @@ package cluster
 import "encoding/binary"
 
 // LogTailTag is a tagged field of a partition in the answer to the controller's question where a log ends: an
-// encoded LogTail.
+// encoded LogTail. In the answer to a follower's question where a log starts, it has the epochs of the deleted records.
 const LogTailTag = 10003
 
 // LogTail describes a log from its last committed record on.
@@ -40,6 +40,16 @@ func (t LogTail) Encode() []byte {
 		data = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(data, uint64(e.Epoch)), uint64(e.Start))
 	}
 	return data
+}
+
+// LogTailIn returns the tail among the tagged fields of an answer, or an empty one.
+func LogTailIn(tags interface{ Each(func(uint32, []byte)) }) (t LogTail) {
+	tags.Each(func(tag uint32, value []byte) {
+		if tag == LogTailTag {
+			t = DecodeLogTail(value)
+		}
+	})
+	return t
 }
 
 // DecodeLogTail returns a tail without committed records if data has another format.

@@ -23,6 +23,7 @@ type epochCache struct {
 	sync.RWMutex
 	entries []epochEntry
 	dirty   bool // entries differ from the checkpoint file
+	history epochHistory
 }
 
 // assign notes that an epoch starts at an offset. It removes entries that contradict this.
@@ -125,6 +126,7 @@ func (c *epochCache) truncateFromEnd(end cluster.Offset) (changed bool) {
 	for keep > 0 && c.entries[keep-1].start >= end {
 		keep--
 	}
+	c.history.cut(end)
 	changed = keep < len(c.entries)
 	c.entries = c.entries[:keep]
 	c.dirty = c.dirty || changed
@@ -140,6 +142,7 @@ func (c *epochCache) truncateFromStart(start cluster.Offset) (changed bool) {
 	if after == 0 || after == 1 && c.entries[0].start == start {
 		return false
 	}
+	c.history.extend(c.entries, start)
 	c.entries = slices.Delete(c.entries, 0, after-1)
 	c.entries[0].start = start
 	c.dirty = true

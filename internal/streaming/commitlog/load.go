@@ -177,6 +177,7 @@ func (l *loader) fitEpochs(known bool) error {
 			return err
 		}
 	}
+	l.loadHistory()
 	l.epochs.truncateFromEnd(l.published.end)
 	l.epochs.truncateFromStart(l.published.start)
 	return l.checker.checkEpochs()

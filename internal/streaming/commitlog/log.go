@@ -302,6 +302,9 @@ func (l *Log) writeSmallFiles(durable bool) error {
 
 // writeEpochs writes the epoch checkpoint if it has changed.
 func (c *checker) writeEpochs(durable bool) error {
+	if err := c.writeHistory(); err != nil {
+		return err
+	}
 	data, dirty := c.epochs.takeDirty()
 	if !dirty {
 		return nil

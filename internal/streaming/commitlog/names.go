@@ -29,8 +29,9 @@ const (
 	strayDirSuffix  = "-stray"
 
 	epochCheckpointName     = "leader-epoch-checkpoint"
-	epochBeginName          = "leader-epoch-begin" // ours: see EpochBegin
-	offsetGapsName          = "offset-gaps"        // ours: see peculiarity
+	epochHistoryName        = "leader-epoch-history" // ours: see epochHistory
+	epochBeginName          = "leader-epoch-begin"   // ours: see EpochBegin
+	offsetGapsName          = "offset-gaps"          // ours: see peculiarity
 	lowerEpochsName         = "leader-epochs-decrease"
 	moveSourceName          = "move-source" // ours: see future.takeOver
 	moveTargetName          = "move-target"

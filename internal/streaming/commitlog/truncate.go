@@ -279,6 +279,9 @@ func (w *writer) restart(base, start cluster.Offset) error {
 		w.home.dir().starts.set(w.home.tp, start)
 	}
 	w.epochs.clear()
+	if start == base { // otherwise the log was empty, and keeps its start
+		w.epochs.cutHistory(0)
+	}
 	w.producers.trimSnapshots(func(cluster.Offset) bool { return true })
 	w.producers.producerTable = producerTable{}
 	w.checker.audited.reset(base)

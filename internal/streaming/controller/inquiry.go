@@ -308,13 +308,8 @@ func (q *inquiries) onLogEnds(event logEndsAnswered) {
 		}
 		end := logEnd{
 			broker: event.epoch, epoch: cluster.LeaderEpoch(answer.LeaderEpoch), offset: cluster.Offset(answer.Offset),
-			lost: lost, damagedTo: cluster.Offset(answer.Timestamp),
+			lost: lost, damagedTo: cluster.Offset(answer.Timestamp), tail: cluster.LogTailIn(&answer.UnknownTags),
 		}
-		answer.UnknownTags.Each(func(tag uint32, value []byte) {
-			if tag == cluster.LogTailTag {
-				end.tail = cluster.DecodeLogTail(value)
-			}
-		})
 		p.inquiry.ends[event.id] = end
 		return true
 	})

@@ -191,7 +191,7 @@ type ListOffsetsResult struct {
 	Timestamp   int64
 	Offset      cluster.Offset
 	LeaderEpoch cluster.LeaderEpoch
-	Tail        *cluster.LogTail // only for the controller
+	Tail        *cluster.LogTail // for the controller; with the earliest offset, the log's history for a follower
 }
 
 // EndOffsetPart asks for the end offset of an epoch in the leader's log.

@@ -196,11 +196,15 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 		return nil // the nearer replica checks the rest
 	}
 	if part.LastFetchedEpoch != cluster.NoLeaderEpoch && !(op.isFollower() && h.agreesDespiteEpochCache(part)) {
-		epoch, end := h.log.EndOffsetForEpoch(part.LastFetchedEpoch)
+		endOf, comparableFrom := (*commitlog.Log).EndOffsetForEpoch, v.logStart
+		if op.isFollower() { // before it deletes its records below the start, it learns whether this log has had them
+			endOf, comparableFrom = (*commitlog.Log).EndOffsetInHistory, 0
+		}
+		epoch, end := endOf(h.log, part.LastFetchedEpoch)
 		if op.isFollower() && epoch == cluster.NoLeaderEpoch { // the follower has a later epoch: it goes back to what both know
 			epoch, end = h.log.EndOffsetForEpoch(h.log.LatestEpoch())
 		}
-		diverging, err := partition.Divergence(part.LastFetchedEpoch, part.FetchOffset, v.logStart, partition.EpochEnd{Epoch: epoch, End: end})
+		diverging, err := partition.Divergence(part.LastFetchedEpoch, part.FetchOffset, comparableFrom, partition.EpochEnd{Epoch: epoch, End: end})
 		if err != nil {
 			return err
 		}

@@ -146,19 +146,23 @@ func (f *fetcher) delayLocked(state *fetchState, pause time.Duration) {
 // resolveOutOfRange finds the offset to continue from when the leader does not have the one
 // fetched.
 func (f *fetcher) resolveOutOfRange(ctx context.Context, state *fetchState) (position, error) {
-	latest, err := f.listOffset(ctx, state, timestampLatest)
+	latest, _, err := f.listOffset(ctx, state, timestampLatest)
 	if err != nil {
 		return position{}, err
 	}
 	if latest < state.host.log.EndOffset() {
 		return state.host.truncateFollower(state, latest, false)
 	}
-	earliest, err := f.listOffset(ctx, state, timestampEarliest)
+	earliest, history, err := f.listOffset(ctx, state, timestampEarliest)
 	if err != nil {
 		return position{}, err
 	}
 	if earliest > state.host.log.EndOffset() {
-		return state.host.truncateFollower(state, earliest, true)
+		next, err := state.host.truncateFollower(state, earliest, true)
+		if err == nil {
+			state.host.log.AdoptHistory(history)
+		}
+		return next, err
 	}
 	next := positionOf(state.host.log, state.epoch)
 	next.offset = max(earliest, next.offset)
@@ -166,7 +170,7 @@ func (f *fetcher) resolveOutOfRange(ctx context.Context, state *fetchState) (pos
 }
 
 // listOffset asks the leader, on the fetcher's connection. No fetch is in flight then.
-func (f *fetcher) listOffset(ctx context.Context, state *fetchState, timestamp int64) (cluster.Offset, error) {
+func (f *fetcher) listOffset(ctx context.Context, state *fetchState, timestamp int64) (cluster.Offset, cluster.LogTail, error) {
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.SetVersion(listOffsetsVersion)
 	request.ReplicaID = int32(f.m.config.Self)
@@ -182,12 +186,12 @@ func (f *fetcher) listOffset(ctx context.Context, state *fetchState, timestamp i
 	defer cancel()
 	answer, err := f.client.Do(ctx, request)
 	if err != nil {
-		return 0, err
+		return 0, cluster.LogTail{}, err
 	}
 	response := answer.(*kmsg.ListOffsetsResponse)
 	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return 0, errors.New("the leader's ListOffsets response is for another partition")
+		return 0, cluster.LogTail{}, errors.New("the leader's ListOffsets response is for another partition")
 	}
 	found := &response.Topics[0].Partitions[0]
-	return cluster.Offset(found.Offset), kerr.ErrorForCode(found.ErrorCode)
+	return cluster.Offset(found.Offset), cluster.LogTailIn(&found.UnknownTags), kerr.ErrorForCode(found.ErrorCode)
 }

@@ -108,16 +108,17 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 
 // truncateDiverging truncates the log where it diverges from the leader's, by leader epoch.
 //
-// The leader does not know where epochs began below its log start. So a follower's records below
-// that offset may differ from those that the leader has deleted. If only such records would remain,
-// the follower deletes them all, because a crash can move a log start back.
+// A leader may not know where epochs began below its log start, and then names that offset. So a
+// follower's records below it may differ from those that the leader has deleted. If only such records
+// would remain, the follower deletes them all, because a crash can move a log start back. After a
+// truncation to a lower offset, a later fetch is out of range, which has the same effect.
 func (h *hosted) truncateDiverging(state *fetchState, part *kmsg.FetchResponseTopicPartition) (position, error) {
 	leader := partition.EpochEnd{Epoch: cluster.LeaderEpoch(part.DivergingEpoch.Epoch), End: cluster.Offset(part.DivergingEpoch.EndOffset)}
 	localEpoch, localEnd := h.log.EndOffsetForEpoch(leader.Epoch)
 	local := partition.EpochEnd{Epoch: localEpoch, End: localEnd}
 	// The next fetch checks whether the logs agree below: it carries the last epoch.
 	to, _ := partition.TruncationOffset(leader, local, state.next.offset, h.log.EndOffset())
-	if leaderStart := cluster.Offset(part.LogStartOffset); leaderStart > 0 && to <= leaderStart {
+	if leaderStart := cluster.Offset(part.LogStartOffset); leaderStart > 0 && to == leaderStart {
 		return h.truncateFollower(state, leaderStart, true)
 	}
 	return h.truncateFollower(state, to, false)

@@ -327,6 +327,9 @@ func (b *testBroker) handleListOffsets(request *wire.Request) {
 			}})[0]
 			entry := kmsg.NewListOffsetsResponseTopicPartition()
 			entry.Partition, entry.ErrorCode, entry.Offset = part.Partition, refusal.Code(result.Err), int64(result.Offset)
+			if result.Tail != nil {
+				entry.UnknownTags.Set(cluster.LogTailTag, result.Tail.Encode())
+			}
 			answer.Partitions = append(answer.Partitions, entry)
 		}
 		response.Topics = append(response.Topics, answer)

@@ -157,7 +157,11 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 		return result
 	case timestampEarliest, timestampEarliestLocal:
 		start := h.log.StartOffset()
-		return ListOffsetsResult{Timestamp: -1, Offset: start, LeaderEpoch: h.log.EpochForOffset(start)}
+		result := ListOffsetsResult{Timestamp: -1, Offset: start, LeaderEpoch: h.log.EpochForOffset(start)}
+		if replica >= 0 {
+			result.Tail = new(h.log.History())
+		}
+		return result
 	case timestampLatestTiered:
 		return none
 	}
