@@ -56,7 +56,7 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a log forgets the epochs of deleted records",
-		Edits:   when(inLog+"epochhistory.go", "start <= h.end", "true"),
+		Edits:   stmt(inLog+"epochs.go", "c.history.extend(c.entries, start)", "_ = start"),
 		Test:    "internal/streaming/replication.TestLateReplicaBelowTheLeadersStart",
 		Because: "a late replica deletes the only copy of committed records, as if they had expired",
 	},

@@ -25,6 +25,13 @@ var diskBugs = []mutant.Bug{
 		Because: "a broker that was killed during the switch does not start",
 	},
 	{
+		Name:    "a start removes a moved log's twin before the new name is synced",
+		Edits:   call(inLog+"duplicates.go", "error", "d.fs.SyncDir(d.path)", "nil"),
+		Caught:  []string{"committed-lost"},
+		Test:    "internal/streaming/commitlog.TestMoveSurvivesACrashAtEveryStep",
+		Because: "a power loss leaves the replica without a log",
+	},
+	{
 		Name:    "a refusal counts although an earlier request had no answer",
 		Edits:   when(inPartition+"isr.go", "r.isr.pending == expand && r.isr.inDoubt", "false"),
 		Caught:  []string{"hw-beyond-isr"},

@@ -15,6 +15,15 @@ import (
 // has left both, or one was created while the other's disk was away, and has no records. A twin in an offline
 // directory is removed by a later start: the log in use loses its mark.
 func (ds *Directories) removeDuplicates() {
+	if len(ds.all) == 1 {
+		return
+	}
+	// A kill can leave the new name of a moved log unsynced. A power loss would then take the folder that stays.
+	for d := range ds.usable {
+		if err := d.fs.SyncDir(d.path); err != nil {
+			_ = d.fail(err)
+		}
+	}
 	for _, mark := range []string{moveSourceName, moveTargetName, ""} {
 		for d := range ds.usable {
 			for _, tp := range ds.duplicatesIn(d) {
@@ -32,9 +41,6 @@ func (ds *Directories) removeDuplicates() {
 }
 
 func (ds *Directories) duplicatesIn(d *logDirectory) []cluster.TopicPartition {
-	if len(ds.all) == 1 {
-		return nil
-	}
 	duplicates := slices.DeleteFunc(slices.Collect(maps.Keys(d.found)), func(tp cluster.TopicPartition) bool { return ds.twin(d, tp) == "" })
 	slices.SortFunc(duplicates, comparePartitions)
 	return duplicates

@@ -177,6 +177,9 @@ func TestMoveSurvivesACrashAtEveryStep(t *testing.T) {
 		again := twoDirs(t, c.disk)
 		again.SetMoveThrottle(-1)
 		l := openLog(t, again, movedConfig())
+		if l := twoDirs(t, c.disk.Crash(nil)).Get(testPartition); l == nil || !slices.Equal(allValues(t, l), c.values) {
+			t.Fatalf("%s: a power loss after the next start loses records", c.at)
+		}
 		for range 2 { // as it was found, and after the move
 			if got := allValues(t, l); !slices.Equal(got, c.values) || l.HighWatermark() != l.EndOffset() || l.LostTail() {
 				t.Fatalf("%s: %d of %d values in %s, high watermark %d", c.at, len(got), len(c.values), l.Dir(), l.HighWatermark())
