@@ -22,7 +22,7 @@ var (
 		Because: "they give the same offsets to other records",
 	}, {
 		Name: "only a producer's first batch is taken",
-		Edits: when(inLog+"producers.go",
+		Edits: when(inLog+"producers/table.go",
 			"last == record.NoSequence && first == 0 || last != record.NoSequence && first == record.AddSequence(last, 1)", "first == 0"),
 		Caught:  anything,
 		Because: "it cannot continue",

@@ -83,7 +83,7 @@ var moreStreamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a duplicate is answered with its last offset",
-		Edits:   expr(inLog+"producers.go", "b.lastOffset - cluster.Offset(b.offsetDelta)", "b.lastOffset"),
+		Edits:   expr(inLog+"producers/table.go", "b.LastOffset - cluster.Offset(b.offsetDelta)", "b.LastOffset"),
 		Caught:  anything,
 		Because: "the producer gets wrong offsets for its records",
 	},

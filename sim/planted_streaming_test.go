@@ -178,7 +178,7 @@ var streamingBugs = []mutant.Bug{
 	// The log.
 	{
 		Name:    "lost producer snapshot",
-		Edits:   stmt(inLog+"producerstate.go", "					ps.adopt(known)\n", "					_ = known\n"),
+		Edits:   stmt(inLog+"producerstate.go", "				from = max(from, newest)\n", "				from = max(from, newest)\n				ps.table.Clear()\n"),
 		Caught:  append([]string{"producer-forgotten"}, broken...),
 		Because: "a retry is not recognised after a restart",
 	},
@@ -191,7 +191,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name: "only a producer's last batch is known",
-		Edits: when(inLog+"producers.go", "earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence()",
+		Edits: when(inLog+"producers/table.go", "earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence()",
 			"earlier.lastSequence == known.lastSequence() && earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence()"),
 		Caught:  append([]string{"producer-forgotten"}, broken...),
 		Test:    "internal/streaming/commitlog.TestIdempotence",
@@ -199,7 +199,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name: "sequences are not checked",
-		Edits: when(inLog+"producers.go",
+		Edits: when(inLog+"producers/table.go",
 			"last == record.NoSequence && first == 0 || last != record.NoSequence && first == record.AddSequence(last, 1)", "true"),
 		Caught:  broken,
 		Because: "a late batch is stored before an earlier one",

@@ -52,7 +52,7 @@ var transactionBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a late marker ends the next transaction",
-		Edits:   when(inLog+"producers.go", "connection < known.markedOn", "false"),
+		Edits:   when(inLog+"producers/table.go", "connection < known.markerConnection", "false"),
 		Test:    "internal/streaming/commitlog.TestLateMarker",
 		Because: "a part of that transaction has another outcome; one in a few hundred runs shows it",
 	},

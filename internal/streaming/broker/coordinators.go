@@ -12,6 +12,7 @@ import (
 	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/group/classic"
 	"understudy/internal/streaming/group/consumer"
@@ -86,7 +87,7 @@ type internalTopicLog struct{ replicas *replication.Manager }
 
 func (l internalTopicLog) Append(tp cluster.TopicPartition, batch []byte, guard uint64, acks int16, timeout time.Duration, done func(error)) {
 	l.replicas.Append(replication.AppendRequest{
-		Parts: []replication.AppendPart{{TP: tp, Records: batch, Guard: commitlog.Guard(guard)}}, Acks: acks, Timeout: timeout, Origin: commitlog.Coordinator,
+		Parts: []replication.AppendPart{{TP: tp, Records: batch, Guard: producers.Guard(guard)}}, Acks: acks, Timeout: timeout, Origin: commitlog.Coordinator,
 	}, func(results []replication.AppendResult) { done(results[0].Err) })
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
 )
@@ -34,9 +35,8 @@ type AppendOptions struct {
 	// out of sequence.
 	Repairable bool
 	// Guard is for a client's transactional batches.
-	Guard Guard
-	// Connection is the number of the connection on which a coordinator sent a marker; 0: the
-	// coordinator is on this broker. Later connections have higher numbers.
+	Guard producers.Guard
+	// Connection is for markers: see producers.Append.
 	Connection uint64
 }
 
@@ -108,7 +108,7 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 		return AppendInfo{}, err
 	}
 	if valid.producer {
-		l.producers.marked(record.Batch(data), options.Connection)
+		l.producers.table.NoteMarkerConnection(record.Batch(data), options.Connection)
 	}
 	return info, nil
 }
@@ -116,23 +116,20 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 // checkProducer applies the rules for idempotent producers to the only batch of an append. If the
 // batch is a duplicate, done is true and info is the answer.
 func (w *writer) checkProducer(batch record.Batch, config *LogConfig, options AppendOptions) (info AppendInfo, done bool, err error) {
-	producers := w.producers
 	if options.Origin == Client {
-		if original, ok := producers.duplicate(batch); ok {
-			info = AppendInfo{First: original.firstOffset(), Last: original.lastOffset, Duplicate: true,
-				LogAppendTimeMs: record.NoTimestamp, MaxTimestampMs: original.timestamp,
-				LogStart: w.published.start, LastLeaderEpoch: w.epochs.forOffset(original.lastOffset)}
+		if original, ok := w.producers.table.Duplicate(batch); ok {
+			info = AppendInfo{First: original.FirstOffset(), Last: original.LastOffset, Duplicate: true,
+				LogAppendTimeMs: record.NoTimestamp, MaxTimestampMs: original.Timestamp,
+				LogStart: w.published.start, LastLeaderEpoch: w.epochs.forOffset(original.LastOffset)}
 			if config.TimestampType == record.LogAppendTime {
-				info.LogAppendTimeMs = original.timestamp
+				info.LogAppendTimeMs = original.Timestamp
 			}
 			return info, true, nil
 		}
 	}
-	if err = producers.check(batch, options); err == nil {
-		err = producers.checkGuard(batch, options.Guard)
-	}
+	err = w.producers.table.Check(batch, producers.Append{FromClient: options.Origin == Client, Guard: options.Guard, Connection: options.Connection})
 	if options.Origin == Client && options.Repairable {
-		if d, may := producers.mayLack(batch.ProducerID(), err); may {
+		if d, may := w.producers.mayLack(batch.ProducerID(), err); may {
 			err = fmt.Errorf("damaged batches may hide records of producer %d: %w", batch.ProducerID(), w.home.damageError(d))
 		}
 	}
@@ -253,8 +250,8 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 	p := w.published
 	p.Lock()
 	p.activeSize, p.end = size, last+1
-	if len(w.producers.transactions) > 0 || p.hasUnstable {
-		p.unstable, p.hasUnstable = w.producers.firstUnstable(p.highWatermark)
+	if w.producers.table.HasTransactions() || p.hasUnstable {
+		p.unstable, p.hasUnstable = w.producers.table.FirstUnstable(p.highWatermark)
 	}
 	p.Unlock()
 
@@ -322,8 +319,8 @@ func (w *writer) noteProducer(active *segment, batch record.Batch, nowMs int64) 
 	if err != nil {
 		return err
 	}
-	if ended, ok := w.producers.note(batch, marker, nowMs); ok && ended.aborted {
-		return active.appendTxnIndex(ended.entry())
+	if ended := w.producers.table.Update(batch, marker, nowMs); ended.Aborted {
+		return active.appendTxnIndex(entryOf(ended))
 	}
 	return nil
 }

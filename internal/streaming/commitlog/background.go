@@ -193,7 +193,7 @@ func (m *Manager) tick(due *schedule) {
 	if due.due("producers", now, m.config.Periods.ProducerExpirationCheck) {
 		for _, l := range m.All() {
 			l.writer.Lock()
-			l.producers.expire(now.UnixMilli(), m.expirationMs.Load())
+			l.producers.table.Expire(now.UnixMilli(), m.expirationMs.Load())
 			l.writer.Unlock()
 		}
 	}

@@ -348,9 +348,9 @@ func (ps *Producers) lastBatches() (map[int64]compaction.LastBatch, error) {
 	if len(ps.hidden) > 0 {
 		return nil, ps.home.damageError(ps.hidden[0])
 	}
-	last := make(map[int64]compaction.LastBatch, len(ps.producers))
-	for id, producer := range ps.producers {
-		last[id] = compaction.LastBatch{Offset: producer.lastOffset(), Epoch: producer.epoch}
+	last := make(map[int64]compaction.LastBatch)
+	for _, producer := range ps.table.List() {
+		last[producer.ProducerID] = compaction.LastBatch{Offset: producer.LastOffset, Epoch: producer.Epoch}
 	}
 	return last, nil
 }

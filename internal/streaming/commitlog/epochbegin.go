@@ -40,6 +40,8 @@ var noEpochBegin = EpochBegin{cluster.NoLeaderEpoch, cluster.NoLeaderEpoch, clus
 
 const epochBeginVersion = 0
 
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
 func (b EpochBegin) encode() []byte {
 	text := fmt.Appendf(nil, "%d %d %d %d ", epochBeginVersion, b.Epoch, b.Before, b.Start)
 	return fmt.Appendf(text, "%08x\n", crc32.Checksum(text, castagnoli))

@@ -91,7 +91,7 @@ func (l *Log) planFlush(closing bool) (flushPlan, error) {
 		}
 	}
 	if len(w.producers.hidden) == 0 && !slices.Contains(w.producers.snapshots, plan.target) {
-		plan.snapshot = w.producers.encode()
+		plan.snapshot = w.producers.table.Snapshot()
 	}
 	return plan, nil
 }

@@ -41,37 +41,6 @@ func FuzzEpochCheckpoint(f *testing.F) {
 	})
 }
 
-func FuzzProducerSnapshot(f *testing.F) {
-	table := producerTable{producers: map[int64]*producer{}}
-	for i := range int32(8) {
-		builder := record.NewBuilder(idempotent(int64(i%3), 1, i/3))
-		builder.Append(5, nil, nil)
-		batch, err := builder.Build()
-		if err != nil {
-			f.Fatal(err)
-		}
-		table.note(batch, nil, 0)
-	}
-	f.Add(table.encode())
-	f.Fuzz(func(t *testing.T, data []byte) {
-		producers, err := decodeProducers(data, 0)
-		if err != nil {
-			return
-		}
-		table := producerTable{}
-		table.adopt(producers)
-		encoded := table.encode()
-		again, err := decodeProducers(encoded, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		second := producerTable{producers: again}
-		if !bytes.Equal(second.encode(), encoded) {
-			t.Fatal("a snapshot does not come back")
-		}
-	})
-}
-
 func FuzzTxnIndex(f *testing.F) {
 	f.Add(abortedEntry{1, 2, 3, 4}.append(nil), int64(0))
 	f.Fuzz(func(t *testing.T, data []byte, base int64) {

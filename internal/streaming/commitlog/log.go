@@ -176,7 +176,7 @@ func (w *writer) publishUnstable() {
 	p := w.published
 	p.Lock()
 	defer p.Unlock()
-	p.unstable, p.hasUnstable = w.producers.firstUnstable(p.highWatermark)
+	p.unstable, p.hasUnstable = w.producers.table.FirstUnstable(p.highWatermark)
 }
 
 // AssignEpoch notes that a leader epoch starts at an offset, because this broker now leads. It does

@@ -19,6 +19,7 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -448,12 +449,19 @@ func TestWindowSurvives(t *testing.T) {
 		"clean, by Apache": func(mem *vfs.Mem, m *Manager, l *Log) *vfs.Mem {
 			_ = m.Close(true)
 			// Apache's snapshot has one batch for each producer.
-			for _, p := range l.producers.producers {
-				p.window[0] = p.window[p.length-1]
-				p.length = 1
+			var table producers.Table
+			last := map[int64]record.Batch{}
+			for _, s := range l.published.segments {
+				data, _ := vfs.ReadFile(mem, s.log.path())
+				for batch, rest, err := record.Next(data); err == nil; batch, rest, err = record.Next(rest) {
+					last[batch.ProducerID()] = batch
+				}
+			}
+			for _, batch := range last {
+				table.Update(batch, nil, 0)
 			}
 			path := l.home.filePath(offsetName(l.EndOffset(), snapshotSuffix))
-			if err := writeFile(mem, path, l.producers.encode(), true); err != nil {
+			if err := writeFile(mem, path, table.Snapshot(), true); err != nil {
 				t.Fatal(err)
 			}
 			return mem

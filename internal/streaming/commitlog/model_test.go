@@ -13,6 +13,7 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
 )
 
@@ -71,7 +72,7 @@ func (m *model) window(producer int64) (found []modelBatch) {
 			found = append(found, b)
 		}
 	}
-	found = found[max(0, len(found)-windowSize):]
+	found = found[max(0, len(found)-producers.WindowSize):]
 	for i := len(found) - 1; i >= 0; i-- {
 		if found[i].removed {
 			return found[i+1:]

@@ -53,14 +53,14 @@ func TestSegmentSetView(t *testing.T) {
 func TestDroppedSegmentKeepsItsAbortedTransactions(t *testing.T) {
 	l := partsOfLog(t, vfs.NewMem(), 0, 20)
 	first := l.published.segments[0]
-	ended := completed{transaction: transaction{7, 3, 9}, aborted: true, lastStable: 10}
-	if err := first.appendTxnIndex(ended.entry()); err != nil {
+	entry := abortedEntry{7, 3, 9, 10}
+	if err := first.appendTxnIndex(entry); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.home.drop([]*segment{first}); err != nil {
 		t.Fatal(err)
 	}
-	if entries, err := first.abortedEntries(); err != nil || !slices.Equal(entries, []abortedEntry{ended.entry()}) {
+	if entries, err := first.abortedEntries(); err != nil || !slices.Equal(entries, []abortedEntry{entry}) {
 		t.Errorf("%v, %v", entries, err)
 	}
 	if _, err := l.home.files.acquire(&first.log); !isForgotten(err) {

@@ -10,7 +10,10 @@ import (
 	"sync"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // Producers is the state of the producers at a log's end, and its snapshots on disk. The exported
@@ -21,40 +24,74 @@ type Producers struct {
 	checker   *checker
 	writing   *sync.Mutex // the writer's lock
 
-	producerTable
+	table producers.Table
+	// hidden lists the damages whose batches are missing from the table. They may have a
+	// producer's latest batch. While there are any, the log takes no snapshot.
+	hidden    []Damage
 	snapshots []cluster.Offset // of the .snapshot files, ascending
 }
 
 // Producers returns the log's knowledge of idempotent and transactional producers.
 func (l *Log) Producers() *Producers { return &l.producers }
 
-// ProducerState is one producer's state, for DescribeProducers.
-type ProducerState struct {
-	ProducerID       int64
-	Epoch            int16
-	LastSequence     int32
-	LastOffset       cluster.Offset // of the batch with LastSequence; NoOffset if there is none
-	LastTimestampMs  int64
-	CoordinatorEpoch int32
-	TxnFirstOffset   cluster.Offset // NoOffset if no transaction is open
-}
-
-// List returns the producers by id.
-func (ps *Producers) List() []ProducerState {
+// List returns the producers, in the order of their ids.
+func (ps *Producers) List() []producers.State {
 	ps.writing.Lock()
 	defer ps.writing.Unlock()
-	states := make([]ProducerState, 0, len(ps.producers))
-	for _, p := range ps.producers {
-		states = append(states, ProducerState{p.id, p.epoch, p.lastSequence(), p.lastOffset(), p.lastTimestamp, p.coordinatorEpoch, p.txnFirst})
+	return ps.table.List()
+}
+
+// Knows reports whether the log checks the sequence numbers of a producer.
+func (ps *Producers) Knows(producerID int64) bool {
+	ps.writing.Lock()
+	defer ps.writing.Unlock()
+	_, known := ps.table.LastOffset(producerID)
+	return known
+}
+
+// HasTransaction reports whether a producer has a transaction open in this log.
+func (ps *Producers) HasTransaction(producerID int64, epoch int16) bool {
+	ps.writing.Lock()
+	defer ps.writing.Unlock()
+	return ps.table.HasTransaction(producerID, epoch)
+}
+
+// BeginVerification is producers.Table.BeginVerification.
+func (ps *Producers) BeginVerification(producerID int64, epoch int16) (guard producers.Guard, ask bool) {
+	ps.writing.Lock()
+	defer ps.writing.Unlock()
+	return ps.table.BeginVerification(producerID, epoch, ps.home.nowMs())
+}
+
+// EndVerification forgets a guard that was not used.
+func (ps *Producers) EndVerification(producerID int64, guard producers.Guard) {
+	ps.writing.Lock()
+	defer ps.writing.Unlock()
+	ps.table.EndVerification(producerID, guard)
+}
+
+// mayLack reports whether a damage may hide a producer's latest batch. If refused is an error for a
+// batch's sequence, the damage may also hide an earlier copy of that batch.
+func (ps *Producers) mayLack(id int64, refused error) (Damage, bool) {
+	if len(ps.hidden) == 0 {
+		return Damage{}, false
 	}
-	slices.SortFunc(states, func(a, b ProducerState) int { return cmp.Compare(a.ProducerID, b.ProducerID) })
-	return states
+	if errors.Is(refused, kerr.OutOfOrderSequenceNumber) {
+		return ps.hidden[0], true
+	}
+	last, _ := ps.table.LastOffset(id)
+	for _, d := range ps.hidden {
+		if d.Next > last {
+			return d, true
+		}
+	}
+	return Damage{}, false
 }
 
 // load builds the producers' state at the log's end, from the newest usable snapshot and the
 // batches after it.
 func (ps *Producers) load(end cluster.Offset) error {
-	ps.producers, ps.transactions = nil, nil
+	ps.table.Clear()
 	ps.checker.audited.reset(end) // from here on, this state makes the entries
 	from := ps.published.segments[0].base
 	for len(ps.snapshots) > 0 {
@@ -62,12 +99,11 @@ func (ps *Producers) load(end cluster.Offset) error {
 		if newest <= end {
 			data, err := readWholeFile(ps.home.files.fs, ps.home.filePath(offsetName(newest, snapshotSuffix)))
 			if err == nil {
-				var known map[int64]*producer
-				if known, err = decodeProducers(data, ps.home.nowMs()); err == nil {
-					ps.adopt(known)
-					from = max(from, newest)
-					break
-				}
+				err = ps.table.Restore(data, ps.home.nowMs())
+			}
+			if err == nil {
+				from = max(from, newest)
+				break
 			}
 			ps.home.dir().logger.Warn("producer snapshot damaged; using an older one", "path", ps.home.filePath(offsetName(newest, snapshotSuffix)), "error", err)
 			ps.home.dir().figures.rebuilt(damagedCheckpoint)
@@ -109,14 +145,17 @@ func (ps *Producers) replay(from, end cluster.Offset) error {
 				return nil
 			}
 			for len(damages) > 0 && damages[0].Next <= header.BaseOffset() {
-				ps.doubt()
+				ps.table.NoteDamage()
 				damages = damages[1:]
 			}
-			ended, err := ps.replayBatch(header, position, size, file, nowMs)
-			if ended.aborted {
-				aborted = append(aborted, ended.entry())
+			marker, err := markerAt(header, position, size, file)
+			if err != nil {
+				return err
 			}
-			return err
+			if ended := ps.table.Update(header, marker, nowMs); ended.Aborted {
+				aborted = append(aborted, entryOf(ended))
+			}
+			return nil
 		})
 		// Also after an error: the producers' state has moved past these transactions.
 		whole := err == nil && !slices.ContainsFunc(ps.published.damages(), func(d Damage) bool { return d.Next > from })
@@ -125,20 +164,10 @@ func (ps *Producers) replay(from, end cluster.Offset) error {
 			return err
 		}
 		if len(damages) > 0 {
-			ps.doubt()
+			ps.table.NoteDamage()
 		}
 	}
 	return nil
-}
-
-// replayBatch returns the transaction that the batch ends, or the zero value.
-func (ps *Producers) replayBatch(header record.Batch, position, size int64, file io.ReaderAt, nowMs int64) (completed, error) {
-	marker, err := markerAt(header, position, size, file)
-	if err != nil {
-		return completed{}, err
-	}
-	ended, _ := ps.note(header, marker, nowMs)
-	return ended, nil
 }
 
 // markerAt is readMarker for a batch in a file.
@@ -156,16 +185,9 @@ func markerAt(header record.Batch, position, size int64, file io.ReaderAt) (*rec
 // windowScanBytes is how far back completeWindows looks.
 const windowScanBytes = 32 << 20
 
-// completeWindows finds the batches that a snapshot of Apache's broker lacks: it has one batch for
-// each producer, and ours has all batches in the window. So the snapshot is Apache's if a producer
-// has a single batch that is not its first.
+// completeWindows finds the batches that a snapshot of Apache's broker lacks (producers.Earlier).
 func (ps *Producers) completeWindows(from cluster.Offset) error {
-	earlier := make(map[int64][]producerBatch)
-	for id, p := range ps.producers {
-		if p.length == 1 && p.window[0].firstSequence() != 0 {
-			earlier[id] = nil
-		}
-	}
+	earlier := ps.table.Incomplete()
 	if len(earlier) == 0 {
 		return nil
 	}
@@ -185,38 +207,15 @@ func (ps *Producers) completeWindows(from cluster.Offset) error {
 	for i := len(starts) - 1; i >= 0; i-- {
 		s := now.segments[first-i]
 		err := walk(s, starts[i], s.size.Load(), func(header record.Batch, _, _ int64, _ io.ReaderAt) error {
-			ps.collectEarlier(earlier, header)
+			ps.table.Collect(earlier, header)
 			return nil
 		})
 		if err != nil {
 			return err
 		}
 	}
-	for id, batches := range earlier {
-		p := ps.producers[id]
-		newest := p.window[0]
-		p.length = 0
-		for _, batch := range append(batches, newest) {
-			p.remember(batch)
-		}
-	}
+	ps.table.Complete(earlier)
 	return nil
-}
-
-func (ps *Producers) collectEarlier(earlier map[int64][]producerBatch, header record.Batch) {
-	batches, wanted := earlier[header.ProducerID()]
-	if !wanted || header.Control() || header.BaseSequence() == record.NoSequence {
-		return
-	}
-	p := ps.producers[header.ProducerID()]
-	if header.ProducerEpoch() != p.epoch || header.LastOffset() >= p.window[0].lastOffset {
-		return
-	}
-	if len(batches) == windowSize-1 {
-		batches = slices.Delete(batches, 0, 1)
-	}
-	earlier[header.ProducerID()] = append(batches,
-		producerBatch{header.LastSequence(), header.LastOffsetDelta(), header.LastOffset(), header.MaxTimestamp()})
 }
 
 // takeSnapshot writes a snapshot of the producers' current state. The offset names the file.
@@ -225,7 +224,7 @@ func (ps *Producers) takeSnapshot(offset cluster.Offset, durable bool) error {
 		return nil
 	}
 	path := ps.home.filePath(offsetName(offset, snapshotSuffix))
-	if err := writeFile(ps.home.files.fs, path, ps.encode(), durable); err != nil {
+	if err := writeFile(ps.home.files.fs, path, ps.table.Snapshot(), durable); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	ps.addSnapshot(offset)

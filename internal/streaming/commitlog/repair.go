@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
 )
 
@@ -187,7 +188,7 @@ func (r Repairer) replace(old []ClosedSegment, damages []Damage, agreed cluster.
 		return err
 	}
 	defer replacement.Abort()
-	replacement.copied = &producerTable{}
+	replacement.copied = &producers.Table{}
 	if err := r.copyInto(replacement, end, read); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
 )
 
@@ -141,10 +142,10 @@ type Replacement struct {
 	end         cluster.Offset
 	pending     []byte // batches that are not in the file yet
 	aborts      []abortedEntry
-	copied      *producerTable // finds aborted transactions if the batches are another replica's
-	marked      bool           // the file ends with the end mark
-	gaps        bool           // offsets or records are missing, except at the end
-	truncations uint64         // of the log, when the replacement began
+	copied      *producers.Table // finds aborted transactions if the batches are another replica's
+	marked      bool             // the file ends with the end mark
+	gaps        bool             // offsets or records are missing, except at the end
+	truncations uint64           // of the log, when the replacement began
 	finished    bool
 }
 
@@ -281,8 +282,8 @@ func (r *Replacement) noteTransaction(batch record.Batch) error {
 		if err != nil {
 			return err
 		}
-		if ended, ok := r.copied.note(batch, marker, 0); ok && ended.aborted {
-			r.kept = append(r.kept, ended.entry())
+		if ended := r.copied.Update(batch, marker, 0); ended.Aborted {
+			r.kept = append(r.kept, entryOf(ended))
 		}
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -283,7 +284,7 @@ func (w *writer) restart(base, start cluster.Offset) error {
 		w.epochs.cutHistory(0)
 	}
 	w.producers.trimSnapshots(func(cluster.Offset) bool { return true })
-	w.producers.producerTable = producerTable{}
+	w.producers.table, w.producers.hidden = producers.Table{}, nil
 	w.checker.audited.reset(base)
 	w.home.background(choreFiles)
 	w.home.dir().logger.Info("log restarted", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "at", base, "start", start)

@@ -15,8 +15,13 @@ type txnEvidence struct {
 	from, to cluster.Offset           // no batch between them is left out
 	open     map[int64]cluster.Offset // the first batch of each open transaction, by producer
 	markers  map[int64]cluster.Offset // the last marker of each producer
-	begun    []transaction            // by first offset; the first one is open
+	begun    []begunTransaction       // by first offset; the first one is open
 	aborts   []seenAbort              // in the order of their markers
+}
+
+type begunTransaction struct {
+	producerID int64
+	first      cluster.Offset
 }
 
 // seenAbort is an abort marker. The entry's first is NoOffset if the run has no records of the
@@ -40,7 +45,7 @@ func (v *txnEvidence) add(header record.Batch, marker *record.Marker) {
 		v.end(id, header.LastOffset(), marker.Type == record.Abort)
 	case !open && header.Transactional() && !header.Control() && header.Count() > 0:
 		v.open[id] = header.BaseOffset()
-		v.begun = append(v.begun, transaction{id, header.BaseOffset(), cluster.NoOffset})
+		v.begun = append(v.begun, begunTransaction{id, header.BaseOffset()})
 	}
 }
 

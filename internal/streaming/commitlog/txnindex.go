@@ -8,10 +8,11 @@ import (
 	"slices"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 )
 
-// A .txnindex entry: int16 version 0, int64 producerId, int64 firstOffset, int64
-// lastOffset (of the abort marker), int64 lastStableOffset at that time. Only aborted
+// A .txnindex entry: int16 version 0, int64 producerId, int64 FirstOffset, int64
+// LastOffset (of the abort marker), int64 lastStableOffset at that time. Only aborted
 // transactions are in it, in the order of their markers. Without any, the file need not exist.
 const (
 	txnIndexVersion   = 0
@@ -28,8 +29,8 @@ type abortedEntry struct {
 // can write a lastStable beyond the marker, if it got later batches in the same fetch.
 func (e abortedEntry) stable() cluster.Offset { return min(e.lastStable, e.last+1) }
 
-func (c completed) entry() abortedEntry {
-	return abortedEntry{c.producerID, c.first, c.last, c.lastStable}
+func entryOf(c producers.Completed) abortedEntry {
+	return abortedEntry{c.ProducerID, c.First, c.Last, c.LastStable}
 }
 
 func (e abortedEntry) append(out []byte) []byte {

@@ -7,6 +7,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/record"
@@ -73,7 +74,7 @@ type Settings struct {
 type AppendPart struct {
 	TP      cluster.TopicPartition
 	Records []byte
-	Guard   commitlog.Guard // of a transactional batch
+	Guard   producers.Guard // of a transactional batch
 	// Sequenced is the first batch of Records if it is idempotent or transactional, and otherwise nil.
 	Sequenced record.Batch
 }

@@ -66,7 +66,7 @@ type Write struct {
 	Acknowledged bool
 	// Producer makes the records part of a producer's transaction, if it is not nil.
 	Producer *Producer
-	// Guard is the log's proof that this transaction is open (commitlog.Guard).
+	// Guard is the log's proof that this transaction is open (producers.Guard).
 	Guard uint64
 	// OnComplete is called when the write is durable (err is nil) or has failed. It may be nil.
 	OnComplete func(now time.Time, err error, out *Effects)

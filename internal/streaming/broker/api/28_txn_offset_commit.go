@@ -8,7 +8,7 @@ import (
 
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/group/offsets"
 	"understudy/internal/streaming/refusal"
@@ -74,20 +74,20 @@ func (h *transactionHandlers) handleTxnOffsetCommit(request *wire.Request) {
 // verifyOffsets asks the transaction coordinator whether the group's partition belongs to the
 // producer's transaction, or with add, has it added. The guard has the log refuse the offsets if the
 // transaction ends before they are written.
-func (h *transactionHandlers) verifyOffsets(body *kmsg.TxnOffsetCommitRequest, p lifecycle.Producer, add bool) (commitlog.Guard, *kerr.Error) {
+func (h *transactionHandlers) verifyOffsets(body *kmsg.TxnOffsetCommitRequest, p lifecycle.Producer, add bool) (producers.Guard, *kerr.Error) {
 	if !add && !h.verifier.Enabled.Load() {
-		return commitlog.Unguarded, nil
+		return producers.Unguarded, nil
 	}
 	if code := h.groups.Prepare(body.Group); code != nil {
-		return commitlog.Unguarded, code
+		return producers.Unguarded, code
 	}
 	partition := cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(body.Group)}
 	log := h.logs.Get(partition)
 	if log == nil {
-		return commitlog.Unguarded, kerr.NotCoordinator
+		return producers.Unguarded, kerr.NotCoordinator
 	}
 	var ask bool
-	guard := commitlog.Unguarded
+	guard := producers.Unguarded
 	if add {
 		ask = !log.Producers().HasTransaction(p.ID, p.Epoch)
 	} else {

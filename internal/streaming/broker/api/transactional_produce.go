@@ -5,6 +5,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/txn/lifecycle"
 )
@@ -24,7 +25,7 @@ func (p *produce) beginVerification() (verify func()) {
 	type question struct {
 		part  *replication.AppendPart
 		log   *commitlog.Log
-		guard commitlog.Guard
+		guard producers.Guard
 	}
 	var producer lifecycle.Producer
 	var questions []question

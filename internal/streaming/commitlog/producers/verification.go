@@ -1,4 +1,4 @@
-package commitlog
+package producers
 
 import (
 	"fmt"
@@ -35,57 +35,40 @@ type verification struct {
 	seenMs int64
 }
 
-// Knows reports whether the log checks the sequence numbers of a producer.
-func (ps *Producers) Knows(producerID int64) bool {
-	ps.writing.Lock()
-	defer ps.writing.Unlock()
-	return ps.producers[producerID] != nil
-}
-
 // HasTransaction reports whether a producer has a transaction open in this log.
-func (ps *Producers) HasTransaction(producerID int64, epoch int16) bool {
-	ps.writing.Lock()
-	defer ps.writing.Unlock()
-	return ps.hasTransaction(producerID, epoch)
-}
-
-func (t *producerTable) hasTransaction(producerID int64, epoch int16) bool {
+func (t *Table) HasTransaction(producerID int64, epoch int16) bool {
 	known := t.producers[producerID]
 	return known != nil && known.epoch == epoch && known.txnFirst != cluster.NoOffset
 }
 
 // BeginVerification returns the guard for a producer's next transactional batch. The caller has to ask
 // the coordinator if ask is true, and to call EndVerification if the coordinator says no.
-func (ps *Producers) BeginVerification(producerID int64, epoch int16) (guard Guard, ask bool) {
-	ps.writing.Lock()
-	defer ps.writing.Unlock()
-	if ps.hasTransaction(producerID, epoch) {
+func (t *Table) BeginVerification(producerID int64, epoch int16, nowMs int64) (guard Guard, ask bool) {
+	if t.HasTransaction(producerID, epoch) {
 		return GuardOpen, false
 	}
-	v := ps.verifications[producerID]
+	v := t.verifications[producerID]
 	if v == nil {
-		if ps.verifications == nil {
-			ps.verifications = map[int64]*verification{}
+		if t.verifications == nil {
+			t.verifications = map[int64]*verification{}
 		}
-		ps.lastGuard = max(ps.lastGuard+1, firstGuard)
-		v = &verification{guard: ps.lastGuard}
-		ps.verifications[producerID] = v
+		t.lastGuard = max(t.lastGuard+1, firstGuard)
+		v = &verification{guard: t.lastGuard}
+		t.verifications[producerID] = v
 	}
-	v.seenMs = ps.home.nowMs()
+	v.seenMs = nowMs
 	return v.guard, true
 }
 
 // EndVerification forgets a guard that was not used.
-func (ps *Producers) EndVerification(producerID int64, guard Guard) {
-	ps.writing.Lock()
-	defer ps.writing.Unlock()
-	if v := ps.verifications[producerID]; v != nil && v.guard == guard {
-		delete(ps.verifications, producerID)
+func (t *Table) EndVerification(producerID int64, guard Guard) {
+	if v := t.verifications[producerID]; v != nil && v.guard == guard {
+		delete(t.verifications, producerID)
 	}
 }
 
 // checkGuard refuses a batch that would begin a transaction without a valid guard.
-func (t *producerTable) checkGuard(batch record.Batch, guard Guard) error {
+func (t *Table) checkGuard(batch record.Batch, guard Guard) error {
 	if guard == Unguarded || !batch.Transactional() || batch.Control() {
 		return nil
 	}

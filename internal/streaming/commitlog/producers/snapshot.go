@@ -1,0 +1,172 @@
+package producers
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/record"
+)
+
+// A .snapshot file:
+//
+//	int16 version 1, uint32 crc (CRC-32C of everything from offset 6 on), int32 count,
+//	entries of 46 bytes: int64 producerId, int16 epoch, int32 lastSequence,
+//	int64 LastOffset, int32 offsetDelta, int64 timestamp, int32 coordinatorEpoch,
+//	int64 currentTxnFirstOffset (-1: none)
+//
+// Kafka writes one entry for each producer, its last batch. After a restart, a retry of an earlier
+// batch is refused or, from a new producer instance, stored twice. We write an entry for each batch
+// in the window, oldest first. Kafka's reader puts the entries into a map by producer id, so it
+// keeps the last one, and reads the same state as from its own file. Only the last entry has the
+// transaction's first offset, because that reader would register it for each entry.
+const (
+	snapshotVersion    = 1
+	snapshotHeaderSize = 10
+	snapshotEntrySize  = 46
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Snapshot returns the content of a .snapshot file.
+func (t *Table) Snapshot() []byte {
+	out := make([]byte, snapshotHeaderSize, snapshotHeaderSize+len(t.producers)*2*snapshotEntrySize)
+	count := uint32(0)
+	for _, id := range slices.Sorted(maps.Keys(t.producers)) {
+		p := t.producers[id]
+		if p.length == 0 {
+			// The log has seen only a marker in this epoch.
+			out = appendSnapshotEntry(out, p, Batch{record.NoSequence, 0, cluster.NoOffset, p.lastTimestamp}, p.txnFirst)
+			count++
+		}
+		for i, batch := range p.batches() {
+			txnFirst := cluster.NoOffset
+			if i == int(p.length)-1 {
+				txnFirst, batch.Timestamp = p.txnFirst, p.lastTimestamp
+			}
+			out = appendSnapshotEntry(out, p, batch, txnFirst)
+			count++
+		}
+	}
+	binary.BigEndian.PutUint16(out, snapshotVersion)
+	binary.BigEndian.PutUint32(out[6:], count)
+	binary.BigEndian.PutUint32(out[2:], crc32.Checksum(out[6:], castagnoli))
+	return out
+}
+
+func appendSnapshotEntry(out []byte, p *producer, batch Batch, txnFirst cluster.Offset) []byte {
+	out = binary.BigEndian.AppendUint64(out, uint64(p.id))
+	out = binary.BigEndian.AppendUint16(out, uint16(p.epoch))
+	out = binary.BigEndian.AppendUint32(out, uint32(batch.lastSequence))
+	out = binary.BigEndian.AppendUint64(out, uint64(batch.LastOffset))
+	out = binary.BigEndian.AppendUint32(out, uint32(batch.offsetDelta))
+	out = binary.BigEndian.AppendUint64(out, uint64(batch.Timestamp))
+	out = binary.BigEndian.AppendUint32(out, uint32(p.coordinatorEpoch))
+	return binary.BigEndian.AppendUint64(out, uint64(txnFirst))
+}
+
+var errSnapshotSize = errors.New("its size does not fit its number of entries")
+
+// decodeProducers reads a .snapshot file.
+func decodeProducers(data []byte, nowMs int64) (map[int64]*producer, error) {
+	if len(data) < snapshotHeaderSize {
+		return nil, errSnapshotSize
+	}
+	if version := binary.BigEndian.Uint16(data); version != snapshotVersion {
+		return nil, fmt.Errorf("its version is %d, not %d", version, snapshotVersion)
+	}
+	if computed, stated := crc32.Checksum(data[6:], castagnoli), binary.BigEndian.Uint32(data[2:]); computed != stated {
+		return nil, fmt.Errorf("computed checksum %#x, but the file has %#x", computed, stated)
+	}
+	count := int64(binary.BigEndian.Uint32(data[6:]))
+	data = data[snapshotHeaderSize:]
+	if int64(len(data)) != count*snapshotEntrySize {
+		return nil, errSnapshotSize
+	}
+	producers := make(map[int64]*producer)
+	for ; len(data) > 0; data = data[snapshotEntrySize:] {
+		id, epoch := int64(binary.BigEndian.Uint64(data)), int16(binary.BigEndian.Uint16(data[8:]))
+		p := producers[id]
+		if p == nil || p.epoch != epoch {
+			p = newProducer(id, epoch)
+			producers[id] = p
+		}
+		batch := Batch{
+			lastSequence: int32(binary.BigEndian.Uint32(data[10:])),
+			LastOffset:   cluster.Offset(binary.BigEndian.Uint64(data[14:])),
+			offsetDelta:  int32(binary.BigEndian.Uint32(data[22:])),
+			Timestamp:    int64(binary.BigEndian.Uint64(data[26:])),
+		}
+		p.coordinatorEpoch, p.markerConnection = int32(binary.BigEndian.Uint32(data[34:])), unknownConnection
+		p.txnFirst = cluster.Offset(binary.BigEndian.Uint64(data[38:]))
+		p.lastTimestamp, p.seenMs = batch.Timestamp, nowMs
+		if batch.lastSequence >= 0 && batch.offsetDelta >= 0 {
+			p.remember(batch)
+		}
+	}
+	return producers, nil
+}
+
+// Restore replaces the producers and their transactions with those of a snapshot. After an error nothing has changed.
+func (t *Table) Restore(snapshot []byte, nowMs int64) error {
+	producers, err := decodeProducers(snapshot, nowMs)
+	if err != nil {
+		return err
+	}
+	t.producers, t.transactions = producers, nil
+	for _, id := range slices.Sorted(maps.Keys(producers)) {
+		if p := producers[id]; p.txnFirst != cluster.NoOffset {
+			t.addTransaction(transaction{id, p.txnFirst, cluster.NoOffset})
+		}
+	}
+	return nil
+}
+
+// Clear forgets the producers and their transactions. Guards stay valid.
+func (t *Table) Clear() { t.producers, t.transactions = nil, nil }
+
+// Earlier collects the batches that a snapshot of Apache's broker lacks, by producer. That snapshot
+// has one batch for each producer, and ours has all batches in the window.
+type Earlier map[int64][]Batch
+
+// Incomplete returns an entry for each producer with a single batch that is not its first.
+func (t *Table) Incomplete() Earlier {
+	earlier := make(Earlier)
+	for id, p := range t.producers { // any order: it fills a map
+		if p.length == 1 && p.window[0].firstSequence() != 0 {
+			earlier[id] = nil
+		}
+	}
+	return earlier
+}
+
+// Collect adds a batch of the log to earlier, if it belongs there. Batches come in the order of the log.
+func (t *Table) Collect(earlier Earlier, header record.Batch) {
+	batches, wanted := earlier[header.ProducerID()]
+	if !wanted || header.Control() || header.BaseSequence() == record.NoSequence {
+		return
+	}
+	p := t.producers[header.ProducerID()]
+	if header.ProducerEpoch() != p.epoch || header.LastOffset() >= p.window[0].LastOffset {
+		return
+	}
+	if len(batches) == WindowSize-1 {
+		batches = slices.Delete(batches, 0, 1)
+	}
+	earlier[header.ProducerID()] = append(batches, batchOf(header))
+}
+
+// Complete puts the collected batches into the producers' windows.
+func (t *Table) Complete(earlier Earlier) {
+	for id, batches := range earlier { // any order: producers are independent
+		p := t.producers[id]
+		newest := p.window[0]
+		p.length = 0
+		for _, batch := range append(batches, newest) {
+			p.remember(batch)
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package producers
+
+import (
+	"bytes"
+	"testing"
+	"understudy/internal/streaming/record"
+)
+
+func FuzzProducerSnapshot(f *testing.F) {
+	var table Table
+	for i := range int32(8) {
+		options := record.DefaultOptions()
+		options.ProducerID, options.ProducerEpoch, options.BaseSequence = int64(i%3), 1, i/3
+		builder := record.NewBuilder(options)
+		builder.Append(5, nil, nil)
+		batch, err := builder.Build()
+		if err != nil {
+			f.Fatal(err)
+		}
+		table.Update(batch, nil, 0)
+	}
+	f.Add(table.Snapshot())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var first, second Table
+		if first.Restore(data, 0) != nil {
+			return
+		}
+		encoded := first.Snapshot()
+		if err := second.Restore(encoded, 0); err != nil || !bytes.Equal(second.Snapshot(), encoded) {
+			t.Fatalf("a snapshot does not come back: %v", err)
+		}
+	})
+}
