@@ -20,7 +20,7 @@ var diskBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a move leaves two logs after a crash",
-		Edits:   when(inLog+"duplicates.go", "!ds.isLeftOver(d, tp, mark)", "true"),
+		Edits:   when(inLog+"duplicates.go", "!m.isLeftOver(d, tp, mark)", "true"),
 		Caught:  []string{"recovery"},
 		Because: "a broker that was killed during the switch does not start",
 	},
@@ -40,13 +40,13 @@ var diskBugs = []mutant.Bug{
 	},
 	{
 		Name:    "the reserve is open to followers",
-		Edits:   when(inLog+"space.go", "left >= reserve/2", "left >= 0"),
+		Edits:   when(inLog+"logdir/space.go", "left >= reserve/2", "left >= 0"),
 		Test:    "internal/streaming/commitlog.TestWritersStopOneAfterTheOther",
 		Because: "no room is left for commits and the markers of transactions",
 	},
 	{
 		Name:    "the reserve never counts as free again",
-		Edits:   when(inLog+"space.go", "usable < max(reserve, 1)", "s.full.Load() || usable < max(reserve, 1)"),
+		Edits:   when(inLog+"logdir/space.go", "usable < max(reserve, 1)", "s.full.Load() || usable < max(reserve, 1)"),
 		Caught:  []string{"no-convergence", "transaction-hangs"},
 		Because: "a broker refuses producers until it is restarted",
 	},

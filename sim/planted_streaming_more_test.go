@@ -117,7 +117,7 @@ var moreStreamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "the mark of a clean stop stays",
-		Edits:   when(inLog+"directory.go", "!d.cleanShutdown", "true"),
+		Edits:   when(inLog+"logdir/directory.go", "!d.CleanShutdown", "true"),
 		Caught:  anything,
 		Test:    "internal/streaming/commitlog.TestADirectoryThatFailsAtTheStartIsOffline",
 		Because: "a crash looks like a clean stop",
@@ -131,7 +131,7 @@ var moreStreamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "checkpoints are replaced without fsync",
-		Edits:   call(inLog+"checkpoint.go", "error", "writeFile(fsys, temporary, data, true)", "writeFile(fsys, temporary, data, false)"),
+		Edits:   call("internal/platform/vfs/vfs.go", "error", "WriteFile(fsys, temporary, data, true)", "WriteFile(fsys, temporary, data, false)"),
 		Caught:  anything,
 		Because: "after a power loss there is an empty one",
 	},

@@ -7,9 +7,11 @@
 package vfs
 
 import (
+	"cmp"
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 )
 
@@ -79,4 +81,39 @@ func ReadAllInto(buffer []byte, f File) ([]byte, error) {
 		err = nil
 	}
 	return data[:n], err
+}
+
+// ReplaceFile replaces a file atomically: after a crash it has the old content or the new one. With
+// durable, it also syncs the directory, so that the new content survives a power loss.
+func ReplaceFile(fsys FS, path string, data []byte, durable bool) error {
+	temporary := path + ".tmp"
+	if err := WriteFile(fsys, temporary, data, true); err != nil {
+		return err
+	}
+	if err := fsys.Rename(temporary, path); err != nil {
+		return err
+	}
+	if !durable {
+		return nil
+	}
+	return fsys.SyncDir(filepath.Dir(path))
+}
+
+// WriteFile creates a file with this content. With durable, it syncs the file, but not its directory.
+func WriteFile(fsys FS, path string, data []byte, durable bool) error {
+	file, err := fsys.Create(path)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteAt(data, 0)
+	if err == nil && durable {
+		err = file.Sync()
+	}
+	if closeErr := file.Close(); err == nil {
+		err = closeErr
+	}
+	if IsFull(err) { // the directory stays in use, so no part of the file may remain
+		return cmp.Or(fsys.Remove(path), err)
+	}
+	return err
 }

@@ -100,7 +100,7 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 		rest = after
 	}
 	info.Last = next - 1
-	err := l.home.dir().claim(len(data), l.home.purposeOf(options.Origin))
+	err := l.home.dir().ClaimSpace(len(data), l.home.purposeOf(options.Origin))
 	if err == nil {
 		err = l.writer.write(data, info.Last, valid.maxTimestamp, config, options.NowMs)
 	}
@@ -170,7 +170,7 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 	if valid == 0 {
 		return info, nil
 	}
-	if err := l.home.dir().claim(valid, l.home.purposeOf(Replication)); err != nil {
+	if err := l.home.dir().ClaimSpace(valid, l.home.purposeOf(Replication)); err != nil {
 		return AppendInfo{}, err
 	}
 	expected := end
@@ -274,7 +274,7 @@ func (w *writer) writeBytes(active *segment, data []byte) error {
 	defer w.home.files.release(&active.log)
 	n, err := file.WriteAt(data, active.size.Load())
 	if vfs.IsFull(err) && file.Truncate(active.size.Load()) == nil {
-		return w.home.dir().ranOut(err)
+		return w.home.dir().NoteFull(err)
 	}
 	if err != nil {
 		return w.home.fail(fmt.Errorf("write %d bytes to %s (wrote %d): %w", len(data), active.log.path(), n, err))

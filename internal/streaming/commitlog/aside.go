@@ -15,6 +15,7 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // Truncation describes records that a follower has removed because its leader does not have them.
@@ -123,18 +124,18 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset) error {
 		if err := l.examiner.examining(func() error { return l.keepAside(&t) }); err != nil {
 			return l.block(t, err)
 		}
-		l.home.dir().logger.Error("committed records are truncated; they are kept in a folder", "topic", l.home.tp.Topic,
+		l.home.dir().Logger.Error("committed records are truncated; they are kept in a folder", "topic", l.home.tp.Topic,
 			"partition", l.home.tp.Partition, "from", t.From, "committed", t.Committed, "logEnd", t.End, "folder", t.Path)
 	} else if l.writer.inherits(t.From) {
 		t.Path = path
 		err := l.examiner.examining(func() error { return l.keepAside(&t) })
-		if errors.Is(err, ErrFull) || vfs.IsFull(err) {
+		if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) {
 			return l.block(t, err)
 		}
 		if err != nil {
 			t.Path = ""
 		}
-		l.home.dir().logger.Warn("records from before the start are truncated", "topic", l.home.tp.Topic,
+		l.home.dir().Logger.Warn("records from before the start are truncated", "topic", l.home.tp.Topic,
 			"partition", l.home.tp.Partition, "from", t.From, "logEnd", t.End, "folder", t.Path, "error", err)
 	}
 	l.removed.add(t)
@@ -149,11 +150,11 @@ func (l *Log) block(t Truncation, cause error) error {
 	r := &l.removed
 	r.Lock()
 	defer r.Unlock()
-	if r.retryMs = t.TimeMs; !errors.Is(cause, ErrFull) { // which is found before the room is used
+	if r.retryMs = t.TimeMs; !errors.Is(cause, logdir.ErrFull) { // which is found before the room is used
 		r.retryMs += copyPause.Milliseconds()
 	}
 	if !r.blocks(t) {
-		l.home.dir().logger.Error("a replica stays out of sync: it cannot copy the records that it has to truncate",
+		l.home.dir().Logger.Error("a replica stays out of sync: it cannot copy the records that it has to truncate",
 			"topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", t.From, "logEnd", t.End, "error", cause,
 			"remedy", "make room, or stop the broker and move "+l.home.path()+" off the disk")
 	}
@@ -230,7 +231,7 @@ func (l *Log) keepAside(t *Truncation) error {
 		left += now.limit(i)
 	}
 	claim := func(bytes int64) error {
-		err := l.home.dir().checkRoomForCopy(left, l.home.purposeOf(Replication))
+		err := l.home.dir().CheckRoomForCopy(left, l.home.purposeOf(Replication))
 		left -= bytes
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // The leader acknowledges records, and is killed before it has checkpointed that. An unclean election follows.
@@ -76,7 +77,7 @@ func TestATruncationWaitsForRoomForItsCopy(t *testing.T) {
 			mem.SetCapacity("/a", capacity)
 			err := l.BeforeTruncation(1, highWatermark)
 			waiting := l.Truncations()
-			if !errors.Is(err, ErrFull) || len(waiting) != 1 || waiting[0].Path != "" || !strings.Contains(waiting[0].Obstacle, "needs") {
+			if !errors.Is(err, logdir.ErrFull) || len(waiting) != 1 || waiting[0].Path != "" || !strings.Contains(waiting[0].Obstacle, "needs") {
 				t.Fatalf("committed %v, capacity %d: %v, %+v", committed, capacity, err, waiting)
 			}
 			if paths, _ := mem.List(l.Path()); countDirs(paths) > 0 || m.Directories().Full() != "" {
@@ -123,13 +124,13 @@ func TestAReplicaThatWaitsForRoomIsKeptAtItsDeletion(t *testing.T) {
 	mem := vfs.NewMem()
 	m, l := grownBeyondItsRoom(t, mem)
 	first := content(t, mem, l.Path()+"/"+offsetName(0, logSuffix))
-	wantCode(t, l.BeforeTruncation(1, l.EndOffset()), ErrFull)
+	wantCode(t, l.BeforeTruncation(1, l.EndOffset()), logdir.ErrFull)
 	if err := m.DeleteReplica(testPartition); err != nil {
 		t.Fatal(err)
 	}
 	disk := mem.Clone()
 	twoDirs(t, disk).Background()
-	if kept := folders(t, disk, dirOther); len(kept) != 1 || len(content(t, disk, kept[0]+"/"+offsetName(0, logSuffix))) != len(first) {
+	if kept := folders(t, disk, "-stray"); len(kept) != 1 || len(content(t, disk, kept[0]+"/"+offsetName(0, logSuffix))) != len(first) {
 		t.Errorf("strays %v", kept)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 const (
@@ -76,7 +77,7 @@ func (m *Manager) runChores() {
 	chores := m.work.chores
 	m.work.chores = make(map[*Log]chore)
 	m.work.Unlock()
-	logs := slices.SortedFunc(maps.Keys(chores), func(a, b *Log) int { return comparePartitions(a.home.tp, b.home.tp) })
+	logs := slices.SortedFunc(maps.Keys(chores), func(a, b *Log) int { return a.home.tp.Compare(b.home.tp) })
 	m.tidyAll(logs, chores) // small files first: they are quick
 	for _, l := range logs {
 		if m.stopping() {
@@ -175,16 +176,20 @@ func (m *Manager) tick(due *schedule) {
 	m.work.newEpochs, m.work.newLogs = 0, 0
 	m.work.Unlock()
 	now := m.config.Now()
-	for d := range m.dirs.usable {
-		d.measure()
+	for d := range m.dirs.Usable {
+		d.MeasureSpace()
 	}
 	if due.due("recovery points", now, recoveryPointWriteInterval) {
-		_ = m.dirs.writeCheckpoints(func(d *logDirectory) []*offsetCheckpoint { return []*offsetCheckpoint{&d.recoveryPoints} })
+		_ = m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
+			return []*logdir.OffsetCheckpoint{&d.RecoveryPoints}
+		})
 	}
 	if due.due("start offsets", now, m.config.Periods.Checkpoint) {
-		_ = m.dirs.writeCheckpoints(func(d *logDirectory) []*offsetCheckpoint { return []*offsetCheckpoint{&d.starts} })
+		_ = m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
+			return []*logdir.OffsetCheckpoint{&d.StartOffsets}
+		})
 	}
-	if due.due("high watermarks", now, m.config.Periods.HighWatermark) && m.dirs.takeMoved() {
+	if due.due("high watermarks", now, m.config.Periods.HighWatermark) && m.some.moved.Swap(false) {
 		_ = m.CheckpointHighWatermarks(nil)
 	}
 	if due.due("retention", now, m.config.Periods.RetentionCheck) || m.dirs.Full() != "" && due.due("full", now, retentionWhenFull) {
@@ -198,11 +203,11 @@ func (m *Manager) tick(due *schedule) {
 		}
 	}
 	m.flushByTime(now.UnixMilli())
-	for d := range m.dirs.usable {
-		if d.space.full.Load() {
-			d.remover.run(math.MaxInt64) // file.delete.delay.ms protects no reader here: they keep their files open
+	for d := range m.dirs.Usable {
+		if d.IsFull() {
+			d.Remover.Run(math.MaxInt64) // file.delete.delay.ms protects no reader here: they keep their files open
 		} else {
-			d.remover.run(now.UnixMilli())
+			d.Remover.Run(now.UnixMilli())
 		}
 	}
 }
@@ -220,7 +225,7 @@ func (m *Manager) RunRetention() {
 // flushByTime serves flush.ms and flush.messages where a topic sets them. With flush.messages=1,
 // the append itself waits for the fsync (SyncTo).
 func (m *Manager) flushByTime(nowMs int64) {
-	if !slices.ContainsFunc(m.dirs.all, func(d *logDirectory) bool { return d.some.flushed.Load() }) {
+	if !m.some.flushed.Load() {
 		return
 	}
 	for _, l := range m.All() {

@@ -10,6 +10,7 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // A log starts with its first segment. If the oldest files were deleted by hand, it would start later, and once it
@@ -62,7 +63,7 @@ func lostBeginning(entries []fs.DirEntry, epochs []epochEntry, start cluster.Off
 func LostBeginning(fsys vfs.FS, folder string, start cluster.Offset) (from, next cluster.Offset) {
 	// The folder is listed first, because a broker that runs deletes the files first. What is unreadable is no trace.
 	entries, _ := fsys.List(folder)
-	data, _ := readCheckpoint(fsys, filepath.Join(folder, epochCheckpointName))
+	data, _ := logdir.ReadCheckpoint(fsys, filepath.Join(folder, epochCheckpointName))
 	epochs, _ := decodeEpochs(data)
 	base, first, _ := lostBeginning(entries, epochs, start)
 	return max(base, start), first
@@ -84,9 +85,9 @@ func (l *loader) standInForBeginning(
 		return segments, recoveryPoint, nil
 	}
 	var err error
-	if points := &l.home.dir().recoveryPoints; points.onDisk(l.home.tp) < first { // or a recovery would end the log at the gap
-		points.set(l.home.tp, max(recoveryPoint, first))
-		err = points.write(true)
+	if points := &l.home.dir().RecoveryPoints; points.OnDisk(l.home.tp) < first { // or a recovery would end the log at the gap
+		points.Set(l.home.tp, max(recoveryPoint, first))
+		err = points.Write(true)
 	}
 	s := newSegment(l.home, base)
 	if err == nil {
@@ -119,7 +120,7 @@ func (r Repairer) GiveUp(below cluster.Offset) error {
 		return err
 	}
 	l.removed.add(lost)
-	l.home.dir().logger.Error("no replica has the first records; the log starts after them", "topic", l.home.tp.Topic,
+	l.home.dir().Logger.Error("no replica has the first records; the log starts after them", "topic", l.home.tp.Topic,
 		"partition", l.home.tp.Partition, "from", lost.From, "start", below)
 	return nil
 }

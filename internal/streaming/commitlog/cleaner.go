@@ -13,6 +13,7 @@ import (
 
 	"understudy/internal/platform/processor"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/compaction"
 	"understudy/internal/streaming/quota"
 	"understudy/internal/streaming/record"
@@ -163,7 +164,7 @@ func (c *cleaner) leaveAlone(l *Log, err error) {
 		return
 	}
 	pause := uncleanablePause
-	if errors.Is(err, ErrFull) {
+	if errors.Is(err, logdir.ErrFull) {
 		pause = fullPause
 	}
 	c.mu.Lock()
@@ -237,7 +238,7 @@ func planCleaning(l *Log, nowMs int64) (*cleaning, error) {
 			}
 		}
 	}
-	cleaned, _ := l.home.dir().cleaned.get(l.home.tp)
+	cleaned, _ := l.home.dir().CleanedOffsets.Get(l.home.tp)
 	return &cleaning{log: l, segments: segments, described: described, work: compaction.Plan(policy, described, cleaned, nowMs)}, nil
 }
 
@@ -258,8 +259,8 @@ func (c *cleaning) run() error {
 		return err
 	}
 	c.work.End = reading.End
-	c.log.home.dir().cleaned.set(c.log.home.tp, reading.End)
-	if err := c.log.home.dir().cleaned.write(false); err != nil {
+	c.log.home.dir().CleanedOffsets.Set(c.log.home.tp, reading.End)
+	if err := c.log.home.dir().CleanedOffsets.Write(false); err != nil {
 		return c.log.home.failUnlessFull(err)
 	}
 	return nil

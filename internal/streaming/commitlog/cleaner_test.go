@@ -38,7 +38,7 @@ func steppedCleaner(t *testing.T, fsys vfs.FS, at *clock) *Manager {
 
 func readFile(t *testing.T, fsys vfs.FS, path string) string {
 	t.Helper()
-	data, err := readWholeFile(fsys, path)
+	data, err := vfs.ReadFile(fsys, path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestCompactionGoesOnWithOtherLogs(t *testing.T) {
 	path := testDir + "/songs-0/" + offsetName(0, logSuffix)
 	text := []byte(readFile(t, mem, path))
 	text[100] ^= 1
-	if err := writeFile(mem, path, text, true); err != nil {
+	if err := vfs.WriteFile(mem, path, text, true); err != nil {
 		t.Fatal(err)
 	}
 	var output strings.Builder
@@ -194,7 +194,7 @@ func TestTruncationLowersTheCleanedOffset(t *testing.T) {
 	}
 	m.Background()
 	m.Compact()
-	if cleaned, _ := l.home.dir().cleaned.get(l.home.tp); cleaned < 50 {
+	if cleaned, _ := l.home.dir().CleanedOffsets.Get(l.home.tp); cleaned < 50 {
 		t.Fatalf("cleaned up to %d", cleaned)
 	}
 	if err := l.TruncateTo(20); err != nil {
@@ -257,7 +257,7 @@ func TestRecoveryOfACompactedLogKeepsAllRecords(t *testing.T) {
 		want := readValues(t, l, 0, l.EndOffset(), 1000)
 		killed := mem.Clone()
 		for _, name := range []string{recoveryPointName, lost} {
-			if err := writeFile(killed, testDir+"/"+name, []byte("0\n0\n"), true); err != nil {
+			if err := vfs.WriteFile(killed, testDir+"/"+name, []byte("0\n0\n"), true); err != nil {
 				t.Fatal(err)
 			}
 		}

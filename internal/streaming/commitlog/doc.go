@@ -7,7 +7,7 @@
 //
 // # Owners
 //
-// Directories owns the log directories: their locks, identity and checkpoints. A Manager owns the
+// Package logdir owns the log directories: their locks, identity and checkpoints. A Manager owns the
 // logs in them, and the background work (retention, flushes, deletion). A Log owns one partition's
 // replica on disk: its bytes, its offsets, the leader epochs, and the producers' sequence numbers. It
 // knows nothing of leaders, followers and in-sync replicas: the caller decides which broker may append,
@@ -41,7 +41,7 @@
 //
 // After a failed write or fsync, the logs of the directory accept nothing until the server restarts
 // (KAFKA_STORAGE_ERROR), because the content of the page cache is unknown after a failed fsync. A
-// full disk is no such failure: see space.go.
+// full disk is no such failure: see logdir/space.go.
 //
 // # Differences from Kafka in the same files
 //

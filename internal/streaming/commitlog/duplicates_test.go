@@ -56,7 +56,7 @@ func TestTruncatedRecordsOutliveTheirReplica(t *testing.T) {
 		}
 		disk := mem.Clone()
 		twoDirs(t, disk).Background()
-		if kept := folders(t, disk, dirOther); len(kept) != strays || len(folders(t, disk, dirDelete)) > 0 {
+		if kept := folders(t, disk, "-stray"); len(kept) != strays || len(folders(t, disk, "-delete")) > 0 {
 			t.Fatalf("strays %v, want %d", kept, strays)
 		} else if strays > 0 {
 			if entries, _ := disk.List(kept[0]); len(entries) != 1 || !strings.HasPrefix(entries[0].Name(), "truncated-") {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -83,13 +84,13 @@ func (b *epochBegin) loadLocked(h *home) {
 		return
 	}
 	path := h.filePath(epochBeginName)
-	data, err := readWholeFile(h.files.fs, path)
+	data, err := vfs.ReadFile(h.files.fs, path)
 	b.latest = noEpochBegin
 	if err == nil {
 		b.latest, err = decodeEpochBegin(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		h.dir().logger.Warn("leader-epoch-begin unreadable; ignoring it", "path", path, "error", err)
+		h.dir().Logger.Warn("leader-epoch-begin unreadable; ignoring it", "path", path, "error", err)
 	}
 	b.read = true
 }
@@ -109,10 +110,10 @@ func (l *Log) NoteEpochBegin(begin EpochBegin, durable bool) error {
 	path := l.home.filePath(epochBeginName)
 	write := func() error {
 		if durable {
-			return replaceFile(l.home.files.fs, path, begin.encode(), true)
+			return vfs.ReplaceFile(l.home.files.fs, path, begin.encode(), true)
 		}
 		temporary := path + ".tmp"
-		if err := writeFile(l.home.files.fs, temporary, begin.encode(), false); err != nil {
+		if err := vfs.WriteFile(l.home.files.fs, temporary, begin.encode(), false); err != nil {
 			return err
 		}
 		return l.home.files.fs.Rename(temporary, path)

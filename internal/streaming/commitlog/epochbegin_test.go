@@ -112,7 +112,7 @@ func TestDamagedEpochBegin(t *testing.T) {
 	for bit := range 8 * len(whole) {
 		data := bytes.Clone(whole)
 		data[bit/8] ^= 1 << (bit % 8)
-		if err := writeFile(fsys, path, data, true); err != nil {
+		if err := vfs.WriteFile(fsys, path, data, true); err != nil {
 			t.Fatal(err)
 		}
 		l.begin.read = false

@@ -70,9 +70,9 @@ func (c *checker) checkEpochs() error {
 		if agrees {
 			continue
 		}
-		c.home.dir().logger.Warn("leader epoch checkpoint contradicts the batches; rebuilding it from them", "topic", c.home.tp.Topic,
+		c.home.dir().Logger.Warn("leader epoch checkpoint contradicts the batches; rebuilding it from them", "topic", c.home.tp.Topic,
 			"partition", c.home.tp.Partition, "offset", offset, "epoch", c.epochs.forOffset(offset))
-		c.home.dir().figures.rebuilt(damagedCheckpoint)
+		c.home.figures.rebuilt(damagedCheckpoint)
 		if err := c.rebuildEpochs(); err != nil {
 			return err
 		}
@@ -124,9 +124,9 @@ func (c *checker) reconcileEpochs(found *survey) error {
 			continue // the cache begins at the start
 		}
 		if known := c.epochs.forOffset(max(b.base, c.published.start)); b.epoch >= 0 && known != b.epoch {
-			c.home.dir().logger.Warn("leader epoch checkpoint contradicts the batches; rebuilding it from them", "topic", c.home.tp.Topic,
+			c.home.dir().Logger.Warn("leader epoch checkpoint contradicts the batches; rebuilding it from them", "topic", c.home.tp.Topic,
 				"partition", c.home.tp.Partition, "offset", b.base, "checkpoint", known, "batch", b.epoch)
-			c.home.dir().figures.rebuilt(damagedCheckpoint)
+			c.home.figures.rebuilt(damagedCheckpoint)
 			err := c.rebuildEpochs()
 			c.epochs.truncateFromStart(c.published.start)
 			c.home.background(choreFiles)

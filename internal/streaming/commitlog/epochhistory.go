@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -135,7 +136,7 @@ func (c *checker) writeHistory() error {
 	}
 	data := history.tail().Encode()
 	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli))
-	err := replaceFile(c.home.files.fs, c.home.filePath(epochHistoryName), data, false)
+	err := vfs.ReplaceFile(c.home.files.fs, c.home.filePath(epochHistoryName), data, false)
 	if err != nil {
 		c.epochs.Lock()
 		c.epochs.history.dirty = true
@@ -150,13 +151,13 @@ func (l *loader) loadHistory() {
 		return
 	}
 	path := l.home.filePath(epochHistoryName)
-	data, err := readWholeFile(l.home.files.fs, path)
+	data, err := vfs.ReadFile(l.home.files.fs, path)
 	size := len(data) - crc32.Size
 	if err == nil && (size < 0 || binary.BigEndian.Uint32(data[size:]) != crc32.Checksum(data[:size], castagnoli)) {
 		err = errors.New("wrong checksum")
 	}
 	if err != nil {
-		l.home.dir().logger.Warn("leader-epoch-history unreadable; ignoring it", "path", path, "error", err)
+		l.home.dir().Logger.Warn("leader-epoch-history unreadable; ignoring it", "path", path, "error", err)
 		return
 	}
 	l.epochs.history = historyOf(cluster.DecodeLogTail(data[:size]))

@@ -58,14 +58,14 @@ func TestEpochHistory(t *testing.T) {
 	check("damaged", restarted(func(disk *vfs.Mem) error {
 		data := content(t, disk, path)
 		data[len(data)/2] ^= 1
-		return writeFile(disk, path, data, true)
+		return vfs.WriteFile(disk, path, data, true)
 	}), false)
 	check("another program has deleted records", restarted(func(disk *vfs.Mem) error {
 		other := disk.Clone()
 		l := openLog(t, openManager(t, testConfig(other, testDir)), movedConfig())
 		l.epochs.cutHistory(start - 4)
 		err := l.checker.writeHistory()
-		return errors.Join(err, writeFile(disk, path, content(t, other, path), true))
+		return errors.Join(err, vfs.WriteFile(disk, path, content(t, other, path), true))
 	}), false)
 	l = restarted(func(*vfs.Mem) error { return nil })
 	check("restarted", l, true)

@@ -1,11 +1,14 @@
 package commitlog
 
 import (
+	"fmt"
 	"slices"
 	"sort"
+	"strconv"
 	"sync"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 type epochEntry struct {
@@ -171,4 +174,36 @@ func (c *epochCache) markDirty() {
 	c.Lock()
 	defer c.Unlock()
 	c.dirty = true
+}
+
+func encodeEpochs(entries []epochEntry) []byte {
+	out := logdir.CheckpointHeader(len(entries))
+	for _, entry := range entries {
+		out = fmt.Appendf(out, "%d %d\n", entry.epoch, entry.start)
+	}
+	return out
+}
+
+func decodeEpochs(data []byte) ([]epochEntry, error) {
+	var entries []epochEntry
+	err := logdir.DecodeCheckpoint(data, 2, func(fields []string) error {
+		epoch, err := strconv.ParseInt(fields[0], 10, 32)
+		if err != nil {
+			return err
+		}
+		start, err := strconv.ParseInt(fields[1], 10, 64)
+		if err != nil {
+			return err
+		}
+		entry := epochEntry{cluster.LeaderEpoch(epoch), cluster.Offset(start)}
+		if epoch < 0 || start < 0 {
+			return fmt.Errorf("epoch %d or offset %d is negative", epoch, start)
+		}
+		if n := len(entries); n > 0 && (entries[n-1].epoch >= entry.epoch || entries[n-1].start > entry.start) {
+			return fmt.Errorf("epoch %d at %d follows epoch %d at %d", epoch, start, entries[n-1].epoch, entries[n-1].start)
+		}
+		entries = append(entries, entry)
+		return nil
+	})
+	return entries, err
 }

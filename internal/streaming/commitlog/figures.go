@@ -37,7 +37,7 @@ func (m *Manager) Metrics() []metric.Metric {
 	return slices.Concat(
 		m.figures.found.Metrics("understudy_damage_found_total", "kind", kinds...),
 		m.figures.repaired.Metrics("understudy_damage_repaired_total", "kind", kinds...),
-		m.dirs.spaceMetrics(),
+		m.dirs.SpaceMetrics(),
 		[]metric.Metric{
 			{Name: "understudy_damage_unrepaired", Value: float64(unrepaired)},
 			{Name: "kafka_log_logflushstats_logflushrateandtimems", Kind: metric.Summary, Times: &fsyncs},

@@ -5,7 +5,9 @@ import (
 	"slices"
 	"sync"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // Flush makes everything appended so far durable. It moves the recovery point together with a
@@ -34,7 +36,7 @@ func (l *Log) flush(closing bool) error {
 	}
 	if plan.snapshot != nil {
 		path := l.home.filePath(offsetName(plan.target, snapshotSuffix))
-		if err := writeFile(l.home.files.fs, path, plan.snapshot, true); err != nil {
+		if err := vfs.WriteFile(l.home.files.fs, path, plan.snapshot, true); err != nil {
 			return l.home.failUnlessFull(fmt.Errorf("write %s: %w", path, err))
 		}
 		l.writer.Lock() // a truncation must find the file, even if the rest has no room
@@ -110,7 +112,7 @@ func (w *writer) syncNames() error {
 	if known || err != nil {
 		return err
 	}
-	if err := w.home.files.fs.SyncDir(at.dir.path); err != nil {
+	if err := w.home.files.fs.SyncDir(at.dir.Path); err != nil {
 		return err
 	}
 	w.Lock()
@@ -132,7 +134,7 @@ func (l *Log) finishFlush(plan flushPlan, closing bool) {
 	l.writer.recoveryPoint = max(l.writer.recoveryPoint, plan.target)
 	truncations := l.writer.truncations
 	l.writer.Unlock()
-	l.home.dir().recoveryPoints.set(l.home.tp, plan.target)
+	l.home.dir().RecoveryPoints.Set(l.home.tp, plan.target)
 	l.synced.raise(plan.target, truncations)
 }
 
@@ -157,10 +159,10 @@ func (l *Log) SyncTo(offset cluster.Offset) error { return l.synced.await(offset
 // SyncInTurn is SyncTo for a log with many producers. It may first wait for other logs of the
 // directory. The fsync then also covers the records that arrive in the meantime.
 func (l *Log) SyncInTurn(offset cluster.Offset) error {
-	return l.synced.await(offset, &l.home.dir().turns)
+	return l.synced.await(offset, &l.home.dir().SyncQueue)
 }
 
-func (s *syncer) await(offset cluster.Offset, turns *syncTurns) error {
+func (s *syncer) await(offset cluster.Offset, turns *logdir.SyncQueue) error {
 	s.Lock()
 	defer s.Unlock()
 	for s.offset < offset {
@@ -198,7 +200,7 @@ func (l *Log) SyncedOffset() cluster.Offset {
 }
 
 // syncInTurn fsyncs the batches when it is the log's turn, if there are turns.
-func (s *syncer) syncInTurn(turns *syncTurns) (end cluster.Offset, truncations uint64, err error) {
+func (s *syncer) syncInTurn(turns *logdir.SyncQueue) (end cluster.Offset, truncations uint64, err error) {
 	if turns == nil {
 		return s.writer.syncData()
 	}
@@ -207,7 +209,7 @@ func (s *syncer) syncInTurn(turns *syncTurns) (end cluster.Offset, truncations u
 	if now.active().base == s.base {
 		unsynced = max(now.activeSize-s.size, 0)
 	}
-	defer turns.end(turns.begin(unsynced))
+	defer turns.End(turns.Begin(unsynced))
 	if err := s.writer.home.failure(); err != nil { // another log's fsync, while this one waited
 		return 0, 0, err
 	}

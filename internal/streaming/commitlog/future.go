@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // future is the copy of a log in another log directory, in a folder that ends with -future. It is made of the
@@ -22,7 +23,7 @@ import (
 // has recovered itself.
 type future struct {
 	log  *Log
-	dir  *logDirectory
+	dir  *logdir.Directory
 	path string
 
 	begun   bool
@@ -65,8 +66,8 @@ func (f *future) step(bytes int64) error {
 	limit, active := now.limit(at), at == len(now.segments)-1
 	from := c.sizes[logSuffix]
 	to := min(limit, from+bytes)
-	if f.dir.measure(); f.dir.space.room() < to-from {
-		return f.dir.fullError()
+	if f.dir.MeasureSpace(); f.dir.Room() < to-from {
+		return f.dir.FullError()
 	}
 	err := f.copyBatches(c, to)
 	if err == nil && to == limit {
@@ -95,7 +96,7 @@ func (f *future) begin() error {
 		return nil
 	}
 	f.begun = true
-	return f.failed(replaceFile(f.dir.fs, filepath.Join(f.path, partitionMetadataName), encodePartitionMetadata(id), true))
+	return f.failed(vfs.ReplaceFile(f.dir.FS, filepath.Join(f.path, partitionMetadataName), encodePartitionMetadata(id), true))
 }
 
 // failed handles the error of an operation in the future's directory, which may be nil.
@@ -104,9 +105,9 @@ func (f *future) failed(err error) error {
 	case err == nil:
 		return nil
 	case vfs.IsFull(err):
-		return f.dir.ranOut(err)
+		return f.dir.NoteFull(err)
 	}
-	return f.dir.fail(err)
+	return f.dir.Fail(err)
 }
 
 // current reports whether the log still has the segment as it was when its copy began.
@@ -156,7 +157,7 @@ func (f *future) remove(stale []*segmentCopy) error {
 				return err
 			}
 		}
-		if err := f.failed(f.dir.fs.SyncDir(f.path)); err != nil {
+		if err := f.failed(f.dir.FS.SyncDir(f.path)); err != nil {
 			return err
 		}
 	}
@@ -172,7 +173,7 @@ func (f *future) removeFile(c *segmentCopy, suffix string) error {
 		f.size.Add(-size)
 	}
 	delete(c.sizes, suffix)
-	if err := f.dir.fs.Remove(f.pathOf(c, suffix)); !errors.Is(err, fs.ErrNotExist) {
+	if err := f.dir.FS.Remove(f.pathOf(c, suffix)); !errors.Is(err, fs.ErrNotExist) {
 		return f.failed(err)
 	}
 	return nil
@@ -188,7 +189,7 @@ func (f *future) pathOf(c *segmentCopy, suffix string) string {
 // copyBatches copies a segment's bytes up to a position.
 func (f *future) copyBatches(c *segmentCopy, to int64) error {
 	if to == 0 { // a bare log has no file
-		if _, err := f.dir.fs.Stat(c.of.log.path()); errors.Is(err, fs.ErrNotExist) {
+		if _, err := f.dir.FS.Stat(c.of.log.path()); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
@@ -201,7 +202,7 @@ func (f *future) copyBatches(c *segmentCopy, to int64) error {
 // copyCompanions copies what the segment's other files have gained. Without an edit, they only grow or disappear.
 func (f *future) copyCompanions(c *segmentCopy) error {
 	for _, suffix := range companionSuffixes {
-		info, err := f.dir.fs.Stat(f.log.home.filePath(offsetName(c.of.base, suffix)))
+		info, err := f.dir.FS.Stat(f.log.home.filePath(offsetName(c.of.base, suffix)))
 		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < c.sizes[suffix] {
 			if err := f.removeFile(c, suffix); err != nil {
 				return err
@@ -236,12 +237,12 @@ const copyBuffer = 256 << 10
 
 // copyFile copies the bytes between two positions, and syncs them. The target ends with them.
 func (f *future) copyFile(sourcePath, targetPath string, from, to int64) error {
-	source, err := f.dir.fs.Open(sourcePath)
+	source, err := f.dir.FS.Open(sourcePath)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = source.Close() }()
-	target, err := f.dir.fs.OpenFile(targetPath)
+	target, err := f.dir.FS.OpenFile(targetPath)
 	if err != nil {
 		return f.failed(err)
 	}
@@ -271,10 +272,10 @@ func (f *future) finish(c *segmentCopy) error {
 	if _, exists := c.sizes[logSuffix]; !exists {
 		return nil
 	}
-	if err := f.dir.fs.Rename(from, f.pathOf(c, logSuffix)); err != nil {
+	if err := f.dir.FS.Rename(from, f.pathOf(c, logSuffix)); err != nil {
 		return f.failed(err)
 	}
-	return f.failed(f.dir.fs.SyncDir(f.path))
+	return f.failed(f.dir.FS.SyncDir(f.path))
 }
 
 func (f *future) noteProgress(c *segmentCopy) {
@@ -290,12 +291,12 @@ func (f *future) copyFolders() error {
 		if t.Path == "" || f.folders[name] {
 			continue
 		}
-		entries, err := f.dir.fs.List(t.Path)
+		entries, err := f.dir.FS.List(t.Path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // an operator has deleted it
 		}
 		if err == nil {
-			err = f.failed(f.dir.fs.MkdirAll(filepath.Join(f.path, name)))
+			err = f.failed(f.dir.FS.MkdirAll(filepath.Join(f.path, name)))
 		}
 		if err == nil {
 			err = f.copyFiles(entries, t.Path, filepath.Join(f.path, name))
@@ -313,7 +314,7 @@ func (f *future) copyFolders() error {
 
 // copySmallFiles copies the files that belong to no segment.
 func (f *future) copySmallFiles() error {
-	entries, err := f.dir.fs.List(f.log.home.path())
+	entries, err := f.dir.FS.List(f.log.home.path())
 	if err != nil {
 		return err
 	}
@@ -344,9 +345,9 @@ func (f *future) copyFiles(entries []fs.DirEntry, from, to string) error {
 		if err := f.copyFile(filepath.Join(from, entry.Name()), target+cleanedSuffix, 0, info.Size()); err != nil {
 			return err
 		}
-		if err := f.dir.fs.Rename(target+cleanedSuffix, target); err != nil {
+		if err := f.dir.FS.Rename(target+cleanedSuffix, target); err != nil {
 			return f.failed(err)
 		}
 	}
-	return f.failed(f.dir.fs.SyncDir(to))
+	return f.failed(f.dir.FS.SyncDir(to))
 }

@@ -6,8 +6,8 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-
-	"understudy/internal/streaming/cluster"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // takeOver makes the future the log, unless it lacks more than some bytes. Appends wait; readers keep the files that
@@ -79,10 +79,10 @@ func (f *future) complete(now view) error {
 		return err
 	}
 	l.checkpointHighWatermark(l.HighWatermark())
-	originals := l.home.dir().checkpoints()
-	for i, checkpoint := range f.dir.checkpoints() {
-		checkpoint.adopt(l.home.tp, originals[i])
-		if err := checkpoint.write(false); err != nil {
+	originals := l.home.dir().Checkpoints()
+	for i, checkpoint := range f.dir.Checkpoints() {
+		checkpoint.CopyFrom(l.home.tp, originals[i])
+		if err := checkpoint.Write(false); err != nil {
 			return f.failed(err)
 		}
 	}
@@ -91,9 +91,9 @@ func (f *future) complete(now view) error {
 
 // rename does steps 2 and 3. After an error the log continues in its old folder.
 func (f *future) rename(old *folder) error {
-	fsys, h := f.dir.fs, f.log.home
+	fsys, h := f.dir.FS, f.log.home
 	mark := func(folder, name string) error {
-		return cmp.Or(writeFile(fsys, filepath.Join(folder, name), nil, false), fsys.SyncDir(folder))
+		return cmp.Or(vfs.WriteFile(fsys, filepath.Join(folder, name), nil, false), fsys.SyncDir(folder))
 	}
 	if err := mark(f.path, moveTargetName); err != nil {
 		return f.failed(err)
@@ -101,9 +101,9 @@ func (f *future) rename(old *folder) error {
 	if err := mark(old.path, moveSourceName); err != nil {
 		return h.fail(err)
 	}
-	err := fsys.Rename(f.path, filepath.Join(f.dir.path, h.tp.String()))
+	err := fsys.Rename(f.path, filepath.Join(f.dir.Path, h.tp.String()))
 	if err == nil {
-		err = fsys.SyncDir(f.dir.path)
+		err = fsys.SyncDir(f.dir.Path)
 	}
 	if err == nil {
 		return nil
@@ -111,11 +111,11 @@ func (f *future) rename(old *folder) error {
 	if err := cmp.Or(fsys.Remove(h.filePath(moveSourceName)), fsys.SyncDir(old.path)); err != nil {
 		_ = h.fail(err)
 	}
-	return f.dir.fail(err)
+	return f.dir.Fail(err)
 }
 
 // publish has the log use its new folder.
-func (f *future) publish(old *logDirectory, now view) {
+func (f *future) publish(old *logdir.Directory, now view) {
 	l := f.log
 	l.home.settle(f.dir)
 	fresh := make([]*segment, len(now.segments))
@@ -133,34 +133,29 @@ func (f *future) publish(old *logDirectory, now view) {
 	l.removed.Lock()
 	l.removed.listed = false
 	l.removed.Unlock()
-	if old.some.damaged.Load() {
-		f.dir.some.damaged.Store(true)
-	}
-	if old.some.flushed.Load() {
-		f.dir.some.flushed.Store(true)
-	}
-	old.logs.Add(-1)
+	old.LogCount.Add(-1)
 	l.future.Store(nil)
+
 }
 
 // dropOriginal does step 4. Failures are recorded and reported.
 func (f *future) dropOriginal(old *folder) {
-	fsys, h := f.dir.fs, f.log.home
-	err := old.dir.discard(h.tp, old.path, h.config.Load().FileDeleteDelayMs)
+	fsys, h := f.dir.FS, f.log.home
+	err := old.dir.Discard(h.tp, old.path, h.config.Load().FileDeleteDelayMs)
 	if err == nil {
-		if err = fsys.SyncDir(old.dir.path); err != nil {
-			_ = old.dir.fail(err)
+		if err = fsys.SyncDir(old.dir.Path); err != nil {
+			_ = old.dir.Fail(err)
 		}
 	}
 	if err == nil { // a twin that stays needs its offsets
-		for _, checkpoint := range old.dir.checkpoints() {
-			checkpoint.remove(h.tp)
+		for _, checkpoint := range old.dir.Checkpoints() {
+			checkpoint.Remove(h.tp)
 		}
 	}
 	if err := cmp.Or(fsys.Remove(h.filePath(moveTargetName)), fsys.SyncDir(h.path())); err != nil {
 		_ = h.fail(err)
 	}
-	f.dir.logger.Info("log moved", "topic", h.tp.Topic, "partition", h.tp.Partition, "from", old.dir.path, "bytes", f.size.Load())
+	f.dir.Logger.Info("log moved", "topic", h.tp.Topic, "partition", h.tp.Partition, "from", old.dir.Path, "bytes", f.size.Load())
 }
 
 // removeMoveMarks is called before a log is loaded, and so changes. It returns the other entries of its folder.
@@ -176,27 +171,21 @@ func (h *home) removeMoveMarks(entries []fs.DirEntry) ([]fs.DirEntry, error) {
 	return entries, err
 }
 
-// foundFuture is the folder of a move that an earlier process has begun, of either kind of broker.
-type foundFuture struct {
-	tp   cluster.TopicPartition
-	path string
-}
-
 // resumeMoves begins the unfinished moves again. Nothing says that an old copy agrees with its log, so it is
 // deleted. Failures are recorded and reported.
 func (m *Manager) resumeMoves() {
-	for d := range m.dirs.usable {
-		for _, found := range d.futures {
-			l := m.mu.logs[found.tp]
+	for d := range m.dirs.Usable {
+		for _, found := range d.FoundFutures {
+			l := m.mu.logs[found.TP]
 			switch {
-			case l == nil && m.dirs.MayBeOffline(found.tp) != nil:
+			case l == nil && m.dirs.MayBeOffline(found.TP) != nil:
 			case l == nil:
-				d.keepAsStray(found)
-			case d.discard(found.tp, found.path, 0) == nil && l.home.dir() != d && l.future.Load() == nil:
-				d.remover.run(0) // the new copy needs the room
+				d.KeepAsStray(found)
+			case d.Discard(found.TP, found.Path, 0) == nil && l.home.dir() != d && l.future.Load() == nil:
+				d.Remover.Run(0) // the new copy needs the room
 				_ = m.beginMoveLocked(l, d)
 			}
 		}
-		d.futures = nil
+		d.FoundFutures = nil
 	}
 }

@@ -2,7 +2,6 @@ package commitlog
 
 import (
 	"bytes"
-	"maps"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -11,21 +10,6 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
-
-func FuzzOffsetCheckpoint(f *testing.F) {
-	f.Add([]byte("0\n2\nsongs 0 17\na.b-c_d 11 0\n"))
-	f.Add([]byte("0\n0\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		offsets, err := decodeOffsets(data)
-		if err != nil {
-			return
-		}
-		again, err := decodeOffsets(encodeOffsets(offsets))
-		if err != nil || !maps.Equal(again, offsets) {
-			t.Fatalf("%v comes back as %v: %v", offsets, again, err)
-		}
-	})
-}
 
 func FuzzEpochCheckpoint(f *testing.F) {
 	f.Add([]byte("0\n2\n1 0\n4 17\n"))
@@ -58,30 +42,12 @@ func FuzzTxnIndex(f *testing.F) {
 	})
 }
 
-func FuzzMetaProperties(f *testing.F) {
-	f.Add(metaProperties{"Zx1o3hRjS9y0vXQ0vV5x5A", 7}.encode())
-	f.Add([]byte("#\n#Sun Nov 22 17:27:15 UTC 2026\nversion=0\nbroker.id=1\ncluster.id=a\\:b\ndirectory.id=x\n"))
+func FuzzPartitionMetadata(f *testing.F) {
+	f.Add(encodePartitionMetadata(cluster.TopicID{1}))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_, _ = decodeMetaProperties(data)
 		if id, err := decodePartitionMetadata(data); err == nil {
 			if again, err := decodePartitionMetadata(encodePartitionMetadata(id)); err != nil || again != id {
 				t.Fatalf("%s comes back as %s: %v", id, again, err)
-			}
-		}
-	})
-}
-
-func FuzzNames(f *testing.F) {
-	f.Add("songs-0")
-	f.Add("a.b-0.0123456789abcdef0123456789abcdef-delete")
-	f.Fuzz(func(t *testing.T, name string) {
-		if tp, kind := parseDirName(name); kind == dirPartition {
-			again, kind := parseDirName(tp.String())
-			if kind != dirPartition || again != tp {
-				t.Fatalf("%q is %v, whose name is %v", name, tp, again)
-			}
-			if _, kind := parseDirName(markedDirName(tp, deleteDirSuffix)); kind != dirDelete || len(markedDirName(tp, deleteDirSuffix)) > dirNameLengthMax {
-				t.Fatalf("%q", markedDirName(tp, deleteDirSuffix))
 			}
 		}
 	})
@@ -103,7 +69,7 @@ func FuzzSegment(f *testing.F) {
 		l := openLog(t, m, DefaultLogConfig())
 		_ = m.Close(clean)
 		for suffix, data := range map[string][]byte{logSuffix: log, indexSuffix: index, timeIndexSuffix: times} {
-			if err := writeFile(mem, l.home.filePath(offsetName(0, suffix)), data, true); err != nil {
+			if err := vfs.WriteFile(mem, l.home.filePath(offsetName(0, suffix)), data, true); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -182,7 +148,7 @@ func FuzzIndexes(f *testing.F) {
 		mem := pristine.Clone()
 		i := int(segment) % len(paths)
 		for path, data := range map[string][]byte{paths[i]: offsets, times[i]: timestamps} {
-			if err := writeFile(mem, path, data, true); err != nil {
+			if err := vfs.WriteFile(mem, path, data, true); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -33,6 +33,16 @@ func (c *clock) now() time.Time { return time.UnixMilli(c.Load()) }
 
 var testPeriods = Periods{5 * time.Minute, time.Minute, 5 * time.Second, 24 * time.Hour, 10 * time.Minute}
 
+// The files of a log directory, as Kafka names them.
+const (
+	metaPropertiesName = "meta.properties"
+	cleanShutdownName  = ".kafka_cleanshutdown"
+	recoveryPointName  = "recovery-point-offset-checkpoint"
+	logStartName       = "log-start-offset-checkpoint"
+	highWatermarkName  = "replication-offset-checkpoint"
+	cleanedName        = "cleaner-offset-checkpoint"
+)
+
 func testConfig(fsys vfs.FS, dir string) Config {
 	return Config{Dirs: []string{dir}, FS: fsys, ClusterID: testClusterID, BrokerID: 1, Periods: testPeriods}
 }

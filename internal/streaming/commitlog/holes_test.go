@@ -31,7 +31,7 @@ func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
 		return data, other.EndOffset(), err
 	}
 	cut := func(size int64) func(*vfs.Mem) error {
-		return func(disk *vfs.Mem) error { return writeFile(disk, path, content(t, disk, path)[:size], true) }
+		return func(disk *vfs.Mem) error { return vfs.WriteFile(disk, path, content(t, disk, path)[:size], true) }
 	}
 	for name, harm := range map[string]func(*vfs.Mem) error{
 		"emptied":            cut(0),
@@ -80,7 +80,7 @@ func TestOldLeaderEpochsAfterACrashAreNoLostBeginning(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk, first := mem.Clone(), l.published.segments[1].base
-	err := writeFile(disk, l.home.filePath(epochCheckpointName), encodeEpochs([]epochEntry{{l.EpochForOffset(0), 0}}), true)
+	err := vfs.WriteFile(disk, l.home.filePath(epochCheckpointName), encodeEpochs([]epochEntry{{l.EpochForOffset(0), 0}}), true)
 	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
 		err = errors.Join(err, disk.Remove(l.home.filePath(offsetName(0, suffix))))
 	}

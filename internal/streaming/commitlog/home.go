@@ -10,16 +10,19 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // home has the location of a log's files, and the state that applies to all of them.
 type home struct {
-	tp     cluster.TopicPartition
-	folder atomic.Pointer[folder] // a move changes it, under all locks of the log
-	files  *fileCache
-	now    func() time.Time
+	tp      cluster.TopicPartition
+	folder  atomic.Pointer[folder] // a move changes it, under all locks of the log
+	files   *fileCache
+	now     func() time.Time
+	figures *figures // of all logs
+	some    *someLogs
 	// background asks the manager to look after the log: to write its small files, or to
 	// flush it. It does not block.
 	background func(chore)
@@ -32,23 +35,23 @@ type home struct {
 
 // folder is the partition's directory.
 type folder struct {
-	dir  *logDirectory
+	dir  *logdir.Directory
 	path string
 }
 
-func (h *home) dir() *logDirectory { return h.folder.Load().dir }
-func (h *home) path() string       { return h.folder.Load().path }
+func (h *home) dir() *logdir.Directory { return h.folder.Load().dir }
+func (h *home) path() string           { return h.folder.Load().path }
 
 // settle says in which log directory the log is.
-func (h *home) settle(d *logDirectory) {
-	h.folder.Store(&folder{d, filepath.Join(d.path, h.tp.String())})
+func (h *home) settle(d *logdir.Directory) {
+	h.folder.Store(&folder{d, filepath.Join(d.Path, h.tp.String())})
 }
 
 // TopicPartition returns the partition whose log this is.
 func (l *Log) TopicPartition() cluster.TopicPartition { return l.home.tp }
 
 // Dir returns the log directory that holds the log, an entry of log.dirs.
-func (l *Log) Dir() string { return l.home.dir().path }
+func (l *Log) Dir() string { return l.home.dir().Path }
 
 // Path returns the partition's directory.
 func (l *Log) Path() string { return l.home.path() }
@@ -62,7 +65,7 @@ func (l *Log) SetConfig(config LogConfig) {
 	l.home.config.Store(&config)
 	l.home.configured.Store(true)
 	if config.flushesByItself() {
-		l.home.dir().some.flushed.Store(true)
+		l.home.some.flushed.Store(true)
 	}
 }
 
@@ -73,7 +76,7 @@ func (h *home) failure() error {
 	if h.closed.Load() {
 		return fmt.Errorf("commitlog: %s is closed: %w", h.tp, kerr.KafkaStorageError)
 	}
-	return h.dir().failure()
+	return h.dir().Failure()
 }
 
 // fail marks the log's directory as failed. It returns the error for the caller's response.
@@ -81,13 +84,13 @@ func (h *home) fail(cause error) error {
 	if h.closed.Load() || errors.Is(cause, errForgotten) {
 		return h.storageError(cause)
 	}
-	return h.dir().fail(cause)
+	return h.dir().Fail(cause)
 }
 
 // failUnlessFull is fail for work that has changed nothing, and is repeated later.
 func (h *home) failUnlessFull(cause error) error {
 	if vfs.IsFull(cause) {
-		return h.dir().ranOut(cause)
+		return h.dir().NoteFull(cause)
 	}
 	return h.fail(cause)
 }
@@ -131,7 +134,7 @@ func (h *home) drop(dropped []*segment) error {
 			if err != nil {
 				return err
 			}
-			h.dir().remover.later(path+droppedSuffix, h.config.Load().FileDeleteDelayMs)
+			h.dir().Remover.Schedule(path+droppedSuffix, h.config.Load().FileDeleteDelayMs)
 		}
 	}
 	return nil
@@ -143,7 +146,7 @@ func (h *home) syncSegments(segments []*segment, indexes bool) error {
 	for _, s := range segments {
 		began := h.now()
 		err := syncCached(h.files, &s.log)
-		h.dir().figures.fsyncs.Add(h.now().Sub(began))
+		h.figures.fsyncs.Add(h.now().Sub(began))
 		if err != nil {
 			if isForgotten(err) {
 				continue
@@ -163,4 +166,22 @@ func (h *home) syncSegments(segments []*segment, indexes bool) error {
 		}
 	}
 	return nil
+}
+
+func (h *home) purposeOf(origin Origin) logdir.Purpose {
+	switch {
+	case origin == Coordinator || h.tp.Topic == "__consumer_offsets" || h.tp.Topic == "__transaction_state":
+		return logdir.ForCoordinators
+	case origin == Replication:
+		return logdir.ForReplicas
+	}
+	return logdir.ForProducers
+}
+
+// unlessFull is for writes that can wait: their content stays in memory.
+func unlessFull(err error) error {
+	if err != nil && vfs.IsFull(err) {
+		return nil
+	}
+	return err
 }

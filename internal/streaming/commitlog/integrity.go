@@ -363,21 +363,21 @@ var recoveryBuffers = sync.Pool{New: func() any { b := make([]byte, recoveryBuff
 func (c *checker) adoptSurvey(s *segment, found *survey, active bool) error {
 	known := s.integrity.damages()
 	if len(found.damaged) > 0 {
-		c.home.dir().some.damaged.Store(true)
+		c.home.some.damaged.Store(true)
 	}
 	s.integrity.conclude(found)
 	for _, d := range found.damaged {
 		if !slices.ContainsFunc(known, func(other Damage) bool { return other.From == d.From && other.To == d.To }) {
-			c.home.dir().logger.Error("damaged batches are not served until repaired from another replica",
+			c.home.dir().Logger.Error("damaged batches are not served until repaired from another replica",
 				"topic", c.home.tp.Topic, "partition", c.home.tp.Partition, "path", d.Path, "position", d.From, "bytes", d.To-d.From,
 				"offset", d.First, "next", d.Next, "cause", d.Cause)
-			c.home.dir().figures.found.Add(damagedRecords, 1)
+			c.home.figures.found.Add(damagedRecords, 1)
 		}
 	}
 	if len(found.damaged) == 0 {
-		c.home.dir().logger.Warn("segment has no damage; rebuilding its indexes from its batches",
+		c.home.dir().Logger.Warn("segment has no damage; rebuilding its indexes from its batches",
 			"topic", c.home.tp.Topic, "partition", c.home.tp.Partition, "path", s.log.path())
-		c.home.dir().figures.rebuilt(damagedIndex)
+		c.home.figures.rebuilt(damagedIndex)
 		if found.gaps(s.base) {
 			if err := c.expectGaps(); err != nil {
 				return err

@@ -202,7 +202,7 @@ func TestFlippedBitsInSegments(t *testing.T) {
 
 func content(t testing.TB, fsys vfs.FS, path string) []byte {
 	t.Helper()
-	data, err := readWholeFile(fsys, path)
+	data, err := vfs.ReadFile(fsys, path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -469,11 +469,11 @@ func TestWrongEpochCheckpointAfterACrash(t *testing.T) {
 	for _, text := range []string{"0\n1\n9 0\n", "0\n3\n1 0\n2 16\n7 32\n", "0\n2\n5 0\n6 3\n", "0\n0\n"} {
 		damaged := fsys.Clone()
 		path := filepath.Join(testDir, testPartition.String(), epochCheckpointName)
-		if err := writeFile(damaged, path, []byte(text), true); err != nil {
+		if err := vfs.WriteFile(damaged, path, []byte(text), true); err != nil {
 			t.Fatal(err)
 		}
 		for _, recoveryPoint := range []string{"0\n0\n", "0\n1\nsongs 0 20\n"} {
-			if err := writeFile(damaged, filepath.Join(testDir, recoveryPointName), []byte(recoveryPoint), true); err != nil {
+			if err := vfs.WriteFile(damaged, filepath.Join(testDir, recoveryPointName), []byte(recoveryPoint), true); err != nil {
 				t.Fatal(err)
 			}
 			m := openManager(t, testConfig(damaged.Clone(), testDir))
@@ -494,7 +494,7 @@ func TestDamagedOffsetCheckpointsAreDoneWithout(t *testing.T) {
 	for _, name := range []string{recoveryPointName, highWatermarkName, logStartName} {
 		for _, clean := range []bool{true, false} {
 			damaged := fsys.Clone()
-			if err := writeFile(damaged, filepath.Join(testDir, name), []byte("0\n2\nsongs 0 1\n"), true); err != nil {
+			if err := vfs.WriteFile(damaged, filepath.Join(testDir, name), []byte("0\n2\nsongs 0 1\n"), true); err != nil {
 				t.Fatal(err)
 			}
 			if !clean {
@@ -506,7 +506,7 @@ func TestDamagedOffsetCheckpointsAreDoneWithout(t *testing.T) {
 			if got, refused := readAround(t, l); !slices.Equal(got, values) {
 				t.Fatalf("%s: refused %v, served %v", name, refused, got)
 			}
-			if _, err := damaged.Stat(filepath.Join(testDir, name+damagedSuffix)); err != nil {
+			if _, err := damaged.Stat(filepath.Join(testDir, name+".damaged")); err != nil {
 				t.Errorf("%s was not kept: %v", name, err)
 			}
 		}
@@ -517,7 +517,7 @@ func TestDamagedOffsetCheckpointsAreDoneWithout(t *testing.T) {
 func TestEmptyCheckpointsAreNotDamaged(t *testing.T) {
 	fsys, values := damageLog(t)
 	for _, name := range []string{recoveryPointName, highWatermarkName, logStartName, cleanedName, filepath.Join(testPartition.String(), epochCheckpointName)} {
-		if err := writeFile(fsys, filepath.Join(testDir, name), nil, true); err != nil {
+		if err := vfs.WriteFile(fsys, filepath.Join(testDir, name), nil, true); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -535,7 +535,7 @@ func TestEmptyCheckpointsAreNotDamaged(t *testing.T) {
 // A checkpointed start offset beyond the log and all committed records does not empty the log.
 func TestWrongStartCheckpointIsNotBelieved(t *testing.T) {
 	fsys, values := damageLog(t)
-	if err := writeFile(fsys, filepath.Join(testDir, logStartName), []byte("0\n1\nsongs 0 4000\n"), true); err != nil {
+	if err := vfs.WriteFile(fsys, filepath.Join(testDir, logStartName), []byte("0\n1\nsongs 0 4000\n"), true); err != nil {
 		t.Fatal(err)
 	}
 	l := openLog(t, openManager(t, testConfig(fsys, testDir)), damageConfig())

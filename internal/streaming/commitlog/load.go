@@ -11,7 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/record"
 )
 
@@ -136,7 +138,7 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 	for _, s := range segments {
 		s.replaced = slices.Contains(replaced, s.base)
 	}
-	cleaned, compacted := l.home.dir().cleaned.get(l.home.tp)
+	cleaned, compacted := l.home.dir().CleanedOffsets.Get(l.home.tp)
 	if compacted || len(replaced) > 0 {
 		err = l.checker.expectGaps()
 	}
@@ -146,7 +148,7 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 // reachStart resolves a checkpointed start offset above the log's end: it ignores the offset, or drops
 // the segments. It returns the segments and the start that remain.
 func (l *loader) reachStart(segments []*segment, start, end, highWatermark cluster.Offset) ([]*segment, cluster.Offset, error) {
-	tp, logger := l.home.tp, l.home.dir().logger
+	tp, logger := l.home.tp, l.home.dir().Logger
 	if end < start && start > highWatermark && len(segments) > 0 {
 		// Records are deleted only after they were committed.
 		logger.Error("checkpointed start offset ignored: it is beyond everything that was committed", "topic", tp.Topic,
@@ -310,7 +312,7 @@ func (l *loader) applySwaps(entries []fs.DirEntry, swaps []string) error {
 	if err := l.home.nameSwapped(swaps); err != nil {
 		return err
 	}
-	l.home.dir().logger.Info("completed an interrupted replacement of segments", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", to)
+	l.home.dir().Logger.Info("completed an interrupted replacement of segments", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", to)
 	return l.home.files.fs.SyncDir(l.home.path())
 }
 
@@ -414,7 +416,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 			if !errors.Is(err, ErrCorrupt) {
 				return nil, 0, err
 			}
-			l.home.dir().logger.Warn("last segment does not match a clean stop; checking all of it", "path", s.log.path(), "error", err)
+			l.home.dir().Logger.Warn("last segment does not match a clean stop; checking all of it", "path", s.log.path(), "error", err)
 			damaged = true
 		}
 		if damaged && (clean || !last && segments[i+1].base < recoveryPoint) {
@@ -456,7 +458,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 		if !cut && unclean && !last && !follows(segments[i+1].base, s, end, recoveryPoint) {
 			// A power loss has left the files in different states. The later segments do not
 			// continue this one.
-			l.home.dir().logger.Warn("gap between segments; dropping the later ones", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+			l.home.dir().Logger.Warn("gap between segments; dropping the later ones", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 				"end", end, "next", segments[i+1].base, "recoveryPoint", recoveryPoint)
 			cut = true
 		}
@@ -699,7 +701,7 @@ func (l *loader) recoverOne(s *segment, trusted cluster.Offset, unclean, last bo
 		}
 	}
 	if damage != nil {
-		l.home.dir().logger.Warn("removed the damaged end of a segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+		l.home.dir().Logger.Warn("removed the damaged end of a segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 			"path", s.log.path(), "position", good, "bytes", size-good, "end", end, "cause", damage, "lastSegment", last)
 		file, err := l.home.files.acquire(&s.log)
 		if err != nil {
@@ -751,7 +753,7 @@ func (l *loader) endOfSegment(s *segment) (end cluster.Offset, err error) {
 
 func (l *loader) loadEpochs() (known bool) {
 	path := l.home.filePath(epochCheckpointName)
-	data, err := readCheckpoint(l.home.files.fs, path)
+	data, err := logdir.ReadCheckpoint(l.home.files.fs, path)
 	if err == nil {
 		if l.epochs.entries, err = decodeEpochs(data); err == nil {
 			l.checkpointed = slices.Clone(l.epochs.entries)
@@ -760,20 +762,20 @@ func (l *loader) loadEpochs() (known bool) {
 	}
 	l.epochs.entries = nil
 	if !errors.Is(err, fs.ErrNotExist) {
-		l.home.dir().logger.Warn("leader epoch checkpoint damaged; rebuilding it from the batches", "path", path, "error", err)
-		l.home.dir().figures.rebuilt(damagedCheckpoint)
+		l.home.dir().Logger.Warn("leader epoch checkpoint damaged; rebuilding it from the batches", "path", path, "error", err)
+		l.home.figures.rebuilt(damagedCheckpoint)
 	}
 	return false
 }
 
 func (l *loader) loadTopicID() {
 	path := l.home.filePath(partitionMetadataName)
-	data, err := readWholeFile(l.home.files.fs, path)
+	data, err := vfs.ReadFile(l.home.files.fs, path)
 	if err == nil {
 		l.log.topicID.id, err = decodePartitionMetadata(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.home.dir().logger.Warn("partition.metadata damaged; using the topic id from the controller", "path", path, "error", err)
-		l.home.dir().figures.rebuilt(damagedCheckpoint)
+		l.home.dir().Logger.Warn("partition.metadata damaged; using the topic id from the controller", "path", path, "error", err)
+		l.home.figures.rebuilt(damagedCheckpoint)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 
@@ -95,7 +96,7 @@ func (l *Log) checkpointHighWatermark(offset cluster.Offset) {
 	if committed := cluster.Offset(l.writer.startHighWatermark.Load()); l.EndOffset() < committed {
 		offset = committed
 	}
-	l.home.dir().highWatermarks.set(l.home.tp, offset)
+	l.home.dir().HighWatermarks.Set(l.home.tp, offset)
 }
 
 // Secure has the log flushed and its high watermark checkpointed soon. It is for a replica that has
@@ -142,7 +143,7 @@ func (l *Log) SetTopicID(id cluster.TopicID) error {
 		l.home.background(choreTopicID)
 	case known != id:
 		return fmt.Errorf("commitlog: %s in %s belongs to topic id %s, not %s: %w",
-			l.home.tp, l.home.dir().path, known, id, kerr.InconsistentTopicID)
+			l.home.tp, l.home.dir().Path, known, id, kerr.InconsistentTopicID)
 	}
 	return nil
 }
@@ -275,7 +276,7 @@ func (l *Log) writeTopicID(durable bool) error {
 	if !dirty {
 		return nil
 	}
-	if err := replaceFile(l.home.files.fs, l.home.filePath(partitionMetadataName), encodePartitionMetadata(id), durable); err != nil {
+	if err := vfs.ReplaceFile(l.home.files.fs, l.home.filePath(partitionMetadataName), encodePartitionMetadata(id), durable); err != nil {
 		l.topicID.Lock()
 		defer l.topicID.Unlock()
 		l.topicID.dirty = true
@@ -309,7 +310,7 @@ func (c *checker) writeEpochs(durable bool) error {
 	if !dirty {
 		return nil
 	}
-	err := replaceFile(c.home.files.fs, c.home.filePath(epochCheckpointName), data, durable)
+	err := vfs.ReplaceFile(c.home.files.fs, c.home.filePath(epochCheckpointName), data, durable)
 	if err != nil {
 		c.epochs.markDirty()
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
@@ -27,10 +27,11 @@ type Manager struct {
 
 	config Config
 	files  *fileCache
-	dirs   Directories
+	dirs   logdir.Directories
 	logger *slog.Logger
 
 	figures figures
+	some    someLogs
 
 	mu struct {
 		sync.RWMutex
@@ -38,7 +39,7 @@ type Manager struct {
 		ordered cluster.Roster[Log] // the same
 		closed  bool
 		// preferred has the directories for logs that do not exist yet: see Move.
-		preferred map[cluster.TopicPartition]*logDirectory
+		preferred map[cluster.TopicPartition]*logdir.Directory
 	}
 
 	work struct {
@@ -58,6 +59,13 @@ type Manager struct {
 	expirationMs atomic.Int64 // the current Config.Periods.ProducerExpiration
 }
 
+// someLogs records what is true of at least one log. Periodic work visits the logs only then.
+type someLogs struct {
+	moved   atomic.Bool // its high watermark, since the last periodic checkpoint
+	damaged atomic.Bool // now or earlier
+	flushed atomic.Bool // by flush.ms or flush.messages, now or earlier
+}
+
 // Open locks the directories, checks their identity and loads their logs. After an unclean stop, it
 // recovers several logs in parallel. Errors name the directory and what to do.
 func Open(config Config) (*Manager, error) {
@@ -68,14 +76,8 @@ func Open(config Config) (*Manager, error) {
 	if p := config.Periods; min(p.RetentionCheck, p.Checkpoint, p.HighWatermark, p.ProducerExpiration, p.ProducerExpirationCheck) <= 0 {
 		return nil, fmt.Errorf("commitlog: not all periods are set: %+v", p)
 	}
-	var ballasts []*vfs.Ballast
-	for _, dir := range config.Dirs {
-		ballasts = append(ballasts, vfs.NewBallast(config.FS, dir))
-	}
-	config.FS = vfs.WithBallast(config.FS, ballasts...)
 	m := &Manager{
 		config:  config,
-		files:   newFileCache(config.FS, config.OpenFilesMax),
 		logger:  config.Logger,
 		wake:    queue.NewSignal(),
 		stop:    make(chan struct{}),
@@ -84,10 +86,10 @@ func Open(config Config) (*Manager, error) {
 	}
 	m.expirationMs.Store(config.Periods.ProducerExpiration.Milliseconds())
 	m.mu.logs = make(map[cluster.TopicPartition]*Log)
-	m.mu.preferred = make(map[cluster.TopicPartition]*logDirectory)
+	m.mu.preferred = make(map[cluster.TopicPartition]*logdir.Directory)
 	m.work.chores = make(map[*Log]chore)
-	if err := m.open(ballasts); err != nil {
-		m.dirs.unlock()
+	if err := m.open(); err != nil {
+		m.dirs.Unlock()
 		return nil, err
 	}
 	m.cleaner = newCleaner(m)
@@ -124,14 +126,19 @@ func setDefaults(config *Config) {
 
 func (m *Manager) nowMs() int64 { return m.config.Now().UnixMilli() }
 
-func (m *Manager) open(ballasts []*vfs.Ballast) error {
-	m.dirs.abandon = m.abandon
-	if err := m.dirs.open(&m.config, &m.figures, ballasts); err != nil {
+func (m *Manager) open() (err error) {
+	c := &m.config
+	c.FS, err = m.dirs.Open(logdir.Config{
+		Paths: c.Dirs, FS: c.FS, ClusterID: c.ClusterID, BrokerID: c.BrokerID, Logger: c.Logger, Now: c.Now,
+		OnFailure: c.OnDirFailure, OnOffline: m.abandon, OnDamagedCheckpoint: func() { m.figures.rebuilt(damagedCheckpoint) },
+	})
+	if err != nil {
 		return err
 	}
-	m.dirs.removeDuplicates()
-	for d := range m.dirs.usable {
-		if err := m.dirs.doWithout(d, m.loadAll(d)); err != nil {
+	m.files = newFileCache(c.FS, c.OpenFilesMax)
+	m.removeDuplicates()
+	for d := range m.dirs.Usable {
+		if err := m.dirs.HandleStartError(d, m.loadAll(d)); err != nil {
 			return err
 		}
 	}
@@ -139,7 +146,7 @@ func (m *Manager) open(ballasts []*vfs.Ballast) error {
 	return nil
 }
 
-func (m *Manager) abandon(d *logDirectory) {
+func (m *Manager) abandon(d *logdir.Directory) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for tp, l := range m.mu.logs {
@@ -148,36 +155,36 @@ func (m *Manager) abandon(d *logDirectory) {
 			m.mu.ordered.Set(tp, nil)
 		}
 	}
-	d.logs.Store(0)
+	d.LogCount.Store(0)
 }
 
 // Directories returns the log directories.
-func (m *Manager) Directories() *Directories { return &m.dirs }
+func (m *Manager) Directories() *logdir.Directories { return &m.dirs }
 
 // loadAll loads the logs of a directory with several threads. It removes the mark of a clean
 // shutdown before it changes anything, so that the next start checks everything again after a
 // crash.
-func (m *Manager) loadAll(d *logDirectory) error {
-	if err := d.removeCleanMark(); err != nil {
-		return fmt.Errorf("log directory %s: %w", d.path, err)
+func (m *Manager) loadAll(d *logdir.Directory) error {
+	if err := d.RemoveCleanMark(); err != nil {
+		return fmt.Errorf("log directory %s: %w", d.Path, err)
 	}
 	began := m.config.Now()
 	var group errgroup.Group
 	group.SetLimit(max(m.config.RecoveryThreads, 1))
-	for _, tp := range slices.SortedFunc(maps.Keys(d.found), comparePartitions) { // in order, so that a simulation can be repeated
-		path := d.found[tp]
+	for _, tp := range slices.SortedFunc(maps.Keys(d.FoundLogs), cluster.TopicPartition.Compare) { // in order, so that a simulation can be repeated
+		path := d.FoundLogs[tp]
 		if m.mu.logs[tp] != nil {
-			return errors.Join(d.duplicateError(tp, m.mu.logs[tp].home.path(), path), group.Wait())
+			return errors.Join(duplicateError(d.FS, tp, m.mu.logs[tp].home.path(), path), group.Wait())
 		}
 		l := m.newLog(d, tp)
 		m.mu.logs[tp] = l
 		m.mu.ordered.Set(tp, l)
-		d.logs.Add(1)
+		d.LogCount.Add(1)
 		group.Go(func() error {
-			recoveryPoint, _ := d.recoveryPoints.get(tp)
-			start, _ := d.starts.get(tp)
-			highWatermark, _ := d.highWatermarks.get(tp)
-			if err := newLoader(l).load(d.cleanShutdown, recoveryPoint, start, highWatermark); err != nil {
+			recoveryPoint, _ := d.RecoveryPoints.Get(tp)
+			start, _ := d.StartOffsets.Get(tp)
+			highWatermark, _ := d.HighWatermarks.Get(tp)
+			if err := newLoader(l).load(d.CleanShutdown, recoveryPoint, start, highWatermark); err != nil {
 				return fmt.Errorf("cannot load log %s: %w", l.home.path(), err)
 			}
 			return nil
@@ -186,8 +193,8 @@ func (m *Manager) loadAll(d *logDirectory) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	if len(d.found) > 0 {
-		m.logger.Info("logs loaded", "dir", d.path, "logs", len(d.found), "clean", d.cleanShutdown, "took", m.config.Now().Sub(began))
+	if len(d.FoundLogs) > 0 {
+		m.logger.Info("logs loaded", "dir", d.Path, "logs", len(d.FoundLogs), "clean", d.CleanShutdown, "took", m.config.Now().Sub(began))
 	}
 	return nil
 }
@@ -197,8 +204,8 @@ func (m *Manager) SetProducerExpiration(after time.Duration) {
 	m.expirationMs.Store(after.Milliseconds())
 }
 
-func (m *Manager) newLog(d *logDirectory, tp cluster.TopicPartition) *Log {
-	at := &home{tp: tp, files: m.files, now: m.config.Now}
+func (m *Manager) newLog(d *logdir.Directory, tp cluster.TopicPartition) *Log {
+	at := &home{tp: tp, files: m.files, figures: &m.figures, some: &m.some, now: m.config.Now}
 	at.settle(d)
 	l := newLog(at, m.config.FlushBytes)
 	at.background = func(what chore) { m.enqueue(l, what) }
@@ -245,7 +252,7 @@ func (m *Manager) Unavailable(tp cluster.TopicPartition, isNew bool) error {
 	if l := m.mu.logs[tp]; l != nil {
 		return l.Failed()
 	}
-	_, err := m.dirs.choose(tp, isNew, nil)
+	_, err := m.dirs.Choose(tp, isNew, nil)
 	return err
 }
 
@@ -253,27 +260,27 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if m.mu.closed {
 		return nil, fmt.Errorf("commitlog: create %s: the logs are closed: %w", tp, kerr.KafkaStorageError)
 	}
-	if !legalTopic(tp.Topic) || tp.Partition < 0 {
+	if !logdir.LegalTopic(tp.Topic) || tp.Partition < 0 {
 		return nil, fmt.Errorf("commitlog: %s is not a valid partition name: %w", tp, kerr.InvalidTopicException)
 	}
-	best, err := m.dirs.choose(tp, isNew, m.mu.preferred[tp])
+	best, err := m.dirs.Choose(tp, isNew, m.mu.preferred[tp])
 	if err != nil {
 		return nil, err
 	}
-	best.creating = tp
+	best.Creating = tp
 	l := m.newLog(best, tp)
-	if err := best.dropStaleCheckpoints(tp); err != nil {
-		return nil, best.fail(err)
+	if err := best.DropStaleCheckpoints(tp); err != nil {
+		return nil, best.Fail(err)
 	}
 	if err := m.config.FS.MkdirAll(l.home.path()); err != nil {
-		return nil, best.fail(err)
+		return nil, best.Fail(err)
 	}
 	loader := newLoader(l)
-	if err = loader.create(); err == nil && !best.space.full.Load() && m.furnishesNow() {
+	if err = loader.create(); err == nil && !best.IsFull() && m.furnishesNow() {
 		err = loader.furnish()
 	}
 	if err != nil {
-		return nil, best.fail(err)
+		return nil, best.Fail(err)
 	}
 	if !isNew { // the partition may have records; as a high watermark, the doubt outlives this process
 		l.writer.startHighWatermark.Store(int64(recreated))
@@ -281,7 +288,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	m.mu.logs[tp] = l
 	m.mu.ordered.Set(tp, l)
 	delete(m.mu.preferred, tp)
-	best.logs.Add(1)
+	best.LogCount.Add(1)
 	return l, nil
 }
 
@@ -308,18 +315,18 @@ func (m *Manager) delete(tp cluster.TopicPartition, keepTruncated bool) error {
 	l.shut()
 	l.moving.Unlock()
 	d := l.home.dir()
-	d.logs.Add(-1)
-	for _, checkpoint := range d.checkpoints() {
-		checkpoint.remove(tp)
+	d.LogCount.Add(-1)
+	for _, checkpoint := range d.Checkpoints() {
+		checkpoint.Remove(tp)
 	}
-	if err := d.failure(); err != nil {
+	if err := d.Failure(); err != nil {
 		return err
 	}
 	if err := l.discardFolder(keepTruncated); err != nil {
 		return err
 	}
-	d.some.moved.Store(true)
-	m.logger.Debug("log deleted", "topic", tp.Topic, "partition", tp.Partition, "dir", d.path)
+	m.some.moved.Store(true)
+	m.logger.Debug("log deleted", "topic", tp.Topic, "partition", tp.Partition, "dir", d.Path)
 	return nil
 }
 
@@ -350,7 +357,7 @@ func (m *Manager) All() []*Log {
 
 // Damaged returns the logs with damaged batches.
 func (m *Manager) Damaged() (logs []*Log) {
-	if !slices.ContainsFunc(m.dirs.all, func(d *logDirectory) bool { return d.some.damaged.Load() }) {
+	if !m.some.damaged.Load() {
 		return nil
 	}
 	for _, l := range m.All() {
@@ -375,14 +382,16 @@ func (m *Manager) CheckpointHighWatermarks(each func(yield func(cluster.TopicPar
 			}
 		})
 	}
-	return m.dirs.writeCheckpoints(func(d *logDirectory) []*offsetCheckpoint { return []*offsetCheckpoint{&d.highWatermarks} })
+	return m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
+		return []*logdir.OffsetCheckpoint{&d.HighWatermarks}
+	})
 }
 
 // CheckpointedHighWatermark returns a partition's high watermark in the checkpoint, or 0.
 func (m *Manager) CheckpointedHighWatermark(tp cluster.TopicPartition) cluster.Offset {
 	l := m.Get(tp)
-	for _, d := range m.dirs.all {
-		if offset, ok := d.highWatermarks.get(tp); ok && (l == nil || l.home.dir() == d) {
+	for _, d := range m.dirs.All() {
+		if offset, ok := d.HighWatermarks.Get(tp); ok && (l == nil || l.home.dir() == d) {
 			return offset
 		}
 	}
@@ -408,12 +417,9 @@ func (m *Manager) Close(clean bool) error {
 	for _, l := range m.All() {
 		l.shut()
 	}
-	m.dirs.unlock()
+	m.dirs.Unlock()
 	return failure
 }
-
-// cleanMark is the content of .kafka_cleanshutdown, as Apache's broker writes it in ZooKeeper mode.
-const cleanMark = `{"version":0,"brokerEpoch":-1}`
 
 // closingThreads is how many logs a clean close flushes at the same time. Flushes wait for the
 // disk, not for the processor, and file systems commit concurrent fsyncs together.
@@ -430,7 +436,7 @@ func (m *Manager) closeClean() error {
 		group.SetLimit(1) // in order, so that the simulator can repeat a run
 	}
 	for _, l := range m.All() {
-		if l.home.dir().failure() != nil {
+		if l.home.dir().Failure() != nil {
 			continue // the directory has failed already
 		}
 		group.Go(func() error {
@@ -445,16 +451,11 @@ func (m *Manager) closeClean() error {
 	_ = group.Wait()
 	failures.errs = append(failures.errs, m.CheckpointHighWatermarks(nil), m.writeAllCheckpoints())
 	full := slices.ContainsFunc(failures.errs, vfs.IsFull) // something is not flushed, so the next start recovers
-	for d := range m.dirs.usable {
+	for d := range m.dirs.Usable {
 		if full {
 			break
 		}
-		path := filepath.Join(d.path, cleanShutdownName)
-		err := writeFile(d.fs, path, []byte(cleanMark), true)
-		if err == nil {
-			err = d.fs.SyncDir(d.path)
-		}
-		failures.errs = append(failures.errs, err)
+		failures.errs = append(failures.errs, d.MarkClean())
 	}
 	return errors.Join(slices.DeleteFunc(failures.errs, vfs.IsFull)...)
 }
@@ -469,16 +470,44 @@ func (l *Log) closeClean() error {
 }
 
 func (m *Manager) writeAllCheckpoints() error {
-	hosted := func(d *logDirectory) func(cluster.TopicPartition) bool {
+	hosted := func(d *logdir.Directory) func(cluster.TopicPartition) bool {
 		return func(tp cluster.TopicPartition) bool {
 			l := m.Get(tp)
 			return l != nil && l.home.dir() == d
 		}
 	}
-	return m.dirs.writeCheckpoints(func(d *logDirectory) []*offsetCheckpoint {
-		for _, checkpoint := range d.checkpoints() {
-			checkpoint.retain(hosted(d))
+	return m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
+		for _, checkpoint := range d.Checkpoints() {
+			checkpoint.Retain(hosted(d))
 		}
-		return d.checkpoints()
+		return d.Checkpoints()
 	})
+}
+
+// Full returns a directory that refuses producers, and the replicas in all such directories. Without a replica there,
+// it returns neither.
+func (m *Manager) Full() (dir string, replicas cluster.Replicas) {
+	if dir = m.dirs.Full(); dir == "" {
+		return "", ""
+	}
+	hasRoom := false
+	for d := range m.dirs.Usable {
+		hasRoom = hasRoom || !d.IsFull()
+	}
+	if !hasRoom {
+		return dir, cluster.AllReplicas
+	}
+	// A disk that hangs can hold the lock, and the caller is the one to report that.
+	if m.mu.TryLock() {
+		m.lastListed.Store(new(m.mu.ordered.All()))
+		m.mu.Unlock()
+	}
+	var in []cluster.TopicPartition
+	dir = ""
+	for _, l := range *cmp.Or(m.lastListed.Load(), new([]*Log)) {
+		if d := l.home.dir(); d.IsFull() && d.Failure() == nil {
+			dir, in = d.Path, append(in, l.home.tp)
+		}
+	}
+	return dir, cluster.ReplicasOf(in)
 }

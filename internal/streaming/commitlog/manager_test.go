@@ -461,7 +461,7 @@ func TestWindowSurvives(t *testing.T) {
 				table.Update(batch, nil, 0)
 			}
 			path := l.home.filePath(offsetName(l.EndOffset(), snapshotSuffix))
-			if err := writeFile(mem, path, table.Snapshot(), true); err != nil {
+			if err := vfs.WriteFile(mem, path, table.Snapshot(), true); err != nil {
 				t.Fatal(err)
 			}
 			return mem
@@ -623,7 +623,7 @@ func TestDeletionsSurviveAPowerLoss(t *testing.T) {
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(m.Delete(testPartition), m.Directories().SecureDeletions()); err != nil {
+	if err := errors.Join(m.Delete(testPartition), m.Directories().SyncDeletions()); err != nil {
 		t.Fatal(err)
 	}
 	for seed := range int64(10) {

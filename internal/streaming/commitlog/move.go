@@ -14,6 +14,7 @@ import (
 
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/quota"
 )
 
@@ -23,14 +24,14 @@ const preferredMax = 100_000
 // Move begins to move a partition's log to another log directory (KIP-113), and ends a move to any other one. If
 // there is no such log, it returns REPLICA_NOT_AVAILABLE, and remembers the directory for the log's creation.
 func (m *Manager) Move(tp cluster.TopicPartition, dir string) error {
-	target := m.dirs.find(dir)
+	target := m.dirs.Find(dir)
 	switch {
-	case len(tp.String())+markedLength > dirNameLengthMax:
+	case !logdir.FitsFuture(tp):
 		return fmt.Errorf("commitlog: the name of %s is too long for a move: %w", tp, kerr.InvalidTopicException)
 	case target == nil:
 		return fmt.Errorf("commitlog: %s is not in log.dirs: %w", dir, kerr.LogDirNotFound)
-	case target.failure() != nil:
-		return target.failure()
+	case target.Failure() != nil:
+		return target.Failure()
 	}
 	l, err := m.getOrPrefer(tp, target)
 	if err != nil {
@@ -55,13 +56,13 @@ func (m *Manager) Move(tp cluster.TopicPartition, dir string) error {
 	return m.beginMoveLocked(l, target)
 }
 
-func (m *Manager) getOrPrefer(tp cluster.TopicPartition, target *logDirectory) (*Log, error) {
+func (m *Manager) getOrPrefer(tp cluster.TopicPartition, target *logdir.Directory) (*Log, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l := m.mu.logs[tp]; l != nil {
 		return l, nil
 	}
-	if err := target.checkOpen(); err != nil {
+	if err := target.CheckNotCordoned(); err != nil {
 		return nil, err
 	}
 	if len(m.mu.preferred) >= preferredMax {
@@ -72,47 +73,40 @@ func (m *Manager) getOrPrefer(tp cluster.TopicPartition, target *logDirectory) (
 	return nil, fmt.Errorf("commitlog: there is no log of %s: %w", tp, kerr.ReplicaNotAvailable)
 }
 
-func (d *logDirectory) checkOpen() error {
-	if d.cordoned.Load() {
-		return fmt.Errorf("commitlog: log directory %s is in cordoned.log.dirs: %w", d.path, kerr.InvalidReplicaAssignment)
-	}
-	return nil
-}
-
-func (m *Manager) checkMove(l *Log, target *logDirectory) error {
-	if err := target.checkOpen(); err != nil {
+func (m *Manager) checkMove(l *Log, target *logdir.Directory) error {
+	if err := target.CheckNotCordoned(); err != nil {
 		return err
 	}
-	for _, d := range m.dirs.all {
-		if err := d.failure(); err != nil { // it may have a future, and Apache's broker does not start with two
+	for _, d := range m.dirs.All() {
+		if err := d.Failure(); err != nil { // it may have a future, and Apache's broker does not start with two
 			return err
 		}
 	}
-	if size := l.Size(); size > target.space.room() || target.space.full.Load() {
-		return fmt.Errorf("commitlog: %s has no room for the %d bytes of %s: %w", target.path, size, l.home.tp, kerr.KafkaStorageError)
+	if size := l.Size(); size > target.Room() || target.IsFull() {
+		return fmt.Errorf("commitlog: %s has no room for the %d bytes of %s: %w", target.Path, size, l.home.tp, kerr.KafkaStorageError)
 	}
 	return nil
 }
 
-func (m *Manager) beginMoveLocked(l *Log, target *logDirectory) error {
+func (m *Manager) beginMoveLocked(l *Log, target *logdir.Directory) error {
 	tp := l.home.tp
-	f := &future{log: l, dir: target, path: filepath.Join(target.path, markedDirName(tp, futureDirSuffix))}
-	if err := errors.Join(target.dropStaleCheckpoints(tp), target.fs.MkdirAll(f.path)); err != nil {
-		return target.fail(err)
+	f := &future{log: l, dir: target, path: filepath.Join(target.Path, logdir.UniqueName(tp, logdir.FutureSuffix))}
+	if err := errors.Join(target.DropStaleCheckpoints(tp), target.FS.MkdirAll(f.path)); err != nil {
+		return target.Fail(err)
 	}
-	target.logs.Add(1)
+	target.LogCount.Add(1)
 	l.future.Store(f)
 	m.mover.add(f)
-	m.logger.Info("move between log directories begun", "topic", tp.Topic, "partition", tp.Partition, "from", l.Dir(), "to", target.path)
+	m.logger.Info("move between log directories begun", "topic", tp.Topic, "partition", tp.Partition, "from", l.Dir(), "to", target.Path)
 	return nil
 }
 
 // cancelMoveLocked ends the log's move, if there is one, and deletes the copy.
 func (l *Log) cancelMoveLocked() {
-	if f := l.endMoveLocked(); f != nil && f.dir.failure() == nil {
-		_ = f.dir.discard(l.home.tp, f.path, 0) // the failure is recorded and reported
-		for _, checkpoint := range f.dir.checkpoints() {
-			checkpoint.remove(l.home.tp)
+	if f := l.endMoveLocked(); f != nil && f.dir.Failure() == nil {
+		_ = f.dir.Discard(l.home.tp, f.path, 0) // the failure is recorded and reported
+		for _, checkpoint := range f.dir.Checkpoints() {
+			checkpoint.Remove(l.home.tp)
 		}
 	}
 }
@@ -121,7 +115,7 @@ func (l *Log) cancelMoveLocked() {
 func (l *Log) endMoveLocked() *future {
 	f := l.future.Swap(nil)
 	if f != nil {
-		f.dir.logs.Add(-1)
+		f.dir.LogCount.Add(-1)
 	}
 	return f
 }
@@ -138,9 +132,9 @@ func (l *Log) Locate() (dir string, moving *Future) {
 	f := l.future.Load() // first, because the move ends after the log has changed its directory
 	d := l.home.dir()
 	if f == nil || f.dir == d {
-		return d.path, nil
+		return d.Path, nil
 	}
-	return d.path, &Future{Dir: f.dir.path, Size: f.size.Load(), End: cluster.Offset(f.end.Load())}
+	return d.Path, &Future{Dir: f.dir.Path, Size: f.size.Load(), End: cluster.Offset(f.end.Load())}
 }
 
 // SetMoveThrottle limits the bytes per second that moves copy; negative: no limit.
@@ -241,12 +235,12 @@ func (f *future) advance(bytes int64) (copied int64, busy bool) {
 		return 0, false
 	}
 	before := f.written
-	err := cmp.Or(l.Failed(), f.dir.failure())
+	err := cmp.Or(l.Failed(), f.dir.Failure())
 	if err == nil {
 		err = f.step(bytes)
 	}
 	if busy = errors.Is(err, errBusy); err != nil && !busy {
-		f.dir.logger.Error("move between log directories given up", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "error", err)
+		f.dir.Logger.Error("move between log directories given up", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "error", err)
 		if l.Failed() != nil {
 			l.endMoveLocked() // the copy may be all that is left of the log
 		} else {

@@ -74,7 +74,7 @@ func finishMove(t *testing.T, m *Manager) {
 }
 
 // folders returns the paths of the partition's folders of a kind.
-func folders(t *testing.T, fsys vfs.FS, want dirKind) (paths []string) {
+func folders(t *testing.T, fsys vfs.FS, suffix string) (paths []string) {
 	t.Helper()
 	for _, dir := range []string{"/a", "/b"} {
 		entries, err := fsys.List(dir)
@@ -82,7 +82,7 @@ func folders(t *testing.T, fsys vfs.FS, want dirKind) (paths []string) {
 			t.Fatal(err)
 		}
 		for _, entry := range entries {
-			if _, kind := parseDirName(entry.Name()); entry.IsDir() && kind == want {
+			if entry.IsDir() && strings.HasSuffix(entry.Name(), suffix) {
 				paths = append(paths, filepath.Join(dir, entry.Name()))
 			}
 		}
@@ -93,8 +93,8 @@ func folders(t *testing.T, fsys vfs.FS, want dirKind) (paths []string) {
 // checkForApache checks what Apache's broker relies on: there is a log, and its future has whole batches without a hole.
 func checkForApache(t *testing.T, fsys vfs.FS) {
 	t.Helper()
-	futures := folders(t, fsys, dirFuture)
-	if logs := folders(t, fsys, dirPartition); len(logs) == 0 || len(futures) > 1 {
+	futures := folders(t, fsys, "-future")
+	if logs := folders(t, fsys, testPartition.String()); len(logs) == 0 || len(futures) > 1 {
 		t.Fatalf("logs %v, futures %v", logs, futures)
 	}
 	for _, folder := range futures {
@@ -173,7 +173,7 @@ func TestMoveSurvivesACrashAtEveryStep(t *testing.T) {
 	twins := 0
 	for _, c := range crashes {
 		checkForApache(t, c.disk)
-		twins += len(folders(t, c.disk, dirPartition)) - 1
+		twins += len(folders(t, c.disk, testPartition.String())) - 1
 		again := twoDirs(t, c.disk)
 		again.SetMoveThrottle(-1)
 		l := openLog(t, again, movedConfig())
@@ -186,7 +186,7 @@ func TestMoveSurvivesACrashAtEveryStep(t *testing.T) {
 			}
 			finishMove(t, again)
 		}
-		if logs := folders(t, c.disk, dirPartition); len(logs) != 1 || l.Dir() != "/b" && strings.HasPrefix(c.at, "kill") {
+		if logs := folders(t, c.disk, testPartition.String()); len(logs) != 1 || l.Dir() != "/b" && strings.HasPrefix(c.at, "kill") {
 			t.Fatalf("%s: the log is in %v", c.at, logs)
 		}
 	}
@@ -310,11 +310,11 @@ func TestMoveRequests(t *testing.T) {
 		t.Fatalf("future %+v", future)
 	}
 	mustMove(t, m, "/b")
-	if moving(l) || len(folders(t, mem, dirFuture)) > 0 {
+	if moving(l) || len(folders(t, mem, "-future")) > 0 {
 		t.Error("a move to the present directory does not end the other one")
 	}
 	mustMove(t, m, "/a")
-	if err := m.Delete(testPartition); err != nil || len(folders(t, mem, dirFuture)) > 0 {
+	if err := m.Delete(testPartition); err != nil || len(folders(t, mem, "-future")) > 0 {
 		t.Errorf("the future of a deleted log stays: %v", err)
 	}
 }
@@ -347,7 +347,7 @@ func TestAFutureWithoutItsLogIsKept(t *testing.T) {
 	}
 	again := twoDirs(t, disk)
 	again.Background()
-	if strays := folders(t, disk, dirOther); again.Get(testPartition) != nil || len(strays) != 1 {
+	if strays := folders(t, disk, "-stray"); again.Get(testPartition) != nil || len(strays) != 1 {
 		t.Errorf("strays %v", strays)
 	}
 }

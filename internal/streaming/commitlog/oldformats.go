@@ -110,7 +110,7 @@ func (l *loader) modernizeSegment(s *segment) error {
 	}
 	s.size.Store(size)
 	s.integrity.startFound(size)
-	l.home.dir().logger.Info("converted messages of an old format", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.home.dir().Logger.Info("converted messages of an old format", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 		"path", path, "before", before, "after", size)
 	return nil
 }

@@ -46,11 +46,11 @@ func oldLog(t *testing.T, mem *vfs.Mem, damage func([]byte)) {
 		offsetName(9, indexSuffix): nil, offsetName(9, timeIndexSuffix): make([]byte, timeEntrySize),
 		epochCheckpointName: []byte("0\n1\n7 15\n"),
 	} {
-		if err := writeFile(mem, l.home.filePath(name), content, true); err != nil {
+		if err := vfs.WriteFile(mem, l.home.filePath(name), content, true); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := writeFile(mem, testDir+"/"+recoveryPointName, fmt.Appendf(nil, "0\n1\n%s %d 16\n", testPartition.Topic, testPartition.Partition), true); err != nil {
+	if err := vfs.WriteFile(mem, testDir+"/"+recoveryPointName, fmt.Appendf(nil, "0\n1\n%s %d 16\n", testPartition.Topic, testPartition.Partition), true); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -103,11 +103,11 @@ func TestLoweredFormat(t *testing.T) {
 				files[offsetName(base, logSuffix)], files[offsetName(base, indexSuffix)], files[offsetName(base, timeIndexSuffix)] = content, nil, make([]byte, timeEntrySize)
 			}
 			for name, content := range files {
-				if err := writeFile(mem, l.home.filePath(name), content, true); err != nil {
+				if err := vfs.WriteFile(mem, l.home.filePath(name), content, true); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if err := writeFile(mem, testDir+"/"+recoveryPointName, fmt.Appendf(nil, "0\n1\n%s %d 12\n", testPartition.Topic, testPartition.Partition), true); err != nil {
+			if err := vfs.WriteFile(mem, testDir+"/"+recoveryPointName, fmt.Appendf(nil, "0\n1\n%s %d 12\n", testPartition.Topic, testPartition.Partition), true); err != nil {
 				t.Fatal(err)
 			}
 			l = openLog(t, openManager(t, testConfig(mem, testDir)), DefaultLogConfig())

@@ -1,10 +1,8 @@
 package commitlog
 
 import (
-	"log/slog"
 	"slices"
 	"testing"
-	"time"
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -13,15 +11,11 @@ import (
 // partsOfLog returns a log that no loader has filled, to test its parts one at a time.
 func partsOfLog(t *testing.T, fsys vfs.FS, bases ...cluster.Offset) *Log {
 	t.Helper()
-	if err := fsys.MkdirAll("/data/songs-0"); err != nil {
+	m := openManager(t, testConfig(fsys, testDir))
+	l := m.newLog(m.dirs.Find(testDir), testPartition)
+	if err := fsys.MkdirAll(l.Path()); err != nil {
 		t.Fatal(err)
 	}
-	dir := &logDirectory{path: testDir, fs: fsys, logger: slog.New(slog.DiscardHandler), figures: new(figures)}
-	dir.recoveryPoints.offsets = offsetsByPartition{}
-	dir.remover.nowMs = func() int64 { return 0 }
-	at := &home{tp: testPartition, files: newFileCache(fsys, 10), now: time.Now, background: func(chore) {}}
-	at.settle(dir)
-	l := newLog(at, 1<<20)
 	for i, base := range bases {
 		s := newSegment(l.home, base)
 		if err := s.createFiles(); err != nil {
@@ -72,7 +66,10 @@ func TestDroppedSegmentKeepsItsAbortedTransactions(t *testing.T) {
 func TestProducerStateTrimsSnapshots(t *testing.T) {
 	mem := vfs.NewMem()
 	l := partsOfLog(t, mem, 0, 20, 40)
-	l.home.dir().recoveryPoints.written = offsetsByPartition{testPartition: 30}
+	l.home.dir().RecoveryPoints.Set(testPartition, 30)
+	if err := l.home.dir().RecoveryPoints.Write(false); err != nil {
+		t.Fatal(err)
+	}
 	state := &l.producers
 	for _, offset := range []cluster.Offset{10, 20, 25, 35, 45} {
 		if err := state.takeSnapshot(offset, false); err != nil {

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"slices"
 	"sync/atomic"
+	"understudy/internal/platform/vfs"
 )
 
 // peculiarity records whether something is possible in a log that is damage in other logs. An empty
@@ -29,7 +30,7 @@ func (p *peculiarity) expect(files *fileCache, path string) error {
 	if p.possible.Load() {
 		return nil
 	}
-	if err := writeFile(files.fs, path, nil, false); err != nil {
+	if err := vfs.WriteFile(files.fs, path, nil, false); err != nil {
 		return fmt.Errorf("create %s: %w", path, err)
 	}
 	p.possible.Store(true)
@@ -47,7 +48,7 @@ func (c *checker) expectGaps() error {
 
 func (c *checker) expectLowerEpochs() error {
 	if !c.lowerEpochs.possible.Load() {
-		c.home.dir().logger.Warn("leader epochs decrease in this log: ZooKeeper's data went back in time; the records stay readable",
+		c.home.dir().Logger.Warn("leader epochs decrease in this log: ZooKeeper's data went back in time; the records stay readable",
 			"topic", c.home.tp.Topic, "partition", c.home.tp.Partition)
 	}
 	return c.lowerEpochs.expect(c.home.files, c.home.filePath(lowerEpochsName))

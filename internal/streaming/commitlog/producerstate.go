@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
@@ -97,7 +98,7 @@ func (ps *Producers) load(end cluster.Offset) error {
 	for len(ps.snapshots) > 0 {
 		newest := ps.snapshots[len(ps.snapshots)-1]
 		if newest <= end {
-			data, err := readWholeFile(ps.home.files.fs, ps.home.filePath(offsetName(newest, snapshotSuffix)))
+			data, err := vfs.ReadFile(ps.home.files.fs, ps.home.filePath(offsetName(newest, snapshotSuffix)))
 			if err == nil {
 				err = ps.table.Restore(data, ps.home.nowMs())
 			}
@@ -105,8 +106,8 @@ func (ps *Producers) load(end cluster.Offset) error {
 				from = max(from, newest)
 				break
 			}
-			ps.home.dir().logger.Warn("producer snapshot damaged; using an older one", "path", ps.home.filePath(offsetName(newest, snapshotSuffix)), "error", err)
-			ps.home.dir().figures.rebuilt(damagedCheckpoint)
+			ps.home.dir().Logger.Warn("producer snapshot damaged; using an older one", "path", ps.home.filePath(offsetName(newest, snapshotSuffix)), "error", err)
+			ps.home.figures.rebuilt(damagedCheckpoint)
 		}
 		ps.snapshots = ps.snapshots[:len(ps.snapshots)-1]
 		ps.removeSnapshot(newest)
@@ -224,7 +225,7 @@ func (ps *Producers) takeSnapshot(offset cluster.Offset, durable bool) error {
 		return nil
 	}
 	path := ps.home.filePath(offsetName(offset, snapshotSuffix))
-	if err := writeFile(ps.home.files.fs, path, ps.table.Snapshot(), durable); err != nil {
+	if err := vfs.WriteFile(ps.home.files.fs, path, ps.table.Snapshot(), durable); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	ps.addSnapshot(offset)
@@ -246,7 +247,7 @@ func (ps *Producers) trimSnapshots(drop func(cluster.Offset) bool) {
 		bases[s.base] = true
 	}
 	snapshots := ps.snapshots
-	recoveryPoint := ps.home.dir().recoveryPoints.onDisk(ps.home.tp)
+	recoveryPoint := ps.home.dir().RecoveryPoints.OnDisk(ps.home.tp)
 	kept := snapshots[:0]
 	for i, offset := range snapshots {
 		if !drop(offset) && (bases[offset] || i == len(snapshots)-1 || offset >= recoveryPoint) {
@@ -255,7 +256,7 @@ func (ps *Producers) trimSnapshots(drop func(cluster.Offset) bool) {
 		}
 		path := ps.home.filePath(offsetName(offset, snapshotSuffix))
 		if err := ps.home.files.fs.Remove(path); err != nil {
-			ps.home.dir().logger.Warn("cannot delete an old producer snapshot", "path", path, "error", err)
+			ps.home.dir().Logger.Warn("cannot delete an old producer snapshot", "path", path, "error", err)
 		}
 	}
 	ps.snapshots = kept
@@ -277,6 +278,6 @@ func (ps *Producers) distrustSnapshots(above cluster.Offset) {
 func (ps *Producers) removeSnapshot(offset cluster.Offset) {
 	path := ps.home.filePath(offsetName(offset, snapshotSuffix))
 	if err := ps.home.files.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		ps.home.dir().logger.Warn("cannot delete a producer snapshot", "path", path, "error", err)
+		ps.home.dir().Logger.Warn("cannot delete a producer snapshot", "path", path, "error", err)
 	}
 }

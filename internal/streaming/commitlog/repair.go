@@ -71,9 +71,9 @@ func (r Repairer) Repair(damage Damage, data []byte) error {
 	if err := l.writer.reloadProducers(l.published.end); err != nil {
 		return l.home.fail(err)
 	}
-	l.home.dir().logger.Warn("repaired damaged batches from another replica", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.home.dir().Logger.Warn("repaired damaged batches from another replica", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 		"path", damage.Path, "position", damage.From, "bytes", damage.To-damage.From, "offset", damage.First, "next", damage.Next)
-	l.home.dir().figures.repaired.Add(damagedRecords, 1)
+	l.home.figures.repaired.Add(damagedRecords, 1)
 	return nil
 }
 
@@ -194,8 +194,8 @@ func (r Repairer) replace(old []ClosedSegment, damages []Damage, agreed cluster.
 	}
 	// The copy may have records that the cleaner had removed here, so the cleaner must read all of
 	// it again.
-	l.home.dir().cleaned.lower(l.home.tp, 0)
-	if err := l.home.dir().cleaned.write(false); err != nil {
+	l.home.dir().CleanedOffsets.Lower(l.home.tp, 0)
+	if err := l.home.dir().CleanedOffsets.Write(false); err != nil {
 		return l.home.fail(err)
 	}
 	if err := replacement.Commit(); err != nil {
@@ -206,9 +206,9 @@ func (r Repairer) replace(old []ClosedSegment, damages []Damage, agreed cluster.
 	if err := l.writer.reloadProducers(l.published.end); err != nil {
 		return l.home.fail(err)
 	}
-	l.home.dir().logger.Warn("replaced damaged segments by another replica's", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.home.dir().Logger.Warn("replaced damaged segments by another replica's", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
 		"path", damages[0].Path, "position", damages[0].From, "next", end, "bytes", replacement.Size())
-	l.home.dir().figures.repaired.Add(damagedRecords, int64(len(damages)))
+	l.home.figures.repaired.Add(damagedRecords, int64(len(damages)))
 	return nil
 }
 

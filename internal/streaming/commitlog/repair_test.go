@@ -50,7 +50,7 @@ func TestRepairedBatchesAreInTheEpochCache(t *testing.T) {
 		flip(t, damaged, paths[0], at+record.HeaderSize+5, 2)
 		at += int64(len(batch))
 		if i == 4 { // the cache may not have been rebuilt
-			if err := writeFile(damaged, filepath.Join(testDir, recoveryPointName), []byte("0\n1\nsongs 0 3\n"), true); err != nil {
+			if err := vfs.WriteFile(damaged, filepath.Join(testDir, recoveryPointName), []byte("0\n1\nsongs 0 3\n"), true); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -220,7 +220,7 @@ func TestProvenOffset(t *testing.T) {
 	if l := reopened(t, fsys.Clone()); l.ProvenOffset() != 0 {
 		t.Errorf("proven up to %d without a flush", l.ProvenOffset())
 	}
-	if err := writeFile(fsys, filepath.Join(testDir, recoveryPointName), []byte("0\n1\nsongs 0 3\n"), true); err != nil {
+	if err := vfs.WriteFile(fsys, filepath.Join(testDir, recoveryPointName), []byte("0\n1\nsongs 0 3\n"), true); err != nil {
 		t.Fatal(err)
 	}
 	m := openManager(t, testConfig(fsys, testDir))

@@ -10,7 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
 )
@@ -313,7 +315,7 @@ func (r *Replacement) writeAt(data []byte, position int64) error {
 	if err := l.Failed(); err != nil {
 		return err
 	}
-	if err := l.home.dir().claim(len(data), forReplicas); err != nil {
+	if err := l.home.dir().ClaimSpace(len(data), logdir.ForReplicas); err != nil {
 		return err
 	}
 	file, err := l.home.files.acquire(&r.segment.log)
@@ -352,7 +354,7 @@ func (h *home) removeUnfinished(base cluster.Offset) {
 		}
 		path := h.filePath(offsetName(base, suffix+cleanedSuffix))
 		if err := h.files.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			h.dir().logger.Warn("cannot delete the files of an unfinished replacement", "path", path, "error", err)
+			h.dir().Logger.Warn("cannot delete the files of an unfinished replacement", "path", path, "error", err)
 		}
 	}
 }
@@ -431,9 +433,9 @@ func (r *Replacement) commit() error {
 	}
 	// After a crash, recovery treats a gap at the end of a segment as lost records, unless it is
 	// below the recovery point.
-	if l.home.dir().recoveryPoints.onDisk(l.home.tp) < r.old[len(r.old)-1].Next {
-		l.home.dir().recoveryPoints.set(l.home.tp, recoveryPoint)
-		if err := l.home.dir().recoveryPoints.write(true); err != nil {
+	if l.home.dir().RecoveryPoints.OnDisk(l.home.tp) < r.old[len(r.old)-1].Next {
+		l.home.dir().RecoveryPoints.Set(l.home.tp, recoveryPoint)
+		if err := l.home.dir().RecoveryPoints.Write(true); err != nil {
 			return l.home.fail(err)
 		}
 	}
@@ -484,7 +486,7 @@ func (p *newSegmentPart) complete(l *Log) (names []string, err error) {
 		return names, nil
 	}
 	transactions := offsetName(s.base, txnIndexSuffix)
-	return append(names, transactions), writeFile(l.home.files.fs, l.home.filePath(transactions+cleanedSuffix), encodeTxnIndex(p.kept), true)
+	return append(names, transactions), vfs.WriteFile(l.home.files.fs, l.home.filePath(transactions+cleanedSuffix), encodeTxnIndex(p.kept), true)
 }
 
 // publish is the part of a replacement that appends wait for. The caller holds maintenance.
@@ -522,7 +524,7 @@ func (r *Replacement) publish(names []string) error {
 	p.Unlock()
 	l.published.hints.clear()
 	l.producers.trimSnapshots(never)
-	l.home.dir().logger.Debug("segments replaced", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "base", r.old[0].Base,
+	l.home.dir().Logger.Debug("segments replaced", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "base", r.old[0].Base,
 		"next", r.old[len(r.old)-1].Next, "segments", len(old), "before", before, "after", r.Size())
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // deleteOld removes the segments that are past retention by time or size, or below the log start
@@ -40,7 +41,7 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	segments := l.published.segments
 	if count == len(segments) {
 		// The active segment is due too: continue in a new one.
-		if _, err := l.writer.roll(l.published.end, nowMs); errors.Is(err, ErrFull) && count > 1 {
+		if _, err := l.writer.roll(l.published.end, nowMs); errors.Is(err, logdir.ErrFull) && count > 1 {
 			count-- // the others make room
 		} else if err != nil {
 			return err
@@ -64,11 +65,11 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	}
 	l.producers.trimSnapshots(func(offset cluster.Offset) bool { return offset < kept[0].base })
 	if start == kept[0].base {
-		l.home.dir().starts.remove(l.home.tp) // the files show the start
+		l.home.dir().StartOffsets.Remove(l.home.tp) // the files show the start
 	} else {
-		l.home.dir().starts.set(l.home.tp, start)
+		l.home.dir().StartOffsets.Set(l.home.tp, start)
 	}
-	l.home.dir().logger.Info("old segments deleted", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "segments", count, "from", from, "to", start)
+	l.home.dir().Logger.Info("old segments deleted", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "segments", count, "from", from, "to", start)
 	return nil
 }
 

@@ -122,6 +122,6 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 		w.flushAsked = true
 		w.home.background(choreFlush)
 	}
-	w.home.dir().logger.Debug("segment rolled", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "base", base)
+	w.home.dir().Logger.Debug("segment rolled", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "base", base)
 	return fresh, nil
 }

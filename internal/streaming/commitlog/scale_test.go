@@ -102,7 +102,7 @@ func TestIdleLogsAreNotVisited(t *testing.T) {
 	wait()
 	m.mu.ordered.Set(trap, nil)
 	l.SetHighWatermark(1)
-	if wait(); l.home.dir().highWatermarks.onDisk(l.home.tp) != 1 {
+	if wait(); l.home.dir().HighWatermarks.OnDisk(l.home.tp) != 1 {
 		t.Error("the high watermark has moved, and is not in the checkpoint")
 	}
 }

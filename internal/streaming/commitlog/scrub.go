@@ -107,7 +107,7 @@ func (e *examiner) scrub(pace func(bytes int64) bool) {
 				err = e.examine(s)
 			}
 			if err != nil && !isForgotten(err) {
-				e.home.dir().logger.Warn("cannot read a segment to check it", "path", s.log.path(), "error", err)
+				e.home.dir().Logger.Warn("cannot read a segment to check it", "path", s.log.path(), "error", err)
 			}
 		}
 	}

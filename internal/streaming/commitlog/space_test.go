@@ -12,12 +12,13 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/record"
 )
 
 const (
 	smallVolume  = 1 << 20
-	smallReserve = smallVolume / reserveShare
+	smallReserve = smallVolume / 10
 )
 
 func onSmallVolume(t *testing.T, mem *vfs.Mem) (*Manager, *Log) {
@@ -46,7 +47,7 @@ func fillUp(t *testing.T, mem *vfs.Mem, l *Log, origin Origin) int64 {
 		}
 		l.SetHighWatermark(l.EndOffset())
 		if err != nil {
-			wantCode(t, err, ErrFull)
+			wantCode(t, err, logdir.ErrFull)
 			wantCode(t, err, kerr.NotEnoughReplicas)
 			_, usable := vfs.Space(mem, "/a")
 			return usable
@@ -119,7 +120,7 @@ func TestAFullDiskAtTheStart(t *testing.T) {
 			takeTheRest(t, mem)
 			m.Background()
 			_, err := l.AppendLeader(batchOf(t, record.DefaultOptions(), 5, "refused"), AppendOptions{LeaderEpoch: 2})
-			wantCode(t, err, ErrFull)
+			wantCode(t, err, logdir.ErrFull)
 			if err := m.Close(clean); err != nil {
 				t.Fatal(err)
 			}
@@ -165,7 +166,7 @@ func TestProducersContinueAfterAFullDisk(t *testing.T) {
 	}
 	first, second := batchOf(t, idempotent(7, 0, 0), 5, "first"), batchOf(t, idempotent(7, 0, 1), 5, "second")
 	_, err := l.AppendLeader(bytes.Clone(first), AppendOptions{LeaderEpoch: 1})
-	wantCode(t, err, ErrFull)
+	wantCode(t, err, logdir.ErrFull)
 	deleteAndContinue(t, m, l)
 	mustAppend(t, l, first)
 	mustAppend(t, l, second)

@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // RemoteMetadataTopic is where Apache's brokers list the segments in tiered storage.
@@ -20,17 +21,11 @@ func MayBeForeign(fsys vfs.FS, dir string) bool {
 	if fsys == nil {
 		fsys = vfs.OS()
 	}
-	for _, trace := range []string{remoteIndexCacheDirName, filepath.Join(clusterMetadataDirName, "quorum-state")} {
-		if _, err := fsys.Stat(filepath.Join(dir, trace)); err == nil {
-			return true
-		}
-	}
 	entries, _ := fsys.List(dir)
-	if slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return strings.HasPrefix(entry.Name(), RemoteMetadataTopic+"-") }) {
+	if logdir.HasForeignFolders(fsys, dir) || slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return strings.HasPrefix(entry.Name(), RemoteMetadataTopic+"-") }) {
 		return true
 	}
-	starts, _ := readOffsets(fsys, filepath.Join(dir, logStartName))
-	for tp, start := range starts {
+	for tp, start := range logdir.ReadStartOffsets(fsys, dir) {
 		if start < firstBase(fsys, filepath.Join(dir, tp.String())) { // the records between them are elsewhere
 			return true
 		}

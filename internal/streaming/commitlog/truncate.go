@@ -47,7 +47,7 @@ func (l *Log) truncateTo(offset cluster.Offset) error {
 	if err := l.writer.truncate(offset); err != nil {
 		return err
 	}
-	l.home.dir().logger.Info("log truncated", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", l.published.end)
+	l.home.dir().Logger.Info("log truncated", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", l.published.end)
 	return nil
 }
 
@@ -226,9 +226,9 @@ func (w *writer) lowerRecoveryPoint(offset cluster.Offset) error {
 		return nil
 	}
 	w.recoveryPoint = offset
-	w.home.dir().recoveryPoints.set(w.home.tp, offset)
-	w.home.dir().cleaned.lower(w.home.tp, offset)
-	return errors.Join(w.home.dir().recoveryPoints.write(true), w.home.dir().cleaned.write(false))
+	w.home.dir().RecoveryPoints.Set(w.home.tp, offset)
+	w.home.dir().CleanedOffsets.Lower(w.home.tp, offset)
+	return errors.Join(w.home.dir().RecoveryPoints.Write(true), w.home.dir().CleanedOffsets.Write(false))
 }
 
 // TruncateFullyAndStartAt removes everything and continues at an offset.
@@ -273,11 +273,11 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	w.dirty, w.inheritedEnd = true, 0
 	w.synced.lower(base)
 	w.recoveryPoint = base
-	w.home.dir().recoveryPoints.set(w.home.tp, base)
+	w.home.dir().RecoveryPoints.Set(w.home.tp, base)
 	if start == base {
-		w.home.dir().starts.remove(w.home.tp) // the files show the start
+		w.home.dir().StartOffsets.Remove(w.home.tp) // the files show the start
 	} else {
-		w.home.dir().starts.set(w.home.tp, start)
+		w.home.dir().StartOffsets.Set(w.home.tp, start)
 	}
 	w.epochs.clear()
 	if start == base { // otherwise the log was empty, and keeps its start
@@ -287,7 +287,7 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	w.producers.table, w.producers.hidden = producers.Table{}, nil
 	w.checker.audited.reset(base)
 	w.home.background(choreFiles)
-	w.home.dir().logger.Info("log restarted", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "at", base, "start", start)
+	w.home.dir().Logger.Info("log restarted", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "at", base, "start", start)
 	return nil
 }
 
@@ -315,9 +315,9 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 	if l.epochs.truncateFromStart(offset) {
 		l.home.background(choreFiles)
 	}
-	l.home.dir().starts.set(l.home.tp, offset)
+	l.home.dir().StartOffsets.Set(l.home.tp, offset)
 	if passesDamage { // it is not repaired, so a kill must not move the start back: no replica may have a copy then
-		if err := l.home.dir().starts.write(false); err != nil {
+		if err := l.home.dir().StartOffsets.Write(false); err != nil {
 			return l.home.fail(err)
 		}
 	}

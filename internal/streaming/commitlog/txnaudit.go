@@ -236,8 +236,8 @@ func (a *txnAudit) correct(from cluster.Offset) error {
 	a.checker.audited.reset(now.end)
 	a.generation++
 	for _, index := range wrong {
-		a.home.dir().logger.Warn("transaction index damaged or missing; rebuilding it from the batches", "path", index.segment.txnIndexPath())
-		a.home.dir().figures.rebuilt(damagedIndex)
+		a.home.dir().Logger.Warn("transaction index damaged or missing; rebuilding it from the batches", "path", index.segment.txnIndexPath())
+		a.home.figures.rebuilt(damagedIndex)
 		if err := index.segment.writeTxnIndex(index.entries); err != nil {
 			return a.home.fail(err)
 		}

@@ -159,7 +159,7 @@ func spoilTxnIndex(t *testing.T, disk vfs.FS, random *rand.Rand) (how string) {
 	default: // the lowest byte of a field, where the value stays plausible
 		data[entry+9+8*random.IntN(4)] ^= 1 << random.IntN(7)
 	}
-	err := writeFile(disk, path, data, true)
+	err := vfs.WriteFile(disk, path, data, true)
 	if len(data) == 0 {
 		err = disk.Remove(path)
 	}
@@ -318,7 +318,7 @@ func TestLastStableOffsetBeyondTheMarker(t *testing.T) {
 	}
 	paths, _ := filesOf(t, disk, txnIndexSuffix)
 	apaches := encodeTxnIndex([]abortedEntry{{1, 0, 1, 4}, {1, 2, 3, 4}})
-	if err := writeFile(disk, paths[0], apaches, true); err != nil {
+	if err := vfs.WriteFile(disk, paths[0], apaches, true); err != nil {
 		t.Fatal(err)
 	}
 	aborted, err := reopened(t, disk).AbortedTransactions(0, 4)

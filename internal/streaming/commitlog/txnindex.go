@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
 )
@@ -100,7 +101,7 @@ func (s *segment) abortedEntries() ([]abortedEntry, error) {
 	if !s.hasTxnIndex.Load() {
 		return nil, nil
 	}
-	data, err := readWholeFile(s.files.fs, s.txnIndexPath())
+	data, err := vfs.ReadFile(s.files.fs, s.txnIndexPath())
 	if kept := s.aborted.Load(); kept != nil {
 		return *kept, nil // the file that was read belongs to the segment that replaced this one
 	}
@@ -174,7 +175,7 @@ func (s *segment) truncateTxnIndex(offset cluster.Offset) error {
 // writeTxnIndex replaces the content of the transaction index, which is in the order of the markers.
 func (s *segment) writeTxnIndex(entries []abortedEntry) error {
 	s.edits.Add(1)
-	if err := replaceFile(s.files.fs, s.txnIndexPath(), encodeTxnIndex(entries), false); err != nil {
+	if err := vfs.ReplaceFile(s.files.fs, s.txnIndexPath(), encodeTxnIndex(entries), false); err != nil {
 		return err
 	}
 	s.hasTxnIndex.Store(true)

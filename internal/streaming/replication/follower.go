@@ -9,6 +9,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/partition"
 )
 
@@ -71,7 +72,7 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 		info, err := h.log.AppendFollower(part.RecordBatches)
 		writing.Add(-1)
 		switch {
-		case errors.Is(err, commitlog.ErrFull): // the high watermark and the log start still count: they let retention make room
+		case errors.Is(err, logdir.ErrFull): // the high watermark and the log start still count: they let retention make room
 			full = err
 		case errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.KafkaStorageError):
 			return next, err

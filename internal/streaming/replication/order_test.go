@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/record"
 )
@@ -57,8 +57,8 @@ func TestRefusedBatchIsNotOvertaken(t *testing.T) {
 	send(part(2, 0, 1), AcksLeader, nil)
 	send(part(2, 0, 3), AcksLeader, kerr.OutOfOrderSequenceNumber)
 
-	m.NoteRefusal(new(part(3, 0, 5)), commitlog.ErrFull)
-	send(part(3, 0, 6), AcksLeader, commitlog.ErrFull)
+	m.NoteRefusal(new(part(3, 0, 5)), logdir.ErrFull)
+	send(part(3, 0, 6), AcksLeader, logdir.ErrFull)
 	send(part(3, 1, 9), AcksLeader, nil) // the producer has given the batch up
 
 	m.NoteRefusal(new(part(4, 0, 0)), kerr.MessageTooLarge) // which no producer sends again

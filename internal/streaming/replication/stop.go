@@ -55,7 +55,7 @@ func (m *Manager) StopReplica(request *kmsg.StopReplicaRequest) *kmsg.StopReplic
 	for _, notify := range notifications {
 		notify()
 	}
-	if err := m.config.Logs.Directories().SecureDeletions(); err != nil {
+	if err := m.config.Logs.Directories().SyncDeletions(); err != nil {
 		m.logger.Error("cannot sync the deletion of logs", "err", err)
 		for i := range response.Partitions {
 			response.Partitions[i].ErrorCode = kerr.KafkaStorageError.Code

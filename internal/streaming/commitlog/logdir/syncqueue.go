@@ -1,20 +1,20 @@
-package commitlog
+package logdir
 
 import (
 	"slices"
 	"sync"
 )
 
-// syncTurns lets the logs of a directory fsync in turns instead of all at the same time. An fsync
+// SyncQueue lets the logs of a directory fsync in turns instead of all at the same time. An fsync
 // costs about the same whatever it covers, so fewer and larger ones are better: while a log waits
 // for its turn, it gets more appends that its fsync will cover. Small fsyncs in parallel, however,
 // share the commits of the file system's journal, and waiting would only delay them.
 //
 // So a small fsync begins immediately, as long as all fsyncs in progress cover no more than
-// sideBySide bytes. Any other waits until all of them have ended. Then half of the waiting logs,
+// parallelBytesMax bytes. Any other waits until all of them have ended. Then half of the waiting logs,
 // those that came first, are the next turn. Slower were: one log at a time, two or three turns at
 // once, all that wait at once, the largest log first, and sync_file_range before the fsync.
-type syncTurns struct {
+type SyncQueue struct {
 	mu struct {
 		sync.Mutex
 		running int             // logs
@@ -24,14 +24,14 @@ type syncTurns struct {
 }
 
 const (
-	sideBySide = 32 << 10
-	full       = sideBySide + 1
+	parallelBytesMax = 32 << 10
+	exclusive        = parallelBytesMax + 1
 )
 
-// begin waits until a log may fsync about that many bytes. The caller passes the result to end.
-func (t *syncTurns) begin(bytes int64) int64 {
+// Begin waits until a log may fsync about that many bytes. The caller passes the result to End.
+func (t *SyncQueue) Begin(bytes int64) int64 {
 	t.mu.Lock()
-	if len(t.mu.waiting) == 0 && (t.mu.running == 0 || t.mu.bytes+bytes <= sideBySide) {
+	if len(t.mu.waiting) == 0 && (t.mu.running == 0 || t.mu.bytes+bytes <= parallelBytesMax) {
 		t.mu.running++
 		t.mu.bytes += bytes
 		t.mu.Unlock()
@@ -41,11 +41,11 @@ func (t *syncTurns) begin(bytes int64) int64 {
 	t.mu.waiting = append(t.mu.waiting, turn)
 	t.mu.Unlock()
 	<-turn
-	return full
+	return exclusive
 }
 
-// end notes that a log's fsync has ended. The last one in progress starts the next turn.
-func (t *syncTurns) end(bytes int64) {
+// End notes that a log's fsync has ended. The last one in progress starts the next turn.
+func (t *SyncQueue) End(bytes int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.running--
@@ -58,5 +58,5 @@ func (t *syncTurns) end(bytes int64) {
 		close(turn)
 	}
 	t.mu.waiting = slices.Delete(t.mu.waiting, 0, next)
-	t.mu.running, t.mu.bytes = next, int64(next)*full
+	t.mu.running, t.mu.bytes = next, int64(next)*exclusive
 }

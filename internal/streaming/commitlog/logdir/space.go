@@ -1,7 +1,6 @@
-package commitlog
+package logdir
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"sync"
@@ -42,24 +41,14 @@ const (
 	measureShare = 16
 )
 
-// purpose decides how much of the reserve a write may use.
-type purpose int8
+// Purpose decides how much of the reserve a write may use.
+type Purpose int8
 
 const (
-	forProducers purpose = iota
-	forReplicas
-	forCoordinators // consumers need their commits, and the markers that end transactions
+	ForProducers Purpose = iota
+	ForReplicas
+	ForCoordinators // consumers need their commits, and the markers that end transactions
 )
-
-func (h *home) purposeOf(origin Origin) purpose {
-	switch {
-	case origin == Coordinator || h.tp.Topic == "__consumer_offsets" || h.tp.Topic == "__transaction_state":
-		return forCoordinators
-	case origin == Replication:
-		return forReplicas
-	}
-	return forProducers
-}
 
 // space is what a log directory knows of its volume.
 type space struct {
@@ -94,49 +83,55 @@ func (s *space) room() int64 {
 }
 
 // allows reports whether a write leaves enough for more important ones.
-func (s *space) allows(bytes int64, p purpose) bool {
+func (s *space) allows(bytes int64, p Purpose) bool {
 	reserve := s.reserve.Load()
 	left := s.room() + reserve - bytes
 	switch p {
-	case forProducers:
+	case ForProducers:
 		return left >= reserve && !s.full.Load()
-	case forReplicas:
+	case ForReplicas:
 		return left >= reserve/2
 	}
 	return left+s.ballast.Held() >= s.ballastBytes()/2
 }
 
-// claim returns ErrFull if there is no room for a write.
-func (d *logDirectory) claim(bytes int, p purpose) error {
+// Room returns how many bytes producers can still write.
+func (d *Directory) Room() int64 { return d.space.room() }
+
+// IsFull reports whether the directory refuses producers.
+func (d *Directory) IsFull() bool { return d.space.full.Load() }
+
+// ClaimSpace returns ErrFull if there is no room for a write.
+func (d *Directory) ClaimSpace(bytes int, p Purpose) error {
 	s := &d.space
-	if p == forProducers && s.full.Load() {
-		return d.fullError()
+	if p == ForProducers && s.full.Load() {
+		return d.FullError()
 	}
 	reserve := s.reserve.Load()
 	if reserve == 0 {
 		return nil
 	}
 	if s.unmeasured.Load() > reserve/measureShare || s.ballast.Held() < s.ballastBytes() || !s.allows(int64(bytes), p) {
-		if d.measure(); !s.allows(int64(bytes), p) {
+		if d.MeasureSpace(); !s.allows(int64(bytes), p) {
 			d.setFull(true)
-			return d.fullError()
+			return d.FullError()
 		}
 	}
 	s.unmeasured.Add(int64(bytes))
 	return nil
 }
 
-// checkRoomForCopy returns ErrFull if a copy of records that are about to be truncated would make the directory full.
+// CheckRoomForCopy returns ErrFull if a copy of records that are about to be truncated would make the directory full.
 // In one that is full already, the copy may use as much as the follower's appends.
-func (d *logDirectory) checkRoomForCopy(bytes int64, p purpose) error {
+func (d *Directory) CheckRoomForCopy(bytes int64, p Purpose) error {
 	s := &d.space
-	if d.measure(); !s.full.Load() {
-		p = forProducers
+	if d.MeasureSpace(); !s.full.Load() {
+		p = ForProducers
 	}
 	if s.allows(bytes, p) {
 		return nil
 	}
-	return noRoomError{fmt.Errorf("the copy needs %d bytes, and %s has %d beyond its reserve", bytes, d.path, max(s.room(), 0))}
+	return noRoomError{fmt.Errorf("the copy needs %d bytes, and %s has %d beyond its reserve", bytes, d.Path, max(s.room(), 0))}
 }
 
 // noRoomError is ErrFull with other words, for a directory that need not be full.
@@ -144,29 +139,21 @@ type noRoomError struct{ error }
 
 func (noRoomError) Unwrap() error { return ErrFull }
 
-func (d *logDirectory) fullError() error { return fmt.Errorf("log directory %s: %w", d.path, ErrFull) }
+func (d *Directory) FullError() error { return fmt.Errorf("log directory %s: %w", d.Path, ErrFull) }
 
-// ranOut is called after a write has found no room, and was undone. It returns the error for the response.
-func (d *logDirectory) ranOut(cause error) error {
+// NoteFull is called after a write has found no room, and was undone. It returns the error for the response.
+func (d *Directory) NoteFull(cause error) error {
 	d.setFull(true)
-	return fmt.Errorf("%w: %w", d.fullError(), cause)
+	return fmt.Errorf("%w: %w", d.FullError(), cause)
 }
 
-// unlessFull is for writes that can wait: their content stays in memory.
-func unlessFull(err error) error {
-	if err != nil && vfs.IsFull(err) {
-		return nil
-	}
-	return err
-}
-
-// measure asks the file system for the free space, restores the ballast, and decides whether the directory is full.
-func (d *logDirectory) measure() {
+// MeasureSpace asks the file system for the free space, restores the ballast, and decides whether the directory is full.
+func (d *Directory) MeasureSpace() {
 	s := &d.space
 	s.measuring.Lock()
 	defer s.measuring.Unlock()
 	s.unmeasured.Store(0)
-	total, usable := vfs.Space(d.fs, d.path)
+	total, usable := vfs.Space(d.FS, d.Path)
 	setting := s.setting.Load()
 	if total < 0 || setting < 0 {
 		s.reserve.Store(0)
@@ -193,73 +180,45 @@ func (d *logDirectory) measure() {
 	d.setFull(short || usable < max(reserve, 1))
 }
 
-func (d *logDirectory) setFull(full bool) {
+func (d *Directory) setFull(full bool) {
 	s := &d.space
 	switch {
 	case s.full.Swap(full) == full:
 	case full:
-		d.logger.Error("disk is full; producers are refused until there is room", "free", s.usable.Load(), "reserve", s.reserve.Load())
+		d.Logger.Error("disk is full; producers are refused until there is room", "free", s.usable.Load(), "reserve", s.reserve.Load())
 	default:
-		d.logger.Info("disk has room again", "free", s.usable.Load())
+		d.Logger.Info("disk has room again", "free", s.usable.Load())
 	}
 }
 
 // SetReserve says how many bytes each directory keeps free (understudy.disk.reserve.bytes).
 func (ds *Directories) SetReserve(bytes int64) {
-	for d := range ds.usable {
+	for d := range ds.Usable {
 		if d.space.setting.Swap(bytes) != bytes {
-			d.measure()
+			d.MeasureSpace()
 		}
 	}
 }
 
 // Full returns a usable directory that refuses producers for lack of room, or "". It does not wait.
 func (ds *Directories) Full() string {
-	for d := range ds.usable {
+	for d := range ds.Usable {
 		if d.space.full.Load() {
-			return d.path
+			return d.Path
 		}
 	}
 	return ""
 }
 
-// Full returns a directory that refuses producers, and the replicas in all such directories. Without a replica there,
-// it returns neither.
-func (m *Manager) Full() (dir string, replicas cluster.Replicas) {
-	if dir = m.dirs.Full(); dir == "" {
-		return "", ""
-	}
-	hasRoom := false
-	for d := range m.dirs.usable {
-		hasRoom = hasRoom || !d.space.full.Load()
-	}
-	if !hasRoom {
-		return dir, cluster.AllReplicas
-	}
-	// A disk that hangs can hold the lock, and the caller is the one to report that.
-	if m.mu.TryLock() {
-		m.lastListed.Store(new(m.mu.ordered.All()))
-		m.mu.Unlock()
-	}
-	var in []cluster.TopicPartition
-	dir = ""
-	for _, l := range *cmp.Or(m.lastListed.Load(), new([]*Log)) {
-		if d := l.home.dir(); d.space.full.Load() && d.failure() == nil {
-			dir, in = d.path, append(in, l.home.tp)
-		}
-	}
-	return dir, cluster.ReplicasOf(in)
-}
-
 // Space describes the room in an entry of log.dirs. ok is false if nothing is known of it.
 func (ds *Directories) Space(path string) (found cluster.DiskSpace, ok bool) {
-	if d := ds.find(path); d != nil && d.failure() == nil {
+	if d := ds.Find(path); d != nil && d.Failure() == nil {
 		return d.describeSpace()
 	}
 	return found, false
 }
 
-func (d *logDirectory) describeSpace() (found cluster.DiskSpace, ok bool) {
+func (d *Directory) describeSpace() (found cluster.DiskSpace, ok bool) {
 	s := &d.space
 	found = cluster.DiskSpace{Full: s.full.Load(), Cordoned: d.cordoned.Load(), ReserveBytes: s.reserve.Load()}
 	if s.usable.Load() < 0 {
@@ -274,14 +233,14 @@ func (d *logDirectory) describeSpace() (found cluster.DiskSpace, ok bool) {
 	return found, true
 }
 
-func (ds *Directories) spaceMetrics() (list []metric.Metric) {
-	for d := range ds.usable {
+func (ds *Directories) SpaceMetrics() (list []metric.Metric) {
+	for d := range ds.Usable {
 		found, ok := d.describeSpace()
 		if !ok {
 			continue
 		}
 		gauge := func(name string, value int64) {
-			list = append(list, metric.Metric{Name: name, Value: float64(value), Labels: []metric.Label{{Name: "dir", Value: d.path}}})
+			list = append(list, metric.Metric{Name: name, Value: float64(value), Labels: []metric.Label{{Name: "dir", Value: d.Path}}})
 		}
 		gauge("understudy_log_dir_room_bytes", found.RoomBytes)
 		if found.Full {

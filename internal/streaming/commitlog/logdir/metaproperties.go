@@ -1,4 +1,4 @@
-package commitlog
+package logdir
 
 import (
 	"fmt"
@@ -70,22 +70,4 @@ func unescape(text string) string {
 		escaped = false
 	}
 	return out.String()
-}
-
-// partition.metadata has no newline at its end.
-func encodePartitionMetadata(id cluster.TopicID) []byte {
-	return fmt.Appendf(nil, "version: 0\ntopic_id: %s", id)
-}
-
-func decodePartitionMetadata(data []byte) (cluster.TopicID, error) {
-	values := make(map[string]string)
-	for line := range strings.SplitSeq(string(data), "\n") {
-		if key, value, ok := strings.Cut(line, ":"); ok {
-			values[strings.TrimSpace(key)] = strings.TrimSpace(value)
-		}
-	}
-	if version := values["version"]; version != "0" {
-		return cluster.TopicID{}, fmt.Errorf("version is %q, not 0", version)
-	}
-	return cluster.ParseTopicID(values["topic_id"])
 }

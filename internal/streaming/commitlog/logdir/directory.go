@@ -1,0 +1,278 @@
+package logdir
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Directory is one entry of log.dirs.
+type Directory struct {
+	Path   string
+	FS     vfs.FS
+	Logger *slog.Logger
+	lock   io.Closer
+
+	meta    metaProperties
+	hasMeta bool
+
+	broken    atomic.Pointer[error]
+	onFailure func(dir string, err error)
+	onDamage  func()
+
+	RecoveryPoints OffsetCheckpoint
+	StartOffsets   OffsetCheckpoint
+	HighWatermarks OffsetCheckpoint
+	CleanedOffsets OffsetCheckpoint // how far compacted logs were cleaned
+	Remover        Remover
+	SyncQueue      SyncQueue
+	space          space
+
+	CleanShutdown bool                              // the mark was there at start
+	FoundLogs     map[cluster.TopicPartition]string // partition directories found at start
+	FoundFutures  []FoundFuture                     // the same
+	LogCount      atomic.Int64                      // hosted logs and futures
+	cordoned      atomic.Bool                       // it gets no new logs
+	deletions     atomic.Bool                       // logs were deleted since the names were synced
+
+	// Creating is the last partition that was to get a folder here. If the directory has failed at that, the
+	// folder may exist, and another one must not be made. The manager's lock guards it.
+	Creating cluster.TopicPartition
+}
+
+// openDirectory locks a log directory and reads the files that describe it. After an error nothing
+// stays locked, and Directories.HandleStartError can use the directory that is returned.
+func openDirectory(config *Config, path string) (*Directory, error) {
+	d := &Directory{
+		Path: path, FS: config.FS, Logger: config.Logger.With("dir", path), onFailure: config.OnFailure, onDamage: config.OnDamagedCheckpoint,
+		FoundLogs: make(map[cluster.TopicPartition]string),
+	}
+	if err := d.make(); err != nil {
+		return d, fmt.Errorf("cannot create log directory %s: %w", path, err)
+	}
+	lock, err := d.FS.Lock(filepath.Join(path, lockName))
+	if errors.Is(err, vfs.ErrLocked) {
+		return d, fmt.Errorf("log directory %s is in use by another broker (%w): stop it, or choose another log.dirs", path, err)
+	}
+	if err != nil {
+		return d, fmt.Errorf("log directory %s: %w", path, err)
+	}
+	d.lock = lock
+	if err := d.read(); err != nil {
+		d.unlock()
+		return d, err
+	}
+	return d, nil
+}
+
+func (d *Directory) unlock() {
+	if d.lock != nil {
+		_ = d.lock.Close()
+		d.lock = nil
+	}
+}
+
+func (d *Directory) make() error {
+	if info, err := d.FS.Stat(d.Path); err == nil {
+		if !info.IsDir() {
+			return &fs.PathError{Op: "mkdir", Path: d.Path, Err: errors.New("there is a file of that name")}
+		}
+		return nil
+	}
+	if err := d.FS.MkdirAll(d.Path); err != nil {
+		return err
+	}
+	return d.FS.SyncDir(filepath.Dir(d.Path))
+}
+
+func (d *Directory) read() error {
+	data, err := vfs.ReadFile(d.FS, filepath.Join(d.Path, metaPropertiesName))
+	switch {
+	case err == nil:
+		if d.meta, err = decodeMetaProperties(data); err != nil {
+			return fmt.Errorf("%s is refused: %w", filepath.Join(d.Path, metaPropertiesName), err)
+		}
+		d.hasMeta = true
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	for _, checkpoint := range []struct {
+		of   *OffsetCheckpoint
+		name string
+	}{{&d.RecoveryPoints, recoveryPointName}, {&d.StartOffsets, logStartName}, {&d.HighWatermarks, highWatermarkName}, {&d.CleanedOffsets, cleanedName}} {
+		path := filepath.Join(d.Path, checkpoint.name)
+		offsets, err := readOffsets(d.FS, path)
+		if errors.Is(err, errDamaged) {
+			// All are derived: without them more is recovered and cleaned, and a follower learns
+			// the rest from its leader.
+			d.Logger.Error("checkpoint damaged; setting it aside and recovering all logs without it", "path", path, "error", err)
+			d.onDamage()
+			offsets, err = offsetsByPartition{}, d.FS.Rename(path, path+damagedSuffix)
+		}
+		if err != nil {
+			return err
+		}
+		checkpoint.of.fs, checkpoint.of.path, checkpoint.of.offsets = d.FS, path, offsets
+		checkpoint.of.written = maps.Clone(offsets)
+	}
+	_, missing := d.FS.Stat(filepath.Join(d.Path, cleanShutdownName))
+	d.CleanShutdown = missing == nil
+	return d.list()
+}
+
+// list finds the partitions, and schedules the removal of files that unfinished deletions left.
+func (d *Directory) list() error {
+	entries, err := d.FS.List(d.Path)
+	if err != nil {
+		return err
+	}
+	d.Remover.fs, d.Remover.logger = d.FS, d.Logger
+	for _, entry := range entries {
+		if !entry.IsDir() {
+			continue
+		}
+		path := filepath.Join(d.Path, entry.Name())
+		switch tp, kind := parseDirName(entry.Name()); kind {
+		case dirPartition:
+			d.FoundLogs[tp] = path
+		case dirFuture:
+			d.FoundFutures = append(d.FoundFutures, FoundFuture{tp, path})
+		case dirDelete:
+			d.Remover.Schedule(path, 0)
+		case dirOther:
+			if strings.HasSuffix(entry.Name(), StraySuffix) {
+				d.Logger.Warn("a folder has records that are not part of a log; delete it when you no longer need them", "path", path)
+			} else if entry.Name() != clusterMetadataDirName { // in a container, the data of the ensemble's member
+				d.Logger.Warn("ignoring a directory of an unsupported feature", "path", path)
+			}
+		case dirForeign:
+			return fmt.Errorf("log directory %s contains %q, which is not a partition's directory: move it elsewhere, or set another log.dirs", d.Path, entry.Name())
+		}
+	}
+	return nil
+}
+
+// Discard renames a partition's folder for deletion, and has it removed after a delay.
+func (d *Directory) Discard(tp cluster.TopicPartition, path string, delayMs int64) error {
+	target := filepath.Join(d.Path, UniqueName(tp, deleteSuffix))
+	if err := d.FS.Rename(path, target); err != nil {
+		return d.Fail(err)
+	}
+	d.deletions.Store(true)
+	d.Remover.Schedule(target, delayMs)
+	return nil
+}
+
+// RemoveCleanMark removes the mark of a clean shutdown. If the process dies from now on, the next
+// start treats that as a crash.
+func (d *Directory) RemoveCleanMark() error {
+	if !d.CleanShutdown {
+		return nil
+	}
+	if err := d.FS.Remove(filepath.Join(d.Path, cleanShutdownName)); err != nil {
+		return err
+	}
+	return d.FS.SyncDir(d.Path)
+}
+
+// bind checks the directory's identity, and gives it one if it has none.
+func (d *Directory) bind(identity metaProperties) error {
+	if err := d.checkIdentity(identity); err != nil || d.hasMeta {
+		return err
+	}
+	if err := vfs.ReplaceFile(d.FS, filepath.Join(d.Path, metaPropertiesName), identity.encode(), true); err != nil {
+		return fmt.Errorf("log directory %s: write %s: %w", d.Path, metaPropertiesName, err)
+	}
+	d.meta, d.hasMeta = identity, true
+	return nil
+}
+
+func (d *Directory) checkIdentity(identity metaProperties) error {
+	if !d.hasMeta {
+		return nil
+	}
+	path := filepath.Join(d.Path, metaPropertiesName)
+	if identity.clusterID != "" && d.meta.clusterID != "" && d.meta.clusterID != identity.clusterID {
+		return fmt.Errorf("log directory %s belongs to cluster %s, not to %s: choose another log.dirs or zookeeper.connect (see %s)",
+			d.Path, d.meta.clusterID, identity.clusterID, path)
+	}
+	if identity.brokerID != cluster.NoBroker && d.meta.brokerID != cluster.NoBroker && d.meta.brokerID != identity.brokerID {
+		return fmt.Errorf("log directory %s belongs to broker %d, not to %d: set broker.id=%d or choose another log.dirs (see %s)",
+			d.Path, d.meta.brokerID, identity.brokerID, d.meta.brokerID, path)
+	}
+	return nil
+}
+
+func (d *Directory) Failure() error {
+	if broken := d.broken.Load(); broken != nil {
+		return *broken
+	}
+	return nil
+}
+
+// Fail marks the directory as failed until the process restarts. It returns the error for the
+// caller's response.
+func (d *Directory) Fail(cause error) error {
+	err := fmt.Errorf("commitlog: log directory %s failed: %w: %w", d.Path, cause, kerr.KafkaStorageError)
+	if d.broken.CompareAndSwap(nil, &err) {
+		d.Logger.Error("log directory failed; its partitions are offline until the broker restarts", "error", cause)
+		if d.onFailure != nil {
+			d.onFailure(d.Path, err)
+		}
+	}
+	return d.Failure()
+}
+
+// FoundFuture is the folder of a move that an earlier process has begun, of either kind of broker.
+type FoundFuture struct {
+	TP   cluster.TopicPartition
+	Path string
+}
+
+func (d *Directory) CheckNotCordoned() error {
+	if d.cordoned.Load() {
+		return fmt.Errorf("commitlog: log directory %s is in cordoned.log.dirs: %w", d.Path, kerr.InvalidReplicaAssignment)
+	}
+	return nil
+}
+
+// KeepAsStray keeps a future whose log is gone, because it may have the only copy of some records.
+func (d *Directory) KeepAsStray(found FoundFuture) {
+	stray := filepath.Join(d.Path, UniqueName(found.TP, StraySuffix))
+	if err := d.FS.Rename(found.Path, stray); err != nil {
+		_ = d.Fail(err)
+		return
+	}
+	d.Logger.Warn("the log of an unfinished move is gone; its incomplete copy is kept and not used", "path", stray)
+}
+
+// cleanMark is the content of .kafka_cleanshutdown, as Apache's broker writes it in ZooKeeper mode.
+const cleanMark = `{"version":0,"brokerEpoch":-1}`
+
+// MarkClean leaves the mark of a clean shutdown.
+func (d *Directory) MarkClean() error {
+	if err := vfs.WriteFile(d.FS, filepath.Join(d.Path, cleanShutdownName), []byte(cleanMark), true); err != nil {
+		return err
+	}
+	return d.FS.SyncDir(d.Path)
+}
+
+// HasForeignFolders reports whether a directory has the cache of tiered storage, or the state of a KRaft quorum.
+func HasForeignFolders(fsys vfs.FS, dir string) bool {
+	return slices.ContainsFunc([]string{remoteIndexCacheDirName, filepath.Join(clusterMetadataDirName, "quorum-state")}, func(name string) bool {
+		_, err := fsys.Stat(filepath.Join(dir, name))
+		return err == nil
+	})
+}

@@ -1,0 +1,56 @@
+package logdir
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"sync"
+
+	"understudy/internal/platform/vfs"
+)
+
+// Remover deletes files and directories some time later.
+type Remover struct {
+	fs     vfs.FS
+	logger *slog.Logger
+	nowMs  func() int64
+
+	mu    sync.Mutex
+	queue []removal
+}
+
+type removal struct {
+	path  string
+	dueMs int64
+}
+
+func (r *Remover) Schedule(path string, delayMs int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	due := int64(0)
+	if delayMs > 0 {
+		due = r.nowMs() + delayMs
+	}
+	r.queue = append(r.queue, removal{path, due})
+}
+
+// Run deletes the files and directories that are due.
+func (r *Remover) Run(nowMs int64) {
+	r.mu.Lock()
+	var due []string
+	kept := r.queue[:0]
+	for _, entry := range r.queue {
+		if entry.dueMs <= nowMs {
+			due = append(due, entry.path)
+		} else {
+			kept = append(kept, entry)
+		}
+	}
+	r.queue = kept
+	r.mu.Unlock()
+	for _, path := range due {
+		if err := r.fs.RemoveAll(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			r.logger.Warn("cannot delete files", "path", path, "error", err)
+		}
+	}
+}
