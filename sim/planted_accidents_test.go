@@ -50,7 +50,7 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "committed records are truncated without a copy",
-		Edits:   when(inLog+"aside.go", "t.From < committed", "false"),
+		Edits:   when(inLog+"truncatedcopies.go", "t.From < committed", "false"),
 		Test:    "internal/streaming/broker.TestCommittedRecordsAreKeptAside",
 		Because: "nobody can get them back, or learns of the loss",
 	},
@@ -69,7 +69,7 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a new partition's folder is not made",
-		Edits:   call(inLog+"manager.go", "error", "m.config.FS.MkdirAll(l.home.path())", "nil"),
+		Edits:   call(inLog+"manager.go", "error", "m.config.FS.MkdirAll(l.location.path())", "nil"),
 		Caught:  []string{"disk"},
 		Because: "a good disk is given up",
 	},

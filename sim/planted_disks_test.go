@@ -26,7 +26,7 @@ var diskBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a start removes a moved log's twin before the new name is synced",
-		Edits:   call(inLog+"duplicates.go", "error", "d.fs.SyncDir(d.path)", "nil"),
+		Edits:   call(inLog+"duplicates.go", "error", "d.FS.SyncDir(d.Path)", "nil"),
 		Caught:  []string{"committed-lost"},
 		Test:    "internal/streaming/commitlog.TestMoveSurvivesACrashAtEveryStep",
 		Because: "a power loss leaves the replica without a log",

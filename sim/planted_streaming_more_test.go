@@ -96,8 +96,8 @@ var moreStreamingBugs = []mutant.Bug{
 	},
 	{
 		Name: "producer snapshot after what is flushed",
-		Edits: append(expr(inLog+"flush.go", "l.home.filePath(offsetName(plan.target, snapshotSuffix))",
-			"l.home.filePath(offsetName(plan.target+1, snapshotSuffix))"),
+		Edits: append(expr(inLog+"flush.go", "l.location.filePath(offsetName(plan.target, snapshotSuffix))",
+			"l.location.filePath(offsetName(plan.target+1, snapshotSuffix))"),
 			stmt(inLog+"flush.go", "		l.producers.addSnapshot(plan.target)\n", "		l.producers.addSnapshot(plan.target + 1)\n")...),
 		Caught:  anything,
 		Because: "a batch is missing from the producers' state",

@@ -225,14 +225,14 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "flush without fsync",
-		Edits:   call(inLog+"home.go", "error", "syncCached(h.files, &s.log)", "nil"),
+		Edits:   call(inLog+"location.go", "error", "syncCached(h.files, &s.log)", "nil"),
 		Caught:  append([]string{"recovery", "read", "no-convergence", "disk", "panic"}, broken...),
 		Because: "records below the recovery point must be on the disk",
 	},
 	{
 		Name: "a truncation leaves the producers",
 		Edits: stmt(inLog+"truncate.go",
-			"	if err := w.reloadProducers(end); err != nil {\n		return w.home.fail(err)\n	}\n	return nil\n", "	return nil\n"),
+			"	if err := w.reloadProducers(end); err != nil {\n		return w.location.fail(err)\n	}\n	return nil\n", "	return nil\n"),
 		Caught:  append([]string{"producer-forgotten"}, broken...),
 		Because: "a retry is answered with the offset of another record",
 	},

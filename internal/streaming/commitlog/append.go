@@ -92,7 +92,7 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 			panic(fmt.Sprintf("commitlog: validated batch does not parse: %v", err))
 		}
 		if next > math.MaxInt64-cluster.Offset(valid.offsets) {
-			return AppendInfo{}, fmt.Errorf("commitlog: %s: no offsets are left: %w", l.home.tp, kerr.InvalidRecord)
+			return AppendInfo{}, fmt.Errorf("commitlog: %s: no offsets are left: %w", l.location.tp, kerr.InvalidRecord)
 		}
 		batch.SetBaseOffset(next)
 		batch.SetLeaderEpoch(options.LeaderEpoch)
@@ -100,7 +100,7 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 		rest = after
 	}
 	info.Last = next - 1
-	err := l.home.dir().ClaimSpace(len(data), l.home.purposeOf(options.Origin))
+	err := l.location.dir().ClaimSpace(len(data), l.location.purposeOf(options.Origin))
 	if err == nil {
 		err = l.writer.write(data, info.Last, valid.maxTimestamp, config, options.NowMs)
 	}
@@ -130,11 +130,11 @@ func (w *writer) checkProducer(batch record.Batch, config *LogConfig, options Ap
 	err = w.producers.table.Check(batch, producers.Append{FromClient: options.Origin == Client, Guard: options.Guard, Connection: options.Connection})
 	if options.Origin == Client && options.Repairable {
 		if d, may := w.producers.mayLack(batch.ProducerID(), err); may {
-			err = fmt.Errorf("damaged batches may hide records of producer %d: %w", batch.ProducerID(), w.home.damageError(d))
+			err = fmt.Errorf("damaged batches may hide records of producer %d: %w", batch.ProducerID(), w.location.damageError(d))
 		}
 	}
 	if err != nil {
-		return AppendInfo{}, false, fmt.Errorf("commitlog: append to %s: %w", w.home.tp, err)
+		return AppendInfo{}, false, fmt.Errorf("commitlog: append to %s: %w", w.location.tp, err)
 	}
 	return AppendInfo{}, false, nil
 }
@@ -156,7 +156,7 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 		}
 	}
 	if err != nil {
-		return AppendInfo{}, fmt.Errorf("commitlog: append to %s as follower: %w", l.home.tp, err)
+		return AppendInfo{}, fmt.Errorf("commitlog: append to %s as follower: %w", l.location.tp, err)
 	}
 	if valid > 0 && record.Batch(data).BaseOffset() < l.EndOffset() {
 		l.maintenance.Lock() // the log may have to be restarted
@@ -170,7 +170,7 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 	if valid == 0 {
 		return info, nil
 	}
-	if err := l.home.dir().ClaimSpace(valid, l.home.purposeOf(Replication)); err != nil {
+	if err := l.location.dir().ClaimSpace(valid, l.location.purposeOf(Replication)); err != nil {
 		return AppendInfo{}, err
 	}
 	expected := end
@@ -193,19 +193,19 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 		latest = info.LastLeaderEpoch
 	}
 	if gaps {
-		if err := l.writer.expectAtEnd(&l.checker.gaps, l.checker.expectGaps); err != nil {
-			return AppendInfo{}, l.home.fail(err)
+		if err := l.writer.markBeforeAppend(&l.checker.gaps, l.checker.allowGaps); err != nil {
+			return AppendInfo{}, l.location.fail(err)
 		}
 	}
 	if lower {
-		if err := l.writer.expectAtEnd(&l.checker.lowerEpochs, l.checker.expectLowerEpochs); err != nil {
-			return AppendInfo{}, l.home.fail(err)
+		if err := l.writer.markBeforeAppend(&l.checker.lowerEpochs, l.checker.allowLowerEpochs); err != nil {
+			return AppendInfo{}, l.location.fail(err)
 		}
 	}
 	info.Last = expected - 1
 	for data = data[:valid]; len(data) > 0; {
 		part, last := withinOneSegment(data)
-		if err := l.writer.write(part, last, maxTimestamp, l.home.config.Load(), l.home.nowMs()); err != nil {
+		if err := l.writer.write(part, last, maxTimestamp, l.location.config.Load(), l.location.nowMs()); err != nil {
 			return AppendInfo{}, err
 		}
 		data = data[len(part):]
@@ -230,7 +230,7 @@ func withinOneSegment(data []byte) (part []byte, last cluster.Offset) {
 // write appends checked batches with their final offsets to the log. Then it updates the indexes,
 // producers and epochs, and publishes the new end. If necessary, it rolls the segment first.
 func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, config *LogConfig, nowMs int64) error {
-	if err := w.home.failure(); err != nil { // it may have failed while this append waited
+	if err := w.location.failure(); err != nil { // it may have failed while this append waited
 		return err
 	}
 	w.endBare()
@@ -242,7 +242,7 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 		return err
 	}
 	if err := w.noteBatches(active, data, config, nowMs); err != nil {
-		return w.home.fail(err)
+		return w.location.fail(err)
 	}
 	size := active.size.Add(int64(len(data)))
 	w.dirty = true
@@ -261,23 +261,23 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 	w.unflushed += int64(len(data))
 	if w.unflushed >= w.flushBytes && !w.flushAsked {
 		w.flushAsked = true
-		w.home.background(choreFlush)
+		w.location.background(taskFlush)
 	}
 	return nil
 }
 
 func (w *writer) writeBytes(active *segment, data []byte) error {
-	file, err := w.home.files.acquire(&active.log)
+	file, err := w.location.files.acquire(&active.log)
 	if err != nil {
-		return w.home.fail(err)
+		return w.location.fail(err)
 	}
-	defer w.home.files.release(&active.log)
+	defer w.location.files.release(&active.log)
 	n, err := file.WriteAt(data, active.size.Load())
 	if vfs.IsFull(err) && file.Truncate(active.size.Load()) == nil {
-		return w.home.dir().NoteFull(err)
+		return w.location.dir().NoteFull(err)
 	}
 	if err != nil {
-		return w.home.fail(fmt.Errorf("write %d bytes to %s (wrote %d): %w", len(data), active.log.path(), n, err))
+		return w.location.fail(fmt.Errorf("write %d bytes to %s (wrote %d): %w", len(data), active.log.path(), n, err))
 	}
 	return nil
 }

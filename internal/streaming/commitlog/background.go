@@ -25,24 +25,24 @@ const (
 // recovery point, and both this broker and Apache's read later epochs from the batches.
 const newEpochsPerTick = 100
 
-// enqueue adds a chore for a log to the background work. The number of logs bounds the queue.
-func (m *Manager) enqueue(l *Log, what chore) {
-	if l.home.bare.Load() && what != choreSecure {
+// enqueue adds a task for a log to the background work. The number of logs bounds the queue.
+func (m *Manager) enqueue(l *Log, what task) {
+	if l.location.bare.Load() && what != taskCheckpoint {
 		return
 	}
 	m.work.Lock()
 	defer m.work.Unlock()
-	if what == choreNewEpoch {
+	if what == taskNewEpoch {
 		if m.work.newEpochs++; m.work.newEpochs > newEpochsPerTick {
 			return
 		}
-		what = choreFiles
+		what = taskFiles
 	}
-	m.work.chores[l] |= what
+	m.work.tasks[l] |= what
 	m.wake.Wake()
 }
 
-// runFlusher carries out the chores that logs ask for.
+// runFlusher carries out the tasks that logs ask for.
 func (m *Manager) runFlusher() {
 	for {
 		select {
@@ -50,13 +50,13 @@ func (m *Manager) runFlusher() {
 			return
 		case <-m.wake.Ready():
 		}
-		m.runChores()
+		m.runTasks()
 	}
 }
 
 // Background does the work that is due now, for a manager without goroutines (Config.Stepped).
 func (m *Manager) Background() {
-	m.runChores()
+	m.runTasks()
 	m.tick(&m.stepped)
 	m.mover.step(m.config.Now)
 	if m.config.Compact && m.stepped.due("compaction", m.config.Now(), m.cleaner.config.Backoff) {
@@ -64,54 +64,54 @@ func (m *Manager) Background() {
 	}
 }
 
-// tidyingHands is how many logs have their small files written at the same time. Each file is
+// writingThreads is how many logs have their small files written at the same time. Each file is
 // fsynced, and a file system commits concurrent fsyncs together. Written one at a time, the files
 // of a thousand new partitions take two thousand commits, and every client that creates a topic
 // waits for them.
-const tidyingHands = 32
+const writingThreads = 32
 
-// runChores writes small files and flushes logs. It flushes one log at a time, because all use the
+// runTasks writes small files and flushes logs. It flushes one log at a time, because all use the
 // same disk.
-func (m *Manager) runChores() {
+func (m *Manager) runTasks() {
 	m.work.Lock()
-	chores := m.work.chores
-	m.work.chores = make(map[*Log]chore)
+	tasks := m.work.tasks
+	m.work.tasks = make(map[*Log]task)
 	m.work.Unlock()
-	logs := slices.SortedFunc(maps.Keys(chores), func(a, b *Log) int { return a.home.tp.Compare(b.home.tp) })
-	m.tidyAll(logs, chores) // small files first: they are quick
+	logs := slices.SortedFunc(maps.Keys(tasks), func(a, b *Log) int { return a.location.tp.Compare(b.location.tp) })
+	m.writeAllPending(logs, tasks) // small files first: they are quick
 	for _, l := range logs {
 		if m.stopping() {
 			return
 		}
-		if l.Failed() == nil && chores[l]&(choreFlush|choreSecure) != 0 {
+		if l.Failed() == nil && tasks[l]&(taskFlush|taskCheckpoint) != 0 {
 			_ = l.Flush() // the failure is recorded and reported
 		}
 	}
 	for _, l := range logs {
-		if chores[l]&choreSecure != 0 {
+		if tasks[l]&taskCheckpoint != 0 {
 			_ = m.CheckpointHighWatermarks(nil)
 			return
 		}
 	}
 }
 
-func (m *Manager) tidyAll(logs []*Log, chores map[*Log]chore) {
+func (m *Manager) writeAllPending(logs []*Log, tasks map[*Log]task) {
 	var group errgroup.Group
-	group.SetLimit(tidyingHands)
+	group.SetLimit(writingThreads)
 	for _, l := range logs {
 		if m.stopping() {
 			break // a clean close does all of it
 		}
-		what := chores[l] & (choreFiles | choreTopicID)
+		what := tasks[l] & (taskFiles | taskTopicID)
 		if what == 0 {
 			continue
 		}
 		if m.config.Stepped {
-			l.tidy(what)
+			l.writePending(what)
 			continue
 		}
 		group.Go(func() error {
-			l.tidy(what) // a failure is recorded and reported
+			l.writePending(what) // a failure is recorded and reported
 			return nil
 		})
 	}
@@ -127,19 +127,19 @@ func (m *Manager) stopping() bool {
 	}
 }
 
-// tidy writes the small files. A deletion of the log waits for it.
-func (l *Log) tidy(what chore) {
+// writePending writes the small files. A deletion of the log waits for it.
+func (l *Log) writePending(what task) {
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	if l.Failed() != nil {
 		return
 	}
 	write := l.writeSmallFiles
-	if what == choreTopicID {
+	if what == taskTopicID {
 		write = l.writeTopicID
 	}
 	if err := write(false); err != nil {
-		_ = l.home.failUnlessFull(err) // the next flush writes them
+		_ = l.location.failUnlessFull(err) // the next flush writes them
 	}
 }
 
@@ -217,7 +217,7 @@ func (m *Manager) RunRetention() {
 	nowMs := m.nowMs()
 	for _, l := range m.All() {
 		if err := cmp.Or(l.deleteOld(nowMs), l.deleteDoubtfulCopies(nowMs)); err != nil {
-			m.logger.Warn("cannot delete old segments", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "error", err)
+			m.logger.Warn("cannot delete old segments", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "error", err)
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (m *Manager) flushByTime(nowMs int64) {
 		return
 	}
 	for _, l := range m.All() {
-		config := l.home.config.Load()
+		config := l.location.config.Load()
 		if !config.flushesByItself() {
 			continue
 		}
@@ -240,7 +240,7 @@ func (m *Manager) flushByTime(nowMs int64) {
 		l.writer.flushAsked = l.writer.flushAsked || ask
 		l.writer.Unlock()
 		if ask {
-			m.enqueue(l, choreFlush)
+			m.enqueue(l, taskFlush)
 		}
 	}
 }

@@ -9,8 +9,8 @@ package commitlog
 // newLogsPerTick is how many new logs get their files immediately.
 const newLogsPerTick = 100
 
-// furnishesNow reports whether the next new log gets its files immediately.
-func (m *Manager) furnishesNow() bool {
+// createsFilesNow reports whether the next new log gets its files immediately.
+func (m *Manager) createsFilesNow() bool {
 	m.work.Lock()
 	defer m.work.Unlock()
 	m.work.newLogs++
@@ -18,17 +18,17 @@ func (m *Manager) furnishesNow() bool {
 }
 
 // bareSegment returns the only segment of a bare log.
-func bareSegment(at *home) *segment {
+func bareSegment(at *location) *segment {
 	first := newSegment(at, 0)
 	first.startEmpty()
 	at.bare.Store(true)
 	return first
 }
 
-// furnish creates the files of a new log, unless its folder has had some. It leaves the indexes closed:
+// createFiles creates the files of a new log, unless its folder has had some. It leaves the indexes closed:
 // those of many new partitions would push the files in use out of the cache.
-func (l *loader) furnish() error {
-	if !l.home.bare.Swap(false) {
+func (l *loader) createFiles() error {
+	if !l.location.bare.Swap(false) {
 		return nil
 	}
 	s := l.published.active()
@@ -52,9 +52,9 @@ func (l *loader) furnish() error {
 // not written. The files of the segment are created when they are first used, the indexes by the
 // next flush at the latest. Until then, a recovery rebuilds them in any case.
 func (w *writer) endBare() {
-	if w.home.bare.Load() {
-		w.home.bare.Store(false)
-		w.home.background(choreTopicID)
+	if w.location.bare.Load() {
+		w.location.bare.Store(false)
+		w.location.background(taskTopicID)
 		w.checker.epochBegun()
 	}
 }

@@ -47,7 +47,7 @@ func TestBareLogHasNoFilesUntilItsFirstRecord(t *testing.T) {
 		t.Fatal(slice, err)
 	}
 	_ = slice.Close()
-	bare.Secure()
+	bare.ScheduleCheckpoint()
 	m.Background()
 	m.RunRetention()
 	if first, last := filesIn(t, fsys, m.All()[0]), filesIn(t, fsys, bare); len(first) != 5 || len(last) != 0 {

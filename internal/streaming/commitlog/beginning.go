@@ -15,7 +15,7 @@ import (
 
 // A log starts with its first segment. If the oldest files were deleted by hand, it would start later, and once it
 // leads, its followers would delete their copies, too. So a start looks for traces of earlier segments, and puts an
-// empty one with a Damage in their place. That is repaired like a hole. If no replica has the records, GiveUp ends it.
+// empty one with a Damage in their place. That is repaired like a hole. If no replica has the records, SkipLostBeginning ends it.
 //
 // Only a clean stop leaves the leader epochs up to date. After another, the log's own deletions can have left an earlier
 // epoch, so a start then asks for all traces: that epoch, and both indexes of the segment.
@@ -69,9 +69,9 @@ func LostBeginning(fsys vfs.FS, folder string, start cluster.Offset) (from, next
 	return max(base, start), first
 }
 
-// standInForBeginning puts a damaged, empty segment before the recovered ones if earlier ones are missing. It returns
+// addPlaceholderSegment puts a damaged, empty segment before the recovered ones if earlier ones are missing. It returns
 // the segments and the recovery point.
-func (l *loader) standInForBeginning(
+func (l *loader) addPlaceholderSegment(
 	segments []*segment, clean bool, start, recoveryPoint cluster.Offset,
 ) ([]*segment, cluster.Offset, error) {
 	base, first, lost := lostBeginning(l.found, l.checkpointed, start)
@@ -85,23 +85,23 @@ func (l *loader) standInForBeginning(
 		return segments, recoveryPoint, nil
 	}
 	var err error
-	if points := &l.home.dir().RecoveryPoints; points.OnDisk(l.home.tp) < first { // or a recovery would end the log at the gap
-		points.Set(l.home.tp, max(recoveryPoint, first))
+	if points := &l.location.dir().RecoveryPoints; points.OnDisk(l.location.tp) < first { // or a recovery would end the log at the gap
+		points.Set(l.location.tp, max(recoveryPoint, first))
 		err = points.Write(true)
 	}
-	s := newSegment(l.home, base)
+	s := newSegment(l.location, base)
 	if err == nil {
 		err = s.createFiles()
 	}
 	if err == nil { // after a power loss, the traces would not be enough
-		err = l.home.files.fs.SyncDir(l.home.path())
+		err = l.location.files.fs.SyncDir(l.location.path())
 	}
 	if err != nil {
-		s.forget()
+		s.markDeleted()
 		return segments, recoveryPoint, unlessFull(err)
 	}
-	missing := &survey{damaged: []Damage{{Path: s.log.path(), First: base, Next: first, Cause: errLostBeginning}}}
-	return slices.Insert(segments, 0, s), max(recoveryPoint, first), l.checker.adoptSurvey(s, missing, false)
+	missing := &segmentScan{damaged: []Damage{{Path: s.log.path(), First: base, Next: first, Cause: errLostBeginning}}}
+	return slices.Insert(segments, 0, s), max(recoveryPoint, first), l.checker.applyScan(s, missing, false)
 }
 
 // IsLostBeginning reports whether a damage is an empty segment at the start of the log.
@@ -109,10 +109,10 @@ func (r Repairer) IsLostBeginning(damage Damage) bool {
 	return damage.To == 0 && damage.First <= r.log.StartOffset()
 }
 
-// GiveUp lets the log start at a later offset, because no replica has the records before it. Truncations lists them.
-func (r Repairer) GiveUp(below cluster.Offset) error {
+// SkipLostBeginning lets the log start at a later offset, because no replica has the records before it. Truncations lists them.
+func (r Repairer) SkipLostBeginning(below cluster.Offset) error {
 	l := r.log
-	lost := Truncation{From: l.StartOffset(), End: below, Committed: below, TimeMs: l.home.nowMs()}
+	lost := Truncation{From: l.StartOffset(), End: below, Committed: below, TimeMs: l.location.nowMs()}
 	if lost.From >= below {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (r Repairer) GiveUp(below cluster.Offset) error {
 		return err
 	}
 	l.removed.add(lost)
-	l.home.dir().Logger.Error("no replica has the first records; the log starts after them", "topic", l.home.tp.Topic,
-		"partition", l.home.tp.Partition, "from", lost.From, "start", below)
+	l.location.dir().Logger.Error("no replica has the first records; the log starts after them", "topic", l.location.tp.Topic,
+		"partition", l.location.tp.Partition, "from", lost.From, "start", below)
 	return nil
 }

@@ -129,7 +129,7 @@ func (c *cleaner) due() []*cleaning {
 	now := c.m.config.Now()
 	var due []*cleaning
 	for _, l := range c.m.All() {
-		if !l.home.configured.Load() || !l.home.config.Load().Compact || l.Failed() != nil || c.leftAlone(l, now) {
+		if !l.location.configured.Load() || !l.location.config.Load().Compact || l.Failed() != nil || c.isPostponed(l, now) {
 			continue
 		}
 		if l.future.Load() != nil { // the move would have to copy the new segments
@@ -138,7 +138,7 @@ func (c *cleaner) due() []*cleaning {
 		cleaning, err := planCleaning(l, now.UnixMilli())
 		switch {
 		case err != nil:
-			c.leaveAlone(l, err)
+			c.postpone(l, err)
 		case cleaning.work.Due:
 			cleaning.cleaner = c
 			due = append(due, cleaning)
@@ -148,7 +148,7 @@ func (c *cleaner) due() []*cleaning {
 	return due
 }
 
-func (c *cleaner) leftAlone(l *Log, now time.Time) bool {
+func (c *cleaner) isPostponed(l *Log, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	until, known := c.uncleanable[l]
@@ -159,8 +159,8 @@ func (c *cleaner) leftAlone(l *Log, now time.Time) bool {
 	return known
 }
 
-func (c *cleaner) leaveAlone(l *Log, err error) {
-	if errors.Is(err, ErrSegmentsChanged) || errors.Is(err, errCleanerStopped) || isForgotten(err) || l.Failed() != nil {
+func (c *cleaner) postpone(l *Log, err error) {
+	if errors.Is(err, ErrSegmentsChanged) || errors.Is(err, errCleanerStopped) || isSegmentDeleted(err) || l.Failed() != nil {
 		return
 	}
 	pause := uncleanablePause
@@ -170,24 +170,24 @@ func (c *cleaner) leaveAlone(l *Log, err error) {
 	c.mu.Lock()
 	c.uncleanable[l] = c.m.config.Now().Add(pause)
 	c.mu.Unlock()
-	c.m.logger.Warn("cannot compact a log; it keeps old records until a later attempt succeeds", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	c.m.logger.Warn("cannot compact a log; it keeps old records until a later attempt succeeds", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
 		"retry", pause, "error", err)
 }
 
 func (c *cleaner) clean(cleaning *cleaning) {
 	began := c.m.config.Now()
 	if err := cleaning.run(); err != nil {
-		c.leaveAlone(cleaning.log, err)
+		c.postpone(cleaning.log, err)
 		return
 	}
-	c.m.logger.Info("log compacted", "topic", cleaning.log.home.tp.Topic, "partition", cleaning.log.home.tp.Partition,
+	c.m.logger.Info("log compacted", "topic", cleaning.log.location.tp.Topic, "partition", cleaning.log.location.tp.Partition,
 		"to", cleaning.work.End, "before", cleaning.before, "after", cleaning.after, "took", c.m.config.Now().Sub(began))
 }
 
 var errCleanerStopped = errors.New("the log cleaner was stopped")
 
-// turn is how long the cleaner works before it lets others use its processor.
-const turn = 50 * time.Microsecond
+// timeSlice is how long the cleaner works before it lets others use its processor.
+const timeSlice = 50 * time.Microsecond
 
 // pace delays the cleaning if it exceeds its rate, and lets others go first after each turn.
 func (c *cleaning) pace(bytes int) error {
@@ -199,7 +199,7 @@ func (c *cleaning) pace(bytes int) error {
 	case m.config.Stepped:
 	case wait > 0:
 		m.pause(wait)
-	case now.Sub(c.turnBegan) > turn:
+	case now.Sub(c.turnBegan) > timeSlice:
 		processor.Yield()
 		c.turnBegan = m.config.Now()
 	}
@@ -228,7 +228,7 @@ func planCleaning(l *Log, nowMs int64) (*cleaning, error) {
 	if err != nil {
 		return nil, err
 	}
-	policy := l.home.config.Load().Compaction
+	policy := l.location.config.Load().Compaction
 	described := make([]compaction.Segment, len(segments))
 	for i, s := range segments {
 		described[i] = compaction.Segment{Base: s.Base, Next: s.Next, Bytes: s.Size, LargestTimestampMs: s.LargestTimestampMs, FirstTimestampMs: record.NoTimestamp}
@@ -238,7 +238,7 @@ func planCleaning(l *Log, nowMs int64) (*cleaning, error) {
 			}
 		}
 	}
-	cleaned, _ := l.home.dir().CleanedOffsets.Get(l.home.tp)
+	cleaned, _ := l.location.dir().CleanedOffsets.Get(l.location.tp)
 	return &cleaning{log: l, segments: segments, described: described, work: compaction.Plan(policy, described, cleaned, nowMs)}, nil
 }
 
@@ -259,9 +259,9 @@ func (c *cleaning) run() error {
 		return err
 	}
 	c.work.End = reading.End
-	c.log.home.dir().CleanedOffsets.Set(c.log.home.tp, reading.End)
-	if err := c.log.home.dir().CleanedOffsets.Write(false); err != nil {
-		return c.log.home.failUnlessFull(err)
+	c.log.location.dir().CleanedOffsets.Set(c.log.location.tp, reading.End)
+	if err := c.log.location.dir().CleanedOffsets.Write(false); err != nil {
+		return c.log.location.failUnlessFull(err)
 	}
 	return nil
 }
@@ -324,8 +324,8 @@ func (c *cleaning) rewrite(reading *compaction.Reading) error {
 	if err != nil {
 		return err
 	}
-	config := c.log.home.config.Load()
-	nowMs := c.log.home.nowMs()
+	config := c.log.location.config.Load()
+	nowMs := c.log.location.nowMs()
 	horizonMs := nowMs + min(config.Compaction.DeleteRetentionMs, math.MaxInt64-nowMs)
 	filter := &compaction.Filter{
 		Keys: reading.Keys, End: reading.End, NowMs: nowMs, HorizonMs: horizonMs, LastBatches: last,
@@ -347,7 +347,7 @@ func (ps *Producers) lastBatches() (map[int64]compaction.LastBatch, error) {
 	ps.writing.Lock()
 	defer ps.writing.Unlock()
 	if len(ps.hidden) > 0 {
-		return nil, ps.home.damageError(ps.hidden[0])
+		return nil, ps.location.damageError(ps.hidden[0])
 	}
 	last := make(map[int64]compaction.LastBatch)
 	for _, producer := range ps.table.List() {

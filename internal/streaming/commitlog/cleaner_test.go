@@ -165,7 +165,7 @@ func TestCompactionGoesOnWithOtherLogs(t *testing.T) {
 	config.Stepped, config.Now, config.Compact, config.Logger = true, now.now, true, slog.New(slog.NewTextHandler(&output, nil))
 	m = openManager(t, config)
 	for partition, l := range logs {
-		reopened, err := m.GetOrCreate(l.home.tp, cluster.TopicID{1}, smallSegments(), true)
+		reopened, err := m.GetOrCreate(l.location.tp, cluster.TopicID{1}, smallSegments(), true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -194,7 +194,7 @@ func TestTruncationLowersTheCleanedOffset(t *testing.T) {
 	}
 	m.Background()
 	m.Compact()
-	if cleaned, _ := l.home.dir().CleanedOffsets.Get(l.home.tp); cleaned < 50 {
+	if cleaned, _ := l.location.dir().CleanedOffsets.Get(l.location.tp); cleaned < 50 {
 		t.Fatalf("cleaned up to %d", cleaned)
 	}
 	if err := l.TruncateTo(20); err != nil {
@@ -261,7 +261,7 @@ func TestRecoveryOfACompactedLogKeepsAllRecords(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		nameAsApache(t, killed, l.home.path())
+		nameAsApache(t, killed, l.location.path())
 		l = openLog(t, steppedCleaner(t, killed, now), smallSegments())
 		if got := readValues(t, l, 0, l.EndOffset(), 1000); !slices.Equal(got, want) {
 			t.Errorf("without %s %d records are left of %d", lost, len(got), len(want))

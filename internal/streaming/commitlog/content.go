@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"io"
+
 	"understudy/internal/streaming/cluster"
 )
 
@@ -12,7 +13,7 @@ type segmentContent interface {
 	// length returns the number of valid bytes. For the active segment, readers use view.limit.
 	length() int64
 	// open makes the batches readable until their release, even if the segment is deleted. After
-	// that deletion, the error is errForgotten.
+	// that deletion, the error is errSegmentDeleted.
 	open() (batchFile, error)
 
 	// The look-ups return an index entry from which to scan, or the segment's beginning.

@@ -74,12 +74,12 @@ func decodeEpochBegin(data []byte) (EpochBegin, error) {
 func (l *Log) EpochBegin() (begin EpochBegin, ok bool) {
 	l.begin.Lock()
 	defer l.begin.Unlock()
-	l.begin.loadLocked(l.home)
+	l.begin.loadLocked(l.location)
 	return l.begin.latest, l.begin.latest.Epoch != cluster.NoLeaderEpoch
 }
 
 // loadLocked reads the file when it is first needed.
-func (b *epochBegin) loadLocked(h *home) {
+func (b *epochBegin) loadLocked(h *location) {
 	if b.read {
 		return
 	}
@@ -103,23 +103,23 @@ func (l *Log) NoteEpochBegin(begin EpochBegin, durable bool) error {
 	if err := l.Failed(); err != nil { // a deletion waits for the lock: nothing is written into the next log of this name
 		return err
 	}
-	l.begin.loadLocked(l.home)
+	l.begin.loadLocked(l.location)
 	if begin.Epoch <= l.begin.latest.Epoch {
 		return nil // a later note was written first
 	}
-	path := l.home.filePath(epochBeginName)
+	path := l.location.filePath(epochBeginName)
 	write := func() error {
 		if durable {
-			return vfs.ReplaceFile(l.home.files.fs, path, begin.encode(), true)
+			return vfs.ReplaceFile(l.location.files.fs, path, begin.encode(), true)
 		}
 		temporary := path + ".tmp"
-		if err := vfs.WriteFile(l.home.files.fs, temporary, begin.encode(), false); err != nil {
+		if err := vfs.WriteFile(l.location.files.fs, temporary, begin.encode(), false); err != nil {
 			return err
 		}
-		return l.home.files.fs.Rename(temporary, path)
+		return l.location.files.fs.Rename(temporary, path)
 	}
 	if err := write(); err != nil {
-		return l.home.fail(fmt.Errorf("write %s: %w", path, err))
+		return l.location.fail(fmt.Errorf("write %s: %w", path, err))
 	}
 	l.begin.latest = begin
 	return nil

@@ -9,8 +9,8 @@ import (
 )
 
 // rebuildEpochs rebuilds the epoch cache from the headers of all batches. If epochs decrease between
-// batches that passed a survey, the log is peculiar, and not damaged.
-func (c *checker) rebuildEpochs() error { return c.surveying(c.readEpochs) }
+// batches that passed a scan, the epochs were written like that, and the log is not damaged.
+func (c *checker) rebuildEpochs() error { return c.retryAfterScan(c.readEpochs) }
 
 func (c *checker) readEpochs() error {
 	c.epochs.clear()
@@ -22,7 +22,7 @@ func (c *checker) readEpochs() error {
 				end = header.BaseOffset()
 			}
 			if epoch := header.LeaderEpoch(); epoch >= 0 && epoch < c.epochs.latest() {
-				if err := c.expectLowerEpochs(); err != nil {
+				if err := c.allowLowerEpochs(); err != nil {
 					return err
 				}
 			}
@@ -41,7 +41,7 @@ func (c *checker) readEpochs() error {
 // checkEpochs compares the epoch cache with the batches where its epochs begin. Truncation depends
 // on it, and a checkpoint with a wrong digit still parses.
 func (c *checker) checkEpochs() error {
-	if c.lowerEpochs.possible.Load() {
+	if c.lowerEpochs.exists.Load() {
 		return nil // the cache says nothing of the batches before the last decrease
 	}
 	start, end := c.published.start, c.published.end
@@ -61,7 +61,7 @@ func (c *checker) checkEpochs() error {
 			continue
 		}
 		// Perhaps a batch is wrong, and not the checkpoint.
-		if err := c.surveyAgain(s); err != nil {
+		if err := c.rescan(s); err != nil {
 			return err
 		}
 		if _, agrees, err = c.epochAgrees(offset); err != nil {
@@ -70,9 +70,9 @@ func (c *checker) checkEpochs() error {
 		if agrees {
 			continue
 		}
-		c.home.dir().Logger.Warn("leader epoch checkpoint contradicts the batches; rebuilding it from them", "topic", c.home.tp.Topic,
-			"partition", c.home.tp.Partition, "offset", offset, "epoch", c.epochs.forOffset(offset))
-		c.home.figures.rebuilt(damagedCheckpoint)
+		c.location.dir().Logger.Warn("leader epoch checkpoint contradicts the batches; rebuilding it from them", "topic", c.location.tp.Topic,
+			"partition", c.location.tp.Partition, "offset", offset, "epoch", c.epochs.forOffset(offset))
+		c.location.metrics.rebuilt(damagedCheckpoint)
 		if err := c.rebuildEpochs(); err != nil {
 			return err
 		}
@@ -113,10 +113,10 @@ func (c *checker) epochAgrees(offset cluster.Offset) (s *segment, agrees bool, e
 	return s, agrees, err
 }
 
-// reconcileEpochs corrects the epoch cache after a survey of a segment without damage. If the cache
+// reconcileEpochs corrects the epoch cache after a scan of a segment without damage. If the cache
 // contradicts the batches, it was read from a damaged checkpoint.
-func (c *checker) reconcileEpochs(found *survey) error {
-	if c.lowerEpochs.possible.Load() {
+func (c *checker) reconcileEpochs(found *segmentScan) error {
+	if c.lowerEpochs.exists.Load() {
 		return nil
 	}
 	for _, b := range found.batches {
@@ -124,12 +124,12 @@ func (c *checker) reconcileEpochs(found *survey) error {
 			continue // the cache begins at the start
 		}
 		if known := c.epochs.forOffset(max(b.base, c.published.start)); b.epoch >= 0 && known != b.epoch {
-			c.home.dir().Logger.Warn("leader epoch checkpoint contradicts the batches; rebuilding it from them", "topic", c.home.tp.Topic,
-				"partition", c.home.tp.Partition, "offset", b.base, "checkpoint", known, "batch", b.epoch)
-			c.home.figures.rebuilt(damagedCheckpoint)
+			c.location.dir().Logger.Warn("leader epoch checkpoint contradicts the batches; rebuilding it from them", "topic", c.location.tp.Topic,
+				"partition", c.location.tp.Partition, "offset", b.base, "checkpoint", known, "batch", b.epoch)
+			c.location.metrics.rebuilt(damagedCheckpoint)
 			err := c.rebuildEpochs()
 			c.epochs.truncateFromStart(c.published.start)
-			c.home.background(choreFiles)
+			c.location.background(taskFiles)
 			return err
 		}
 	}
@@ -141,7 +141,7 @@ func (c *checker) learnEpochs(data []byte) {
 	start := c.published.start
 	for batch := range record.All(data) {
 		if batch.LastOffset() >= start && c.epochs.learn(batch.LeaderEpoch(), max(batch.BaseOffset(), start)) {
-			c.home.background(choreFiles)
+			c.location.background(taskFiles)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (h *epochHistory) extend(entries []epochEntry, start cluster.Offset) {
 		if e.start >= start || i+1 < len(entries) && entries[i+1].start <= h.end {
 			continue
 		}
-		if n := len(epochs); n > 0 && e.epoch < epochs[n-1].epoch { // see peculiarity
+		if n := len(epochs); n > 0 && e.epoch < epochs[n-1].epoch { // see markerFile
 			epochs = nil
 		}
 		if n := len(epochs); n == 0 || e.epoch > epochs[n-1].epoch {
@@ -114,7 +114,7 @@ func (l *Log) AdoptHistory(leader cluster.LogTail) {
 	l.epochs.Lock()
 	l.epochs.history = history
 	l.epochs.Unlock()
-	l.home.background(choreFiles)
+	l.location.background(taskFiles)
 }
 
 // cutHistory forgets the offsets from end on.
@@ -136,7 +136,7 @@ func (c *checker) writeHistory() error {
 	}
 	data := history.tail().Encode()
 	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli))
-	err := vfs.ReplaceFile(c.home.files.fs, c.home.filePath(epochHistoryName), data, false)
+	err := vfs.ReplaceFile(c.location.files.fs, c.location.filePath(epochHistoryName), data, false)
 	if err != nil {
 		c.epochs.Lock()
 		c.epochs.history.dirty = true
@@ -150,14 +150,14 @@ func (l *loader) loadHistory() {
 	if !slices.ContainsFunc(l.found, func(entry fs.DirEntry) bool { return entry.Name() == epochHistoryName }) {
 		return
 	}
-	path := l.home.filePath(epochHistoryName)
-	data, err := vfs.ReadFile(l.home.files.fs, path)
+	path := l.location.filePath(epochHistoryName)
+	data, err := vfs.ReadFile(l.location.files.fs, path)
 	size := len(data) - crc32.Size
 	if err == nil && (size < 0 || binary.BigEndian.Uint32(data[size:]) != crc32.Checksum(data[:size], castagnoli)) {
 		err = errors.New("wrong checksum")
 	}
 	if err != nil {
-		l.home.dir().Logger.Warn("leader-epoch-history unreadable; ignoring it", "path", path, "error", err)
+		l.location.dir().Logger.Warn("leader-epoch-history unreadable; ignoring it", "path", path, "error", err)
 		return
 	}
 	l.epochs.history = historyOf(cluster.DecodeLogTail(data[:size]))

@@ -28,7 +28,7 @@ func TestEpochHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	start, path := l.StartOffset(), l.home.filePath(epochHistoryName)
+	start, path := l.StartOffset(), l.location.filePath(epochHistoryName)
 	check := func(when string, l *Log, known bool) {
 		t.Helper()
 		for asked := range cluster.LeaderEpoch(2 * epochs) {

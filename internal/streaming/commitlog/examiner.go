@@ -8,7 +8,7 @@ import (
 // examiner finds out what is wrong with a segment that a read or the scrubber suspects, while the
 // log is in use. It reads without a lock, and takes the writer's lock to adopt the result.
 type examiner struct {
-	home      *home
+	location  *location
 	published *segmentSet
 	checker   *checker
 	writer    *writer
@@ -17,14 +17,14 @@ type examiner struct {
 // examinationAttempts is how often work begins again because the log has changed under it.
 const examinationAttempts = 5
 
-// examining runs f. If f found something wrong with a segment, it examines the segment and runs f
+// retryAfterScan runs f. If f found something wrong with a segment, it examines the segment and runs f
 // again, which now knows the damage. It also runs f again whenever f met a segment that was deleted
 // or replaced since f listed the segments. f holds none of the log's locks when it returns.
-func (e *examiner) examining(f func() error) error {
+func (e *examiner) retryAfterScan(f func() error) error {
 	var examined *segment
 	for {
 		err := f()
-		if isForgotten(err) && e.home.failure() == nil {
+		if isSegmentDeleted(err) && e.location.failure() == nil {
 			e.awaitWriter()
 			continue
 		}
@@ -32,7 +32,7 @@ func (e *examiner) examining(f func() error) error {
 		if s == nil || s == examined {
 			return err
 		}
-		if err := e.examine(s); err != nil && !isForgotten(err) { // deleted or replaced since then
+		if err := e.examine(s); err != nil && !isSegmentDeleted(err) { // deleted or replaced since then
 			return err
 		}
 		examined = s
@@ -48,38 +48,38 @@ func (e *examiner) examine(s *segment) error {
 		e.writer.Unlock()
 		at := slices.Index(now.segments, s)
 		if at < 0 {
-			return errForgotten
+			return errSegmentDeleted
 		}
-		found, err := e.checker.survey(s, now.limit(at), now.endOf(at))
+		found, err := e.checker.scanSegment(s, now.limit(at), now.endOf(at))
 		if err != nil {
 			return err
 		}
 		if e.checker.mustReachNext(now, at) {
 			found.addMissingEnd(s, now.endOf(at))
 		}
-		done, err := e.conclude(s, found, truncations)
+		done, err := e.apply(s, found, truncations)
 		if done || err != nil {
 			return err
 		}
 	}
-	return e.home.storageError(fmt.Errorf("%s changes too fast to be examined", s.log.path()))
+	return e.location.storageError(fmt.Errorf("%s changes too fast to be examined", s.log.path()))
 }
 
-// conclude adopts the result of a survey, unless the log was truncated in the meantime.
-func (e *examiner) conclude(s *segment, found *survey, truncations uint64) (done bool, err error) {
+// apply adopts the result of a scan, unless the log was truncated in the meantime.
+func (e *examiner) apply(s *segment, found *segmentScan, truncations uint64) (done bool, err error) {
 	e.writer.Lock()
 	defer e.writer.Unlock()
 	if truncations != e.writer.truncations {
 		return false, nil
 	}
 	if !slices.Contains(e.published.segments, s) {
-		return false, errForgotten
+		return false, errSegmentDeleted
 	}
-	if err := e.checker.adoptSurvey(s, found, s == e.published.active()); err != nil {
-		return false, e.home.fail(err)
+	if err := e.checker.applyScan(s, found, s == e.published.active()); err != nil {
+		return false, e.location.fail(err)
 	}
 	e.published.hints.clear()
-	s.endChecked.Store(s.endChecked.Load() || e.home.configured.Load())
+	s.endChecked.Store(s.endChecked.Load() || e.location.configured.Load())
 	if len(found.damaged) == 0 {
 		return true, e.checker.reconcileEpochs(found)
 	}

@@ -39,13 +39,13 @@ type cachedFile struct {
 	opening    sync.Mutex // held while a goroutine opens the file, so that others wait for it
 	file       vfs.File   // nil while closed
 	holders    int
-	forgotten  bool
+	deleted    bool
 	prev, next *cachedFile // in the idle ring; nil outside
 }
 
-// errForgotten says that the file was deleted or replaced. A caller that found it in an older list
+// errSegmentDeleted says that the file was deleted or replaced. A caller that found it in an older list
 // of segments must read the list again.
-var errForgotten = fmt.Errorf("commitlog: segment was deleted: %w", fs.ErrNotExist)
+var errSegmentDeleted = fmt.Errorf("commitlog: segment was deleted: %w", fs.ErrNotExist)
 
 func newFileCache(fsys vfs.FS, max int) *fileCache {
 	cache := &fileCache{fs: fsys, max: max}
@@ -70,10 +70,10 @@ func (c *fileCache) acquire(f *cachedFile) (vfs.File, error) {
 		return nil, err
 	}
 	c.mu.Lock()
-	if f.forgotten {
+	if f.deleted {
 		c.mu.Unlock()
 		_ = file.Close()
-		return nil, errForgotten
+		return nil, errSegmentDeleted
 	}
 	f.file, f.holders = file, 1
 	c.mu.open++
@@ -104,8 +104,8 @@ func (c *fileCache) closeIdle() int {
 func (c *fileCache) hold(f *cachedFile) (vfs.File, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f.forgotten {
-		return nil, errForgotten
+	if f.deleted {
+		return nil, errSegmentDeleted
 	}
 	if f.file == nil {
 		return nil, nil
@@ -120,7 +120,7 @@ func (c *fileCache) release(f *cachedFile) {
 	var victims []vfs.File
 	f.holders--
 	if f.holders == 0 {
-		if f.forgotten {
+		if f.deleted {
 			victims = append(victims, f.file)
 			f.file = nil
 			c.mu.open--
@@ -135,15 +135,15 @@ func (c *fileCache) release(f *cachedFile) {
 	closeFiles(victims)
 }
 
-// forget makes further acquires fail. The file is closed when its last holder releases it. forget
+// markDeleted makes further acquires fail. The file is closed when its last holder releases it. forget
 // waits for an open in progress: afterwards no caller opens the file, and so creates it, and the
 // file can be renamed or removed.
-func (c *fileCache) forget(f *cachedFile) {
+func (c *fileCache) markDeleted(f *cachedFile) {
 	f.opening.Lock()
 	defer f.opening.Unlock()
 	c.mu.Lock()
 	var victims []vfs.File
-	f.forgotten = true
+	f.deleted = true
 	if f.file != nil && f.holders == 0 {
 		c.unlinkLocked(f)
 		victims = append(victims, f.file)
@@ -154,10 +154,10 @@ func (c *fileCache) forget(f *cachedFile) {
 	closeFiles(victims)
 }
 
-func (c *fileCache) isForgotten(f *cachedFile) bool {
+func (c *fileCache) isDeleted(f *cachedFile) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return f.forgotten
+	return f.deleted
 }
 
 func (c *fileCache) unlinkLocked(f *cachedFile) {

@@ -26,28 +26,28 @@ func (l *Log) Flush() error {
 func (l *Log) flush(closing bool) error {
 	plan, err := l.planFlush(closing)
 	if err != nil {
-		return l.home.failUnlessFull(err)
+		return l.location.failUnlessFull(err)
 	}
 	if plan.nothing {
 		return l.smallFiles()
 	}
-	if err := l.home.syncSegments(plan.segments, true); err != nil {
-		return l.home.fail(err)
+	if err := l.location.syncSegments(plan.segments, true); err != nil {
+		return l.location.fail(err)
 	}
 	if plan.snapshot != nil {
-		path := l.home.filePath(offsetName(plan.target, snapshotSuffix))
-		if err := vfs.WriteFile(l.home.files.fs, path, plan.snapshot, true); err != nil {
-			return l.home.failUnlessFull(fmt.Errorf("write %s: %w", path, err))
+		path := l.location.filePath(offsetName(plan.target, snapshotSuffix))
+		if err := vfs.WriteFile(l.location.files.fs, path, plan.snapshot, true); err != nil {
+			return l.location.failUnlessFull(fmt.Errorf("write %s: %w", path, err))
 		}
 		l.writer.Lock() // a truncation must find the file, even if the rest has no room
 		l.producers.addSnapshot(plan.target)
 		l.writer.Unlock()
 	}
 	if err := l.writeSmallFiles(true); err != nil {
-		return l.home.failUnlessFull(err)
+		return l.location.failUnlessFull(err)
 	}
 	if err := l.writer.syncNames(); err != nil {
-		return l.home.fail(err)
+		return l.location.fail(err)
 	}
 	l.finishFlush(plan, closing)
 	return nil
@@ -55,7 +55,7 @@ func (l *Log) flush(closing bool) error {
 
 func (l *Log) smallFiles() error {
 	if err := l.writeSmallFiles(true); err != nil {
-		return l.home.failUnlessFull(err)
+		return l.location.failUnlessFull(err)
 	}
 	return nil
 }
@@ -101,10 +101,10 @@ func (l *Log) planFlush(closing bool) (flushPlan, error) {
 // syncNames makes the names in the partition's directory durable, and the directory's own name. The
 // caller does not hold the writer's lock.
 func (w *writer) syncNames() error {
-	at := w.home.folder.Load()
-	err := w.home.files.fs.SyncDir(at.path)
+	at := w.location.folder.Load()
+	err := w.location.files.fs.SyncDir(at.path)
 	w.Lock()
-	known, moved := w.namesSynced, w.home.folder.Load() != at
+	known, moved := w.namesSynced, w.location.folder.Load() != at
 	w.Unlock()
 	if moved {
 		return nil // the move has synced all names
@@ -112,7 +112,7 @@ func (w *writer) syncNames() error {
 	if known || err != nil {
 		return err
 	}
-	if err := w.home.files.fs.SyncDir(at.dir.Path); err != nil {
+	if err := w.location.files.fs.SyncDir(at.dir.Path); err != nil {
 		return err
 	}
 	w.Lock()
@@ -134,7 +134,7 @@ func (l *Log) finishFlush(plan flushPlan, closing bool) {
 	l.writer.recoveryPoint = max(l.writer.recoveryPoint, plan.target)
 	truncations := l.writer.truncations
 	l.writer.Unlock()
-	l.home.dir().RecoveryPoints.Set(l.home.tp, plan.target)
+	l.location.dir().RecoveryPoints.Set(l.location.tp, plan.target)
 	l.synced.raise(plan.target, truncations)
 }
 
@@ -159,18 +159,18 @@ func (l *Log) SyncTo(offset cluster.Offset) error { return l.synced.await(offset
 // SyncInTurn is SyncTo for a log with many producers. It may first wait for other logs of the
 // directory. The fsync then also covers the records that arrive in the meantime.
 func (l *Log) SyncInTurn(offset cluster.Offset) error {
-	return l.synced.await(offset, &l.home.dir().SyncQueue)
+	return l.synced.await(offset, &l.location.dir().SyncQueue)
 }
 
 func (s *syncer) await(offset cluster.Offset, turns *logdir.SyncQueue) error {
 	s.Lock()
 	defer s.Unlock()
 	for s.offset < offset {
-		if err := s.writer.home.failure(); err != nil {
+		if err := s.writer.location.failure(); err != nil {
 			return err
 		}
 		if end := s.writer.published.view().end; end < offset {
-			return fmt.Errorf("commitlog: sync %s to %d: it ends at %d", s.writer.home.tp, offset, end)
+			return fmt.Errorf("commitlog: sync %s to %d: it ends at %d", s.writer.location.tp, offset, end)
 		}
 		if s.running {
 			s.turn.Wait()
@@ -210,7 +210,7 @@ func (s *syncer) syncInTurn(turns *logdir.SyncQueue) (end cluster.Offset, trunca
 		unsynced = max(now.activeSize-s.size, 0)
 	}
 	defer turns.End(turns.Begin(unsynced))
-	if err := s.writer.home.failure(); err != nil { // another log's fsync, while this one waited
+	if err := s.writer.location.failure(); err != nil { // another log's fsync, while this one waited
 		return 0, 0, err
 	}
 	now = s.writer.published.view()
@@ -232,14 +232,14 @@ func (w *writer) syncData() (end cluster.Offset, truncations uint64, err error) 
 		}
 	}
 	w.Unlock()
-	if err := w.home.syncSegments(segments, false); err != nil {
-		return 0, 0, w.home.fail(err)
+	if err := w.location.syncSegments(segments, false); err != nil {
+		return 0, 0, w.location.fail(err)
 	}
 	if named {
 		return end, truncations, nil
 	}
 	if err := w.syncNames(); err != nil {
-		return 0, 0, w.home.fail(err)
+		return 0, 0, w.location.fail(err)
 	}
 	w.Lock()
 	defer w.Unlock()

@@ -52,7 +52,7 @@ func syncInTurn(t *testing.T, failing bool) {
 	}
 	last := logs[1]
 	mustAppend(t, last, batchOf(t, record.DefaultOptions(), 1, "while it waits"))
-	if _, began := synced.Load(last.home.filePath(offsetName(0, logSuffix))); began {
+	if _, began := synced.Load(last.location.filePath(offsetName(0, logSuffix))); began {
 		t.Fatal("large fsyncs side by side")
 	}
 	if failing {
@@ -61,7 +61,7 @@ func syncInTurn(t *testing.T, failing bool) {
 	}
 	close(disk)
 	synctest.Wait()
-	_, began := synced.Load(last.home.filePath(offsetName(0, logSuffix)))
+	_, began := synced.Load(last.location.filePath(offsetName(0, logSuffix)))
 	if began == failing {
 		t.Errorf("fsync of the log that waited: %v", began)
 	}

@@ -92,7 +92,7 @@ func (f *future) step(bytes int64) error {
 // begin writes the topic's id, so that the copy is never taken for that of another topic of the same name.
 func (f *future) begin() error {
 	id := f.log.TopicID()
-	if f.begun || id.IsZero() || f.log.home.bare.Load() {
+	if f.begun || id.IsZero() || f.log.location.bare.Load() {
 		return nil
 	}
 	f.begun = true
@@ -202,7 +202,7 @@ func (f *future) copyBatches(c *segmentCopy, to int64) error {
 // copyCompanions copies what the segment's other files have gained. Without an edit, they only grow or disappear.
 func (f *future) copyCompanions(c *segmentCopy) error {
 	for _, suffix := range companionSuffixes {
-		info, err := f.dir.FS.Stat(f.log.home.filePath(offsetName(c.of.base, suffix)))
+		info, err := f.dir.FS.Stat(f.log.location.filePath(offsetName(c.of.base, suffix)))
 		if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < c.sizes[suffix] {
 			if err := f.removeFile(c, suffix); err != nil {
 				return err
@@ -225,7 +225,7 @@ func (f *future) extend(c *segmentCopy, suffix string, size int64) error {
 		return nil
 	}
 	c.sizes[suffix] = from
-	if err := f.copyFile(f.log.home.filePath(offsetName(c.of.base, suffix)), f.pathOf(c, suffix), from, size); err != nil {
+	if err := f.copyFile(f.log.location.filePath(offsetName(c.of.base, suffix)), f.pathOf(c, suffix), from, size); err != nil {
 		return err
 	}
 	c.sizes[suffix] = size
@@ -314,7 +314,7 @@ func (f *future) copyFolders() error {
 
 // copySmallFiles copies the files that belong to no segment.
 func (f *future) copySmallFiles() error {
-	entries, err := f.dir.FS.List(f.log.home.path())
+	entries, err := f.dir.FS.List(f.log.location.path())
 	if err != nil {
 		return err
 	}
@@ -328,7 +328,7 @@ func (f *future) copySmallFiles() error {
 		leftOver := slices.Contains([]string{deletedSuffix, cleanedSuffix, ".tmp"}, filepath.Ext(entry.Name()))
 		return leftOver || copied[entry.Name()]
 	})
-	return f.copyFiles(entries, f.log.home.path(), f.path)
+	return f.copyFiles(entries, f.log.location.path(), f.path)
 }
 
 // copyFiles copies the files among the entries of a folder, and syncs their names.

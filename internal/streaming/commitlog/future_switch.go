@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/commitlog/logdir"
 )
@@ -46,7 +47,7 @@ func (f *future) takeOver(lagMax int64) error {
 	if err := f.complete(now); err != nil {
 		return err
 	}
-	old := l.home.folder.Load()
+	old := l.location.folder.Load()
 	if err := f.rename(old); err != nil {
 		return err
 	}
@@ -79,9 +80,9 @@ func (f *future) complete(now view) error {
 		return err
 	}
 	l.checkpointHighWatermark(l.HighWatermark())
-	originals := l.home.dir().Checkpoints()
+	originals := l.location.dir().Checkpoints()
 	for i, checkpoint := range f.dir.Checkpoints() {
-		checkpoint.CopyFrom(l.home.tp, originals[i])
+		checkpoint.CopyFrom(l.location.tp, originals[i])
 		if err := checkpoint.Write(false); err != nil {
 			return f.failed(err)
 		}
@@ -91,7 +92,7 @@ func (f *future) complete(now view) error {
 
 // rename does steps 2 and 3. After an error the log continues in its old folder.
 func (f *future) rename(old *folder) error {
-	fsys, h := f.dir.FS, f.log.home
+	fsys, h := f.dir.FS, f.log.location
 	mark := func(folder, name string) error {
 		return cmp.Or(vfs.WriteFile(fsys, filepath.Join(folder, name), nil, false), fsys.SyncDir(folder))
 	}
@@ -117,17 +118,17 @@ func (f *future) rename(old *folder) error {
 // publish has the log use its new folder.
 func (f *future) publish(old *logdir.Directory, now view) {
 	l := f.log
-	l.home.settle(f.dir)
+	l.location.setDir(f.dir)
 	fresh := make([]*segment, len(now.segments))
 	for i, s := range now.segments {
-		fresh[i] = s.moved(l.home)
+		fresh[i] = s.moved(l.location)
 	}
 	l.published.Lock()
 	l.published.segments = fresh
 	l.published.Unlock()
 	l.published.hints.clear()
 	for _, s := range now.segments {
-		s.forget()
+		s.markDeleted()
 	}
 	l.writer.namesSynced = true
 	l.removed.Lock()
@@ -135,12 +136,11 @@ func (f *future) publish(old *logdir.Directory, now view) {
 	l.removed.Unlock()
 	old.LogCount.Add(-1)
 	l.future.Store(nil)
-
 }
 
 // dropOriginal does step 4. Failures are recorded and reported.
 func (f *future) dropOriginal(old *folder) {
-	fsys, h := f.dir.FS, f.log.home
+	fsys, h := f.dir.FS, f.log.location
 	err := old.dir.Discard(h.tp, old.path, h.config.Load().FileDeleteDelayMs)
 	if err == nil {
 		if err = fsys.SyncDir(old.dir.Path); err != nil {
@@ -159,7 +159,7 @@ func (f *future) dropOriginal(old *folder) {
 }
 
 // removeMoveMarks is called before a log is loaded, and so changes. It returns the other entries of its folder.
-func (h *home) removeMoveMarks(entries []fs.DirEntry) ([]fs.DirEntry, error) {
+func (h *location) removeMoveMarks(entries []fs.DirEntry) ([]fs.DirEntry, error) {
 	var err error
 	entries = slices.DeleteFunc(entries, func(entry fs.DirEntry) bool {
 		marked := entry.Name() == moveSourceName || entry.Name() == moveTargetName
@@ -181,7 +181,7 @@ func (m *Manager) resumeMoves() {
 			case l == nil && m.dirs.MayBeOffline(found.TP) != nil:
 			case l == nil:
 				d.KeepAsStray(found)
-			case d.Discard(found.TP, found.Path, 0) == nil && l.home.dir() != d && l.future.Load() == nil:
+			case d.Discard(found.TP, found.Path, 0) == nil && l.location.dir() != d && l.future.Load() == nil:
 				d.Remover.Run(0) // the new copy needs the room
 				_ = m.beginMoveLocked(l, d)
 			}

@@ -69,7 +69,7 @@ func FuzzSegment(f *testing.F) {
 		l := openLog(t, m, DefaultLogConfig())
 		_ = m.Close(clean)
 		for suffix, data := range map[string][]byte{logSuffix: log, indexSuffix: index, timeIndexSuffix: times} {
-			if err := vfs.WriteFile(mem, l.home.filePath(offsetName(0, suffix)), data, true); err != nil {
+			if err := vfs.WriteFile(mem, l.location.filePath(offsetName(0, suffix)), data, true); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -15,8 +15,8 @@ import (
 // writtenMs returns when the segment's file was last written.
 func (s *segment) writtenMs() (int64, error) {
 	info, err := s.files.fs.Stat(s.log.path())
-	if err != nil && s.files.isForgotten(&s.log) {
-		return 0, errForgotten
+	if err != nil && s.files.isDeleted(&s.log) {
+		return 0, errSegmentDeleted
 	}
 	if err != nil {
 		return 0, err

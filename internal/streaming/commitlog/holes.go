@@ -15,7 +15,7 @@ var errHole = errors.New("records are missing before the next segment: a file wa
 
 // mustReachNext reports whether the i-th segment must end where the next one begins.
 func (c *checker) mustReachNext(now view, i int) bool {
-	return i < len(now.segments)-1 && c.home.configured.Load() && !c.compacted()
+	return i < len(now.segments)-1 && c.location.configured.Load() && !c.compacted()
 }
 
 // checkEnd returns a suspicion if there is a hole after the i-th segment. It reads the last headers of a segment from
@@ -36,7 +36,7 @@ func (c *checker) checkEnd(now view, i int) error {
 }
 
 // addMissingEnd adds the hole between a segment and the next one, unless other gaps show that the log was compacted.
-func (v *survey) addMissingEnd(s *segment, next cluster.Offset) {
+func (v *segmentScan) addMissingEnd(s *segment, next cluster.Offset) {
 	n := len(v.damaged)
 	if n > 0 && v.damaged[n-1].To == v.limit || n == 0 && v.gaps(s.base) {
 		return

@@ -80,9 +80,9 @@ func TestOldLeaderEpochsAfterACrashAreNoLostBeginning(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk, first := mem.Clone(), l.published.segments[1].base
-	err := vfs.WriteFile(disk, l.home.filePath(epochCheckpointName), encodeEpochs([]epochEntry{{l.EpochForOffset(0), 0}}), true)
+	err := vfs.WriteFile(disk, l.location.filePath(epochCheckpointName), encodeEpochs([]epochEntry{{l.EpochForOffset(0), 0}}), true)
 	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
-		err = errors.Join(err, disk.Remove(l.home.filePath(offsetName(0, suffix))))
+		err = errors.Join(err, disk.Remove(l.location.filePath(offsetName(0, suffix))))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -101,9 +101,9 @@ func TestALostBeginningOutlastsAPowerLoss(t *testing.T) {
 	next := l.published.segments[1].base
 	err := m.Close(true)
 	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
-		err = errors.Join(err, mem.Remove(l.home.filePath(offsetName(0, suffix))))
+		err = errors.Join(err, mem.Remove(l.location.filePath(offsetName(0, suffix))))
 	}
-	if err = errors.Join(err, mem.SyncDir(l.home.path())); err != nil {
+	if err = errors.Join(err, mem.SyncDir(l.location.path())); err != nil {
 		t.Fatal(err)
 	}
 	for start := range 3 {

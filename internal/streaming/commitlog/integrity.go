@@ -45,11 +45,11 @@ func (e *DamageError) Unwrap() []error {
 // checker finds damage: it compares a log's batches with their checksums, with each other, and with
 // the leader epochs. It also corrects the leader epochs, which are made from the batches.
 type checker struct {
-	home      *home
+	location  *location
 	published *segmentSet
 	epochs    *epochCache
 	// gaps and lowerEpochs: offsets may be missing, and leader epochs may decrease.
-	gaps, lowerEpochs peculiarity
+	gaps, lowerEpochs markerFile
 	// audited has the offsets for which the transaction indexes are known to be right. Only the
 	// holder of the writer's lock resets it.
 	audited offsetRanges
@@ -65,19 +65,19 @@ type integrity struct {
 	damaged atomic.Pointer[[]Damage]
 
 	mu       sync.Mutex
-	found    int64     // bytes from here on were appended by this process
-	verified []stretch // of the earlier bytes: sorted, disjoint, from batch to batch
+	found    int64        // bytes from here on were appended by this process
+	verified []batchRange // of the earlier bytes: sorted, disjoint, from batch to batch
 }
 
-// stretch is a run of whole batches. It begins with offset first and ends below next.
-type stretch struct {
+// batchRange is a run of whole batches. It begins with offset first and ends below next.
+type batchRange struct {
 	from, to    int64
 	first, next cluster.Offset
 }
 
-// stretchesMax bounds the memory for scattered reads. The scrubber or the next reader checks
+// batchRangesMax bounds the memory for scattered reads. The scrubber or the next reader checks
 // forgotten runs again.
-const stretchesMax = 256
+const batchRangesMax = 256
 
 func (g *integrity) damages() []Damage {
 	if list := g.damaged.Load(); list != nil {
@@ -115,14 +115,14 @@ func (g *integrity) updateWholeLocked() {
 }
 
 // note adds a verified run.
-func (g *integrity) note(run stretch) {
+func (g *integrity) note(run batchRange) {
 	if run.from >= run.to {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.verified = append(g.verified, run)
-	slices.SortFunc(g.verified, func(a, b stretch) int { return cmp.Compare(a.from, b.from) })
+	slices.SortFunc(g.verified, func(a, b batchRange) int { return cmp.Compare(a.from, b.from) })
 	merged := g.verified[:1]
 	for _, next := range g.verified[1:] {
 		if last := &merged[len(merged)-1]; next.from <= last.to {
@@ -133,7 +133,7 @@ func (g *integrity) note(run stretch) {
 			merged = append(merged, next)
 		}
 	}
-	if len(merged) > stretchesMax {
+	if len(merged) > batchRangesMax {
 		smallest := 0
 		for i := range merged {
 			if merged[i].to-merged[i].from < merged[smallest].to-merged[smallest].from {
@@ -148,7 +148,7 @@ func (g *integrity) note(run stretch) {
 
 // missing lists the unverified runs within [from, to), with the offsets that their batches must be
 // between. An unknown offset is -1.
-func (g *integrity) missing(from, to int64) (gaps []stretch) {
+func (g *integrity) missing(from, to int64) (gaps []batchRange) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	to = min(to, g.found)
@@ -161,12 +161,12 @@ func (g *integrity) missing(from, to int64) (gaps []stretch) {
 			break
 		}
 		if known.from > from {
-			gaps = append(gaps, stretch{from, known.from, first, known.first})
+			gaps = append(gaps, batchRange{from, known.from, first, known.first})
 		}
 		from, first = known.to, known.next
 	}
 	if from < to {
-		gaps = append(gaps, stretch{from, to, first, -1})
+		gaps = append(gaps, batchRange{from, to, first, -1})
 	}
 	return gaps
 }
@@ -195,8 +195,8 @@ func (g *integrity) setDamagesLocked(list []Damage) {
 	g.updateWholeLocked()
 }
 
-// conclude adopts the result of a survey.
-func (g *integrity) conclude(found *survey) {
+// conclude adopts the result of a scan.
+func (g *integrity) conclude(found *segmentScan) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.verified = nil
@@ -204,7 +204,7 @@ func (g *integrity) conclude(found *survey) {
 		if n := len(g.verified); n > 0 && g.verified[n-1].to == b.position {
 			g.verified[n-1].to, g.verified[n-1].next = b.position+b.size, b.last+1
 		} else {
-			g.verified = append(g.verified, stretch{b.position, b.position + b.size, b.base, b.last + 1})
+			g.verified = append(g.verified, batchRange{b.position, b.position + b.size, b.base, b.last + 1})
 		}
 	}
 	g.setDamagesLocked(found.damaged)
@@ -223,7 +223,7 @@ func (g *integrity) repaired(d Damage, position int64, offset cluster.Offset) {
 	}
 	g.setDamagesLocked(list)
 	g.mu.Unlock()
-	g.note(stretch{position, d.To, offset, d.Next})
+	g.note(batchRange{position, d.To, offset, d.Next})
 }
 
 // suspicion is the error of a read that found something impossible in a segment, which must now be
@@ -274,7 +274,7 @@ func (set *segmentSet) damages() (list []Damage) {
 	return slices.DeleteFunc(list, func(d Damage) bool { return d.Next <= now.start })
 }
 
-func (h *home) damageError(d Damage) error {
+func (h *location) damageError(d Damage) error {
 	return &DamageError{Topic: h.tp.Topic, Partition: h.tp.Partition, Damage: d}
 }
 
@@ -306,17 +306,17 @@ func (c *checker) verifyAround(s *segment, from int64, end cluster.Offset) error
 	return c.verify(s, from, s.size.Load(), end)
 }
 
-func (c *checker) verifyGap(s *segment, gap stretch, end cluster.Offset) error {
-	file, err := c.home.files.acquire(&s.log)
+func (c *checker) verifyGap(s *segment, gap batchRange, end cluster.Offset) error {
+	file, err := c.location.files.acquire(&s.log)
 	if err != nil {
 		return err
 	}
-	defer c.home.files.release(&s.log)
+	defer c.location.files.release(&s.log)
 	buffer := recoveryBuffers.Get().(*[]byte)
 	defer recoveryBuffers.Put(buffer)
 	reader := &batchReader{file: file, path: s.log.path, limit: gap.to, buffer: *buffer}
-	contiguous := !c.gaps.possible.Load()
-	run := stretch{from: gap.from, first: -1}
+	contiguous := !c.gaps.exists.Load()
+	run := batchRange{from: gap.from, first: -1}
 	expected, position := max(gap.first, s.base), gap.from
 	if gap.next >= 0 {
 		end = min(end, gap.next)
@@ -350,7 +350,7 @@ func (c *checker) verifyGap(s *segment, gap stretch, end cluster.Offset) error {
 // it, end before the next one, and have the leader epoch in which its offset was written.
 func (c *checker) fits(s *segment, header record.Batch, position int64, expected, end cluster.Offset) error {
 	epoch, known := header.LeaderEpoch(), c.epochs.forOffset(header.BaseOffset())
-	otherEpoch := epoch != known && epoch != cluster.NoLeaderEpoch && known != cluster.NoLeaderEpoch && !c.lowerEpochs.possible.Load()
+	otherEpoch := epoch != known && epoch != cluster.NoLeaderEpoch && known != cluster.NoLeaderEpoch && !c.lowerEpochs.exists.Load()
 	if header.BaseOffset() < expected || header.LastOffset() >= end || otherEpoch {
 		return suspect(s, "a batch of offsets %d to %d, leader epoch %d, at byte %d", header.BaseOffset(), header.LastOffset(), epoch, position)
 	}
@@ -359,30 +359,30 @@ func (c *checker) fits(s *segment, header record.Batch, position int64, expected
 
 var recoveryBuffers = sync.Pool{New: func() any { b := make([]byte, recoveryBuffer); return &b }}
 
-// adoptSurvey adopts the damages that a survey has found, and rebuilds the indexes.
-func (c *checker) adoptSurvey(s *segment, found *survey, active bool) error {
+// applyScan adopts the damages that a scan has found, and rebuilds the indexes.
+func (c *checker) applyScan(s *segment, found *segmentScan, active bool) error {
 	known := s.integrity.damages()
 	if len(found.damaged) > 0 {
-		c.home.some.damaged.Store(true)
+		c.location.some.damaged.Store(true)
 	}
 	s.integrity.conclude(found)
 	for _, d := range found.damaged {
 		if !slices.ContainsFunc(known, func(other Damage) bool { return other.From == d.From && other.To == d.To }) {
-			c.home.dir().Logger.Error("damaged batches are not served until repaired from another replica",
-				"topic", c.home.tp.Topic, "partition", c.home.tp.Partition, "path", d.Path, "position", d.From, "bytes", d.To-d.From,
+			c.location.dir().Logger.Error("damaged batches are not served until repaired from another replica",
+				"topic", c.location.tp.Topic, "partition", c.location.tp.Partition, "path", d.Path, "position", d.From, "bytes", d.To-d.From,
 				"offset", d.First, "next", d.Next, "cause", d.Cause)
-			c.home.figures.found.Add(damagedRecords, 1)
+			c.location.metrics.found.Add(damagedRecords, 1)
 		}
 	}
 	if len(found.damaged) == 0 {
-		c.home.dir().Logger.Warn("segment has no damage; rebuilding its indexes from its batches",
-			"topic", c.home.tp.Topic, "partition", c.home.tp.Partition, "path", s.log.path())
-		c.home.figures.rebuilt(damagedIndex)
+		c.location.dir().Logger.Warn("segment has no damage; rebuilding its indexes from its batches",
+			"topic", c.location.tp.Topic, "partition", c.location.tp.Partition, "path", s.log.path())
+		c.location.metrics.rebuilt(damagedIndex)
 		if found.gaps(s.base) {
-			if err := c.expectGaps(); err != nil {
+			if err := c.allowGaps(); err != nil {
 				return err
 			}
 		}
 	}
-	return s.rebuildIndexes(found, c.home.config.Load().IndexIntervalBytes, active)
+	return s.rebuildIndexes(found, c.location.config.Load().IndexIntervalBytes, active)
 }

@@ -21,7 +21,7 @@ import (
 type loader struct {
 	log *Log
 	// The parts of the log that the loader uses most.
-	home      *home
+	location  *location
 	published *segmentSet
 	epochs    *epochCache
 	checker   *checker
@@ -33,12 +33,12 @@ type loader struct {
 }
 
 func newLoader(l *Log) *loader {
-	return &loader{log: l, home: l.home, published: l.published, epochs: &l.epochs, checker: l.checker}
+	return &loader{log: l, location: l.location, published: l.published, epochs: &l.epochs, checker: l.checker}
 }
 
 // create begins a bare log. If the partition's directory has files after all, it loads them.
 func (l *loader) create() error {
-	entries, err := l.home.files.fs.List(l.home.path())
+	entries, err := l.location.files.fs.List(l.location.path())
 	if err != nil {
 		return err
 	}
@@ -46,8 +46,8 @@ func (l *loader) create() error {
 		return l.load(false, 0, 0, 0)
 	}
 	l.log.removed.load(entries)
-	first := bareSegment(l.home)
-	first.createdMs = l.home.nowMs()
+	first := bareSegment(l.location)
+	first.createdMs = l.location.nowMs()
 	l.published.segments = []*segment{first}
 	l.published.setHighWatermarkLocked(0)
 	l.checker.audited.reset(0)
@@ -64,7 +64,7 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 	// Compacted segments were synced, although Apache's recovery point may not say so yet.
 	recoveryPoint = max(recoveryPoint, cleaned)
 	epochsKnown := l.loadEpochs()
-	if err := l.modernize(segments, start); err != nil {
+	if err := l.convertOldFormats(segments, start); err != nil {
 		return err
 	}
 	segments, end, err := l.recoverSegments(segments, clean, recoveryPoint)
@@ -74,7 +74,7 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 	if segments, start, err = l.reachStart(segments, start, end, highWatermark); err != nil {
 		return err
 	}
-	if segments, recoveryPoint, err = l.standInForBeginning(segments, clean, start, recoveryPoint); err != nil {
+	if segments, recoveryPoint, err = l.addPlaceholderSegment(segments, clean, start, recoveryPoint); err != nil {
 		return err
 	}
 	if len(segments) == 0 {
@@ -104,28 +104,28 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 // firstSegment returns the segment for a log without any. A bare log stays bare.
 func (l *loader) firstSegment(start cluster.Offset) (*segment, error) {
 	if start <= 0 && l.foundNothing {
-		return bareSegment(l.home), nil
+		return bareSegment(l.location), nil
 	}
-	fresh := newSegment(l.home, max(start, 0))
+	fresh := newSegment(l.location, max(start, 0))
 	return fresh, fresh.createFiles()
 }
 
 // findFiles finishes interrupted replacements, and lists the segments. cleaned is the offset below
 // which the log was compacted.
 func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err error) {
-	entries, err := l.home.files.fs.List(l.home.path())
+	entries, err := l.location.files.fs.List(l.location.path())
 	if err != nil {
 		return nil, 0, err
 	}
 	l.found = slices.Clone(entries)
 	replaced, changed, err := l.finishSwaps(entries)
 	if err == nil && changed {
-		entries, err = l.home.files.fs.List(l.home.path())
+		entries, err = l.location.files.fs.List(l.location.path())
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	if entries, err = l.home.removeMoveMarks(entries); err != nil {
+	if entries, err = l.location.removeMoveMarks(entries); err != nil {
 		return nil, 0, err
 	}
 	l.foundNothing = len(entries) == 0
@@ -138,9 +138,9 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 	for _, s := range segments {
 		s.replaced = slices.Contains(replaced, s.base)
 	}
-	cleaned, compacted := l.home.dir().CleanedOffsets.Get(l.home.tp)
+	cleaned, compacted := l.location.dir().CleanedOffsets.Get(l.location.tp)
 	if compacted || len(replaced) > 0 {
-		err = l.checker.expectGaps()
+		err = l.checker.allowGaps()
 	}
 	return segments, cleaned, err
 }
@@ -148,7 +148,7 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 // reachStart resolves a checkpointed start offset above the log's end: it ignores the offset, or drops
 // the segments. It returns the segments and the start that remain.
 func (l *loader) reachStart(segments []*segment, start, end, highWatermark cluster.Offset) ([]*segment, cluster.Offset, error) {
-	tp, logger := l.home.tp, l.home.dir().Logger
+	tp, logger := l.location.tp, l.location.dir().Logger
 	if end < start && start > highWatermark && len(segments) > 0 {
 		// Records are deleted only after they were committed.
 		logger.Error("checkpointed start offset ignored: it is beyond everything that was committed", "topic", tp.Topic,
@@ -158,14 +158,14 @@ func (l *loader) reachStart(segments []*segment, start, end, highWatermark clust
 	if len(segments) > 0 && end < start {
 		logger.Warn("log ends before its start offset; restarting it there", "topic", tp.Topic, "partition", tp.Partition, "end", end, "start", start)
 		l.published.segments = segments
-		return nil, start, l.home.drop(segments)
+		return nil, start, l.location.dropSegments(segments)
 	}
 	return segments, start, nil
 }
 
 func (l *loader) publish(segments []*segment, start, end, highWatermark cluster.Offset) {
 	active := segments[len(segments)-1]
-	active.createdMs = l.home.nowMs()
+	active.createdMs = l.location.nowMs()
 	p := l.published
 	p.segments, p.activeSize, p.end = segments, active.size.Load(), end
 	p.start = max(start, segments[0].base)
@@ -260,7 +260,7 @@ func (l *loader) finishSwaps(entries []fs.DirEntry) (replaced []cluster.Offset, 
 		return drop
 	})
 	for _, name := range remove {
-		if err := l.home.files.fs.RemoveAll(l.home.filePath(name)); err != nil { // unfinishedCopy is a folder
+		if err := l.location.files.fs.RemoveAll(l.location.filePath(name)); err != nil { // unfinishedCopy is a folder
 			return nil, false, err
 		}
 	}
@@ -301,7 +301,7 @@ func (l *loader) applySwaps(entries []fs.DirEntry, swaps []string) error {
 		base, ok := leadingOffset(name)
 		suffix := strings.TrimPrefix(name, offsetName(base, ""))
 		if ok && base >= from && base < to && slices.Contains(segmentSuffixes, suffix) {
-			if err := l.home.files.fs.Remove(l.home.filePath(name)); err != nil {
+			if err := l.location.files.fs.Remove(l.location.filePath(name)); err != nil {
 				return err
 			}
 		}
@@ -309,22 +309,22 @@ func (l *loader) applySwaps(entries []fs.DirEntry, swaps []string) error {
 	for i, name := range swaps {
 		swaps[i] = strings.TrimSuffix(name, swapSuffix)
 	}
-	if err := l.home.nameSwapped(swaps); err != nil {
+	if err := l.location.nameSwapped(swaps); err != nil {
 		return err
 	}
-	l.home.dir().Logger.Info("completed an interrupted replacement of segments", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", to)
-	return l.home.files.fs.SyncDir(l.home.path())
+	l.location.dir().Logger.Info("completed an interrupted replacement of segments", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "from", from, "to", to)
+	return l.location.files.fs.SyncDir(l.location.path())
 }
 
 func (l *loader) endOfSwap(name string, base cluster.Offset) (cluster.Offset, error) {
-	path := l.home.filePath(name)
-	info, err := l.home.files.fs.Stat(path)
+	path := l.location.filePath(name)
+	info, err := l.location.files.fs.Stat(path)
 	if err != nil {
 		return 0, err
 	}
-	swap := newSegment(l.home, base)
+	swap := newSegment(l.location, base)
 	swap.log.suffix = logSuffix + swapSuffix
-	defer swap.forget()
+	defer swap.markDeleted()
 	next := base
 	err = walk(swap, 0, info.Size(), func(header record.Batch, _, _ int64, _ io.ReaderAt) error {
 		next = header.NextOffset()
@@ -343,7 +343,7 @@ func (l *loader) findSegments(entries []fs.DirEntry) ([]*segment, error) {
 			if err != nil {
 				return nil, err
 			}
-			s := newSegment(l.home, base)
+			s := newSegment(l.location, base)
 			s.size.Store(info.Size())
 			s.inherited = info.Size() > 0
 			s.integrity.startFound(info.Size())
@@ -377,7 +377,7 @@ func (l *loader) findOther(entry fs.DirEntry, found map[cluster.Offset]*segment)
 		}
 		s := found[base]
 		if s == nil {
-			return l.home.files.fs.Remove(l.home.filePath(name))
+			return l.location.files.fs.Remove(l.location.filePath(name))
 		}
 		info, err := entry.Info()
 		if err != nil {
@@ -416,7 +416,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 			if !errors.Is(err, ErrCorrupt) {
 				return nil, 0, err
 			}
-			l.home.dir().Logger.Warn("last segment does not match a clean stop; checking all of it", "path", s.log.path(), "error", err)
+			l.location.dir().Logger.Warn("last segment does not match a clean stop; checking all of it", "path", s.log.path(), "error", err)
 			damaged = true
 		}
 		if damaged && (clean || !last && segments[i+1].base < recoveryPoint) {
@@ -425,7 +425,7 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 				bound = segments[i+1].base
 			}
 			var known bool
-			if end, known, err = l.surveyFound(s, bound, recoveryPoint, last); err != nil {
+			if end, known, err = l.scanFlushed(s, bound, recoveryPoint, last); err != nil {
 				return nil, 0, err
 			}
 			if known {
@@ -458,12 +458,12 @@ func (l *loader) recoverSegments(segments []*segment, clean bool, recoveryPoint 
 		if !cut && unclean && !last && !follows(segments[i+1].base, s, end, recoveryPoint) {
 			// A power loss has left the files in different states. The later segments do not
 			// continue this one.
-			l.home.dir().Logger.Warn("gap between segments; dropping the later ones", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+			l.location.dir().Logger.Warn("gap between segments; dropping the later ones", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
 				"end", end, "next", segments[i+1].base, "recoveryPoint", recoveryPoint)
 			cut = true
 		}
 		if cut {
-			return segments[:i+1], end, l.home.drop(segments[i+1:])
+			return segments[:i+1], end, l.location.dropSegments(segments[i+1:])
 		}
 	}
 	return segments, end, nil
@@ -505,20 +505,20 @@ func follows(next cluster.Offset, before *segment, end, recoveryPoint cluster.Of
 	return next == end || next > end && (next <= recoveryPoint || before.replaced || next-before.base > math.MaxInt32)
 }
 
-func (l *loader) surveyAndAdopt(s *segment, end cluster.Offset, active bool) error {
-	found, err := l.checker.surveyWith(s, s.size.Load(), end, noEpochKnown)
+func (l *loader) scanAndApply(s *segment, end cluster.Offset, active bool) error {
+	found, err := l.checker.scanSegmentWith(s, s.size.Load(), end, noEpochKnown)
 	if err != nil {
 		return err
 	}
-	return l.checker.adoptSurvey(s, found, active)
+	return l.checker.applyScan(s, found, active)
 }
 
-// surveyFound examines a segment that no crash can have torn. Anything wrong in it is damage, which
+// scanFlushed examines a segment that no crash can have torn. Anything wrong in it is damage, which
 // stays until another replica has returned a good copy. known is false if the damage reaches the
 // end of the log. The log then ends before it.
-func (l *loader) surveyFound(s *segment, bound, recoveryPoint cluster.Offset, last bool) (end cluster.Offset, known bool, err error) {
+func (l *loader) scanFlushed(s *segment, bound, recoveryPoint cluster.Offset, last bool) (end cluster.Offset, known bool, err error) {
 	limit := s.size.Load()
-	found, err := l.checker.survey(s, limit, bound)
+	found, err := l.checker.scanSegment(s, limit, bound)
 	if err != nil {
 		if errors.Is(err, errLegacyFormat) {
 			return 0, false, nil // recovery returns a better error
@@ -533,7 +533,7 @@ func (l *loader) surveyFound(s *segment, bound, recoveryPoint cluster.Offset, la
 		if n := len(found.batches); n > 0 {
 			bound = found.batches[n-1].last + 1
 			least = bound
-			stands, err := l.newestStands(s, found, recoveryPoint)
+			stands, err := l.newestOffsetPlausible(s, found, recoveryPoint)
 			if err != nil {
 				return 0, false, err
 			}
@@ -545,13 +545,13 @@ func (l *loader) surveyFound(s *segment, bound, recoveryPoint cluster.Offset, la
 			if recoveryPoint <= least {
 				return 0, false, nil
 			}
-			if found, err = l.checker.survey(s, limit, recoveryPoint); err != nil {
+			if found, err = l.checker.scanSegment(s, limit, recoveryPoint); err != nil {
 				return 0, false, err
 			}
 			bound = recoveryPoint
 		}
 	}
-	return bound, true, l.checker.adoptSurvey(s, found, last)
+	return bound, true, l.checker.applyScan(s, found, last)
 }
 
 // lastBatch is what recovery needs to know of the batch before a segment. After compaction, it can
@@ -586,13 +586,13 @@ func (l *loader) lastBatchOf(segments []*segment, base cluster.Offset) (found la
 	return found, nil
 }
 
-// keepAround decides whether the log continues after a damage that good batches follow. A crash
+// continuesAfterDamage decides whether the log continues after a damage that good batches follow. A crash
 // tears the end of a file, or leaves zeros where data did not reach the disk. Such damage is cut
 // off, with everything after it. Any other damaged batches were once complete: another replica can
 // repair them, and the batches after them stay.
-func (l *loader) keepAround(s *segment, damagedAt int64) (end cluster.Offset, keep bool, err error) {
+func (l *loader) continuesAfterDamage(s *segment, damagedAt int64) (end cluster.Offset, keep bool, err error) {
 	size := s.size.Load()
-	found, err := l.checker.surveyWith(s, size, math.MaxInt64, noEpochKnown)
+	found, err := l.checker.scanSegmentWith(s, size, math.MaxInt64, noEpochKnown)
 	if err != nil {
 		if errors.Is(err, errLegacyFormat) {
 			return 0, false, nil
@@ -609,7 +609,7 @@ func (l *loader) keepAround(s *segment, damagedAt int64) (end cluster.Offset, ke
 			return 0, false, err
 		}
 	}
-	if bound, err := l.checker.boundToDamage(s, found); !bound || err != nil {
+	if bound, err := l.checker.newestOffsetConfirmed(s, found); !bound || err != nil {
 		return 0, false, err
 	}
 	for _, b := range found.batches {
@@ -620,32 +620,32 @@ func (l *loader) keepAround(s *segment, damagedAt int64) (end cluster.Offset, ke
 	return found.batches[len(found.batches)-1].last + 1, true, nil
 }
 
-// newestStands reports whether the base offset of the newest good batch can be right. No checksum
+// newestOffsetPlausible reports whether the base offset of the newest good batch can be right. No checksum
 // covers it. It is wrong if the recovery point contradicts it, or if the damage before the batch
 // does not confirm it.
-func (l *loader) newestStands(s *segment, found *survey, recoveryPoint cluster.Offset) (bool, error) {
+func (l *loader) newestOffsetPlausible(s *segment, found *segmentScan, recoveryPoint cluster.Offset) (bool, error) {
 	n := len(found.batches) - 1
 	newest, before := found.batches[n], found.endBefore(n, s.base)
 	if newest.base > before && before+newest.last-newest.base+1 == recoveryPoint {
 		return false, nil
 	}
-	return l.checker.boundToDamage(s, found)
+	return l.checker.newestOffsetConfirmed(s, found)
 }
 
-// boundToDamage reports whether the base offset of the newest batch is confirmed. If damage ends
+// newestOffsetConfirmed reports whether the base offset of the newest batch is confirmed. If damage ends
 // right before the batch, only the headers that are still readable in the damage show how many
 // offsets it had. If a size in these headers is wrong, only the first header counts.
-func (c *checker) boundToDamage(s *segment, found *survey) (bool, error) {
+func (c *checker) newestOffsetConfirmed(s *segment, found *segmentScan) (bool, error) {
 	newest, behind := found.batches[len(found.batches)-1], len(found.damaged)-1
-	if behind < 0 || found.damaged[behind].To != newest.position || c.gaps.possible.Load() {
+	if behind < 0 || found.damaged[behind].To != newest.position || c.gaps.exists.Load() {
 		return true, nil
 	}
 	d := found.damaged[behind]
-	file, err := c.home.files.acquire(&s.log)
+	file, err := c.location.files.acquire(&s.log)
 	if err != nil {
 		return false, err
 	}
-	defer c.home.files.release(&s.log)
+	defer c.location.files.release(&s.log)
 	data := make([]byte, record.HeaderSize)
 	byDelta, byCount := d.First, d.First
 	for position := d.From; position < d.To; {
@@ -664,14 +664,14 @@ func (c *checker) boundToDamage(s *segment, found *survey) (bool, error) {
 	return newest.base == byDelta || newest.base == byCount, nil
 }
 
-// hasZeroSector looks for a sector of zeros in a damaged stretch.
+// hasZeroSector looks for a sector of zeros in a damaged range.
 func (l *loader) hasZeroSector(s *segment, d Damage) (bool, error) {
 	const sector = 512
-	file, err := l.home.files.acquire(&s.log)
+	file, err := l.location.files.acquire(&s.log)
 	if err != nil {
 		return false, err
 	}
-	defer l.home.files.release(&s.log)
+	defer l.location.files.release(&s.log)
 	var buffer [sector]byte
 	for at := d.From / sector * sector; at < d.To; at += sector {
 		part := buffer[:min(at+sector, d.To)-max(at, d.From)]
@@ -692,23 +692,23 @@ func (l *loader) recoverOne(s *segment, trusted cluster.Offset, unclean, last bo
 		return 0, false, err
 	}
 	if damage != nil {
-		behind, keep, err := l.keepAround(s, good)
+		behind, keep, err := l.continuesAfterDamage(s, good)
 		if err != nil {
 			return 0, false, err
 		}
 		if keep {
-			return behind, false, l.surveyAndAdopt(s, behind, last)
+			return behind, false, l.scanAndApply(s, behind, last)
 		}
 	}
 	if damage != nil {
-		l.home.dir().Logger.Warn("removed the damaged end of a segment", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+		l.location.dir().Logger.Warn("removed the damaged end of a segment", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
 			"path", s.log.path(), "position", good, "bytes", size-good, "end", end, "cause", damage, "lastSegment", last)
-		file, err := l.home.files.acquire(&s.log)
+		file, err := l.location.files.acquire(&s.log)
 		if err != nil {
 			return 0, false, err
 		}
 		err = errors.Join(file.Truncate(good), file.Sync())
-		l.home.files.release(&s.log)
+		l.location.files.release(&s.log)
 		if err != nil {
 			return 0, false, err
 		}
@@ -752,8 +752,8 @@ func (l *loader) endOfSegment(s *segment) (end cluster.Offset, err error) {
 }
 
 func (l *loader) loadEpochs() (known bool) {
-	path := l.home.filePath(epochCheckpointName)
-	data, err := logdir.ReadCheckpoint(l.home.files.fs, path)
+	path := l.location.filePath(epochCheckpointName)
+	data, err := logdir.ReadCheckpoint(l.location.files.fs, path)
 	if err == nil {
 		if l.epochs.entries, err = decodeEpochs(data); err == nil {
 			l.checkpointed = slices.Clone(l.epochs.entries)
@@ -762,20 +762,20 @@ func (l *loader) loadEpochs() (known bool) {
 	}
 	l.epochs.entries = nil
 	if !errors.Is(err, fs.ErrNotExist) {
-		l.home.dir().Logger.Warn("leader epoch checkpoint damaged; rebuilding it from the batches", "path", path, "error", err)
-		l.home.figures.rebuilt(damagedCheckpoint)
+		l.location.dir().Logger.Warn("leader epoch checkpoint damaged; rebuilding it from the batches", "path", path, "error", err)
+		l.location.metrics.rebuilt(damagedCheckpoint)
 	}
 	return false
 }
 
 func (l *loader) loadTopicID() {
-	path := l.home.filePath(partitionMetadataName)
-	data, err := vfs.ReadFile(l.home.files.fs, path)
+	path := l.location.filePath(partitionMetadataName)
+	data, err := vfs.ReadFile(l.location.files.fs, path)
 	if err == nil {
 		l.log.topicID.id, err = decodePartitionMetadata(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.home.dir().Logger.Warn("partition.metadata damaged; using the topic id from the controller", "path", path, "error", err)
-		l.home.figures.rebuilt(damagedCheckpoint)
+		l.location.dir().Logger.Warn("partition.metadata damaged; using the topic id from the controller", "path", path, "error", err)
+		l.location.metrics.rebuilt(damagedCheckpoint)
 	}
 }

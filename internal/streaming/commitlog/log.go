@@ -18,7 +18,7 @@ import (
 // Other jobs work on a log with types of their own: a loader makes it, a Repairer replaces damaged
 // batches, and a cleaning compacts it.
 type Log struct {
-	home      *home       // where the files are, the configuration, and whether the log can be used
+	location  *location   // where the files are, the configuration, and whether the log can be used
 	published *segmentSet // the segments and offsets that readers see
 	epochs    epochCache
 	checker   *checker  // which bytes are known to be right
@@ -51,30 +51,30 @@ type topicID struct {
 }
 
 // newLog returns a log without content, for a loader.
-func newLog(at *home, flushBytes int64) *Log {
+func newLog(at *location, flushBytes int64) *Log {
 	config := DefaultLogConfig()
 	at.config.Store(&config)
-	l := &Log{home: at, published: &segmentSet{home: at}}
-	l.checker = &checker{home: at, published: l.published, epochs: &l.epochs}
-	l.producers = Producers{home: at, published: l.published, checker: l.checker, writing: &l.writer.Mutex}
+	l := &Log{location: at, published: &segmentSet{location: at}}
+	l.checker = &checker{location: at, published: l.published, epochs: &l.epochs}
+	l.producers = Producers{location: at, published: l.published, checker: l.checker, writing: &l.writer.Mutex}
 	l.writer = writer{
-		home: at, published: l.published, epochs: &l.epochs, checker: l.checker,
+		location: at, published: l.published, epochs: &l.epochs, checker: l.checker,
 		producers: &l.producers, synced: &l.synced, flushBytes: flushBytes,
 	}
 	l.synced.writer, l.synced.turn.L = &l.writer, &l.synced.Mutex
-	l.examiner = examiner{home: at, published: l.published, checker: l.checker, writer: &l.writer}
+	l.examiner = examiner{location: at, published: l.published, checker: l.checker, writer: &l.writer}
 	return l
 }
 
-// chore is work that the manager does for a log in the background.
-type chore uint8
+// task is work that the manager does for a log in the background.
+type task uint8
 
 const (
-	choreFiles    chore = 1 << iota // write dirty small files
-	choreFlush                      // flush
-	choreSecure                     // flush, and checkpoint the high watermark
-	choreTopicID                    // write partition.metadata
-	choreNewEpoch                   // choreFiles, if the disk has time for it: see newEpochsPerTick
+	taskFiles      task = 1 << iota // write dirty small files
+	taskFlush                       // flush
+	taskCheckpoint                  // flush, and checkpoint the high watermark
+	taskTopicID                     // write partition.metadata
+	taskNewEpoch                    // taskFiles, if the disk has time for it: see newEpochsPerTick
 )
 
 // LostTail reports whether the log is known to lack committed records: some of its batches are
@@ -96,12 +96,12 @@ func (l *Log) checkpointHighWatermark(offset cluster.Offset) {
 	if committed := cluster.Offset(l.writer.startHighWatermark.Load()); l.EndOffset() < committed {
 		offset = committed
 	}
-	l.home.dir().HighWatermarks.Set(l.home.tp, offset)
+	l.location.dir().HighWatermarks.Set(l.location.tp, offset)
 }
 
-// Secure has the log flushed and its high watermark checkpointed soon. It is for a replica that has
+// ScheduleCheckpoint has the log flushed and its high watermark checkpointed soon. It is for a replica that has
 // become the only one in sync. If that one loses records nevertheless, LostTail reports it.
-func (l *Log) Secure() { l.home.background(choreSecure) }
+func (l *Log) ScheduleCheckpoint() { l.location.background(taskCheckpoint) }
 
 // CopiesUpTo is called before a follower takes records, with the leader's high watermark. A log that has lost its
 // end lacks records until it has caught up.
@@ -109,7 +109,7 @@ func (l *Log) CopiesUpTo(committed cluster.Offset) {
 	if known := cluster.Offset(l.writer.startHighWatermark.Load()); known > 0 && l.EndOffset() < known && known < committed {
 		l.writer.startHighWatermark.Store(int64(committed))
 		if known == recreated { // so that the next process knows it, too
-			l.Secure()
+			l.ScheduleCheckpoint()
 		}
 	}
 }
@@ -140,10 +140,10 @@ func (l *Log) SetTopicID(id cluster.TopicID) error {
 	l.topicID.Unlock()
 	switch {
 	case known.IsZero():
-		l.home.background(choreTopicID)
+		l.location.background(taskTopicID)
 	case known != id:
 		return fmt.Errorf("commitlog: %s in %s belongs to topic id %s, not %s: %w",
-			l.home.tp, l.home.dir().Path, known, id, kerr.InconsistentTopicID)
+			l.location.tp, l.location.dir().Path, known, id, kerr.InconsistentTopicID)
 	}
 	return nil
 }
@@ -187,8 +187,8 @@ func (l *Log) AssignEpoch(epoch cluster.LeaderEpoch, start cluster.Offset) error
 	defer l.writer.Unlock()
 	l.writer.tailIsComplete()
 	if epoch < l.epochs.latest() {
-		if err := l.writer.expectAtEnd(&l.checker.lowerEpochs, l.checker.expectLowerEpochs); err != nil {
-			return l.home.fail(err)
+		if err := l.writer.markBeforeAppend(&l.checker.lowerEpochs, l.checker.allowLowerEpochs); err != nil {
+			return l.location.fail(err)
 		}
 	}
 	if l.epochs.assign(epoch, start) {
@@ -199,10 +199,10 @@ func (l *Log) AssignEpoch(epoch cluster.LeaderEpoch, start cluster.Offset) error
 
 // epochBegun has the checkpoint written after an epoch has begun at the end of the log.
 func (c *checker) epochBegun() {
-	if c.lowerEpochs.possible.Load() { // a recovery needs the checkpoint: see checkSuccession
-		c.home.background(choreFiles)
+	if c.lowerEpochs.exists.Load() { // a recovery needs the checkpoint: see checkSuccession
+		c.location.background(taskFiles)
 	} else {
-		c.home.background(choreNewEpoch)
+		c.location.background(taskNewEpoch)
 	}
 }
 
@@ -276,7 +276,7 @@ func (l *Log) writeTopicID(durable bool) error {
 	if !dirty {
 		return nil
 	}
-	if err := vfs.ReplaceFile(l.home.files.fs, l.home.filePath(partitionMetadataName), encodePartitionMetadata(id), durable); err != nil {
+	if err := vfs.ReplaceFile(l.location.files.fs, l.location.filePath(partitionMetadataName), encodePartitionMetadata(id), durable); err != nil {
 		l.topicID.Lock()
 		defer l.topicID.Unlock()
 		l.topicID.dirty = true
@@ -292,7 +292,7 @@ func (l *Log) writeTopicID(durable bool) error {
 
 // writeSmallFiles writes the epoch checkpoint and partition.metadata if they have changed.
 func (l *Log) writeSmallFiles(durable bool) error {
-	if l.home.bare.Load() {
+	if l.location.bare.Load() {
 		return nil
 	}
 	if err := l.writeTopicID(durable); err != nil {
@@ -310,7 +310,7 @@ func (c *checker) writeEpochs(durable bool) error {
 	if !dirty {
 		return nil
 	}
-	err := vfs.ReplaceFile(c.home.files.fs, c.home.filePath(epochCheckpointName), data, durable)
+	err := vfs.ReplaceFile(c.location.files.fs, c.location.filePath(epochCheckpointName), data, durable)
 	if err != nil {
 		c.epochs.markDirty()
 	}

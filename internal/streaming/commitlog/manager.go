@@ -30,7 +30,7 @@ type Manager struct {
 	dirs   logdir.Directories
 	logger *slog.Logger
 
-	figures figures
+	metrics metrics
 	some    someLogs
 
 	mu struct {
@@ -44,7 +44,7 @@ type Manager struct {
 
 	work struct {
 		sync.Mutex
-		chores    map[*Log]chore
+		tasks     map[*Log]task
 		newEpochs int // since the last tick
 		newLogs   int // the same
 	}
@@ -87,7 +87,7 @@ func Open(config Config) (*Manager, error) {
 	m.expirationMs.Store(config.Periods.ProducerExpiration.Milliseconds())
 	m.mu.logs = make(map[cluster.TopicPartition]*Log)
 	m.mu.preferred = make(map[cluster.TopicPartition]*logdir.Directory)
-	m.work.chores = make(map[*Log]chore)
+	m.work.tasks = make(map[*Log]task)
 	if err := m.open(); err != nil {
 		m.dirs.Unlock()
 		return nil, err
@@ -130,7 +130,7 @@ func (m *Manager) open() (err error) {
 	c := &m.config
 	c.FS, err = m.dirs.Open(logdir.Config{
 		Paths: c.Dirs, FS: c.FS, ClusterID: c.ClusterID, BrokerID: c.BrokerID, Logger: c.Logger, Now: c.Now,
-		OnFailure: c.OnDirFailure, OnOffline: m.abandon, OnDamagedCheckpoint: func() { m.figures.rebuilt(damagedCheckpoint) },
+		OnFailure: c.OnDirFailure, OnOffline: m.abandon, OnDamagedCheckpoint: func() { m.metrics.rebuilt(damagedCheckpoint) },
 	})
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (m *Manager) abandon(d *logdir.Directory) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for tp, l := range m.mu.logs {
-		if l.home.dir() == d {
+		if l.location.dir() == d {
 			delete(m.mu.logs, tp)
 			m.mu.ordered.Set(tp, nil)
 		}
@@ -174,7 +174,7 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 	for _, tp := range slices.SortedFunc(maps.Keys(d.FoundLogs), cluster.TopicPartition.Compare) { // in order, so that a simulation can be repeated
 		path := d.FoundLogs[tp]
 		if m.mu.logs[tp] != nil {
-			return errors.Join(duplicateError(d.FS, tp, m.mu.logs[tp].home.path(), path), group.Wait())
+			return errors.Join(duplicateError(d.FS, tp, m.mu.logs[tp].location.path(), path), group.Wait())
 		}
 		l := m.newLog(d, tp)
 		m.mu.logs[tp] = l
@@ -185,7 +185,7 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 			start, _ := d.StartOffsets.Get(tp)
 			highWatermark, _ := d.HighWatermarks.Get(tp)
 			if err := newLoader(l).load(d.CleanShutdown, recoveryPoint, start, highWatermark); err != nil {
-				return fmt.Errorf("cannot load log %s: %w", l.home.path(), err)
+				return fmt.Errorf("cannot load log %s: %w", l.location.path(), err)
 			}
 			return nil
 		})
@@ -205,10 +205,10 @@ func (m *Manager) SetProducerExpiration(after time.Duration) {
 }
 
 func (m *Manager) newLog(d *logdir.Directory, tp cluster.TopicPartition) *Log {
-	at := &home{tp: tp, files: m.files, figures: &m.figures, some: &m.some, now: m.config.Now}
-	at.settle(d)
+	at := &location{tp: tp, files: m.files, metrics: &m.metrics, some: &m.some, now: m.config.Now}
+	at.setDir(d)
 	l := newLog(at, m.config.FlushBytes)
-	at.background = func(what chore) { m.enqueue(l, what) }
+	at.background = func(what task) { m.enqueue(l, what) }
 	return l
 }
 
@@ -272,12 +272,12 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if err := best.DropStaleCheckpoints(tp); err != nil {
 		return nil, best.Fail(err)
 	}
-	if err := m.config.FS.MkdirAll(l.home.path()); err != nil {
+	if err := m.config.FS.MkdirAll(l.location.path()); err != nil {
 		return nil, best.Fail(err)
 	}
 	loader := newLoader(l)
-	if err = loader.create(); err == nil && !best.IsFull() && m.furnishesNow() {
-		err = loader.furnish()
+	if err = loader.create(); err == nil && !best.IsFull() && m.createsFilesNow() {
+		err = loader.createFiles()
 	}
 	if err != nil {
 		return nil, best.Fail(err)
@@ -312,9 +312,9 @@ func (m *Manager) delete(tp cluster.TopicPartition, keepTruncated bool) error {
 	}
 	l.moving.Lock()
 	l.cancelMoveLocked()
-	l.shut()
+	l.close()
 	l.moving.Unlock()
-	d := l.home.dir()
+	d := l.location.dir()
 	d.LogCount.Add(-1)
 	for _, checkpoint := range d.Checkpoints() {
 		checkpoint.Remove(tp)
@@ -330,9 +330,9 @@ func (m *Manager) delete(tp cluster.TopicPartition, keepTruncated bool) error {
 	return nil
 }
 
-// shut makes the log refuse all requests, waits for operations in progress, and closes its files.
-func (l *Log) shut() {
-	l.home.closed.Store(true)
+// close makes the log refuse all requests, waits for operations in progress, and closes its files.
+func (l *Log) close() {
+	l.location.closed.Store(true)
 	l.begin.Lock()
 	defer l.begin.Unlock()
 	l.maintenance.Lock()
@@ -340,7 +340,7 @@ func (l *Log) shut() {
 	l.writer.Lock()
 	defer l.writer.Unlock()
 	for _, s := range l.published.segments {
-		s.forget()
+		s.markDeleted()
 	}
 	l.synced.Lock()
 	l.synced.turn.Broadcast()
@@ -391,7 +391,7 @@ func (m *Manager) CheckpointHighWatermarks(each func(yield func(cluster.TopicPar
 func (m *Manager) CheckpointedHighWatermark(tp cluster.TopicPartition) cluster.Offset {
 	l := m.Get(tp)
 	for _, d := range m.dirs.All() {
-		if offset, ok := d.HighWatermarks.Get(tp); ok && (l == nil || l.home.dir() == d) {
+		if offset, ok := d.HighWatermarks.Get(tp); ok && (l == nil || l.location.dir() == d) {
 			return offset
 		}
 	}
@@ -415,7 +415,7 @@ func (m *Manager) Close(clean bool) error {
 		failure = m.closeClean()
 	}
 	for _, l := range m.All() {
-		l.shut()
+		l.close()
 	}
 	m.dirs.Unlock()
 	return failure
@@ -436,7 +436,7 @@ func (m *Manager) closeClean() error {
 		group.SetLimit(1) // in order, so that the simulator can repeat a run
 	}
 	for _, l := range m.All() {
-		if l.home.dir().Failure() != nil {
+		if l.location.dir().Failure() != nil {
 			continue // the directory has failed already
 		}
 		group.Go(func() error {
@@ -473,7 +473,7 @@ func (m *Manager) writeAllCheckpoints() error {
 	hosted := func(d *logdir.Directory) func(cluster.TopicPartition) bool {
 		return func(tp cluster.TopicPartition) bool {
 			l := m.Get(tp)
-			return l != nil && l.home.dir() == d
+			return l != nil && l.location.dir() == d
 		}
 	}
 	return m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
@@ -505,8 +505,8 @@ func (m *Manager) Full() (dir string, replicas cluster.Replicas) {
 	var in []cluster.TopicPartition
 	dir = ""
 	for _, l := range *cmp.Or(m.lastListed.Load(), new([]*Log)) {
-		if d := l.home.dir(); d.IsFull() && d.Failure() == nil {
-			dir, in = d.Path, append(in, l.home.tp)
+		if d := l.location.dir(); d.IsFull() && d.Failure() == nil {
+			dir, in = d.Path, append(in, l.location.tp)
 		}
 	}
 	return dir, cluster.ReplicasOf(in)

@@ -460,7 +460,7 @@ func TestWindowSurvives(t *testing.T) {
 			for _, batch := range last {
 				table.Update(batch, nil, 0)
 			}
-			path := l.home.filePath(offsetName(l.EndOffset(), snapshotSuffix))
+			path := l.location.filePath(offsetName(l.EndOffset(), snapshotSuffix))
 			if err := vfs.WriteFile(mem, path, table.Snapshot(), true); err != nil {
 				t.Fatal(err)
 			}

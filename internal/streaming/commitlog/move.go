@@ -45,7 +45,7 @@ func (m *Manager) Move(tp cluster.TopicPartition, dir string) error {
 	if f := l.future.Load(); f != nil && f.dir == target {
 		return nil
 	}
-	if target == l.home.dir() {
+	if target == l.location.dir() {
 		l.cancelMoveLocked()
 		return nil
 	}
@@ -83,13 +83,13 @@ func (m *Manager) checkMove(l *Log, target *logdir.Directory) error {
 		}
 	}
 	if size := l.Size(); size > target.Room() || target.IsFull() {
-		return fmt.Errorf("commitlog: %s has no room for the %d bytes of %s: %w", target.Path, size, l.home.tp, kerr.KafkaStorageError)
+		return fmt.Errorf("commitlog: %s has no room for the %d bytes of %s: %w", target.Path, size, l.location.tp, kerr.KafkaStorageError)
 	}
 	return nil
 }
 
 func (m *Manager) beginMoveLocked(l *Log, target *logdir.Directory) error {
-	tp := l.home.tp
+	tp := l.location.tp
 	f := &future{log: l, dir: target, path: filepath.Join(target.Path, logdir.UniqueName(tp, logdir.FutureSuffix))}
 	if err := errors.Join(target.DropStaleCheckpoints(tp), target.FS.MkdirAll(f.path)); err != nil {
 		return target.Fail(err)
@@ -104,9 +104,9 @@ func (m *Manager) beginMoveLocked(l *Log, target *logdir.Directory) error {
 // cancelMoveLocked ends the log's move, if there is one, and deletes the copy.
 func (l *Log) cancelMoveLocked() {
 	if f := l.endMoveLocked(); f != nil && f.dir.Failure() == nil {
-		_ = f.dir.Discard(l.home.tp, f.path, 0) // the failure is recorded and reported
+		_ = f.dir.Discard(l.location.tp, f.path, 0) // the failure is recorded and reported
 		for _, checkpoint := range f.dir.Checkpoints() {
-			checkpoint.Remove(l.home.tp)
+			checkpoint.Remove(l.location.tp)
 		}
 	}
 }
@@ -130,7 +130,7 @@ type Future struct {
 // Locate returns the log's directory, and its future if it is being moved.
 func (l *Log) Locate() (dir string, moving *Future) {
 	f := l.future.Load() // first, because the move ends after the log has changed its directory
-	d := l.home.dir()
+	d := l.location.dir()
 	if f == nil || f.dir == d {
 		return d.Path, nil
 	}
@@ -240,7 +240,7 @@ func (f *future) advance(bytes int64) (copied int64, busy bool) {
 		err = f.step(bytes)
 	}
 	if busy = errors.Is(err, errBusy); err != nil && !busy {
-		f.dir.Logger.Error("move between log directories given up", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "error", err)
+		f.dir.Logger.Error("move between log directories given up", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "error", err)
 		if l.Failed() != nil {
 			l.endMoveLocked() // the copy may be all that is left of the log
 		} else {

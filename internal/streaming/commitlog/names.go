@@ -23,7 +23,7 @@ const (
 	epochCheckpointName   = "leader-epoch-checkpoint"
 	epochHistoryName      = "leader-epoch-history" // ours: see epochHistory
 	epochBeginName        = "leader-epoch-begin"   // ours: see EpochBegin
-	offsetGapsName        = "offset-gaps"          // ours: see peculiarity
+	offsetGapsName        = "offset-gaps"          // ours: see markerFile
 	lowerEpochsName       = "leader-epochs-decrease"
 	moveSourceName        = "move-source" // ours: see future.takeOver
 	moveTargetName        = "move-target"

@@ -59,7 +59,7 @@ func (r *offsetRanges) add(generation uint64, added offsetRange) {
 		}
 		return touches
 	})
-	if len(r.ranges) == stretchesMax {
+	if len(r.ranges) == batchRangesMax {
 		r.ranges = slices.Delete(r.ranges, 0, 1)
 	}
 	r.ranges = append(r.ranges, added)

@@ -25,15 +25,15 @@ import (
 // has a later one. Their real one is unknown. Apache's followers do not accept batches without any.
 const oldMessagesEpoch cluster.LeaderEpoch = 0
 
-// modernize rewrites the segments that have old messages. start is the log's start offset.
-func (l *loader) modernize(segments []*segment, start cluster.Offset) error {
+// convertOldFormats rewrites the segments that have old messages. start is the log's start offset.
+func (l *loader) convertOldFormats(segments []*segment, start cluster.Offset) error {
 	end, known := cluster.Offset(math.MaxInt64), l.epochs.list()
 	if len(known) > 0 {
 		end = known[0].start
 	}
 	found := false
 	defer func() {
-		if !found { // what holdsMessages has learned is not needed, and can be wrong: see peculiarity
+		if !found { // what holdsMessages has learned is not needed, and can be wrong: see markerFile
 			l.epochs.entries = known
 		}
 	}()
@@ -44,7 +44,7 @@ func (l *loader) modernize(segments []*segment, start cluster.Offset) error {
 		old, err := l.holdsMessages(s, max(start, segments[0].base) < end)
 		if err == nil && old {
 			found = true
-			err = l.modernizeSegment(s)
+			err = l.convertSegment(s)
 		}
 		if err != nil {
 			return err
@@ -59,7 +59,7 @@ func (l *loader) holdsMessages(s *segment, anywhere bool) (bool, error) {
 	if s.size.Load() == 0 {
 		return false, nil
 	}
-	file, err := l.home.files.fs.Open(s.log.path())
+	file, err := l.location.files.fs.Open(s.log.path())
 	if err != nil {
 		return false, err
 	}
@@ -85,51 +85,51 @@ func (l *loader) holdsMessages(s *segment, anywhere bool) (bool, error) {
 	}
 }
 
-// modernizeSegment replaces a segment's file and deletes its indexes, which the loader then rebuilds.
+// convertSegment replaces a segment's file and deletes its indexes, which the loader then rebuilds.
 // After a crash the file has the old content or the new one, and no index.
-func (l *loader) modernizeSegment(s *segment) error {
+func (l *loader) convertSegment(s *segment) error {
 	path, before := s.log.path(), s.size.Load()
-	size, found, err := l.writeModernized(path, path+".tmp", max(oldMessagesEpoch, l.epochs.forOffset(s.base)))
+	size, found, err := l.writeConverted(path, path+".tmp", max(oldMessagesEpoch, l.epochs.forOffset(s.base)))
 	if err != nil || !found { // a damaged batch can look like a message
-		return errors.Join(err, l.home.files.fs.Remove(path+".tmp"))
+		return errors.Join(err, l.location.files.fs.Remove(path+".tmp"))
 	}
 	for _, index := range []*entryFile{&s.index.offsets, &s.index.times} {
-		if err := l.home.files.fs.Remove(index.file.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := l.location.files.fs.Remove(index.file.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		index.onDisk = -1
 	}
-	if err := l.home.files.fs.SyncDir(l.home.path()); err != nil {
+	if err := l.location.files.fs.SyncDir(l.location.path()); err != nil {
 		return err
 	}
-	if err := l.home.files.fs.Rename(path+".tmp", path); err != nil {
+	if err := l.location.files.fs.Rename(path+".tmp", path); err != nil {
 		return err
 	}
-	if err := l.home.files.fs.SyncDir(l.home.path()); err != nil {
+	if err := l.location.files.fs.SyncDir(l.location.path()); err != nil {
 		return err
 	}
 	s.size.Store(size)
 	s.integrity.startFound(size)
-	l.home.dir().Logger.Info("converted messages of an old format", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.location.dir().Logger.Info("converted messages of an old format", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
 		"path", path, "before", before, "after", size)
 	return nil
 }
 
-// writeModernized writes a file's content to another file, with batches instead of old messages. It
+// writeConverted writes a file's content to another file, with batches instead of old messages. It
 // reports whether it has found any of these.
-func (l *loader) writeModernized(from, to string, epoch cluster.LeaderEpoch) (size int64, found bool, err error) {
-	source, err := l.home.files.fs.Open(from)
+func (l *loader) writeConverted(from, to string, epoch cluster.LeaderEpoch) (size int64, found bool, err error) {
+	source, err := l.location.files.fs.Open(from)
 	if err != nil {
 		return 0, false, err
 	}
 	defer func() { _ = source.Close() }()
-	target, err := l.home.files.fs.Create(to)
+	target, err := l.location.files.fs.Create(to)
 	if err != nil {
 		return 0, false, err
 	}
 	info, err := source.Stat()
 	if err == nil {
-		found, err = l.copyModernized(target, source, info.Size(), epoch)
+		found, err = l.copyConverted(target, source, info.Size(), epoch)
 	}
 	if err == nil {
 		err = target.Sync()
@@ -143,9 +143,9 @@ func (l *loader) writeModernized(from, to string, epoch cluster.LeaderEpoch) (si
 	return info.Size(), found, nil
 }
 
-// copyModernized copies damaged batches and messages as they are, for the loader to find. It learns
+// copyConverted copies damaged batches and messages as they are, for the loader to find. It learns
 // the epochs of the others.
-func (l *loader) copyModernized(target io.Writer, source io.ReaderAt, size int64, epoch cluster.LeaderEpoch) (found bool, err error) {
+func (l *loader) copyConverted(target io.Writer, source io.ReaderAt, size int64, epoch cluster.LeaderEpoch) (found bool, err error) {
 	buffer, out := make([]byte, replacementBuffer), []byte(nil)
 	for position := int64(0); position < size; {
 		chunk := buffer[:min(int64(len(buffer)), size-position)]

@@ -46,7 +46,7 @@ func oldLog(t *testing.T, mem *vfs.Mem, damage func([]byte)) {
 		offsetName(9, indexSuffix): nil, offsetName(9, timeIndexSuffix): make([]byte, timeEntrySize),
 		epochCheckpointName: []byte("0\n1\n7 15\n"),
 	} {
-		if err := vfs.WriteFile(mem, l.home.filePath(name), content, true); err != nil {
+		if err := vfs.WriteFile(mem, l.location.filePath(name), content, true); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -103,7 +103,7 @@ func TestLoweredFormat(t *testing.T) {
 				files[offsetName(base, logSuffix)], files[offsetName(base, indexSuffix)], files[offsetName(base, timeIndexSuffix)] = content, nil, make([]byte, timeEntrySize)
 			}
 			for name, content := range files {
-				if err := vfs.WriteFile(mem, l.home.filePath(name), content, true); err != nil {
+				if err := vfs.WriteFile(mem, l.location.filePath(name), content, true); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -17,7 +17,7 @@ func partsOfLog(t *testing.T, fsys vfs.FS, bases ...cluster.Offset) *Log {
 		t.Fatal(err)
 	}
 	for i, base := range bases {
-		s := newSegment(l.home, base)
+		s := newSegment(l.location, base)
 		if err := s.createFiles(); err != nil {
 			t.Fatal(err)
 		}
@@ -51,13 +51,13 @@ func TestDroppedSegmentKeepsItsAbortedTransactions(t *testing.T) {
 	if err := first.appendTxnIndex(entry); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.home.drop([]*segment{first}); err != nil {
+	if err := l.location.dropSegments([]*segment{first}); err != nil {
 		t.Fatal(err)
 	}
 	if entries, err := first.abortedEntries(); err != nil || !slices.Equal(entries, []abortedEntry{entry}) {
 		t.Errorf("%v, %v", entries, err)
 	}
-	if _, err := l.home.files.acquire(&first.log); !isForgotten(err) {
+	if _, err := l.location.files.acquire(&first.log); !isSegmentDeleted(err) {
 		t.Errorf("the file can still be opened: %v", err)
 	}
 }
@@ -66,8 +66,8 @@ func TestDroppedSegmentKeepsItsAbortedTransactions(t *testing.T) {
 func TestProducerStateTrimsSnapshots(t *testing.T) {
 	mem := vfs.NewMem()
 	l := partsOfLog(t, mem, 0, 20, 40)
-	l.home.dir().RecoveryPoints.Set(testPartition, 30)
-	if err := l.home.dir().RecoveryPoints.Write(false); err != nil {
+	l.location.dir().RecoveryPoints.Set(testPartition, 30)
+	if err := l.location.dir().RecoveryPoints.Write(false); err != nil {
 		t.Fatal(err)
 	}
 	state := &l.producers

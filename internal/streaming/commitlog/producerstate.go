@@ -20,7 +20,7 @@ import (
 // Producers is the state of the producers at a log's end, and its snapshots on disk. The exported
 // methods take the writer's lock; the callers of the others hold it.
 type Producers struct {
-	home      *home
+	location  *location
 	published *segmentSet
 	checker   *checker
 	writing   *sync.Mutex // the writer's lock
@@ -61,7 +61,7 @@ func (ps *Producers) HasTransaction(producerID int64, epoch int16) bool {
 func (ps *Producers) BeginVerification(producerID int64, epoch int16) (guard producers.Guard, ask bool) {
 	ps.writing.Lock()
 	defer ps.writing.Unlock()
-	return ps.table.BeginVerification(producerID, epoch, ps.home.nowMs())
+	return ps.table.BeginVerification(producerID, epoch, ps.location.nowMs())
 }
 
 // EndVerification forgets a guard that was not used.
@@ -98,25 +98,25 @@ func (ps *Producers) load(end cluster.Offset) error {
 	for len(ps.snapshots) > 0 {
 		newest := ps.snapshots[len(ps.snapshots)-1]
 		if newest <= end {
-			data, err := vfs.ReadFile(ps.home.files.fs, ps.home.filePath(offsetName(newest, snapshotSuffix)))
+			data, err := vfs.ReadFile(ps.location.files.fs, ps.location.filePath(offsetName(newest, snapshotSuffix)))
 			if err == nil {
-				err = ps.table.Restore(data, ps.home.nowMs())
+				err = ps.table.Restore(data, ps.location.nowMs())
 			}
 			if err == nil {
 				from = max(from, newest)
 				break
 			}
-			ps.home.dir().Logger.Warn("producer snapshot damaged; using an older one", "path", ps.home.filePath(offsetName(newest, snapshotSuffix)), "error", err)
-			ps.home.figures.rebuilt(damagedCheckpoint)
+			ps.location.dir().Logger.Warn("producer snapshot damaged; using an older one", "path", ps.location.filePath(offsetName(newest, snapshotSuffix)), "error", err)
+			ps.location.metrics.rebuilt(damagedCheckpoint)
 		}
 		ps.snapshots = ps.snapshots[:len(ps.snapshots)-1]
 		ps.removeSnapshot(newest)
 	}
-	if err := ps.checker.surveying(func() error { return ps.completeWindows(from) }); err != nil {
+	if err := ps.checker.retryAfterScan(func() error { return ps.completeWindows(from) }); err != nil {
 		return err
 	}
-	if err := ps.checker.surveying(func() error { return ps.replay(from, end) }); err != nil {
-		return fmt.Errorf("producers of %s: %w", ps.home.tp, err)
+	if err := ps.checker.retryAfterScan(func() error { return ps.replay(from, end) }); err != nil {
+		return fmt.Errorf("producers of %s: %w", ps.location.tp, err)
 	}
 	ps.hidden = slices.DeleteFunc(ps.published.damages(), func(d Damage) bool { return d.Next <= from })
 	return nil
@@ -128,7 +128,7 @@ func (ps *Producers) replay(from, end cluster.Offset) error {
 		return nil
 	}
 	now := view{segments: ps.published.segments, activeSize: ps.published.activeSize, end: end}
-	nowMs := ps.home.nowMs()
+	nowMs := ps.location.nowMs()
 	for i := now.floor(from); i < len(now.segments); i++ {
 		s := now.segments[i]
 		entry, err := s.lookupOffset(from)
@@ -224,8 +224,8 @@ func (ps *Producers) takeSnapshot(offset cluster.Offset, durable bool) error {
 	if len(ps.hidden) > 0 || slices.Contains(ps.snapshots, offset) {
 		return nil
 	}
-	path := ps.home.filePath(offsetName(offset, snapshotSuffix))
-	if err := vfs.WriteFile(ps.home.files.fs, path, ps.table.Snapshot(), durable); err != nil {
+	path := ps.location.filePath(offsetName(offset, snapshotSuffix))
+	if err := vfs.WriteFile(ps.location.files.fs, path, ps.table.Snapshot(), durable); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	ps.addSnapshot(offset)
@@ -247,16 +247,16 @@ func (ps *Producers) trimSnapshots(drop func(cluster.Offset) bool) {
 		bases[s.base] = true
 	}
 	snapshots := ps.snapshots
-	recoveryPoint := ps.home.dir().RecoveryPoints.OnDisk(ps.home.tp)
+	recoveryPoint := ps.location.dir().RecoveryPoints.OnDisk(ps.location.tp)
 	kept := snapshots[:0]
 	for i, offset := range snapshots {
 		if !drop(offset) && (bases[offset] || i == len(snapshots)-1 || offset >= recoveryPoint) {
 			kept = append(kept, offset)
 			continue
 		}
-		path := ps.home.filePath(offsetName(offset, snapshotSuffix))
-		if err := ps.home.files.fs.Remove(path); err != nil {
-			ps.home.dir().Logger.Warn("cannot delete an old producer snapshot", "path", path, "error", err)
+		path := ps.location.filePath(offsetName(offset, snapshotSuffix))
+		if err := ps.location.files.fs.Remove(path); err != nil {
+			ps.location.dir().Logger.Warn("cannot delete an old producer snapshot", "path", path, "error", err)
 		}
 	}
 	ps.snapshots = kept
@@ -276,8 +276,8 @@ func (ps *Producers) distrustSnapshots(above cluster.Offset) {
 }
 
 func (ps *Producers) removeSnapshot(offset cluster.Offset) {
-	path := ps.home.filePath(offsetName(offset, snapshotSuffix))
-	if err := ps.home.files.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		ps.home.dir().Logger.Warn("cannot delete a producer snapshot", "path", path, "error", err)
+	path := ps.location.filePath(offsetName(offset, snapshotSuffix))
+	if err := ps.location.files.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		ps.location.dir().Logger.Warn("cannot delete a producer snapshot", "path", path, "error", err)
 	}
 }

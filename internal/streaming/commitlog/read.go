@@ -76,7 +76,7 @@ func (h *positionHints) clear() {
 // If compaction has removed all batches between from and upTo, the slice has one that is not in the
 // log: without records, and ending at upTo. It leads followers and loading coordinators there.
 func (l *Log) Read(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
-	slice, err := l.readExamining(from, maxBytes, upTo, minOne)
+	slice, err := l.readChecked(from, maxBytes, upTo, minOne)
 	if err == nil {
 		slice.examiner = &l.examiner
 		return slice, nil
@@ -84,17 +84,17 @@ func (l *Log) Read(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOn
 	if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.KafkaStorageError) {
 		return nil, err
 	}
-	return nil, l.home.fail(err)
+	return nil, l.location.fail(err)
 }
 
-// readExamining reads from the published state. If that finds something wrong with a segment, it
+// readChecked reads from the published state. If that finds something wrong with a segment, it
 // examines the segment and reads again, avoiding the damage.
-func (l *Log) readExamining(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
+func (l *Log) readChecked(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
 	slice, err := l.checker.readPublished(from, maxBytes, upTo, minOne)
 	if err == nil {
 		return slice, nil
 	}
-	err = l.examiner.examining(func() error {
+	err = l.examiner.retryAfterScan(func() error {
 		again := err
 		if again == nil {
 			slice, again = l.checker.readPublished(from, maxBytes, upTo, minOne)
@@ -106,13 +106,13 @@ func (l *Log) readExamining(from cluster.Offset, maxBytes int, upTo cluster.Offs
 }
 
 func (c *checker) readPublished(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
-	if err := c.home.failure(); err != nil {
+	if err := c.location.failure(); err != nil {
 		return nil, err
 	}
 	generation := c.published.hints.generation()
 	now := c.published.view()
 	if from < now.start || from > now.end {
-		return nil, fmt.Errorf("commitlog: %s has offsets %d to %d, not %d: %w", c.home.tp, now.start, now.end, from, kerr.OffsetOutOfRange)
+		return nil, fmt.Errorf("commitlog: %s has offsets %d to %d, not %d: %w", c.location.tp, now.start, now.end, from, kerr.OffsetOutOfRange)
 	}
 	upTo = min(upTo, now.end)
 	if from >= upTo {
@@ -135,7 +135,7 @@ func (c *checker) readPublished(from cluster.Offset, maxBytes int, upTo cluster.
 			return slice, err
 		}
 	}
-	return madeUp(record.Placeholder(upTo-1, c.epochs.forOffset(upTo-1)), from, maxBytes, minOne), nil
+	return syntheticSlice(record.Placeholder(upTo-1, c.epochs.forOffset(upTo-1)), from, maxBytes, minOne), nil
 }
 
 // segmentReader serves one read from one segment.
@@ -157,7 +157,7 @@ func (r *segmentReader) avoidDamage(from cluster.Offset) error {
 	r.damaged = r.segment.integrity.damages()
 	for _, d := range r.damaged {
 		if d.First <= from && from < d.Next {
-			return r.checker.home.damageError(d)
+			return r.checker.location.damageError(d)
 		}
 	}
 	for _, d := range r.damaged {

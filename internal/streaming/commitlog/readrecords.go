@@ -37,7 +37,7 @@ func (l *Log) ReadRecords(from cluster.Offset, maxBytes int, upTo cluster.Offset
 			return nil, err
 		}
 		if next = slice.next; next >= upTo {
-			slice = madeUp(record.Bridge(from, next, l.EpochForOffset(next-1)), from, maxBytes, minOne)
+			slice = syntheticSlice(record.Bridge(from, next, l.EpochForOffset(next-1)), from, maxBytes, minOne)
 			slice.bridge = true
 			return slice, nil
 		}
@@ -47,8 +47,8 @@ func (l *Log) ReadRecords(from cluster.Offset, maxBytes int, upTo cluster.Offset
 // IsBridge reports whether ReadRecords has found no records.
 func (s *Slice) IsBridge() bool { return s.bridge }
 
-// madeUp returns a slice with one batch that is not in the log.
-func madeUp(batch record.Batch, from cluster.Offset, maxBytes int, minOne bool) *Slice {
+// syntheticSlice returns a slice with one batch that is not in the log.
+func syntheticSlice(batch record.Batch, from cluster.Offset, maxBytes int, minOne bool) *Slice {
 	if !minOne && len(batch) > maxBytes {
 		return emptySlice(from)
 	}

@@ -24,11 +24,11 @@ import (
 // before is the batch before the segment. Its leader epoch comes from the batch and not from the
 // epoch checkpoint, in which a wrong digit would cost good batches.
 func (l *loader) recoverSegment(s *segment, recoveryPoint cluster.Offset, unclean bool, before lastBatch) (good int64, end cluster.Offset, damage error, err error) {
-	file, err := l.home.files.acquire(&s.log)
+	file, err := l.location.files.acquire(&s.log)
 	if err != nil {
 		return 0, 0, nil, err
 	}
-	defer l.home.files.release(&s.log)
+	defer l.location.files.release(&s.log)
 	reader := &batchReader{file: file, path: s.log.path, limit: s.size.Load(), buffer: make([]byte, min(recoveryBuffer, max(s.size.Load(), record.HeaderSize)))}
 
 	position, err := l.trustedStart(s, reader, recoveryPoint)
@@ -48,10 +48,10 @@ func (l *loader) recoverSegment(s *segment, recoveryPoint cluster.Offset, unclea
 	}
 	checkedFrom, checkedFirst := position, cluster.Offset(-1)
 	s.sinceEntry, s.hasFirst = 0, false
-	interval := l.home.config.Load().IndexIntervalBytes
+	interval := l.location.config.Load().IndexIntervalBytes
 	end = s.base
 	latest := before.epoch
-	contiguous, gaps := !l.checker.gaps.possible.Load(), false
+	contiguous, gaps := !l.checker.gaps.exists.Load(), false
 	for position < reader.limit {
 		header, size, err := reader.check(position)
 		if err == nil {
@@ -96,28 +96,28 @@ func (l *loader) recoverSegment(s *segment, recoveryPoint cluster.Offset, unclea
 		position += size
 	}
 	if gaps { // the file offset-gaps may be lost, or the log was Apache's
-		if err := l.checker.expectGaps(); err != nil {
+		if err := l.checker.allowGaps(); err != nil {
 			return 0, 0, nil, err
 		}
 	}
 	s.hasFirst = s.hasFirst && reader.fromStart
-	s.integrity.note(stretch{checkedFrom, position, checkedFirst, end})
+	s.integrity.note(batchRange{checkedFrom, position, checkedFirst, end})
 	return position, end, damage, nil
 }
 
 // checkSuccession verifies that a batch can follow the one before it. If leader epochs decrease after
 // the recovery point, a power loss has combined pieces of two histories. But if the epoch checkpoint
-// says that the lower epoch begins with this batch, it was written like that: see peculiarity.
+// says that the lower epoch begins with this batch, it was written like that: see markerFile.
 func (l *loader) checkSuccession(reader *batchReader, position int64, header record.Batch, end, recoveryPoint cluster.Offset, unclean bool, latest cluster.LeaderEpoch) error {
 	if header.BaseOffset() < end {
 		return reader.corrupt(position, fmt.Errorf("batch at offset %d follows offset %d", header.BaseOffset(), end-1))
 	}
 	epoch := header.LeaderEpoch()
-	if !unclean || header.BaseOffset() < recoveryPoint || epoch < 0 || epoch >= latest || l.checker.lowerEpochs.possible.Load() {
+	if !unclean || header.BaseOffset() < recoveryPoint || epoch < 0 || epoch >= latest || l.checker.lowerEpochs.exists.Load() {
 		return nil
 	}
 	if slices.Contains(l.checkpointed, epochEntry{epoch, header.BaseOffset()}) {
-		return l.checker.expectLowerEpochs()
+		return l.checker.allowLowerEpochs()
 	}
 	return reader.corrupt(position, fmt.Errorf("batch of leader epoch %d follows epoch %d", epoch, latest))
 }
@@ -135,7 +135,7 @@ func (l *loader) trustedStart(s *segment, reader *batchReader, recoveryPoint clu
 		return 0, nil
 	}
 	data := make([]byte, s.index.offsets.onDisk*offsetEntrySize)
-	if err := s.index.offsets.read(l.home.files, data, 0); err != nil {
+	if err := s.index.offsets.read(l.location.files, data, 0); err != nil {
 		return 0, err
 	}
 	count := validOffsetEntries(data, s.base, reader.limit)
@@ -154,7 +154,7 @@ func (l *loader) trustedStart(s *segment, reader *batchReader, recoveryPoint clu
 	if !points {
 		return 0, nil
 	}
-	if err := s.index.offsets.truncate(l.home.files, count); err != nil {
+	if err := s.index.offsets.truncate(l.location.files, count); err != nil {
 		return 0, err
 	}
 	if err := l.trustTimes(s, entry.offset); err != nil {
@@ -168,10 +168,10 @@ func (l *loader) trustedStart(s *segment, reader *batchReader, recoveryPoint clu
 // timestamp from it.
 func (l *loader) trustTimes(s *segment, bound cluster.Offset) error {
 	data := make([]byte, s.index.times.onDisk*timeEntrySize)
-	if err := s.index.times.read(l.home.files, data, 0); err != nil {
+	if err := s.index.times.read(l.location.files, data, 0); err != nil {
 		return err
 	}
-	if err := s.index.times.truncate(l.home.files, validTimeEntries(data, s.base, bound)); err != nil {
+	if err := s.index.times.truncate(l.location.files, validTimeEntries(data, s.base, bound)); err != nil {
 		return err
 	}
 	s.index.Lock()

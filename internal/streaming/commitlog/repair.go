@@ -48,40 +48,40 @@ func (r Repairer) Repair(damage Damage, data []byte) error {
 	if !slices.ContainsFunc(s.integrity.damages(), func(d Damage) bool { return d.From == damage.From && d.To == damage.To }) {
 		return nil // truncated, or repaired already
 	}
-	data, err := l.checker.fitting(damage, data)
+	data, err := l.checker.matchingBatches(damage, data)
 	if err != nil {
 		return fmt.Errorf("commitlog: %s is not repaired at byte %d: %w: %w", damage.Path, damage.From, ErrOtherBatches, err)
 	}
-	file, err := l.home.files.acquire(&s.log)
+	file, err := l.location.files.acquire(&s.log)
 	if err != nil {
-		return l.home.fail(err)
+		return l.location.fail(err)
 	}
-	defer l.home.files.release(&s.log)
+	defer l.location.files.release(&s.log)
 	s.edits.Add(1)
 	position := damage.To - int64(len(data))
 	if _, err := file.WriteAt(data, position); err != nil {
-		return l.home.fail(fmt.Errorf("repair %s: %w", damage.Path, err))
+		return l.location.fail(fmt.Errorf("repair %s: %w", damage.Path, err))
 	}
 	if err := file.Sync(); err != nil {
-		return l.home.fail(fmt.Errorf("repair %s: %w", damage.Path, err))
+		return l.location.fail(fmt.Errorf("repair %s: %w", damage.Path, err))
 	}
 	s.integrity.repaired(damage, position, record.Batch(data).BaseOffset())
 	l.published.hints.clear()
 	l.checker.learnEpochs(data) // the epoch cache was made from the other batches, and lacks these
 	if err := l.writer.reloadProducers(l.published.end); err != nil {
-		return l.home.fail(err)
+		return l.location.fail(err)
 	}
-	l.home.dir().Logger.Warn("repaired damaged batches from another replica", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.location.dir().Logger.Warn("repaired damaged batches from another replica", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
 		"path", damage.Path, "position", damage.From, "bytes", damage.To-damage.From, "offset", damage.First, "next", damage.Next)
-	l.home.figures.repaired.Add(damagedRecords, 1)
+	l.location.metrics.repaired.Add(damagedRecords, 1)
 	return nil
 }
 
-// fitting returns the batches of another replica's copy that replace a damage: all of them or, if
+// matchingBatches returns the batches of another replica's copy that replace a damage: all of them or, if
 // the damage begins below the log start offset, those from there on.
-func (c *checker) fitting(damage Damage, data []byte) ([]byte, error) {
+func (c *checker) matchingBatches(damage Damage, data []byte) ([]byte, error) {
 	size, next := int64(0), damage.First
-	latest, anyEpoch := c.latestEpochBefore(damage.Next), c.lowerEpochs.possible.Load()
+	latest, anyEpoch := c.latestEpochBefore(damage.Next), c.lowerEpochs.exists.Load()
 	for batch, err := range record.All(data) {
 		if err == nil {
 			err = batch.Check()
@@ -117,7 +117,7 @@ func (c *checker) fitting(damage Damage, data []byte) ([]byte, error) {
 // latestEpochBefore returns the latest leader epoch that a batch below an offset can have. The caller
 // holds the writer's lock.
 func (c *checker) latestEpochBefore(offset cluster.Offset) cluster.LeaderEpoch {
-	if offset >= c.published.end || c.lowerEpochs.possible.Load() {
+	if offset >= c.published.end || c.lowerEpochs.exists.Load() {
 		return math.MaxInt32
 	}
 	return c.epochs.forOffset(offset)
@@ -194,9 +194,9 @@ func (r Repairer) replace(old []ClosedSegment, damages []Damage, agreed cluster.
 	}
 	// The copy may have records that the cleaner had removed here, so the cleaner must read all of
 	// it again.
-	l.home.dir().CleanedOffsets.Lower(l.home.tp, 0)
-	if err := l.home.dir().CleanedOffsets.Write(false); err != nil {
-		return l.home.fail(err)
+	l.location.dir().CleanedOffsets.Lower(l.location.tp, 0)
+	if err := l.location.dir().CleanedOffsets.Write(false); err != nil {
+		return l.location.fail(err)
 	}
 	if err := replacement.Commit(); err != nil {
 		return err
@@ -204,11 +204,11 @@ func (r Repairer) replace(old []ClosedSegment, damages []Damage, agreed cluster.
 	l.writer.Lock()
 	defer l.writer.Unlock()
 	if err := l.writer.reloadProducers(l.published.end); err != nil {
-		return l.home.fail(err)
+		return l.location.fail(err)
 	}
-	l.home.dir().Logger.Warn("replaced damaged segments by another replica's", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition,
+	l.location.dir().Logger.Warn("replaced damaged segments by another replica's", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
 		"path", damages[0].Path, "position", damages[0].From, "next", end, "bytes", replacement.Size())
-	l.home.figures.repaired.Add(damagedRecords, int64(len(damages)))
+	l.location.metrics.repaired.Add(damagedRecords, int64(len(damages)))
 	return nil
 }
 
@@ -219,7 +219,7 @@ func (r Repairer) closeDamaged() ([]ClosedSegment, error) {
 	active := l.published.active()
 	var err error
 	if len(active.integrity.damages()) > 0 {
-		_, err = l.writer.roll(l.published.end, l.home.nowMs())
+		_, err = l.writer.roll(l.published.end, l.location.nowMs())
 	}
 	l.writer.Unlock()
 	if err != nil {

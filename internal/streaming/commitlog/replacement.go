@@ -50,7 +50,7 @@ type ClosedSegment struct {
 // stable offset and the recovery point. The active segment is never among them. The first may begin
 // below the log start offset, whose records no client can read.
 func cleanableSegments(l *Log) (segments []ClosedSegment, err error) {
-	err = l.examiner.examining(func() error {
+	err = l.examiner.retryAfterScan(func() error {
 		segments, err = stableSegments(l)
 		return err
 	})
@@ -71,11 +71,11 @@ func stableSegments(l *Log) (segments []ClosedSegment, err error) {
 		}
 		timestamp, err := s.largestTimestamp()
 		if err != nil {
-			return nil, l.home.lookError(err)
+			return nil, l.location.readError(err)
 		}
 		written, err := s.writtenMs()
 		if err != nil {
-			return nil, l.home.storageError(err)
+			return nil, l.location.storageError(err)
 		}
 		segments = append(segments, ClosedSegment{
 			Base: s.base, Next: now.endOf(i), Size: now.limit(i), LargestTimestampMs: timestamp, ModifiedMs: written,
@@ -99,18 +99,18 @@ var errStopped = errors.New("the reader wants no more")
 
 func (c ClosedSegment) read(yield func(record.Batch) bool) error {
 	l, s := c.log, c.segment
-	err := l.examiner.examining(func() error {
+	err := l.examiner.retryAfterScan(func() error {
 		err := l.checker.verifyAround(s, 0, c.Next)
-		if isForgotten(err) {
+		if isSegmentDeleted(err) {
 			return ErrSegmentsChanged
 		}
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("commitlog: read closed segment of %s: %w", l.home.tp, err)
+		return fmt.Errorf("commitlog: read closed segment of %s: %w", l.location.tp, err)
 	}
 	if damages := s.integrity.damages(); len(damages) > 0 {
-		return l.home.damageError(damages[0])
+		return l.location.damageError(damages[0])
 	}
 	var buffer []byte
 	err = walk(s, 0, c.Size, func(_ record.Batch, position, size int64, file io.ReaderAt) error {
@@ -173,10 +173,10 @@ func newReplacement(l *Log, old []ClosedSegment) (*Replacement, error) {
 	}
 	l.replacing.Lock()
 	r := &Replacement{log: l, old: old, end: old[0].Base}
-	r.segment = newSegmentNamed(l.home, old[0].Base, cleanedSuffix)
+	r.segment = newSegmentNamed(l.location, old[0].Base, cleanedSuffix)
 	if err := r.begin(); err != nil {
 		r.Abort()
-		return nil, fmt.Errorf("commitlog: begin replacement in %s: %w", l.home.tp, err)
+		return nil, fmt.Errorf("commitlog: begin replacement in %s: %w", l.location.tp, err)
 	}
 	return r, nil
 }
@@ -241,7 +241,7 @@ func (r *Replacement) Append(batch record.Batch) error {
 		err = r.roll(batch.BaseOffset())
 	}
 	if err != nil {
-		return fmt.Errorf("commitlog: replacement in %s: %w", r.log.home.tp, err)
+		return fmt.Errorf("commitlog: replacement in %s: %w", r.log.location.tp, err)
 	}
 	if len(r.pending)+len(batch) > replacementBuffer {
 		if err := r.write(); err != nil {
@@ -250,9 +250,9 @@ func (r *Replacement) Append(batch record.Batch) error {
 	}
 	position := r.segment.size.Load()
 	r.pending = append(r.pending, batch...)
-	interval := r.log.home.config.Load().IndexIntervalBytes
+	interval := r.log.location.config.Load().IndexIntervalBytes
 	if err := r.segment.noteBatch(batch.LastOffset(), batch.MaxTimestamp(), position, int64(len(batch)), interval); err != nil {
-		return r.log.home.storageError(err)
+		return r.log.location.storageError(err)
 	}
 	r.segment.size.Add(int64(len(batch)))
 	r.gaps = r.gaps || batch.BaseOffset() > r.end || batch.Count() == 0
@@ -266,7 +266,7 @@ func (r *Replacement) roll(base cluster.Offset) error {
 		return err
 	}
 	r.full = append(r.full, r.newSegmentPart)
-	r.newSegmentPart = newSegmentPart{segment: newSegmentNamed(r.log.home, base, cleanedSuffix)}
+	r.newSegmentPart = newSegmentPart{segment: newSegmentNamed(r.log.location, base, cleanedSuffix)}
 	r.log.maintenance.Lock()
 	defer r.log.maintenance.Unlock()
 	if err := r.log.Failed(); err != nil {
@@ -315,16 +315,16 @@ func (r *Replacement) writeAt(data []byte, position int64) error {
 	if err := l.Failed(); err != nil {
 		return err
 	}
-	if err := l.home.dir().ClaimSpace(len(data), logdir.ForReplicas); err != nil {
+	if err := l.location.dir().ClaimSpace(len(data), logdir.ForReplicas); err != nil {
 		return err
 	}
-	file, err := l.home.files.acquire(&r.segment.log)
+	file, err := l.location.files.acquire(&r.segment.log)
 	if err != nil {
-		return l.home.storageError(err)
+		return l.location.storageError(err)
 	}
-	defer l.home.files.release(&r.segment.log)
+	defer l.location.files.release(&r.segment.log)
 	if _, err := file.WriteAt(data, position); err != nil {
-		return l.home.storageError(fmt.Errorf("write %s: %w", r.segment.log.path(), err))
+		return l.location.storageError(fmt.Errorf("write %s: %w", r.segment.log.path(), err))
 	}
 	return nil
 }
@@ -338,13 +338,13 @@ func (r *Replacement) Abort() {
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	for _, part := range r.parts() {
-		part.segment.forget()
-		l.home.removeUnfinished(part.segment.base)
+		part.segment.markDeleted()
+		l.location.removeUnfinished(part.segment.base)
 	}
 	r.finish()
 }
 
-func (h *home) removeUnfinished(base cluster.Offset) {
+func (h *location) removeUnfinished(base cluster.Offset) {
 	for _, suffix := range segmentSuffixes {
 		// A closed log's directory may belong to another log of the same name by now. After a
 		// failed rename, the next start finds files that still end with .cleaned, and keeps the old
@@ -370,7 +370,7 @@ func (r *Replacement) finish() {
 func (r *Replacement) Commit() error {
 	if err := r.commit(); err != nil {
 		r.Abort()
-		return fmt.Errorf("commitlog: replace segments of %s from offset %d: %w", r.log.home.tp, r.old[0].Base, err)
+		return fmt.Errorf("commitlog: replace segments of %s from offset %d: %w", r.log.location.tp, r.old[0].Base, err)
 	}
 	r.finish()
 	return nil
@@ -392,11 +392,11 @@ func (r *Replacement) unmarkEnd(s *segment) error {
 	if !r.marked {
 		return nil
 	}
-	file, err := r.log.home.files.acquire(&s.log)
+	file, err := r.log.location.files.acquire(&s.log)
 	if err != nil {
 		return err
 	}
-	defer r.log.home.files.release(&s.log)
+	defer r.log.location.files.release(&s.log)
 	if err := file.Truncate(s.size.Load()); err != nil {
 		return err
 	}
@@ -427,37 +427,37 @@ func (r *Replacement) commit() error {
 	for _, part := range r.parts() {
 		files, err := part.complete(l)
 		if err != nil {
-			return l.home.storageError(err)
+			return l.location.storageError(err)
 		}
 		names = append(names, files...)
 	}
 	// After a crash, recovery treats a gap at the end of a segment as lost records, unless it is
 	// below the recovery point.
-	if l.home.dir().RecoveryPoints.OnDisk(l.home.tp) < r.old[len(r.old)-1].Next {
-		l.home.dir().RecoveryPoints.Set(l.home.tp, recoveryPoint)
-		if err := l.home.dir().RecoveryPoints.Write(true); err != nil {
-			return l.home.fail(err)
+	if l.location.dir().RecoveryPoints.OnDisk(l.location.tp) < r.old[len(r.old)-1].Next {
+		l.location.dir().RecoveryPoints.Set(l.location.tp, recoveryPoint)
+		if err := l.location.dir().RecoveryPoints.Write(true); err != nil {
+			return l.location.fail(err)
 		}
 	}
 	if r.gaps || r.end < r.old[len(r.old)-1].Next {
-		if err := l.checker.expectGaps(); err != nil { // swap syncs the directory
-			return l.home.fail(err)
+		if err := l.checker.allowGaps(); err != nil { // swap syncs the directory
+			return l.location.fail(err)
 		}
 	}
 	if err := r.swap(names); err != nil {
-		return l.home.fail(err)
+		return l.location.fail(err)
 	}
 	return nil
 }
 
 // swap makes the changes that cannot be undone. The caller holds maintenance.
 func (r *Replacement) swap(names []string) error {
-	fsys, dir := r.log.home.files.fs, r.log.home.path()
+	fsys, dir := r.log.location.files.fs, r.log.location.path()
 	if err := fsys.SyncDir(dir); err != nil {
 		return err
 	}
 	for _, name := range slices.Backward(names) {
-		if err := fsys.Rename(r.log.home.filePath(name+cleanedSuffix), r.log.home.filePath(name+swapSuffix)); err != nil {
+		if err := fsys.Rename(r.log.location.filePath(name+cleanedSuffix), r.log.location.filePath(name+swapSuffix)); err != nil {
 			return err
 		}
 		if !strings.HasSuffix(name, logSuffix) { // the first of a segment, so the last here
@@ -477,16 +477,16 @@ func (p *newSegmentPart) complete(l *Log) (names []string, err error) {
 	if err := s.flushIndexes(true); err != nil {
 		return nil, err
 	}
-	if err := l.home.syncSegments([]*segment{s}, true); err != nil {
+	if err := l.location.syncSegments([]*segment{s}, true); err != nil {
 		return nil, err
 	}
-	s.forget()
+	s.markDeleted()
 	names = []string{offsetName(s.base, logSuffix), offsetName(s.base, indexSuffix), offsetName(s.base, timeIndexSuffix)}
 	if len(p.kept) == 0 {
 		return names, nil
 	}
 	transactions := offsetName(s.base, txnIndexSuffix)
-	return append(names, transactions), vfs.WriteFile(l.home.files.fs, l.home.filePath(transactions+cleanedSuffix), encodeTxnIndex(p.kept), true)
+	return append(names, transactions), vfs.WriteFile(l.location.files.fs, l.location.filePath(transactions+cleanedSuffix), encodeTxnIndex(p.kept), true)
 }
 
 // publish is the part of a replacement that appends wait for. The caller holds maintenance.
@@ -499,15 +499,15 @@ func (r *Replacement) publish(names []string) error {
 		return err // not while maintenance is held
 	}
 	old := l.published.segments[at : at+len(r.old)]
-	if err := l.home.drop(old); err != nil {
+	if err := l.location.dropSegments(old); err != nil {
 		return err
 	}
-	if err := l.home.nameSwapped(names); err != nil {
+	if err := l.location.nameSwapped(names); err != nil {
 		return err
 	}
 	var fresh []*segment
 	for _, part := range r.parts() {
-		s := part.segment.renamed(l.home)
+		s := part.segment.renamed(l.location)
 		s.hasTxnIndex.Store(len(part.kept) > 0)
 		fresh = append(fresh, s)
 	}
@@ -524,7 +524,7 @@ func (r *Replacement) publish(names []string) error {
 	p.Unlock()
 	l.published.hints.clear()
 	l.producers.trimSnapshots(never)
-	l.home.dir().Logger.Debug("segments replaced", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "base", r.old[0].Base,
+	l.location.dir().Logger.Debug("segments replaced", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "base", r.old[0].Base,
 		"next", r.old[len(r.old)-1].Next, "segments", len(old), "before", before, "after", r.Size())
 	return nil
 }
@@ -532,7 +532,7 @@ func (r *Replacement) publish(names []string) error {
 // nameSwapped removes the suffix .swap from files, once no old segment is left in their range. A
 // .log gets its name first: a start that finds a .log.swap deletes all files in its range that lack
 // the suffix. It would mistake the new indexes for old ones.
-func (h *home) nameSwapped(names []string) error {
+func (h *location) nameSwapped(names []string) error {
 	for _, logs := range []bool{true, false} {
 		if err := h.files.fs.SyncDir(h.path()); err != nil {
 			return err

@@ -193,7 +193,7 @@ func TestReplacementOfChangedSegments(t *testing.T) {
 		if l.StartOffset() != start || l.EndOffset() != end {
 			t.Errorf("%s: the log has offsets %d to %d", name, l.StartOffset(), l.EndOffset())
 		}
-		entries, err := l.home.files.fs.List(l.home.path())
+		entries, err := l.location.files.fs.List(l.location.path())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -279,7 +279,7 @@ func TestManyReplacementsDuringASearch(t *testing.T) {
 	l := openLog(t, openManager(t, testConfig(vfs.NewMem(), testDir)), smallSegments())
 	fillForCleaning(t, l)
 	attempts := 0
-	err := l.examiner.examining(func() error {
+	err := l.examiner.retryAfterScan(func() error {
 		listed := l.published.view().segments[0]
 		if attempts++; attempts <= 10 {
 			segments, err := cleanableSegments(l)

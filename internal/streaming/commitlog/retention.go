@@ -12,14 +12,14 @@ import (
 // segments below the high watermark. If a topic's cleanup.policy lacks delete, it removes only
 // segments below the start.
 func (l *Log) deleteOld(nowMs int64) error {
-	return l.examiner.examining(func() error { return l.deleteOldOnce(nowMs) })
+	return l.examiner.retryAfterScan(func() error { return l.deleteOldOnce(nowMs) })
 }
 
 func (l *Log) deleteOldOnce(nowMs int64) error {
-	if !l.home.configured.Load() || l.Failed() != nil {
+	if !l.location.configured.Load() || l.Failed() != nil {
 		return nil
 	}
-	config := l.home.config.Load()
+	config := l.location.config.Load()
 	// A first count without locks reads the records that the second one needs. The log may change under it.
 	l.writer.Lock()
 	truncations := l.writer.truncations
@@ -33,7 +33,7 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	defer l.writer.Unlock()
 	count, err := l.published.countOld(config, nowMs, l.writer.truncations)
 	if err != nil {
-		return l.home.lookError(err)
+		return l.location.readError(err)
 	}
 	if count == 0 {
 		return nil
@@ -58,18 +58,18 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	p.Unlock()
 	l.published.hints.clear()
 	if l.epochs.truncateFromStart(start) {
-		l.home.background(choreFiles)
+		l.location.background(taskFiles)
 	}
-	if err := l.home.drop(dropped); err != nil {
-		return l.home.fail(err)
+	if err := l.location.dropSegments(dropped); err != nil {
+		return l.location.fail(err)
 	}
 	l.producers.trimSnapshots(func(offset cluster.Offset) bool { return offset < kept[0].base })
 	if start == kept[0].base {
-		l.home.dir().StartOffsets.Remove(l.home.tp) // the files show the start
+		l.location.dir().StartOffsets.Remove(l.location.tp) // the files show the start
 	} else {
-		l.home.dir().StartOffsets.Set(l.home.tp, start)
+		l.location.dir().StartOffsets.Set(l.location.tp, start)
 	}
-	l.home.dir().Logger.Info("old segments deleted", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "segments", count, "from", from, "to", start)
+	l.location.dir().Logger.Info("old segments deleted", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "segments", count, "from", from, "to", start)
 	return nil
 }
 
@@ -127,4 +127,4 @@ func (s *segment) olderThan(timeMs, size int64, truncations uint64) (bool, error
 	return largest < timeMs, err
 }
 
-func isForgotten(err error) bool { return errors.Is(err, errForgotten) }
+func isSegmentDeleted(err error) bool { return errors.Is(err, errSegmentDeleted) }

@@ -32,8 +32,8 @@ func (w *writer) maybeRoll(incoming int64, first, last cluster.Offset, maxTimest
 // old one ends. Recovery would conclude that the old segment has lost its last records, so these
 // must be on disk before the new segment exists.
 func (w *writer) rollPastGap(base cluster.Offset, nowMs int64) (*segment, error) {
-	if err := w.home.syncSegments([]*segment{w.published.active()}, false); err != nil {
-		return nil, w.home.fail(err)
+	if err := w.location.syncSegments([]*segment{w.published.active()}, false); err != nil {
+		return nil, w.location.fail(err)
 	}
 	return w.roll(base, nowMs)
 }
@@ -75,7 +75,7 @@ func (w *writer) jitter(config *LogConfig) int64 {
 	if jitterMax <= 0 {
 		return 0
 	}
-	return int64(uint32(cluster.JavaStringHash(w.home.tp.String()))) % jitterMax
+	return int64(uint32(cluster.JavaStringHash(w.location.tp.String()))) % jitterMax
 }
 
 // learnFirstTimestamp reads the header of the first batch, for a segment that existed at start.
@@ -89,7 +89,7 @@ func (w *writer) learnFirstTimestamp(active *segment) error {
 		return err
 	})
 	if err != nil && !errors.Is(err, ErrCorrupt) { // a read of the batch finds the damage
-		return w.home.fail(err)
+		return w.location.fail(err)
 	}
 	active.hasFirst = true
 	return nil
@@ -103,15 +103,15 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 		return old, nil // empty: nothing to roll
 	}
 	if err := old.flushIndexes(true); err != nil {
-		return nil, w.home.failUnlessFull(err)
+		return nil, w.location.failUnlessFull(err)
 	}
 	if err := w.producers.takeSnapshot(base, false); err != nil {
-		return nil, w.home.failUnlessFull(err)
+		return nil, w.location.failUnlessFull(err)
 	}
-	fresh := newSegment(w.home, base)
+	fresh := newSegment(w.location, base)
 	fresh.createdMs = nowMs
 	if err := fresh.createFiles(); err != nil {
-		return nil, w.home.fail(err)
+		return nil, w.location.fail(err)
 	}
 	p := w.published
 	p.Lock()
@@ -120,8 +120,8 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 	p.Unlock()
 	if !w.flushAsked {
 		w.flushAsked = true
-		w.home.background(choreFlush)
+		w.location.background(taskFlush)
 	}
-	w.home.dir().Logger.Debug("segment rolled", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "base", base)
+	w.location.dir().Logger.Debug("segment rolled", "topic", w.location.tp.Topic, "partition", w.location.tp.Partition, "base", base)
 	return fresh, nil
 }

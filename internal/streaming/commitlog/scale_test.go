@@ -75,8 +75,8 @@ func TestEpochsOfALargeFailover(t *testing.T) {
 	}
 	killed := openManager(t, testConfig(fsys.Clone(), testDir))
 	for _, l := range m.All() {
-		if got := killed.Get(l.home.tp).epochs.list(); !slices.Equal(got, []epochEntry{{0, 0}, {1, 1}, {2, 2}}) {
-			t.Errorf("%s has the epochs %v", l.home.tp, got)
+		if got := killed.Get(l.location.tp).epochs.list(); !slices.Equal(got, []epochEntry{{0, 0}, {1, 1}, {2, 2}}) {
+			t.Errorf("%s has the epochs %v", l.location.tp, got)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func TestIdleLogsAreNotVisited(t *testing.T) {
 	wait()
 	m.mu.ordered.Set(trap, nil)
 	l.SetHighWatermark(1)
-	if wait(); l.home.dir().HighWatermarks.OnDisk(l.home.tp) != 1 {
+	if wait(); l.location.dir().HighWatermarks.OnDisk(l.location.tp) != 1 {
 		t.Error("the high watermark has moved, and is not in the checkpoint")
 	}
 }

@@ -79,13 +79,13 @@ func (e *examiner) scrub(pace func(bytes int64) bool) {
 	now := e.published.view()
 	segments := now.segments
 	for i, s := range segments {
-		if e.home.failure() == nil && e.published.suspected(e.checker.checkEnd(now, i)) != nil {
+		if e.location.failure() == nil && e.published.suspected(e.checker.checkEnd(now, i)) != nil {
 			_ = e.examine(s) // if it cannot be read, the loop below reports that
 		}
 	}
 	audited := segments[0].base
 	for _, s := range segments[:len(segments)-1] {
-		if e.home.failure() != nil {
+		if e.location.failure() != nil {
 			return
 		}
 		unaudited := int64(0)
@@ -106,8 +106,8 @@ func (e *examiner) scrub(pace func(bytes int64) bool) {
 			if e.published.suspected(err) != nil {
 				err = e.examine(s)
 			}
-			if err != nil && !isForgotten(err) {
-				e.home.dir().Logger.Warn("cannot read a segment to check it", "path", s.log.path(), "error", err)
+			if err != nil && !isSegmentDeleted(err) {
+				e.location.dir().Logger.Warn("cannot read a segment to check it", "path", s.log.path(), "error", err)
 			}
 		}
 	}
@@ -135,11 +135,11 @@ func (c *checker) scrubSegment(s *segment, checked func(bytes int64, next cluste
 }
 
 func (c *checker) scrubPiece(s *segment, from, limit int64, expected cluster.Offset, damaged []Damage) (to int64, next cluster.Offset, err error) {
-	file, err := c.home.files.acquire(&s.log)
+	file, err := c.location.files.acquire(&s.log)
 	if err != nil {
 		return 0, 0, err
 	}
-	defer c.home.files.release(&s.log)
+	defer c.location.files.release(&s.log)
 	buffer := recoveryBuffers.Get().(*[]byte)
 	defer recoveryBuffers.Put(buffer)
 	reader := &batchReader{file: file, path: s.log.path, limit: limit, buffer: *buffer}
@@ -159,6 +159,6 @@ func (c *checker) scrubPiece(s *segment, from, limit int64, expected cluster.Off
 		expected = header.NextOffset()
 		position += size
 	}
-	s.integrity.note(stretch{from, position, first, expected})
+	s.integrity.note(batchRange{from, position, first, expected})
 	return position, expected, nil
 }

@@ -58,10 +58,10 @@ type segment struct {
 	}
 }
 
-func newSegment(at *home, base cluster.Offset) *segment { return newSegmentNamed(at, base, "") }
+func newSegment(at *location, base cluster.Offset) *segment { return newSegmentNamed(at, base, "") }
 
 // newSegmentNamed returns a segment whose files have an additional suffix.
-func newSegmentNamed(at *home, base cluster.Offset, addition string) *segment {
+func newSegmentNamed(at *location, base cluster.Offset, addition string) *segment {
 	s := &segment{base: base, files: at.files, log: cachedFile{dir: at.path(), base: base, suffix: logSuffix + addition}}
 	s.index.offsets = entryFile{width: offsetEntrySize, file: cachedFile{dir: at.path(), base: base, suffix: indexSuffix + addition}}
 	s.index.times = entryFile{width: timeEntrySize, file: cachedFile{dir: at.path(), base: base, suffix: timeIndexSuffix + addition}}
@@ -70,7 +70,7 @@ func newSegmentNamed(at *home, base cluster.Offset, addition string) *segment {
 }
 
 // renamed returns the segment under its final name. Its files are complete, closed and synced.
-func (s *segment) renamed(at *home) *segment {
+func (s *segment) renamed(at *location) *segment {
 	fresh := newSegment(at, s.base)
 	fresh.size.Store(s.size.Load())
 	fresh.integrity.startOwn()
@@ -84,7 +84,7 @@ func (s *segment) renamed(at *home) *segment {
 }
 
 // moved returns the segment for the copy of its files in the log's new folder. The caller holds the writer's lock.
-func (s *segment) moved(at *home) *segment {
+func (s *segment) moved(at *location) *segment {
 	fresh := newSegment(at, s.base)
 	fresh.size.Store(s.size.Load())
 	fresh.hasTxnIndex.Store(s.hasTxnIndex.Load())
@@ -127,12 +127,12 @@ func (s *segment) startEmpty() {
 	s.endChecked.Store(true)
 }
 
-// forget closes the segment's files when their last user releases them. The segment is unusable
+// markDeleted closes the segment's files when their last user releases them. The segment is unusable
 // from now on.
-func (s *segment) forget() {
-	s.files.forget(&s.log)
-	s.files.forget(&s.index.offsets.file)
-	s.files.forget(&s.index.times.file)
+func (s *segment) markDeleted() {
+	s.files.markDeleted(&s.log)
+	s.files.markDeleted(&s.index.offsets.file)
+	s.files.markDeleted(&s.index.times.file)
 }
 
 // noteBatch adds a batch at a position to the indexes. The batch was appended, or found in
@@ -327,8 +327,8 @@ func (s *segment) loadMaxLocked() error {
 	return nil
 }
 
-// rebuildIndexes rebuilds the indexes from the batches of a survey and those appended since then.
-func (s *segment) rebuildIndexes(found *survey, interval int32, active bool) error {
+// rebuildIndexes rebuilds the indexes from the batches of a scan and those appended since then.
+func (s *segment) rebuildIndexes(found *segmentScan, interval int32, active bool) error {
 	s.edits.Add(1)
 	s.index.Lock()
 	err := errors.Join(s.index.offsets.truncate(s.files, 0), s.index.times.truncate(s.files, 0))

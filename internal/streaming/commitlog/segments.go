@@ -12,8 +12,8 @@ import (
 // Only the holder of the writer's lock changes the segments, sizes and ends, so it may read them
 // without this lock.
 type segmentSet struct {
-	home  *home
-	hints positionHints
+	location *location
+	hints    positionHints
 
 	sync.RWMutex             // for the fields below
 	segments      []*segment // never changed in place; the last is active
@@ -105,7 +105,7 @@ func (l *Log) LastStableOffset() cluster.Offset {
 // setHighWatermarkLocked is the only writer of the published high watermark.
 func (set *segmentSet) setHighWatermarkLocked(offset cluster.Offset) {
 	set.highWatermark = offset
-	if moved := &set.home.some.moved; !moved.Load() { // a load is cheaper, and all appends come here
+	if moved := &set.location.some.moved; !moved.Load() { // a load is cheaper, and all appends come here
 		moved.Store(true)
 	}
 }

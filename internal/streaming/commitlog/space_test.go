@@ -130,7 +130,7 @@ func TestAFullDiskAtTheStart(t *testing.T) {
 			if err := l.AssignEpoch(3, l.EndOffset()); err != nil {
 				t.Fatal(err)
 			}
-			l.Secure()
+			l.ScheduleCheckpoint()
 			for range 3 {
 				m.Background()
 			}

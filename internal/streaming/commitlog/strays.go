@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
@@ -15,12 +16,12 @@ import (
 // discardFolder renames the folder of a log that is shut for deletion. With keepTruncated, committed records that
 // the leader lacks stay: their copies, or the whole folder if a copy could not be made.
 func (l *Log) discardFolder(keepTruncated bool) error {
-	d := l.home.dir()
+	d := l.location.dir()
 	switch uncopied := func(t Truncation) bool { return t.Obstacle != "" && t.From < t.Committed }; {
 	case !keepTruncated:
 	case slices.ContainsFunc(l.Truncations(), uncopied):
-		stray := filepath.Join(d.Path, logdir.UniqueName(l.home.tp, logdir.StraySuffix))
-		if err := cmp.Or(d.FS.Rename(l.home.path(), stray), d.FS.SyncDir(d.Path)); err != nil {
+		stray := filepath.Join(d.Path, logdir.UniqueName(l.location.tp, logdir.StraySuffix))
+		if err := cmp.Or(d.FS.Rename(l.location.path(), stray), d.FS.SyncDir(d.Path)); err != nil {
 			return d.Fail(err)
 		}
 		d.Logger.Error(onlyCopyKept, "folder", stray)
@@ -30,7 +31,7 @@ func (l *Log) discardFolder(keepTruncated bool) error {
 			return d.Fail(err)
 		}
 	}
-	return d.Discard(l.home.tp, l.home.path(), l.Config().FileDeleteDelayMs)
+	return d.Discard(l.location.tp, l.location.path(), l.Config().FileDeleteDelayMs)
 }
 
 const onlyCopyKept = "a deleted replica had the only copy of committed records; they are kept in a folder"
@@ -38,12 +39,12 @@ const onlyCopyKept = "a deleted replica had the only copy of committed records; 
 // keepTruncatedAsStray takes the copies of truncated records out of the folder of a log that is shut. After a kill, a log
 // does not know of all committed records that they are, so the doubtful copies stay, too.
 func (l *Log) keepTruncatedAsStray() error {
-	d := l.home.dir()
+	d := l.location.dir()
 	for _, t := range l.Truncations() {
 		if t.Path == "" {
 			continue
 		}
-		stray := filepath.Join(d.Path, logdir.UniqueName(l.home.tp, logdir.StraySuffix))
+		stray := filepath.Join(d.Path, logdir.UniqueName(l.location.tp, logdir.StraySuffix))
 		if err := d.FS.MkdirAll(stray); err != nil {
 			return err
 		}

@@ -17,7 +17,7 @@ type TimestampOffset struct {
 
 // OffsetForTimestamp finds the first record whose timestamp is at least timestampMs.
 func (l *Log) OffsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
-	err = l.examiner.examining(func() error {
+	err = l.examiner.retryAfterScan(func() error {
 		found, ok, err = l.published.offsetForTimestamp(timestampMs)
 		return err
 	})
@@ -25,7 +25,7 @@ func (l *Log) OffsetForTimestamp(timestampMs int64) (found TimestampOffset, ok b
 }
 
 func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
-	if err := set.home.failure(); err != nil {
+	if err := set.location.failure(); err != nil {
 		return found, false, err
 	}
 	now := set.view()
@@ -37,7 +37,7 @@ func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOff
 			look, err = s.mayHide(timestampMs)
 		}
 		if err != nil {
-			return found, false, set.home.lookError(err)
+			return found, false, set.location.readError(err)
 		}
 		if !look {
 			continue
@@ -52,7 +52,7 @@ func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOff
 
 // MaxTimestampOffset finds the first record with the largest timestamp.
 func (l *Log) MaxTimestampOffset() (found TimestampOffset, ok bool, err error) {
-	err = l.examiner.examining(func() error {
+	err = l.examiner.retryAfterScan(func() error {
 		found, ok, err = l.published.maxTimestampOffset()
 		return err
 	})
@@ -65,12 +65,12 @@ func (set *segmentSet) maxTimestampOffset() (found TimestampOffset, ok bool, err
 	for _, s := range now.segments[now.floor(now.start):] {
 		timestamp, err := s.largestTimestamp()
 		if err != nil {
-			return found, false, set.home.lookError(err)
+			return found, false, set.location.readError(err)
 		}
 		largest = max(largest, timestamp)
 	}
 	if largest < 0 {
-		return found, false, set.home.failure()
+		return found, false, set.location.failure()
 	}
 	if found, ok, err = set.offsetForTimestamp(largest); ok || err != nil {
 		return found, ok, err
@@ -94,7 +94,7 @@ func (set *segmentSet) largestOfRecords(now view) (largest int64, err error) {
 			return nil
 		})
 		if err != nil {
-			return largest, set.home.lookError(err)
+			return largest, set.location.readError(err)
 		}
 	}
 	return largest, nil
@@ -103,12 +103,12 @@ func (set *segmentSet) largestOfRecords(now view) (largest int64, err error) {
 func (set *segmentSet) searchSegment(s segmentContent, now view, i int, timestampMs int64) (found TimestampOffset, ok bool, err error) {
 	after, err := s.lookupTime(timestampMs)
 	if err != nil {
-		return found, false, set.home.lookError(err)
+		return found, false, set.location.readError(err)
 	}
 	target := max(after.offset, now.start)
 	entry, err := s.lookupOffset(target)
 	if err != nil {
-		return found, false, set.home.lookError(err)
+		return found, false, set.location.readError(err)
 	}
 	limit := now.limit(i)
 	err = scan(s, limit, func(scanner *headerScanner) error {
@@ -134,7 +134,7 @@ func (set *segmentSet) searchSegment(s segmentContent, now view, i int, timestam
 		return nil
 	})
 	if err != nil {
-		return found, false, fmt.Errorf("commitlog: search %s by time: %w", set.home.tp, err)
+		return found, false, fmt.Errorf("commitlog: search %s by time: %w", set.location.tp, err)
 	}
 	return found, ok, nil
 }

@@ -20,9 +20,9 @@ func (l *Log) TruncateTo(offset cluster.Offset) error {
 		return err
 	}
 	if offset < 0 {
-		return fmt.Errorf("commitlog: truncate %s to negative offset %d: %w", l.home.tp, offset, kerr.OffsetOutOfRange)
+		return fmt.Errorf("commitlog: truncate %s to negative offset %d: %w", l.location.tp, offset, kerr.OffsetOutOfRange)
 	}
-	return l.examiner.examining(func() error { return l.truncateTo(offset) })
+	return l.examiner.retryAfterScan(func() error { return l.truncateTo(offset) })
 }
 
 func (l *Log) truncateTo(offset cluster.Offset) error {
@@ -47,7 +47,7 @@ func (l *Log) truncateTo(offset cluster.Offset) error {
 	if err := l.writer.truncate(offset); err != nil {
 		return err
 	}
-	l.home.dir().Logger.Info("log truncated", "topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", from, "to", l.published.end)
+	l.location.dir().Logger.Info("log truncated", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "from", from, "to", l.published.end)
 	return nil
 }
 
@@ -71,7 +71,7 @@ func (l *Log) truncateEpochsOnly(offset cluster.Offset) bool {
 		return false
 	}
 	if l.epochs.truncateFromEnd(l.published.end) {
-		l.home.background(choreFiles)
+		l.location.background(taskFiles)
 	}
 	return true
 }
@@ -81,10 +81,10 @@ func (w *writer) truncate(offset cluster.Offset) error {
 	active := w.published.segments[keep-1]
 	size, end, err := w.findCut(active, keep == len(w.published.segments), offset)
 	if err != nil {
-		return w.home.lookError(err)
+		return w.location.readError(err)
 	}
 	if err := w.lowerRecoveryPoint(end); err != nil {
-		return w.home.fail(err)
+		return w.location.fail(err)
 	}
 	dropped := w.published.segments[keep:]
 	w.published.Lock()
@@ -100,21 +100,21 @@ func (w *writer) truncate(offset cluster.Offset) error {
 	w.dirty, w.inheritedEnd = true, min(w.inheritedEnd, end)
 	w.synced.lower(end)
 
-	if err := w.home.drop(dropped); err != nil {
-		return w.home.fail(err)
+	if err := w.location.dropSegments(dropped); err != nil {
+		return w.location.fail(err)
 	}
 	if err := active.cut(size, end); err != nil {
-		return w.home.fail(err)
+		return w.location.fail(err)
 	}
 	// If a power loss undoes the truncation, recovery must not find the epochs of the old batches in
 	// the checkpoint: it would take them for right (see checkSuccession).
 	if w.epochs.truncateFromEnd(end) {
 		if err := w.checker.writeEpochs(true); err != nil {
-			return w.home.fail(err)
+			return w.location.fail(err)
 		}
 	}
 	if err := w.reloadProducers(end); err != nil {
-		return w.home.fail(err)
+		return w.location.fail(err)
 	}
 	return nil
 }
@@ -226,9 +226,9 @@ func (w *writer) lowerRecoveryPoint(offset cluster.Offset) error {
 		return nil
 	}
 	w.recoveryPoint = offset
-	w.home.dir().RecoveryPoints.Set(w.home.tp, offset)
-	w.home.dir().CleanedOffsets.Lower(w.home.tp, offset)
-	return errors.Join(w.home.dir().RecoveryPoints.Write(true), w.home.dir().CleanedOffsets.Write(false))
+	w.location.dir().RecoveryPoints.Set(w.location.tp, offset)
+	w.location.dir().CleanedOffsets.Lower(w.location.tp, offset)
+	return errors.Join(w.location.dir().RecoveryPoints.Write(true), w.location.dir().CleanedOffsets.Write(false))
 }
 
 // TruncateFullyAndStartAt removes everything and continues at an offset.
@@ -248,17 +248,17 @@ func (l *Log) TruncateFullyAndStartAt(offset cluster.Offset) error {
 func (w *writer) restart(base, start cluster.Offset) error {
 	w.endBare()
 	if err := w.lowerRecoveryPoint(min(base, w.published.segments[0].base)); err != nil {
-		return w.home.fail(err)
+		return w.location.fail(err)
 	}
 	old := w.published.segments
 	// The old files are removed first: one of them may have the name of the new one.
-	if err := w.home.drop(old); err != nil {
-		return w.home.fail(err)
+	if err := w.location.dropSegments(old); err != nil {
+		return w.location.fail(err)
 	}
-	fresh := newSegment(w.home, base)
-	fresh.createdMs = w.home.nowMs()
+	fresh := newSegment(w.location, base)
+	fresh.createdMs = w.location.nowMs()
 	if err := fresh.createFiles(); err != nil {
-		return w.home.fail(err)
+		return w.location.fail(err)
 	}
 	p := w.published
 	p.Lock()
@@ -273,11 +273,11 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	w.dirty, w.inheritedEnd = true, 0
 	w.synced.lower(base)
 	w.recoveryPoint = base
-	w.home.dir().RecoveryPoints.Set(w.home.tp, base)
+	w.location.dir().RecoveryPoints.Set(w.location.tp, base)
 	if start == base {
-		w.home.dir().StartOffsets.Remove(w.home.tp) // the files show the start
+		w.location.dir().StartOffsets.Remove(w.location.tp) // the files show the start
 	} else {
-		w.home.dir().StartOffsets.Set(w.home.tp, start)
+		w.location.dir().StartOffsets.Set(w.location.tp, start)
 	}
 	w.epochs.clear()
 	if start == base { // otherwise the log was empty, and keeps its start
@@ -286,8 +286,8 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	w.producers.trimSnapshots(func(cluster.Offset) bool { return true })
 	w.producers.table, w.producers.hidden = producers.Table{}, nil
 	w.checker.audited.reset(base)
-	w.home.background(choreFiles)
-	w.home.dir().Logger.Info("log restarted", "topic", w.home.tp.Topic, "partition", w.home.tp.Partition, "at", base, "start", start)
+	w.location.background(taskFiles)
+	w.location.dir().Logger.Info("log restarted", "topic", w.location.tp.Topic, "partition", w.location.tp.Partition, "at", base, "start", start)
 	return nil
 }
 
@@ -302,7 +302,7 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 	defer l.writer.Unlock()
 	p := l.published
 	if offset > p.end {
-		return fmt.Errorf("commitlog: start of %s cannot move to %d, above the end %d: %w", l.home.tp, offset, p.end, kerr.OffsetOutOfRange)
+		return fmt.Errorf("commitlog: start of %s cannot move to %d, above the end %d: %w", l.location.tp, offset, p.end, kerr.OffsetOutOfRange)
 	}
 	if offset <= p.start {
 		return nil
@@ -313,12 +313,12 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 	l.published.setHighWatermarkLocked(max(p.highWatermark, offset))
 	p.Unlock()
 	if l.epochs.truncateFromStart(offset) {
-		l.home.background(choreFiles)
+		l.location.background(taskFiles)
 	}
-	l.home.dir().StartOffsets.Set(l.home.tp, offset)
+	l.location.dir().StartOffsets.Set(l.location.tp, offset)
 	if passesDamage { // it is not repaired, so a kill must not move the start back: no replica may have a copy then
-		if err := l.home.dir().StartOffsets.Write(false); err != nil {
-			return l.home.fail(err)
+		if err := l.location.dir().StartOffsets.Write(false); err != nil {
+			return l.location.fail(err)
 		}
 	}
 	return nil

@@ -39,7 +39,7 @@ func (e *examiner) abortedIn(segments []*segment, from, upTo cluster.Offset) ([]
 			return found, err
 		}
 	}
-	return nil, e.home.storageError(fmt.Errorf("the transaction indexes of %s change too fast to be read", e.home.tp))
+	return nil, e.location.storageError(fmt.Errorf("the transaction indexes of %s change too fast to be read", e.location.tp))
 }
 
 // auditAll audits [from, upTo), also where that was done before. It may get further, and returns how
@@ -58,8 +58,8 @@ func (e *examiner) auditAll(from, upTo cluster.Offset) (cluster.Offset, error) {
 // audit makes the indexes right for the offsets from from to next, which is above from. It aims at
 // upTo, or at the end of the segment if that comes first.
 func (e *examiner) audit(from, upTo cluster.Offset) (next cluster.Offset, err error) {
-	err = e.examining(func() error {
-		if err := e.home.failure(); err != nil {
+	err = e.retryAfterScan(func() error {
+		if err := e.location.failure(); err != nil {
 			return err
 		}
 		a := &txnAudit{examiner: e, generation: e.checker.audited.generation(), now: e.published.view()}
@@ -67,7 +67,7 @@ func (e *examiner) audit(from, upTo cluster.Offset) (next cluster.Offset, err er
 		if err != nil {
 			e.awaitWriter()
 			if e.checker.audited.generation() != a.generation {
-				return errForgotten // a truncation has taken the batches away
+				return errSegmentDeleted // a truncation has taken the batches away
 			}
 		}
 		return err
@@ -83,7 +83,7 @@ type txnAudit struct {
 
 	// What collect has found.
 	evidence *txnEvidence
-	runs     []stretch      // the bytes that it has read, by segment, from the first one on
+	runs     []batchRange   // the bytes that it has read, by segment, from the first one on
 	first    int            // the index of the first segment
 	settled  cluster.Offset // readers below it depend on nothing else that can be read
 }
@@ -152,7 +152,7 @@ func (a *txnAudit) collectSegment(s *segment, limit int64, upTo cluster.Offset) 
 		return err
 	}
 	start := min(entry.position, limit)
-	run, passed := stretch{first: -1, next: -1}, start == 0
+	run, passed := batchRange{first: -1, next: -1}, start == 0
 	err = walk(s, start, limit, func(header record.Batch, position, size int64, file io.ReaderAt) error {
 		passed = passed || header.BaseOffset() <= from
 		if header.LastOffset() < from {
@@ -219,13 +219,13 @@ func (a *txnAudit) correct(from cluster.Offset) error {
 	}
 	a.writer.Lock()
 	defer a.writer.Unlock()
-	if err := a.home.failure(); err != nil {
+	if err := a.location.failure(); err != nil {
 		return err
 	}
 	read, now := a.now.segments[a.first:][:len(a.runs)], a.published.view()
 	a.first = slices.Index(now.segments, read[0])
 	if a.first < 0 || len(now.segments) < a.first+len(read) || !slices.Equal(now.segments[a.first:][:len(read)], read) || a.checker.audited.generation() != a.generation {
-		return errForgotten
+		return errSegmentDeleted
 	}
 	a.now = now
 	wrong, err := a.compare(now.end)
@@ -236,10 +236,10 @@ func (a *txnAudit) correct(from cluster.Offset) error {
 	a.checker.audited.reset(now.end)
 	a.generation++
 	for _, index := range wrong {
-		a.home.dir().Logger.Warn("transaction index damaged or missing; rebuilding it from the batches", "path", index.segment.txnIndexPath())
-		a.home.figures.rebuilt(damagedIndex)
+		a.location.dir().Logger.Warn("transaction index damaged or missing; rebuilding it from the batches", "path", index.segment.txnIndexPath())
+		a.location.metrics.rebuilt(damagedIndex)
 		if err := index.segment.writeTxnIndex(index.entries); err != nil {
-			return a.home.fail(err)
+			return a.location.fail(err)
 		}
 	}
 	return nil

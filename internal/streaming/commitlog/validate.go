@@ -30,9 +30,9 @@ type Validated struct {
 // patches data in place. It may take long, because it decompresses the records, and needs no lock.
 // AppendValidated returns its error.
 func (l *Log) Validate(data []byte, origin Origin, nowMs int64) Validated {
-	v := Validated{config: l.home.config.Load(), maxTimestamp: record.NoTimestamp}
+	v := Validated{config: l.location.config.Load(), maxTimestamp: record.NoTimestamp}
 	if err := v.validate(data, origin, nowMs); err != nil {
-		v.err = fmt.Errorf("commitlog: append to %s: %w", l.home.tp, err)
+		v.err = fmt.Errorf("commitlog: append to %s: %w", l.location.tp, err)
 	}
 	return v
 }

@@ -11,7 +11,7 @@ import (
 // when it calls the methods. Readers never take the lock.
 type writer struct {
 	sync.Mutex
-	home      *home
+	location  *location
 	published *segmentSet
 	epochs    *epochCache
 	checker   *checker

@@ -142,7 +142,7 @@ func (h *hosted) highWatermarkMovedLocked(effects *effects) {
 // flushIfAloneLocked writes the log to disk if this replica is now the only one in sync.
 func (h *hosted) flushIfAloneLocked() {
 	if len(h.replica.ISR()) == 1 && len(h.replica.Replicas()) > 1 {
-		h.log.Secure()
+		h.log.ScheduleCheckpoint()
 	}
 }
 

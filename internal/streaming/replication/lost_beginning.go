@@ -38,7 +38,7 @@ func (r *repairer) giveUpBeginning(ctx context.Context, h *hosted, damage commit
 			return err
 		}
 	}
-	return h.log.Repairer().GiveUp(first)
+	return h.log.Repairer().SkipLostBeginning(first)
 }
 
 // firstOffsetOf returns the first offset of a replica between from and next, or next. It searches, because Apache's

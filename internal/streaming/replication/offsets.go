@@ -75,7 +75,7 @@ func (m *Manager) logEnd(tp cluster.TopicPartition) ListOffsetsResult {
 	}
 	if h.log.LostTail() {
 		result.Err = kerr.OffsetNotAvailable
-		h.log.Secure() // so that the next process gives the same answer
+		h.log.ScheduleCheckpoint() // so that the next process gives the same answer
 	}
 	result.Timestamp = h.damagedUpTo()
 	return result

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )

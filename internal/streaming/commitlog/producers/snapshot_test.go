@@ -3,6 +3,7 @@ package producers
 import (
 	"bytes"
 	"testing"
+
 	"understudy/internal/streaming/record"
 )
 

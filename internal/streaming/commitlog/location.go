@@ -15,17 +15,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// home has the location of a log's files, and the state that applies to all of them.
-type home struct {
+// location has the location of a log's files, and the state that applies to all of them.
+type location struct {
 	tp      cluster.TopicPartition
 	folder  atomic.Pointer[folder] // a move changes it, under all locks of the log
 	files   *fileCache
 	now     func() time.Time
-	figures *figures // of all logs
+	metrics *metrics // of all logs
 	some    *someLogs
 	// background asks the manager to look after the log: to write its small files, or to
 	// flush it. It does not block.
-	background func(chore)
+	background func(task)
 
 	config     atomic.Pointer[LogConfig]
 	configured atomic.Bool // a topic's configuration was set; until then retention is off
@@ -39,40 +39,40 @@ type folder struct {
 	path string
 }
 
-func (h *home) dir() *logdir.Directory { return h.folder.Load().dir }
-func (h *home) path() string           { return h.folder.Load().path }
+func (h *location) dir() *logdir.Directory { return h.folder.Load().dir }
+func (h *location) path() string           { return h.folder.Load().path }
 
-// settle says in which log directory the log is.
-func (h *home) settle(d *logdir.Directory) {
+// setDir says in which log directory the log is.
+func (h *location) setDir(d *logdir.Directory) {
 	h.folder.Store(&folder{d, filepath.Join(d.Path, h.tp.String())})
 }
 
 // TopicPartition returns the partition whose log this is.
-func (l *Log) TopicPartition() cluster.TopicPartition { return l.home.tp }
+func (l *Log) TopicPartition() cluster.TopicPartition { return l.location.tp }
 
 // Dir returns the log directory that holds the log, an entry of log.dirs.
-func (l *Log) Dir() string { return l.home.dir().Path }
+func (l *Log) Dir() string { return l.location.dir().Path }
 
 // Path returns the partition's directory.
-func (l *Log) Path() string { return l.home.path() }
+func (l *Log) Path() string { return l.location.path() }
 
 // Config returns the topic's configuration.
-func (l *Log) Config() LogConfig { return *l.home.config.Load() }
+func (l *Log) Config() LogConfig { return *l.location.config.Load() }
 
 // SetConfig changes the topic's configuration, with immediate effect. Until its first call, nothing
 // is deleted from the log.
 func (l *Log) SetConfig(config LogConfig) {
-	l.home.config.Store(&config)
-	l.home.configured.Store(true)
+	l.location.config.Store(&config)
+	l.location.configured.Store(true)
 	if config.flushesByItself() {
-		l.home.some.flushed.Store(true)
+		l.location.some.flushed.Store(true)
 	}
 }
 
 // Failed returns the error for which the log refuses everything, or nil.
-func (l *Log) Failed() error { return l.home.failure() }
+func (l *Log) Failed() error { return l.location.failure() }
 
-func (h *home) failure() error {
+func (h *location) failure() error {
 	if h.closed.Load() {
 		return fmt.Errorf("commitlog: %s is closed: %w", h.tp, kerr.KafkaStorageError)
 	}
@@ -80,48 +80,48 @@ func (h *home) failure() error {
 }
 
 // fail marks the log's directory as failed. It returns the error for the caller's response.
-func (h *home) fail(cause error) error {
-	if h.closed.Load() || errors.Is(cause, errForgotten) {
+func (h *location) fail(cause error) error {
+	if h.closed.Load() || errors.Is(cause, errSegmentDeleted) {
 		return h.storageError(cause)
 	}
 	return h.dir().Fail(cause)
 }
 
 // failUnlessFull is fail for work that has changed nothing, and is repeated later.
-func (h *home) failUnlessFull(cause error) error {
+func (h *location) failUnlessFull(cause error) error {
 	if vfs.IsFull(cause) {
 		return h.dir().NoteFull(cause)
 	}
 	return h.fail(cause)
 }
 
-func (h *home) storageError(cause error) error {
+func (h *location) storageError(cause error) error {
 	return fmt.Errorf("commitlog: %s: %w: %w", h.tp, cause, kerr.KafkaStorageError)
 }
 
-// lookError returns the error for a response after files could not be read. For damage, that is a
+// readError returns the error for a response after files could not be read. For damage, that is a
 // separate error, and the directory stays in use. If a file cannot be read at all, the directory
 // fails, as in Kafka.
-func (h *home) lookError(cause error) error {
+func (h *location) readError(cause error) error {
 	if errors.Is(cause, ErrCorrupt) {
 		return fmt.Errorf("commitlog: %s: %w", h.tp, cause)
 	}
 	return h.fail(cause)
 }
 
-func (h *home) filePath(name string) string { return filepath.Join(h.path(), name) }
+func (h *location) filePath(name string) string { return filepath.Join(h.path(), name) }
 
-func (h *home) nowMs() int64 { return h.now().UnixMilli() }
+func (h *location) nowMs() int64 { return h.now().UnixMilli() }
 
-// drop renames the files of segments that are no longer published, and schedules their removal.
+// dropSegments renames the files of segments that are no longer published, and schedules their removal.
 // Readers that hold a file keep it. Either kind of broker deletes the files at its start. Their names
 // differ from Apache's, whose deleted segments show which ones were compacted (finishSwaps).
-func (h *home) drop(dropped []*segment) error {
+func (h *location) dropSegments(dropped []*segment) error {
 	for _, s := range dropped {
 		if err := s.keepTxnIndex(); err != nil {
 			return err
 		}
-		s.forget()
+		s.markDeleted()
 		for _, suffix := range segmentSuffixes {
 			if suffix == txnIndexSuffix && !s.hasTxnIndex.Load() {
 				continue
@@ -142,13 +142,13 @@ func (h *home) drop(dropped []*segment) error {
 
 // syncSegments fsyncs segments' data and, if asked, their indexes. It skips segments that were
 // deleted in the meantime.
-func (h *home) syncSegments(segments []*segment, indexes bool) error {
+func (h *location) syncSegments(segments []*segment, indexes bool) error {
 	for _, s := range segments {
 		began := h.now()
 		err := syncCached(h.files, &s.log)
-		h.figures.fsyncs.Add(h.now().Sub(began))
+		h.metrics.fsyncs.Add(h.now().Sub(began))
 		if err != nil {
-			if isForgotten(err) {
+			if isSegmentDeleted(err) {
 				continue
 			}
 			return err
@@ -157,7 +157,7 @@ func (h *home) syncSegments(segments []*segment, indexes bool) error {
 			continue
 		}
 		for _, index := range []*entryFile{&s.index.offsets, &s.index.times} {
-			if err := syncCached(s.files, &index.file); err != nil && !isForgotten(err) {
+			if err := syncCached(s.files, &index.file); err != nil && !isSegmentDeleted(err) {
 				return err
 			}
 		}
@@ -168,7 +168,7 @@ func (h *home) syncSegments(segments []*segment, indexes bool) error {
 	return nil
 }
 
-func (h *home) purposeOf(origin Origin) logdir.Purpose {
+func (h *location) purposeOf(origin Origin) logdir.Purpose {
 	switch {
 	case origin == Coordinator || h.tp.Topic == "__consumer_offsets" || h.tp.Topic == "__transaction_state":
 		return logdir.ForCoordinators

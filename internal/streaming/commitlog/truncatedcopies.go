@@ -72,7 +72,7 @@ func (l *Log) deleteDoubtfulCopies(nowMs int64) error {
 		l.maintenance.Lock() // after a deletion of the log, the path may be another log's
 		err := l.Failed()
 		if err == nil {
-			err = l.home.files.fs.RemoveAll(t.Path)
+			err = l.location.files.fs.RemoveAll(t.Path)
 		}
 		l.maintenance.Unlock()
 		if err != nil {
@@ -89,10 +89,10 @@ func (l *Log) Truncations() []Truncation {
 	r.Lock()
 	defer r.Unlock()
 	if !r.listed || len(r.kept) > 0 { // an operator may have deleted one
-		entries, err := l.home.files.fs.List(l.home.path())
+		entries, err := l.location.files.fs.List(l.location.path())
 		r.listed, r.kept = err == nil, nil
 		for _, entry := range entries {
-			t := Truncation{Path: l.home.filePath(entry.Name())}
+			t := Truncation{Path: l.location.filePath(entry.Name())}
 			if _, err := fmt.Sscanf(entry.Name(), truncationFormat, &t.TimeMs, &t.From, &t.Committed, &t.End); err == nil {
 				r.kept = append(r.kept, t)
 			}
@@ -111,32 +111,32 @@ func (l *Log) Truncations() []Truncation {
 // must not truncate. It also copies records from before the start, but there only a lack of room is an error.
 // The caller excludes appends.
 func (l *Log) BeforeTruncation(from, committed cluster.Offset) error {
-	t := Truncation{From: max(from, l.StartOffset()), End: l.EndOffset(), Committed: committed, TimeMs: l.home.nowMs()}
+	t := Truncation{From: max(from, l.StartOffset()), End: l.EndOffset(), Committed: committed, TimeMs: l.location.nowMs()}
 	if t.From >= t.End {
 		return nil
 	}
 	if err := l.removed.pause(t); err != nil {
 		return err
 	}
-	path := l.home.filePath(fmt.Sprintf(truncationFormat, t.TimeMs, t.From, t.Committed, t.End))
+	path := l.location.filePath(fmt.Sprintf(truncationFormat, t.TimeMs, t.From, t.Committed, t.End))
 	if t.From < committed {
 		t.Path = path
-		if err := l.examiner.examining(func() error { return l.keepAside(&t) }); err != nil {
+		if err := l.examiner.retryAfterScan(func() error { return l.saveBeforeTruncation(&t) }); err != nil {
 			return l.block(t, err)
 		}
-		l.home.dir().Logger.Error("committed records are truncated; they are kept in a folder", "topic", l.home.tp.Topic,
-			"partition", l.home.tp.Partition, "from", t.From, "committed", t.Committed, "logEnd", t.End, "folder", t.Path)
-	} else if l.writer.inherits(t.From) {
+		l.location.dir().Logger.Error("committed records are truncated; they are kept in a folder", "topic", l.location.tp.Topic,
+			"partition", l.location.tp.Partition, "from", t.From, "committed", t.Committed, "logEnd", t.End, "folder", t.Path)
+	} else if l.writer.predatesStart(t.From) {
 		t.Path = path
-		err := l.examiner.examining(func() error { return l.keepAside(&t) })
+		err := l.examiner.retryAfterScan(func() error { return l.saveBeforeTruncation(&t) })
 		if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) {
 			return l.block(t, err)
 		}
 		if err != nil {
 			t.Path = ""
 		}
-		l.home.dir().Logger.Warn("records from before the start are truncated", "topic", l.home.tp.Topic,
-			"partition", l.home.tp.Partition, "from", t.From, "logEnd", t.End, "folder", t.Path, "error", err)
+		l.location.dir().Logger.Warn("records from before the start are truncated", "topic", l.location.tp.Topic,
+			"partition", l.location.tp.Partition, "from", t.From, "logEnd", t.End, "folder", t.Path, "error", err)
 	}
 	l.removed.add(t)
 	return nil
@@ -154,9 +154,9 @@ func (l *Log) block(t Truncation, cause error) error {
 		r.retryMs += copyPause.Milliseconds()
 	}
 	if !r.blocks(t) {
-		l.home.dir().Logger.Error("a replica stays out of sync: it cannot copy the records that it has to truncate",
-			"topic", l.home.tp.Topic, "partition", l.home.tp.Partition, "from", t.From, "logEnd", t.End, "error", cause,
-			"remedy", "make room, or stop the broker and move "+l.home.path()+" off the disk")
+		l.location.dir().Logger.Error("a replica stays out of sync: it cannot copy the records that it has to truncate",
+			"topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "from", t.From, "logEnd", t.End, "error", cause,
+			"remedy", "make room, or stop the broker and move "+l.location.path()+" off the disk")
 	}
 	t.Path, t.Obstacle = "", cause.Error()
 	r.blocked = t
@@ -178,8 +178,8 @@ func (r *truncations) pause(t Truncation) error {
 	return nil
 }
 
-// inherits reports whether the record at an offset is from before the start. It takes the writer's lock.
-func (w *writer) inherits(offset cluster.Offset) bool {
+// predatesStart reports whether the record at an offset is from before the start. It takes the writer's lock.
+func (w *writer) predatesStart(offset cluster.Offset) bool {
 	w.Lock()
 	defer w.Unlock()
 	return offset < w.inheritedEnd
@@ -195,7 +195,7 @@ func (l *Log) NoteLostTail() bool {
 	if end == recreated {
 		end = math.MaxInt64
 	}
-	l.removed.add(Truncation{From: from, End: end, Committed: end, TimeMs: l.home.nowMs()})
+	l.removed.add(Truncation{From: from, End: end, Committed: end, TimeMs: l.location.nowMs()})
 	return true
 }
 
@@ -210,8 +210,8 @@ func (r *truncations) add(t Truncation) {
 	r.others = append(r.others[max(0, len(r.others)+1-othersMax):], t)
 }
 
-// keepAside makes a truncation's folder. The folder gets its name when it is complete.
-func (l *Log) keepAside(t *Truncation) error {
+// saveBeforeTruncation makes a truncation's folder. The folder gets its name when it is complete.
+func (l *Log) saveBeforeTruncation(t *Truncation) error {
 	l.maintenance.Lock() // so that the segments stay
 	defer l.maintenance.Unlock()
 	if err := l.Failed(); err != nil {
@@ -224,21 +224,21 @@ func (l *Log) keepAside(t *Truncation) error {
 	position, base, err := l.writer.findCut(segments[0], len(segments) == 1, from)
 	l.writer.Unlock()
 	if err != nil {
-		return l.home.lookError(err)
+		return l.location.readError(err)
 	}
 	now, left := view{segments: segments, activeSize: activeSize}, -position
 	for i := range segments {
 		left += now.limit(i)
 	}
 	claim := func(bytes int64) error {
-		err := l.home.dir().CheckRoomForCopy(left, l.home.purposeOf(Replication))
+		err := l.location.dir().CheckRoomForCopy(left, l.location.purposeOf(Replication))
 		left -= bytes
 		return err
 	}
 	if err := claim(0); err != nil {
 		return err
 	}
-	fsys, folder := l.home.files.fs, l.home.filePath(unfinishedCopy)
+	fsys, folder := l.location.files.fs, l.location.filePath(unfinishedCopy)
 	err = errors.Join(fsys.RemoveAll(folder), fsys.MkdirAll(folder))
 	for i := 0; i < len(segments) && err == nil; i++ {
 		if i > 0 {
@@ -253,10 +253,10 @@ func (l *Log) keepAside(t *Truncation) error {
 		err = fsys.Rename(folder, t.Path)
 	}
 	if err == nil {
-		err = fsys.SyncDir(l.home.path())
+		err = fsys.SyncDir(l.location.path())
 	}
 	if err != nil {
-		return l.home.storageError(errors.Join(err, fsys.RemoveAll(folder)))
+		return l.location.storageError(errors.Join(err, fsys.RemoveAll(folder)))
 	}
 	return nil
 }

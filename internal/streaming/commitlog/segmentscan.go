@@ -12,37 +12,37 @@ import (
 	"understudy/internal/streaming/record"
 )
 
-// survey is the result of reading a whole segment.
-type survey struct {
+// segmentScan is the result of reading a whole segment.
+type segmentScan struct {
 	limit   int64
-	batches []surveyed // the good ones
+	batches []scannedBatch // the good ones
 	damaged []Damage
 }
 
-type surveyed struct {
+type scannedBatch struct {
 	position, size int64
 	base, last     cluster.Offset
 	epoch          cluster.LeaderEpoch
 	timestamp      int64 // the largest
 }
 
-// survey reads a segment that ends at byte limit and below offset end. No checksum covers the base
+// scanSegment reads a segment that ends at byte limit and below offset end. No checksum covers the base
 // offset and the leader epoch of a batch. They must fit between the neighbouring batches, and agree
 // with the epoch cache unless that is still to be built.
-func (c *checker) survey(s *segment, limit int64, end cluster.Offset) (*survey, error) {
-	return c.surveyWith(s, limit, end, c.epochs.forOffset)
+func (c *checker) scanSegment(s *segment, limit int64, end cluster.Offset) (*segmentScan, error) {
+	return c.scanSegmentWith(s, limit, end, c.epochs.forOffset)
 }
 
 func noEpochKnown(cluster.Offset) cluster.LeaderEpoch { return cluster.NoLeaderEpoch }
 
-func (c *checker) surveyWith(s *segment, limit int64, end cluster.Offset, epochAt func(cluster.Offset) cluster.LeaderEpoch) (*survey, error) {
-	file, err := c.home.files.acquire(&s.log)
+func (c *checker) scanSegmentWith(s *segment, limit int64, end cluster.Offset, epochAt func(cluster.Offset) cluster.LeaderEpoch) (*segmentScan, error) {
+	file, err := c.location.files.acquire(&s.log)
 	if err != nil {
 		return nil, err
 	}
-	defer c.home.files.release(&s.log)
+	defer c.location.files.release(&s.log)
 	reader := &batchReader{file: file, path: s.log.path, limit: limit, buffer: make([]byte, recoveryBuffer)}
-	out := &survey{limit: limit}
+	out := &segmentScan{limit: limit}
 	expected := s.base
 	for position := int64(0); position < limit; {
 		header, size, err := reader.check(position)
@@ -58,7 +58,7 @@ func (c *checker) surveyWith(s *segment, limit int64, end cluster.Offset, epochA
 			position = next
 			continue
 		}
-		out.batches = append(out.batches, surveyed{position, size, header.BaseOffset(), header.LastOffset(), header.LeaderEpoch(), header.MaxTimestamp()})
+		out.batches = append(out.batches, scannedBatch{position, size, header.BaseOffset(), header.LastOffset(), header.LeaderEpoch(), header.MaxTimestamp()})
 		expected = header.NextOffset()
 		position += size
 	}
@@ -69,13 +69,13 @@ func (c *checker) surveyWith(s *segment, limit int64, end cluster.Offset, epochA
 		out.batches = slices.Delete(out.batches, i, i+count)
 	}
 	for {
-		i, count, reason := misfit(out.batches, s.base, end, c.gaps.possible.Load())
+		i, count, reason := findMisplaced(out.batches, s.base, end, c.gaps.exists.Load())
 		if count == 0 {
 			break
 		}
 		exclude(i, count, reason)
 	}
-	if !c.lowerEpochs.possible.Load() {
+	if !c.lowerEpochs.exists.Load() {
 		before, after := c.epochsAround(s)
 		if i, reason := flippedEpoch(out.batches, before, after, epochAt); reason != nil {
 			exclude(i, 1, reason)
@@ -114,10 +114,10 @@ func resync(reader *batchReader, from int64, expected, end cluster.Offset) (int6
 	return reader.limit, nil
 }
 
-// misfit finds the first batches that do not fit between their neighbours; count is 0 if all fit.
+// findMisplaced finds the first batches that do not fit between their neighbours; count is 0 if all fit.
 // If two neighbours overlap, the wrong one is the one that leaves a gap after the batch before it.
 // In a log that may have gaps, either can be wrong, and both count as damaged.
-func misfit(batches []surveyed, base, end cluster.Offset, gaps bool) (at, count int, reason error) {
+func findMisplaced(batches []scannedBatch, base, end cluster.Offset, gaps bool) (at, count int, reason error) {
 	expected := base
 	for i := range batches {
 		b := &batches[i]
@@ -147,21 +147,21 @@ func misfit(batches []surveyed, base, end cluster.Offset, gaps bool) (at, count 
 
 // flippedEpoch finds the batch whose leader epoch has a flipped bit: one bit makes the difference to
 // the epoch of a neighbour, or to the one that the epoch cache knows, and without this batch all
-// others fit. If that explains less, the epochs are as they were written: see peculiarity.
-func flippedEpoch(batches []surveyed, preceding, following cluster.LeaderEpoch, epochAt func(cluster.Offset) cluster.LeaderEpoch) (at int, reason error) {
-	at, flipped, reason := misfitEpoch(batches, preceding, following, epochAt)
+// others fit. If that explains less, the epochs are as they were written: see markerFile.
+func flippedEpoch(batches []scannedBatch, preceding, following cluster.LeaderEpoch, epochAt func(cluster.Offset) cluster.LeaderEpoch) (at int, reason error) {
+	at, flipped, reason := findMisplacedEpoch(batches, preceding, following, epochAt)
 	if !flipped {
 		return 0, nil
 	}
-	if _, _, other := misfitEpoch(slices.Concat(batches[:at], batches[at+1:]), preceding, following, epochAt); other != nil {
-		return 0, nil //nolint:nilerr // a misfit that remains shows that this batch is not the cause
+	if _, _, other := findMisplacedEpoch(slices.Concat(batches[:at], batches[at+1:]), preceding, following, epochAt); other != nil {
+		return 0, nil //nolint:nilerr // a misplaced batch that remains shows that this batch is not the cause
 	}
 	return at, reason
 }
 
-// misfitEpoch finds a batch whose leader epoch is not between those of the neighbours, or is neither
+// findMisplacedEpoch finds a batch whose leader epoch is not between those of the neighbours, or is neither
 // in the epoch cache nor a neighbour's, while the cache is right about other batches.
-func misfitEpoch(batches []surveyed, preceding, following cluster.LeaderEpoch, epochAt func(cluster.Offset) cluster.LeaderEpoch) (at int, flipped bool, reason error) {
+func findMisplacedEpoch(batches []scannedBatch, preceding, following cluster.LeaderEpoch, epochAt func(cluster.Offset) cluster.LeaderEpoch) (at int, flipped bool, reason error) {
 	agreeing := 0
 	for i := range batches {
 		if epochAt(batches[i].base) == batches[i].epoch {
@@ -193,7 +193,7 @@ func oneBitFrom(epoch, right cluster.LeaderEpoch) bool {
 }
 
 // gaps reports whether offsets are missing between the batches.
-func (v *survey) gaps(base cluster.Offset) bool {
+func (v *segmentScan) gaps(base cluster.Offset) bool {
 	for i, b := range v.batches {
 		if b.base > v.endBefore(i, base) {
 			return true
@@ -203,7 +203,7 @@ func (v *survey) gaps(base cluster.Offset) bool {
 }
 
 // endBefore returns the offset at which the batch before the i-th ends.
-func (v *survey) endBefore(i int, base cluster.Offset) cluster.Offset {
+func (v *segmentScan) endBefore(i int, base cluster.Offset) cluster.Offset {
 	if i == 0 {
 		return base
 	}
@@ -241,7 +241,7 @@ func (c *checker) epochsAround(s *segment) (before, after cluster.LeaderEpoch) {
 }
 
 // locate sorts and joins the damages, and determines their offsets.
-func (v *survey) locate(base, end cluster.Offset) {
+func (v *segmentScan) locate(base, end cluster.Offset) {
 	damaged := v.damaged
 	v.damaged = nil
 	at, expected := int64(0), base
@@ -265,30 +265,30 @@ func (v *survey) locate(base, end cluster.Offset) {
 	gap(v.limit, end)
 }
 
-// surveying does the work of examining while the log is being loaded, or while its writer lock is
+// retryAfterScan is examiner.retryAfterScan for the time while the log is being loaded, or while its writer lock is
 // held.
-func (c *checker) surveying(f func() error) error {
-	var surveyed *segment
+func (c *checker) retryAfterScan(f func() error) error {
+	var scanned *segment
 	for {
 		err := f()
 		s := c.published.suspected(err)
-		if s == nil || s == surveyed {
+		if s == nil || s == scanned {
 			return err
 		}
-		if err := c.surveyAgain(s); err != nil {
+		if err := c.rescan(s); err != nil {
 			return err
 		}
-		surveyed = s
+		scanned = s
 	}
 }
 
-// surveyAgain examines a segment while the log is loaded.
-func (c *checker) surveyAgain(s *segment) error {
+// rescan examines a segment while the log is loaded.
+func (c *checker) rescan(s *segment) error {
 	now := c.published.view()
 	at := slices.Index(now.segments, s)
-	found, err := c.survey(s, now.limit(at), now.endOf(at))
+	found, err := c.scanSegment(s, now.limit(at), now.endOf(at))
 	if err != nil {
 		return err
 	}
-	return c.adoptSurvey(s, found, at == len(now.segments)-1)
+	return c.applyScan(s, found, at == len(now.segments)-1)
 }

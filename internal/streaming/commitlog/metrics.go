@@ -6,8 +6,8 @@ import (
 	"understudy/internal/platform/metric"
 )
 
-// figures has the metrics of all log directories together.
-type figures struct {
+// metrics has the metrics of all log directories together.
+type metrics struct {
 	fsyncs          metric.Times // of segment files
 	found, repaired metric.Counts[damageKind]
 }
@@ -22,7 +22,7 @@ const (
 )
 
 // rebuilt counts a damaged file that is repaired immediately.
-func (f *figures) rebuilt(kind damageKind) {
+func (f *metrics) rebuilt(kind damageKind) {
 	f.found.Add(kind, 1)
 	f.repaired.Add(kind, 1)
 }
@@ -30,13 +30,13 @@ func (f *figures) rebuilt(kind damageKind) {
 // Metrics returns the metrics of the disks, and of the damage that the broker has found on them.
 func (m *Manager) Metrics() []metric.Metric {
 	kinds := []damageKind{damagedRecords, damagedIndex, damagedCheckpoint}
-	fsyncs, unrepaired := m.figures.fsyncs.Read(), 0
+	fsyncs, unrepaired := m.metrics.fsyncs.Read(), 0
 	for _, l := range m.All() {
 		unrepaired += len(l.Damages())
 	}
 	return slices.Concat(
-		m.figures.found.Metrics("understudy_damage_found_total", "kind", kinds...),
-		m.figures.repaired.Metrics("understudy_damage_repaired_total", "kind", kinds...),
+		m.metrics.found.Metrics("understudy_damage_found_total", "kind", kinds...),
+		m.metrics.repaired.Metrics("understudy_damage_repaired_total", "kind", kinds...),
 		m.dirs.SpaceMetrics(),
 		[]metric.Metric{
 			{Name: "understudy_damage_unrepaired", Value: float64(unrepaired)},
