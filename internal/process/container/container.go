@@ -34,17 +34,20 @@ const (
 	ZooKeeper = "zookeeper"
 )
 
-// Read returns the plan for a role. Without a role, variables and volumes decide. files is the root of the
-// file system.
-func Read(role string, environment map[string]string, files fs.FS) (plan Plan, err error) {
+// Read returns the plan for a role. Without a role, variables and volumes decide.
+func Read(role string, environment map[string]string, root fs.FS) (plan Plan, err error) {
 	environment = withoutDefaults(withoutLinks(environment))
+	files := recorder{root, map[string]bool{}}
 	if role == ZooKeeper || role == "" && isZooKeeper(environment, files) {
 		plan, err = readZooKeeper(environment, files)
+		if err == nil && !has(environment, "ZOOCFG", "ZOO_CONF_DIR") { // otherwise the user has chosen among the files
+			err = checkUnreadFiles(&plan, plan.Member, memberFiles, files)
+		}
 	} else {
 		plan, err = readKafka(environment, files)
-	}
-	if err == nil && plan.Broker != nil {
-		err = checkUnusedSettings(&plan, environment, files)
+		if err == nil && plan.Broker != nil {
+			err = checkUnreadKafka(&plan, environment, files)
+		}
 	}
 	if err == nil {
 		err = checkUnusedVolumes(&plan, files)
@@ -79,7 +82,18 @@ func isZooKeeper(environment map[string]string, files fs.FS) bool {
 	if settings, err := kafkaSettings(environment); err != nil || len(settings) > 0 {
 		return configured && !records
 	}
-	return configured || stored && !records
+	return configured || (stored || hintsAtZooKeeper(environment, files)) && !records
+}
+
+// hintsAtZooKeeper reports whether a container has the options, files or volumes of any image of ZooKeeper. Many of these
+// images run without a variable.
+func hintsAtZooKeeper(environment map[string]string, files fs.FS) bool {
+	volumes := dataVolumes(files)
+	if findData(files, volumes, hasRecords) != "" {
+		return false
+	}
+	return has(environment, "JVMFLAGS", "SERVER_JVMFLAGS") || len(settingsFiles(files, []string{"zoo.cfg"})) > 0 ||
+		findData(files, volumes, hasZnodes) != "" || strings.Contains(strings.Join(volumes, " "), "zookeeper")
 }
 
 func has(environment map[string]string, prefixes ...string) bool {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -12,7 +11,7 @@ import (
 	"understudy/internal/process/config"
 )
 
-// Files that were written for an image which this package does not know mount their volumes and settings elsewhere.
+// Files that were written for an image which this package does not know mount their volumes elsewhere.
 // The checks here keep a container from overlooking them in silence.
 
 // notForData are the folders in which the engine mounts its own files, and users their settings.
@@ -24,13 +23,18 @@ const workDir = "/home/appuser"
 // defaultFolders get the data if no setting names another folder.
 var defaultFolders = []string{kafkaDataDir, officialData, confluentData, bitnamiKafka + "/data", bitnamiZooKeeper + "/data"}
 
+// data returns the key for the folders of the container's main server, these folders, and the test for its data.
+func (p *Plan) data() (key string, folders []string, hasData func(fs.FS, string) bool) {
+	if p.Broker != nil {
+		return "log.dirs", items(cmp.Or(p.Broker["log.dirs"], p.Broker["log.dir"])), hasRecords
+	}
+	return "dataDir", []string{p.Member["dataDir"]}, hasZnodes
+}
+
 // checkUnusedVolumes adds a warning if the data of a server are on no volume of the user, who has mounted one that could
 // take them. It returns an error if such a volume has data, and the server would begin empty in a default folder.
 func checkUnusedVolumes(plan *Plan, files fs.FS) error {
-	key, folders, hasData := "dataDir", []string{plan.Member["dataDir"]}, hasZnodes
-	if plan.Broker != nil {
-		key, folders, hasData = "log.dirs", items(cmp.Or(plan.Broker["log.dirs"], plan.Broker["log.dir"])), hasRecords
-	}
+	key, folders, hasData := plan.data()
 	volumes := dataVolumes(files)
 	for _, folder := range folders {
 		if folder != "" && !path.IsAbs(folder) {
@@ -89,32 +93,4 @@ func findData(files fs.FS, volumes []string, hasData func(fs.FS, string) bool) s
 		}
 	}
 	return ""
-}
-
-// unreadProperties are where other images have the file that their broker starts with.
-var unreadProperties = []string{
-	"/bitnami/kafka/conf/server.properties", "/etc/kafka/server.properties",
-	"/opt/kafka/config/kraft/server.properties", "/opt/kafka/config/server.properties",
-}
-
-// checkUnusedSettings adds warnings for the files and variables of other images of Kafka. It returns an error if such
-// a file protects the broker, and its own settings do not.
-func checkUnusedSettings(plan *Plan, environment map[string]string, files fs.FS) error {
-	const authorizer = "authorizer.class.name"
-	for _, file := range unreadProperties {
-		values, _ := readProperties(files, file) // nothing else depends on the file
-		if isProtected(values) && !isProtected(plan.Broker) || values[authorizer] != "" && plan.Broker[authorizer] == "" {
-			return fmt.Errorf("%s has TLS, a login or an authorizer, and is not read: write its keys as variables, "+
-				"or start with the command kafka-server-start %[1]s, or remove it", file)
-		}
-		if len(values) > 0 {
-			plan.Warnings = append(plan.Warnings, config.Warning{Key: file, Message: "is not read; write its keys as variables"})
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(environment)) {
-		if slices.Contains([]string{"BROKER_ID_COMMAND", "HOSTNAME_COMMAND", "PORT_COMMAND", "RACK_COMMAND"}, name) {
-			plan.Warnings = append(plan.Warnings, config.Warning{Key: name, Message: "is not run; set the value itself"})
-		}
-	}
-	return nil
 }

@@ -54,6 +54,7 @@ func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err e
 	}
 	dir, values, err := readZooCfg(environment, files, bitnami)
 	number := cmp.Or(environment["ZOO_MY_ID"], environment["ZOO_SERVER_ID"], environment["ZOOKEEPER_SERVER_ID"])
+	guessed := values == nil && environment["UNDERSTUDY_IMAGE"] != "bitnami"
 	switch {
 	case err != nil || values != nil:
 	case bitnami:
@@ -90,13 +91,15 @@ func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err e
 		values["myid"] = cmp.Or(number, "1")
 	}
 	plan.Member = values
-	if !bitnami {
-		return plan, nil
+	if bitnami {
+		if err := bitnamiZooLogins(values, environment, files); err != nil {
+			return Plan{}, err
+		}
+		plan.ClientFiles, err = bitnamiZooClient(environment, files)
 	}
-	if err := bitnamiZooLogins(values, environment, files); err != nil {
-		return Plan{}, err
+	if err == nil && guessed {
+		err = checkUnreadVariables(&plan, environment, files)
 	}
-	plan.ClientFiles, err = bitnamiZooClient(environment, files)
 	return plan, err
 }
 
