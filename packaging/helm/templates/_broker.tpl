@@ -27,10 +27,9 @@
 {{- if hasKey $given "inter.broker.listener.name" }}
 {{- $_ := unset $config "security.inter.broker.protocol" }}
 {{- end }}
-{{- range $folder := get $given "log.dirs" | toString | nospace | splitList "," | compact }}
-{{- if not (or (hasPrefix "/var/lib/kafka/data" $folder) ($.Values.brokers.container).volumeMounts) }}
-{{- fail (printf "log.dirs has %s, which is on no volume: choose a folder in /var/lib/kafka/data, or remove the key" $folder) }}
-{{- end }}
+{{- include "understudy.checkFolders" (list .Values.brokers "log.dirs" "/var/lib/kafka/data") }}
+{{- if and (or (hasKey $given "broker.id") (hasKey $given "node.id")) (gt (int .Values.brokers.replicas) 1) }}
+{{- fail "each broker has the number of its pod: remove broker.id and node.id from brokers.config" }}
 {{- end }}
 {{- range $key, $value := mergeOverwrite $config $given }}
 - name: KAFKA_{{ $key | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}

@@ -11,6 +11,8 @@
 {{- if $values.tls }}
 {{- $_ = merge $config (dict "secureClientPort" 2181 "sslQuorum" true) }}
 {{- end }}
+{{- include "understudy.checkFolders" (list $values "dataDir" "/data") }}
+{{- include "understudy.checkFolders" (list $values "dataLogDir" "/data") }}
 {{- range $key, $value := mergeOverwrite $config $values.config }}
 {{- printf "%s=%s " $key (include "understudy.property" $value | replace " " "\\u0020") }}
 {{- end }}

@@ -42,6 +42,22 @@ annotations:
 {{ include "understudy.text" . | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" | replace "\t" "\\t" | replace "$$" "$$$$" }}
 {{- end }}
 
+{{/* Fails if a key of config names a folder that is on no volume: (list .Values.brokers KEY MOUNT_OF_THE_CLAIM) */}}
+{{- define "understudy.checkFolders" -}}
+{{- $values := first . }}
+{{- $key := index . 1 }}
+{{- $claim := last . }}
+{{- range $folder := get ($values.config | default dict) $key | toString | nospace | splitList "," | compact }}
+{{- $kept := false }}
+{{- range append (($values.container).volumeMounts | default list) (dict "mountPath" $claim) }}
+{{- $kept = or $kept (hasPrefix (printf "%s/" (clean .mountPath)) (printf "%s/" (clean $folder))) }}
+{{- end }}
+{{- if not $kept }}
+{{- fail (printf "%s has %s, which is on no volume: choose a folder in %s, or remove the key" $key $folder $claim) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The name by which the other pods find a coordinator: (list $ 1) */}}
 {{- define "understudy.coordinator" -}}
 {{ (first .).Release.Name }}-coordinator-{{ last . }}.{{ (first .).Release.Name }}-coordinator
