@@ -1,5 +1,3 @@
-//go:build !race
-
 package socket
 
 import (
@@ -9,14 +7,13 @@ import (
 	"os"
 	"sync"
 	"syscall"
-	"unsafe"
 )
 
 // smallBytes is the size up to which a call is too short to keep other goroutines from their processor.
 const smallBytes = 64 << 10
 
 // Quiet returns a connection whose small reads and writes the scheduler does not notice. It has all methods of
-// a [net.TCPConn]. Other kinds of connections are returned as they are.
+// a [net.TCPConn], and is an [Offerer]. Other kinds of connections are returned as they are.
 func Quiet(conn net.Conn) net.Conn {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -26,15 +23,18 @@ func Quiet(conn net.Conn) net.Conn {
 	if err != nil {
 		return conn
 	}
-	q := &quiet{TCPConn: tcp}
+	q := &quiet{TCPConn: tcp, raw: raw}
 	q.reads.init("read", syscall.SYS_READ, raw.Read)
 	q.writes.init("write", syscall.SYS_WRITE, raw.Write)
+	q.offer = func(descriptor uintptr) { q.writes.attempt(descriptor) }
 	return q
 }
 
 type quiet struct {
 	*net.TCPConn
+	raw           syscall.RawConn
 	reads, writes direction
+	offer         func(descriptor uintptr)
 }
 
 // direction has the arguments and results of a call, so that none allocates.
@@ -54,7 +54,7 @@ func (d *direction) init(name string, number uintptr, await func(func(uintptr) b
 	d.name, d.number, d.await = name, number, await
 	d.attempt = func(descriptor uintptr) bool {
 		for d.errno = syscall.EINTR; d.errno == syscall.EINTR; {
-			d.moved, _, d.errno = syscall.RawSyscall(d.number, descriptor, uintptr(unsafe.Pointer(&d.buffer[0])), uintptr(len(d.buffer)))
+			d.moved, d.errno = call(d.number, descriptor, d.buffer)
 		}
 		return d.errno != syscall.EAGAIN
 	}
@@ -101,4 +101,17 @@ func (q *quiet) Write(buffer []byte) (written int, err error) {
 		written += n
 	}
 	return written, err
+}
+
+func (q *quiet) Offer(buffer []byte) (written int) {
+	if len(buffer) == 0 || len(buffer) > smallBytes || !q.writes.mu.TryLock() {
+		return 0
+	}
+	defer q.writes.mu.Unlock()
+	q.writes.buffer = buffer
+	if q.raw.Control(q.offer) == nil && q.writes.errno == 0 {
+		written = int(q.writes.moved)
+	}
+	q.writes.buffer = nil
+	return written
 }

@@ -1,8 +1,8 @@
-//go:build !linux || race
+//go:build !linux
 
 package socket
 
 import "net"
 
-// Quiet changes nothing here. The race detector learns the order of events from Go's own reads and writes.
+// Quiet changes nothing here.
 func Quiet(conn net.Conn) net.Conn { return conn }

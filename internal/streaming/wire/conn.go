@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/queue"
+	"understudy/internal/platform/socket"
 	"understudy/internal/streaming/access"
 )
 
@@ -34,10 +35,11 @@ var (
 const readBufferBytes = 16 << 10
 
 // pooledFrameBytes is the size from which the frames of Produce and Fetch get a pooled buffer.
-const pooledFrameBytes = 4 << 10
+const pooledFrameBytes = 1 << smallestClass
 
 // conn is one connection of a server: a reading goroutine that decodes and calls handlers,
-// and a writing goroutine that sends the answers in the order of the requests.
+// and a writing goroutine that sends the answers in the order of the requests. A handler's
+// immediate answer usually needs no writer: see offerLocked.
 type conn struct {
 	server    *Server
 	socket    net.Conn
@@ -62,6 +64,7 @@ type conn struct {
 		head     int
 		held     int   // bytes of frames and answers, see memory.go
 		err      error // why the connection ended
+		writing  bool  // the writer has taken answers from the queue, and not written them yet
 		draining bool  // reading has stopped; the connection ends when the queue is empty
 	}
 }
@@ -128,7 +131,7 @@ func (c *conn) finish(r *Request, a answer) {
 		r.answer = a
 		c.holdLocked(a.memory() - r.held)
 		r.held = a.memory()
-		next = c.mu.head < len(c.mu.queue) && c.mu.queue[c.mu.head] == r
+		next = c.mu.head < len(c.mu.queue) && c.mu.queue[c.mu.head] == r && !c.offerLocked(r)
 	}
 	c.mu.Unlock()
 	putFrame(frame)
@@ -138,6 +141,30 @@ func (c *conn) finish(r *Request, a answer) {
 	if next {
 		c.wake.Wake()
 	}
+}
+
+// offerLocked reports whether it has sent the answer to the first request of the queue. That saves a
+// client that waits for each answer the cost of waking the writer. It never waits: the writer sends
+// the bytes that the socket does not take.
+//
+// Only a running handler's answer is sent here. A later one comes from a goroutine that may have
+// hundreds to give, which the writers send in parallel.
+func (c *conn) offerLocked(r *Request) bool {
+	offerer, ok := c.socket.(socket.Offerer)
+	a, only := r.answer, r.last && len(c.mu.queue) == c.mu.head+1 && !c.mu.writing
+	if !ok || !only || r.timing.handled.Load() != 0 || c.mu.draining || a.encoded == nil || a.raw != nil {
+		return false
+	}
+	if written := offerer.Offer(*a.encoded); written < len(*a.encoded) {
+		*a.encoded = (*a.encoded)[written:]
+		return false
+	}
+	r.timing.sent(r.timing.answered, time.Since(r.timing.began))
+	c.mu.queue[c.mu.head] = nil
+	c.mu.queue, c.mu.head = c.mu.queue[:0], 0
+	c.holdLocked(-r.held)
+	discard(a)
+	return true
 }
 
 // releaseFrame releases a request's frame before the request is answered.
@@ -201,7 +228,7 @@ func (c *conn) serve() error {
 			return errServerClosed
 		}
 		if c.loggedIn() {
-			idle.renew(c.socket, c.server.options.MaxIdle)
+			idle.renew(c.socket.SetReadDeadline, c.server.options.MaxIdle)
 		}
 		if reader.Buffered() == 0 {
 			if err := c.awaitFrame(reader, &idle); err != nil {
@@ -220,6 +247,7 @@ func (c *conn) serve() error {
 			continue // already answered
 		}
 		c.noteUse(request.Body)
+		request.last = reader.Buffered() == 0
 		if err := c.dispatch(request); err != nil {
 			return err
 		}
@@ -250,15 +278,14 @@ func (c *conn) fullLocked() bool {
 		c.alone && (inFlight > 0 || c.mu.held > 0)
 }
 
-// idleDeadline renews a connection's read deadline. It does so when a quarter of the time has
-// passed, not for each request.
+// idleDeadline renews a connection's deadline. It does so when a quarter of the time has passed, not
+// for each request.
 type idleDeadline struct{ set time.Time }
 
-func (d *idleDeadline) renew(socket net.Conn, limit time.Duration) {
-	now := time.Now()
-	if now.Sub(d.set) > limit/4 {
-		d.set = now
-		_ = socket.SetReadDeadline(now.Add(limit))
+func (d *idleDeadline) renew(setDeadline func(time.Time) error, limit time.Duration) {
+	if time.Since(d.set) > limit/4 {
+		d.set = time.Now()
+		_ = setDeadline(d.set.Add(limit))
 	}
 }
 
@@ -276,7 +303,7 @@ func (c *conn) awaitFrame(reader *bufio.Reader, idle *idleDeadline) error {
 		if !busy || draining {
 			return errIdle
 		}
-		idle.renew(c.socket, c.server.options.MaxIdle)
+		idle.renew(c.socket.SetReadDeadline, c.server.options.MaxIdle)
 	}
 }
 
@@ -466,6 +493,7 @@ func (c *conn) dispatch(request *Request) (err error) {
 // will not be sent.
 func (c *conn) writeLoop() {
 	var batch []answer
+	var deadline idleDeadline
 	for range c.wake.Ready() {
 		for {
 			var held int
@@ -479,12 +507,13 @@ func (c *conn) writeLoop() {
 				break
 			}
 			began := time.Now()
+			deadline.renew(c.socket.SetWriteDeadline, c.server.options.MaxIdle)
 			if err := c.write(batch); err != nil {
 				c.close(err)
 			}
 			written := time.Now()
 			for _, a := range batch {
-				a.timing.sent(began, written)
+				a.timing.sent(began.Sub(a.timing.began), written.Sub(a.timing.began))
 			}
 			clear(batch)
 			c.mu.Lock()
@@ -510,7 +539,7 @@ func (c *conn) takeReady(batch []answer) (_ []answer, held int, ended bool) {
 		if request.answer.encoded != nil {
 			batch = append(batch, request.answer)
 		} else {
-			now := time.Now()
+			now := time.Since(request.timing.began)
 			request.timing.sent(now, now)
 		}
 	}
@@ -522,6 +551,7 @@ func (c *conn) takeReady(batch []answer) (_ []answer, held int, ended bool) {
 			return batch, 0, true
 		}
 	}
+	c.mu.writing = len(batch) > 0
 	c.mu.room.Signal()
 	return batch, held, false
 }
@@ -529,7 +559,6 @@ func (c *conn) takeReady(batch []answer) (_ []answer, held int, ended bool) {
 // write sends answers. Consecutive encoded answers share a write; each raw answer has its own.
 // write releases all answers, even if sending them fails.
 func (c *conn) write(batch []answer) error {
-	_ = c.socket.SetWriteDeadline(time.Now().Add(c.server.options.MaxIdle))
 	defer c.outgoing.end()
 	var err error
 	for len(batch) > 0 {

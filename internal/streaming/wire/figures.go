@@ -68,7 +68,7 @@ func (r *Request) HandlerTime() time.Duration {
 }
 
 // sent counts a request whose response was written between two moments.
-func (t *timing) sent(from, to time.Time) {
+func (t *timing) sent(from, total time.Duration) {
 	if t.api == nil {
 		return
 	}
@@ -76,14 +76,13 @@ func (t *timing) sent(from, to time.Time) {
 	if handled := time.Duration(t.handled.Load()); handled > 0 {
 		local = min(local, handled) // a handler may answer before it returns
 	}
-	total := to.Sub(t.began)
 	f := t.api.figures
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.local.Add(1, local)
 	f.remote.Add(1, t.answered-local)
-	f.responseQueue.Add(1, from.Sub(t.began)-t.answered)
-	f.responseSend.Add(1, to.Sub(from))
+	f.responseQueue.Add(1, from-t.answered)
+	f.responseSend.Add(1, total-from)
 	f.total.Add(1, total)
 	if t.variant != "" {
 		if f.variants[t.variant] == nil {

@@ -96,13 +96,13 @@ func (s *Server) closeSlowAndWait() {
 	time.Sleep(shortagePause)
 }
 
-// frameBuffers keeps the buffers of large frames for reuse, in one pool for each power of two of
+// frameBuffers keeps the buffers of frames for reuse, in one pool for each power of two of
 // their capacity. The garbage collector frees unused buffers.
 var frameBuffers [frameClasses]sync.Pool
 
 const (
-	smallestClass = 12 // 4 KiB
-	frameClasses  = 16 // up to 128 MiB
+	smallestClass = 9  // 512 B
+	frameClasses  = 19 // up to 128 MiB
 )
 
 func frameClass(capacity int) int { return max(bits.Len(uint(capacity-1))-smallestClass, 0) }

@@ -34,6 +34,7 @@ type Request struct {
 	conn    *conn
 	carried *carried // instead of conn, see Carrier
 	dropped bool     // see DropResponse
+	last    bool     // no later request had arrived when this one was read
 	timing  timing
 	rest    func() // see Hold
 
@@ -72,8 +73,9 @@ func (r *Request) resume() {
 type RawResponse interface {
 	// Size is the number of bytes that WriteTo will write after the prefix.
 	Size() int
-	// Memory is the number of these bytes that are held in memory until they are written.
-	Memory() int
+	// Memory returns those of the bytes that are held in memory until they are written. If these are
+	// all, the server may send them instead of calling WriteTo.
+	Memory() []byte
 	// WriteTo writes the prefix (the frame's size, header and throttle time), then the body. The
 	// connection's writing goroutine calls it at most once. An error, or a size other than
 	// announced, ends the connection.
@@ -96,7 +98,7 @@ func (a answer) memory() int {
 	}
 	size := len(*a.encoded)
 	if a.raw != nil {
-		size += a.raw.Memory()
+		size += len(a.raw.Memory())
 	}
 	return size
 }
@@ -120,6 +122,9 @@ func (r *Request) replyAs(response kmsg.Response) {
 	r.finish(answer{encoded: buffer})
 }
 
+// copiedBodyBytes is the size up to which copying a raw body costs less than a write of two buffers.
+const copiedBodyBytes = 16 << 10
+
 // ReplyRaw answers with a body that writes itself. Only the first field, the throttle time, is
 // written by ReplyRaw.
 func (r *Request) ReplyRaw(response RawResponse) {
@@ -131,6 +136,11 @@ func (r *Request) ReplyRaw(response RawResponse) {
 		out = binary.BigEndian.AppendUint32(out, uint32(pause))
 	}
 	binary.BigEndian.PutUint32(out, uint32(len(out)-4+response.Size()))
+	if body := response.Memory(); len(body) == response.Size() && len(body) <= copiedBodyBytes {
+		out = append(out, body...)
+		response.Release()
+		response = nil
+	}
 	*buffer = out
 	r.finish(answer{encoded: buffer, raw: response})
 }

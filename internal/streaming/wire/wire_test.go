@@ -101,11 +101,12 @@ func TestAnswersLeaveInOrder(t *testing.T) {
 type rawBytes struct {
 	body     []byte
 	send     int
+	held     int
 	released chan struct{}
 }
 
-func (r *rawBytes) Size() int   { return len(r.body) }
-func (r *rawBytes) Memory() int { return len(r.body) }
+func (r *rawBytes) Size() int      { return len(r.body) }
+func (r *rawBytes) Memory() []byte { return r.body[:r.held] }
 func (r *rawBytes) WriteTo(conn net.Conn, prefix []byte) (int64, error) {
 	n, err := conn.Write(append(prefix, r.body[:r.send]...))
 	return int64(n), err
@@ -118,12 +119,12 @@ func TestRawResponse(t *testing.T) {
 	response.ClusterID = kmsg.StringPtr("raw")
 	body := response.AppendTo(nil)[4:] // ReplyRaw adds the throttle time
 	for _, test := range []struct {
-		name string
-		send int
-		ok   bool
-	}{{"whole", len(body), true}, {"short", len(body) - 1, false}} {
+		name       string
+		send, held int
+		ok         bool
+	}{{"whole", len(body), 1, true}, {"short", len(body) - 1, 1, false}, {"in memory", 0, len(body), true}} {
 		t.Run(test.name, func(t *testing.T) {
-			raw := &rawBytes{body: body, send: test.send, released: make(chan struct{})}
+			raw := &rawBytes{body: body, send: test.send, held: test.held, released: make(chan struct{})}
 			addr := startServer(t, ServerOptions{Quotas: slowDown{3: 5 * time.Millisecond}}, func(s *Server) {
 				s.Handle(3, 0, 12, func(r *Request) { r.ReplyRaw(raw) })
 			})

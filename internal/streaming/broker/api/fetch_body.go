@@ -130,8 +130,8 @@ func (o *fetchBody) records(records slice, flexible bool) error {
 // Size returns the size of the body.
 func (o *fetchBody) Size() int { return len(o.buffer) + o.extra }
 
-// Memory returns the size of the part that is not in files.
-func (o *fetchBody) Memory() int { return len(o.buffer) }
+// Memory returns the part that is not in files.
+func (o *fetchBody) Memory() []byte { return o.buffer }
 
 // WriteTo sends the prefix and the body. It sends slices by sendfile, and the bytes between two
 // slices in one write.

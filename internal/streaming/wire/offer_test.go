@@ -1,0 +1,95 @@
+package wire
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// stingy is an Authenticator whose sockets take at most so many bytes of an offer.
+type stingy struct {
+	anonymous
+	takes  int
+	writes atomic.Int32  // calls of Write
+	began  chan struct{} // if not nil, Write sends to it and then waits for resume
+	resume chan struct{}
+}
+
+type stingySocket struct {
+	net.Conn
+	of *stingy
+}
+
+func (s *stingy) Wrap(socket net.Conn, _ string) net.Conn { return stingySocket{socket, s} }
+
+func (s stingySocket) Offer(p []byte) int {
+	n, _ := s.Conn.Write(p[:min(len(p), s.of.takes)])
+	return n
+}
+
+func (s stingySocket) Write(p []byte) (int, error) {
+	if s.of.writes.Add(1); s.of.began != nil {
+		s.of.began <- struct{}{}
+		<-s.of.resume
+	}
+	return s.Conn.Write(p)
+}
+
+func TestTheWriterSendsWhatAnOfferLeaves(t *testing.T) {
+	for _, test := range []struct{ takes, writes int }{{0, 1}, {9, 1}, {1000, 0}} {
+		t.Run(fmt.Sprint(test.takes, " bytes"), func(t *testing.T) {
+			sockets := &stingy{takes: test.takes}
+			addr := startServer(t, ServerOptions{Authenticator: sockets}, func(s *Server) {
+				s.Handle(3, 0, 12, func(r *Request) { r.Reply(echoTopic(r)) })
+			})
+			client := dial(t, addr)
+			const count = 20
+			for i := range count {
+				got, err := client.Do(t.Context(), metadataRequest(fmt.Sprint(i)))
+				if err != nil || *got.(*kmsg.MetadataResponse).ClusterID != fmt.Sprint(i) {
+					t.Fatalf("request %d: %+v, %v", i, got, err)
+				}
+			}
+			if got := int(sockets.writes.Load()); got != count*test.writes {
+				t.Errorf("the writer wrote %d times for %d requests", got, count)
+			}
+		})
+	}
+}
+
+func TestAnOfferDoesNotOvertakeTheWriter(t *testing.T) {
+	sockets := &stingy{takes: 1000, began: make(chan struct{}, 2), resume: make(chan struct{})}
+	requests := make(chan *Request)
+	addr := startServer(t, ServerOptions{Authenticator: sockets}, func(s *Server) {
+		s.Handle(3, 0, 12, func(r *Request) {
+			if r.CorrelationID == 2 {
+				r.Reply(echoTopic(r))
+				close(sockets.resume)
+				return
+			}
+			r.last = false // as if more had arrived
+			requests <- r
+		})
+	})
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	_, _ = conn.Write(appendRequest(nil, metadataRequest("first"), 1, ""))
+	first := <-requests
+	first.Reply(echoTopic(first))
+	<-sockets.began
+	_, _ = conn.Write(appendRequest(nil, metadataRequest("second"), 2, ""))
+	reader := bufio.NewReader(conn)
+	for want := uint32(1); want <= 2; want++ {
+		if frame, err := readFrame(reader, 1000, nil, allocate); err != nil || binary.BigEndian.Uint32(frame) != want {
+			t.Fatalf("answer %d: % x, %v", want, frame, err)
+		}
+	}
+}
