@@ -7,11 +7,15 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/go-zookeeper/zk"
 	"github.com/spf13/cobra"
 
 	"understudy/internal/coordination/jute"
@@ -25,6 +29,7 @@ type coordinatorOptions struct {
 	inFlight     int           // over all sessions
 	during       time.Duration // of each row
 	only         []string
+	client       string
 	idle, znodes int
 }
 
@@ -39,6 +44,7 @@ func coordinatorCommand() *cobra.Command {
 	cmd.Flags().IntSliceVar(&options.members, "members", []int{1, 3}, "members of the ensemble")
 	cmd.Flags().IntSliceVar(&options.sessions, "sessions", []int{1, 64}, "client sessions, spread over the members")
 	cmd.Flags().IntVar(&options.inFlight, "in-flight", 128, "requests without an answer, over all sessions")
+	cmd.Flags().StringVar(&options.client, "client", "go-zookeeper", "go-zookeeper, or encoded: requests encoded beforehand, which leave together")
 	cmd.Flags().DurationVar(&options.during, "during", 4*time.Second, "how long each row is measured")
 	cmd.Flags().StringSliceVar(&options.only, "only", []string{"operations", "sessions", "znodes"}, "the tables to measure")
 	cmd.Flags().IntVar(&options.idle, "idle", 10_000, "sessions of the table sessions, which then watch one znode")
@@ -62,6 +68,9 @@ func coordinate(ctx context.Context, options *coordinatorOptions) error {
 			err = measureOperations(ctx, r, options)
 		case "sessions":
 			err = compareSingleServers(ctx, r, fmt.Sprint(options.idle, " sessions"), func(s *singleServer) error { return s.measureSessions(options.idle) })
+			if err == nil {
+				err = withFloor(ctx, r.dir, func(f floor) error { return watchOnFloor(f, options.idle) })
+			}
 		case "znodes":
 			err = compareSingleServers(ctx, r, fmt.Sprintf("%d znodes of %d B", options.znodes, znodeBytes), func(s *singleServer) error { return s.measureZnodes(ctx, options.znodes) })
 		default:
@@ -75,9 +84,12 @@ func coordinate(ctx context.Context, options *coordinatorOptions) error {
 }
 
 func measureOperations(ctx context.Context, r *run, options *coordinatorOptions) error {
-	fmt.Printf("%d B of data, %d requests in flight over all sessions, %v per row; CPU is user and system time of all members;\n", znodeBytes, options.inFlight, options.during)
+	fmt.Printf("client %s, %d B of data, %d requests in flight over all sessions, %v per row; CPU is user and system time of all members;\n", options.client, znodeBytes, options.inFlight, options.during)
 	fmt.Printf("durability: every write fsynced by a majority (both programs' default)\n\n")
 	fmt.Printf("%-56s %12s %22s %16s\n", "operation, members, sessions", "CPU µs each", "ops per CPU second", "ops per second")
+	if err := withFloor(ctx, r.dir, func(f floor) error { return echoOnFloor(ctx, f, options) }); err != nil {
+		return err
+	}
 	for _, members := range options.members {
 		err := r.each("coordinator", func(dir string, program *fleet.Program) error {
 			return coordinateOn(ctx, options, dir, program, members)
@@ -103,26 +115,16 @@ func coordinateOn(ctx context.Context, options *coordinatorOptions, dir string, 
 	if program.Name == "understudy" {
 		name = program.Name
 	}
-	for _, sessions := range options.sessions {
-		load, err := connectSessions(f, sessions)
+	for _, count := range options.sessions {
+		load, err := connectLoad(f, options.client, count)
 		if err != nil {
 			return err
 		}
 		for _, operation := range []string{"setData", "getData", "create"} {
-			if _, err := load.run(ctx, operation, options.during/2, options.inFlight); err != nil { // warms up
+			row := fmt.Sprintf("%s, %d, %d, %s", operation, members, count, name)
+			if err := options.measure(ctx, row, func() (time.Duration, error) { return fleetTime(f) }, load, operation); err != nil {
 				return err
 			}
-			var done int64
-			cpu, wall, err := costOf(f, func() (err error) {
-				done, err = load.run(ctx, operation, options.during, options.inFlight)
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			count := float64(done)
-			fmt.Printf("%-56s %12.1f %22.0f %16.0f\n", fmt.Sprintf("%s, %d, %d, %s", operation, members, sessions, name),
-				float64(cpu.Microseconds())/count, count/cpu.Seconds(), count/wall.Seconds())
 		}
 		load.close()
 	}
@@ -131,29 +133,102 @@ func coordinateOn(ctx context.Context, options *coordinatorOptions, dir string, 
 	return f.Stop(bounded)
 }
 
+// echoOnFloor sends each request by a write of its own, as go-zookeeper does.
+func echoOnFloor(ctx context.Context, f floor, options *coordinatorOptions) error {
+	sessions, err := f.connect(slices.Max(options.sessions))
+	if err != nil {
+		return err
+	}
+	var load sessionLoad
+	for _, s := range sessions {
+		s.unbuffered = options.client != encodedClient
+		load = append(load, s)
+	}
+	return options.measure(ctx, fmt.Sprintf("echo, 1, %d, sockets alone", len(load)), f.used, load, "echo")
+}
+
+// measure warms up, and prints the row of an operation.
+func (o *coordinatorOptions) measure(ctx context.Context, row string, used clock, load sessionLoad, operation string) error {
+	done, err := load.run(ctx, operation, o.during/2, o.inFlight)
+	if err != nil {
+		return err
+	}
+	cpu, wall, err := costBy(used, func() (err error) {
+		done, err = load.run(ctx, operation, o.during, o.inFlight)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	count := float64(done)
+	fmt.Printf("%-56s %12.1f %22.0f %16.0f\n", row, float64(cpu.Microseconds())/count, count/cpu.Seconds(), count/wall.Seconds())
+	return nil
+}
+
 // sessionLoad is a set of sessions, each with a znode of its own.
-type sessionLoad struct{ sessions []*rawSession }
+type sessionLoad []interface {
+	// repeat carries out an operation while more returns true.
+	repeat(ctx context.Context, operation string, inFlight int, more func() bool) error
+	close()
+}
+
+// librarySession is a session of go-zookeeper, with a goroutine for each request in flight.
+type librarySession struct {
+	conn *zk.Conn
+	path string
+}
+
+func connectLibrary(addr, path string) (librarySession, error) {
+	conn, _, err := zk.Connect([]string{addr}, time.Minute, zk.WithLogger(log.New(io.Discard, "", 0)))
+	if err == nil {
+		_, err = conn.Create(path, make([]byte, znodeBytes), zk.FlagPersistent, zk.WorldACL(zk.PermAll))
+	}
+	return librarySession{conn, path}, err
+}
+
+func (s librarySession) close() { s.conn.Close() }
+
+func (s librarySession) repeat(ctx context.Context, operation string, inFlight int, more func() bool) error {
+	data := make([]byte, znodeBytes)
+	return inParallel(inFlight, func(int) (err error) {
+		for err == nil && ctx.Err() == nil && more() {
+			switch operation {
+			case "create":
+				_, err = s.conn.Create(s.path+"/n", data, zk.FlagSequence, zk.WorldACL(zk.PermAll))
+			case "setData":
+				_, err = s.conn.Set(s.path, data, -1)
+			default:
+				_, _, err = s.conn.Get(s.path)
+			}
+		}
+		return errors.Join(err, ctx.Err())
+	})
+}
 
 // rawSession is a connection with a session that sends one request repeatedly, encoded beforehand.
 // A normal client would take more processor time than the servers that are measured.
 type rawSession struct {
-	conn   net.Conn
-	reader *bufio.Reader
-	buffer []byte
-	path   string
+	conn       net.Conn
+	reader     *bufio.Reader
+	buffer     []byte
+	path       string
+	unbuffered bool // each request is a write
 }
 
-func connectSessions(f *fleet.Fleet, count int) (*sessionLoad, error) {
-	load := &sessionLoad{}
-	for i := range count {
-		s, err := connectSession(f.Members[i%len(f.Members)].Addr, fmt.Sprintf("/bench-%d-%d", count, i))
-		if err != nil {
-			load.close()
-			return nil, err
+func connectLoad(f *fleet.Fleet, client string, count int) (load sessionLoad, err error) {
+	load = make(sessionLoad, count)
+	for i := 0; i < count && err == nil; i++ {
+		addr, path := f.Members[i%len(f.Members)].Addr, fmt.Sprintf("/bench-%d-%d", count, i)
+		switch client {
+		case encodedClient:
+			load[i], err = connectSession(addr, path)
+		case "go-zookeeper":
+			load[i], err = connectLibrary(addr, path)
+		default:
+			err = fmt.Errorf("--client %s: choose go-zookeeper or encoded", client)
 		}
-		load.sessions = append(load.sessions, s)
 	}
-	return load, nil
+	return load, err
 }
 
 // connectSession opens a session and creates its znode.
@@ -225,35 +300,34 @@ func replyError(reply []byte) error {
 	return nil
 }
 
-func (l *sessionLoad) close() {
-	for _, s := range l.sessions {
-		s.conn.Close()
+func (l sessionLoad) close() {
+	for _, s := range l {
+		s.close()
 	}
 }
 
 // run carries out operations over all sessions for a time, and counts them.
-func (l *sessionLoad) run(ctx context.Context, operation string, during time.Duration, inFlight int) (int64, error) {
+func (l sessionLoad) run(ctx context.Context, operation string, during time.Duration, inFlight int) (int64, error) {
 	var started atomic.Int64
-	var wait sync.WaitGroup
 	end := time.Now().Add(during)
-	errs := make([]error, len(l.sessions))
-	for i, s := range l.sessions {
-		wait.Go(func() {
-			errs[i] = s.run(ctx, s.request(operation), max(1, inFlight/len(l.sessions)), func() bool {
-				count := started.Add(1)
-				return count%16 != 0 || time.Now().Before(end)
-			})
+	err := inParallel(len(l), func(i int) error {
+		return l[i].repeat(ctx, operation, max(1, inFlight/len(l)), func() bool {
+			count := started.Add(1)
+			return count%16 != 0 || time.Now().Before(end)
 		})
-	}
-	wait.Wait()
-	return started.Load(), errors.Join(errs...)
+	})
+	return started.Load(), err
 }
+
+func (s *rawSession) close() { s.conn.Close() }
 
 func (s *rawSession) request(operation string) []byte {
 	header := jute.RequestHeader{Xid: 2, Type: jute.OpGetData}
 	switch operation {
 	case "create":
 		return createRequest(s.path+"/n", jute.FlagPersistentSequential)
+	case "echo":
+		return floorFrame(floorEcho, znodeBytes)
 	case "ping":
 		return sized((&jute.RequestHeader{Xid: jute.XidPing, Type: jute.OpPing}).Append(nil))
 	case "watch":
@@ -266,9 +340,9 @@ func (s *rawSession) request(operation string) []byte {
 	return sized(append(jute.AppendString(header.Append(nil), s.path), 0)) // no watch
 }
 
-// run sends the request repeatedly while more returns true, with a bounded number in flight.
-// Requests that may leave together are one write.
-func (s *rawSession) run(ctx context.Context, request []byte, inFlight int, more func() bool) error {
+// repeat sends requests that may leave together in one write.
+func (s *rawSession) repeat(ctx context.Context, operation string, inFlight int, more func() bool) error {
+	request := s.request(operation)
 	defer context.AfterFunc(ctx, func() { s.conn.Close() })()
 	due := make(chan struct{}, inFlight)
 	var reading sync.WaitGroup
@@ -292,6 +366,9 @@ func (s *rawSession) run(ctx context.Context, request []byte, inFlight int, more
 			due <- struct{}{}
 		}
 		_, _ = writer.Write(request) // Flush returns the error
+		if s.unbuffered {
+			writeErr = writer.Flush()
+		}
 	}
 	writeErr = errors.Join(writeErr, writer.Flush())
 	close(due)

@@ -120,7 +120,11 @@ func (s *singleServer) measureSessions(count int) error {
 	}
 	s.note("memory (VmRSS) with the idle sessions, MiB", after/1024)
 	s.note("memory that an idle session adds, KiB", (after-before)/float64(count))
-	return s.measureWatchers(writer, sessions)
+	wall, cpu, err := measureWatchers(func() (time.Duration, error) { return fleetTime(s.fleet) }, sessions,
+		func() error { return allSend(sessions, "watch") }, func() error { return writer.do(writer.request("setData")) })
+	s.noteTime("all watch one znode: until the last one knows, median", wall)
+	s.noteTime("the server's CPU time for that, mean", cpu)
+	return err
 }
 
 func allSend(sessions []*rawSession, operation string) error {
@@ -136,42 +140,51 @@ func eachBusily(count int, do func(i int) error) error {
 	return group.Wait()
 }
 
-// measureWatchers changes a znode that all sessions watch. One goroutine reads the events, which leaves
-// the server a processor.
-func (s *singleServer) measureWatchers(writer *rawSession, watchers []*rawSession) error {
+// measureWatchers returns the median time from a change until all watchers know of it, and the mean
+// processor time. One goroutine reads the events, which leaves the server a processor.
+func measureWatchers(used clock, watchers []*rawSession, watch, change func() error) (wall, cpu time.Duration, err error) {
 	var times []time.Duration
-	var used time.Duration
 	for range watchRounds {
-		if err := allSend(watchers, "watch"); err != nil {
-			return err
+		if err := watch(); err != nil {
+			return 0, 0, err
 		}
-		cpu, wall, err := costOf(s.fleet, func() error {
-			err := writer.do(writer.request("setData"))
+		cost, took, err := costBy(used, func() error {
+			err := change()
 			for i := 0; i < len(watchers) && err == nil; i++ {
 				err = watchers[i].readReply()
 			}
 			return err
 		})
 		if err != nil {
-			return err
+			return 0, 0, err
 		}
-		times, used = append(times, wall), used+cpu
+		times, cpu = append(times, took), cpu+cost
 	}
-	s.noteTime("all watch one znode: until the last one knows, median", summarise(times).median)
-	s.noteTime("the server's CPU time for that, mean", used/watchRounds)
-	return nil
+	return summarise(times).median, cpu / watchRounds, nil
+}
+
+func watchOnFloor(f floor, count int) error {
+	publisher, subscribers, err := f.subscribe(count)
+	if err != nil {
+		return err
+	}
+	const eventBytes = 20
+	wall, cpu, err := measureWatchers(f.used, subscribers, func() error { return allSend(subscribers, "echo") },
+		func() error { return publisher.do(floorFrame(floorPublish, eventBytes)) })
+	fmt.Printf("sockets alone, from one thread: %s ms until the last one knows, %s ms of CPU time\n", ms(wall), ms(cpu))
+	return err
 }
 
 // measureZnodes fills the server, kills it, and starts it again.
 func (s *singleServer) measureZnodes(ctx context.Context, count int) error {
-	load, err := connectSessions(s.fleet, busySessions)
+	load, err := connectLoad(s.fleet, encodedClient, busySessions)
 	if err != nil {
 		return err
 	}
 	defer load.close()
 	err = eachBusily(busySessions, func(i int) error {
-		session, left := load.sessions[i], (count+i)/busySessions
-		return session.run(ctx, session.request("create"), 16, func() bool { left--; return left >= 0 })
+		left := (count + i) / busySessions
+		return load[i].repeat(ctx, "create", 16, func() bool { left--; return left >= 0 })
 	})
 	if err != nil {
 		return err

@@ -35,7 +35,14 @@ func processorTime(pid int) (time.Duration, error) {
 
 // costOf is the processor time that all servers of a fleet use while something runs.
 func costOf(f *fleet.Fleet, something func() error) (cpu, wall time.Duration, err error) {
-	before, err := fleetTime(f)
+	return costBy(func() (time.Duration, error) { return fleetTime(f) }, something)
+}
+
+// clock returns the processor time that some servers have used.
+type clock func() (time.Duration, error)
+
+func costBy(used clock, something func() error) (cpu, wall time.Duration, err error) {
+	before, err := used()
 	if err != nil {
 		return 0, 0, err
 	}
@@ -44,7 +51,7 @@ func costOf(f *fleet.Fleet, something func() error) (cpu, wall time.Duration, er
 		return 0, 0, err
 	}
 	wall = time.Since(began)
-	after, err := fleetTime(f)
+	after, err := used()
 	return after - before, wall, err
 }
 

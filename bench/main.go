@@ -5,6 +5,8 @@
 //	go run ./bench tools    [--peer] [--count 50]
 //	go run ./bench produce  [--peer] [--size 1024,100] [--codec none,lz4] [--replicas 1,3] [--client …]
 //	go run ./bench consume  [--peer] …
+//	go run ./bench tail     [--peer] [--consumers 200] [--pace 100]
+//	go run ./bench disk     [--peer] [--cgroup DIR] [--volume 5120]
 //	go run ./bench coordinator [--peer] [--members 1,3] [--sessions 1,64] [--only operations,sessions,znodes]
 //	go run ./bench partitions  [--peer] [--count 10000] [--brokers 3] [--replicas 3]
 //	go run ./bench transactions [--peer] [--size 1,100,10000] [--brokers 3]
@@ -36,8 +38,9 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	root := &cobra.Command{Use: "bench", Short: "Measure understudy", SilenceUsage: true}
-	root.AddCommand(failoverCommand(), startCommand(), toolsCommand(), produceCommand(), consumeCommand(), coordinatorCommand(), partitionsCommand(),
-		transactionsCommand(), compactionCommand(), groupsCommand(), takeoverCommand(), hostileCommand(), floorCommand(), attackCommand(), consoleCommand())
+	root.AddCommand(failoverCommand(), startCommand(), toolsCommand(), produceCommand(), consumeCommand(), tailCommand(), diskCommand(),
+		coordinatorCommand(), partitionsCommand(), transactionsCommand(), compactionCommand(), groupsCommand(), takeoverCommand(),
+		hostileCommand(), floorCommand(), attackCommand(), consoleCommand())
 	if err := root.ExecuteContext(ctx); err != nil {
 		os.Exit(1)
 	}
@@ -84,8 +87,8 @@ func moduleVersion(path string) string {
 }
 
 // quantiles summarise durations. The median is the smallest value that at least half of them do not
-// exceed; p99 is the same for 99 %.
-type quantiles struct{ minimum, median, p99, maximum time.Duration }
+// exceed; p99 and p999 are the same for 99 % and 99.9 %.
+type quantiles struct{ minimum, median, p99, p999, maximum time.Duration }
 
 func summarise(values []time.Duration) quantiles {
 	if len(values) == 0 {
@@ -96,7 +99,7 @@ func summarise(values []time.Duration) quantiles {
 		index := int(share*float64(len(sorted))+0.999999) - 1
 		return sorted[min(max(index, 0), len(sorted)-1)]
 	}
-	return quantiles{sorted[0], at(0.5), at(0.99), sorted[len(sorted)-1]}
+	return quantiles{sorted[0], at(0.5), at(0.99), at(0.999), sorted[len(sorted)-1]}
 }
 
 func ms(d time.Duration) string { return fmt.Sprintf("%.1f", float64(d)/float64(time.Millisecond)) }

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/interop/foreign"
 )
@@ -77,13 +76,7 @@ func (s *topicStream) encode() (*encodedRequests, error) {
 				return nil, err
 			}
 			encoded.bytes = int64(records * s.size)
-			request := kmsg.NewPtrProduceRequest()
-			request.SetVersion(rawProduceVersion)
-			request.Acks, request.TimeoutMillis = -1, 30000
-			partition := kmsg.NewProduceRequestTopicPartition()
-			partition.Partition, partition.Records = number, batch
-			request.Topics = []kmsg.ProduceRequestTopic{{Topic: s.topic, Partitions: []kmsg.ProduceRequestTopicPartition{partition}}}
-			encoded.frames[leader] = append(encoded.frames[leader], frame(request))
+			encoded.frames[leader] = append(encoded.frames[leader], produceFrame(s.topic, number, batch))
 		}
 	}
 	return encoded, nil

@@ -64,6 +64,12 @@ func frame(request kmsg.Request) []byte {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("bench")).AppendRequest(nil, request, 0)
 }
 
+func produceFrame(topic string, partition int32, batch []byte) []byte {
+	return frame(&kmsg.ProduceRequest{Version: rawProduceVersion, Acks: -1, TimeoutMillis: 30000, Topics: []kmsg.ProduceRequestTopic{
+		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}}},
+	}})
+}
+
 // producing is one load: every frame is one batch for one partition; a connection sends its
 // frames in turn.
 type producing struct {
@@ -144,8 +150,8 @@ type consuming struct {
 	topic        string
 	partitionMax int32 // bytes of one partition per answer
 	partitions   []int32
-	next, end    []int64 // by index of partitions
-	bytes        int64   // of batches read
+	next, end    []int64            // by index of partitions
+	arrived      func(offset int64) // is called for each batch; may be nil
 }
 
 // run fetches all remaining data repeatedly, as a consumer does without a session.
@@ -213,7 +219,9 @@ func (c *consuming) take(response *kmsg.FetchResponse) error {
 					break // the last batch may be cut short
 				}
 				c.next[i] = int64(batch.NextOffset())
-				c.bytes += int64(len(batch))
+				if c.arrived != nil {
+					c.arrived(int64(batch.BaseOffset()))
+				}
 				rest = after
 			}
 		}

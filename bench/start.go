@@ -36,7 +36,9 @@ func startCommand() *cobra.Command {
 // aStart is one cold start.
 type aStart struct {
 	ready, record time.Duration // since the first process was started
-	memory        int           // KiB of all processes, once idle; 0 if that was not waited for
+	// KiB of all processes. own leaves out the pages of files, which processes share and the system
+	// can take back.
+	memory, own int
 }
 
 func start(ctx context.Context, count, peerCount int, peer bool) error {
@@ -64,7 +66,7 @@ func start(ctx context.Context, count, peerCount int, peer bool) error {
 // waits until the servers are idle, to read their memory.
 func startRows(name, target, memoryTarget string, count int, once func(i int, idle time.Duration) (aStart, error)) error {
 	var ready, record []time.Duration
-	memory := 0
+	var last aStart
 	for i := range count {
 		idle := time.Duration(0)
 		if i == count-1 {
@@ -74,7 +76,7 @@ func startRows(name, target, memoryTarget string, count int, once func(i int, id
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		ready, record, memory = append(ready, one.ready), append(record, one.record), one.memory
+		ready, record, last = append(ready, one.ready), append(record, one.record), one
 	}
 	for _, row := range []struct {
 		what   string
@@ -84,7 +86,8 @@ func startRows(name, target, memoryTarget string, count int, once func(i int, id
 		q := summarise(row.values)
 		fmt.Printf("%-52s %8s %8s %8s %8s   %s\n", name+": "+row.what, ms(q.minimum), ms(q.median), ms(q.p99), ms(q.maximum), row.target)
 	}
-	fmt.Printf("%-52s %8.1f MiB   %s\n", fmt.Sprintf("  %d starts; memory (VmRSS) %v after the last", count, idleFor), float64(memory)/1024, memoryTarget)
+	fmt.Printf("%-52s %8.1f MiB   %s\n", fmt.Sprintf("  %d starts; memory (VmRSS) %v after the last", count, idleFor), float64(last.memory)/1024, memoryTarget)
+	fmt.Printf("%-52s %8.1f MiB\n", "  without the pages of files (RssAnon)", float64(last.own)/1024)
 	return nil
 }
 
@@ -106,8 +109,7 @@ func coldStart(ctx context.Context, binary, dir string, idle time.Duration) (one
 		return one, err
 	}
 	one.record = time.Since(began)
-	one.memory, err = idleMemory(idle, process)
-	return one, err
+	return one, one.readMemory(idle, process)
 }
 
 // coldStartOfFleet starts a member and then a broker.
@@ -128,7 +130,7 @@ func coldStartOfFleet(ctx context.Context, program *fleet.Program, dir string, i
 		return one, err
 	}
 	one.record = time.Since(began)
-	if one.memory, err = idleMemory(idle, f.Members[0].Process(), f.Brokers[0].Process()); err != nil {
+	if err := one.readMemory(idle, f.Members[0].Process(), f.Brokers[0].Process()); err != nil {
 		return one, err
 	}
 	return one, f.Stop(bounded)
@@ -154,14 +156,22 @@ func produceOne(ctx context.Context, bootstrap ...string) error {
 	}
 }
 
+func (s *aStart) readMemory(idle time.Duration, processes ...*fleet.Process) (err error) {
+	if s.memory, err = idleMemory(idle, processes...); err == nil {
+		s.own, err = totalKiB("RssAnon", processes)
+	}
+	return err
+}
+
 // idleMemory waits, and returns the memory of the processes in KiB.
 func idleMemory(idle time.Duration, processes ...*fleet.Process) (total int, err error) {
-	if idle == 0 {
-		return 0, nil
-	}
 	<-time.After(idle)
+	return totalKiB("VmRSS", processes)
+}
+
+func totalKiB(figure string, processes []*fleet.Process) (total int, err error) {
 	for _, process := range processes {
-		resident, err := residentKiB(process.PID())
+		resident, err := memoryKiB(process.PID(), figure)
 		if err != nil {
 			return 0, err
 		}

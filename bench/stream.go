@@ -147,15 +147,13 @@ func stream(ctx context.Context, options *streamOptions, what string) error {
 // printFloor prints the cost of the same bytes in a program that does nothing else, and of the disk
 // alone.
 func printFloor(ctx context.Context, dir string, options *streamOptions) error {
-	var floor figures
+	var least figures
 	for range options.repeat {
-		cost, rate, err := measureFloor(ctx, dir, options.volume<<20)
-		if err != nil {
+		if err := withFloor(ctx, dir, func(f floor) error { return f.produce(ctx, options, &least) }); err != nil {
 			return err
 		}
-		floor.add(cost, rate)
 	}
-	fmt.Printf("%-50s %s\n", "socket, CRC and file alone", &floor)
+	fmt.Printf("%-50s %s\n", "socket, CRC and file alone", &least)
 	if options.fsync {
 		return printDisk(dir, options)
 	}
@@ -418,31 +416,31 @@ func (s *topicStream) createTopic(ctx context.Context) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for {
-		topics, err := admin.ListTopics(bounded, s.topic)
+	return s.awaitInSync(bounded, s.replicas)
+}
+
+// awaitInSync returns when each partition has so many replicas in sync, and learns the leaders.
+func (s *topicStream) awaitInSync(ctx context.Context, replicas int) error {
+	return persist(ctx, func() error {
+		view, err := crowd{s.fleet}.metadata(ctx, []string{s.topic})
 		if err != nil {
 			return err
 		}
 		s.leaders = map[int32][]int32{}
 		ready := 0
-		for _, partition := range topics[s.topic].Partitions {
-			if partition.Err == nil && partition.Leader >= 0 && len(partition.ISR) == s.replicas {
+		for _, partition := range view.Topics[0].Partitions {
+			if partition.ErrorCode == 0 && partition.Leader >= 0 && len(partition.ISR) == replicas {
 				s.leaders[partition.Leader] = append(s.leaders[partition.Leader], partition.Partition)
 				ready++
 			}
 		}
-		if ready == streamPartitions {
-			// The controller has chosen the leaders, but they may not know it yet.
-			if ends, err := admin.ListEndOffsets(bounded, s.topic); err == nil && ends.Error() == nil {
-				return nil
-			}
+		if ready < streamPartitions {
+			return fmt.Errorf("topic %s is not ready", s.topic)
 		}
-		select {
-		case <-bounded.Done():
-			return fmt.Errorf("topic %s is not ready: %w", s.topic, bounded.Err())
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+		// The controller has chosen the leaders, but they may not know it yet.
+		ends, err := kadm.NewClient(s.admin).ListEndOffsets(ctx, s.topic)
+		return errors.Join(err, ends.Error())
+	})
 }
 
 // everyLeader runs f with connections to each broker that leads partitions, and waits for all.
