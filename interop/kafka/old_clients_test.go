@@ -12,6 +12,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/interop/foreign"
 )
 
@@ -21,6 +22,7 @@ import (
 // TestOldSarama uses the versions of Kafka in sarama's own tests. Sarama speaks 0.8.2 or another old
 // one unless it is told otherwise.
 func TestOldSarama(t *testing.T) {
+	longtest.Require(t)
 	versions := sarama.SupportedVersions[:1+slices.Index(sarama.SupportedVersions, sarama.V1_0_0_0)]
 	t.Run("codecs", func(t *testing.T) {
 		oldSarama(t, versions, sarama.CompressionNone, sarama.CompressionGZIP, sarama.CompressionSnappy)

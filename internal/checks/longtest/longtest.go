@@ -4,6 +4,7 @@ package longtest
 
 import (
 	"cmp"
+	"flag"
 	"os"
 	"strconv"
 	"testing"
@@ -28,6 +29,14 @@ func RequireNightly(t testing.TB) {
 	if os.Getenv("UNDERSTUDY_NIGHTLY") != "1" {
 		t.Skip("runs with UNDERSTUDY_NIGHTLY=1")
 	}
+}
+
+// Overlap is a TestMain for tests that mostly wait for their servers: more of them run at once than there are processors.
+func Overlap(m *testing.M) {
+	if err := flag.Set("test.parallel", "6"); err != nil { // the command line is parsed later, and wins
+		panic(err)
+	}
+	m.Run()
 }
 
 // Seed returns the seed of a test's randomness, and logs it: 1, unless UNDERSTUDY_SEED is another number,

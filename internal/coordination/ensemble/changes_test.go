@@ -61,6 +61,7 @@ func (c *cluster) agreed(voters ...znode.MemberID) {
 
 // TestGrowAndShrink restarts one member after the other with a new list, while a client writes.
 func TestGrowAndShrink(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	first := c.leader()
 	generation := first.session(t, 1, longTimeout, 0)

@@ -9,10 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
+
+func TestMain(m *testing.M) { longtest.Overlap(m) }
 
 // TestLeaderIsReplacedByEvidence kills leaders, in virtual time. Their sockets show that they are
 // dead, so no member waits for the election timeout, which is at least 500 ms.
@@ -141,6 +144,7 @@ func (w *writer) run(t *testing.T, m *node, session jute.SessionID, stop <-chan 
 // TestNothingAcknowledgedIsLost repeatedly kills a random member, or all of them, while every
 // member writes. Each write must be applied once, in order.
 func TestNothingAcknowledgedIsLost(t *testing.T) {
+	t.Parallel()
 	t.Run("3 members", func(t *testing.T) { testNothingIsLost(t, 3, 6) })
 	t.Run("5 members", func(t *testing.T) { testNothingIsLost(t, 5, 3) })
 }

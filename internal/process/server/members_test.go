@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/apache"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/member"
@@ -24,6 +25,8 @@ import (
 	"understudy/internal/security/keystore/testkeys"
 	"understudy/internal/tools/admin"
 )
+
+func TestMain(m *testing.M) { longtest.Overlap(m) }
 
 const reconfigurable = "reconfigEnabled=true\nstandaloneEnabled=false"
 

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"net"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/member"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
@@ -25,13 +25,7 @@ import (
 	"understudy/internal/streaming/metadata"
 )
 
-// The tests mostly wait for their servers, so more of them run at once than there are processors.
-func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "6"); err != nil { // the command line is parsed later, and wins
-		panic(err)
-	}
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { longtest.Overlap(m) }
 
 // testLogger is silent unless UNDERSTUDY_TEST_LOG names a level.
 func testLogger(t testing.TB) *slog.Logger {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
@@ -334,6 +335,7 @@ func resum(set []byte) []byte {
 
 // A small batch can grow to gigabytes. Its conversion takes the memory of a few messages.
 func TestLargeBatchesTakeLittleMemory(t *testing.T) {
+	longtest.Require(t)
 	const records, memoryMax = 96, 128 << 20         // of 1 MiB each
 	defer debug.SetGCPercent(debug.SetGCPercent(30)) // garbage is collected in time
 	value := bytes.Repeat([]byte("all work and no play "), 1<<20/21)

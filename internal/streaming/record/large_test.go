@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"runtime"
 	"testing"
+
+	"understudy/internal/checks/longtest"
 )
 
 // A small batch can grow to gigabytes. Reading and cleaning it takes the memory of a few records.
 func TestLargeBatchesTakeLittleMemory(t *testing.T) {
+	longtest.Require(t)
 	const records, memoryMax = 80, 64 << 20 // of 1 MiB each
 	value := bytes.Repeat([]byte("all work and no play "), 1<<20/21)
 	for codec := Gzip; codec <= Zstd; codec++ {
