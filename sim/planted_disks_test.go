@@ -35,7 +35,7 @@ var diskBugs = []mutant.Bug{
 		Name:    "a refusal counts although an earlier request had no answer",
 		Edits:   when(inPartition+"isr.go", "r.isr.pending == expand && r.isr.inDoubt", "false"),
 		Caught:  []string{"hw-beyond-isr"},
-		Test:    "internal/streaming/partition.TestExpansionInDoubtIsWithdrawn",
+		Test:    "internal/streaming/replication.TestUnansweredExpansionIsFenced",
 		Because: "the earlier request adds a replica to the ISR that the high watermark has left behind",
 	},
 	{

@@ -41,6 +41,8 @@ type testCluster struct {
 	replicas map[cluster.TopicPartition][]cluster.BrokerID
 	refuse   error         // the error in AlterPartition responses; may be nil
 	altered  chan struct{} // a token per committed ISR change
+	// intercept is called first for AlterPartition, and reports whether it has ended the request; may be nil.
+	intercept func(*wire.Request) bool
 }
 
 type testBroker struct {
@@ -265,6 +267,10 @@ func (c *testCluster) handleAlterPartition(request *wire.Request) {
 	response := kmsg.NewPtrAlterPartitionResponse()
 	committed := 0
 	c.mu.Lock()
+	if c.intercept != nil && c.intercept(request) {
+		c.mu.Unlock()
+		return
+	}
 	for _, topic := range body.Topics {
 		answer := kmsg.NewAlterPartitionResponseTopic()
 		answer.TopidID = topic.TopicID
