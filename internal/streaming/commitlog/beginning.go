@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
 	"path/filepath"
@@ -19,6 +20,11 @@ import (
 //
 // Only a clean stop leaves the leader epochs up to date. After another, the log's own deletions can have left an earlier
 // epoch, so a start then asks for all traces: that epoch, and both indexes of the segment.
+//
+// The traces are gone then. Compaction, too, can leave an empty first segment, so an empty file tells later
+// starts that this one stands in for others. Its name has their offsets.
+
+const lostBeginningFormat = "lost-beginning-%d-%d"
 
 var errLostBeginning = errors.New("the first segments are missing: their files were deleted. To continue without them " +
 	"while another replica is down, use kafka-delete-records")
@@ -82,7 +88,7 @@ func (l *loader) addPlaceholderSegment(
 		lost = has(indexSuffix) && has(timeIndexSuffix) && len(l.checkpointed) > 0 && l.checkpointed[0].start < first
 	}
 	if !lost || len(segments) == 0 || segments[0].base != first {
-		return segments, recoveryPoint, nil
+		return segments, recoveryPoint, l.recallLostBeginning(segments, start)
 	}
 	var err error
 	if points := &l.location.dir().RecoveryPoints; points.OnDisk(l.location.tp) < first { // or a recovery would end the log at the gap
@@ -90,6 +96,9 @@ func (l *loader) addPlaceholderSegment(
 		err = points.Write(true)
 	}
 	s := newSegment(l.location, base)
+	if err == nil {
+		err = vfs.WriteFile(l.location.files.fs, l.location.filePath(fmt.Sprintf(lostBeginningFormat, base, first)), nil, false)
+	}
 	if err == nil {
 		err = s.createFiles()
 	}
@@ -100,8 +109,37 @@ func (l *loader) addPlaceholderSegment(
 		s.markDeleted()
 		return segments, recoveryPoint, unlessFull(err)
 	}
-	missing := &segmentScan{damaged: []Damage{{Path: s.log.path(), First: base, Next: first, Cause: errLostBeginning}}}
-	return slices.Insert(segments, 0, s), max(recoveryPoint, first), l.checker.applyScan(s, missing, false)
+	return slices.Insert(segments, 0, s), max(recoveryPoint, first), l.markMissing(s, first)
+}
+
+func (l *loader) markMissing(s *segment, next cluster.Offset) error {
+	return l.checker.applyScan(s, &segmentScan{damaged: []Damage{{Path: s.log.path(), First: s.base, Next: next, Cause: errLostBeginning}}}, false)
+}
+
+// recallLostBeginning marks the first segment as damaged again if it still stands in for others. It removes outdated notes.
+func (l *loader) recallLostBeginning(segments []*segment, start cluster.Offset) (err error) {
+	for _, entry := range l.found {
+		var base, next cluster.Offset
+		if !strings.HasPrefix(entry.Name(), "lost-") {
+			continue
+		}
+		if _, notNote := fmt.Sscanf(entry.Name(), lostBeginningFormat, &base, &next); notNote != nil {
+			continue
+		}
+		if len(segments) > 1 && segments[0].base == base && segments[0].size.Load() == 0 && segments[1].base == next && start < next {
+			err = errors.Join(err, l.markMissing(segments[0], next))
+		} else {
+			err = errors.Join(err, l.location.files.fs.Remove(l.location.filePath(entry.Name())))
+		}
+	}
+	return err
+}
+
+// forgetLostBeginning removes the note after a repair, because compaction may empty the segment again.
+func (h *location) forgetLostBeginning(damage Damage) {
+	if damage.To == 0 { // if the note stays, the segment is at worst repaired once more
+		_ = h.files.fs.Remove(h.filePath(fmt.Sprintf(lostBeginningFormat, damage.First, damage.Next)))
+	}
 }
 
 // IsLostBeginning reports whether a damage is an empty segment at the start of the log.

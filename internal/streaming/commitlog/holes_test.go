@@ -94,9 +94,16 @@ func TestOldLeaderEpochsAfterACrashAreNoLostBeginning(t *testing.T) {
 
 // The first start removes the traces of the deleted segment, so what it puts in their place has to be durable.
 func TestALostBeginningOutlastsAPowerLoss(t *testing.T) {
+	compacted := movedConfig()
+	compacted.Compact, compacted.Delete = true, false
+	t.Run("delete", func(t *testing.T) { loseBeginning(t, movedConfig()) })
+	t.Run("compact", func(t *testing.T) { loseBeginning(t, compacted) })
+}
+
+func loseBeginning(t *testing.T, config LogConfig) {
 	mem := vfs.NewMem()
 	m := openManager(t, testConfig(mem, testDir))
-	l := openLog(t, m, movedConfig())
+	l := openLog(t, m, config)
 	grow(t, l, 40, "v")
 	next := l.published.segments[1].base
 	err := m.Close(true)
@@ -108,11 +115,23 @@ func TestALostBeginningOutlastsAPowerLoss(t *testing.T) {
 	}
 	for start := range 3 {
 		m := openManager(t, testConfig(mem, testDir))
-		l := openLog(t, m, movedConfig())
+		l := openLog(t, m, config)
 		mem = mem.Crash(nil)
 		m.Scrub()
 		if found := l.Damages(); l.StartOffset() != 0 || len(found) != 1 || found[0].Next != next || !l.Repairer().IsLostBeginning(found[0]) {
 			t.Fatalf("start %d: the log starts at %d, with %v", start, l.StartOffset(), found)
 		}
+	}
+	if !config.Compact {
+		return
+	}
+	m = openManager(t, testConfig(mem, testDir))
+	l = openLog(t, m, config)
+	nothingLeft := func(cluster.Offset) ([]byte, cluster.Offset, error) { return nil, l.EndOffset(), nil }
+	if err := errors.Join(l.Repairer().RepairShortened(l.Damages()[0], math.MaxInt64, nothingLeft), m.Close(true)); err != nil {
+		t.Fatal(err)
+	}
+	if found := openLog(t, openManager(t, testConfig(mem, testDir)), config).Damages(); len(found) > 0 {
+		t.Errorf("after a repair from a compacted copy: %v", found)
 	}
 }
