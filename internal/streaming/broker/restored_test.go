@@ -76,6 +76,8 @@ func TestForgottenTopicOnOtherBrokers(t *testing.T) {
 		}
 	}
 	c.startAll()
+	c.stopAll() // meta.properties no longer shows the loss
+	c.startAll()
 	for _, b := range c.brokers {
 		c.until("all registrations are read", func() bool { return len(b.witness.Brokers()) == 3 })
 	}

@@ -41,6 +41,9 @@ func (c TopicClock) Before(id cluster.TopicID) bool {
 	return binary.BigEndian.Uint32(id[8:]) == c.cluster && c.deletions <= binary.BigEndian.Uint32(id[12:])
 }
 
+// Unused reports whether the ensemble has never deleted a topic. Then it has forgotten any that it lacks, whatever the id.
+func (c TopicClock) Unused() bool { return c.deletions == 0 }
+
 // After reports whether the ensemble is known to have deleted some topic since this one was created.
 func (c TopicClock) After(id cluster.TopicID) bool {
 	return binary.BigEndian.Uint32(id[8:]) == c.cluster && !c.Before(id)

@@ -88,8 +88,8 @@ func (k *Keeper) ensembleIsOlder(logs []*commitlog.Log, known map[string]registr
 		switch {
 		case isOther(known, l) && clock.Before(id):
 			return true
-		case !found:
-			return false
+		case !found: // a new ensemble, whose brokers have restarted before the topic was created again
+			return clock.Unused() && l.EndOffset() > 0
 		case id.IsZero() || topic.ID.IsZero():
 			if !slices.Contains(assignment.Replicas, k.id) {
 				return false
