@@ -127,13 +127,20 @@ func (s *ClusterState) checkFolders() Findings {
 	unused := map[int32][]string{}
 	for _, f := range s.folders {
 		name := fmt.Sprintf("%s-%d", f.topic, f.partition)
-		switch {
-		case f.otherID != "":
+		switch assigned := slices.Contains(replicas[name], f.broker); {
+		case assigned && f.otherID != "":
 			found.add(Critical, fmt.Sprintf("Broker %d does not serve %s: the topic has the id %s, but the records in %s have the id %s.", f.broker, name, ids[f.topic], f.path, f.otherID),
 				"The topic was created again, or ZooKeeper was restored. To serve the folder's records, if no replica has others: stop all "+
 					"brokers of the topic, delete the file partition.metadata in all its folders, start the brokers, and set the offsets of "+
 					"its groups again. If the records are of a deleted topic, stop the broker, move the folder away, and start the broker.")
-		case !slices.Contains(replicas[name], f.broker):
+		case assigned:
+		case f.otherID == "" && f.size > 0 && s.lostByElection(&f, s.at):
+			one := found.add(Warning, fmt.Sprintf("Broker %d may have the only copy of acknowledged records of %s, in %s: an election "+
+				"has lost some, and the broker is no replica any more.", f.broker, name, f.path),
+				"Send again what you need before you move the folder away. On that broker, Apache's tool shows the records:",
+				dumpCommand(f.path))
+			one.Kind, one.Topic = RecordsLost, f.topic
+		default:
 			unused[f.broker] = append(unused[f.broker], f.path)
 		}
 	}

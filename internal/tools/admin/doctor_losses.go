@@ -21,8 +21,8 @@ func (s *ClusterState) CheckElection(at time.Time, change journal.Change) Findin
 	return Finding{
 		Severity: Warning, Kind: RecordsLost,
 		Problem: fmt.Sprintf("The election at %s may have lost acknowledged records of %s.", timeText(at), journal.Names([]journal.Change{change})),
-		Remedy: "A broker that was in sync before may still have them. understudy keeps them aside when it starts, and doctor then " +
-			"names their offsets. Apache Kafka deletes them, so copy its folders first. Otherwise let the producers send again what " +
+		Remedy: "A broker that was in sync before may still have them. understudy keeps them when it starts, and doctor then " +
+			"names their folder. Apache Kafka deletes them, so copy its folders first. Otherwise let the producers send again what " +
 			"they wrote before that time. This tells what happened:",
 		Command: "understudy explain --cluster " + s.bootstrap() + " " + subject,
 	}
@@ -51,9 +51,7 @@ func (s *ClusterState) checkTruncations() Findings {
 				one := found.add(Warning, problem, remedy, command...)
 				one.Kind, one.Topic = RecordsLost, f.topic
 			}
-			afterLoss := slices.ContainsFunc(s.lossyElections, func(e journal.Event) bool {
-				return e.Change.Partitions[f.topic].Contains(f.partition) && e.Wave.At.Before(at)
-			})
+			afterLoss := s.lostByElection(&f, at)
 			switch {
 			case t.Obstacle != "":
 				if s.assigns(&f) && !slices.Contains(s.Topic(f.topic).Partitions[f.partition].InSync, f.broker) {
@@ -75,7 +73,7 @@ func (s *ClusterState) checkTruncations() Findings {
 					"The broker has kept them in "+path+until+". Send again what you need, then delete that folder. "+
 						"If the replica moves away, the folder goes into one that ends with -stray. "+
 						"On that broker, Apache's tool shows them:",
-					"kafka-dump-log --print-data-log --files \"$(ls "+shellWord(path)+"/*.log | paste -sd, -)\"")
+					dumpCommand(path))
 			case s.at.Sub(at) > journal.Recent:
 			case t.From < t.Committed:
 				lost(fmt.Sprintf("Acknowledged records of %s are or may be lost: broker %d began to lead at %s without %s.",
@@ -102,6 +100,17 @@ func (s *ClusterState) checkTruncations() Findings {
 				"has lost acknowledged records or was not recorded.").Kind = RecordsLost
 	}
 	return found
+}
+
+// lostByElection reports whether an election before a time has or may have lost records of a folder's partition.
+func (s *ClusterState) lostByElection(f *folder, before time.Time) bool {
+	return slices.ContainsFunc(s.lossyElections, func(e journal.Event) bool {
+		return e.Change.Partitions[f.topic].Contains(f.partition) && e.Wave.At.Before(before)
+	})
+}
+
+func dumpCommand(folder string) string {
+	return "kafka-dump-log --print-data-log --files \"$(ls " + shellWord(folder) + "/*.log | paste -sd, -)\""
 }
 
 func offsetsText(t cluster.Truncation) string {

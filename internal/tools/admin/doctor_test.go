@@ -137,10 +137,11 @@ func TestDiagnoseCluster(t *testing.T) {
 				s.folders = []folder{
 					{broker: 1, path: "/data/t-0", topic: "t", partition: 0, otherID: "old"}, {broker: 1, path: "/data/t-1", topic: "t", partition: 1},
 					{broker: 2, path: "/data/t-7", topic: "t", partition: 7}, {broker: 2, path: "/data/gone-0", topic: "gone"},
+					{broker: 2, path: "/data/t-8", topic: "t", partition: 8, otherID: "old"},
 				}
 			},
 			"critical: Broker 1 does not serve t-0: the topic has the id new, but the records in /data/t-0 have the id old.\n" +
-				"note: Broker 2 has partitions on disk that the cluster has not assigned to it: /data/t-7, /data/gone-0.",
+				"note: Broker 2 has partitions on disk that the cluster has not assigned to it: /data/t-7, /data/gone-0, /data/t-8.",
 		},
 		"no controller": {
 			func(s *ClusterState, p *Partition) { s.Controller = -1 },
@@ -152,6 +153,18 @@ func TestDiagnoseCluster(t *testing.T) {
 		if got := texts(state.Diagnose()); got != test.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)
 		}
+	}
+}
+
+func TestFolderOfAFormerReplicaAfterALoss(t *testing.T) {
+	s := &ClusterState{at: time.Unix(2, 0)}
+	s.Topics = []Topic{{Name: "t", Partitions: []Partition{{Topic: "t", Replicas: []int32{1}}}}}
+	s.folders = []folder{{broker: 2, path: "/data/t-0", topic: "t", size: 100}}
+	s.lossyElections = []journal.Event{{
+		Wave: &journal.Wave{At: time.Unix(1, 0)}, Change: journal.Change{Partitions: map[string]journal.Spans{"t": {{}}}},
+	}}
+	if got := texts(s.checkFolders()); !strings.HasPrefix(got, "warning: Broker 2 may have the only copy of acknowledged records of t-0") {
+		t.Error(got)
 	}
 }
 
