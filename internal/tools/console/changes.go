@@ -167,6 +167,15 @@ func alterTopic(ctx context.Context, r *request, client *admin.Client) (string, 
 	if err := r.checkTopicID(ctx, topic); err != nil {
 		return "", err
 	}
+	if r.PostFormValue("harmless") != "" { // what a setting destroys depends on the others, which can have changed
+		now := settingPreview{Topic: topic, Setting: name, Value: value}
+		if err := now.read(ctx, client); err != nil {
+			return "", err
+		}
+		if len(now.Losses) > 0 {
+			return "", &pageError{http.StatusConflict, "The preview had no warning, but has one now. Look at it again."}
+		}
+	}
 	of := admin.Resource{Kind: "topic", Name: topic}
 	if value == "" { // brokers accept the removal of any key
 		if _, err := settingsWith(ctx, client, of, name); err != nil {

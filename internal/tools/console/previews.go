@@ -14,6 +14,7 @@ import (
 type deletionPreview struct {
 	Name       string
 	ID         string
+	Internal   bool
 	Partitions int
 	Records    int64
 	Unknown    int   // partitions whose records are not counted
@@ -30,7 +31,7 @@ func showDeletion(ctx context.Context, r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := deletionPreview{Name: topic.Name, ID: topic.ID, Partitions: len(topic.Partitions), Bytes: r.health.topicBytes(topic.Name)}
+	d := deletionPreview{Name: topic.Name, ID: topic.ID, Internal: topic.Internal, Partitions: len(topic.Partitions), Bytes: r.health.topicBytes(topic.Name)}
 	d.Records, d.Unknown = admin.ReadRanges(ctx, client, *topic).Total(topic.Name)
 	d.Groups = r.recentFlow().readersOf(topic.Name)
 	return &page{Title: "Delete " + topic.Name, Section: "topics", Live: true, Body: d}, nil
@@ -56,23 +57,31 @@ func showSettingChange(ctx context.Context, r *request) (*page, error) {
 	}
 	query := r.URL.Query()
 	p := settingPreview{Topic: topic.Name, TopicID: topic.ID, Setting: strings.TrimSpace(query.Get("setting")), Value: strings.TrimSpace(query.Get("value"))}
-	of := admin.Resource{Kind: "topic", Name: topic.Name}
+	if err := p.read(ctx, client); err != nil {
+		return nil, err
+	}
+	return &page{Title: "Change " + p.Setting, Section: "topics", Body: p}, nil
+}
+
+// read adds the effects of the change.
+func (p *settingPreview) read(ctx context.Context, client *admin.Client) error {
+	of := admin.Resource{Kind: "topic", Name: p.Topic}
 	settings, err := settingsWith(ctx, client, of, p.Setting)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	set, unset := map[string]string{p.Setting: p.Value}, []string(nil)
 	if p.Value == "" {
 		set, unset = nil, []string{p.Setting}
 	} else if err := admin.ValidateSettings(ctx, client, of, set, nil); err != nil {
-		return nil, err
+		return err
 	}
 	effects := admin.PreviewSettings(ctx, client, of, settings, set, unset)
 	p.Old, p.New, p.Losses = effects.Before[p.Setting], effects.After[p.Setting], effects.Losses
 	if len(effects.Unknown) > 0 {
 		p.Losses = append(p.Losses, "There is no answer from "+admin.BrokerList(effects.Unknown)+", where the change can have other effects.")
 	}
-	return &page{Title: "Change " + p.Setting, Section: "topics", Body: p}, nil
+	return nil
 }
 
 // settingsWith returns all settings of a topic. It is an error if none has the key.

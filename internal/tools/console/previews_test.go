@@ -85,6 +85,18 @@ func TestResetShowsWhatItDoesFirst(t *testing.T) {
 	offsetsAre(40, 10)
 }
 
+func TestAHarmlessPreviewCanGoStale(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, 1, map[string]string{"log.cleanup.policy": "compact", "log.retention.ms": "-1"})
+	s.topic("orders", []int32{1})
+	r := s.reader(Config{Changes: true})
+	const change = "/topics/orders/settings?setting="
+	stale := hiddenFields(r.Sees(change+"retention.ms&value=1", "Then 1").Lacks("danger"))
+	r.Posts("/topics/orders/settings", "setting", "cleanup.policy", "value", "compact,delete")
+	r.Sees(change+"retention.ms&value=1", "may delete")
+	r.Posts("/topics/orders/settings", stale...).Is(http.StatusConflict, "has one now")
+}
+
 func TestChangesOfTopicsShowWhatTheyDestroy(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 1, map[string]string{"log.retention.hours": "2", "log.retention.check.interval.ms": "86400000"})
@@ -95,6 +107,8 @@ func TestChangesOfTopicsShowWhatTheyDestroy(t *testing.T) {
 	s.fill("orders", 0, 7, time.Now().Add(-48*time.Hour))
 	s.fill("orders", 0, 3, time.Now())
 	s.commit("billing", "orders", 4)
+
+	r.Sees("/topics/__consumer_offsets/delete", "the state of all groups")
 
 	const change = "/topics/orders/settings?setting="
 	r.Sees(change+"retention.ms&value=86400000", "may delete 7 of 10 records")
