@@ -11,7 +11,7 @@ import (
 
 // partitionGroups are partitions that have the same problem.
 type partitionGroups struct {
-	offline, waiting, refusing, lagging, single, fewerCopies, noSpare, moved []*Partition
+	undescribed, offline, waiting, refusing, lagging, single, fewerCopies, noSpare, moved []*Partition
 
 	laggards     []int32       // the brokers whose replicas are lagging
 	byDeadBroker map[int32]int // how many replicas it has
@@ -32,6 +32,9 @@ func (s *ClusterState) group() *partitionGroups {
 				g.byDeadBroker[id]++
 			}
 			switch {
+			case p.Undescribed():
+				g.undescribed = append(g.undescribed, p)
+				continue
 			case p.Leader < 0 && slices.ContainsFunc(p.InSync, s.Runs):
 				g.waiting = append(g.waiting, p)
 				continue
@@ -157,6 +160,11 @@ func (s *ClusterState) checkLeaders(g *partitionGroups) Findings {
 		f.LastResort = fmt.Sprintf("Only if these disks are lost: this elects a leader of %v that may lack acknowledged records.", p)
 		f.LastResortCommand = fmt.Sprintf("kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d",
 			s.bootstrap(), p.Topic, p.Partition)
+	}
+	if len(g.undescribed) > 0 {
+		found.add(Critical, "Partitions that have never had a leader, so that clients do not see them: "+namesOf(g.undescribed)+".",
+			"Start their brokers. This names them:",
+			fmt.Sprintf("understudy znode --cluster %s get /brokers/topics/%s", s.bootstrap(), g.undescribed[0].Topic)).Kind = NoLeader
 	}
 	if len(g.offline) > 0 {
 		latest := brokersOf(g.offline, func(p *Partition) []int32 { return p.InSync })

@@ -69,14 +69,14 @@ func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataReq
 }
 
 func topicOf(t *kmsg.MetadataResponseTopic) Topic {
-	topic := Topic{Name: *t.Topic, Internal: t.IsInternal, MinInSync: 1, Partitions: make([]Partition, len(t.Partitions))}
+	topic := Topic{Name: *t.Topic, Internal: t.IsInternal, MinInSync: 1, Partitions: make([]Partition, 0, len(t.Partitions))}
 	if t.TopicID != [16]byte{} {
 		topic.ID = base64.RawURLEncoding.EncodeToString(t.TopicID[:])
 	}
-	for i, p := range t.Partitions {
-		topic.Partitions[i] = Partition{Topic: topic.Name, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR}
+	byNumber := func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) }
+	for _, p := range slices.SortedFunc(slices.Values(t.Partitions), byNumber) {
+		topic.add(Partition{Topic: topic.Name, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR})
 	}
-	slices.SortFunc(topic.Partitions, func(a, b Partition) int { return int(a.Partition - b.Partition) })
 	return topic
 }
 

@@ -38,6 +38,10 @@ func (p *Partition) UnderReplicated() bool { return p.Factor() > len(p.InSync) }
 // Moves reports whether a reassignment is in progress.
 func (p *Partition) Moves() bool { return len(p.Adding)+len(p.Removing) > 0 }
 
+// Undescribed reports whether the brokers leave the partition out, as they do until it has had a leader. Only a higher
+// number reveals such a partition.
+func (p *Partition) Undescribed() bool { return len(p.Replicas) == 0 }
+
 // Origin returns the replicas before a reassignment.
 func (p *Partition) Origin() []int32 { return replicasExcept(p.Replicas, p.Adding) }
 
@@ -61,6 +65,24 @@ type Topic struct {
 	Hidden string `json:"settingsHidden,omitempty"`
 	// Internal topics belong to the brokers. Only ReadMetadata sets it.
 	Internal bool `json:"-"`
+}
+
+// Factor is the number of replicas of the first partition that is described.
+func (t *Topic) Factor() int {
+	for i := range t.Partitions {
+		if p := &t.Partitions[i]; !p.Undescribed() {
+			return p.Factor()
+		}
+	}
+	return 0
+}
+
+// add appends a partition with a higher number than the others, so that each number is an index.
+func (t *Topic) add(p Partition) {
+	for number := int32(len(t.Partitions)); number < p.Partition; number++ {
+		t.Partitions = append(t.Partitions, Partition{Topic: t.Name, Partition: number, Leader: -1, Replicas: []int32{}, InSync: []int32{}})
+	}
+	t.Partitions = append(t.Partitions, p)
 }
 
 // SettingsUnread begins Topic.Hidden if the brokers have not answered.
@@ -221,7 +243,7 @@ func DescribeTopics(ctx context.Context, client *Client, names []string) ([]Topi
 			if move := moves[cluster.TopicPartition{Topic: name, Partition: p.Partition}]; slices.Equal(move.Replicas, p.Replicas) {
 				state.Adding, state.Removing = move.Adding, move.Removing
 			}
-			described.Partitions = append(described.Partitions, state)
+			described.add(state)
 		}
 		topics = append(topics, described)
 	}

@@ -96,6 +96,17 @@ func TestPartitionWithoutLeader(t *testing.T) {
 	s.expect("partition move a --to 1,2 --dry-run", "error: partitions without a leader cannot move: a-1")
 }
 
+// A partition whose brokers have not run since its creation is not in the metadata.
+func TestPartitionThatBrokersDoNotDescribe(t *testing.T) {
+	s := newStage(t, 1)
+	s.expect(`znode create /brokers/topics/a {"version":1,"partitions":{"0":[9],"1":[1]}}`, "ok$")
+	s.await("topic list", " a 2 1 1 without leader ")
+	s.await("topic show a", "END 0 - - - 1 1 1 1 0 0 WARN: partition a-0 has no leader")
+	s.expect("doctor "+s.Kafka()[0], "CRITICAL Partitions that have never had a leader.*: a-0. ")
+	s.expect("kafka-topics --describe --topic a", "PartitionCount: 1 ReplicationFactor: 1 Configs: Topic: a Partition: 1 ")
+	s.expect("partition move a --to 1 --dry-run", "Partitions to move: 0")
+}
+
 func TestGroupBehindTheLog(t *testing.T) {
 	s := newStage(t, 1)
 	s.topic("a", 10, []int32{1})

@@ -61,7 +61,9 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 			if move, runs := moves[cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; runs {
 				p = move
 			}
-			now.add(&p)
+			if !p.Undescribed() {
+				now.add(&p)
+			}
 		}
 	}
 	return now, ctx.Err()

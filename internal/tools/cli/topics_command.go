@@ -255,7 +255,7 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 			state = append(state, fmt.Sprintf("%d moving", moving))
 		}
 		rows = append(rows, []string{
-			topic.Name, strconv.Itoa(len(topic.Partitions)), strconv.Itoa(topic.Partitions[0].Factor()),
+			topic.Name, strconv.Itoa(len(topic.Partitions)), strconv.Itoa(topic.Factor()),
 			cmp.Or(strings.Join(state, ", "), "ok"), settingsText(&topic),
 		})
 	}
@@ -322,7 +322,9 @@ func showTopic(ctx context.Context, s *session, name string) error {
 	var partitions []storedPartition
 	for i, p := range topics[0].Partitions {
 		log := extents[all[i]]
-		if log.Err != nil {
+		if p.Undescribed() {
+			s.note("WARN: partition %s has no leader yet: none of its brokers has run since it was created", all[i])
+		} else if log.Err != nil {
 			s.note("WARN: %v", log.Err)
 		}
 		if p.Moves() {

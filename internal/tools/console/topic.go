@@ -68,7 +68,7 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 	health, flow := r.health, r.recentFlow()
 	t := topicPage{
 		Name: topic.Name, Internal: topic.Internal, Traffic: flow.topic(topic.Name), Trouble: troubleOf(state, topic),
-		Bytes: health.topicBytes(topic.Name), Replicas: replicasOf(topic),
+		Bytes: health.topicBytes(topic.Name), Replicas: topic.Factor(),
 		Groups: flow.readersOf(topic.Name),
 	}
 	// The replicas are shown even if a broker does not answer for the rest.
@@ -96,13 +96,6 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 		t.Partitions = append(t.Partitions, row)
 	}
 	return &page{Title: topic.Name, Section: "topics", Live: true, Body: t}, nil
-}
-
-func replicasOf(topic *admin.Topic) int {
-	if len(topic.Partitions) == 0 {
-		return 0
-	}
-	return topic.Partitions[0].Factor()
 }
 
 func rowOf(found *admin.ClusterState, p *admin.Partition) partitionRow {

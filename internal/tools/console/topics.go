@@ -49,7 +49,7 @@ func showTopics(_ context.Context, r *request) (*page, error) {
 	topics, list.pager = paged(r, topics, len(r.cluster.Topics)-list.Others)
 	for _, t := range topics {
 		list.Rows = append(list.Rows, topicRow{
-			t.Name, len(t.Partitions), replicasOf(t), r.cluster.troubles[t.Name], flow.topic(t.Name), flow.records(t.Name), health.topicBytes(t.Name),
+			t.Name, len(t.Partitions), t.Factor(), r.cluster.troubles[t.Name], flow.topic(t.Name), flow.records(t.Name), health.topicBytes(t.Name),
 		})
 	}
 	return &page{Title: "Topics", Section: "topics", Live: true, Body: list}, nil

@@ -273,6 +273,7 @@ func toolDescribesTopics(ctx context.Context, terminal Terminal, args *arguments
 	maps.DeleteFunc(reports, func(name string, _ func(*admin.Topic, *admin.Partition) bool) bool { return !args.has(name) })
 	hashOrder(topics, len(topics), func(t admin.Topic) int32 { return hashText(t.Name) })
 	for _, topic := range topics {
+		topic.Partitions = slices.DeleteFunc(topic.Partitions, func(p admin.Partition) bool { return p.Undescribed() }) // as Apache's tool
 		if len(reports) == 0 && (len(topic.Settings) > 0 || !args.has("topics-with-overrides")) {
 			printTopic(terminal, &topic)
 		}
@@ -300,7 +301,7 @@ func printTopic(terminal Terminal, topic *admin.Topic) {
 		id = "\tTopicId: " + topic.ID
 	}
 	fmt.Fprintf(terminal.Out, "Topic: %s%s\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n",
-		topic.Name, id, len(topic.Partitions), topic.Partitions[0].Factor(), strings.Join(names, ","))
+		topic.Name, id, len(topic.Partitions), topic.Factor(), strings.Join(names, ","))
 }
 
 func printPartition(terminal Terminal, p *admin.Partition) {
