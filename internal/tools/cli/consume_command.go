@@ -53,11 +53,13 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 				return fmt.Errorf("--number %d: give a number of records", r.limit)
 			}
 			return t.with(cmd, nil, func(ctx context.Context, s *session) error {
+				ctx, stop := tools.UntilStopped(ctx)
+				defer stop()
 				err := r.run(ctx, s, args[0])
 				switch {
 				case ctx.Err() == nil || !errors.Is(err, ctx.Err()):
 					return err
-				case r.last > 0 || r.toEnd:
+				case r.last > 0 || r.toEnd || r.limit >= 0 || r.wait >= 0:
 					return errors.New("interrupted before the end")
 				}
 				return nil // Ctrl-C is the usual end
@@ -88,6 +90,9 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	}
 	return cmd
 }
+
+// joinWait outlasts the session of a member that has died, which is 45 s by default.
+const joinWait = time.Minute
 
 // run reads a topic.
 func (r *reading) run(ctx context.Context, s *session, topic string) error {
@@ -127,7 +132,7 @@ func (r *reading) run(ctx context.Context, s *session, topic string) error {
 		// A group whose next record is deleted continues with the first one that is left, whatever --from says.
 		options = []kgo.Opt{kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.WithContext(context.WithoutCancel(ctx))}
 		options = append(options, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(r.group), tools.GroupBalancers())
-		options = append(options, at.InGroup(start, from)...)
+		options, at.JoinWait = append(options, at.InGroup(start, from)...), joinWait
 	case len(r.partitions) > 0:
 		offsets := map[int32]kgo.Offset{}
 		for _, p := range partitions {
@@ -171,11 +176,12 @@ func (r *reading) checkIdle(ctx context.Context, client *admin.Client, unread *b
 	if err := checkSameTopic(client, topic, unread.scan.TopicID); err != nil {
 		return errors.Join(unread.failed, err)
 	}
-	if r.group != "" { // other members can have the records
-		_, err := admin.FindGroup(ctx, client, r.group)
-		return errors.Join(unread.failed, err)
-	}
-	if now, err := admin.FindTopic(ctx, client, topic); err == nil && len(r.partitions) == 0 {
+	if r.group != "" {
+		if _, err := admin.FindGroup(ctx, client, r.group); err != nil {
+			return errors.Join(unread.failed, err)
+		}
+		unread.narrow(ctx, client, at.All())
+	} else if now, err := admin.FindTopic(ctx, client, topic); err == nil && len(r.partitions) == 0 {
 		var added []cluster.TopicPartition
 		for number := partitions; number < len(now.Partitions); number++ {
 			added = append(added, cluster.TopicPartition{Topic: topic, Partition: int32(number)})

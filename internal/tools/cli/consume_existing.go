@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -46,6 +47,19 @@ func (b *backlog) OnFetchRecordUnbuffered(record *kgo.Record, polled bool) {
 	if left, known := b.scan.Ranges[record.Partition]; known && polled {
 		b.scan.Ranges[record.Partition] = admin.Extent{First: max(left.First, min(record.Offset+1, left.End)), End: left.End}
 	}
+}
+
+// narrow leaves the records that a member of a group has yet to read. The other partitions belong to other members.
+func (b *backlog) narrow(ctx context.Context, client *admin.Client, next map[cluster.TopicPartition]int64) {
+	own := slices.DeleteFunc(slices.Collect(maps.Keys(next)), func(p cluster.TopicPartition) bool { return next[p] < 0 })
+	logs := admin.ReadExtents(ctx, client, own)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	left := map[int32]admin.Extent{}
+	for p, log := range logs {
+		left[p.Partition] = admin.Extent{First: max(next[p], log.First), End: b.scan.Ranges[p.Partition].End}
+	}
+	b.scan.Ranges = left
 }
 
 // check returns an error unless the consumer has got all records. The offsets that are left need not have any.

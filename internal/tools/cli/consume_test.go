@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -111,6 +113,7 @@ func TestGroupBehindTheLog(t *testing.T) {
 	s := newStage(t, 1)
 	s.topic("a", 10, []int32{1})
 	s.await("group reset g --topic a --to 1", "ok$")
+	s.expect("group reset g --to +5", "error: --to .5: an offset has no sign")
 	s.expect("kafka-delete-records --offset-json-file "+s.file(`{"partitions":[{"topic":"a","partition":0,"offset":8}]}`), "low_watermark: 8")
 	s.expect("group show g", "records to read: 2 .* the offsets 1 to 7 were deleted before the group read them")
 	s.expect("consume a -g g --from latest -n 1 --format %o", "^8 WARN: partition a-0: the offsets 1 to 7 were deleted before they were read ok$")
@@ -216,6 +219,62 @@ func TestGroupCommitsItsStart(t *testing.T) {
 		interrupt()
 		<-result
 	}
+}
+
+func TestRebalanceRepeatsNoRecord(t *testing.T) {
+	s := newStage(t, 1)
+	for name, line := range map[string]string{
+		"a": "consume a -g a -n 1", "b": "kafka-console-consumer --topic b --group b --from-beginning --max-messages 1",
+	} {
+		s.topic(name, 1, []int32{1})
+		var second *kgo.Client
+		_, err := s.execute(t.Context(), line, &meanwhile{func() {
+			// The partition goes to the member with the lowest id.
+			second = s.connect(kgo.ClientID("a"), kgo.ConsumerGroup(name), kgo.ConsumeTopics(name), kgo.Balancers(kgo.RangeBalancer())).Requests
+			s.await("group show "+name, "members: 2")
+			// The first member learns of the rebalance by a heartbeat. By the next one, it would be over.
+			s.provoke(understudy.Fault{Kind: understudy.Delay, Request: "Heartbeat", Delay: time.Millisecond, Count: 2})
+			for slices.ContainsFunc(s.Faults(), func(fault understudy.ProvokedFault) bool { return fault.Done < 2 }) {
+				s.must(untilNextPoll(t.Context()))
+			}
+		}})
+		s.must(err)
+		s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: name}).FirstErr())
+		if got := second.PollRecords(t.Context(), 1).Records(); len(got) != 1 || got[0].Offset != 1 {
+			t.Errorf("%s: the second member does not begin at offset 1", line)
+		}
+		second.Close()
+	}
+}
+
+func TestWaitBeginsAfterJoining(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 3, []int32{1})
+	s.provoke(understudy.Fault{Kind: understudy.Delay, Request: "JoinGroup", Delay: 300 * time.Millisecond, Count: 2})
+	s.expect("consume a -g g --from latest --wait 0s", "^ok$")
+	s.expect("group show g", "READER a 0 3 3 0 - ok$")
+	s.expect("group reset g --to 1", "ok$")
+	s.provoke(understudy.Fault{Kind: understudy.Delay, Request: "Fetch", Delay: time.Second, Count: 2})
+	s.expect("consume a -g g --wait 0s --format %k", "^error: records were not read in time, such as offset 1 ")
+}
+
+// closedPipe takes some bytes, which its reader drops.
+type closedPipe struct{ room int }
+
+func (p *closedPipe) Write(text []byte) (int, error) {
+	if p.room -= len(text); p.room < 0 {
+		return 0, syscall.EPIPE
+	}
+	return len(text), nil
+}
+
+func TestClosedPipeCommitsNothingMore(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("a", 700, []int32{1})
+	if _, err := s.execute(t.Context(), "consume a -g g --format x", &closedPipe{room: 1200}); !errors.Is(err, syscall.EPIPE) {
+		t.Error(err)
+	}
+	s.expect("group show g", "empty, .* READER a 0 0 700 700 - ok$")
 }
 
 // meanwhile calls a function when the first record is printed.

@@ -164,7 +164,10 @@ func parsePosition(flag, text string) (admin.Position, error) {
 	if text == "earliest" || text == "latest" {
 		return admin.Position{Name: text}, nil
 	}
-	if offset, err := strconv.ParseInt(text, 10, 64); err == nil && offset >= 0 {
+	if offset, err := strconv.ParseInt(text, 10, 64); err == nil {
+		if strings.ContainsAny(text, "+-") {
+			return admin.Position{}, fmt.Errorf("--%s %s: an offset has no sign; kafka-consumer-groups --shift-by moves a group by a distance", flag, text)
+		}
 		return admin.Position{Name: "offset", Number: offset}, nil
 	}
 	if back, err := time.ParseDuration(text); err == nil {
@@ -198,7 +201,8 @@ func resetGroup(ctx context.Context, s *session, name string, topics []string, t
 		return err
 	}
 	if len(group.Members) > 0 {
-		return fmt.Errorf("group %s has %d members, which would overwrite the offsets: stop them first", name, len(group.Members))
+		return fmt.Errorf("group %s has %d member%s, which would overwrite the offsets: stop them first",
+			name, len(group.Members), admin.Plural(len(group.Members)))
 	}
 	committed, err := admin.CommittedOffsets(ctx, s.Client, name)
 	if err != nil {

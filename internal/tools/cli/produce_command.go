@@ -35,6 +35,8 @@ func produceCommand() *cobra.Command {
 			batchBytes := int32(defaultBatchBytes) // kgo asks for it again after the first record
 			options = append(options, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes }))
 			return t.with(cmd, options, func(ctx context.Context, s *session) error {
+				ctx, stop := tools.UntilStopped(ctx)
+				defer stop()
 				if _, err := admin.FindTopic(ctx, s.Client, args[0]); errors.Is(err, kerr.UnknownTopicOrPartition) {
 					fmt.Fprintf(s.err, "WARN: there is no topic %s yet: the first record creates it, if the brokers allow that\n", args[0])
 				}

@@ -3,12 +3,13 @@ package tools
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -24,9 +25,15 @@ import (
 // The consumer needs kgo.KeepControlRecords: otherwise a deleted marker looks like a deleted record.
 type Positions struct {
 	Skipped bool // PrintRecords has warned of such records
+	// JoinWait is how long a member waits for its partitions, during which the timeout of PrintRecords does not run.
+	// 0: it runs, as in Apache's tool.
+	JoinWait time.Duration
 
-	mu   sync.Mutex // a group assigns partitions in the background
-	next map[cluster.TopicPartition]int64
+	abandoned atomic.Bool // the member commits nothing more
+
+	mu       sync.Mutex // a group assigns partitions in the background
+	next     map[cluster.TopicPartition]int64
+	assigned time.Time // since when the member has its share, which can be empty; zero: it joins
 }
 
 // Set notes the next offset to read, and returns the earlier one, or -1.
@@ -50,51 +57,77 @@ func (p *Positions) All() map[cluster.TopicPartition]int64 {
 	return maps.Clone(p.next)
 }
 
-// advance passes fetched records, and returns up to limit of them, without the markers of transactions.
-func (p *Positions) advance(ctx context.Context, warnings io.Writer, client *kgo.Client, fetched []*kgo.Record, limit int64) (records []*kgo.Record) {
-	gaps := map[cluster.TopicPartition]admin.Extent{}
-	for _, record := range fetched {
-		if int64(len(records)) == limit {
-			break
+// poll waits for records. After the timeout, the error of the result is ErrIdle. No rebalance happens between two polls.
+func (p *Positions) poll(ctx context.Context, client *kgo.Client, timeout time.Duration) kgo.Fetches {
+	client.AllowRebalance()
+	if timeout < 0 {
+		return client.PollRecords(ctx, pollRecordsMax)
+	}
+	for began, wait := time.Now(), timeout; ; client.AllowRebalance() {
+		waiting, cancel := context.WithTimeout(ctx, wait)
+		fetches := client.PollRecords(waiting, pollRecordsMax)
+		cancel()
+		if !errors.Is(fetches.Err0(), context.DeadlineExceeded) || !fetches.Empty() || ctx.Err() != nil {
+			return fetches
 		}
-		partition := cluster.TopicPartition{Topic: record.Topic, Partition: record.Partition}
-		next := p.Set(partition, record.Offset+1)
-		if _, found := gaps[partition]; !found && next >= 0 && next < record.Offset {
-			gaps[partition] = admin.Extent{First: next, End: record.Offset}
-		}
-		if !record.Attrs.IsControl() {
-			records = append(records, record)
+		p.mu.Lock()
+		assigned := p.assigned
+		p.mu.Unlock()
+		switch wait = timeout - time.Since(assigned); {
+		case p.JoinWait == 0, !assigned.IsZero() && wait <= 0:
+			return kgo.NewErrFetch(ErrIdle)
+		case !assigned.IsZero():
+		case time.Since(began) >= timeout+p.JoinWait:
+			return kgo.NewErrFetch(fmt.Errorf("the group has not finished its rebalance in %v: look at its members and its coordinator", p.JoinWait))
+		default:
+			wait = joinCheckInterval
 		}
 	}
-	p.warn(ctx, warnings, client, gaps)
+}
+
+// advance passes fetched records, and returns up to limit of them, without the markers of transactions.
+func (p *Positions) advance(warnings io.Writer, fetches kgo.Fetches, limit int64) (records []*kgo.Record) {
+	fetches.EachPartition(func(fetched kgo.FetchTopicPartition) {
+		partition := cluster.TopicPartition{Topic: fetched.Topic, Partition: fetched.Partition}
+		for _, record := range fetched.Records {
+			if int64(len(records)) == limit {
+				return
+			}
+			// Compaction and aborted transactions leave gaps after the start of the log.
+			p.warn(warnings, partition, p.Set(partition, record.Offset+1), min(fetched.LogStartOffset, record.Offset))
+			if !record.Attrs.IsControl() {
+				records = append(records, record)
+			}
+		}
+	})
 	return records
 }
 
 // finish looks for deleted records that no later record has revealed.
 func (p *Positions) finish(ctx context.Context, warnings io.Writer, client *kgo.Client) {
-	rest := map[cluster.TopicPartition]admin.Extent{}
-	for partition, next := range p.All() {
-		rest[partition] = admin.Extent{First: next, End: math.MaxInt64}
-	}
-	p.warn(ctx, warnings, client, rest)
-}
-
-// warn names the unread offsets before the start of each log. Compaction and aborted transactions leave gaps after it.
-func (p *Positions) warn(ctx context.Context, warnings io.Writer, client *kgo.Client, unread map[cluster.TopicPartition]admin.Extent) {
 	ctx, cancel := context.WithTimeout(ctx, logStartWait)
 	defer cancel()
-	for partition, first := range admin.OffsetsAt(ctx, asAdmin(client), slices.Collect(maps.Keys(unread)), logStart) {
-		if gap := unread[partition]; first.Err == nil && first.Offset > gap.First {
-			p.Skipped = true
-			fmt.Fprintf(warnings, "WARN: partition %s: the offsets %d to %d were deleted before they were read\n",
-				partition, gap.First, min(first.Offset, gap.End)-1)
+	next := p.All()
+	for partition, first := range admin.OffsetsAt(ctx, asAdmin(client), slices.Collect(maps.Keys(next)), logStart) {
+		if first.Err == nil {
+			p.warn(warnings, partition, next[partition], first.Offset)
 		}
 	}
 }
 
+// warn names the offsets from the next one to read, if that is known, to before the first one that is left.
+func (p *Positions) warn(warnings io.Writer, partition cluster.TopicPartition, next, first int64) {
+	if next >= 0 && next < first {
+		p.Skipped = true
+		fmt.Fprintf(warnings, "WARN: partition %s: the offsets %d to %d were deleted before they were read\n", partition, next, first-1)
+	}
+}
+
 const (
-	logStart     = -2              // as a time of ListOffsets
-	logStartWait = 2 * time.Second // a broker that is down must not hold up the records of the others for long
+	logStart          = -2              // as a time of ListOffsets
+	logStartWait      = 2 * time.Second // a broker that is down must not delay the end for long
+	joinCheckInterval = 100 * time.Millisecond
+	rebalanceTimeout  = 5 * time.Minute // Java's max.poll.interval.ms
 )
 
 func asAdmin(client *kgo.Client) *admin.Client {
@@ -109,12 +142,27 @@ func (p *Positions) InGroup(start kgo.Offset, from admin.Position) []kgo.Opt {
 	forget := func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
+		p.assigned = time.Time{}
 		maps.DeleteFunc(p.next, func(at cluster.TopicPartition, _ int64) bool { return slices.Contains(lost[at.Topic], at.Partition) })
 	}
+	settle := func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.assigned = time.Now()
+	}
 	return []kgo.Opt{
+		// Otherwise the member would still print records of partitions whose next owner prints them, too.
+		kgo.BlockRebalanceOnPoll(), kgo.RebalanceTimeout(rebalanceTimeout),
 		kgo.AutoCommitMarks(), kgo.OnPartitionsLost(forget),
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
+			if len(added) == 0 { // otherwise their offsets come first
+				settle()
+			}
+		}),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, member *kgo.Client, revoked map[string][]int32) {
-			_ = member.CommitMarkedOffsets(ctx) // as kgo does by default; after a failure, the records are read again
+			if !p.abandoned.Load() {
+				_ = member.CommitMarkedOffsets(ctx) // as kgo does by default; after a failure, the records are read again
+			}
 			forget(ctx, member, revoked)
 		}),
 		kgo.OnOffsetsFetched(func(_ context.Context, member *kgo.Client, _ *kmsg.OffsetFetchResponse) error {
@@ -122,6 +170,7 @@ func (p *Positions) InGroup(start kgo.Offset, from admin.Position) []kgo.Opt {
 			return nil
 		}),
 		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+			defer settle()
 			var fresh []cluster.TopicPartition
 			for topic, partitions := range offsets {
 				for number, offset := range partitions {

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"understudy/internal/tools/admin"
@@ -22,12 +23,23 @@ import (
 // ErrIdle is the result of PrintRecords if no record has come in time.
 var ErrIdle = errors.New("no record came in time")
 
+// pollRecordsMax is Java's max.poll.records. A rebalance waits until the records of a poll are written.
+const pollRecordsMax = 500
+
 // PrintRecords prints records until there were enough, or until none comes for a time. It returns
 // their number. Negative limits do not apply. A group's offsets pass only records whose output was written.
 func PrintRecords(
 	ctx context.Context, terminal Terminal, client *kgo.Client, at *Positions, printer *RecordPrinter, limit int64, timeout time.Duration,
 ) (count int64, err error) {
+	if client.OptValue(kgo.ConsumerGroup) != "" {
+		outliveReader() // the group would wait for a member that dies without leaving
+	}
+	defer client.AllowRebalance()
 	defer func() {
+		if errors.Is(err, syscall.EPIPE) { // the pipe has taken records that its reader has not
+			at.abandoned.Store(true)
+			return
+		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), admin.RequestTimeout)
 		defer cancel()
 		if failed := client.CommitMarkedOffsets(ctx); failed != nil && (err == nil || admin.IsAny(err, context.Canceled, ErrIdle)) {
@@ -36,13 +48,8 @@ func PrintRecords(
 	}()
 	warned := false
 	for limit < 0 || count < limit {
-		waiting, cancel := ctx, context.CancelFunc(func() {})
-		if timeout >= 0 {
-			waiting, cancel = context.WithTimeout(ctx, timeout)
-		}
-		fetches := client.PollFetches(waiting)
-		cancel()
-		records := at.advance(ctx, terminal.Err, client, fetches.Records(), limit-count)
+		fetches := at.poll(ctx, client, timeout)
+		records := at.advance(terminal.Err, fetches, limit-count)
 		printed, err := printer.printAll(ctx, records)
 		client.MarkCommitRecords(records[:printed]...)
 		if count += int64(printed); err != nil {
@@ -52,7 +59,7 @@ func PrintRecords(
 			switch {
 			case ctx.Err() != nil:
 				return count, ctx.Err()
-			case errors.Is(failed.Err, context.DeadlineExceeded) && fetches.Empty():
+			case errors.Is(failed.Err, ErrIdle):
 				at.finish(ctx, terminal.Err, client)
 				return count, ErrIdle
 			case errors.Is(failed.Err, kerr.UnknownTopicID):

@@ -9,12 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"understudy/internal/tools/admin"
 
@@ -82,7 +79,7 @@ func Find(program string) *Tool {
 
 // Run runs the tool and returns its exit status.
 func (t *Tool) Run(ctx context.Context, args []string, terminal Terminal) int {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := UntilStopped(ctx)
 	defer stop()
 	out := &Output{To: terminal.Out}
 	terminal.Out = out
