@@ -43,8 +43,8 @@ const (
 	faultsMax     = 1000
 	faultCountMax = 1_000_000
 	faultDelayMax = time.Hour
-	// provokePatience bounds how long Provoke waits, for example for an election.
-	provokePatience = 30 * time.Second
+	// provokeTimeout bounds how long Provoke waits, for example for an election.
+	provokeTimeout = 30 * time.Second
 )
 
 // Provoke makes something fail. The cluster needs Config.Faults. A fault that is for requests or
@@ -54,7 +54,7 @@ func (c *Cluster) Provoke(ctx context.Context, fault Fault) (ProvokedFault, erro
 	if c.faults.waiting == nil {
 		return ProvokedFault{}, errors.New("understudy: set Config.Faults to provoke faults")
 	}
-	ctx, cancel := context.WithTimeout(ctx, provokePatience)
+	ctx, cancel := context.WithTimeout(ctx, provokeTimeout)
 	defer cancel()
 	made, err := c.provoke(ctx, fault)
 	if err != nil {

@@ -307,7 +307,7 @@ var moreCoordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a member with a hung disk campaigns",
-		Edits:   when(inEnsemble+"loop.go", "l.behaviour().votes && !l.disk.hung()", "l.behaviour().votes"),
+		Edits:   when(inEnsemble+"loop.go", "l.rules().votes && !l.disk.hung()", "l.rules().votes"),
 		Test:    "internal/coordination/ensemble.TestMemberWithAHungDiskIsNotElected",
 		Because: "the others would elect it",
 	},

@@ -96,7 +96,7 @@ func candidates(node *fleet.Node, k fileKind, partition string) ([]string, error
 func (s *stage) awaitFiles(ctx context.Context, k fileKind) error {
 	ctx, cancel := context.WithTimeout(ctx, stageBound)
 	defer cancel()
-	partition := fmt.Sprintf("%s-%d", loadTopic, s.harmed())
+	partition := fmt.Sprintf("%s-%d", loadTopic, s.damagedPartition())
 	var nodes []*fleet.Node
 	if k.scope != member {
 		nodes = append(nodes, s.Brokers...)
@@ -123,7 +123,7 @@ func (s *stage) awaitFiles(ctx context.Context, k fileKind) error {
 
 // harm damages one file of each victim.
 func (s *stage) harm(k fileKind, how func(*stage, *os.File, int64) (string, error)) error {
-	partition := fmt.Sprintf("%s-%d", loadTopic, s.harmed())
+	partition := fmt.Sprintf("%s-%d", loadTopic, s.damagedPartition())
 	for _, node := range s.victims {
 		files, err := candidates(node, k, partition)
 		if err != nil {
@@ -152,8 +152,8 @@ func (s *stage) harm(k fileKind, how func(*stage, *os.File, int64) (string, erro
 	return nil
 }
 
-// harmed is the partition whose files are damaged: one that the first broker of the cast leads.
-func (s *stage) harmed() int32 { return 0 }
+// damagedPartition is the partition whose files are damaged: one that the first broker of the cast leads.
+func (s *stage) damagedPartition() int32 { return 0 }
 
 func flip(s *stage, file *os.File, size int64) (string, error) {
 	at, bit := s.random.Int64N(size), s.random.IntN(8)
@@ -185,7 +185,7 @@ func (s *stage) takeLead(ctx context.Context) {
 	}
 	bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if err := s.makeLeader(bounded, s.victims[0], s.harmed()); err != nil {
+	if err := s.makeLeader(bounded, s.victims[0], s.damagedPartition()); err != nil {
 		s.note("%s does not lead the damaged partition: %v", s.victims[0].Name, err)
 	}
 }
@@ -214,7 +214,7 @@ const scrubRound = 13 * time.Second
 func (s *stage) readDamaged(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
 	defer cancel()
-	if _, err := s.Load.ReadBack(ctx, s.harmed()); err != nil {
+	if _, err := s.Load.ReadBack(ctx, s.damagedPartition()); err != nil {
 		s.note("reading the damaged partition: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 }

@@ -28,7 +28,7 @@ const (
 	valueBytes     = 300
 	probeTopic     = "probe"
 	probed         = 2 // partitions
-	patience       = time.Second
+	requestTimeout = time.Second
 
 	stageBound  = 60 * time.Second // to set a cell up
 	settleBound = 45 * time.Second // until the cluster has settled after the fault
@@ -97,7 +97,7 @@ func (s *stage) open(ctx context.Context, options fleet.Options, groupCoordinato
 	}
 	err = s.StartLoad(ctx, trial.LoadConfig{
 		Topic: loadTopic, Partitions: loadPartitions, Replicas: 3,
-		Every: loadEvery, Group: groups[0], Patience: patience, BatchBytes: 16 << 10, Next: s.values(),
+		Every: loadEvery, Group: groups[0], RequestTimeout: requestTimeout, BatchBytes: 16 << 10, Next: s.values(),
 	})
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ func serveMember(ctx context.Context, stop <-chan os.Signal, settings *config.Zo
 	if serving, err = addPage(serving, settings.MetricsAddress, zkclient.Config{}, nil, web.Monitoring(nil, running), logger); err != nil {
 		return err
 	}
-	waiting := time.AfterFunc(majorityPatience, func() { reportStarted("serves no clients yet: it waits for the other coordinators") })
+	waiting := time.AfterFunc(majorityWaitMax, func() { reportStarted("serves no clients yet: it waits for the other coordinators") })
 	err = running.AwaitServing(starting)
 	waiting.Stop()
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// faultPatience is shorter than the web server waits for a handler.
-	faultPatience   = 25 * time.Second
+	// faultTimeout is shorter than the web server waits for a handler.
+	faultTimeout    = 25 * time.Second
 	faultBytesMax   = 64 << 10
 	faultsPath      = "/faults"
 	allowedOnFaults = "GET, POST, DELETE"
@@ -32,7 +32,7 @@ func faultsHandler(cluster *understudy.Cluster) http.Handler {
 		respond(w, http.StatusForbidden, failure(errors.New("web pages may not provoke faults: use a program")))
 	}))
 	return guard.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), faultPatience)
+		ctx, cancel := context.WithTimeout(r.Context(), faultTimeout)
 		defer cancel()
 		if r.URL.RawQuery != "" && r.Method == http.MethodDelete { // it would end all faults
 			respond(w, http.StatusBadRequest, failure(fmt.Errorf("there are no parameters: DELETE %s/ID ends one fault", faultsPath)))

@@ -79,17 +79,17 @@ func signals() <-chan os.Signal {
 	return first
 }
 
-// sameWish is how long after the first signal another one counts as its copy. timeout(1) and many
+// duplicateSignalWindow is how long after the first signal another one counts as its copy. timeout(1) and many
 // wrappers send a signal to the process and to its group. A terminal's Ctrl-C also reaches the
 // wrappers, which pass it on.
-const sameWish = 50 * time.Millisecond
+const duplicateSignalWindow = 50 * time.Millisecond
 
 // awaitSecond passes the first signal on and returns the second.
 func awaitSecond(raw <-chan os.Signal, first chan<- os.Signal) os.Signal {
 	first <- <-raw
 	began := time.Now()
 	for {
-		if second := <-raw; time.Since(began) >= sameWish {
+		if second := <-raw; time.Since(began) >= duplicateSignalWindow {
 			return second
 		}
 	}
@@ -113,8 +113,8 @@ func serve(logger *slog.Logger, stop <-chan os.Signal, s service) error {
 	}
 }
 
-// overtime is how long a server may take to return from Stop after the context of Stop has ended.
-const overtime = 2 * time.Second
+// stopGrace is how long a server may take to return from Stop after the context of Stop has ended.
+const stopGrace = 2 * time.Second
 
 // stopWithin limits the time of a shutdown, even if the server ignores the context of Stop.
 func stopWithin(logger *slog.Logger, bound time.Duration, s service) error {
@@ -127,8 +127,8 @@ func stopWithin(logger *slog.Logger, bound time.Duration, s service) error {
 		if err != nil {
 			return fmt.Errorf("the shutdown was not clean: %w", err)
 		}
-	case <-time.After(bound + overtime):
-		return fmt.Errorf("the shutdown was not clean: it did not end within %v", bound+overtime)
+	case <-time.After(bound + stopGrace):
+		return fmt.Errorf("the shutdown was not clean: it did not end within %v", bound+stopGrace)
 	}
 	logger.Info("shut down")
 	return nil

@@ -21,7 +21,7 @@ func TestSecondSignal(t *testing.T) {
 		if len(first) != 1 || len(second) != 0 {
 			t.Fatalf("%d first and %d second signals", len(first), len(second))
 		}
-		time.Sleep(sameWish)
+		time.Sleep(duplicateSignalWindow)
 		raw <- os.Interrupt
 		if got := <-second; got != os.Interrupt {
 			t.Fatalf("second signal %v", got)

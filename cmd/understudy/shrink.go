@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	surveyBound   = 20 * time.Second // to connect to the ensemble, and to read it
+	readTimeout   = 20 * time.Second // to connect to the ensemble, and to read it
 	reconfigBound = time.Minute
 )
 
@@ -89,14 +89,14 @@ func ensembleOfContainer() (ensemble zkclient.Config, err error) {
 }
 
 func (s shrinking) run(ctx context.Context, ensemble zkclient.Config, out io.Writer) error {
-	surveying, cancel := context.WithTimeout(ctx, surveyBound)
+	reading, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	client, err := zkclient.Connect(surveying, ensemble)
+	client, err := zkclient.Connect(reading, ensemble)
 	if err != nil {
 		return s.withoutEnsemble(ctx, err, out)
 	}
 	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
-	stranded, err := s.strandedReplicas(surveying, client)
+	stranded, err := s.strandedReplicas(reading, client)
 	if err != nil {
 		return s.withoutEnsemble(ctx, err, out)
 	}

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// majorityPatience is how long `systemctl start` waits for a member's ensemble. Operators start the
+// majorityWaitMax is how long `systemctl start` waits for a member's ensemble. Operators start the
 // machines one after the other, and systemctl shows nothing while it waits.
-const majorityPatience = 5 * time.Second
+const majorityWaitMax = 5 * time.Second
 
 // isUnit reports whether this process is the service of a systemd unit, and not only one of its children.
 func isUnit() bool {

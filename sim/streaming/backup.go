@@ -34,7 +34,7 @@ func (b *broker) restoreDisk(age time.Duration, empty bool) {
 		}
 		w.Trace("restore", "the disk of broker %d as it was %v ago (empty %v)", b.id, age, empty)
 		b.kill(false)
-		b.disk, b.savedOnDisk, b.wiped, b.powerLost = older, session, true, max(b.epoch, b.formerEpoch)
+		b.disk, b.savedOnDisk, b.lostData, b.powerLost = older, session, true, max(b.epoch, b.formerEpoch)
 	})
 }
 

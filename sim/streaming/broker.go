@@ -58,7 +58,7 @@ type broker struct {
 	diskOps     int                 // since the start of the process
 	dieAt       int                 // number of the disk operation before which it dies; 0: none
 	dieByPower  bool                //
-	wiped       bool                // lost power and was not taken out of all ISRs yet
+	lostData    bool                // lost power and was not taken out of all ISRs yet
 	powerLost   cluster.BrokerEpoch // of the last incarnation that lost its power; unknown: none
 	formerEpoch cluster.BrokerEpoch // of the last incarnation before this one that was registered
 	savedOnDisk []registry.SavedSession
@@ -67,7 +67,7 @@ type broker struct {
 
 	endLastingWrite func() // see hangOneWrite; may be nil
 
-	harmed    bool      // its files have been damaged, and are not whole again
+	corrupted bool      // its files have been damaged, and are not whole again
 	healed    bool      // they were, and are whole again
 	stray     bool      // but only logs that are no longer assigned to it are damaged
 	diskFault diskFault // of the present process
@@ -218,7 +218,7 @@ func (b *broker) finishDeath() {
 		}
 	}
 	b.accepted = nil
-	b.wiped = b.wiped || b.dieByPower && !b.w.config.durable
+	b.lostData = b.lostData || b.dieByPower && !b.w.config.durable
 	if b.dieByPower {
 		b.boots++
 		b.powerLost = max(b.epoch, b.formerEpoch)
@@ -230,7 +230,7 @@ func (b *broker) finishDeath() {
 		}
 	}
 	if s := b.w.ensemble.sessions[b.session]; s != nil && s.broker == b && (b.dieByPower || !b.w.OneIn(3)) {
-		s.doomed = b.w.Now() + b.w.Between(50*time.Millisecond, 300*time.Millisecond)
+		s.expiresAt = b.w.Now() + b.w.Between(50*time.Millisecond, 300*time.Millisecond)
 	}
 	b.awaitStart()
 }
@@ -243,7 +243,7 @@ func (b *broker) awaitStart() {
 		if b.up || b.incarnation != incarnation {
 			return
 		}
-		if b.wiped && b.w.check.counted(b.id, true) {
+		if b.lostData && b.w.check.counted(b.id, true) {
 			b.awaitStart()
 			return
 		}
@@ -278,7 +278,7 @@ func (b *broker) start() {
 		w.Fail("recovery", "broker %d cannot open its logs: %v", b.id, err)
 	}
 	// Damage returns if a loss of power undoes a truncation.
-	b.harmed = b.harmed || b.healed && b.hasBadBatch()
+	b.corrupted = b.corrupted || b.healed && b.hasBadBatch()
 	b.prepare(logs)
 	b.w.check.started(b)
 	b.every(w.Between(300*time.Millisecond, 1200*time.Millisecond), b.logs.Background)

@@ -39,7 +39,7 @@ type partitionTruth struct {
 	tp       cluster.TopicPartition
 	id       cluster.TopicID
 	data     bool // its records are those of the producers without transactions
-	doomed   bool // the topic is marked for deletion: losses no longer matter
+	deleting bool // the topic is marked for deletion: losses no longer matter
 	gone     bool // the topic's nodes are deleted
 	replicas []cluster.BrokerID
 	trimmed  int                       // records below it may be deleted
@@ -194,7 +194,7 @@ func (c *checker) afterStep(b *broker) {
 // deleted: the controller had a replica removed.
 func (c *checker) deleted(p *partitionTruth, b *broker, m *mirror) {
 	c.w.Trace("deleted", "broker %d %v with %d records", b.id, p, len(m.entries))
-	if state := p.state(); !b.wiped && !p.doomed && slices.Contains(state.ISR, b.id) {
+	if state := p.state(); !b.lostData && !p.deleting && slices.Contains(state.ISR, b.id) {
 		c.w.Fail("committed-lost", "broker %d is in the ISR %v of %v and its log is deleted", b.id, state.ISR, p)
 	}
 	p.mirrors[b.id] = newMirror()
@@ -203,14 +203,14 @@ func (c *checker) deleted(p *partitionTruth, b *broker, m *mirror) {
 
 // refresh brings the mirror up to the log.
 func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (changed bool) {
-	if p.doomed && p.compacted {
+	if p.deleting && p.compacted {
 		return false // the ledger no longer grows, so it does not show what compaction may remove
 	}
 	m := p.mirror(b.id)
 	end := int(log.EndOffset())
 	if end < len(m.entries) {
 		c.w.Trace("truncated", "broker %d %v from %d to %d", b.id, p, len(m.entries), end)
-		if state := p.state(); end < len(p.ledger) && !b.wiped && !p.doomed && state != nil && slices.Contains(state.ISR, b.id) {
+		if state := p.state(); end < len(p.ledger) && !b.lostData && !p.deleting && state != nil && slices.Contains(state.ISR, b.id) {
 			c.w.Fail("committed-lost", "broker %d is in the ISR %v of %v and cut its log to %d; %d records are committed",
 				b.id, state.ISR, p, end, len(p.ledger))
 		}
@@ -226,7 +226,7 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 			if p.takeDeleted(m) {
 				continue
 			}
-			if c.harmed(b) {
+			if c.corrupted(b) {
 				return changed
 			}
 			c.w.Fail("read", "broker %d %v at %d: %v", b.id, p, from, err)
@@ -240,7 +240,7 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 				err = found.Check()
 			}
 			if err != nil {
-				if c.harmed(b) {
+				if c.corrupted(b) {
 					return changed // eachRecord checks that damaged batches are not served
 				}
 				c.w.Fail("read", "broker %d %v at %d: %v", b.id, p, from, err)
@@ -250,7 +250,7 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 					c.w.Fail("read", "broker %d %v at %d: %v", b.id, p, r.Offset, err)
 				}
 				p.takeCompacted(m, int(r.Offset))
-				if c.harmed(b) && !p.fits(m, r.Offset, found.LeaderEpoch(), p.valueOf(found, &r)) {
+				if c.corrupted(b) && !p.fits(m, r.Offset, found.LeaderEpoch(), p.valueOf(found, &r)) {
 					return changed // checksums do not cover offsets and epochs; it must not get any further
 				}
 				if int(r.Offset) >= len(m.entries) {
@@ -261,7 +261,7 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 		p.takeCompacted(m, int(slice.NextOffset()))
 		_ = slice.Close()
 		if cluster.Offset(len(m.entries)) == from {
-			if c.harmed(b) {
+			if c.corrupted(b) {
 				return changed
 			}
 			c.w.Fail("read", "broker %d %v: nothing at %d below the end %d", b.id, p, from, end)
@@ -306,10 +306,10 @@ func (p *partitionTruth) takeDeleted(m *mirror) bool {
 }
 
 // hasNeededDamage reports whether the broker has damaged data that the cluster needs.
-func (b *broker) hasNeededDamage() bool { return b.harmed && !b.stray }
+func (b *broker) hasNeededDamage() bool { return b.corrupted && !b.stray }
 
-// harmed reports whether a broker's disk has been damaged.
-func (c *checker) harmed(b *broker) bool { return b.harmed }
+// corrupted reports whether a broker's disk has been damaged.
+func (c *checker) corrupted(b *broker) bool { return b.corrupted }
 
 // valueOf identifies a record. The records of coordinators are not unique.
 func (p *partitionTruth) valueOf(batch record.Batch, r *record.Record) string {
@@ -340,7 +340,7 @@ func (m *mirror) cut(end int) {
 
 // lookInside compares a log's epoch cache and producer state with its records.
 func (c *checker) lookInside(p *partitionTruth, b *broker, log *commitlog.Log, m *mirror) {
-	if len(m.entries) < int(log.EndOffset()) || c.harmed(b) {
+	if len(m.entries) < int(log.EndOffset()) || c.corrupted(b) {
 		return // there is damage
 	}
 	start := int(log.StartOffset())
@@ -458,22 +458,22 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 		c.w.Fail("hw-goes-back", "leader %d of %v, epoch %d: from %d to %d", b.id, p, d.LeaderEpoch, m.hw, d.HighWatermark)
 	}
 	least := min(c.w.config.minISR, len(d.Replicas))
-	leadsTooFew := m.led == b.incarnation && len(d.ISR) < least && !p.doomed
+	leadsTooFew := m.led == b.incarnation && len(d.ISR) < least && !p.deleting
 	if leadsTooFew && d.HighWatermark > m.hw {
 		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: the high watermark goes from %d to %d with the ISR %v; %d must be in it",
 			b.id, p, d.LeaderEpoch, m.hw, d.HighWatermark, d.ISR, least)
 	}
-	if leadsTooFew && p.data && len(m.entries) > m.ledEnd && !c.harmed(b) {
+	if leadsTooFew && p.data && len(m.entries) > m.ledEnd && !c.corrupted(b) {
 		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: takes records at %d with the ISR %v; %d must be in it",
 			b.id, p, d.LeaderEpoch, m.ledEnd, d.ISR, least)
 	}
 	m.led, m.hw, m.ledEnd = b.incarnation, d.HighWatermark, len(m.entries)
-	if p.doomed {
+	if p.deleting {
 		return
 	}
 	// This includes an epoch without a record: without its start, a later leader could not find
 	// where logs diverge.
-	if log := p.logOf(b); log != nil && log.Failed() == nil && !c.harmed(b) && log.LatestEpoch() != d.LeaderEpoch {
+	if log := p.logOf(b); log != nil && log.Failed() == nil && !c.corrupted(b) && log.LatestEpoch() != d.LeaderEpoch {
 		c.w.Fail("epoch-cache", "leader %d of %v in epoch %d has noted %d as its latest", b.id, p, d.LeaderEpoch, log.LatestEpoch())
 	}
 	if int(d.PartitionEpoch) >= len(p.states) || d.PartitionEpoch < 0 {
@@ -487,12 +487,12 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 	if state.Leader != b.id || state.LeaderEpoch != d.LeaderEpoch {
 		return
 	}
-	if b.harmed && len(m.entries) < int(d.HighWatermark) {
+	if b.corrupted && len(m.entries) < int(d.HighWatermark) {
 		return // part of its log cannot be read until it is repaired
 	}
 	for _, id := range state.ISR {
 		other := p.mirror(id)
-		if c.w.brokers[id-1].wiped || c.w.brokers[id-1].harmed || d.HighWatermark == 0 {
+		if c.w.brokers[id-1].lostData || c.w.brokers[id-1].corrupted || d.HighWatermark == 0 {
 			continue
 		}
 		if len(other.entries) < int(d.HighWatermark) || other.entries[d.HighWatermark-1].chain != m.entries[d.HighWatermark-1].chain {
@@ -505,19 +505,19 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 // lookAtFollower checks that records below a follower's high watermark are committed, because
 // readers see them.
 func (c *checker) lookAtFollower(p *partitionTruth, b *broker, m *mirror, hw int) {
-	if p.doomed || b.wiped {
+	if p.deleting || b.lostData {
 		return
 	}
 	if b.offline(p.tp) {
 		return // it serves nothing, and the mirror may lack a truncation
 	}
-	if hw > len(m.entries) && !c.harmed(b) {
+	if hw > len(m.entries) && !c.corrupted(b) {
 		c.w.Fail("hw-beyond-log", "follower %d of %v has high watermark %d and %d records", b.id, p, hw, len(m.entries))
 	}
 	if hw = min(hw, len(m.entries)); hw == 0 {
 		return
 	}
-	if slices.ContainsFunc(p.replicas, func(id cluster.BrokerID) bool { return c.w.brokers[id-1].harmed }) {
+	if slices.ContainsFunc(p.replicas, func(id cluster.BrokerID) bool { return c.w.brokers[id-1].corrupted }) {
 		return // a leader whose log cannot be read here may have committed them
 	}
 	if hw > len(p.ledger) || m.entries[hw-1].chain != p.ledger[hw-1].chain {
@@ -529,7 +529,7 @@ func (c *checker) lookAtFollower(p *partitionTruth, b *broker, m *mirror, hw int
 // noteCommitted adds the records below a leader's high watermark to the ledger.
 func (c *checker) noteCommitted(p *partitionTruth, b *broker, m *mirror, hw int) {
 	if hw > len(m.entries) {
-		if c.harmed(b) || b.offline(p.tp) {
+		if c.corrupted(b) || b.offline(p.tp) {
 			m, hw = p.better(b, m, hw)
 		} else {
 			c.w.Fail("hw-beyond-isr", "leader %d of %v has high watermark %d and %d records", b.id, p, hw, len(m.entries))
@@ -594,7 +594,7 @@ func (c *checker) treeChanged(events []znode.Event) {
 			}
 		}
 		if topic, ok := strings.CutPrefix(event.Path, registry.PathDeleteTopics+"/"); ok && event.Type != jute.EventDeleted {
-			c.each(topic, func(p *partitionTruth) { p.doomed = true })
+			c.each(topic, func(p *partitionTruth) { p.deleting = true })
 		}
 	}
 	for _, p := range c.parts {
@@ -623,7 +623,7 @@ func (c *checker) each(topic string, do func(*partitionTruth)) {
 func (c *checker) topicGone(topic string) {
 	c.w.Trace("deleted", "topic %s", topic)
 	c.each(topic, func(p *partitionTruth) {
-		if !p.doomed {
+		if !p.deleting {
 			c.w.Fail("state-node", "the nodes of %v are deleted without a request", p)
 		}
 		p.gone = true
@@ -669,7 +669,7 @@ func (c *checker) assignmentWritten(topic, path string) {
 func (c *checker) reassigned(p *partitionTruth, at *registry.Assignment) {
 	target := at.Target()
 	same := p.moving && slices.Equal(target, p.target)
-	if same && !at.Reassigning() && !p.doomed {
+	if same && !at.Reassigning() && !p.deleting {
 		for _, id := range target {
 			if !p.joined[id] {
 				c.w.Fail("reassignment-early", "the reassignment of %v to %v ends, and %d has not been in sync since it began", p, target, id)
@@ -732,7 +732,7 @@ func (c *checker) stateWritten(p *partitionTruth, path string) {
 	if state.Leader >= 0 && c.w.brokers[state.Leader-1].hasRegisteredBy(state.AsOf) { // not a registration from a backup
 		p.outdated = false
 	}
-	if !p.doomed && !p.outdated {
+	if !p.deleting && !p.outdated {
 		c.checkISR(p, before, &state)
 	}
 	if state.Leader < 0 && (before == nil || before.Leader >= 0) {
@@ -771,7 +771,7 @@ func (c *checker) started(b *broker) {
 	for _, p := range c.parts {
 		m := p.mirror(b.id)
 		if b.offline(p.tp) { // data on the dead disk stays there, unless the broker lost power
-			if b.wiped {
+			if b.lostData {
 				p.mirrors[b.id] = newMirror()
 			}
 			p.mirror(b.id).led = -1
@@ -785,7 +785,7 @@ func (c *checker) started(b *broker) {
 		// If only a restored ensemble has it in the ISR, its records need not be synced.
 		state := p.state()
 		inSync := !p.outdated && state != nil && slices.Contains(state.ISR, b.id)
-		excused := b.wiped || b.harmed || p.doomed
+		excused := b.lostData || b.corrupted || p.deleting
 		if inSync && !excused && end < len(m.entries) && end < len(p.ledger) {
 			c.w.Fail("committed-lost", "broker %d was killed with %d records of %v, %d committed, and finds %d", b.id, len(m.entries), p, len(p.ledger), end)
 		}
@@ -803,10 +803,10 @@ func (c *checker) started(b *broker) {
 // settleWiped forgets that a broker lost power when it has the committed records of each partition
 // that counts it in sync.
 func (c *checker) settleWiped(b *broker) {
-	if b.wiped && !slices.ContainsFunc(c.parts, func(p *partitionTruth) bool {
-		return p.state() != nil && !p.doomed && slices.Contains(p.state().ISR, b.id) && (!p.holds(b.id) || b.lostDataSince(p.state()))
+	if b.lostData && !slices.ContainsFunc(c.parts, func(p *partitionTruth) bool {
+		return p.state() != nil && !p.deleting && slices.Contains(p.state().ISR, b.id) && (!p.holds(b.id) || b.lostDataSince(p.state()))
 	}) {
-		b.wiped = false
+		b.lostData = false
 	}
 }
 
@@ -821,18 +821,18 @@ func (c *checker) died(b *broker) {
 func (c *checker) counted(id cluster.BrokerID, byLeader bool) bool {
 	return slices.ContainsFunc(c.parts, func(p *partitionTruth) bool {
 		state := p.state()
-		return state != nil && !p.doomed && (state.Leader >= 0 || !byLeader) && slices.Contains(state.ISR, id)
+		return state != nil && !p.deleting && (state.Leader >= 0 || !byLeader) && slices.Contains(state.ISR, id)
 	})
 }
 
 // fragile reports whether a broker that has lost power or data is still in an ISR. Until it has
 // left, there are no other faults: Kafka's default durability does not survive two such failures.
 func (c *checker) fragile() bool {
-	return c.anyHarmed() || slices.ContainsFunc(c.w.brokers, func(b *broker) bool { return b.wiped && c.counted(b.id, false) })
+	return c.anyCorrupted() || slices.ContainsFunc(c.w.brokers, func(b *broker) bool { return b.lostData && c.counted(b.id, false) })
 }
 
-// anyHarmed: some broker's files are damaged and not whole again.
-func (c *checker) anyHarmed() bool {
+// anyCorrupted: some broker's files are damaged and not whole again.
+func (c *checker) anyCorrupted() bool {
 	return slices.ContainsFunc(c.w.brokers, (*broker).hasNeededDamage)
 }
 
@@ -848,7 +848,7 @@ func (c *checker) mayBeDamaged(b *broker) bool {
 	}
 	for _, p := range c.parts {
 		state := p.state()
-		if p.doomed {
+		if p.deleting {
 			continue
 		}
 		if state == nil {
@@ -862,7 +862,7 @@ func (c *checker) mayBeDamaged(b *broker) bool {
 		}
 		if !slices.ContainsFunc(state.ISR, func(id cluster.BrokerID) bool {
 			other := c.w.brokers[id-1]
-			soundDisk := !other.failed && !other.harmed && !other.diskFault.badSync && !other.wiped
+			soundDisk := !other.failed && !other.corrupted && !other.diskFault.badSync && !other.lostData
 			runs := other.registered && other.epoch <= state.AsOf && !other.paused && !other.expired
 			return other != b && soundDisk && runs && p.holds(id) && !c.w.network.isolated(node(id))
 		}) {
@@ -876,7 +876,7 @@ func (c *checker) mayBeDamaged(b *broker) bool {
 // not in the ISR. The controller has perhaps decided so already.
 func (c *checker) mayBeChosen(b *broker) bool {
 	return slices.ContainsFunc(c.parts, func(p *partitionTruth) bool {
-		return !p.doomed && p.state() != nil && p.state().Leader < 0 && slices.Contains(p.replicas, b.id)
+		return !p.deleting && p.state() != nil && p.state().Leader < 0 && slices.Contains(p.replicas, b.id)
 	})
 }
 
@@ -900,13 +900,13 @@ func (c *checker) acknowledged(client *client, b *batch, by cluster.BrokerID, id
 	if p == nil {
 		c.w.Fail("ack-uncommitted", "broker %d acknowledged %v for a topic %v that there has never been", by, b.values, id)
 	}
-	if p.doomed {
+	if p.deleting {
 		return
 	}
 	c.w.Trace("acked", "client %d batch %d by broker %d at %d", client.node, b.sequence, by, first)
 	for i, value := range b.values {
 		at := int(first) + i
-		if at >= len(p.ledger) && c.w.brokers[by-1].harmed { // records after damage cannot be read yet
+		if at >= len(p.ledger) && c.w.brokers[by-1].corrupted { // records after damage cannot be read yet
 			p.shown = append(p.shown, shownRecord{by, cluster.Offset(at), value, "ack-uncommitted"})
 			continue
 		}
@@ -923,7 +923,7 @@ func (c *checker) acknowledged(client *client, b *batch, by cluster.BrokerID, id
 // old attempt, late on an earlier connection, has overtaken an earlier batch.
 func (c *checker) producerRefused(client *client, b *batch, by cluster.BrokerID, err error) {
 	p := c.live[client.tp]
-	if p == nil || p.doomed {
+	if p == nil || p.deleting {
 		client.stuck = true
 		return
 	}
@@ -951,7 +951,7 @@ func (c *checker) wasRead(tp cluster.TopicPartition, id cluster.TopicID, from cl
 	if p == nil {
 		c.w.Fail("reader-goes-on", "broker %d showed %s at offset %d of %v for a topic %v that there has never been", from, value, offset, tp, id)
 	}
-	if int(offset) >= len(p.ledger) && c.w.brokers[from-1].harmed {
+	if int(offset) >= len(p.ledger) && c.w.brokers[from-1].corrupted {
 		p.shown = append(p.shown, shownRecord{from, offset, value, "reader-goes-on"})
 		return
 	}
@@ -968,7 +968,7 @@ type shownRecord struct {
 
 // checkShown fails unless the record is committed.
 func (c *checker) checkShown(p *partitionTruth, r shownRecord) {
-	if !p.doomed && (int(r.offset) >= len(p.ledger) || p.ledger[r.offset].value != r.value) {
+	if !p.deleting && (int(r.offset) >= len(p.ledger) || p.ledger[r.offset].value != r.value) {
 		c.w.Fail(r.invariant, "broker %d vouched for %s at offset %d of %v, which is not committed there", r.by, r.value, r.offset, p.tp)
 	}
 }
@@ -993,7 +993,7 @@ func (w *world) settled() bool {
 		}
 		state := p.state()
 		online := slices.DeleteFunc(slices.Clone(p.replicas), func(id cluster.BrokerID) bool { return w.brokers[id-1].offline(p.tp) })
-		if state == nil || !slices.Contains(online, state.Leader) || len(state.ISR) != len(online) || p.moving || p.doomed {
+		if state == nil || !slices.Contains(online, state.Leader) || len(state.ISR) != len(online) || p.moving || p.deleting {
 			return false
 		}
 		length := len(p.mirror(state.Leader).entries)
@@ -1030,7 +1030,7 @@ func (c *checker) final() {
 						image.ControllerID(), image.Brokers(), d)
 				}
 			}
-			c.w.Trace("stuck", "%v (doomed %v, gone %v): %+v, %d committed", p, p.doomed, p.gone, p.state(), len(p.ledger))
+			c.w.Trace("stuck", "%v (deleting %v, gone %v): %+v, %d committed", p, p.deleting, p.gone, p.state(), len(p.ledger))
 		}
 		for _, client := range c.w.clients {
 			c.w.Trace("stuck", "client %d: leader %d epoch %d window %d position %d waiting %v",

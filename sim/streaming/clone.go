@@ -17,7 +17,7 @@ import (
 // The copy reaches the ensemble without delay. It must leave the original's session and registration alone.
 func (b *broker) clone() {
 	w := b.w
-	if !b.registered || b.paused || b.failed || b.harmed {
+	if !b.registered || b.paused || b.failed || b.corrupted {
 		return
 	}
 	b.step(func() {

@@ -32,7 +32,7 @@ func (w *world) depose(p *partitionTruth, count int, span time.Duration, rng *ra
 	until, last := w.Now()+span, cluster.NoLeaderEpoch
 	var watch func()
 	watch = func() {
-		if count == 0 || w.Now() > until || w.Calm || p.doomed {
+		if count == 0 || w.Now() > until || w.Calm || p.deleting {
 			return
 		}
 		for _, b := range w.brokers {

@@ -141,7 +141,7 @@ func (b *broker) corrupt(name string, rng *rand.Rand) {
 		_, _ = file.WriteAt(before, at)
 	}
 	b.w.Trace("damage", "broker %d: %d bytes at %d of %s", b.id, len(stretch), at, name)
-	b.harmed, b.stray = true, false
+	b.corrupted, b.stray = true, false
 }
 
 // covered moves a position out of those fields of a batch that Kafka's checksum does not cover:
@@ -191,7 +191,7 @@ func (b *broker) files(dir string) (names []string) {
 // whether it is whole again. A log that a reassignment left behind while the broker was down is
 // neither repaired nor read.
 func (b *broker) repair() {
-	if !b.harmed || !b.registered || b.failed {
+	if !b.corrupted || !b.registered || b.failed {
 		return
 	}
 	b.logs.Scrub()
@@ -218,7 +218,7 @@ func (b *broker) repair() {
 		}
 	}
 	b.w.Trace("disk", "broker %d is whole again", b.id)
-	b.harmed, b.healed = false, true
+	b.corrupted, b.healed = false, true
 }
 
 // askRecords represents a fetch on a connection of the repairer. It takes no time, but can fail.

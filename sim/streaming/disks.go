@@ -54,7 +54,7 @@ func (c *config) drawDisks(rng *rand.Rand) (all []engine.Action) {
 func (b *broker) useSmallDisks() {
 	for _, dir := range b.w.config.logDirs() {
 		b.disk.SetCapacity(dir, volumeBytes)
-		if dir != b.filledDir || b.wiped {
+		if dir != b.filledDir || b.lostData {
 			b.disk.Fill(dir, -1)
 		}
 	}

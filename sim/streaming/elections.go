@@ -43,20 +43,20 @@ func (c *checker) checkISR(p *partitionTruth, before, state *cluster.PartitionSt
 		// lost it a moment later, in the ISR.
 		lostSince := b.powerLost >= c.believed[id]
 		if lostSince && (!p.holds(id) || b.lostDataSince(state)) {
-			b.wiped = b.wiped || !c.w.config.durable
+			b.lostData = b.lostData || !c.w.config.durable
 		}
 		if b.healed && state.Predates(b.epoch) && !p.holds(id) {
-			b.wiped = true // the same, but damage has cost it the end of its log
+			b.lostData = true // the same, but damage has cost it the end of its log
 		}
 		// Without a leader, the ISR of a half cancelled reassignment stays until the next election.
 		if !slices.Contains(p.replicas, id) && (state.Leader >= 0 || before == nil || !slices.Contains(before.ISR, id)) {
 			c.w.Fail("state-node", "%v: %d of the ISR %v is not assigned %v", p, id, state.ISR, p.replicas)
 		}
 		leads := elected && id == state.Leader && !lostSince
-		if leads && b.harmed && len(p.ledger) == 0 && before != nil && before.Leader < 0 && c.onlyDamagedRecords(p, b) {
+		if leads && b.corrupted && len(p.ledger) == 0 && before != nil && before.Leader < 0 && c.onlyDamagedRecords(p, b) {
 			c.w.Stop(endDamage)
 		}
-		if !p.holds(id) && !b.harmed && (leads || !b.wiped) {
+		if !p.holds(id) && !b.corrupted && (leads || !b.lostData) {
 			c.stopIfUnavoidable(p, before, state)
 			c.w.Fail("committed-lost", "%v: broker %d comes into the ISR %v (leader %d, epoch %d) and does not have all of %d committed records",
 				p, id, state.ISR, state.Leader, state.LeaderEpoch, len(p.ledger))
@@ -80,9 +80,9 @@ func (c *checker) stopIfUnavoidable(p *partitionTruth, before, state *cluster.Pa
 	if before == nil || before.Leader >= 0 {
 		return // the controller has not asked the replicas
 	}
-	wiped := func(id cluster.BrokerID) bool { return c.w.brokers[id-1].wiped }
+	lostData := func(id cluster.BrokerID) bool { return c.w.brokers[id-1].lostData }
 	if !slices.ContainsFunc(p.replicas, p.holds) {
-		if slices.ContainsFunc(p.replicas, wiped) {
+		if slices.ContainsFunc(p.replicas, lostData) {
 			c.w.Stop(endNoCopy)
 		}
 		return
@@ -93,7 +93,7 @@ func (c *checker) stopIfUnavoidable(p *partitionTruth, before, state *cluster.Pa
 	}
 	waited := c.w.Now()-p.leaderlessSince >= replicaWait*100/105 // a clock can be that fast
 	// Only the simulator can have made the ISR wrong: by a backup, or by taking records from its members.
-	misled := p.fromBackup || !slices.ContainsFunc(before.ISR, func(id cluster.BrokerID) bool { return !wiped(id) })
+	misled := p.fromBackup || !slices.ContainsFunc(before.ISR, func(id cluster.BrokerID) bool { return !lostData(id) })
 	if waited && misled && !slices.ContainsFunc(p.replicas, available) {
 		c.w.Stop(endAway)
 	}
@@ -103,9 +103,9 @@ func (c *checker) stopIfUnavoidable(p *partitionTruth, before, state *cluster.Pa
 // replicas that need not be in sync or running.
 func (c *checker) survivesElsewhere(b *broker) bool {
 	return !c.fragile() && !slices.ContainsFunc(c.parts, func(p *partitionTruth) bool {
-		return !p.doomed && (p.state() == nil || p.moving || !slices.ContainsFunc(p.replicas, func(id cluster.BrokerID) bool {
+		return !p.deleting && (p.state() == nil || p.moving || !slices.ContainsFunc(p.replicas, func(id cluster.BrokerID) bool {
 			other := c.w.brokers[id-1]
-			return other != b && p.holds(id) && !other.wiped && !other.failed && other.deadDir == "" && !other.diskFault.badSync
+			return other != b && p.holds(id) && !other.lostData && !other.failed && other.deadDir == "" && !other.diskFault.badSync
 		}))
 	})
 }
@@ -124,7 +124,7 @@ func (w *world) acceptLosses(ready map[*partitionTruth]int) {
 		}
 		sound := func(id cluster.BrokerID) bool { return !w.brokers[id-1].doubts(p) }
 		state := p.state()
-		if p.doomed || state == nil || state.Leader >= 0 || slices.ContainsFunc(p.replicas, away) || slices.ContainsFunc(state.ISR, sound) {
+		if p.deleting || state == nil || state.Leader >= 0 || slices.ContainsFunc(p.replicas, away) || slices.ContainsFunc(state.ISR, sound) {
 			delete(ready, p)
 		} else if ready[p]++; ready[p] > 4 {
 			w.Trace("operator", "asks for an unclean election of %v", p)

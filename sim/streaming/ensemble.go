@@ -36,7 +36,7 @@ type zkSession struct {
 	broker    *broker
 	heard     time.Duration
 	timeout   time.Duration
-	doomed    time.Duration // fast expiry at this time; 0: none
+	expiresAt time.Duration // fast expiry at this time; 0: none
 	events    []zkclient.Event
 	delivered int // how many of events have been handed to the broker
 	sending   bool
@@ -161,8 +161,8 @@ func (c *ensemble) tick() {
 		switch {
 		case s == nil:
 		case c.w.Now() < c.back:
-			s.heard, s.doomed = c.back, 0
-		case s.doomed > 0 && c.w.Now() >= s.doomed:
+			s.heard, s.expiresAt = c.back, 0
+		case s.expiresAt > 0 && c.w.Now() >= s.expiresAt:
 			c.expire(s, "connection lost")
 		case c.w.Now()-s.heard > s.timeout:
 			c.expire(s, "timeout")
@@ -237,7 +237,7 @@ func (s store) carryOut(op zkclient.Op) zkclient.Result {
 func (c *ensemble) hear(id jute.SessionID) bool {
 	s := c.sessions[id]
 	if s != nil {
-		s.heard, s.doomed = c.w.Now(), 0
+		s.heard, s.expiresAt = c.w.Now(), 0
 	}
 	return s != nil
 }

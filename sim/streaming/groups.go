@@ -341,7 +341,7 @@ func (g *groupTruth) fetched(b *broker, key offsetKey, offset int64, id, bound i
 // there is none. Deletions may come before what was acknowledged.
 func (g *groupTruth) fetchedDisposable(b *broker, tp cluster.TopicPartition, id int) {
 	known := b.meta.Image().TopicID(tp.Topic)
-	if p := g.c.live[tp]; p != nil && !p.doomed && p.id == known && id != 0 && g.commitTo[id] != known {
+	if p := g.c.live[tp]; p != nil && !p.deleting && p.id == known && id != 0 && g.commitTo[id] != known {
 		g.c.w.Fail("offset-outlives-topic", "coordinator %d returns commit %d for %v; that was for topic %v, and this is %v",
 			b.id, id, tp, g.commitTo[id], known)
 	}

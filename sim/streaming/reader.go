@@ -207,7 +207,7 @@ func (c *client) read() {
 		case errors.Is(err, kerr.OffsetOutOfRange) && c.position < trimmed && c.topicID == id: // records were deleted: it continues after them
 			c.position, c.readTo = trimmed, cluster.NoLeaderEpoch
 			again()
-		case err != nil && fromLeader && errors.Is(err, kerr.OffsetOutOfRange) && answer.id == id && !w.check.doomed(c.tp, id):
+		case err != nil && fromLeader && errors.Is(err, kerr.OffsetOutOfRange) && answer.id == id && !w.check.deleting(c.tp, id):
 			w.Fail("reader-goes-on", "reader of %v: broker %d, leader in epoch %d, has no offset %d, which was readable before", c.tp, target, epoch, position)
 		case err != nil:
 			if answer.hint.leader >= 1 {
@@ -226,7 +226,7 @@ func (c *client) read() {
 func (c *client) consume(from cluster.BrokerID, answer found) {
 	next := eachRecord(c.w, from, answer.data, c.position, func(offset cluster.Offset, epoch cluster.LeaderEpoch, value string) {
 		// The checker no longer follows what is written to a topic that is being deleted, and compacted.
-		if c.w.check.replaced(c.tp, answer.id, c.position, offset) || c.w.check.doomed(c.tp, answer.id) && offset > c.position {
+		if c.w.check.replaced(c.tp, answer.id, c.position, offset) || c.w.check.deleting(c.tp, answer.id) && offset > c.position {
 			c.position = offset
 		}
 		if offset > c.position {
@@ -254,7 +254,7 @@ func eachRecord(
 		if err == nil {
 			err = batch.Check()
 		}
-		if err != nil && w.brokers[from-1].harmed {
+		if err != nil && w.brokers[from-1].corrupted {
 			return next // a client sees the checksum, too, and fetches again
 		}
 		if err != nil {
@@ -294,7 +294,7 @@ func (c *client) askLatest(target cluster.BrokerID, epoch cluster.LeaderEpoch, a
 			return
 		}
 		offset := cluster.Offset(part.Offset)
-		if id == c.id && id == c.topicID && !c.w.check.doomed(c.tp, id) {
+		if id == c.id && id == c.topicID && !c.w.check.deleting(c.tp, id) {
 			if offset < before {
 				c.w.Fail("latest-goes-back", "the end of %v was %d and is %d at broker %d, epoch %d", c.tp, before, offset, target, epoch)
 			}
@@ -326,7 +326,7 @@ func (c *client) validate(target cluster.BrokerID, epoch cluster.LeaderEpoch, ag
 		}
 		// The leader may no longer know an epoch, or where it ended, if nothing is left of its last records.
 		forgotten := c.w.check.replaced(c.tp, id, cluster.Offset(part.EndOffset), position)
-		if id == c.id && !c.w.check.doomed(c.tp, id) && !forgotten &&
+		if id == c.id && !c.w.check.deleting(c.tp, id) && !forgotten &&
 			(cluster.LeaderEpoch(part.LeaderEpoch) != readTo || cluster.Offset(part.EndOffset) < position) {
 			c.w.Fail("reader-goes-on", "reader of %v has read to %d, epoch %d; broker %d, leader in epoch %d, says that epoch %d ends at %d",
 				c.tp, position, readTo, target, epoch, part.LeaderEpoch, part.EndOffset)
@@ -349,8 +349,8 @@ func (c *checker) replaced(tp cluster.TopicPartition, id cluster.TopicID, from, 
 	return p != nil && from < to && from >= 0 && p.replaced(int(from), int(to))
 }
 
-// doomed reports whether a topic was deleted, or is marked for deletion.
-func (c *checker) doomed(tp cluster.TopicPartition, id cluster.TopicID) bool {
+// deleting reports whether a topic was deleted, or is marked for deletion.
+func (c *checker) deleting(tp cluster.TopicPartition, id cluster.TopicID) bool {
 	p := c.partOf(tp, id)
-	return p == nil || p.doomed || p.gone
+	return p == nil || p.deleting || p.gone
 }

@@ -66,7 +66,7 @@ func (c *config) logDirs() []string { return []string{"/logs", "/more"}[:c.dirs]
 // failDir makes the disk of a log directory fail. Nothing in it can be read or written until an
 // operator repairs it and restarts the broker.
 func (b *broker) failDir(forLong bool, rng *rand.Rand) {
-	if !b.up || b.deadDir != "" || b.failed || b.harmed {
+	if !b.up || b.deadDir != "" || b.failed || b.corrupted {
 		return
 	}
 	dirs := b.w.config.logDirs()
@@ -114,7 +114,7 @@ func (b *broker) removeReplacedLogs(repaired string) {
 func (w *world) repairWhereNeeded() {
 	for _, b := range w.brokers {
 		if b.deadDir != "" && slices.ContainsFunc(w.check.parts, func(p *partitionTruth) bool {
-			return !p.gone && slices.Contains(p.replicas, b.id) && (p.doomed || p.moving || p.state() == nil || p.state().Leader < 0 || len(p.state().ISR) < w.config.minISR)
+			return !p.gone && slices.Contains(p.replicas, b.id) && (p.deleting || p.moving || p.state() == nil || p.state().Leader < 0 || len(p.state().ISR) < w.config.minISR)
 		}) {
 			b.repairDir()
 		}
@@ -176,7 +176,7 @@ func (b *broker) hang(d time.Duration) {
 // may still send again stays: a replica that joins later would not know it.
 func (w *world) trim(p *partitionTruth, rng *rand.Rand) {
 	state := p.state()
-	if state == nil || state.Leader < 1 || p.doomed || !w.config.trims {
+	if state == nil || state.Leader < 1 || p.deleting || !w.config.trims {
 		return
 	}
 	bound := len(p.ledger)

@@ -25,7 +25,7 @@ func (w *world) changeTopic(rng *rand.Rand) {
 	switch {
 	case p == nil:
 		w.createTopic(disposable, 1+rng.IntN(disposablePartitions-1))
-	case p.doomed, !w.controllerKnows(p): // on its way out; or in, and the controller refuses
+	case p.deleting, !w.controllerKnows(p): // on its way out; or in, and the controller refuses
 	case rng.IntN(3) == 0:
 		w.growTopic()
 	default:

@@ -313,7 +313,7 @@ func (t *transactionTruth) offsetAnswered(b *broker, id string, offset, least in
 func (t *transactionTruth) lookAtStable(p *partitionTruth, b *broker, log *commitlog.Log) {
 	f := t.fatesOf(p.tp)
 	highWatermark := int(log.HighWatermark())
-	if p.doomed || b.wiped || t.c.harmed(b) || p.mirror(b.id).lacksMarker || highWatermark >= len(f.stable) {
+	if p.deleting || b.lostData || t.c.corrupted(b) || p.mirror(b.id).lacksMarker || highWatermark >= len(f.stable) {
 		return
 	}
 	if got := int(log.LastStableOffset()); got < f.stable[highWatermark] ||

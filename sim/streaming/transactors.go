@@ -465,7 +465,7 @@ func committedIn(w *world, from cluster.BrokerID, answer *found, position cluste
 		if err == nil {
 			err = batch.Check()
 		}
-		if err != nil && w.brokers[from-1].harmed {
+		if err != nil && w.brokers[from-1].corrupted {
 			return shown, next
 		}
 		if err != nil {

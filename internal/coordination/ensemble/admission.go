@@ -16,7 +16,7 @@ type admission struct {
 	members *membership
 	dir     string
 	noted   *roster.Roster // see note; nil: there is none
-	wish    wish           // of this member
+	desired desiredList    // of this member
 	// checksHosts: only members on known hosts are let in. The first list has no addresses, so the directory keeps those
 	// of the last configuration, for members that an edit removes and that still vote.
 	checksHosts bool
@@ -26,22 +26,22 @@ type admission struct {
 // that of a note; else that of the configuration.
 func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 	configured := a.members.configured
-	a.wish = wish{List: configured}
+	a.desired = desiredList{List: configured}
 	if a.noted != nil && found.Agreed == nil && found.Ensemble == 0 {
 		a.members.agreed.Store(a.noted)
-		a.wish.Since = overruled
-		store.Configured = a.wish.encode()
+		a.desired.Since = overruled
+		store.Configured = a.desired.encode()
 		return store, nil
 	}
 	agreed := &roster.Roster{Peers: a.listOf(found.Identity)}
 	began := found.Ensemble != 0 || len(agreed.Peers) == 1
 	if found.Identity.Member == 0 || found.Agreed == nil && !began {
 		if a.checksHosts {
-			store.Configured = a.wish.encode()
+			store.Configured = a.desired.encode()
 		}
 		return store, nil
 	}
-	last := wish{List: agreed.Peers}
+	last := desiredList{List: agreed.Peers}
 	if found.Agreed != nil {
 		if agreed, err = roster.Parse(found.Agreed); err != nil {
 			return store, fmt.Errorf("ensemble: the list of members in %s: %w", a.dir, err)
@@ -67,16 +67,16 @@ func (a *admission) admit(found wal.Members) (store wal.Members, err error) {
 	}
 	a.members.agreed.Store(agreed)
 	a.members.provisional = false
-	a.wish.Order = last.Order
+	a.desired.Order = last.Order
 	if roster.SameList(last.List, configured) {
-		a.wish.Since, a.wish.New, a.wish.Contested = last.Since, last.New, last.Contested
+		a.desired.Since, a.desired.New, a.desired.Contested = last.Since, last.New, last.Contested
 		if a.checksHosts && (found.Configured == nil || !slices.Equal(last.List, configured)) {
-			store.Configured = a.wish.encode()
+			store.Configured = a.desired.encode()
 		}
 		return store, nil
 	}
-	a.wish.New, a.wish.Contested = true, last.Contested && a.members.decidesAlone()
-	store.Configured = a.wish.encode()
+	a.desired.New, a.desired.Contested = true, last.Contested && a.members.decidesAlone()
+	store.Configured = a.desired.encode()
 	if found.Agreed == nil {
 		store.Agreed = agreed.Encode() // the identity gets the new configuration
 	}

@@ -27,9 +27,9 @@ import (
 // get the log as guests, so that they can be in sync before they count. DESIGN.md has the argument.
 type changes struct {
 	*consensus
-	m      *Member
-	orders *orders
-	met    map[znode.MemberID]*introduction // of connected members
+	m         *Member
+	reconfigs *reconfigs
+	met       map[znode.MemberID]*introduction // of connected members
 	// ownEnsemble is the first ensemble that has introduced itself while this member had no id, and so accepted any
 	// stream. foreign are the members of others.
 	ownEnsemble uint64
@@ -39,10 +39,10 @@ type changes struct {
 	heard *roster.Roster
 	found bool
 
-	wish   wish
-	served bool      // this process has caught up once
-	asked  time.Time // when a change was proposed
-	warned time.Time // that one has to wait
+	desired desiredList
+	served  bool      // this process has caught up once
+	asked   time.Time // when a change was proposed
+	warned  time.Time // that one has to wait
 	// What this member has told when it introduced itself last, and when.
 	told struct {
 		roster *roster.Roster
@@ -60,7 +60,7 @@ type introduction struct {
 	Ensemble uint64      `json:"ensemble,omitempty"`
 	// Roster is the latest that it knows; nil: it does not know the ensemble yet.
 	Roster *roster.Roster `json:"roster,omitempty"`
-	Wish   wish           `json:"wish"`
+	Wish   desiredList    `json:"wish"`
 	// Stored is how far its disk is.
 	Stored stored      `json:"stored"`
 	Held   *heldAnswer `json:"held,omitempty"`
@@ -72,10 +72,10 @@ type introduction struct {
 	Asks bool `json:"asks,omitempty"`
 }
 
-// wish is the list of a member's configuration. It counts as long as the list on which the ensemble
+// desiredList is the list of a member's configuration. It counts as long as the list on which the ensemble
 // agreed is the one that the operator has seen: a member that was away, or whose configuration is
-// older than a change, has no wish.
-type wish struct {
+// older than a change, has no desired list.
+type desiredList struct {
 	List  []roster.Peer `json:"list,omitempty"`
 	Since uint64        `json:"since"` // Listed of the roster at that time
 	// New: the configuration has changed, and the member has not caught up with the ensemble since then.
@@ -87,15 +87,15 @@ type wish struct {
 	Contested bool `json:"contested,omitempty"`
 }
 
-// overruled is the Since of a wish that counts against no list.
+// overruled is the Since of a desired list that counts against no list.
 const overruled = ^uint64(0)
 
-// changes reports whether the wish is to replace the list of a roster.
-func (w wish) changes(r *roster.Roster) bool { return w.Since == r.Listed && w.seconds(r) }
+// changes reports whether the desired list is to replace the list of a roster.
+func (w desiredList) changes(r *roster.Roster) bool { return w.Since == r.Listed && w.seconds(r) }
 
-// seconds reports whether the wish counts next to an equal one that changes the list. A member that has missed a
+// seconds reports whether the desired list counts next to an equal one that changes the list. A member that has missed a
 // change cannot be edited when the operator takes that change back: its file has the right lines already.
-func (w wish) seconds(r *roster.Roster) bool {
+func (w desiredList) seconds(r *roster.Roster) bool {
 	return !w.New && w.Since != overruled && (!r.Reconfigured() || w.Order == r.Order) && !roster.SameList(w.List, r.Members())
 }
 
@@ -141,7 +141,7 @@ func (c *changes) introduce(to znode.MemberID, in introduction) {
 	if !c.members.link(to).introduces {
 		return
 	}
-	in.Ready, in.Wish, in.Stored, in.CopiesFirst = !c.m.lacksState.Load(), c.wish, c.stored(), c.m.copiesFirst
+	in.Ready, in.Wish, in.Stored, in.CopiesFirst = !c.m.lacksState.Load(), c.desired, c.stored(), c.m.copiesFirst
 	in.NearlyStuck = c.log.NearlyStuck()
 	in.Self, _ = (&roster.Roster{Peers: c.members.configured}).Find(c.members.self)
 	if in.Ensemble = c.log.Ensemble(); in.Ensemble != 0 {
@@ -257,7 +257,7 @@ func (c *changes) use(r *roster.Roster) {
 	c.m.entryVersion.Store(int32(c.members.entryVersion()))
 	c.reach()
 	c.m.announceList()
-	c.orders.check()
+	c.reconfigs.check()
 	c.m.loop.serving.resume()
 	c.m.logger.Info("members of the ensemble", "list", r.String())
 }
@@ -266,7 +266,7 @@ func (c *changes) use(r *roster.Roster) {
 func (c *changes) tick() {
 	c.tell()
 	c.noteRoom()
-	c.orders.check()
+	c.reconfigs.check()
 	if !c.leads() || c.members.alone() || c.log.Ensemble() <= wal.UnnamedEnsemble || c.now.Sub(c.asked) < changeRetry {
 		return
 	}
@@ -298,20 +298,20 @@ func (c *changes) tell() {
 }
 
 // caughtUp notes which list the ensemble has at the first time that this member serves after its
-// configuration has changed. Until then, its wish may be older than what it did not know.
+// configuration has changed. Until then, its desired list may be older than what it did not know.
 func (c *changes) caughtUp() {
 	if c.served {
 		return
 	}
 	c.served = true
-	r, before := c.members.roster(), c.wish
-	if c.wish.New {
-		c.wish.New, c.wish.Since = false, r.Listed
+	r, before := c.members.roster(), c.desired
+	if c.desired.New {
+		c.desired.New, c.desired.Since = false, r.Listed
 	}
 	switch {
-	case roster.SameList(c.wish.List, r.Members()):
-		c.wish.Order = r.Order
-	case c.wish.changes(r):
+	case roster.SameList(c.desired.List, r.Members()):
+		c.desired.Order = r.Order
+	case c.desired.changes(r):
 		c.m.logger.Warn("zoo.cfg has another list of members than the ensemble; it counts once a majority of the members have it",
 			"ensemble", r.String())
 	case r.Votes(c.members.self):
@@ -325,15 +325,15 @@ func (c *changes) caughtUp() {
 		c.m.logger.Warn("/zookeeper/config has another address for this member than zoo.cfg; if it has moved, add it again with reconfig",
 			"listed", listed.Address, "configured", own)
 	}
-	if !before.New && before.Order == c.wish.Order {
+	if !before.New && before.Order == c.desired.Order {
 		return
 	}
 	c.told.roster = nil // tell the others
-	c.storeWish()
+	c.storeDesiredList()
 }
 
-func (c *changes) storeWish() {
-	data := c.wish.encode()
+func (c *changes) storeDesiredList() {
+	data := c.desired.encode()
 	c.m.runAsync(func() {
 		if err := c.log.StoreConfigured(data); err != nil {
 			c.m.fail(fmt.Errorf("ensemble: cannot store the configured list of members: %w", err))
@@ -344,7 +344,7 @@ func (c *changes) storeWish() {
 // awaitsOthers reports whether a server that was alone has been configured as one of several. It serves
 // no client before they have joined: each of them may have been alone, with a state of its own.
 func (c *changes) awaitsOthers() bool {
-	return len(c.wish.List) > 1 && c.members.decidesAlone() && c.wish.changes(c.members.roster())
+	return len(c.desired.List) > 1 && c.members.decidesAlone() && c.desired.changes(c.members.roster())
 }
 
 // joinsGrowingServer reports whether this member is the guest of such a server.
@@ -353,7 +353,7 @@ func (c *changes) joinsGrowingServer() bool {
 	return in != nil && r.Listed == 0 && len(in.Wish.List) > 1 && len(r.Voters()) == 1 && (in.Wish.New || in.Wish.changes(r))
 }
 
-func (w wish) encode() []byte {
+func (w desiredList) encode() []byte {
 	data, err := json.Marshal(w)
 	if err != nil {
 		panic(err) // numbers and strings
@@ -367,7 +367,7 @@ func (c *changes) reach() {
 		return
 	}
 	ids := slices.AppendSeq(c.members.ids(), maps.Keys(c.met))
-	if !c.served || c.wish.changes(c.members.roster()) { // else the lines may name machines that have another use by now
+	if !c.served || c.desired.changes(c.members.roster()) { // else the lines may name machines that have another use by now
 		ids = append(ids, memberIDs(c.m.config.Peers)...)
 	}
 	addresses := map[znode.MemberID]string{}
@@ -430,7 +430,7 @@ func (c *changes) next() *roster.Roster {
 // leader that is to leave is never restarted, so it would neither dial that member nor let it in.
 func (c *changes) handOverFor(missing []znode.MemberID, r *roster.Roster) {
 	unknown := func(id znode.MemberID) bool { return !c.members.connected(id) && !r.Votes(id) }
-	if c.wish.changes(r) || !slices.ContainsFunc(missing, unknown) {
+	if c.desired.changes(r) || !slices.ContainsFunc(missing, unknown) {
 		return
 	}
 	edited := slices.DeleteFunc(r.Voters(), func(id znode.MemberID) bool { return c.met[id] == nil || !c.met[id].Wish.changes(r) })
@@ -446,10 +446,10 @@ func (c *changes) hasOlderVersion() bool {
 
 // ordered is the first step of a client's reconfig; nil if none is due.
 func (c *changes) ordered(r *roster.Roster) *roster.Roster {
-	if !c.orders.taken.open {
+	if !c.reconfigs.taken.open {
 		return nil
 	}
-	o := c.orders.due(len(c.awaited(c.orders.taken.List)) == 0)
+	o := c.reconfigs.due(len(c.awaited(c.reconfigs.taken.List)) == 0)
 	if o == nil {
 		return nil
 	}
@@ -549,11 +549,11 @@ func (c *changes) inSync() func(znode.MemberID) bool {
 	return func(id znode.MemberID) bool { return synced[id] }
 }
 
-// wanted is the list that a majority of the voters wishes, nil if there is none.
+// wanted is the list that a majority of the voters desires, nil if there is none.
 func (c *changes) wanted(r *roster.Roster) []roster.Peer {
-	wishes := map[znode.MemberID]wish{}
+	lists := map[znode.MemberID]desiredList{}
 	for _, id := range r.Voters() {
-		w := c.wish
+		w := c.desired
 		if id != c.members.self {
 			if c.met[id] == nil {
 				continue
@@ -561,14 +561,14 @@ func (c *changes) wanted(r *roster.Roster) []roster.Peer {
 			w = c.met[id].Wish
 		}
 		if w.seconds(r) {
-			wishes[id] = w
+			lists[id] = w
 		}
 	}
 	for _, id := range r.Voters() {
-		list := wishes[id].List
-		agree := func(id znode.MemberID) bool { return roster.SameList(list, wishes[id].List) }
-		if len(list) > 0 && wishes[id].changes(r) && roster.ElectorateOf(r.Peers).Majority(agree) {
-			return c.completeList(list, wishes)
+		list := lists[id].List
+		agree := func(id znode.MemberID) bool { return roster.SameList(list, lists[id].List) }
+		if len(list) > 0 && lists[id].changes(r) && roster.ElectorateOf(r.Peers).Majority(agree) {
+			return c.completeList(list, lists)
 		}
 	}
 	return nil
@@ -576,11 +576,11 @@ func (c *changes) wanted(r *roster.Roster) []roster.Peer {
 
 // completeList takes the address of each member from a configuration that has one which others can use.
 // A member's own may say that it listens on all interfaces.
-func (c *changes) completeList(list []roster.Peer, wishes map[znode.MemberID]wish) []roster.Peer {
+func (c *changes) completeList(list []roster.Peer, lists map[znode.MemberID]desiredList) []roster.Peer {
 	list = slices.Clone(list)
 	for i := range list {
-		for _, id := range slices.Sorted(maps.Keys(wishes)) {
-			w := wishes[id].List
+		for _, id := range slices.Sorted(maps.Keys(lists)) {
+			w := lists[id].List
 			if roster.SameList(w, list) && !transport.Reachable(list[i].Address) && transport.Reachable(w[i].Address) {
 				list[i] = w[i]
 			}

@@ -13,7 +13,7 @@ import (
 // one of its own. The server began because no other had dialled it, and the claim proves that wrong: its disk was replaced
 // while its configuration was older than that ensemble's list. The same holds for the only voter if its directory is
 // an older copy, from before its ensemble grew. Only the operator knows whose data counts, so the claim is stored
-// (wish.Contested). A server whose state the operator has chosen continues: the claim comes from the ensemble before.
+// (desiredList.Contested). A server whose state the operator has chosen continues: the claim comes from the ensemble before.
 type claims struct {
 	*consensus
 	m       *Member
@@ -25,7 +25,7 @@ type claims struct {
 }
 
 func (c *claims) contested() bool {
-	return c.olderCopy || c.changes.wish.Contested && !c.m.config.FirstStart
+	return c.olderCopy || c.changes.desired.Contested && !c.m.config.FirstStart
 }
 
 // hasRival reports whether a server that waits for a longer list is dialled by another ensemble. It serves no clients in
@@ -57,9 +57,9 @@ func (c *claims) tick() {
 }
 
 func (c *claims) remember() {
-	if !c.changes.wish.Contested {
-		c.changes.wish.Contested = true
-		c.changes.storeWish()
+	if !c.changes.desired.Contested {
+		c.changes.desired.Contested = true
+		c.changes.storeDesiredList()
 	}
 }
 

@@ -116,7 +116,7 @@ func (b *inbox) open(from znode.MemberID, t transport.FrameType, payload []byte)
 		if err != nil {
 			return nil, err
 		}
-		m.events.Put(func(l *loop) { l.changes.orders.receive(from, o) })
+		m.events.Put(func(l *loop) { l.changes.reconfigs.receive(from, o) })
 		return nil, nil
 	case transport.FrameTouches:
 		touches, err := parseTouches(payload)

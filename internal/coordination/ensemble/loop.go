@@ -67,11 +67,11 @@ func newLoop(m *Member, node *raft.RawNode) *loop {
 	}
 	l.barriers = &barriers{consensus: c, context: c.random.Uint64() >> 1}
 	l.disk = &diskWatch{consensus: c, logger: m.logger, writer: m.writer, dir: m.config.Dir}
-	l.changes = &changes{consensus: c, m: m, orders: &orders{consensus: c, m: m}, met: make(map[znode.MemberID]*introduction)}
+	l.changes = &changes{consensus: c, m: m, reconfigs: &reconfigs{consensus: c, m: m}, met: make(map[znode.MemberID]*introduction)}
 	l.changes.foreign = make(map[znode.MemberID]bool)
 	l.serving = &serving{
 		consensus: c, logger: m.logger, barriers: l.barriers, disk: l.disk, diskTimeout: m.config.syncTimeout(),
-		events: m.events, announce: m.announcer.changes, changes: l.changes, behaviour: l.behaviour,
+		events: m.events, announce: m.announcer.changes, changes: l.changes, rules: l.rules,
 	}
 	l.handover = &handover{consensus: c}
 	l.delegates = &delegates{consensus: c}
@@ -160,7 +160,7 @@ func (l *loop) recoverRaft() {
 
 // mayLead reports whether this member could do a leader's work.
 func (l *loop) mayLead() bool {
-	return l.behaviour().votes && !l.disk.hung() && !l.recovery.awaitsState()
+	return l.rules().votes && !l.disk.hung() && !l.recovery.awaitsState()
 }
 
 // wait is how long until something is due by time alone. Ticks are not included.

@@ -200,7 +200,7 @@ func (m *Member) recover() (err error) {
 		return err
 	}
 	m.loop = newLoop(m, node)
-	m.loop.changes.wish = admission.wish
+	m.loop.changes.desired = admission.desired
 	m.loop.recovery.begin(mark)
 	m.loop.noteState()
 	return nil

@@ -21,14 +21,14 @@ var ErrOutcomeUnknown = errors.New("ensemble: the outcome of the reconfig is not
 // member stops: with nil when the change is over and this member's tree shows it, with an error that wraps a jute.Code if it
 // will never happen, or with ErrOutcomeUnknown. done must not wait.
 func (m *Member) Reconfigure(from Members, to []roster.Peer, done func(error)) {
-	o := &order{Since: from.listed, List: to, Retired: retire(from.Peers, to), ACLVersion: from.ACLVersion}
-	m.events.Put(func(l *loop) { l.changes.orders.give(o, done) })
+	o := &reconfigOrder{Since: from.listed, List: to, Retired: retire(from.Peers, to), ACLVersion: from.ACLVersion}
+	m.events.Put(func(l *loop) { l.changes.reconfigs.give(o, done) })
 }
 
-// orders brings the reconfig of a client to the leader, and the outcome back. An order is sent once, to
+// reconfigs brings the reconfig of a client to the leader, and the outcome back. An order is sent once, to
 // one leader, so a refusal is final. Success needs no answer: the roster names its order, whichever
 // leader ends the change.
-type orders struct {
+type reconfigs struct {
 	*consensus
 	m *Member
 
@@ -40,7 +40,7 @@ type orders struct {
 	}
 	// taken is the last order that this member has accepted as the leader.
 	taken struct {
-		order
+		reconfigOrder
 		from     znode.MemberID
 		term     uint64 // of the proposal
 		at       time.Time
@@ -49,8 +49,8 @@ type orders struct {
 	}
 }
 
-// order is the content of a frameOrder: a new list for the leader, or its refusal.
-type order struct {
+// reconfigOrder is the content of a frameOrder: a new list for the leader, or its refusal.
+type reconfigOrder struct {
 	ID         uint64        `json:"id"`
 	Since      uint64        `json:"since"` // Listed of the roster that it replaces
 	List       []roster.Peer `json:"list,omitempty"`
@@ -71,8 +71,8 @@ const (
 	retiredMax  = 255
 )
 
-func parseOrder(payload []byte) (*order, error) {
-	o := &order{}
+func parseOrder(payload []byte) (*reconfigOrder, error) {
+	o := &reconfigOrder{}
 	if len(payload) > roster.BytesMax/2 {
 		return nil, roster.ErrInvalid
 	}
@@ -82,7 +82,7 @@ func parseOrder(payload []byte) (*order, error) {
 	return o, (&roster.Roster{Peers: o.List}).Check()
 }
 
-func (s *orders) give(o *order, done func(error)) {
+func (s *reconfigs) give(o *reconfigOrder, done func(error)) {
 	switch {
 	case s.given.done != nil:
 		done(fmt.Errorf("%w: this member waits for the end of another reconfig", jute.ReconfigInProgress))
@@ -98,12 +98,12 @@ func (s *orders) give(o *order, done func(error)) {
 }
 
 // finish ends the given order, and returns its callback.
-func (s *orders) finish() (done func(error)) {
+func (s *reconfigs) finish() (done func(error)) {
 	done, s.given.done = s.given.done, nil
 	return done
 }
 
-func (s *orders) send(to znode.MemberID, o *order) bool {
+func (s *reconfigs) send(to znode.MemberID, o *reconfigOrder) bool {
 	if to == s.members.self {
 		s.receive(to, o)
 		return true
@@ -111,7 +111,7 @@ func (s *orders) send(to znode.MemberID, o *order) bool {
 	return s.members.link(to).introduces && s.m.carrier.Send(to, transport.EncodedFrame(appendJSON(nil, transport.FrameOrder, o)))
 }
 
-func (s *orders) receive(from znode.MemberID, o *order) {
+func (s *reconfigs) receive(from znode.MemberID, o *reconfigOrder) {
 	switch r := s.members.roster(); {
 	case o.Refused != jute.OK:
 		if s.given.done != nil && s.given.id == o.ID {
@@ -119,34 +119,34 @@ func (s *orders) receive(from znode.MemberID, o *order) {
 		}
 	case o.ID == s.taken.ID: // a duplicate
 	case !s.leads():
-		s.send(from, &order{ID: o.ID, Refused: jute.NewConfigNoQuorum, Cause: "the leader has changed; try again"})
+		s.send(from, &reconfigOrder{ID: o.ID, Refused: jute.NewConfigNoQuorum, Cause: "the leader has changed; try again"})
 	case s.taken.open || r.Changing() || r.Listed != o.Since:
-		s.send(from, &order{ID: o.ID, Refused: jute.ReconfigInProgress, Cause: "another change of the members came first"})
+		s.send(from, &reconfigOrder{ID: o.ID, Refused: jute.ReconfigInProgress, Cause: "another change of the members came first"})
 	default:
 		t := &s.taken
-		t.order, t.from, t.at, t.open, t.proposed = *o, from, s.now, true, false
+		t.reconfigOrder, t.from, t.at, t.open, t.proposed = *o, from, s.now, true, false
 		s.members.invited.Store(&roster.Roster{Peers: o.List})
 	}
 }
 
 // due returns the order that the leader is to propose now, if its list is ready; nil if there is none.
-func (s *orders) due(ready bool) *order {
+func (s *reconfigs) due(ready bool) *reconfigOrder {
 	if !s.taken.open || !ready {
 		return nil
 	}
 	if !s.taken.proposed && !s.permitted() {
 		s.taken.open = false
-		s.send(s.taken.from, &order{ID: s.taken.ID, Refused: jute.NoAuth, Cause: "the ACL of " + jute.ConfigPath + " has changed since the request"})
+		s.send(s.taken.from, &reconfigOrder{ID: s.taken.ID, Refused: jute.NoAuth, Cause: "the ACL of " + jute.ConfigPath + " has changed since the request"})
 		return nil
 	}
 	s.taken.proposed = true
 	s.taken.term = s.term
-	return &s.taken.order
+	return &s.taken.reconfigOrder
 }
 
 // permitted reports whether the ACL that has permitted the taken order is still in force. This member's tree may
 // be behind that of the client's member.
-func (s *orders) permitted() (same bool) {
+func (s *reconfigs) permitted() (same bool) {
 	s.m.View(func(machine *znode.Machine) {
 		stat, _ := machine.Exists(jute.ConfigPath)
 		same = s.taken.ACLVersion == nil || stat.Aversion <= *s.taken.ACLVersion
@@ -155,7 +155,7 @@ func (s *orders) permitted() (same bool) {
 }
 
 // timeout is how long the taken order may wait.
-func (s *orders) timeout() time.Duration {
+func (s *reconfigs) timeout() time.Duration {
 	joins := func(p roster.Peer) bool { return s.members.connected(p.ID) && !s.members.votes(p.ID) }
 	if !s.taken.proposed && slices.ContainsFunc(s.taken.List, joins) {
 		return orderJoinWait
@@ -164,7 +164,7 @@ func (s *orders) timeout() time.Duration {
 }
 
 // obstacle says why the taken order was not proposed.
-func (s *orders) obstacle() string {
+func (s *reconfigs) obstacle() string {
 	c := s.m.loop.changes
 	switch {
 	case !s.leads() || s.members.roster().Listed != s.taken.Since:
@@ -185,12 +185,12 @@ func (s *orders) obstacle() string {
 
 // check ends the orders that are fulfilled, overtaken or too old. It is called with each tick and each
 // new roster.
-func (s *orders) check() {
+func (s *reconfigs) check() {
 	r, t := s.members.roster(), &s.taken
 	// A member that joins begins a new term. That does not end an order which waits for it.
 	if t.open && (r.Listed != t.Since || t.proposed && s.term != t.term || s.now.Sub(t.at) > s.timeout()) {
 		if t.open = false; !t.proposed {
-			s.send(t.from, &order{ID: t.ID, Refused: jute.NewConfigNoQuorum, Cause: s.obstacle()})
+			s.send(t.from, &reconfigOrder{ID: t.ID, Refused: jute.NewConfigNoQuorum, Cause: s.obstacle()})
 		}
 	}
 	switch {

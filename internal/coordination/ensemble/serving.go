@@ -22,7 +22,7 @@ type serving struct {
 	events      *queue.Mailbox[event]
 	announce    *queue.Mailbox[bool] // to the announcer
 	changes     *changes
-	behaviour   func() behaviour
+	rules       func() stateRules
 
 	on      bool
 	attempt int // changes with the leader
@@ -65,7 +65,7 @@ func (s *serving) caughtUp(attempt int) {
 	}
 	s.unheard = unheard{}
 	s.changes.caughtUp()
-	if s.behaviour().serves {
+	if s.rules().serves {
 		s.set(true)
 	}
 }
@@ -75,7 +75,7 @@ func (s *serving) tick() {
 	leaderless := !s.leaderlessSince.IsZero() && s.now.Sub(s.leaderlessSince) > leaderlessServingMax
 	unheard := s.unheard.longerThan(unheardServingMax, s.now)
 	hung := !s.members.alone() && s.disk.hungFor() > s.diskTimeout
-	if s.on && (leaderless || unheard || hung || !s.behaviour().serves) {
+	if s.on && (leaderless || unheard || hung || !s.rules().serves) {
 		s.set(false)
 		s.barriers.fail()
 		if unheard {

@@ -21,16 +21,16 @@ const (
 	stateContested state = "contested" // it is alone, and another ensemble counts it as a member
 )
 
-// behaviour is what a member does in a state. In every state but stateAlone it connects to the others, and
+// stateRules is what a member does in a state. In every state but stateAlone it connects to the others, and
 // stops serving when it loses the leader.
-type behaviour struct {
+type stateRules struct {
 	serves  bool   // clients
 	votes   bool   // and may lead; for one exception, see needed.go
 	mode    Mode   // what it reports while it serves, unless it leads
 	unready string // why the next member must not be restarted now; "": it may be
 }
 
-var behaviours = map[state]behaviour{
+var rulesByState = map[state]stateRules{
 	stateAlone:     {serves: true, votes: true, mode: ModeStandalone},
 	stateEmpty:     {unready: "this member has no data, and waits for the other members"},
 	stateCopying:   {serves: true, mode: ModeObserver, unready: "this member copies the others' state, and does not vote yet"},
@@ -64,7 +64,7 @@ func (l *loop) state() state {
 	return stateGuest
 }
 
-func (l *loop) behaviour() behaviour { return behaviours[l.state()] }
+func (l *loop) rules() stateRules { return rulesByState[l.state()] }
 
 // noteState publishes a change of the state.
 func (l *loop) noteState() {
@@ -74,7 +74,7 @@ func (l *loop) noteState() {
 		return
 	}
 	l.m.logger.Info("state of this member", "from", string(before), "to", string(now))
-	if !behaviours[before].serves {
+	if !rulesByState[before].serves {
 		l.serving.resume()
 	}
 }
@@ -97,14 +97,14 @@ func (m *Member) LeaderlessFor(timeout time.Duration) bool {
 	return without > max(timeout, electionTicks*raftTick) && !m.members.decidesAlone()
 }
 
-func (m *Member) behaviour() behaviour {
+func (m *Member) rules() stateRules {
 	now, _ := m.state.Load().(state)
-	return behaviours[now]
+	return rulesByState[now]
 }
 
 // mode is the role that this member reports.
 func (m *Member) mode() Mode {
-	switch c := m.behaviour(); {
+	switch c := m.rules(); {
 	case !m.Serving() || !c.serves:
 		return ModeLooking
 	case (c.mode != ModeStandalone || m.config.showsEnsemble()) && m.view.Load().leader == m.config.ID:
@@ -119,8 +119,8 @@ func (m *Member) mode() Mode {
 // Ready reports whether clients should use this member, and the next one may be restarted.
 func (m *Member) Ready() (ready bool, reason string) {
 	switch status := m.Status(); {
-	case m.behaviour().unready != "":
-		return false, m.behaviour().unready
+	case m.rules().unready != "":
+		return false, m.rules().unready
 	case status.Leader == 0:
 		return false, fmt.Sprintf("there is no leader; this member is connected to %d of %d others", len(status.Peers), max(status.Members-1, 0))
 	case status.Mode == ModeLooking:

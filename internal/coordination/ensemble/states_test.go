@@ -83,7 +83,7 @@ func (c *steppedCluster) change(t *testing.T, list []roster.Peer) {
 func (c *steppedCluster) awaitState(t *testing.T, id znode.MemberID, want state) *Stepped {
 	t.Helper()
 	m := c.members[id-1]
-	if !c.run(t, func() bool { return m.loop.state() == want && m.Serving() == behaviours[want].serves }) {
+	if !c.run(t, func() bool { return m.loop.state() == want && m.Serving() == rulesByState[want].serves }) {
 		t.Fatalf("member %d is %s and serves: %v; want %s", id, m.loop.state(), m.Serving(), want)
 	}
 	return m
@@ -160,7 +160,7 @@ func TestStates(t *testing.T) {
 			}
 			test.enter(t, c)
 			m := c.awaitState(t, 3, test.state)
-			if behaviours[test.state].serves {
+			if rulesByState[test.state].serves {
 				c.awaitLeader(t)
 			}
 			mode := m.Status().Mode
@@ -174,7 +174,7 @@ func TestStates(t *testing.T) {
 			c.awaitState(t, 3, stateVoting)
 		})
 	}
-	if len(shown) != len(behaviours) {
+	if len(shown) != len(rulesByState) {
 		t.Errorf("only %v are tested", shown)
 	}
 }
@@ -182,7 +182,7 @@ func TestStates(t *testing.T) {
 // checkWithoutLeader lets only the frames of elections through, and then none of member 3.
 func checkWithoutLeader(t *testing.T, c *steppedCluster, m *Stepped) {
 	t.Helper()
-	votes := m.loop.behaviour().votes
+	votes := m.loop.rules().votes
 	c.loses = func(from, _ znode.MemberID, label string) bool {
 		if from == m.config.ID && strings.Contains(label, "Vote") && !votes {
 			t.Errorf("it sends %s", label)
@@ -431,7 +431,7 @@ func TestReconfigLosesItsPermission(t *testing.T) {
 	from.ACLVersion = &stat.Aversion
 	var outcome error
 	m.Reconfigure(from, peersOf(1, 2), func(err error) { outcome = err })
-	c.run(t, func() bool { return m.loop.changes.orders.taken.open })
+	c.run(t, func() bool { return m.loop.changes.reconfigs.taken.open })
 	session, _ := m.applier.machine.Session(1)
 	revoke := jute.SetACLRequest{Path: jute.ConfigPath, ACL: jute.OpenACL, Version: -1}
 	m.Submit(znode.Request{

@@ -16,7 +16,7 @@ import (
 
 const (
 	adminConnectionsMax = 256
-	adminPatience       = 30 * time.Second
+	adminTimeout        = 30 * time.Second
 )
 
 // serveAdmin opens the admin server. Clients do not need it, so a port that is taken, or a key that
@@ -34,7 +34,7 @@ func (c *Server) serveAdmin(config Config) {
 	var open atomic.Int32
 	c.admin = &http.Server{
 		Addr: listener.Addr().String(), Handler: handler, MaxHeaderBytes: 16 << 10,
-		ReadHeaderTimeout: adminPatience, ReadTimeout: adminPatience, WriteTimeout: adminPatience,
+		ReadHeaderTimeout: adminTimeout, ReadTimeout: adminTimeout, WriteTimeout: adminTimeout,
 		ErrorLog: slog.NewLogLogger(config.Logger.Handler(), slog.LevelDebug),
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			if state == http.StateClosed {

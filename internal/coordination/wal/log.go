@@ -162,7 +162,7 @@ func (l *Log) newFrame(writes []Write) []byte {
 			if i == 0 && e.GetIndex() <= last.index {
 				// This replaces entries of older segments. Store which entry comes before it, so
 				// that those segments can be removed later.
-				before := l.mustPosition(e.GetIndex() - 1)
+				before := l.mustEntryID(e.GetIndex() - 1)
 				frame = appendPositionRecord(frame, recordBase, before.index, before.term)
 			}
 			frame = appendEntryRecord(frame, e)
@@ -180,8 +180,8 @@ func (l *Log) newFrame(writes []Write) []byte {
 	return frame
 }
 
-// mustPosition returns the identity of an entry that is in this log according to raft.
-func (l *Log) mustPosition(index uint64) entryID {
+// mustEntryID returns the identity of an entry that is in this log according to raft.
+func (l *Log) mustEntryID(index uint64) entryID {
 	term, err := l.Term(index)
 	if err != nil {
 		return entryID{index, 0} // overlapping writes of one group: the term is not needed

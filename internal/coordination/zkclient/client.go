@@ -42,11 +42,11 @@ type Client struct {
 	servers []string
 	chroot  string
 
-	ctx    context.Context // ends when the client must close its connection
-	cancel context.CancelFunc
-	mail   *queue.Mailbox[item]
-	ended  chan struct{} // closed when run has returned
-	nudge  chan struct{} // a token means that the timeouts changed; for keepalive
+	ctx             context.Context // ends when the client must close its connection
+	cancel          context.CancelFunc
+	mail            *queue.Mailbox[item]
+	ended           chan struct{} // closed when run has returned
+	timeoutsChanged chan struct{} // a token means that the timeouts changed; for keepalive
 
 	// watches and addresses belong to the goroutine run.
 	watches   watchSet
@@ -138,7 +138,7 @@ func newClient(cfg Config) (*Client, error) {
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 	c := &Client{
 		cfg: cfg, log: cfg.Logger, servers: servers, chroot: chroot,
-		mail: queue.NewMailbox[item](), ended: make(chan struct{}), nudge: make(chan struct{}, 1),
+		mail: queue.NewMailbox[item](), ended: make(chan struct{}), timeoutsChanged: make(chan struct{}, 1),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.watches.init()

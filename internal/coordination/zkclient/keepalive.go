@@ -63,7 +63,7 @@ func (c *Client) keepalive() {
 		select {
 		case <-c.ctx.Done():
 			return
-		case <-c.nudge:
+		case <-c.timeoutsChanged:
 		case <-timer.C:
 		}
 		c.mu.Lock()

@@ -291,7 +291,7 @@ func (c *Client) attached(l *link, session Session, to target) error {
 	c.mu.session, c.mu.target, c.mu.link, c.mu.refused = session, to, l, nil
 	c.setStateLocked(Connected)
 	select {
-	case c.nudge <- struct{}{}:
+	case c.timeoutsChanged <- struct{}{}:
 	default:
 	}
 	c.log.Info("zookeeper session attached", "session", sessionText(session.ID), "server", to.server,

@@ -65,7 +65,7 @@ func (h *adminHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			"members, and run on each: understudy coordinator restore FILE"})
 	case at < 0: // with status 200, like the next: health checks read "error"
 		writeAnswer(w, http.StatusOK, name, object{"error": "Unknown command: " + name})
-	case !h.commands[at].anytime && !h.server.member.Serving() && !h.server.readOnly():
+	case !h.commands[at].withoutQuorum && !h.server.member.Serving() && !h.server.readOnly():
 		writeAnswer(w, http.StatusOK, name, object{"error": notServing})
 	case h.commands[at].names[0] == "set_trace_mask":
 		writeAnswer(w, http.StatusOK, "set_trace_mask", h.setTraceMask(r.URL.Query()))
@@ -147,7 +147,7 @@ func (h *adminHandler) snapshot(w http.ResponseWriter, r *http.Request) (status 
 	var size byteCount
 	members := h.server.firstList()
 	_ = apache.WriteSnapshot(&size, state, members) // counting cannot fail
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(backupPatience))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(backupTimeout))
 	maps.Copy(w.Header(), http.Header{
 		"Content-Type": {"application/octet-stream"}, "Content-Length": {fmt.Sprint(size)},
 		"last_zxid": {fmt.Sprintf("%#x", int64(state.LastZxid()))}, "snapshot_size": {fmt.Sprint(size)},

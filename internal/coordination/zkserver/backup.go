@@ -13,7 +13,7 @@ import (
 const (
 	// A frozen state can cost as much memory as the tree, so there are few, and not for long.
 	backupsMax       = 2
-	backupPatience   = 10 * time.Minute
+	backupTimeout    = 10 * time.Minute
 	backupPieceBytes = 512 << 10
 )
 
@@ -81,7 +81,7 @@ func (c *conn) beginDownload() jute.Code {
 	content, w := io.Pipe()
 	c.download.content = content
 	c.server.running.Go(func() {
-		late := time.AfterFunc(backupPatience, func() { _ = content.Close() })
+		late := time.AfterFunc(backupTimeout, func() { _ = content.Close() })
 		defer late.Stop()
 		err := apache.WriteSnapshot(w, state, c.server.firstList())
 		release()

@@ -19,9 +19,9 @@ type object = map[string]any
 
 // command is one of the admin server: its names, what it answers, and whether it does so without a quorum.
 type command struct {
-	names   []string
-	answer  func(reporter) object
-	anytime bool
+	names         []string
+	answer        func(reporter) object
+	withoutQuorum bool
 }
 
 var commands = []command{

@@ -130,7 +130,7 @@ func (c *conn) run() {
 	_ = c.net.SetReadDeadline(time.Now().Add(sessionlessTimeout))
 	err := c.greet()
 	c.limitFrames()
-	if err != nil || !c.rest() {
+	if err != nil || !c.releaseMemory() {
 		c.read(err)
 	}
 }
@@ -142,7 +142,7 @@ func (c *conn) read(err error) {
 		if frame, err = c.in.Next(c.idle); err == nil {
 			err = c.take(frame)
 		}
-		if err == nil && c.current.op == jute.OpPing && c.rest() {
+		if err == nil && c.current.op == jute.OpPing && c.releaseMemory() {
 			return
 		}
 	}
@@ -150,10 +150,10 @@ func (c *conn) read(err error) {
 	c.ended(err)
 }
 
-// rest gives up the memory that earlier requests have needed, unless there is more input. Clients send
+// releaseMemory gives up the memory that earlier requests have needed, unless there is more input. Clients send
 // pings when they have nothing else to send. The largest part is the reader's stack, which does not shrink
 // to its first size, so a new goroutine becomes the reader.
-func (c *conn) rest() bool {
+func (c *conn) releaseMemory() bool {
 	if !c.in.Shrink() {
 		return false
 	}

@@ -17,14 +17,14 @@ import (
 
 // word is one four-letter word: what it answers, and whether it does so without a quorum.
 type word struct {
-	answer  func(r reporter, b *strings.Builder)
-	anytime bool
+	answer        func(r reporter, b *strings.Builder)
+	withoutQuorum bool
 }
 
 // words are ZooKeeper's four-letter words. A reporter collects what they print.
 var words = map[string]word{
-	"ruok": {answer: func(_ reporter, b *strings.Builder) { b.WriteString("imok") }, anytime: true},
-	"isro": {answer: printISRO, anytime: true},
+	"ruok": {answer: func(_ reporter, b *strings.Builder) { b.WriteString("imok") }, withoutQuorum: true},
+	"isro": {answer: printISRO, withoutQuorum: true},
 	"srvr": {answer: printSRVR},
 	"stat": {answer: printSTAT},
 	"mntr": {answer: printMNTR},
@@ -33,14 +33,14 @@ var words = map[string]word{
 	"crst": {answer: resetConnections},
 	"srst": {answer: resetServer},
 	"dump": {answer: printDUMP},
-	"envi": {answer: printENVI, anytime: true},
+	"envi": {answer: printENVI, withoutQuorum: true},
 	"wchs": {answer: printWCHS},
 	"wchc": {answer: func(r reporter, b *strings.Builder) { printWatches(r, b, false) }},
 	"wchp": {answer: func(r reporter, b *strings.Builder) { printWatches(r, b, true) }},
 	"dirs": {answer: printDIRS},
 	"hash": {answer: printHASH},
-	"gtmk": {answer: printTraceMask, anytime: true},
-	"stmk": {answer: printTraceMask, anytime: true}, // after fourLetters has read the new mask
+	"gtmk": {answer: printTraceMask, withoutQuorum: true},
+	"stmk": {answer: printTraceMask, withoutQuorum: true}, // after fourLetters has read the new mask
 }
 
 const (
@@ -59,7 +59,7 @@ func (c *conn) fourLetters(first string) bool {
 	case first == telnetClose:
 	case !c.server.whitelisted(first):
 		fmt.Fprintf(&b, "%s is not executed because it is not in the whitelist.\n", first)
-	case !w.anytime && !c.server.member.Serving() && !c.server.readOnly():
+	case !w.withoutQuorum && !c.server.member.Serving() && !c.server.readOnly():
 		b.WriteString(notServing + "\n")
 	case first == "stmk" && !c.readTraceMask():
 	default:

@@ -41,7 +41,7 @@ type SteppedConn struct {
 	handshake *handshake
 	met, now  time.Time // of the handshake, and of the present Read
 	since     time.Time
-	patience  time.Duration // how long the present wait may take; 0: forever
+	maxWait   time.Duration // how long the present wait may take; 0: forever
 	waitsFor  waitsFor
 	over      bool
 }
@@ -95,7 +95,7 @@ func (sc *SteppedConn) Read(now time.Time) {
 		case err != nil:
 			sc.end(err)
 		case !waits:
-			sc.since, sc.patience = time.Time{}, 0
+			sc.since, sc.maxWait = time.Time{}, 0
 		default:
 			sc.wait(now)
 			return
@@ -108,7 +108,7 @@ func (sc *SteppedConn) wait(now time.Time) {
 	if sc.since.IsZero() {
 		sc.since = now
 	}
-	if sc.patience > 0 && now.Sub(sc.since) >= sc.patience {
+	if sc.maxWait > 0 && now.Sub(sc.since) >= sc.maxWait {
 		sc.end(errNoOutcome)
 	}
 }
@@ -147,7 +147,7 @@ func (sc *SteppedConn) meet() (waits bool, err error) {
 
 func (sc *SteppedConn) serving() (waits bool, err error) {
 	s := sc.c.server
-	sc.patience = s.holdServing
+	sc.maxWait = s.holdServing
 	s.mu.Lock()
 	serving := s.mu.serving
 	s.mu.Unlock()
@@ -158,7 +158,7 @@ func (sc *SteppedConn) serving() (waits bool, err error) {
 }
 
 func (sc *SteppedConn) caughtUp() (waits bool, err error) {
-	sc.patience = sc.c.server.holdZxid
+	sc.maxWait = sc.c.server.holdZxid
 	if _, yes := sc.c.caughtUp(sc.handshake.request.LastZxidSeen); !yes {
 		return true, nil
 	}
@@ -171,7 +171,7 @@ func (sc *SteppedConn) caughtUp() (waits bool, err error) {
 	}
 	sc.waitsFor = forOutcome
 	sc.reading = func() (bool, error) {
-		sc.patience = sc.c.outcomeWait(timeout)
+		sc.maxWait = sc.c.outcomeWait(timeout)
 		return sc.attaching()
 	}
 	return false, nil

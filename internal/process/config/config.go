@@ -45,7 +45,7 @@ const (
 	inBroker                     // the part of the broker that uses the field of Running
 	inOneBroker                  // the same, but there is no default for all brokers
 	automatic                    // none is needed: there are as many goroutines as there is work for
-	notHere                      // none, unlike in Kafka
+	fixedHere                    // none, unlike in Kafka
 	notHereSingle                // none, unlike in Kafka, which can change it for one broker but not for all
 )
 

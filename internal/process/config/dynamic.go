@@ -139,10 +139,10 @@ func (k *key) holds(merged map[string]string, value string) bool {
 	return k.isDefault(strings.TrimSpace(value))
 }
 
-// inKafkasWords is an error with Kafka's text, which tools look for.
-type inKafkasWords string
+// kafkaTextError is an error with Kafka's text, which tools look for.
+type kafkaTextError string
 
-func (e inKafkasWords) Error() string { return string(e) }
+func (e kafkaTextError) Error() string { return string(e) }
 
 // CheckDynamic checks next, the new settings of the layer Dynamic, or of DynamicDefault if
 // everyBroker is set. It refuses every setting that would not take effect. Unchanged settings pass,
@@ -183,9 +183,9 @@ func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) err
 	}
 	switch {
 	case len(fixed) > 0:
-		return inKafkasWords(fmt.Sprintf("Cannot update these configs dynamically: Set(%s)", strings.Join(fixed, ", ")))
+		return kafkaTextError(fmt.Sprintf("Cannot update these configs dynamically: Set(%s)", strings.Join(fixed, ", ")))
 	case len(single) > 0:
-		return inKafkasWords(fmt.Sprintf("Cannot update these configs at default cluster level, broker id must be specified: Set(%s)", strings.Join(single, ", ")))
+		return kafkaTextError(fmt.Sprintf("Cannot update these configs at default cluster level, broker id must be specified: Set(%s)", strings.Join(single, ", ")))
 	case len(problems) > 0:
 		return problems
 	}
@@ -234,7 +234,7 @@ func checkThreads(before, after map[string]string) error {
 			reason = fmt.Sprintf("value should not be greater than double the current value %d", was)
 		}
 		if reason != "" {
-			return inKafkasWords("Dynamic thread count update validation failed for " + name + "=" + next.str(name) + ", " + reason)
+			return kafkaTextError("Dynamic thread count update validation failed for " + name + "=" + next.str(name) + ", " + reason)
 		}
 	}
 	return nil

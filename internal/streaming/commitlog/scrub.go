@@ -19,11 +19,11 @@ const scrubPiece = 256 << 10
 // scrubAuditBytes is how much the scrubber audits at a time. Each audit reads whole transaction indexes.
 const scrubAuditBytes = 16 << 20
 
-// When the scrubber has found nothing to read, it rests for scrubRest, and for scrubRestPerLog more
+// When the scrubber has found nothing to read, it rests for scrubPause, and for scrubPausePerLog more
 // with each log that it has to look at.
 const (
-	scrubRest       = 10 * time.Second
-	scrubRestPerLog = time.Millisecond
+	scrubPause       = 10 * time.Second
+	scrubPausePerLog = time.Millisecond
 )
 
 func (m *Manager) runScrubber() {
@@ -34,7 +34,7 @@ func (m *Manager) runScrubber() {
 		cancel()
 	})
 	pace := func(bytes int64) bool {
-		wait := scrubRest + time.Duration(len(m.All()))*scrubRestPerLog
+		wait := scrubPause + time.Duration(len(m.All()))*scrubPausePerLog
 		if bytes > 0 {
 			wait = time.Duration(float64(bytes) / float64(m.config.ScrubBytesPerSecond) * float64(time.Second))
 		}

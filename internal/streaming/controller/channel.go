@@ -131,17 +131,17 @@ func (ch *channel) awaitAnswers(ctx context.Context) {
 // Brokers usually answer within milliseconds. A JVM under load can need seconds for many partitions, and meanwhile
 // answers a ping, unless it pauses to collect garbage.
 const (
-	answerPatience = time.Second
-	pingTimeout    = 2 * time.Second
+	answerWaitMax = time.Second
+	pingTimeout   = 2 * time.Second
 )
 
 // awaitWhileResponsive is awaitAnswers for a broker that may be dead or frozen. It also returns when the witnesses
 // have reported the broker, or when the broker is late and does not answer a ping either.
 func (ch *channel) awaitWhileResponsive(ctx context.Context, reported func(cluster.BrokerEpoch) bool) {
 	for !reported(ch.brokerEpoch) {
-		patience, cancel := ch.runner.WithTimeout(ctx, answerPatience)
-		ch.awaitAnswers(patience)
-		late := patience.Err() != nil
+		bounded, cancel := ch.runner.WithTimeout(ctx, answerWaitMax)
+		ch.awaitAnswers(bounded)
+		late := bounded.Err() != nil
 		if cancel(); !late || reported(ch.brokerEpoch) || ch.ping(ctx) != nil {
 			return
 		}

@@ -113,7 +113,7 @@ func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionS
 	// If no other replica can lead, a leader that is suspected or shutting down stays: it may be
 	// alive.
 	mayServe := p.state.Leader >= 0 && !e.certainlyGone(p, p.state.Leader)
-	next, _, ok := electOffline(p.assignment.Replicas, &p.state, eligible, unclean && !mayServe && !e.onlyRivals(p))
+	next, _, ok := electOffline(p.assignment.Replicas, &p.state, eligible, unclean && !mayServe && !e.needsUncleanInquiry(p))
 	if ok {
 		return next, true, nil
 	}
@@ -161,7 +161,7 @@ func (e *elections) readUncleanIfNeeded(parts []*partition, then func(map[*topic
 }
 
 func (e *elections) needsUnclean(p *partition) bool {
-	if p.state.Leader >= 0 && !e.certainlyGone(p, p.state.Leader) || e.onlyRivals(p) {
+	if p.state.Leader >= 0 && !e.certainlyGone(p, p.state.Leader) || e.needsUncleanInquiry(p) {
 		return false
 	}
 	eligible := e.eligible(p)

@@ -114,9 +114,9 @@ func (m *model) onlySuspects(p *partition) bool {
 		!slices.ContainsFunc(p.state.ISR, eligible)
 }
 
-// onlyRivals reports whether a partition has lost its leader and its whole ISR, and an unclean election has a
+// needsUncleanInquiry reports whether a partition has lost its leader and its whole ISR, and an unclean election has a
 // choice among replicas that can all be asked.
-func (m *model) onlyRivals(p *partition) bool {
+func (m *model) needsUncleanInquiry(p *partition) bool {
 	if !p.known || p.topic.deletion != nil || p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader) {
 		return false
 	}
@@ -126,7 +126,7 @@ func (m *model) onlyRivals(p *partition) bool {
 }
 
 // needsInquiry reports whether the next leader of a partition depends on where the logs end.
-func (m *model) needsInquiry(p *partition) bool { return m.onlySuspects(p) || m.onlyRivals(p) }
+func (m *model) needsInquiry(p *partition) bool { return m.onlySuspects(p) || m.needsUncleanInquiry(p) }
 
 // mayAllBeDead reports whether only registrations show that the ISR of the next state is alive. When an ensemble
 // returns from an outage, it has the registrations of dead machines for a whole session timeout.

@@ -9,8 +9,8 @@ import (
 	"understudy/internal/streaming/journal"
 )
 
-// figures has the metrics of everything that this broker has decided as the controller.
-type figures struct {
+// metrics has the metrics of everything that this broker has decided as the controller.
+type metrics struct {
 	detection  metric.TimesBy[journal.Cause] // from a broker's death until the controller began to replace it
 	isrShrinks metric.Counts[journal.Cause]  // without those that leaders have asked for
 	elections  metric.Counts[journal.Cause]
@@ -19,7 +19,7 @@ type figures struct {
 	unclean    atomic.Int64
 }
 
-func (f *figures) add(elections []journal.Election) {
+func (f *metrics) add(elections []journal.Election) {
 	for i := range elections {
 		e := &elections[i]
 		f.elections.Add(e.Cause, 1)
@@ -35,7 +35,7 @@ func (f *figures) add(elections []journal.Election) {
 
 // Metrics returns the metrics of everything that this broker has decided as the controller.
 func (c *Controller) Metrics() []metric.Metric {
-	f := &c.figures
+	f := &c.metrics
 	elected := f.elected.Read()
 	return slices.Concat(
 		f.detection.Metrics("understudy_failure_detection_ms", "cause", journal.Died, journal.Lost),

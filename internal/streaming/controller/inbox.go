@@ -107,27 +107,27 @@ func (q *inbox) close() {
 	}
 }
 
-// reminders are events for later. Only run uses them.
-type reminders []reminder
+// timers are events for later. Only run uses them.
+type timers []timer
 
-type reminder struct {
+type timer struct {
 	event Event
 	at    time.Time
 }
 
-// set replaces an earlier reminder of the same event.
-func (r *reminders) set(event Event, at time.Time) {
+// set replaces an earlier timer of the same event.
+func (r *timers) set(event Event, at time.Time) {
 	r.cancel(event)
-	*r = append(*r, reminder{event, at})
-	slices.SortStableFunc(*r, func(a, b reminder) int { return a.at.Compare(b.at) })
+	*r = append(*r, timer{event, at})
+	slices.SortStableFunc(*r, func(a, b timer) int { return a.at.Compare(b.at) })
 }
 
-func (r *reminders) cancel(events ...Event) {
-	*r = slices.DeleteFunc(*r, func(other reminder) bool { return slices.Contains(events, other.event) })
+func (r *timers) cancel(events ...Event) {
+	*r = slices.DeleteFunc(*r, func(other timer) bool { return slices.Contains(events, other.event) })
 }
 
 // deliver queues the events that are due. It returns when the next one is, or the zero time.
-func (r *reminders) deliver(now time.Time, to *inbox) time.Time {
+func (r *timers) deliver(now time.Time, to *inbox) time.Time {
 	for ; len(*r) > 0; *r = (*r)[1:] {
 		if next := (*r)[0]; next.at.After(now) {
 			return next.at

@@ -389,7 +389,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	if silent || !furthestInSync || q.epochFloor() > 0 {
 		wait *= longWait
 	}
-	switch rivals := q.onlyRivals(p); {
+	switch rivals := q.needsUncleanInquiry(p); {
 	case len(q.movedAway(p)) > 0, emptied && q.now.Sub(p.inquiry.since) < q.wait:
 		return candidates, waitOn
 	case rivals && silent && q.now.Sub(p.inquiry.since) < q.wait:
@@ -577,7 +577,7 @@ func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool
 	if len(candidates) == 0 {
 		return p.state, false
 	}
-	if q.onlyRivals(p) {
+	if q.needsUncleanInquiry(p) {
 		next, _, ok = electOffline(candidates, &p.state, q.online(p.tp), true)
 		return next, ok
 	}

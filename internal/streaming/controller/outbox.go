@@ -35,11 +35,11 @@ type outbox struct {
 	self     cluster.BrokerID
 	epoch    cluster.ControllerEpoch
 	listener string // the listener whose addresses LeaderAndIsr has
-	out      news
+	out      pendingUpdates
 }
 
-// news has the changes that brokers must learn with the next flush.
-type news struct {
+// pendingUpdates has the changes that brokers must learn with the next flush.
+type pendingUpdates struct {
 	leaderAndISR map[cluster.BrokerID]map[*partition]bool // LeaderAndIsr; value: the replica is new
 	leading      map[cluster.BrokerID]int                 // how many of these partitions the broker leads
 	metadata     map[*partition]struct{}
@@ -48,7 +48,7 @@ type news struct {
 	stop         map[cluster.BrokerID]map[*partition]bool // StopReplica; value: delete the replica
 }
 
-func (n *news) empty() bool {
+func (n *pendingUpdates) empty() bool {
 	return len(n.leaderAndISR) == 0 && !n.metadataAll && len(n.metadataTo) == 0 && len(n.stop) == 0
 }
 
@@ -123,7 +123,7 @@ func (o *outbox) flush() {
 		o.flushMetadata(out)
 		o.flushStop(out)
 	}
-	o.out = news{}
+	o.out = pendingUpdates{}
 }
 
 func sortedPartitions[V any](set map[*partition]V) []*partition {
@@ -145,7 +145,7 @@ func comparePartitions(a, b *partition) int {
 	return 0
 }
 
-func (o *outbox) flushLeaderAndISR(out *news) {
+func (o *outbox) flushLeaderAndISR(out *pendingUpdates) {
 	order := make([]cluster.BrokerID, 0, len(out.leaderAndISR))
 	for _, id := range o.brokerIDs() {
 		if len(out.leaderAndISR[id]) > 0 {
@@ -210,7 +210,7 @@ func int32s(ids []cluster.BrokerID) []int32 {
 
 // flushMetadata sends all brokers the same partitions and live brokers. The requests share these
 // slices, and must not change them.
-func (o *outbox) flushMetadata(out *news) {
+func (o *outbox) flushMetadata(out *pendingUpdates) {
 	if !out.metadataAll && len(out.metadataTo) == 0 {
 		return
 	}
@@ -321,7 +321,7 @@ func (o *outbox) liveBrokers() []kmsg.UpdateMetadataRequestLiveBroker {
 	return out
 }
 
-func (o *outbox) flushStop(out *news) {
+func (o *outbox) flushStop(out *pendingUpdates) {
 	for _, id := range o.brokerIDs() {
 		if len(out.stop[id]) == 0 {
 			continue

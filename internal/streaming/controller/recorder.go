@@ -40,7 +40,7 @@ type recorder struct {
 	ctx      context.Context
 	logger   *slog.Logger
 	absences *absences
-	figures  *figures
+	metrics  *metrics
 	runner   background.Runner
 	queue    chan recording
 	wake     queue.Signal  // the queue has a wave, or is closed
@@ -69,7 +69,7 @@ type recording struct {
 
 func newRecorder(ctx context.Context, c *Controller) *recorder {
 	return &recorder{
-		self: c.config.Self, registry: c.config.Registry, fence: c.fence, ctx: ctx, logger: c.logger, absences: &c.absences, figures: &c.figures,
+		self: c.config.Self, registry: c.config.Registry, fence: c.fence, ctx: ctx, logger: c.logger, absences: &c.absences, metrics: &c.metrics,
 		runner: c.runner, wake: queue.NewSignal(),
 		queue: make(chan recording, recorderQueueMax), done: make(chan struct{}), leaderless: map[cluster.TopicPartition]time.Time{},
 	}
@@ -168,7 +168,7 @@ func (r *recorder) run() {
 
 func (r *recorder) write(wave *recording) error {
 	r.measure(wave)
-	r.figures.add(wave.elections)
+	r.metrics.add(wave.elections)
 	if wave.takeover {
 		if err := r.catchUp(wave); err != nil {
 			return err
@@ -221,7 +221,7 @@ func (r *recorder) measure(wave *recording) {
 				since = wave.began // the broker was paused or cut off, for longer than this
 			}
 			if first {
-				r.figures.detection.Add(e.Cause, wave.began.Sub(since))
+				r.metrics.detection.Add(e.Cause, wave.began.Sub(since))
 			}
 		case journal.Silent, journal.DiskHung:
 			known = false // only the witnesses know when it began, by other clocks

@@ -49,7 +49,7 @@ type Controller struct {
 	}
 
 	absences absences
-	figures  figures
+	metrics  metrics
 
 	// Used by run alone.
 	core      *Core // nil unless active
@@ -57,7 +57,7 @@ type Controller struct {
 	channels  map[cluster.BrokerID]*channel
 	incumbent *incumbent // follows the controller; nil if this broker is it, or if it is unknown
 	recorder  *recorder  // of this term; nil unless active
-	later     reminders
+	later     timers
 	expired   bool // between SessionExpired and the registration after SessionRenewed
 
 	retry      background.Retry // see retryLater
@@ -309,9 +309,9 @@ func (c *Controller) awaitChannels(awaited *answersAwaited) {
 		recorded = c.recorder.finish(c.core)
 	}
 	start(func() {
-		patience, cancel := c.runner.WithTimeout(ctx, answerPatience)
+		bounded, cancel := c.runner.WithTimeout(ctx, answerWaitMax)
 		defer cancel()
-		recorded(patience)
+		recorded(bounded)
 	})
 }
 
@@ -321,7 +321,7 @@ func (c *Controller) record(began time.Time, takeover bool) {
 		return
 	}
 	for cause, count := range c.core.ISRShrinks() {
-		c.figures.isrShrinks.Add(cause, count)
+		c.metrics.isrShrinks.Add(cause, count)
 	}
 	c.recorder.record(c.core, began, c.channels, takeover)
 }

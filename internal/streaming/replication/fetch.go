@@ -60,7 +60,7 @@ func (op *fetchOp) isFollower() bool { return op.request.Replica >= 0 }
 func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel func()) {
 	op := &fetchOp{m: m, request: request, done: done}
 	if op.isFollower() && !request.UnverifiedSender {
-		m.pulses.fetched(request.Replica, m.now())
+		m.activity.fetched(request.Replica, m.now())
 	}
 	effects := takeEffects()
 	session := request.Session
@@ -301,7 +301,7 @@ func (op *fetchOp) answer(parts []FetchPart, views []view) {
 
 func (op *fetchOp) respond(parts []FetchPart, views []view) {
 	if op.isFollower() && !op.request.UnverifiedSender {
-		op.m.pulses.answered(op.request.Replica, op.m.now())
+		op.m.activity.answered(op.request.Replica, op.m.now())
 	}
 	results := make([]FetchResult, len(views))
 	budget := int(op.request.MaxBytes)

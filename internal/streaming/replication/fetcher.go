@@ -33,17 +33,17 @@ const (
 	// has just changed must not wait for that, because appends with acks=all would wait, too.
 	preemptGrace = 3 * time.Millisecond
 	// An interruption ends the session, and the next request names all partitions again. In a wave of
-	// elections, a session with manyPartitions would never be complete. So for briskPeriod after it
-	// got partitions, such a fetcher asks the leader to answer within briskWait, and waits for that.
-	manyPartitions = 100
-	briskPeriod    = 2 * time.Second
-	briskWait      = 10 * time.Millisecond
+	// elections, a session with manyPartitions would never be complete. So for shortFetchPeriod after it
+	// got partitions, such a fetcher asks the leader to answer within shortFetchWait, and waits for that.
+	manyPartitions   = 100
+	shortFetchPeriod = 2 * time.Second
+	shortFetchWait   = 10 * time.Millisecond
 	// With hugeSession partitions, a new session takes about as long as hugeWait, so the fetcher
 	// waits for the answer at all times.
 	hugeSession = 10_000
 	hugeWait    = 500 * time.Millisecond
-	// patientGrace replaces preemptGrace in both cases. After it, the connection is probably dead.
-	patientGrace = 10 * time.Second
+	// longPreemptGrace replaces preemptGrace in both cases. After it, the connection is probably dead.
+	longPreemptGrace = 10 * time.Second
 	// partBackoffMax and linkBackoffMax are the longest delays after repeated failures of a partition
 	// and of the connection.
 	partBackoffMax = time.Second

@@ -78,10 +78,10 @@ func (f *fetcher) chooseWaitLocked() time.Duration {
 		f.grown = now
 	}
 	switch {
-	case len(f.parts) >= manyPartitions && now.Sub(f.grown) < briskPeriod:
-		wait, f.grace = min(wait, briskWait), patientGrace
+	case len(f.parts) >= manyPartitions && now.Sub(f.grown) < shortFetchPeriod:
+		wait, f.grace = min(wait, shortFetchWait), longPreemptGrace
 	case len(f.parts) >= hugeSession:
-		wait, f.grace = min(wait, hugeWait), patientGrace
+		wait, f.grace = min(wait, hugeWait), longPreemptGrace
 	default:
 		f.grace = preemptGrace
 	}

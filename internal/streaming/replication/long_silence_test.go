@@ -8,7 +8,7 @@ import (
 )
 
 func TestALongSilenceStillCounts(t *testing.T) {
-	var p pulses
+	var p fetchActivities
 	p.fetched(2, 0)
 	p.answered(2, 0)
 	for after, want := range map[time.Duration][2]bool{0: {false, false}, 2 * time.Second: {true, true}, time.Hour: {true, false}} {

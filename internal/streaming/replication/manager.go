@@ -33,7 +33,7 @@ type Manager struct {
 	stalls      sync.Map // see stallsOf
 	refused     refusedBatches
 	disks       disks
-	pulses      pulses
+	activity    fetchActivities
 	throttles   throttles
 	repairer    repairer
 	unhosted    unhostedFetches
@@ -93,7 +93,7 @@ func (m *Manager) now() partition.Instant { return partition.Instant(m.since() +
 func (m *Manager) since() time.Duration { return m.background.Now().Sub(m.started) }
 
 func (m *Manager) silent(id cluster.BrokerID) bool {
-	return m.pulses.silent(id, m.now(), m.config.FollowerSilenceMax)
+	return m.activity.silent(id, m.now(), m.config.FollowerSilenceMax)
 }
 
 func (m *Manager) alive(id cluster.BrokerID) bool { return m.config.Metadata.Image().Alive(id) }

@@ -80,9 +80,9 @@ const (
 	// beatEvery is how many partitions the ticker visits between two beats. Its own work must not look
 	// like a pause.
 	beatEvery = 100
-	// dropRest is the pause, for each hosted partition, between two searches for the partitions of a
+	// dropPausePerPartition is the pause, for each hosted partition, between two searches for the partitions of a
 	// silent follower.
-	dropRest = 50 * time.Microsecond
+	dropPausePerPartition = 50 * time.Microsecond
 )
 
 // detectPause suspends leadership if the ticker has not run for the pause limit: then the whole
@@ -209,10 +209,10 @@ func (m *Manager) tickOnce(state *tickState) {
 	if pauses := m.right.pauses.Load(); gap >= m.config.PauseLimit || pauses != state.pausesSeen {
 		state.pausesSeen = pauses
 		state.lastISRCheck = now // followers could not fetch from a paused process
-		m.pulses.reset(now)
+		m.activity.reset(now)
 	}
 	// A follower has to be silent at two ticks: its last fetch may only be read now.
-	silent, recently := m.pulses.anySilent(now, m.config.FollowerSilenceMax)
+	silent, recently := m.activity.anySilent(now, m.config.FollowerSilenceMax)
 	if silent && state.silent && time.Duration(now-state.lastDrop) >= m.dropPause(recently) {
 		m.shrinkISRs((*partition.Replica).DropSilent)
 		state.lastDrop = m.now()
@@ -227,7 +227,7 @@ func (m *Manager) tickOnce(state *tickState) {
 // dropPause is the time between two searches for the partitions of silent followers. They go on during a long
 // silence, because an idle partition keeps such a follower until it is written to.
 func (m *Manager) dropPause(recently bool) time.Duration {
-	pause := time.Duration(len(m.partitions.all())) * dropRest
+	pause := time.Duration(len(m.partitions.all())) * dropPausePerPartition
 	if recently {
 		return min(pause, m.config.FollowerSilenceMax)
 	}

@@ -56,7 +56,7 @@ func TestWaveKeepsTheFetchSession(t *testing.T) {
 	c.mustProduce(1, t0, "a") // ends a first fetch that has only some of them
 	c.mustProduce(1, tps[manyPartitions-1], "a")
 	for _, tp := range tps[manyPartitions:] {
-		clock.passed.Add(int64(briskPeriod / 4))
+		clock.passed.Add(int64(shortFetchPeriod / 4))
 		c.tell(2, tp)
 		c.mustProduce(1, tp, "a")
 	}
@@ -99,9 +99,9 @@ func TestOnlyCheapSessionsAreInterrupted(t *testing.T) {
 		wait, grace time.Duration
 	}{
 		{1, true, time.Minute, preemptGrace},
-		{manyPartitions, true, briskWait, patientGrace},
+		{manyPartitions, true, shortFetchWait, longPreemptGrace},
 		{manyPartitions, false, time.Minute, preemptGrace},
-		{hugeSession, false, hugeWait, patientGrace},
+		{hugeSession, false, hugeWait, longPreemptGrace},
 	} {
 		f := &fetcher{m: m, urgent: test.grown, parts: map[cluster.TopicPartition]*fetchState{}}
 		for number := range test.partitions {

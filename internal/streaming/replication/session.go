@@ -143,7 +143,7 @@ func (s *FetchSession) next(body *kmsg.FetchRequest, byID bool, now time.Time) (
 	if epoch := body.ReplicaState.Epoch; epoch != s.brokerEpoch { // every partition's leader needs it
 		s.brokerEpoch = epoch
 		for _, p := range s.all {
-			s.enlistLocked(p)
+			s.markBusyLocked(p)
 		}
 	}
 	fetch := &sessionFetch{session: s, byID: byID, incremental: true, Parts: make([]*SessionPart, 0, s.busy.Len())}
@@ -160,12 +160,12 @@ func (s *FetchSession) gatherLocked(now time.Time) {
 	for element := s.busy.Front(); element != nil; {
 		next := element.Next()
 		if p := element.Value.(*SessionPart); p.waiter.host != nil {
-			s.delistLocked(p)
+			s.markQuietLocked(p)
 		}
 		element = next
 	}
 	for _, p := range woken {
-		s.enlistLocked(p)
+		s.markBusyLocked(p)
 	}
 	if now.Sub(s.reviewed) < reviewEvery {
 		return
@@ -173,7 +173,7 @@ func (s *FetchSession) gatherLocked(now time.Time) {
 	s.reviewed = now
 	for range min(reviewCount, len(s.all)) {
 		s.reviewAt = (s.reviewAt + 1) % len(s.all)
-		s.enlistLocked(s.all[s.reviewAt])
+		s.markBusyLocked(s.all[s.reviewAt])
 	}
 }
 
@@ -188,14 +188,14 @@ func (s *FetchSession) takeWokenLocked() []*SessionPart {
 	return woken
 }
 
-// enlistLocked makes a partition busy.
-func (s *FetchSession) enlistLocked(p *SessionPart) {
+// markBusyLocked makes a partition busy.
+func (s *FetchSession) markBusyLocked(p *SessionPart) {
 	if p.place == nil && p.index >= 0 {
 		p.place = s.busy.PushBack(p)
 	}
 }
 
-func (s *FetchSession) delistLocked(p *SessionPart) {
+func (s *FetchSession) markQuietLocked(p *SessionPart) {
 	if p.place != nil {
 		s.busy.Remove(p.place)
 		p.place = nil
@@ -211,7 +211,7 @@ func (s *FetchSession) updateLocked(body *kmsg.FetchRequest) {
 			key := partKey{topic: topic.Topic, id: topic.TopicID, partition: asked.Partition}
 			if known := s.parts[key]; known != nil {
 				known.set(asked)
-				s.enlistLocked(known)
+				s.markBusyLocked(known)
 			} else {
 				s.addLocked(newSessionPart(topic, asked))
 			}
@@ -238,7 +238,7 @@ func (s *FetchSession) addLocked(p *SessionPart) {
 	p.index = len(s.all)
 	s.all = append(s.all, p)
 	s.parts[key] = p
-	s.enlistLocked(p)
+	s.markBusyLocked(p)
 }
 
 func (s *FetchSession) removeLocked(key partKey, p *SessionPart) {
@@ -248,7 +248,7 @@ func (s *FetchSession) removeLocked(key partKey, p *SessionPart) {
 	s.all[p.index].index = p.index
 	s.all[last] = nil
 	s.all = s.all[:last]
-	s.delistLocked(p)
+	s.markQuietLocked(p)
 	p.index = -1
 	p.unlinkLocked()
 }

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	commitEvery    = 10 * time.Millisecond
-	commitPatience = 150 * time.Millisecond
-	fetchEach      = 10 // commits between two reads of the committed offset
+	commitEvery   = 10 * time.Millisecond
+	commitTimeout = 150 * time.Millisecond
+	fetchEach     = 10 // commits between two reads of the committed offset
 )
 
 // Commits commits growing offsets for one group, one request at a time. An acknowledged offset must
@@ -40,7 +40,7 @@ type Commits struct {
 // StartCommits commits offsets of a topic's partition 0 for a group, whose coordinator is known. ids
 // are the brokers to ask for the next coordinator.
 func StartCommits(bootstrap []string, ids []int32, topic, group string, coordinator int32) (*Commits, error) {
-	brokers, err := newDirect(bootstrap, "chaos-commits", commitPatience)
+	brokers, err := newDirect(bootstrap, "chaos-commits", commitTimeout)
 	if err != nil {
 		return nil, err
 	}

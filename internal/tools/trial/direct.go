@@ -11,15 +11,15 @@ import (
 // direct is a client that sends each request once, to the broker that the caller names, and waits
 // for a short time only.
 type direct struct {
-	client   *kgo.Client
-	ids      []int32 // of all brokers
-	patience time.Duration
+	client  *kgo.Client
+	ids     []int32 // of all brokers
+	timeout time.Duration
 }
 
-func newDirect(bootstrap []string, clientID string, patience time.Duration) (direct, error) {
+func newDirect(bootstrap []string, clientID string, timeout time.Duration) (direct, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.ClientID(clientID),
-		kgo.RequestRetries(0), kgo.DialTimeout(patience), kgo.RequestTimeoutOverhead(2*patience))
-	return direct{client: client, patience: patience}, err
+		kgo.RequestRetries(0), kgo.DialTimeout(timeout), kgo.RequestTimeoutOverhead(2*timeout))
+	return direct{client: client, timeout: timeout}, err
 }
 
 // inTurn returns the broker to ask after a number of failures.
@@ -27,16 +27,16 @@ func (d *direct) inTurn(failures int) int32 { return d.ids[failures%len(d.ids)] 
 
 // at returns a broker for the method RequestWith of a request.
 func (d *direct) at(id int32) kmsg.Requestor {
-	return impatient{d.client.Broker(int(id)), d.patience}
+	return boundedBroker{d.client.Broker(int(id)), d.timeout}
 }
 
-type impatient struct {
-	broker   *kgo.Broker
-	patience time.Duration
+type boundedBroker struct {
+	broker  *kgo.Broker
+	timeout time.Duration
 }
 
-func (i impatient) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, i.patience)
+func (i boundedBroker) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, i.timeout)
 	defer cancel()
 	return i.broker.Request(ctx, request)
 }

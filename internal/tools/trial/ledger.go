@@ -67,11 +67,11 @@ func (a *Account) point(places ...Place) {
 // Ledger tracks what happened to each record. Records are numbered in the order of sending. Its
 // methods may be called concurrently.
 type Ledger struct {
-	mu       sync.Mutex
-	records  []entry
-	sightsOf map[int32]map[int64]int // partition -> offset -> record number
-	strange  []string                // descriptions of reads that do not match what was sent
-	corrupt  int
+	mu         sync.Mutex
+	records    []entry
+	sightsOf   map[int32]map[int64]int // partition -> offset -> record number
+	mismatches []string                // descriptions of reads that do not match what was sent
+	corrupt    int
 }
 
 // NewLedger returns an empty ledger.
@@ -101,12 +101,12 @@ func (l *Ledger) Read(number int, value []byte, partition int32, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if number < 0 || number >= len(l.records) {
-		l.oddity(fmt.Sprintf("partition %d offset %d holds record %d, which was never sent", partition, offset, number))
+		l.noteMismatch(fmt.Sprintf("partition %d offset %d holds record %d, which was never sent", partition, offset, number))
 		return
 	}
 	record := &l.records[number]
 	if crc32.ChecksumIEEE(value) != record.checksum {
-		l.oddity(fmt.Sprintf("record %d was read with other bytes than were sent, partition %d offset %d", number, partition, offset))
+		l.noteMismatch(fmt.Sprintf("record %d was read with other bytes than were sent, partition %d offset %d", number, partition, offset))
 	}
 	offsets := l.sightsOf[partition]
 	if offsets == nil {
@@ -114,7 +114,7 @@ func (l *Ledger) Read(number int, value []byte, partition int32, offset int64) {
 		l.sightsOf[partition] = offsets
 	}
 	if before, seen := offsets[offset]; seen && before != number {
-		l.oddity(fmt.Sprintf("partition %d offset %d was read as record %d and as record %d", partition, offset, before, number))
+		l.noteMismatch(fmt.Sprintf("partition %d offset %d was read as record %d and as record %d", partition, offset, before, number))
 	}
 	offsets[offset] = number
 	if !record.read {
@@ -122,10 +122,10 @@ func (l *Ledger) Read(number int, value []byte, partition int32, offset int64) {
 	}
 }
 
-func (l *Ledger) oddity(text string) {
+func (l *Ledger) noteMismatch(text string) {
 	l.corrupt++
-	if len(l.strange) < 5 {
-		l.strange = append(l.strange, text)
+	if len(l.mismatches) < 5 {
+		l.mismatches = append(l.mismatches, text)
 	}
 }
 
@@ -139,7 +139,7 @@ func (l *Ledger) Forget() {
 		l.records[i].read = false
 	}
 	l.sightsOf = map[int32]map[int64]int{}
-	l.strange, l.corrupt = nil, 0
+	l.mismatches, l.corrupt = nil, 0
 }
 
 // Outstanding counts acknowledged records that were not read yet.
@@ -159,7 +159,7 @@ func (l *Ledger) Outstanding() int {
 func (l *Ledger) Account() Account {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	account := Account{Sent: len(l.records), Corrupted: l.corrupt, Examples: slices.Clone(l.strange)}
+	account := Account{Sent: len(l.records), Corrupted: l.corrupt, Examples: slices.Clone(l.mismatches)}
 	example := func(format string, args ...any) {
 		if len(account.Examples) < 10 {
 			account.Examples = append(account.Examples, fmt.Sprintf(format, args...))

@@ -39,9 +39,9 @@ type LoadConfig struct {
 	Next func() ([]byte, error)
 	// Group is the consumer group; "" means "trial".
 	Group string
-	// Patience is how long the clients wait for an answer, in addition to the time that the request
+	// RequestTimeout is how long the clients wait for an answer, in addition to the time that the request
 	// itself allows; 0 means 2 s.
-	Patience time.Duration
+	RequestTimeout time.Duration
 	// BatchBytes bounds the producer's batches; 0 leaves the client's default.
 	BatchBytes int32
 	// Logger receives the errors of the clients; nil drops them.
@@ -75,8 +75,8 @@ func (c *Cluster) StartLoad(ctx context.Context, config LoadConfig) error {
 	if config.Next == nil {
 		config.Next = generated()
 	}
-	if config.Patience == 0 {
-		config.Patience = 2 * time.Second
+	if config.RequestTimeout == 0 {
+		config.RequestTimeout = 2 * time.Second
 	}
 	l := &Load{config: config, bootstrap: c.Bootstrap(), ledger: NewLedger(), gaps: make([]Gap, config.Partitions), finished: make(chan struct{})}
 	if err := l.connect(); err != nil {
@@ -112,7 +112,7 @@ func (l *Load) connect() error {
 		kgo.RequestRetries(math.MaxInt32),
 		kgo.RetryTimeout(10 * time.Minute),
 		kgo.DialTimeout(time.Second),
-		kgo.RequestTimeoutOverhead(l.config.Patience),
+		kgo.RequestTimeoutOverhead(l.config.RequestTimeout),
 	}
 	var err error
 	producing := slices.Clip(common)
@@ -128,7 +128,7 @@ func (l *Load) connect() error {
 		kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.RecordRetries(math.MaxInt32),
-		kgo.ProduceRequestTimeout(l.config.Patience*5/2),
+		kgo.ProduceRequestTimeout(l.config.RequestTimeout*5/2),
 		kgo.UnknownTopicRetries(-1),
 		kgo.MaxBufferedRecords(1<<20),
 	)...)

@@ -15,8 +15,8 @@ import (
 	"understudy/internal/streaming/record"
 )
 
-// probePatience is how long a probe waits for one answer before it asks elsewhere.
-const probePatience = 50 * time.Millisecond
+// probeTimeout is how long a probe waits for one answer before it asks elsewhere.
+const probeTimeout = 50 * time.Millisecond
 
 // Probe finds out when a partition can be written to again. It sends records to each partition of a
 // topic, one at a time, with a pause of 10 ms after each attempt. After a failure, it asks
@@ -34,7 +34,7 @@ type Probe struct {
 // StartProbe starts a probe. If the topic is missing, it creates the topic with a replica of each
 // partition on every broker.
 func StartProbe(ctx context.Context, bootstrap []string, topic string, partitions int32) (*Probe, error) {
-	brokers, err := newDirect(bootstrap, "trial-probe", probePatience)
+	brokers, err := newDirect(bootstrap, "trial-probe", probeTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (p *Probe) run(ctx context.Context, partition int32) {
 
 func (p *Probe) produce(ctx context.Context, leader, partition int32) error {
 	request := kmsg.NewPtrProduceRequest()
-	request.Acks, request.TimeoutMillis = -1, int32(probePatience.Milliseconds())
+	request.Acks, request.TimeoutMillis = -1, int32(probeTimeout.Milliseconds())
 	part := kmsg.NewProduceRequestTopicPartition()
 	part.Partition, part.Records = partition, record.Single(time.Now().UnixMilli(), []byte("probe"))
 	topic := kmsg.NewProduceRequestTopic()

@@ -16,8 +16,8 @@ import (
 // after Finish.
 func (l *Load) ReadBack(ctx context.Context, partitions ...int32) (records int, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(l.bootstrap...), kgo.ClientID("trial-readback"),
-		kgo.RetryTimeout(l.config.Patience*5), kgo.RequestTimeoutOverhead(l.config.Patience),
-		kgo.MetadataMinAge(retryEvery), kgo.FetchMaxWait(l.config.Patience/4))
+		kgo.RetryTimeout(l.config.RequestTimeout*5), kgo.RequestTimeoutOverhead(l.config.RequestTimeout),
+		kgo.MetadataMinAge(retryEvery), kgo.FetchMaxWait(l.config.RequestTimeout/4))
 	if err != nil {
 		return 0, err
 	}

@@ -140,12 +140,12 @@ func coordinatorError(key string, code *kerr.Error, message string) kmsg.FindCoo
 	return answer
 }
 
-// complaint limits how often a line is logged that clients can cause repeatedly.
-type complaint struct{ last atomic.Int64 } // in Unix seconds
+// logLimiter limits how often a line is logged that clients can cause repeatedly.
+type logLimiter struct{ last atomic.Int64 } // in Unix seconds
 
-const complaintSeconds = 30
+const logIntervalSeconds = 30
 
-func (c *complaint) allow(now int64) bool {
+func (c *logLimiter) allow(now int64) bool {
 	last := c.last.Load()
-	return now-last >= complaintSeconds && c.last.CompareAndSwap(last, now)
+	return now-last >= logIntervalSeconds && c.last.CompareAndSwap(last, now)
 }

@@ -100,7 +100,7 @@ type (
 		transactions *txn.Coordinator
 		logs         *commitlog.Manager
 		served       []api
-		complaint    complaint // about internal topics that cannot be created
+		complaint    logLimiter // about internal topics that cannot be created
 	}
 
 	// configHandlers read and write the configurations of topics and brokers.

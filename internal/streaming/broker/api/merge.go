@@ -7,7 +7,7 @@ import "slices"
 // one partition, the last one takes the place of the first. Most requests repeat nothing; merged
 // returns them unchanged.
 func merged[T, P any, K comparable](topics []T, parts func(*T) (K, *[]P), number func(*P) int32) []T {
-	if tidy(topics, parts, number) {
+	if isCanonical(topics, parts, number) {
 		return topics
 	}
 	type place struct {
@@ -44,8 +44,8 @@ func merged[T, P any, K comparable](topics []T, parts func(*T) (K, *[]P), number
 	return out
 }
 
-// tidy reports whether no topic and no partition is repeated, and no topic is empty.
-func tidy[T, P any, K comparable](topics []T, parts func(*T) (K, *[]P), number func(*P) int32) bool {
+// isCanonical reports whether no topic and no partition is repeated, and no topic is empty.
+func isCanonical[T, P any, K comparable](topics []T, parts func(*T) (K, *[]P), number func(*P) int32) bool {
 	var seenTopics map[K]bool
 	if len(topics) > 1 {
 		seenTopics = make(map[K]bool, len(topics))

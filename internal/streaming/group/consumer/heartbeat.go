@@ -229,7 +229,7 @@ func (g *Group) leave(r *HeartbeatRequest, out *Effects) {
 		return
 	}
 	if r.Epoch == leftEpoch {
-		g.disown(m)
+		g.releasePartitions(m)
 		m.epoch, m.revoking, m.rebalance = leftEpoch, nil, time.Time{}
 		g.own(m)
 		g.journal.note(records.CurrentMemberKey, m.id)

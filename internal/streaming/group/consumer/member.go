@@ -80,7 +80,7 @@ func (g *Group) add(m *member) {
 
 // drop removes a member without telling anyone else.
 func (g *Group) drop(m *member) {
-	g.disown(m)
+	g.releasePartitions(m)
 	delete(g.members, m.id)
 	if g.static[m.instance()] == m {
 		delete(g.static, m.instance())
@@ -109,7 +109,7 @@ func (g *Group) own(m *member) {
 	}
 }
 
-func (g *Group) disown(m *member) {
+func (g *Group) releasePartitions(m *member) {
 	for _, one := range slices.Concat(m.assigned, m.revoking) {
 		if g.owners[one] == m {
 			delete(g.owners, one)

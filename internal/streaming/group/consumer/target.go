@@ -96,7 +96,7 @@ func (g *Group) free(m *member, p partitions) partitions {
 
 // move changes which partitions a member has.
 func (g *Group) move(now time.Time, m *member, state memberState, assigned, revoking partitions) {
-	g.disown(m)
+	g.releasePartitions(m)
 	m.state, m.assigned, m.revoking = state, assigned, revoking
 	g.own(m)
 	g.journal.note(records.CurrentMemberKey, m.id)

@@ -29,9 +29,9 @@ const (
 	ruleCommitBack       = "commit-went-back"
 )
 
-// sight is a value seen at an offset, and the entry that shows it: a read, or the producer's
+// observation is a value seen at an offset, and the entry that shows it: a read, or the producer's
 // acknowledgement.
-type sight struct {
+type observation struct {
 	value string
 	entry *Entry
 }
@@ -41,13 +41,13 @@ type log struct {
 	name  string
 	sends []*Entry // acknowledged, in the order of sending
 	// at has the first sight of each offset, and place the first offset of each value.
-	at    map[int64]sight
+	at    map[int64]observation
 	place map[string]int64
 	known []int64  // the offsets in at, sorted; set after all sights are in
 	polls []*Entry // by consumers, during the run
 
 	whole    *Entry // nil: it was not read back
-	readback map[int64]sight
+	readback map[int64]observation
 	final    map[string]int64 // the readback by value
 }
 
@@ -90,7 +90,7 @@ func newIndex(h *History) *index {
 		}
 		l := x.logs[e.Partition]
 		if l == nil {
-			l = &log{name: e.Partition, at: map[int64]sight{}, place: map[string]int64{}, readback: map[int64]sight{}, final: map[string]int64{}}
+			l = &log{name: e.Partition, at: map[int64]observation{}, place: map[string]int64{}, readback: map[int64]observation{}, final: map[string]int64{}}
 			x.logs[e.Partition] = l
 		}
 		switch e.Kind {
@@ -112,7 +112,7 @@ func newIndex(h *History) *index {
 		e := &h.Entries[i]
 		if l := x.logs[e.Partition]; e.Kind == kindReadback && l.whole != nil && l.whole.Client == e.Client {
 			for i, offset := range e.Offsets {
-				l.readback[offset] = sight{e.Values[i], e}
+				l.readback[offset] = observation{e.Values[i], e}
 				l.final[e.Values[i]] = offset
 			}
 		}
@@ -169,7 +169,7 @@ func (x *index) checkSights(l *log, report *verify.Report) {
 			report.Add(ruleAckedTwice, l.name, fmt.Sprintf("offset %d was acknowledged to two records", e.Offset), before.entry.String(), e.String())
 			continue
 		}
-		l.at[e.Offset], l.place[e.Value] = sight{e.Value, e}, e.Offset
+		l.at[e.Offset], l.place[e.Value] = observation{e.Value, e}, e.Offset
 	}
 	for _, e := range l.polls {
 		x.see(l, e, report)
@@ -193,7 +193,7 @@ func (x *index) see(l *log, e *Entry, report *verify.Report) {
 		if seen {
 			report.Add(ruleInconsistent, l.name, fmt.Sprintf("offset %d is seen as %q and as %q", offset, before.value, value), before.entry.String(), e.String())
 		} else {
-			l.at[offset] = sight{value, e}
+			l.at[offset] = observation{value, e}
 			x.judgeValue(l, e, offset, value, report)
 		}
 		if place, known := l.place[value]; known && place != offset {

@@ -141,11 +141,11 @@ func (r *Run) notePolls(kind, client, consumer string, fetches kgo.Fetches) {
 // The first members of a group stay. The last one leaves and returns, so that the others take over
 // its partitions, and it takes over theirs.
 const (
-	memberStays       = 2 * time.Second
-	commitPatience    = 5 * time.Second
-	groupSession      = 10 * time.Second
-	committedEvery    = 200 * time.Millisecond
-	rebalancePatience = 20 * time.Second
+	memberStays      = 2 * time.Second
+	commitTimeout    = 5 * time.Second
+	groupSession     = 10 * time.Second
+	committedEvery   = 200 * time.Millisecond
+	rebalanceTimeout = 20 * time.Second
 )
 
 func (r *Run) consumeInGroup(ctx context.Context, name string, number int) {
@@ -167,7 +167,7 @@ func (r *Run) beMember(ctx context.Context, name string) {
 		kgo.ConsumerGroup(r.history.Setting.Group),
 		kgo.ConsumeTopics(r.history.Setting.Topics...),
 		kgo.SessionTimeout(groupSession),
-		kgo.RebalanceTimeout(rebalancePatience),
+		kgo.RebalanceTimeout(rebalanceTimeout),
 		kgo.HeartbeatInterval(200 * time.Millisecond),
 		kgo.DisableAutoCommit(),
 		kgo.BlockRebalanceOnPoll(),
@@ -215,7 +215,7 @@ func (r *Run) commit(client *kgo.Client, name string, fetches kgo.Fetches) {
 			}))
 		}
 	})
-	ctx, cancel := context.WithTimeout(context.Background(), commitPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
 	defer cancel()
 	err := client.CommitRecords(ctx, records...)
 	now := r.clock.Now()
@@ -248,7 +248,7 @@ func (r *Run) watchCommitted(ctx context.Context) {
 }
 
 func (r *Run) askCommitted(ctx context.Context, admin *kadm.Client) {
-	ctx, cancel := context.WithTimeout(ctx, commitPatience)
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	at := r.clock.Now()
 	offsets, err := admin.FetchOffsets(ctx, r.history.Setting.Group)

@@ -95,8 +95,8 @@ type single struct {
 	leaders map[string]int32 // by partition; deleted after a failed request
 }
 
-// singlePatience bounds the wait for one answer.
-const singlePatience = 3 * time.Second
+// requestTimeout bounds the wait for one answer.
+const requestTimeout = 3 * time.Second
 
 func (r *Run) newSingle(name string) (*single, error) {
 	client, err := kgo.NewClient(append(r.common("single"), atMost39())...)
@@ -107,7 +107,7 @@ func (r *Run) newSingle(name string) (*single, error) {
 }
 
 func (p *single) send(ctx context.Context, topic string, partition int32) {
-	asking, cancel := context.WithTimeout(ctx, singlePatience)
+	asking, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	leader, known := p.leaderOf(asking, topic, partition)
 	if !known {
@@ -115,7 +115,7 @@ func (p *single) send(ctx context.Context, topic string, partition int32) {
 	}
 	// Not ordered: a record whose request timed out may still be written, after the next one.
 	e := p.run.begin(p.name, topic, partition, false)
-	sending, stop := context.WithTimeout(context.WithoutCancel(ctx), singlePatience)
+	sending, stop := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer stop()
 	offset, err := p.produce(sending, leader, topic, partition, pack(e.Value, p.run.options.RecordBytes))
 	now := p.run.clock.Now()
@@ -167,7 +167,7 @@ func (p *single) leaderOf(ctx context.Context, topic string, partition int32) (i
 // produce makes one Produce request of one record, acks=all.
 func (p *single) produce(ctx context.Context, leader int32, topic string, partition int32, value []byte) (int64, error) {
 	request := kmsg.NewPtrProduceRequest()
-	request.Acks, request.TimeoutMillis = -1, int32(singlePatience.Milliseconds())
+	request.Acks, request.TimeoutMillis = -1, int32(requestTimeout.Milliseconds())
 	part := kmsg.NewProduceRequestTopicPartition()
 	part.Partition, part.Records = partition, record.Single(time.Now().UnixMilli(), value)
 	requested := kmsg.NewProduceRequestTopic()

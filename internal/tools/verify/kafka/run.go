@@ -125,15 +125,15 @@ func (r *Run) common(name string) []kgo.Opt {
 	}
 }
 
-// startPatience bounds the creation of the topics, and the wait for the transactional producers' ids.
-// brokerPatience bounds the wait for enough brokers to hold the replicas.
+// startTimeout bounds the creation of the topics, and the wait for the transactional producers' ids.
+// brokerWaitMax bounds the wait for enough brokers to hold the replicas.
 const (
-	startPatience  = time.Minute
-	brokerPatience = 10 * time.Second
+	startTimeout  = time.Minute
+	brokerWaitMax = 10 * time.Second
 )
 
 func (r *Run) createTopics(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	brokers, err := r.admin.ListBrokers(ctx)
 	if err != nil {
@@ -153,7 +153,7 @@ func (r *Run) createTopics(ctx context.Context) error {
 			break
 		}
 		// A broker may be missing only briefly.
-		away := errors.Is(err, kerr.InvalidReplicationFactor) && time.Since(began) < brokerPatience
+		away := errors.Is(err, kerr.InvalidReplicationFactor) && time.Since(began) < brokerWaitMax
 		if !away && !kerr.IsRetriable(err) {
 			return err
 		}
@@ -184,7 +184,7 @@ func (r *Run) tryCreate(ctx context.Context, replication int, configs map[string
 func (r *Run) Write(ctx context.Context) error {
 	var inTransactions []*transactional
 	if r.options.Transactions {
-		connecting, cancel := context.WithTimeout(ctx, startPatience)
+		connecting, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		for i := range transactionalProducers {
 			p := r.newTransactional(i)
@@ -249,12 +249,12 @@ func (r *Run) Close() {
 	})
 }
 
-// deletePatience bounds the cleaning up.
-const deletePatience = 15 * time.Second
+// deleteTimeout bounds the cleaning up.
+const deleteTimeout = 15 * time.Second
 
 // Delete removes the topics and the group.
 func (r *Run) Delete(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deletePatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
 	client, err := kgo.NewClient(r.common("cleaner")...)
 	if err != nil {

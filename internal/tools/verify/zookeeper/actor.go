@@ -52,7 +52,7 @@ func (a *actor) act() {
 
 // object chooses one of the newest objects. After enough calls, a new object becomes the newest.
 func (a *actor) object() int64 {
-	latest := a.run.calls.Add(1) / operationsAnyhow
+	latest := a.run.calls.Add(1) / callsPerObject
 	return max(0, latest-a.random.Int64N(objectsAtATime))
 }
 

@@ -21,7 +21,7 @@ const (
 	directories       = 16
 	sequenceParents   = 4
 	ephemeralParent   = "/e"
-	operationsAnyhow  = 120 // calls that one object gets before the next takes its place
+	callsPerObject    = 120 // calls that one object gets before the next takes its place
 	objectsAtATime    = 4
 	ephemeralsAtATime = 64
 )
@@ -116,11 +116,11 @@ func splitServers(text string) (servers []string, chroot string, err error) {
 	return servers, chroot, nil
 }
 
-// setUpPatience bounds the start. A cluster that does not answer by then counts as unreachable.
-const setUpPatience = 30 * time.Second
+// setUpTimeout bounds the start. A cluster that does not answer by then counts as unreachable.
+const setUpTimeout = 30 * time.Second
 
 func (r *run) setUp(ctx context.Context) (*zkclient.Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, setUpPatience)
+	ctx, cancel := context.WithTimeout(ctx, setUpTimeout)
 	defer cancel()
 	admin, err := zkclient.Connect(ctx, zkclient.Config{Servers: strings.Join(r.servers, ","), SessionTimeout: r.options.SessionTimeout})
 	if err != nil {
@@ -134,7 +134,7 @@ func (r *run) setUp(ctx context.Context) (*zkclient.Client, error) {
 		paths = append(paths, fmt.Sprintf("%s/s%d", r.root, i))
 	}
 	for _, path := range paths {
-		if err := insist(ctx, admin, zkclient.Create(path, nil, zkclient.Persistent), jute.NodeExists); err != nil {
+		if err := retryUntilKnown(ctx, admin, zkclient.Create(path, nil, zkclient.Persistent), jute.NodeExists); err != nil {
 			admin.Abandon()
 			return nil, fmt.Errorf("create %s: %w", path, err)
 		}
@@ -142,8 +142,8 @@ func (r *run) setUp(ctx context.Context) (*zkclient.Client, error) {
 	return admin, nil
 }
 
-// insist repeats op until its outcome is known. The error fine counts as success.
-func insist(ctx context.Context, c *zkclient.Client, op zkclient.Op, fine jute.Code) error {
+// retryUntilKnown repeats op until its outcome is known. The error fine counts as success.
+func retryUntilKnown(ctx context.Context, c *zkclient.Client, op zkclient.Op, fine jute.Code) error {
 	for {
 		err := c.Do(ctx, op).Err
 		if err == nil || errors.Is(err, fine) {
@@ -170,7 +170,7 @@ func (r *run) tearDown(ctx context.Context, admin *zkclient.Client) error {
 		}
 		admin.DoAll(ctx, append(ops, zkclient.Delete(parent, zkclient.AnyVersion))) // the last deletion fails if anything is left
 	}
-	return insist(ctx, admin, zkclient.Delete(r.root, zkclient.AnyVersion), jute.NoNode)
+	return retryUntilKnown(ctx, admin, zkclient.Delete(r.root, zkclient.AnyVersion), jute.NoNode)
 }
 
 // play runs the clients until the duration is over.
@@ -246,15 +246,15 @@ func (c *client) readWatched() {
 // readBurst is how many reads are sent together.
 const readBurst = 90
 
-// oneServerPatience bounds the attempts to reach a server for the last reads: it may stay down.
-const oneServerPatience = 10 * time.Second
+// oneServerTimeout bounds the attempts to reach a server for the last reads: it may stay down.
+const oneServerTimeout = 10 * time.Second
 
 // readEverything reads every object at one server, after a sync.
 func (r *run) readEverything(ctx context.Context, c *client) {
-	reaching, cancel := context.WithTimeout(ctx, oneServerPatience)
+	reaching, cancel := context.WithTimeout(ctx, oneServerTimeout)
 	defer cancel()
 	var calls []call
-	last := r.calls.Load() / operationsAnyhow
+	last := r.calls.Load() / callsPerObject
 	for object := int64(0); object <= last; object++ {
 		for _, letter := range letters {
 			calls = append(calls, call{sync: true, Request: Request{Name: opGetData, Path: objectPath(object, letter)}})
