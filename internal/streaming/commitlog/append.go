@@ -255,6 +255,9 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 	}
 	p.Unlock()
 
+	if size%writebackBytes < int64(len(data)) {
+		w.location.background(taskWriteback)
+	}
 	if w.unflushed == 0 {
 		w.unflushedMs = nowMs
 	}

@@ -78,6 +78,11 @@ func (m *Manager) runTasks() {
 	m.work.tasks = make(map[*Log]task)
 	m.work.Unlock()
 	logs := slices.SortedFunc(maps.Keys(tasks), func(a, b *Log) int { return a.location.tp.Compare(b.location.tp) })
+	for _, l := range logs {
+		if tasks[l]&taskWriteback != 0 {
+			l.startWriteback()
+		}
+	}
 	m.writeAllPending(logs, tasks) // small files first: they are quick
 	for _, l := range logs {
 		if m.stopping() {

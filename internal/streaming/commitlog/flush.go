@@ -10,6 +10,20 @@ import (
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
+// writebackBytes is the step in which a segment goes to the disk between two flushes. Otherwise the
+// records of all logs wait in the page cache and leave in bursts. If memory is short, appends wait
+// for those.
+const writebackBytes = 4 << 20
+
+// startWriteback leaves out the end of the active segment, which the next append changes.
+func (l *Log) startWriteback() {
+	now, files := l.published.view(), l.location.files
+	if file, _ := files.hold(&now.active().log); file != nil { // a closed file is not worth opening
+		defer files.release(&now.active().log)
+		vfs.StartWriteback(file, now.activeSize-now.activeSize%writebackBytes)
+	}
+}
+
 // Flush makes everything appended so far durable. It moves the recovery point together with a
 // producer snapshot, and a restart after a crash begins at both.
 func (l *Log) Flush() error {

@@ -1,0 +1,11 @@
+package vfs
+
+import "golang.org/x/sys/unix"
+
+// StartWriteback asks the system to begin writing the first bytes of a file to the disk. It promises
+// nothing, and leaves the report of a failed write to the next Sync.
+func StartWriteback(file File, bytes int64) {
+	if os := file.OSFile(); os != nil && bytes > 0 {
+		_ = unix.SyncFileRange(int(os.Fd()), 0, bytes, unix.SYNC_FILE_RANGE_WRITE) // with a flag to wait, it would consume the report
+	}
+}

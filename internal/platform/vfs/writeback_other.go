@@ -1,0 +1,6 @@
+//go:build !linux
+
+package vfs
+
+// StartWriteback does nothing: here the system alone decides when it writes to the disk.
+func StartWriteback(File, int64) {}

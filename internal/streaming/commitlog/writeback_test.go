@@ -1,0 +1,48 @@
+package commitlog
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/record"
+)
+
+// countingOSFiles counts how often the system's own files are used, as vfs.StartWriteback does.
+type countingOSFiles struct {
+	vfs.FS
+	count int
+}
+
+type countingOSFile struct {
+	vfs.File
+	count *int
+}
+
+func (c *countingOSFiles) OpenFile(path string) (vfs.File, error) {
+	file, err := c.FS.OpenFile(path)
+	return countingOSFile{file, &c.count}, err
+}
+
+func (f countingOSFile) OSFile() *os.File { *f.count++; return f.File.OSFile() }
+
+func TestWritebackBeginsInStepsAndPromisesNothing(t *testing.T) {
+	files := &countingOSFiles{FS: vfs.OS()}
+	config := testConfig(files, t.TempDir())
+	config.Stepped = true
+	m := openManager(t, config)
+	l := openLog(t, m, DefaultLogConfig())
+	const perStep = 8
+	for i := 1; i <= 2*perStep; i++ {
+		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, strings.Repeat("x", writebackBytes/perStep)))
+		files.count = 0
+		m.Background()
+		if began, want := files.count > 0, i%perStep == 0; began != want {
+			t.Errorf("after batch %d: write-back began: %v", i, began)
+		}
+	}
+	if synced := l.SyncedOffset(); synced != 0 {
+		t.Errorf("the log is synced up to %d without an fsync", synced)
+	}
+}
