@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -18,6 +19,7 @@ type diskOptions struct {
 	cgroup string
 	volume int64 // MiB
 	pace   int
+	rate   int64 // MB/s
 }
 
 func diskCommand() *cobra.Command {
@@ -30,6 +32,7 @@ func diskCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&options.cgroup, "cgroup", "", "the folder of a cgroup with a memory limit, for the leader; without it, --volume must exceed the machine's memory")
 	cmd.Flags().Int64Var(&options.volume, "volume", 5120, "MiB that are written, read and copied")
+	cmd.Flags().Int64Var(&options.rate, "rate", 200, "MB/s at which the first half is written; the second is written at full speed")
 	cmd.Flags().IntVar(&options.pace, "pace", 1000, "records per second of the producer whose acknowledgements are timed")
 	options.register(cmd)
 	return cmd
@@ -71,7 +74,8 @@ func (o *diskOptions) measure(ctx context.Context, s *topicStream) (err error) {
 	if s.encoded, err = s.encode(); err != nil {
 		return err
 	}
-	const alone = 5 * time.Second
+	const alone = 3 * time.Second
+	half := o.volume << 20 / 2
 	for _, step := range []struct {
 		name  string
 		moves int64 // bytes
@@ -79,7 +83,8 @@ func (o *diskOptions) measure(ctx context.Context, s *topicStream) (err error) {
 	}{
 		{"warm-up", 0, lasting(alone)},
 		{"the producer alone", 0, lasting(alone)},
-		{"write at full speed", o.volume << 20, func() error { _, err := s.produceEncoded(ctx, o.volume<<20); return err }},
+		{"write steadily", half, func() error { return s.produceSteadily(ctx, half, o.rate*1e6) }},
+		{"write at full speed", half, func() error { _, err := s.produceEncoded(ctx, half); return err }},
 		{"read from the beginning", o.volume << 20, func() error { _, err := s.consume(ctx); return err }},
 		{"start a replica, until it is in sync", o.volume << 20, func() error { return errors.Join(follower.Start(ctx), s.awaitInSync(ctx, 2)) }},
 	} {
@@ -96,4 +101,16 @@ func (o *diskOptions) measure(ctx context.Context, s *topicStream) (err error) {
 		fmt.Printf("%-44s %8.0f %8.2f %32s\n", step.name, megabytesPerSecond(step.moves, wall), cpu.Seconds(), ms2(q.median)+"  "+ms2(q.p99)+"  "+ms2(q.p999))
 	}
 	return nil
+}
+
+// produceSteadily sends so many bytes a second, with a batch for each partition at a time.
+func (s *topicStream) produceSteadily(ctx context.Context, volume, rate int64) error {
+	return s.everyLeader(1, func(conn net.Conn, leader int32) (err error) {
+		frames, began := s.encoded.frames[leader], time.Now()
+		for done := int64(0); done < volume && err == nil; done += int64(len(frames)) * s.encoded.bytes {
+			time.Sleep(time.Until(began.Add(time.Duration(float64(done) / float64(rate) * float64(time.Second)))))
+			err = (&producing{inFlight: s.options.inFlight, total: int64(len(frames))}).run(ctx, conn, frames)
+		}
+		return err
+	})
 }

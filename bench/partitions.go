@@ -55,7 +55,8 @@ func partitions(ctx context.Context, options *partitionsOptions) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("the file system creates the empty files of %d replicas in %.2f s\n", sample, floor.Seconds())
+	fmt.Printf("the file system creates the empty files of %d replicas in %.2f s, so all in %.2f s\n",
+		sample, floor.Seconds(), floor.Seconds()*float64(options.count*options.replicas)/sample)
 	return r.each("partitions", func(dir string, program *fleet.Program) error {
 		fmt.Printf("\n%-60s %9s %9s\n", program.Name, "s", "CPU s")
 		err := partitionsOn(ctx, options, dir, program)
