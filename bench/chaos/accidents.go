@@ -30,7 +30,7 @@ var accidents = []*fault{
 		expected:    "The server copies everything from the others before it votes or joins an ISR.",
 	},
 	{
-		name: "lost-disks", title: "kill -9, and the disks of two coordinators are replaced by empty ones", scope: member, whyScope: onlyMembers, notAlone: "see the row above",
+		name: "lost-disks", title: "kill -9, and the disks of two coordinators are replaced by empty ones", scope: member, whyScope: onlyMembers, notAlone: "for a single server, see `lost-disk` and `old-disk`",
 		hold: killHold, strike: loseMajority, repair: beginAgain,
 		expected:    "The ensemble does not start by itself. An operator lets it begin with the state that is left (`coordinator new-ensemble`), which has everything that this member had acknowledged.",
 		losesZnodes: "Only the lost disks had these znodes",
@@ -41,7 +41,7 @@ var accidents = []*fault{
 		expected:    "A broker copies what it lacks from the others, and is not elected over them. The other coordinators refuse the older copy, and the operator replaces it by an empty directory.",
 	},
 	{
-		name: "old-ensemble", title: "all servers stop, and the coordinators return to an older copy of themselves", scope: member, whyScope: onlyMembers, notAlone: "see the row above",
+		name: "old-ensemble", title: "all servers stop, and the coordinators return to an older copy of themselves", scope: member, whyScope: onlyMembers, notAlone: "for a single server, see `lost-disk` and `old-disk`",
 		hold: killHold, before: backUpAll, strike: returnEnsemble, repair: startAll,
 		expected:    "Leader epochs, producer ids and broker epochs begin lower than on the brokers' disks. No record and no committed offset is lost; what was written to the coordinators after the copy is.",
 		losesZnodes: "The copy is older than these znodes",
