@@ -209,11 +209,7 @@ func TestLeadershipIsMovedAndGivenBack(t *testing.T) {
 	if left, err := admin.ListPartitionReassignments(ctx, nil); err != nil || len(left) != 0 {
 		t.Errorf("left: %+v, %v", left, err)
 	}
-	for deadline := time.Now().Add(20 * time.Second); c.brokers[2].replicas.Hosted(tp); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the removed replica is still there")
-		}
-	}
+	c.until("the removed replica is gone", func() bool { return !c.brokers[2].replicas.Hosted(tp) })
 }
 
 func TestDescribeClusterAndBrokers(t *testing.T) {

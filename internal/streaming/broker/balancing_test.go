@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -39,15 +38,10 @@ func (c *testCluster) awaitReplicas(topic string, want map[cluster.BrokerID]int)
 // awaitStored asks the ensemble until it has something. No event announces that to a test.
 func (c *testCluster) awaitStored(want string, read func(*registry.Registry) (any, error)) {
 	c.t.Helper()
-	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+	c.until("the ensemble has "+want, func() bool {
 		got, err := read(c.brokers[slices.Min(slices.Collect(maps.Keys(c.brokers)))].registry)
-		if err == nil && fmt.Sprint(got) == want {
-			return
-		}
-		if time.Since(began) > time.Minute {
-			c.t.Fatalf("the ensemble has %v, %v; want %s", got, err, want)
-		}
-	}
+		return err == nil && fmt.Sprint(got) == want
+	})
 }
 
 func TestCordonedBrokerGetsNoReplicas(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -68,9 +67,7 @@ func TestABrokerThatReturnsMayBeApaches(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	mixed := zkmode.NewMixedCluster(c.brokers[1].zk)
-	for mixed.Check() != nil {
-		time.Sleep(time.Millisecond)
-	}
+	c.until("the registrations are read", func() bool { return mixed.Check() == nil })
 	c.shutdown(2)
 	c.awaitAlive(1)
 	listener, err := net.Listen("tcp", "127.0.0.1:0") // so that the controller does not find it dead
@@ -159,9 +156,7 @@ func TestNothingOfKafka4NextToApacheBrokers(t *testing.T) {
 		t.Errorf("while Apache's broker is down: %v", kerr.ErrorForCode(response.ErrorCode))
 	}
 	late := zkmode.NewMixedCluster(c.brokers[1].zk)
-	for errors.Is(late.Check(), kerr.CoordinatorLoadInProgress) {
-		time.Sleep(time.Millisecond)
-	}
+	c.until("the registrations are read", func() bool { return !errors.Is(late.Check(), kerr.CoordinatorLoadInProgress) })
 	if _, ours := late.Features(); ours {
 		t.Error("a broker that has not seen Apache's offers the transactions of Kafka 4")
 	}

@@ -33,6 +33,13 @@ type pastCluster struct {
 
 func newPastCluster(t *testing.T, brokers int) *pastCluster {
 	log := &lockedBuffer{}
+	t.Cleanup(func() {
+		if t.Failed() {
+			log.mu.Lock()
+			defer log.mu.Unlock()
+			t.Log(log.b.String())
+		}
+	})
 	c := &pastCluster{
 		testCluster: &testCluster{
 			t: t, dir: t.TempDir(), brokers: map[int]*Broker{}, extra: map[string]string{"transaction.state.log.replication.factor": "1"},

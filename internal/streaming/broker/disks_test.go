@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -37,14 +36,6 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 			t.Fatalf("to %s: %v, want %v", dir, got, want)
 		}
 	}
-	poll := func(what string, done func() bool) {
-		t.Helper()
-		for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatal("waiting for " + what)
-			}
-		}
-	}
 	const throttle = "replica.alter.log.dirs.io.max.bytes.per.second"
 	set := func(name, value string) {
 		t.Helper()
@@ -52,7 +43,7 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 		if err != nil || answers[0].Err != nil {
 			t.Fatal(answers, err)
 		}
-		poll(name, func() bool { return b.dynamic.Layers().Dynamic[name] == value })
+		c.until(name, func() bool { return b.dynamic.Layers().Dynamic[name] == value })
 		b.applyRunning() // it may be about to
 	}
 	move("/nowhere", kerr.LogDirNotFound)
@@ -76,7 +67,7 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 		t.Fatalf("future %+v, current %+v: %v", future, current, err)
 	}
 	set(throttle, "1000000000")
-	poll("the move", func() bool { return b.logs.Get(tp).Dir() == first })
+	c.until("the move", func() bool { return b.logs.Get(tp).Dir() == first })
 	if read := c.client(kgo.ConsumeTopics("t")).PollFetches(t.Context()).Records(); len(read) != 1 || len(read[0].Value) != 500_000 {
 		t.Errorf("read %d records", len(read))
 	}

@@ -221,6 +221,16 @@ func (c *testCluster) await(what string, condition func(*metadata.Image) bool) {
 	}
 }
 
+// until waits for a condition that has no event.
+func (c *testCluster) until(what string, condition func() bool) {
+	c.t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			c.t.Fatalf("never: %s", what)
+		}
+	}
+}
+
 func (c *testCluster) awaitAlive(count int) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("%d brokers", count), func(image *metadata.Image) bool {

@@ -66,20 +66,12 @@ func TestOffsetsAreRepairedForKafka4(t *testing.T) {
 		t.Fatal("the records are not refused")
 	}
 	refused := func(id int) bool { return len(c.brokers[id].kafka4.Report(c.brokers[id].logs.All()).Unloadable) > 0 }
-	for deadline := time.Now().Add(time.Minute); !refused(1) || !refused(2); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the brokers do not report it")
-		}
-	}
+	c.until("the brokers report it", func() bool { return refused(1) && refused(2) })
 	c.shutdown(1)
 	c.shutdown(2)
 	c.start(1)
 	c.start(2)
-	for deadline := time.Now().Add(2 * time.Minute); !loads(1) || !loads(2); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("Kafka 4 can load the replicas: %v, %v", loads(1), loads(2))
-		}
-	}
+	c.until("Kafka 4 can load the replicas", func() bool { return loads(1) && loads(2) })
 	for _, id := range groups {
 		fetched, err := kadm.NewClient(c.client()).FetchOffsets(t.Context(), id)
 		if got, _ := fetched.Lookup("t", 0); err != nil || got.At != 42 {

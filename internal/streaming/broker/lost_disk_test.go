@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -77,16 +76,6 @@ func (c *pastCluster) electUncleanly(topic string) {
 	results, err := kadm.NewClient(c.client()).ElectLeaders(c.t.Context(), kadm.ElectLiveReplica, set)
 	if err = errors.Join(err, results[topic][0].Err); err != nil {
 		c.t.Fatal(err)
-	}
-}
-
-// until waits for a condition that has no event.
-func (c *pastCluster) until(what string, condition func() bool) {
-	c.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("never: %s\n%s", what, c.log.b.String())
-		}
 	}
 }
 
