@@ -673,8 +673,9 @@ func (c *checker) final() {
 		}
 	}
 	for _, cl := range w.clients {
-		if s := cl.sess; s != nil && !s.leaving && c.sessions[s.id] != nil && !c.sessions[s.id].live &&
-			cl.conn.attachedAt > 0 && cl.conn.attachedAt < w.config.duration {
+		s := cl.sess
+		ended := s != nil && !s.leaving && c.sessions[s.id] != nil && !c.sessions[s.id].live
+		if ended && cl.conn.attachedAt > 0 && cl.conn.attachedAt < w.config.duration {
 			w.Fail("ended-session-served", "%s is connected to %s with session %x, which has ended", cl.name, cl.conn.m.name, uint64(s.id))
 		}
 	}

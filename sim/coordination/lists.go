@@ -85,7 +85,8 @@ func (w *world) checkStep(index uint64, list memberList) {
 func (w *world) checkNewVoters(index uint64, list memberList) {
 	for _, id := range list.voters {
 		m := w.members[id-1]
-		if len(list.before) > 0 && !slices.Contains(list.before, id) && !m.disk.damaged && !m.disk.replaced && (!m.joined || m.copies()) {
+		added, lostState := len(list.before) > 0 && !slices.Contains(list.before, id), m.disk.damaged || m.disk.replaced
+		if added && !lostState && (!m.joined || m.copies()) {
 			w.Fail("vote-without-state", "the list of entry %d gives a vote to %s, which has not copied the state", index, m.name)
 		}
 	}

@@ -319,7 +319,8 @@ func (n *network) sendSnapshot(from, to *member, frame, file []byte, done func(e
 		travel = w.Between(time.Second, 3*time.Second) // the log grows by several snapshots
 	}
 	w.After(travel, func() {
-		if to.life != toLife || !to.up || n.isCut(from, to) || n.isCut(to, from) || !w.Calm && w.OneIn(8) {
+		gone, cut := to.life != toLife || !to.up, n.isCut(from, to) || n.isCut(to, from)
+		if gone || cut || !w.Calm && w.OneIn(8) {
 			answer(errSnapshotLost)
 			return
 		}
@@ -342,7 +343,8 @@ func (n *network) neededAgain(from, to *member) {
 	last, s := n.snapshots[key], n.streams[key]
 	backlog := n.w.Now()-to.disturbedAt < time.Second
 	list, _, _ := from.stepped.MemberList()
-	if leads && s != nil && !s.broken && last == (sentSnapshot{s, term, list}) && !backlog && from.stepped.Log().Bytes() < 60_000 {
+	repeated := s != nil && !s.broken && last == (sentSnapshot{s, term, list})
+	if leads && repeated && !backlog && from.stepped.Log().Bytes() < 60_000 {
 		n.w.Fail("snapshot-again", "%s needs another snapshot from %s, whose log has only %d bytes", to.name, from.name, from.stepped.Log().Bytes())
 	}
 }

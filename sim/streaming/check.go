@@ -406,8 +406,9 @@ func (c *checker) noteRecord(p *partitionTruth, b *broker, m *mirror, offset clu
 	}
 	// A follower cannot compare its log with what its leader has deleted. So it can keep records there
 	// that were never committed. After a kill, its log can start before them again.
-	if at := int(offset); at > 0 && at <= p.trimmed && m.entries[at-1].chain != p.ledger[at-1].chain &&
-		at < len(p.ledger) && p.ledger[at].epoch == epoch && p.ledger[at].value == value {
+	at := int(offset)
+	divergesBelowStart := at > 0 && at <= p.trimmed && m.entries[at-1].chain != p.ledger[at-1].chain
+	if divergesBelowStart && at < len(p.ledger) && p.ledger[at].epoch == epoch && p.ledger[at].value == value {
 		p.takeLedger(m, at)
 	}
 	before := uint64(14695981039346656037)
@@ -566,8 +567,8 @@ func (c *checker) noteCommitted(p *partitionTruth, b *broker, m *mirror, hw int)
 func (p *partitionTruth) better(b *broker, m *mirror, hw int) (*mirror, int) {
 	n, log := len(m.entries), p.logOf(b)
 	for _, other := range p.mirrors {
-		if other != nil && len(other.entries) >= hw && (n == 0 || other.entries[n-1].chain == m.entries[n-1].chain) &&
-			(log == nil || log.Failed() != nil || log.EpochForOffset(cluster.Offset(hw-1)) == other.entries[hw-1].epoch) {
+		extends := other != nil && len(other.entries) >= hw && (n == 0 || other.entries[n-1].chain == m.entries[n-1].chain)
+		if extends && (log == nil || log.Failed() != nil || log.EpochForOffset(cluster.Offset(hw-1)) == other.entries[hw-1].epoch) {
 			return other, hw
 		}
 	}

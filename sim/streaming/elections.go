@@ -53,7 +53,8 @@ func (c *checker) checkISR(p *partitionTruth, before, state *cluster.PartitionSt
 			c.w.Fail("state-node", "%v: %d of the ISR %v is not assigned %v", p, id, state.ISR, p.replicas)
 		}
 		leads := elected && id == state.Leader && !lostSince
-		if leads && b.corrupted && len(p.ledger) == 0 && before != nil && before.Leader < 0 && c.onlyDamagedRecords(p, b) {
+		wasLeaderless := before != nil && before.Leader < 0
+		if leads && wasLeaderless && b.corrupted && len(p.ledger) == 0 && c.onlyDamagedRecords(p, b) {
 			c.w.Stop(endDamage)
 		}
 		if !p.holds(id) && !b.corrupted && (leads || !b.lostData) {

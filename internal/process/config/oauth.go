@@ -43,8 +43,12 @@ func (s *settings) oauthOf(listener string, options map[string]string) authentic
 // schemeOf returns file, http or https, or "" if an address is none of these.
 func schemeOf(address string) string {
 	parsed, err := url.Parse(address)
-	if err != nil || parsed.Scheme == "file" && parsed.Path == "" || parsed.Scheme != "file" && parsed.Host == "" ||
-		!slices.Contains([]string{"file", "http", "https"}, parsed.Scheme) {
+	if err != nil {
+		return ""
+	}
+	isFile := parsed.Scheme == "file" && parsed.Path != ""
+	isWeb := (parsed.Scheme == "http" || parsed.Scheme == "https") && parsed.Host != ""
+	if !isFile && !isWeb {
 		return ""
 	}
 	return parsed.Scheme

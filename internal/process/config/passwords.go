@@ -83,8 +83,9 @@ func decryptPassword(stored, secret string) (string, error) {
 		return value
 	}
 	digest, vector, data := keyFactories[fields["keyFactoryAlgorithm"]], binary("initializationVector"), binary("encryptedPassword")
-	if digest == nil || fields["cipherAlgorithm"] != passwordCipher || number("iterations") > iterationsMax || number("keyLength") > 256 ||
-		len(vector) != aes.BlockSize || len(data) == 0 || len(data)%aes.BlockSize != 0 {
+	supported := digest != nil && fields["cipherAlgorithm"] == passwordCipher && number("iterations") <= iterationsMax && number("keyLength") <= 256
+	wholeBlocks := len(vector) == aes.BlockSize && len(data) > 0 && len(data)%aes.BlockSize == 0
+	if !supported || !wholeBlocks {
 		return "", errors.New("it is not encrypted with PBKDF2 and " + passwordCipher)
 	}
 	block, err := passwordKey(digest, secret, binary("salt"), number("iterations"), number("keyLength"))

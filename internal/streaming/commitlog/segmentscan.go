@@ -101,8 +101,8 @@ func resync(reader *batchReader, from int64, expected, end cluster.Offset) (int6
 		}
 		header := record.Batch(data)
 		size, err := record.PeekSize(header)
-		if err != nil || header.Magic() != record.CurrentMagic || int64(size) > reader.limit-position || size < record.HeaderSize ||
-			header.BaseOffset() < expected || header.CheckHeader() != nil || header.LastOffset() >= end {
+		framed := err == nil && header.Magic() == record.CurrentMagic && size >= record.HeaderSize && int64(size) <= reader.limit-position
+		if !framed || header.BaseOffset() < expected || header.CheckHeader() != nil || header.LastOffset() >= end {
 			continue
 		}
 		if _, _, err := reader.check(position); err == nil {
@@ -178,10 +178,12 @@ func findMisplacedEpoch(batches []scannedBatch, preceding, following cluster.Lea
 			after = batches[i+1].epoch
 		}
 		flipped = oneBitFrom(epoch, before) || oneBitFrom(epoch, after) || oneBitFrom(epoch, known)
-		if before <= after && (epoch < before || epoch > after) {
+		outside := epoch < before || epoch > after
+		if before <= after && outside {
 			return i, flipped, fmt.Errorf("leader epoch %d between %d and %d", epoch, before, after)
 		}
-		if epoch != cluster.NoLeaderEpoch && epoch != known && epoch != before && epoch != after && known != cluster.NoLeaderEpoch && (agreeing > 0 || epoch < before || epoch > after) {
+		contradicted := epoch != known && epoch != cluster.NoLeaderEpoch && known != cluster.NoLeaderEpoch
+		if contradicted && epoch != before && epoch != after && (agreeing > 0 || outside) {
 			return i, flipped, fmt.Errorf("leader epoch %d where the checkpoint knows %d", epoch, known)
 		}
 	}

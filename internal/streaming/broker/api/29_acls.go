@@ -99,9 +99,10 @@ func filterOf(
 	principal, host *string, operation kmsg.ACLOperation, permission kmsg.ACLPermissionType,
 ) (acl.Filter, error) {
 	filter := acl.Filter{Type: acl.PatternType(pattern), Name: name, Principal: principal, Host: host}
-	if kind < kmsg.ACLResourceTypeAny || kind > kmsg.ACLResourceTypeUser || filter.Type < acl.AnyPattern || filter.Type > acl.Prefixed ||
-		operation < kmsg.ACLOperationAny || access.Operation(operation) > access.TwoPhaseCommit ||
-		permission < kmsg.ACLPermissionTypeAny || permission > kmsg.ACLPermissionTypeAllow {
+	knownResource := kind >= kmsg.ACLResourceTypeAny && kind <= kmsg.ACLResourceTypeUser && filter.Type >= acl.AnyPattern && filter.Type <= acl.Prefixed
+	knownOperation := operation >= kmsg.ACLOperationAny && access.Operation(operation) <= access.TwoPhaseCommit
+	knownPermission := permission >= kmsg.ACLPermissionTypeAny && permission <= kmsg.ACLPermissionTypeAllow
+	if !knownResource || !knownOperation || !knownPermission {
 		return filter, refusal.New(kerr.InvalidRequest, "The filter has an unknown resource type, pattern type, operation or permission type")
 	}
 	if kind != kmsg.ACLResourceTypeAny {
