@@ -58,6 +58,16 @@ const EpochBeginTimestamp = -1001
 // TransactionsTopic has the state of the transaction coordinators.
 const TransactionsTopic = "__transaction_state"
 
+// Tagged returns the value of a tagged field that kmsg does not know, and whether the field is there.
+func Tagged(tags interface{ Each(func(uint32, []byte)) }, tag uint32) (value []byte, found bool) {
+	tags.Each(func(other uint32, content []byte) {
+		if other == tag {
+			value, found = content, true
+		}
+	})
+	return value, found
+}
+
 // OtherTopicIDTag is a tagged field of a partition in understudy's DescribeLogDirs responses: the topic
 // id in the partition's directory, if the cluster's topic has another one.
 const OtherTopicIDTag = 10001

@@ -43,13 +43,9 @@ func (t LogTail) Encode() []byte {
 }
 
 // LogTailIn returns the tail among the tagged fields of an answer, or an empty one.
-func LogTailIn(tags interface{ Each(func(uint32, []byte)) }) (t LogTail) {
-	tags.Each(func(tag uint32, value []byte) {
-		if tag == LogTailTag {
-			t = DecodeLogTail(value)
-		}
-	})
-	return t
+func LogTailIn(tags interface{ Each(func(uint32, []byte)) }) LogTail {
+	value, _ := Tagged(tags, LogTailTag)
+	return DecodeLogTail(value)
 }
 
 // DecodeLogTail returns a tail without committed records if data has another format.

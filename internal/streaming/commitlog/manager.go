@@ -16,6 +16,7 @@ import (
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
+	"understudy/internal/streaming/topics"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
@@ -260,7 +261,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if m.mu.closed {
 		return nil, fmt.Errorf("commitlog: create %s: the logs are closed: %w", tp, kerr.KafkaStorageError)
 	}
-	if !logdir.LegalTopic(tp.Topic) || tp.Partition < 0 {
+	if topics.ValidateName(tp.Topic) != nil || tp.Partition < 0 {
 		return nil, fmt.Errorf("commitlog: %s is not a valid partition name: %w", tp, kerr.InvalidTopicException)
 	}
 	best, err := m.dirs.Choose(tp, isNew, m.mu.preferred[tp])

@@ -3,6 +3,8 @@ package metadata
 import (
 	"strings"
 
+	"understudy/internal/streaming/cluster"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -39,23 +41,19 @@ func MarkEverything(request *kmsg.UpdateMetadataRequest, unsettled []string) {
 // Marked reports whether the controller says when it has announced everything.
 func Marked(request *kmsg.UpdateMetadataRequest) bool { return typeOf(request) != 0 }
 
-func typeOf(request *kmsg.UpdateMetadataRequest) (kind byte) {
-	request.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == typeTag && len(value) == 1 {
-			kind = value[0]
-		}
-	})
-	return kind
+func typeOf(request *kmsg.UpdateMetadataRequest) byte {
+	if value, _ := cluster.Tagged(&request.UnknownTags, typeTag); len(value) == 1 {
+		return value[0]
+	}
+	return 0
 }
 
 func unsettledOf(request *kmsg.UpdateMetadataRequest) map[string]bool {
 	topics := map[string]bool{}
-	request.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == unsettledTag {
-			for name := range strings.SplitSeq(string(value), nameSeparator) {
-				topics[name] = true
-			}
+	if value, found := cluster.Tagged(&request.UnknownTags, unsettledTag); found {
+		for name := range strings.SplitSeq(string(value), nameSeparator) {
+			topics[name] = true
 		}
-	})
+	}
 	return topics
 }

@@ -72,11 +72,9 @@ func (m *Manager) isOfOtherTopic(topic *kmsg.StopReplicaRequestTopic, number int
 	if log == nil || log.TopicID().IsZero() || m.partitions.get(tp) != nil {
 		return false
 	}
-	topic.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == cluster.StoppedTopicIDTag && len(value) == len(cluster.TopicID{}) {
-			other = !cluster.TopicID(value).IsZero() && cluster.TopicID(value) != log.TopicID()
-		}
-	})
+	if value, _ := cluster.Tagged(&topic.UnknownTags, cluster.StoppedTopicIDTag); len(value) == len(cluster.TopicID{}) {
+		other = !cluster.TopicID(value).IsZero() && cluster.TopicID(value) != log.TopicID()
+	}
 	if other {
 		m.logger.Warn("replica not deleted: it is of another topic with the same name", "folder", log.Path(), "topicID", log.TopicID())
 	}

@@ -99,7 +99,7 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 	request.OnClose(cancel)
 }
 
-// mergeFetched: see merged.
+// mergeFetched joins the entries of a topic or a partition that a request names several times.
 func mergeFetched(topics []kmsg.FetchRequestTopic) []kmsg.FetchRequestTopic {
 	return merged(topics, func(topic *kmsg.FetchRequestTopic) (topicKey, *[]kmsg.FetchRequestTopicPartition) {
 		return topicKey{topic.Topic, topic.TopicID}, &topic.Partitions

@@ -33,8 +33,7 @@ func (h *partitionHandlers) handleDescribeLogDirs(request *wire.Request) {
 			}
 		}
 	}
-	withSpace := false
-	body.UnknownTags.Each(func(tag uint32, _ []byte) { withSpace = withSpace || tag == cluster.DiskSpaceTag })
+	_, withSpace := cluster.Tagged(&body.UnknownTags, cluster.DiskSpaceTag)
 	go func() { // it asks the file system
 		response := respond[*kmsg.DescribeLogDirsResponse](request)
 		replicas := h.describeReplicas(wanted)

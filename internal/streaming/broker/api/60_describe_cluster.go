@@ -53,11 +53,9 @@ func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
 		broker.NodeID, broker.Host, broker.Port, broker.Rack = int32(known.ID), endpoint.Host, endpoint.Port, rackOrNil(known.Rack)
 		response.Brokers = append(response.Brokers, broker)
 	}
-	body.UnknownTags.Each(func(tag uint32, _ []byte) {
-		if tag == cluster.Kafka4Tag && h.may(request, access.Describe, access.Cluster) == nil {
-			report, _ := json.Marshal(h.kafka4.Report(h.logs.All())) // it has only numbers and strings
-			response.UnknownTags.Set(tag, report)
-		}
-	})
+	if _, asked := cluster.Tagged(&body.UnknownTags, cluster.Kafka4Tag); asked && h.may(request, access.Describe, access.Cluster) == nil {
+		report, _ := json.Marshal(h.kafka4.Report(h.logs.All())) // it has only numbers and strings
+		response.UnknownTags.Set(cluster.Kafka4Tag, report)
+	}
 	request.Reply(response)
 }

@@ -73,11 +73,9 @@ func (f *ForgottenLogs) ask(ctx context.Context, broker cluster.BrokerID, topic 
 	for _, dir := range response.Dirs {
 		for _, found := range dir.Topics {
 			for _, partition := range found.Partitions {
-				partition.UnknownTags.Each(func(tag uint32, value []byte) {
-					if tag == cluster.UnknownTopicIDTag && len(value) == len(cluster.TopicID{}) {
-						ids = append(ids, cluster.TopicID(value))
-					}
-				})
+				if value, _ := cluster.Tagged(&partition.UnknownTags, cluster.UnknownTopicIDTag); len(value) == len(cluster.TopicID{}) {
+					ids = append(ids, cluster.TopicID(value))
+				}
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/topics"
 )
 
 // The names in a log directory, as Kafka has them (LogManager, LocalLog).
@@ -62,20 +63,10 @@ func parseDirName(name string) (cluster.TopicPartition, dirKind) {
 		return cluster.TopicPartition{}, dirForeign
 	}
 	partition, err := strconv.ParseUint(name[dash+1:], 10, 31)
-	if err != nil || !LegalTopic(name[:dash]) {
+	if err != nil || topics.ValidateName(name[:dash]) != nil {
 		return cluster.TopicPartition{}, dirForeign
 	}
 	return cluster.TopicPartition{Topic: name[:dash], Partition: int32(partition)}, dirPartition
-}
-
-const topicNameLengthMax = 249
-
-// topicPattern has no {1,249}: compiling that takes 1 ms of each start of the program, also of its
-// command-line tools.
-var topicPattern = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)
-
-func LegalTopic(name string) bool {
-	return len(name) <= topicNameLengthMax && topicPattern.MatchString(name) && name != "." && name != ".."
 }
 
 const dirNameLengthMax = 255
