@@ -6,7 +6,7 @@ import (
 	"understudy/internal/coordination/ensemble/transport"
 )
 
-// A member can have a leader and answer pings, and still be of no use while the others go on: its disk does not
+// A member can have a leader and answer pings, and still be of no use while the others continue: its disk does not
 // store what they have committed, or the network lets it hear the leader but not reach it. Such a member is stalled.
 // Clients with fast expiry learn that from their pings, and move. A trouble that all members share is no stall,
 // because no move would help.

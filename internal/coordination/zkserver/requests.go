@@ -75,7 +75,7 @@ func (c *conn) dispatch() error {
 }
 
 // refusesForRoom reports whether the current write is refused, so that full disks do not stop the ensemble. Deletions
-// go on, and so do the writes of sessions with fast expiry: brokers need them to replace leaders.
+// continue, and so do the writes of sessions with fast expiry: brokers need them to replace leaders.
 func (c *conn) refusesForRoom() bool {
 	r := &c.current
 	if !c.server.member.LacksRoom() || c.mu.graceMs > 0 || znode.OnlyDeletes(r.op, r.body) { // graceMs is set once, before

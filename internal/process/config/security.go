@@ -132,7 +132,7 @@ func ClientTLS(properties map[string]string, t *keystore.TLS) error {
 	return s.problems.err()
 }
 
-// contextVersions returns the versions for the name of a Java SSLContext; none stands for all.
+// contextVersions returns the versions for the name of a Java SSLContext; an empty result means all.
 func contextVersions(name string) []string {
 	for _, version := range []string{"TLSv1.2", "TLSv1.3"} {
 		if strings.EqualFold(name, version) {

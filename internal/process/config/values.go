@@ -50,7 +50,7 @@ func (s *settings) int16(name string) int16 { return int16(s.whole(name)) }
 // ms returns a key in milliseconds as a duration.
 func (s *settings) ms(name string) time.Duration { return duration(s.whole(name), time.Millisecond) }
 
-// forever stands for all longer times. It can be added to the present time and to another duration
+// forever replaces all longer times. It can be added to the present time and to another duration
 // without an overflow.
 const forever = 100 * 365 * 24 * time.Hour
 

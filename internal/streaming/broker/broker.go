@@ -330,12 +330,12 @@ func (b *Broker) startTokens(ctx context.Context) error {
 
 // startHandlers connects the handlers of requests with the other parts.
 func (b *Broker) startHandlers() {
-	forgotten := &zkmode.ForgottenLogs{Broker: b.zk, Network: b.outside.Network, Brokers: func() []cluster.Broker { return b.witness.Brokers() }}
+	orphaned := &zkmode.OrphanedLogs{Broker: b.zk, Network: b.outside.Network, Brokers: func() []cluster.Broker { return b.witness.Brokers() }}
 	mode := api.Mode{
 		Store: zkmode.Store{Registry: b.registry}, Tokens: b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
 		Mixed:      zkmode.NewMixedCluster(b.zk),
-		AutoCreate: zkmode.NewAutoCreator(b.zk, b.sizes, forgotten).Create,
-		NewTopicID: forgotten.NewTopicID,
+		AutoCreate: zkmode.NewAutoCreator(b.zk, b.sizes, orphaned).Create,
+		NewTopicID: orphaned.NewTopicID,
 		ListTopics: (&zkmode.TopicListing{Broker: b.zk, Groups: b.groups}).Begin,
 	}
 	if b.authorizer != nil {

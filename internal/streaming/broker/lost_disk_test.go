@@ -203,7 +203,7 @@ func TestLeftoverFolderIsNoRestore(t *testing.T) {
 		}
 	}
 	leave(cluster.TopicPartition{Topic: "t", Partition: 1}, old)
-	if b := c.startUpToRegistration(1).session.Self(); b.EpochFloor == 0 || !slices.Contains(b.ForgottenTopics, old) {
+	if b := c.startUpToRegistration(1).session.Self(); b.EpochFloor == 0 || !slices.Contains(b.OrphanedTopics, old) {
 		t.Error("a forgotten partition of a known topic is not reported")
 	}
 }

@@ -164,8 +164,8 @@ func TestDeletedTopicIsNotForgotten(t *testing.T) {
 	c.stopAll()
 	c.restore(backup)
 	c.startAll()
-	if self := c.brokers[1].session.Self(); len(self.ForgottenTopics) != 1 || self.HasForgotten(deleted) {
-		t.Errorf("forgotten: %v, deleted: %v", self.ForgottenTopics, deleted)
+	if self := c.brokers[1].session.Self(); len(self.OrphanedTopics) != 1 || self.HasOrphaned(deleted) {
+		t.Errorf("forgotten: %v, deleted: %v", self.OrphanedTopics, deleted)
 	}
 }
 

@@ -154,9 +154,9 @@ type Broker struct {
 	// backup or a lost ensemble. Then the logs have leader epochs below it that the ensemble does not
 	// know of.
 	EpochFloor LeaderEpoch
-	// ForgottenTopics are then the topics of which the broker has partitions that the ensemble does not
+	// OrphanedTopics are then the topics of which the broker has partitions that the ensemble does not
 	// know. The zero id represents any topic.
-	ForgottenTopics []TopicID
+	OrphanedTopics []TopicID
 	// UnassignedLogs are the logs with records that the broker had at its start, of partitions that were
 	// assigned to other brokers only.
 	UnassignedLogs []UnassignedLog
@@ -173,9 +173,9 @@ type UnassignedLog struct {
 	End       Offset
 }
 
-// HasForgotten reports whether a topic is among ForgottenTopics.
-func (b *Broker) HasForgotten(id TopicID) bool {
-	return slices.Contains(b.ForgottenTopics, id) || slices.Contains(b.ForgottenTopics, TopicID{})
+// HasOrphaned reports whether a topic is among OrphanedTopics.
+func (b *Broker) HasOrphaned(id TopicID) bool {
+	return slices.Contains(b.OrphanedTopics, id) || slices.Contains(b.OrphanedTopics, TopicID{})
 }
 
 // EpochReserve is how many leader epochs are left out above those that the logs show. Replicas that

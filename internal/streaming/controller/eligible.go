@@ -35,7 +35,7 @@ func (m *model) aboveFloor(epoch cluster.LeaderEpoch) cluster.LeaderEpoch {
 // mayHaveLogs reports whether brokers have reported folders that may belong to a new partition.
 func (m *model) mayHaveLogs(p *partition) bool {
 	for _, b := range m.brokers {
-		if b.HasForgotten(p.topic.id) {
+		if b.HasOrphaned(p.topic.id) {
 			return true
 		}
 	}

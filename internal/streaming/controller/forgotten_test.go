@@ -13,7 +13,7 @@ import (
 
 // remembers registers a broker whose logs have leader epochs that the ensemble has forgotten.
 func (w *world) remembers(id cluster.BrokerID, below cluster.LeaderEpoch, topics ...cluster.TopicID) {
-	w.registerOurs(cluster.Broker{ID: id, EpochFloor: below, ForgottenTopics: topics})
+	w.registerOurs(cluster.Broker{ID: id, EpochFloor: below, OrphanedTopics: topics})
 }
 
 func (w *world) addState(topic string, state *cluster.PartitionState) {

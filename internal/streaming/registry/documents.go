@@ -76,12 +76,12 @@ type brokerDocument struct {
 type brokerExtension struct {
 	// UncleanStop marks a broker of understudy, whatever its value. It is written as true, so that the
 	// controllers of earlier versions compare the logs after every restart, too.
-	UncleanStop     *bool               `json:"unclean_stop,omitempty"`
-	FirstEpoch      cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
-	EpochFloor      cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
-	ForgottenTopics []string            `json:"forgotten_topic_ids,omitempty"`
-	LacksRecords    bool                `json:"lacks_records,omitempty"`
-	UnassignedLogs  []unassignedLog     `json:"unassigned_logs,omitempty"`
+	UncleanStop    *bool               `json:"unclean_stop,omitempty"`
+	FirstEpoch     cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
+	EpochFloor     cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
+	OrphanedTopics []string            `json:"forgotten_topic_ids,omitempty"`
+	LacksRecords   bool                `json:"lacks_records,omitempty"`
+	UnassignedLogs []unassignedLog     `json:"unassigned_logs,omitempty"`
 }
 
 type unassignedLog struct {
@@ -112,7 +112,7 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 		doc.Rack = &broker.Rack
 	}
 	doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords = broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords
-	doc.ForgottenTopics = formatTopicIDs(broker.ForgottenTopics)
+	doc.OrphanedTopics = formatTopicIDs(broker.OrphanedTopics)
 	for _, l := range broker.UnassignedLogs {
 		doc.UnassignedLogs = append(doc.UnassignedLogs, unassignedLog{l.Topic.String(), l.Partition, l.Epoch, l.End})
 	}
@@ -163,7 +163,7 @@ func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 	}
 	broker.Rack, broker.Ours = doc.Rack, doc.UncleanStop != nil
 	broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords = doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords
-	if err := parseTopicIDs(&broker.ForgottenTopics, doc.ForgottenTopics); err != nil {
+	if err := parseTopicIDs(&broker.OrphanedTopics, doc.OrphanedTopics); err != nil {
 		return broker, malformed(what, data, err)
 	}
 	for _, l := range doc.UnassignedLogs {

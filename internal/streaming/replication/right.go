@@ -224,7 +224,7 @@ func (m *Manager) tickOnce(state *tickState) {
 	}
 }
 
-// dropPause is the time between two searches for the partitions of silent followers. They go on during a long
+// dropPause is the time between two searches for the partitions of silent followers. They continue during a long
 // silence, because an idle partition keeps such a follower until it is written to.
 func (m *Manager) dropPause(recently bool) time.Duration {
 	pause := time.Duration(len(m.partitions.all())) * dropPausePerPartition

@@ -50,7 +50,7 @@ func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
 	exists := func(l *commitlog.Log) bool { _, found := known[l.TopicPartition().Topic]; return found }
 	older := unbound && len(logs) > 0 && !slices.ContainsFunc(logs, exists) || k.ensembleIsOlder(logs, known, states, clock)
 	if older {
-		k.epochFloor, k.forgottenTopics = latestEpoch(logs)+1, unknownTopics(logs, known, clock)
+		k.epochFloor, k.orphanedTopics = latestEpoch(logs)+1, unknownTopics(logs, known, clock)
 		k.logger.Warn("the data of ZooKeeper are older than this broker's logs; leader epochs and producer ids continue above those in the logs",
 			"leaderEpochsBelow", k.epochFloor)
 	}
@@ -111,7 +111,7 @@ func isOther(known map[string]registry.TopicAssignment, l *commitlog.Log) bool {
 // unknownTopicsMax keeps a registration far below the size that a znode can have.
 const unknownTopicsMax = 10_000
 
-// unknownTopics returns cluster.Broker.ForgottenTopics.
+// unknownTopics returns cluster.Broker.OrphanedTopics.
 func unknownTopics(logs []*commitlog.Log, known map[string]registry.TopicAssignment, clock registry.TopicClock) (ids []cluster.TopicID) {
 	for _, l := range logs {
 		_, exists := known[l.TopicPartition().Topic].Partitions[l.TopicPartition().Partition]

@@ -121,7 +121,7 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 // Self returns the next registration, without its endpoints.
 func (k *Keeper) Self() cluster.Broker {
 	return cluster.Broker{
-		ID: k.id, Rack: k.config.Rack, Ours: true, FirstEpoch: k.firstEpoch, EpochFloor: k.epochFloor, ForgottenTopics: k.forgottenTopics,
+		ID: k.id, Rack: k.config.Rack, Ours: true, FirstEpoch: k.firstEpoch, EpochFloor: k.epochFloor, OrphanedTopics: k.orphanedTopics,
 		UnassignedLogs: k.unassignedLogs, LacksRecords: k.lacksRecords,
 	}
 }

@@ -35,11 +35,11 @@ type Keeper struct {
 	logger    *slog.Logger
 	epoch     atomic.Int64 // cluster.BrokerEpoch of the present registration
 	// These are for the registration; see cluster.Broker. Only Register uses firstEpoch.
-	firstEpoch      cluster.BrokerEpoch
-	epochFloor      cluster.LeaderEpoch
-	forgottenTopics []cluster.TopicID
-	lacksRecords    bool
-	unassignedLogs  []cluster.UnassignedLog
+	firstEpoch     cluster.BrokerEpoch
+	epochFloor     cluster.LeaderEpoch
+	orphanedTopics []cluster.TopicID
+	lacksRecords   bool
+	unassignedLogs []cluster.UnassignedLog
 
 	registry *registry.Registry
 	endpoint *keystore.Endpoint // nil: connections to the ensemble have no TLS

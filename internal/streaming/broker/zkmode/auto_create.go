@@ -35,7 +35,7 @@ const (
 type AutoCreator struct {
 	*Broker
 	sizes   TopicSizes
-	logs    *ForgottenLogs
+	logs    *OrphanedLogs
 	refused sync.Map // the names of topics with forgotten logs
 	mu      struct {
 		sync.Mutex
@@ -51,7 +51,7 @@ type creation struct {
 }
 
 // NewAutoCreator returns an AutoCreator.
-func NewAutoCreator(b *Broker, sizes TopicSizes, logs *ForgottenLogs) *AutoCreator {
+func NewAutoCreator(b *Broker, sizes TopicSizes, logs *OrphanedLogs) *AutoCreator {
 	a := &AutoCreator{Broker: b, sizes: sizes, logs: logs}
 	a.mu.inFlight = map[string]*creation{}
 	return a

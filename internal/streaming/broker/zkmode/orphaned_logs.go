@@ -11,16 +11,16 @@ import (
 	"understudy/internal/streaming/refusal"
 )
 
-// ForgottenLogs finds the logs of topics that the ensemble has forgotten, after it was lost or restored. A topic
+// OrphanedLogs finds the logs of topics that the ensemble has forgotten, after it was lost or restored. A topic
 // that is created again gets their id, and with it their records.
-type ForgottenLogs struct {
+type OrphanedLogs struct {
 	*Broker
 	Network peers.Network
 	Brokers func() []cluster.Broker // the registrations
 }
 
 // NewTopicID returns the id for a topic that is about to be created.
-func (f *ForgottenLogs) NewTopicID(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error) {
+func (f *OrphanedLogs) NewTopicID(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error) {
 	id, err := f.find(ctx, topic, partitions)
 	if err != nil {
 		return id, err
@@ -32,16 +32,16 @@ func (f *ForgottenLogs) NewTopicID(ctx context.Context, topic string, partitions
 	return id, nil
 }
 
-func (f *ForgottenLogs) unusedID(ctx context.Context) (cluster.TopicID, error) {
+func (f *OrphanedLogs) unusedID(ctx context.Context) (cluster.TopicID, error) {
 	clock, err := f.Registry.TopicClock(ctx)
 	return clock.NewID(), err
 }
 
 // find returns the id that most forgotten logs of the topic's first partitions have, or the zero id.
-func (f *ForgottenLogs) find(ctx context.Context, topic string, partitions int32) (most cluster.TopicID, err error) {
+func (f *OrphanedLogs) find(ctx context.Context, topic string, partitions int32) (most cluster.TopicID, err error) {
 	counts := map[cluster.TopicID]int{}
 	for _, b := range f.Brokers() {
-		if len(b.ForgottenTopics) == 0 {
+		if len(b.OrphanedTopics) == 0 {
 			continue
 		}
 		ids, err := f.ask(ctx, b.ID, topic, partitions)
@@ -49,7 +49,7 @@ func (f *ForgottenLogs) find(ctx context.Context, topic string, partitions int32
 			return most, refusal.New(kerr.BrokerNotAvailable, "Broker %d may have records of this topic, and does not answer: %v.", b.ID, err)
 		}
 		for _, id := range ids {
-			if !b.HasForgotten(id) { // the topic was deleted
+			if !b.HasOrphaned(id) { // the topic was deleted
 				continue
 			}
 			if counts[id]++; counts[id] > counts[most] {
@@ -60,7 +60,7 @@ func (f *ForgottenLogs) find(ctx context.Context, topic string, partitions int32
 	return most, nil
 }
 
-func (f *ForgottenLogs) ask(ctx context.Context, broker cluster.BrokerID, topic string, partitions int32) (ids []cluster.TopicID, err error) {
+func (f *OrphanedLogs) ask(ctx context.Context, broker cluster.BrokerID, topic string, partitions int32) (ids []cluster.TopicID, err error) {
 	asked := kmsg.DescribeLogDirsRequestTopic{Topic: topic}
 	for number := range partitions {
 		asked.Partitions = append(asked.Partitions, number)
