@@ -83,11 +83,20 @@ func newPrincipalRule(pattern, replacement, change string) (principalRule, error
 }
 
 // numberGroups removes the names of groups from a pattern, and returns their numbers. Java counts all
-// groups together, and package regexp2 those with a name after the others.
+// groups together, and package regexp2 those with a name after the others. It also translates Java's names of classes.
 func numberGroups(pattern string) (string, map[string]int) {
 	var out strings.Builder
 	names, groups, class := map[string]int{}, 0, false
 	for i := 0; i < len(pattern); i++ {
+		if posix := posixClass.FindStringSubmatch(pattern[i:]); posix != nil {
+			named := "[:" + strings.ToLower(posix[1]) + ":]"
+			if !class {
+				named = "[" + named + "]"
+			}
+			out.WriteString(named)
+			i += len(posix[0]) - 1
+			continue
+		}
 		out.WriteByte(pattern[i])
 		switch pattern[i] {
 		case '\\':
@@ -114,7 +123,10 @@ func numberGroups(pattern string) (string, map[string]int) {
 	return out.String(), names
 }
 
-var groupName = regexp.MustCompile(`^\?<([a-zA-Z][a-zA-Z0-9]*)>`)
+var (
+	groupName  = regexp.MustCompile(`^\?<([a-zA-Z][a-zA-Z0-9]*)>`)
+	posixClass = regexp.MustCompile(`^\\p\{(Alnum|Alpha|ASCII|Blank|Cntrl|Digit|Graph|Lower|Print|Punct|Space|Upper|XDigit)\}`)
+)
 
 // Apply returns the name for a subject.
 func (rules PrincipalRules) Apply(subject string) (string, error) {

@@ -17,6 +17,7 @@ func TestPrincipalRules(t *testing.T) {
 		{`RULE:^CN=(?!service)(.*)$/$1/,RULE:^CN=(\w+).*$/other-$1/`, subject, "other-serviceUser"},
 		{`RULE:^CN=(?<who>\w+),OU=(\w+).*$/${who}+$2+$1/`, subject, "serviceUser+ServiceUsers+serviceUser"},
 		{`RULE:^CN=(\w+).*$/$12$5/`, subject, "serviceUser2$5"},
+		{`RULE:^CN=(\p{Lower}+)([\p{Alnum}.]*),.*$/$2$1/`, subject, "Userservice"},
 		{`RULE:(.*)/<$1>/`, "CN=a", "<CN=a><>"}, // the end matches, too
 	} {
 		rules, err := ParsePrincipalRules(test.rules)

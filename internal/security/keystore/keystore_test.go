@@ -149,3 +149,10 @@ func TestProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestBlockInAComment(t *testing.T) {
+	blocks, err := pemBlocks([]byte("# -----BEGIN OLD-----\n# AAAA\n# -----END OLD-----\n-----BEGIN NEW-----\nAAAA\n-----END NEW-----\n"))
+	if err != nil || len(blocks) != 1 || blocks[0].Type != "NEW" {
+		t.Errorf("got %v, %v", blocks, err)
+	}
+}

@@ -17,12 +17,16 @@ import (
 // pemForm is a block of a PEM text. In a properties file, all of it can be in one line (KIP-651).
 var pemForm = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----\s*((?:[\w-]+:[^\r\n]*\s+)*)([A-Za-z0-9+/=\s]*)-----END ([A-Z0-9 ]+)-----`)
 
+// pemComment begins a block that is commented out, such as an authority that is no longer trusted.
+var pemComment = regexp.MustCompile(`(?m)^[ \t]*#[# \t]*-----BEGIN [A-Z0-9 ]+-----\r?$`)
+
 var pemBegin = []byte("-----BEGIN ")
 
 func isPEM(data []byte) bool { return bytes.Contains(data, pemBegin) }
 
 // pemBlocks returns all blocks of a text. A damaged one is an error.
 func pemBlocks(data []byte) ([]*pem.Block, error) {
+	data = pemComment.ReplaceAll(data, nil)
 	var blocks []*pem.Block
 	for _, form := range pemForm.FindAllSubmatch(data, -1) {
 		block := &pem.Block{Type: string(form[1]), Headers: map[string]string{}}
