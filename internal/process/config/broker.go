@@ -182,10 +182,17 @@ func ParseBroker(values map[string]string, strict bool) (*Broker, []Warning, err
 	return b, s.warnings, s.err()
 }
 
+// withUnderscore repairs the names of two listeners, whose underscore the images turn into a dot.
+var withUnderscore = strings.NewReplacer("listener.name.sasl.ssl.", "listener.name.sasl_ssl.", "listener.name.sasl.plaintext.", "listener.name.sasl_plaintext.")
+
 const connectionRate = "max.connection.creation.rate"
 
-// otherBrokerKey handles the keys of a single listener, listener.name.NAME.KEY, and those of Cruise Control's reporter.
+// otherBrokerKey handles the keys of a single listener, listener.name.NAME.KEY, and those of plugins.
 func otherBrokerKey(s *settings, name, value string) bool {
+	if name == aclEnsemble {
+		s.values[name] = value // see authorization
+		return true
+	}
 	rest, found := strings.CutPrefix(name, "listener.name.")
 	if !found {
 		return s.cruiseControlKey(name, value)
@@ -196,6 +203,11 @@ func otherBrokerKey(s *settings, name, value string) bool {
 			s.problems.add(name, value, reason, remedy)
 		}
 		s.values[name] = value
+		return true
+	}
+	if meant := withUnderscore.Replace(name); meant != name {
+		s.problems.add(name, "[hidden]", "has a dot in the listener's name, so that Kafka ignores it",
+			"write "+meant+"; in a variable, two underscores stand for one")
 		return true
 	}
 	if strings.Contains(suffix, "ssl.") || strings.Contains(suffix, "sasl.") || strings.HasSuffix(suffix, "principal.builder.class") {

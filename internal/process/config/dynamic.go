@@ -2,9 +2,12 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"understudy/internal/streaming/cluster"
 )
 
 // Running holds the broker's settings that administrators can change while it runs. They can also
@@ -114,21 +117,44 @@ func (b BrokerLayers) Ignored() []string {
 	return names
 }
 
-// protections are the keys for which Kafka takes a listener's value from kafka-configs, and whose loss admits more clients.
-var protections = []string{"principal.builder.class", "sasl.enabled.mechanisms", "ssl.cipher.suites", "ssl.client.auth", "ssl.enabled.protocols"}
+// protections are the keys for which Kafka takes a value from kafka-configs, at the latest after a restart, and whose loss
+// admits more clients.
+var protections = []string{
+	"principal.builder.class", "sasl.enabled.mechanisms", "sasl.kerberos.principal.to.local.rules",
+	"ssl.cipher.suites", "ssl.client.auth", "ssl.enabled.protocols",
+}
 
 // CheckProtections returns an error if Apache's broker has stored such a value, and server.properties has another one.
 func (b BrokerLayers) CheckProtections() error {
 	s := &settings{table: brokerKeys, values: b.Static}
 	for _, name := range sortedKeys(b.Dynamic) {
-		listener, mechanism, k := listenerKey(name)
-		value := strings.TrimSpace(b.Dynamic[name])
-		if k != nil && mechanism == "" && slices.Contains(protections, k.name) && value != s.ofListener(listener, k.name) {
-			s.problems.add(name, value, "protects this broker, and was set with kafka-configs, which has no effect here",
-				"write it into server.properties, too")
+		if shown, lost := b.loses(name); lost {
+			s.problems.add(name, shown, "protects this broker, and was set with kafka-configs, which has no effect here",
+				"write it into server.properties, too, or delete it with Apache's kafka-configs --zookeeper")
 		}
 	}
 	return s.problems.err()
+}
+
+// loses reports whether the broker is less safe without a dynamic setting, and returns its value for a message.
+func (b BrokerLayers) loses(name string) (shown string, lost bool) {
+	s, value := &settings{table: brokerKeys, values: b.Static}, strings.TrimSpace(b.Dynamic[name])
+	listener, mechanism, k := listenerKey(name)
+	switch {
+	case name == "listeners" || name == "listener.security.protocol.map":
+		stored := &settings{table: brokerKeys, values: maps.Clone(b.Static)}
+		maps.Copy(stored.values, b.Dynamic)
+		open := stored.endpoints("listeners", stored.securityProtocols())
+		return value, value != s.str(name) && slices.ContainsFunc(s.endpoints("listeners", s.securityProtocols()), func(own cluster.Endpoint) bool {
+			return !slices.ContainsFunc(open, func(e cluster.Endpoint) bool { return e.Listener == own.Listener && e.Protocol == own.Protocol })
+		})
+	case k == nil:
+		return value, slices.Contains(protections, name) && value != s.str(name)
+	case k.name == jaasSuffix && mechanism != "":
+		logins := s.decrypt(name, value) // Kafka ignores what it cannot decrypt
+		return "[hidden]", len(s.problems) == 0 && !slices.Equal(strings.Fields(logins), strings.Fields(b.Static[name]))
+	}
+	return value, mechanism == "" && slices.Contains(protections, k.name) && value != s.ofListener(listener, k.name)
 }
 
 // holds reports whether a value is the one in effect.

@@ -22,7 +22,8 @@ func (s *settings) securityProtocols() map[string]string {
 			continue
 		}
 		if !contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
-			s.problems.add("listener.security.protocol.map", item, "no security protocol "+strconv.Quote(protocol), "write "+name+":PLAINTEXT")
+			s.problems.add("listener.security.protocol.map", item, "no security protocol "+strconv.Quote(protocol),
+				"write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL after "+name+":")
 			continue
 		}
 		protocols[name] = protocol

@@ -17,11 +17,29 @@ func TestDroppedProtection(t *testing.T) {
 		"ssl.client.auht=required":                         "no such key; did you mean ssl.client.auth?; that one protects the server",
 		"super.user=User:a":                                "did you mean super.users?",
 		"sasl.jaas.config=x required;":                     "Kafka ignores it without the prefix listener.name.LISTENER.MECHANISM",
+		"listener.name.sasl.ssl.ssl.client.auth=required":  "write listener.name.sasl_ssl.ssl.client.auth; in a variable, two underscores",
+		"listener.security.protocol.map=A:TLS":             "write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL after A:",
 		"my.ssl.client.auth.plugin=x":                      "",
 	} {
 		if _, _, err := ParseBroker(minimal(line), false); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) && want != "" {
 			t.Errorf("%s: %v, want %s", line, err, want)
 		}
+	}
+}
+
+func TestListsInAnotherEnsemble(t *testing.T) {
+	for address, stops := range map[string]bool{"z:1/acls": true, "z:1": false} {
+		_, _, err := ParseBroker(minimal("zookeeper.connect=z:1", "authorizer.class.name="+aclAuthorizer, aclEnsemble+"="+address), false)
+		if (err != nil) != stops {
+			t.Errorf("%s: %v", address, err)
+		}
+	}
+}
+
+func TestKafkasSpellingInZooCfg(t *testing.T) {
+	_, _, err := ParseZoo(map[string]string{"dataDir": "d", "clientPort": "1", "ssl.client.auth": "need"}, false)
+	if !strings.Contains(fmt.Sprint(err), "write ssl.clientAuth") {
+		t.Error(err)
 	}
 }
 

@@ -33,6 +33,43 @@ func TestMemberScripts(t *testing.T) {
 	}
 }
 
+func TestOtherFilesOfScripts(t *testing.T) {
+	const login = "-Dzookeeper.sessionRequireClientSASLAuth=true"
+	const taken, undecided = "map[zookeeper.sessionRequireClientSASLAuth:true]", "depends on a condition"
+	for _, c := range []struct{ file, script, want string }{
+		{"environment", "JAVA_OPTS=" + login, taken},
+		{"environment", "JAVA_OPTS=-Dzookeeper.a=1", "map[zookeeper.a:1]"},
+		{"environment", "DEFAULT=" + login, taken}, // which /etc/default/zookeeper uses
+		{"java.env", "JAVA_OPTS=" + login, "map[]"},
+		{"java.env", ". /secure.sh", taken},
+		{"java.env", `[ -f /a ] && source "$(dirname "$0")/near.sh"; . /missing; . /conf/java.env`, taken},
+		{"java.env", "# . /secure.sh", "map[]"},
+		{"java.env", `JVMFLAGS="-Dhost=$(hostname -f) $(cat "/flags")"`, taken},
+		{"java.env", "F=/flags; JVMFLAGS=`cat $F`", taken},
+		{"java.env", "if a; then\n  . /secure.sh\nelse\n  JVMFLAGS=-Xmx1g\nfi", undecided},
+		{"java.env", ". /secure.sh\ncase $a in\n  b) JVMFLAGS=-Xmx1g;;\nesac", undecided},
+		{"java.env", ". /secure.sh\nif a; then JVMFLAGS=\"$JVMFLAGS -Xmx1g\"; fi", taken},
+		{"java.env", "if a; then . /secure.sh; fi\nJVMFLAGS=-Xmx1g", "map[]"},
+	} {
+		files := map[string]string{
+			"/conf/" + c.file: c.script, "/secure.sh": "JVMFLAGS=" + login, "/conf/near.sh": "JVMFLAGS=" + login, "/flags": login + "\n",
+			"/etc/default/zookeeper": `JAVA_OPTS="$JAVA_OPTS $DEFAULT"`,
+		}
+		read := func(path string) ([]byte, error) {
+			if text, found := files[path]; found {
+				return []byte(text), nil
+			}
+			return nil, os.ErrNotExist
+		}
+		variable, err := AfterMemberScripts("/conf", read, func(string) string { return "" })
+		values := map[string]string{}
+		AddMemberOptions(values, variable)
+		if got := fmt.Sprint(values, err); !strings.Contains(got, c.want) || (err != nil) != (c.want == undecided) {
+			t.Errorf("%s: got %s, want %s", c.script, got, c.want)
+		}
+	}
+}
+
 // Each place from which Apache's scripts take options reaches a member.
 func TestPlacesOfOptions(t *testing.T) {
 	const option = "-Djute.maxbuffer=12345"
@@ -90,6 +127,49 @@ func TestStoredProtections(t *testing.T) {
 		layers := BrokerLayers{Static: map[string]string{static: "required"}, Dynamic: map[string]string{name: "required"}}
 		if err := layers.CheckProtections(); (err == nil) != enforced {
 			t.Errorf("with %s in the file: %v", static, err)
+		}
+	}
+}
+
+func TestStoredListenersAndLogins(t *testing.T) {
+	const jaas, users = "listener.name.a.plain.sasl.jaas.config", `PlainLoginModule required user_ann="GEHEIM"`
+	static := map[string]string{
+		"listeners": "A://:1,B://:2", "listener.security.protocol.map": "A:SASL_PLAINTEXT,B:PLAINTEXT,C:SSL",
+		"password.encoder.secret": "s", jaas: users + ` user_bob="B";`,
+	}
+	s := &settings{table: brokerKeys, values: static}
+	for _, c := range []struct {
+		name, value string
+		stops       bool
+	}{
+		{jaas, s.encrypt(jaas, users+";"), true},
+		{jaas, s.encrypt(jaas, users+`   user_bob="B";`), false},
+		{jaas, "damaged", false},
+		{"listeners", "A://:1", true},
+		{"listeners", "A://:1,B://:2,C://:3", false},
+		{"listener.security.protocol.map", "A:SASL_SSL,B:PLAINTEXT", true},
+		{"listener.security.protocol.map", "B:PLAINTEXT,A:SASL_PLAINTEXT", false},
+		{"ssl.client.auth", "required", true},
+		{"ssl.client.auth", "none", false},
+		{"listener.name.a.sasl.kerberos.principal.to.local.rules", "RULE:[1:$1]", true},
+	} {
+		err := BrokerLayers{Static: static, Dynamic: map[string]string{c.name: c.value}}.CheckProtections()
+		if (err != nil) != c.stops || strings.Contains(fmt.Sprint(err), "GEHEIM") {
+			t.Errorf("%s=%s: %v", c.name, c.value, err)
+		}
+	}
+}
+
+func TestKeyWithAndWithoutPrefix(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "zoo.cfg")
+	if err := os.WriteFile(file, []byte("dataDir=d\nclientPort=1\nsnapCount=5\nzookeeper.snapCount=6"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 50 { // the order of a map must not decide
+		for want, overrides := range map[int][]string{5: nil, 7: {"zookeeper.snapCount=7"}} {
+			if zoo, _, err := LoadZoo(file, overrides, false); err != nil || zoo.SnapshotCount != want {
+				t.Fatalf("got %+v, %v, want %d", zoo, err, want)
+			}
 		}
 	}
 }

@@ -18,6 +18,9 @@ const (
 	kraftAclAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 )
 
+// aclEnsemble names a ZooKeeper, or a path in it, that has only the lists.
+const aclEnsemble = "authorizer.zookeeper.url"
+
 // authorization reads the settings of access control.
 func (s *settings) authorization(b *Broker) {
 	b.ACLs = s.str("authorizer.class.name") != "" // the table has the possible names
@@ -32,6 +35,10 @@ func (s *settings) authorization(b *Broker) {
 		}
 	}
 	if b.ACLs {
+		if other := s.values[aclEnsemble]; other != "" && other != s.str("zookeeper.connect") {
+			s.problems.add(aclEnsemble, other, "keeps the access control lists apart, and they are read only from zookeeper.connect",
+				"add them there with kafka-acls, then remove the key")
+		}
 		return
 	}
 	for _, name := range []string{"super.users", "allow.everyone.if.no.acl.found"} {

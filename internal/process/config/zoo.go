@@ -4,6 +4,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -85,6 +86,10 @@ const frameBytesMax = 50 << 20
 // LoadZoo reads a zoo.cfg and dataDir/myid, and applies the overrides ("key=value"). An
 // empty path means that there is no file. Errors and warnings are like those of LoadBroker.
 func LoadZoo(path string, overrides []string, strict bool) (*Zoo, []Warning, error) {
+	overrides = slices.Clone(overrides)
+	for i := range overrides {
+		overrides[i] = strings.TrimPrefix(overrides[i], "zookeeper.") // so that it wins over both spellings
+	}
 	values, err := load(path, overrides)
 	if err != nil {
 		return nil, nil, err
@@ -165,12 +170,13 @@ func forgive(values map[string]string) (warnings []Warning) {
 }
 
 // bare removes our own key myid, and the prefix of system properties: configurations have both NAME
-// and zookeeper.NAME.
+// and zookeeper.NAME. NAME wins, because ZooKeeper ignores the other one in a file.
 func bare(values map[string]string) map[string]string {
 	bare := make(map[string]string, len(values))
 	for name, value := range values {
-		if name != "myid" { // ours: --override myid=N replaces the file
-			bare[strings.TrimPrefix(name, "zookeeper.")] = value
+		short, prefixed := strings.CutPrefix(name, "zookeeper.")
+		if _, both := values[short]; name != "myid" && (!prefixed || !both) { // ours: --override myid=N replaces the file
+			bare[short] = value
 		}
 	}
 	return bare
@@ -186,7 +192,9 @@ func otherZooKey(s *settings, c *Zoo, name, value string) bool {
 	}
 	for _, family := range memberPrefixes {
 		if strings.HasPrefix(name, family.prefix) {
-			if family.support == security {
+			if meant := ZooKey(strings.ReplaceAll(name, ".", "")); family.support == security && zooKeys.byName[meant] != nil {
+				s.problems.add(name, "[hidden]", "no such key, so that ZooKeeper ignores it", "write "+meant+", or remove the line")
+			} else if family.support == security {
 				s.refuseSecurity(name, "[hidden]", family.text)
 			} else {
 				s.warnings = append(s.warnings, Warning{name, "", "known to ZooKeeper, no effect here: it " + family.text})
