@@ -100,6 +100,9 @@ func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, er
 		return Plan{}, errors.New(mounted + " replaces all variables, and has neither zookeeper.connect nor process.roles: " +
 			"complete it, or write its keys as KAFKA_CFG_ variables and remove it")
 	}
+	if err := overrideBitnami(values, environment["KAFKA_EXTRA_FLAGS"]); err != nil {
+		return Plan{}, err
+	}
 	if values["log.dir"] == "" {
 		setDefault(values, "log.dirs", bitnamiDefaults["log.dirs"])
 	}
@@ -124,15 +127,32 @@ func readBitnamiKafka(environment map[string]string, files fs.FS) (plan Plan, er
 	if err != nil {
 		return Plan{}, err
 	}
+	replaced, err := checkReplacedVariables(mounted, values, environment, files)
+	if err != nil {
+		return Plan{}, err
+	}
 	if plan, err = planKafka(values, environment, files); err != nil || plan.Broker == nil {
 		return plan, err
 	}
-	plan.Warnings = slices.Concat(plan.Warnings, ignoredByBitnami(environment), checkLogDirs(values, files))
+	plan.Warnings = slices.Concat(plan.Warnings, replaced, ignoredByBitnami(environment), checkLogDirs(values, files))
 	plan.Users = logins.scramUsers(values)
 	client := logins.clientProperties(values, listeners, environment)
 	plan.ClientFiles = map[string]string{bitnamiConfig + "/producer.properties": client, bitnamiConfig + "/consumer.properties": client}
 	plan.EnsembleKey, err = bitnamiEnsembleKey(values, environment, files)
 	return plan, err
+}
+
+// overrideBitnami applies the arguments that the image appends to the command of Kafka.
+func overrideBitnami(values map[string]string, arguments string) error {
+	for i, argument := range strings.Split(arguments, "--override") {
+		key, value, found := strings.Cut(strings.TrimSpace(strings.TrimPrefix(argument, "=")), "=")
+		if i > 0 && found {
+			values[key] = value
+		} else if key != "" {
+			return errors.New("KAFKA_EXTRA_FLAGS has other arguments than --override KEY=VALUE: remove them")
+		}
+	}
+	return nil
 }
 
 // bitnamiSettings returns the keys that variables set, and the defaults of the image.

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -48,6 +49,10 @@ var bitnamiCases = map[string]struct {
 		environment: variant + "KAFKA_MOUNTED_CONF_DIR=/mine",
 		files:       map[string]string{"mine/server.properties": "broker.id=4"},
 		want:        "broker.id=4 log.dirs=/bitnami/kafka/data",
+	},
+	"arguments for Kafka": {
+		environment: variant + "KAFKA_CFG_BROKER_ID=1\nKAFKA_EXTRA_FLAGS=--override=super.users=User:CN=a --override broker.id=2",
+		want:        "super.users=User:CN=a broker.id=2",
 	},
 	"a mounted JAAS file": {
 		environment: withSCRAM,
@@ -107,5 +112,23 @@ func TestBitnamiSCRAMUsers(t *testing.T) {
 		"sasl.mechanism=SCRAM-SHA-512 security.protocol=SASL_PLAINTEXT"
 	if got := lines(client); err != nil || got != want {
 		t.Errorf("producer.properties\n%s (%v), want\n%s", got, err, want)
+	}
+}
+
+func TestBitnamiFileReplacesVariables(t *testing.T) {
+	const inImage, onVolume = "opt/bitnami/kafka/config/server.properties", "bitnami/kafka/config/server.properties"
+	const authorizer = "KAFKA_CFG_AUTHORIZER_CLASS_NAME=A"
+	for _, c := range []struct{ file, line, variables, want string }{
+		{inImage, "", authorizer, "variables set authorizer.class.name"},
+		{inImage, "", "KAFKA_CFG_LISTENERS=SASL_SSL://:1", "variables set listeners with TLS or a login"},
+		{inImage, "listeners=SSL://:1", "KAFKA_CFG_LISTENERS=SSL://:1", "variables set ssl.client.auth"},
+		{inImage, "", "KAFKA_ZOOKEEPER_PROTOCOL=SSL", "variables set zookeeper.ssl.client.enable"},
+		{inImage, "authorizer.class.name=A", authorizer + "\nKAFKA_CFG_NUM_PARTITIONS=3", "other values for num.partitions"},
+		{onVolume, "", authorizer, "other values for authorizer.class.name"},
+	} {
+		plan, err := Read("", variables(variant+c.variables), filesOf(map[string]string{c.file: "zookeeper.connect=z:1\n" + c.line}))
+		if got := fmt.Sprint(plan.Warnings, err); !strings.Contains(got, c.want) || (err != nil) != strings.HasPrefix(c.want, "variables") {
+			t.Errorf("%+v: %s", c, got)
+		}
 	}
 }

@@ -24,12 +24,12 @@ var settingsFolders = []string{
 // The names of these files.
 var (
 	brokerFiles = []string{"kafka.properties", "server.properties"}
-	memberFiles = []string{"java.env", "zoo.cfg", "zookeeper-env.sh", "zookeeper.properties"}
+	memberFiles = []string{"environment", "java.env", "zoo.cfg", "zookeeper-env.sh", "zookeeper.properties"}
 )
 
 // protections are the keys of brokers and members that keep clients out.
 var protections = []string{
-	"authorizer.class.name", "ssl.client.auth", "zookeeper.set.acl",
+	"authorizer.class.name", "ssl.client.auth", "zookeeper.set.acl", "zookeeper.ssl.client.enable",
 	"enforce.auth.enabled", "quorum.auth.serverRequireSasl", "secureClientPort", "sessionRequireClientSASLAuth", "sslQuorum",
 }
 
@@ -162,6 +162,33 @@ func checkUnreadKafka(plan *Plan, environment map[string]string, files recorder)
 			"use the image's variant -bitnami, or write them without CFG_, or remove them", lost)
 	}
 	return nil
+}
+
+// checkReplacedVariables warns of the keys that only the variables of bitnami/kafka have, if a mounted file replaces these.
+// Older versions of the image write them into a file in bitnamiConfig, so there a lost protection is an error.
+func checkReplacedVariables(mounted string, used, environment map[string]string, files fs.FS) ([]config.Warning, error) {
+	if mounted == "" {
+		return nil, nil
+	}
+	unread, err := bitnamiSettings(environment)
+	if err != nil {
+		return []config.Warning{{Key: mounted, Message: "replaces the variables"}}, nil //nolint:nilerr // no server depends on them
+	}
+	var keys []string
+	for _, key := range slices.Sorted(maps.Keys(unread)) {
+		if unread[key] != used[key] && unread[key] != bitnamiDefaults[key] {
+			keys = append(keys, key)
+		}
+	}
+	// Both set the protections before they miss a file or a password.
+	_, _ = bitnamiTLS(unread, protocolsOf(unread), environment, files), bitnamiEnsemble(unread, environment, files)
+	if lost := lacks(used, unread); lost != "" && path.Dir(mounted) == bitnamiConfig {
+		return nil, fmt.Errorf("variables set %s, and %s replaces them: write their keys into the file, or remove the variables or the file", lost, mounted)
+	}
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	return []config.Warning{{Key: mounted, Message: "replaces the variables, which have other values for " + strings.Join(keys, ", ")}}, nil
 }
 
 // checkUnreadVariables checks the variables that would protect a member in another image than the guessed one.
