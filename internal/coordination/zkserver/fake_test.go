@@ -8,6 +8,7 @@ import (
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 )
 
@@ -117,7 +118,8 @@ func (m *fakeMember) SetSubscriber(o ensemble.Subscriber) {
 func (m *fakeMember) Status() ensemble.Status {
 	m.tree.RLock()
 	defer m.tree.RUnlock()
-	return ensemble.Status{Mode: ensemble.ModeStandalone, ID: 1, Members: 1, AppliedZxid: m.machine.LastZxid()}
+	return ensemble.Status{Mode: ensemble.ModeStandalone, ID: 1, Members: 1, AppliedZxid: m.machine.LastZxid(),
+		Room: wal.Room{Full: m.full.Load(), Lasts: -1}}
 }
 
 func (m *fakeMember) Serving() bool {

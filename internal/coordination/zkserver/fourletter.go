@@ -21,7 +21,7 @@ type word struct {
 	withoutQuorum bool
 }
 
-// words are ZooKeeper's four-letter words. A reporter collects what they print.
+// words are ZooKeeper's four-letter words, and disk. A reporter collects what they print.
 var words = map[string]word{
 	"ruok": {answer: func(_ reporter, b *strings.Builder) { b.WriteString("imok") }, withoutQuorum: true},
 	"isro": {answer: printISRO, withoutQuorum: true},
@@ -38,6 +38,7 @@ var words = map[string]word{
 	"wchc": {answer: func(r reporter, b *strings.Builder) { printWatches(r, b, false) }},
 	"wchp": {answer: func(r reporter, b *strings.Builder) { printWatches(r, b, true) }},
 	"dirs": {answer: printDIRS},
+	"disk": {answer: printDISK, withoutQuorum: true}, // a full disk can be why there is none
 	"hash": {answer: printHASH},
 	"gtmk": {answer: printTraceMask, withoutQuorum: true},
 	"stmk": {answer: printTraceMask, withoutQuorum: true}, // after fourLetters has read the new mask
@@ -87,7 +88,7 @@ func (s *Server) whitelisted(name string) bool {
 	if name == "isro" && s.config.ReadOnlyMode {
 		return true // read-only clients look for a quorum with it
 	}
-	return name == "srvr" || // for zkServer.sh status
+	return name == "srvr" || name == "disk" || // for zkServer.sh status, and for doctor
 		slices.ContainsFunc(s.config.FourLetterWhitelist, func(w string) bool { return w == "*" || w == name })
 }
 
@@ -212,6 +213,14 @@ func printENVI(r reporter, b *strings.Builder) {
 func printDIRS(r reporter, b *strings.Builder) {
 	dataBytes, logBytes := r.diskUse()
 	fmt.Fprintf(b, "datadir_size: %d\nlogdir_size: %d\n", dataBytes, logBytes)
+}
+
+func printDISK(r reporter, b *strings.Builder) {
+	room := r.server.member.Status().Room
+	fmt.Fprintf(b, "Full: %t\n", room.Full)
+	if room.Lasts >= 0 {
+		fmt.Fprintf(b, "Seconds left: %d\n", room.Lasts/time.Second)
+	}
 }
 
 func printCONS(r reporter, b *strings.Builder) {

@@ -6,6 +6,18 @@ import (
 	"understudy/internal/coordination/jute"
 )
 
+func TestTheWordDiskNeedsNoWhitelistAndNoQuorum(t *testing.T) {
+	_, m, addr := start(t, Config{})
+	if got := fourLetter(t, addr, "disk"); got != "Full: false\n" {
+		t.Errorf("with room: %q", got)
+	}
+	m.full.Store(true)
+	m.setServing(false)
+	if got := fourLetter(t, addr, "disk"); got != "Full: true\n" {
+		t.Errorf("full: %q", got)
+	}
+}
+
 func TestWritesOnFullDisks(t *testing.T) {
 	_, m, addr := start(t, Config{})
 	r := open(t, addr)

@@ -79,7 +79,7 @@ type Config struct {
 	MaxUnfinished int
 	// MaxFrameBytes is jute.maxbuffer; default 1 MiB - 1.
 	MaxFrameBytes int
-	// FourLetterWhitelist has the words that are answered; "*" is all. srvr is always answered.
+	// FourLetterWhitelist has the words that are answered; "*" is all. srvr and disk are always answered.
 	FourLetterWhitelist []string
 	Authentication
 	// Schemes are valid in ACLs besides those that always are.

@@ -5,7 +5,7 @@ package config
 // server.N and the families in memberPrefixes are not part of it. The text of a supported key
 // says what it does. The text of any other key says what it would have done.
 var zooKeys = index(sorted(zooTLSKeys("ssl.", "clients"), zooTLSKeys("ssl.quorum.", "other members"), []key{
-	{"4lw.commands.whitelist", List, "srvr", nil, readOnly, supported, "The four-letter words that the server answers besides srvr; * for all."},
+	{"4lw.commands.whitelist", List, "srvr", nil, readOnly, supported, "The four-letter words that the server answers besides srvr and disk; * for all."},
 	{"DigestAuthenticationProvider.digestAlg", String, "SHA1", nil, readOnly, security, "hashes the passwords of the scheme digest in another way"},
 	{"DigestAuthenticationProvider.enabled", Bool, "true", nil, readOnly, security, "turns off the scheme digest"},
 	{"DigestAuthenticationProvider.superDigest", Password, unset, nil, readOnly, supported, "The super user, as user:hash, whom no ACL restricts."},

@@ -27,6 +27,9 @@ type MemberState struct {
 	Number  uint64
 	version string
 	refused bool // it serves, and has refused the session's requests
+
+	full        bool   // its disk; only our members tell
+	secondsLeft *int64 // until then; nil: unknown, or the free space does not shrink
 }
 
 // AskEnsemble asks all members at the same time.
@@ -92,6 +95,9 @@ func (c *MemberState) glance(ctx context.Context, client zkclient.Config) {
 		}
 	}
 	c.Serving = !strings.Contains(answer, "not currently serving")
+	if c.version == "" || strings.Contains(c.version, "understudy") { // without a quorum, it names no version
+		c.askForSpace(ctx, client)
+	}
 }
 
 // sync returns nil when the member has everything that was written before. It needs a quorum.
@@ -119,14 +125,17 @@ func (c *MemberState) isAliasOf(other MemberState) bool {
 
 // CheckEnsemble returns what is wrong with an ensemble.
 func CheckEnsemble(members []MemberState) Findings {
-	var found Findings
+	var distinct []MemberState
+	for _, member := range members {
+		if !slices.ContainsFunc(distinct, member.isAliasOf) {
+			distinct = append(distinct, member)
+		}
+	}
+	found := checkEnsembleSpace(distinct)
 	var silent, idle, foreign, leaders, alone []string
 	versions := map[string][]string{}
 	voters := 0
-	for i, member := range members {
-		if slices.ContainsFunc(members[:i], member.isAliasOf) {
-			continue
-		}
+	for _, member := range distinct {
 		switch {
 		case !member.Reached:
 			silent = append(silent, member.Address)

@@ -1,11 +1,15 @@
 package admin
 
 import (
+	"context"
+	"io"
+	"net"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 )
@@ -76,6 +80,29 @@ func TestAFullDiskIsReportedOnce(t *testing.T) {
 		if len(found) != 1 || !strings.Contains(found[0].Problem, "refuses producers") ||
 			!strings.Contains(found[0].Remedy, "whole segments") || !strings.Contains(found[0].Remedy, "while the reserve lasts") {
 			t.Errorf("with the verdict %v: %+v", verdict, found)
+		}
+	}
+}
+
+func TestOnlyOurCoordinatorsAreAskedForSpace(t *testing.T) {
+	for srvr, want := range map[string]bool{
+		"Zookeeper version: 3.9.5-understudy, built on\nMode: leader\n": true,
+		"This ZooKeeper instance is not currently serving requests\n":   true,
+		"Zookeeper version: 3.9.5-293c895a, built on\nMode: leader\n":   false, // it would log a malformed request
+	} {
+		answers := map[string]string{"srvr": srvr, "disk": "Full: true\nSeconds left: 7\n"}
+		dial := func(context.Context, string) (net.Conn, error) {
+			ours, theirs := net.Pipe()
+			go func() {
+				defer theirs.Close()
+				word, _ := io.ReadAll(io.LimitReader(theirs, 4))
+				_, _ = io.WriteString(theirs, answers[string(word)])
+			}()
+			return ours, nil
+		}
+		member := GlanceAtEnsemble(t.Context(), zkclient.Config{Servers: "a:2181", Dial: dial})[0]
+		if member.full != want || want && *member.secondsLeft != 7 {
+			t.Errorf("%q: %+v", srvr, member)
 		}
 	}
 }

@@ -217,6 +217,19 @@ func TestDiagnoseEnsemble(t *testing.T) {
 			},
 			"note: These coordinators were not checked, because they do not answer without TLS: b:2181.",
 		},
+		"a disk that fills": {
+			func(m []MemberState) []MemberState { m[1].secondsLeft = new(int64(600)); return m },
+			"warning: The disk of the coordinator b:2181 will be full in 10 minutes, at its recent rate.",
+		},
+		"a full disk": {
+			func(m []MemberState) []MemberState { m[1].full = true; return m },
+			"warning: These coordinators have full disks, and stop serving when their reserve is used: b:2181.",
+		},
+		"two full disks": {
+			func(m []MemberState) []MemberState { m[1].full, m[2].full = true, true; return m },
+			"critical: These coordinators have full disks, and the ensemble needs them: b:2181, c:2181. " +
+				"They refuse most writes when half of their reserve is used, and all when it is gone.",
+		},
 		"two ensembles": {
 			func(m []MemberState) []MemberState { m[2].Mode = "standalone"; return m },
 			"critical: These coordinators do not belong together, and each has znodes of its own: a:2181, c:2181.",
