@@ -19,9 +19,25 @@ import (
 // Another directory must be that of a member of an ensemble.
 // progress gets the number of bytes that are checked, and of all.
 func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error) {
-	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err != nil {
-		return diagnoseMemberData(dir)
+	dir = filepath.Clean(dir)
+	denied := findUnreadable(dir, 2)
+	var found Findings
+	_, err := os.Stat(filepath.Join(dir, "meta.properties"))
+	switch {
+	case slices.Contains(denied, dir):
+		err = os.ErrPermission
+	case err == nil:
+		found, err = diagnoseLogs(dir, denied, progress)
+	default:
+		found, err = diagnoseMemberData(dir, denied)
 	}
+	if err != nil && len(denied) > 0 {
+		return nil, fmt.Errorf("this user may not read %s: run doctor as the user of the server", Some(denied))
+	}
+	return append(found, denied.check()...).Sorted(), err
+}
+
+func diagnoseLogs(dir string, denied unreadable, progress func(done, total int64)) (Findings, error) {
 	ran := vfs.IsLocked(filepath.Join(dir, ".lock"))
 	flushed, logs := readCheckpoint(dir, "recovery-point-offset-checkpoint"), map[string]*logOutline{}
 	segments, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*-*", strings.Repeat("[0-9]", 20)+".log"))
@@ -50,6 +66,7 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 		log.unsure = log.unsure || damage != nil && (!active || !errors.Is(damage, errTorn))
 		switch {
 		case damage == nil, errors.Is(damage, os.ErrNotExist): // deleted since
+		case errors.Is(damage, os.ErrPermission) && denied.within(path):
 		case active && errors.Is(damage, errTorn):
 			found.add(Note, fmt.Sprintf("%s ends with an incomplete write.", path), "Nothing to do: a running broker is writing, or it removes the rest when it starts.")
 		default:
@@ -58,7 +75,7 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 		}
 	}
 	progress(total, total)
-	return append(found, checkOutlines(dir, logs, flushed, ran)...).Sorted(), nil
+	return append(found, checkOutlines(dir, logs, flushed, ran, denied)...), nil
 }
 
 // escapeGlob makes filepath.Glob take a directory literally.

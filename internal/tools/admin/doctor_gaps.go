@@ -84,11 +84,18 @@ func hasFiles(folder string, patterns ...string) bool {
 
 // checkOutlines finds records whose files are gone or empty. flushed has the recovery points from before the logs were
 // read, and ran is whether a broker used the directory then.
-func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]int64, ran bool) Findings {
+func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]int64, ran bool, denied unreadable) Findings {
 	var found Findings
-	cleaned, starts := readCheckpoint(dir, "cleaner-offset-checkpoint"), readCheckpoint(dir, "log-start-offset-checkpoint")
+	const cleanedName, startsName = "cleaner-offset-checkpoint", "log-start-offset-checkpoint"
+	if denied.within(filepath.Join(dir, cleanedName)) || denied.within(filepath.Join(dir, startsName)) {
+		return nil // they tell which offsets are missing with good reason
+	}
+	cleaned, starts := readCheckpoint(dir, cleanedName), readCheckpoint(dir, startsName)
 	clean := hasFiles(dir, ".kafka_cleanshutdown")
 	for _, folder := range slices.Sorted(maps.Keys(logs)) {
+		if denied.within(folder) {
+			continue
+		}
 		log := logs[folder]
 		if _, err := strconv.Atoi(folder[strings.LastIndexByte(folder, '-')+1:]); err == nil { // not -delete, -future or -stray
 			if from, next := commitlog.LostBeginning(vfs.OS(), folder, cluster.Offset(starts[folder])); from < next {
@@ -111,7 +118,7 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 	}
 	for _, folder := range slices.Sorted(maps.Keys(flushed)) {
 		log := cmp.Or(logs[folder], &logOutline{})
-		if log.unsure || log.next >= flushed[folder] {
+		if log.unsure || log.next >= flushed[folder] || denied.within(folder) {
 			continue
 		}
 		// The checkpoint can be older than a truncation or a deletion.

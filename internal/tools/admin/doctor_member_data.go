@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 
 	"understudy/internal/coordination/apache"
@@ -10,9 +12,12 @@ import (
 )
 
 // diagnoseMemberData reads the log and the snapshots in a member's dataDir. It changes nothing.
-func diagnoseMemberData(dir string) (Findings, error) {
+func diagnoseMemberData(dir string, denied unreadable) (Findings, error) {
 	var found Findings
 	report := func(path string, damage error) {
+		if errors.Is(damage, fs.ErrPermission) && denied.within(path) {
+			return
+		}
 		found.add(Critical, fmt.Sprintf("%s is damaged: %v.", path, damage),
 			"If all other members run, start this one with an empty dataDir that has only myid: it copies their state. Otherwise restore a backup.")
 	}
@@ -26,7 +31,7 @@ func diagnoseMemberData(dir string) (Findings, error) {
 	if imported := filepath.Join(dir, "import"); apache.Has(vfs.OS(), imported) { // a restored backup, until the next start
 		dir = imported
 	}
-	if !apache.Has(vfs.OS(), dir) && hasFiles(dir, "myid", "replaced-*") {
+	if !apache.Has(vfs.OS(), dir) && len(denied) == 0 && hasFiles(dir, "myid", "replaced-*") {
 		found.add(Note, dir+" has no data of a coordinator yet.", "It gets them when the coordinator starts.")
 		return found, nil
 	}

@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// unreadable lists the files and folders of a data directory that the user may not read. They are neither absent nor
+// damaged.
+type unreadable []string
+
+const accessRemedy = "Run doctor as the user of the server. If you do, correct the owner and the permissions: the server needs them, too."
+
+// findUnreadable looks at a path, and at so many levels below it.
+func findUnreadable(path string, levels int) (paths unreadable) {
+	info, err := os.Stat(path)
+	var entries []fs.DirEntry
+	switch {
+	case err != nil:
+	case info.IsDir():
+		entries, err = os.ReadDir(path)
+	case info.Mode().IsRegular(): // to open a pipe would block
+		var file *os.File
+		if file, err = os.Open(path); err == nil {
+			_ = file.Close() // nothing was written
+		}
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return unreadable{path}
+	}
+	for _, entry := range entries {
+		if levels > 0 && entry.Name() != "lost+found" { // that belongs to the file system
+			paths = append(paths, findUnreadable(filepath.Join(path, entry.Name()), levels-1)...)
+		}
+	}
+	return paths
+}
+
+// within reports whether a path, or something below it, is unreadable.
+func (u unreadable) within(path string) bool {
+	return slices.ContainsFunc(u, func(one string) bool {
+		return one == path || strings.HasPrefix(one, path+string(filepath.Separator))
+	})
+}
+
+func (u unreadable) check() (found Findings) {
+	if len(u) > 0 {
+		found.add(Warning, "Not everything is checked, because this user may not read "+Some(u)+".", accessRemedy).Kind = Incomplete
+	}
+	return found
+}

@@ -1,0 +1,79 @@
+package admin_test
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy"
+	"understudy/internal/tools/admin"
+)
+
+// TestDoctorNamesUnreadableFiles takes the permissions from each file and folder of a broker and a coordinator in turn.
+func TestDoctorNamesUnreadableFiles(t *testing.T) {
+	t.Parallel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	data := t.TempDir()
+	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: data})
+	must(err)
+	client, err := admin.Connection{Servers: cluster.Kafka()[0]}.Connect(t.Output())
+	must(err)
+	must(admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: "orders"}))
+	must(client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	client.Close()
+	must(cluster.Stop(context.Background()))
+
+	walk := func(root string, visit func(path string)) {
+		must(filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+			visit(path)
+			return err
+		}))
+	}
+	walk(filepath.Dir(data), func(path string) { must(os.Chmod(path, 0o755)) })
+	diagnose := func(dir string) string {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		_ = syscall.Setfsuid(65534) // root may read everything; it has no effect for other users
+		defer func() { _ = syscall.Setfsuid(os.Geteuid()) }()
+		found, err := admin.DiagnoseData(dir, func(int64, int64) {})
+		if err != nil {
+			return "error: " + err.Error()
+		}
+		var text strings.Builder
+		for _, one := range found {
+			fmt.Fprintln(&text, one.Severity, one.Problem)
+		}
+		return text.String()
+	}
+	brokers, err := filepath.Glob(filepath.Join(data, "broker-1", "*", "meta.properties"))
+	if err != nil || len(brokers) != 1 {
+		t.Fatal(brokers, err)
+	}
+	for _, dir := range []string{filepath.Dir(brokers[0]), filepath.Join(data, "coordinator")} {
+		if got := diagnose(dir); got != "" {
+			t.Fatalf("with all permissions: %s", got)
+		}
+		walk(dir, func(path string) {
+			must(os.Chmod(path, 0))
+			got := diagnose(dir)
+			must(os.Chmod(path, 0o755))
+			if got != "warning Not everything is checked, because this user may not read "+path+".\n" &&
+				!strings.HasPrefix(got, "error: this user may not read "+path) {
+				t.Errorf("without access to %s: %s", path, got)
+			}
+		})
+	}
+}
