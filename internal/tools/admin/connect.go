@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -50,6 +51,9 @@ func ConnectionTo(cluster string) (Connection, error) {
 	if _, err := os.Stat(path); err != nil {
 		if strings.Contains(cluster, ":") {
 			return Connection{Servers: cluster, ZooKeeper: map[string]string{}}, nil
+		}
+		if errors.Is(err, fs.ErrPermission) && filepath.Base(cluster) != cluster { // a path, not a profile
+			return Connection{}, err
 		}
 		dir, err := os.UserConfigDir()
 		if err != nil {
@@ -114,7 +118,11 @@ type Client struct {
 	*kadm.Client
 	Requests *kgo.Client
 	warnings io.Writer // may be nil
+	source   atomic.Pointer[source]
 }
+
+// ErrNoBroker means that none of the brokers that the user has named answers.
+var ErrNoBroker = errors.New("no broker answers")
 
 // Connect connects to the brokers.
 func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error) {
@@ -136,9 +144,9 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
 			return nil, fmt.Errorf("the broker at %s refuses the login: %w", c.Servers, err)
 		}
-		return nil, fmt.Errorf("no broker answers at %s: %w", c.Servers, err)
+		return nil, fmt.Errorf("%w at %s: %w", ErrNoBroker, c.Servers, err)
 	}
-	client := &Client{kadm.NewClient(requests), requests, warnings}
+	client := &Client{Client: kadm.NewClient(requests), Requests: requests, warnings: warnings}
 	if err := client.checkAdvertised(context.Background(), seeds); err != nil {
 		client.Close()
 		return nil, err

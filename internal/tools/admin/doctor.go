@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -36,6 +36,8 @@ type ClusterState struct {
 	unreachable []journal.Unreachable // running brokers that others cannot connect to
 	Deletions   map[int32][]string    // the topics whose deletion waits for a broker that is down
 	Hidden      []string              // what the user may not see
+	Sight       Sight                 // whether Topics has all topics
+	outdated    []int32               // brokers whose metadata are behind
 	unread      []string              // what brokers that run have failed to tell
 	reportsErr  error                 // why the ensemble's reports of brokers and elections are missing
 
@@ -47,9 +49,13 @@ type ClusterState struct {
 	partialElections []journal.Event
 }
 
-// Examine reads all that Diagnose checks: what ReadCluster reads, and the consumers.
+// Examine reads all that Diagnose checks: what ReadCluster reads, the consumers, and the metadata of every broker.
 func Examine(ctx context.Context, client *Client, to Connection) (*ClusterState, error) {
-	return readCluster(ctx, client, to, true)
+	state, err := readCluster(ctx, client, to, true)
+	if err == nil {
+		state.readOutdated(ctx, client)
+	}
+	return state, err
 }
 
 // readConsumers adds the progress of all groups, and the open transactions.
@@ -104,7 +110,7 @@ func readCluster(ctx context.Context, client *Client, to Connection, withConsume
 	}
 	ensemble.Servers = cmp.Or(ensemble.Servers, zookeeperConnect(state.Settings))
 	state.Members = AskEnsemble(ctx, ensemble)
-	if state.reportsErr = state.readReports(ctx, ensemble); errors.Is(state.reportsErr, ErrOtherCluster) {
+	if state.reportsErr = state.readReports(ctx, client, ensemble); errors.Is(state.reportsErr, ErrOtherCluster) {
 		state.Members = nil
 	}
 	return state, nil
@@ -138,6 +144,11 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 	state.spaces = readSpace(asking, client)
 	state.noteUnread("the log directories", failed)
 	state.dropNewFolders(asking, client)
+	stored := make([]string, len(state.folders))
+	for i := range state.folders {
+		stored[i] = state.folders[i].topic
+	}
+	state.Sight = state.ReadSight(ctx, client, stored)
 	if withConsumers {
 		state.readConsumers(ctx, client)
 	}
@@ -171,6 +182,9 @@ func (s *ClusterState) hide(err error, what string) error {
 
 // Gaps describes what running brokers have not told.
 func (s *ClusterState) Gaps() (gaps []string) {
+	if !s.Sight.Whole() {
+		gaps = append(gaps, "replicas can be missing here, because "+s.Sight.Gap())
+	}
 	if len(s.unanswered) > 0 {
 		gaps = append(gaps, "there is no answer from "+BrokerList(slices.Collect(maps.Keys(s.unanswered))))
 	}
@@ -183,9 +197,13 @@ func (s *ClusterState) Gaps() (gaps []string) {
 // checkGaps says what could not be checked, so that the lack of a finding is not taken for health.
 func (s *ClusterState) checkGaps() Findings {
 	var found Findings
+	if len(s.Sight.Hidden) > 0 {
+		found.add(Warning, "Not all partitions are checked, because "+s.Sight.Gap()+".", "Use "+SightRemedy+".").Kind = Incomplete
+	} else if !s.Sight.Whole() {
+		found.add(Note, "The checks may be incomplete, because "+s.Sight.Gap()+".", "Use "+SightRemedy+".").Kind = Incomplete
+	}
 	if len(s.Hidden) > 0 {
-		found.add(Note, "The checks are incomplete, because this user may not see "+Some(s.Hidden)+
-			". There may also be topics that this user may not see.",
+		found.add(Note, "The checks are incomplete, because this user may not see "+Some(s.Hidden)+".",
 			"Use a user with the rights Describe and DescribeConfigs on the cluster and all topics.").Kind = Incomplete
 	}
 	if len(s.unread) > 0 {
@@ -195,7 +213,7 @@ func (s *ClusterState) checkGaps() Findings {
 	if s.reportsErr != nil {
 		found.add(Note, fmt.Sprintf("It is not known whether brokers answer each other, or whether elections have lost records. "+
 			"The coordinators have that, and it could not be read: %v.", s.reportsErr),
-			"Run doctor where it reaches the coordinators. If they need TLS or a login, give it a profile with these.")
+			"Run doctor where it reaches the coordinators. A profile can have their zookeeper.connect, TLS and a login.")
 	}
 	return found
 }
@@ -205,38 +223,46 @@ func (s *ClusterState) checkGaps() Findings {
 const brokerTimeout = 3 * time.Second
 
 // brokerSettings returns the settings of brokers, by their name. For each broker that does not answer, it
-// returns the error: INVALID_REQUEST if another broker answers at its address.
+// returns the error: INVALID_REQUEST if another broker answers at its address. err means that brokers have answered,
+// but the user may not see their settings.
 func brokerSettings(ctx context.Context, client *Client, brokers []int32) (all map[int32]map[string]kadm.Config, unanswered map[int32]error, err error) {
 	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
-	described, err := client.DescribeBrokerConfigs(ctx, brokers...)
-	failed := &kadm.ShardErrors{}
-	if err != nil && !errors.As(err, &failed) {
-		return nil, nil, err
+	settings, errs := make([]map[string]kadm.Config, len(brokers)), make([]error, len(brokers))
+	var asking sync.WaitGroup
+	for i, id := range brokers { // in one call, kadm would drop all results if one broker denies the access
+		asking.Go(func() { settings[i], errs[i] = settingsOfBroker(ctx, client, id) })
 	}
+	asking.Wait()
 	all, unanswered = map[int32]map[string]kadm.Config{}, map[int32]error{}
-	for _, shard := range failed.Errs {
-		if request, ok := shard.Req.(*kmsg.DescribeConfigsRequest); ok {
-			for _, resource := range request.Resources {
-				described = append(described, kadm.ResourceConfig{Name: resource.ResourceName, Err: shard.Err})
-			}
+	for i, id := range brokers {
+		switch {
+		case errs[i] == nil:
+			all[id] = settings[i]
+		case errors.Is(errs[i], kerr.ClusterAuthorizationFailed):
+			err = errs[i]
+		default:
+			unanswered[id] = errs[i]
 		}
 	}
-	for _, broker := range described {
-		id, err := strconv.ParseInt(broker.Name, 10, 32)
-		if err != nil {
-			continue
-		}
-		if broker.Err != nil {
-			unanswered[int32(id)] = broker.Err
-			continue
-		}
-		all[int32(id)] = map[string]kadm.Config{}
-		for _, setting := range broker.Configs {
-			all[int32(id)][setting.Key] = setting
-		}
+	return all, unanswered, err
+}
+
+func settingsOfBroker(ctx context.Context, client *Client, id int32) (map[string]kadm.Config, error) {
+	described, err := client.DescribeBrokerConfigs(ctx, id)
+	if failed := (&kadm.ShardErrors{}); errors.As(err, &failed) {
+		return nil, failed.Errs[0].Err
+	} else if err != nil {
+		return nil, err
 	}
-	return all, unanswered, nil
+	if len(described) != 1 {
+		return nil, errors.New("the answer has no settings")
+	}
+	settings := map[string]kadm.Config{}
+	for _, setting := range described[0].Configs {
+		settings[setting.Key] = setting
+	}
+	return settings, described[0].Err
 }
 
 // zookeeperConnect returns where the ensemble is, with the chroot; "" in a cluster without one.
@@ -258,7 +284,7 @@ func (s *ClusterState) Diagnose() Findings {
 	return slices.Concat(
 		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
 		checkSpace(s.spaces, s.unresponsive),
-		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkBrokers(),
+		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkOutdated(), s.checkBrokers(),
 		s.checkDeletions(), s.checkTokens(), CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive), s.checkLinks(),
 		s.CheckTransactions(open, s.at, transactionNoteAge), s.checkGaps(),
 	).Sorted()

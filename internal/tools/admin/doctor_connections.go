@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,8 +21,11 @@ import (
 )
 
 // readReports adds what brokers have reported of each other, and the elections that may have lost records.
-func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config) error {
-	if ensemble.Servers == "" {
+func (s *ClusterState) readReports(ctx context.Context, brokers *Client, ensemble zkclient.Config) error {
+	if ensemble.Servers == "" && len(s.Settings) == 0 {
+		return errors.New("no broker has said where they are")
+	}
+	if ensemble.Servers == "" { // KRaft
 		return nil
 	}
 	if !slices.ContainsFunc(s.Members, func(m MemberState) bool { return m.Serving }) {
@@ -46,7 +50,13 @@ func (s *ClusterState) readReports(ctx context.Context, ensemble zkclient.Config
 		account := (&journal.Overview{Waves: kept.Waves}).Account(time.Now().Add(-journal.Recent))
 		s.lossyElections, s.partialElections = account.Losses, account.Partial
 	}
-	return cmp.Or(connections, silences, err, s.readDeletions(ctx, znodes))
+	err = cmp.Or(connections, silences, err, s.readDeletions(ctx, znodes))
+	if !s.Sight.Whole() {
+		if sight, err := s.SightByEnsemble(ctx, brokers, znodes); err == nil { // otherwise the doubt stays
+			s.Sight = sight
+		}
+	}
+	return err
 }
 
 // Probe returns why some of the running brokers do not answer at their addresses for clients. It costs the same in
@@ -102,7 +112,8 @@ func (s *ClusterState) checkLinks() Findings {
 	return found
 }
 
-// checkAddresses finds running brokers that this machine does not reach where they tell clients to connect.
+// checkAddresses finds running brokers that this machine does not reach where they tell clients to connect, or that
+// this user cannot use.
 func (s *ClusterState) checkAddresses() Findings {
 	var found Findings
 	var mistaken []int32
@@ -111,7 +122,13 @@ func (s *ClusterState) checkAddresses() Findings {
 		switch err := s.unanswered[id]; {
 		case errors.Is(err, kerr.InvalidRequest): // "Unexpected broker id"
 			mistaken = append(mistaken, id)
-		case err != nil && !errors.As(err, new(*kerr.Error)):
+		case refusesLogin(err):
+			found.add(Critical, fmt.Sprintf("Broker %d at %s refuses the login of this user: %s.", id, address, strings.TrimSuffix(err.Error(), ".")),
+				"Give all brokers the same users, passwords and mechanisms. The broker's log has the reason.")
+		case errors.As(err, new(*kerr.Error)):
+			found.add(Warning, fmt.Sprintf("Broker %d is not checked, because it answers with an error: %s.", id, strings.TrimSuffix(err.Error(), ".")),
+				"Look again in a moment. If it stays so, look into the broker's log.").Kind = Incomplete
+		case err != nil:
 			found.add(Critical, fmt.Sprintf("Broker %d does not answer this machine at %s, its address for clients: %v.", id, address, err),
 				"If the broker runs, correct advertised.listeners, the name in DNS or /etc/hosts, or the firewall.")
 		}

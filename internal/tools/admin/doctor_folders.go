@@ -133,7 +133,7 @@ func (s *ClusterState) checkFolders() Findings {
 				"The topic was created again, or ZooKeeper was restored. To serve the folder's records, if no replica has others: stop all "+
 					"brokers of the topic, delete the file partition.metadata in all its folders, start the brokers, and set the offsets of "+
 					"its groups again. If the records are of a deleted topic, stop the broker, move the folder away, and start the broker.")
-		case assigned:
+		case assigned, s.mayHide(f.topic):
 		case f.otherID == "" && f.size > 0 && s.lostByElection(&f, s.at):
 			one := found.add(Warning, fmt.Sprintf("Broker %d may have the only copy of acknowledged records of %s, in %s: an election "+
 				"has lost some, and the broker is no replica any more.", f.broker, name, f.path),
@@ -148,8 +148,7 @@ func (s *ClusterState) checkFolders() Findings {
 		if len(unused[id]) > 0 {
 			found.add(Note, fmt.Sprintf("Broker %d has partitions on disk that the cluster has not assigned to it: %s.", id, Some(unused[id])),
 				"After a restore or a loss of ZooKeeper they may be the only copies: before producers start, create the topics again with "+
-					"the same partitions and brokers, and repeat the reassignments. Topics that this user may not describe are listed, too, "+
-					"although they are in use. If a user who sees all topics gets this note, stop the broker, and move the folders away.")
+					"the same partitions and brokers, and repeat the reassignments. Otherwise stop the broker, and move the folders away.")
 		}
 	}
 	return found

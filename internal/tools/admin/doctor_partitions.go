@@ -253,7 +253,7 @@ func (s *ClusterState) checkCoordinators(down []int32) Findings {
 			}
 			continue
 		}
-		if len(s.Hidden) > 0 || slices.ContainsFunc(s.folders, func(f folder) bool { return f.topic == internal.name }) {
+		if !s.Sight.Whole() || slices.ContainsFunc(s.folders, func(f folder) bool { return f.topic == internal.name }) {
 			continue // the user may not see the topic
 		}
 		needed := 0 // any broker can create the topic, with its own setting

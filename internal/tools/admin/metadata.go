@@ -21,8 +21,8 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// ReadMetadata asks one broker for all brokers, topics and partitions. It is a single request, whatever the size of
-// the cluster. The result has no settings.
+// ReadMetadata asks for all brokers, and the topics and partitions that the user may describe. The result has no
+// settings, and no Sight.
 func ReadMetadata(ctx context.Context, client *Client) (*ClusterState, error) {
 	return readMetadata(ctx, client, nil)
 }
@@ -34,14 +34,6 @@ func ReadTopicMetadata(ctx context.Context, client *Client, names ...string) (*C
 		topics[i].Topic = &names[i]
 	}
 	return readMetadata(ctx, client, topics)
-}
-
-func askMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
-	return askAny(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
-		request := kmsg.NewPtrMetadataRequest()
-		request.Topics, request.AllowAutoTopicCreation = topics, false
-		return request.RequestWith(ctx, client.Requests)
-	})
 }
 
 func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*ClusterState, error) {
@@ -227,7 +219,8 @@ func askAny[T any](ctx context.Context, ask func(ctx context.Context) (T, error)
 		}()
 		select {
 		case first := <-results:
-			if attempt == attempts-1 || !errors.As(first.err, new(*net.DNSError)) { // for which kgo tries no other broker
+			ofOneBroker := errors.As(first.err, new(*net.DNSError)) || refusesLogin(first.err) // kgo tries no other then
+			if attempt == attempts-1 || !ofOneBroker {
 				return first.value, first.err
 			}
 		case <-time.After(time.Second):

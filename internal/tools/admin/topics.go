@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,7 +11,6 @@ import (
 
 	"understudy/internal/streaming/cluster"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -63,7 +61,7 @@ type Topic struct {
 	MinInSync int      `json:"minInSync"`
 	// Hidden is why the settings are not known, such as that the user may not see them.
 	Hidden string `json:"settingsHidden,omitempty"`
-	// Internal topics belong to the brokers. Only ReadMetadata sets it.
+	// Internal topics belong to the brokers.
 	Internal bool `json:"-"`
 }
 
@@ -192,19 +190,18 @@ func findTopics(ctx context.Context, client *Client, names []string) ([]kmsg.Met
 	return response.Topics, nil
 }
 
-// ListTopics returns the names of all topics, sorted.
+// ListTopics returns the names of all topics that the user may describe, sorted.
 func ListTopics(ctx context.Context, client *Client, internal bool) ([]string, error) {
-	details, err := client.ListTopicsWithInternal(ctx)
+	state, err := ReadMetadata(ctx, client)
 	if err != nil {
 		return nil, err
 	}
 	var names []string
-	for name, detail := range details {
-		if internal || !detail.IsInternal {
-			names = append(names, name)
+	for i := range state.Topics {
+		if topic := &state.Topics[i]; internal || !topic.Internal {
+			names = append(names, topic.Name)
 		}
 	}
-	slices.Sort(names)
 	return names, nil
 }
 
@@ -214,12 +211,16 @@ func DescribeTopics(ctx context.Context, client *Client, names []string) ([]Topi
 	if len(names) == 0 {
 		return nil, nil
 	}
-	if slices.Contains(names, "") {
-		return nil, Refused(kerr.InvalidTopicException, "the name of a topic is empty")
-	}
-	metadata, err := client.Metadata(ctx, names...)
+	found, err := findTopics(ctx, client, names)
 	if err != nil {
 		return nil, err
+	}
+	details := map[string]*kmsg.MetadataResponseTopic{}
+	for i := range found {
+		if err := RefusedCode(found[i].ErrorCode, nil); err != nil {
+			return nil, err
+		}
+		details[*found[i].Topic] = &found[i]
 	}
 	var moves map[cluster.TopicPartition]Partition
 	configs, unread := glanceAtSettings(ctx, client, names)
@@ -230,27 +231,23 @@ func DescribeTopics(ctx context.Context, client *Client, names []string) ([]Topi
 	}
 	topics := make([]Topic, 0, len(names))
 	for _, name := range names {
-		detail := metadata.Topics[name]
-		if detail.Err != nil {
-			return nil, Refused(detail.Err, "")
+		if details[name] == nil {
+			return nil, errors.New("the broker has not answered for topic " + name)
 		}
-		described := Topic{Name: name, ID: base64.RawURLEncoding.EncodeToString(detail.ID[:]), Settings: map[string]string{}, MinInSync: 1}
-		if detail.ID == (kadm.TopicID{}) {
-			described.ID = ""
-		}
+		described := topicOf(details[name])
+		described.Settings = map[string]string{}
 		if err := described.addSettings(configs[name]); err != nil {
 			return nil, err
 		}
 		if unread != nil {
 			described.Hidden = SettingsUnread + unread.Error()
 		}
-		for _, p := range detail.Partitions.Sorted() {
-			state := Partition{Topic: name, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR}
+		for i := range described.Partitions {
+			p := &described.Partitions[i]
 			// The controller can be ahead of the broker that has answered, or behind it.
 			if move := moves[cluster.TopicPartition{Topic: name, Partition: p.Partition}]; slices.Equal(move.Replicas, p.Replicas) {
-				state.Adding, state.Removing = move.Adding, move.Removing
+				p.Adding, p.Removing = move.Adding, move.Removing
 			}
-			described.add(state)
 		}
 		topics = append(topics, described)
 	}

@@ -42,6 +42,9 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 	if err != nil {
 		return err
 	}
+	if !now.Sight.Whole() {
+		s.note("WARN: the plan can leave out partitions, because %s", now.Sight.Gap())
+	}
 	brokers := now.brokers
 	if len(to) > 0 {
 		if i := slices.IndexFunc(to, func(id int32) bool { return !now.Runs(id) }); i >= 0 {
@@ -122,7 +125,7 @@ closed: name all that are to leave, also those that are retired already and stil
 }
 
 func (m *mover) retire(ctx context.Context, s *session, names []string) error {
-	now, err := readPlacement(ctx, s, nil)
+	now, err := readWholePlacement(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -168,12 +171,21 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 	return nil
 }
 
+// readWholePlacement returns an error unless the user sees all topics.
+func readWholePlacement(ctx context.Context, s *session) (*placement, error) {
+	now, err := readPlacement(ctx, s, nil)
+	if err != nil {
+		return nil, err
+	}
+	return now, now.Sight.Require("which replicas the brokers have")
+}
+
 // plansMax bounds how often a retirement is planned, in case another tool keeps moving replicas back.
 const plansMax = 10
 
 // empty plans and carries out the moves off some brokers. It returns the brokers that had no replicas before, and get some.
 func (m *mover) empty(ctx context.Context, s *session, ids []int32) (filled []int32, err error) {
-	now, err := readPlacement(ctx, s, nil)
+	now, err := readWholePlacement(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -194,11 +206,11 @@ func (m *mover) empty(ctx context.Context, s *session, ids []int32) (filled []in
 	if err := errors.Join(m.run(ctx, s, now, plan), stuck); err != nil || m.dry {
 		return filled, err
 	}
-	if now, err = readPlacement(ctx, s, nil); err != nil {
+	if now, err = readWholePlacement(ctx, s); err != nil {
 		return filled, err
 	}
 	if left := now.on(ids); len(left) > 0 {
-		err = fmt.Errorf("%s still has replicas, which are new or hidden from this user: %s; repeat the command", admin.BrokerList(ids), admin.Some(left))
+		err = fmt.Errorf("%s still has replicas, which are new or not deleted yet: %s; repeat the command", admin.BrokerList(ids), admin.Some(left))
 		if plan, moving, _ = now.evacuate(ids); len(plan)+len(moving) > 0 {
 			err = outdatedError{err}
 		}

@@ -142,7 +142,9 @@ func showBroker(ctx context.Context, s *session, name string) error {
 	s.warnHidden(state)
 	brokers := shownBrokers(state)
 	i := slices.IndexFunc(brokers, func(b *shownBroker) bool { return strconv.Itoa(int(b.ID)) == name })
-	if i < 0 {
+	if i < 0 && !state.Sight.Whole() {
+		return fmt.Errorf("no broker %s runs, or has replicas that this user sees", name)
+	} else if i < 0 {
 		return fmt.Errorf("there is no broker %s", name)
 	}
 	broker := brokers[i]

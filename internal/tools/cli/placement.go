@@ -33,7 +33,7 @@ func (p *placement) readReports(ctx context.Context, s *session) (_ *admin.Clust
 	return p.reports, err
 }
 
-// readPlacement reads the topics, or without any, all.
+// readPlacement reads the topics, or without any, all that the user sees, and the Sight.
 func readPlacement(ctx context.Context, s *session, topics []string) (*placement, error) {
 	if _, err := admin.CurrentAssignment(ctx, s.Client, topics); err != nil { // they must exist
 		return nil, err
@@ -49,6 +49,9 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	now := &placement{ClusterState: state, moving: []balance.Move{}, cordons: admin.ReadCordons(ctx, s.Client, state.Brokers)}
 	if now.storage, err = admin.ReadStorage(ctx, s.Client, nil); err != nil {
 		s.note("WARN: the sizes of some partitions are unknown, and count as 0: %v", err)
+	}
+	if len(topics) == 0 {
+		now.readSight(ctx, s)
 	}
 	for _, b := range state.Metadata.Brokers {
 		now.brokers = append(now.brokers, now.broker(b))
@@ -67,6 +70,19 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 		}
 	}
 	return now, ctx.Err()
+}
+
+// readSight asks the ensemble only if the brokers leave a doubt.
+func (p *placement) readSight(ctx context.Context, s *session) {
+	var stored []string
+	for partition := range p.storage.Replicas {
+		stored = append(stored, partition.Topic)
+	}
+	if p.Sight = p.ReadSight(ctx, s.Client, stored); !p.Sight.Whole() {
+		if state, err := p.readReports(ctx, s); err == nil { // otherwise the doubt stays
+			p.Sight = state.Sight
+		}
+	}
 }
 
 // broker is closed if none of its log directories takes replicas.
@@ -140,7 +156,7 @@ func (p *placement) on(ids []int32) (names []string) {
 			}
 		}
 	}
-	for partition, stored := range p.storage.Replicas { // the directories also have topics that the user may not see
+	for partition, stored := range p.storage.Replicas { // the directories also have topics that the metadata lack
 		if p.Topic(partition.Topic) == nil && slices.ContainsFunc(slices.Collect(maps.Keys(stored)), named) {
 			names = append(names, partition.String())
 		}

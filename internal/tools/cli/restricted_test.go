@@ -1,16 +1,21 @@
 package cli
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
 )
@@ -18,26 +23,36 @@ import (
 // restrictedLines are commands of a user who may see one topic, but no settings.
 const restrictedLines = `
 $ topic list
+WARN: there may be topics that this user may not describe
 TOPIC  PARTITIONS  REPLICAS  STATE  SETTINGS
 seen            1         1  ok     (hidden from this user)
 $ cluster
 WARN: this user may not see the settings of topic seen, the settings of the brokers, their log directories
+WARN: replicas can be missing here, because there may be topics that this user may not describe
 Cluster (id), coordinators: unknown
 
 BROKER  ADDRESS   STATE       LEADS  REPLICAS  DATA  PROTOCOL  RACK
      1  (broker)  controller      1         1     -
 $ doctor
+NOTE      The checks may be incomplete, because there may be topics that this user may not describe.
+          → Use a user with the right Describe on the cluster and on all topics.
+
 NOTE      The checks are incomplete, because this user may not see the settings of topic seen, the
-          settings of the brokers, their log directories. There may also be topics that this user
-          may not see.
+          settings of the brokers, their log directories.
           → Use a user with the rights Describe and DescribeConfigs on the cluster and all topics.
+
+NOTE      It is not known whether brokers answer each other, or whether elections have lost records.
+          The coordinators have that, and it could not be read: no broker has said where they are.
+          → Run doctor where it reaches the coordinators. A profile can have their zookeeper.connect,
+          TLS and a login.
 $ consume hidden
 error: topic hidden: Not authorized to access topics: [Topic authorization failed.]
 `
 
-// TestRestrictedUser shows what the user may see, and says what is missing.
-func TestRestrictedUser(t *testing.T) {
-	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Properties: map[string]string{
+// startSecured starts brokers with access control lists. as returns the client properties of a user.
+func startSecured(t *testing.T, brokers int) (cluster *understudy.Cluster, as func(user string) string) {
+	t.Helper()
+	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: brokers, Properties: map[string]string{
 		"listeners": "SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol": "SASL_PLAINTEXT",
 		"sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required username="broker" password="x" user_broker="x" user_alice="x";`,
@@ -47,7 +62,7 @@ func TestRestrictedUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cluster.Stop(context.Background()) })
-	as := func(user string) string {
+	return cluster, func(user string) string {
 		path := filepath.Join(t.TempDir(), user)
 		text := "bootstrap.servers=" + cluster.Kafka()[0] + "\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n" +
 			`sasl.jaas.config=PlainLoginModule required username="` + user + `" password="x";` + "\n"
@@ -56,6 +71,96 @@ func TestRestrictedUser(t *testing.T) {
 		}
 		return path
 	}
+}
+
+func (s *stage) connectBy(properties string, options ...kgo.Opt) *admin.Client {
+	to, err := admin.ConnectionTo(properties)
+	s.must(err)
+	client, err := to.Connect(s.t.Output(), options...)
+	s.must(err)
+	s.t.Cleanup(client.Close)
+	return client
+}
+
+// TestHiddenTopic has a user who may do everything, except with the topic whose only replica is on broker 2.
+func TestHiddenTopic(t *testing.T) {
+	cluster, as := startSecured(t, 2)
+	s := &stage{Cluster: cluster, t: t}
+	t.Setenv(clusterVariable, as("broker"))
+	s.client = s.connectBy(as("broker"))
+	s.topic("secret.orders", 1, []int32{2})
+	for _, rights := range []*kadm.ACLBuilder{
+		kadm.NewACLs().Topics("secret.").ResourcePatternType(kadm.ACLPatternPrefixed).Deny("User:alice"),
+		kadm.NewACLs().Topics("*").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:alice"),
+	} {
+		_, err := s.client.CreateACLs(t.Context(), rights.Operations(kadm.OpAll))
+		s.must(err)
+	}
+	t.Setenv(clusterVariable, as("alice"))
+	const hidden = "this user may not describe the topic secret.orders"
+	s.await("broker show 2", "Log directory .*"+hidden)
+	s.await("broker show 1", "Log directory .*"+hidden)
+	s.expect("roll --run false", "^error: it is not known which restarts are safe, because "+hidden)
+	s.expect("broker retire 2", "^error: it is not known which replicas the brokers have, because "+hidden)
+	s.expect("cluster balance --dry-run", hidden)
+	s.expect("cluster", hidden)
+	s.expect("topic list", "topics that this user may not describe")
+	if got := s.run(t.Context(), "doctor"); !strings.Contains(got, "WARNING Not all partitions are checked, because "+hidden) ||
+		strings.Contains(got, "not assigned") {
+		t.Errorf("doctor: %s", got)
+	}
+
+	s.must(cluster.KillBroker(2)) // no running broker has a folder of the topic
+	s.await("doctor", "Not all partitions are checked, because "+hidden)
+	s.await("broker retire 2", hidden)
+	state, err := admin.ReadBrokers(t.Context(), s.connectBy(as("alice")))
+	s.must(err)
+	if state.Sight.Whole() {
+		t.Error("without the ensemble, the user is taken to see all topics")
+	}
+
+	s.must(cluster.StartBroker(t.Context(), 2))
+	s.must(admin.DeleteTopics(t.Context(), s.client, []string{"secret.orders"}))
+	s.await("broker retire 2", "No replicas are left on broker 2") // a rule alone hides nothing
+}
+
+// wrongPassword changes alice's password on its way to a broker.
+type wrongPassword struct{ net.Conn }
+
+func (c wrongPassword) Write(data []byte) (int, error) {
+	return c.Conn.Write(bytes.ReplaceAll(data, []byte("alice\x00x"), []byte("alice\x00y")))
+}
+
+// TestUnusableBroker has a user without any rights, who cannot use broker 2.
+func TestUnusableBroker(t *testing.T) {
+	cluster, as := startSecured(t, 2)
+	s := &stage{Cluster: cluster, t: t}
+	t.Setenv(clusterVariable, as("broker"))
+	s.await("broker list", cluster.Kafka()[1])
+	for want, spoil := range map[string]func(net.Conn) (net.Conn, error){
+		"Broker 2 does not answer this machine": func(c net.Conn) (net.Conn, error) {
+			return nil, errors.Join(c.Close(), &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)})
+		},
+		"Broker 2 at " + cluster.Kafka()[1] + " refuses the login": func(c net.Conn) (net.Conn, error) { return wrongPassword{c}, nil },
+	} {
+		client := s.connectBy(as("alice"), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			if err != nil || address != cluster.Kafka()[1] {
+				return conn, err
+			}
+			return spoil(conn)
+		}))
+		state, err := admin.Examine(t.Context(), client, admin.Connection{})
+		s.must(err)
+		if found := state.Diagnose(); found[0].Severity != admin.Critical || !strings.HasPrefix(found[0].Problem, want) {
+			t.Errorf("want %q, got %+v", want, found)
+		}
+	}
+}
+
+// TestRestrictedUser shows what the user may see, and says what is missing.
+func TestRestrictedUser(t *testing.T) {
+	cluster, as := startSecured(t, 1)
 	t.Setenv(clusterVariable, as("broker"))
 	for _, topic := range []string{"seen", "hidden"} {
 		if got := runCommand(t, "topic create "+topic, ""); got != "Created topic "+topic+".\n" {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"os/exec"
 	"slices"
@@ -18,6 +19,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/registry"
 )
 
 func rollCommand() *cobra.Command {
@@ -48,12 +50,12 @@ host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
 			if ensemble {
 				return t.rollEnsemble(cmd, r.pace, run)
 			}
-			registry, err := t.connectZooKeeper(cmd.Context(), "")
+			znodes, err := t.connectZooKeeper(cmd.Context(), "")
 			if err != nil {
 				return err
 			}
-			defer func() { _ = registry.Close() }() // otherwise the session ends by its timeout
-			r.registry = registry
+			defer func() { _ = znodes.Close() }() // otherwise the session ends by its timeout
+			r.registry = znodes
 			r.restart = func(ctx context.Context, broker kadm.BrokerDetail) error {
 				return run(ctx, "BROKER_ID="+strconv.Itoa(int(broker.NodeID)), "BROKER_HOST="+broker.Host)
 			}
@@ -92,10 +94,11 @@ type roller struct {
 }
 
 func (r *roller) run(ctx context.Context, only []int32) error {
-	metadata, err := r.BrokerMetadata(ctx)
+	state, err := admin.ReadTopicMetadata(ctx, r.Client)
 	if err != nil {
 		return err
 	}
+	metadata := state.Metadata
 	brokers := slices.DeleteFunc(slices.Clone(metadata.Brokers), func(b kadm.BrokerDetail) bool {
 		return len(only) > 0 && !slices.Contains(only, b.NodeID)
 	})
@@ -147,10 +150,19 @@ func unlisted(topics []admin.Topic, list kadm.BrokerDetails) (ids []int32) {
 	return ids
 }
 
+// topics returns all topics with their settings, or an error.
 func (r *roller) topics(ctx context.Context) ([]admin.Topic, error) {
-	names, err := topicNames(ctx, r.Client)
+	state, err := admin.ReadMetadata(ctx, r.Client)
 	if err != nil {
 		return nil, err
+	}
+	sight, err := state.SightByEnsemble(ctx, r.Client, registry.New(r.registry, slog.New(slog.DiscardHandler)))
+	if err := cmp.Or(err, sight.Require("which restarts are safe")); err != nil {
+		return nil, err
+	}
+	names := make([]string, len(state.Topics))
+	for i := range state.Topics {
+		names[i] = state.Topics[i].Name
 	}
 	topics, err := admin.DescribeTopics(ctx, r.Client, names)
 	for _, topic := range topics {

@@ -229,6 +229,9 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 	if err != nil {
 		return err
 	}
+	if sight := running.ReadSight(ctx, s.Client, nil); !sight.Whole() {
+		s.note("WARN: %s", sight.Gap())
+	}
 	silent := running.Probe(ctx, s.Client) // one that hangs stays the leader of partitions without other replicas
 	if len(silent) > 0 {
 		s.note("WARN: there is no answer from %s", admin.BrokerList(slices.Collect(maps.Keys(silent))))

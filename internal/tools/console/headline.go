@@ -89,8 +89,14 @@ func (c *clusterView) headline(more admin.Findings, doubt string) *headline {
 // summary counts the partitions that are not well.
 func (c *clusterView) summary() string {
 	switch all := count(c.partitions); {
+	case c.partitions == 0 && !c.Sight.Whole():
+		return "There are no topics that this user may see."
 	case c.partitions == 0:
 		return "There are no topics yet."
+	case !c.Sight.Whole() && c.trouble == trouble{}:
+		return fmt.Sprintf("The %s partitions that this user may see have a leader, and their replicas are in sync.", all)
+	case !c.Sight.Whole() && c.trouble.Leaderless == 0:
+		return fmt.Sprintf("The %s partitions that this user may see have a leader. In %s of them, a replica is behind.", all, count(c.trouble.Behind))
 	case c.trouble.Leaderless > 0:
 		return fmt.Sprintf("%s of %s partitions have no leader.", count(c.trouble.Leaderless), all)
 	case c.trouble.Behind > 0:

@@ -1,0 +1,218 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Each broker answers Metadata from its own copy, which ages without a sign while the broker is cut off from the
+// controller. The tools therefore take the copy of the controller.
+
+const (
+	// patience is how long a command that has an answer waits for a better one.
+	patience = time.Second
+	// sourceTTL is how long a client keeps the broker that it has chosen for metadata.
+	sourceTTL = 3 * time.Second
+	// lagMax is how long a broker may take to learn of a change.
+	lagMax = 2 * time.Second
+)
+
+// source is the broker from which a client takes metadata.
+type source struct {
+	broker int32 // negative: any, because the controller does not answer
+	chosen time.Time
+}
+
+func metadataRequest(topics []kmsg.MetadataRequestTopic) *kmsg.MetadataRequest {
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics, request.AllowAutoTopicCreation = topics, false
+	return request
+}
+
+// askMetadata returns the controller's metadata of some topics, or of all for nil. If the controller does not answer,
+// it returns those of any broker.
+func askMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
+	known := client.source.Load()
+	recent := known != nil && time.Since(known.chosen) < sourceTTL
+	if recent && known.broker >= 0 {
+		if response := askController(ctx, client, known.broker, topics, patience); response != nil {
+			return response, nil
+		}
+		recent = false
+	}
+	began := time.Now()
+	first, err := askAny(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
+		return metadataRequest(topics).RequestWith(ctx, client.Requests)
+	})
+	if err != nil || recent || len(first.Brokers) < 2 {
+		return first, err
+	}
+	limit := patience + 2*min(time.Since(began), patience) // many partitions take their time
+	controller := agreedController(ctx, client, first)
+	response := askController(ctx, client, controller, topics, limit)
+	if response == nil {
+		controller, response = -1, first
+	}
+	client.source.Store(&source{controller, time.Now()})
+	return response, nil
+}
+
+// askController returns nil unless a broker answers in time, and as the controller.
+func askController(ctx context.Context, client *Client, id int32, topics []kmsg.MetadataRequestTopic, limit time.Duration,
+) *kmsg.MetadataResponse {
+	if id < 0 {
+		return nil
+	}
+	select {
+	case answer := <-askLater(ctx, client, topics, id):
+		if answer != nil && answer.ControllerID == id {
+			return answer
+		}
+	case <-time.After(limit):
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+// askLater delivers the answer of each broker, or nil. The caller need not wait for them. Its context does not end the
+// requests, because kgo would close the connections, on which other requests may be in flight.
+func askLater(ctx context.Context, client *Client, topics []kmsg.MetadataRequestTopic, ids ...int32) <-chan *kmsg.MetadataResponse {
+	answers := make(chan *kmsg.MetadataResponse, len(ids))
+	for _, id := range ids {
+		go func() {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerTimeout)
+			defer cancel()
+			response, err := metadataRequest(topics).RequestWith(ctx, client.Requests.Broker(int(id)))
+			if err != nil {
+				response = nil
+			}
+			answers <- response
+		}()
+	}
+	return answers
+}
+
+// agreedController returns the controller that most brokers name. A former one that is cut off still names itself.
+func agreedController(ctx context.Context, client *Client, first *kmsg.MetadataResponse) int32 {
+	ids := listedBrokers(first)
+	answers, late := askLater(ctx, client, []kmsg.MetadataRequestTopic{}, ids...), time.After(patience)
+	votes, unlisted := map[int32]int{}, map[int32]bool{}
+	agreed := first.ControllerID
+	for range ids {
+		var answer *kmsg.MetadataResponse
+		select {
+		case answer = <-answers:
+		case <-late:
+			return agreed
+		case <-ctx.Done():
+			return agreed
+		}
+		if answer == nil || answer.ControllerID < 0 || !sameCluster(first, answer) {
+			continue
+		}
+		for _, id := range replicasExcept(ids, listedBrokers(answer)) {
+			unlisted[id] = true
+		}
+		votes[answer.ControllerID]++
+		for _, id := range slices.Sorted(maps.Keys(votes)) { // in a tie, a controller loses that others know to be gone
+			if votes[id] > votes[agreed] || votes[id] == votes[agreed] && unlisted[agreed] {
+				agreed = id
+			}
+		}
+		if votes[agreed] > len(ids)/2 {
+			break
+		}
+	}
+	return agreed
+}
+
+func sameCluster(a, b *kmsg.MetadataResponse) bool {
+	return a.ClusterID == nil || b.ClusterID == nil || *a.ClusterID == *b.ClusterID
+}
+
+func listedBrokers(response *kmsg.MetadataResponse) (ids []int32) {
+	for _, b := range response.Brokers {
+		ids = append(ids, b.NodeID)
+	}
+	return ids
+}
+
+// readOutdated notes the brokers whose metadata keep differing from the controller's.
+func (s *ClusterState) readOutdated(ctx context.Context, client *Client) {
+	if !s.Runs(s.Controller) || s.unanswered[s.Controller] != nil || len(s.Brokers) < 2 {
+		return
+	}
+	current := factsOf(<-askLater(ctx, client, nil, s.Controller))
+	if current == nil {
+		s.noteUnread("the metadata", []int32{s.Controller})
+		return
+	}
+	outdated := make([]bool, len(s.Brokers))
+	var asking sync.WaitGroup
+	for i, id := range s.Brokers {
+		if id != s.Controller && s.unanswered[id] == nil {
+			asking.Go(func() { outdated[i] = staysBehind(ctx, client, id, s.Controller, current) })
+		}
+	}
+	asking.Wait()
+	for i, id := range s.Brokers {
+		if outdated[i] {
+			s.outdated = append(s.outdated, id)
+		}
+	}
+}
+
+// staysBehind reports whether a broker lacks one of the controller's facts for lagMax, while that fact holds.
+func staysBehind(ctx context.Context, client *Client, id, controller int32, current map[fact]bool) bool {
+	lacking := maps.Clone(current)
+	for began := time.Now(); time.Since(began) < lagMax; {
+		own := factsOf(<-askLater(ctx, client, nil, id))
+		if maps.DeleteFunc(lacking, func(f fact, _ bool) bool { return own[f] }); own == nil || len(lacking) == 0 {
+			return false
+		}
+		select {
+		case <-time.After(lagMax / 10): // Kafka's protocol has no event for it
+		case <-ctx.Done():
+			return false
+		}
+	}
+	later := factsOf(<-askLater(ctx, client, nil, controller))
+	maps.DeleteFunc(lacking, func(f fact, _ bool) bool { return !later[f] })
+	return len(lacking) > 0
+}
+
+// fact is who leads a partition, or without a topic, who is the controller.
+type fact struct {
+	topic                          string
+	partition, leader, leaderEpoch int32
+}
+
+// factsOf returns nil without an answer.
+func factsOf(answer *kmsg.MetadataResponse) map[fact]bool {
+	if answer == nil {
+		return nil
+	}
+	facts := map[fact]bool{{leader: answer.ControllerID}: true}
+	for _, topic := range answer.Topics {
+		for _, p := range topic.Partitions {
+			if topic.Topic != nil {
+				facts[fact{*topic.Topic, p.Partition, p.Leader, p.LeaderEpoch}] = true
+			}
+		}
+	}
+	return facts
+}
+
+func (s *ClusterState) checkOutdated() (found Findings) {
+	for _, id := range s.outdated {
+		found.add(Critical, fmt.Sprintf("Broker %d has outdated metadata, so clients that ask it miss topics or go to the wrong leaders.", id),
+			fmt.Sprintf("Check the network from the controller, broker %d, to it, and look into the logs of both.", s.Controller))
+	}
+	return found
+}
