@@ -96,13 +96,16 @@ func explain(ctx context.Context, out io.Writer, options explainOptions, subject
 		since = overview.At.Add(-options.since)
 	}
 	if options.asJSON {
-		return cli.PrintJSON(out, elections(overview, states, since))
+		return printJSON(out, elections(overview, states, since), overview)
 	}
-	if _, err := io.WriteString(out, overview.Explain(states, since)); err != nil {
+	found, err := brokerFindings(ctx, options.server, overview)
+	overview.Evidence.Silent = errors.Is(err, admin.ErrNoBroker)
+	if _, err := io.WriteString(out, overview.Explain(states, since)+unasked(overview, err)); err != nil {
 		return err
 	}
-	found, _ := brokerFindings(ctx, options.server, overview) // a timeline promises nothing
-	return printAfter(out, slices.DeleteFunc(found, func(f admin.Finding) bool { return f.Topic != states[0].Partition.Topic }))
+	return printAfter(out, slices.DeleteFunc(found, func(f admin.Finding) bool {
+		return f.Topic != states[0].Partition.Topic && f.Kind != admin.Incomplete
+	}))
 }
 
 // subjectOf returns the partitions that the user has named: those of a topic, or else the one

@@ -22,22 +22,34 @@ import (
 func explainLast(ctx context.Context, out io.Writer, options explainOptions, overview *journal.Overview) error {
 	found, err := brokerFindings(ctx, options.server, overview)
 	overview.Evidence = journal.Evidence{
-		Lost: found.ShowLoss(),
+		Lost: found.ShowLoss(), Silent: errors.Is(err, admin.ErrNoBroker),
 		Troubled: err != nil || slices.ContainsFunc(found, func(f admin.Finding) bool {
 			return f.Severity < admin.Note || f.Kind == admin.Incomplete
 		}),
 	}
 	if options.asJSON {
-		return cli.PrintJSON(out, lastFailover(overview, found))
+		return printJSON(out, lastFailover(overview, found), overview)
 	}
-	text := overview.ExplainLast()
-	if err != nil && len(overview.Brokers) > 0 {
-		text += "The brokers were not asked what they have truncated: " + err.Error() + ".\n"
-	}
-	if _, err := io.WriteString(out, text); err != nil {
+	if _, err := io.WriteString(out, overview.ExplainLast()+unasked(overview, err)); err != nil {
 		return err
 	}
 	return printAfter(out, found)
+}
+
+// unasked returns a line for the error of brokerFindings, or "".
+func unasked(overview *journal.Overview, err error) string {
+	if err == nil || len(overview.Brokers) == 0 {
+		return ""
+	}
+	return "The brokers were not asked what they have truncated: " + err.Error() + ".\n"
+}
+
+// printJSON prints data for scripts. While no broker works, they are outdated, and it also returns an error.
+func printJSON(out io.Writer, data any, overview *journal.Overview) error {
+	if err := cli.PrintJSON(out, data); err != nil || overview.Outage() == "" {
+		return err
+	}
+	return errors.New("no broker runs or answers, so this is the state from before")
 }
 
 func printAfter(out io.Writer, found admin.Findings) error {

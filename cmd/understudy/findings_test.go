@@ -406,3 +406,21 @@ func TestRestartOfTheOnlyBrokerProvesNothing(t *testing.T) {
 	a.must(a.StartBroker(t.Context(), 1))
 	a.noReassurance(a.explainSays("is not known: all in-sync replicas of a partition were down"))
 }
+
+// The last broker stays registered for a while, and no controller records its end.
+func TestDeathOfAllBrokersIsTold(t *testing.T) {
+	a := newAccident(t, 1, nil)
+	a.topic("single", 1)
+	a.explainSays("No election has lost")
+	a.must(a.KillBroker(1))
+	said := a.explainSays("No broker ", "is not known")
+	if a.noReassurance(said); strings.Contains(said, "in sync now") || strings.Contains(said, "No partition has lost") {
+		t.Errorf("explain reassures: %s", said)
+	}
+	a.prints("explain single-0", func(out io.Writer) error {
+		return explain(t.Context(), out, explainOptions{server: a.ZooKeeper()}, "single-0")
+	}, "No broker ")
+	if err := explain(t.Context(), io.Discard, explainOptions{server: a.ZooKeeper(), last: true, asJSON: true}, ""); err == nil {
+		t.Error("a script does not learn of the outage")
+	}
+}

@@ -111,4 +111,5 @@ func (c *Change) doubt() string {
 type Evidence struct {
 	Lost     bool // records that were acknowledged with acks=all are gone, or may be
 	Troubled bool // something else is left to do
+	Silent   bool // none of them answers
 }

@@ -59,10 +59,24 @@ func (o *Overview) LastFailover() *Failover {
 // be lost or the operator has to do something.
 func (o *Overview) ExplainLast() string {
 	f := o.LastFailover()
-	if f == nil {
-		return o.appendUnreachable("No partition has lost its leader, as far as the journal goes back.\n" + o.outlook(nil) + "\n")
+	lines := []string{o.Outage()}
+	if f != nil {
+		lines = append(lines, o.happened(f), f.concerned(), f.successors(), f.duration())
+	} else if lines[0] == "" {
+		lines[0] = "No partition has lost its leader, as far as the journal goes back."
 	}
-	return o.appendUnreachable(strings.Join([]string{o.happened(f), f.concerned(), f.successors(), f.duration(), o.outlook(f)}, "\n") + "\n")
+	return o.appendUnreachable(strings.TrimPrefix(strings.Join(append(lines, o.outlook(f)), "\n"), "\n") + "\n")
+}
+
+// Outage says that no broker works, or is "". The journal and the states of partitions then end before the failure.
+func (o *Overview) Outage() string {
+	switch {
+	case len(o.Brokers) == 0:
+		return "No broker runs, so clients can neither write nor read. No controller was left to record why."
+	case o.Evidence.Silent:
+		return "No broker answers this machine. Brokers that have died stay registered until their sessions end, so what follows can be outdated."
+	}
+	return ""
 }
 
 func (o *Overview) happened(f *Failover) string {
@@ -218,6 +232,8 @@ func (o *Overview) outlook(f *Failover) string {
 		return fmt.Sprintf("%s%s: %s.", lost, start, haveNoLeader(leaderless))
 	case len(leaderless) > 0:
 		return fmt.Sprintf("%sLook into the controller's log: %s.", lost, haveNoLeader(leaderless))
+	case o.Evidence.Silent:
+		return lost + "Check whether the brokers run."
 	case len(missing) > 0:
 		return fmt.Sprintf("%s%s again: until then, %s fewer copies.", lost, start, partitionsHave(len(lagging)))
 	case len(lagging) > 0 && len(o.Unresponsive) > 0:
@@ -244,6 +260,8 @@ func (o *Overview) verdict(f *Failover) (text string, proven bool) {
 		return "ACKNOWLEDGED RECORDS MAY BE LOST. ", false
 	case account.Doubt != "":
 		return "Whether acknowledged records are lost is not known: " + account.Doubt + ". ", false
+	case o.Outage() != "":
+		return "Whether acknowledged records are lost is not known: the brokers have to tell what their disks have. ", false
 	case f == nil:
 		return "No election has lost a record written with acks=all. " + limit, true
 	}

@@ -26,7 +26,7 @@ type Overview struct {
 	Unreachable []Unreachable
 	// Unresponsive are the registered brokers that do not answer now.
 	Unresponsive Verdict
-	// Evidence is for ExplainLast. The ensemble does not have it.
+	// Evidence is for Explain and ExplainLast. The ensemble does not have it.
 	Evidence Evidence
 }
 
@@ -43,7 +43,9 @@ func (o *Overview) Runs(id cluster.BrokerID) bool {
 
 // InSync reports whether every replica of every partition is in sync.
 func (o *Overview) InSync() bool {
-	return !slices.ContainsFunc(o.States, func(s State) bool { return len(s.ISR) < len(s.Replicas) })
+	stopped := func(id cluster.BrokerID) bool { return !o.Runs(id) } // the last one stays in the ISR
+	return o.Outage() == "" &&
+		!slices.ContainsFunc(o.States, func(s State) bool { return len(s.ISR) < len(s.Replicas) || slices.ContainsFunc(s.ISR, stopped) })
 }
 
 // Partition returns the state of a partition, nil if it does not exist.
@@ -120,8 +122,12 @@ func (w *Wave) Summary() []Change {
 func (o *Overview) Explain(states []State, since time.Time) string {
 	var text strings.Builder
 	single := len(states) == 1
-	if single {
-		s := &states[0]
+	if outage := o.Outage(); outage != "" {
+		text.WriteString(outage + "\n")
+	}
+	if s := &states[0]; single && s.Leader >= 0 && !o.Runs(s.Leader) {
+		fmt.Fprintf(&text, "%v has no leader: broker %d does not run; last in sync: %s of %s\n", s.Partition, s.Leader, ids(s.ISR), ids(s.Replicas))
+	} else if single {
 		fmt.Fprintf(&text, "%v is led by %s; in sync: %s of %s\n", s.Partition, brokerOrNone(s.Leader), ids(s.ISR), ids(s.Replicas))
 	} else {
 		fmt.Fprintf(&text, "%s has %d partitions\n", states[0].Partition.Topic, len(states))
@@ -158,6 +164,9 @@ func (o *Overview) Explain(states []State, since time.Time) string {
 		until, now := o.At, ", until now"
 		if i+1 < len(events) {
 			until, now = events[i+1].Wave.At, ""
+		} else if event.Change.To >= 0 && !o.Runs(event.Change.To) {
+			detail("broker %d does not run any more; its end is not recorded", event.Change.To)
+			continue
 		}
 		if lasted := round(until.Sub(event.Wave.At)); event.Change.To >= 0 {
 			detail("broker %d led for %s%s", event.Change.To, lasted, now)
