@@ -50,8 +50,12 @@ func askMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequ
 	first, err := askAny(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
 		return metadataRequest(topics).RequestWith(ctx, client.Requests)
 	})
-	if err != nil || recent || len(first.Brokers) < 2 {
+	if err != nil || recent {
 		return first, err
+	}
+	if len(first.Brokers) < 2 {
+		client.source.Store(nil)
+		return first, nil
 	}
 	limit := patience + 2*min(time.Since(began), patience) // many partitions take their time
 	controller := agreedController(ctx, client, first)
@@ -61,6 +65,12 @@ func askMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequ
 	}
 	client.source.Store(&source{controller, time.Now()})
 	return response, nil
+}
+
+// LacksController reports whether the latest metadata may be outdated, because the controller has not answered.
+func (c *Client) LacksController() bool {
+	known := c.source.Load()
+	return known != nil && known.broker < 0
 }
 
 // askController returns nil unless a broker answers in time, and as the controller.

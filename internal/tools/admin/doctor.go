@@ -39,7 +39,7 @@ type ClusterState struct {
 	Sight       Sight                 // whether Topics has all topics
 	outdated    []int32               // brokers whose metadata are behind
 	unread      []string              // what brokers that run have failed to tell
-	reportsErr  error                 // why the ensemble's reports of brokers and elections are missing
+	ReportsErr  error                 // why the ensemble's reports of brokers and elections are missing
 
 	at               time.Time // when the brokers were asked
 	readers          *Readers  // nil: not read
@@ -110,7 +110,7 @@ func readCluster(ctx context.Context, client *Client, to Connection, withConsume
 	}
 	ensemble.Servers = cmp.Or(ensemble.Servers, zookeeperConnect(state.Settings))
 	state.Members = AskEnsemble(ctx, ensemble)
-	if state.reportsErr = state.readReports(ctx, client, ensemble); errors.Is(state.reportsErr, ErrOtherCluster) {
+	if state.ReportsErr = state.readReports(ctx, client, ensemble); errors.Is(state.ReportsErr, ErrOtherCluster) {
 		state.Members = nil
 	}
 	return state, nil
@@ -210,9 +210,9 @@ func (s *ClusterState) checkGaps() Findings {
 		found.add(Note, "The checks are incomplete, because these could not be read: "+strings.Join(s.unread, "; ")+".",
 			"Look again in a moment. If it stays so, look for errors in the logs of the brokers.").Kind = Incomplete
 	}
-	if s.reportsErr != nil {
+	if s.ReportsErr != nil {
 		found.add(Note, fmt.Sprintf("It is not known whether brokers answer each other, or whether elections have lost records. "+
-			"The coordinators have that, and it could not be read: %v.", s.reportsErr),
+			"The coordinators have that, and it could not be read: %v.", s.ReportsErr),
 			"Run doctor where it reaches the coordinators. A profile can have their zookeeper.connect, TLS and a login.")
 	}
 	return found

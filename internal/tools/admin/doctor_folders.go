@@ -69,11 +69,11 @@ type KeptCopy struct {
 	Doubtful  bool // the broker does not know whether they were acknowledged
 }
 
-// KeptCopies returns those of the brokers that answer.
-func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy) {
+// KeptCopies returns those of the brokers that answer, and the other brokers that run.
+func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent []int32) {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	folders, _ := readFolders(ctx, client)
+	folders, silent := readFolders(ctx, client)
 	for _, f := range folders {
 		for _, t := range f.truncations {
 			if kept := cmp.Or(t.Path, t.DoubtfulPath); kept != "" {
@@ -81,7 +81,7 @@ func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy) {
 			}
 		}
 	}
-	return copies
+	return copies, silent
 }
 
 // dropNewFolders forgets the folders of replicas that were assigned after the metadata were read, which would look unused.

@@ -81,8 +81,8 @@ func (s *ClusterState) CheckLeaderless(ctx context.Context, to Connection) (foun
 }
 
 func (s *ClusterState) checkKRaft(ctx context.Context, to Connection, partitions []cluster.TopicPartition) (Findings, error) {
-	if errors.Is(s.reportsErr, ErrOtherCluster) {
-		return nil, s.reportsErr
+	if errors.Is(s.ReportsErr, ErrOtherCluster) {
+		return nil, s.ReportsErr
 	}
 	ensemble, err := ZooKeeperClient(to.ZooKeeper)
 	if err != nil {

@@ -106,6 +106,11 @@ func PreviewSettings(
 		})
 		if names, err := inheriting(ctx, client, keys); err == nil && len(names) > 0 {
 			p.Losses = append(p.Losses, "These topics have no value of their own: "+Some(names)+".")
+		} else if err != nil {
+			p.Losses = append(p.Losses, "It is not known which topics this concerns: "+strings.TrimSuffix(err.Error(), ".")+".")
+		}
+		if sight := new(ClusterState).ReadSight(ctx, client, nil); !sight.Whole() {
+			p.Losses = append(p.Losses, "It can concern other topics, because "+sight.Gap()+".")
 		}
 	}
 	if needed, err := strconv.Atoi(strings.TrimSpace(set[minInSync])); err == nil && of.Kind == "topic" {

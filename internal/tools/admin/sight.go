@@ -130,3 +130,12 @@ func (s *ClusterState) mayHide(topic string) bool {
 	_, hidden := slices.BinarySearch(s.Sight.Hidden, topic)
 	return hidden || s.Topic(topic) == nil && len(s.Sight.Hidden) == 0 && s.Sight.doubt != ""
 }
+
+// GroupsGap says why the brokers may leave groups out of their lists, or is "". They list all groups for a user who may
+// describe the cluster.
+func GroupsGap(ctx context.Context, client *Client) string {
+	if _, err := sampleNames(ctx, client); errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return "there may be groups that this user may not describe"
+	}
+	return ""
+}

@@ -103,6 +103,9 @@ func (p *placement) noteClosed(s *session, ids []int32) {
 func checkFactor(ctx context.Context, s *session, names []string, factor int) error {
 	topics, err := admin.DescribeTopics(ctx, s.Client, names)
 	for _, topic := range topics {
+		if topic.Hidden != "" {
+			s.note("WARN: topic %s refuses records if its min.insync.replicas is above %d, which is not known: %s", topic.Name, factor, topic.Hidden)
+		}
 		if topic.MinInSync > factor {
 			return fmt.Errorf("topic %s has min.insync.replicas=%d, and would refuse records: lower that first", topic.Name, topic.MinInSync)
 		}
@@ -242,6 +245,10 @@ func (p *placement) checkStopped(ctx context.Context, s *session, id int32) erro
 	state, err := p.readReports(ctx, s)
 	if err != nil {
 		return err
+	}
+	if state.ReportsErr != nil {
+		s.note("WARN: broker %d is down. Keep its disk: it may have the only copy of acknowledged records. "+
+			"The coordinators know that, and could not be asked: %v", id, state.ReportsErr)
 	}
 	deletions := ""
 	if topics := state.Deletions[id]; len(topics) > 0 {

@@ -40,6 +40,7 @@ func groupCommand() *cobra.Command {
 			if err != nil && len(groups) == 0 {
 				return err
 			}
+			s.warnOfHiddenGroups(ctx)
 			var rows [][]string
 			for _, group := range groups {
 				rows = append(rows, []string{group.Name, group.State})
@@ -268,4 +269,10 @@ func resetGroup(ctx context.Context, s *session, name string, topics []string, t
 		rows = append(rows, []string{p.Topic, strconv.Itoa(int(p.Partition)), from, strconv.FormatInt(offsets[p], 10)})
 	}
 	return s.show(changes, "TOPIC PARTITION FROM TO", rows)
+}
+
+func (s *session) warnOfHiddenGroups(ctx context.Context) {
+	if gap := admin.GroupsGap(ctx, s.Client); gap != "" {
+		s.note("WARN: %s", gap)
+	}
 }

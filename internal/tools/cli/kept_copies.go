@@ -11,7 +11,14 @@ import (
 
 // checkKeptCopies returns an error if a plan would leave behind the only copy of records that a partition has lost.
 func (p *placement) checkKeptCopies(ctx context.Context, s *session, plan []balance.Move) error {
-	for _, kept := range admin.KeptCopies(ctx, s.Client) {
+	copies, silent := admin.KeptCopies(ctx, s.Client)
+	if silent = slices.DeleteFunc(silent, func(id int32) bool {
+		return !slices.ContainsFunc(plan, func(move balance.Move) bool { return slices.Contains(move.From, id) && !slices.Contains(move.To, id) })
+	}); len(silent) > 0 {
+		s.note("WARN: there is no answer from %s, which may keep the only copy of lost records. Keep the disks until doctor has checked them.",
+			admin.BrokerList(silent))
+	}
+	for _, kept := range copies {
 		if !slices.ContainsFunc(plan, func(move balance.Move) bool {
 			return move.Of() == kept.Partition && !slices.Contains(move.To, kept.Broker)
 		}) {
@@ -23,6 +30,10 @@ func (p *placement) checkKeptCopies(ctx context.Context, s *session, plan []bala
 				return err
 			}
 			if !slices.Contains(state.LostByElections(kept.Broker), kept.Partition.String()) {
+				if state.ReportsErr != nil {
+					s.note("WARN: %s on broker %d may have the only copy of acknowledged records, and stays behind. "+
+						"The coordinators know that, and could not be asked: %v", kept.Path, kept.Broker, state.ReportsErr)
+				}
 				continue
 			}
 		}

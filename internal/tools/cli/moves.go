@@ -426,7 +426,8 @@ func awaitAllMoves(ctx context.Context, s *session) error {
 		return err
 	}
 	origins, target := assignments(now.moving)
-	return errors.Join(awaitReplicas(ctx, s, target, origins), checkDirectories(ctx, s, now.moving), endLimits(ctx, s, brokersOf(now.moving), nil))
+	return errors.Join(awaitReplicas(ctx, s, target, origins), checkDirectories(ctx, s, now.moving), endLimits(ctx, s, brokersOf(now.moving), nil),
+		now.checkUnseenMoves())
 }
 
 func cancelMoves(ctx context.Context, s *session, topics []string) error {
@@ -474,7 +475,7 @@ func cancelMoves(ctx context.Context, s *session, topics []string) error {
 		err = fmt.Errorf("%s would refuse records without the new replicas, so these moves continue: bring the old replicas in sync "+
 			"first, or use kafka-reassign-partitions --cancel", admin.Some(needed))
 	}
-	return errors.Join(err, endLimits(ctx, s, brokersOf(back), nil))
+	return errors.Join(err, endLimits(ctx, s, brokersOf(back), nil), now.checkUnseenMoves())
 }
 
 // neededMoves returns the partitions that have min.insync.replicas only with the replicas that their moves add.
@@ -490,6 +491,9 @@ func (p *placement) neededMoves(ctx context.Context, s *session) (names []string
 			topics, err := admin.DescribeTopics(ctx, s.Client, []string{move.Topic})
 			if err != nil {
 				return nil, err
+			}
+			if topics[0].Hidden != "" {
+				s.note("WARN: topic %s may refuse records without the new replicas. Its min.insync.replicas is not known: %s", move.Topic, topics[0].Hidden)
 			}
 			minInSync[move.Topic] = max(topics[0].MinInSync, 1)
 		}

@@ -20,6 +20,7 @@ type placement struct {
 	brokers    []balance.Broker    // that run
 	partitions []balance.Partition // as they will be when the moves have ended
 	moving     []balance.Move
+	unseen     []string // partitions that move, of topics that the user may not describe
 	storage    *admin.Storage
 	cordons    admin.Cordons
 	reports    *admin.ClusterState // nil until readReports
@@ -52,6 +53,11 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	}
 	if len(topics) == 0 {
 		now.readSight(ctx, s)
+		for partition := range moves {
+			if !now.Sight.Whole() && state.Topic(partition.Topic) == nil {
+				now.unseen = append(now.unseen, partition.String())
+			}
+		}
 	}
 	for _, b := range state.Metadata.Brokers {
 		now.brokers = append(now.brokers, now.broker(b))
@@ -83,6 +89,15 @@ func (p *placement) readSight(ctx context.Context, s *session) {
 			p.Sight = state.Sight
 		}
 	}
+}
+
+// checkUnseenMoves returns an error if moves run that a command for all partitions has left out.
+func (p *placement) checkUnseenMoves() error {
+	if len(p.unseen) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these moves are left out, because this user may not describe their topics: %s",
+		admin.Some(slices.Sorted(slices.Values(p.unseen))))
 }
 
 // broker is closed if none of its log directories takes replicas.

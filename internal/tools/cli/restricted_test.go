@@ -45,6 +45,9 @@ NOTE      It is not known whether brokers answer each other, or whether election
           The coordinators have that, and it could not be read: no broker has said where they are.
           → Run doctor where it reaches the coordinators. A profile can have their zookeeper.connect,
           TLS and a login.
+$ group list
+WARN: there may be groups that this user may not describe
+GROUP  STATE
 $ consume hidden
 error: topic hidden: Not authorized to access topics: [Topic authorization failed.]
 `
@@ -122,6 +125,26 @@ func TestHiddenTopic(t *testing.T) {
 	s.must(cluster.StartBroker(t.Context(), 2))
 	s.must(admin.DeleteTopics(t.Context(), s.client, []string{"secret.orders"}))
 	s.await("broker retire 2", "No replicas are left on broker 2") // a rule alone hides nothing
+}
+
+// TestHiddenMove has a move that cannot end, of a topic that the user may not describe.
+func TestHiddenMove(t *testing.T) {
+	cluster, as := startSecured(t, 2)
+	s := &stage{Cluster: cluster, t: t}
+	t.Setenv(clusterVariable, as("broker"))
+	s.client = s.connectBy(as("broker"))
+	s.topic("secret", 1, []int32{2})
+	_, err := s.client.CreateACLs(t.Context(),
+		kadm.NewACLs().Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:alice").Operations(kadm.OpAll))
+	s.must(err)
+	s.must(cluster.KillBroker(2))
+	s.await("cluster", "2 down")
+	_, err = s.client.AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"secret": {0: {1}}})
+	s.must(err)
+	t.Setenv(clusterVariable, as("alice"))
+	for _, command := range []string{"partition wait", "partition cancel"} {
+		s.await(command, "error: these moves are left out, .*: secret-0")
+	}
 }
 
 // wrongPassword changes alice's password on its way to a broker.

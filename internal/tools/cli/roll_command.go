@@ -253,6 +253,9 @@ func (r *roller) await(ctx context.Context, problem string, open func([]admin.To
 		if err != nil {
 			return "the cluster does not show its topics: " + err.Error()
 		}
+		if r.LacksController() {
+			return "the controller does not say which replicas are in sync"
+		}
 		if names := open(topics); len(names) > 0 {
 			return problem + ": " + admin.Some(names)
 		}

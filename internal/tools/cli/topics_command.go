@@ -139,6 +139,7 @@ func deleteTopics(ctx context.Context, s *session, names []string, dry bool) err
 	if !complete {
 		s.note("WARN: not all groups have answered, so readers may be missing")
 	}
+	s.warnOfHiddenGroups(ctx)
 	if dry {
 		return s.wouldDelete(names)
 	}
