@@ -76,7 +76,7 @@ func answerMetadata(client, broker net.Conn, old kmsg.MetadataResponse) {
 		if _, err := io.ReadFull(from, frame); err != nil {
 			return nil
 		}
-		frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
+		frame = slices.Concat(frame, make([]byte, binary.BigEndian.Uint32(frame)))
 		if _, err := io.ReadFull(from, frame[4:]); err != nil {
 			return nil
 		}
