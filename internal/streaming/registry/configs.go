@@ -64,27 +64,50 @@ func (r *Registry) AlterBrokerConfig(ctx context.Context, id cluster.BrokerID, v
 	return r.AlterEntityConfig(ctx, configTypeBrokers, brokerEntity(id), validateOnly, edit)
 }
 
-// AlterEntityConfig changes an entity's configuration for a client, and notifies all brokers
-// (AdminZkClient.changeEntityConfig). Unlike Kafka, it never undoes a concurrent change: it writes
-// only over the version that edit has seen. With validateOnly it writes nothing.
+// AlterEntityConfig changes an entity's configuration for a client (AdminZkClient.changeEntityConfig).
+// With validateOnly it writes nothing.
 func (r *Registry) AlterEntityConfig(ctx context.Context, kind, entity string, validateOnly bool, edit ConfigEdit) error {
+	if !validateOnly {
+		return r.changeConfig(ctx, kind, entity, true, edit)
+	}
+	current, err := r.EntityConfig(ctx, kind, entity)
+	if err == nil {
+		_, err = edit(current)
+	}
+	return err
+}
+
+// UpdateEntityConfig is like AlterEntityConfig for the cluster's own changes, and needs no controller.
+// A topic that is gone gets no configuration.
+func (r *Registry) UpdateEntityConfig(ctx context.Context, kind, entity string, edit func(map[string]string)) error {
+	return r.changeConfig(ctx, kind, entity, false, func(config map[string]string) (map[string]string, error) {
+		edit(config)
+		return config, nil
+	})
+}
+
+// changeConfig edits a configuration, and notifies all brokers. Unlike Kafka, it never undoes a
+// concurrent change: it writes only over the version that edit has seen.
+func (r *Registry) changeConfig(ctx context.Context, kind, entity string, forClient bool, edit ConfigEdit) error {
 	var next map[string]string
 	for path, again := ConfigPath(kind, entity), false; ; again = true {
 		read := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: path}})[0]
 		current, err := configOf(path, &read)
-		if err != nil {
+		if topicGone := read.Err != nil && kind == configTypeTopics; err != nil || topicGone && !forClient {
 			return err
 		}
 		// A write that is repeated after a lost connection conflicts with itself.
 		if again && maps.Equal(current, next) {
 			return r.announceConfig(ctx, kind, entity)
 		}
-		if next, err = edit(current); err != nil || validateOnly {
+		if next, err = edit(current); err != nil {
 			return err
 		}
-		guard, err := r.configGuard(ctx)
-		if err != nil {
-			return fmt.Errorf("write the configuration of %s %s: %w", kind, entity, err)
+		var guard []zkclient.Op
+		if forClient {
+			if guard, err = r.configGuard(ctx); err != nil {
+				return fmt.Errorf("write the configuration of %s %s: %w", kind, entity, err)
+			}
 		}
 		switch err := r.replaceConfig(ctx, guard, kind, entity, &read, next); {
 		case err == nil:
@@ -96,7 +119,7 @@ func (r *Registry) AlterEntityConfig(ctx context.Context, kind, entity string, v
 }
 
 // configGuard returns a check that fails if a controller in KRaft mode takes over.
-func (r *Registry) configGuard(ctx context.Context) (zkclient.Op, error) {
+func (r *Registry) configGuard(ctx context.Context) ([]zkclient.Op, error) {
 	id, version, kraftEpoch, err := r.controller(ctx, false)
 	switch {
 	case err != nil:
@@ -105,46 +128,24 @@ func (r *Registry) configGuard(ctx context.Context) (zkclient.Op, error) {
 	case kraftEpoch > 0:
 		err = errors.New("the controller is in KRaft mode")
 	}
-	return zkclient.Check(PathController, version), err
+	return []zkclient.Op{zkclient.Check(PathController, version)}, err
 }
 
 // replaceConfig writes a configuration if its znode is still as it was read. The znodes of clients,
 // users and addresses without configuration are deleted, except that of a user who has clients.
-func (r *Registry) replaceConfig(ctx context.Context, guard zkclient.Op, kind, entity string, read *OpResult, config map[string]string) error {
+func (r *Registry) replaceConfig(ctx context.Context, guard []zkclient.Op, kind, entity string, read *OpResult, config map[string]string) error {
+	write := func(op zkclient.Op) error { return r.do(ctx, zkclient.Multi(append(guard, op)...)).Err }
 	path, unneeded := ConfigPath(kind, entity), len(config) == 0 && manyEntities[kind]
 	switch {
 	case read.Err != nil && unneeded:
 		return nil
 	case read.Err != nil:
 		return r.createRecursive(ctx, path, EncodeConfig(config))
-	case unneeded && r.do(ctx, zkclient.Multi(guard, zkclient.Delete(path, read.Version))).Err == nil:
+	case unneeded && write(zkclient.Delete(path, read.Version)) == nil:
 		r.deleteEmptyParents(ctx, kind, entity)
 		return nil
 	}
-	return r.do(ctx, zkclient.Multi(guard, zkclient.SetData(path, EncodeConfig(config), read.Version))).Err
-}
-
-// UpdateEntityConfig is like AlterEntityConfig for the cluster's own changes, and needs no controller.
-// A topic that is gone gets no configuration.
-func (r *Registry) UpdateEntityConfig(ctx context.Context, kind, entity string, edit func(map[string]string)) error {
-	for path := ConfigPath(kind, entity); ; {
-		read := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: path}})[0]
-		config, err := configOf(path, &read)
-		if err != nil || read.Err != nil && kind == configTypeTopics {
-			return err
-		}
-		edit(config)
-		write := Op{Kind: OpSet, Path: path, Data: EncodeConfig(config), Version: read.Version}
-		if read.Err != nil {
-			write.Kind = OpCreate
-		}
-		switch err := r.Execute(ctx, nil, []Op{write})[0].Err; {
-		case err == nil:
-			return r.announceConfig(ctx, kind, entity)
-		case !errors.Is(err, ErrBadVersion) && !errors.Is(err, ErrNodeExists):
-			return writeError(path, err)
-		}
-	}
+	return write(zkclient.SetData(path, EncodeConfig(config), read.Version))
 }
 
 func (r *Registry) announceConfig(ctx context.Context, kind, entity string) error {
