@@ -91,7 +91,7 @@ func FuzzSegment(f *testing.F) {
 			}
 			at = slice.NextOffset()
 		}
-		_, _, _ = l.OffsetForTimestamp(5)
+		_, _, _ = waiting(l).OffsetForTimestamp(5)
 	})
 }
 
@@ -159,7 +159,7 @@ func FuzzIndexes(f *testing.F) {
 		defer func() { _ = m.Close(false) }()
 		l := openLog(t, m, damageConfig())
 		for at, value := range map[int64]cluster.Offset{1000: 0, 1065: 14, 1070: 14, 1150: 30} {
-			if found, ok, err := l.OffsetForTimestamp(at); err != nil || !ok || found.Offset != value {
+			if found, ok, err := waiting(l).OffsetForTimestamp(at); err != nil || !ok || found.Offset != value {
 				t.Fatalf("timestamp %d is found at %+v, %v, not at %d", at, found, err, value)
 			}
 		}

@@ -98,10 +98,10 @@ func TestSearchByTimeAfterCleaning(t *testing.T) {
 		t.Fatal(err)
 	}
 	last := (segments[len(segments)-1].Next - 1) / 10 * 10
-	if found, ok, err := l.MaxTimestampOffset(); err != nil || !ok || found.Offset != last {
+	if found, ok, err := waiting(l).MaxTimestampOffset(); err != nil || !ok || found.Offset != last {
 		t.Errorf("largest timestamp: %+v, %v, %v; want offset %d", found, ok, err, last)
 	}
-	if found, ok, err := l.OffsetForTimestamp(11); err != nil || !ok || found.Offset != 20 {
+	if found, ok, err := waiting(l).OffsetForTimestamp(11); err != nil || !ok || found.Offset != 20 {
 		t.Errorf("timestamp 11: %+v, %v, %v; want offset 20", found, ok, err)
 	}
 }

@@ -142,6 +142,8 @@ func readValues(t testing.TB, l *Log, from, upTo cluster.Offset, maxBytes int) [
 	return values
 }
 
+func waiting(l *Log) Reader { return Reader{Log: l, MayWait: true} }
+
 func wantCode(t testing.TB, err, code error) {
 	t.Helper()
 	if !errors.Is(err, code) {

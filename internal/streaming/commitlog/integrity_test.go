@@ -230,7 +230,7 @@ func TestFlippedBitsInOtherFiles(t *testing.T) {
 	}
 	search := func(l *Log) (found []string) {
 		for _, ts := range timestamps {
-			answer, ok, err := l.OffsetForTimestamp(ts)
+			answer, ok, err := waiting(l).OffsetForTimestamp(ts)
 			if err != nil {
 				t.Fatalf("search for %d: %v", ts, err)
 			}

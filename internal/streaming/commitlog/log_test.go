@@ -443,13 +443,13 @@ func TestTimeSearch(t *testing.T) {
 		t.Helper()
 		for target := int64(900); target < 1000+int64(len(times))*10+200; target += 7 {
 			want := slices.IndexFunc(times, func(at int64) bool { return at >= target })
-			found, ok, err := l.OffsetForTimestamp(target)
+			found, ok, err := waiting(l).OffsetForTimestamp(target)
 			if err != nil || ok != (want >= 0) || ok && (found.Offset != cluster.Offset(want) || found.TimestampMs != times[want] || found.LeaderEpoch != 1) {
 				t.Fatalf("time %d: %+v %v %v, want offset %d", target, found, ok, err, want)
 			}
 		}
 		largest := slices.Max(times)
-		found, ok, err := l.MaxTimestampOffset()
+		found, ok, err := waiting(l).MaxTimestampOffset()
 		if err != nil || !ok || found.TimestampMs != largest || found.Offset != cluster.Offset(slices.Index(times, largest)) {
 			t.Fatalf("%+v %v %v", found, ok, err)
 		}

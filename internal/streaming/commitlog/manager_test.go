@@ -307,7 +307,7 @@ func TestConcurrency(t *testing.T) {
 	work.Go(func() {
 		for running() {
 			_ = l.SyncTo(l.EndOffset()) // may have been truncated in the meantime
-			if _, _, err := l.OffsetForTimestamp(700); err != nil {
+			if _, _, err := waiting(l).OffsetForTimestamp(700); err != nil {
 				t.Error(err)
 				return
 			}

@@ -369,7 +369,7 @@ func TestMovesWhileTheLogIsUsed(t *testing.T) {
 			return errors.Join(err, l.SyncTo(l.EndOffset()))
 		},
 		func() error {
-			_, _, err := l.OffsetForTimestamp(5)
+			_, _, err := waiting(l).OffsetForTimestamp(5)
 			_, readErr := l.ReadEpoch(l.EndOffset() - 1)
 			return errors.Join(err, readErr, l.Flush())
 		},

@@ -66,7 +66,7 @@ func TestOldSegments(t *testing.T) {
 		if got := readValues(t, l, 0, l.EndOffset(), 100); !slices.Equal(got, want) {
 			t.Errorf("read %v, want %v", got, want)
 		}
-		if found, ok, err := l.OffsetForTimestamp(1010); !ok || err != nil || found.Offset != 10 || found.TimestampMs != 1010 {
+		if found, ok, err := waiting(l).OffsetForTimestamp(1010); !ok || err != nil || found.Offset != 10 || found.TimestampMs != 1010 {
 			t.Errorf("offset for a timestamp: %+v, %v", found, err)
 		}
 		if epoch, end := l.EndOffsetForEpoch(0); epoch != 0 || end != 15 {

@@ -89,35 +89,34 @@ type Reader struct {
 	MayWait bool
 }
 
+// retryAfterScan is examiner.retryAfterScan. Without MayWait, it runs f only once.
+func (r Reader) retryAfterScan(f func() error) error {
+	if r.MayWait {
+		return r.Log.examiner.retryAfterScan(f)
+	}
+	if err := f(); !isSegmentDeleted(err) && r.Log.published.suspected(err) == nil {
+		return err
+	}
+	return ErrWouldWait
+}
+
 // Read is Log.Read.
 func (r Reader) Read(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {
 	l := r.Log
-	slice, err := l.checker.readPublished(from, maxBytes, upTo, minOne)
-	if isSegmentDeleted(err) || l.published.suspected(err) != nil {
-		if !r.MayWait {
-			return nil, ErrWouldWait
-		}
-		slice, err = l.readAfterScan(err, from, maxBytes, upTo, minOne)
-	}
+	var slice *Slice
+	err := r.retryAfterScan(func() (err error) {
+		slice, err = l.checker.readPublished(from, maxBytes, upTo, minOne)
+		return err
+	})
 	if err == nil {
 		slice.examiner, slice.mayWait = &l.examiner, r.MayWait
 		return slice, nil
 	}
-	if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.KafkaStorageError) {
+	if errors.Is(err, ErrWouldWait) || errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.OffsetOutOfRange) ||
+		errors.Is(err, kerr.KafkaStorageError) {
 		return nil, err
 	}
 	return nil, l.location.fail(err)
-}
-
-// readAfterScan examines the segment in which a read has failed, and reads again, avoiding the damage.
-func (l *Log) readAfterScan(failed error, from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (slice *Slice, err error) {
-	err = l.examiner.retryAfterScan(func() (err error) {
-		if err, failed = failed, nil; err == nil {
-			slice, err = l.checker.readPublished(from, maxBytes, upTo, minOne)
-		}
-		return err
-	})
-	return slice, err
 }
 
 func (c *checker) readPublished(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*Slice, error) {

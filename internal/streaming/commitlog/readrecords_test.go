@@ -48,7 +48,7 @@ func TestConsumersGetNoEmptyBatches(t *testing.T) {
 			var got []string
 			end, bridges := l.EndOffset(), 0
 			for at := cluster.Offset(0); at < end; {
-				slice, err := Reader{Log: l, MayWait: true}.ReadRecords(at, maxBytes, end, true)
+				slice, err := waiting(l).ReadRecords(at, maxBytes, end, true)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -245,7 +245,7 @@ func TestReplacementUnderReaders(t *testing.T) {
 		return nil
 	})
 	repeat(func() error {
-		found, ok, err := l.OffsetForTimestamp(30)
+		found, ok, err := waiting(l).OffsetForTimestamp(30)
 		if err == nil && (!ok || found.Offset != 30) {
 			err = fmt.Errorf("found %+v, %v", found, ok)
 		}

@@ -16,9 +16,9 @@ type TimestampOffset struct {
 }
 
 // OffsetForTimestamp finds the first record whose timestamp is at least timestampMs.
-func (l *Log) OffsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
-	err = l.examiner.retryAfterScan(func() error {
-		found, ok, err = l.published.offsetForTimestamp(timestampMs)
+func (r Reader) OffsetForTimestamp(timestampMs int64) (found TimestampOffset, ok bool, err error) {
+	err = r.retryAfterScan(func() error {
+		found, ok, err = r.Log.published.offsetForTimestamp(timestampMs)
 		return err
 	})
 	return found, ok, err
@@ -51,15 +51,15 @@ func (set *segmentSet) offsetForTimestamp(timestampMs int64) (found TimestampOff
 }
 
 // MaxTimestampOffset finds the first record with the largest timestamp.
-func (l *Log) MaxTimestampOffset() (found TimestampOffset, ok bool, err error) {
-	err = l.examiner.retryAfterScan(func() error {
-		found, ok, err = l.published.maxTimestampOffset()
+func (r Reader) MaxTimestampOffset() (found TimestampOffset, ok bool, err error) {
+	err = r.retryAfterScan(func() error {
+		found, ok, err = r.Log.published.maxTimestampOffset(r.MayWait)
 		return err
 	})
 	return found, ok, err
 }
 
-func (set *segmentSet) maxTimestampOffset() (found TimestampOffset, ok bool, err error) {
+func (set *segmentSet) maxTimestampOffset(mayWait bool) (found TimestampOffset, ok bool, err error) {
 	now := set.view()
 	largest := record.NoTimestamp
 	for _, s := range now.segments[now.floor(now.start):] {
@@ -74,6 +74,9 @@ func (set *segmentSet) maxTimestampOffset() (found TimestampOffset, ok bool, err
 	}
 	if found, ok, err = set.offsetForTimestamp(largest); ok || err != nil {
 		return found, ok, err
+	}
+	if !mayWait {
+		return found, false, ErrWouldWait
 	}
 	if largest, err = set.largestOfRecords(now); largest < 0 || err != nil {
 		return found, false, err

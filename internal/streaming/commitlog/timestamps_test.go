@@ -50,7 +50,7 @@ func TestLeaderTakesTheLargestTimestampFromTheRecords(t *testing.T) {
 		for _, stated := range []int64{record.NoTimestamp, 0, 100, 200, math.MaxInt64} {
 			l := openLog(t, openManager(t, testConfig(vfs.NewMem(), testDir)), DefaultLogConfig())
 			info := mustAppend(t, l, misstated(t, codec, stated, 100, 300, 200))
-			found, ok, err := l.OffsetForTimestamp(250)
+			found, ok, err := waiting(l).OffsetForTimestamp(250)
 			if info.MaxTimestampMs != 300 || !ok || found.Offset != 1 || err != nil {
 				t.Errorf("%s, %d in the header: stored as %d; the search finds %+v, %v", codec, stated, info.MaxTimestampMs, found, err)
 			}
@@ -126,7 +126,7 @@ func TestSearchFindsStoredBatchesWithoutLargestTimestamp(t *testing.T) {
 		if err := m.Close(true); err != nil {
 			t.Fatal(err)
 		}
-		found, ok, err := openLog(t, openManager(t, settings), DefaultLogConfig()).OffsetForTimestamp(now - hourMs)
+		found, ok, err := waiting(openLog(t, openManager(t, settings), DefaultLogConfig())).OffsetForTimestamp(now - hourMs)
 		if !ok || found.Offset != 2 || err != nil {
 			t.Errorf("%d in the first header: %+v, %t, %v", first, found, ok, err)
 		}
@@ -136,7 +136,7 @@ func TestSearchFindsStoredBatchesWithoutLargestTimestamp(t *testing.T) {
 func TestHealthyLogsShowNoDamage(t *testing.T) {
 	for name, use := range map[string]func(*testing.T, *Log){
 		"bare, and searched": func(t *testing.T, l *Log) {
-			if _, ok, err := l.MaxTimestampOffset(); ok || err != nil {
+			if _, ok, err := waiting(l).MaxTimestampOffset(); ok || err != nil {
 				t.Fatal(ok, err)
 			}
 			if err := scan(l.published.active(), 0, func(*headerScanner) error { return nil }); err != nil {

@@ -87,7 +87,7 @@ func (h history) open(t *testing.T, disk *vfs.Mem) (*Manager, *Log) {
 
 // fetchCommitted does what a consumer does with one response.
 func fetchCommitted(l *Log, from cluster.Offset, maxBytes int) (got []cluster.Offset, next cluster.Offset, err error) {
-	slice, err := Reader{Log: l, MayWait: true}.ReadRecords(from, maxBytes, l.LastStableOffset(), true)
+	slice, err := waiting(l).ReadRecords(from, maxBytes, l.LastStableOffset(), true)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -27,7 +27,7 @@ func TestEpochBeginIsSaved(t *testing.T) {
 		c.eventually("broker 2 has the record", func() bool { return c.describe(2, t0).LogEnd == 3 })
 		c.kill(1)
 		ask := func(id cluster.BrokerID) ListOffsetsResult {
-			return c.brokers[id].manager.ListOffsets(DebugReplica, ReadUncommitted,
+			return listOffsets(c.brokers[id].manager, DebugReplica, ReadUncommitted,
 				[]ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: cluster.EpochBeginTimestamp}})[0]
 		}
 		if got := ask(2); got.Err != nil || got.LeaderEpoch != cluster.NoLeaderEpoch || got.Offset != cluster.NoOffset {
@@ -46,7 +46,7 @@ func TestEpochBeginIsSaved(t *testing.T) {
 			t.Errorf("the next process: %+v, want %+v", got, want)
 		}
 		consumer := []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: cluster.EpochBeginTimestamp}}
-		if got := c.brokers[2].manager.ListOffsets(ConsumerReplica, ReadUncommitted, consumer)[0]; !errors.Is(got.Err, kerr.UnsupportedVersion) {
+		if got := listOffsets(c.brokers[2].manager, ConsumerReplica, ReadUncommitted, consumer)[0]; !errors.Is(got.Err, kerr.UnsupportedVersion) {
 			t.Errorf("a consumer is told %+v", got)
 		}
 		for id := range c.brokers {

@@ -327,7 +327,7 @@ func (b *testBroker) handleListOffsets(request *wire.Request) {
 		answer := kmsg.NewListOffsetsResponseTopic()
 		answer.Topic = topic.Topic
 		for _, part := range topic.Partitions {
-			result := b.manager.ListOffsets(cluster.BrokerID(body.ReplicaID), 0, []ListOffsetsPart{{
+			result := listOffsets(b.manager, cluster.BrokerID(body.ReplicaID), 0, []ListOffsetsPart{{
 				TP:                 cluster.TopicPartition{Topic: topic.Topic, Partition: part.Partition},
 				CurrentLeaderEpoch: cluster.LeaderEpoch(part.CurrentLeaderEpoch), Timestamp: part.Timestamp,
 			}})[0]
@@ -512,4 +512,11 @@ func stopReplica(epoch cluster.BrokerEpoch, tp cluster.TopicPartition, leaderEpo
 	topic.PartitionStates = append(topic.PartitionStates, state)
 	request.Topics = append(request.Topics, topic)
 	return request
+}
+
+// listOffsets is Manager.ListOffsets, and waits for the results.
+func listOffsets(m *Manager, replica cluster.BrokerID, isolation int8, parts []ListOffsetsPart) []ListOffsetsResult {
+	answered := make(chan []ListOffsetsResult, 1)
+	m.ListOffsets(replica, isolation, parts, func(results []ListOffsetsResult) { answered <- results })
+	return <-answered
 }

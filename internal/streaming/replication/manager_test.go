@@ -672,7 +672,7 @@ func TestListOffsetsAndEndOffsets(t *testing.T) {
 	c.mustProduce(1, t0, "c")
 	m := c.brokers[1].manager
 	for timestamp, want := range map[int64]cluster.Offset{-1: 3, -2: 0, 0: 0} {
-		got := m.ListOffsets(ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, timestamp}})[0]
+		got := listOffsets(m, ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, timestamp}})[0]
 		if got.Err != nil || got.Offset != want {
 			t.Errorf("timestamp %d: %+v", timestamp, got)
 		}

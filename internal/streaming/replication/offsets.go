@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 )
 
 // Special timestamps of ListOffsets.
@@ -104,17 +105,35 @@ func (m *Manager) epochBegin(tp cluster.TopicPartition) ListOffsetsResult {
 	return result
 }
 
-// ListOffsets returns a result for each of parts. replica is ConsumerReplica, DebugReplica or a
-// follower.
-func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []ListOffsetsPart) []ListOffsetsResult {
+// ListOffsets calls done with a result for each of parts, possibly on another goroutine. replica is
+// ConsumerReplica, DebugReplica or a follower.
+func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []ListOffsetsPart, done func([]ListOffsetsResult)) {
 	results := make([]ListOffsetsResult, len(parts))
-	for i := range parts {
-		results[i] = m.listOffset(replica, isolation, &parts[i])
-	}
-	return results
+	m.ReadEach(len(parts), func(i int, mayWait bool) error {
+		results[i] = m.listOffset(replica, isolation, &parts[i], mayWait)
+		return results[i].Err
+	}, func() { done(results) })
 }
 
-func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *ListOffsetsPart) ListOffsetsResult {
+// ReadEach calls read with 0 to count-1, and then done, without making its caller wait for the
+// examination of a log. If read returns commitlog.ErrWouldWait, a task repeats that call with mayWait,
+// and continues. Other errors are ignored. A manager that closes starts no task.
+func (m *Manager) ReadEach(count int, read func(i int, mayWait bool) error, done func()) {
+	for i := range count {
+		if errors.Is(read(i, m.right.closed.Load()), commitlog.ErrWouldWait) {
+			m.background.Do(func() {
+				for next := i; next < count; next++ {
+					_ = read(next, true)
+				}
+				done()
+			})
+			return
+		}
+	}
+	done()
+}
+
+func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *ListOffsetsPart, mayWait bool) ListOffsetsResult {
 	none := ListOffsetsResult{Timestamp: -1, Offset: cluster.NoOffset, LeaderEpoch: cluster.NoLeaderEpoch}
 	failed := func(err error) ListOffsetsResult { none.Err = err; return none }
 	if part.Timestamp == cluster.EpochBeginTimestamp {
@@ -165,10 +184,12 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	case timestampLatestTiered:
 		return none
 	}
-	found, ok, err := h.log.OffsetForTimestamp(part.Timestamp)
+	reader := commitlog.Reader{Log: h.log, MayWait: mayWait}
+	search := func() (commitlog.TimestampOffset, bool, error) { return reader.OffsetForTimestamp(part.Timestamp) }
 	if part.Timestamp == timestampMaximum {
-		found, ok, err = h.log.MaxTimestampOffset()
+		search = reader.MaxTimestampOffset
 	}
+	found, ok, err := search()
 	switch {
 	case err != nil:
 		return failed(err)

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/record"
 )
 
 // damageSegment flips a bit at a position in the first segment of a broker's log.
@@ -330,30 +331,40 @@ func TestLostFirstSegmentWaitsForAReplicaThatIsDown(t *testing.T) {
 	c.eventually("the log is whole", func() bool { return len(c.brokers[1].logs.Damaged()) == 0 && slices.Equal(c.values(1, t0), values) })
 }
 
-// The goroutine that brings a fetch, or wakes it, has other work than to examine a segment.
-func TestFetchLeavesTheExaminationToATask(t *testing.T) {
+// The goroutine that brings a request, or wakes it, has other work than to examine a segment.
+func TestReadsLeaveTheExaminationToATask(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1, nil)
-	c.elect(t0, 1, []cluster.BrokerID{1})
-	c.fill(20)
-	c.stopCleanly(1)
-	c.damageSegment(1, 100)
-	c.restart(1)
-	c.elect(t0, 1, []cluster.BrokerID{1})
-	returned, answered := make(chan struct{}), make(chan error, 1)
-	c.brokers[1].manager.Fetch(FetchRequest{
-		Replica: ConsumerReplica, MaxBytes: 1 << 20,
-		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LastFetchedEpoch: cluster.NoLeaderEpoch, MaxBytes: 1 << 20}},
-	}, func(results []FetchResult) {
-		select {
-		case <-returned:
-			answered <- results[0].Err
-		case <-time.After(time.Minute):
-			answered <- errors.New("by the caller of Fetch")
+	fetch := func(m *Manager, done func(asExpected bool)) {
+		part := FetchPart{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LastFetchedEpoch: cluster.NoLeaderEpoch, MaxBytes: 1 << 20}
+		m.Fetch(FetchRequest{Replica: ConsumerReplica, MaxBytes: 1 << 20, Parts: []FetchPart{part}},
+			func(results []FetchResult) { done(errors.Is(results[0].Err, kerr.CorruptMessage)) })
+	}
+	search := func(m *Manager, done func(asExpected bool)) {
+		parts := []ListOffsetsPart{{t0, -1, timestampEarliest}, {t0, -1, 0}, {t0, -1, timestampLatest}}
+		m.ListOffsets(ConsumerReplica, ReadUncommitted, parts, func(results []ListOffsetsResult) {
+			done(results[0].Offset == 0 && !errors.Is(results[1].Err, commitlog.ErrWouldWait) && results[2].Offset == 20)
+		})
+	}
+	for name, read := range map[string]func(*Manager, func(bool)){"fetch": fetch, "search by time": search} {
+		c := newTestCluster(t, 1, nil)
+		c.elect(t0, 1, []cluster.BrokerID{1})
+		c.fill(20)
+		c.stopCleanly(1)
+		c.damageSegment(1, record.HeaderSize) // the length of the first record
+		c.restart(1)
+		c.elect(t0, 1, []cluster.BrokerID{1})
+		returned, answered := make(chan struct{}), make(chan bool, 1)
+		read(c.brokers[1].manager, func(asExpected bool) {
+			select {
+			case <-returned:
+			case <-time.After(time.Minute):
+				t.Errorf("%s: answered by the caller", name)
+			}
+			answered <- asExpected
+		})
+		close(returned)
+		if !<-answered || len(c.brokers[1].logs.Damaged()) != 1 {
+			t.Errorf("%s: a wrong answer, or the damage was not found", name)
 		}
-	})
-	close(returned)
-	if err := <-answered; !errors.Is(err, kerr.CorruptMessage) {
-		t.Errorf("answered %v", err)
 	}
 }

@@ -147,7 +147,7 @@ type fetched struct {
 	partition *replication.SessionPart
 	result    replication.FetchResult
 	records   slice
-	refused   bool // see fetch.suit; the response has null instead of no records
+	refused   bool // see fetch.adapt; the response has null instead of no records
 }
 
 // Answer sends the response.
@@ -160,7 +160,6 @@ func (f *fetch) Answer(answer replication.FetchAnswer) {
 		if result.Slice != nil {
 			one.records = result.Slice
 		}
-		f.suit(&one)
 		included = append(included, one)
 	}
 	for _, refused := range answer.Refused {
@@ -169,8 +168,17 @@ func (f *fetch) Answer(answer replication.FetchAnswer) {
 	for i := range answer.Unchanged {
 		f.count(&answer.Unchanged[i])
 	}
+	if f.version >= 10 { // the client knows every format and codec
+		f.reply(answer.SessionID, included)
+		return
+	}
+	adapt := func(i int, mayWait bool) error { return f.adapt(&included[i], mayWait) }
+	f.h.replicas.ReadEach(len(answer.News), adapt, func() { f.reply(answer.SessionID, included) })
+}
+
+func (f *fetch) reply(sessionID int32, included []fetched) {
 	response := newFetchBody()
-	f.encode(response, answer.SessionID, included)
+	f.encode(response, sessionID, included)
 	f.request.ReplyRaw(response)
 }
 

@@ -65,8 +65,13 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 			parts = append(parts, part)
 		}
 	}
-	results := h.replicas.ListOffsets(cluster.BrokerID(body.ReplicaID), body.IsolationLevel, parts)
+	h.replicas.ListOffsets(cluster.BrokerID(body.ReplicaID), body.IsolationLevel, parts, func(results []replication.ListOffsetsResult) {
+		h.answerListOffsets(request, results, refused)
+	})
+}
 
+func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []replication.ListOffsetsResult, refused map[int]error) {
+	body := request.Body.(*kmsg.ListOffsetsRequest)
 	response := respond[*kmsg.ListOffsetsResponse](request)
 	at := 0
 	for i := range body.Topics {

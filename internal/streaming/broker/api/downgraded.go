@@ -147,15 +147,12 @@ func (a *appender) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// suit converts a partition's records if the client does not know their format, or refuses them
-// (KafkaApis.handleFetchRequest).
-func (f *fetch) suit(p *fetched) {
-	if f.version >= 10 {
-		return
-	}
+// adapt converts a partition's records if the client does not know their format, or refuses them
+// (KafkaApis.handleFetchRequest). Its only error is commitlog.ErrWouldWait.
+func (f *fetch) adapt(p *fetched, mayWait bool) error {
 	log := f.h.logs.Get(cluster.TopicPartition{Topic: f.topic(p.partition), Partition: p.partition.Part.TP.Partition})
 	if log == nil {
-		return
+		return nil
 	}
 	config := log.Config()
 	switch {
@@ -169,19 +166,23 @@ func (f *fetch) suit(p *fetched) {
 		if f.version >= 2 {
 			magic = 1
 		}
-		p.records = nil
-		if err := p.downgrade(log, magic); err != nil {
+		if err := p.downgrade(commitlog.Reader{Log: log, MayWait: mayWait}, magic); errors.Is(err, commitlog.ErrWouldWait) {
+			return err
+		} else if err != nil {
 			p.refuse(err)
 		}
 	}
+	return nil
 }
 
 // downgrade converts the partition's records. If the first batches have none for the client, it
 // continues after them, because the client cannot know where they end: they are control batches, or
-// compaction has removed their records from the fetch offset on.
-func (p *fetched) downgrade(log *commitlog.Log, magic int8) error {
-	source, part := p.result.Slice, &p.partition.Part
-	for {
+// compaction has removed their records from the fetch offset on. If that read fails, p keeps the last
+// slice, so that the call can be repeated.
+func (p *fetched) downgrade(log commitlog.Reader, magic int8) error {
+	for part := &p.partition.Part; ; {
+		source := p.result.Slice
+		p.records = nil
 		converted, err := downgrade(source, magic, part.FetchOffset)
 		if err != nil {
 			return err
@@ -194,11 +195,13 @@ func (p *fetched) downgrade(log *commitlog.Log, magic int8) error {
 			p.records = converted
 			return nil
 		}
-		_ = converted.Close()
-		source, err = commitlog.Reader{Log: log, MayWait: true}.ReadRecords(next, int(part.MaxBytes), p.result.HighWatermark, true)
+		following, err := log.ReadRecords(next, int(part.MaxBytes), p.result.HighWatermark, true)
 		if err != nil {
+			p.records = source
 			return err
 		}
+		_ = source.Close()
+		p.result.Slice = following
 	}
 }
 

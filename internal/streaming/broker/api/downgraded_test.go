@@ -5,13 +5,19 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/replication"
 )
 
 // ReadAt makes a memorySlice readable piece by piece. After its data, it returns its error.
@@ -51,6 +57,60 @@ func oldBatch(t *testing.T, offset cluster.Offset, codec record.Codec, values ..
 	}
 	batch.SetBaseOffset(offset)
 	return batch
+}
+
+// An old client's records follow a marker, in a segment that has to be examined.
+func TestDowngradeExaminesOnlyIfItMayWait(t *testing.T) {
+	const never = time.Hour
+	config := commitlog.Config{Dirs: []string{t.TempDir()}, FS: vfs.OS(), ClusterID: "c", BrokerID: 1, Periods: commitlog.Periods{
+		RetentionCheck: never, Checkpoint: never, HighWatermark: never, ProducerExpiration: never, ProducerExpirationCheck: never,
+	}}
+	open := func() (*commitlog.Manager, *commitlog.Log) {
+		logs, err := commitlog.Open(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		settings := commitlog.DefaultLogConfig()
+		settings.SegmentBytes = 100 // one batch
+		log, err := logs.GetOrCreate(cluster.TopicPartition{Topic: "t"}, cluster.TopicID{1}, settings, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return logs, log
+	}
+	logs, log := open()
+	marker := record.BuildMarker(record.Marker{Type: record.Commit}, 1, 0, -1, 1000)
+	_, err := log.AppendLeader(marker, commitlog.AppendOptions{Origin: commitlog.Coordinator})
+	for range 3 {
+		_, failed := log.AppendLeader(oldBatch(t, 0, record.None, "value"), commitlog.AppendOptions{})
+		err = errors.Join(err, failed)
+	}
+	closed, path := logs.Close(true), filepath.Join(config.Dirs[0], "t-0", "00000000000000000001.log")
+	segment, unread := os.ReadFile(path)
+	if err := errors.Join(err, closed, unread); err != nil {
+		t.Fatal(err)
+	}
+	segment[record.HeaderSize+8] ^= 1
+	if err := os.WriteFile(path, segment, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	logs, log = open()
+	defer logs.Close(false)
+	first, err := commitlog.Reader{Log: log}.Read(0, 1, 1, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := fetched{
+		partition: &replication.SessionPart{Part: replication.FetchPart{MaxBytes: 1}},
+		result:    replication.FetchResult{Slice: first, HighWatermark: log.EndOffset()},
+	}
+	if err := p.downgrade(commitlog.Reader{Log: log}, 1); !errors.Is(err, commitlog.ErrWouldWait) || len(log.Damages()) > 0 {
+		t.Errorf("without waiting: %v, and damages %v", err, log.Damages())
+	}
+	if err := p.downgrade(commitlog.Reader{Log: log, MayWait: true}, 1); !errors.Is(err, kerr.CorruptMessage) || len(log.Damages()) != 1 {
+		t.Errorf("with waiting: %v, and damages %v", err, log.Damages())
+	}
+	p.refuse(err)
 }
 
 // TestDowngraded checks that exactly the announced number of bytes is sent, whatever the batches
