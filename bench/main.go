@@ -23,12 +23,9 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
-	"runtime"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,33 +41,6 @@ func main() {
 	if err := root.ExecuteContext(ctx); err != nil {
 		os.Exit(1)
 	}
-}
-
-// machine describes the machine of the measurement.
-func machine() string {
-	model := runtime.GOARCH
-	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil {
-		for line := range strings.Lines(string(text)) {
-			if name, ok := strings.CutPrefix(line, "model name"); ok {
-				model = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(name), ":"))
-				break
-			}
-		}
-	}
-	return fmt.Sprintf("%s, %d CPUs (%s), %s, understudy %s, franz-go %s", runtime.GOOS, runtime.NumCPU(), model,
-		runtime.Version(), revision(), moduleVersion("github.com/twmb/franz-go"))
-}
-
-func revision() string {
-	output, err := exec.Command("git", "rev-parse", "--short", "HEAD").Output()
-	if err != nil {
-		return "of an unknown revision"
-	}
-	text := strings.TrimSpace(string(output))
-	if exec.Command("git", "diff", "--quiet", "HEAD").Run() != nil {
-		text += " with changes"
-	}
-	return text
 }
 
 func moduleVersion(path string) string {

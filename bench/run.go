@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"understudy/bench/rig"
 	"understudy/internal/tools/fleet"
 )
 
@@ -41,7 +42,7 @@ func openRun(ctx context.Context, options runOptions) (*run, error) {
 		return nil, err
 	}
 	r := &run{binary: binary, dir: dir, close: remove, programs: []*fleet.Program{fleet.Understudy(binary, "")}}
-	fmt.Println(machine())
+	fmt.Printf("%s, franz-go %s\n", rig.Describe(), moduleVersion("github.com/twmb/franz-go"))
 	if !options.peer {
 		return r, nil
 	}

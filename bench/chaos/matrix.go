@@ -80,7 +80,7 @@ func (m *matrix) run(ctx context.Context, cells []cell) (failed int, err error) 
 		}
 		defer remove()
 	}
-	fmt.Printf("%s\nseed %d\n", surroundings(), m.seed)
+	fmt.Printf("%s\nseed %d\n", rig.Describe(), m.seed)
 	for _, c := range cells {
 		if ctx.Err() != nil {
 			return failed, ctx.Err()

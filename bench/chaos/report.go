@@ -2,42 +2,8 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
-	"runtime"
-	"strings"
 	"time"
 )
-
-// surroundings describes the machine of the run.
-func surroundings() string {
-	kernel := "unknown kernel"
-	if text, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
-		kernel = strings.TrimSpace(string(text))
-	}
-	model := runtime.GOARCH
-	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil {
-		for line := range strings.Lines(string(text)) {
-			if name, ok := strings.CutPrefix(line, "model name"); ok {
-				model = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(name), ":"))
-				break
-			}
-		}
-	}
-	return fmt.Sprintf("%s %s, %d CPUs (%s), %s, understudy %s", runtime.GOOS, kernel, runtime.NumCPU(), model, runtime.Version(), revision())
-}
-
-func revision() string {
-	output, err := exec.Command("git", "rev-parse", "--short", "HEAD").Output()
-	if err != nil {
-		return "of an unknown revision"
-	}
-	text := strings.TrimSpace(string(output))
-	if exec.Command("git", "diff", "--quiet", "HEAD").Run() != nil {
-		text += " with changes"
-	}
-	return text
-}
 
 func seconds(d time.Duration) string {
 	if d < 100*time.Millisecond {
