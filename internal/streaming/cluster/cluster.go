@@ -17,6 +17,20 @@ import (
 // BrokerID identifies a broker (broker.id).
 type BrokerID int32
 
+// BrokerIDs converts the ids of a message. The result is never nil.
+func BrokerIDs(ids []int32) []BrokerID { return convert[BrokerID](ids) }
+
+// Int32s converts ids for a message. The result is never nil.
+func Int32s(ids []BrokerID) []int32 { return convert[int32](ids) }
+
+func convert[To, From ~int32](ids []From) []To {
+	converted := make([]To, len(ids))
+	for i, id := range ids {
+		converted[i] = To(id)
+	}
+	return converted
+}
+
 const (
 	// NoBroker means that there is no broker: a partition has no leader, or the controller is
 	// unknown.

@@ -202,7 +202,7 @@ func (c *isrChanges) joinsFromFailedDirectory(p *partition, id cluster.BrokerID)
 
 func answerState(answer *kmsg.AlterPartitionResponseTopicPartition, state *cluster.PartitionState) {
 	answer.LeaderID, answer.LeaderEpoch = int32(state.Leader), int32(state.LeaderEpoch)
-	answer.ISR = int32s(state.ISR)
+	answer.ISR = cluster.Int32s(state.ISR)
 	answer.LeaderRecoveryState = int8(state.Recovery)
 	answer.PartitionEpoch = int32(state.PartitionEpoch)
 }

@@ -396,7 +396,7 @@ func TestLostReplies(t *testing.T) {
 	for i, isr := range [][]cluster.BrokerID{ids(3), ids(3, 1)} {
 		replies := w.step(alterRequest(w, 3, 1, cluster.PartitionEpoch(1+i), isr...))
 		answer := replies[0].(*kmsg.AlterPartitionResponse).Topics[0].Partitions[0]
-		if answer.ErrorCode != 0 || !slices.Equal(answer.ISR, int32s(isr)) || answer.PartitionEpoch != int32(2+i) {
+		if answer.ErrorCode != 0 || !slices.Equal(answer.ISR, cluster.Int32s(isr)) || answer.PartitionEpoch != int32(2+i) {
 			t.Fatalf("the change to %v was answered with %+v", isr, answer)
 		}
 		wantState(t, w, 3, 1, isr...)

@@ -177,11 +177,11 @@ func (o *outbox) leaderAndISRRequest(to cluster.BrokerID, set map[*partition]boo
 			ControllerEpoch:     int32(p.state.ControllerEpoch),
 			Leader:              int32(p.state.Leader),
 			LeaderEpoch:         int32(p.state.LeaderEpoch),
-			ISR:                 int32s(p.state.ISR),
+			ISR:                 cluster.Int32s(p.state.ISR),
 			ZKVersion:           int32(p.state.PartitionEpoch),
-			Replicas:            int32s(p.assignment.Replicas),
-			AddingReplicas:      int32s(p.assignment.Adding),
-			RemovingReplicas:    int32s(p.assignment.Removing),
+			Replicas:            cluster.Int32s(p.assignment.Replicas),
+			AddingReplicas:      cluster.Int32s(p.assignment.Adding),
+			RemovingReplicas:    cluster.Int32s(p.assignment.Removing),
 			IsNew:               set[p],
 			LeaderRecoveryState: int8(p.state.Recovery),
 		})
@@ -198,14 +198,6 @@ func (o *outbox) leaderAndISRRequest(to cluster.BrokerID, set map[*partition]boo
 		}
 	}
 	return request
-}
-
-func int32s(ids []cluster.BrokerID) []int32 {
-	out := make([]int32, len(ids))
-	for i, id := range ids {
-		out[i] = int32(id)
-	}
-	return out
 }
 
 // flushMetadata sends all brokers the same partitions and live brokers. The requests share these
@@ -275,9 +267,9 @@ func (o *outbox) metadataStates(parts []*partition) []kmsg.UpdateMetadataRequest
 			ControllerEpoch: int32(p.state.ControllerEpoch),
 			Leader:          int32(p.state.Leader),
 			LeaderEpoch:     int32(p.state.LeaderEpoch),
-			ISR:             int32s(p.state.ISR),
+			ISR:             cluster.Int32s(p.state.ISR),
 			ZKVersion:       int32(p.state.PartitionEpoch),
-			Replicas:        int32s(p.assignment.Replicas),
+			Replicas:        cluster.Int32s(p.assignment.Replicas),
 			OfflineReplicas: o.offlineReplicas(p),
 		}
 		if p.topic.deletion != nil { // as Kafka's LeaderAndIsr.duringDelete

@@ -384,10 +384,7 @@ func (r *reassignments) parseMove(tp cluster.TopicPartition, replicas []int32) (
 		}
 		return move{p: p, target: p.assignment.Origin()}, checkTarget(p, p.assignment.Origin())
 	}
-	target := make([]cluster.BrokerID, len(replicas))
-	for i, id := range replicas {
-		target[i] = cluster.BrokerID(id)
-	}
+	target := cluster.BrokerIDs(replicas)
 	if err := checkTarget(p, target); err != nil {
 		return move{}, err
 	}
@@ -421,8 +418,8 @@ func (r *reassignments) onList(request *kmsg.ListPartitionReassignmentsRequest) 
 			last++
 		}
 		response.Topics[last].Partitions = append(response.Topics[last].Partitions, kmsg.ListPartitionReassignmentsResponseTopicPartition{
-			Partition: p.tp.Partition, Replicas: int32s(p.assignment.Replicas),
-			AddingReplicas: int32s(p.assignment.Adding), RemovingReplicas: int32s(p.assignment.Removing),
+			Partition: p.tp.Partition, Replicas: cluster.Int32s(p.assignment.Replicas),
+			AddingReplicas: cluster.Int32s(p.assignment.Adding), RemovingReplicas: cluster.Int32s(p.assignment.Removing),
 		})
 	})
 	r.reply(response)

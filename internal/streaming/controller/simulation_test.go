@@ -147,7 +147,7 @@ func alterRequestFor(w *world, p *partition, isr []cluster.BrokerID) alterPartit
 	request.Version, request.BrokerID, request.BrokerEpoch = 2, int32(p.state.Leader), int64(w.epochOf(p.state.Leader))
 	part := kmsg.NewAlterPartitionRequestTopicPartition()
 	part.Partition, part.LeaderEpoch, part.PartitionEpoch = p.tp.Partition, int32(p.state.LeaderEpoch), int32(p.state.PartitionEpoch)
-	part.NewISR = int32s(isr)
+	part.NewISR = cluster.Int32s(isr)
 	topic := kmsg.NewAlterPartitionRequestTopic()
 	topic.TopicID = p.topic.id
 	topic.Partitions = append(topic.Partitions, part)
@@ -182,7 +182,7 @@ func (s *simulation) reassign() {
 	if p == nil {
 		return
 	}
-	part := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p.tp.Partition, Replicas: int32s(s.replicas())}
+	part := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: p.tp.Partition, Replicas: cluster.Int32s(s.replicas())}
 	if s.random.IntN(4) == 0 {
 		part.Replicas = nil
 	}

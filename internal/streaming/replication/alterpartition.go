@@ -206,7 +206,7 @@ func (c *alterPartitionChannel) deliver(items []*isrChange, response *kmsg.Alter
 			}
 			item.host.changeDone(item.Change, &cluster.PartitionState{
 				Leader: cluster.BrokerID(part.LeaderID), LeaderEpoch: cluster.LeaderEpoch(part.LeaderEpoch),
-				ISR: brokerIDs(part.ISR), Recovery: cluster.LeaderRecoveryState(part.LeaderRecoveryState),
+				ISR: cluster.BrokerIDs(part.ISR), Recovery: cluster.LeaderRecoveryState(part.LeaderRecoveryState),
 				PartitionEpoch: cluster.PartitionEpoch(part.PartitionEpoch),
 			}, kerr.ErrorForCode(part.ErrorCode), effects)
 		}

@@ -244,7 +244,7 @@ func (c *testCluster) leaderAndISR(epoch cluster.BrokerEpoch, tps ...cluster.Top
 		partition.Partition = tp.Partition
 		partition.Leader, partition.LeaderEpoch = int32(state.Leader), int32(state.LeaderEpoch)
 		partition.ZKVersion = int32(state.PartitionEpoch)
-		partition.ISR, partition.Replicas = plain(state.ISR), plain(c.replicas[tp])
+		partition.ISR, partition.Replicas = cluster.Int32s(state.ISR), cluster.Int32s(c.replicas[tp])
 		partition.IsNew = true
 		topic := kmsg.NewLeaderAndISRRequestTopicState()
 		topic.Topic, topic.TopicID = tp.Topic, testTopicID
@@ -252,14 +252,6 @@ func (c *testCluster) leaderAndISR(epoch cluster.BrokerEpoch, tps ...cluster.Top
 		request.TopicStates = append(request.TopicStates, topic)
 	}
 	return request
-}
-
-func plain(ids []cluster.BrokerID) []int32 {
-	out := make([]int32, len(ids))
-	for i, id := range ids {
-		out[i] = int32(id)
-	}
-	return out
 }
 
 func (c *testCluster) handleAlterPartition(request *wire.Request) {
@@ -297,7 +289,7 @@ func (c *testCluster) handleAlterPartition(request *wire.Request) {
 					committed++
 				}
 				entry.LeaderID, entry.LeaderEpoch = int32(state.Leader), int32(state.LeaderEpoch)
-				entry.ISR, entry.PartitionEpoch = plain(state.ISR), int32(state.PartitionEpoch)
+				entry.ISR, entry.PartitionEpoch = cluster.Int32s(state.ISR), int32(state.PartitionEpoch)
 			}
 			answer.Partitions = append(answer.Partitions, entry)
 		}

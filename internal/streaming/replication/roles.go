@@ -244,20 +244,12 @@ func createdJustNow(self cluster.BrokerID, state *kmsg.LeaderAndISRRequestTopicP
 func assignmentOf(state *kmsg.LeaderAndISRRequestTopicPartition) partition.Assignment {
 	return partition.Assignment{
 		PartitionState: cluster.PartitionState{
-			Leader: cluster.BrokerID(state.Leader), LeaderEpoch: cluster.LeaderEpoch(state.LeaderEpoch), ISR: brokerIDs(state.ISR),
+			Leader: cluster.BrokerID(state.Leader), LeaderEpoch: cluster.LeaderEpoch(state.LeaderEpoch), ISR: cluster.BrokerIDs(state.ISR),
 			Recovery:        cluster.LeaderRecoveryState(state.LeaderRecoveryState),
 			ControllerEpoch: cluster.ControllerEpoch(state.ControllerEpoch), PartitionEpoch: cluster.PartitionEpoch(state.ZKVersion),
 		},
-		Replicas: brokerIDs(state.Replicas), Adding: brokerIDs(state.AddingReplicas), Removing: brokerIDs(state.RemovingReplicas),
+		Replicas: cluster.BrokerIDs(state.Replicas), Adding: cluster.BrokerIDs(state.AddingReplicas), Removing: cluster.BrokerIDs(state.RemovingReplicas),
 	}
-}
-
-func brokerIDs(ids []int32) []cluster.BrokerID {
-	converted := make([]cluster.BrokerID, len(ids))
-	for i, id := range ids {
-		converted[i] = cluster.BrokerID(id)
-	}
-	return converted
 }
 
 // hostNew opens or creates the log and hosts the partition, without a role.

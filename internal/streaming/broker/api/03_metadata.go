@@ -229,7 +229,7 @@ func (v *metadataView) partition(number int32, partition *metadata.Partition) km
 	answer := kmsg.NewMetadataResponseTopicPartition()
 	answer.Partition = number
 	answer.Leader, answer.LeaderEpoch = int32(partition.Leader), int32(partition.LeaderEpoch)
-	answer.Replicas, answer.ISR, answer.OfflineReplicas = int32s(partition.Replicas), int32s(partition.ISR), int32s(partition.Offline)
+	answer.Replicas, answer.ISR, answer.OfflineReplicas = cluster.Int32s(partition.Replicas), cluster.Int32s(partition.ISR), cluster.Int32s(partition.Offline)
 	leader, alive := v.image.Broker(partition.Leader)
 	switch {
 	case !alive:
@@ -262,12 +262,4 @@ func (v *metadataView) onlyAlive(ids []int32) []int32 {
 		}
 	}
 	return alive
-}
-
-func int32s(ids []cluster.BrokerID) []int32 {
-	out := make([]int32, len(ids))
-	for i, id := range ids {
-		out[i] = int32(id)
-	}
-	return out
 }
