@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -98,15 +97,13 @@ func TestTopicAdministration(t *testing.T) {
 		t.Errorf("deleted: %+v, %v", deleted, err)
 	}
 	c.await("the topic's end", func(image *metadata.Image) bool { return image.Topic("t") == nil })
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+	c.until("the topic is created again", func() bool {
 		got := create(topic("t", 1, 3), false) // refused only while replicas are still being deleted
-		if got.ErrorCode == 0 {
-			break
-		}
-		if got.ErrorCode != kerr.TopicAlreadyExists.Code || time.Now().After(deadline) {
+		if got.ErrorCode != 0 && got.ErrorCode != kerr.TopicAlreadyExists.Code {
 			t.Fatalf("created again: %+v", got)
 		}
-	}
+		return got.ErrorCode == 0
+	})
 }
 
 func testTopicConfigs(t *testing.T, admin *kadm.Client) {
@@ -235,7 +232,7 @@ func TestDescribeClusterAndBrokers(t *testing.T) {
 		1); err != nil || !errors.Is(answers[0].Err, kerr.InvalidRequest) {
 		t.Errorf("altered %+v, %v", answers, err)
 	}
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+	c.until("the broker has read its new configuration", func() bool {
 		configs, err := admin.DescribeBrokerConfigs(t.Context(), 1)
 		if err != nil || configs[0].Err != nil {
 			t.Fatalf("described %+v, %v", configs, err)
@@ -247,13 +244,8 @@ func TestDescribeClusterAndBrokers(t *testing.T) {
 		if values["broker.id"] != strconv.Itoa(1) {
 			t.Fatalf("broker.id %q", values["broker.id"])
 		}
-		if values["log.retention.ms"] == text {
-			break // the broker has read its new configuration
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the change never came")
-		}
-	}
+		return values["log.retention.ms"] == text
+	})
 }
 
 // A client may turn to any broker after it has created a topic.

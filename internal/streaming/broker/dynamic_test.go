@@ -64,15 +64,10 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 	set("unclean.leader.election.enable", "false")
 	set("leader.replication.throttled.rate", "1000", 1)
 	set("max.connections", "1", 1)
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	c.until("the broker runs with the new settings", func() bool {
 		running := b.dynamic.Layers().Running()
-		if !running.UncleanLeaderElection && running.LeaderThrottle == 1000 && running.MaxConnections == 1 {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("running with %+v", running)
-		}
-	}
+		return !running.UncleanLeaderElection && running.LeaderThrottle == 1000 && running.MaxConnections == 1
+	})
 	conn, err := net.Dial("tcp", address(b.Endpoints()[0]))
 	if err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/member"
+	"understudy/internal/coordination/member/membertest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
 	"understudy/internal/process/faults"
@@ -61,7 +62,7 @@ func newTestCluster(t testing.TB, n int, extra map[string]string) *testCluster {
 	if servers := os.Getenv("UNDERSTUDY_TEST_ZOOKEEPER"); servers != "" {
 		c.servers = servers + "/" + strings.ReplaceAll(t.Name(), "/", "-") + strconv.FormatInt(time.Now().UnixNano(), 36)
 	} else {
-		c.servers = startEnsemble(t, member.Config{ClientAddr: "127.0.0.1:0"})
+		c.servers = membertest.Start(t, member.Config{Logger: testLogger(t)}).Addr()
 	}
 	for id := 1; id <= n; id++ {
 		c.start(id)
@@ -73,26 +74,6 @@ func newTestCluster(t testing.TB, n int, extra map[string]string) *testCluster {
 	})
 	c.awaitAlive(n)
 	return c
-}
-
-// startEnsemble starts a member on the ports of config, and returns its address.
-func startEnsemble(t testing.TB, config member.Config) string {
-	t.Helper()
-	config.DataDir, config.TickTime, config.Logger = t.TempDir(), 500*time.Millisecond, testLogger(t)
-	config.MinSessionTimeout, config.MaxSessionTimeout = time.Second, time.Minute
-	ensemble, err := member.Start(t.Context(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		_ = ensemble.Stop(ctx)
-	})
-	if err := ensemble.AwaitServing(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return ensemble.Addr()
 }
 
 // start starts a broker on its directory.

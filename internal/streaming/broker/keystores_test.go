@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -60,11 +59,7 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	if got := set(password, "changeit") + set(location, second); got != "<nil><nil>" {
 		t.Fatal(got)
 	}
-	for deadline := time.Now().Add(time.Minute); served().Cmp(before) == 0; {
-		if time.Now().After(deadline) {
-			t.Fatal("the new certificate is not used")
-		}
-	}
+	c.until("the new certificate is used", func() bool { return served().Cmp(before) != 0 })
 	stored, err := c.brokers[1].registry.BrokerConfig(t.Context(), 1)
 	if err != nil || stored[password] == "" || strings.Contains(stored[password], "changeit") {
 		t.Errorf("stored: %v, %v", stored, err)

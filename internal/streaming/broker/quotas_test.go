@@ -66,18 +66,13 @@ func (q *quotaTest) limit(key string, value float64, clientID string) {
 		q.Fatal(kerr.ErrorForCode(code))
 	}
 	quotas := q.c.brokers[1].quotas
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	q.c.until(key+" of "+clientID+" applies", func() bool {
 		_, produced := quotas.Produced.Meter("", clientID, time.Now())
 		_, fetched := quotas.Fetched.Meter("", clientID, time.Now())
 		_, handled := quotas.Handled.Meter("", clientID, time.Now())
 		_, mutations := quotas.Mutations.Meter("", clientID, time.Now())
-		if produced || fetched || handled || mutations {
-			return
-		}
-		if time.Now().After(deadline) {
-			q.Fatalf("%s of %s does not apply", key, clientID)
-		}
-	}
+		return produced || fetched || handled || mutations
+	})
 }
 
 // between checks a throttle time. It falls as time passes.

@@ -11,6 +11,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/member"
+	"understudy/internal/coordination/member/membertest"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/zkserver"
 	"understudy/internal/security/keystore"
@@ -28,11 +29,12 @@ func TestSecureEnsemble(t *testing.T) {
 		[]byte(`Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="kafka" password="secret"; };`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	servers := startEnsemble(t, member.Config{
+	servers := membertest.Start(t, member.Config{
+		Logger:           testLogger(t),
 		SecureClientAddr: "127.0.0.1:0",
 		TLS:              &keystore.TLS{Keys: keystore.Files{KeyPath: keys, TrustPath: ca.Path}, ClientAuth: tls.RequireAndVerifyClientCert},
 		Authentication:   zkserver.Authentication{Passwords: map[string]string{"kafka": "secret", "guest": "guest"}, Required: []string{"sasl"}},
-	})
+	}).Addr()
 	newTestCluster(t, 1, map[string]string{
 		"zookeeper.connect": servers + "/kafka", "zookeeper.set.acl": "true", "java.security.auth.login.config": jaas,
 		"zookeeper.ssl.client.enable": "true", "zookeeper.ssl.keystore.location": keys, "zookeeper.ssl.truststore.location": ca.Path,

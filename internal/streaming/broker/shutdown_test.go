@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/coordination/member"
+	"understudy/internal/coordination/member/membertest"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 )
@@ -55,16 +56,7 @@ func TestBrokersStoppedTogetherDoNotWaitForEachOther(t *testing.T) {
 
 func TestBrokersStopThoughTheEnsembleIsGone(t *testing.T) {
 	t.Parallel()
-	ensemble, err := member.Start(t.Context(), member.Config{
-		DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", TickTime: 500 * time.Millisecond,
-		MinSessionTimeout: time.Second, MaxSessionTimeout: time.Minute, Logger: testLogger(t),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := ensemble.AwaitServing(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	ensemble := membertest.Start(t, member.Config{Logger: testLogger(t)})
 	c := &testCluster{t: t, dir: t.TempDir(), servers: ensemble.Addr(), brokers: map[int]*Broker{}, extra: neverAgain}
 	for id := 1; id <= 3; id++ {
 		c.start(id)

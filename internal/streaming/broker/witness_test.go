@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -87,11 +88,7 @@ func (c *silentCluster) awaitReplaced(b *Broker) {
 
 func (c *silentCluster) awaitStanding(b *Broker, want cluster.Standing) {
 	c.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); b.replicas.Standing() != want; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("broker %d is %v, not %v", b.id, b.replicas.Standing(), want)
-		}
-	}
+	c.until(fmt.Sprintf("broker %d is %v", b.id, want), func() bool { return b.replicas.Standing() == want })
 }
 
 func (c *silentCluster) awaitReturn(b *Broker) {

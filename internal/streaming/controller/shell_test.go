@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/coordination/member"
+	"understudy/internal/coordination/member/membertest"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
@@ -52,32 +53,12 @@ func newStageWithGrace(t testing.TB, brokers int, grace time.Duration) *stage {
 	if servers := os.Getenv("UNDERSTUDY_TEST_ZOOKEEPER"); servers != "" {
 		s.servers = servers + "/" + t.Name() + strconv.FormatInt(time.Now().UnixNano(), 36)
 	} else {
-		s.servers = startCoordinator(t)
+		s.servers = membertest.Start(t, member.Config{}).Addr()
 	}
 	for id := cluster.BrokerID(1); id <= cluster.BrokerID(brokers); id++ {
 		s.start(id)
 	}
 	return s
-}
-
-func startCoordinator(t testing.TB) string {
-	t.Helper()
-	started, err := member.Start(t.Context(), member.Config{
-		DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", TickTime: 500 * time.Millisecond,
-		MinSessionTimeout: time.Second, MaxSessionTimeout: time.Minute,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		_ = started.Stop(ctx)
-	})
-	if err := started.AwaitServing(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return started.Addr()
 }
 
 // scriptedBroker accepts every control request, and reports it to the stage.

@@ -16,6 +16,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/member"
+	"understudy/internal/coordination/member/membertest"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 )
@@ -28,22 +29,7 @@ func ensemble(t *testing.T) string {
 	if servers := os.Getenv("UNDERSTUDY_TEST_ZOOKEEPER"); servers != "" {
 		return servers + "/" + strings.ReplaceAll(t.Name(), "/", "-") + strconv.FormatInt(time.Now().UnixNano(), 36)
 	}
-	started, err := member.Start(t.Context(), member.Config{
-		DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", TickTime: 500 * time.Millisecond,
-		MinSessionTimeout: time.Second, MaxSessionTimeout: time.Minute,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		_ = started.Stop(ctx)
-	})
-	if err := started.AwaitServing(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return started.Addr()
+	return membertest.Start(t, member.Config{}).Addr()
 }
 
 // connect returns a client, and a channel with its watch events.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
-	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/member"
+	"understudy/internal/coordination/member/membertest"
 )
 
 // maxWait bounds each wait. Nothing should take nearly as long.
@@ -213,25 +213,7 @@ func TestALyingServerIsFoundOut(t *testing.T) {
 // serving starts a member for the length of the test.
 func serving(t *testing.T) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
-	c, err := member.Start(ctx, member.Config{
-		DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", TickTime: 100 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
-	})
-	if err == nil {
-		err = c.AwaitServing(ctx)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), maxWait)
-		defer cancel()
-		if err := c.Stop(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	return c.Addr()
+	return membertest.Start(t, member.Config{TickTime: 100 * time.Millisecond}).Addr()
 }
 
 func TestServersAreReadFromAConnectionString(t *testing.T) {
