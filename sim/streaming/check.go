@@ -188,7 +188,7 @@ func (c *checker) afterStep(b *broker) {
 			c.transactions.lookAtStable(p, b, log)
 		}
 	}
-	c.settleWiped(b)
+	c.settleLostData(b)
 }
 
 // deleted: the controller had a replica removed.
@@ -798,12 +798,12 @@ func (c *checker) started(b *broker) {
 			c.lookInside(p, b, log, p.mirror(b.id))
 		}
 	}
-	c.settleWiped(b)
+	c.settleLostData(b)
 }
 
-// settleWiped forgets that a broker lost power when it has the committed records of each partition
+// settleLostData forgets that a broker lost power when it has the committed records of each partition
 // that counts it in sync.
-func (c *checker) settleWiped(b *broker) {
+func (c *checker) settleLostData(b *broker) {
 	if b.lostData && !slices.ContainsFunc(c.parts, func(p *partitionTruth) bool {
 		return p.state() != nil && !p.deleting && slices.Contains(p.state().ISR, b.id) && (!p.holds(b.id) || b.lostDataSince(p.state()))
 	}) {

@@ -325,8 +325,8 @@ func (c *client) validate(target cluster.BrokerID, epoch cluster.LeaderEpoch, ag
 			return
 		}
 		// The leader may no longer know an epoch, or where it ended, if nothing is left of its last records.
-		forgotten := c.w.check.replaced(c.tp, id, cluster.Offset(part.EndOffset), position)
-		if id == c.id && !c.w.check.deleting(c.tp, id) && !forgotten &&
+		replaced := c.w.check.replaced(c.tp, id, cluster.Offset(part.EndOffset), position)
+		if id == c.id && !c.w.check.deleting(c.tp, id) && !replaced &&
 			(cluster.LeaderEpoch(part.LeaderEpoch) != readTo || cluster.Offset(part.EndOffset) < position) {
 			c.w.Fail("reader-goes-on", "reader of %v has read to %d, epoch %d; broker %d, leader in epoch %d, says that epoch %d ends at %d",
 				c.tp, position, readTo, target, epoch, part.LeaderEpoch, part.EndOffset)

@@ -134,9 +134,6 @@ func (s *Stepped) Work() Work {
 	}
 }
 
-// TickInterval is how often Round is to be called with ticked.
-func (s *Stepped) TickInterval() time.Duration { return raftTick }
-
 // RoundDue is how long until Round is due by time alone, apart from the ticks.
 func (s *Stepped) RoundDue() time.Duration { return s.loop.wait() }
 

@@ -37,11 +37,11 @@ const (
 // connection has a writer. keepalive sends pings and closes silent connections. deliver is the
 // event goroutine. mu is the only lock. It is never held during I/O or a callback.
 type Client struct {
-	cfg      Config
-	log      *slog.Logger
-	servers  []string
-	chroot   string
-	patience time.Duration // how long the caller of Connect could wait; 0 if that does not limit an attempt
+	cfg     Config
+	log     *slog.Logger
+	servers []string
+	chroot  string
+	maxWait time.Duration // how long the caller of Connect could wait; 0 if that does not limit an attempt
 
 	ctx             context.Context // ends when the client must close its connection
 	cancel          context.CancelFunc
@@ -96,7 +96,7 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, err
 	}
 	if deadline, ok := ctx.Deadline(); ok && cfg.ConnectTimeout <= 0 { // one silent server must not use up all the time
-		c.patience = time.Until(deadline)
+		c.maxWait = time.Until(deadline)
 		c.cfg.ConnectTimeout = c.attemptTimeout(len(c.servers))
 	}
 	if cfg.SilenceTimeout > 0 && cfg.Dial == nil {
@@ -114,10 +114,10 @@ func Connect(ctx context.Context, cfg Config) (*Client, error) {
 
 // attemptTimeout returns how long one of several addresses may take.
 func (c *Client) attemptTimeout(addresses int) time.Duration {
-	if c.patience <= 0 {
+	if c.maxWait <= 0 {
 		return c.cfg.ConnectTimeout
 	}
-	return min(c.cfg.ConnectTimeout, max(c.patience/time.Duration(addresses), time.Second))
+	return min(c.cfg.ConnectTimeout, max(c.maxWait/time.Duration(addresses), time.Second))
 }
 
 func newClient(cfg Config) (*Client, error) {

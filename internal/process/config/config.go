@@ -40,13 +40,13 @@ const (
 type dynamic uint8
 
 const (
-	readOnly      dynamic = iota // Kafka needs a restart, too
-	inTopics                     // the logs: the key is the default of a topic's setting (LogConfig)
-	inBroker                     // the part of the broker that uses the field of Running
-	inOneBroker                  // the same, but there is no default for all brokers
-	automatic                    // none is needed: there are as many goroutines as there is work for
-	fixedHere                    // none, unlike in Kafka
-	notHereSingle                // none, unlike in Kafka, which can change it for one broker but not for all
+	readOnly       dynamic = iota // Kafka needs a restart, too
+	inTopics                      // the logs: the key is the default of a topic's setting (LogConfig)
+	inBroker                      // the part of the broker that uses the field of Running
+	inOneBroker                   // the same, but there is no default for all brokers
+	automatic                     // none is needed: there are as many goroutines as there is work for
+	fixedHere                     // none, unlike in Kafka
+	fixedPerBroker                // none, unlike in Kafka, which can change it for one broker but not for all
 )
 
 // support says what happens if a key is set.

@@ -197,7 +197,7 @@ func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) err
 			}
 		case k == nil || k.dynamic == readOnly:
 			fixed = append(fixed, name)
-		case (k.dynamic == notHereSingle || k.dynamic == inOneBroker) && everyBroker:
+		case (k.dynamic == fixedPerBroker || k.dynamic == inOneBroker) && everyBroker:
 			single = append(single, name)
 		default:
 			if reason, remedy := k.examine(value); reason != "" {
