@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -193,6 +194,8 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	switch {
 	case err != nil:
 		return failed(err)
+	case part.Timestamp >= 0 && h.followsDamage(found.Offset, ok) && h.repairable():
+		return failed(kerr.KafkaStorageError)
 	case ok && found.Offset < limit:
 		return ListOffsetsResult{Timestamp: found.TimestampMs, Offset: found.Offset, LeaderEpoch: found.LeaderEpoch}
 	case behind:
@@ -200,6 +203,15 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	default:
 		return none
 	}
+}
+
+// followsDamage reports whether a search by time has ended right after damaged batches, which it cannot
+// read. The true answer may be in them, and a consumer that began after them would miss records.
+func (h *hosted) followsDamage(at cluster.Offset, found bool) bool {
+	if !found {
+		at = h.log.EndOffset()
+	}
+	return slices.ContainsFunc(h.log.Damages(), func(d commitlog.Damage) bool { return d.Next == at })
 }
 
 // EndOffsetForLeaderEpoch answers OffsetForLeaderEpoch, with a result for each of parts.

@@ -331,6 +331,27 @@ func TestLostFirstSegmentWaitsForAReplicaThatIsDown(t *testing.T) {
 	c.eventually("the log is whole", func() bool { return len(c.brokers[1].logs.Damaged()) == 0 && slices.Equal(c.values(1, t0), values) })
 }
 
+func TestSearchByTimeWaitsForTheRepair(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, nil)
+	c.elect(t0, 1, []cluster.BrokerID{1, 2})
+	c.fill(20)
+	c.kill(2)
+	c.stopCleanly(1)
+	c.damageSegment(1, record.HeaderSize)
+	c.restart(1)
+	c.elect(t0, 1, []cluster.BrokerID{1})
+	search := func() ListOffsetsResult {
+		return listOffsets(c.brokers[1].manager, ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, 0}})[0]
+	}
+	if got := search(); !errors.Is(got.Err, kerr.KafkaStorageError) {
+		t.Fatalf("before the repair: %+v", got)
+	}
+	c.restart(2)
+	c.elect(t0, 1, []cluster.BrokerID{1, 2})
+	c.eventually("the first record is found", func() bool { got := search(); return got.Err == nil && got.Offset == 0 })
+}
+
 // The goroutine that brings a request, or wakes it, has other work than to examine a segment.
 func TestReadsLeaveTheExaminationToATask(t *testing.T) {
 	t.Parallel()
