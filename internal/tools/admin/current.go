@@ -15,8 +15,8 @@ import (
 // controller. The tools therefore take the copy of the controller.
 
 const (
-	// patience is how long a command that has an answer waits for a better one.
-	patience = time.Second
+	// controllerWait is how long a command that has an answer waits for a better one.
+	controllerWait = time.Second
 	// sourceTTL is how long a client keeps the broker that it has chosen for metadata.
 	sourceTTL = 3 * time.Second
 	// lagMax is how long a broker may take to learn of a change.
@@ -41,7 +41,7 @@ func askMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequ
 	known := client.source.Load()
 	recent := known != nil && time.Since(known.chosen) < sourceTTL
 	if recent && known.broker >= 0 {
-		if response := askController(ctx, client, known.broker, topics, patience); response != nil {
+		if response := askController(ctx, client, known.broker, topics, controllerWait); response != nil {
 			return response, nil
 		}
 		recent = false
@@ -57,7 +57,7 @@ func askMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataRequ
 		client.source.Store(nil)
 		return first, nil
 	}
-	limit := patience + 2*min(time.Since(began), patience) // many partitions take their time
+	limit := controllerWait + 2*min(time.Since(began), controllerWait) // many partitions take their time
 	controller := agreedController(ctx, client, first)
 	response := askController(ctx, client, controller, topics, limit)
 	if response == nil {
@@ -111,7 +111,7 @@ func askLater(ctx context.Context, client *Client, topics []kmsg.MetadataRequest
 // agreedController returns the controller that most brokers name. A former one that is cut off still names itself.
 func agreedController(ctx context.Context, client *Client, first *kmsg.MetadataResponse) int32 {
 	ids := listedBrokers(first)
-	answers, late := askLater(ctx, client, []kmsg.MetadataRequestTopic{}, ids...), time.After(patience)
+	answers, late := askLater(ctx, client, []kmsg.MetadataRequestTopic{}, ids...), time.After(controllerWait)
 	votes, unlisted := map[int32]int{}, map[int32]bool{}
 	agreed := first.ControllerID
 	for range ids {
