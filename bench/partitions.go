@@ -33,6 +33,8 @@ func partitionsCommand() *cobra.Command {
 	cmd.Flags().IntVar(&options.brokers, "brokers", 3, "brokers; failovers need 3")
 	cmd.Flags().IntVar(&options.replicas, "replicas", 3, "replicas of each partition, at most one on each broker; failovers need 2")
 	cmd.Flags().DurationVar(&options.maxWait, "max-wait", 5*time.Minute, "a step that takes longer ends the measurement of these servers")
+	cmd.Flags().DurationVar(&options.maxWait, "patience", options.maxWait, "")
+	_ = cmd.Flags().MarkDeprecated("patience", "use --max-wait") // fails only for an unknown flag
 	cmd.Flags().DurationVar(&options.idle, "idle", 15*time.Second, "how long the idle servers are watched; Go collects garbage every 2m")
 	options.register(cmd)
 	return cmd
