@@ -70,7 +70,7 @@ func (s *ClusterState) readConsumers(ctx context.Context, client *Client) {
 		names[i] = group.Name
 	}
 	s.readers = ReadReaders(ctx, client, WithoutLeaders(s.Topics, s.unanswered), names...)
-	s.noteUnread("some offsets", s.leadersWithout(s.readers.First, s.readers.End, s.Ends.Offsets))
+	s.noteUnread("some offsets", s.leadersWithout(s.readers.First, s.readers.End, s.readers.stable, s.Ends.Offsets))
 	var failed []string
 	for _, name := range slices.Sorted(maps.Keys(s.readers.failedGroups)) {
 		if errors.Is(s.readers.failedGroups[name], kerr.GroupAuthorizationFailed) {

@@ -42,6 +42,7 @@ type Readers struct {
 	Ranges
 	Groups       map[string][]Progress // by topic and partition; only the partitions with a committed offset
 	Transactions []OpenTransaction
+	stable       LogOffsets       // where one is not known, Transactions can lack some
 	failedGroups map[string]error // why their offsets could not be read
 }
 
@@ -65,7 +66,8 @@ func ReadReaders(ctx context.Context, client *Client, topics []Topic, groups ...
 			}
 		}
 	}
-	r.Transactions = ReadTransactions(ctx, client, topics, r.End)
+	r.stable = ReadOffsets(ctx, client, topics, StableOffsets)
+	r.Transactions = transactionsBetween(ctx, client, topics, r.stable, r.End)
 	return r
 }
 

@@ -26,7 +26,11 @@ type OpenTransaction struct {
 // ReadTransactions returns the open transactions of some topics, by partition. ends has high watermarks that were
 // read before.
 func ReadTransactions(ctx context.Context, client *Client, topics []Topic, ends LogOffsets) []OpenTransaction {
-	stable := ReadOffsets(ctx, client, topics, StableOffsets)
+	return transactionsBetween(ctx, client, topics, ReadOffsets(ctx, client, topics, StableOffsets), ends)
+}
+
+// transactionsBetween leaves out the partitions of which an offset is not known.
+func transactionsBetween(ctx context.Context, client *Client, topics []Topic, stable, ends LogOffsets) []OpenTransaction {
 	var held []OpenTransaction
 	var asked kadm.TopicsSet
 	for i := range topics {
