@@ -89,3 +89,17 @@ func TestLeftoversNeedProof(t *testing.T) {
 		}
 	}
 }
+
+// Broker 2 has a third of a moving replica, and copies half of another one between its directories.
+func TestRunningMovesKeepTheirRoom(t *testing.T) {
+	a, b := cluster.TopicPartition{Topic: "a"}, cluster.TopicPartition{Topic: "b"}
+	disks := storage{
+		sizes:    map[cluster.TopicPartition]int64{a: 30, b: 10},
+		dirs:     map[int32][]balance.Directory{2: {{Path: "x", Room: 100}, {Path: "y", Room: 200}}},
+		replicas: map[replica]stored{{a, 2, false}: {"x", 10}, {b, 2, false}: {"x", 10}, {b, 2, true}: {"y", 5}},
+	}
+	disks.claimForMoves(map[cluster.TopicPartition]balance.Move{a: {Topic: "a", From: []int32{1}, To: []int32{2}}})
+	if dirs := disks.dirs[2]; dirs[0].Room != 80 || dirs[1].Room != 195 {
+		t.Errorf("%+v", dirs)
+	}
+}

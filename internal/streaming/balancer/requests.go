@@ -67,12 +67,13 @@ func (b *Balancer) look(ctx context.Context, image *metadata.Image) (*view, erro
 	if v.cordoned, err = b.Registry.Cordoned(ctx); err != nil {
 		return nil, err
 	}
-	sizes, dirs, err := b.measure(ctx, image)
+	disks, err := b.measure(ctx, image)
 	if err != nil { // lost replicas must not wait for this
 		b.Logger.Warn("balancing without the sizes of partitions", "error", err)
 	}
+	disks.claimForMoves(moving)
 	for _, broker := range image.Brokers() {
-		own := dirs[broker.ID]
+		own := disks.dirs[int32(broker.ID)]
 		closed := slices.Contains(v.cordoned, broker.ID) || len(own) > 0 && !slices.ContainsFunc(own, func(dir balance.Directory) bool { return !dir.Closed })
 		v.brokers = append(v.brokers, balance.Broker{ID: int32(broker.ID), Rack: broker.Rack, Closed: closed, Directories: own})
 	}
@@ -80,7 +81,7 @@ func (b *Balancer) look(ctx context.Context, image *metadata.Image) (*view, erro
 		for number, p := range topic.Partitions {
 			if tp := (cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)}); p != nil {
 				v.partitions = append(v.partitions, partition{
-					Partition: balance.Partition{TopicPartition: tp, Replicas: targetOf(tp, p, moving), Bytes: sizes[tp]},
+					Partition: balance.Partition{TopicPartition: tp, Replicas: targetOf(tp, p, moving), Bytes: disks.sizes[tp]},
 					led:       image.Alive(p.Leader), settled: moving[tp].To == nil && len(p.ISR) == len(p.Replicas),
 				})
 			}
@@ -89,9 +90,45 @@ func (b *Balancer) look(ctx context.Context, image *metadata.Image) (*view, erro
 	return v, nil
 }
 
-// measure returns the bytes of each partition, and the log directories that work. With an error it returns neither.
-func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (map[cluster.TopicPartition]int64, map[cluster.BrokerID][]balance.Directory, error) {
-	sizes, dirs := map[cluster.TopicPartition]int64{}, map[cluster.BrokerID][]balance.Directory{}
+// storage is what the brokers have on their disks.
+type storage struct {
+	sizes    map[cluster.TopicPartition]int64 // of the largest replica
+	dirs     map[int32][]balance.Directory    // those that work, by broker
+	replicas map[replica]stored
+}
+
+type replica struct {
+	cluster.TopicPartition
+	broker int32
+	future bool // the copy of a move between log directories
+}
+
+type stored struct {
+	dir   string
+	bytes int64
+}
+
+// claimForMoves takes the room that the copies under way still need. The repair of lost replicas does not wait for them.
+func (s *storage) claimForMoves(moving map[cluster.TopicPartition]balance.Move) {
+	claim := func(r replica) {
+		balance.Claim(s.dirs[r.broker], s.replicas[r].dir, s.sizes[r.TopicPartition]-s.replicas[r].bytes)
+	}
+	for r := range s.replicas {
+		if r.future {
+			claim(r)
+		}
+	}
+	for _, tp := range slices.SortedFunc(maps.Keys(moving), cluster.TopicPartition.Compare) {
+		move := moving[tp]
+		for _, id := range move.Added() {
+			claim(replica{TopicPartition: tp, broker: id})
+		}
+	}
+}
+
+// measure asks all brokers that run. With an error, the storage is empty.
+func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (storage, error) {
+	s := storage{map[cluster.TopicPartition]int64{}, map[int32][]balance.Directory{}, map[replica]stored{}}
 	for _, broker := range image.Brokers() {
 		request := kmsg.NewPtrDescribeLogDirsRequest()
 		request.SetVersion(request.MaxVersion())
@@ -101,8 +138,9 @@ func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (map[clus
 			err = kerr.ErrorForCode(response.(*kmsg.DescribeLogDirsResponse).ErrorCode)
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("describe the log directories of broker %d: %w", broker.ID, err)
+			return storage{}, fmt.Errorf("describe the log directories of broker %d: %w", broker.ID, err)
 		}
+		id := int32(broker.ID)
 		for _, dir := range response.(*kmsg.DescribeLogDirsResponse).Dirs {
 			var space *cluster.DiskSpace
 			dir.UnknownTags.Each(func(tag uint32, value []byte) {
@@ -111,17 +149,17 @@ func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (map[clus
 				}
 			})
 			if dir.ErrorCode == 0 {
-				dirs[broker.ID] = append(dirs[broker.ID], balance.NewDirectory(dir.Dir, dir.TotalBytes, dir.UsableBytes, space))
+				s.dirs[id] = append(s.dirs[id], balance.NewDirectory(dir.Dir, dir.TotalBytes, dir.UsableBytes, space))
 			}
 			for _, topic := range dir.Topics {
 				for _, p := range topic.Partitions {
 					tp := cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}
-					sizes[tp] = max(sizes[tp], p.Size)
+					s.sizes[tp], s.replicas[replica{tp, id, p.IsFuture}] = max(s.sizes[tp], p.Size), stored{dir.Dir, p.Size}
 				}
 			}
 		}
 	}
-	return sizes, dirs, nil
+	return s, nil
 }
 
 // announce tells the brokers in which log directories to create the replicas of some moves. Lost replicas must not wait

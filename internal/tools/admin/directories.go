@@ -77,6 +77,30 @@ func (s *Storage) Moves(p cluster.TopicPartition) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Replicas[p])), func(stored Stored) bool { return stored.Future != "" })
 }
 
+// Size returns the bytes of a partition's largest replica.
+func (s *Storage) Size(p cluster.TopicPartition) (bytes int64) {
+	for _, stored := range s.Replicas[p] {
+		bytes = max(bytes, stored.Bytes)
+	}
+	return bytes
+}
+
+// ClaimForMoves takes the room that the copies under way still need, between brokers and between log directories.
+func (s *Storage) ClaimForMoves(moves map[cluster.TopicPartition]Partition) {
+	for _, p := range slices.SortedFunc(maps.Keys(s.Replicas), cluster.TopicPartition.Compare) {
+		for id, stored := range s.Replicas[p] {
+			if stored.Future != "" {
+				balance.Claim(s.Directories[id], stored.Future, s.Size(p)-stored.FutureBytes)
+			}
+		}
+		for _, id := range moves[p].Adding {
+			if stored := s.Replicas[p][id]; stored.Future == "" {
+				balance.Claim(s.Directories[id], stored.Directory, s.Size(p)-stored.Bytes)
+			}
+		}
+	}
+}
+
 // FullDisks returns the brokers on whose full disks a move makes room, and those for whose full disks it waits: a move
 // ends only when all replicas of its target are in sync.
 func (s *Storage) FullDisks(move *balance.Move) (relieved, awaited []int32) {

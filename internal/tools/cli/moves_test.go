@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"understudy"
 	"understudy/internal/checks/longtest"
@@ -388,4 +391,23 @@ func TestFoldersOfADeletedTopic(t *testing.T) {
 	_, err = admin.Move(t.Context(), s.client, admin.Assignment{{Topic: "a"}: {2}})
 	s.must(err)
 	s.await("topic show a", "END 0 2 2 2 ")
+}
+
+// Topic a has begun to move to broker 2, which has room for only one of the two topics.
+func TestMovesOfOtherTopicsKeepTheirRoom(t *testing.T) {
+	a, b := cluster.TopicPartition{Topic: "a"}, cluster.TopicPartition{Topic: "b"}
+	now := &placement{
+		ClusterState: &admin.ClusterState{
+			Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1}, {NodeID: 2}}},
+			Topics:   []admin.Topic{{Name: "b", Partitions: []admin.Partition{{Topic: "b", Replicas: []int32{1}}}}},
+		},
+		storage: &admin.Storage{
+			Replicas:    map[cluster.TopicPartition]map[int32]admin.Stored{a: {1: {Bytes: 100}, 2: {Directory: "/d", Bytes: 10}}, b: {1: {Bytes: 100}}},
+			Directories: map[int32][]balance.Directory{2: {{Path: "/d", Room: 189}}},
+		},
+	}
+	now.fill([]string{"b"}, map[cluster.TopicPartition]admin.Partition{a: {Replicas: []int32{1, 2}, Adding: []int32{2}}})
+	if _, err := now.fit([]balance.Move{{Topic: "b", From: []int32{1}, To: []int32{1, 2}}}); !errors.As(err, new(*balance.NoRoomError)) {
+		t.Errorf("the plan for b: %v", err)
+	}
 }

@@ -59,23 +59,29 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 			}
 		}
 	}
-	for _, b := range state.Metadata.Brokers {
-		now.brokers = append(now.brokers, now.broker(b))
+	now.fill(topics, moves)
+	return now, ctx.Err()
+}
+
+// fill adds the brokers, and the partitions of some topics, or of all. The moves of other topics need their room, too.
+func (p *placement) fill(topics []string, moves map[cluster.TopicPartition]admin.Partition) {
+	p.storage.ClaimForMoves(moves)
+	for _, b := range p.Metadata.Brokers {
+		p.brokers = append(p.brokers, p.broker(b))
 	}
-	for _, topic := range state.Topics {
+	for _, topic := range p.Topics {
 		if len(topics) > 0 && !slices.Contains(topics, topic.Name) {
 			continue
 		}
-		for _, p := range topic.Partitions {
-			if move, runs := moves[cluster.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; runs {
-				p = move
+		for _, partition := range topic.Partitions {
+			if move, runs := moves[cluster.TopicPartition{Topic: partition.Topic, Partition: partition.Partition}]; runs {
+				partition.Replicas, partition.Adding, partition.Removing = move.Replicas, move.Adding, move.Removing
 			}
-			if !p.Undescribed() {
-				now.add(&p)
+			if !partition.Undescribed() {
+				p.add(&partition)
 			}
 		}
 	}
-	return now, ctx.Err()
 }
 
 // readSight asks the ensemble only if the brokers leave a doubt.
@@ -125,13 +131,6 @@ func (p *placement) add(partition *admin.Partition) {
 		if at := slices.Index(move.To, id); stored.Future != "" && at >= 0 {
 			move.SetDirectory(at, stored.Future)
 			copies++
-		}
-	}
-	for _, id := range move.To { // the copies that are under way need their room
-		if stored := p.storage.Replicas[move.Of()][id]; stored.Future != "" {
-			balance.Claim(p.storage.Directories[id], stored.Future, planned.Bytes-stored.FutureBytes)
-		} else if slices.Contains(partition.Adding, id) {
-			balance.Claim(p.storage.Directories[id], stored.Directory, planned.Bytes-stored.Bytes)
 		}
 	}
 	if move.Bytes = planned.Bytes * int64(copies); partition.Moves() || move.Directories != nil {
