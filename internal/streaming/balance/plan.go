@@ -35,6 +35,7 @@ type Broker struct {
 type Partition struct {
 	cluster.TopicPartition
 	Replicas    []int32          // the first is the preferred leader
+	Lagging     []int32          // the replicas that are not in sync; a lower Factor drops them first
 	Bytes       int64            // of one replica
 	Factor      int              // 0: as many as it has
 	Directories map[int32]string // of its replicas, by broker
@@ -245,11 +246,22 @@ func (p *planner) worst(i int) int {
 	return worst
 }
 
+// spare returns the position of the replica that a partition with too many drops. A move that keeps a lagging replica
+// waits for it, and never ends if that one's disk is full.
+func (p *planner) spare(i int) int {
+	of := &p.partitions[i]
+	if position := slices.IndexFunc(of.on, func(b int) bool { return b != vacant && slices.Contains(of.Lagging, p.brokers[b].id) }); position >= 0 &&
+		!slices.Contains(of.on, vacant) {
+		return position
+	}
+	return p.worst(i)
+}
+
 // complete gives a partition its number of replicas, and reports whether that is possible.
 func (p *planner) complete(i int) bool {
 	of := &p.partitions[i]
 	for len(of.on) > of.Factor {
-		position := p.worst(i)
+		position := p.spare(i)
 		p.put(i, position, vacant)
 		of.on = slices.Delete(of.on, position, position+1)
 	}

@@ -194,3 +194,19 @@ func TestLargePartitions(t *testing.T) {
 		t.Errorf("got replicas %v, bytes %v and %v", counts, bytes, err)
 	}
 }
+
+// Broker 2 is full, so its replicas lag. Broker 3 is down.
+func TestALowerFactorDropsLaggingReplicas(t *testing.T) {
+	brokers := someBrokers(0, 3, 0)
+	brokers[2].Closed = true
+	var partitions []Partition
+	for i, replicas := range [][]int32{{0, 1, 2}, {1, 2, 0}, {2, 0, 1}, {2, 3, 1, 0}} {
+		partitions = append(partitions, Partition{
+			TopicPartition: cluster.TopicPartition{Partition: int32(i)}, Replicas: replicas, Lagging: []int32{2, 3}, Factor: 2,
+		})
+	}
+	moves, err := Even(brokers, partitions)
+	if counts, _, _ := loads(brokers, apply(partitions, moves)); err != nil || counts[0] != 4 || counts[1] != 4 {
+		t.Errorf("got %v, %v", moves, err)
+	}
+}

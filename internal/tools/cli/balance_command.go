@@ -56,7 +56,7 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 				now.noteClosed(s, []int32{brokers[i].ID})
 			}
 		}
-	} else if err := now.checkRunning(now.partitions, nil); err != nil {
+	} else if err := now.checkDown(ctx, s, factor); err != nil {
 		return err
 	} else {
 		now.noteClosed(s, now.closedExcept(nil))
@@ -78,6 +78,28 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 	}
 	plan, stuck := now.movable(plan)
 	return errors.Join(m.run(ctx, s, now, plan), stuck)
+}
+
+// checkDown returns an error if replicas are on brokers that are down, unless a lower factor drops them without a
+// replacement. A cluster with as many brokers as replicas can lose a dead broker in no other way.
+func (p *placement) checkDown(ctx context.Context, s *session, factor int) error {
+	var dropped []int32
+	for _, partition := range p.partitions {
+		down := slices.DeleteFunc(slices.Clone(partition.Replicas), p.Runs)
+		if factor > 0 && len(partition.Replicas)-len(down) >= factor {
+			dropped = append(dropped, down...)
+		} else if err := p.checkRunning([]balance.Partition{partition}, nil); err != nil {
+			return err
+		}
+	}
+	slices.Sort(dropped)
+	for _, id := range slices.Compact(dropped) {
+		s.note("Broker %d is down, so its replicas are dropped first.", id)
+		if err := p.checkStopped(ctx, s, id); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // noteClosed says why some brokers get no replicas.

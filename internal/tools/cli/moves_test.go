@@ -411,3 +411,19 @@ func TestMovesOfOtherTopicsKeepTheirRoom(t *testing.T) {
 		t.Errorf("the plan for b: %v", err)
 	}
 }
+
+// No broker is left to take the replicas of the dead one, so the factor has to fall.
+func TestAClusterShrinksByADeadBroker(t *testing.T) {
+	s := newStage(t, 3)
+	s.topic("a", 10, []int32{1, 2, 3}, []int32{3, 1, 2})
+	s.topic("b", 0, []int32{1, 3})
+	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 3})
+	s.await("topic show a", "END 0 1 1,2,3 1,2 0 10 1 [12] 3,1,2 1,2 ")
+	s.expect("broker retire 3", "error: .* --replicas. changes the number of replicas")
+	s.expect("cluster balance a b --replicas 2", "error: broker 3 is down, and has a replica of b-0")
+	s.expect("cluster balance a --replicas 2", "Broker 3 is down, .* to copy: 0 B ok$")
+	s.expect("broker retire 3", "No replicas are left on broker 3")
+	if keys := s.keys("a"); len(keys) != 20 {
+		t.Errorf("%d records are left", len(keys))
+	}
+}

@@ -125,6 +125,7 @@ func (p *placement) broker(b kadm.BrokerDetail) balance.Broker {
 func (p *placement) add(partition *admin.Partition) {
 	move := balance.Move{Topic: partition.Topic, Partition: partition.Partition, From: partition.Origin(), To: partition.Target()}
 	planned := balance.Partition{TopicPartition: move.Of(), Replicas: move.To, Directories: map[int32]string{}}
+	planned.Lagging = slices.DeleteFunc(slices.Clone(move.To), func(id int32) bool { return slices.Contains(partition.InSync, id) })
 	copies := len(partition.Adding)
 	for id, stored := range p.storage.Replicas[move.Of()] {
 		planned.Bytes, planned.Directories[id] = max(planned.Bytes, stored.Bytes), cmp.Or(stored.Future, stored.Directory)
