@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/process/config"
 	"understudy/internal/streaming/balance"
 )
 
@@ -133,11 +134,26 @@ func lackingInSync(ctx context.Context, client *Client, name string, needed int)
 	return short
 }
 
-// Knows reports whether a setting exists. Brokers describe those of listeners and of throttles only once they are set.
+// Knows reports whether a setting exists. Brokers describe those of listeners and of throttles, and understudy's own,
+// only once they are set.
 func (p *SettingsPreview) Knows(of Resource, key string) bool {
 	_, described := p.Before[key]
 	throttles := []string{balance.LeaderRate, balance.FollowerRate, "replica.alter.log.dirs.io.max.bytes.per.second"}
-	return described || of.Kind == "broker" && (strings.HasPrefix(key, "listener.name.") || slices.Contains(throttles, key))
+	return described || of.Kind == "broker" && (strings.HasPrefix(key, "listener.name.") || slices.Contains(throttles, key) ||
+		strings.HasPrefix(key, "understudy.") && config.IsBrokerKey(key) && p.hasOurBroker())
+}
+
+// hasOurBroker reports whether one of understudy's brokers has answered. Apache's would store our keys, and ignore them.
+// None of its versions has both ZooKeeper and cordons.
+func (p *SettingsPreview) hasOurBroker() bool {
+	for _, broker := range p.ByBroker {
+		if broker.hasOurBroker() {
+			return true
+		}
+	}
+	_, zooKeeper := p.Before["zookeeper.connect"]
+	_, cordons := p.Before[CordonedLogDirs]
+	return zooKeeper && cordons
 }
 
 // viewsOf returns the settings of a topic or of all brokers as each broker has them, and the brokers that do not answer.

@@ -216,3 +216,18 @@ func TestInheritedSettingsAreShownAsSuch(t *testing.T) {
 	s.await("config unset topic/ledger retention.ms --dry-run", "WARN: there is no answer from broker 2")
 	s.await("config set topic/ledger min.insync.replicas=2 --dry-run", "WARN: Producers with acks=all can no longer write to ledger-0")
 }
+
+// Brokers describe understudy's own keys only once they are set.
+func TestOurOwnKeysCanBeSet(t *testing.T) {
+	s := newStage(t, 1)
+	s.expect("config set brokers understudy.auto.balance.dead.broker.ms=5000", "ok$")
+	s.expect("config set broker/1 understudy.disk.reserve.bytes=1000", "ok$")
+	s.await("config show broker/1 --all", "understudy.auto.balance.dead.broker.ms [a-z ]+ 5000 .*understudy.disk.reserve.bytes [a-z ]+ 1000 ")
+	s.expect("config set broker/1 understudy.auto.balance.enable=maybe", "^error: .*maybe")
+	s.expect("config set broker/1 understudy.cluster.id=x", "^error: .*dynamically")
+	s.expect("config set broker/1 understudy.nothing=1", "^error: broker/1 has no setting")
+	apache := admin.SettingsPreview{Before: map[string]string{"zookeeper.connect": "host"}}
+	if apache.Knows(admin.Resource{Kind: "broker", Name: "1"}, "understudy.auto.balance.enable") {
+		t.Error("Apache's broker knows a key of ours")
+	}
+}
