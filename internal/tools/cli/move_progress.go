@@ -18,22 +18,33 @@ import (
 // measureInterval is how often a wait looks for full disks. The answers list all replicas of the cluster.
 const measureInterval = 10 * time.Second
 
+// paceWindow is the time over which the pace of moves is measured. A limit lets them copy in bursts.
+const paceWindow = time.Minute
+
+// sample is how many bytes were left to copy at some time.
+type sample struct {
+	at   time.Time
+	left int64
+}
+
 // progress waits for moves, and says on stderr how far they are.
 type progress struct {
 	*session
 	partitions, moved int
 	bytes, copied     int64 // copied: by the moves that have ended
-	began, printed    time.Time
-	copiedBefore      int64     // when it first looked; -1: it has not
+	printed           time.Time
+	samples           []sample  // from the last one before the paceWindow
+	stalled           bool      // it has reported that the moves get no closer to their end
 	overwrites        bool      // each line replaces the one before
 	down              []int32   // the brokers whose absence has been reported
 	full              []int32   // the same for full disks
 	offline           []string  // the same for replicas that are offline on running brokers
+	seenOffline       []string  // at the last look
 	measured          time.Time // when it last looked for full disks
 }
 
 func newProgress(s *session, moves []balance.Move) *progress {
-	p := &progress{session: s, partitions: len(moves), printed: time.Now(), copiedBefore: -1, overwrites: tools.IsTerminal(s.err)}
+	p := &progress{session: s, partitions: len(moves), printed: time.Now(), overwrites: tools.IsTerminal(s.err)}
 	for _, move := range moves {
 		p.bytes += move.Bytes
 	}
@@ -77,10 +88,9 @@ func (p *progress) awaitAllBut(ctx context.Context, moves []balance.Move, left i
 			p.noteFull(moves, all)
 			p.noteOffline(ctx, moves)
 		}
-		if p.copiedBefore < 0 {
-			p.began, p.copiedBefore = time.Now(), p.copied+p.partlyCopied(ctx, moves)
-		} else if time.Since(p.printed) >= interval {
-			p.print(p.copied + p.partlyCopied(ctx, moves))
+		if p.samples == nil || time.Since(p.printed) >= interval {
+			storage, _ = admin.ReadStorage(ctx, p.Client, partitionsOf(moves)) // as far as the brokers answer
+			p.print(time.Now(), moves, storage)
 		}
 		if len(moves) <= left {
 			return ended, moves, nil
@@ -146,7 +156,8 @@ func (p *progress) noteFull(moves []balance.Move, storage *admin.Storage) {
 	p.full, p.measured = full, time.Now()
 }
 
-// noteOffline names the replicas of running brokers that cannot get in sync, and so keep moves from ending.
+// noteOffline names the replicas of running brokers that cannot get in sync, and so keep moves from ending. It takes two
+// looks: for a moment, the metadata list a broker that has just started, and its replicas as offline.
 func (p *progress) noteOffline(ctx context.Context, moves []balance.Move) {
 	state, err := p.Client.Metadata(ctx, partitionsOf(moves).Topics()...)
 	if err != nil {
@@ -161,7 +172,11 @@ func (p *progress) noteOffline(ctx context.Context, moves []balance.Move) {
 			}
 		}
 	}
-	if slices.Sort(offline); len(offline) > 0 && !slices.Equal(offline, p.offline) {
+	slices.Sort(offline)
+	before := p.seenOffline
+	p.seenOffline = slices.Clone(offline)
+	offline = slices.DeleteFunc(offline, func(replica string) bool { return !slices.Contains(before, replica) })
+	if len(offline) > 0 && !slices.Equal(offline, p.offline) {
 		p.end()
 		p.note(`WARN: moves wait for offline replicas: %s. Their log directory has failed, or has a folder of another topic: `+
 			`see "understudy doctor". "understudy partition cancel" takes the moves back.`, admin.Some(offline))
@@ -176,29 +191,64 @@ func partitionsOf(moves []balance.Move) (set kadm.TopicsSet) {
 	return set
 }
 
-// partlyCopied returns the bytes of the new replicas, as far as their brokers answer.
-func (p *progress) partlyCopied(ctx context.Context, moves []balance.Move) (bytes int64) {
-	storage, _ := admin.ReadStorage(ctx, p.Client, partitionsOf(moves))
-	for _, move := range moves {
-		copied := int64(0)
-		for id, stored := range storage.Replicas[move.Of()] {
-			if copied += stored.FutureBytes; !slices.Contains(move.From, id) {
-				copied += stored.Bytes
-			}
-		}
-		bytes += min(copied, move.Bytes)
+// copiedOf returns how much a move has copied, and how much it has to copy in all. That grows as producers write.
+func copiedOf(move *balance.Move, storage *admin.Storage) (copied, bytes int64) {
+	size := storage.Size(move.Of())
+	if size == 0 { // no broker may have answered
+		return 0, move.Bytes
 	}
-	return bytes
+	for i, id := range move.To {
+		stored, dir := storage.Replicas[move.Of()][id], balance.AnyDirectory
+		if move.Directories != nil {
+			dir = move.Directories[i]
+		}
+		switch {
+		case stored.Future != "":
+			copied, bytes = copied+min(stored.FutureBytes, size), bytes+size
+		case !slices.Contains(move.From, id) || stored.Directory == dir:
+			copied, bytes = copied+stored.Bytes, bytes+size
+		case dir != balance.AnyDirectory:
+			bytes += size
+		}
+	}
+	return copied, bytes
 }
 
-func (p *progress) print(copied int64) {
-	left := "unknown"
-	if copied > p.copiedBefore {
-		seconds := time.Since(p.began).Seconds() * float64(p.bytes-copied) / float64(copied-p.copiedBefore)
-		left = (time.Duration(min(seconds, 1e9)) * time.Second).String()
+// timeLeft follows the recent pace. It warns once if nothing else explains why the moves get no closer to their end.
+func (p *progress) timeLeft(now sample) string {
+	for len(p.samples) > 1 && now.at.Sub(p.samples[1].at) >= paceWindow {
+		p.samples = p.samples[1:]
 	}
-	line := fmt.Sprintf("Moved: %d of %d partitions, %s of %s; time left: %s", p.moved, p.partitions, bytesText(copied), bytesText(p.bytes), left)
-	if p.printed = time.Now(); p.overwrites {
+	p.samples = append(p.samples, now)
+	elapsed, gained := now.at.Sub(p.samples[0].at), p.samples[0].left-now.left
+	switch {
+	case len(p.down)+len(p.full)+len(p.offline) > 0:
+		p.samples = []sample{now}
+	case gained > 0:
+		return (time.Duration(min(elapsed.Seconds()*float64(now.left)/float64(gained), 1e9)) * time.Second).String()
+	case elapsed >= paceWindow && !p.stalled:
+		p.stalled = true
+		p.end()
+		p.note(`WARN: the moves have got no closer to their end for a minute. The limit must be above what producers write to ` +
+			`these partitions: repeat the command with a higher --limit. Otherwise see "understudy doctor".`)
+	}
+	return "unknown"
+}
+
+// print says how far all moves are, from those that run. The first call only measures.
+func (p *progress) print(now time.Time, moves []balance.Move, storage *admin.Storage) {
+	copied, total := p.copied, p.bytes
+	for _, move := range moves {
+		done, bytes := copiedOf(&move, storage)
+		copied, total = copied+done, total+bytes-move.Bytes
+	}
+	if p.samples == nil {
+		p.samples = []sample{{now, total - copied}}
+		return
+	}
+	left := p.timeLeft(sample{now, total - copied})
+	line := fmt.Sprintf("Moved: %d of %d partitions, %s of %s; time left: %s", p.moved, p.partitions, bytesText(copied), bytesText(total), left)
+	if p.printed = now; p.overwrites {
 		fmt.Fprintf(p.err, "\r%-79s", line)
 	} else {
 		fmt.Fprintln(p.err, line)
@@ -207,7 +257,7 @@ func (p *progress) print(copied int64) {
 
 // end removes the line from a terminal.
 func (p *progress) end() {
-	if p.overwrites && p.copiedBefore >= 0 {
+	if p.overwrites && p.samples != nil {
 		fmt.Fprintf(p.err, "\r%79s\r", "")
 	}
 }

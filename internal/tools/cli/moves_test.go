@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -383,8 +384,11 @@ func TestFoldersOfADeletedTopic(t *testing.T) {
 
 	var notes strings.Builder
 	shown := newProgress(&session{Client: s.client, err: &notes}, nil)
-	shown.noteOffline(t.Context(), []balance.Move{{Topic: "a", Partition: 1, To: []int32{3, 2}}})
-	if !strings.Contains(notes.String(), "offline replicas: a-1 on broker 2.") {
+	moves := []balance.Move{{Topic: "a", Partition: 1, To: []int32{3, 2}}}
+	if shown.noteOffline(t.Context(), moves); notes.Len() > 0 {
+		t.Errorf("at the first look, broker 2 may just have started: %q", notes.String())
+	}
+	if shown.noteOffline(t.Context(), moves); !strings.Contains(notes.String(), "offline replicas: a-1 on broker 2.") {
 		t.Errorf("a staying replica: %q", notes.String())
 	}
 
@@ -426,4 +430,28 @@ func TestAClusterShrinksByADeadBroker(t *testing.T) {
 	if keys := s.keys("a"); len(keys) != 20 {
 		t.Errorf("%d records are left", len(keys))
 	}
+}
+
+// A move begins well. Then producers write faster than it copies, and later its target is full.
+func TestTheTimeLeftFollowsTheMove(t *testing.T) {
+	var notes strings.Builder
+	moves := []balance.Move{{Topic: "a", From: []int32{1}, To: []int32{2}, Bytes: 400}}
+	shown, now := newProgress(&session{err: &notes}, moves), time.Time{}
+	look := func(source, target int64, want string) {
+		t.Helper()
+		notes.Reset()
+		now = now.Add(30 * time.Second)
+		stored := map[int32]admin.Stored{1: {Bytes: source}, 2: {Bytes: target}}
+		shown.print(now, moves, &admin.Storage{Replicas: map[cluster.TopicPartition]map[int32]admin.Stored{{Topic: "a"}: stored}})
+		if !regexp.MustCompile(want).MatchString(notes.String()) {
+			t.Errorf("with %d of %d bytes: %q, want %s", target, source, &notes, want)
+		}
+	}
+	look(400, 0, "^$")
+	look(400, 200, "^Moved: 0 of 1 partitions, 200 B of 400 B; time left: 30s")
+	look(600, 400, "^Moved: .* 400 B of 600 B; time left: 1m0s")
+	look(800, 500, "^WARN: .* higher --limit.*\n.* 500 B of 800 B; time left: unknown")
+	look(900, 600, "^Moved: .* unknown")
+	shown.full = []int32{2}
+	look(900, 800, "^Moved: .* unknown")
 }
