@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
 )
 
@@ -77,7 +79,30 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 		return err
 	}
 	plan, stuck := now.movable(plan)
-	return errors.Join(m.run(ctx, s, now, plan), stuck)
+	if err := m.run(ctx, s, now, plan); err != nil || len(to) > 0 {
+		return errors.Join(err, stuck)
+	}
+	return errors.Join(m.returnLeaders(ctx, s, now, plan), stuck)
+}
+
+// returnLeaders lets the preferred replicas lead where nothing has moved. A plan counts them as the leaders, which they
+// are not after a restart or an interrupted command.
+func (m *mover) returnLeaders(ctx context.Context, s *session, from *placement, plan []balance.Move) error {
+	_, moved := assignments(slices.Concat(plan, from.moving))
+	var displaced []cluster.TopicPartition
+	for _, p := range from.partitions {
+		now := &from.Topic(p.Topic).Partitions[p.Partition]
+		if preferred := p.Replicas[0]; moved[p.TopicPartition] == nil && now.Leader != preferred && slices.Contains(now.InSync, preferred) {
+			displaced = append(displaced, p.TopicPartition)
+		}
+	}
+	if len(displaced) == 0 {
+		return nil
+	}
+	if s.note("Partitions that return to their preferred leader: %d", len(displaced)); m.dry {
+		return nil
+	}
+	return letFirstLead(ctx, s, displaced)
 }
 
 // checkDown returns an error if replicas are on brokers that are down, unless a lower factor drops them without a
@@ -297,6 +322,9 @@ func (p *placement) cordon(ctx context.Context, s *session, ids []int32) (open [
 		var err error
 		switch _, can := p.cordons[id]; {
 		case can:
+			if dirs := p.cordons[id]; len(dirs) > 0 && !slices.Contains(dirs, "*") {
+				s.note("WARN: this replaces %s=%s of broker %d. Set that again if the broker is to stay.", admin.CordonedLogDirs, strings.Join(dirs, ","), id)
+			}
 			err = admin.Cordon(ctx, s.Client, id)
 		case !p.Runs(id) && len(p.cordons) == len(p.Brokers): // it is likely to know the key if all others do
 			err = admin.CordonStopped(ctx, s.to, id)

@@ -59,3 +59,10 @@ func TestAMoveBetweenDirectoriesWaitsForItsBroker(t *testing.T) {
 	_, err := io.Copy(io.Discard, notes)
 	s.must(err)
 }
+
+func TestARetirementNamesTheCordonThatItReplaces(t *testing.T) {
+	dir := t.TempDir()
+	first, second := filepath.Join(dir, "first"), filepath.Join(dir, "second")
+	s := newStageWith(t, 1, map[string]string{"log.dirs": first + "," + second, "cordoned.log.dirs": second})
+	s.expect("broker retire 1", `this replaces cordoned.log.dirs=\S+second of broker 1`)
+}

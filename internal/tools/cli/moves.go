@@ -326,13 +326,18 @@ func finish(ctx context.Context, s *session, moves []balance.Move, origins admin
 	if err := checkDirectories(ctx, s, moves); err != nil {
 		return cmp.Or(replaced, err)
 	}
-	results, err := admin.ElectLeaders(ctx, s.Client, target.Sorted(), false)
+	return cmp.Or(letFirstLead(ctx, s, target.Sorted()), replaced)
+}
+
+// letFirstLead only warns of the partitions whose first replicas cannot lead.
+func letFirstLead(ctx context.Context, s *session, partitions []cluster.TopicPartition) error {
+	results, err := admin.ElectLeaders(ctx, s.Client, append([]cluster.TopicPartition{}, partitions...), false) // nil would mean all
 	for _, result := range results {
 		if result.Err != nil && !errors.Is(result.Err, kerr.ElectionNotNeeded) {
 			s.note("WARN: partition %s keeps its leader: %v", result.Partition, result.Err)
 		}
 	}
-	return cmp.Or(err, replaced)
+	return err
 }
 
 // checkDirectories returns an error unless the replicas are in the log directories that the moves name.
@@ -341,14 +346,19 @@ func checkDirectories(ctx context.Context, s *session, moves []balance.Move) err
 		return nil
 	}
 	storage, err := admin.ReadStorage(ctx, s.Client, partitionsOf(moves))
+	var astray []string
 	for _, move := range moves {
 		for i, dir := range move.Directories {
-			if is := storage.Replicas[move.Of()][move.To[i]].Directory; err == nil && dir != balance.AnyDirectory && is != dir {
-				err = fmt.Errorf("a move was cancelled or has failed: %s is in %q on broker %d instead of %s", move.Of(), is, move.To[i], dir)
+			if is := storage.Replicas[move.Of()][move.To[i]].Directory; dir != balance.AnyDirectory && is != dir {
+				astray = append(astray, fmt.Sprintf("%s is in %q on broker %d instead of %s", move.Of(), is, move.To[i], dir))
 			}
 		}
 	}
-	return err
+	if err != nil || len(astray) == 0 {
+		return err
+	}
+	return fmt.Errorf("a move was cancelled or has failed: %s. A broker gives up when the new disk fills or fails, and logs that; "+
+		"repeat the command for a new plan", admin.Some(astray))
 }
 
 // learning is how long a broker may take to learn from the controller that a move has ended.

@@ -455,3 +455,12 @@ func TestTheTimeLeftFollowsTheMove(t *testing.T) {
 	shown.full = []int32{2}
 	look(900, 800, "^Moved: .* unknown")
 }
+
+func TestBalanceReturnsTheLeaders(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", 1, []int32{1, 2}, []int32{2, 1})
+	s.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 2})
+	s.await("cluster balance --dry-run", "Partitions to move: 0, .* return to their preferred leader: 1 ok$")
+	s.expect("cluster balance", "ok$")
+	s.await("topic show a", " 1 2 2,1 ")
+}
