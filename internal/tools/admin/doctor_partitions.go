@@ -313,3 +313,22 @@ func (s *ClusterState) LostByElections(broker int32) (names []string) {
 	}
 	return names
 }
+
+// checkLimits names the limits that a command has left behind because it ended before its moves. A topic whose replicas
+// are all limited (*) was meant to be so.
+func (s *ClusterState) checkLimits() (found Findings) {
+	var limited []string
+	for _, topic := range s.Topics {
+		if slices.ContainsFunc(topic.Partitions, func(p Partition) bool { return p.Moves() }) {
+			return nil
+		}
+		if slices.ContainsFunc(replicaLists, func(key string) bool { return topic.Settings[key] != "" && topic.Settings[key] != "*" }) {
+			limited = append(limited, topic.Name)
+		}
+	}
+	if len(limited) > 0 {
+		found.add(Note, "No partition moves, but these topics still have the limits of moves, which slow down replicas that catch up: "+Some(limited)+".",
+			"Remove the limits:\nunderstudy partition wait --cluster "+s.bootstrap())
+	}
+	return found
+}

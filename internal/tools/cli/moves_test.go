@@ -456,6 +456,17 @@ func TestTheTimeLeftFollowsTheMove(t *testing.T) {
 	look(900, 800, "^Moved: .* unknown")
 }
 
+func TestDoctorNamesLimitsWithoutMoves(t *testing.T) {
+	s := newStage(t, 2)
+	s.topic("a", 1, []int32{1, 2})
+	s.topic("b", 1, []int32{1, 2})
+	s.expect("config set topic/a leader.replication.throttled.replicas=0:1", "ok$")
+	s.expect("config set topic/b leader.replication.throttled.replicas=*", "ok$")
+	s.await("doctor "+s.Kafka()[0], `limits of moves, .* catch up: a\. .* partition wait --cluster \S+:\d+`)
+	s.expect("partition wait", "ok$")
+	s.await("config show topic/a", "^No settings")
+}
+
 func TestBalanceReturnsTheLeaders(t *testing.T) {
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{1, 2}, []int32{2, 1})
