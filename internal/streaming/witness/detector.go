@@ -7,6 +7,8 @@ const (
 	ticksPerTimeout = 3
 	// growthMax is how many times its floor a limit can become.
 	growthMax = 10
+	// growthSeconded is the same after another witness has reported the broker.
+	growthSeconded = 3
 	// outageAfter is how many times the limit a delay has to last to count as an outage. A shorter one is a
 	// property of the link, and raises the limit.
 	outageAfter = 3
@@ -21,10 +23,14 @@ const (
 type detector struct {
 	floor  time.Duration // the limit on a link without delay
 	peak   time.Duration // the longest recent delay
+	delay  time.Duration // the latest one
 	heard  bool          // the broker has answered once
 	since  time.Time     // of the oldest question without an answer; zero: there is none
 	waited time.Duration // the ticks since then
 	silent bool
+	// seconded says that another witness has just reported the broker. A high peak then no longer delays this
+	// one's report: it may stem from a fault of this witness's own link, which raises all of its limits.
+	seconded bool
 
 	// A new connection needs many round trips until its first answer: for TCP, TLS and the login.
 	connecting bool          // one is being made
@@ -37,6 +43,14 @@ func (d *detector) limit() time.Duration {
 		return max(d.floor, startLimit)
 	}
 	return min(d.floor+2*d.peak, growthMax*d.floor)
+}
+
+// patience is the wait after which the broker is silent.
+func (d *detector) patience() time.Duration {
+	if d.seconded && d.heard {
+		return min(d.limit(), growthSeconded*d.floor+2*d.delay)
+	}
+	return d.limit()
 }
 
 func (d *detector) asked(now time.Time) {
@@ -61,7 +75,7 @@ func (d *detector) answered(began, now time.Time) {
 	if d.connecting {
 		d.handshake = now.Sub(began)
 	} else if delay := now.Sub(d.since); d.heard && delay < outageAfter*d.limit() {
-		d.peak = max(d.peak, delay)
+		d.peak, d.delay = max(d.peak, delay), delay
 	}
 	d.heard, d.since, d.waited, d.silent, d.connecting, d.grace = true, time.Time{}, 0, false, false, 0
 }
@@ -80,6 +94,6 @@ func (d *detector) tick(interval time.Duration, late bool) {
 		d.grace -= interval
 	default:
 		d.waited += interval
-		d.silent = d.silent || d.waited+interval/2 >= d.limit()
+		d.silent = d.silent || d.waited+interval/2 >= d.patience()
 	}
 }

@@ -57,6 +57,12 @@ type observation struct {
 	isolated    bool
 }
 
+func (p *peer) setSeconded(seconded bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.seconded = seconded
+}
+
 // tick sends the next ping if the previous one is answered. With askList, the ping asks for the list of brokers.
 func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (seen observation) {
 	p.mu.Lock()

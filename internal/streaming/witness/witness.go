@@ -202,7 +202,12 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	self, before := w.config.Self, *w.wanted.Load()
 	var reports []journal.Silence
 	w.evidence, w.silent = evidence{connected: w.config.Connected(), peers: len(w.peers), cutOffFor: w.evidence.cutOffFor}, nil
+	links := w.seen.brokenLinks()
 	for _, p := range w.peers {
+		// A link that stays broken says nothing new of the broker, and must not undo the damping of other links.
+		p.setSeconded(w.brokenFor < 2*brokenAfter && slices.ContainsFunc(links, func(link journal.Silence) bool {
+			return link.Broker == p.broker.ID && link.Witness != self
+		}))
 		seen := p.tick(ctx, now, late, !w.evidence.connected)
 		if seen.silentSince.IsZero() && w.config.Stalled(p.broker.ID) {
 			seen.silentSince = now
@@ -241,13 +246,13 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	if w.evidence.cutOffFor++; w.evidence.connected || !w.evidence.hearsFew() {
 		w.evidence.cutOffFor = 0
 	}
-	w.checkLinks()
+	w.checkLinks(links)
 	w.checkSilences()
 }
 
-func (w *Witness) checkLinks() {
+func (w *Witness) checkLinks(links []journal.Silence) {
 	var ends []cluster.BrokerID
-	for _, link := range w.seen.brokenLinks() {
+	for _, link := range links {
 		ends = append(ends, link.Witness, link.Broker)
 	}
 	if w.brokenFor++; len(ends) == 0 {

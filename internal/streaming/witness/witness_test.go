@@ -90,7 +90,8 @@ func TestWitnessesOnLossyLinksNeverAgree(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		lines := []*line{newLine(), newLine()}
 		for tick := range int(10 * time.Minute / interval) {
-			for _, l := range lines {
+			for i, l := range lines {
+				l.seconded = lines[1-i].silent
 				delay := 100 * time.Millisecond
 				for repeat := 300 * time.Millisecond; random.IntN(50) == 0; repeat *= 2 {
 					delay += repeat
@@ -371,4 +372,32 @@ func TestBrokerThatHearsNoPeerIsCutOffFromAll(t *testing.T) {
 	}
 	w.tick(t.Context(), time.Now(), false)
 	w.conclude()
+}
+
+// The link of this witness has been flapping, so its limits are as high as they can be.
+func TestReportOfAnotherWitnessShortensARaisedLimit(t *testing.T) {
+	for _, test := range []struct {
+		name, reports string
+		brokenFor     int
+		latestDelay   time.Duration
+		want          int // the limit, in timeouts
+	}{
+		{"no report", "", 0, 0, growthMax},
+		{"a report", "32", 0, 0, growthSeconded},
+		{"the link is still slow", "32", 0, time.Second, growthSeconded + 2},
+		{"a report of another broker", "23", 0, 0, growthMax},
+		{"an old report", "32", 2 * brokenAfter, 0, growthMax},
+	} {
+		w := watching(t, 3, test.reports, 2)
+		w.brokenFor, w.config.MoveCoordinators = test.brokenFor, func([]cluster.BrokerID) {}
+		p := w.peers[slices.IndexFunc(w.peers, func(p *peer) bool { return p.broker.ID == 2 })]
+		p.mu.silent, p.mu.peak, p.mu.delay = false, time.Hour, test.latestDelay
+		ticks := 0
+		for ; len(*w.wanted.Load()) == 0; ticks++ {
+			w.tick(t.Context(), time.Now(), false)
+		}
+		if ticks != test.want*ticksPerTimeout {
+			t.Errorf("%s: reported after %d ticks, want %d", test.name, ticks, test.want*ticksPerTimeout)
+		}
+	}
 }
