@@ -64,7 +64,8 @@ const (
 	// brokenAfter is for how many ticks a lone report must last before the link between the two brokers counts
 	// as broken. Until then, more reports may show that one of them has failed.
 	brokenAfter = 3 * ticksPerTimeout
-	// cutOffAfter is for how many ticks a broker that still hears a peer must be cut off to be isolated.
+	// cutOffAfter is for how many ticks a broker that still hears a peer must be cut off to be isolated, and for
+	// how many the ensemble may leave a report unstored.
 	cutOffAfter = 3 * ticksPerTimeout
 	// jvmFloor is the least limit for Apache's brokers, which pause to collect garbage.
 	jvmFloor = 2 * time.Second
@@ -95,6 +96,7 @@ type Witness struct {
 	oneWayFor int                         // ticks at which others reached this broker, since it has heard none of them
 	silentFor map[cluster.BrokerEpoch]int // ticks since each silent broker has been in the verdict
 	standing  cluster.Standing
+	peersMax  int // the most peers that it has had
 }
 
 // evidence is what a broker knows of itself, apart from the verdict.
@@ -102,6 +104,8 @@ type evidence struct {
 	connected     bool
 	peers, silent int
 	reported      int  // of the silent peers, those that are unresponsive
+	peersLeft     bool // it has had more peers, whose sessions have ended
+	unstoredFor   int  // ticks in a row at which the ensemble lacked a report of this witness
 	cutOffFor     int  // ticks in a row without the ensemble and most peers
 	unlisted      bool // another broker's metadata lacks this one, so its session has ended
 }
@@ -201,7 +205,15 @@ func (w *Witness) follow(ctx context.Context, next *view) {
 func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	self, before := w.config.Self, *w.wanted.Load()
 	var reports []journal.Silence
-	w.evidence, w.silent = evidence{connected: w.config.Connected(), peers: len(w.peers), cutOffFor: w.evidence.cutOffFor}, nil
+	w.silent, w.peersMax = nil, max(w.peersMax, len(w.peers))
+	w.evidence = evidence{
+		connected: w.config.Connected(), peers: len(w.peers), peersLeft: len(w.peers) < w.peersMax,
+		unstoredFor: w.evidence.unstoredFor, cutOffFor: w.evidence.cutOffFor,
+	}
+	unstored := func(report journal.Silence) bool { return !slices.ContainsFunc(w.seen.reports, sameAs(report)) }
+	if w.evidence.unstoredFor++; !slices.ContainsFunc(before, unstored) {
+		w.evidence.unstoredFor = 0
+	}
 	links := w.seen.brokenLinks()
 	for _, p := range w.peers {
 		// A link that stays broken says nothing new of the broker, and must not undo the damping of other links.
@@ -243,7 +255,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	} else if pinged {
 		w.oneWayFor++
 	}
-	if w.evidence.cutOffFor++; w.evidence.connected || !w.evidence.hearsFew() {
+	if w.evidence.cutOffFor++; w.evidence.hasEnsemble() || !w.evidence.hearsFew() {
 		w.evidence.cutOffFor = 0
 	}
 	w.checkLinks(links)
@@ -329,7 +341,8 @@ func (w *Witness) conclude() {
 		silent = v.others(w.config.Self)
 	}
 	w.config.OnStanding(standing, lease, silent)
-	w.isolated.Store(alone || w.oneWayFor >= ticksPerTimeout) // peers that have just woken answer sooner
+	// Peers that have just woken answer sooner, and must not report a broker whose ensemble was frozen with them.
+	w.isolated.Store(alone && !w.evidence.connected || w.oneWayFor >= ticksPerTimeout)
 	if before := w.standing; standing != before {
 		w.standing = standing
 		if max(before, standing) >= cluster.Isolated {
@@ -350,6 +363,13 @@ func (w *Witness) conclude() {
 	}
 }
 
+// hasEnsemble does not rely on the connection alone. A member that is cut off with this broker keeps it for seconds.
+func (e *evidence) hasEnsemble() bool { return e.connected && e.unstoredFor < cutOffAfter }
+
+// lostLastPeer reports whether the one peer that is left is silent. The others may have returned since, and then
+// they have replaced this broker.
+func (e *evidence) lostLastPeer() bool { return e.peersLeft && e.peers == 1 && e.silent == 1 }
+
 func (e *evidence) hearsNobody() bool { return e.peers > 1 && e.silent == e.peers }
 
 func (e *evidence) hearsFew() bool { return e.peers > 1 && 2*e.silent > e.peers }
@@ -365,7 +385,7 @@ func (e *evidence) standing(unresponsive, heeded bool) cluster.Standing {
 	switch {
 	case unresponsive && heeded, e.unlisted:
 		return cluster.Excluded
-	case !e.connected && e.hearsNobody(), e.cutOffFor >= cutOffAfter:
+	case !e.hasEnsemble() && (e.hearsNobody() || e.lostLastPeer()), e.cutOffFor >= cutOffAfter:
 		return cluster.Isolated
 	case unresponsive, !e.connected, e.hearsFew():
 		return cluster.Doubtful

@@ -229,6 +229,8 @@ func (a *answering) Start(_ kmsg.Request, done func(kmsg.Response, error)) {
 	done(a.witness.Pong(kmsg.NewPtrApiVersionsResponse()), nil)
 }
 
+func (*answering) Close() {}
+
 // connectedWitness has a session, and a disk that works.
 func connectedWitness(t *testing.T) *Witness {
 	w := New(Config{
@@ -398,6 +400,37 @@ func TestReportOfAnotherWitnessShortensARaisedLimit(t *testing.T) {
 		}
 		if ticks != test.want*ticksPerTimeout {
 			t.Errorf("%s: reported after %d ticks, want %d", test.name, ticks, test.want*ticksPerTimeout)
+		}
+	}
+}
+
+func TestEnsembleThatStoresNoReportCountsAsLost(t *testing.T) {
+	for stored, want := range map[string]cluster.Standing{"": cluster.Isolated, "12 13": cluster.Doubtful} {
+		w := watching(t, 3, stored, 2, 3)
+		w.config.MoveCoordinators = func([]cluster.BrokerID) {}
+		for tick := range cutOffAfter + 1 {
+			if w.standing > cluster.Doubtful {
+				t.Errorf("stored %q: %v after %d ticks", stored, w.standing, tick)
+			}
+			w.tick(t.Context(), time.Now(), false)
+			w.conclude()
+		}
+		if w.standing != want {
+			t.Errorf("stored %q: %v, want %v", stored, w.standing, want)
+		}
+	}
+}
+
+// One broker returns just when another is cut off, which never sees the new registration.
+func TestBrokerThatLosesItsLastPeerIsIsolated(t *testing.T) {
+	for brokers, want := range map[cluster.BrokerID]cluster.Standing{2: cluster.Doubtful, 3: cluster.Isolated} {
+		w := watching(t, brokers, "", 2)
+		w.tick(t.Context(), time.Now(), false)
+		w.follow(t.Context(), &view{brokers: w.seen.brokers[:2]})
+		w.config.Connected = func() bool { return false }
+		w.tick(t.Context(), time.Now(), false)
+		if w.conclude(); w.standing != want {
+			t.Errorf("one of %d brokers: %v, want %v", brokers, w.standing, want)
 		}
 	}
 }
