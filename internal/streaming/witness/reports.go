@@ -119,10 +119,6 @@ func (w *Witness) exchangeOnce(ctx context.Context) (err error) {
 	}
 	next.verdict = journal.Judge(next.brokers, next.reports)
 	w.view.Store(next)
-	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
-	if !slices.EqualFunc(before.verdict, next.verdict, same) {
-		w.config.OnVerdict(next.verdict)
-	}
 	started := func(b cluster.Broker) bool {
 		known := before.broker(b.ID)
 		return b.FirstEpoch == 0 && (known == nil || known.Epoch != b.Epoch)

@@ -96,7 +96,9 @@ type Witness struct {
 	oneWayFor int                         // ticks at which others reached this broker, since it has heard none of them
 	silentFor map[cluster.BrokerEpoch]int // ticks since each silent broker has been in the verdict
 	standing  cluster.Standing
-	peersMax  int // the most peers that it has had
+	told      journal.Verdict // the last one for OnVerdict
+	namedAt   time.Time       // since when the verdict has named this broker; zero: it does not
+	peersMax  int             // the most peers that it has had
 }
 
 // evidence is what a broker knows of itself, apart from the verdict.
@@ -146,6 +148,7 @@ func (w *Witness) watch(ctx context.Context) {
 	for due := runner.Now(); runner.Wait(ctx, due, w.viewChanged.Ready()); {
 		alone := len(w.peers) == 0
 		w.follow(ctx, w.view.Load())
+		w.tellVerdict(runner.Now())
 		if alone && len(w.peers) > 0 {
 			due = runner.Now().Add(w.interval)
 		}
@@ -324,6 +327,24 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 		return nil
 	}
 	return []journal.Silence{report}
+}
+
+// tellVerdict passes on a new verdict. One that names this broker waits for a timeout, in which another broker
+// takes the controller's role. A controller that is deposed just after it has moved its own leaders cannot
+// write that to the journal, and nothing then proves that these elections have lost no record.
+func (w *Witness) tellVerdict(now time.Time) {
+	verdict := w.seen.verdict
+	if verdict.Of(w.config.Epoch()) == nil {
+		w.namedAt = time.Time{}
+	} else if w.namedAt.IsZero() {
+		w.namedAt = now
+	}
+	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
+	if now.Before(w.namedAt.Add(w.config.Timeout)) || slices.EqualFunc(w.told, verdict, same) {
+		return
+	}
+	w.told = verdict
+	w.config.OnVerdict(verdict)
 }
 
 // conclude tells the broker its standing, and which controller to replace.

@@ -434,3 +434,15 @@ func TestBrokerThatLosesItsLastPeerIsIsolated(t *testing.T) {
 		}
 	}
 }
+
+func TestUnresponsiveControllerLeavesTheElectionsToItsSuccessor(t *testing.T) {
+	for reports, wait := range map[string]time.Duration{"21 31": time.Second, "12 32": 0} {
+		w, told, now := watching(t, 3, reports), 0, time.Now()
+		w.config.OnVerdict = func(journal.Verdict) { told++ }
+		for after := time.Duration(0); after < 2*time.Second; after += w.interval {
+			if w.tellVerdict(now.Add(after)); told > 1 || told == 1 != (after >= wait) {
+				t.Fatalf("reports %q: told %d times after %v", reports, told, after)
+			}
+		}
+	}
+}
