@@ -212,7 +212,8 @@ func TestExplainLast(t *testing.T) {
 			"4 partitions needed a new leader: a-0, a-1, b-0 and __consumer_offsets-0.",
 			"Taken over by broker 2 (2) and broker 3 (1): the first replica of each that was alive and in sync; 1 found no new leader.",
 			"Producers had no leader for 48 ms.",
-			"Whether acknowledged records are lost is not known: some partitions have no leader. Start broker 1: a-1 has no leader.",
+			"Whether acknowledged records are lost is not known: some partitions have no leader. Start broker 1: a-1 has no leader. " +
+				RemedyForCutOff,
 		}},
 		{"the same broker died before", []Wave{died, wave(2, 10*time.Second, election("a", 1, 3, 1, Preferred, InSync, 0)),
 			wave(3, 20*time.Second, election("a", 1, 1, 2, Stopped, InSync, 3*time.Millisecond))}, nil, []string{

@@ -227,15 +227,19 @@ func (o *Overview) outlook(f *Failover) string {
 	if len(missing) > 1 {
 		start = "Start brokers " + and(sortedKeys(missing))
 	}
+	cutOff := ""
+	if f != nil && slices.ContainsFunc(f.Changes, func(c Change) bool { return missing[c.From] && (c.Cause == Silent || c.Cause == Lost) }) {
+		cutOff = " " + RemedyForCutOff
+	}
 	switch {
 	case len(leaderless) > 0 && len(missing) > 0:
-		return fmt.Sprintf("%s%s: %s.", lost, start, haveNoLeader(leaderless))
+		return fmt.Sprintf("%s%s: %s.%s", lost, start, haveNoLeader(leaderless), cutOff)
 	case len(leaderless) > 0:
 		return fmt.Sprintf("%sLook into the controller's log: %s.", lost, haveNoLeader(leaderless))
 	case o.Evidence.Silent:
 		return lost + "Check whether the brokers run."
 	case len(missing) > 0:
-		return fmt.Sprintf("%s%s again: until then, %s fewer copies.", lost, start, partitionsHave(len(lagging)))
+		return fmt.Sprintf("%s%s again: until then, %s fewer copies.%s", lost, start, partitionsHave(len(lagging)), cutOff)
 	case len(lagging) > 0 && len(o.Unresponsive) > 0:
 		return fmt.Sprintf("%sUntil broker %d works again, %s fewer copies.", lost, o.Unresponsive[0].Broker, partitionsHave(len(lagging)))
 	case len(lagging) > 0:

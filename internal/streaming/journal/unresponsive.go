@@ -61,6 +61,9 @@ const RemedyForFullDisk = "Lower retention.ms or retention.bytes of large topics
 	"retention.bytes frees only whole segments (segment.bytes). Commits of offsets continue only while the reserve lasts. " +
 	"Delete only the files of other programs by hand. No restart is needed."
 
+// RemedyForCutOff follows the advice to start a broker. One that is cut off loses its registration, too.
+const RemedyForCutOff = "A broker that still runs is frozen or cut off from the coordinators: check its machine and network."
+
 // Remedy says what to do.
 func (u *UnresponsiveBroker) Remedy() string {
 	if u.Full {

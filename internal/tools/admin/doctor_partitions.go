@@ -109,8 +109,8 @@ func namesOf(partitions []*Partition) string {
 }
 
 // DownRemedy is what to do about a broker that does not run, if other brokers have its records.
-const DownRemedy = "Start it. If its disk is lost, start a broker with the same broker.id and empty log.dirs: " +
-	"it copies the records from the others."
+const DownRemedy = "Start it. " + journal.RemedyForCutOff + " If its disk is lost, start a broker with the same broker.id " +
+	"and empty log.dirs: it copies the records from the others."
 
 func (s *ClusterState) checkPartitions() Findings {
 	var found Findings
@@ -143,7 +143,7 @@ func (s *ClusterState) checkPartitions() Findings {
 		}
 		remedy := DownRemedy
 		if slices.Contains(lastInSync, id) {
-			remedy = "Start it with its own disk: it may have records that no other broker has."
+			remedy = "Start it with its own disk: it may have records that no other broker has. " + journal.RemedyForCutOff
 		}
 		found.add(Warning, fmt.Sprintf("Broker %d is down. Its replicas: %d.", id, g.byDeadBroker[id]), remedy).Kind = BrokerDown
 	}
