@@ -90,7 +90,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 	for i := range s.Topics {
 		names[i] = s.Topics[i].Name
 	}
-	configs, err := glanceAtSettings(ctx, client, names, minInSync, uncleanElection)
+	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection}, replicaLists...)...)
 	if err != nil {
 		s.unread = append(s.unread, "the settings and reassignments of topics, which brokers get from the coordinators")
 		return ctx.Err()
