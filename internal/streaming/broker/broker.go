@@ -340,7 +340,7 @@ func (b *Broker) startHandlers() {
 	mode := api.Mode{
 		Store: zkmode.Store{Registry: b.registry}, Tokens: b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
 		Mixed:      zkmode.NewMixedCluster(b.zk),
-		AutoCreate: zkmode.NewAutoCreator(b.zk, b.sizes, orphaned).Create,
+		AutoCreate: zkmode.NewAutoCreator(b.zk, b.sizes, orphaned, b.witness.Unresponsive).Create,
 		NewTopicID: orphaned.NewTopicID,
 		ListTopics: (&zkmode.TopicListing{Broker: b.zk, Groups: b.groups}).Begin,
 	}

@@ -149,6 +149,18 @@ func TestSilentBrokerIsReplacedAndReturns(t *testing.T) {
 	}
 }
 
+func TestNewTopicAvoidsASilentBroker(t *testing.T) {
+	t.Parallel()
+	c := newSilentCluster(t)
+	victim, _ := c.pick(false)
+	c.cutOff(victim)
+	c.awaitReplaced(victim)
+	c.createTopic("new", 3, 2, nil)
+	want := map[cluster.BrokerID]int{1: 3, 2: 3, 3: 3}
+	delete(want, victim.id)
+	c.awaitReplicas("new", want)
+}
+
 func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 	t.Parallel()
 	c := newSilentCluster(t)

@@ -13,11 +13,12 @@ import (
 // Placement places the replicas of new partitions with Kafka's default algorithm
 // (AdminUtils.assignReplicasToBrokers).
 type Placement struct {
-	Brokers    []cluster.Broker   // live ones
-	Cordoned   []cluster.BrokerID // those among them that take no new replicas
-	Partitions int32              // how many to place
-	Factor     int16
-	First      int32 // number of the first partition placed: > 0 when a topic grows
+	Brokers      []cluster.Broker   // live ones
+	Cordoned     []cluster.BrokerID // those among them that take no new replicas
+	Unresponsive []cluster.BrokerID // those that take them only if the others are too few
+	Partitions   int32              // how many to place
+	Factor       int16
+	First        int32 // number of the first partition placed: > 0 when a topic grows
 	// FixedStart is the index of partition 0's first replica among the brokers, and also the shift
 	// of the followers. A topic that grows keeps its index. If FixedStart is negative, index and
 	// shift are random.
@@ -54,7 +55,17 @@ func (p *Placement) Place() ([][]cluster.BrokerID, error) {
 	if len(racks) != 0 && len(racks) < len(ids) {
 		return nil, refusal.New(kerr.InvalidReplicationFactor, "Not all brokers have rack information for replica rack aware assignment.")
 	}
-	return p.spread(alternate(ids, racks), racks), nil
+	return p.spread(alternate(p.responsive(ids, racks), racks), racks), nil
+}
+
+// responsive leaves out the unresponsive brokers, if that costs a partition neither a replica nor a rack. With
+// a replica on such a broker, a new partition may take no records until the broker returns.
+func (p *Placement) responsive(ids []cluster.BrokerID, racks map[cluster.BrokerID]string) []cluster.BrokerID {
+	rest := slices.DeleteFunc(slices.Clone(ids), func(id cluster.BrokerID) bool { return slices.Contains(p.Unresponsive, id) })
+	if len(rest) < int(p.Factor) || len(countRacks(rest, racks)) < min(int(p.Factor), len(countRacks(ids, racks))) {
+		return ids
+	}
+	return rest
 }
 
 func (p *Placement) start(count int) (start, shift int) {
@@ -133,9 +144,9 @@ func countRacks(ids []cluster.BrokerID, racks map[cluster.BrokerID]string) map[s
 }
 
 // AtRandom assigns the replicas of a new topic to live brokers that are not cordoned.
-func AtRandom(brokers []cluster.Broker, cordoned []cluster.BrokerID, partitions int32, factor int16) (map[int32]cluster.Assignment, error) {
+func AtRandom(brokers []cluster.Broker, cordoned, unresponsive []cluster.BrokerID, partitions int32, factor int16) (map[int32]cluster.Assignment, error) {
 	placement := Placement{
-		Brokers: brokers, Cordoned: cordoned, Partitions: partitions, Factor: factor,
+		Brokers: brokers, Cordoned: cordoned, Unresponsive: unresponsive, Partitions: partitions, Factor: factor,
 		FixedStart: -1, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 	}
 	lists, err := placement.Place()

@@ -37,6 +37,18 @@ func TestPlacement(t *testing.T) {
 			name: "too many replicas", p: Placement{Brokers: brokers(","), Partitions: 1, Factor: 3},
 			err: "Replication factor: 3 larger than available brokers: 2.",
 		},
+		{
+			name: "an unresponsive broker", p: Placement{Brokers: brokers(",,"), Unresponsive: []cluster.BrokerID{1}, Partitions: 2, Factor: 2},
+			want: [][]cluster.BrokerID{{0, 2}, {2, 0}},
+		},
+		{
+			name: "it is needed", p: Placement{Brokers: brokers(",,"), Unresponsive: []cluster.BrokerID{1}, Partitions: 1, Factor: 3},
+			want: [][]cluster.BrokerID{{0, 1, 2}},
+		},
+		{
+			name: "its rack is needed", p: Placement{Brokers: brokers("a,b,a"), Unresponsive: []cluster.BrokerID{1}, Partitions: 1, Factor: 2},
+			want: [][]cluster.BrokerID{{0, 1}},
+		},
 		{name: "no partitions", p: Placement{Brokers: brokers(","), Factor: 1}, err: "Number of partitions must be larger than 0."},
 		{name: "no replicas", p: Placement{Brokers: brokers(","), Partitions: 1}, err: "Replication factor must be larger than 0."},
 		{

@@ -140,6 +140,16 @@ func (w *Witness) Stop() {
 // Verdict returns the unresponsive brokers, as last read.
 func (w *Witness) Verdict() journal.Verdict { return w.view.Load().verdict }
 
+// Unresponsive returns the ids in the verdict, without those of brokers whose disk is only full.
+func (w *Witness) Unresponsive() (ids []cluster.BrokerID) {
+	for _, found := range w.Verdict() {
+		if !found.Full {
+			ids = append(ids, found.Broker)
+		}
+	}
+	return ids
+}
+
 // Brokers returns the registrations, as last read.
 func (w *Witness) Brokers() []cluster.Broker { return w.view.Load().brokers }
 

@@ -145,7 +145,8 @@ func (h *topicAdmin) addedPartitions(
 	}
 	start := slices.IndexFunc(live, func(broker cluster.Broker) bool { return len(first) > 0 && broker.ID == first[0] })
 	placement := topics.Placement{
-		Brokers: live, Cordoned: cordoned, Partitions: asked.Count - old, Factor: int16(len(first)), First: old, FixedStart: max(start, 0),
+		Brokers: live, Cordoned: cordoned, Unresponsive: h.unresponsive(),
+		Partitions: asked.Count - old, Factor: int16(len(first)), First: old, FixedStart: max(start, 0),
 	}
 	lists, err := placement.Place()
 	if err != nil {

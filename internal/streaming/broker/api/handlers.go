@@ -181,7 +181,10 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		configs: &configHandlers{node: n, authenticator: p.Authenticator},
 		quotas:  &quotaHandlers{node: n},
 		control: &controlHandlers{node: n, replicas: p.Replicas, groups: p.Groups, controller: p.Controller, listTopics: p.ListTopics},
-		topics:  &topicAdmin{node: n, controller: p.Controller, newID: p.NewTopicID, placing: make(chan struct{}, placingMax)},
+		topics: &topicAdmin{
+			node: n, controller: p.Controller, unresponsive: p.Witness.Unresponsive, newID: p.NewTopicID,
+			placing: make(chan struct{}, placingMax),
+		},
 		transactions: &transactionHandlers{
 			node: n, transactions: p.Transactions, markers: p.Markers, verifier: p.Verifier,
 			groups: p.Groups, logs: p.Logs, newProducerID: p.NewProducerID,

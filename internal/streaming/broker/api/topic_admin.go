@@ -26,9 +26,10 @@ const (
 // topicAdmin creates, grows and deletes topics.
 type topicAdmin struct {
 	*node
-	controller *controller.Controller
-	newID      func(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error)
-	placing    chan struct{} // held by requests that place partitions: placingMax
+	controller   *controller.Controller
+	unresponsive func() []cluster.BrokerID
+	newID        func(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error)
+	placing      chan struct{} // held by requests that place partitions: placingMax
 }
 
 // takenNames are the names of topics that are not free.

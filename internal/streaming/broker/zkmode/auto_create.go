@@ -34,10 +34,11 @@ const (
 // Concurrent requests for one topic cause one creation.
 type AutoCreator struct {
 	*Broker
-	sizes   TopicSizes
-	logs    *OrphanedLogs
-	refused sync.Map // the names of topics with forgotten logs
-	mu      struct {
+	sizes        TopicSizes
+	logs         *OrphanedLogs
+	unresponsive func() []cluster.BrokerID
+	refused      sync.Map // the names of topics with forgotten logs
+	mu           struct {
 		sync.Mutex
 		waiting  int
 		inFlight map[string]*creation
@@ -51,8 +52,8 @@ type creation struct {
 }
 
 // NewAutoCreator returns an AutoCreator.
-func NewAutoCreator(b *Broker, sizes TopicSizes, logs *OrphanedLogs) *AutoCreator {
-	a := &AutoCreator{Broker: b, sizes: sizes, logs: logs}
+func NewAutoCreator(b *Broker, sizes TopicSizes, logs *OrphanedLogs, unresponsive func() []cluster.BrokerID) *AutoCreator {
+	a := &AutoCreator{Broker: b, sizes: sizes, logs: logs, unresponsive: unresponsive}
 	a.mu.inFlight = map[string]*creation{}
 	return a
 }
@@ -156,7 +157,7 @@ func (a *AutoCreator) write(ctx context.Context, topic string) error {
 	if err != nil {
 		return err
 	}
-	placed, err := topics.AtRandom(a.Metadata.Image().Brokers(), cordoned, partitions, factor)
+	placed, err := topics.AtRandom(a.Metadata.Image().Brokers(), cordoned, a.unresponsive(), partitions, factor)
 	if err != nil {
 		return err
 	}
