@@ -23,6 +23,13 @@ import (
 // flight, so the log recognises a retry of any of them.
 const WindowSize = 5
 
+const (
+	// carriedMax bounds producer.carried: the windows of three changes of the leader.
+	carriedMax = 3 * WindowSize
+	// carriedSpan is for how many offsets a carried batch counts. Its sequences recur after twice as many.
+	carriedSpan = 1 << 30
+)
+
 // Batch is one remembered batch.
 type Batch struct {
 	lastSequence int32
@@ -56,6 +63,12 @@ type producer struct {
 	// window holds the last batches of this epoch, oldest first.
 	window [WindowSize]Batch
 	length int8
+	// carried holds the windows from before the last changes of the leader, oldest first; not on disk. The limit of
+	// batches in flight is one for each connection. So while Java's producer waits for a silent leader, it
+	// sends any number of later batches to the new one. Without this, the retries of the first ones would be out of
+	// sequence, and stop the partition until the producer reports these stored records as failed.
+	carried     []Batch
+	leaderEpoch cluster.LeaderEpoch // of the last batch in window; not on disk
 }
 
 // unknownConnection is producer.markerConnection if another leader, or a former process, has written the marker.
@@ -88,6 +101,15 @@ func (p *producer) remember(batch Batch) {
 	}
 	p.window[p.length] = batch
 	p.length++
+}
+
+// carry keeps the window, because the next batch is from another leader epoch.
+func (p *producer) carry() {
+	for _, batch := range p.batches() {
+		if n := len(p.carried); n == 0 || p.carried[n-1].LastOffset < batch.LastOffset {
+			p.carried = append(slices.Delete(p.carried, 0, max(0, n+1-carriedMax)), batch)
+		}
+	}
 }
 
 // transaction is open (last is NoOffset), or its marker is at last and not below the high watermark
@@ -142,9 +164,11 @@ func (t *Table) Duplicate(batch record.Batch) (Batch, bool) {
 	if known == nil || known.epoch != batch.ProducerEpoch() {
 		return Batch{}, false
 	}
-	for _, earlier := range known.batches() {
-		if earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence() {
-			return earlier, true
+	for _, batches := range [...][]Batch{known.batches(), known.carried} {
+		for _, earlier := range batches {
+			if earlier.lastSequence == batch.LastSequence() && earlier.firstSequence() == batch.BaseSequence() {
+				return earlier, true
+			}
 		}
 	}
 	return Batch{}, false
@@ -262,7 +286,7 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 		t.producers[id] = known
 	}
 	if known.epoch != header.ProducerEpoch() {
-		known.epoch, known.length = header.ProducerEpoch(), 0
+		known.epoch, known.length, known.carried = header.ProducerEpoch(), 0, nil
 	}
 	known.lastTimestamp, known.seenMs = header.MaxTimestamp(), nowMs
 	if header.Transactional() {
@@ -276,6 +300,13 @@ func (t *Table) Update(header record.Batch, marker *record.Marker, nowMs int64) 
 		return t.end(known, header, *marker)
 	}
 	if header.BaseSequence() != record.NoSequence {
+		if known.leaderEpoch != header.LeaderEpoch() {
+			known.leaderEpoch = header.LeaderEpoch()
+			known.carry()
+		}
+		for len(known.carried) > 0 && header.LastOffset()-known.carried[0].LastOffset >= carriedSpan {
+			known.carried = known.carried[1:]
+		}
 		known.remember(batchOf(header))
 	}
 	if header.Transactional() && known.txnFirst == cluster.NoOffset {
