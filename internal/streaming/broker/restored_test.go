@@ -89,6 +89,9 @@ func TestForgottenTopicOnOtherBrokers(t *testing.T) {
 		}
 		c.awaitLine("topic=" + topic + " remedy=")
 	}
+	if logs := c.brokers[2].session.Self().UnassignedLogs; len(logs) != 1 || logs[0].End != 3 {
+		t.Errorf("the controller cannot know where the forgotten logs end: %+v", logs)
+	}
 	c.createOn("t", 2, 3)
 	c.check("with a new ensemble", c.reader("t"))
 }

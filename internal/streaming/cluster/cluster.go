@@ -172,7 +172,7 @@ type Broker struct {
 	// know. The zero id represents any topic.
 	OrphanedTopics []TopicID
 	// UnassignedLogs are the logs with records that the broker had at its start, of partitions that were
-	// assigned to other brokers only.
+	// assigned to other brokers only, or that the ensemble had forgotten.
 	UnassignedLogs []UnassignedLog
 	// LacksRecords is set if, at the broker's start, a partition without other replicas had lost its folder or
 	// committed records.

@@ -86,7 +86,7 @@ func (e *electionRecords) ruleOf(p *partition, next *cluster.PartitionState) jou
 	case next.Leader < 0:
 		return journal.NoRule
 	case p.inquiry != nil && e.onlySuspects(p):
-		if p.inquiry.incomplete(next.Leader) {
+		if e.incomplete(p, next.Leader, p.state.ISR) {
 			return journal.Incomplete
 		}
 		if len(e.unheard(p, p.state.ISR)) > 0 {

@@ -142,7 +142,24 @@ func (w *stateWriter) gap(p *partition, next *cluster.PartitionState) cluster.Le
 	if p.inquiry == nil && !w.restarted(p, leader) && slices.Contains(p.state.ISR, next.Leader) {
 		return 0
 	}
+	return w.varyingGap()
+}
+
+func (w *stateWriter) varyingGap() cluster.LeaderEpoch {
 	return cluster.EpochReserve + cluster.LeaderEpoch(w.now.UnixMilli()%(10*cluster.EpochReserve))
+}
+
+// firstEpoch returns the leader epoch with which new partitions of a topic begin. That is 0, as in Kafka, unless the
+// topic has partitions that may have been restored: those have had a gap, or have no leader yet. Then a broker that
+// is away may have the new partition already, under the same topic id, with other records in epoch 0.
+func (w *stateWriter) firstEpoch(t *topic) cluster.LeaderEpoch {
+	var first cluster.LeaderEpoch
+	for _, p := range t.partitions {
+		if epoch := p.state.LeaderEpoch; p.known && epoch.Plausible() && (epoch.FollowsGap(0) || p.state.Leader < 0) {
+			first = max(first, epoch+w.varyingGap())
+		}
+	}
+	return w.aboveFloor(first)
 }
 
 // refuseLaterController reports a partition that a later controller has written. So this controller

@@ -186,6 +186,10 @@ func (e *elections) needsUnclean(p *partition) bool {
 func (e *elections) initialise(parts []*partition, done func()) {
 	var starting []*partition
 	asOf := e.newestRegistration()
+	first := map[*topic]cluster.LeaderEpoch{}
+	for _, t := range topicsOf(parts) {
+		first[t] = e.states.firstEpoch(t)
+	}
 	for _, p := range parts {
 		replicas := filter(p.assignment.Replicas, e.online(p.tp))
 		if len(replicas) == 0 {
@@ -197,9 +201,9 @@ func (e *elections) initialise(parts []*partition, done func()) {
 			replicas = roomy // see spared
 		}
 		p.state = cluster.PartitionState{
-			Leader: replicas[0], LeaderEpoch: e.aboveFloor(0), ISR: replicas, ControllerEpoch: e.states.epoch, AsOf: asOf,
+			Leader: replicas[0], LeaderEpoch: first[p.topic], ISR: replicas, ControllerEpoch: e.states.epoch, AsOf: asOf,
 		}
-		if len(p.assignment.Replicas) > 1 && e.mayHaveLogs(p) {
+		if e.mayHaveLogs(p) && (len(p.assignment.Replicas) > 1 || e.hasRival(p)) {
 			p.state.Leader, p.state.ISR, p.state.AsOf = cluster.NoBroker, p.assignment.Replicas, beforeAllRegistrations
 		}
 		starting = append(starting, p)

@@ -56,16 +56,41 @@ func (m *model) needsAdjusting(p *partition) bool {
 
 // suspect reports whether an ISR member may not be the process that was in sync. Then nothing is known
 // about its log. Apache's brokers cannot be asked about theirs, and a single replica has no rival
-// unless it lacks records.
+// unless it lacks records, or a restore has left a log on another broker.
 func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	if b == nil || !b.Ours || len(p.assignment.Replicas) < 2 && !b.LacksRecords || !slices.Contains(p.state.ISR, id) {
+	if b == nil || !b.Ours || !slices.Contains(p.state.ISR, id) {
 		return false
 	}
+	unknown := p.state.Leader < 0 // it was registered when the partition lost its leader, and could not lead
 	if m.bounced(p, id) {
-		return m.restarted(p, b)
+		unknown = m.restarted(p, b) || m.mayBeRestored(p)
 	}
-	return p.state.Leader < 0 // it was registered when the partition lost its leader, and could not lead
+	return unknown && (len(p.assignment.Replicas) > 1 || b.LacksRecords || m.hasRival(p))
+}
+
+// mayBeRestored reports whether a partition's state is older than a broker's report of a restore. A process
+// that is in its ISR may have left the ISR after the backup. It cannot know that if it was frozen or cut off.
+func (m *model) mayBeRestored(p *partition) bool {
+	for _, b := range m.brokers {
+		if b.EpochFloor > 0 && m.restarted(p, b) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasRival reports whether, after a restore, a broker that is no replica has records of a partition.
+func (m *model) hasRival(p *partition) bool {
+	if m.epochFloor() == 0 {
+		return false
+	}
+	for id, b := range m.brokers {
+		if !p.has(id) && slices.ContainsFunc(b.UnassignedLogs, p.owns) {
+			return true
+		}
+	}
+	return false
 }
 
 // restarted reports whether a broker's process is newer than a partition's state. A new session is no restart.

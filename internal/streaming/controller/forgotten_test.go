@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -299,5 +300,82 @@ func TestOfflineReplicaEndsWithItsTopic(t *testing.T) {
 	m.removeTopic("t")
 	if m.logFailed(1, tp) {
 		t.Error("the replica is still offline")
+	}
+}
+
+// A partition was added after the backup, and is added again while the broker that has it is away.
+// No broker has noticed the restore.
+func TestAddedPartitionRepeatsNoEpoch(t *testing.T) {
+	added := func(state cluster.PartitionState, later time.Duration) cluster.LeaderEpoch {
+		w := newWorld(t)
+		w.now = w.now.Add(later)
+		w.register(1)
+		w.addTopic("t", state.ISR)
+		w.addState("t", &state)
+		w.electedCore(1)
+		document := fmt.Sprintf(`{"version":2,"partitions":{"0":%d,"1":[1]},"adding_replicas":{},"removing_replicas":{}}`, state.ISR)
+		w.set(registry.TopicPath("t"), []byte(document), registry.AnyVersion)
+		w.step(topicModified{"t"})
+		w.step(topicModified{"t"}) // the watch
+		if got := w.state("t", 1); got.Leader != 1 {
+			t.Fatalf("%+v", got)
+		}
+		return w.state("t", 1).LeaderEpoch
+	}
+	if epoch := added(cluster.PartitionState{Leader: 1, LeaderEpoch: 4, ISR: ids(1)}, 0); epoch != 0 {
+		t.Errorf("a topic that has never lost its ISR gets a partition in epoch %d", epoch)
+	}
+	for _, state := range []cluster.PartitionState{{Leader: 1, LeaderEpoch: 3000, ISR: ids(1)}, {Leader: -1, LeaderEpoch: 4, ISR: ids(2)}} {
+		if one, other := added(state, 0), added(state, 1234*time.Millisecond); one == other || min(one, other) <= state.LeaderEpoch {
+			t.Errorf("next to %+v: leader epochs %d and %d", state, one, other)
+		}
+	}
+}
+
+// Broker 1 was frozen from the backup until after the restore. It is the process that the state names.
+func TestFrozenBrokerReturnsAfterARestore(t *testing.T) {
+	w := newWorld(t)
+	for _, id := range ids(9, 1, 2, 3) {
+		w.returned(id)
+	}
+	w.addTopic("t", ids(1, 2, 3))
+	w.electedCore(9)
+	first := w.epochOf(1)
+	for _, id := range ids(1, 2, 3) {
+		w.unregister(id)
+	}
+	w.remembers(2, 2)
+	w.remembers(3, 2)
+	w.electedCore(9)
+	w.registerOurs(cluster.Broker{ID: 1, FirstEpoch: first})
+	w.step(brokersChanged{})
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 20}, 2: {epoch: 1, offset: 40}, 3: {epoch: 1, offset: 40}}, nil)
+	if got := w.state("t", 0); got.Leader != 2 || !slices.Equal(got.ISR, ids(2, 3)) {
+		t.Errorf("%+v", got)
+	}
+}
+
+// A forgotten topic is created again, but not on broker 4, which has its furthest log.
+func TestTopicCreatedOnOtherBrokers(t *testing.T) {
+	for _, replicas := range [][]cluster.BrokerID{ids(1), ids(1, 2)} {
+		w := newWorld(t)
+		id := w.addTopic("t", replicas)
+		w.returned(1)
+		w.returned(2)
+		w.registerOurs(cluster.Broker{
+			ID: 4, EpochFloor: 9, OrphanedTopics: []cluster.TopicID{id}, UnassignedLogs: []cluster.UnassignedLog{{Topic: id, Epoch: 8, End: 200}},
+		})
+		w.electedCore(1)
+		ends := map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 100}, 2: {epoch: 4, offset: 100}, 4: {epoch: 8, offset: 200}}
+		w.tellLogEnds(ends, nil)
+		w.waitForAnswers(time.Hour)
+		if got := w.state("t", 0); got.Leader >= 0 {
+			t.Errorf("replicas %v: %+v", replicas, got)
+		}
+		w.move(4)
+		w.tellLogEnds(ends, nil)
+		if got := w.state("t", 0); got.Leader != 4 {
+			t.Errorf("replicas %v, after the move: %+v", replicas, got)
+		}
 	}
 }

@@ -104,8 +104,18 @@ type inquiry struct {
 	vouched bool
 }
 
-// incomplete reports whether the elected log lacks committed records, or may lack some.
-func (q *inquiry) incomplete(leader cluster.BrokerID) bool { return !q.vouched || q.ends[leader].lost }
+// incomplete reports whether the elected log lacks committed records, or may lack some. isr is that before the election.
+//
+// An older copy of a disk looks whole. But if the leader knows more to be committed than any member has, all members
+// have lost records, and what they committed without the leader is gone. After a restore, the ISR is just outdated.
+func (m *model) incomplete(p *partition, leader cluster.BrokerID, isr []cluster.BrokerID) bool {
+	elected := p.inquiry.ends[leader]
+	kept := func(id cluster.BrokerID) bool {
+		end, answered := p.inquiry.ends[id]
+		return answered && end.offset >= elected.tail.Committed
+	}
+	return !p.inquiry.vouched || elected.lost || m.epochFloor() == 0 && !slices.ContainsFunc(isr, kept)
+}
 
 // logEnd is where a replica's log ends, according to one incarnation of its broker.
 type logEnd struct {
@@ -689,7 +699,7 @@ func (q *inquiries) logFurthest(o outcome) {
 	if len(unheard) > 0 {
 		level, message = slog.LevelWarn, "elected the furthest log without an in-sync replica; after a power failure, committed records may be lost"
 	}
-	if p.inquiry.incomplete(p.state.Leader) {
+	if q.incomplete(p, p.state.Leader, o.before.ISR) {
 		level, message = slog.LevelError, "elected the furthest log, though committed records may be missing from it"
 	}
 	q.log(level, message, "topic", p.tp.Topic, "partition", p.tp.Partition, "leader", p.state.Leader,

@@ -637,6 +637,7 @@ func TestAddedReplicasProveNothing(t *testing.T) {
 func TestElectionsSayWhatTheyMayHaveLost(t *testing.T) {
 	type ends = map[cluster.BrokerID]logEnd
 	whole, empty := logEnd{epoch: 4, offset: 80}, logEnd{epoch: -1, lost: true}
+	known := logEnd{epoch: 4, offset: 80, tail: cluster.LogTail{Committed: 80}}
 	for name, test := range map[string]struct {
 		isr  []cluster.BrokerID
 		ends ends
@@ -647,6 +648,7 @@ func TestElectionsSayWhatTheyMayHaveLost(t *testing.T) {
 		"a member is missing":       {ids(1, 2, 3), ends{1: whole, 2: whole}, journal.Partial},
 		"a member is empty":         {ids(1, 2, 3), ends{1: whole, 2: whole, 3: empty}, journal.Partial},
 		"the only member was empty": {ids(3), ends{1: whole, 2: whole, 3: empty}, journal.Incomplete},
+		"the only member is older":  {ids(3), ends{1: known, 2: known, 3: {epoch: 4, offset: 50}}, journal.Incomplete},
 	} {
 		w := newStoppedWorld(t, test.isr)
 		w.create(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{minISRKey: "2"}))

@@ -45,10 +45,10 @@ func (k *Keeper) compareWithEnsemble(ctx context.Context, unbound bool) error {
 	if err := k.restoreTopicIDs(ctx, topics, known); err != nil {
 		return err
 	}
-	k.reportUnassigned(logs, known)
 	k.lacksRecords = k.lacksOnlyCopy(known)
 	exists := func(l *commitlog.Log) bool { _, found := known[l.TopicPartition().Topic]; return found }
 	older := unbound && len(logs) > 0 && !slices.ContainsFunc(logs, exists) || k.ensembleIsOlder(logs, known, states, clock)
+	k.reportUnassigned(logs, known, older)
 	if older {
 		k.epochFloor, k.orphanedTopics = latestEpoch(logs)+1, unknownTopics(logs, known, clock)
 		k.logger.Warn("the data of ZooKeeper are older than this broker's logs; leader epochs and producer ids continue above those in the logs",
@@ -191,18 +191,25 @@ const unassignedLogsMax = 4000
 
 // reportUnassigned names the folders that the ensemble does not know, or has not assigned to this
 // broker. They take space, but nothing reads them until balancer.Leftovers deletes them. The registration says where they end.
-func (k *Keeper) reportUnassigned(logs []*commitlog.Log, known map[string]registry.TopicAssignment) {
+func (k *Keeper) reportUnassigned(logs []*commitlog.Log, known map[string]registry.TopicAssignment, older bool) {
 	var unassigned []string
+	var moved, forgotten []cluster.UnassignedLog
 	for _, l := range logs {
 		tp := l.TopicPartition()
 		if assignment, found := known[tp.Topic].Partitions[tp.Partition]; !found || !slices.Contains(assignment.Replicas, k.id) {
 			unassigned = append(unassigned, l.Path())
-			if found && l.TopicID() == known[tp.Topic].ID && l.EndOffset() > 0 && len(k.unassignedLogs) < unassignedLogsMax {
-				k.unassignedLogs = append(k.unassignedLogs,
-					cluster.UnassignedLog{Topic: l.TopicID(), Partition: tp.Partition, Epoch: l.LatestEpoch(), End: l.EndOffset()})
+			end := cluster.UnassignedLog{Topic: l.TopicID(), Partition: tp.Partition, Epoch: l.LatestEpoch(), End: l.EndOffset()}
+			switch {
+			case end.End <= 0:
+			case found && end.Topic == known[tp.Topic].ID:
+				moved = append(moved, end)
+			case older && !end.Topic.IsZero(): // the partition may be created again, on other brokers
+				forgotten = append(forgotten, end)
 			}
 		}
 	}
+	ends := slices.Concat(moved, forgotten)
+	k.unassignedLogs = ends[:min(len(ends), unassignedLogsMax)]
 	if len(unassigned) > 0 {
 		k.logger.Warn("log directories have partitions that ZooKeeper has not assigned to this broker; they stay on disk, unused, unless their leaders have the records",
 			"partitions", len(unassigned), "folders", unassigned[:min(len(unassigned), foldersNamed)])
