@@ -236,9 +236,11 @@ func (m *Manager) knowsLaterEpoch(tp cluster.TopicPartition, id cluster.TopicID,
 // createdJustNow reports whether the controller has just created this broker's replica. Then no log
 // has records of it. IsNew alone is not enough: when Apache's controller continues a reassignment,
 // it also sets IsNew for added replicas that are already in sync. If a replica is in sync from its
-// creation on, the leader epoch is 0.
+// creation on, the leader epoch is 0, or the state is the partition's first and has a leader: where
+// a restore is possible, understudy's controller begins with a later epoch.
 func createdJustNow(self cluster.BrokerID, state *kmsg.LeaderAndISRRequestTopicPartition) bool {
-	return state.IsNew && (state.LeaderEpoch == 0 || !slices.Contains(state.ISR, int32(self)))
+	first := state.ZKVersion == 0 && state.Leader >= 0 && cluster.LeaderEpoch(state.LeaderEpoch).FollowsGap(0)
+	return state.IsNew && (state.LeaderEpoch == 0 || first || !slices.Contains(state.ISR, int32(self)))
 }
 
 func assignmentOf(state *kmsg.LeaderAndISRRequestTopicPartition) partition.Assignment {
