@@ -44,3 +44,20 @@ func TestReleaseKeepsFiles(t *testing.T) {
 		}
 	}
 }
+
+// TestReleaseInAWorktree replaces the build by a script that reports where it runs.
+func TestReleaseInAWorktree(t *testing.T) {
+	longtest.Require(t) // it needs bash and git
+	command := exec.Command("bash", "-ec", `
+		release=$PWD/../../.ci/release && cd "$0"
+		export GIT_{AUTHOR,COMMITTER}_NAME=test GIT_{AUTHOR,COMMITTER}_EMAIL=test@example.org
+		mkdir -p first/{.ci,packaging} && cd first && cp "$release" .ci && touch .ci/go-version packaging/publisher
+		echo 'test -d .git && echo clone $(git log -1 --format=%s) $(git status --porcelain); exit 1' >packaging/programs
+		chmod +x packaging/programs
+		git init -q && git add . && git commit -qm one && git worktree add -q --detach ../second && cd ../second
+		git commit -qm two --allow-empty && echo changed >.ci/go-version
+		.ci/release ../dist`, t.TempDir())
+	if output, _ := command.CombinedOutput(); !strings.Contains(string(output), "clone two M .ci/go-version") {
+		t.Errorf("the build runs in no clone with the worktree's commit and files:\n%s", output)
+	}
+}
