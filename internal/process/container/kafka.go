@@ -20,6 +20,7 @@ const (
 	secretsDir        = "/etc/kafka/secrets/"
 	jaasFileKey       = "java.security.auth.login.config"
 	kafkaDataDir      = "/var/lib/kafka/data"
+	innerVariable     = "UNDERSTUDY_INNER_LISTENER" // the Helm chart sets it if it adds the listener EXTERNAL
 )
 
 // notKeys are variables of the start scripts, of Java and of its loggers. Of these, only the options
@@ -64,6 +65,7 @@ func readKafka(environment map[string]string, files fs.FS) (Plan, error) {
 // planKafka completes the keys in the same way for all images.
 func planKafka(values, environment map[string]string, files fs.FS) (Plan, error) {
 	config.AddBrokerOptions(values, func(name string) string { return environment[name] })
+	shareUsers(values, environment[innerVariable])
 	if err := config.ResolveProviders(values); err != nil {
 		return Plan{}, err
 	}
@@ -111,10 +113,22 @@ func readApache(environment map[string]string, files fs.FS) (values map[string]s
 			replaced = append(replaced, config.Warning{Key: key, Message: "a variable replaces the value in " + mountedProperties})
 		}
 	}
-	if err := checkExternal(values, environment["UNDERSTUDY_INNER_LISTENER"]); err != nil {
+	if err := checkExternal(values, environment[innerVariable]); err != nil {
 		return nil, nil, err
 	}
 	return values, replaced, readSecrets(values, files)
+}
+
+// shareUsers gives the listener EXTERNAL the PLAIN users of the inner listener, if it has the same protocol and no users
+// of its own. The users of SCRAM belong to all listeners anyway.
+func shareUsers(values map[string]string, inner string) {
+	const key, external = ".plain.sasl.jaas.config", "listener.name.external"
+	protocols := protocolsOf(values)
+	users, found := values["listener.name."+strings.ToLower(inner)+key]
+	_, decided := values[external+key]
+	if found && !decided && values[jaasFileKey] == "" && protocols[inner] != "" && protocols["EXTERNAL"] == protocols[inner] {
+		values[external+key] = users
+	}
 }
 
 // checkExternal fails if the listener EXTERNAL, which the Helm chart adds, has the protocol of the inner listener

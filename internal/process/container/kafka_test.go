@@ -33,3 +33,21 @@ func TestListenerOfTheChartForClientsOutside(t *testing.T) {
 		}
 	}
 }
+
+func TestClientsOutsideLogInAsThoseInside(t *testing.T) {
+	const inner, external = "listener.name.sasl_ssl.plain.sasl.jaas.config", "listener.name.external.plain.sasl.jaas.config"
+	for _, test := range []struct{ protocol, key, want string }{
+		{"SASL_SSL", "", "inside"},
+		{"SASL_SSL", external + "=outside", "outside"},
+		{"SASL_SSL", jaasFileKey + "=/jaas.conf", ""},
+		{"SASL_PLAINTEXT", "", ""},
+	} {
+		plan, err := Read(Kafka, map[string]string{
+			"KAFKA_ZOOKEEPER_CONNECT": "z:2181", "KAFKA_LISTENERS": "SASL_SSL://:9092,EXTERNAL://:9094", innerVariable: "SASL_SSL",
+			"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP": "SASL_SSL:SASL_SSL,EXTERNAL:" + test.protocol,
+		}, fstest.MapFS{mountedProperties[1:]: {Data: []byte(inner + "=inside\n" + test.key)}})
+		if got := plan.Broker[external]; got != test.want || err != nil {
+			t.Errorf("%+v: %q, %v", test, got, err)
+		}
+	}
+}
