@@ -7,6 +7,7 @@
 package container
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -50,7 +51,7 @@ func Read(role string, environment map[string]string, root fs.FS) (plan Plan, er
 		}
 	}
 	if err == nil {
-		err = checkUnusedVolumes(&plan, files)
+		err = cmp.Or(checkClaim(&plan, environment[claimVariable], files), checkUnusedVolumes(&plan, files))
 	}
 	return plan, err
 }
