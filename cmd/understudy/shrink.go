@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,9 +37,14 @@ type shrinking struct {
 	brokers, coordinators int              // coordinators is 0 if all members of the ensemble stay
 	listener              cluster.Endpoint // between the brokers after the upgrade
 	leaving               []string         // the hosts of the first broker and the first coordinator that would be lost
-	members               []string         // the server.N lines after the upgrade, if members may check each other's hosts
+	members               []string         // the server.N lines after the upgrade
+	minimum               int              // the min.insync.replicas that the chart chooses; 0 if the operator has set it
+	before                installed
 	lookup                func(ctx context.Context, host string) ([]string, error)
 }
+
+// installed is what the chart has recorded of the release before the upgrade. A number is 0 if it is unknown.
+type installed struct{ brokers, minimum int }
 
 func shrinkCommand() *cobra.Command {
 	s := shrinking{lookup: net.DefaultResolver.LookupHost}
@@ -53,6 +59,8 @@ and files of a broker's container. The Helm chart runs it before each upgrade.`,
 			if s.brokers < 1 || s.coordinators < 1 && cmd.Flags().Changed("coordinators") {
 				return errors.New("give --brokers and --coordinators: how many stay, 1 or more")
 			}
+			s.before.brokers, _ = strconv.Atoi(os.Getenv("UNDERSTUDY_INSTALLED_BROKERS"))
+			s.before.minimum, _ = strconv.Atoi(os.Getenv("UNDERSTUDY_INSTALLED_MINIMUM"))
 			plan, err := container.Read(container.Kafka, variables(), os.DirFS("/"))
 			if err != nil {
 				return err
@@ -75,8 +83,10 @@ and files of a broker's container. The Helm chart runs it before each upgrade.`,
 	}
 	cmd.Flags().IntVar(&s.brokers, "brokers", 0, "how many brokers stay")
 	cmd.Flags().IntVar(&s.coordinators, "coordinators", 0, "how many coordinators stay (default: all)")
+	cmd.Flags().IntVar(&s.minimum, "minimum", 0,
+		"the new default of min.insync.replicas. If it rises, no partition may need all its replicas because of that")
 	cmd.Flags().StringArrayVar(&s.members, "member", nil,
-		"the server.N line of a coordinator; can be repeated. The ensemble's leader then admits the hosts of new ones")
+		"the server.N line of a coordinator; can be repeated. The ensemble then adds those that run, or admits their hosts")
 	cmd.Flags().StringArrayVar(&s.leaving, "leaving", nil,
 		"a host that would be lost; can be repeated. If none of them exists, an ensemble that does not answer is no failure")
 	return cmd
@@ -106,14 +116,11 @@ func (s shrinking) run(ctx context.Context, ensemble zkclient.Config, out io.Wri
 		return s.withoutEnsemble(ctx, err, out)
 	}
 	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
-	stranded, err := s.strandedReplicas(reading, client)
+	topics, err := readReplicas(reading, client)
 	if err != nil {
 		return s.withoutEnsemble(ctx, err, out)
 	}
-	if len(stranded) > 0 {
-		return s.refusal(stranded)
-	}
-	if err := s.checkListener(reading, client); err != nil {
+	if err := cmp.Or(s.checkBrokers(topics), s.checkListener(reading, client), s.checkMinimum(reading, client, topics)); err != nil {
 		return err
 	}
 	if s.coordinators == 0 {
@@ -127,8 +134,9 @@ func (s shrinking) run(ctx context.Context, ensemble zkclient.Config, out io.Wri
 	return nil
 }
 
-// inviteMembers names the new members in a reconfig. That fails, because they do not run yet, but the leader admits
+// inviteMembers names the new members in a reconfig. That fails if they do not run yet, but the leader admits
 // their hosts from then on. Otherwise they would wait for the old members' restart, which waits until they are ready.
+// They do run if an upgrade has failed after removeMembers. Then no pod restarts, and only this reconfig adds them again.
 func (s shrinking) inviteMembers(ctx context.Context, client *zkclient.Client, out io.Writer) {
 	ctx, cancel := context.WithTimeout(ctx, reconfigBound)
 	defer cancel()
@@ -170,7 +178,7 @@ func (s shrinking) checkListener(ctx context.Context, client *zkclient.Client) e
 			return nil
 		}
 		refusal = fmt.Errorf("the running brokers have no listener %s with the protocol %s, so they cannot change one at a time: "+
-			"stop them with `kubectl delete statefulset RELEASE-broker --cascade=foreground`, which keeps their data, and upgrade again",
+			"stop them with `kubectl delete statefulset RELEASE-broker --cascade=foreground`, which keeps their data, and try again",
 			s.listener.Listener, s.listener.Protocol)
 	}
 	return refusal
@@ -178,7 +186,7 @@ func (s shrinking) checkListener(ctx context.Context, client *zkclient.Client) e
 
 // withoutEnsemble lets an upgrade pass that drops no server: it may be the repair of the ensemble.
 func (s shrinking) withoutEnsemble(ctx context.Context, cause error, out io.Writer) error {
-	unknown := len(s.leaving) == 0
+	unknown := len(s.leaving) == 0 || s.before.brokers > s.brokers // a pod that does not run has no host
 	for _, host := range s.leaving {
 		_, err := s.lookup(ctx, host)
 		if failure, isDNS := errors.AsType[*net.DNSError](err); !isDNS || !failure.IsNotFound {
@@ -186,14 +194,16 @@ func (s shrinking) withoutEnsemble(ctx context.Context, cause error, out io.Writ
 		}
 	}
 	if unknown {
-		return fmt.Errorf("no server may be dropped while the ensemble cannot be read: %w", cause)
+		return fmt.Errorf("no server may be dropped while the ensemble cannot be read; repair it first, with the present number of servers: %w", cause)
 	}
 	fmt.Fprintf(out, "No running server is dropped. The ensemble cannot be read: %v\n", cause)
 	return nil
 }
 
-// strandedReplicas returns the partitions that each of the leaving brokers has, whether it runs or not.
-func (s shrinking) strandedReplicas(ctx context.Context, client *zkclient.Client) (map[cluster.BrokerID][]string, error) {
+// replicas has the brokers of each partition, by the topic's name and the partition's name.
+type replicas map[string]map[string][]cluster.BrokerID
+
+func readReplicas(ctx context.Context, client *zkclient.Client) (replicas, error) {
 	if err := client.Do(ctx, zkclient.Sync("/")).Err; err != nil {
 		return nil, err
 	}
@@ -205,7 +215,7 @@ func (s shrinking) strandedReplicas(ctx context.Context, client *zkclient.Client
 	for _, topic := range topics.Children {
 		reads = append(reads, zkclient.GetData(registry.TopicPath(topic), false))
 	}
-	stranded := map[cluster.BrokerID][]string{}
+	all := replicas{}
 	for i, result := range client.DoAll(ctx, reads) {
 		if errors.Is(result.Err, jute.NoNode) {
 			continue
@@ -213,22 +223,83 @@ func (s shrinking) strandedReplicas(ctx context.Context, client *zkclient.Client
 		if result.Err != nil {
 			return nil, result.Err
 		}
-		topic, err := registry.DecodeTopic(topics.Children[i], result.Data)
+		name := topics.Children[i]
+		topic, err := registry.DecodeTopic(name, result.Data)
 		if err != nil {
 			return nil, err
 		}
+		all[name] = map[string][]cluster.BrokerID{}
 		for number, assignment := range topic.Partitions {
-			for _, broker := range assignment.Replicas {
+			all[name][fmt.Sprintf("%s-%d", name, number)] = assignment.Replicas
+		}
+	}
+	return all, nil
+}
+
+// checkMinimum fails if a higher default of min.insync.replicas would take the last spare replica from a partition.
+func (s shrinking) checkMinimum(ctx context.Context, client *zkclient.Client, topics replicas) error {
+	if s.before.minimum == 0 || s.minimum <= s.before.minimum {
+		return nil
+	}
+	var tight []string
+	for topic, partitions := range topics {
+		var found []string
+		for name, brokers := range partitions {
+			if len(brokers) > s.before.minimum && len(brokers) <= s.minimum {
+				found = append(found, name)
+			}
+		}
+		if len(found) == 0 {
+			continue
+		}
+		overruled, err := setsMinimum(ctx, client, registry.TopicConfigPath(topic), registry.ConfigPath("brokers", "<default>"))
+		if err != nil {
+			return err
+		}
+		if !overruled {
+			tight = append(tight, found...)
+		}
+	}
+	if len(tight) == 0 {
+		return nil
+	}
+	return fmt.Errorf("min.insync.replicas would rise to %d, so that partitions (%d, such as %s) would refuse acks=all during each restart: "+
+		`add --set 'brokers.config.min\.insync\.replicas=%d', and keep it until `+"`understudy cluster balance TOPIC --replicas %d` has given them more replicas",
+		s.minimum, len(tight), slices.Min(tight), s.before.minimum, s.minimum+1)
+}
+
+// setsMinimum reports whether one of the stored configurations has min.insync.replicas.
+func setsMinimum(ctx context.Context, client *zkclient.Client, paths ...string) (bool, error) {
+	for _, path := range paths {
+		result := client.Do(ctx, zkclient.GetData(path, false))
+		if errors.Is(result.Err, jute.NoNode) {
+			continue
+		}
+		if result.Err != nil {
+			return false, fmt.Errorf("read %s: %w", path, result.Err)
+		}
+		if values, err := registry.DecodeConfig(path, result.Data); err != nil || values["min.insync.replicas"] != "" {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// checkBrokers fails if a leaving broker has replicas, whether it runs or not.
+func (s shrinking) checkBrokers(topics replicas) error {
+	stranded := map[cluster.BrokerID][]string{}
+	for _, partitions := range topics {
+		for name, brokers := range partitions {
+			for _, broker := range brokers {
 				if int(broker) > s.brokers {
-					stranded[broker] = append(stranded[broker], fmt.Sprintf("%s-%d", topics.Children[i], number))
+					stranded[broker] = append(stranded[broker], name)
 				}
 			}
 		}
 	}
-	return stranded, nil
-}
-
-func (s shrinking) refusal(stranded map[cluster.BrokerID][]string) error {
+	if len(stranded) == 0 {
+		return nil
+	}
 	var reasons, numbers []string
 	for _, broker := range slices.Sorted(maps.Keys(stranded)) {
 		partitions := stranded[broker]

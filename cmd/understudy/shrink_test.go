@@ -43,6 +43,42 @@ func TestShrinkKeepsBrokersWithReplicas(t *testing.T) {
 	}
 }
 
+func TestShrinkKeepsASpareReplica(t *testing.T) {
+	running, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = running.Stop(context.Background()) }()
+	ensemble := zkclient.Config{Servers: running.ZooKeeper()}
+	client, err := zkclient.Connect(t.Context(), ensemble)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = client.Close() }()
+	create := func(path string, data []byte) {
+		if err := client.Do(t.Context(), zkclient.Create(path, data, 0)).Err; err != nil {
+			t.Fatal(err)
+		}
+	}
+	own := registry.EncodeConfig(map[string]string{"min.insync.replicas": "1"})
+	create(registry.TopicConfigPath("decided"), own)
+	create(registry.TopicPath("decided"), []byte(`{"version":2,"partitions":{"0":[1,2]}}`))
+	create(registry.TopicPath("orders"), []byte(`{"version":2,"partitions":{"0":[1],"1":[1,2],"2":[1,2,3]}}`))
+	upgrade := func(from, to int) error {
+		return shrinking{brokers: 3, minimum: to, before: installed{minimum: from}}.run(t.Context(), ensemble, io.Discard)
+	}
+	if err := upgrade(1, 2); err == nil || !strings.Contains(err.Error(), "(1, such as orders-1)") {
+		t.Errorf("a higher minimum: %v", err)
+	}
+	if err := errors.Join(upgrade(2, 2), upgrade(1, 0), upgrade(0, 2)); err != nil {
+		t.Errorf("no known rise: %v", err)
+	}
+	create(registry.ConfigPath("brokers", "<default>"), own)
+	if err := upgrade(1, 2); err != nil {
+		t.Errorf("with a stored default: %v", err)
+	}
+}
+
 func TestShrinkRefusesAnotherProtocolWhileBrokersRun(t *testing.T) {
 	running, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir()})
 	if err != nil {
@@ -69,6 +105,12 @@ func TestShrinkWithoutEnsemble(t *testing.T) {
 		err := shrinking{leaving: strings.Fields(hosts), lookup: lookup}.withoutEnsemble(t.Context(), errors.New("no answer"), io.Discard)
 		if (err == nil) != passes {
 			t.Errorf("%q: %v", hosts, err)
+		}
+	}
+	for before, passes := range map[int]bool{1: true, 2: true, 3: false} { // the pod of the third broker is pending
+		s := shrinking{brokers: 2, before: installed{brokers: before}, leaving: []string{"absent"}, lookup: lookup}
+		if err := s.withoutEnsemble(t.Context(), errors.New("no answer"), io.Discard); (err == nil) != passes {
+			t.Errorf("from %d brokers: %v", before, err)
 		}
 	}
 }

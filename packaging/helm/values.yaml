@@ -13,7 +13,8 @@ commonAnnotations: {}
 brokers:
   replicas: 3 # an upgrade fails if it would drop a broker that has replicas
   # Keys of server.properties, such as log.retention.hours: 24. $(POD_NAME) and the variables of
-  # container.env and container.envFrom are replaced.
+  # container.env and container.envFrom are replaced. On the command line, the dots of a key need
+  # backslashes: --set 'brokers.config.log\.retention\.hours=24'.
   config: {}
   storage:
     size: 50Gi

@@ -9,7 +9,7 @@
   "zookeeper.connect" (include "understudy.coordinators" .)
   "log.dirs" "/var/lib/kafka/data/logs"
   "default.replication.factor" $copies
-  "min.insync.replicas" (ternary 2 1 (ge $copies 3))
+  "min.insync.replicas" (include "understudy.minimum" .)
   "offsets.topic.replication.factor" $copies
   "transaction.state.log.replication.factor" $copies
   "transaction.state.log.min.isr" (ternary 2 1 (ge $copies 3))
@@ -36,9 +36,23 @@
   value: {{ include "understudy.property" $value | quote }}
 {{- end }}
 {{- if (.Values.external).type }}
-- name: UNDERSTUDY_INNER_LISTENER # EXTERNAL must not admit more clients than this one by mistake
+- name: UNDERSTUDY_INNER_LISTENER # EXTERNAL gets its users, and must not admit more clients by mistake
   value: {{ $protocol }}
 {{- end }}
+{{- end }}
+
+{{/* The chart's choice of min.insync.replicas. It takes the root. */}}
+{{- define "understudy.minimum" -}}
+{{ ternary 2 1 (ge (int .Values.brokers.replicas) 3) }}
+{{- end }}
+
+{{/* The min.insync.replicas of the values, if they have one. It takes the root. */}}
+{{- define "understudy.givenMinimum" -}}
+{{- $minimum := get (.Values.brokers.config | default dict) "min.insync.replicas" }}
+{{- range (.Values.brokers.container).env }}
+{{- if eq .name "KAFKA_MIN_INSYNC_REPLICAS" }}{{ $minimum = .value | default "unknown" }}{{ end }}
+{{- end }}
+{{- $minimum }}
 {{- end }}
 
 {{- define "understudy.innerListener" -}}
@@ -63,6 +77,7 @@ command: [understudy, container, kafka]
 env:
   {{- include "understudy.brokerIdentity" . | nindent 2 }}
   {{- include "understudy.brokerSettings" .root | nindent 2 }}
+  - {name: UNDERSTUDY_OWN_VOLUME, value: /var/lib/kafka/data} # log.dirs must name all records on it
 ports:
   - {name: kafka, containerPort: 9092}
   - {name: http, containerPort: 9404}

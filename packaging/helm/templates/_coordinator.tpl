@@ -37,6 +37,7 @@ env:
   - {name: ZOO_INIT_LIMIT, value: "60"}
   - {name: ZOO_SYNC_LIMIT, value: "10"}
   - {name: ZOO_DATA_LOG_DIR, value: /data}
+  - {name: UNDERSTUDY_OWN_VOLUME, value: /data} # dataDir must name the znodes on it
   - name: ZOO_CFG_EXTRA
     value: {{ include "understudy.coordinatorSettings" .root | trim | quote }}
 ports:

@@ -206,7 +206,13 @@ startupProbe: # without a limit in practice: a recovery that is ended begins aga
 
 {{/* The resources of a role's servers. Its entry "spec" has the specification of their pods. */}}
 {{- define "understudy.servers" -}}
-{{- $name := printf "%s-%s" .root.Release.Name .role -}}
+{{- $name := printf "%s-%s" .root.Release.Name .role }}
+{{- /* Kubernetes would refuse other claims only after the upgrade has changed the rest. It rewrites sizes, so an annotation has ours. */}}
+{{- $storage := printf "size=%s className=%s" .values.storage.size (.values.storage.className | default "") }}
+{{- $before := lookup "apps/v1" "StatefulSet" .root.Release.Namespace $name | dig "metadata" "annotations" "understudy/storage" $storage }}
+{{- if ne $before $storage }}
+{{- fail (printf "%ss.storage was %q, and a StatefulSet cannot change it. Enlarge the claims data-%s-N with `kubectl edit pvc`, run `kubectl delete statefulset %s -n %s --cascade=orphan`, which leaves the pods running, and upgrade again. Only new claims get another class" .role $before $name $name .root.Release.Namespace) }}
+{{- end -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -221,7 +227,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  {{- include "understudy.marks" . | nindent 2 }}
+  {{- include "understudy.marks" (dict "root" .root "role" .role "annotations" (dict "understudy/storage" $storage)) | nindent 2 }}
 spec:
   serviceName: {{ $name }}
   replicas: {{ .values.replicas }}

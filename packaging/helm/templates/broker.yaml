@@ -2,6 +2,9 @@
 {{- if gt (len .Release.Name) 40 }}
 {{- fail "the names of pods and Services would be too long: give the release a name of at most 40 characters" }}
 {{- end }}
+{{- if contains ":" (base .Values.image.repository) }}
+{{- fail "image.repository has a tag or digest: move the text after its last colon to image.tag" }}
+{{- end }}
 {{- range $name, $protocol := dict "security.protocol" .Values.security.protocol "external.protocol" (.Values.external).protocol }}
 {{- if and $protocol (ne $protocol "PLAINTEXT") (not $.Values.security.secrets) }}
 {{- fail (printf "%s=%s needs security.secrets: Secrets with a server.properties and the files that it names" $name $protocol) }}

@@ -12,6 +12,9 @@ command:
   - container
   - shrink
   - --brokers={{ $values.brokers.replicas }}
+  {{- if not (include "understudy.givenMinimum" .root) }}
+  - --minimum={{ include "understudy.minimum" .root }}
+  {{- end }}
   {{- /* The brokers may use another ensemble, whose members must stay. */}}
   {{- $connect := get ($values.brokers.config | default dict) "zookeeper.connect" | default (include "understudy.coordinators" .root) }}
   {{- range ($values.brokers.container).env }}
@@ -19,7 +22,7 @@ command:
   {{- end }}
   {{- if regexMatch (printf `(^|[ ,.])%s-coordinator(\.%s(\.[^:,/]*)?)?([:,/]|$)` .root.Release.Name .root.Release.Namespace) $connect }}
   - --coordinators={{ $values.coordinators.replicas }}
-  {{- if $values.coordinators.secrets }}
+  {{- if or $values.coordinators.secrets $values.coordinators.private }}
   {{- range include "understudy.members" .root | splitList " " }}
   - --member={{ . }}
   {{- end }}
@@ -30,6 +33,10 @@ command:
 env:
   - {name: POD_NAME, value: shrink}
   - {name: KAFKA_BROKER_ID, value: "0"}
+  {{- range list "brokers" "minimum" }}
+  - name: UNDERSTUDY_INSTALLED_{{ upper . }}
+    valueFrom: {configMapKeyRef: {name: {{ $.root.Release.Name }}-installed, key: {{ . }}, optional: true}}
+  {{- end }}
   {{- include "understudy.brokerSettings" .root | nindent 2 }}
 {{- if $values.security.secrets }}
 volumeMounts:
@@ -65,3 +72,13 @@ spec:
     metadata: {{- include "understudy.marks" $role | nindent 6 }}
     {{- $given := pick (.Values.brokers.pod | default dict) "dnsConfig" "imagePullSecrets" "nodeSelector" "securityContext" "tolerations" "volumes" }}
     spec: {{- include "understudy.merge" (list (include "understudy.shrinkPod" $role) $given) | nindent 6 }}
+---
+{{- /* The Job runs before an upgrade or rollback changes this, and so reads the values of the revision that runs. */}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-installed
+  {{- include "understudy.marks" $role | nindent 2 }}
+data:
+  brokers: {{ .Values.brokers.replicas | quote }}
+  minimum: {{ include "understudy.givenMinimum" . | default (include "understudy.minimum" .) | quote }}
