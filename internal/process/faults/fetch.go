@@ -34,8 +34,7 @@ func (b *Broker) endSession(r *wire.Request, fetch *kmsg.FetchRequest) bool {
 		fetch.SessionEpoch = noSession
 		return false
 	}
-	response := kmsg.NewPtrFetchResponse()
-	response.ErrorCode = kerr.FetchSessionIDNotFound.Code
+	response := &kmsg.FetchResponse{ErrorCode: kerr.FetchSessionIDNotFound.Code}
 	r.Reply(response)
 	return true
 }

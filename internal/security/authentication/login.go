@@ -41,8 +41,7 @@ func (a *Authenticator) login(ctx context.Context, listener, host string, connec
 	if !needed {
 		return nil
 	}
-	handshake := kmsg.NewPtrSASLHandshakeRequest()
-	handshake.Version, handshake.Mechanism = 1, config.Mechanism
+	handshake := &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: config.Mechanism}
 	answer, err := connection.Do(ctx, handshake)
 	if err != nil {
 		return err
@@ -56,8 +55,7 @@ func (a *Authenticator) login(ctx context.Context, listener, host string, connec
 	}
 	token, err := step(nil)
 	for err == nil && token != nil {
-		request := kmsg.NewPtrSASLAuthenticateRequest()
-		request.Version, request.SASLAuthBytes = 2, token
+		request := &kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: token}
 		var response kmsg.Response
 		if response, err = connection.Do(ctx, request); err != nil {
 			return err

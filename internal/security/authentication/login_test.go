@@ -65,8 +65,7 @@ func TestRefusedToken(t *testing.T) {
 	a := &Authenticator{sasl: map[string]SASL{"SASL": {Mechanism: OAuthBearer}}}
 	a.failures = failures{logger: slog.New(slog.DiscardHandler), last: map[string]failure{}}
 	a.tokens = map[string]*tokens{"SASL": {own: validToken{}}}
-	refused := kmsg.NewPtrSASLAuthenticateResponse()
-	refused.SASLAuthBytes = []byte(`{"status":"invalid_token"}`)
+	refused := &kmsg.SASLAuthenticateResponse{SASLAuthBytes: []byte(`{"status":"invalid_token"}`)}
 	if err := a.Login(t.Context(), "SASL", "b2", otherBroker{refused}); err == nil || !strings.Contains(err.Error(), "invalid_token") {
 		t.Error(err)
 	}

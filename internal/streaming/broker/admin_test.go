@@ -26,8 +26,7 @@ func TestTopicAdministration(t *testing.T) {
 
 	create := func(topic kmsg.CreateTopicsRequestTopic, validateOnly bool) kmsg.CreateTopicsResponseTopic {
 		t.Helper()
-		request := kmsg.NewPtrCreateTopicsRequest()
-		request.TimeoutMillis, request.ValidateOnly = 20_000, validateOnly
+		request := &kmsg.CreateTopicsRequest{TimeoutMillis: 20_000, ValidateOnly: validateOnly}
 		request.Topics = append(request.Topics, topic)
 		response, err := request.RequestWith(ctx, client)
 		if err != nil {
@@ -36,8 +35,7 @@ func TestTopicAdministration(t *testing.T) {
 		return response.Topics[0]
 	}
 	topic := func(name string, partitions int32, factor int16, config ...string) kmsg.CreateTopicsRequestTopic {
-		asked := kmsg.NewCreateTopicsRequestTopic()
-		asked.Topic, asked.NumPartitions, asked.ReplicationFactor = name, partitions, factor
+		asked := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: factor}
 		for i := 0; i < len(config); i += 2 {
 			asked.Configs = append(asked.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: config[i], Value: &config[i+1]})
 		}
@@ -156,8 +154,7 @@ func TestLeadershipIsMovedAndGivenBack(t *testing.T) {
 	client := c.client()
 	admin := kadm.NewClient(client)
 	ctx := t.Context()
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = 20_000
+	request := &kmsg.CreateTopicsRequest{TimeoutMillis: 20_000}
 	asked := kmsg.NewCreateTopicsRequestTopic()
 	asked.Topic, asked.NumPartitions, asked.ReplicationFactor = "t", -1, -1
 	asked.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Partition: 0, Replicas: []int32{2, 3}}}

@@ -39,11 +39,8 @@ func benchBatch(b *testing.B, valueBytes int) []byte {
 }
 
 func benchProduce(batch []byte) *kmsg.ProduceRequest {
-	request := kmsg.NewPtrProduceRequest()
-	request.SetVersion(11)
-	request.Acks, request.TimeoutMillis = 1, 1000
-	records := kmsg.NewProduceRequestTopicPartition()
-	records.Records = batch
+	request := &kmsg.ProduceRequest{Version: 11, Acks: 1, TimeoutMillis: 1000}
+	records := kmsg.ProduceRequestTopicPartition{Records: batch}
 	request.Topics = []kmsg.ProduceRequestTopic{{Topic: "bench", Partitions: []kmsg.ProduceRequestTopicPartition{records}}}
 	return request
 }

@@ -157,8 +157,7 @@ func (r *clusterReport) offsets(
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.ReplicaID = int32(cluster.NoBroker) // a consumer
 	for topic := range image.Topics() {
-		asked := kmsg.NewListOffsetsRequestTopic()
-		asked.Topic = topic.Name
+		asked := kmsg.ListOffsetsRequestTopic{Topic: topic.Name}
 		for number, p := range topic.Partitions {
 			if p != nil && p.Leader == leader {
 				partition := kmsg.NewListOffsetsRequestTopicPartition()

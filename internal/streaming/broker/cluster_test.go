@@ -95,9 +95,7 @@ func TestEveryVersionIsAnswered(t *testing.T) {
 	}
 	for version := int16(0); version <= 12; version++ {
 		request := kmsg.NewPtrMetadataRequest()
-		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = kmsg.StringPtr("versions")
-		request.Topics = append(request.Topics, topic)
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr("versions")})
 		got := ask(request, version).(*kmsg.MetadataResponse)
 		if len(got.Topics) != 1 || got.Topics[0].ErrorCode != 0 || len(got.Topics[0].Partitions) != 1 || got.Topics[0].Partitions[0].Leader != 1 {
 			t.Errorf("metadata version %d: %+v", version, got.Topics)
@@ -125,8 +123,7 @@ func TestEveryVersionIsAnswered(t *testing.T) {
 	}
 	for version := int16(0); version <= 9; version++ {
 		request := kmsg.NewPtrListOffsetsRequest()
-		topic := kmsg.NewListOffsetsRequestTopic()
-		topic.Topic = "versions"
+		topic := kmsg.ListOffsetsRequestTopic{Topic: "versions"}
 		partition := kmsg.NewListOffsetsRequestTopicPartition()
 		partition.Timestamp, partition.MaxNumOffsets = -1, 1
 		topic.Partitions = append(topic.Partitions, partition)
@@ -138,8 +135,7 @@ func TestEveryVersionIsAnswered(t *testing.T) {
 	}
 	for version := int16(0); version <= 17; version++ {
 		request := kmsg.NewPtrFetchRequest()
-		topic := kmsg.NewFetchRequestTopic()
-		topic.Topic, topic.TopicID = "versions", id
+		topic := kmsg.FetchRequestTopic{Topic: "versions", TopicID: id}
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.PartitionMaxBytes = 1000
 		topic.Partitions = append(topic.Partitions, partition)
@@ -151,8 +147,7 @@ func TestEveryVersionIsAnswered(t *testing.T) {
 	}
 	for version := int16(0); version <= 4; version++ {
 		request := kmsg.NewPtrOffsetForLeaderEpochRequest()
-		topic := kmsg.NewOffsetForLeaderEpochRequestTopic()
-		topic.Topic = "versions"
+		topic := kmsg.OffsetForLeaderEpochRequestTopic{Topic: "versions"}
 		topic.Partitions = append(topic.Partitions, kmsg.NewOffsetForLeaderEpochRequestTopicPartition())
 		request.Topics = append(request.Topics, topic)
 		if got := ask(request, version).(*kmsg.OffsetForLeaderEpochResponse); got.Topics[0].Partitions[0].ErrorCode != 0 {
@@ -246,11 +241,8 @@ func TestRefusals(t *testing.T) {
 	binary.BigEndian.PutUint32(old[8:], uint32(len(old)-12))
 	garbage := []byte("this is not a batch of records, but it is long enough to be looked at as one, header and all")
 	produce := func(version, acks int16, topic string, records []byte, transaction *string) (kmsg.ProduceResponseTopicPartition, error) {
-		request := kmsg.NewPtrProduceRequest()
-		request.SetVersion(version)
-		request.Acks, request.TransactionID, request.TimeoutMillis = acks, transaction, 1000
-		partition := kmsg.NewProduceRequestTopicPartition()
-		partition.Records = records
+		request := &kmsg.ProduceRequest{Version: version, Acks: acks, TransactionID: transaction, TimeoutMillis: 1000}
+		partition := kmsg.ProduceRequestTopicPartition{Records: records}
 		request.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{partition}}}
 		response, err := client.Broker(1).Request(t.Context(), pinned{request})
 		if err != nil {

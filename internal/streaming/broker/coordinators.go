@@ -108,8 +108,7 @@ func (l internalTopicLog) Paused() time.Duration { return l.replicas.Paused() }
 func (b *Broker) allocateProducerIDs(ctx context.Context) (producerid.Block, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.config.ControllerSocketTimeout)
 	defer cancel()
-	request := kmsg.NewPtrAllocateProducerIDsRequest()
-	request.BrokerID, request.BrokerEpoch = int32(b.id), int64(b.Epoch())
+	request := &kmsg.AllocateProducerIDsRequest{BrokerID: int32(b.id), BrokerEpoch: int64(b.Epoch())}
 	answer, err := b.peers.AskController(ctx, request)
 	if err != nil {
 		return producerid.Block{}, err

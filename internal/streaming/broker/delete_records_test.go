@@ -27,13 +27,9 @@ func TestDeleteRecords(t *testing.T) {
 	}
 	ask := func(version int16, topic string, offset int64) string {
 		t.Helper()
-		request := kmsg.NewPtrDeleteRecordsRequest()
-		request.TimeoutMillis = 60_000
-		one := kmsg.NewDeleteRecordsRequestTopic()
-		one.Topic = topic
-		partition := kmsg.NewDeleteRecordsRequestTopicPartition()
-		partition.Offset = offset
-		one.Partitions = append(one.Partitions, partition)
+		request := &kmsg.DeleteRecordsRequest{TimeoutMillis: 60_000}
+		one := kmsg.DeleteRecordsRequestTopic{Topic: topic}
+		one.Partitions = append(one.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Offset: offset})
 		request.Topics = append(request.Topics, one)
 		request.SetVersion(version)
 		id := 1

@@ -54,15 +54,13 @@ func TestStrangersAreNoControllers(t *testing.T) {
 	} {
 		for version := range int16(9) {
 			if version <= 7 {
-				request := kmsg.NewPtrLeaderAndISRRequest()
-				request.ControllerEpoch, request.BrokerEpoch = epochs.controller, epochs.broker
+				request := &kmsg.LeaderAndISRRequest{ControllerEpoch: epochs.controller, BrokerEpoch: epochs.broker}
 				if codes := send(version, request); len(codes) == 0 {
 					t.Errorf("LeaderAndIsr %d with epochs %+v was accepted", version, epochs)
 				}
 			}
 			if version <= 4 {
-				request := kmsg.NewPtrStopReplicaRequest()
-				request.ControllerEpoch, request.BrokerEpoch, request.DeletePartitions = epochs.controller, epochs.broker, true
+				request := &kmsg.StopReplicaRequest{ControllerEpoch: epochs.controller, BrokerEpoch: epochs.broker, DeletePartitions: true}
 				request.Topics = []kmsg.StopReplicaRequestTopic{
 					{Topic: "kept", Partitions: []int32{0}, PartitionStates: []kmsg.StopReplicaRequestTopicPartitionState{{LeaderEpoch: -1, Delete: true}}},
 				}
@@ -70,8 +68,7 @@ func TestStrangersAreNoControllers(t *testing.T) {
 					t.Errorf("StopReplica %d with epochs %+v was accepted", version, epochs)
 				}
 			}
-			request := kmsg.NewPtrUpdateMetadataRequest()
-			request.ControllerID, request.ControllerEpoch, request.BrokerEpoch = 7, epochs.controller, epochs.broker
+			request := &kmsg.UpdateMetadataRequest{ControllerID: 7, ControllerEpoch: epochs.controller, BrokerEpoch: epochs.broker}
 			if codes := send(version, request); len(codes) == 0 {
 				t.Errorf("UpdateMetadata %d with epochs %+v was accepted", version, epochs)
 			}
@@ -116,8 +113,7 @@ func TestStrangersShutNobodyDown(t *testing.T) {
 	c.createTopic("t", 4, 2, nil)
 	send := c.stranger(int(c.brokers[1].metadata.Image().ControllerID()))
 	for version := range int16(4) {
-		request := kmsg.NewPtrControlledShutdownRequest()
-		request.BrokerID, request.BrokerEpoch = 2, -1
+		request := &kmsg.ControlledShutdownRequest{BrokerID: 2, BrokerEpoch: -1}
 		if codes := send(version, request); len(codes) != 1 || codes[0] != int64(kerr.StaleBrokerEpoch.Code) {
 			t.Errorf("version %d: error codes %v", version, codes)
 		}

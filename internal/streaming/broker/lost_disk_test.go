@@ -225,8 +225,7 @@ func TestRunningBrokerComparesByTopicID(t *testing.T) {
 		_, hosted := b.replicas.Describe(cluster.TopicPartition{Topic: "t", Partition: 1})
 		return hosted
 	})
-	leftover := kmsg.NewPtrLeaderAndISRRequest()
-	leftover.Version, leftover.ControllerEpoch, leftover.BrokerEpoch = 7, 1, int64(b.Epoch())
+	leftover := &kmsg.LeaderAndISRRequest{Version: 7, ControllerEpoch: 1, BrokerEpoch: int64(b.Epoch())}
 	leftover.TopicStates = []kmsg.LeaderAndISRRequestTopicState{{
 		Topic: "t", TopicID: [16]byte{7},
 		PartitionStates: []kmsg.LeaderAndISRRequestTopicPartition{{Leader: 2, LeaderEpoch: 9, ZKVersion: 9, ISR: []int32{2}, Replicas: []int32{2}}},

@@ -42,8 +42,7 @@ func TestNearReader(t *testing.T) {
 		if session != 0 {
 			request.SessionEpoch, request.SessionID = max(session, 0), max(session, 0)
 		}
-		topic := kmsg.NewFetchRequestTopic()
-		topic.Topic, topic.TopicID = "t", c.brokers[1].metadata.Image().TopicID("t")
+		topic := kmsg.FetchRequestTopic{Topic: "t", TopicID: c.brokers[1].metadata.Image().TopicID("t")}
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.CurrentLeaderEpoch, partition.PartitionMaxBytes = -1, 1<<20
 		topic.Partitions = append(topic.Partitions, partition)

@@ -109,9 +109,7 @@ func (b *Broker) Reorder(ctx context.Context, tp cluster.TopicPartition, replica
 // broker's metadata says so.
 func (b *Broker) ElectPreferred(ctx context.Context, chosen func(cluster.TopicPartition) bool) error {
 	for retry, asked := registry.Retry(), false; ; asked = true {
-		elect := kmsg.NewPtrElectLeadersRequest()
-		elect.SetVersion(2)
-		elect.TimeoutMillis = int32(b.config.RequestTimeout.Milliseconds())
+		elect := &kmsg.ElectLeadersRequest{Version: 2, TimeoutMillis: int32(b.config.RequestTimeout.Milliseconds())}
 		for topic := range b.metadata.Image().Topics() {
 			wanted := kmsg.ElectLeadersRequestTopic{Topic: topic.Name}
 			for number, p := range topic.Partitions {

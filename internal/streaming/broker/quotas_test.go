@@ -145,14 +145,11 @@ func TestTopicChangesAreThrottled(t *testing.T) {
 		}
 		q.between(test.topic, response.ThrottleMillis, test.least, test.most)
 	}
-	grow := kmsg.NewPtrCreatePartitionsRequest()
-	grow.TimeoutMillis = 20_000
-	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 3}}
+	grow := &kmsg.CreatePartitionsRequest{TimeoutMillis: 20_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 3}}}
 	if code := q.ask("strict", 3, grow).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode; code != kerr.ThrottlingQuotaExceeded.Code {
 		t.Errorf("CreatePartitions: %v", kerr.ErrorForCode(code))
 	}
-	remove := kmsg.NewPtrDeleteTopicsRequest()
-	remove.TimeoutMillis, remove.TopicNames = 20_000, []string{"a"}
+	remove := &kmsg.DeleteTopicsRequest{TimeoutMillis: 20_000, TopicNames: []string{"a"}}
 	if code := q.ask("strict", 5, remove).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode; code != kerr.ThrottlingQuotaExceeded.Code {
 		t.Errorf("DeleteTopics: %v", kerr.ErrorForCode(code))
 	}
@@ -216,8 +213,7 @@ func TestQuotasOfEntities(t *testing.T) {
 		{true, []kmsg.DescribeClientQuotasRequestComponent{component("user", anyName, ""), component("client-id", byDefault, "")}, []string{ofBoth}},
 		{true, []kmsg.DescribeClientQuotasRequestComponent{component("ip", exact, "127.0.0.1")}, []string{ofAddress}},
 	} {
-		request := kmsg.NewPtrDescribeClientQuotasRequest()
-		request.Strict, request.Components = test.strict, test.components
+		request := &kmsg.DescribeClientQuotasRequest{Strict: test.strict, Components: test.components}
 		response := q.ask("admin", 1, request).(*kmsg.DescribeClientQuotasResponse)
 		var got []string
 		for _, entry := range response.Entries {

@@ -24,8 +24,7 @@ func (c *pastCluster) createOn(topic string, replicas ...int32) {
 
 func (c *pastCluster) createWithISR(topic string, inSync int, replicas ...int32) {
 	c.t.Helper()
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.TimeoutMillis = 30_000
+	create := &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000}
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{
 		Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}},
@@ -82,8 +81,7 @@ func TestForgottenTopicOnOtherBrokers(t *testing.T) {
 		c.until("all registrations are read", func() bool { return len(b.witness.Brokers()) == 3 })
 	}
 	for _, topic := range []string{"t", group.Topic} {
-		ask := kmsg.NewPtrMetadataRequest()
-		ask.AllowAutoTopicCreation, ask.Topics = true, []kmsg.MetadataRequestTopic{{Topic: &topic}}
+		ask := &kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
 		if _, err := ask.RequestWith(t.Context(), c.client()); err != nil {
 			t.Fatal(err)
 		}

@@ -106,9 +106,7 @@ func (b *Broker) alone(image *metadata.Image) bool {
 func (b *Broker) requestShutdown(ctx context.Context) (remaining []cluster.TopicPartition, err error) {
 	ctx, cancel := context.WithTimeout(ctx, b.config.ControllerSocketTimeout)
 	defer cancel()
-	request := kmsg.NewPtrControlledShutdownRequest()
-	request.SetVersion(3)
-	request.BrokerID, request.BrokerEpoch = int32(b.id), int64(b.Epoch())
+	request := &kmsg.ControlledShutdownRequest{Version: 3, BrokerID: int32(b.id), BrokerEpoch: int64(b.Epoch())}
 	response, err := b.peers.AskController(ctx, request)
 	if err != nil {
 		return nil, err

@@ -44,8 +44,7 @@ func TestLimitsOfTopics(t *testing.T) {
 		{"replicas", 1, 32767, nil, 1, kerr.InvalidReplicationFactor, "larger than available brokers: 1"},
 	} {
 		for _, validateOnly := range []bool{true, false} {
-			request := kmsg.NewPtrCreateTopicsRequest()
-			request.TimeoutMillis, request.ValidateOnly = 20_000, validateOnly
+			request := &kmsg.CreateTopicsRequest{TimeoutMillis: 20_000, ValidateOnly: validateOnly}
 			for i := range test.topics {
 				topic := kmsg.NewCreateTopicsRequestTopic()
 				topic.Topic, topic.NumPartitions, topic.ReplicationFactor, topic.ReplicaAssignment = "x"+strings.Repeat("x", i),

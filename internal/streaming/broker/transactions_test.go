@@ -129,8 +129,7 @@ func TestLateOffsetsOpenNoTransaction(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	add := kmsg.NewPtrAddOffsetsToTxnRequest()
-	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = "tx", id, epoch, "g"
+	add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: "tx", ProducerID: id, ProducerEpoch: epoch, Group: "g"}
 	if response, err := add.RequestWith(t.Context(), client); err != nil || response.ErrorCode != 0 {
 		t.Fatal(response, err)
 	}

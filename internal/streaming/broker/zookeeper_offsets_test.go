@@ -33,8 +33,7 @@ func TestOffsetsInZooKeeper(t *testing.T) {
 		}
 	}
 	fetch := func(client *kgo.Client) []kmsg.OffsetFetchResponseTopicPartition {
-		request := kmsg.NewPtrOffsetFetchRequest()
-		request.Group, request.Topics = "g", []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0, 1}}}
+		request := &kmsg.OffsetFetchRequest{Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0, 1}}}}
 		fetched, err := request.RequestWith(t.Context(), client)
 		if err != nil {
 			t.Fatal(err)

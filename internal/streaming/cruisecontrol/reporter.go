@@ -95,8 +95,7 @@ func (r *Reporter) createTopic(ctx context.Context) error {
 		return nil
 	}
 	if r.Partitions <= 0 {
-		request := kmsg.NewPtrMetadataRequest()
-		request.Version, request.AllowAutoTopicCreation, request.Topics = 9, true, []kmsg.MetadataRequestTopic{{Topic: &r.Topic}}
+		request := &kmsg.MetadataRequest{Version: 9, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &r.Topic}}}
 		response, err := r.Peers.Ask(ctx, r.Broker, request)
 		if err != nil {
 			return err

@@ -24,10 +24,8 @@ func update(controller int32, brokers []int32, topics ...kmsg.UpdateMetadataRequ
 	request.ControllerID = controller
 	request.TopicStates = topics
 	for _, id := range brokers {
-		broker := kmsg.NewUpdateMetadataRequestLiveBroker()
-		broker.ID = id
-		endpoint := kmsg.NewUpdateMetadataRequestLiveBrokerEndpoint()
-		endpoint.Host, endpoint.Port, endpoint.ListenerName = "h"+strconv.Itoa(int(id)), 9092, "PLAINTEXT"
+		broker := kmsg.UpdateMetadataRequestLiveBroker{ID: id}
+		endpoint := kmsg.UpdateMetadataRequestLiveBrokerEndpoint{Host: "h"+strconv.Itoa(int(id)), Port: 9092, ListenerName: "PLAINTEXT"}
 		broker.Endpoints = append(broker.Endpoints, endpoint)
 		request.LiveBrokers = append(request.LiveBrokers, broker)
 	}
@@ -35,8 +33,7 @@ func update(controller int32, brokers []int32, topics ...kmsg.UpdateMetadataRequ
 }
 
 func topicState(name string, id byte, states ...kmsg.UpdateMetadataRequestTopicPartition) kmsg.UpdateMetadataRequestTopicState {
-	topic := kmsg.NewUpdateMetadataRequestTopicState()
-	topic.Topic, topic.PartitionStates = name, states
+	topic := kmsg.UpdateMetadataRequestTopicState{Topic: name, PartitionStates: states}
 	topic.TopicID[15] = id
 	return topic
 }
@@ -142,8 +139,7 @@ func TestOverlay(t *testing.T) {
 	overlay := func(topic string, partition, leader, epoch int32) *kmsg.LeaderAndISRRequest {
 		request := kmsg.NewPtrLeaderAndISRRequest()
 		request.SetVersion(7)
-		state := kmsg.NewLeaderAndISRRequestTopicPartition()
-		state.Partition, state.Leader, state.LeaderEpoch = partition, leader, epoch
+		state := kmsg.LeaderAndISRRequestTopicPartition{Partition: partition, Leader: leader, LeaderEpoch: epoch}
 		states := kmsg.NewLeaderAndISRRequestTopicState()
 		states.Topic, states.PartitionStates = topic, append(states.PartitionStates, state)
 		request.TopicStates = append(request.TopicStates, states)

@@ -75,8 +75,7 @@ func (s *stage) alter(t *testing.T) {
 }
 
 func markers() kmsg.Request {
-	request := kmsg.NewPtrWriteTxnMarkersRequest()
-	request.SetVersion(1)
+	request := &kmsg.WriteTxnMarkersRequest{Version: 1}
 	return request
 }
 

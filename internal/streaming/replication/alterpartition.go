@@ -157,9 +157,7 @@ func (c *alterPartitionChannel) build(items []*isrChange) *kmsg.AlterPartitionRe
 		if !found {
 			at = len(request.Topics)
 			topics[tp.Topic] = at
-			topic := kmsg.NewAlterPartitionRequestTopic()
-			topic.Topic, topic.TopicID = tp.Topic, item.topicID
-			request.Topics = append(request.Topics, topic)
+			request.Topics = append(request.Topics, kmsg.AlterPartitionRequestTopic{Topic: tp.Topic, TopicID: item.topicID})
 		}
 		part := kmsg.NewAlterPartitionRequestTopicPartition()
 		part.Partition = tp.Partition
@@ -168,8 +166,7 @@ func (c *alterPartitionChannel) build(items []*isrChange) *kmsg.AlterPartitionRe
 		part.LeaderRecoveryState = int8(item.Recovery)
 		for i, id := range item.ISR {
 			part.NewISR = append(part.NewISR, int32(id))
-			member := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
-			member.BrokerID, member.BrokerEpoch = int32(id), int64(item.Epochs[i])
+			member := kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(id), BrokerEpoch: int64(item.Epochs[i])}
 			part.NewEpochISR = append(part.NewEpochISR, member)
 		}
 		request.Topics[at].Partitions = append(request.Topics[at].Partitions, part)

@@ -118,9 +118,7 @@ func (b *fetchBuilder) add(state *fetchState) {
 		}
 		at = len(b.request.Topics)
 		b.topics[tp.Topic] = at
-		topic := kmsg.NewFetchRequestTopic()
-		topic.Topic, topic.TopicID = tp.Topic, state.topicID
-		b.request.Topics = append(b.request.Topics, topic)
+		b.request.Topics = append(b.request.Topics, kmsg.FetchRequestTopic{Topic: tp.Topic, TopicID: state.topicID})
 	}
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition = tp.Partition
@@ -145,8 +143,6 @@ func (b *fetchBuilder) forget(tp cluster.TopicPartition, id cluster.TopicID) {
 		b.forgotten = map[partKey]int{}
 	}
 	b.forgotten[key] = len(b.request.ForgottenTopics)
-	topic := kmsg.NewFetchRequestForgottenTopic()
-	topic.Topic, topic.TopicID = tp.Topic, id
-	topic.Partitions = []int32{tp.Partition}
+	topic := kmsg.FetchRequestForgottenTopic{Topic: tp.Topic, TopicID: id, Partitions: []int32{tp.Partition}}
 	b.request.ForgottenTopics = append(b.request.ForgottenTopics, topic)
 }

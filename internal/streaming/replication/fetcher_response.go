@@ -178,8 +178,7 @@ func (f *fetcher) listOffset(ctx context.Context, state *fetchState, timestamp i
 	part.Partition = state.host.tp.Partition
 	part.CurrentLeaderEpoch = int32(state.epoch)
 	part.Timestamp = timestamp
-	topic := kmsg.NewListOffsetsRequestTopic()
-	topic.Topic, topic.Partitions = state.host.tp.Topic, []kmsg.ListOffsetsRequestTopicPartition{part}
+	topic := kmsg.ListOffsetsRequestTopic{Topic: state.host.tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{part}}
 	request.Topics = []kmsg.ListOffsetsRequestTopic{topic}
 
 	ctx, cancel := f.m.background.WithTimeout(ctx, f.m.config.SocketTimeout)

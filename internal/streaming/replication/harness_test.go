@@ -182,10 +182,8 @@ func (c *testCluster) publish() {
 		if request.ControllerID < 0 {
 			request.ControllerID = int32(id)
 		}
-		live := kmsg.NewUpdateMetadataRequestLiveBroker()
-		live.ID = int32(id)
-		endpoint := kmsg.NewUpdateMetadataRequestLiveBrokerEndpoint()
-		endpoint.Host, endpoint.Port, endpoint.ListenerName = "127.0.0.1", int32(b.address.Port), "PLAINTEXT"
+		live := kmsg.UpdateMetadataRequestLiveBroker{ID: int32(id)}
+		endpoint := kmsg.UpdateMetadataRequestLiveBrokerEndpoint{Host: "127.0.0.1", Port: int32(b.address.Port), ListenerName: "PLAINTEXT"}
 		live.Endpoints = append(live.Endpoints, endpoint)
 		request.LiveBrokers = append(request.LiveBrokers, live)
 	}
@@ -235,9 +233,7 @@ func (c *testCluster) tell(id cluster.BrokerID, tps ...cluster.TopicPartition) *
 func (c *testCluster) leaderAndISR(epoch cluster.BrokerEpoch, tps ...cluster.TopicPartition) *kmsg.LeaderAndISRRequest {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	request := kmsg.NewPtrLeaderAndISRRequest()
-	request.SetVersion(7)
-	request.ControllerEpoch, request.BrokerEpoch = 1, int64(epoch)
+	request := &kmsg.LeaderAndISRRequest{Version: 7, ControllerEpoch: 1, BrokerEpoch: int64(epoch)}
 	for _, tp := range tps {
 		state := c.states[tp]
 		partition := kmsg.NewLeaderAndISRRequestTopicPartition()
@@ -246,8 +242,7 @@ func (c *testCluster) leaderAndISR(epoch cluster.BrokerEpoch, tps ...cluster.Top
 		partition.ZKVersion = int32(state.PartitionEpoch)
 		partition.ISR, partition.Replicas = cluster.Int32s(state.ISR), cluster.Int32s(c.replicas[tp])
 		partition.IsNew = true
-		topic := kmsg.NewLeaderAndISRRequestTopicState()
-		topic.Topic, topic.TopicID = tp.Topic, testTopicID
+		topic := kmsg.LeaderAndISRRequestTopicState{Topic: tp.Topic, TopicID: testTopicID}
 		topic.PartitionStates = append(topic.PartitionStates, partition)
 		request.TopicStates = append(request.TopicStates, topic)
 	}
@@ -264,11 +259,9 @@ func (c *testCluster) handleAlterPartition(request *wire.Request) {
 		return
 	}
 	for _, topic := range body.Topics {
-		answer := kmsg.NewAlterPartitionResponseTopic()
-		answer.TopidID = topic.TopicID
+		answer := kmsg.AlterPartitionResponseTopic{TopidID: topic.TopicID}
 		for _, part := range topic.Partitions {
-			entry := kmsg.NewAlterPartitionResponseTopicPartition()
-			entry.Partition = part.Partition
+			entry := kmsg.AlterPartitionResponseTopicPartition{Partition: part.Partition}
 			for tp, state := range c.states {
 				if tp.Partition != part.Partition {
 					continue
@@ -305,8 +298,7 @@ func (c *testCluster) handleAlterPartition(request *wire.Request) {
 func (b *testBroker) handleAPIVersions(request *wire.Request) {
 	response := kmsg.NewPtrApiVersionsResponse()
 	for _, api := range b.server.APIs() {
-		key := kmsg.NewApiVersionsResponseApiKey()
-		key.ApiKey, key.MinVersion, key.MaxVersion = api.Key, api.Min, api.Max
+		key := kmsg.ApiVersionsResponseApiKey{ApiKey: api.Key, MinVersion: api.Min, MaxVersion: api.Max}
 		response.ApiKeys = append(response.ApiKeys, key)
 	}
 	request.Reply(response)
@@ -316,8 +308,7 @@ func (b *testBroker) handleListOffsets(request *wire.Request) {
 	body := request.Body.(*kmsg.ListOffsetsRequest)
 	response := kmsg.NewPtrListOffsetsResponse()
 	for _, topic := range body.Topics {
-		answer := kmsg.NewListOffsetsResponseTopic()
-		answer.Topic = topic.Topic
+		answer := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
 		for _, part := range topic.Partitions {
 			result := listOffsets(b.manager, cluster.BrokerID(body.ReplicaID), 0, []ListOffsetsPart{{
 				TP:                 cluster.TopicPartition{Topic: topic.Topic, Partition: part.Partition},
@@ -363,8 +354,7 @@ func (b *testBroker) handleFetch(request *wire.Request) {
 	}
 	session.request(&fetch, func(part *FetchPart) error { part.TP.Topic = "t"; return nil })
 	request.OnClose(b.manager.Fetch(fetch, func(results []FetchResult) {
-		topic := kmsg.NewFetchResponseTopic()
-		topic.Topic, topic.TopicID = "t", testTopicID
+		topic := kmsg.FetchResponseTopic{Topic: "t", TopicID: testTopicID}
 		for i := range results {
 			result := &results[i]
 			news := session.hasNews(result.Session, result)
@@ -494,13 +484,9 @@ func valuesOf(t testing.TB, data []byte) []string {
 }
 
 func stopReplica(epoch cluster.BrokerEpoch, tp cluster.TopicPartition, leaderEpoch int32, remove bool) *kmsg.StopReplicaRequest {
-	request := kmsg.NewPtrStopReplicaRequest()
-	request.SetVersion(4)
-	request.ControllerEpoch, request.BrokerEpoch = 1, int64(epoch)
-	topic := kmsg.NewStopReplicaRequestTopic()
-	topic.Topic = tp.Topic
-	state := kmsg.NewStopReplicaRequestTopicPartitionState()
-	state.Partition, state.LeaderEpoch, state.Delete = tp.Partition, leaderEpoch, remove
+	request := &kmsg.StopReplicaRequest{Version: 4, ControllerEpoch: 1, BrokerEpoch: int64(epoch)}
+	topic := kmsg.StopReplicaRequestTopic{Topic: tp.Topic}
+	state := kmsg.StopReplicaRequestTopicPartitionState{Partition: tp.Partition, LeaderEpoch: leaderEpoch, Delete: remove}
 	topic.PartitionStates = append(topic.PartitionStates, state)
 	request.Topics = append(request.Topics, topic)
 	return request

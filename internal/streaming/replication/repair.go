@@ -251,8 +251,7 @@ func repairRequest(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, from cl
 	part.CurrentLeaderEpoch, part.LastFetchedEpoch = int32(epoch), -1
 	part.FetchOffset, part.LogStartOffset = int64(from), -1
 	part.PartitionMaxBytes = int32(min(size, repairBytes))
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic = tp.Topic
+	topic := kmsg.FetchRequestTopic{Topic: tp.Topic}
 	topic.Partitions = append(topic.Partitions, part)
 	request.Topics = append(request.Topics, topic)
 	return request

@@ -98,9 +98,7 @@ func (w *roleWork) decideAll(response *kmsg.LeaderAndISRResponse) {
 		response.Partitions = make([]kmsg.LeaderAndISRResponseTopicPartition, 0, count)
 	}
 	add := func(topic string, partition int32) *int16 {
-		entry := kmsg.NewLeaderAndISRResponseTopicPartition()
-		entry.Topic, entry.Partition = topic, partition
-		response.Partitions = append(response.Partitions, entry)
+		response.Partitions = append(response.Partitions, kmsg.LeaderAndISRResponseTopicPartition{Topic: topic, Partition: partition})
 		return &response.Partitions[len(response.Partitions)-1].ErrorCode
 	}
 	for i := range w.request.PartitionStates {

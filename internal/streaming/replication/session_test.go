@@ -46,8 +46,7 @@ func (s *sessionClient) open() *sessionFetch {
 	s.t.Helper()
 	request := kmsg.NewPtrFetchRequest()
 	request.SessionID, request.SessionEpoch, request.ReplicaState.Epoch = s.id, s.epoch, 200
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic = "t"
+	topic := kmsg.FetchRequestTopic{Topic: "t"}
 	for p := range s.changed {
 		part := kmsg.NewFetchRequestTopicPartition()
 		part.Partition, part.CurrentLeaderEpoch, part.FetchOffset = p.tp.Partition, int32(p.epoch), int64(p.offset)

@@ -15,8 +15,7 @@ func fetchOf(sessionID, epoch int32, partitions ...int32) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
 	request.SetVersion(12)
 	request.SessionID, request.SessionEpoch = sessionID, epoch
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic = "t"
+	topic := kmsg.FetchRequestTopic{Topic: "t"}
 	for _, number := range partitions {
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.Partition = number
@@ -73,8 +72,7 @@ func TestFetchSessions(t *testing.T) {
 	open(fetchOf(12345, 1), kerr.FetchSessionIDNotFound)
 
 	added := fetchOf(id, 2, 7)
-	forgotten := kmsg.NewFetchRequestForgottenTopic()
-	forgotten.Topic, forgotten.Partitions = "t", []int32{0, 1}
+	forgotten := kmsg.FetchRequestForgottenTopic{Topic: "t", Partitions: []int32{0, 1}}
 	added.ForgottenTopics = append(added.ForgottenTopics, forgotten)
 	if got := numbers(open(added, nil)); len(got) != 1 || got[0] != 7 {
 		t.Fatalf("session holds %v", got)

@@ -33,8 +33,7 @@ func (m *Manager) StopReplica(request *kmsg.StopReplicaRequest) *kmsg.StopReplic
 		if change := m.roleChanges.of(topic); change != nil && remove && err == nil {
 			notifications = append(notifications, func() { change(number, max(epoch, cluster.NoLeaderEpoch), false) })
 		}
-		entry := kmsg.NewStopReplicaResponsePartition()
-		entry.Topic, entry.Partition, entry.ErrorCode = topic, number, refusal.Code(err)
+		entry := kmsg.StopReplicaResponsePartition{Topic: topic, Partition: number, ErrorCode: refusal.Code(err)}
 		response.Partitions = append(response.Partitions, entry)
 	}
 	for i := range request.Topics {

@@ -32,8 +32,7 @@ func TestThrottledConnectionIsMuted(t *testing.T) {
 		began := time.Now()
 		heartbeat := client.start(heartbeat(4))
 		synctest.Wait()
-		leave := kmsg.NewPtrLeaveGroupRequest()
-		leave.Version = 4
+		leave := &kmsg.LeaveGroupRequest{Version: 4}
 		(<-answer)() // while the connection waits for the next request
 		response := (<-heartbeat).(*kmsg.HeartbeatResponse)
 		if waited := time.Since(began); response.ThrottleMillis != 3000 || waited != 0 {

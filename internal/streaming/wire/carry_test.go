@@ -8,8 +8,7 @@ import (
 )
 
 func heartbeat(version int16) *kmsg.HeartbeatRequest {
-	request := kmsg.NewPtrHeartbeatRequest()
-	request.Version, request.Group = version, "g"
+	request := &kmsg.HeartbeatRequest{Version: version, Group: "g"}
 	return request
 }
 

@@ -216,8 +216,7 @@ func produceRequest(size int) *kmsg.ProduceRequest {
 	request := kmsg.NewPtrProduceRequest()
 	request.SetVersion(9)
 	request.Acks = 1
-	partition := kmsg.NewProduceRequestTopicPartition()
-	partition.Records = make([]byte, size)
+	partition := kmsg.ProduceRequestTopicPartition{Records: make([]byte, size)}
 	request.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{partition}}}
 	return request
 }

@@ -137,8 +137,7 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 		"a tag's bytes": {[]byte{0, 1, 1, 1, 1, 7, 3, 0, 0}, "malformed at byte 7 of the body, 2 bytes before its end: 3 bytes are announced for tag 7"},
 		"a long varint": {[]byte{0x80, 0x80, 0x80, 0x80, 0x10, 0}, "malformed at byte 0 of the body, 6 bytes before its end: no varint of 32 bits"},
 	} {
-		request := kmsg.NewPtrMetadataRequest()
-		request.SetVersion(9)
+		request := &kmsg.MetadataRequest{Version: 9}
 		err := readBody(request, c.body)
 		if err == nil || err.Error() != c.want {
 			t.Errorf("%s: %v", name, err)
@@ -322,11 +321,8 @@ func benchmarkRequest(b *testing.B, request kmsg.Request) {
 func BenchmarkReadProduce(b *testing.B) {
 	request := kmsg.NewPtrProduceRequest()
 	request.SetVersion(9)
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic = "orders"
-	partition := kmsg.NewProduceRequestTopicPartition()
-	partition.Records = make([]byte, 1000)
-	topic.Partitions = append(topic.Partitions, partition)
+	topic := kmsg.ProduceRequestTopic{Topic: "orders"}
+	topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Records: make([]byte, 1000)})
 	request.Topics = append(request.Topics, topic)
 	benchmarkRequest(b, request)
 }
@@ -334,8 +330,7 @@ func BenchmarkReadProduce(b *testing.B) {
 func BenchmarkReadFetch(b *testing.B) {
 	request := kmsg.NewPtrFetchRequest()
 	request.SetVersion(12)
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic = "orders"
+	topic := kmsg.FetchRequestTopic{Topic: "orders"}
 	for i := range int32(100) {
 		partition := kmsg.NewFetchRequestTopicPartition()
 		partition.Partition = i

@@ -47,11 +47,8 @@ func dial(t *testing.T, addr string) *Client {
 }
 
 func metadataRequest(topic string) *kmsg.MetadataRequest {
-	request := kmsg.NewPtrMetadataRequest()
-	request.SetVersion(12)
-	name := kmsg.NewMetadataRequestTopic()
-	name.Topic = kmsg.StringPtr(topic)
-	request.Topics = append(request.Topics, name)
+	request := &kmsg.MetadataRequest{Version: 12}
+	request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr(topic)})
 	return request
 }
 
@@ -327,10 +324,7 @@ func TestIdleConnectionIsClosed(t *testing.T) {
 
 // StopReplica version 4 as Kafka writes it (StopReplicaRequest.json), not as kmsg does.
 func TestStopReplicaVersion4(t *testing.T) {
-	request := kmsg.NewPtrStopReplicaRequest()
-	request.SetVersion(4)
-	request.ControllerID, request.ControllerEpoch, request.BrokerEpoch = 1, 2, 3
-	request.IsKRaftController = true
+	request := &kmsg.StopReplicaRequest{Version: 4, ControllerID: 1, ControllerEpoch: 2, BrokerEpoch: 3, IsKRaftController: true}
 	body := appendBody(nil, request)
 	want := []byte{0, 0, 0, 1, 1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3, 1, 0}
 	if !bytes.Equal(body, want) {

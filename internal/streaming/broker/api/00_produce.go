@@ -226,8 +226,7 @@ func (p *produce) answer(results []replication.AppendResult) {
 		}
 	}
 	for _, leader := range leaders.brokers {
-		endpoint := kmsg.NewProduceResponseBroker()
-		endpoint.NodeID, endpoint.Host, endpoint.Port, endpoint.Rack = int32(leader.id), leader.host, leader.port, rackOrNil(leader.rack)
+		endpoint := kmsg.ProduceResponseBroker{NodeID: int32(leader.id), Host: leader.host, Port: leader.port, Rack: rackOrNil(leader.rack)}
 		response.Brokers = append(response.Brokers, endpoint)
 	}
 	p.request.Reply(response)

@@ -75,8 +75,7 @@ func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []r
 	response := respond[*kmsg.ListOffsetsResponse](request)
 	at := 0
 	for i := range body.Topics {
-		topic := kmsg.NewListOffsetsResponseTopic()
-		topic.Topic = body.Topics[i].Topic
+		topic := kmsg.ListOffsetsResponseTopic{Topic: body.Topics[i].Topic}
 		for _, asked := range body.Topics[i].Partitions {
 			result := results[at]
 			switch {
@@ -96,9 +95,7 @@ func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []r
 func (h *partitionHandlers) listedOffset(
 	version int16, asked kmsg.ListOffsetsRequestTopicPartition, result replication.ListOffsetsResult,
 ) kmsg.ListOffsetsResponseTopicPartition {
-	answer := kmsg.NewListOffsetsResponseTopicPartition()
-	answer.Partition = asked.Partition
-	answer.Timestamp, answer.Offset, answer.LeaderEpoch = -1, -1, -1
+	answer := kmsg.ListOffsetsResponseTopicPartition{Partition: asked.Partition, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 	if result.Tail != nil {
 		answer.UnknownTags.Set(cluster.LogTailTag, result.Tail.Encode())
 	}

@@ -45,8 +45,7 @@ func refuseRoles(request *wire.Request, err error) {
 // (LeaderAndIsrRequest.getErrorResponse).
 func repeatError(body *kmsg.LeaderAndISRRequest, response *kmsg.LeaderAndISRResponse) {
 	refused := func(topic string, number int32) kmsg.LeaderAndISRResponseTopicPartition {
-		answer := kmsg.NewLeaderAndISRResponseTopicPartition()
-		answer.Topic, answer.Partition, answer.ErrorCode = topic, number, response.ErrorCode
+		answer := kmsg.LeaderAndISRResponseTopicPartition{Topic: topic, Partition: number, ErrorCode: response.ErrorCode}
 		return answer
 	}
 	for i := range body.PartitionStates {
@@ -54,8 +53,7 @@ func repeatError(body *kmsg.LeaderAndISRRequest, response *kmsg.LeaderAndISRResp
 	}
 	for i := range body.TopicStates {
 		topic := &body.TopicStates[i]
-		answer := kmsg.NewLeaderAndISRResponseTopic()
-		answer.TopicID = topic.TopicID
+		answer := kmsg.LeaderAndISRResponseTopic{TopicID: topic.TopicID}
 		for j := range topic.PartitionStates {
 			if body.Version < 5 {
 				response.Partitions = append(response.Partitions, refused(topic.Topic, topic.PartitionStates[j].Partition))

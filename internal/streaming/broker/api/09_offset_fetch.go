@@ -55,9 +55,7 @@ func (h *groupHandlers) fetchOffsets(request *wire.Request) {
 	}
 	for i := range offsets {
 		if last := len(response.Topics) - 1; last < 0 || response.Topics[last].Topic != offsets[i].TP.Topic {
-			topic := kmsg.NewOffsetFetchResponseTopic()
-			topic.Topic = offsets[i].TP.Topic
-			response.Topics = append(response.Topics, topic)
+			response.Topics = append(response.Topics, kmsg.OffsetFetchResponseTopic{Topic: offsets[i].TP.Topic})
 		}
 		topic := &response.Topics[len(response.Topics)-1]
 		partition := kmsg.NewOffsetFetchResponseTopicPartition()
@@ -114,8 +112,7 @@ func (h *groupHandlers) fetchGroupOffsets(request *wire.Request, asked *kmsg.Off
 			partitions = append(partitions, cluster.TopicPartition{Topic: topic.Topic, Partition: partition})
 		}
 	}
-	answer := kmsg.NewOffsetFetchResponseGroup()
-	answer.Group = asked.Group
+	answer := kmsg.OffsetFetchResponseGroup{Group: asked.Group}
 	offsets, err := h.readOffsets(request, asked.Group, group.Fetcher{MemberID: asked.MemberID, Epoch: asked.MemberEpoch}, partitions, asked.Topics == nil)
 	if err != nil {
 		answer.ErrorCode = refusal.Code(err)
@@ -123,9 +120,7 @@ func (h *groupHandlers) fetchGroupOffsets(request *wire.Request, asked *kmsg.Off
 	}
 	for i := range offsets {
 		if last := len(answer.Topics) - 1; last < 0 || answer.Topics[last].Topic != offsets[i].TP.Topic {
-			topic := kmsg.NewOffsetFetchResponseGroupTopic()
-			topic.Topic = offsets[i].TP.Topic
-			answer.Topics = append(answer.Topics, topic)
+			answer.Topics = append(answer.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: offsets[i].TP.Topic})
 		}
 		topic := &answer.Topics[len(answer.Topics)-1]
 		partition := kmsg.NewOffsetFetchResponseGroupTopicPartition()

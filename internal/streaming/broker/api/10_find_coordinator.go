@@ -131,8 +131,7 @@ func (h *clusterHandlers) coordinatorAt(request *wire.Request, key string, id cl
 }
 
 func coordinatorError(key string, code *kerr.Error, message string) kmsg.FindCoordinatorResponseCoordinator {
-	answer := kmsg.NewFindCoordinatorResponseCoordinator()
-	answer.Key, answer.NodeID, answer.Port, answer.ErrorCode = key, -1, -1, code.Code
+	answer := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: code.Code}
 	if message == "" {
 		message = code.Description
 	}

@@ -54,8 +54,7 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 		}
 	}
 	for _, api := range h.served {
-		key := kmsg.NewApiVersionsResponseApiKey()
-		key.ApiKey, key.MinVersion, key.MaxVersion = api.key, api.min, api.max
+		key := kmsg.ApiVersionsResponseApiKey{ApiKey: api.key, MinVersion: api.min, MaxVersion: api.max}
 		if newest, differs := kafka39Versions[api.key]; differs && h.config.HideKafka4 {
 			key.MaxVersion = newest
 		}

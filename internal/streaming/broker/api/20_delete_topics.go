@@ -48,8 +48,7 @@ func (h *topicAdmin) parseDeletions(request *wire.Request, body *kmsg.DeleteTopi
 		return topic.Topic != nil && topic.TopicID != [16]byte{}
 	})
 	for i := range asked {
-		answer := kmsg.NewDeleteTopicsResponseTopic()
-		answer.Topic, answer.TopicID = asked[i].Topic, asked[i].TopicID
+		answer := kmsg.DeleteTopicsResponseTopic{Topic: asked[i].Topic, TopicID: asked[i].TopicID}
 		names[i], answer.ErrorCode = resolveDeletion(image, &asked[i])
 		switch {
 		case !h.controller.Active(): // checked before the topics

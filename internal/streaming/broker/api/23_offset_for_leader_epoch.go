@@ -38,8 +38,7 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 	response := respond[*kmsg.OffsetForLeaderEpochResponse](request)
 	follower := h.may(request, access.ClusterAction, access.Cluster) == nil
 	for i := range body.Topics {
-		topic := kmsg.NewOffsetForLeaderEpochResponseTopic()
-		topic.Topic = body.Topics[i].Topic
+		topic := kmsg.OffsetForLeaderEpochResponseTopic{Topic: body.Topics[i].Topic}
 		var denied error
 		if !follower {
 			denied = h.may(request, access.Describe, access.Topic(topic.Topic))

@@ -103,8 +103,7 @@ func replyMarkers(request *wire.Request, errs [][]*kerr.Error) {
 	body := request.Body.(*kmsg.WriteTxnMarkersRequest)
 	response := respond[*kmsg.WriteTxnMarkersResponse](request)
 	for i, m := range body.Markers {
-		marker := kmsg.NewWriteTxnMarkersResponseMarker()
-		marker.ProducerID = m.ProducerID
+		marker := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
 		for _, topic := range m.Topics {
 			answer := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: topic.Topic}
 			for _, partition := range topic.Partitions {

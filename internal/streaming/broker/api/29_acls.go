@@ -230,8 +230,7 @@ func (h *aclHandlers) remove(f *kmsg.DeleteACLsRequestFilter) kmsg.DeleteACLsRes
 func refuseCreateACLs(request *wire.Request, err error) {
 	response := respond[*kmsg.CreateACLsResponse](request)
 	for range request.Body.(*kmsg.CreateACLsRequest).Creations {
-		result := kmsg.NewCreateACLsResponseResult()
-		result.ErrorCode, result.ErrorMessage = refusal.Code(err), refusal.Message(err)
+		result := kmsg.CreateACLsResponseResult{ErrorCode: refusal.Code(err), ErrorMessage: refusal.Message(err)}
 		response.Results = append(response.Results, result)
 	}
 	request.Reply(response)
@@ -240,8 +239,7 @@ func refuseCreateACLs(request *wire.Request, err error) {
 func refuseDeleteACLs(request *wire.Request, err error) {
 	response := respond[*kmsg.DeleteACLsResponse](request)
 	for range request.Body.(*kmsg.DeleteACLsRequest).Filters {
-		result := kmsg.NewDeleteACLsResponseResult()
-		result.ErrorCode, result.ErrorMessage = refusal.Code(err), refusal.Message(err)
+		result := kmsg.DeleteACLsResponseResult{ErrorCode: refusal.Code(err), ErrorMessage: refusal.Message(err)}
 		response.Results = append(response.Results, result)
 	}
 	request.Reply(response)

@@ -46,8 +46,7 @@ func (h *configHandlers) handleDescribeConfigs(request *wire.Request) {
 		}
 		for i := range body.Resources {
 			asked := &body.Resources[i]
-			answer := kmsg.NewDescribeConfigsResponseResource()
-			answer.ResourceType, answer.ResourceName = asked.ResourceType, asked.ResourceName
+			answer := kmsg.DescribeConfigsResponseResource{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName}
 			var entries []config.Entry
 			err := refused
 			if err == nil {

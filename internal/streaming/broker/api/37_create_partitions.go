@@ -49,8 +49,7 @@ func (h *topicAdmin) handleCreatePartitions(request *wire.Request) {
 			if err == nil && !body.ValidateOnly {
 				grown[asked.Topic] = asked.Count
 			}
-			answer := kmsg.NewCreatePartitionsResponseTopic()
-			answer.Topic, answer.ErrorCode, answer.ErrorMessage = asked.Topic, h.code(err), message
+			answer := kmsg.CreatePartitionsResponseTopic{Topic: asked.Topic, ErrorCode: h.code(err), ErrorMessage: message}
 			response.Topics = append(response.Topics, answer)
 		}
 		h.awaitPartitions(timeout, grown, response)

@@ -80,8 +80,7 @@ func refuseElections(body *kmsg.ElectLeadersRequest, response *kmsg.ElectLeaders
 	for _, asked := range body.Topics {
 		topic := kmsg.ElectLeadersResponseTopic{Topic: asked.Topic}
 		for _, number := range asked.Partitions {
-			result := kmsg.NewElectLeadersResponseTopicPartition()
-			result.Partition, result.ErrorCode = number, response.ErrorCode
+			result := kmsg.ElectLeadersResponseTopicPartition{Partition: number, ErrorCode: response.ErrorCode}
 			topic.Partitions = append(topic.Partitions, result)
 		}
 		response.Topics = append(response.Topics, topic)

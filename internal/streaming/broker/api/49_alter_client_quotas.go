@@ -35,8 +35,7 @@ func refuseAlterQuotas(request *wire.Request, err error) {
 }
 
 func alteredQuota(entity quota.Names, err error) kmsg.AlterClientQuotasResponseEntry {
-	answer := kmsg.NewAlterClientQuotasResponseEntry()
-	answer.ErrorCode, answer.ErrorMessage = refusal.Code(err), refusal.Message(err)
+	answer := kmsg.AlterClientQuotasResponseEntry{ErrorCode: refusal.Code(err), ErrorMessage: refusal.Message(err)}
 	for kind, name := range entity {
 		answer.Entity = append(answer.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: kind, Name: name})
 	}

@@ -83,8 +83,7 @@ func (h *userHandlers) handleDescribeUsers(request *wire.Request) {
 }
 
 func userWithError(name string, err error) kmsg.DescribeUserSCRAMCredentialsResponseResult {
-	result := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
-	result.User, result.ErrorCode, result.ErrorMessage = name, refusal.Code(err), refusal.Message(err)
+	result := kmsg.DescribeUserSCRAMCredentialsResponseResult{User: name, ErrorCode: refusal.Code(err), ErrorMessage: refusal.Message(err)}
 	return result
 }
 
@@ -99,8 +98,7 @@ func (h *userHandlers) describe(ctx context.Context, name string) (result kmsg.D
 	for number := int8(1); err == nil && number <= int8(len(mechanisms)); number++ {
 		if value, found := config[mechanisms[number]]; found {
 			keys, _ := authentication.DecodeKeys(value)
-			info := kmsg.NewDescribeUserSCRAMCredentialsResponseResultCredentialInfo()
-			info.Mechanism, info.Iterations = number, int32(keys.Iters)
+			info := kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: number, Iterations: int32(keys.Iters)}
 			result.CredentialInfos = append(result.CredentialInfos, info)
 		}
 	}
@@ -118,8 +116,7 @@ func refuseAlterUsers(request *wire.Request, err error) {
 	body := request.Body.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	response := respond[*kmsg.AlterUserSCRAMCredentialsResponse](request)
 	for _, name := range usersOf(body) {
-		result := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
-		result.User, result.ErrorCode, result.ErrorMessage = name, refusal.Code(err), nil
+		result := kmsg.AlterUserSCRAMCredentialsResponseResult{User: name, ErrorCode: refusal.Code(err)}
 		response.Results = append(response.Results, result)
 	}
 	request.Reply(response)
@@ -151,8 +148,7 @@ func (h *userHandlers) handleAlterUsers(request *wire.Request) {
 	response := respond[*kmsg.AlterUserSCRAMCredentialsResponse](request)
 	go func() {
 		for _, name := range usersOf(body) {
-			result := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
-			result.User, result.ErrorMessage = name, new(string)
+			result := kmsg.AlterUserSCRAMCredentialsResponseResult{User: name, ErrorMessage: new(string)}
 			if err := h.alter(name, body); err != nil {
 				result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
 			}

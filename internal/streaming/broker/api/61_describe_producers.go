@@ -33,8 +33,7 @@ func (h *partitionHandlers) handleDescribeProducers(request *wire.Request) {
 		})
 	}
 	for i := range body.Topics {
-		topic := kmsg.NewDescribeProducersResponseTopic()
-		topic.Topic = body.Topics[i].Topic
+		topic := kmsg.DescribeProducersResponseTopic{Topic: body.Topics[i].Topic}
 		for _, number := range body.Topics[i].Partitions {
 			topic.Partitions = append(topic.Partitions, h.describeProducers(request, image, cluster.TopicPartition{Topic: topic.Topic, Partition: number}))
 		}
@@ -46,8 +45,7 @@ func (h *partitionHandlers) handleDescribeProducers(request *wire.Request) {
 func (h *partitionHandlers) describeProducers(
 	request *wire.Request, image *metadata.Image, tp cluster.TopicPartition,
 ) kmsg.DescribeProducersResponseTopicPartition {
-	answer := kmsg.NewDescribeProducersResponseTopicPartition()
-	answer.Partition = tp.Partition
+	answer := kmsg.DescribeProducersResponseTopicPartition{Partition: tp.Partition}
 	var refused error
 	log := h.logs.Get(tp)
 	denied := h.may(request, access.Read, access.Topic(tp.Topic))

@@ -26,8 +26,7 @@ func (h *transactionHandlers) handleDescribeTransactions(request *wire.Request) 
 }
 
 func (h *transactionHandlers) describeTransaction(request *wire.Request, id string) kmsg.DescribeTransactionsResponseTransactionState {
-	answer := kmsg.NewDescribeTransactionsResponseTransactionState()
-	answer.TransactionalID = id
+	answer := kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id}
 	if err := h.may(request, access.Describe, access.TransactionalID(id)); err != nil {
 		answer.ErrorCode = refusal.Code(err)
 		return answer

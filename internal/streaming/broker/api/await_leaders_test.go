@@ -54,8 +54,7 @@ func TestMetadataWaitsForTheNextLeader(t *testing.T) {
 	}
 	told := make(chan cluster.BrokerID, 1)
 	ask := func() {
-		request := kmsg.NewPtrMetadataRequest()
-		request.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(topic)}}
+		request := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(topic)}}}
 		check.await(request, func() {
 			state, _ := check.metadata.Image().Partition(cluster.TopicPartition{Topic: topic})
 			told <- state.Leader

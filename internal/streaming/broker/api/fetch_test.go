@@ -94,8 +94,7 @@ func TestFetchEncodingAgainstKmsg(t *testing.T) {
 		if version > 0 {
 			raw = append(make([]byte, 4), raw...) // package wire adds the throttle time
 		}
-		response := kmsg.NewPtrFetchResponse()
-		response.SetVersion(version)
+		response := &kmsg.FetchResponse{Version: version}
 		if err := response.ReadFrom(raw); err != nil {
 			t.Fatalf("version %d: %v", version, err)
 		}
@@ -128,10 +127,8 @@ func TestFetchEncodingAgainstKmsg(t *testing.T) {
 func oneBroker(id int32) *kmsg.UpdateMetadataRequest {
 	request := kmsg.NewPtrUpdateMetadataRequest()
 	request.SetVersion(8)
-	broker := kmsg.NewUpdateMetadataRequestLiveBroker()
-	broker.ID = id
-	endpoint := kmsg.NewUpdateMetadataRequestLiveBrokerEndpoint()
-	endpoint.Host, endpoint.Port, endpoint.ListenerName = "host", 9092, "PLAINTEXT"
+	broker := kmsg.UpdateMetadataRequestLiveBroker{ID: id}
+	endpoint := kmsg.UpdateMetadataRequestLiveBrokerEndpoint{Host: "host", Port: 9092, ListenerName: "PLAINTEXT"}
 	broker.Endpoints = append(broker.Endpoints, endpoint)
 	request.LiveBrokers = append(request.LiveBrokers, broker)
 	return request

@@ -67,14 +67,12 @@ func TestSessionsEnd(t *testing.T) {
 		}
 		handshake := func(mechanism string) error {
 			t.Helper()
-			request := kmsg.NewPtrSASLHandshakeRequest()
-			request.Version, request.Mechanism = 1, mechanism
+			request := &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: mechanism}
 			return kerr.ErrorForCode(do(request).(*kmsg.SASLHandshakeResponse).ErrorCode)
 		}
 		logIn := func(token string) *kmsg.SASLAuthenticateResponse {
 			t.Helper()
-			request := kmsg.NewPtrSASLAuthenticateRequest()
-			request.Version, request.SASLAuthBytes = 2, []byte(token)
+			request := &kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte(token)}
 			return do(request).(*kmsg.SASLAuthenticateResponse)
 		}
 

@@ -53,8 +53,7 @@ func (l *Markers) WriteMarkers(ctx context.Context, leader cluster.BrokerID, mar
 }
 
 func markersRequest(markers []txn.Marker) *kmsg.WriteTxnMarkersRequest {
-	request := kmsg.NewPtrWriteTxnMarkersRequest()
-	request.SetVersion(1)
+	request := &kmsg.WriteTxnMarkersRequest{Version: 1}
 	for _, m := range markers {
 		marker := kmsg.NewWriteTxnMarkersRequestMarker()
 		marker.ProducerID, marker.ProducerEpoch, marker.Committed = m.Producer.ID, m.Producer.Epoch, m.Commit

@@ -64,8 +64,7 @@ const BatchedAddPartitions = 4
 func (v *Verifier) ask(coordinator cluster.BrokerID, id string, p lifecycle.Producer, partitions []cluster.TopicPartition, add bool) ([]*kerr.Error, error) {
 	ctx, cancel := v.whileLeading(context.Background(), coordinator, []cluster.TopicPartition{{Topic: txn.Topic, Partition: v.Transactions.PartitionOf(id)}})
 	defer cancel()
-	asked := kmsg.NewAddPartitionsToTxnRequestTransaction()
-	asked.TransactionalID, asked.ProducerID, asked.ProducerEpoch, asked.VerifyOnly = id, p.ID, p.Epoch, !add
+	asked := kmsg.AddPartitionsToTxnRequestTransaction{TransactionalID: id, ProducerID: p.ID, ProducerEpoch: p.Epoch, VerifyOnly: !add}
 	for _, tp := range partitions {
 		asked.Topics = append(asked.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: tp.Topic, Partitions: []int32{tp.Partition}})
 	}
