@@ -3,11 +3,10 @@ package ensemble
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
-	"sort"
 	"time"
 
 	"understudy/internal/coordination/ensemble/roster"
@@ -215,9 +214,7 @@ func (c *Config) initTimeout() time.Duration { return time.Duration(c.InitLimit)
 func (c *Config) reportInterval() time.Duration { return min(c.TickTime/2, reportIntervalMax) }
 
 func (c *Config) complete() error {
-	if c.ID == 0 {
-		c.ID = 1
-	}
+	setDefault(&c.ID, 1)
 	if c.Dir == "" {
 		return errors.New("ensemble: no data directory given")
 	}
@@ -250,7 +247,7 @@ func (c *Config) complete() error {
 		c.wall = func(now time.Time) time.Time { return now }
 	}
 	if c.Logger == nil {
-		c.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
+		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return nil
 }
@@ -293,10 +290,5 @@ func (c *Config) Identity() wal.Identity {
 }
 
 func memberIDs(peers map[znode.MemberID]string) []znode.MemberID {
-	ids := make([]znode.MemberID, 0, len(peers))
-	for id := range peers {
-		ids = append(ids, id)
-	}
-	sort.Slice(ids, func(i, j int) bool { return ids[i] < ids[j] })
-	return ids
+	return slices.Sorted(maps.Keys(peers))
 }

@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -131,9 +132,7 @@ func (s *sessions) collect() map[sessionID]time.Duration {
 	for i := range s.touches {
 		shard := &s.touches[i]
 		shard.Lock()
-		for id, at := range shard.seen {
-			all[id] = at
-		}
+		maps.Copy(all, shard.seen)
 		clear(shard.seen)
 		shard.Unlock()
 	}

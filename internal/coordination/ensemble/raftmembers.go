@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"maps"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -51,17 +52,11 @@ func (c *consensus) switchRaft(r *roster.Roster) {
 
 func (c *consensus) raftMembers() *pb.ConfState {
 	config := c.node.Status().Config
-	state := &pb.ConfState{}
-	for id := range config.Voters[0] {
-		state.Voters = append(state.Voters, id)
+	return &pb.ConfState{
+		Voters:         slices.Collect(maps.Keys(config.Voters[0])),
+		VotersOutgoing: slices.Collect(maps.Keys(config.Voters[1])),
+		Learners:       slices.Collect(maps.Keys(config.Learners)),
 	}
-	for id := range config.Voters[1] {
-		state.VotersOutgoing = append(state.VotersOutgoing, id)
-	}
-	for id := range config.Learners {
-		state.Learners = append(state.Learners, id)
-	}
-	return state
 }
 
 func sameIDs(a, b []uint64) bool {

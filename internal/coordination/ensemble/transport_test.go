@@ -144,8 +144,7 @@ func TestGarbageClosesTheConnection(t *testing.T) {
 			}
 			_ = conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 			_, err = io.Copy(io.Discard, conn)
-			var timeout net.Error
-			if errors.As(err, &timeout) && timeout.Timeout() {
+			if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
 				t.Error("the connection stays open")
 			}
 		})

@@ -17,8 +17,7 @@ func OpenCopy(fsys vfs.FS, dir string) (*Log, error) {
 	l := newCopy(fsys, dir)
 	if err := l.readCopy(); err != nil {
 		_ = l.Abandon()
-		var corrupt *CorruptionError
-		if errors.As(err, &corrupt) {
+		if corrupt, ok := errors.AsType[*CorruptionError](err); ok {
 			err = fmt.Errorf("wal: the copy %s is damaged or not complete (%s: %s); stop the server that it comes from, and "+
 				"copy the whole directory again, for example with cp -rL", dir, corrupt.File, corrupt.Cause)
 		}

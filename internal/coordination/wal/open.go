@@ -353,8 +353,7 @@ func (l *Log) replaySegment(s *segment, data []byte, first bool) (valid int, err
 		size, err := parseFrame(data[at:], l.sequence, func(offset int, r record) error {
 			return l.replayLocked(r, s.number, int64(at+offset))
 		})
-		var refused *refusedError
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[*refusedError](err); ok {
 			return 0, &CorruptionError{File: s.path, Offset: int64(at + refused.at), Cause: refused.Error()}
 		}
 		if size == 0 {

@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -223,7 +222,7 @@ func (s *snapshots) listSnapshots() ([]uint64, error) {
 			indexes = append(indexes, index)
 		}
 	}
-	sort.Slice(indexes, func(i, j int) bool { return indexes[i] < indexes[j] })
+	slices.Sort(indexes)
 	return indexes, nil
 }
 

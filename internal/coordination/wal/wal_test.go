@@ -191,8 +191,7 @@ func TestBitFlip(t *testing.T) {
 			if err == nil {
 				t.Fatalf("%s: a flipped bit at %d of %d went unnoticed: %s", path, at, len(data), content(t, l))
 			}
-			var corrupt *CorruptionError
-			if errors.As(err, &corrupt) && (corrupt.File != path || corrupt.Offset > int64(at)) {
+			if corrupt, ok := errors.AsType[*CorruptionError](err); ok && (corrupt.File != path || corrupt.Offset > int64(at)) {
 				t.Fatalf("%s at %d: reported as %v", path, at, err)
 			}
 		}

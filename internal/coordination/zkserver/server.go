@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"runtime"
@@ -225,20 +226,14 @@ func (c *Config) complete() error {
 	if c.MinSessionTimeout > c.MaxSessionTimeout {
 		return fmt.Errorf("zkserver: minSessionTimeout %v is more than maxSessionTimeout %v", c.MinSessionTimeout, c.MaxSessionTimeout)
 	}
-	if c.MaxClientConnections == 0 {
-		c.MaxClientConnections = defaultMaxClientConnections
-	}
+	c.MaxClientConnections = cmp.Or(c.MaxClientConnections, defaultMaxClientConnections)
 	if c.MaxFrameBytes <= 0 {
 		c.MaxFrameBytes = jute.DefaultMaxBuffer
 	}
-	if c.DataLogDir == "" {
-		c.DataLogDir = c.DataDir
-	}
-	if c.Version == "" {
-		c.Version = DefaultVersion
-	}
+	c.DataLogDir = cmp.Or(c.DataLogDir, c.DataDir)
+	c.Version = cmp.Or(c.Version, DefaultVersion)
 	if c.Logger == nil {
-		c.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
+		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return nil
 }
@@ -415,12 +410,7 @@ func (s *Server) closeAll(why string, which func(*conn) bool) {
 func (s *Server) connections() []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	list := make([]*conn, 0, len(s.mu.conns))
-	for c := range s.mu.conns {
-		list = append(list, c)
-	}
-	slices.SortFunc(list, func(a, b *conn) int { return cmp.Compare(a.number, b.number) })
-	return list
+	return slices.SortedFunc(maps.Keys(s.mu.conns), func(a, b *conn) int { return cmp.Compare(a.number, b.number) })
 }
 
 // bySession is the connection of a session to this server, or nil.

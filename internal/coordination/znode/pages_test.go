@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc64"
+	"maps"
 	"math/rand"
 	"testing"
 )
@@ -79,10 +80,7 @@ func TestPageStoreMatchesMap(t *testing.T) {
 			ids[at] = ids[len(ids)-1]
 			ids = ids[:len(ids)-1]
 		case n == 98 && len(open) < 3:
-			want := map[nodeID][]byte{}
-			for id, r := range model {
-				want[id] = r
-			}
+			want := maps.Clone(model)
 			pages, mark := store.freeze()
 			open = append(open, frozen{pages, mark, want})
 		case len(open) > 0:

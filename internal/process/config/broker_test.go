@@ -198,8 +198,7 @@ func TestSectionForZooKeeper(t *testing.T) {
 }
 
 func textOf(err error) string {
-	var problems Problems
-	if errors.As(err, &problems) {
+	if problems, ok := errors.AsType[Problems](err); ok {
 		return problems[0].String()
 	}
 	if err != nil {

@@ -83,9 +83,7 @@ func (b BrokerLayers) Running() Running {
 // that no part of the broker applies.
 func (b BrokerLayers) merged() map[string]string {
 	values := map[string]string{}
-	for name, value := range b.Static {
-		values[name] = value
-	}
+	maps.Copy(values, b.Static)
 	for i, layer := range []map[string]string{b.DynamicDefault, b.Dynamic} {
 		for name, value := range layer {
 			if k := brokerKeys.byName[name]; k != nil && k.applied() && k.isValid(value) && (i == 1 || k.dynamic != inOneBroker) {

@@ -21,7 +21,7 @@ func (s *settings) securityProtocols() map[string]string {
 			s.problems.add("listener.security.protocol.map", item, "not of the form NAME:PROTOCOL", "write NAME:PLAINTEXT")
 			continue
 		}
-		if !contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
+		if !slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
 			s.problems.add("listener.security.protocol.map", item, "no security protocol "+strconv.Quote(protocol),
 				"write PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL after "+name+":")
 			continue
@@ -195,10 +195,5 @@ func (s *settings) interBroker(b *Broker, protocols map[string]string) {
 }
 
 func hasListener(endpoints []cluster.Endpoint, name string) bool {
-	for _, endpoint := range endpoints {
-		if endpoint.Listener == name {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(endpoints, func(e cluster.Endpoint) bool { return e.Listener == name })
 }

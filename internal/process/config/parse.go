@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -137,20 +138,11 @@ func (b *bounds) refuses(typ Type, text string) string {
 		items = list(text)
 	}
 	for _, item := range items {
-		if !contains(b.allowed, item) {
+		if !slices.Contains(b.allowed, item) {
 			return fmt.Sprintf("%q is not known", item)
 		}
 	}
 	return ""
-}
-
-func contains(words []string, word string) bool {
-	for _, w := range words {
-		if w == word {
-			return true
-		}
-	}
-	return false
 }
 
 // parseNumber checks a value's type. It returns 0 as the value of types that are not numbers.

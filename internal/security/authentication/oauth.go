@@ -173,8 +173,7 @@ var errToken = errors.New(`{"status":"invalid_token"}`)
 
 // withoutAnswer returns an error that does not quote the answer of the authorization server.
 func withoutAnswer(err error) error {
-	var refused *oauth2.RetrieveError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		return fmt.Errorf("the status is %s, and the error %q", refused.Response.Status, refused.ErrorCode)
 	}
 	return err

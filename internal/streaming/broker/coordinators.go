@@ -93,8 +93,7 @@ func (l internalTopicLog) Append(tp cluster.TopicPartition, batch []byte, guard 
 
 func (l internalTopicLog) Read(tp cluster.TopicPartition, from cluster.Offset, maxBytes int, buffer []byte) ([]byte, cluster.Offset, cluster.Offset, error) {
 	records, next, end, err := l.replicas.ReadLocal(tp, from, maxBytes, buffer)
-	var damage *commitlog.DamageError
-	if errors.As(err, &damage) {
+	if damage, ok := errors.AsType[*commitlog.DamageError](err); ok {
 		err = &host.LostError{Next: damage.Damage.Next, Repairable: l.replicas.Repairable(tp), Err: err}
 	}
 	return records, next, end, err

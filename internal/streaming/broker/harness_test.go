@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -124,9 +125,7 @@ func (c *testCluster) newBroker(id int) *Broker {
 		"offsets.topic.num.partitions":     "3",
 		"group.initial.rebalance.delay.ms": "0",
 	}
-	for key, value := range c.extra {
-		values[key] = value
-	}
+	maps.Copy(values, c.extra)
 	settings, _, err := config.ParseBroker(values, false)
 	if err != nil {
 		c.t.Fatal(err)

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -231,10 +232,7 @@ func liveBrokers(request *kmsg.UpdateMetadataRequest) []cluster.Broker {
 		}
 		for _, endpoint := range live.Endpoints {
 			protocol := protocolName(endpoint.SecurityProtocol)
-			listener := endpoint.ListenerName
-			if listener == "" {
-				listener = protocol
-			}
+			listener := cmp.Or(endpoint.ListenerName, protocol)
 			broker.Endpoints = append(broker.Endpoints, cluster.Endpoint{Listener: listener, Protocol: protocol, Host: endpoint.Host, Port: endpoint.Port})
 		}
 		brokers = append(brokers, broker)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -224,12 +225,7 @@ func addresses(broker *cluster.Broker) string {
 }
 
 func isPrevious(owner jute.SessionID, previous []jute.SessionID) bool {
-	for _, session := range previous {
-		if session != 0 && session == owner {
-			return true
-		}
-	}
-	return false
+	return owner != 0 && slices.Contains(previous, owner)
 }
 
 func (r *Registry) pause(ctx context.Context, d time.Duration) error {

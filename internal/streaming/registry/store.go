@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sort"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -205,7 +204,7 @@ func toResult(reply *zkclient.Result, fenced bool) OpResult {
 	out.Data, out.Children = reply.Data, reply.Children
 	out.Version, out.Czxid, out.Mzxid = reply.Stat.Version, int64(reply.Stat.Czxid), int64(reply.Stat.Mzxid)
 	out.CtimeMs, out.MtimeMs, out.Owner = reply.Stat.Ctime, reply.Stat.Mtime, int64(reply.Stat.EphemeralOwner)
-	sort.Strings(out.Children)
+	slices.Sort(out.Children)
 	return out
 }
 

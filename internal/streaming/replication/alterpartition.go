@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -86,12 +87,7 @@ func (c *alterPartitionChannel) run(ctx context.Context) {
 func (c *alterPartitionChannel) takePending() []*isrChange {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	items := make([]*isrChange, 0, len(c.pending))
-	for _, item := range c.pending {
-		items = append(items, item)
-	}
-	slices.SortFunc(items, func(a, b *isrChange) int { return comparePartitions(a.host.tp, b.host.tp) })
-	return items
+	return slices.SortedFunc(maps.Values(c.pending), func(a, b *isrChange) int { return comparePartitions(a.host.tp, b.host.tp) })
 }
 
 // send makes one attempt with all items.

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -10,10 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"understudy/internal/platform/queue"
 	"understudy/internal/platform/socket"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ErrClientClosed is the error of requests on a client that its owner has closed.
@@ -131,18 +132,12 @@ func NewClient(conn net.Conn, options ClientOptions) *Client {
 	c := &Client{
 		conn:             conn,
 		clientID:         options.ClientID,
-		maxInFlight:      options.MaxInFlight,
-		maxResponseBytes: options.MaxResponseBytes,
+		maxInFlight:      cmp.Or(options.MaxInFlight, defaultMaxInFlight),
+		maxResponseBytes: cmp.Or(options.MaxResponseBytes, defaultMaxResponseBytes),
 		reuseBuffer:      options.ReuseBuffer,
 		poisonBuffer:     options.PoisonBuffer,
 		closed:           make(chan struct{}),
 		wake:             queue.NewSignal(),
-	}
-	if c.maxInFlight == 0 {
-		c.maxInFlight = defaultMaxInFlight
-	}
-	if c.maxResponseBytes == 0 {
-		c.maxResponseBytes = defaultMaxResponseBytes
 	}
 	go c.writeLoop()
 	go c.readLoop()

@@ -199,11 +199,7 @@ func (s *Server) Serve(listener net.Listener, listenerName string) {
 		return
 	}
 	s.mu.listeners = append(s.mu.listeners, listener)
-	s.wait.Add(1)
-	go func() {
-		defer s.wait.Done()
-		s.acceptLoop(listener, listenerName)
-	}()
+	s.wait.Go(func() { s.acceptLoop(listener, listenerName) })
 }
 
 func (s *Server) acceptLoop(listener net.Listener, listenerName string) {

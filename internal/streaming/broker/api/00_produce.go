@@ -258,8 +258,7 @@ func (p *produce) fill(answer *kmsg.ProduceResponseTopicPartition, tp cluster.To
 
 // message returns the text that goes with an error code: what is wrong with a frame, or with records.
 func (p *produce) message(err error) *string {
-	var told *refusal.Refusal
-	if errors.As(err, &told) && errors.Is(err, kerr.CorruptMessage) {
+	if told, ok := errors.AsType[*refusal.Refusal](err); ok && errors.Is(err, kerr.CorruptMessage) {
 		return refusal.Message(told)
 	}
 	if wrong, ok := errors.AsType[*record.Error](err); ok && (wrong.Code == kerr.InvalidRecord || wrong.Code == kerr.InvalidTimestamp) {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 
@@ -132,10 +133,7 @@ func (h *clusterHandlers) coordinatorAt(request *wire.Request, key string, id cl
 
 func coordinatorError(key string, code *kerr.Error, message string) kmsg.FindCoordinatorResponseCoordinator {
 	answer := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: code.Code}
-	if message == "" {
-		message = code.Description
-	}
-	answer.ErrorMessage = &message
+	answer.ErrorMessage = new(cmp.Or(message, code.Description))
 	return answer
 }
 

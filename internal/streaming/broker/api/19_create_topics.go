@@ -286,8 +286,7 @@ func (h *topicAdmin) createdConfigs(overrides map[string]string) []kmsg.CreateTo
 
 // refuseConfig is the refusal of invalid overrides, in Kafka's words where tools look for them.
 func refuseConfig(err error) error {
-	var problems config.Problems
-	if errors.As(err, &problems) && len(problems) > 0 && strings.HasPrefix(problems[0].Reason, "no such topic key") {
+	if problems, ok := errors.AsType[config.Problems](err); ok && len(problems) > 0 && strings.HasPrefix(problems[0].Reason, "no such topic key") {
 		return refusal.New(kerr.InvalidConfig, "Unknown topic config name: %s", problems[0].Key)
 	}
 	return refusal.New(kerr.InvalidConfig, "%s", strings.TrimPrefix(err.Error(), "configuration: "))

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -100,9 +101,7 @@ func (h *topicAdmin) growTopic(
 	if err != nil {
 		return err
 	}
-	for number, replicas := range added {
-		assignment.Partitions[number] = replicas
-	}
+	maps.Copy(assignment.Partitions, added)
 	if err := h.store.CheckTopicSize(&cluster.NewTopic{Name: asked.Topic, Assignment: assignment}); err != nil || body.ValidateOnly {
 		return err
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -76,9 +77,7 @@ func (h *configHandlers) editConfig(asked *kmsg.IncrementalAlterConfigsRequestRe
 		effective = config.DescribeTopic(current, h.layers())
 	}
 	next := map[string]string{}
-	for name, value := range current {
-		next[name] = value
-	}
+	maps.Copy(next, current)
 	for _, entry := range asked.Configs {
 		if err := editKey(next, effective, &entry); err != nil {
 			return nil, err

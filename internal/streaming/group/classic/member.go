@@ -2,6 +2,7 @@ package classic
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -71,9 +72,7 @@ func (m *member) answerJoin(result JoinResult, out *Effects) {
 	if m.join == nil {
 		return
 	}
-	if result.MemberID == "" {
-		result.MemberID = m.id
-	}
+	result.MemberID = cmp.Or(result.MemberID, m.id)
 	out.Reply(m.join.token, result)
 	m.join = nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -316,12 +317,7 @@ func (h *Host[M]) shardOf(id string) (*shard[M], *kerr.Error) {
 func (h *Host[M]) allShards() []*shard[M] {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	shards := make([]*shard[M], 0, len(h.mu.shards))
-	for _, s := range h.mu.shards {
-		shards = append(shards, s)
-	}
-	slices.SortFunc(shards, func(a, b *shard[M]) int { return cmp.Compare(a.tp.Partition, b.tp.Partition) })
-	return shards
+	return slices.SortedFunc(maps.Values(h.mu.shards), func(a, b *shard[M]) int { return cmp.Compare(a.tp.Partition, b.tp.Partition) })
 }
 
 // Loading reports whether any partition is being loaded.

@@ -83,8 +83,7 @@ func (s *shard[M]) readSome(r *reading[M]) (done bool, err error) {
 		return false, kerr.NotCoordinator
 	}
 	data, after, end, err := s.host.config.Log.Read(s.tp, r.next, min(s.host.config.LoadBufferBytes, readMax), r.buffer)
-	var lost *LostError
-	if errors.As(err, &lost) && (!lost.Repairable || s.host.background.Now().Sub(r.begun) >= repairMaxWait) {
+	if lost, ok := errors.AsType[*LostError](err); ok && (!lost.Repairable || s.host.background.Now().Sub(r.begun) >= repairMaxWait) {
 		s.logger().Error(s.host.config.Name+" continues without damaged records that no replica has: what they changed has its earlier state, or none",
 			"offset", r.next, "next", lost.Next, "error", err)
 		r.image.Lost()
