@@ -19,6 +19,7 @@ import (
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
 )
 
@@ -252,11 +253,7 @@ func TestFailedSyncStopsTheMember(t *testing.T) {
 }
 
 func TestStartIsRefused(t *testing.T) {
-	busy, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer busy.Close()
+	busy := porttest.Listen(t)
 	dir := t.TempDir()
 	running, err := Start(context.Background(), Config{Dir: filepath.Join(dir, "taken")})
 	if err != nil {

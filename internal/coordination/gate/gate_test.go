@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+
+	"understudy/internal/platform/port/porttest"
 )
 
 func TestLimits(t *testing.T) {
@@ -19,10 +21,7 @@ func TestLimits(t *testing.T) {
 	} {
 		test.config.Refused, test.config.Logger = refused, slog.New(slog.DiscardHandler)
 		g := New(test.config)
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		listener := porttest.Listen(t)
 		leaves := make(chan func(), 10)
 		ended := make(chan struct{})
 		go func() {
@@ -64,10 +63,7 @@ func TestLimits(t *testing.T) {
 		if g.mu.total != 0 || len(g.mu.perAddress) != 0 {
 			t.Errorf("%d connections are left, of %d addresses", g.mu.total, len(g.mu.perAddress))
 		}
-		late, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		late := porttest.Listen(t)
 		g.Serve(late, nil, nil)
 		if _, err := late.Accept(); err == nil {
 			t.Error("a closed gate serves another listener")
@@ -79,10 +75,7 @@ func TestLimits(t *testing.T) {
 func TestDisplace(t *testing.T) {
 	refusals := make(chan Reason, 1)
 	g := New(Config{Total: 2, Displace: true, Refused: func(_ netip.Addr, reason Reason) { refusals <- reason }, Logger: slog.New(slog.DiscardHandler)})
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := porttest.Listen(t)
 	served, ended := make(chan net.Conn, 10), make(chan struct{})
 	go func() {
 		defer close(ended)

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/security/keystore"
 	"understudy/internal/security/keystore/testkeys"
 )
@@ -34,10 +35,7 @@ func endpoint(t testing.TB, ca *testkeys.Authority) *keystore.Endpoint {
 // secured serves an echo of four bytes over TLS.
 func secured(t *testing.T, config Config, ca *testkeys.Authority, optional bool) (addr string) {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := porttest.Listen(t)
 	config.Logger = slog.New(slog.DiscardHandler)
 	g, ended := New(config), make(chan struct{})
 	go func() {

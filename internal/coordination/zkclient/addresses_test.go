@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"understudy/internal/platform/port/porttest"
 )
 
 func TestConnectNamesItsLastFailure(t *testing.T) {
@@ -30,11 +32,7 @@ func TestConnectNamesItsLastFailure(t *testing.T) {
 // One name represents all members, and any of them may be silent.
 func TestASilentAddressLeavesTimeForTheNext(t *testing.T) {
 	t.Parallel()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
+	listener := porttest.Listen(t)
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
 	ctx, cancel := context.WithTimeout(t.Context(), connectTimeoutMax)
 	defer cancel()

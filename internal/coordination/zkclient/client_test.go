@@ -16,6 +16,7 @@ import (
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkserver"
+	"understudy/internal/platform/port/porttest"
 )
 
 // The tests run against an ensemble member in this process, or, to compare, against any ZooKeeper:
@@ -47,10 +48,7 @@ func startServer(t testing.TB) *server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := porttest.Listen(t)
 	go s.Serve(ln, nil)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)

@@ -13,6 +13,7 @@ import (
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/port/porttest"
 )
 
 // node is one member of an ensemble with its client port.
@@ -34,10 +35,7 @@ func startEnsemble(t *testing.T) []*node {
 	peers := make(map[znode.MemberID]string)
 	listeners := make(map[znode.MemberID]net.Listener)
 	for id := znode.MemberID(1); id <= 3; id++ {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		ln := porttest.Listen(t)
 		peers[id], listeners[id] = ln.Addr().String(), ln
 	}
 	nodes := make([]*node, 0, 3)
@@ -51,10 +49,7 @@ func startEnsemble(t *testing.T) []*node {
 		if n.server, err = New(Config{Member: n.member, MaxClientConnections: -1}); err != nil {
 			t.Fatal(err)
 		}
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		ln := porttest.Listen(t)
 		n.addr = ln.Addr().String()
 		go n.server.Serve(ln, nil)
 		t.Cleanup(func() { _ = n.stop() })

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/jute"
+	"understudy/internal/platform/port/porttest"
 )
 
 // start runs a server on a fake member until the test ends.
@@ -32,10 +33,7 @@ func start(t testing.TB, config Config) (*Server, *fakeMember, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := porttest.Listen(t)
 	go s.Serve(ln, nil)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)

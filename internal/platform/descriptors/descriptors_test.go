@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
 )
 
@@ -44,11 +45,7 @@ func leave(t *testing.T, free uint64) (take func() *os.File) {
 }
 
 func TestConnectionsLeaveRoomForFiles(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
+	listener := porttest.Listen(t)
 	connect := func() error {
 		client, err := net.Dial("tcp", listener.Addr().String())
 		if err != nil {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"understudy/internal/platform/port/porttest"
 )
 
 func TestANameKeepsItsAddressesWhileItsLookupIsSlow(t *testing.T) {
@@ -47,10 +49,7 @@ func TestANameKeepsItsAddressesWhileItsLookupIsSlow(t *testing.T) {
 
 // A refusal is evidence that a process has died.
 func TestDialPassesARefusalOn(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := porttest.Listen(t)
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
 	conn, err := Dial(t.Context(), "tcp", "localhost:"+port)
 	if err != nil {

@@ -9,15 +9,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"understudy/internal/platform/port/porttest"
 )
 
 func pair(t *testing.T) (dialled, accepted net.Conn) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener := porttest.Listen(t)
+	dialled, err := net.Dial("tcp", listener.Addr().String())
 	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
-	if dialled, err = net.Dial("tcp", listener.Addr().String()); err != nil {
 		t.Fatal(err)
 	}
 	if accepted, err = listener.Accept(); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/streaming/wire"
+	"understudy/internal/checks/logtest"
 )
 
 // Values that clients send are text. The broker looks up no files and no variables for them, so that
@@ -24,11 +24,7 @@ func TestValuesOfClientsAreNotLookedUp(t *testing.T) {
 	if err := os.WriteFile(file, []byte("key="+secret+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.connect(c.seeds()[0], "")
 	lookup := "${file:" + file + ":key}"
 	provider, class := "file", "org.apache.kafka.common.config.provider.FileConfigProvider"
 	for _, resource := range []struct {
@@ -66,14 +62,10 @@ func TestValuesOfClientsAreNotLookedUp(t *testing.T) {
 func TestSecretsOfClients(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 0, nil)
-	log := &lockedBuffer{}
+	log := &logtest.Buffer{}
 	c.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	c.start(1)
-	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.connect(c.seeds()[0], "")
 	const secret = "between-us"
 	for _, module := range []string{"JndiLoginModule", "LdapLoginModule"} {
 		text := "com.sun.security.auth.module." + module + ` required password="` + secret + `";`
@@ -97,7 +89,7 @@ func TestSecretsOfClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.shutdown(1)
-	if text := log.b.String(); !strings.Contains(text, "level=DEBUG") || strings.Contains(text, secret) {
+	if text := log.String(); !strings.Contains(text, "level=DEBUG") || strings.Contains(text, secret) {
 		t.Errorf("the log has %d bytes; it should have details, and no secret", len(text))
 	}
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"errors"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +13,6 @@ import (
 
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/broker/zkmode"
-	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 )
@@ -70,16 +68,7 @@ func TestABrokerThatReturnsMayBeApaches(t *testing.T) {
 	c.until("the registrations are read", func() bool { return mixed.Check() == nil })
 	c.shutdown(2)
 	c.awaitAlive(1)
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // so that the controller does not find it dead
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	port := int32(listener.Addr().(*net.TCPAddr).Port)
-	apache := cluster.Broker{ID: 2, Endpoints: []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: port}}}
-	if _, err := c.brokers[1].registry.RegisterBroker(t.Context(), registry.Registration{Broker: apache}); err != nil {
-		t.Fatal(err)
-	}
+	c.registerApacheBroker(2)
 	c.awaitAlive(2)
 	if _, ours := mixed.Features(); ours {
 		t.Error("the broker counts as ours")
@@ -130,16 +119,7 @@ func TestNothingOfKafka4NextToApacheBrokers(t *testing.T) {
 		t.Fatalf("without Apache's broker: %v", kerr.ErrorForCode(response.ErrorCode))
 	}
 	expectTransactions(2)
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // so that the controller does not find it dead
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	address := listener.Addr().(*net.TCPAddr)
-	apache := cluster.Broker{ID: 9, Endpoints: []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: int32(address.Port)}}}
-	if _, err := c.brokers[1].registry.RegisterBroker(t.Context(), registry.Registration{Broker: apache}); err != nil {
-		t.Fatal(err)
-	}
+	c.registerApacheBroker(9)
 	c.awaitAlive(2)
 	if response := join(); response.ErrorCode != kerr.UnsupportedVersion.Code || !strings.Contains(*response.ErrorMessage, "Broker 9 runs Apache Kafka") {
 		t.Errorf("next to Apache's broker: %+v", response)

@@ -7,13 +7,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/logtest"
 )
 
 // A request that is refused for its epochs does not count as one on the controller's new
 // connection.
 func TestRefusedRequestsAreNotTheControllers(t *testing.T) {
 	t.Parallel()
-	c, log := newTestCluster(t, 0, nil), &lockedBuffer{}
+	c, log := newTestCluster(t, 0, nil), &logtest.Buffer{}
 	c.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	b := c.start(1)
 	c.awaitAlive(1)
@@ -24,9 +26,7 @@ func TestRefusedRequestsAreNotTheControllers(t *testing.T) {
 		t.Fatal(response, err)
 	}
 	c.createTopic("t", 1, 1, nil)
-	log.mu.Lock()
-	defer log.mu.Unlock()
-	if strings.Contains(log.b.String(), "dropped a late request") {
+	if strings.Contains(log.String(), "dropped a late request") {
 		t.Error("the controller's connection counts as an old one")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/logtest"
 	"understudy/internal/coordination/member"
 	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
@@ -28,16 +29,14 @@ type pastCluster struct {
 	ensemble *member.Server
 	count    int
 	written  []string
-	log      *lockedBuffer // of the brokers
+	log      *logtest.Buffer // of the brokers
 }
 
 func newPastCluster(t *testing.T, brokers int) *pastCluster {
-	log := &lockedBuffer{}
+	log := &logtest.Buffer{}
 	t.Cleanup(func() {
 		if t.Failed() {
-			log.mu.Lock()
-			defer log.mu.Unlock()
-			t.Log(log.b.String())
+			t.Log(log.String())
 		}
 	})
 	c := &pastCluster{
@@ -125,7 +124,7 @@ func (c *pastCluster) check(when string, r *reader) {
 		r.PollFetches(ctx).EachRecord(func(record *kgo.Record) { r.got = append(r.got, string(record.Value)) })
 	}
 	if !slices.Equal(r.got, c.written) {
-		c.t.Fatalf("%s: read %v, want %v\n%s", when, r.got, c.written, c.log.b.String())
+		c.t.Fatalf("%s: read %v, want %v\n%s", when, r.got, c.written, c.log.String())
 	}
 }
 
@@ -146,7 +145,7 @@ func (c *pastCluster) awaitOlderEnsemble(id int) {
 			c.t.Fatal(err)
 		}
 	case <-time.After(time.Minute):
-		c.t.Fatalf("the broker continues\n%s", c.log.b.String())
+		c.t.Fatalf("the broker continues\n%s", c.log.String())
 	}
 }
 

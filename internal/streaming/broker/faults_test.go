@@ -117,11 +117,7 @@ func TestDelay(t *testing.T) {
 	c := newTestCluster(t, 0, nil)
 	c.faults = faults.NewList(c.logger)
 	c.start(1)
-	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{ClientID: "tested"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.connect(c.seeds()[0], "tested")
 	fault := c.faults.Add(faults.Rule{Action: faults.Delay, Count: 1, Request: faults.AnyRequest, Client: "tested", Delay: time.Hour})
 	answered := make(chan error, 1)
 	go func() {

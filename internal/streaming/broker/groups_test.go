@@ -15,7 +15,6 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
-	"understudy/internal/streaming/wire"
 )
 
 // groupReader is a consumer that keeps the records it has read, and counts how often its group
@@ -201,10 +200,7 @@ func TestProducerIDsAreDistinctAcrossBrokers(t *testing.T) {
 	c := newTestCluster(t, 2, nil)
 	seen := map[int64]bool{}
 	for _, seed := range c.seeds() {
-		client, err := dialTest(t, seed)
-		if err != nil {
-			t.Fatal(err)
-		}
+		client := c.connect(seed, "test")
 		for range 1500 { // more than a block
 			request := kmsg.NewPtrInitProducerIDRequest()
 			request.SetVersion(4)
@@ -218,7 +214,6 @@ func TestProducerIDsAreDistinctAcrossBrokers(t *testing.T) {
 			}
 			seen[answer.ProducerID] = true
 		}
-		client.Close()
 	}
 }
 
@@ -277,9 +272,4 @@ func TestCommitsToUnknownPartitionsAreRefusedOneByOne(t *testing.T) {
 			return
 		}
 	}
-}
-
-func dialTest(t *testing.T, addr string) (*wire.Client, error) {
-	t.Helper()
-	return wire.Dial(t.Context(), addr, wire.ClientOptions{ClientID: "test"})
 }

@@ -19,12 +19,15 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/wire"
 )
 
 func TestMain(m *testing.M) { longtest.Overlap(m) }
@@ -178,6 +181,28 @@ func (c *testCluster) client(options ...kgo.Opt) *kgo.Client {
 	}
 	c.t.Cleanup(client.Close)
 	return client
+}
+
+// connect opens one connection to a broker, until the test ends.
+func (c *testCluster) connect(addr, clientID string) *wire.Client {
+	c.t.Helper()
+	client, err := wire.Dial(c.t.Context(), addr, wire.ClientOptions{ClientID: clientID})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(client.Close)
+	return client
+}
+
+// registerApacheBroker registers a broker as Apache's do, in the session of broker 1. It has a
+// listener, so that the controller does not find it dead.
+func (c *testCluster) registerApacheBroker(id cluster.BrokerID) {
+	c.t.Helper()
+	port := int32(porttest.Listen(c.t).Addr().(*net.TCPAddr).Port)
+	apache := cluster.Broker{ID: id, Endpoints: []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: port}}}
+	if _, err := c.brokers[1].registry.RegisterBroker(c.t.Context(), registry.Registration{Broker: apache}); err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 // createTopic makes a topic and waits until every broker knows its leaders.

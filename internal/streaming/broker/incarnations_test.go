@@ -13,18 +13,13 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/streaming/wire"
 )
 
 // stranger returns a function that sends requests as any client can, and returns the error codes of
 // the response.
 func (c *testCluster) stranger(id int) func(version int16, request kmsg.Request) []int64 {
 	c.t.Helper()
-	client, err := wire.Dial(c.t.Context(), address(c.brokers[id].Endpoints()[0]), wire.ClientOptions{})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(client.Close)
+	client := c.connect(address(c.brokers[id].Endpoints()[0]), "")
 	return func(version int16, request kmsg.Request) []int64 {
 		c.t.Helper()
 		request.SetVersion(version)
@@ -85,11 +80,7 @@ func TestClientsDoNotLearnBrokerEpochs(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	c.createTopic("t", 1, 1, nil)
-	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.connect(c.seeds()[0], "")
 	epoch := binary.BigEndian.AppendUint64(nil, uint64(c.brokers[1].Epoch()))
 	for _, request := range []kmsg.Request{
 		&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "a", ClientSoftwareVersion: "1"},

@@ -2,30 +2,18 @@ package broker
 
 import (
 	"bufio"
-	"bytes"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
+
+	"understudy/internal/checks/logtest"
 )
-
-// lockedBuffer is a buffer for concurrent writers.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
 
 // A line about another broker must not have the key "broker" twice: JSON parsers would return one
 // of the two values.
 func TestLogLinesDoNotRepeatKeys(t *testing.T) {
 	t.Parallel()
-	var out lockedBuffer
+	var out logtest.Buffer
 	c := newTestCluster(t, 0, nil)
 	c.logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	c.start(1)
@@ -34,7 +22,7 @@ func TestLogLinesDoNotRepeatKeys(t *testing.T) {
 	c.createTopic("lines", 4, 2, nil)
 	c.shutdown(2)
 	c.shutdown(1)
-	lines := bufio.NewScanner(bytes.NewReader(out.b.Bytes()))
+	lines := bufio.NewScanner(strings.NewReader(out.String()))
 	aboutAnother := false
 	for lines.Scan() {
 		line := lines.Text()

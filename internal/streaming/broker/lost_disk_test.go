@@ -81,11 +81,7 @@ func (c *pastCluster) electUncleanly(topic string) {
 
 func (c *pastCluster) awaitLine(text string) {
 	c.t.Helper()
-	c.until(text, func() bool {
-		c.log.mu.Lock()
-		defer c.log.mu.Unlock()
-		return strings.Contains(c.log.b.String(), text)
-	})
+	c.until(text, func() bool { return strings.Contains(c.log.String(), text) })
 }
 
 // Broker 1 is the last in sync, and stops cleanly. Then one of its disks is taken out of log.dirs.

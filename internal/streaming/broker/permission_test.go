@@ -16,7 +16,6 @@ import (
 
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/metadata"
-	"understudy/internal/streaming/wire"
 )
 
 // nobody is an Authorizer that records the permissions that it is asked for. After begin(true) it
@@ -245,11 +244,7 @@ func TestPermissions(t *testing.T) {
 	c.start(1)
 	c.createTopic("t", 1, 1, nil)
 	c.await("the topic", func(image *metadata.Image) bool { return image.Topic("t") != nil })
-	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.connect(c.seeds()[0], "")
 	authorizer.begin(true)
 	defer authorizer.begin(false)
 	tested := map[int16]bool{
@@ -324,11 +319,7 @@ func TestResponsesHideWhatIsForbidden(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.connect(c.seeds()[0], "")
 	for _, closed := range []bool{false, true} {
 		authorizer.closed.Store(closed)
 		for _, test := range []struct {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -48,11 +47,7 @@ func TestProducerLearnsWhyItsBatchIsUndecodable(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	c.createTopic("t", 1, 1, nil)
-	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := c.connect(c.seeds()[0], "")
 	options := record.DefaultOptions()
 	options.Codec = record.LZ4
 	linked := oneRecord(t, options)
@@ -78,20 +73,13 @@ func TestOneUnansweredBatchNextToApacheBrokers(t *testing.T) {
 	}
 	c := newTestCluster(t, 1, map[string]string{"understudy.silence.timeout.ms": "0", "replica.lag.time.max.ms": "600000"})
 	b, tp := c.brokers[1], cluster.TopicPartition{Topic: "t"}
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // so that the controller does not find it dead
-	must(err)
-	defer func() { _ = listener.Close() }()
-	endpoint := cluster.Endpoint{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: int32(listener.Addr().(*net.TCPAddr).Port)}
-	_, err = b.registry.RegisterBroker(t.Context(), registry.Registration{Broker: cluster.Broker{ID: 9, Endpoints: []cluster.Endpoint{endpoint}}})
-	must(err)
+	c.registerApacheBroker(9)
 	c.awaitAlive(2)
 	must(b.registry.CreateTopics(t.Context(), []registry.NewTopic{{Name: "t", Assignment: registry.TopicAssignment{
 		ID: cluster.TopicID{1}, Partitions: map[int32]registry.Assignment{0: {Replicas: []cluster.BrokerID{1, 9}}},
 	}}})[0])
 	c.await("the leader", func(image *metadata.Image) bool { return image.AllLed("t") })
-	client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-	must(err)
-	defer client.Close()
+	client := c.connect(c.seeds()[0], "")
 
 	options := record.DefaultOptions()
 	options.ProducerID, options.ProducerEpoch, options.BaseSequence = 7, 0, 0

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"understudy/internal/platform/descriptors"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
@@ -20,9 +21,7 @@ func TestIdleFilesMakeRoomForConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(err)
-	defer func() { _ = listener.Close() }()
+	listener := porttest.Listen(t)
 	var before syscall.Rlimit
 	must(syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before))
 	lowered := before

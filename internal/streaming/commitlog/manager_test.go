@@ -17,12 +17,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // Open refuses a directory that this broker must not use, and names it in the error.
@@ -368,11 +369,7 @@ func TestSendTo(t *testing.T) {
 	for i := range 30 {
 		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, strings.Repeat(fmt.Sprint(i), 10_000)))
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
+	listener := porttest.Listen(t)
 	for _, maxBytes := range []int{15_000, 1 << 20} { // through a buffer, and by sendfile
 		slice, err := l.Read(0, maxBytes, 30, true)
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/wire"
@@ -26,10 +27,7 @@ type stage struct {
 }
 
 func newStage(t *testing.T) *stage {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := porttest.Listen(t)
 	s := &stage{markers: make(chan *wire.Request, 10), server: wire.NewServer(wire.ServerOptions{})}
 	s.server.Handle(int16(kmsg.WriteTxnMarkers), 0, 1, func(request *wire.Request) { s.markers <- request })
 	s.server.Handle(int16(kmsg.AlterPartition), 0, 2, func(request *wire.Request) { request.Reply(request.Body.ResponseKind()) })

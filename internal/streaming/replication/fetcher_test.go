@@ -6,11 +6,11 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"understudy/internal/checks/logtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 )
@@ -38,27 +38,10 @@ func TestBrokenPartitionDisturbsNoOther(t *testing.T) {
 	}
 }
 
-type lockedBuffer struct {
-	sync.Mutex
-	strings.Builder
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.Lock()
-	defer b.Unlock()
-	return b.Builder.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.Lock()
-	defer b.Unlock()
-	return b.Builder.String()
-}
-
 // The leader has deleted the oldest records of one partition. A new follower asks for the offsets
 // that are left, and must not lose the other partition's records, which came in the same response.
 func TestOffsetOutOfRangeNextToRecords(t *testing.T) {
-	var log lockedBuffer
+	var log logtest.Buffer
 	c := newTestCluster(t, 2, func(config *Config) {
 		config.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	})

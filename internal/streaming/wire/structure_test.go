@@ -10,12 +10,12 @@ import (
 	"reflect"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 
-	"understudy/internal/platform/queue"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/logtest"
+	"understudy/internal/platform/queue"
 )
 
 // eachMessage calls f for every request and response in every version.
@@ -148,7 +148,7 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 // These twenty bytes could keep a goroutine busy for a minute. Now the server closes the
 // connection, and logs the request and the position of the error.
 func TestMalformedRequestClosesItsConnection(t *testing.T) {
-	var log lockedBuffer
+	var log logtest.Buffer
 	addr := startServer(t, ServerOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(s *Server) {
 		s.Handle(3, 0, 12, func(r *Request) { r.Reply(echoTopic(r)) })
 	})
@@ -168,23 +168,6 @@ func TestMalformedRequestClosesItsConnection(t *testing.T) {
 	if !strings.Contains(log.String(), want) {
 		t.Errorf("the log lacks %q:\n%s", want, log.String())
 	}
-}
-
-type lockedBuffer struct {
-	mu     sync.Mutex
-	buffer bytes.Buffer
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buffer.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buffer.String()
 }
 
 // allocatedBy returns what f allocates.

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/platform/port/porttest"
 )
 
 // startServer serves handlers on a free port and closes with the test.
@@ -22,10 +24,7 @@ func startServer(t *testing.T, options ServerOptions, register func(*Server)) st
 	t.Helper()
 	server := NewServer(options)
 	register(server)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := porttest.Listen(t)
 	server.Serve(listener, "PLAINTEXT")
 	server.Enable()
 	t.Cleanup(func() {
@@ -218,11 +217,7 @@ func TestInFlightIsBounded(t *testing.T) {
 }
 
 func TestClosedFiresWhenThePeerDies(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
+	listener := porttest.Listen(t)
 	client := dial(t, listener.Addr().String())
 	peer, err := listener.Accept()
 	if err != nil {
@@ -294,10 +289,7 @@ func TestWhomConnectionLimitsRefuse(t *testing.T) {
 				s.SetLimits(test.limits)
 				s.Handle(3, 0, 12, func(r *Request) { r.Reply(echoTopic(r)) })
 			})
-			listener, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
+			listener := porttest.Listen(t)
 			server.Serve(listener, "BROKERS")
 			served := func(addr string) (count int) {
 				for range 3 {

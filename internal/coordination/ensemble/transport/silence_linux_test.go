@@ -12,15 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/socket"
 )
 
 func TestSilenceIsLimitedBelowAllLayers(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
+	listener := porttest.Listen(t)
 	conn, err := net.Dial("tcp", listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -56,11 +53,7 @@ func (firstMember) Hello(to znode.MemberID, why Purpose, status HelloStatus) Hel
 func (firstMember) IsCopy(uint64) bool { return false }
 
 func TestSilentStreamsEndSoonerThanSnapshots(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = listener.Close() }()
+	listener := porttest.Listen(t)
 	transport := &Transport{ctx: t.Context(), members: firstMember{}, stallAfter: time.Hour}
 	for _, why := range []Purpose{PurposeStream, PurposeSnapshot} {
 		go func() {

@@ -1,7 +1,8 @@
-// Package porttest gives tests the addresses for servers that they start, stop and start again.
+// Package porttest gives tests listeners, and the addresses for servers that they start, stop and start again.
 package porttest
 
 import (
+	"net"
 	"testing"
 
 	"understudy/internal/platform/port"
@@ -15,4 +16,15 @@ func Address(t testing.TB) string {
 		t.Fatal(err)
 	}
 	return port.Loopback(ports[0])
+}
+
+// Listen listens on a free loopback port until the test ends.
+func Listen(t testing.TB) net.Listener {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = listener.Close() })
+	return listener
 }

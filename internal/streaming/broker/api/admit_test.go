@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/background"
@@ -87,10 +88,7 @@ func (strangers) Authenticate(net.Conn, string) (access.Principal, error) {
 
 // Before a client has authenticated, it gets the versions of the APIs and nothing else.
 func TestClientsMustAuthenticate(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := porttest.Listen(t)
 	server := wire.NewServer(wire.ServerOptions{Authenticator: strangers{}})
 	defer func() { _ = server.Close(t.Context()) }()
 	b := bare(t)

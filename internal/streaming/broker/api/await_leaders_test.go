@@ -15,10 +15,7 @@ import (
 
 // A client that asks for metadata right after a leader has died learns the next leader.
 func TestMetadataWaitsForTheNextLeader(t *testing.T) {
-	alive, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	alive := porttest.Listen(t)
 	server := wire.NewServer(wire.ServerOptions{})
 	server.Handle(18, 0, 3, func(request *wire.Request) { request.Reply(request.Body.ResponseKind()) })
 	server.Serve(alive, "PLAINTEXT")
