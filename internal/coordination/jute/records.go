@@ -381,9 +381,6 @@ type MultiHeader struct {
 // MultiEnd is the header after the last entry, in both directions.
 var MultiEnd = MultiHeader{Type: OpError, Done: true, Err: SystemError}
 
-// MultiHeaderBytes is the size of an encoded MultiHeader.
-const MultiHeaderBytes = 9
-
 // Append encodes h.
 func (h *MultiHeader) Append(dst []byte) []byte {
 	return AppendInt32(AppendBool(AppendInt32(dst, int32(h.Type)), h.Done), int32(h.Err))

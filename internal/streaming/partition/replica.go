@@ -58,7 +58,6 @@ type Assignment struct {
 	cluster.PartitionState
 	Replicas []cluster.BrokerID // preferred first
 	Adding   []cluster.BrokerID
-	Removing []cluster.BrokerID
 }
 
 // Replica is the state of this broker's replica. The zero value is not ready; use New.
@@ -70,8 +69,6 @@ type Replica struct {
 	leaderEpoch    cluster.LeaderEpoch // NoLeaderEpoch before the first role; never decreases
 	partitionEpoch cluster.PartitionEpoch
 	replicas       []cluster.BrokerID
-	adding         []cluster.BrokerID
-	removing       []cluster.BrokerID
 	recovery       cluster.LeaderRecoveryState
 
 	highWatermark cluster.Offset
@@ -122,19 +119,18 @@ func New(settings *Settings, highWatermark, proven cluster.Offset) *Replica {
 	}
 }
 
-func (r *Replica) Role() Role                                         { return r.role }
-func (r *Replica) IsLeader() bool                                     { return r.role == Leader }
-func (r *Replica) Leader() cluster.BrokerID                           { return r.leader }
-func (r *Replica) LeaderEpoch() cluster.LeaderEpoch                   { return r.leaderEpoch }
-func (r *Replica) PartitionEpoch() cluster.PartitionEpoch             { return r.partitionEpoch }
-func (r *Replica) HighWatermark() cluster.Offset                      { return r.highWatermark }
-func (r *Replica) EpochStartOffset() cluster.Offset                   { return r.epochStartOffset }
-func (r *Replica) Replicas() []cluster.BrokerID                       { return r.replicas }
-func (r *Replica) ISR() []cluster.BrokerID                            { return r.isr.committed }
-func (r *Replica) MaximalISR() []cluster.BrokerID                     { return r.isr.maximal() }
-func (r *Replica) ChangePending() bool                                { return r.isr.pending != noChange }
-func (r *Replica) IsAssigned(id cluster.BrokerID) bool                { return slices.Contains(r.replicas, id) }
-func (r *Replica) Reassigning() (adding, removing []cluster.BrokerID) { return r.adding, r.removing }
+func (r *Replica) Role() Role                             { return r.role }
+func (r *Replica) IsLeader() bool                         { return r.role == Leader }
+func (r *Replica) Leader() cluster.BrokerID               { return r.leader }
+func (r *Replica) LeaderEpoch() cluster.LeaderEpoch       { return r.leaderEpoch }
+func (r *Replica) PartitionEpoch() cluster.PartitionEpoch { return r.partitionEpoch }
+func (r *Replica) HighWatermark() cluster.Offset          { return r.highWatermark }
+func (r *Replica) EpochStartOffset() cluster.Offset       { return r.epochStartOffset }
+func (r *Replica) Replicas() []cluster.BrokerID           { return r.replicas }
+func (r *Replica) ISR() []cluster.BrokerID                { return r.isr.committed }
+func (r *Replica) MaximalISR() []cluster.BrokerID         { return r.isr.maximal() }
+func (r *Replica) ChangePending() bool                    { return r.isr.pending != noChange }
+func (r *Replica) IsAssigned(id cluster.BrokerID) bool    { return slices.Contains(r.replicas, id) }
 
 // Readable returns the end of the records that consumers may read. A power loss can undo a
 // truncation. Then the log has old batches again, but the saved high watermark is that of the
@@ -205,8 +201,6 @@ func (r *Replica) adopt(assignment *Assignment) {
 	r.leaderEpoch = assignment.LeaderEpoch
 	r.partitionEpoch = assignment.PartitionEpoch
 	r.replicas = slices.Clone(assignment.Replicas)
-	r.adding = slices.Clone(assignment.Adding)
-	r.removing = slices.Clone(assignment.Removing)
 }
 
 // resetRemotes begins an epoch. Members of the ISR count as caught up now, so they have the full

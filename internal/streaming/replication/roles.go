@@ -248,7 +248,7 @@ func assignmentOf(state *kmsg.LeaderAndISRRequestTopicPartition) partition.Assig
 			Recovery:        cluster.LeaderRecoveryState(state.LeaderRecoveryState),
 			ControllerEpoch: cluster.ControllerEpoch(state.ControllerEpoch), PartitionEpoch: cluster.PartitionEpoch(state.ZKVersion),
 		},
-		Replicas: cluster.BrokerIDs(state.Replicas), Adding: cluster.BrokerIDs(state.AddingReplicas), Removing: cluster.BrokerIDs(state.RemovingReplicas),
+		Replicas: cluster.BrokerIDs(state.Replicas), Adding: cluster.BrokerIDs(state.AddingReplicas),
 	}
 }
 

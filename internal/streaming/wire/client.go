@@ -251,12 +251,6 @@ func (c *Client) Err() error {
 	return c.mu.err
 }
 
-// RemoteAddr returns the address of the broker.
-func (c *Client) RemoteAddr() net.Addr { return c.conn.RemoteAddr() }
-
-// LocalAddr returns the client's address on this connection.
-func (c *Client) LocalAddr() net.Addr { return c.conn.LocalAddr() }
-
 // Close ends the connection. Requests without a response get ErrClientClosed.
 func (c *Client) Close() { c.fail(ErrClientClosed) }
 

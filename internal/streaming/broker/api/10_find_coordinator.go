@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"slices"
 	"sync/atomic"
 
@@ -95,17 +94,17 @@ func (h *clusterHandlers) findCoordinator(request *wire.Request, kind int8, key 
 	denied := h.mayFind(request, kind, key)
 	switch {
 	case denied != nil:
-		return coordinatorError(key, refusal.Of(denied), "")
+		return coordinatorError(key, refusal.Of(denied))
 	case kind == groupCoordinator:
 		return h.leaderOf(request, key, cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(key)})
 	case kind == transactionCoordinator && key != "":
 		return h.leaderOf(request, key, cluster.TopicPartition{Topic: txn.Topic, Partition: h.transactions.PartitionOf(key)})
 	case kind == shareCoordinator && request.Version >= 6:
-		answer := coordinatorError(key, kerr.CoordinatorNotAvailable, "")
+		answer := coordinatorError(key, kerr.CoordinatorNotAvailable)
 		answer.ErrorMessage = kmsg.StringPtr("")
 		return answer
 	default:
-		return coordinatorError(key, kerr.InvalidRequest, "")
+		return coordinatorError(key, kerr.InvalidRequest)
 	}
 }
 
@@ -113,7 +112,7 @@ func (h *clusterHandlers) findCoordinator(request *wire.Request, kind int8, key 
 func (h *clusterHandlers) leaderOf(request *wire.Request, key string, tp cluster.TopicPartition) kmsg.FindCoordinatorResponseCoordinator {
 	partition, found := h.metadata.Image().Partition(tp)
 	if !found {
-		return coordinatorError(key, kerr.CoordinatorNotAvailable, "")
+		return coordinatorError(key, kerr.CoordinatorNotAvailable)
 	}
 	return h.coordinatorAt(request, key, partition.Leader)
 }
@@ -123,18 +122,13 @@ func (h *clusterHandlers) leaderOf(request *wire.Request, key string, tp cluster
 func (h *clusterHandlers) coordinatorAt(request *wire.Request, key string, id cluster.BrokerID) kmsg.FindCoordinatorResponseCoordinator {
 	endpoint, found := h.metadata.Image().Endpoint(id, request.Listener)
 	if !found {
-		return coordinatorError(key, kerr.CoordinatorNotAvailable, "")
+		return coordinatorError(key, kerr.CoordinatorNotAvailable)
 	}
-	answer := kmsg.NewFindCoordinatorResponseCoordinator()
-	answer.Key, answer.NodeID, answer.Host, answer.Port = key, int32(id), endpoint.Host, endpoint.Port
-	answer.ErrorMessage = kmsg.StringPtr("")
-	return answer
+	return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: int32(id), Host: endpoint.Host, Port: endpoint.Port, ErrorMessage: new("")}
 }
 
-func coordinatorError(key string, code *kerr.Error, message string) kmsg.FindCoordinatorResponseCoordinator {
-	answer := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: code.Code}
-	answer.ErrorMessage = new(cmp.Or(message, code.Description))
-	return answer
+func coordinatorError(key string, code *kerr.Error) kmsg.FindCoordinatorResponseCoordinator {
+	return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: code.Code, ErrorMessage: new(code.Description)}
 }
 
 // logLimiter limits how often a line is logged that clients can cause repeatedly.

@@ -112,9 +112,8 @@ type (
 	// groupHandlers serve the groups that this broker coordinates.
 	groupHandlers struct {
 		*node
-		groups   *group.Coordinator
-		replicas *replication.Manager
-		logs     *commitlog.Manager
+		groups *group.Coordinator
+		logs   *commitlog.Manager
 	}
 
 	// transactionHandlers serve the transactional ids that this broker coordinates, and producers
@@ -173,7 +172,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		partitions: &partitionHandlers{
 			node: n, logs: p.Logs, replicas: p.Replicas, dirFailed: p.DirFailed, verifier: p.Verifier, fetches: p.Fetches,
 		},
-		groups:  &groupHandlers{node: n, groups: p.Groups, replicas: p.Replicas, logs: p.Logs},
+		groups:  &groupHandlers{node: n, groups: p.Groups, logs: p.Logs},
 		sasl:    &saslHandlers{node: n, authenticator: p.Authenticator},
 		users:   &userHandlers{node: n, active: p.Controller.Active},
 		tokens:  &tokenHandlers{node: n, tokens: p.Tokens},
