@@ -7,20 +7,17 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 )
 
 func TestBackup(t *testing.T) {
 	m, err := Load(vfs.OS(), testdata, testdata, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	frozen := m.Freeze()
 	defer frozen.Close()
 	var file bytes.Buffer
-	if err := WriteSnapshot(&file, frozen, []byte("server.1=a:1:2")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, WriteSnapshot(&file, frozen, []byte("server.1=a:1:2")))
 	if back, err := Unpack(file.Bytes()); err != nil || back.State.Checksum() != m.Checksum() || back.Members != "server.1=a:1:2" {
 		t.Fatalf("the backup has another state, or other members: %v", err)
 	}
@@ -33,9 +30,7 @@ func TestBackup(t *testing.T) {
 // backup.snappy is from the admin server of a new ensemble of Apache ZooKeeper 3.9.5.
 func TestCompressedBackupOfApache(t *testing.T) {
 	file, err := os.ReadFile(filepath.Join(testdata, "backup.snappy"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if b, err := Unpack(file); err != nil || b.State.LastZxid() != 1<<32 || b.State.NodeCount() != 5 || !strings.HasPrefix(b.Members, "server.") {
 		t.Fatalf("%+v, %v", b, err)
 	}
@@ -53,16 +48,12 @@ func refusesParts(t *testing.T, file []byte) {
 
 func TestLogWithoutSnapshot(t *testing.T) {
 	empty := t.TempDir()
-	if err := os.Mkdir(filepath.Join(empty, versionDir), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(filepath.Join(empty, versionDir), 0o755))
 	if _, err := Load(vfs.OS(), empty, testdata, false); err == nil || !strings.Contains(err.Error(), "snapshot.trust.empty") {
 		t.Errorf("without trust: %v", err)
 	}
 	m, err := Load(vfs.OS(), empty, testdata, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if want, _, _ := strings.Cut(strings.TrimSpace(tree), "/zookeeper"); !strings.HasPrefix(describe(m), want) {
 		t.Errorf("got\n%s", describe(m))
 	}

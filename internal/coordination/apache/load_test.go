@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/vfs"
@@ -35,9 +36,7 @@ const tree = `
 
 func TestLoad(t *testing.T) {
 	m, err := Load(vfs.OS(), testdata, testdata, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got := describe(m); got != strings.TrimSpace(tree) {
 		t.Errorf("got\n%s", got)
 	}
@@ -119,9 +118,7 @@ func written(t *testing.T, files map[string][]byte) vfs.FS {
 		if err == nil {
 			_, err = f.Write(data)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	return fsys
 }
@@ -153,9 +150,7 @@ func TestSnapshotWithoutLaterChanges(t *testing.T) {
 
 func read(t testing.TB, name string) []byte {
 	data, err := os.ReadFile(testdata + "/version-2/" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return data
 }
 

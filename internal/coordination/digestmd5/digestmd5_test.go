@@ -3,6 +3,8 @@ package digestmd5
 import (
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 // TestExample computes the answers of RFC 2831, section 4.
@@ -27,13 +29,9 @@ func TestLogin(t *testing.T) {
 	} {
 		server := NewServer(passwords)
 		challenge, _, err := server.Next(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		response, last, err := Respond(challenge, test.user, test.password)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		answer, user, err := server.Next(response)
 		if test.valid != (err == nil) || test.valid && (user != test.user || string(answer) != last) {
 			t.Errorf("%+v: %q, user %q, %v", test, answer, user, err)
@@ -89,9 +87,7 @@ func TestOtherIdentity(t *testing.T) {
 	challenge, _, _ := server.Next(nil)
 	response, _, _ := Respond(challenge, "alice", "secret")
 	fields, err := parse(string(response))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	fields["authzid"] = "admin"
 	response = []byte(strings.Replace(string(response), fields["response"], answerOf(fields, "secret").response+",authzid=\"admin\"", 1))
 	if _, user, err := server.Next(response); user != "alice" || err != nil {

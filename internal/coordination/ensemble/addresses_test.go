@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/port/porttest"
@@ -31,9 +32,7 @@ func TestMembersUseTheirSecondAddresses(t *testing.T) {
 
 	from := c.members[1].transport
 	conn, _, err := from.Dial(3, unused[3], transport.PurposeWho)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	conn.Close()
 	c.kill(3)
 	if _, _, err := from.Dial(3, unused[3], transport.PurposeWho); !errors.Is(err, syscall.ECONNREFUSED) {
@@ -41,9 +40,7 @@ func TestMembersUseTheirSecondAddresses(t *testing.T) {
 	}
 	for _, addr := range []string{unused[3], second[3]} {
 		silent, err := net.Listen("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		go func() {
 			for conn, err := silent.Accept(); err == nil; conn, err = silent.Accept() {
 				conn.Close()

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/coordination/znode"
@@ -53,9 +54,7 @@ func TestOneImportIsEnough(t *testing.T) {
 func checksumOf(t *testing.T, load importer) uint64 {
 	t.Helper()
 	machine, err := load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return machine.Checksum()
 }
 
@@ -189,9 +188,7 @@ func TestEnsemblesFromOneBackup(t *testing.T) {
 	}
 	alone := func(now time.Time) uint64 {
 		m, err := NewStepped(Config{Dir: "/data", FS: vfs.NewMem(), Import: importing("x")}, Surroundings{Now: func() time.Time { return now }, Wall: func() time.Time { return now }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return m.log.Ensemble()
 	}
 	ids[alone(time.Unix(1, 5))], ids[alone(time.Unix(2, 9))] = true, true

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -92,9 +93,7 @@ func BenchmarkStart(b *testing.B) {
 					config.Dir = fmt.Sprintf("%s/%d", dir, i)
 				}
 				m, err := Start(b.Context(), config)
-				if err != nil {
-					b.Fatal(err)
-				}
+				must.NoError(b, err)
 				serving := make(chan struct{})
 				m.OnServing(func(on bool) {
 					if on {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/port/porttest"
@@ -42,9 +43,7 @@ func (c *cluster) configure(list []znode.MemberID, observers ...znode.MemberID) 
 // restart restarts a member with its present configuration, as an operator does.
 func (c *cluster) restart(id znode.MemberID) {
 	c.t.Helper()
-	if err := c.members[id].Stop(c.t.Context()); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, c.members[id].Stop(c.t.Context()))
 	c.start(id)
 }
 
@@ -78,9 +77,7 @@ func TestGrowAndShrink(t *testing.T) {
 	write()
 
 	c.configure([]znode.MemberID{1, 2, 3})
-	if err := first.Stop(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, first.Stop(t.Context()))
 	for id := range c.configs {
 		c.start(id)
 	}

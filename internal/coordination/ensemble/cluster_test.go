@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/port/porttest"
@@ -184,9 +185,7 @@ func (c *cluster) start(id znode.MemberID) *node {
 	config.Subscriber = r
 	config.Logger = slog.New(journal{config.Logger.Handler(), r})
 	m, err := Start(context.Background(), config)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	n := &node{m, r}
 	c.members[id] = n
 	m.OnServing(func(on bool) { r.note(func() { r.serves = on }) })

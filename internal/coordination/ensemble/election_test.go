@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/vfs"
 )
@@ -20,9 +21,7 @@ func TestSlowDisk(t *testing.T) {
 			return nil
 		})
 		m, err := Start(t.Context(), Config{Dir: "/data", FS: slow})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		began, served := time.Now(), make(chan struct{})
 		m.OnServing(func(on bool) {
 			if on {
@@ -48,9 +47,7 @@ func TestNoAttemptWhileTheLogIsApplied(t *testing.T) {
 	start := func() *Stepped {
 		clock := func() time.Time { return now }
 		m, err := NewStepped(Config{Dir: "/data", FS: disk}, Surroundings{Now: clock, Wall: clock})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return m
 	}
 	run := func(m *Stepped, apply func()) {
@@ -65,9 +62,7 @@ func TestNoAttemptWhileTheLogIsApplied(t *testing.T) {
 	run(m, m.Apply)
 	m.Submit(znode.Request{Kind: znode.KindCreateSession, Session: 1, Password: make([]byte, 16), TimeoutMs: 10_000, Owner: 1}, nil)
 	run(m, m.Apply)
-	if err := m.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close())
 	m = start()
 	before := m.loop.current().term
 	run(m, func() {})

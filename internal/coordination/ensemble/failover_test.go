@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -340,9 +341,7 @@ func TestMemberThatLostItsDiskCatchesUp(t *testing.T) {
 	}
 	id := victim.config.ID
 	c.kill(id)
-	if err := os.RemoveAll(c.configs[id].Dir); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(c.configs[id].Dir))
 	m := c.start(id)
 	m.until(t, "the lost entries arrive", func() bool { return m.applied >= 51 || m.resets > 0 })
 	c.agree()

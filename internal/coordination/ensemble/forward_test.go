@@ -4,15 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/znode"
 )
 
 func TestSnapshotDropsTheRequestsThatItIncludes(t *testing.T) {
 	f := newForwarder(1, 1)
 	for token := range 4 {
-		if err := f.add(znode.Request{}, token+1); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, f.add(znode.Request{}, token+1))
 	}
 	if dropped := f.skipTo(3); !slices.Equal(dropped, []any{1, 2}) {
 		t.Errorf("a snapshot with two requests drops %v", dropped)

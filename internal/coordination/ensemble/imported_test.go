@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/vfs"
@@ -64,9 +65,7 @@ func TestAServerGrowsIntoAnEnsemble(t *testing.T) {
 	alone.kill(1)
 	c := newCluster(t, 3, func(config *Config) {
 		folder := filepath.Join(t.TempDir(), "import")
-		if err := os.CopyFS(folder, os.DirFS(alone.configs[1].Dir)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.CopyFS(folder, os.DirFS(alone.configs[1].Dir)))
 		config.Import = func() (*znode.Machine, error) { return ReadState(vfs.OS(), folder) }
 	})
 	n = c.leader()

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/znode"
 )
 
@@ -12,9 +13,7 @@ import (
 func copyOf(t *testing.T, dir string) string {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "copy")
-	if err := os.CopyFS(to, os.DirFS(dir)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.CopyFS(to, os.DirFS(dir)))
 	return to
 }
 

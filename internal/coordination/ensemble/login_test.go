@@ -3,6 +3,7 @@ package ensemble
 import (
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 )
 
@@ -11,9 +12,7 @@ func dialer(t *testing.T, options transport.Options) *transport.Transport {
 	t.Helper()
 	options.Logger = testLogger(t, 0)
 	made, err := transport.New(options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(made.Stop)
 	return made
 }
@@ -32,8 +31,6 @@ func TestLoginBetweenMembers(t *testing.T) {
 		t.Error("a member that requires a login answers without one")
 	}
 	conn, _, err := without.Dial(3, c.configs[3].Peers[3], transport.PurposeWho)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	conn.Close()
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -39,9 +40,7 @@ func TestStandaloneKeepsWhatItAcknowledged(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	if err := m.Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Stop(ctx))
 	m = c.start(1)
 	c.leader()
 	if _, again := m.checksum(); again != sum {
@@ -98,9 +97,7 @@ func TestBatchesCountIdentities(t *testing.T) {
 	f := newForwarder(1, 1)
 	for i := range 10 {
 		auth := []jute.ID{{Scheme: znode.SchemeDigest, ID: strings.Repeat(string(rune('a'+i)), batchBytesMax/2)}}
-		if err := f.add(znode.Request{Kind: znode.KindOp, Auth: auth}, nil); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, f.add(znode.Request{Kind: znode.KindOp, Auth: auth}, nil))
 	}
 	for next := uint64(1); next <= 10; {
 		batch, _ := f.batch(next)
@@ -141,9 +138,7 @@ func TestSubmitWaitsForRoom(t *testing.T) {
 func TestListensOnAllInterfaces(t *testing.T) {
 	elsewhere := map[znode.MemberID]string{1: "192.0.2.1:0", 2: "192.0.2.2:0"} // no address of this machine
 	listener, err := newMember(Config{ID: 1, Peers: elsewhere, OnAllInterfaces: true}).listen()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer listener.Close()
 	if ip := listener.Addr().(*net.TCPAddr).IP; !ip.IsUnspecified() {
 		t.Errorf("listens on %v", ip)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
 )
@@ -67,9 +68,7 @@ func TestSlowNameServer(t *testing.T) {
 	resolveWith(t, func() bool { time.Sleep(transport.DialTimeout + 200*time.Millisecond); return true })
 	c := newCluster(t, 2)
 	conn, _, err := c.members[1].transport.Dial(2, "member.test.:"+portOf(c.configs[2].Peers[2]), transport.PurposeWho)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	conn.Close()
 }
 
@@ -77,9 +76,7 @@ func TestSlowNameServer(t *testing.T) {
 func TestOwnNameIsLoopback(t *testing.T) {
 	resolveWith(t, func() bool { return true })
 	addresses, err := net.InterfaceAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, address := range addresses {
 		network, ok := address.(*net.IPNet)
 		if !ok || network.IP.To4() == nil {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/vfs"
 )
@@ -17,9 +18,7 @@ import (
 func TestOldDirectories(t *testing.T) {
 	for _, commit := range []string{"ad0ddc0", "3930dbd"} {
 		archive, err := zip.OpenReader("../../../testdata/" + commit + ".zip")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		c := newSteppedCluster(t)
 		for id := range znode.MemberID(3) {
 			c.replaceDisk(id + 1)
@@ -41,9 +40,7 @@ func TestOldDirectories(t *testing.T) {
 // TestOldDirectoriesAfterReconfigs: the ensemble has grown from one to three, and no configuration was edited.
 func TestOldDirectoriesAfterReconfigs(t *testing.T) {
 	archive, err := zip.OpenReader("../../../testdata/ca83e369.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer archive.Close()
 	c, all := newMachines(), ids{1, 2, 3}
 	c.config.Joinable = true
@@ -77,7 +74,5 @@ func copyToMem(t *testing.T, files fs.FS, folder string, disk *vfs.Mem) {
 		_, err = f.Write(data)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -23,13 +24,9 @@ func (c *cluster) damage(id znode.MemberID) {
 		c.t.Fatal(paths, err)
 	}
 	data, err := os.ReadFile(paths[0])
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	data[len(data)/2] ^= 8
-	if err := os.WriteFile(paths[0], data, 0o644); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, os.WriteFile(paths[0], data, 0o644))
 }
 
 func (c *cluster) write(n *node, generation uint64, from, to int) {
@@ -128,14 +125,10 @@ const firstSegment = "/data/log/00000001.wal"
 func damageFile(t *testing.T, disk *vfs.Mem, path string) {
 	t.Helper()
 	f, err := disk.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var one [1]byte
 	if _, err := f.ReadAt(one[:], info.Size()/2); err != nil {
 		t.Fatal(err)
@@ -150,21 +143,15 @@ func damageFile(t *testing.T, disk *vfs.Mem, path string) {
 func cutFile(t *testing.T, disk *vfs.Mem, path string, size int64) {
 	t.Helper()
 	f, err := disk.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer f.Close()
-	if err := f.Truncate(size); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, f.Truncate(size))
 }
 
 func fileSize(t *testing.T, disk *vfs.Mem, path string) int64 {
 	t.Helper()
 	info, err := disk.Stat(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return info.Size()
 }
 
@@ -256,15 +243,9 @@ func TestEmptyDirectoryWithTheMarkRecovers(t *testing.T) {
 	c.write(witness, generation, 0, 50)
 	c.kill(id)
 	dir := c.configs[id].Dir
-	if err := os.RemoveAll(dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "recovering.json"), []byte("{}"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(dir))
+	must.NoError(t, os.MkdirAll(dir, 0o755))
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "recovering.json"), []byte("{}"), 0o644))
 	c.start(id)
 	if !c.members[id].Recovering() {
 		t.Fatal("the mark was not taken")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
@@ -139,9 +140,7 @@ func TestEnsembleGetsOneID(t *testing.T) {
 	for id := range znode.MemberID(3) {
 		c.kill(id + 1)
 		f, err := c.disks[id].Create("/data/understudy-coordinator.json")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		old := strings.Replace(`{"format":1,"member":ID,"members":[1,2,3],"incarnation":1}`, "ID", string('1'+rune(id)), 1)
 		if _, err := f.Write([]byte(old)); err != nil {
 			t.Fatal(err)
@@ -183,9 +182,7 @@ func TestReplacedDiskOfTwo(t *testing.T) {
 	for id := range c.configs {
 		c.write(c.leader(), generation, 10*int(id), 10*int(id)+5)
 		c.kill(id)
-		if err := os.RemoveAll(c.configs[id].Dir); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.RemoveAll(c.configs[id].Dir))
 		c.start(id)
 		c.agree()
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
@@ -75,9 +76,7 @@ func (c *steppedCluster) reconfig(t *testing.T, m *Stepped, from Members, list [
 func (c *steppedCluster) change(t *testing.T, list []roster.Peer) {
 	t.Helper()
 	leader := c.awaitLeader(t)
-	if err := c.reconfig(t, leader, leader.Members(), list); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.reconfig(t, leader, leader.Members(), list))
 }
 
 func (c *steppedCluster) awaitState(t *testing.T, id znode.MemberID, want state) *Stepped {

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
@@ -93,9 +94,7 @@ func (c *steppedCluster) start(t *testing.T, id znode.MemberID) *Stepped {
 			return true
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c.members[id-1] = s
 	for _, peer := range c.members {
 		if peer != nil && peer != s {
@@ -249,13 +248,9 @@ func TestBarrierIsNotAnsweredForAnEarlierProcess(t *testing.T) {
 	c := newSteppedCluster(t)
 	m := c.members[0]
 	before := m.loop.barriers.context
-	if err := m.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close())
 	again, err := NewStepped(m.config, m.around)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer again.Abandon()
 	l := again.loop
 	if d := l.barriers.context - before; d < 1<<20 || -d < 1<<20 {
@@ -310,14 +305,10 @@ func TestLateSecondSnapshot(t *testing.T) {
 			return err
 		})
 		frozen.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	for _, id := range []wal.SnapshotID{first, second} {
-		if err := m.applier.restore(id); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, m.applier.restore(id))
 	}
 	if index, _ := m.Applied(); index != second.Index {
 		t.Errorf("applied is %d", index)
@@ -343,13 +334,9 @@ func TestDamagedSnapshotIsReplaced(t *testing.T) {
 	}
 	m.applier.put(applyItem{forceSnapshot: true})
 	work()
-	if err := m.log.CheckSnapshot(id); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.log.CheckSnapshot(id))
 	f, err := m.config.FS.OpenFile("/data/snapshot/0000000000000005.snapshot")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if _, err := f.WriteAt([]byte{0xff}, 40); err != nil {
 		t.Fatal(err)
 	}
@@ -438,9 +425,7 @@ func TestSnapshotOfAnEarlierTerm(t *testing.T) {
 func sendingSnapshot(t *testing.T, snapshotBytes int64) (c *steppedCluster, leader, m *Stepped, deliver func()) {
 	t.Helper()
 	c = newSteppedCluster(t, Config{SnapshotEntries: 20, SnapshotBytes: snapshotBytes, KeepEntries: 5, segmentBytes: 1000})
-	if err := c.members[0].loop.adoptTerm(7); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.members[0].loop.adoptTerm(7))
 	leader = c.awaitLeader(t)
 	behind := leader.config.ID%3 + 1
 	c.kill(behind)

@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -136,9 +137,7 @@ func TestGarbageClosesTheConnection(t *testing.T) {
 	for name, bytes := range tests {
 		t.Run(name, func(t *testing.T) {
 			conn, err := net.Dial("tcp", m.Addr())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			defer conn.Close()
 			if _, err := conn.Write(bytes); err != nil {
 				t.Fatal(err)
@@ -170,9 +169,7 @@ func TestHelloFromOutside(t *testing.T) {
 		h := good
 		change(&h)
 		conn, err := net.Dial("tcp", m.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := conn.Write(h.Append(nil)); err != nil {
 			t.Fatal(err)
 		}
@@ -191,9 +188,7 @@ func TestSilentConnectionsMakeRoom(t *testing.T) {
 	m := c.leader()
 	dial := func() net.Conn {
 		conn, err := net.Dial("tcp", m.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() { _ = conn.Close() })
 		return conn
 	}
@@ -256,15 +251,11 @@ func TestStartIsRefused(t *testing.T) {
 	busy := porttest.Listen(t)
 	dir := t.TempDir()
 	running, err := Start(context.Background(), Config{Dir: filepath.Join(dir, "taken")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer running.kill()
 	pair := map[znode.MemberID]string{1: "127.0.0.1:0", 2: "127.0.0.1:0"}
 	first, err := Start(context.Background(), Config{ID: 1, Dir: filepath.Join(dir, "first"), Peers: pair})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	first.kill()
 	tests := []struct {
 		name, message string
@@ -296,9 +287,7 @@ func TestStopHandsOver(t *testing.T) {
 	term := old.Status().Term
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	if err := old.Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, old.Stop(ctx))
 	delete(c.members, old.config.ID)
 	if got := c.leader().Status().Term; got != term+1 {
 		t.Errorf("the term went from %d to %d: there was another election than that of the handover", term, got)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 )
 
@@ -32,9 +33,7 @@ func TestLimits(t *testing.T) {
 		}()
 		dial := func() net.Conn {
 			conn, err := net.Dial("tcp", listener.Addr().String())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			t.Cleanup(func() { _ = conn.Close() })
 			return conn
 		}
@@ -83,9 +82,7 @@ func TestDisplace(t *testing.T) {
 	}()
 	dial := func() net.Conn {
 		conn, err := net.Dial("tcp", listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() { _ = conn.Close() })
 		return conn
 	}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/security/keystore"
 	"understudy/internal/security/keystore/testkeys"
@@ -26,9 +27,7 @@ func endpoint(t testing.TB, ca *testkeys.Authority) *keystore.Endpoint {
 	made, err := keystore.NewEndpoint(keystore.TLS{
 		Keys: keystore.Files{KeyPath: keys, TrustPath: ca.Path}, ClientAuth: tls.RequireAndVerifyClientCert,
 	}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return made
 }
 
@@ -58,9 +57,7 @@ func secured(t *testing.T, config Config, ca *testkeys.Authority, optional bool)
 func dial(t *testing.T, addr string) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
 	return conn

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/zkserver"
@@ -21,14 +22,10 @@ import (
 func TestAdminServer(t *testing.T) {
 	config := Config{DataDir: t.TempDir(), AdminAddr: "127.0.0.1:0", Admin: zkserver.Admin{CommandURL: "/commands", Snapshots: true, Settings: map[string]string{"a": "1", "b": "2"}}}
 	c, err := Start(t.Context(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer stop(t, c)
 	client, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: "memory", Dial: c.Dial})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	private := zkclient.CreateEphemeral(`/a": b`, []byte("hidden"))
 	private.ACL = []jute.ACL{{Perms: jute.PermAll, ID: znode.DigestID("owner:secret")}, {Perms: jute.PermAll, ID: jute.ID{Scheme: "ip", ID: "192.0.2.1"}}}
@@ -39,14 +36,10 @@ func TestAdminServer(t *testing.T) {
 		request.Header.Set("X-Forwarded-For", "192.0.2.1") // must not count
 		request.Host = host
 		response, err := http.DefaultClient.Do(request)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer response.Body.Close()
 		body, err := io.ReadAll(response.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return response.StatusCode, string(body)
 	}
 	session := fmt.Sprint(int64(client.Session().ID))
@@ -115,9 +108,7 @@ func TestAdminServerWithTLS(t *testing.T) {
 			DataDir: t.TempDir(), AdminAddr: "127.0.0.1:0", Admin: zkserver.Admin{Snapshots: true}, AdminUnified: unified,
 			AdminTLS: &keystore.TLS{Keys: keystore.Files{KeyPath: key, TrustPath: authority.Path}, ClientAuth: tls.RequireAndVerifyClientCert},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if err := c.AwaitServing(t.Context()); err != nil {
 			t.Error(err)
 		}

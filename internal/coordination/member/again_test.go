@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 // TestBeginAgain: a server begins a new ensemble with its own state, wherever its log is.
@@ -13,22 +15,16 @@ func TestBeginAgain(t *testing.T) {
 	for _, logDir := range []string{"", t.TempDir()} {
 		dir := t.TempDir()
 		c, err := Start(t.Context(), Config{DataDir: dir, LogDir: logDir, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := BeginAgain(dir, KeepState); err == nil {
 			t.Error("the directory of a running server was changed")
 		}
 		stop(t, c)
 		expect(t, dir, "own", "", "/own")
 		aside, err := BeginAgain(dir, KeepState)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		c, err = Start(t.Context(), Config{DataDir: dir, LogDir: logDir, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		stop(t, c)
 		expect(t, dir, "own", "")
 		expect(t, aside, "own", "") // the files from before still work
@@ -59,15 +55,11 @@ func TestCopyOnTheWrongMember(t *testing.T) {
 	dir := t.TempDir()
 	expect(t, dir, "own", "", "/own")
 	aside, err := BeginAgain(dir, CopyState)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if _, err := BeginAgain(dir, KeepState); err == nil || !strings.Contains(err.Error(), "replaced-TIME to import") {
 		t.Errorf("keep says %v", err)
 	}
-	if err := os.Rename(aside, filepath.Join(dir, importFolder)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Rename(aside, filepath.Join(dir, importFolder)))
 	if _, err := BeginAgain(dir, ImportState); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 )
 
@@ -23,9 +24,7 @@ func layout(t *testing.T, dir string, lines ...string) {
 		target, from, isFile := strings.Cut(line, " = ")
 		target = filepath.Join(dir, target)
 		if !isFile {
-			if err := os.MkdirAll(target, 0o755); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.MkdirAll(target, 0o755))
 			continue
 		}
 		data, err := os.ReadFile(filepath.Join(apacheFiles, from))
@@ -35,9 +34,7 @@ func layout(t *testing.T, dir string, lines ...string) {
 		if err == nil {
 			err = os.WriteFile(target, data, 0o644)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 }
 
@@ -119,9 +116,7 @@ func TestNoteOfTheBeginningIsMissing(t *testing.T) {
 	layout(t, dir, startup("version-2")...)
 	expect(t, dir, "own", "", "/own")
 	forget := func() {
-		if err := os.Remove(filepath.Join(dir, beginningFile)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Remove(filepath.Join(dir, beginningFile)))
 	}
 	forget()
 	expect(t, dir, "own", "")
@@ -136,13 +131,9 @@ func TestIncompleteImports(t *testing.T) {
 	expect(t, old, "own", "", "/own")
 	copied := func(folder string, without ...string) func(t *testing.T, dir string) {
 		return func(t *testing.T, dir string) {
-			if err := os.CopyFS(filepath.Join(dir, folder), os.DirFS(old)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.CopyFS(filepath.Join(dir, folder), os.DirFS(old)))
 			for _, name := range without {
-				if err := os.RemoveAll(filepath.Join(dir, folder, name)); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, os.RemoveAll(filepath.Join(dir, folder, name)))
 			}
 		}
 	}
@@ -165,9 +156,7 @@ func TestIncompleteImports(t *testing.T) {
 		{"Apache's files without their folder", files(later("import")...), "it contains: log.c, snapshot.b"},
 		{"a link to the log", func(t *testing.T, dir string) {
 			copied("import", "log")(t, dir)
-			if err := os.Symlink(filepath.Join(dir, "log"), filepath.Join(dir, "import", "log")); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.Symlink(filepath.Join(dir, "log"), filepath.Join(dir, "import", "log")))
 		}, "is a symbolic link"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -191,9 +180,7 @@ func TestImportChangesNothing(t *testing.T) {
 			text += fmt.Sprintln(path, info.Size(), info.ModTime().UnixNano())
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return text
 	}
 	before := describe()
@@ -207,18 +194,14 @@ func TestImportChangesNothing(t *testing.T) {
 // are still there.
 func TestOldImport(t *testing.T) {
 	archive, err := zip.OpenReader("../../../testdata/3930dbd.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer archive.Close()
 	files, err := fs.Sub(archive, "imported")
 	dir := t.TempDir()
 	if err == nil {
 		err = os.CopyFS(dir, files)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	expect(t, dir, "kept", "")
 	expect(t, dir, "kept", "")
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/zkserver"
 	"understudy/internal/coordination/znode"
@@ -19,14 +20,10 @@ import (
 func oldFiles(t *testing.T) (dir string) {
 	t.Helper()
 	archive, err := zip.OpenReader("../../../testdata/ca83e369.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer archive.Close()
 	dir = t.TempDir()
-	if err := os.CopyFS(dir, archive); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.CopyFS(dir, archive))
 	return dir
 }
 
@@ -45,9 +42,7 @@ func TestOldNotes(t *testing.T) {
 		note, readErr := os.ReadFile(paths[kept])
 		here, err := json.Marshal(c.DataDir) // a note names the directory that it belongs to
 		note = bytes.Replace(note, []byte(`"/var/lib/understudy/ensemble/2/data"`), here, 1)
-		if err := errors.Join(readErr, err, os.WriteFile(paths[kept], note, 0o644), os.Remove(paths[1-kept])); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, errors.Join(readErr, err, os.WriteFile(paths[kept], note, 0o644), os.Remove(paths[1-kept])))
 		if list := c.notedMembers(); !slices.Equal(list.Numbers(), []uint64{1, 2, 3}) {
 			t.Errorf("%s gives the list %v", paths[kept], list)
 		}

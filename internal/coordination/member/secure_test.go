@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/zkserver"
@@ -27,17 +28,13 @@ func connect(t *testing.T, ca *testkeys.Authority, addr, user string) *zkclient.
 		keys := filepath.Join(t.TempDir(), "client.pem")
 		ca.Issue(keys, user)
 		endpoint, err := keystore.NewEndpoint(keystore.TLS{Keys: keystore.Files{KeyPath: keys, TrustPath: ca.Path}}, slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		config.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return endpoint.Dial(ctx, "tcp", addr) }
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 	defer cancel()
 	client, err := zkclient.Connect(ctx, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(client.Abandon)
 	return client
 }
@@ -53,9 +50,7 @@ func TestTLS(t *testing.T) {
 		TLS:            &keystore.TLS{Keys: keystore.Files{KeyPath: keys, TrustPath: ca.Path}, ClientAuth: tls.RequireAndVerifyClientCert},
 	}
 	c, err := Start(t.Context(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer stop(t, c)
 	secure := c.secure.address()
 
@@ -93,15 +88,11 @@ func TestTLS(t *testing.T) {
 
 	ca.Issue(keys, "renewed")
 	later := time.Now().Add(time.Minute)
-	if err := os.Chtimes(keys, later, later); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Chtimes(keys, later, later))
 	client := ca.Client("alice")
 	for deadline, name := time.Now().Add(maxWait), ""; name != "renewed"; {
 		connection, err := tls.Dial("tcp", secure, client)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		name = connection.ConnectionState().PeerCertificates[0].Subject.CommonName
 		_ = connection.Close()
 		if time.Now().After(deadline) {
@@ -118,9 +109,7 @@ func TestCertificateWithoutSubject(t *testing.T) {
 		DataDir: t.TempDir(), SecureClientAddr: "127.0.0.1:0",
 		TLS: &keystore.TLS{Keys: keystore.Files{KeyPath: keys, TrustPath: ca.Path}, ClientAuth: tls.RequireAndVerifyClientCert},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer stop(t, c)
 	private := zkclient.Create("/private", nil, zkclient.Persistent)
 	private.ACL = []jute.ACL{{Perms: jute.PermAll, ID: jute.ID{Scheme: znode.SchemeAuth}}}

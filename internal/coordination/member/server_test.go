@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 )
 
@@ -18,12 +19,8 @@ func start(t *testing.T, dir string) *Server {
 	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 	defer cancel()
 	c, err := Start(ctx, Config{DataDir: dir, ClientAddr: "127.0.0.1:0", TickTime: 500 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.AwaitServing(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, c.AwaitServing(ctx))
 	return c
 }
 
@@ -31,9 +28,7 @@ func stop(t *testing.T, c *Server) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), maxWait)
 	defer cancel()
-	if err := c.Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.Stop(ctx))
 }
 
 // TestDataLogDir: the log of a new data directory goes to dataLogDir. Later starts find it there,
@@ -41,9 +36,7 @@ func stop(t *testing.T, c *Server) {
 func TestDataLogDir(t *testing.T) {
 	segments := func(dir string) int {
 		names, err := filepath.Glob(filepath.Join(dir, "log", "*.wal"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return len(names)
 	}
 	run := func(dataDir, logDir string) {
@@ -51,9 +44,7 @@ func TestDataLogDir(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 		defer cancel()
 		c, err := Start(ctx, Config{DataDir: dataDir, LogDir: logDir, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		stop(t, c)
 	}
 	data, other := filepath.Join(t.TempDir(), "new", "data"), filepath.Join(t.TempDir(), "new", "log")
@@ -82,9 +73,7 @@ func TestARestartKeepsTheTree(t *testing.T) {
 	} {
 		c := start(t, dir)
 		client, err := zkclient.Connect(ctx, config(c))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if round == 0 {
 			if result := client.Do(ctx, zkclient.Create("/a", []byte("kept"), zkclient.Persistent)); result.Err != nil {
 				t.Fatal(result.Err)

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 )
 
@@ -20,9 +21,7 @@ func TestCheck(t *testing.T) {
 	check := func() []*CorruptionError {
 		t.Helper()
 		damaged, err := Check(fs, testDir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return damaged
 	}
 	if damaged := check(); len(damaged) > 0 {
@@ -38,16 +37,12 @@ func TestCheck(t *testing.T) {
 	}
 	for _, path := range paths {
 		data, err := vfs.ReadFile(fs, path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		at := int64(len(data) / 2)
 		change := func() {
 			t.Helper()
 			file, err := fs.OpenFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			defer file.Close()
 			data[at] ^= 1
 			if _, err := file.WriteAt(data[at:at+1], at); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 )
 
@@ -149,17 +150,11 @@ func TestMisdirectedLastFrame(t *testing.T) {
 	fill(t, l, 4, 4, 1)
 	_ = l.Abandon()
 	f, err := mem.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	data, err := vfs.ReadAll(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	frame := append([]byte(nil), data[before:]...)
-	if err := f.Truncate(before); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, f.Truncate(before))
 	if _, err := f.WriteAt(frame, before+1000); err != nil {
 		t.Fatal(err)
 	}
@@ -178,9 +173,7 @@ func TestFlippedSnapshotVersionIsDamage(t *testing.T) {
 	path := l.snapshotPath(10)
 	_ = l.Abandon()
 	f, err := mem.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if _, err := f.WriteAt([]byte{snapshotVersion ^ 0x20}, 8); err != nil {
 		t.Fatal(err)
 	}

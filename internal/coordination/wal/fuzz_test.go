@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 )
 
@@ -63,9 +64,7 @@ func FuzzOpenSegment(f *testing.F) {
 		}
 		for name, text := range map[string][]byte{testDir + "/" + IdentityFile: identity, path: segment} {
 			file, err := fs.Create(name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			_, _ = file.Write(text)
 			_ = file.Close()
 		}
@@ -101,18 +100,14 @@ func FuzzSnapshotFile(f *testing.F) {
 	fill(f, l, 1, 3, 1)
 	saveSnapshot(f, l, 2)
 	whole, err := vfs.ReadFile(fs, l.snapshotPath(2))
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Add(whole)
 	f.Add(whole[:len(whole)-1])
 	f.Add(make([]byte, 40))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		fs := vfs.NewMem()
 		file, err := fs.Create("s")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := file.Write(data); err != nil {
 			t.Fatal(err)
 		}
@@ -128,14 +123,10 @@ func FuzzDirectory(f *testing.F) {
 	f.Add([]byte("{"), []byte("{}"))
 	f.Fuzz(func(t *testing.T, identity, mark []byte) {
 		fs := vfs.NewMem()
-		if err := fs.MkdirAll(testDir); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, fs.MkdirAll(testDir))
 		for name, data := range map[string][]byte{IdentityFile: identity, RecoveryFile: mark} {
 			file, err := fs.Create(testDir + "/" + name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if _, err := file.Write(data); err != nil {
 				t.Fatal(err)
 			}

@@ -4,6 +4,7 @@ import (
 	"io"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 )
 
@@ -12,9 +13,7 @@ func TestSnapshotOfAnotherHistory(t *testing.T) {
 	fs := vfs.NewMem()
 	l := openLog(t, fs)
 	fill(t, l, 1, 6, 1)
-	if err := l.SaveSnapshot(SnapshotID{Index: 5, Term: 2}, func(io.Writer) error { return nil }); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.SaveSnapshot(SnapshotID{Index: 5, Term: 2}, func(io.Writer) error { return nil }))
 	l = openLog(t, fs.Clone())
 	last, _ := l.LastIndex()
 	if term, _ := l.Term(5); last != 5 || term != 2 {

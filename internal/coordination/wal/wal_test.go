@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 )
 
@@ -23,9 +24,7 @@ var testIdentity = Identity{Member: 1, Members: []uint64{1, 2, 3}}
 func openLog(t testing.TB, fs vfs.FS, adjust ...func(*Options)) *Log {
 	t.Helper()
 	l, err := tryOpen(fs, adjust...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return l
 }
 
@@ -61,9 +60,7 @@ func content(t testing.TB, l *Log) string {
 	first, _ := l.FirstIndex()
 	last, _ := l.LastIndex()
 	entries, err := l.Entries(first, last+1, 1<<40)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var b strings.Builder
 	for _, e := range entries {
 		fmt.Fprintf(&b, "%d/%d:%s ", e.GetIndex(), e.GetTerm(), e.GetData())
@@ -78,9 +75,7 @@ func TestReopen(t *testing.T) {
 	fill(t, l, 60, 120, 2) // replaces 60..100, across segments
 	want := content(t, l)
 	incarnation := l.Incarnation()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Close())
 	l = openLog(t, fs)
 	if got := content(t, l); got != want {
 		t.Errorf("after reopening:\n%s\nwant\n%s", got, want)
@@ -106,16 +101,12 @@ func TestGroupIsOneSync(t *testing.T) {
 	for i := uint64(1); i <= 50; i++ {
 		group = append(group, Write{HardState: state(1, 1, 0), Entries: []*pb.Entry{entry(i, 1, "x")}})
 	}
-	if err := l.Append(group); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Append(group))
 	if got := l.Syncs().Count - before; got != 1 {
 		t.Errorf("%d syncs for a group", got)
 	}
 	before = l.Syncs().Count
-	if err := l.Append([]Write{{HardState: state(1, 1, 50)}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Append([]Write{{HardState: state(1, 1, 50)}}))
 	if l.Syncs().Count != before {
 		t.Error("a new commit index alone was synced")
 	}
@@ -131,19 +122,13 @@ func TestTornTail(t *testing.T) {
 	start := l.active.size
 	fill(t, l, 10, 10, 1)
 	end, path := l.active.size, l.active.path
-	if err := l.Abandon(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Abandon())
 	for _, zeros := range []bool{false, true} {
 		for at := start; at < end; at++ {
 			fs := base.Clone()
 			f, err := fs.OpenFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := f.Truncate(at); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
+			must.NoError(t, f.Truncate(at))
 			if zeros && at == start { // the size became durable, the data did not
 				if _, err := f.WriteAt(make([]byte, end-at), at); err != nil {
 					t.Fatal(err)
@@ -174,9 +159,7 @@ func TestBitFlip(t *testing.T) {
 	for _, s := range l.mu.segments {
 		paths = append(paths, s.path)
 	}
-	if err := l.Abandon(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Abandon())
 	if len(paths) < 2 {
 		t.Fatal("one segment only")
 	}
@@ -213,9 +196,7 @@ func TestCrash(t *testing.T) {
 					saveSnapshot(t, l, 1+uint64(random.Int63n(int64(last))))
 				}
 			case 1:
-				if err := l.Compact(uint64(random.Intn(int(last) + 1))); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, l.Compact(uint64(random.Intn(int(last)+1))))
 			default:
 				n := uint64(random.Intn(5) + 1)
 				fill(t, l, last+1, last+n, 1)
@@ -284,9 +265,7 @@ func TestAgainstTwin(t *testing.T) {
 					}
 					writes = append(writes, w)
 				}
-				if err := l.Append(writes); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, l.Append(writes))
 			case 4:
 				commit += uint64(random.Int63n(int64(last-commit) + 1))
 			case 5:
@@ -297,9 +276,7 @@ func TestAgainstTwin(t *testing.T) {
 				to := min(l.NewestSnapshot().Index, lastOf(l))
 				if to > base {
 					base += uint64(random.Int63n(int64(to-base) + 1))
-					if err := l.Compact(base); err != nil {
-						t.Fatal(err)
-					}
+					must.NoError(t, l.Compact(base))
 				}
 			case 7:
 				if random.Intn(2) == 0 {
@@ -373,26 +350,20 @@ func TestSnapshots(t *testing.T) {
 	l := openLog(t, fs)
 	fill(t, l, 1, 300, 1)
 	saveSnapshot(t, l, 200)
-	if err := l.Compact(180); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Compact(180))
 	segments := len(l.mu.segments)
 	if _, err := l.Entries(180, 181, 100); !errors.Is(err, raft.ErrCompacted) {
 		t.Errorf("entry 180: %v", err)
 	}
 	saveSnapshot(t, l, 299)
-	if err := l.Compact(299); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Compact(299))
 	if n := len(l.mu.segments); n >= segments || n > 2 {
 		t.Errorf("%d segments are kept for one entry", n)
 	}
 	_ = l.Close()
 	l = openLog(t, fs)
 	body, err := l.ReadSnapshot(l.NewestSnapshot())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if data, _ := io.ReadAll(body); string(data) != "state at 299" {
 		t.Errorf("snapshot holds %q", data)
 	}
@@ -404,25 +375,17 @@ func TestSnapshots(t *testing.T) {
 	fill(t, behind, 1, 5, 1)
 	id := l.NewestSnapshot()
 	file, size, err := l.SnapshotFile(id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	sent, _ := io.ReadAll(file)
 	damaged := bytes.Clone(sent)
 	damaged[30] ^= 4
 	if err := behind.ReceiveSnapshot(id, size, bytes.NewReader(damaged)); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a damaged snapshot: %v", err)
 	}
-	if err := behind.ReceiveSnapshot(id, size, bytes.NewReader(sent)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, behind.ReceiveSnapshot(id, size, bytes.NewReader(sent)))
 	crashedEarly := other.Clone() // before the log was reset
-	if err := behind.InstallSnapshot(id, []Write{{HardState: state(3, 2, 299)}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := behind.Append([]Write{{Entries: []*pb.Entry{entry(300, 3, "next")}}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, behind.InstallSnapshot(id, []Write{{HardState: state(3, 2, 299)}}))
+	must.NoError(t, behind.Append([]Write{{Entries: []*pb.Entry{entry(300, 3, "next")}}}))
 	for i, fs := range []*vfs.Mem{other.Clone(), crashedEarly} {
 		l := openLog(t, fs.Crash(nil))
 		first, _ := l.FirstIndex()
@@ -437,9 +400,7 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 	l := openLog(t, fs)
 	fill(t, l, 1, 200, 1)
 	saveSnapshot(t, l, 190)
-	if err := l.Compact(180); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Compact(180))
 	path := l.snapshotPath(190)
 	_ = l.Close()
 	data, _ := vfs.ReadFile(fs, path)
@@ -478,9 +439,7 @@ func TestSetAside(t *testing.T) {
 	fs := vfs.NewMem()
 	l := openLog(t, fs)
 	fill(t, l, 1, 100, 3)
-	if err := l.Append([]Write{{HardState: state(7, 2, 99)}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Append([]Write{{HardState: state(7, 2, 99)}}))
 	path := l.mu.segments[0].path
 	_ = l.Close()
 	f, _ := fs.OpenFile(path)
@@ -513,9 +472,7 @@ func TestSetAside(t *testing.T) {
 	if kept != 2 {
 		t.Errorf("%d damaged directories are kept, want log and snapshot", kept)
 	}
-	if err := EndRecovery(fs, testDir); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, EndRecovery(fs, testDir))
 	if mark, err = ReadRecovery(fs.Crash(nil), testDir); mark != nil || err != nil {
 		t.Fatalf("%+v, %v", mark, err)
 	}
@@ -525,9 +482,7 @@ func TestDirectoryIsRefused(t *testing.T) {
 	write := func(name, text string) func(*vfs.Mem) {
 		return func(fs *vfs.Mem) {
 			f, err := fs.Create(testDir + "/" + name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			_, _ = f.Write([]byte(text))
 			_ = f.Close()
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -313,9 +314,7 @@ func FuzzReplies(f *testing.F) {
 	f.Add([]byte{0x7f, 0xff, 0xff, 0xff, 0})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c, err := newClient(Config{Servers: "fuzz/chroot", Dial: serveBytes(data)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		go c.deliver()
 		go c.run()
 		results := make(chan Result, 10)

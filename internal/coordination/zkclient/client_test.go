@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkserver"
@@ -40,14 +41,10 @@ type server struct {
 func startServer(t testing.TB) *server {
 	t.Helper()
 	member, err := ensemble.Start(context.Background(), ensemble.Config{Dir: t.TempDir(), TickTime: 500 * time.Millisecond, Logger: logger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	stalling := &stallingMember{Member: member}
 	s, err := zkserver.New(zkserver.Config{Member: stalling, TickTime: 500 * time.Millisecond, MaxClientConnections: -1, MaxSessionTimeout: time.Minute, Logger: logger(t)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ln := porttest.Listen(t)
 	go s.Serve(ln, nil)
 	t.Cleanup(func() {
@@ -81,9 +78,7 @@ func connect(t testing.TB, cfg Config) *Client {
 	defer cancel()
 	cfg.Logger = logger(t)
 	c, err := Connect(ctx, cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(c.Abandon)
 	return c
 }
@@ -103,9 +98,7 @@ func root(t testing.TB, cfg Config) Config {
 	c := connect(t, cfg)
 	r := mustDo(t, c, CreateSequential("/understudy-", nil))
 	cfg.Servers += r.Path
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.Close())
 	return cfg
 }
 
@@ -148,9 +141,7 @@ func TestOperations(t *testing.T) {
 	if !errors.Is(r.Err, jute.NodeExists) || r.Results[0].Err != nil || !errors.Is(r.Results[2].Err, jute.RuntimeInconsistency) {
 		t.Errorf("failing multi: %+v", r)
 	}
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.Close())
 	c = connect(t, cfg)
 	if r := c.Do(ctx, Exists("/empty", false)); !errors.Is(r.Err, jute.NoNode) {
 		t.Errorf("the ephemeral survived Close: %+v", r)
@@ -315,9 +306,7 @@ func TestResumeAndCloseSession(t *testing.T) {
 	mustDo(t, c, Exists("/e", false))
 	c.Abandon()
 	ctx := context.Background()
-	if err := CloseSession(ctx, cfg, session); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, CloseSession(ctx, cfg, session))
 	if err := CloseSession(ctx, cfg, session); err != nil {
 		t.Fatalf("closing a closed one: %v", err)
 	}
@@ -337,9 +326,7 @@ func TestExpiry(t *testing.T) {
 	c := connect(t, cfg)
 	// Another client resumes the session and closes it. The first one learns of that from the
 	// handshake.
-	if err := CloseSession(context.Background(), cfg, c.Session()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, CloseSession(context.Background(), cfg, c.Session()))
 	for s := range states {
 		if s == Expired {
 			break

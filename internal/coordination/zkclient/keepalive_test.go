@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"understudy/internal/checks/must"
 )
 
 // relay is one more address of a server. While it is frozen, it accepts connections and passes nothing on.
@@ -22,9 +24,7 @@ type relay struct {
 func startRelay(t *testing.T, address string, s *server) *relay {
 	t.Helper()
 	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
 	r := &relay{Listener: listener}
 	go func() {
@@ -139,9 +139,7 @@ func TestEveryServerGetsAShareOfTheCallersTime(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	c, err := Connect(ctx, Config{Servers: s.addr + strings.Repeat(","+s.addr, 9), SessionTimeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer c.Abandon()
 	if c.cfg.ConnectTimeout > 2*time.Second {
 		t.Errorf("each of ten servers gets %v", c.cfg.ConnectTimeout)
@@ -177,9 +175,7 @@ func TestLongerTimeoutIsReported(t *testing.T) {
 		c, err := Connect(t.Context(), Config{
 			Servers: s.addr, SessionTimeout: asked, FastExpiryGrace: time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		c.Abandon()
 		<-c.ended
 		if warned := strings.Contains(log.String(), "requested=900ms granted=1s"); warned != want {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -33,9 +34,7 @@ func TestEndOfAConnectionAsEvidence(t *testing.T) {
 			m := newFakeMember()
 			defer m.stop()
 			s, err := NewStepped(Config{Member: m}, time.Now, zeros{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			connect, now := withFastExpiry(), time.Now()
 			attach := func() *SteppedConn {
 				c := s.Connect(func([]byte) error { return nil }, func() {})
@@ -78,9 +77,7 @@ func TestAbandonedHandshake(t *testing.T) {
 	abandoned.send(again.Append(nil))
 	err := abandoned.conn.(*net.TCPConn).CloseWrite()
 	m.tree.Unlock()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	abandoned.eof()
 	m.View(func(machine *znode.Machine) {
 		if info, _ := machine.Session(again.SessionID); info.Generation != 1 {

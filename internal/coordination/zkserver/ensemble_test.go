@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -43,9 +44,7 @@ func startEnsemble(t *testing.T) []*node {
 		n := &node{}
 		var err error
 		n.member, err = ensemble.Start(context.Background(), ensemble.Config{ID: id, Peers: peers, Listener: listeners[id], Dir: t.TempDir()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if n.server, err = New(Config{Member: n.member, MaxClientConnections: -1}); err != nil {
 			t.Fatal(err)
 		}
@@ -83,9 +82,7 @@ func TestTranscriptsOnAFollower(t *testing.T) {
 		}
 		t.Run(script.name, func(t *testing.T) {
 			want, err := os.ReadFile(filepath.Join("testdata", script.name+".txt"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			s := newTranscript(t, follower.addr)
 			script.run(s)
 			compare(t, string(want), s.text.String())
@@ -141,9 +138,7 @@ func TestClientsOfFollowersSurviveTheLeader(t *testing.T) {
 	leader, follower := leaderAndFollower(startEnsemble(t))
 	r := open(t, follower.addr)
 	r.do(jute.OpCreate, create("/e", "", jute.FlagEphemeral))
-	if err := leader.stop(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, leader.stop())
 	if p := r.do(jute.OpSetData, setData("/e", "x", -1)); p.Err != jute.OK {
 		t.Errorf("%+v", p)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
 
@@ -25,9 +26,7 @@ func FuzzConnection(f *testing.F) {
 	s, _, _ := start(f, Config{Authentication: Authentication{SuperDigest: "x", Passwords: map[string]string{"alice": "secret"}}})
 	f.Fuzz(func(t *testing.T, data []byte, session bool) {
 		conn, err := s.Pipe()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer conn.Close()
 		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 		if session {
@@ -41,9 +40,7 @@ func FuzzConnection(f *testing.F) {
 			t.Fatalf("the server did not close: %v", err)
 		}
 		good, err := s.Pipe()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer good.Close()
 		r := &raw{t: t, conn: good}
 		r.handshake(jute.ConnectRequest{TimeoutMs: 4000, Password: make([]byte, 16)})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/digestmd5"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -21,9 +22,7 @@ func (r *raw) logIn(user, password string) reply {
 	p := r.do(jute.OpSASL, token([]byte{}))
 	d := jute.NewDecoder(p.body)
 	response, last, err := digestmd5.Respond(d.BufferView(), user, password)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	must.NoError(r.t, err)
 	p = r.do(jute.OpSASL, token(response))
 	if p.Err == jute.OK && !bytes.HasSuffix(p.body, []byte(last)) && !bytes.Equal(p.body, nullToken) {
 		r.t.Errorf("the server does not prove that it knows the password: %q", p.body)
@@ -99,9 +98,7 @@ func TestRequired(t *testing.T) {
 		t.Errorf("create: %v", p.Err)
 	}
 	conn, err := s.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	inside := &raw{t: t, conn: conn}
 	inside.handshake(jute.ConnectRequest{TimeoutMs: 10_000, Password: make([]byte, 16)})
 	if p := inside.do(jute.OpExists, read("/a", false)); p.Err != jute.OK {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/platform/port/porttest"
 )
@@ -30,9 +31,7 @@ func start(t testing.TB, config Config) (*Server, *fakeMember, string) {
 		config.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	s, err := New(config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ln := porttest.Listen(t)
 	go s.Serve(ln, nil)
 	t.Cleanup(func() {
@@ -59,9 +58,7 @@ type raw struct {
 func dialRaw(t testing.TB, addr string) *raw {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
 	return &raw{t: t, conn: conn}

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -438,9 +439,7 @@ func TestFastExpiryReportsOnlyThePeersEnd(t *testing.T) {
 		t.Errorf("lost %x", id)
 	}
 	pipe, err := s.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	inMemory := &raw{t: t, conn: pipe}
 	inMemory.handshake(fast)
 	pipe.Close()
@@ -507,9 +506,7 @@ func TestSlowReaderWaitsAndOthersGoOn(t *testing.T) {
 	const reads, size = 50, 1<<20 - 1000
 	s, _, addr := start(t, Config{})
 	pipe, err := s.Pipe() // unlike a socket, it has a small buffer on every system
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer pipe.Close()
 	slow, writer := &raw{t: t, conn: pipe}, open(t, addr)
 	slow.handshake(jute.ConnectRequest{TimeoutMs: 8000, Password: make([]byte, 16)})
@@ -588,9 +585,7 @@ func fourLetter(t testing.TB, addr, word string) string {
 		t.Fatal(err)
 	}
 	text, err := io.ReadAll(r.conn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return string(text)
 }
 
@@ -641,14 +636,10 @@ func TestConnectionWithoutASessionIsClosed(t *testing.T) {
 		m := newFakeMember()
 		defer m.stop()
 		s, err := New(Config{Member: m})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer func() { _ = s.Close(t.Context()) }()
 		client, err := s.Pipe()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := client.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("the client's connection ends with %v", err)
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
 
@@ -21,9 +22,7 @@ func TestSteppedReadsAgainAfterASync(t *testing.T) {
 	m := &heldBarrier{fakeMember: newFakeMember()}
 	defer m.stop()
 	s, err := NewStepped(Config{Member: m}, time.Now, zeros{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c := s.Connect(func([]byte) error { return nil }, func() {})
 	connect := jute.ConnectRequest{TimeoutMs: 8000, Password: make([]byte, 16)}
 	c.Input(connect.Append(nil))

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
 
@@ -36,15 +37,11 @@ func TestTranscripts(t *testing.T) {
 			script.run(s)
 			file := filepath.Join("testdata", script.name+".txt")
 			if *update {
-				if err := os.WriteFile(file, []byte(s.text.String()), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, os.WriteFile(file, []byte(s.text.String()), 0o644))
 				return
 			}
 			want, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			compare(t, string(want), s.text.String())
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
 
@@ -69,9 +70,7 @@ func benchmarkWrites(b *testing.B, m *Machine, requests func(i int) Request) {
 	for b.Loop() {
 		entry.Requests = append(entry.Requests[:0], requests(i))
 		encoded = entry.Append(encoded[:0])
-		if err := decoded.Decode(encoded); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, decoded.Decode(encoded))
 		m.Apply(1, &decoded, func(_ int, r *Result) {
 			if r.Code != jute.OK {
 				b.Fatal(r.Code)

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
 
@@ -25,9 +26,7 @@ const (
 func TestBatchFormatIsStable(t *testing.T) {
 	want := exampleBatch()
 	encoded, err := hex.DecodeString(batchVersion1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got := want.Append(nil); !bytes.Equal(got, encoded) {
 		t.Errorf("a batch is now written as\n%x", got)
 	}
@@ -52,9 +51,7 @@ func TestSnapshotFormatIsStable(t *testing.T) {
 		t.Fatal(err)
 	}
 	encoded, err := hex.DecodeString(snapshotVersion1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if !bytes.Equal(got.Bytes(), encoded) {
 		t.Errorf("a snapshot is now written as\n%x", got.Bytes())
 	}

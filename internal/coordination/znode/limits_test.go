@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
 
@@ -34,9 +35,7 @@ func TestDeepTree(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored, err := Restore(&snapshot)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if _, exists := restored.Exists(path); !exists {
 		t.Error("the deepest node is lost")
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
 
@@ -54,9 +55,7 @@ func TestReadsDuringApply(t *testing.T) {
 			apply(m, write(jute.OpDelete, deleteBody(paths[(i*3+round)%len(paths)])))
 			lock.Unlock()
 		}
-		if err := <-written; err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, <-written)
 		again, err := Restore(&buf)
 		if err != nil || again.Checksum() != want {
 			t.Fatal("the snapshot is not the state at the freeze", err)

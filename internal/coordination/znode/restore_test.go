@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
 
@@ -26,9 +27,7 @@ func wideTree(parents, children int) *Imported {
 func TestRestoredTreeFindsEveryNode(t *testing.T) {
 	const parents, children = 50, 1000
 	imported, err := Import(wideTree(parents, children), nil, 1<<41)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	frozen := imported.Freeze()
 	defer frozen.Close()
 	var file bytes.Buffer

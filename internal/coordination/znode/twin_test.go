@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 )
@@ -400,9 +401,7 @@ func run(t *testing.T, seed int64, requests int, between func(m *Machine, step i
 		var got Result
 		encoded := (&Batch{TimeMs: int64(1000 + step), Requests: []Request{r}}).Append(nil)
 		b, err := DecodeBatch(encoded)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		m.Apply(1, &b, func(_ int, res *Result) {
 			got = *res
 			got.Events = slices.Clone(res.Events)
@@ -545,9 +544,7 @@ func TestMachineMatchesTwinThroughSnapshots(t *testing.T) {
 			}
 			open.Close()
 			before, err := Restore(&buf)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if got := before.Checksum(); got != sum {
 				t.Fatalf("step %d: restored checksum %x, frozen %x", step, got, sum)
 			}
@@ -575,9 +572,7 @@ func restored(t *testing.T, m *Machine) *Machine {
 		t.Fatal(n, buf.Len(), err)
 	}
 	again, err := Restore(&buf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if again.Checksum() != m.Checksum() {
 		t.Fatal("the restored machine has another checksum")
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/descriptors"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
@@ -21,9 +22,7 @@ func leave(t *testing.T, free uint64) (take func() *os.File) {
 	t.Helper()
 	take = func() *os.File {
 		file, err := os.Open(os.DevNull)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() { _ = file.Close() })
 		return file
 	}
@@ -32,14 +31,10 @@ func leave(t *testing.T, free uint64) (take func() *os.File) {
 		last = take()
 	}
 	var before syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &before))
 	lowered := before
 	lowered.Cur = uint64(last.Fd()) + 1 + free
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &lowered); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &lowered))
 	t.Cleanup(func() { _ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &before) })
 	return take
 }
@@ -48,9 +43,7 @@ func TestConnectionsLeaveRoomForFiles(t *testing.T) {
 	listener := porttest.Listen(t)
 	connect := func() error {
 		client, err := net.Dial("tcp", listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer func() { _ = client.Close() }()
 		accepted, err := descriptors.Accept(listener)
 		if err == nil {
@@ -90,7 +83,5 @@ func TestFilesWaitForADescriptor(t *testing.T) {
 	case <-time.After(20 * time.Millisecond):
 	}
 	_ = last.Close()
-	if err := <-opened; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-opened)
 }

@@ -4,13 +4,13 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 func TestErrorsSayWhatToDo(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer taken.Close()
 	for _, test := range []struct {
 		name, address string
@@ -40,17 +40,11 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 
 func TestCheckLetsGo(t *testing.T) {
 	listener, err := Listen("listeners", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	address := listener.Addr().String()
-	if err := listener.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, listener.Close())
 	for range 2 {
-		if err := Check("listeners", address); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, Check("listeners", address))
 	}
 }
 

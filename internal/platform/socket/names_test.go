@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 )
 
@@ -52,9 +53,7 @@ func TestDialPassesARefusalOn(t *testing.T) {
 	listener := porttest.Listen(t)
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
 	conn, err := Dial(t.Context(), "tcp", "localhost:"+port)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	_, _ = conn.Close(), listener.Close()
 	if _, err := Dial(t.Context(), "tcp", listener.Addr().String()); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Error(err)

@@ -10,15 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 )
 
 func pair(t *testing.T) (dialled, accepted net.Conn) {
 	listener := porttest.Listen(t)
 	dialled, err := net.Dial("tcp", listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if accepted, err = listener.Accept(); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/kerberos"
 	"understudy/internal/streaming/cluster"
 )
@@ -154,9 +155,7 @@ Client { com.sun.security.auth.module.Krb5LoginModule required keyTab="/keytab" 
 	b, _, err := ParseBroker(minimal("listeners=SASL_SSL://h:1,OTHER://h:2", "listener.security.protocol.map=SASL_SSL:SASL_PLAINTEXT,OTHER:SASL_PLAINTEXT",
 		"inter.broker.listener.name=SASL_SSL", "sasl.enabled.mechanisms=GSSAPI,PLAIN", "listener.name.other.sasl.enabled.mechanisms=PLAIN",
 		"java.security.krb5.conf=/krb5.conf", jaasFile+"="+path), true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	own := kerberos.Config{Path: "/krb5.conf", Keytab: "/keytab", Principal: "kafka/h@R"}
 	if !reflect.DeepEqual(b.ZooKeeperKerberos, &own) || b.ZooKeeperUser != own.Principal {
 		t.Errorf("for ZooKeeper: %+v", b.ZooKeeperKerberos)
@@ -222,9 +221,7 @@ func TestWarnings(t *testing.T) {
 	values := minimal("num.io.threads=8", "num.partition=3", "confluent.support.metrics.enable=true", "controller.quorum.voters=1@h:1",
 		"replica.selector.class=com.example.Nearest", "advertised.host.name=h", "super.users=User:admin")
 	_, warnings, err := ParseBroker(values, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	want := map[string]string{
 		"num.partition":                    "no such key; did you mean num.partitions?",
 		"advertised.host.name":             "Kafka ignores it since 3.0; set advertised.listeners",
@@ -254,13 +251,9 @@ func TestLoadBroker(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.properties")
 	text := "# a comment\nbroker.id = 3 \nzookeeper.connect:zk1:2181,\\\n   zk2:2181/kafka\nlog.dirs= /a , /b \nbroker.rack=${not.expanded}\n" +
 		"listeners=PLAINTEXT://:9092,INSIDE://[::1]:9093\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT\ninter.broker.listener.name=inside\nlog.retention.hours=1\nlog.retention.hours=2\n"
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	b, _, err := LoadBroker(path, []string{"broker.id=4", "num.partitions = 7"}, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	want := []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Port: 9092}, {Listener: "INSIDE", Protocol: "PLAINTEXT", Host: "::1", Port: 9093}}
 	if b.ID != 4 || b.NumPartitions != 7 || b.ZooKeeperConnect != "zk1:2181,zk2:2181/kafka" || !reflect.DeepEqual(b.LogDirs, []string{"/a", "/b"}) ||
 		b.Rack != "${not.expanded}" || !reflect.DeepEqual(b.Listeners, want) || b.InterBrokerListener != "INSIDE" || b.Values["log.retention.hours"] != "2" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -44,22 +45,16 @@ func TestMigrationToKRaftIsRefused(t *testing.T) {
 func life(t *testing.T, topic map[string]string) (keys string, size int64, deletedFiles int, refused error) {
 	t.Helper()
 	config, err := logConfig(BrokerLayers{}, topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	now, disk := time.Now(), vfs.NewMem()
 	m, err := commitlog.Open(commitlog.Config{
 		Dirs: []string{"/d"}, FS: disk, ClusterID: "c", Periods: DefaultBroker().LogPeriods, Stepped: true, Compact: true,
 		Now: func() time.Time { return now },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() { _ = m.Close(false) }()
 	l, err := m.GetOrCreate(cluster.TopicPartition{Topic: "t"}, cluster.TopicID{1}, config, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var text []byte
 	for random := rand.New(rand.NewPCG(1, 1)); len(text) < 20_000; {
 		text = fmt.Append(text, " the number ", random.IntN(300))
@@ -86,14 +81,10 @@ func life(t *testing.T, topic map[string]string) (keys string, size int64, delet
 	}
 	for at := l.StartOffset(); at < l.EndOffset(); {
 		slice, err := l.Read(at, 1<<20, l.EndOffset(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		data, err := slice.ReadAll()
 		at = slice.NextOffset()
-		if err := errors.Join(err, slice.Close()); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, errors.Join(err, slice.Close()))
 		for batch := range record.All(data) {
 			for r, err := range batch.Records(1 << 20) {
 				if err != nil || r.Value != nil && !bytes.Equal(r.Value, text) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"understudy/internal/checks/must"
 )
 
 const (
@@ -127,13 +129,9 @@ func TestDynamicPasswords(t *testing.T) {
 	const name = "listener.name.ssl.ssl.keystore.password"
 	static := func(lines ...string) map[string]string { return minimal(append(lines, "listeners=SSL://h:1")...) }
 	kafkas, err := os.ReadFile("testdata/password-of-kafka")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ours, err := BrokerLayers{Static: static("password.encoder.secret=geheim")}.Encrypted(map[string]string{name: "größe"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, stored := range []string{string(kafkas), ours[name]} {
 		for line, want := range map[string]string{
 			"password.encoder.secret=geheim": "größe", "password.encoder.old.secret=geheim": "größe", "password.encoder.secret=other": "",

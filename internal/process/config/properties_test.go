@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 )
 
 var withoutEmptyKey = regexp.MustCompile(`^=\S* ?`)
@@ -38,9 +39,7 @@ func TestPropertiesAreReadAsByJava(t *testing.T) {
 	java := exec.CommandContext(t.Context(), "java", "testdata/Properties.java")
 	java.Stdin = bytes.NewReader(input)
 	output, err := java.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	lines := strings.Split(strings.TrimSuffix(string(output), "\n"), "\n")
 	if len(lines) != len(texts) {
 		t.Fatalf("%d answers to %d texts", len(lines), len(texts))

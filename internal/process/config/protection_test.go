@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 // TestDroppedProtection: a setting that protects is enforced, or the broker does not start.
@@ -66,9 +68,7 @@ func TestClientAuthentication(t *testing.T) {
 	}
 	for own, want := range map[string]string{"": "4 0", "listener.name.sasl_ssl.ssl.client.auth=requested": "4 3", "listener.name.ssl.ssl.client.auth=none": "0 0"} {
 		b, warnings, err := ParseBroker(minimal(append(common, own)...), false)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := fmt.Sprintf("%d %d", b.TLS["SSL"].ClientAuth, b.TLS["SASL_SSL"].ClientAuth); got != want {
 			t.Errorf("%s: %s, want %s", own, got, want)
 		}
@@ -108,9 +108,7 @@ func TestOutdatedTLS(t *testing.T) {
 func TestProviders(t *testing.T) {
 	dir := t.TempDir()
 	for name, content := range map[string]string{"secrets.properties": "keystore=größe\nother = 1\n", "password": "in a file\n"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 	}
 	t.Setenv("UNDERSTUDY_ZONE", "b")
 	const kafkas = ".class=org.apache.kafka.common.config.provider."
@@ -118,9 +116,7 @@ func TestProviders(t *testing.T) {
 		"config.providers.dir" + kafkas + "DirectoryConfigProvider\nconfig.providers.file.param.allowed.paths=/nowhere," + dir + "\nconfig.providers.env.param.allowlist.pattern=UNDERSTUDY_.*\n"
 	load := func(line string) (map[string]string, error) {
 		path := filepath.Join(t.TempDir(), "server.properties")
-		if err := os.WriteFile(path, []byte(text+strings.ReplaceAll(line, "DIR", dir)), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, []byte(text+strings.ReplaceAll(line, "DIR", dir)), 0o600))
 		return load(path, nil)
 	}
 	for value, want := range map[string]string{
@@ -156,9 +152,7 @@ func TestProviders(t *testing.T) {
 // one read a file or an address of the client's choice.
 func TestNothingFromClientsNamesFiles(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, []byte("a=1"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(secret, []byte("a=1"), 0o600))
 	layers := BrokerLayers{Static: minimal()}
 	var names []string
 	for _, k := range brokerKeys.ordered {

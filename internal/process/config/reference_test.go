@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 var update = flag.Bool("update", false, "write the configuration reference instead of checking it")
@@ -20,15 +22,11 @@ func TestReference(t *testing.T) {
 	} {
 		path := filepath.Join("..", "..", "..", "docs", name)
 		if *update {
-			if err := os.WriteFile(path, []byte(page), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.WriteFile(path, []byte(page), 0o644))
 			continue
 		}
 		written, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if strings.ReplaceAll(string(written), "\r\n", "\n") != page {
 			t.Errorf("docs/%s does not match the key tables; run: go generate ./internal/process/config", name)
 		}

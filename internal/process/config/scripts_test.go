@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 func TestMemberScripts(t *testing.T) {
@@ -24,9 +26,7 @@ func TestMemberScripts(t *testing.T) {
 			return []byte(script), nil
 		}
 		variable, err := AfterMemberScripts("/conf", read, func(name string) string { return map[string]string{"SERVER_JVMFLAGS": "-Dold"}[name] })
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := variable("SERVER_JVMFLAGS"); got != want {
 			t.Errorf("%s: got %s, want %s", script, got, want)
 		}
@@ -83,9 +83,7 @@ func TestPlacesOfOptions(t *testing.T) {
 				files[place] = "export SERVER_JVMFLAGS=" + option
 			}
 			for name, text := range files {
-				if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 			}
 			if zoo, _, err := LoadZoo(filepath.Join(dir, "zoo.cfg"), nil, false); err != nil || zoo.MaxFrameBytes != 12345 {
 				t.Errorf("got %+v, %v", zoo, err)
@@ -112,9 +110,7 @@ func TestTLSOptionsOfJava(t *testing.T) {
 
 func TestFileOfOptions(t *testing.T) {
 	file, member := filepath.Join(t.TempDir(), "jvm.options"), map[string]string{}
-	if err := os.WriteFile(file, []byte("# -Djute.no=1\n-Xmx1g\n-Djute.maxbuffer=5\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(file, []byte("# -Djute.no=1\n-Xmx1g\n-Djute.maxbuffer=5\n"), 0o600))
 	AddMemberOptions(member, func(name string) string { return map[string]string{"JVMFLAGS": "@" + file}[name] })
 	if fmt.Sprint(member) != "map[jute.maxbuffer:5]" {
 		t.Error(member)
@@ -162,9 +158,7 @@ func TestStoredListenersAndLogins(t *testing.T) {
 
 func TestKeyWithAndWithoutPrefix(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "zoo.cfg")
-	if err := os.WriteFile(file, []byte("dataDir=d\nclientPort=1\nsnapCount=5\nzookeeper.snapCount=6"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(file, []byte("dataDir=d\nclientPort=1\nsnapCount=5\nzookeeper.snapCount=6"), 0o600))
 	for range 50 { // the order of a map must not decide
 		for want, overrides := range map[int][]string{5: nil, 7: {"zookeeper.snapCount=7"}} {
 			if zoo, _, err := LoadZoo(file, overrides, false); err != nil || zoo.SnapshotCount != want {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"understudy/internal/checks/must"
 )
 
 func TestLoadZoo(t *testing.T) {
@@ -16,14 +18,10 @@ func TestLoadZoo(t *testing.T) {
 	text := "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=" + dir + "\nclientPort=2181\n4lw.commands.whitelist=ruok, srvr\n" +
 		"server.1=one:2888:3888\nserver.2=[fe80::2]:2888:3888:participant;2181\nserver.3=three:2888:3888;0.0.0.0:2182\nautopurge.purgeInterval=1\n"
 	for name, content := range map[string]string{path: text, filepath.Join(dir, "myid"): "2\n"} {
-		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(name, []byte(content), 0o600))
 	}
 	c, warnings, err := LoadZoo(path, nil, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	want := Member{Host: "fe80::2", QuorumPort: 2888, ElectionPort: 3888, ClientPort: 2181}
 	if c.MyID != 2 || c.Members[2] != want || len(c.Members) != 3 || c.ClientPort != 2181 || c.MinSessionTimeout != 4*time.Second ||
 		c.MaxSessionTimeout != 40*time.Second || !reflect.DeepEqual(c.FourLetterWhitelist, []string{"ruok", "srvr"}) || c.DataLogDir != dir {
@@ -43,9 +41,7 @@ func TestDynamicConfigFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "zoo.cfg.dynamic.100000000")
 	parse := func(list string, extra ...string) (*Zoo, error) {
-		if err := os.WriteFile(path, []byte(list), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, []byte(list), 0o600))
 		values := map[string]string{
 			"dataDir": dir, "initLimit": "5", "syncLimit": "2", "myid": "2", "dynamicConfigFile": path, "reconfigEnabled": "true", "standaloneEnabled": "false",
 		}
@@ -172,9 +168,7 @@ func TestUsers(t *testing.T) {
 		"superUser": "admin", "superUser.1": "alice", "zookeeper.SASLAuthenticationProvider.superPassword": "root", "sessionRequireClientSASLAuth": "true",
 	}
 	parse := func(content string) (*Zoo, error) {
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 		c, _, err := ParseZoo(values, true)
 		return c, err
 	}
@@ -255,9 +249,7 @@ func TestMemberLogin(t *testing.T) {
 
 func TestEmptyJAASFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "jaas.conf")
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, nil, 0o600))
 	values := map[string]string{"dataDir": "/d", jaasFile: path, "authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"}
 	if c, warnings, err := ParseZoo(values, true); err != nil || len(warnings) != 1 || c.Passwords != nil {
 		t.Errorf("%+v, warnings %v, %v", c, warnings, err)

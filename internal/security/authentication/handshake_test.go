@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/keystore"
 	"understudy/internal/security/keystore/testkeys"
 )
@@ -19,9 +20,7 @@ func TestHandshakeTimeout(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key.pem")
 	testkeys.New(t).Issue(path, "broker")
 	a, err := New(map[string]TLS{"SSL": {TLS: keystore.TLS{Keys: keystore.Files{KeyPath: path}}}}, nil, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
 		defer client.Close()

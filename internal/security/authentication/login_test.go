@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/oauth2"
+
+	"understudy/internal/checks/must"
 )
 
 // otherBroker answers a login with its own answer, or is lost.
@@ -35,9 +37,7 @@ func TestRefusedLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		a, err := New(nil, map[string]SASL{"SASL": {Mechanism: Plain, User: "broker", Password: "SECRET"}}, slog.New(slog.NewTextHandler(&log, nil)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		login := func(host string, answer *kmsg.SASLAuthenticateResponse) {
 			if err := a.Login(t.Context(), "SASL", host, otherBroker{answer}); err == nil {
 				t.Error("the login succeeds")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/authentication/testtokens"
 	"understudy/internal/security/keystore"
 )
@@ -23,9 +24,7 @@ func newTestTokens(t *testing.T, config OAuth) *tokens {
 	t.Helper()
 	config.Refresh, config.UserClaim, config.Audiences = time.Hour, "sub", []string{"kafka"}
 	checker, err := newTokens(config, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return checker
 }
 
@@ -62,18 +61,12 @@ func TestSkew(t *testing.T) {
 func TestAddresses(t *testing.T) {
 	issuer := testtokens.NewIssuer(t)
 	response, err := http.Get(issuer.URL + "/keys")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer response.Body.Close()
 	content, err := io.ReadAll(response.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	path := filepath.Join(t.TempDir(), "keys")
-	if err := os.WriteFile(path, content, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, content, 0o600))
 	secure := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(content) }))
 	defer secure.Close()
 	secure.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
@@ -106,9 +99,7 @@ func TestUnboundTokens(t *testing.T) {
 		var log bytes.Buffer
 		test.config.KeysURL, test.config.UserClaim = issuer.URL+"/keys", "sub"
 		checker, err := newTokens(test.config, slog.New(slog.NewTextHandler(&log, nil)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, _, err := checker.check(foreign); (err != nil) != test.refused {
 			t.Errorf("%+v: %v", test.config, err)
 		}

@@ -5,6 +5,8 @@ import (
 	"crypto/pbkdf2"
 	"crypto/sha256"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 // begin starts a conversation with an authenticator that has these settings.
@@ -13,9 +15,7 @@ func begin(t *testing.T, mechanism string, config SASL, keys SCRAMKeys) (*Authen
 	config.Enabled, config.Mechanism = []string{mechanism}, mechanism
 	a := &Authenticator{sasl: map[string]SASL{"SASL": config}, Keys: func(string, string) (SCRAMKeys, error) { return keys, nil }}
 	c, err := a.Begin("SASL", mechanism)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return a, c
 }
 
@@ -41,9 +41,7 @@ func TestPlain(t *testing.T) {
 func storedKeys(t *testing.T, password string) SCRAMKeys {
 	t.Helper()
 	salted, err := pbkdf2.Key(sha256.New, password, []byte("salt"), 4096, sha256.Size)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	sign := func(text string) []byte {
 		mac := hmac.New(sha256.New, salted)
 		mac.Write([]byte(text))
@@ -60,9 +58,7 @@ func TestScramPasswords(t *testing.T) {
 	for _, password := range []string{"secret", "m²", "ﬁ", "a\u00a0b", "a\u00adb", "\u0627\u0031", "tab\there", "e\u0301"} {
 		a, c := begin(t, ScramSHA256, SASL{User: "a=b,ª", Password: password}, storedKeys(t, password))
 		next, err := a.client("SASL", "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		user, answer := "", []byte(nil)
 		for user == "" {
 			message, err := next(answer)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/xdg-go/scram"
+
+	"understudy/internal/checks/must"
 )
 
 func TestSCRAMMessages(t *testing.T) {
@@ -37,9 +39,7 @@ func TestSCRAMMessages(t *testing.T) {
 		nonce, _, _ := strings.Cut(strings.TrimPrefix(string(challenge), "r="), ",")
 		last := "c=" + base64.StdEncoding.EncodeToString([]byte(c.header)) + ",r=" + strings.Replace(c.nonce, "N", nonce, 1)
 		salted, err := pbkdf2.Key(sha256.New, c.password, []byte("salt"), 1, sha256.Size)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		proof := sign(salted, "Client Key")
 		stored := sha256.Sum256(proof)
 		subtle.XORBytes(proof, proof, sign(stored[:], first+","+string(challenge)+","+last))

@@ -17,23 +17,18 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/authentication/testtokens"
 )
 
 // Authorization servers publish their keys in all these ways, and Kafka reads them.
 func TestShapesOfPublicKeys(t *testing.T) {
 	large, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	small, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	point, err := small.PublicKey.Bytes()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	text, signedNumber := base64.RawURLEncoding.EncodeToString, func(number []byte) []byte { return append([]byte{0}, number...) }
 	usual := `"kty":"RSA","e":"AQAB","n":"` + text(large.N.Bytes()) + `"`
 	for fields, valid := range map[string]bool{
@@ -73,9 +68,7 @@ func TestShapesOfTokenAnswers(t *testing.T) {
 	}))
 	defer server.Close()
 	path := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(path, []byte(token+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, []byte(token+"\n"), 0o600))
 	for _, address := range []string{server.URL + "/silent", server.URL + "/longer", server.URL + "/text", server.URL + "/standard", "file:" + path} {
 		got, err := fetchToken(&OAuth{TokenURL: address, ClientID: "broker", ClientSecret: secret, Scope: "a b"}, server.Client())
 		if err != nil || got.AccessToken != token || !got.Expiry.Equal(expiry) {

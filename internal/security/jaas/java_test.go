@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/interop/foreign"
 )
 
@@ -28,20 +29,14 @@ func TestLikeJava(t *testing.T) {
 	}
 	dir := t.TempDir()
 	input := filepath.Join(dir, "texts")
-	if err := os.WriteFile(input, []byte(strings.Join(encoded, "\n")), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(input, []byte(strings.Join(encoded, "\n")), 0o600))
 	source, err := filepath.Abs(filepath.Join("testdata", "PrintLogins.java"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka39, source))
 	command := foreign.Java(t.Context(), t, foreign.Kafka39, "org.apache.kafka.common.security.PrintLogins", input, filepath.Join(dir, "file"))
 	command.Stderr = os.Stderr
 	output, err := command.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	lines := strings.Split(string(output), "\n")
 	if len(lines) != 2*len(texts)+1 {
 		t.Fatalf("Java prints %d lines for %d texts", len(lines), len(texts))

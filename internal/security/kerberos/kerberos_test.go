@@ -12,6 +12,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
+
+	"understudy/internal/checks/must"
 )
 
 // open returns a service of the realm R. Its keytab also has the key of other/h@R.
@@ -20,20 +22,14 @@ func open(t testing.TB, change func(c *Config)) (*Service, error) {
 	keys := keytab.New()
 	for _, name := range []string{"kafka/h", "other/h"} {
 		for _, kind := range []int32{etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.RC4_HMAC} {
-			if err := keys.AddEntry(name, "R", "secret", time.Now(), 1, kind); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, keys.AddEntry(name, "R", "secret", time.Now(), 1, kind))
 		}
 	}
 	content, err := keys.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c := Config{Path: filepath.Join(dir, "krb5.conf"), Keytab: filepath.Join(dir, "keytab"), Principal: "kafka/h", Rules: Rules{{}}}
 	for path, content := range map[string]string{c.Path: "[libdefaults]\ndefault_realm = R\n", c.Keytab: string(content), filepath.Join(dir, "damaged"): "\x05\x02\x00\x00\x01\x00secret"} {
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 	}
 	if change != nil {
 		change(&c)
@@ -46,27 +42,19 @@ func open(t testing.TB, change func(c *Config)) (*Service, error) {
 func (s *Service) greeting(t *testing.T, principal, service string, kind int32, end time.Time) ([]byte, types.EncryptionKey) {
 	t.Helper()
 	keys, err := s.keys()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	user, realm := types.ParseSPNString(principal)
 	name, _ := types.ParseSPNString(service)
 	ticket, session, err := messages.NewTicket(user, realm, name, "R", types.NewKrbFlags(), keys, kind, 1, time.Now(), time.Now(), end, end)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	message, key, err := (&Service{config: Config{Principal: principal}}).present(ticket, session)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return message, key
 }
 
 func TestLogin(t *testing.T) {
 	s, err := open(t, func(c *Config) { c.Keytab = "FILE:" + c.Keytab })
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	const aes = etypeID.AES256_CTS_HMAC_SHA1_96
 	soon := time.Now().Add(time.Hour)
 	for _, test := range []struct {
@@ -105,9 +93,7 @@ func TestLogin(t *testing.T) {
 // TestAttacks sends what others than the owner of a ticket can send.
 func TestAttacks(t *testing.T) {
 	s, err := open(t, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	greeting, key := s.greeting(t, "alice@R", "kafka/h", etypeID.AES256_CTS_HMAC_SHA1_96, time.Now().Add(time.Hour))
 	login := s.Accept()
 	if _, _, err := login.Next(greeting); err != nil {
@@ -115,9 +101,7 @@ func TestAttacks(t *testing.T) {
 	}
 	key.KeyValue[0]++
 	choice, err := client.wrap(noLayer, key, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if _, user, err := login.Next(choice); err == nil || user != "" {
 		t.Error("a client without the key can log in")
 	}
@@ -126,9 +110,7 @@ func TestAttacks(t *testing.T) {
 	}
 	var r messages.APReq
 	content, _ := unframe(request, greeting)
-	if err := r.Unmarshal(content); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.Unmarshal(content))
 	r.Ticket.EncPart.Cipher = r.Ticket.EncPart.Cipher[:3]
 	if content, err = r.Marshal(); err != nil {
 		t.Fatal(err)
@@ -169,9 +151,7 @@ func TestRules(t *testing.T) {
 			continue
 		}
 		s, err := open(t, func(c *Config) { c.Rules = rules })
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		name, realm := types.ParseSPNString(test.principal)
 		if user, err := s.user(name.NameString, realm); user != test.user || (err == nil) != (user != "") {
 			t.Errorf("%s makes %q of %s (%v), want %q", test.rules, user, test.principal, err, test.user)
@@ -188,9 +168,7 @@ func TestRules(t *testing.T) {
 func TestKeysOfOtherVersions(t *testing.T) {
 	const aes = etypeID.AES256_CTS_HMAC_SHA1_96
 	realm, err := open(t, nil) // its tickets have version 1, and the password "secret"
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, test := range []struct {
 		passwords map[uint8]string
 		valid     bool
@@ -202,9 +180,7 @@ func TestKeysOfOtherVersions(t *testing.T) {
 	} {
 		keys := keytab.New()
 		for version, password := range test.passwords {
-			if err := keys.AddEntry("kafka/h", "R", password, time.Now(), version, aes); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, keys.AddEntry("kafka/h", "R", password, time.Now(), version, aes))
 		}
 		s, err := open(t, func(c *Config) {
 			content, err := keys.Marshal()
@@ -212,17 +188,13 @@ func TestKeysOfOtherVersions(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		greeting, _ := realm.greeting(t, "alice@R", "kafka/h", aes, time.Now().Add(time.Hour))
 		if _, _, err := s.Accept().Next(greeting); (err == nil) != test.valid {
 			t.Errorf("%v: %v", test.passwords, err)
 		}
 		account, err := s.account()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, _, err := account.Credentials.Keytab().GetEncryptionKey(account.Credentials.CName(), "R", 300, aes); err != nil {
 			t.Errorf("%v: its own login: %v", test.passwords, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/keystore"
 	"understudy/internal/security/keystore/testkeys"
 )
@@ -19,9 +20,7 @@ func TestHandshakesLeaveProcessors(t *testing.T) {
 	ca, path := testkeys.New(t), filepath.Join(t.TempDir(), "server.pem")
 	ca.Issue(path, "server")
 	endpoint, err := keystore.NewEndpoint(keystore.TLS{Keys: keystore.Files{KeyPath: path}}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	user := ca.Client("alice")
 	user.ServerName = "localhost"
 	handshake := func(maxWait time.Duration) error {
@@ -38,8 +37,6 @@ func TestHandshakesLeaveProcessors(t *testing.T) {
 	}
 	finish()
 	for range 2 * keystore.ComputingMax { // each leaves its place to the next one
-		if err := handshake(time.Minute); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, handshake(time.Minute))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 )
 
 // TestFiles reads key stores and trust stores that openssl and keytool have written (testdata/make).
@@ -18,9 +19,7 @@ func TestFiles(t *testing.T) { testFiles(t, "testdata") }
 func TestNewFiles(t *testing.T) {
 	longtest.Require(t)
 	script, err := filepath.Abs(filepath.Join("testdata", "make"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	dir := t.TempDir()
 	command := exec.Command(script)
 	command.Dir = dir
@@ -109,9 +108,7 @@ func owners(t *testing.T, files Files, root string) string {
 func owner(t *testing.T, files Files) []*x509.Certificate {
 	t.Helper()
 	store, err := files.Read()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return parse(t, store.Certificates[0])
 }
 
@@ -119,9 +116,7 @@ func parse(t *testing.T, identity tls.Certificate) (chain []*x509.Certificate) {
 	t.Helper()
 	for _, der := range identity.Certificate {
 		certificate, err := x509.ParseCertificate(der)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		chain = append(chain, certificate)
 	}
 	return chain

@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"net"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 // TestSubject compares names with those that Java 17 prints for the same certificates.
@@ -19,9 +21,7 @@ func TestSubject(t *testing.T) {
 		{`CN=\#hash,2.5.4.17=#0c0131,STREET=Main 1,2.5.4.12=#0c024472`, "303a310b3009060355040c0c024472310f300d06035504090c064d61696e2031310a300806035504110c0131310e300c06035504030c052368617368"},
 	} {
 		encoded, err := hex.DecodeString(test.encoded)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if name := Subject(&x509.Certificate{RawSubject: encoded}); name != test.java {
 			t.Errorf("%s, want %s", name, test.java)
 		}

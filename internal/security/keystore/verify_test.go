@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"understudy/internal/checks/must"
 )
 
 // signed returns the PEM texts of a certificate that ends after a time, and of its key. All have the same key.
@@ -22,13 +24,9 @@ func signed(t *testing.T, name, issuer string, life time.Duration) (certificate,
 		IsCA: name == issuer, BasicConstraintsValid: true,
 	}
 	der, err := x509.CreateCertificate(nil, template, &x509.Certificate{Subject: pkix.Name{CommonName: issuer}}, private.Public(), private)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	pkcs8, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8}))
 }
 
@@ -36,9 +34,7 @@ func signed(t *testing.T, name, issuer string, life time.Duration) (certificate,
 func TestCertificatesThatJavaAccepts(t *testing.T) {
 	file := func(name string) string {
 		content, err := os.ReadFile("testdata/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return string(content)
 	}
 	root, key := signed(t, "root", "root", time.Hour)

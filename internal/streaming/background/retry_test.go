@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"understudy/internal/checks/must"
 )
 
 func TestPausesGrowUntilTheNextSuccess(t *testing.T) {
@@ -15,9 +17,7 @@ func TestPausesGrowUntilTheNextSuccess(t *testing.T) {
 		var pauses []time.Duration
 		attempt := func() {
 			begun := time.Now()
-			if err := retry.Wait(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, retry.Wait(t.Context()))
 			pauses = append(pauses, time.Since(begun)/time.Millisecond)
 		}
 		for range 5 {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 )
@@ -29,9 +30,7 @@ func TestTopicAdministration(t *testing.T) {
 		request := &kmsg.CreateTopicsRequest{TimeoutMillis: 20_000, ValidateOnly: validateOnly}
 		request.Topics = append(request.Topics, topic)
 		response, err := request.RequestWith(ctx, client)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return response.Topics[0]
 	}
 	topic := func(name string, partitions int32, factor int16, config ...string) kmsg.CreateTopicsRequestTopic {
@@ -122,9 +121,7 @@ func testTopicConfigs(t *testing.T, admin *kadm.Client) {
 	alter := func(op kadm.IncrementalOp, key, text string) error {
 		t.Helper()
 		answers, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: key, Value: &text}}, "t")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return answers[0].Err
 	}
 	if err := alter(kadm.AppendConfig, "cleanup.policy", "compact"); err != nil || value("cleanup.policy") != "delete,compact" {
@@ -177,9 +174,7 @@ func TestLeadershipIsMovedAndGivenBack(t *testing.T) {
 	c.awaitAlive(3)
 	produce := func() {
 		t.Helper()
-		if err := client.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: []byte("x")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: []byte("x")}).FirstErr())
 	}
 	produce()
 	c.await("the ISR", func(image *metadata.Image) bool { p, _ := image.Partition(tp); return len(p.ISR) == 2 })

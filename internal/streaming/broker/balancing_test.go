@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/balance"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -66,9 +67,7 @@ func TestCordonedBrokerGetsNoReplicas(t *testing.T) {
 		t.Fatal(err, grown)
 	}
 	c.awaitReplicas("a", map[cluster.BrokerID]int{1: 8})
-	if err := c.client().ProduceSync(t.Context(), &kgo.Record{Topic: "automatic"}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.client().ProduceSync(t.Context(), &kgo.Record{Topic: "automatic"}).FirstErr())
 	c.awaitReplicas("automatic", map[cluster.BrokerID]int{1: 4})
 	if _, err := admin.CreateTopic(t.Context(), 1, 2, nil, "b"); !errors.Is(err, kerr.InvalidReplicationFactor) {
 		t.Errorf("two replicas: %v", err)
@@ -90,9 +89,7 @@ func TestAutomaticBalance(t *testing.T) {
 	for i := range records {
 		records[i] = &kgo.Record{Topic: "a", Key: fmt.Append(nil, i)}
 	}
-	if err := c.client().ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.client().ProduceSync(t.Context(), records...).FirstErr())
 	c.start(3)
 	c.awaitReplicas("a", map[cluster.BrokerID]int{1: 4, 2: 4, 3: 4})
 	limits := func(r *registry.Registry) (any, error) {
@@ -110,9 +107,7 @@ func TestAutomaticBalance(t *testing.T) {
 		Data: []byte(`{"version":1,"limits":[{"kind":"brokers","entity":"2","key":"leader.replication.throttled.rate","value":"7"}]}`),
 	}})[0]
 	limit := func(config map[string]string) { config["leader.replication.throttled.rate"] = "7" }
-	if err := errors.Join(stored.Err, ensemble.UpdateEntityConfig(t.Context(), "brokers", "2", limit)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(stored.Err, ensemble.UpdateEntityConfig(t.Context(), "brokers", "2", limit)))
 	c.crash(1) // the controller
 	c.awaitReplicas("a", map[cluster.BrokerID]int{2: 6, 3: 6})
 	c.awaitStored(operators, limits)
@@ -173,9 +168,7 @@ func TestLeftoversAreDeleted(t *testing.T) {
 		c.createTopic(topic, 1, 2, nil)
 		move(topic, replicas...)
 		c.await(topic+" in place", func(image *metadata.Image) bool { return len(replicasOf(image, topic)) == len(replicas) })
-		if err := c.client().ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, c.client().ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
 	}
 	c.shutdown(2)
 	c.awaitAlive(1)
@@ -211,9 +204,7 @@ func TestASlowAutomaticMoveHoldsUpNoOther(t *testing.T) {
 		records[i] = &kgo.Record{Topic: "a", Partition: int32(i % 2), Value: make([]byte, 1000)}
 	}
 	producer := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	if err := producer.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, producer.ProduceSync(t.Context(), records...).FirstErr())
 	admin := kadm.NewClient(c.client())
 	free := []kadm.AlterConfig{ // the balancer leaves these lists, so only the other topic is slow
 		{Name: "leader.replication.throttled.replicas", Value: kadm.StringPtr("0:9")},

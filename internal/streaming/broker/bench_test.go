@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/wire"
 )
@@ -17,9 +18,7 @@ func benchBroker(b *testing.B) (*testCluster, *wire.Client) {
 	c := newTestCluster(b, 1, nil)
 	c.createTopic("bench", 1, 1, nil)
 	client, err := wire.Dial(b.Context(), c.seeds()[0], wire.ClientOptions{ClientID: "bench", ReuseBuffer: true})
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	b.Cleanup(client.Close)
 	return c, client
 }
@@ -32,9 +31,7 @@ func benchBatch(b *testing.B, valueBytes int) []byte {
 		builder.Append(time.Now().UnixMilli(), nil, make([]byte, valueBytes))
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return batch
 }
 
@@ -90,9 +87,7 @@ func BenchmarkFetch(b *testing.B) {
 	b.ResetTimer()
 	for range b.N {
 		response, err := client.Do(b.Context(), fetch)
-		if err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, err)
 		b.SetBytes(int64(len(response.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches)))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 )
 
@@ -17,15 +18,11 @@ func TestLagIsReportedOnce(t *testing.T) {
 	c.createTopic("songs", 2, 3, nil)
 	client := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for range 10 {
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Partition: 1}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Partition: 1}).FirstErr())
 	}
 	committed := kadm.Offsets{}
 	committed.AddOffset("songs", 1, 7, -1)
-	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "listeners", committed); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "listeners", committed))
 	lags := map[string][]float64{}
 	for _, b := range c.brokers {
 		for _, m := range b.Metrics() {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/record"
@@ -64,9 +65,7 @@ func TestProduceAndConsume(t *testing.T) {
 					}
 				})
 			}
-			if err := producer.Flush(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, producer.Flush(t.Context()))
 			consumer := c.client(kgo.ConsumeTopics(test.name), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 			for i, record := range consume(t, consumer, test.count) {
 				if record.Offset != int64(i) || string(record.Value) != value(i) {
@@ -191,9 +190,7 @@ func TestFailover(t *testing.T) {
 		return image.AllLed("failover") && !image.Alive(cluster.BrokerID(victim))
 	})
 	c.start(victim)
-	if err := producer.Flush(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, producer.Flush(t.Context()))
 	consumer := c.client(kgo.ConsumeTopics("failover"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	seen := map[string]string{}
 	for _, record := range consume(t, consumer, count) {
@@ -226,17 +223,13 @@ func TestRefusals(t *testing.T) {
 	builder := record.NewBuilder(record.DefaultOptions())
 	builder.Append(time.Now().UnixMilli(), nil, []byte("value"))
 	sound, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	options := record.DefaultOptions()
 	options.ProducerID, options.BaseSequence, options.Transactional = 1, 0, true
 	builder = record.NewBuilder(options)
 	builder.Append(time.Now().UnixMilli(), nil, []byte("value"))
 	transactional, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	old := bytes.Repeat([]byte{1}, 40) // looks like format 1
 	binary.BigEndian.PutUint32(old[8:], uint32(len(old)-12))
 	garbage := []byte("this is not a batch of records, but it is long enough to be looked at as one, header and all")
@@ -272,9 +265,7 @@ func TestRefusals(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			got, err := produce(test.version, test.acks, test.topic, test.records, test.transaction)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			for _, want := range test.want {
 				if errors.Is(kerr.ErrorForCode(got.ErrorCode), want) {
 					return

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/logtest"
+	"understudy/internal/checks/must"
 )
 
 // Values that clients send are text. The broker looks up no files and no variables for them, so that
@@ -21,9 +22,7 @@ func TestValuesOfClientsAreNotLookedUp(t *testing.T) {
 	c.createTopic("t", 1, 1, nil)
 	const secret = "1471108153" // long, so that no port or temporary path contains it
 	file := filepath.Join(t.TempDir(), "secrets")
-	if err := os.WriteFile(file, []byte("key="+secret+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(file, []byte("key="+secret+"\n"), 0o600))
 	client := c.connect(c.seeds()[0], "")
 	lookup := "${file:" + file + ":key}"
 	provider, class := "file", "org.apache.kafka.common.config.provider.FileConfigProvider"
@@ -48,9 +47,7 @@ func TestValuesOfClientsAreNotLookedUp(t *testing.T) {
 		}
 		for _, request := range []kmsg.Request{request, describe} {
 			response, err := client.Do(t.Context(), request)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if strings.Contains(string(response.AppendTo(nil)), secret) {
 				t.Errorf("%s of %q: the response contains the content of a file", kmsg.NameForKey(request.Key()), resource.key)
 			}
@@ -74,9 +71,7 @@ func TestSecretsOfClients(t *testing.T) {
 				ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1",
 				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &text}},
 			}}})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if code := response.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode; code != kerr.InvalidRequest.Code {
 				t.Errorf("%s in %s: error %d", module, key, code)
 			}

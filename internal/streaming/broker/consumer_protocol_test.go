@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/metadata"
@@ -89,9 +90,7 @@ func TestNothingOfKafka4NextToApacheBrokers(t *testing.T) {
 			request.Group, request.MemberID, request.RebalanceTimeoutMillis = "g", "member", 1000
 			request.SubscribedTopicNames, request.Topics = []string{"t"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 			response, err := request.RequestWith(t.Context(), client)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if response.ErrorCode != kerr.CoordinatorLoadInProgress.Code {
 				return response
 			}
@@ -103,9 +102,7 @@ func TestNothingOfKafka4NextToApacheBrokers(t *testing.T) {
 		request := kmsg.NewPtrApiVersionsRequest()
 		request.ClientSoftwareName, request.ClientSoftwareVersion = "test", "1"
 		response, err := request.RequestWith(t.Context(), client)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		got := int16(0)
 		for _, feature := range response.FinalizedFeatures {
 			got = feature.MaxVersionLevel
@@ -128,9 +125,7 @@ func TestNothingOfKafka4NextToApacheBrokers(t *testing.T) {
 
 	// It is down, and has a replica. That is all that a broker knows which starts in that time.
 	c.createTopic("both", 1, 2, nil)
-	if err := c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.BrokerPath(9)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.BrokerPath(9)))
 	c.awaitAlive(1)
 	if response := join(); response.ErrorCode != kerr.UnsupportedVersion.Code {
 		t.Errorf("while Apache's broker is down: %v", kerr.ErrorForCode(response.ErrorCode))

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/registry"
 )
@@ -19,9 +20,7 @@ func copied(t *testing.T, c *testCluster) *testCluster {
 	t.Helper()
 	clone := *c
 	clone.dir, clone.brokers = t.TempDir(), map[int]*Broker{}
-	if err := os.CopyFS(clone.dir, os.DirFS(c.dir)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.CopyFS(clone.dir, os.DirFS(c.dir)))
 	return &clone
 }
 
@@ -90,16 +89,12 @@ func TestPlaceTakenByACopy(t *testing.T) {
 	c := newTestCluster(t, 1, nil)
 	b := c.brokers[1]
 	copied, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: c.servers, SessionTimeout: 30 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() { _ = copied.Close() }()
 	path := registry.BrokerPath(1)
 	registered := copied.Do(t.Context(), zkclient.GetData(path, false))
 	result := copied.Do(t.Context(), zkclient.Multi(zkclient.Delete(path, registry.AnyVersion), zkclient.CreateEphemeral(path, registered.Data)))
-	if err := errors.Join(registered.Err, result.Err); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(registered.Err, result.Err))
 	endSession(t, c, b)
 	select {
 	case err := <-b.Fatal():

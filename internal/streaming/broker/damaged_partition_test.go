@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/group"
 )
 
@@ -21,30 +22,22 @@ func TestGroupsOfADamagedPartition(t *testing.T) {
 		t.Helper()
 		var offsets kadm.Offsets
 		offsets.AddOffset("t", 0, offset, -1)
-		if err := kadm.NewClient(c.client()).CommitAllOffsets(t.Context(), group, offsets); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, kadm.NewClient(c.client()).CommitAllOffsets(t.Context(), group, offsets))
 	}
 	commit("damaged", 1)
 	commit("whole", 2)
 	c.shutdown(1)
 	path := filepath.Join(c.dir, "1", "log", group.Topic+"-0", "00000000000000000000.log")
 	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	data[len(data)/4] ^= 1 // half of the first batch
-	if err := os.WriteFile(path, data, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, data, 0o644))
 	c.start(1)
 	c.awaitAlive(1)
 	client := c.client()
 	for name, want := range map[string]int64{"damaged": -1, "whole": 2} {
 		fetched, err := kadm.NewClient(client).FetchOffsets(t.Context(), name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		got := int64(-1)
 		if offset, found := fetched.Lookup("t", 0); found {
 			got = offset.At
@@ -62,9 +55,7 @@ func TestGroupsOfADamagedPartition(t *testing.T) {
 	topic.Partitions = append(topic.Partitions, partition)
 	request.Topics = append(request.Topics, topic)
 	response, err := request.RequestWith(t.Context(), client)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if answer := response.Topics[0].Partitions[0]; answer.ErrorCode != 0 || answer.Timestamp != 1 {
 		t.Errorf("the damage ends at offset %d, want 1 (error code %d)", answer.Timestamp, answer.ErrorCode)
 	}

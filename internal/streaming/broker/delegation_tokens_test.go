@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/access"
 )
 
@@ -129,9 +130,7 @@ func TestDelegationTokensOfOthers(t *testing.T) {
 	sees := func(client *kadm.Client, owners ...kadm.Principal) int {
 		t.Helper()
 		tokens, err := client.DescribeDelegationTokens(ctx, owners...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return len(tokens)
 	}
 	if sees(as(password("bob"))) != 1 || sees(broker, user("bob")) != 1 || sees(broker, user("eve")) != 0 || sees(eve) != 0 || sees(alice) != 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -21,9 +22,7 @@ func TestDeleteRecords(t *testing.T) {
 	tp := cluster.TopicPartition{Topic: "t"}
 	client := c.client(kgo.DefaultProduceTopic("t"), kgo.ProducerBatchMaxBytes(1000))
 	for i := range 5 {
-		if err := client.ProduceSync(t.Context(), kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.ProduceSync(t.Context(), kgo.StringRecord(fmt.Sprint(i))).FirstErr())
 	}
 	ask := func(version int16, topic string, offset int64) string {
 		t.Helper()
@@ -37,9 +36,7 @@ func TestDeleteRecords(t *testing.T) {
 			id = int(state.Leader)
 		}
 		response, err := client.Broker(id).Request(t.Context(), pinned{request})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		answer := response.(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]
 		return fmt.Sprint(answer.ErrorCode, " ", answer.LowWatermark)
 	}

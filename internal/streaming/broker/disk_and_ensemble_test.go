@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/logtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/member"
 	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
@@ -69,9 +70,7 @@ func (c *pastCluster) startEnsemble(address string) {
 	if err == nil {
 		err = ensemble.AwaitServing(c.t.Context())
 	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	c.ensemble, c.servers = ensemble, ensemble.Addr()
 }
 
@@ -97,9 +96,7 @@ func (c *pastCluster) write(topic string, count int) {
 	producer := c.client(kgo.DefaultProduceTopic(topic))
 	for range count {
 		value := strconv.Itoa(len(c.written))
-		if err := producer.ProduceSync(c.t.Context(), kgo.StringRecord(value)).FirstErr(); err != nil {
-			c.t.Fatal(err)
-		}
+		must.NoError(c.t, producer.ProduceSync(c.t.Context(), kgo.StringRecord(value)).FirstErr())
 		c.written = append(c.written, value)
 	}
 	producer.Close()
@@ -152,20 +149,14 @@ func (c *pastCluster) awaitOlderEnsemble(id int) {
 // restore replaces the data of the ensemble. All servers must have stopped.
 func (c *pastCluster) restore(backup string) {
 	c.t.Helper()
-	if err := os.RemoveAll(c.data); err != nil {
-		c.t.Fatal(err)
-	}
-	if err := os.CopyFS(c.data, os.DirFS(backup)); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, os.RemoveAll(c.data))
+	must.NoError(c.t, os.CopyFS(c.data, os.DirFS(backup)))
 }
 
 func (c *pastCluster) backup() string {
 	c.t.Helper()
 	backup := c.t.TempDir()
-	if err := os.CopyFS(backup, os.DirFS(c.data)); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, os.CopyFS(backup, os.DirFS(c.data)))
 	return backup
 }
 
@@ -201,9 +192,7 @@ func TestEpochOfANoteIsNotUsedAgain(t *testing.T) {
 	c.createTopic("t", 1, 1, nil)
 	c.write("t", 3)
 	tp := cluster.TopicPartition{Topic: "t"}
-	if err := c.brokers[1].logs.Get(tp).NoteEpochBegin(commitlog.EpochBegin{Epoch: 9, Before: 0, Start: 3}, false); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[1].logs.Get(tp).NoteEpochBegin(commitlog.EpochBegin{Epoch: 9, Before: 0, Start: 3}, false))
 	c.stopAll()
 	c.startAll()
 	c.write("t", 1)
@@ -268,17 +257,13 @@ func (c *pastCluster) commit(offset int64) {
 	c.t.Helper()
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("t", 0, offset, -1)
-	if err := kadm.NewClient(c.client()).CommitAllOffsets(c.t.Context(), "group", offsets); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, kadm.NewClient(c.client()).CommitAllOffsets(c.t.Context(), "group", offsets))
 }
 
 func (c *pastCluster) committed() int64 {
 	c.t.Helper()
 	offsets, err := kadm.NewClient(c.client()).FetchOffsets(c.t.Context(), "group")
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	found, _ := offsets.Lookup("t", 0)
 	return found.At
 }
@@ -292,20 +277,14 @@ func TestRestoredDisk(t *testing.T) {
 	c.write("t", 2)
 	c.stopAll()
 	disk, copied := filepath.Join(c.dir, "1"), t.TempDir()
-	if err := os.CopyFS(copied, os.DirFS(disk)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.CopyFS(copied, os.DirFS(disk)))
 	c.startAll()
 	c.awaitISR("t", 2)
 	c.write("t", 2)
 	c.shutdown(2) // so that broker 1 is the last in sync
 	c.stopAll()
-	if err := os.RemoveAll(disk); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(disk, os.DirFS(copied)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(disk))
+	must.NoError(t, os.CopyFS(disk, os.DirFS(copied)))
 	c.startAll()
 	c.awaitISR("t", 2)
 	c.check("after the restore of a disk", c.reader("t"))
@@ -330,9 +309,7 @@ func TestLostEnsemble(t *testing.T) {
 	c.stopAll()
 	c.restore(t.TempDir())
 	for id := range c.count {
-		if err := os.Remove(filepath.Join(c.dir, strconv.Itoa(id+1), "log", "meta.properties")); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Remove(filepath.Join(c.dir, strconv.Itoa(id+1), "log", "meta.properties")))
 	}
 	c.startAll()
 	c.createTopic("__consumer_offsets", c.brokers[1].config.OffsetsTopicPartitions, 2, map[string]*string{"cleanup.policy": new("compact")})

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -29,9 +30,7 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 			{Dir: dir, Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{0}}}},
 		}}
 		response, err := request.RequestWith(t.Context(), client.Broker(1))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode); got != want { //nolint:errorlint // nil is expected, too
 			t.Fatalf("to %s: %v, want %v", dir, got, want)
 		}
@@ -49,9 +48,7 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 	move("/nowhere", kerr.LogDirNotFound)
 	move(second, kerr.UnknownTopicOrPartition)
 	c.createTopic("t", 1, 1, nil)
-	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, 500_000)}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: make([]byte, 500_000)}).FirstErr())
 	if dir := b.logs.Get(tp).Dir(); dir != second {
 		t.Fatalf("created in %s", dir)
 	}
@@ -87,9 +84,7 @@ func TestAFullBrokerHandsOverAndReturns(t *testing.T) {
 	producer := c.client()
 	produce := func() {
 		t.Helper()
-		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("v")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("v")}).FirstErr())
 	}
 	produce()
 	full := c.leader("t", 0)
@@ -127,9 +122,7 @@ func TestAFullDirectoryConcernsOnlyItsReplicas(t *testing.T) {
 	}
 	for number := range int32(2) { // after this, all replicas have their logs
 		record := &kgo.Record{Topic: "t", Partition: number}
-		if err := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), record).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, c.client(kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), record).FirstErr())
 	}
 	logs := c.brokers[2].logs.All()
 	mem.SetCapacity(logs[0].Dir(), 100)

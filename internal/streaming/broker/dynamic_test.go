@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/wire"
 )
 
@@ -20,17 +21,13 @@ func TestConnectionRateOfAnAddress(t *testing.T) {
 	limit := func(settings map[string]string) {
 		t.Helper()
 		replace := func(map[string]string) (map[string]string, error) { return settings, nil }
-		if err := c.brokers[1].registry.AlterEntityConfig(t.Context(), "ips", "127.0.0.1", false, replace); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, c.brokers[1].registry.AlterEntityConfig(t.Context(), "ips", "127.0.0.1", false, replace))
 	}
 	// connected reports whether two connections in a row are served.
 	connected := func() bool {
 		for range 2 {
 			client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			defer client.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
@@ -69,9 +66,7 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 		return !running.UncleanLeaderElection && running.LeaderThrottle == 1000 && running.MaxConnections == 1
 	})
 	conn, err := net.Dial("tcp", address(b.Endpoints()[0]))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	_ = conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {

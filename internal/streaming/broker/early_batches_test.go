@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 )
 
@@ -22,16 +23,12 @@ func TestSecondBatchDoesNotOvertakeAnEarlyOne(t *testing.T) {
 		builder := record.NewBuilder(options)
 		builder.Append(time.Now().UnixMilli(), nil, []byte("x"))
 		batch, err := builder.Build()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		response, err := c.brokers[1].peers.Ask(t.Context(), 1, &kmsg.ProduceRequest{
 			Version: 9, Acks: -1, TimeoutMillis: 30_000,
 			Topics: []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := kerr.ErrorForCode(response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode); !errors.Is(got, want) {
 			t.Fatalf("sequence %d: %v instead of %v", sequence, got, want)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/process/config"
 )
 
@@ -75,14 +76,10 @@ func TestClusterWithExtremeValues(t *testing.T) {
 				for range 3 {
 					err = errors.Join(err, producer.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: fmt.Append(nil, round)}).FirstErr())
 				}
-				if err := errors.Join(err, producer.EndTransaction(ctx, kgo.TryCommit)); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, errors.Join(err, producer.EndTransaction(ctx, kgo.TryCommit)))
 			}
 			reader := c.client(kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DisableAutoCommit())
-			if err := reader.CommitRecords(ctx, consume(t, reader, 9)...); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, reader.CommitRecords(ctx, consume(t, reader, 9)...))
 			reader.Close()
 			c.shutdown(1)
 			c.start(1)

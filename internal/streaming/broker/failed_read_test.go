@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
@@ -58,9 +59,7 @@ func TestSettingsOutliveAFailedRead(t *testing.T) {
 		"/config/brokers/<default>": `{"version":1,"config":{"log.retention.ms":"7"}}`,
 	}}
 	d := zkmode.NewDynamicConfig(store.broker())
-	if err := d.Load(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, d.Load(t.Context()))
 	for failures := range 3 {
 		store.failures = failures
 		if err := d.Load(t.Context()); (err == nil) != (failures == 0) {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/wire"
@@ -38,9 +39,7 @@ func TestEveryRequestCanBeRefused(t *testing.T) {
 				return // brokers send it to each other
 			}
 			client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{ClientID: "tested"})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			defer client.Close()
 			fault := c.faults.Add(faults.Rule{Action: faults.Refuse, Count: 1, Request: test.request.Key(), Client: "tested", Error: refused})
 			test.request.SetVersion(test.version)
@@ -72,9 +71,7 @@ func TestFaultsOfRequests(t *testing.T) {
 	ask := func(client, topic string) (kmsg.Response, error) {
 		t.Helper()
 		connection, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{ClientID: client})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer connection.Close()
 		request := kmsg.NewPtrDeleteTopicsRequest()
 		request.SetVersion(6) // names topics by id, too

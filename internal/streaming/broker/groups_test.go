@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
 )
@@ -100,9 +101,7 @@ func produceNumbers(t *testing.T, client *kgo.Client, topic string, from, to int
 	for i := from; i < to; i++ {
 		records = append(records, &kgo.Record{Topic: topic, Key: fmt.Appendf(nil, "%d", i), Value: fmt.Appendf(nil, "%d", i)})
 	}
-	if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, client.ProduceSync(t.Context(), records...).FirstErr())
 }
 
 func TestGroupOfTwoAndItsTools(t *testing.T) {
@@ -130,9 +129,7 @@ func TestGroupOfTwoAndItsTools(t *testing.T) {
 			}
 			second.client.Close()
 			awaitReaders(t, "the first takes over", func() bool { return first.assigned == 6 }, first)
-			if err := first.client.CommitUncommittedOffsets(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, first.client.CommitUncommittedOffsets(t.Context()))
 			first.client.Close()
 			offsets, err := admin.FetchOffsets(t.Context(), "g")
 			total := int64(0)
@@ -169,9 +166,7 @@ func TestGroupSurvivesItsCoordinator(t *testing.T) {
 		produceNumbers(t, producer, "t", total, total+300)
 		total += 300
 		awaitReaders(t, "all is read", func() bool { return len(first.read)+len(second.read) >= total }, first, second)
-		if err := first.client.CommitUncommittedOffsets(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, first.client.CommitUncommittedOffsets(t.Context()))
 		coordinator := c.leader(group.Topic, cluster.InternalPartition("g", 3))
 		c.crash(coordinator)
 		produceNumbers(t, producer, "t", total, total+300)
@@ -205,9 +200,7 @@ func TestProducerIDsAreDistinctAcrossBrokers(t *testing.T) {
 			request := kmsg.NewPtrInitProducerIDRequest()
 			request.SetVersion(4)
 			response, err := client.Do(t.Context(), request)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			answer := response.(*kmsg.InitProducerIDResponse)
 			if answer.ErrorCode != 0 || answer.ProducerEpoch != 0 || seen[answer.ProducerID] {
 				t.Fatalf("got %+v", answer)
@@ -244,9 +237,7 @@ func TestCommitsToUnknownPartitionsAreRefusedOneByOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	committed, err := admin.CommitOffsets(t.Context(), "g", offsets)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, want := range []struct {
 		topic     string
 		partition int32
@@ -262,9 +253,7 @@ func TestCommitsToUnknownPartitionsAreRefusedOneByOne(t *testing.T) {
 	}
 	for {
 		fetched, err := admin.FetchOffsets(t.Context(), "g")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, found := fetched.Lookup("t", 0); !found {
 			t.Fatal("the other topic's offset is gone too")
 		}

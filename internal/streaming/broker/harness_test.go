@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
 	"understudy/internal/platform/port/porttest"
@@ -83,9 +84,7 @@ func newTestCluster(t testing.TB, n int, extra map[string]string) *testCluster {
 // start starts a broker on its directory.
 func (c *testCluster) start(id int) *Broker {
 	c.t.Helper()
-	if err := c.tryStart(id); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, c.tryStart(id))
 	return c.brokers[id]
 }
 
@@ -109,9 +108,7 @@ func (c *testCluster) tryStartUntil(ctx context.Context, id int) error {
 func (c *testCluster) newBroker(id int) *Broker {
 	c.t.Helper()
 	dir := filepath.Join(c.dir, strconv.Itoa(id))
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, os.MkdirAll(dir, 0o755))
 	names, dirs := c.dirs, []string(nil)
 	if names == nil {
 		names = []string{"log"}
@@ -130,9 +127,7 @@ func (c *testCluster) newBroker(id int) *Broker {
 	}
 	maps.Copy(values, c.extra)
 	settings, _, err := config.ParseBroker(values, false)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	cfg := Config{Broker: settings, FastExpiryGrace: c.grace, FS: c.fs, Authorizer: c.authorizer, Logger: c.logger}
 	if c.faults != nil {
 		cfg.Faults = c.faults.Broker(id)
@@ -176,9 +171,7 @@ func (c *testCluster) client(options ...kgo.Opt) *kgo.Client {
 		options = append(options, c.dial)
 	}
 	client, err := kgo.NewClient(options...)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	c.t.Cleanup(client.Close)
 	return client
 }
@@ -187,9 +180,7 @@ func (c *testCluster) client(options ...kgo.Opt) *kgo.Client {
 func (c *testCluster) connect(addr, clientID string) *wire.Client {
 	c.t.Helper()
 	client, err := wire.Dial(c.t.Context(), addr, wire.ClientOptions{ClientID: clientID})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	c.t.Cleanup(client.Close)
 	return client
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 )
@@ -24,9 +25,7 @@ func (c *testCluster) stranger(id int) func(version int16, request kmsg.Request)
 		c.t.Helper()
 		request.SetVersion(version)
 		response, err := client.Do(c.t.Context(), request)
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		must.NoError(c.t, err)
 		return errorCodesOf(response)
 	}
 }
@@ -88,9 +87,7 @@ func TestClientsDoNotLearnBrokerEpochs(t *testing.T) {
 		&kmsg.DescribeClusterRequest{Version: 1, EndpointType: 1, IncludeClusterAuthorizedOperations: true},
 	} {
 		response, err := client.Do(t.Context(), request)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if bytes.Contains(response.AppendTo(nil), epoch) {
 			t.Errorf("the response to %s contains the broker's epoch", kmsg.NameForKey(request.Key()))
 		}
@@ -151,9 +148,7 @@ func TestStrangersAreNoCoordinators(t *testing.T) {
 	c.createTopic("t", 1, 1, nil)
 	client := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
 	id, epoch, err := client.ProducerID(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	request := kmsg.NewPtrWriteTxnMarkersRequest()
 	request.Markers = []kmsg.WriteTxnMarkersRequestMarker{{
 		ProducerID: id, ProducerEpoch: epoch, CoordinatorEpoch: math.MaxInt32,
@@ -163,12 +158,8 @@ func TestStrangersAreNoCoordinators(t *testing.T) {
 		t.Errorf("error codes %v", codes)
 	}
 	for range 2 {
-		if err := client.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
-		if err := client.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.BeginTransaction())
+		must.NoError(t, client.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr())
 		endTransaction(t, client, kgo.TryCommit)
 	}
 	if read := consume(t, c.client(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted())), 2); len(read) != 2 {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/group/kafka4"
@@ -25,9 +26,7 @@ func TestOffsetsAreRepairedForKafka4(t *testing.T) {
 	offsets.AddOffset("t", 0, 42, -1)
 	builder := record.NewBuilder(record.DefaultOptions())
 	for _, id := range groups {
-		if err := kadm.NewClient(c.client()).CommitAllOffsets(t.Context(), id, offsets); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, kadm.NewClient(c.client()).CommitAllOffsets(t.Context(), id, offsets))
 		classic, now := kmsg.GroupMetadataValue{Version: 3, ProtocolType: "consumer", Generation: 2}, time.Now().UnixMilli()
 		builder.Append(now, records.EncodeGroupKey(id), classic.AppendTo(nil))
 		builder.Append(now, records.EncodeConsumerKey(records.ConsumerGroupKey, id, ""), records.Encode(&records.ConsumerGroup{Epoch: 3}))
@@ -35,14 +34,10 @@ func TestOffsetsAreRepairedForKafka4(t *testing.T) {
 	}
 	builder.Append(time.Now().UnixMilli(), records.EncodeGroupKey("late"), nil)
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	tp, written := cluster.TopicPartition{Topic: group.Topic}, make(chan error, 1)
 	internalTopicLog{c.brokers[c.leader(group.Topic, 0)].replicas}.Append(tp, batch, 0, -1, time.Minute, func(err error) { written <- err })
-	if err := <-written; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-written)
 	loads := func(id int) bool {
 		log, loader := c.brokers[id].logs.Get(tp), kafka4.Loader{}
 		for at := log.StartOffset(); at < log.EndOffset(); {

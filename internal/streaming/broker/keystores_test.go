@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/keystore/testkeys"
 )
 
@@ -25,17 +26,13 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	set := func(name, value string) string {
 		t.Helper()
 		answers, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: name, Value: &value}}, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return fmt.Sprint(answers[0].Err, answers[0].ErrMessage)
 	}
 	served := func() *big.Int {
 		t.Helper()
 		connection, err := tls.Dial("tcp", c.seeds()[0], ca.Client("alice"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer connection.Close()
 		return connection.ConnectionState().PeerCertificates[0].SerialNumber
 	}
@@ -43,9 +40,7 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	ca.Issue(second, "broker")
 	ca.Issue(renamed, "other")
 	testkeys.New(t).Issue(foreign, "broker")
-	if err := os.WriteFile(text, []byte("private"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(text, []byte("private"), 0o600))
 	const unusable = "listener SSL: its key store or trust store cannot be used; the broker's log says why"
 	for path, want := range map[string]string{
 		first: "<nil>", renamed: "set ssl.allow.dn.changes=true", foreign: "add its authority to the trust stores first",
@@ -65,9 +60,7 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 		t.Errorf("stored: %v, %v", stored, err)
 	}
 	described, err := admin.DescribeBrokerConfigs(t.Context(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	shown := map[string]string{}
 	for _, entry := range described[0].Configs {
 		shown[entry.Key] = fmt.Sprint(entry.MaybeValue(), " ", entry.Sensitive)
@@ -77,9 +70,7 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	}
 	renewed := served()
 	c.shutdown(1)
-	if err := os.Remove(first); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Remove(first))
 	c.start(1)
 	if served().Cmp(renewed) != 0 {
 		t.Error("after a restart, the broker has the certificate of server.properties")

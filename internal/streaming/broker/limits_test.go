@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/must"
 )
 
 // limited is a broker with small limits, and a malicious client.
@@ -28,9 +30,7 @@ func (l *limited) ask(version int16, request kmsg.Request) kmsg.Response {
 	l.Helper()
 	request.SetVersion(version)
 	response, err := l.client.Broker(1).Request(l.Context(), pinned{request})
-	if err != nil {
-		l.Fatal(err)
-	}
+	must.NoError(l, err)
 	return response
 }
 
@@ -48,9 +48,7 @@ func (l *limited) closes(conn net.Conn, bytes []byte) string {
 func (l *limited) dial() net.Conn {
 	l.Helper()
 	conn, err := net.Dial("tcp", l.addr)
-	if err != nil {
-		l.Fatal(err)
-	}
+	must.NoError(l, err)
 	l.Cleanup(func() { _ = conn.Close() })
 	return conn
 }
@@ -119,9 +117,7 @@ func TestLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	document, err := os.ReadFile("../../../docs/limits.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, row := range []struct {
 		limit, want string
 		exceed      func(l *limited) string

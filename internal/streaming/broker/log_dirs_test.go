@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -37,9 +38,7 @@ func TestPartitionsOfAFailedDiskMove(t *testing.T) {
 	producer := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	produce := func(partition int32) {
 		t.Helper()
-		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: partition, Value: []byte("v")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: partition, Value: []byte("v")}).FirstErr())
 	}
 	var there []int32
 	for _, log := range c.brokers[1].logs.All() {

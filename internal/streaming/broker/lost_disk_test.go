@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -33,9 +34,7 @@ func (c *pastCluster) crashAll() {
 func (c *pastCluster) startUpToRegistration(id int) *Broker {
 	c.t.Helper()
 	b := c.newBroker(id)
-	if err := errors.Join(b.openLogs(), b.joinEnsemble(c.t.Context()), b.teardown(c.t.Context())); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, errors.Join(b.openLogs(), b.joinEnsemble(c.t.Context()), b.teardown(c.t.Context())))
 	return b
 }
 
@@ -52,9 +51,7 @@ func TestCleanStopDoesNotClearASuspect(t *testing.T) {
 	c.crashAll()
 	err := errors.Join(os.Truncate(filepath.Join(c.logDir(1), "t-0", fmt.Sprintf("%020d.log", 0)), 0),
 		os.RemoveAll(filepath.Join(c.logDir(1), "replication-offset-checkpoint")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c.startEnsemble("127.0.0.1:0")
 	c.start(1)
 	c.await("no leader", func(image *metadata.Image) bool {
@@ -94,9 +91,7 @@ func TestMissingFolderEmptiesNoReplica(t *testing.T) {
 	for id := 3; id >= 1; id-- {
 		c.shutdown(id)
 	}
-	if err := os.RemoveAll(filepath.Join(c.logDir(1), "t-0")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(filepath.Join(c.logDir(1), "t-0")))
 	for id := 3; id >= 1; id-- {
 		c.start(id)
 	}
@@ -115,9 +110,7 @@ func TestOperatorDecidesAfterALostDisk(t *testing.T) {
 	c.awaitISR("t", 1)
 	c.write("t", 1)
 	c.shutdown(1)
-	if err := os.RemoveAll(c.logDir(1)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(c.logDir(1)))
 	tp := cluster.TopicPartition{Topic: "t"}
 	first := c.start(1)
 	c.await("the empty log", func(*metadata.Image) bool { return first.logs.Get(tp) != nil })
@@ -154,9 +147,7 @@ func TestCommittedRecordsAreKeptAside(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 	data, err := os.ReadFile(filepath.Join(got[0].Path, fmt.Sprintf("%020d.log", 3)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var kept []string
 	for batch := range record.All(data) {
 		for r := range batch.Records(1 << 20) {
@@ -178,9 +169,7 @@ func TestLeftoverFolderIsNoRestore(t *testing.T) {
 	c.shutdown(1)
 	leave := func(tp cluster.TopicPartition, id cluster.TopicID) {
 		b := c.newBroker(1)
-		if err := b.openLogs(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, b.openLogs())
 		l, err := b.logs.GetOrCreate(tp, id, commitlog.DefaultLogConfig(), true)
 		if err == nil {
 			err = l.NoteEpochBegin(commitlog.EpochBegin{Epoch: 9}, true)
@@ -189,9 +178,7 @@ func TestLeftoverFolderIsNoRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.RemoveAll(filepath.Join(c.logDir(1), "t-0")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(filepath.Join(c.logDir(1), "t-0")))
 	for _, topic := range []string{"deleted", "t"} {
 		leave(cluster.TopicPartition{Topic: topic}, cluster.TopicID{7})
 		if c.startUpToRegistration(1).session.Self().EpochFloor != 0 {
@@ -241,12 +228,8 @@ func TestSecondRegistrationNamesTheFirst(t *testing.T) {
 	c := newPastCluster(t, 1)
 	b := c.brokers[1]
 	first := b.Epoch()
-	if err := b.session.Client().Do(t.Context(), zkclient.Delete(registry.BrokerPath(1), registry.AnyVersion)).Err; err != nil {
-		t.Fatal(err)
-	}
-	if err := b.register(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, b.session.Client().Do(t.Context(), zkclient.Delete(registry.BrokerPath(1), registry.AnyVersion)).Err)
+	must.NoError(t, b.register(t.Context()))
 	if got, err := b.registry.Brokers(t.Context(), false); err != nil || len(got) != 1 || got[0].FirstEpoch != first || got[0].Epoch <= first {
 		t.Errorf("%+v, %v; the first epoch was %d", got, err, first)
 	}
@@ -262,9 +245,7 @@ func TestEmptyCopyOfAnEmptyLogLacksNothing(t *testing.T) {
 	c.createTopic("t", 1, 2, nil)
 	c.shutdown(2)
 	c.awaitISR("t", 1)
-	if err := os.RemoveAll(c.logDir(2)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(c.logDir(2)))
 	b := c.start(2)
 	c.awaitISR("t", 2)
 	c.until("the follower has no doubts", func() bool { return !b.logs.Get(cluster.TopicPartition{Topic: "t"}).LostTail() })
@@ -277,9 +258,7 @@ func TestSingleReplicaReportsItsLoss(t *testing.T) {
 	c.createTopic("t", 1, 1, nil)
 	c.write("t", 3)
 	c.shutdown(1)
-	if err := os.RemoveAll(c.logDir(1)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.RemoveAll(c.logDir(1)))
 	b := c.start(1)
 	c.awaitLine("leading with a log that may lack committed records")
 	if got := b.logs.Get(cluster.TopicPartition{Topic: "t"}).Truncations(); len(got) != 1 || got[0].From != 0 || got[0].Committed < 3 {
@@ -299,9 +278,7 @@ func TestLateReplicaKeepsWhatMayBeCommitted(t *testing.T) {
 	err := errors.Join(os.Truncate(filepath.Join(c.logDir(1), "t-0", fmt.Sprintf("%020d.log", 0)), 0),
 		os.RemoveAll(filepath.Join(c.logDir(1), "replication-offset-checkpoint")),
 		os.RemoveAll(filepath.Join(c.logDir(2), "replication-offset-checkpoint")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c.startEnsemble("127.0.0.1:0")
 	c.start(1)
 	c.awaitLine("elected the furthest log")

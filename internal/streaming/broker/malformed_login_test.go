@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/wire"
 )
 
@@ -35,9 +36,7 @@ func scramProof(t *testing.T, password, first, challenge, last string) string {
 		}
 	}
 	salted, err := pbkdf2.Key(sha256.New, password, salt, iterations, sha256.Size)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	keyed := func(key []byte, text string) []byte {
 		mac := hmac.New(sha256.New, key)
 		mac.Write([]byte(text))
@@ -73,15 +72,11 @@ func TestMalformedLogins(t *testing.T) {
 	// A proof counts only for the nonce of its own login (RFC 5802, section 5.1).
 	for change, want := range map[string]int16{"": 0, "x": kerr.SaslAuthenticationFailed.Code} {
 		client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer client.Close()
 		ask := func(message string) *kmsg.SASLAuthenticateResponse {
 			response, err := client.Do(t.Context(), &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte(message)})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			return response.(*kmsg.SASLAuthenticateResponse)
 		}
 		if _, err := client.Do(t.Context(), &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "SCRAM-SHA-256"}); err != nil {
@@ -99,16 +94,12 @@ func TestMalformedLogins(t *testing.T) {
 		for _, size := range []int{0, 1, 31, 32, 33, 63, 64, 65, 1000} {
 			t.Run(fmt.Sprintf("%s with a proof of %d bytes", mechanism, size), func(t *testing.T) {
 				client, err := wire.Dial(t.Context(), c.seeds()[0], wire.ClientOptions{})
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				defer client.Close()
 				ask := func(version int16, request kmsg.Request) kmsg.Response {
 					request.SetVersion(version)
 					response, err := client.Do(t.Context(), request)
-					if err != nil {
-						t.Fatal(err)
-					}
+					must.NoError(t, err)
 					return response
 				}
 				ask(1, &kmsg.SASLHandshakeRequest{Mechanism: mechanism})

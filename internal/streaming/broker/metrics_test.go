@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -19,9 +20,7 @@ func TestMetrics(t *testing.T) {
 	c.createTopic("songs", 1, 3, nil)
 	client := c.client(kgo.ConsumeTopics("songs"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for range 10 {
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: []byte("la la la")}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: []byte("la la la")}).FirstErr())
 	}
 	for read := 0; read < 10; {
 		read += client.PollFetches(t.Context()).NumRecords()
@@ -66,16 +65,12 @@ func TestMetricsOfAFailure(t *testing.T) {
 	c.await("other leaders", func(image *metadata.Image) bool {
 		return !image.Alive(cluster.BrokerID(victim)) && image.AllLed("songs")
 	})
-	if err := c.client().ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: []byte("la")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.client().ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: []byte("la")}).FirstErr())
 	c.brokers[controller].controller.AwaitAnswers(t.Context()) // and the election is recorded
 
 	var out strings.Builder
 	for _, b := range c.brokers {
-		if err := metric.WritePrometheus(&out, b.Metrics(), nil); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, metric.WritePrometheus(&out, b.Metrics(), nil))
 	}
 	for _, want := range []string{
 		`understudy_failure_detection_ms_count{cause="died"} 1`,

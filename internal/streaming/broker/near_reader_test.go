@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 )
@@ -27,9 +28,7 @@ func TestNearReader(t *testing.T) {
 	tp := cluster.TopicPartition{Topic: "t"}
 	client := c.client(kgo.DefaultProduceTopic("t"))
 	for i := range 5 {
-		if err := client.ProduceSync(t.Context(), kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.ProduceSync(t.Context(), kgo.StringRecord(fmt.Sprint(i))).FirstErr())
 	}
 	c.await("the ISR", func(image *metadata.Image) bool { p, _ := image.Partition(tp); return len(p.ISR) == 3 })
 	leader := c.leader("t", 0)
@@ -48,9 +47,7 @@ func TestNearReader(t *testing.T) {
 		topic.Partitions = append(topic.Partitions, partition)
 		request.Topics = append(request.Topics, topic)
 		response, err := client.Broker(broker).Request(t.Context(), pinned{request})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return response.(*kmsg.FetchResponse)
 	}
 	for version := int16(11); version <= 17; version++ {
@@ -82,9 +79,7 @@ func TestNearReader(t *testing.T) {
 	again.SetVersion(12)
 	again.Rack, again.MaxBytes, again.SessionEpoch, again.SessionID, again.MinBytes, again.MaxWaitMillis = otherRack, 1<<20, 1, opened.SessionID, 1, 30_000
 	response, err := client.Broker(leader).Request(t.Context(), pinned{again})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if got := response.(*kmsg.FetchResponse); len(got.Topics) != 1 || got.Topics[0].Partitions[0].PreferredReadReplica != int32(other) {
 		t.Errorf("in a session: %+v", got)
 	}
@@ -127,9 +122,7 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 	exchange := func(count int) {
 		t.Helper()
 		for range count {
-			if err := producer.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, producer.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr())
 		}
 		for _, record := range consume(t, consumer, count) {
 			if record.Offset != next {

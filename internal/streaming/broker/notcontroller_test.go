@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/metadata"
 )
 
@@ -59,9 +60,7 @@ func TestNotTheController(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			test.request.SetVersion(test.version)
 			response, err := client.Broker(other).Request(t.Context(), pinned{test.request})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if got := test.shown(response); got != test.want {
 				t.Errorf("got %q, want %q", got, test.want)
 			}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/must"
 )
 
 // TestOddRequests has requests for which interop/crosscheck/kafka once found differences from
@@ -19,9 +21,7 @@ func TestOddRequests(t *testing.T) {
 		t.Helper()
 		request.SetVersion(version)
 		response, err := client.Broker(1).Request(t.Context(), pinned{request})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return response
 	}
 	deleted := ask(6, &kmsg.DeleteTopicsRequest{

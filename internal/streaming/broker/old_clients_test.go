@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 )
 
@@ -33,9 +34,7 @@ func TestOldClients(t *testing.T) {
 			err = fetched.Err()
 			fetched.EachRecord(func(r *kgo.Record) { seen = string(r.Value) })
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	transact() // offset 0, and a marker at 1
 	client := c.client()
@@ -43,9 +42,7 @@ func TestOldClients(t *testing.T) {
 		t.Helper()
 		request.SetVersion(version)
 		response, err := client.Broker(1).Request(t.Context(), pinned{request})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return response
 	}
 	message := kmsg.MessageV0{Value: []byte("from an old client")}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/registry"
@@ -58,9 +59,7 @@ func TestLoginsWithoutTheEnsemble(t *testing.T) {
 	}
 	newToken := func() kadm.DelegationToken {
 		token, err := admin.CreateDelegationToken(ctx, kadm.CreateDelegationToken{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return token
 	}
 	oldUser, oldPassword, deletedUser := setUser("old user", "x"), setUser("changed", "x"), setUser("deleted", "x")

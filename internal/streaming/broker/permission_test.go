@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/metadata"
 )
@@ -258,9 +259,7 @@ func TestPermissions(t *testing.T) {
 			authorizer.begin(true)
 			test.request.SetVersion(test.version)
 			response, err := client.Do(t.Context(), test.request)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if asked := authorizer.questions(); asked != test.asked {
 				t.Errorf("asked for permission to %q, want %q", asked, test.asked)
 			}
@@ -302,22 +301,16 @@ func TestResponsesHideWhatIsForbidden(t *testing.T) {
 	}
 	for _, id := range []string{"tx", "hidden-tx"} {
 		client := c.client(kgo.TransactionalID(id))
-		if err := client.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.BeginTransaction())
 		for _, topic := range []string{"open", "hidden-topic"} {
-			if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
 		}
 	}
 	committed := kadm.Offsets{}
 	committed.AddOffset("open", 0, 0, -1)
 	committed.AddOffset("hidden-topic", 0, 0, -1)
 	for _, group := range []string{"g", "hidden-group"} {
-		if err := kadm.NewClient(c.client()).CommitAllOffsets(t.Context(), group, committed); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, kadm.NewClient(c.client()).CommitAllOffsets(t.Context(), group, committed))
 	}
 	client := c.connect(c.seeds()[0], "")
 	for _, closed := range []bool{false, true} {
@@ -335,9 +328,7 @@ func TestResponsesHideWhatIsForbidden(t *testing.T) {
 		} {
 			test.request.SetVersion(test.version)
 			response, err := client.Do(t.Context(), test.request)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if named := bytes.Contains(response.AppendTo(nil), []byte("hidden")); named == closed {
 				t.Errorf("%s %d, forbidden %v: the response names hidden resources: %v", kmsg.NameForKey(test.request.Key()), test.version, closed, named)
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/record"
@@ -37,9 +38,7 @@ func oneRecord(t *testing.T, options record.BuilderOptions) record.Batch {
 	builder := record.NewBuilder(options)
 	builder.Append(time.Now().UnixMilli(), nil, []byte("value"))
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return batch
 }
 
@@ -65,17 +64,11 @@ func TestProducerLearnsWhyItsBatchIsUndecodable(t *testing.T) {
 // Here the wait ends with a new leader epoch, which the second batch therefore has.
 func TestOneUnansweredBatchNextToApacheBrokers(t *testing.T) {
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	c := newTestCluster(t, 1, map[string]string{"understudy.silence.timeout.ms": "0", "replica.lag.time.max.ms": "600000"})
 	b, tp := c.brokers[1], cluster.TopicPartition{Topic: "t"}
 	c.registerApacheBroker(9)
 	c.awaitAlive(2)
-	must(b.registry.CreateTopics(t.Context(), []registry.NewTopic{{Name: "t", Assignment: registry.TopicAssignment{
+	must.NoError(t, b.registry.CreateTopics(t.Context(), []registry.NewTopic{{Name: "t", Assignment: registry.TopicAssignment{
 		ID: cluster.TopicID{1}, Partitions: map[int32]registry.Assignment{0: {Replicas: []cluster.BrokerID{1, 9}}},
 	}}})[0])
 	c.await("the leader", func(image *metadata.Image) bool { return image.AllLed("t") })
@@ -91,7 +84,7 @@ func TestOneUnansweredBatchNextToApacheBrokers(t *testing.T) {
 			t.Fatalf("the first batch was not appended: %+v", <-first)
 		}
 	}
-	must(b.registry.DeleteTree(t.Context(), nil, registry.BrokerPath(9)))
+	must.NoError(t, b.registry.DeleteTree(t.Context(), nil, registry.BrokerPath(9)))
 	<-first
 	if got := <-second; got.ErrorCode != 0 || got.BaseOffset != 1 {
 		t.Fatalf("the second batch: %+v", got)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/quota"
 	"understudy/internal/streaming/wire"
@@ -26,15 +27,11 @@ type quotaTest struct {
 func (q *quotaTest) ask(clientID string, version int16, request kmsg.Request) kmsg.Response {
 	q.Helper()
 	client, err := wire.Dial(q.Context(), q.c.seeds()[0], wire.ClientOptions{ClientID: clientID})
-	if err != nil {
-		q.Fatal(err)
-	}
+	must.NoError(q, err)
 	defer client.Close()
 	request.SetVersion(version)
 	response, err := client.Do(q.Context(), request)
-	if err != nil {
-		q.Fatal(err)
-	}
+	must.NoError(q, err)
 	return response
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -35,9 +36,7 @@ func TestTopicInDeletionIsSaidToBeMarked(t *testing.T) {
 	c.createTopic("t", 1, 2, nil)
 	c.shutdown(2)
 	c.awaitAlive(1)
-	if err := c.brokers[1].registry.MarkTopicsDeleted(t.Context(), []string{"t"})[0]; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[1].registry.MarkTopicsDeleted(t.Context(), []string{"t"})[0])
 	created, err := kadm.NewClient(c.client()).CreateTopic(t.Context(), 1, 1, nil, "t")
 	if !errors.Is(err, kerr.TopicAlreadyExists) || created.ErrMessage != "Topic 't' is marked for deletion." {
 		t.Errorf("%q, %v", created.ErrMessage, err)
@@ -51,9 +50,7 @@ func TestPlanInTheZnodeWaitsForItsTarget(t *testing.T) {
 	produceNumbers(t, c.client(), "t", 0, 10)
 	tp, znodes := cluster.TopicPartition{Topic: "t"}, c.znodes()
 	plan := registry.EncodeReassignments(map[cluster.TopicPartition][]cluster.BrokerID{tp: {2}})
-	if err := znodes.Do(t.Context(), zkclient.Create(registry.PathReassignPartitions, plan, zkclient.Persistent)).Err; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, znodes.Do(t.Context(), zkclient.Create(registry.PathReassignPartitions, plan, zkclient.Persistent)).Err)
 	replicas := func(want ...cluster.BrokerID) func(*metadata.Image) bool {
 		return func(image *metadata.Image) bool {
 			state, _ := image.Partition(tp)
@@ -79,9 +76,7 @@ func TestPlanInTheZnodeWaitsForItsTarget(t *testing.T) {
 func (c *testCluster) znodes() *zkclient.Client {
 	c.t.Helper()
 	client, err := zkclient.Connect(c.t.Context(), zkclient.Config{Servers: c.servers, SessionTimeout: time.Minute})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = client.Close() })
 	return client
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/registry"
@@ -33,9 +34,7 @@ func (c *pastCluster) createWithISR(topic string, inSync int, replicas ...int32)
 	if err == nil {
 		err = kerr.ErrorForCode(response.Topics[0].ErrorCode)
 	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	c.awaitISR(topic, inSync)
 }
 
@@ -70,9 +69,7 @@ func TestForgottenTopicOnOtherBrokers(t *testing.T) {
 	c.stopAll()
 	c.restore(t.TempDir())
 	for id := 1; id <= 3; id++ {
-		if err := os.Remove(filepath.Join(c.logDir(id), "meta.properties")); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Remove(filepath.Join(c.logDir(id), "meta.properties")))
 	}
 	c.startAll()
 	c.stopAll() // meta.properties no longer shows the loss
@@ -107,9 +104,7 @@ func TestRepeatedDeletionSparesTheNextTopic(t *testing.T) {
 	}
 	c.shutdown(2)
 	mark := registry.Op{Kind: registry.OpCreate, Path: registry.PathDeleteTopics + "/t"}
-	if err := c.brokers[1].registry.Execute(t.Context(), nil, []registry.Op{mark})[0].Err; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[1].registry.Execute(t.Context(), nil, []registry.Op{mark})[0].Err)
 	c.stopAll()
 	backup := c.backup()
 	c.startAll()
@@ -154,9 +149,7 @@ func TestDeletedTopicIsNotForgotten(t *testing.T) {
 	c.createOn("t", 1)
 	c.write("t", 3)
 	deleted := c.brokers[1].logs.Get(t0).TopicID()
-	if err := c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.TopicPath("t")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.TopicPath("t")))
 	c.stopAll()
 	backup := c.backup()
 	c.startAll()
@@ -207,9 +200,7 @@ func TestLeftoverFolderDoesNotLead(t *testing.T) {
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createOn("t", 2)
-	if err := c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.TopicPath("t")); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[1].registry.DeleteTree(t.Context(), nil, registry.TopicPath("t")))
 	c.stopAll()
 	c.startAll()
 	c.until("all registrations are read", func() bool { return len(c.brokers[1].witness.Brokers()) == 2 })

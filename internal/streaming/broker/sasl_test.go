@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"understudy/internal/checks/must"
 )
 
 // TestSASL: clients and brokers log in with passwords from the configuration, and with those that
@@ -62,9 +64,7 @@ func TestSASL(t *testing.T) {
 		}
 	}
 	client := as(alice)
-	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: []byte("la")}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: []byte("la")}).FirstErr())
 	if n := client.PollFetches(t.Context()).NumRecords(); n != 1 {
 		t.Errorf("%d records", n)
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
@@ -46,9 +47,7 @@ func TestSecureEnsemble(t *testing.T) {
 			return tls.Dial("tcp", addr, ca.Client("guest"))
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer guest.Abandon()
 	for _, test := range []struct {
 		op   zkclient.Op

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/registry"
 )
@@ -23,9 +24,7 @@ func filesBelow(t *testing.T, dir string) map[string]string {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return files
 }
 
@@ -51,23 +50,17 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 			data: `{"version":0,"kraft_metadata_offset":57}`, harmless: `{"version":0,"kraft_metadata_offset":-1}`},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
 			c := newTestCluster(t, 1, nil)
 			c.createTopic("t", 1, 1, nil)
 			c.shutdown(1)
 			logs := filepath.Join(c.dir, "1", "log")
 			for _, suffix := range []string{".log", ".index", ".timeindex"} { // records 0 to 3999 are not here
-				must(os.Rename(filepath.Join(logs, "t-0", "00000000000000000000"+suffix), filepath.Join(logs, "t-0", "00000000000000004000"+suffix)))
+				must.NoError(t, os.Rename(filepath.Join(logs, "t-0", "00000000000000000000"+suffix), filepath.Join(logs, "t-0", "00000000000000004000"+suffix)))
 			}
-			must(os.WriteFile(filepath.Join(logs, "t-0", "leader-epoch-checkpoint"), []byte("0\n1\n0 0\n"), 0o600))
+			must.NoError(t, os.WriteFile(filepath.Join(logs, "t-0", "leader-epoch-checkpoint"), []byte("0\n1\n0 0\n"), 0o600))
 			if test.trace != "" {
-				must(os.MkdirAll(filepath.Dir(filepath.Join(logs, test.trace)), 0o700))
-				must(os.WriteFile(filepath.Join(logs, test.trace), []byte("0\n1\nt 0 0\n"), 0o600))
+				must.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(logs, test.trace)), 0o700))
+				must.NoError(t, os.WriteFile(filepath.Join(logs, test.trace), []byte("0\n1\nt 0 0\n"), 0o600))
 			}
 			if test.setting != "" {
 				c.extra = map[string]string{test.setting: "true"}
@@ -76,7 +69,7 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 			set := func(data string) {
 				_ = znodes.Do(t.Context(), zkclient.Delete(test.path, registry.AnyVersion)) // it may not exist
 				if data != "" {
-					must(znodes.Do(t.Context(), zkclient.Create(test.path, []byte(data), zkclient.Persistent)).Err)
+					must.NoError(t, znodes.Do(t.Context(), zkclient.Create(test.path, []byte(data), zkclient.Persistent)).Err)
 				}
 			}
 			set(test.data)

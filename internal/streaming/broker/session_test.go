@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -16,9 +17,7 @@ import (
 func endSession(t *testing.T, c *testCluster, b *Broker) {
 	t.Helper()
 	session := b.session.Client().Session()
-	if err := zkclient.CloseSession(t.Context(), zkclient.Config{Servers: c.servers, SessionTimeout: 3 * time.Second}, session); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, zkclient.CloseSession(t.Context(), zkclient.Config{Servers: c.servers, SessionTimeout: 3 * time.Second}, session))
 }
 
 // A broker whose session has expired registers again with a new epoch, and leads and writes again.
@@ -54,9 +53,7 @@ func TestSessionExpiry(t *testing.T) {
 					}
 				})
 			}
-			if err := producer.Flush(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, producer.Flush(t.Context()))
 			consume(t, c.client(kgo.ConsumeTopics("expiry"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())), count)
 		})
 	}

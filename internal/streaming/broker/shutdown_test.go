@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
 	"understudy/internal/process/config"
@@ -63,9 +64,7 @@ func TestBrokersStopThoughTheEnsembleIsGone(t *testing.T) {
 	}
 	c.awaitAlive(3)
 	c.createTopic("orphans", 12, 3, nil)
-	if err := ensemble.Stop(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, ensemble.Stop(t.Context()))
 	c.shutdownTogether()
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/keystore/testkeys"
 )
 
@@ -39,9 +40,7 @@ func TestTLS(t *testing.T) {
 	c.createTopic("songs", 3, 3, nil)
 	user := c.client(kgo.ConsumeTopics("songs"))
 	for range 10 {
-		if err := user.ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: make([]byte, 50_000)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, user.ProduceSync(t.Context(), &kgo.Record{Topic: "songs", Value: make([]byte, 50_000)}).FirstErr())
 	}
 	for read := 0; read < 10; {
 		read += user.PollFetches(t.Context()).NumRecords()
@@ -60,14 +59,10 @@ func TestTLS(t *testing.T) {
 	before := c.brokers[1]
 	ca.Issue(keys, "renewed")
 	later := time.Now().Add(time.Minute)
-	if err := os.Chtimes(keys, later, later); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Chtimes(keys, later, later))
 	for name := ""; name != "renewed"; {
 		connection, err := tls.Dial("tcp", address, client)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		name = connection.ConnectionState().PeerCertificates[0].Subject.CommonName
 		_ = connection.Close()
 		if t.Context().Err() != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/metadata"
 )
@@ -55,9 +56,7 @@ func TestLimitsOfTopics(t *testing.T) {
 			runtime.ReadMemStats(&before)
 			response, err := request.RequestWith(t.Context(), client)
 			runtime.ReadMemStats(&after)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			for _, answer := range response.Topics {
 				if answer.ErrorCode != test.want.Code || answer.ErrorMessage == nil || !strings.Contains(*answer.ErrorMessage, test.words) {
 					t.Errorf("%s (validated only: %v): %v, %v", test.name, validateOnly, kerr.ErrorForCode(answer.ErrorCode), *answer.ErrorMessage)

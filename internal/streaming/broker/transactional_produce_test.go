@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"understudy/internal/checks/must"
 )
 
 // Such a batch would begin a transaction that no coordinator ends.
@@ -18,9 +20,7 @@ func TestBatchOutsideOfItsTransactionIsRefused(t *testing.T) {
 	c.createTopic("t", 1, 1, nil)
 	client := c.client(kgo.TransactionalID("tx"), kgo.MaxVersions(kversion.V3_5_0()))
 	id, epoch, err := client.ProducerID(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	one := kmsg.Record{Value: []byte("x")}
 	one.Length = int32(len(one.AppendTo(nil)) - 1)
 	const transactional, lengthEnd, checksumEnd = 0x10, 12, 21
@@ -32,9 +32,7 @@ func TestBatchOutsideOfItsTransactionIsRefused(t *testing.T) {
 		Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}},
 	}}}
 	response, err := request.RequestWith(t.Context(), client.Broker(1))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if code := response.Topics[0].Partitions[0].ErrorCode; code != kerr.InvalidTxnState.Code {
 		t.Errorf("the batch gets %v", kerr.ErrorForCode(code))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/group/offsets"
@@ -47,15 +48,11 @@ func TestReadCommitted(t *testing.T) {
 	producer := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
 	want := map[string]bool{}
 	for i := range 20 {
-		if err := producer.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, producer.BeginTransaction())
 		commit := i%3 != 0
 		for j := range 5 {
 			value := fmt.Sprintf("%d-%d", i, j)
-			if err := producer.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, producer.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
 			if commit {
 				want[value] = true
 			}
@@ -70,12 +67,8 @@ func TestReadCommitted(t *testing.T) {
 		delete(want, string(r.Value))
 	}
 
-	if err := producer.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	if err := producer.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, producer.BeginTransaction())
+	must.NoError(t, producer.ProduceSync(t.Context(), kgo.StringRecord("open")).FirstErr())
 	short, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if got := reader.PollFetches(short); got.NumRecords() > 0 {
@@ -100,9 +93,7 @@ func TestExactlyOnceThroughFailures(t *testing.T) {
 		c.crash(victim)
 		c.start(victim)
 	}
-	if err := copying.Run(t.Context(), crash, crash); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, copying.Run(t.Context(), crash, crash))
 }
 
 // TestLateOffsetsOpenNoTransaction: a transaction is aborted while the group coordinator handles
@@ -120,15 +111,11 @@ func TestLateOffsetsOpenNoTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	send := func() {
-		if err := errors.Join(client.BeginTransaction(), client.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr()); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, errors.Join(client.BeginTransaction(), client.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr()))
 	}
 	send()
 	id, epoch, err := client.ProducerID(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: "tx", ProducerID: id, ProducerEpoch: epoch, Group: "g"}
 	if response, err := add.RequestWith(t.Context(), client); err != nil || response.ErrorCode != 0 {
 		t.Fatal(response, err)
@@ -167,12 +154,8 @@ func TestALaterProducerFencesTheEarlierOne(t *testing.T) {
 	options := []kgo.Opt{kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t")}
 	first, second := c.client(options...), c.client(options...)
 	for _, producer := range []*kgo.Client{first, second} {
-		if err := producer.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
-		if err := producer.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, producer.BeginTransaction())
+		must.NoError(t, producer.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr())
 	}
 	if err := first.EndTransaction(t.Context(), kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) && !errors.Is(err, kerr.InvalidProducerEpoch) {
 		t.Errorf("the fenced producer's commit: %v", err)
@@ -190,18 +173,12 @@ func TestTimedOutTransactionsAreAborted(t *testing.T) {
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)
 	producer := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"), kgo.TransactionTimeout(300*time.Millisecond))
-	if err := producer.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
-	if err := producer.ProduceSync(t.Context(), kgo.StringRecord("forgotten")).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, producer.BeginTransaction())
+	must.NoError(t, producer.ProduceSync(t.Context(), kgo.StringRecord("forgotten")).FirstErr())
 	admin := kadm.NewClient(c.client())
 	for {
 		list, err := admin.ListTransactions(t.Context(), nil, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if list["tx"].State == "CompleteAbort" {
 			break
 		}
@@ -218,9 +195,7 @@ func TestIdleProducersAreForgotten(t *testing.T) {
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)
 	producer := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
-	if err := errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(producer.BeginTransaction(), producer.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr()))
 	endTransaction(t, producer, kgo.TryCommit)
 	remembered := func(admin *kadm.Client) (producers, ids int, err error) {
 		var partitions kadm.TopicsSet

@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"understudy/internal/checks/must"
 )
 
 // Tools guess a broker's version from its list of APIs, and some compare the whole list.
@@ -20,9 +22,7 @@ func TestToolsGuessOurVersion(t *testing.T) {
 		c := newTestCluster(t, 1, map[string]string{"understudy.hide.kafka4": hide})
 		request := &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
 		response, err := request.RequestWith(t.Context(), c.client())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		versions := kversion.FromApiVersionsResponse(response)
 		for key, want := range kafka39 {
 			got, offered := versions.LookupMaxKeyVersion(int16(key))

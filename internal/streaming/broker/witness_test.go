@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/cluster"
@@ -176,18 +177,14 @@ func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 	// A new client that asks the victim first gets an error after which it tries again.
 	c.awaitStanding(victim, cluster.Excluded)
 	asker, err := kgo.NewClient(kgo.SeedBrokers(address(victim.Endpoints()[0])))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer asker.Close()
 	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), asker.SeedBrokers()[0]); err == nil || !kgo.IsRetryableBrokerErr(err) {
 		t.Errorf("metadata from the excluded broker: %v", err)
 	}
 
 	overview, err := victim.registry.Overview(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if text := overview.Explain(overview.Topic("t"), time.Time{}); !strings.Contains(text, "("+directory+") has not answered since") {
 		t.Errorf("explain does not name the disk:\n%s", text)
 	}
@@ -210,9 +207,7 @@ func TestMarkersDoNotWaitForAReplacedLeader(t *testing.T) {
 	for c.leader("t", tp.Partition) == coordinator {
 		tp.Partition++
 	}
-	if err := producer.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, producer.BeginTransaction())
 	c.write(producer, tp, "paid")
 	victim := c.brokers[c.leader("t", tp.Partition)]
 	// The victim must not hold up the decision, or the markers would only be sent after it was replaced.
@@ -224,9 +219,7 @@ func TestMarkersDoNotWaitForAReplacedLeader(t *testing.T) {
 		return len(image.Topic("__transaction_state").Partitions[0].Replicas) == 2
 	})
 	c.cutOff(victim)
-	if err := producer.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
 	c.awaitReplaced(victim)
 	c.expect("paid")
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"understudy/internal/checks/must"
 )
 
 // TestOffsetsInZooKeeper commits and reads offsets as consumers from before Kafka 0.8.2 do.
@@ -25,9 +27,7 @@ func TestOffsetsInZooKeeper(t *testing.T) {
 			{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 0, Offset: offset}, {Partition: 2}}},
 		}
 		committed, err := commit.RequestWith(t.Context(), old)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := committed.Topics[0].Partitions; got[0].ErrorCode != 0 || got[1].ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Errorf("%+v", got)
 		}
@@ -35,9 +35,7 @@ func TestOffsetsInZooKeeper(t *testing.T) {
 	fetch := func(client *kgo.Client) []kmsg.OffsetFetchResponseTopicPartition {
 		request := &kmsg.OffsetFetchRequest{Group: "g", Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0, 1}}}}
 		fetched, err := request.RequestWith(t.Context(), client)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return fetched.Topics[0].Partitions
 	}
 	if got := fetch(old); got[0].Offset != 7 || got[0].ErrorCode != 0 || got[1].Offset != -1 || got[1].ErrorCode != kerr.UnknownTopicOrPartition.Code {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -12,9 +13,7 @@ import (
 func filesIn(t *testing.T, fsys vfs.FS, l *Log) (names []string) {
 	t.Helper()
 	entries, err := fsys.List(l.Path())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, entry := range entries {
 		names = append(names, entry.Name())
 	}
@@ -32,9 +31,7 @@ func crowded(t *testing.T, fsys vfs.FS) (m *Manager, last *Log) {
 		if last, err = m.GetOrCreate(cluster.TopicPartition{Topic: "t", Partition: number}, cluster.TopicID{1}, DefaultLogConfig(), true); err != nil {
 			t.Fatal(err)
 		}
-		if err := last.AssignEpoch(3, 0); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, last.AssignEpoch(3, 0))
 	}
 	return m, last
 }
@@ -61,9 +58,7 @@ func TestBareLogHasNoFilesUntilItsFirstRecord(t *testing.T) {
 	if killed.EndOffset() != 1 || killed.TopicID() != (cluster.TopicID{1}) || killed.LatestEpoch() != 3 {
 		t.Errorf("after a kill: end %d, id %v, epoch %d", killed.EndOffset(), killed.TopicID(), killed.LatestEpoch())
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	for _, name := range filesIn(t, fsys, m.All()[0]) {
 		if names := filesIn(t, fsys, bare); !slices.Contains(names, name) {
 			t.Errorf("after a clean stop, %s is not among %v", name, names)
@@ -75,18 +70,14 @@ func TestBareLogStaysBareInARestart(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		fsys := vfs.NewMem()
 		m, bare := crowded(t, fsys)
-		if err := m.Close(clean); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, m.Close(clean))
 		again := openManager(t, testConfig(fsys, testDir)).Get(bare.TopicPartition())
 		if again == nil || again.LostTail() || len(filesIn(t, fsys, again)) != 0 {
 			t.Fatalf("clean %v: the log is missing, or has lost records or got files", clean)
 		}
 		// Its first record must survive a power failure after an fsync, although the stop was clean.
 		mustAppend(t, again, batchOf(t, record.DefaultOptions(), 1, "x"))
-		if err := again.SyncTo(1); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, again.SyncTo(1))
 		if end := openManager(t, testConfig(fsys.Crash(nil), testDir)).Get(bare.TopicPartition()).EndOffset(); end != 1 {
 			t.Errorf("clean %v: the log ends at %d after a power failure", clean, end)
 		}
@@ -97,9 +88,7 @@ func TestBareLogStaysBareInARestart(t *testing.T) {
 func TestBareLogBeginsAtAnotherOffset(t *testing.T) {
 	fsys := vfs.NewMem()
 	m, bare := crowded(t, fsys)
-	if err := bare.TruncateFullyAndStartAt(7); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, bare.TruncateFullyAndStartAt(7))
 	m.Background()
 	killed := openManager(t, testConfig(fsys.Clone(), testDir)).Get(bare.TopicPartition())
 	if killed.StartOffset() != 7 || killed.TopicID() != (cluster.TopicID{1}) {

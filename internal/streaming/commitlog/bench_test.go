@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
@@ -23,9 +24,7 @@ func benchBatch(b *testing.B, records, size int) record.Batch {
 		builder.Append(1, nil, make([]byte, size))
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return batch
 }
 
@@ -65,9 +64,7 @@ func benchRead(b *testing.B, maxBytes int) {
 	at := cluster.Offset(0)
 	for b.Loop() {
 		slice, err := l.Read(at, maxBytes, end, true)
-		if err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, err)
 		if _, err := slice.AppendTo(buffer); err != nil {
 			b.Fatal(err)
 		}

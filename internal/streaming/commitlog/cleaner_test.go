@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -21,9 +22,7 @@ func keyed(t *testing.T, l *Log, timestamp int64, key, value string) {
 	}
 	builder.Append(timestamp, []byte(key), bytes)
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	mustAppend(t, l, batch)
 	l.SetHighWatermark(l.EndOffset())
 }
@@ -39,9 +38,7 @@ func steppedCleaner(t *testing.T, fsys vfs.FS, at *clock) *Manager {
 func readFile(t *testing.T, fsys vfs.FS, path string) string {
 	t.Helper()
 	data, err := vfs.ReadFile(fsys, path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return string(data)
 }
 
@@ -63,19 +60,13 @@ func TestCompaction(t *testing.T) {
 	want := func(deleted int) {
 		t.Helper()
 		segments, err := cleanableSegments(l)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		var rows []string
 		for _, s := range segments {
 			for batch, err := range s.Batches() {
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				for r, err := range batch.Records(1000) {
-					if err != nil {
-						t.Fatal(err)
-					}
+					must.NoError(t, err)
 					if key := string(r.Key); key != "last" {
 						rows = append(rows, key+"="+string(r.Value))
 					}
@@ -96,9 +87,7 @@ func TestCompaction(t *testing.T) {
 	}
 
 	// The horizon of the deletion is in the log, so it outlives the process.
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	m = steppedCleaner(t, mem, now)
 	l = openLog(t, m, smallSegments())
 	now.Add(DefaultLogConfig().Compaction.DeleteRetentionMs)
@@ -126,9 +115,7 @@ func TestCompactionWithFewBytesForKeys(t *testing.T) {
 	m.Background()
 	m.Compact()
 	segments, err := cleanableSegments(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	values := readValues(t, l, 0, segments[len(segments)-1].Next, 1000)
 	if len(values) > 100 {
 		t.Errorf("%d records of 100 rows are left", len(values))
@@ -142,33 +129,25 @@ func TestCompactionGoesOnWithOtherLogs(t *testing.T) {
 	var logs []*Log
 	for partition := range int32(2) {
 		l, err := m.GetOrCreate(cluster.TopicPartition{Topic: "songs", Partition: partition}, cluster.TopicID{1}, smallSegments(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for i := range 100 {
 			keyed(t, l, 1, "row", fmt.Sprint(i))
 		}
 		logs = append(logs, l)
 	}
 	m.Background()
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	path := testDir + "/songs-0/" + offsetName(0, logSuffix)
 	text := []byte(readFile(t, mem, path))
 	text[100] ^= 1
-	if err := vfs.WriteFile(mem, path, text, true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, vfs.WriteFile(mem, path, text, true))
 	var output strings.Builder
 	config := testConfig(mem, testDir)
 	config.Stepped, config.Now, config.Compact, config.Logger = true, now.now, true, slog.New(slog.NewTextHandler(&output, nil))
 	m = openManager(t, config)
 	for partition, l := range logs {
 		reopened, err := m.GetOrCreate(l.location.tp, cluster.TopicID{1}, smallSegments(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		reopened.SetHighWatermark(reopened.EndOffset())
 		logs[partition] = reopened
 	}
@@ -197,9 +176,7 @@ func TestTruncationLowersTheCleanedOffset(t *testing.T) {
 	if cleaned, _ := l.location.dir().CleanedOffsets.Get(l.location.tp); cleaned < 50 {
 		t.Fatalf("cleaned up to %d", cleaned)
 	}
-	if err := l.TruncateTo(20); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.TruncateTo(20))
 	want := fmt.Sprintf("0\n1\nsongs 0 %d\n", l.EndOffset()) // where the last batch below 20 ends
 	if got := readFile(t, mem, testDir+"/"+cleanedName); got != want {
 		t.Errorf("the checkpoint says %q after a truncation to 20, not %q", got, want)
@@ -229,14 +206,10 @@ func TestMaxCompactionLag(t *testing.T) {
 func nameAsApache(t *testing.T, fsys vfs.FS, dir string) {
 	t.Helper()
 	entries, err := fsys.List(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, entry := range entries {
 		if name, ours := strings.CutSuffix(entry.Name(), droppedSuffix); ours {
-			if err := fsys.Rename(dir+"/"+entry.Name(), dir+"/"+name+deletedSuffix); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, fsys.Rename(dir+"/"+entry.Name(), dir+"/"+name+deletedSuffix))
 		}
 	}
 }
@@ -257,9 +230,7 @@ func TestRecoveryOfACompactedLogKeepsAllRecords(t *testing.T) {
 		want := readValues(t, l, 0, l.EndOffset(), 1000)
 		killed := mem.Clone()
 		for _, name := range []string{recoveryPointName, lost} {
-			if err := vfs.WriteFile(killed, testDir+"/"+name, []byte("0\n0\n"), true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, vfs.WriteFile(killed, testDir+"/"+name, []byte("0\n0\n"), true))
 		}
 		nameAsApache(t, killed, l.location.path())
 		l = openLog(t, steppedCleaner(t, killed, now), smallSegments())

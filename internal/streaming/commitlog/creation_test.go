@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
@@ -20,9 +21,7 @@ func TestFailedCreationIsNotRepeatedElsewhere(t *testing.T) {
 		return nil
 	})
 	m, err := Open(Config{Dirs: []string{"/a", "/b"}, FS: disk, ClusterID: "c", BrokerID: 1, Periods: testPeriods, Stepped: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	create := func(partition int32) error {
 		_, err := m.GetOrCreate(cluster.TopicPartition{Topic: "t", Partition: partition}, cluster.TopicID{1}, DefaultLogConfig(), true)
 		return err

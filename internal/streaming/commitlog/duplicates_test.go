@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 )
 
@@ -23,9 +24,7 @@ func TestADiskReturns(t *testing.T) {
 				} else {
 					grow(t, l, written, "new")
 				}
-				if err := m.Close(true); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, m.Close(true))
 			}
 			if written == 0 {
 				if got := allValues(t, twoDirs(t, mem).Get(testPartition)); !slices.Equal(got, want) {
@@ -51,9 +50,7 @@ func TestTruncatedRecordsOutliveTheirReplica(t *testing.T) {
 		m := twoDirs(t, mem)
 		l := openLog(t, m, movedConfig())
 		grow(t, l, 5, "v")
-		if err := errors.Join(l.BeforeTruncation(2, 5, 0), l.TruncateTo(2), remove(m)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, errors.Join(l.BeforeTruncation(2, 5, 0), l.TruncateTo(2), remove(m)))
 		disk := mem.Clone()
 		twoDirs(t, disk).Background()
 		if kept := folders(t, disk, "-stray"); len(kept) != strays || len(folders(t, disk, "-delete")) > 0 {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
@@ -42,32 +43,24 @@ func TestEpochBegin(t *testing.T) {
 	}
 	note := func(l *Log, begin EpochBegin) {
 		t.Helper()
-		if err := l.NoteEpochBegin(begin, false); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.NoteEpochBegin(begin, false))
 	}
 	note(l, want)
 	check("noted", l)
 	note(l, EpochBegin{Epoch: 3, Before: 1, Start: 2})
 	check("an earlier one came late", l)
-	if err := l.TruncateTo(1); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.TruncateTo(1))
 	check("truncated", l)
 
 	m = openManager(t, testConfig(fsys.Clone(), testDir)) // killed
 	l = m.Get(testPartition)
 	check("after a kill", l)
-	if err := l.TruncateFullyAndStartAt(9); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.TruncateFullyAndStartAt(9))
 	check("begun anew", l)
 	want = EpochBegin{Epoch: 6, Before: cluster.NoLeaderEpoch, Start: 9}
 	note(l, want)
 	check("a later one", l)
-	if err := m.Delete(testPartition); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Delete(testPartition))
 	if err := l.NoteEpochBegin(EpochBegin{Epoch: 7, Start: 9}, false); err == nil {
 		t.Error("a deleted log takes a note")
 	}
@@ -86,13 +79,9 @@ func TestEpochBeginWithoutPower(t *testing.T) {
 			m := openManager(t, testConfig(fsys, testDir))
 			l := openLog(t, m, DefaultLogConfig())
 			mustAppend(t, l, batchOf(t, idempotent(1, 0, 0), 1, "a", "b", "c"))
-			if err := l.Flush(); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, l.Flush())
 			want := EpochBegin{Epoch: 4, Before: 1, Start: 3}
-			if err := l.NoteEpochBegin(want, durable); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, l.NoteEpochBegin(want, durable))
 			m = openManager(t, testConfig(fsys.Crash(rand.New(rand.NewSource(seed))), testDir))
 			begin, known := m.Get(testPartition).EpochBegin()
 			if (known || durable) && begin != want {
@@ -112,9 +101,7 @@ func TestDamagedEpochBegin(t *testing.T) {
 	for bit := range 8 * len(whole) {
 		data := bytes.Clone(whole)
 		data[bit/8] ^= 1 << (bit % 8)
-		if err := vfs.WriteFile(fsys, path, data, true); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, vfs.WriteFile(fsys, path, data, true))
 		l.begin.read = false
 		if begin, known := l.EpochBegin(); known {
 			t.Errorf("bit %d flipped: %v", bit, begin)

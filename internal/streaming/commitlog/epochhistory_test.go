@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -24,9 +25,7 @@ func TestEpochHistory(t *testing.T) {
 		}
 	}
 	for _, start := range []cluster.Offset{1, 2, 7, 2*epochs - 1} {
-		if err := l.AdvanceStart(start); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.AdvanceStart(start))
 	}
 	start, path := l.StartOffset(), l.location.filePath(epochHistoryName)
 	check := func(when string, l *Log, known bool) {
@@ -45,14 +44,10 @@ func TestEpochHistory(t *testing.T) {
 		}
 	}
 	check("running", l, true)
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	restarted := func(change func(disk *vfs.Mem) error) *Log {
 		disk := mem.Crash(nil)
-		if err := change(disk); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, change(disk))
 		return openLog(t, openManager(t, testConfig(disk, testDir)), movedConfig())
 	}
 	check("damaged", restarted(func(disk *vfs.Mem) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -42,9 +43,7 @@ func syncInTurn(t *testing.T, failing bool) {
 	logs := make([]*Log, len(outcomes))
 	for i := range logs {
 		l, err := m.GetOrCreate(cluster.TopicPartition{Topic: "turns", Partition: int32(i)}, cluster.TopicID{1}, DefaultLogConfig(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		logs[i] = l
 		end := mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, strings.Repeat("before", 6<<10))).Last + 1
 		go func() { outcomes[i] = l.SyncInTurn(end) }()

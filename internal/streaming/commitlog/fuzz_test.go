@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -58,9 +59,7 @@ func FuzzSegment(f *testing.F) {
 	builder := record.NewBuilder(record.DefaultOptions())
 	builder.Append(5, []byte("k"), []byte("v"))
 	batch, err := builder.Build()
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.NoError(f, err)
 	f.Add([]byte(batch), []byte{0, 0, 0, 0, 0, 0, 0, 9}, bytes.Repeat([]byte{0}, 12), false)
 	f.Add(append(bytes.Clone(batch), make([]byte, 100)...), []byte{}, []byte{}, true)
 	f.Fuzz(func(t *testing.T, log, index, times []byte, clean bool) {
@@ -69,9 +68,7 @@ func FuzzSegment(f *testing.F) {
 		l := openLog(t, m, DefaultLogConfig())
 		_ = m.Close(clean)
 		for suffix, data := range map[string][]byte{logSuffix: log, indexSuffix: index, timeIndexSuffix: times} {
-			if err := vfs.WriteFile(mem, l.location.filePath(offsetName(0, suffix)), data, true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, vfs.WriteFile(mem, l.location.filePath(offsetName(0, suffix)), data, true))
 		}
 		m, err := Open(testConfig(mem, testDir))
 		if err != nil {
@@ -109,16 +106,12 @@ func FuzzDamage(f *testing.F) {
 		data = data[:min(int64(len(data)), sizes[i]-from)]
 		mem := pristine.Clone()
 		file, err := mem.OpenFile(paths[i])
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := file.WriteAt(data, from); err != nil {
 			t.Fatal(err)
 		}
 		if !clean {
-			if err := mem.Remove(filepath.Join(testDir, cleanShutdownName)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, mem.Remove(filepath.Join(testDir, cleanShutdownName)))
 		}
 		m, err := Open(testConfig(mem, testDir))
 		if err != nil {
@@ -148,14 +141,10 @@ func FuzzIndexes(f *testing.F) {
 		mem := pristine.Clone()
 		i := int(segment) % len(paths)
 		for path, data := range map[string][]byte{paths[i]: offsets, times[i]: timestamps} {
-			if err := vfs.WriteFile(mem, path, data, true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, vfs.WriteFile(mem, path, data, true))
 		}
 		m, err := Open(testConfig(mem, testDir))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer func() { _ = m.Close(false) }()
 		l := openLog(t, m, damageConfig())
 		for at, value := range map[int64]cluster.Offset{1000: 0, 1065: 14, 1070: 14, 1150: 30} {

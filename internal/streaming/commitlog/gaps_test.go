@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -53,9 +54,7 @@ func TestEpochThatBeginsAfterAGap(t *testing.T) {
 		}
 	}
 	check(l)
-	if err := l.checker.rebuildEpochs(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.checker.rebuildEpochs())
 	check(l)
 	check(openManager(t, testConfig(mem.Clone(), testDir)).Get(testPartition))
 }
@@ -84,19 +83,13 @@ func TestSearchByTimeAfterCleaning(t *testing.T) {
 	l := openLog(t, openManager(t, testConfig(vfs.NewMem(), testDir)), smallSegments())
 	fillForCleaning(t, l) // timestamps are like offsets
 	segments, err := cleanableSegments(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	end := segments[len(segments)-1].Next
-	if err := l.TruncateTo(end); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.TruncateTo(end))
 	if segments, err = cleanableSegments(l); err != nil {
 		t.Fatal(err)
 	}
-	if err := replaceSegments(l, segments, func(batch record.Batch) bool { return batch.BaseOffset()%10 == 0 }); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, replaceSegments(l, segments, func(batch record.Batch) bool { return batch.BaseOffset()%10 == 0 }))
 	last := (segments[len(segments)-1].Next - 1) / 10 * 10
 	if found, ok, err := waiting(l).MaxTimestampOffset(); err != nil || !ok || found.Offset != last {
 		t.Errorf("largest timestamp: %+v, %v, %v; want offset %d", found, ok, err, last)

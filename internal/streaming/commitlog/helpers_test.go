@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -50,9 +51,7 @@ func testConfig(fsys vfs.FS, dir string) Config {
 func openManager(t testing.TB, config Config) *Manager {
 	t.Helper()
 	m, err := Open(config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { _ = m.Close(false) })
 	return m
 }
@@ -60,9 +59,7 @@ func openManager(t testing.TB, config Config) *Manager {
 func openLog(t testing.TB, m *Manager, config LogConfig) *Log {
 	t.Helper()
 	l, err := m.GetOrCreate(testPartition, cluster.TopicID{1, 2, 3}, config, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return l
 }
 
@@ -74,9 +71,7 @@ func batchOf(t testing.TB, options record.BuilderOptions, timestamp int64, value
 		builder.Append(timestamp+int64(i), []byte("k"), []byte(value))
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return batch
 }
 
@@ -89,9 +84,7 @@ func idempotent(producerID int64, epoch int16, sequence int32) record.BuilderOpt
 func mustAppend(t testing.TB, l *Log, batch record.Batch) AppendInfo {
 	t.Helper()
 	info, err := l.AppendLeader(bytes.Clone(batch), AppendOptions{LeaderEpoch: 1, NowMs: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return info
 }
 
@@ -105,9 +98,7 @@ func readValues(t testing.TB, l *Log, from, upTo cluster.Offset, maxBytes int) [
 			t.Fatalf("read at %d: %v", at, err)
 		}
 		data, err := slice.ReadAll()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		next := slice.NextOffset()
 		_ = slice.Close()
 		if len(data) == 0 {
@@ -118,13 +109,9 @@ func readValues(t testing.TB, l *Log, from, upTo cluster.Offset, maxBytes int) [
 			if err == nil {
 				err = batch.Check()
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			for r, err := range batch.Records(1 << 20) {
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				if r.Offset >= at {
 					values = append(values, fmt.Sprintf("%d=%s", r.Offset, r.Value))
 				}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
@@ -17,9 +18,7 @@ func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
 	grow(t, l, 40, "v")
 	want, second := allValues(t, l), l.published.segments[1]
 	path, size := second.log.path(), second.length()
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	other := openLog(t, openManager(t, testConfig(mem.Clone(), testDir)), movedConfig())
 	read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
 		slice, err := other.Read(from, 700, other.EndOffset(), true)
@@ -41,9 +40,7 @@ func TestAHoleBetweenSegmentsIsFoundAndRepaired(t *testing.T) {
 	} {
 		for _, finder := range []string{"reader", "scrubber", "truncation"} {
 			disk := mem.Clone()
-			if err := harm(disk); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, harm(disk))
 			m := openManager(t, testConfig(disk, testDir))
 			l := openLog(t, m, movedConfig())
 			if finder != "reader" {
@@ -76,17 +73,13 @@ func TestOldLeaderEpochsAfterACrashAreNoLostBeginning(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, openManager(t, testConfig(mem, testDir)), movedConfig())
 	grow(t, l, 40, "v")
-	if err := l.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Flush())
 	disk, first := mem.Clone(), l.published.segments[1].base
 	err := vfs.WriteFile(disk, l.location.filePath(epochCheckpointName), encodeEpochs([]epochEntry{{l.EpochForOffset(0), 0}}), true)
 	for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix} {
 		err = errors.Join(err, disk.Remove(l.location.filePath(offsetName(0, suffix))))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if l = openLog(t, openManager(t, testConfig(disk, testDir)), movedConfig()); l.StartOffset() != first || len(l.Damages()) > 0 {
 		t.Errorf("it starts at %d, not %d, with %v", l.StartOffset(), first, l.Damages())
 	}
@@ -128,9 +121,7 @@ func loseBeginning(t *testing.T, config LogConfig) {
 	m = openManager(t, testConfig(mem, testDir))
 	l = openLog(t, m, config)
 	nothingLeft := func(cluster.Offset) ([]byte, cluster.Offset, error) { return nil, l.EndOffset(), nil }
-	if err := errors.Join(l.Repairer().RepairShortened(l.Damages()[0], math.MaxInt64, nothingLeft), m.Close(true)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(l.Repairer().RepairShortened(l.Damages()[0], math.MaxInt64, nothingLeft), m.Close(true)))
 	if found := openLog(t, openManager(t, testConfig(mem, testDir)), config).Damages(); len(found) > 0 {
 		t.Errorf("after a repair from a compacted copy: %v", found)
 	}

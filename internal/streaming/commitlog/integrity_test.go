@@ -11,12 +11,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // damageLog creates a log of several segments, in three leader epochs, and closes it cleanly. It
@@ -35,9 +36,7 @@ func damageLog(t testing.TB) (fsys *vfs.Mem, values []string) {
 	}
 	values = readValues(t, l, 0, l.EndOffset(), 1<<20)
 	l.SetHighWatermark(l.EndOffset())
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	return fsys, values
 }
 
@@ -52,9 +51,7 @@ func damageConfig() LogConfig {
 func flip(t testing.TB, fsys vfs.FS, path string, at int64, bit uint) {
 	t.Helper()
 	file, err := fsys.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() { _ = file.Close() }()
 	var b [1]byte
 	if _, err := file.ReadAt(b[:], at); err != nil {
@@ -70,14 +67,10 @@ func filesOf(t testing.TB, fsys vfs.FS, suffix string) (paths []string, sizes []
 	t.Helper()
 	dir := filepath.Join(testDir, testPartition.String())
 	entries, err := fsys.List(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, entry := range entries {
 		info, err := entry.Info()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if strings.HasSuffix(entry.Name(), suffix) && info.Size() > 0 {
 			paths, sizes = append(paths, filepath.Join(dir, entry.Name())), append(sizes, info.Size())
 		}
@@ -103,9 +96,7 @@ func readAround(t testing.TB, l *Log) (values []string, refused []cluster.Offset
 			t.Fatalf("read at %d: %v", at, err)
 		}
 		data, err := slice.ReadAll()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		next := slice.NextOffset()
 		_ = slice.Close()
 		for batch, err := range record.All(data) {
@@ -116,9 +107,7 @@ func readAround(t testing.TB, l *Log) (values []string, refused []cluster.Offset
 				t.Fatalf("served at %d: %v", at, err)
 			}
 			for r, err := range batch.Records(1 << 20) {
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				if r.Offset >= at {
 					values = append(values, fmt.Sprintf("%d=%s", r.Offset, r.Value))
 				}
@@ -179,9 +168,7 @@ func TestFlippedBitsInSegments(t *testing.T) {
 			}
 			for _, d := range l.Damages() {
 				copied, err := original.Read(d.First, int(d.To-d.From), d.Next, true)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				data, _ := copied.ReadAll()
 				_ = copied.Close()
 				if err := l.Repairer().Repair(d, data); err != nil {
@@ -203,9 +190,7 @@ func TestFlippedBitsInSegments(t *testing.T) {
 func content(t testing.TB, fsys vfs.FS, path string) []byte {
 	t.Helper()
 	data, err := vfs.ReadFile(fsys, path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return data
 }
 
@@ -290,9 +275,7 @@ func TestIndexThatPointsBehindTheSegment(t *testing.T) {
 			_, err = file.WriteAt([]byte{0, 0, 0, 0, 0x7f, 0, 0, 0}, 0)
 			err = errors.Join(err, file.Close())
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		l := openLog(t, openManager(t, testConfig(damaged, testDir)), damageConfig())
 		if got, refused := readAround(t, l); !slices.Equal(got, values) || len(refused) > 0 {
 			t.Fatalf("%s: served %v\nwant %v", path, got, values)
@@ -352,9 +335,7 @@ func TestRepairTakesNoOtherBatches(t *testing.T) {
 			t.Errorf("%s: taken", name)
 		}
 	}
-	if err := l.Repairer().Repair(d, right); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Repairer().Repair(d, right))
 	if _, refused := readAround(t, l); len(refused) > 0 {
 		t.Fatalf("refused %v", refused)
 	}
@@ -379,9 +360,7 @@ func TestFlippedBitsAboveTheRecoveryPoint(t *testing.T) {
 		damaged := fsys.Clone()
 		flip(t, damaged, paths[0], at, uint(at%8))
 		m, err := Open(testConfig(damaged, testDir))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		l := openLog(t, m, DefaultLogConfig())
 		got, refused := readAround(t, l)
 		if len(refused) > 2 || !slices.Equal(got, without(values, refused)) {
@@ -409,9 +388,7 @@ func TestFlippedBitsInTheLastBaseOffset(t *testing.T) {
 			damaged := fsys.Clone()
 			flip(t, damaged, paths[0], sizes[0]/int64(batches)*int64(batches-1)+bit/8, uint(bit%8))
 			m, err := Open(testConfig(damaged, testDir))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			l := openLog(t, m, DefaultLogConfig())
 			got, _ := readAround(t, l)
 			if want := values[:2*(batches-1)]; !slices.Equal(got, want) || l.EndOffset() != cluster.Offset(len(want)) {
@@ -446,9 +423,7 @@ func TestCutAtAnEpochThatBeginsBehindDamage(t *testing.T) {
 					continue
 				}
 				cuts++
-				if err := l.TruncateTo(end); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, l.TruncateTo(end))
 				if l.EndOffset() != d.First || len(l.Damages()) != 0 {
 					t.Errorf("%s, bit at %d: cut where epoch %d ends, at %d, the log ends at %d, with damages %v; want %d", path, at, epoch, end, l.EndOffset(), l.Damages(), d.First)
 				}
@@ -463,19 +438,13 @@ func TestCutAtAnEpochThatBeginsBehindDamage(t *testing.T) {
 // The log trusts good batches, and not a checkpoint with a wrong digit.
 func TestWrongEpochCheckpointAfterACrash(t *testing.T) {
 	fsys, values := damageLog(t)
-	if err := fsys.Remove(filepath.Join(testDir, cleanShutdownName)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, fsys.Remove(filepath.Join(testDir, cleanShutdownName)))
 	for _, text := range []string{"0\n1\n9 0\n", "0\n3\n1 0\n2 16\n7 32\n", "0\n2\n5 0\n6 3\n", "0\n0\n"} {
 		damaged := fsys.Clone()
 		path := filepath.Join(testDir, testPartition.String(), epochCheckpointName)
-		if err := vfs.WriteFile(damaged, path, []byte(text), true); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, vfs.WriteFile(damaged, path, []byte(text), true))
 		for _, recoveryPoint := range []string{"0\n0\n", "0\n1\nsongs 0 20\n"} {
-			if err := vfs.WriteFile(damaged, filepath.Join(testDir, recoveryPointName), []byte(recoveryPoint), true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, vfs.WriteFile(damaged, filepath.Join(testDir, recoveryPointName), []byte(recoveryPoint), true))
 			m := openManager(t, testConfig(damaged.Clone(), testDir))
 			l := openLog(t, m, damageConfig())
 			if got, refused := readAround(t, l); !slices.Equal(got, values) {
@@ -494,13 +463,9 @@ func TestDamagedOffsetCheckpointsAreDoneWithout(t *testing.T) {
 	for _, name := range []string{recoveryPointName, highWatermarkName, logStartName} {
 		for _, clean := range []bool{true, false} {
 			damaged := fsys.Clone()
-			if err := vfs.WriteFile(damaged, filepath.Join(testDir, name), []byte("0\n2\nsongs 0 1\n"), true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, vfs.WriteFile(damaged, filepath.Join(testDir, name), []byte("0\n2\nsongs 0 1\n"), true))
 			if !clean {
-				if err := damaged.Remove(filepath.Join(testDir, cleanShutdownName)); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, damaged.Remove(filepath.Join(testDir, cleanShutdownName)))
 			}
 			l := openLog(t, openManager(t, testConfig(damaged, testDir)), damageConfig())
 			if got, refused := readAround(t, l); !slices.Equal(got, values) {
@@ -517,9 +482,7 @@ func TestDamagedOffsetCheckpointsAreDoneWithout(t *testing.T) {
 func TestEmptyCheckpointsAreNotDamaged(t *testing.T) {
 	fsys, values := damageLog(t)
 	for _, name := range []string{recoveryPointName, highWatermarkName, logStartName, cleanedName, filepath.Join(testPartition.String(), epochCheckpointName)} {
-		if err := vfs.WriteFile(fsys, filepath.Join(testDir, name), nil, true); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, vfs.WriteFile(fsys, filepath.Join(testDir, name), nil, true))
 	}
 	m := openManager(t, testConfig(fsys, testDir))
 	if got, refused := readAround(t, openLog(t, m, damageConfig())); !slices.Equal(got, values) {
@@ -535,9 +498,7 @@ func TestEmptyCheckpointsAreNotDamaged(t *testing.T) {
 // A checkpointed start offset beyond the log and all committed records does not empty the log.
 func TestWrongStartCheckpointIsNotBelieved(t *testing.T) {
 	fsys, values := damageLog(t)
-	if err := vfs.WriteFile(fsys, filepath.Join(testDir, logStartName), []byte("0\n1\nsongs 0 4000\n"), true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, vfs.WriteFile(fsys, filepath.Join(testDir, logStartName), []byte("0\n1\nsongs 0 4000\n"), true))
 	l := openLog(t, openManager(t, testConfig(fsys, testDir)), damageConfig())
 	if got, _ := readAround(t, l); !slices.Equal(got, values) {
 		t.Fatalf("served %v", got)

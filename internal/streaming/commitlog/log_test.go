@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -134,13 +135,9 @@ func TestLogAppendTimeAndCompression(t *testing.T) {
 		t.Fatalf("%+v %v", info, err)
 	}
 	slice, err := l.Read(0, 1<<20, 2, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	data, err := slice.ReadAll()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	_ = slice.Close()
 	stored, _, err := record.Next(data)
 	if err != nil || stored.Check() != nil || stored.Codec() != record.Zstd || stored.TimestampType() != record.LogAppendTime || stored.LeaderEpoch() != 3 {
@@ -251,12 +248,8 @@ func TestTransactions(t *testing.T) {
 	}
 	check(l)
 	for _, clean := range []bool{true, false, true} {
-		if err := m.CheckpointHighWatermarks(nil); err != nil {
-			t.Fatal(err)
-		}
-		if err := m.Close(clean); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, m.CheckpointHighWatermarks(nil))
+		must.NoError(t, m.Close(clean))
 		m = openManager(t, testConfig(mem, testDir))
 		l = openLog(t, m, DefaultLogConfig())
 		check(l)
@@ -273,9 +266,7 @@ func TestLateMarker(t *testing.T) {
 		return err
 	}
 	mustAppend(t, l, transactional(t, 0))
-	if err := marker(8, 5); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, marker(8, 5))
 	mustAppend(t, l, transactional(t, 1))
 	wantCode(t, marker(7, 5), kerr.NetworkException)
 	l.SetHighWatermark(l.EndOffset())
@@ -371,9 +362,7 @@ func TestFollowerBeginsWithinABatch(t *testing.T) {
 		b.SetLeaderEpoch(epoch)
 		return b
 	}
-	if err := l.TruncateFullyAndStartAt(12); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.TruncateFullyAndStartAt(12))
 	if _, err := l.AppendFollower(stored(10, 3, "a", "b")); err == nil {
 		t.Fatal("a batch that ends before the log start offset was taken")
 	}
@@ -402,16 +391,10 @@ func TestFollowerBeginsWithinABatch(t *testing.T) {
 		}
 	}
 	check(l)
-	if err := l.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.writeAllCheckpoints(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Flush())
+	must.NoError(t, m.writeAllCheckpoints())
 	check(openManager(t, testConfig(mem.Clone(), testDir)).Get(testPartition)) // killed
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	check(openManager(t, testConfig(mem, testDir)).Get(testPartition))
 }
 
@@ -434,9 +417,7 @@ func TestTimeSearch(t *testing.T) {
 			builder.Append(at, []byte("k"), []byte("v"))
 		}
 		batch, err := builder.Build()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		mustAppend(t, l, batch)
 	}
 	check := func(l *Log) {
@@ -455,14 +436,10 @@ func TestTimeSearch(t *testing.T) {
 		}
 	}
 	check(l)
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	m = openManager(t, testConfig(mem, testDir))
 	check(m.Get(testPartition))
-	if err := m.Close(false); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(false))
 	m = openManager(t, testConfig(mem, testDir))
 	check(m.Get(testPartition))
 }
@@ -491,9 +468,7 @@ func TestRetention(t *testing.T) {
 	}
 	l.SetHighWatermark(40)
 	held, err := l.Read(0, 100, 40, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	m.RunRetention()
 	start := l.StartOffset()
 	if start == 0 || start > 21 {
@@ -525,9 +500,7 @@ func TestRetention(t *testing.T) {
 		t.Fatalf("start %d end %d size %d", l.StartOffset(), l.EndOffset(), l.Size())
 	}
 	mustAppend(t, l, batchOf(t, record.DefaultOptions(), now.Load(), "after"))
-	if err := m.Close(false); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(false))
 	m = open()
 	l = openLog(t, m, config)
 	if l.StartOffset() != 40 || l.EndOffset() != 41 {
@@ -542,15 +515,11 @@ func TestAdvanceStartSurvives(t *testing.T) {
 	for range 10 {
 		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "v"))
 	}
-	if err := l.AdvanceStart(6); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.AdvanceStart(6))
 	wantCode(t, l.AdvanceStart(11), kerr.OffsetOutOfRange)
 	_, err := l.Read(5, 100, 10, true)
 	wantCode(t, err, kerr.OffsetOutOfRange)
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	m = openManager(t, testConfig(mem, testDir))
 	if l := m.Get(testPartition); l.StartOffset() != 6 || l.EndOffset() != 10 {
 		t.Fatalf("start %d end %d", l.StartOffset(), l.EndOffset())
@@ -562,13 +531,9 @@ func TestSavedStartSurvivesAPowerLoss(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, openManager(t, testConfig(mem, testDir)), DefaultLogConfig())
 	grow(t, l, 3, "flushed")
-	if err := l.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Flush())
 	grow(t, l, 5, "unflushed")
-	if err := l.AdvanceStart(6); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.AdvanceStart(6))
 	if err := SaveStarts(l)[0]; err != nil || l.StartUnsaved() {
 		t.Fatal(err, l.StartUnsaved())
 	}
@@ -583,12 +548,8 @@ func TestDeleteAndRecreate(t *testing.T) {
 	l := openLog(t, m, DefaultLogConfig())
 	mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "v"))
 	slice, err := l.Read(0, 100, 1, true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Delete(testPartition); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, m.Delete(testPartition))
 	if data, err := slice.ReadAll(); err != nil || len(data) == 0 {
 		t.Fatalf("slice of a deleted log: %v", err)
 	}
@@ -607,9 +568,7 @@ func TestDeleteAndRecreate(t *testing.T) {
 	}
 	_, err = m.GetOrCreate(testPartition, cluster.TopicID{8}, DefaultLogConfig(), false)
 	wantCode(t, err, kerr.InconsistentTopicID)
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	m = openManager(t, testConfig(vfs.OS(), dir))
 	if id := m.Get(testPartition).TopicID(); id != (cluster.TopicID{9}) {
 		t.Fatalf("topic id %s", id)
@@ -627,13 +586,9 @@ func TestARecreatedLogDoesNotInheritCheckpoints(t *testing.T) {
 	}
 	l.SetHighWatermark(10)
 	for _, do := range []func() error{func() error { return l.AdvanceStart(8) }, l.Flush, m.writeAllCheckpoints} {
-		if err := do(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, do())
 	}
-	if err := m.Delete(testPartition); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Delete(testPartition))
 	restarted := mem.Clone()
 	for _, files := range []*vfs.Mem{mem, restarted} {
 		name := "by the same process"
@@ -642,9 +597,7 @@ func TestARecreatedLogDoesNotInheritCheckpoints(t *testing.T) {
 			m = openManager(t, testConfig(files, testDir))
 		}
 		l, err := m.GetOrCreate(testPartition, cluster.TopicID{9}, DefaultLogConfig(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "new"))
 		killed := openManager(t, testConfig(files.Clone(), testDir))
 		again := killed.Get(testPartition)
@@ -681,9 +634,7 @@ func TestLastStableOffsetIsInTheLog(t *testing.T) {
 	mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "a", "b", "c"))
 	l.SetHighWatermark(l.EndOffset())
 	for start := range l.EndOffset() + 1 {
-		if err := l.AdvanceStart(start); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.AdvanceStart(start))
 		if got := l.LastStableOffset(); got != start {
 			t.Errorf("the log begins at %d, and its last stable offset is %d", start, got)
 		}
@@ -694,14 +645,10 @@ func TestSetAsideKeepsTheRecords(t *testing.T) {
 	dir := t.TempDir()
 	m := openManager(t, testConfig(vfs.OS(), dir))
 	l, err := m.GetOrCreate(testPartition, cluster.TopicID{8}, DefaultLogConfig(), true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	batch := batchOf(t, record.DefaultOptions(), 1, "v")
 	mustAppend(t, l, batch)
-	if err := m.SetAside(testPartition); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.SetAside(testPartition))
 	kept, _ := filepath.Glob(filepath.Join(dir, "songs-0.*-stray", "*.log"))
 	if len(kept) != 1 || len(content(t, vfs.OS(), kept[0])) != len(batch) {
 		t.Errorf("kept: %v", kept)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -26,9 +27,7 @@ func TestLowerEpochsAreNoDamage(t *testing.T) {
 			for i, epoch := range epochs {
 				batch := batchOf(t, record.DefaultOptions(), int64(1000+i), fmt.Sprintf("value %d", i))
 				if leads {
-					if err := l.AssignEpoch(epoch, l.EndOffset()); err != nil {
-						t.Fatal(err)
-					}
+					must.NoError(t, l.AssignEpoch(epoch, l.EndOffset()))
 					if _, err := l.AppendLeader(batch, AppendOptions{LeaderEpoch: epoch, NowMs: 1}); err != nil {
 						t.Fatal(err)
 					}
@@ -52,19 +51,13 @@ func TestLowerEpochsAreNoDamage(t *testing.T) {
 				}
 			}
 			check("killed", mem.Clone())
-			if err := m.Close(true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, m.Close(true))
 			check("stopped", mem.Clone())
 
 			dir := filepath.Join(testDir, testPartition.String())
-			if err := mem.Remove(filepath.Join(dir, lowerEpochsName)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, mem.Remove(filepath.Join(dir, lowerEpochsName)))
 			check("from Apache's broker", mem.Clone())
-			if err := mem.Remove(filepath.Join(testDir, cleanShutdownName)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, mem.Remove(filepath.Join(testDir, cleanShutdownName)))
 			check("from Apache's broker, which was killed", mem.Clone())
 		}
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -54,9 +55,7 @@ func TestRefusedDirectories(t *testing.T) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "logs")
-			if err := errors.Join(os.Mkdir(dir, 0o755), c.prepare(dir)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, errors.Join(os.Mkdir(dir, 0o755), c.prepare(dir)))
 			_, err := Open(testConfig(nil, dir))
 			if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), dir) {
 				t.Fatalf("error %v does not say %q", err, c.want)
@@ -71,9 +70,7 @@ func TestRefusedDirectories(t *testing.T) {
 	if _, err := Open(testConfig(nil, dir)); err == nil || !strings.Contains(err.Error(), "in use by another broker") {
 		t.Fatalf("second broker: %v", err)
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	openManager(t, testConfig(nil, dir))
 }
 
@@ -85,9 +82,7 @@ func TestIdentity(t *testing.T) {
 	if m.Directories().ClusterID() != "" || m.Directories().BrokerID() != cluster.NoBroker {
 		t.Fatalf("%q %d", m.Directories().ClusterID(), m.Directories().BrokerID())
 	}
-	if err := m.Directories().BindCluster(testClusterID, 8); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Directories().BindCluster(testClusterID, 8))
 	_ = m.Close(true)
 	m = openManager(t, config)
 	if m.Directories().ClusterID() != testClusterID || m.Directories().BrokerID() != 8 {
@@ -96,9 +91,7 @@ func TestIdentity(t *testing.T) {
 	if err := m.Directories().BindCluster("another", 8); err == nil {
 		t.Fatal("bound to another cluster")
 	}
-	if err := m.Directories().BindCluster(testClusterID, 8); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Directories().BindCluster(testClusterID, 8))
 }
 
 func TestHighWatermarkSurvives(t *testing.T) {
@@ -109,9 +102,7 @@ func TestHighWatermarkSurvives(t *testing.T) {
 		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "v"))
 	}
 	l.SetHighWatermark(3)
-	if err := m.CheckpointHighWatermarks(func(yield func(cluster.TopicPartition, cluster.Offset)) { yield(testPartition, 4) }); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.CheckpointHighWatermarks(func(yield func(cluster.TopicPartition, cluster.Offset)) { yield(testPartition, 4) }))
 	_ = m.Close(false)
 	m = openManager(t, testConfig(mem, testDir))
 	if got := m.CheckpointedHighWatermark(testPartition); got != 4 || m.Get(testPartition).HighWatermark() != 4 {
@@ -154,9 +145,7 @@ func TestSteppedManagerClosesLogsInOrder(t *testing.T) {
 	m := openManager(t, config)
 	for number := range int32(10) {
 		l, err := m.GetOrCreate(cluster.TopicPartition{Topic: "t", Partition: number}, cluster.TopicID{1}, DefaultLogConfig(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "v"))
 	}
 	_ = m.Close(true)
@@ -182,9 +171,7 @@ func TestDirectories(t *testing.T) {
 	logs := map[string]*Log{}
 	for partition := range int32(6) {
 		l, err := m.GetOrCreate(cluster.TopicPartition{Topic: "t", Partition: partition}, cluster.TopicID{}, DefaultLogConfig(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		perDir[l.Dir()]++
 		logs[l.Dir()] = l
 	}
@@ -220,9 +207,7 @@ func TestADirectoryThatFailsAtTheStartIsOffline(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	for _, op := range []vfs.Operation{vfs.OpOpen, vfs.OpRemove} { // when opened, and when loading logs
 		var failed []string
 		broken := func(dirs ...string) Config {
@@ -372,23 +357,15 @@ func TestSendTo(t *testing.T) {
 	listener := porttest.Listen(t)
 	for _, maxBytes := range []int{15_000, 1 << 20} { // through a buffer, and by sendfile
 		slice, err := l.Read(0, maxBytes, 30, true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		want, err := slice.ReadAll()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for name, dial := range map[string]func() (net.Conn, net.Conn){
 			"tcp": func() (net.Conn, net.Conn) {
 				client, err := net.Dial("tcp", listener.Addr().String())
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				server, err := listener.Accept()
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				return client, server
 			},
 			"pipe": net.Pipe,
@@ -414,12 +391,8 @@ func TestSendTo(t *testing.T) {
 	// If the log is truncated while a slice is in use, reading the slice returns an error, and no
 	// other bytes.
 	slice, err := l.Read(0, 1<<20, 30, true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.TruncateTo(10); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, l.TruncateTo(10))
 	client, server := net.Pipe()
 	go func() { _, _ = io.Copy(io.Discard, client) }()
 	if _, err := slice.SendTo(server); err == nil {
@@ -458,9 +431,7 @@ func TestWindowSurvives(t *testing.T) {
 				table.Update(batch, nil, 0)
 			}
 			path := l.location.filePath(offsetName(l.EndOffset(), snapshotSuffix))
-			if err := vfs.WriteFile(mem, path, table.Snapshot(), true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, vfs.WriteFile(mem, path, table.Snapshot(), true))
 			return mem
 		},
 	} {
@@ -500,14 +471,10 @@ func TestIdlePartitionsAreCheap(t *testing.T) {
 	m := openManager(t, config)
 	for partition := range int32(partitions) {
 		l, err := m.GetOrCreate(cluster.TopicPartition{Topic: "idle", Partition: partition}, cluster.TopicID{1}, DefaultLogConfig(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		mustAppend(t, l, batchOf(t, idempotent(1, 0, 0), 1, "v"))
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	heap := func() uint64 {
 		runtime.GC()
 		var stats runtime.MemStats
@@ -539,17 +506,13 @@ func TestLostTail(t *testing.T) {
 	if epoch, end := l.LastEpoch(); epoch != 1 || end != 3 || l.LostTail() {
 		t.Fatalf("last epoch %d, end %d, lost %v", epoch, end, l.LostTail())
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 
 	m = openManager(t, testConfig(mem, testDir))
 	if m.Get(testPartition).LostTail() {
 		t.Error("a clean stop is taken for an unclean one")
 	}
-	if err := m.Close(false); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(false))
 
 	path := filepath.Join(testDir, testPartition.String(), offsetName(0, logSuffix))
 	cut := func(size int64) {
@@ -557,23 +520,17 @@ func TestLostTail(t *testing.T) {
 		if err == nil {
 			err = errors.Join(file.Truncate(size), file.Close())
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	whole, err := mem.Stat(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	cut(whole.Size() - 1)
 	m = openManager(t, testConfig(mem, testDir))
 	l = m.Get(testPartition)
 	if !l.LostTail() || l.EndOffset() != 2 {
 		t.Fatalf("lost %v, end %d", l.LostTail(), l.EndOffset())
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	m = openManager(t, testConfig(mem, testDir))
 	l = m.Get(testPartition)
 	if !l.LostTail() || l.HighWatermark() != 2 {
@@ -596,9 +553,7 @@ func TestTopicIDIsDurableWithTheRecords(t *testing.T) {
 	m := openManager(t, config)
 	l := openLog(t, m, DefaultLogConfig())
 	sync := func(values ...string) {
-		if err := l.SyncTo(mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, values...)).Last + 1); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.SyncTo(mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, values...)).Last+1))
 	}
 	sync("before partition.metadata is written")
 	m.Background()
@@ -617,12 +572,8 @@ func TestDeletionsSurviveAPowerLoss(t *testing.T) {
 	m := openManager(t, testConfig(fsys, testDir))
 	l := openLog(t, m, DefaultLogConfig())
 	mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "value"))
-	if err := l.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(m.Delete(testPartition), m.Directories().SyncDeletions()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Flush())
+	must.NoError(t, errors.Join(m.Delete(testPartition), m.Directories().SyncDeletions()))
 	for seed := range int64(10) {
 		again := openManager(t, testConfig(fsys.Crash(rand.New(rand.NewSource(seed))), testDir))
 		if l := again.Get(testPartition); l != nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
@@ -532,13 +533,9 @@ func TestDamage(t *testing.T) {
 			mustAppend(t, l, batchOf(t, idempotent(5, 0, int32(i)), int64(i), fmt.Sprint("v", i)))
 		}
 		if round%2 == 0 {
-			if err := l.Flush(); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, l.Flush())
 		}
-		if err := m.Close(round%3 == 0); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, m.Close(round%3 == 0))
 		damaged := damage(t, mem, random)
 		m, err := Open(testConfig(mem, testDir))
 		if err != nil {
@@ -568,19 +565,13 @@ func TestDamage(t *testing.T) {
 func damage(t *testing.T, mem *vfs.Mem, random *rand.Rand) string {
 	dir := filepath.Join(testDir, testPartition.String())
 	entries, err := mem.List(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	entry := entries[random.Intn(len(entries))]
 	path := filepath.Join(dir, entry.Name())
 	info, err := entry.Info()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	file, err := mem.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer file.Close()
 	isLog := filepath.Ext(path) == logSuffix
 	switch kind := random.Intn(4); {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -54,9 +55,7 @@ func allValues(t *testing.T, l *Log) []string {
 
 func mustMove(t *testing.T, m *Manager, dir string) {
 	t.Helper()
-	if err := m.Move(testPartition, dir); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Move(testPartition, dir))
 }
 
 func moving(l *Log) bool {
@@ -78,9 +77,7 @@ func folders(t *testing.T, fsys vfs.FS, suffix string) (paths []string) {
 	t.Helper()
 	for _, dir := range []string{"/a", "/b"} {
 		entries, err := fsys.List(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for _, entry := range entries {
 			if entry.IsDir() && strings.HasSuffix(entry.Name(), suffix) {
 				paths = append(paths, filepath.Join(dir, entry.Name()))
@@ -130,9 +127,7 @@ func disturb(t *testing.T, m *Manager, l *Log, step int) {
 		}
 		grow(t, l, 12, "other")
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 }
 
 func TestMoveSurvivesACrashAtEveryStep(t *testing.T) {
@@ -157,9 +152,7 @@ func TestMoveSurvivesACrashAtEveryStep(t *testing.T) {
 	for step := 0; moving(l); step++ {
 		values = nil
 		disturb(t, m, l, step)
-		if err := errors.Join(l.Flush(), m.CheckpointHighWatermarks(nil), m.writeAllCheckpoints(), mem.SyncDir(l.Path())); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, errors.Join(l.Flush(), m.CheckpointHighWatermarks(nil), m.writeAllCheckpoints(), mem.SyncDir(l.Path())))
 		values = allValues(t, l)
 		m.Background()
 	}
@@ -241,16 +234,12 @@ func TestMoveKeepsProducersAndTransactions(t *testing.T) {
 	}
 	want := state(l)
 	held, err := l.Read(0, 1000, l.EndOffset(), true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer held.Close()
 	for _, dir := range []string{"/b", "/a"} {
 		mustMove(t, m, dir)
 		finishMove(t, m)
-		if err := l.Flush(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.Flush())
 		for _, l := range []*Log{l, twoDirs(t, mem.Crash(nil)).Get(testPartition)} {
 			if got := state(l); l.Dir() != dir || got != want {
 				t.Fatalf("in %s:\n%s\nwant\n%s", l.Dir(), got, want)
@@ -342,9 +331,7 @@ func TestAFutureWithoutItsLogIsKept(t *testing.T) {
 	mustMove(t, m, "/b")
 	m.Background()
 	disk := mem.Clone()
-	if err := disk.RemoveAll("/a"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, disk.RemoveAll("/a"))
 	again := twoDirs(t, disk)
 	again.Background()
 	if strays := folders(t, disk, "-stray"); again.Get(testPartition) != nil || len(strays) != 1 {
@@ -395,9 +382,7 @@ func TestMovesWhileTheLogIsUsed(t *testing.T) {
 	stop.Store(true)
 	users.Wait()
 	end := l.EndOffset()
-	if err := m.Close(false); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(false))
 	if got := allValues(t, openManager(t, config).Get(testPartition)); len(got) != int(end) {
 		t.Errorf("%d of %d values", len(got), end)
 	}

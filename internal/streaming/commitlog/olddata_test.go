@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
@@ -15,18 +16,14 @@ import (
 // The first two segments of late-0 were deleted by hand, which an earlier start has noticed.
 func TestOldBeginningsOpen(t *testing.T) {
 	archive, err := zip.OpenReader("../../../testdata/34cae003.zip")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer archive.Close()
 	dir := t.TempDir()
 	files, err := fs.Sub(archive, "start/broker-1/log")
 	if err == nil {
 		err = os.CopyFS(dir, files)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	config := testConfig(vfs.OS(), dir)
 	config.ClusterID = "G9Q0D9oY3jmJjFYIb5o98Q"
 	m := openManager(t, config)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/messageset"
@@ -20,9 +21,7 @@ func oldMessages(t *testing.T, magic int8, codec record.Codec, first cluster.Off
 	batch := batchOf(t, options, 1000+int64(first), "a", "b", "c")
 	batch.SetBaseOffset(first)
 	set, err := messageset.Downgrade(nil, batch, magic, 0, DecompressedMax)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return set
 }
 
@@ -32,9 +31,7 @@ func oldLog(t *testing.T, mem *vfs.Mem, damage func([]byte)) {
 	t.Helper()
 	m := openManager(t, testConfig(mem, testDir))
 	l := openLog(t, m, DefaultLogConfig())
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	first := slices.Concat(oldMessages(t, 0, record.None, 0), oldMessages(t, 0, record.LZ4, 3), oldMessages(t, 1, record.None, 6))
 	damage(first)
 	batch := batchOf(t, record.DefaultOptions(), 2000, "new")
@@ -46,9 +43,7 @@ func oldLog(t *testing.T, mem *vfs.Mem, damage func([]byte)) {
 		offsetName(9, indexSuffix): nil, offsetName(9, timeIndexSuffix): make([]byte, timeEntrySize),
 		epochCheckpointName: []byte("0\n1\n7 15\n"),
 	} {
-		if err := vfs.WriteFile(mem, l.location.filePath(name), content, true); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, vfs.WriteFile(mem, l.location.filePath(name), content, true))
 	}
 	if err := vfs.WriteFile(mem, testDir+"/"+recoveryPointName, fmt.Appendf(nil, "0\n1\n%s %d 16\n", testPartition.Topic, testPartition.Partition), true); err != nil {
 		t.Fatal(err)
@@ -72,9 +67,7 @@ func TestOldSegments(t *testing.T) {
 		if epoch, end := l.EndOffsetForEpoch(0); epoch != 0 || end != 15 {
 			t.Errorf("epoch %d ends at %d", epoch, end)
 		}
-		if err := m.Close(true); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, m.Close(true))
 	}
 }
 
@@ -95,17 +88,13 @@ func TestLoweredFormat(t *testing.T) {
 			mem := vfs.NewMem()
 			m := openManager(t, testConfig(mem, testDir))
 			l := openLog(t, m, DefaultLogConfig())
-			if err := m.Close(true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, m.Close(true))
 			files := map[string][]byte{epochCheckpointName: []byte(epochs)}
 			for base, content := range segments {
 				files[offsetName(base, logSuffix)], files[offsetName(base, indexSuffix)], files[offsetName(base, timeIndexSuffix)] = content, nil, make([]byte, timeEntrySize)
 			}
 			for name, content := range files {
-				if err := vfs.WriteFile(mem, l.location.filePath(name), content, true); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, vfs.WriteFile(mem, l.location.filePath(name), content, true))
 			}
 			if err := vfs.WriteFile(mem, testDir+"/"+recoveryPointName, fmt.Appendf(nil, "0\n1\n%s %d 12\n", testPartition.Topic, testPartition.Partition), true); err != nil {
 				t.Fatal(err)

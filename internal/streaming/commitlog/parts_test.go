@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
@@ -13,14 +14,10 @@ func partsOfLog(t *testing.T, fsys vfs.FS, bases ...cluster.Offset) *Log {
 	t.Helper()
 	m := openManager(t, testConfig(fsys, testDir))
 	l := m.newLog(m.dirs.Find(testDir), testPartition)
-	if err := fsys.MkdirAll(l.Path()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, fsys.MkdirAll(l.Path()))
 	for i, base := range bases {
 		s := newSegment(l.location, base)
-		if err := s.createFiles(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, s.createFiles())
 		s.size.Store(int64(100 * (i + 1)))
 		l.published.segments = append(l.published.segments, s)
 	}
@@ -48,12 +45,8 @@ func TestDroppedSegmentKeepsItsAbortedTransactions(t *testing.T) {
 	l := partsOfLog(t, vfs.NewMem(), 0, 20)
 	first := l.published.segments[0]
 	entry := abortedEntry{7, 3, 9, 10}
-	if err := first.appendTxnIndex(entry); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.location.dropSegments([]*segment{first}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, first.appendTxnIndex(entry))
+	must.NoError(t, l.location.dropSegments([]*segment{first}))
 	if entries, err := first.abortedEntries(); err != nil || !slices.Equal(entries, []abortedEntry{entry}) {
 		t.Errorf("%v, %v", entries, err)
 	}
@@ -67,14 +60,10 @@ func TestProducerStateTrimsSnapshots(t *testing.T) {
 	mem := vfs.NewMem()
 	l := partsOfLog(t, mem, 0, 20, 40)
 	l.location.dir().RecoveryPoints.Set(testPartition, 30)
-	if err := l.location.dir().RecoveryPoints.Write(false); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.location.dir().RecoveryPoints.Write(false))
 	state := &l.producers
 	for _, offset := range []cluster.Offset{10, 20, 25, 35, 45} {
-		if err := state.takeSnapshot(offset, false); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, state.takeSnapshot(offset, false))
 	}
 	state.trimSnapshots(func(offset cluster.Offset) bool { return offset == 35 })
 	if want := []cluster.Offset{20, 45}; !slices.Equal(state.snapshots, want) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -49,13 +50,9 @@ func TestConsumersGetNoEmptyBatches(t *testing.T) {
 			end, bridges := l.EndOffset(), 0
 			for at := cluster.Offset(0); at < end; {
 				slice, err := waiting(l).ReadRecords(at, maxBytes, end, true)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				data, err := slice.ReadAll()
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				var sent bytes.Buffer
 				if _, err := slice.copyTo(&sent); err != nil || !bytes.Equal(sent.Bytes(), data) {
 					t.Fatalf("%q: sent %d bytes of %d, %v", shape, sent.Len(), len(data), err)
@@ -68,16 +65,12 @@ func TestConsumersGetNoEmptyBatches(t *testing.T) {
 					if err == nil {
 						err = batch.Check()
 					}
-					if err != nil {
-						t.Fatal(err)
-					}
+					must.NoError(t, err)
 					if batch.Count() == 0 && !slice.IsBridge() {
 						t.Errorf("%q: a batch without records at %d", shape, batch.BaseOffset())
 					}
 					for r, err := range batch.Records(1000) {
-						if err != nil {
-							t.Fatal(err)
-						}
+						must.NoError(t, err)
 						if r.Offset >= at {
 							got = append(got, fmt.Sprintf("%d=%s", r.Offset, r.Value))
 						}
@@ -112,9 +105,7 @@ func TestCompactionLeavesNoOtherEmptyBatches(t *testing.T) {
 	m.Background()
 	m.Compact()
 	segments, err := cleanableSegments(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, s := range segments {
 		for batch, err := range record.All([]byte(readFile(t, mem, s.segment.log.path()))) {
 			if err != nil || batch.Count() == 0 {
@@ -123,9 +114,7 @@ func TestCompactionLeavesNoOtherEmptyBatches(t *testing.T) {
 		}
 	}
 	slice, err := l.Read(3, 1000, 30, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer slice.Close()
 	if data, err := slice.ReadAll(); err != nil || slice.NextOffset() != 30 || record.Batch(data).NextOffset() != 30 {
 		t.Errorf("a follower at offset 3 does not get to 30: %d bytes, %v", len(data), err)

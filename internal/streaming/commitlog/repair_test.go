@@ -9,11 +9,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // killedLog returns the files and the batches of a log whose process was killed. The log has two
@@ -50,18 +51,14 @@ func TestRepairedBatchesAreInTheEpochCache(t *testing.T) {
 		flip(t, damaged, paths[0], at+record.HeaderSize+5, 2)
 		at += int64(len(batch))
 		if i == 4 { // the cache may not have been rebuilt
-			if err := vfs.WriteFile(damaged, filepath.Join(testDir, recoveryPointName), []byte("0\n1\nsongs 0 3\n"), true); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, vfs.WriteFile(damaged, filepath.Join(testDir, recoveryPointName), []byte("0\n1\nsongs 0 3\n"), true))
 		}
 		l := reopened(t, damaged)
 		damages := l.Damages()
 		if len(damages) != 1 || damages[0].First != cluster.Offset(i) {
 			t.Fatalf("batch %d: damaged: %v", i, damages)
 		}
-		if err := l.Repairer().Repair(damages[0], bytes.Clone(batch)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.Repairer().Repair(damages[0], bytes.Clone(batch)))
 		for offset := range cluster.Offset(len(batches)) {
 			if got, want := l.EpochForOffset(offset), whole.EpochForOffset(offset); got != want {
 				t.Errorf("batch %d repaired: offset %d is of epoch %d, not %d", i, offset, got, want)
@@ -104,18 +101,14 @@ func TestRepairedTransactionsAreInTheIndex(t *testing.T) {
 		paths, _ := filesOf(t, damaged, logSuffix)
 		flip(t, damaged, paths[0], positions[i]+record.HeaderSize+2, 2)
 		if i%2 == 1 { // the index is lost, too
-			if err := damaged.Remove(strings.TrimSuffix(paths[0], logSuffix) + txnIndexSuffix); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, damaged.Remove(strings.TrimSuffix(paths[0], logSuffix)+txnIndexSuffix))
 		}
 		l := reopened(t, damaged)
 		l.SetHighWatermark(l.EndOffset())
 		if stable := l.LastStableOffset(); stable != stableWhile[i] {
 			t.Errorf("batch %d damaged: the last stable offset is %d, not %d", i, stable, stableWhile[i])
 		}
-		if err := l.Repairer().Repair(l.Damages()[0], bytes.Clone(batch)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.Repairer().Repair(l.Damages()[0], bytes.Clone(batch)))
 		if aborted, err := l.AbortedTransactions(0, 10); err != nil || !slices.Equal(aborted, want) {
 			t.Errorf("batch %d repaired: aborted %v, %v; want %v", i, aborted, err, want)
 		}
@@ -190,18 +183,14 @@ func TestProducersBehindDamageWait(t *testing.T) {
 	if _, err := l.AppendLeader(batchOf(t, idempotent(3, 0, 0), 2000, "another"), AppendOptions{LeaderEpoch: 7, NowMs: 1}); err != nil {
 		t.Fatalf("without other replicas there is nothing to wait for: %v", err)
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	l = reopened(t, fsys)
 	waits(l, 1, 5)
 	damages := l.Damages()
 	if len(damages) != 1 {
 		t.Fatalf("damaged: %v", damages)
 	}
-	if err := l.Repairer().Repair(damages[0], bytes.Clone(batches[4])); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Repairer().Repair(damages[0], bytes.Clone(batches[4])))
 	if info, err := appendOf(l, 1, 4); err != nil || !info.Duplicate || info.First != 4 {
 		t.Fatalf("a retry after the damage is repaired: %+v, %v", info, err)
 	}
@@ -220,16 +209,12 @@ func TestProvenOffset(t *testing.T) {
 	if l := reopened(t, fsys.Clone()); l.ProvenOffset() != 0 {
 		t.Errorf("proven up to %d without a flush", l.ProvenOffset())
 	}
-	if err := vfs.WriteFile(fsys, filepath.Join(testDir, recoveryPointName), []byte("0\n1\nsongs 0 3\n"), true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, vfs.WriteFile(fsys, filepath.Join(testDir, recoveryPointName), []byte("0\n1\nsongs 0 3\n"), true))
 	m := openManager(t, testConfig(fsys, testDir))
 	if l := openLog(t, m, DefaultLogConfig()); l.ProvenOffset() != 3 {
 		t.Errorf("proven up to %d, the recovery point was 3", l.ProvenOffset())
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	if l := reopened(t, fsys); int(l.ProvenOffset()) != len(batches) {
 		t.Errorf("proven up to %d after a clean stop", l.ProvenOffset())
 	}
@@ -247,12 +232,8 @@ func TestDamageBelowTheLogStartIsNotMissed(t *testing.T) {
 	if len(damages) != 1 || damages[0].First != 0 || damages[0].Next != 2 {
 		t.Fatalf("damaged: %v", damages)
 	}
-	if err := l.AdvanceStart(1); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Repairer().Repair(l.Damages()[0], bytes.Clone(batches[1])); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.AdvanceStart(1))
+	must.NoError(t, l.Repairer().Repair(l.Damages()[0], bytes.Clone(batches[1])))
 	if damages := l.Damages(); len(damages) > 0 || l.LostTail() {
 		t.Errorf("still damaged: %v", damages)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -41,9 +42,7 @@ func fillForCleaning(t *testing.T, l *Log) {
 		}
 	}
 	l.SetHighWatermark(l.EndOffset())
-	if err := l.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Flush())
 }
 
 // replaceSegments replaces segments with the batches that keep accepts.
@@ -93,9 +92,7 @@ func TestReplacementIsAtomic(t *testing.T) {
 		before := readValues(t, l, 0, l.EndOffset(), 1000)
 		watching = true
 		err = replaceSegments(l, segments, func(batch record.Batch) bool { return keep(batch.BaseOffset()) })
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		watching = false
 		after := readValues(t, l, 0, l.EndOffset(), 1000)
 		if len(after) >= len(before) {
@@ -138,17 +135,11 @@ func TestReplacementDropsAbortedTransactions(t *testing.T) {
 	l := openLog(t, m, smallSegments())
 	fillForCleaning(t, l)
 	slice, err := l.Read(0, 1000, l.EndOffset(), true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer slice.Close()
 	segments, err := cleanableSegments(l)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := replaceSegments(l, segments, func(batch record.Batch) bool { return batch.ProducerID() < 0 }); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, replaceSegments(l, segments, func(batch record.Batch) bool { return batch.ProducerID() < 0 }))
 	if aborted, err := l.AbortedTransactions(0, l.EndOffset()); err != nil || len(aborted) > 0 {
 		t.Errorf("after the replacement: %v, %v", aborted, err)
 	}
@@ -173,13 +164,9 @@ func TestReplacementOfChangedSegments(t *testing.T) {
 		l := openLog(t, m, smallSegments())
 		fillForCleaning(t, l)
 		segments, err := cleanableSegments(l)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		replacement, err := newReplacement(l, segments)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if err := change(l); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -194,9 +181,7 @@ func TestReplacementOfChangedSegments(t *testing.T) {
 			t.Errorf("%s: the log has offsets %d to %d", name, l.StartOffset(), l.EndOffset())
 		}
 		entries, err := l.location.files.fs.List(l.location.path())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for _, entry := range entries {
 			if strings.HasSuffix(entry.Name(), cleanedSuffix) || strings.HasSuffix(entry.Name(), swapSuffix) {
 				t.Errorf("%s: %s is left", name, entry.Name())
@@ -258,9 +243,7 @@ func TestReplacementUnderReaders(t *testing.T) {
 	})
 	for round := range 30 {
 		segments, err := cleanableSegments(l)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		first := round % len(segments)
 		segments = segments[first:min(first+2, len(segments))]
 		if err := replaceSegments(l, segments, func(batch record.Batch) bool {
@@ -308,12 +291,8 @@ func TestRepairFromADifferentlyCleanedReplica(t *testing.T) {
 	source := openLog(t, openManager(t, testConfig(vfs.NewMem(), testDir)), smallSegments())
 	fillForCleaning(t, source)
 	segments, err := cleanableSegments(source)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := replaceSegments(source, segments, func(batch record.Batch) bool { return batch.BaseOffset()%3 != 0 }); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, replaceSegments(source, segments, func(batch record.Batch) bool { return batch.BaseOffset()%3 != 0 }))
 	read := func(from cluster.Offset) ([]byte, cluster.Offset, error) {
 		slice, err := source.Read(from, 300, source.EndOffset(), true)
 		if err != nil {
@@ -326,9 +305,7 @@ func TestRepairFromADifferentlyCleanedReplica(t *testing.T) {
 	mem := vfs.NewMem()
 	m := openManager(t, testConfig(mem, testDir))
 	fillForCleaning(t, openLog(t, m, smallSegments()))
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	paths, _ := filesOf(t, mem, logSuffix)
 	for i, path := range paths {
 		damaged := mem.Clone()
@@ -351,9 +328,7 @@ func TestRepairFromADifferentlyCleanedReplica(t *testing.T) {
 				t.Errorf("segment %d: with a copy of a later leader's records: %v", i, err)
 			}
 		}
-		if err := l.Repairer().RepairCompacted(l.EndOffset(), read); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.Repairer().RepairCompacted(l.EndOffset(), read))
 		base := l.published.active().base
 		if got, want := readValues(t, l, 0, base, 500), readValues(t, source, 0, base, 500); !slices.Equal(got, want) {
 			t.Errorf("segment %d: got %v\nwant %v", i, got, want)
@@ -391,9 +366,7 @@ func TestReplacementWithSeveralSegments(t *testing.T) {
 		}
 	}
 	l.SetHighWatermark(l.EndOffset())
-	if err := l.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Flush())
 	m.stopBackground()
 	segments, err := cleanableSegments(l)
 	if err != nil || len(segments) == 0 {
@@ -401,9 +374,7 @@ func TestReplacementWithSeveralSegments(t *testing.T) {
 	}
 	before := readValues(t, l, 0, l.EndOffset(), 1000)
 	watching = true
-	if err := replaceSegments(l, segments, func(batch record.Batch) bool { return batch.BaseOffset()%far == 1 }); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, replaceSegments(l, segments, func(batch record.Batch) bool { return batch.BaseOffset()%far == 1 }))
 	watching = false
 	after := readValues(t, l, 0, l.EndOffset(), 1000)
 	if len(before) != 5 || len(after) != 3 {
@@ -429,9 +400,7 @@ func TestEndMarkStaysCutOff(t *testing.T) {
 	if err == nil {
 		err = replaceSegments(l, segments[:1], func(batch record.Batch) bool { return batch.BaseOffset() == 0 })
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	data, err := vfs.ReadFile(mem.Crash(nil), filepath.Join(testDir, testPartition.String(), offsetName(0, logSuffix)))
 	if _, rest, cut := record.Next(data); err != nil || cut != nil || len(rest) > 0 {
 		t.Errorf("%d bytes follow the only batch: %v, %v", len(rest), err, cut)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -63,9 +64,7 @@ func TestEpochsOfALargeFailover(t *testing.T) {
 				t.Fatal(err)
 			}
 			if i%4 == int(epoch) { // so the logs have checkpoints of every age, or none
-				if err := l.Flush(); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, l.Flush())
 			}
 		}
 		*syncs = 0

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
@@ -71,9 +72,7 @@ func takeTheRest(t *testing.T, mem *vfs.Mem) {
 func deleteAndContinue(t *testing.T, m *Manager, l *Log) {
 	t.Helper()
 	l.SetHighWatermark(l.EndOffset())
-	if err := l.AdvanceStart(l.EndOffset()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.AdvanceStart(l.EndOffset()))
 	for range 4 {
 		m.Background()
 	}
@@ -94,9 +93,7 @@ func TestWritersStopOneAfterTheOther(t *testing.T) {
 			t.Fatalf("origin %d stops with %d bytes free, want %d", stop.origin, free, stop.free)
 		}
 	}
-	if err := errors.Join(l.Flush(), m.writeAllCheckpoints()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(l.Flush(), m.writeAllCheckpoints()))
 	if got := readValues(t, l, 0, l.EndOffset(), 100_000); len(got) != int(l.EndOffset()) {
 		t.Fatalf("%d of %d values", len(got), l.EndOffset())
 	}
@@ -121,15 +118,11 @@ func TestAFullDiskAtTheStart(t *testing.T) {
 			m.Background()
 			_, err := l.AppendLeader(batchOf(t, record.DefaultOptions(), 5, "refused"), AppendOptions{LeaderEpoch: 2})
 			wantCode(t, err, logdir.ErrFull)
-			if err := m.Close(clean); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, m.Close(clean))
 			takeTheRest(t, mem)
 
 			m, l = onSmallVolume(t, mem)
-			if err := l.AssignEpoch(3, l.EndOffset()); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, l.AssignEpoch(3, l.EndOffset()))
 			l.ScheduleCheckpoint()
 			for range 3 {
 				m.Background()

@@ -3,6 +3,7 @@ package commitlog
 import (
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -10,9 +11,7 @@ import (
 
 func TestAPartOfACopyLacksRecords(t *testing.T) {
 	l, err := openManager(t, testConfig(vfs.NewMem(), "/logs")).GetOrCreate(testPartition, cluster.TopicID{}, DefaultLogConfig(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	// The leader's high watermark rises while the copy is made, and after it.
 	for i, step := range []struct {
 		committed cluster.Offset
@@ -33,9 +32,7 @@ func TestUnfinishedCopyDoesNotStopTheStart(t *testing.T) {
 	m := openManager(t, testConfig(fsys, "/logs"))
 	l := openLog(t, m, DefaultLogConfig())
 	mustAppend(t, l, batchOf(t, record.BuilderOptions{}, 1, "v"))
-	if err := fsys.MkdirAll(l.Path() + "/" + unfinishedCopy + "/segment"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, fsys.MkdirAll(l.Path()+"/"+unfinishedCopy+"/segment"))
 	if again := openManager(t, testConfig(fsys.Clone(), "/logs")).Get(testPartition); again == nil || again.EndOffset() != 1 {
 		t.Error("the log is not there")
 	}
@@ -46,12 +43,8 @@ func TestFirstRecordOfARecreatedLogIsNotCommitted(t *testing.T) {
 	fsys := vfs.NewMem()
 	m := openManager(t, testConfig(fsys, "/logs"))
 	l, err := m.GetOrCreate(testPartition, cluster.TopicID{}, DefaultLogConfig(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := m.CheckpointHighWatermarks(nil); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
+	must.NoError(t, m.CheckpointHighWatermarks(nil))
 	mustAppend(t, l, batchOf(t, record.BuilderOptions{}, 1, "v"))
 	again := openManager(t, testConfig(fsys.Clone(), "/logs")).Get(testPartition)
 	if again.EndOffset() != 1 || again.HighWatermark() != 0 {

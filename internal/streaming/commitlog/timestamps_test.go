@@ -9,11 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 const hourMs = 3600_000
@@ -28,9 +29,7 @@ func misstated(t *testing.T, codec record.Codec, stated int64, timestamps ...int
 		builder.Append(timestamp, []byte("k"), []byte("v"))
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	batch.SetMaxTimestamp(stated)
 	return batch
 }
@@ -123,9 +122,7 @@ func TestSearchFindsStoredBatchesWithoutLargestTimestamp(t *testing.T) {
 		l := openLog(t, m, DefaultLogConfig())
 		copyIn(t, l, misstated(t, record.Snappy, first, now-2*hourMs))
 		copyIn(t, l, misstated(t, record.Snappy, record.NoTimestamp, now-hourMs-1, now-hourMs))
-		if err := m.Close(true); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, m.Close(true))
 		found, ok, err := waiting(openLog(t, openManager(t, settings), DefaultLogConfig())).OffsetForTimestamp(now - hourMs)
 		if !ok || found.Offset != 2 || err != nil {
 			t.Errorf("%d in the first header: %+v, %t, %v", first, found, ok, err)
@@ -139,9 +136,7 @@ func TestHealthyLogsShowNoDamage(t *testing.T) {
 			if _, ok, err := waiting(l).MaxTimestampOffset(); ok || err != nil {
 				t.Fatal(ok, err)
 			}
-			if err := scan(l.published.active(), 0, func(*headerScanner) error { return nil }); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, scan(l.published.active(), 0, func(*headerScanner) error { return nil }))
 		},
 		"without timestamps": func(t *testing.T, l *Log) {
 			for range 300 {
@@ -163,9 +158,7 @@ func TestHealthyLogsShowNoDamage(t *testing.T) {
 				case 2:
 					mustAppend(t, l, batchOf(t, record.DefaultOptions(), 5, fmt.Sprint(round)))
 				}
-				if err := m.Close(true); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, m.Close(true))
 			}
 			if warnings.Len() > 0 {
 				t.Error(warnings.String())

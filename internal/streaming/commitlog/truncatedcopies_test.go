@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
@@ -22,19 +23,13 @@ func TestRecordsFromBeforeTheStartAreKeptAside(t *testing.T) {
 	}
 	m, l := open()
 	grow(t, l, 2, "old")
-	if err := m.CheckpointHighWatermarks(nil); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.CheckpointHighWatermarks(nil))
 	grow(t, l, 3, "acknowledged")
 	mem = mem.Clone()
 	m, l = open()
 	for _, copies := range []int{1, 1} { // the second time, the records are of this process
-		if err := l.BeforeTruncation(2, 2, 0); err != nil {
-			t.Fatal(err)
-		}
-		if err := l.TruncateTo(2); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.BeforeTruncation(2, 2, 0))
+		must.NoError(t, l.TruncateTo(2))
 		if paths, _ := mem.List(l.Path()); countDirs(paths) != copies {
 			t.Fatalf("entries %v", paths)
 		}
@@ -55,9 +50,7 @@ func TestRecordsFromBeforeTheStartAreKeptAside(t *testing.T) {
 
 	// After a gap in the epochs, the leader may lack committed records. Then the copy stays, also of this process's records.
 	last, _ := l.LastEpoch()
-	if err := l.BeforeTruncation(2, 2, last+1+cluster.EpochReserve); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.BeforeTruncation(2, 2, last+1+cluster.EpochReserve))
 	at.Add(2 * doubtfulCopyLife.Milliseconds())
 	mem = mem.Clone()
 	m, l = open()
@@ -74,9 +67,7 @@ func TestStoredFoldersOfTruncatedRecords(t *testing.T) {
 		l := openLog(t, openManager(t, testConfig(mem, testDir)), movedConfig())
 		grow(t, l, 2, "v")
 		path := l.Path() + "/" + name
-		if err := mem.MkdirAll(path); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, mem.MkdirAll(path))
 		config := testConfig(mem.Clone(), testDir)
 		config.Stepped, config.Now = true, at.now
 		m := openManager(t, config)
@@ -123,9 +114,7 @@ func TestATruncationWaitsForRoomForItsCopy(t *testing.T) {
 			}
 		}
 		mem.SetCapacity("/a", 2*smallVolume)
-		if err := l.BeforeTruncation(1, highWatermark, 0); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, l.BeforeTruncation(1, highWatermark, 0))
 		if kept := l.Truncations(); len(kept) != 1 || kept[0].Path == "" || kept[0].Obstacle != "" || kept[0].End != end {
 			t.Errorf("with room: %+v", kept)
 		}
@@ -153,9 +142,7 @@ func TestACopyThatFailsIsNotRepeatedImmediately(t *testing.T) {
 		t.Fatal("no pause")
 	}
 	at.Add(copyPause.Milliseconds())
-	if err := l.BeforeTruncation(2, 5, 0); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.BeforeTruncation(2, 5, 0))
 }
 
 func TestAReplicaThatWaitsForRoomIsKeptAtItsDeletion(t *testing.T) {
@@ -163,9 +150,7 @@ func TestAReplicaThatWaitsForRoomIsKeptAtItsDeletion(t *testing.T) {
 	m, l := grownBeyondItsRoom(t, mem)
 	first := content(t, mem, l.Path()+"/"+offsetName(0, logSuffix))
 	wantCode(t, l.BeforeTruncation(1, l.EndOffset(), 0), logdir.ErrFull)
-	if err := m.DeleteReplica(testPartition); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.DeleteReplica(testPartition))
 	disk := mem.Clone()
 	twoDirs(t, disk).Background()
 	if kept := folders(t, disk, "-stray"); len(kept) != 1 || len(content(t, disk, kept[0]+"/"+offsetName(0, logSuffix))) != len(first) {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -51,9 +52,7 @@ func newHistory(t *testing.T, random *rand.Rand, clean bool) history {
 		builder := record.NewBuilder(options)
 		builder.Append(1, fmt.Append(nil, l.EndOffset()), []byte("value")) // compaction keeps it, unless it is aborted
 		batch, err := builder.Build()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		sequences[id]++
 		open[id] = append(open[id], l.EndOffset())
 		mustAppend(t, l, batch)
@@ -64,14 +63,10 @@ func newHistory(t *testing.T, random *rand.Rand, clean bool) history {
 	slices.Sort(h.committed)
 	h.end = l.EndOffset()
 	l.SetHighWatermark(h.end)
-	if err := l.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, l.Flush())
 	m.Background()
 	if clean {
-		if err := m.Close(true); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, m.Close(true))
 	}
 	h.disk = h.disk.Clone()
 	return h
@@ -164,9 +159,7 @@ func spoilTxnIndex(t *testing.T, disk vfs.FS, random *rand.Rand) (how string) {
 	if len(data) == 0 {
 		err = disk.Remove(path)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return fmt.Sprintf("%s is %x", path, data)
 }
 
@@ -227,9 +220,7 @@ func TestStartRebuildsDeletedIndexes(t *testing.T) {
 		want := txnIndexes(t, h.disk)
 		paths, _ := filesOf(t, h.disk, "index")
 		for _, path := range paths {
-			if err := h.disk.Remove(path); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, h.disk.Remove(path))
 		}
 		if h.open(t, h.disk); !maps.Equal(txnIndexes(t, h.disk), want) {
 			t.Errorf("seed %d: the indexes are %x, not %x", seed, txnIndexes(t, h.disk), want)
@@ -314,14 +305,10 @@ func TestLastStableOffsetBeyondTheMarker(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := m.Close(true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, m.Close(true))
 	paths, _ := filesOf(t, disk, txnIndexSuffix)
 	apaches := encodeTxnIndex([]abortedEntry{{1, 0, 1, 4}, {1, 2, 3, 4}})
-	if err := vfs.WriteFile(disk, paths[0], apaches, true); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, vfs.WriteFile(disk, paths[0], apaches, true))
 	aborted, err := reopened(t, disk).AbortedTransactions(0, 4)
 	if want := []AbortedTransaction{{1, 0, 1}, {1, 2, 3}}; err != nil || !slices.Equal(aborted, want) {
 		t.Errorf("aborted: %v, %v; want %v", aborted, err, want)
@@ -339,9 +326,7 @@ func TestReaderThatMayNotWaitAuditsNothing(t *testing.T) {
 		want    error
 	}{{false, ErrWouldWait}, {false, ErrWouldWait}, {true, nil}, {false, nil}} {
 		slice, err := Reader{Log: l, MayWait: step.mayWait}.ReadRecords(0, 1, l.LastStableOffset(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if _, err := slice.AbortedTransactions(); !errors.Is(err, step.want) {
 			t.Errorf("%+v: %v", step, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
@@ -55,9 +56,7 @@ func (l *testLog) append(producer int64, transactional bool, rows ...row) {
 }
 
 func (l *testLog) add(batch record.Batch, err error) {
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must.NoError(l.t, err)
 	l.batches = append(l.batches, batch)
 	l.next = batch.NextOffset()
 }
@@ -89,15 +88,11 @@ func (l *testLog) clean(end cluster.Offset, retentionMs int64) {
 	var kept []record.Batch
 	for _, batch := range l.batches {
 		got, err := filter.Apply(batch)
-		if err != nil {
-			l.t.Fatal(err)
-		}
+		must.NoError(l.t, err)
 		if got == nil {
 			continue
 		}
-		if err := got.Check(); err != nil {
-			l.t.Fatal(err)
-		}
+		must.NoError(l.t, got.Check())
 		if got.BaseOffset() != batch.BaseOffset() || got.LastOffset() != batch.LastOffset() || got.LastSequence() != batch.LastSequence() {
 			l.t.Errorf("a batch's range changed: %d to %d became %d to %d", batch.BaseOffset(), batch.LastOffset(), got.BaseOffset(), got.LastOffset())
 		}
@@ -124,9 +119,7 @@ func (l *testLog) table() map[string]string {
 			continue
 		}
 		for r, err := range batch.Records(math.MaxInt32) {
-			if err != nil {
-				l.t.Fatal(err)
-			}
+			must.NoError(l.t, err)
 			if r.Value == nil {
 				delete(table, string(r.Key))
 			} else {

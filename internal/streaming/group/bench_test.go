@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/record"
@@ -20,9 +21,7 @@ func BenchmarkReplay(b *testing.B) {
 				cluster.TopicPartition{Topic: "orders", Partition: partition}), records.EncodeOffset(&offset))
 		}
 		batch, err := builder.Build()
-		if err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, err)
 		batches = append(batches, batch)
 	}
 	i, commits := newImage(nil, nil), 0
@@ -33,9 +32,7 @@ func BenchmarkReplay(b *testing.B) {
 				if err == nil {
 					err = i.Replay(batch, &r)
 				}
-				if err != nil {
-					b.Fatal(err)
-				}
+				must.NoError(b, err)
 				commits++
 			}
 		}

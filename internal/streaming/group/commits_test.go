@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/record"
@@ -35,21 +36,13 @@ func TestCommitsAreDecodedLate(t *testing.T) {
 			builder := record.NewBuilder(options)
 			builder.Append(0, r.Key, r.Value)
 			batch, err := builder.Build()
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			for _, i := range []*image{late, atOnce} {
-				if err := i.Replay(batch, &r); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, i.Replay(batch, &r))
 			}
-			if err := atOnce.commits.settle(); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, atOnce.commits.settle())
 		}
-		if err := late.Finish(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, late.Finish())
 		for _, tp := range tps {
 			got, found := late.group("g").offsets.Get(tp)
 			want, exists := atOnce.group("g").offsets.Get(tp)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group/classic"
 	"understudy/internal/streaming/group/kafka4"
@@ -35,9 +36,7 @@ func (l *memoryLog) history(t *testing.T) (h history) {
 		for _, batch := range batches {
 			var part []statemachine.Record
 			for r, err := range batch.Records(1 << 20) {
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				part = append(part, statemachine.Record{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)})
 			}
 			h = append(h, part)
@@ -211,13 +210,9 @@ func TestKafka4LoadsGeneratedHistories(t *testing.T) {
 		}
 	}
 	file := filepath.Join(t.TempDir(), "logs")
-	if err := os.WriteFile(file, []byte(input.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(file, []byte(input.String()), 0o600))
 	source, err := filepath.Abs("testdata/Load.java")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka4, source))
 	output, err := foreign.Java(t.Context(), t, foreign.Kafka4, "Load", file).CombinedOutput()
 	got := slices.DeleteFunc(strings.Split(string(output), "\n"), func(line string) bool { return !strings.HasPrefix(line, "= ") })

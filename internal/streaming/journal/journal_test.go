@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -64,9 +65,7 @@ func TestWavesAreBounded(t *testing.T) {
 				t.Errorf("%d bytes", len(data))
 			}
 			read, err := DecodeWave(data, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			count, named := read.Omitted, 0
 			for _, change := range read.Changes {
 				count += change.Count
@@ -104,9 +103,7 @@ func TestMissedElections(t *testing.T) {
 	j.Leaders.Zxid = 150
 	for _, w := range []Wave{wave(3, 0, election("a", 2, 2, 3, Died, InSync, 0)), wave(2, 0, election("a", 2, 1, 2, Died, InSync, 0)),
 		wave(1, 0, election("a", 0, 3, 2, Died, InSync, 0))} { // j.Leaders includes this one
-		if err := j.Add(w.Encode(), w.Zxid); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, j.Add(w.Encode(), w.Zxid))
 	}
 	state := func(topic string, number int32, leader cluster.BrokerID, epoch cluster.ControllerEpoch, created int64) State {
 		return State{Partition: tp(topic, number), Created: created, ChangedAt: start.Add(time.Duration(epoch) * time.Second),

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
@@ -32,9 +33,7 @@ func batch(t testing.TB, codec record.Codec) record.Batch {
 	builder.Append(3000, nil, nil)
 	builder.AppendAt(5, 2000, []byte{}, bytes.Repeat([]byte("long "), 500)) // compaction has left a gap
 	out, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return out
 }
 
@@ -42,9 +41,7 @@ func batch(t testing.TB, codec record.Codec) record.Batch {
 func describe(t testing.TB, b record.Batch) (out string) {
 	t.Helper()
 	for r, err := range b.Records(limit) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		out += fmt.Sprintf("%d at %d: %q %v = %.12q %v, %d headers\n", r.Offset, r.TimestampMs, r.Key, r.Key == nil, r.Value, r.Value == nil, len(r.Headers))
 	}
 	return out
@@ -56,9 +53,7 @@ func TestThereAndBack(t *testing.T) {
 		for magic := range int8(2) {
 			t.Run(fmt.Sprintf("%s in format %d", codec, magic), func(t *testing.T) {
 				set, err := Downgrade([]byte("before"), batch(t, codec), magic, 0, limit)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				set, found := bytes.CutPrefix(set, []byte("before"))
 				if !found || !Holds(set) {
 					t.Fatalf("message set begins with %.30q", set)
@@ -67,9 +62,7 @@ func TestThereAndBack(t *testing.T) {
 				if err == nil {
 					err = errors.Join(back.Check(), back.CheckProduced(), inspect(back))
 				}
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				want := `0 at 1000: "key" false = "first" false, 0 headers
 1 at 3000: "" true = "" true, 0 headers
 2 at 2000: "" false = "long long lo" false, 0 headers
@@ -91,9 +84,7 @@ func TestThereAndBack(t *testing.T) {
 // TestOffsets checks the offsets by which clients continue.
 func TestOffsets(t *testing.T) {
 	plain, err := Downgrade(nil, batch(t, record.None), 1, 101, limit)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	first, rest, _ := next(plain)
 	second, rest, err := next(rest)
 	if err != nil || len(rest) != 0 || first.offset != 101 || second.offset != 105 {
@@ -101,9 +92,7 @@ func TestOffsets(t *testing.T) {
 	}
 	for magic, want := range [][]cluster.Offset{{100, 101, 105}, {0, 1, 5}} {
 		set, err := Downgrade(nil, batch(t, record.Gzip), int8(magic), 101, limit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		wrapper, _, err := next(set)
 		if err != nil || wrapper.offset != 105 {
 			t.Fatalf("wrapper at offset %d: %v", wrapper.offset, err)
@@ -124,9 +113,7 @@ func TestAppendTimeIsKept(t *testing.T) {
 	b := batch(t, record.Snappy)
 	b.SetLogAppendTime(7000)
 	set, err := Downgrade(nil, b, 1, 0, limit)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if m, _, err := next(set); err != nil || !m.appendTime() || m.timestamp != 7000 {
 		t.Errorf("%+v, %v", m, err)
 	}
@@ -151,9 +138,7 @@ func TestRefused(t *testing.T) {
 	}
 	wrap := func(inner []byte) []byte {
 		compressed, err := record.Gzip.Compress(nil, inner, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return plain(1, int8(record.Gzip), string(compressed))
 	}
 	damaged := plain(1, 0, "value")
@@ -198,9 +183,7 @@ func TestModernize(t *testing.T) {
 	want := ""
 	add := func(b record.Batch, magic int8) {
 		set, err := Downgrade(nil, b, magic, 0, limit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		log = append(log, set...)
 		for line := range strings.Lines(describe(t, b)) {
 			line = strings.Replace(line, ", 1 headers", ", 0 headers", 1)
@@ -238,9 +221,7 @@ func TestModernize(t *testing.T) {
 		if err == nil {
 			err = errors.Join(b.Check(), inspect(b))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if epoch := b.LeaderEpoch(); epoch != 3 && (epoch != 7 || b.BaseOffset() != next) {
 			t.Errorf("leader epoch %d at offset %d", epoch, b.BaseOffset())
 		}
@@ -260,9 +241,7 @@ func FuzzModernize(f *testing.F) {
 	for magic := range int8(2) {
 		for _, codec := range []record.Codec{record.None, record.Gzip} {
 			set, err := Downgrade(nil, batch(f, codec), magic, 0, limit)
-			if err != nil {
-				f.Fatal(err)
-			}
+			must.NoError(f, err)
 			f.Add(set)
 		}
 	}
@@ -275,9 +254,7 @@ func FuzzModernize(f *testing.F) {
 		if err == nil && first.BaseOffset() >= 0 {
 			err = errors.Join(first.Check(), inspect(first))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	})
 }
 
@@ -286,9 +263,7 @@ func FuzzUpgrade(f *testing.F) {
 	for _, codec := range []record.Codec{record.None, record.Gzip, record.Snappy, record.LZ4} {
 		for magic := range int8(2) {
 			set, err := Downgrade(nil, batch(f, codec), magic, 0, limit)
-			if err != nil {
-				f.Fatal(err)
-			}
+			must.NoError(f, err)
 			f.Add(set)
 		}
 	}
@@ -309,13 +284,9 @@ func FuzzUpgrade(f *testing.F) {
 		}
 		magic := int8(set[magicAt])
 		again, err := Downgrade(nil, upgraded, magic, 0, 8*limit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		back, err := Upgrade(again, 8*limit, 8*limit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if a, b := describe(t, upgraded), describe(t, back); a != b {
 			t.Errorf("%s became %s", a, b)
 		}
@@ -347,9 +318,7 @@ func TestLargeBatchesTakeLittleMemory(t *testing.T) {
 			builder.Append(int64(i), nil, value)
 		}
 		batch, err := builder.Build()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		most := watchHeap()
 		set, err := Downgrade(nil, batch, 1, 0, 1<<30)
 		if used := most(); err != nil || used > memoryMax {

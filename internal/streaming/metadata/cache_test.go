@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -25,7 +26,7 @@ func update(controller int32, brokers []int32, topics ...kmsg.UpdateMetadataRequ
 	request.TopicStates = topics
 	for _, id := range brokers {
 		broker := kmsg.UpdateMetadataRequestLiveBroker{ID: id}
-		endpoint := kmsg.UpdateMetadataRequestLiveBrokerEndpoint{Host: "h"+strconv.Itoa(int(id)), Port: 9092, ListenerName: "PLAINTEXT"}
+		endpoint := kmsg.UpdateMetadataRequestLiveBrokerEndpoint{Host: "h" + strconv.Itoa(int(id)), Port: 9092, ListenerName: "PLAINTEXT"}
 		broker.Endpoints = append(broker.Endpoints, endpoint)
 		request.LiveBrokers = append(request.LiveBrokers, broker)
 	}
@@ -196,9 +197,7 @@ func TestWaitFor(t *testing.T) {
 	<-ready
 	cache.ApplyUpdateMetadata(update(1, []int32{1}))
 	cache.ApplyUpdateMetadata(update(1, []int32{1, 2}))
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-done)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := cache.WaitFor(ctx, func(*Image) bool { return false }); err == nil {

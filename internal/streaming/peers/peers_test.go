@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -89,9 +90,7 @@ func TestTheControllerAnswersWhileMarkersWait(t *testing.T) {
 	waiting := <-s.markers
 	s.alter(t)
 	waiting.Reply(waiting.Body.ResponseKind())
-	if err := <-written; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-written)
 	s.alter(t)
 	if s.dialled != 2 {
 		t.Errorf("%d connections to one broker, want one for the controller and one for the markers", s.dialled)
@@ -139,16 +138,12 @@ func TestConnectionsAreReplaced(t *testing.T) {
 func TestConnectionToItself(t *testing.T) {
 	s := newStage(t)
 	listening, err := s.pool.Endpoint(2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	advertised := listening
 	advertised.Port = 1
 	s.pool.config.Own, s.pool.config.OwnAddress = advertised, address(listening)
 	client, err := s.pool.Connect(t.Context(), advertised, wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	client.Close()
 	elsewhere := advertised
 	elsewhere.Port = 2
@@ -169,9 +164,7 @@ func TestIdentify(t *testing.T) {
 		request.Reply(response)
 	})
 	endpoint, err := s.pool.Endpoint(2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	nowhere := endpoint
 	nowhere.Port = 1
 	for _, test := range []struct {
@@ -208,16 +201,12 @@ func TestAskControllerEndsWithItsTerm(t *testing.T) {
 func TestAnswersKeepsItsConnection(t *testing.T) {
 	s := newStage(t)
 	for range 10 {
-		if err := s.pool.Answers(t.Context(), 2); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, s.pool.Answers(t.Context(), 2))
 	}
 	if s.dialled != 1 {
 		t.Errorf("%d connections", s.dialled)
 	}
-	if err := s.server.Close(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, s.server.Close(t.Context()))
 	for range 2 { // the old connection has ended, and the next one is refused
 		if err := s.pool.Answers(t.Context(), 2); err == nil {
 			t.Error("a broker that has ended answers")

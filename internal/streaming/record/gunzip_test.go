@@ -7,6 +7,8 @@ import (
 	"io"
 	"math/rand/v2"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 // mixedContent has text, noise with rare bytes, and runs, so that all kinds of blocks, codes and matches occur.
@@ -32,9 +34,7 @@ func gzipped(t testing.TB, content []byte, level int) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	writer, err := gzip.NewWriterLevel(&out, level)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if _, err := writer.Write(content); err != nil || writer.Close() != nil {
 		t.Fatal(err)
 	}

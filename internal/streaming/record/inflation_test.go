@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/checks/must"
 )
 
 // A batch of a few bytes can announce a record of two gigabytes, or grow to gigabytes. Whatever the
@@ -27,9 +29,7 @@ func TestSmallBatchesTakeLittleMemory(t *testing.T) {
 				builder.Append(1, nil, nil)
 				builder.payload = payload
 				batch, err := builder.Build()
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				for use, try := range map[string]func() error{
 					"read": func() error {
 						for _, err := range batch.Records(limit) {

@@ -15,6 +15,8 @@ import (
 	"github.com/klauspost/compress/snappy"
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/checks/must"
 )
 
 func inspect(batch Batch) error {
@@ -29,18 +31,14 @@ func withPayload(t testing.TB, codec Codec, count int32, payload []byte) Batch {
 	options.Codec = codec
 	batch, err := assemble(options, header{lastOffsetDelta: count - 1, baseTimestamp: 1000, maxTimestamp: NoTimestamp, count: count},
 		append(make([]byte, HeaderSize), payload...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return batch
 }
 
 func compressed(t testing.TB, codec Codec, content []byte) []byte {
 	t.Helper()
 	payload, err := codec.Compress(nil, content, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return payload
 }
 
@@ -104,17 +102,13 @@ func TestInspectAcceptsOnlyWhatJavaDecompresses(t *testing.T) {
 		var out bytes.Buffer
 		w := writer(&out)
 		_, err := w.Write(content)
-		if err := errors.Join(err, w.Close()); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, errors.Join(err, w.Close()))
 		return out.Bytes()
 	}
 	lz4With := func(content []byte, options ...lz4.Option) []byte {
 		return through(func(out io.Writer) io.WriteCloser {
 			w := lz4.NewWriter(out)
-			if err := w.Apply(options...); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, w.Apply(options...))
 			return w
 		}, content)
 	}

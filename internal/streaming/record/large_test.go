@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 )
 
 // A small batch can grow to gigabytes. Reading and cleaning it takes the memory of a few records.
@@ -22,9 +23,7 @@ func TestLargeBatchesTakeLittleMemory(t *testing.T) {
 				builder.Append(int64(i), []byte{byte(i)}, value)
 			}
 			batch, err := builder.Build()
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if summary, err := batch.Inspect(1 << 30); err != nil || summary != (Summary{MaxTimestamp: records - 1}) {
 				t.Fatalf("inspected: %+v, %v", summary, err)
 			}

@@ -9,9 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/streaming/cluster"
-
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/streaming/cluster"
 )
 
 type input struct {
@@ -28,9 +29,7 @@ func build(t testing.TB, options BuilderOptions, inputs []input) Batch {
 		builder.AppendAt(in.delta, in.timestamp, in.key, in.value, in.headers...)
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return batch
 }
 
@@ -52,9 +51,7 @@ func TestRoundTrip(t *testing.T) {
 			if err != nil || len(rest) != 3 || !bytes.Equal(cut, batch) {
 				t.Fatalf("cut off: %v, %d left", err, len(rest))
 			}
-			if err := errors.Join(batch.Check(), inspect(batch)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, errors.Join(batch.Check(), inspect(batch)))
 			if batch.BaseOffset() != 100 || batch.LastOffset() != 105 || batch.NextOffset() != 106 || batch.LeaderEpoch() != 7 ||
 				batch.Count() != 3 || batch.ProducerID() != 5 || batch.ProducerEpoch() != 2 || batch.BaseSequence() != maxSequenceNumber ||
 				batch.LastSequence() != 4 || batch.Codec() != codec || batch.MaxTimestamp() != 1_700_000_000_500 {
@@ -62,9 +59,7 @@ func TestRoundTrip(t *testing.T) {
 			}
 			i := 0
 			for r, err := range batch.Records(1 << 20) {
-				if err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, err)
 				want := samples[i]
 				if r.Offset != 100+cluster.Offset(want.delta) || r.TimestampMs != want.timestamp ||
 					!sameBytes(r.Key, want.key) || !sameBytes(r.Value, want.value) || len(r.Headers) != len(want.headers) {
@@ -144,9 +139,7 @@ func TestRefused(t *testing.T) {
 			}
 		})
 	}
-	if err := build(t, DefaultOptions(), samples[:2]).CheckProduced(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, build(t, DefaultOptions(), samples[:2]).CheckProduced())
 	old := build(t, DefaultOptions(), samples)
 	for magic, code := range map[byte]error{0: kerr.UnsupportedForMessageFormat, 1: kerr.UnsupportedForMessageFormat, 3: kerr.CorruptMessage} {
 		old[magicAt] = magic
@@ -203,9 +196,7 @@ func TestSequences(t *testing.T) {
 // A bare snappy block, as some clients send it, and a stream written by snappy-java.
 func TestSnappyVariants(t *testing.T) {
 	bare, err := hex.DecodeString("0b2868656c6c6f20776f726c64") // "hello world" as one literal
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if out, err := Snappy.Decompress(nil, bare, 100); err != nil || string(out) != "hello world" {
 		t.Fatalf("bare: %q %v", out, err)
 	}
@@ -264,14 +255,10 @@ func FuzzDecompress(f *testing.F) {
 	}
 	for codec := Gzip; codec <= Zstd; codec++ {
 		out, err := codec.Compress(nil, text, 0)
-		if err != nil {
-			f.Fatal(err)
-		}
+		must.NoError(f, err)
 		f.Add(int8(codec), out)
 		bomb, err := codec.Compress(nil, make([]byte, 512<<10), 0)
-		if err != nil {
-			f.Fatal(err)
-		}
+		must.NoError(f, err)
 		f.Add(int8(codec), bomb)
 	}
 	f.Fuzz(func(t *testing.T, codec int8, data []byte) {
@@ -290,9 +277,7 @@ func FuzzDecompress(f *testing.F) {
 		}
 		if c := Codec(codec); c.known() {
 			packed, err := c.Compress(nil, data, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			if back, err := c.Decompress(nil, packed, len(data)); err != nil || !bytes.Equal(back, data) {
 				t.Fatalf("%s does not come back: %v", c, err)
 			}
@@ -306,14 +291,10 @@ func BenchmarkCheck(b *testing.B) {
 		builder.Append(1, nil, make([]byte, 100))
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	b.SetBytes(int64(len(batch)))
 	for b.Loop() {
-		if err := errors.Join(batch.Check(), inspect(batch)); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, errors.Join(batch.Check(), inspect(batch)))
 	}
 }
 
@@ -325,14 +306,10 @@ func TestHugeBatchesAreOpenedInTurn(t *testing.T) {
 	builder := NewBuilder(options)
 	builder.Append(1, nil, make([]byte, 2*inflatedUsual))
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	second := make(chan struct{})
 	for _, err := range batch.Records(4 * inflatedUsual) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		go func() {
 			for range batch.Records(4 * inflatedUsual) {
 				close(second)
@@ -355,9 +332,7 @@ func TestDecodingLeavesNoGarbage(t *testing.T) {
 		builder.Append(1, []byte("key"), []byte("value"))
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	bytes := 0
 	allocations := testing.AllocsPerRun(100, func() {
 		for r := range batch.Records(1000) {

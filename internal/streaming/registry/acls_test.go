@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/acl"
@@ -20,9 +21,7 @@ func aclRegistry(t *testing.T, log *strings.Builder) (*Registry, *zkclient.Clien
 	t.Helper()
 	client, _ := connect(t, ensemble(t))
 	r := New(client, slog.New(slog.NewTextHandler(log, nil)))
-	if err := r.EnsureACLPaths(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.EnsureACLPaths(t.Context()))
 	return r, client
 }
 
@@ -37,9 +36,7 @@ func TestUnreadableACLs(t *testing.T) {
 	r, client := aclRegistry(t, &log)
 	store := func(path, data string) {
 		t.Helper()
-		if err := client.Do(t.Context(), zkclient.Create(path, []byte(data), zkclient.Persistent)).Err; err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.Do(t.Context(), zkclient.Create(path, []byte(data), zkclient.Persistent)).Err)
 	}
 	const future = `{"principal":"User:eve","permissionType":"Allow","operation":"Teleport","host":"*"}`
 	const vague = `{"principal":"User:mallory","permissionType":"Forbid","operation":"Read","host":"*"}`
@@ -51,9 +48,7 @@ func TestUnreadableACLs(t *testing.T) {
 	allowed := func(user string, operation access.Operation, topic string) bool {
 		t.Helper()
 		bindings, err := r.ACLs(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return acl.NewTable(bindings, nil, true).Allows(acl.Client{Principal: "User:" + user, Host: "10.0.0.1"}, operation, access.Topic(topic))
 	}
 	check := func() {
@@ -80,9 +75,7 @@ func TestUnreadableACLs(t *testing.T) {
 
 	songs := acl.Pattern{Type: acl.Literal, Kind: access.TopicKind, Name: "songs"}
 	bob := acl.Entry{Principal: "User:bob", Host: "*", Operation: access.Write}
-	if err := r.ChangeACL(t.Context(), songs, add(bob)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.ChangeACL(t.Context(), songs, add(bob)))
 	check()
 	if !allowed("bob", access.Write, "songs") {
 		t.Error("the new entry has no effect")
@@ -129,9 +122,7 @@ func TestNamesOfACLs(t *testing.T) {
 		}
 	}
 	// Other programs may have created znodes below a list. It can still be emptied.
-	if err := client.Do(context.Background(), zkclient.Create("/kafka-acl/Group/team/pay", nil, zkclient.Persistent)).Err; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, client.Do(context.Background(), zkclient.Create("/kafka-acl/Group/team/pay", nil, zkclient.Persistent)).Err)
 	team := acl.Pattern{Type: acl.Literal, Kind: access.GroupKind, Name: "team"}
 	if err := r.ChangeACL(t.Context(), team, func([]acl.Entry) []acl.Entry { return nil }); err != nil {
 		t.Error(err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 )
 
@@ -30,21 +31,15 @@ func TestConfigChangesAreReadOnce(t *testing.T) {
 	client, _ := connect(t, ensemble(t))
 	store := &countingStore{Store: client}
 	r := New(store, nil)
-	if err := r.EnsurePaths(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.EnsurePaths(t.Context()))
 	handled := 0
 	changes := r.ConfigChanges(func(string, string) { handled++ })
 	change := func() (operations int) {
 		t.Helper()
 		note := Op{Kind: OpCreate, Path: fmt.Sprintf("%s%010d", PathConfigChangePrefix, handled), Data: encodeConfigChange("topics/t")}
-		if err := r.Execute(t.Context(), nil, []Op{note})[0].Err; err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, r.Execute(t.Context(), nil, []Op{note})[0].Err)
 		before := store.count
-		if err := changes.scan(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, changes.scan(t.Context()))
 		return store.count - before
 	}
 	first := change()

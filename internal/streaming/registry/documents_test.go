@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 )
@@ -21,9 +22,7 @@ func sameJSON(t *testing.T, got []byte, want string) {
 	if err := json.Unmarshal(got, &a); err != nil {
 		t.Fatalf("%s: %v", got, err)
 	}
-	if err := json.Unmarshal([]byte(want), &b); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, json.Unmarshal([]byte(want), &b))
 	if !reflect.DeepEqual(a, b) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -32,9 +31,7 @@ func sameJSON(t *testing.T, got []byte, want string) {
 // TestDocumentsAreKafkas compares the documents that this package writes with those of Kafka 3.9.
 func TestDocumentsAreKafkas(t *testing.T) {
 	id, err := cluster.ParseTopicID("pI6pNSVbQVSmVvX3AvxGGw")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	broker := cluster.Broker{ID: 1, Rack: "r1", Endpoints: []cluster.Endpoint{
 		{Listener: "INTERNAL", Protocol: "SASL_SSL", Host: "::1", Port: 9093},
 		{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "h1", Port: 9092},
@@ -220,9 +217,7 @@ func FuzzLoadSession(f *testing.F) {
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, data []byte) {
 		path := filepath.Join(dir, "session")
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, data, 0o600))
 		saved, ok, err := LoadSession(path, "h:1", "c", 1)
 		if ok && (err != nil || saved.ID == 0 || saved.BrokerID != 1 || saved.ClusterID != "c") {
 			t.Fatalf("%+v, %v", saved, err)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 )
@@ -14,9 +15,7 @@ func TestPresence(t *testing.T) {
 	open := func(grace time.Duration) (*zkclient.Client, *Registry) {
 		t.Helper()
 		client, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: servers, SessionTimeout: 40 * time.Second, FastExpiryGrace: grace})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() { _ = client.Close() })
 		return client, New(client, nil)
 	}
@@ -24,15 +23,11 @@ func TestPresence(t *testing.T) {
 	if observer.Session().Grace == 0 {
 		t.Skip("Apache's coordinators do not tell")
 	}
-	if err := ours.EnsurePaths(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, ours.EnsurePaths(t.Context()))
 	register := func(id cluster.BrokerID, r *Registry) cluster.BrokerEpoch {
 		t.Helper()
 		epoch, err := r.RegisterBroker(t.Context(), Registration{Broker: testBroker(id)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return epoch
 	}
 	expect := func(id cluster.BrokerID, epoch cluster.BrokerEpoch, want Presence) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
@@ -37,13 +38,9 @@ func connect(t *testing.T, servers string) (*zkclient.Client, chan zkclient.Even
 	t.Helper()
 	events := make(chan zkclient.Event, 100)
 	config := zkclient.Config{Servers: servers, SessionTimeout: 10 * time.Second, OnEvent: func(e zkclient.Event) { events <- e }}
-	if err := EnsureChroot(t.Context(), config); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, EnsureChroot(t.Context(), config))
 	client, err := zkclient.Connect(t.Context(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { _ = client.Close() })
 	return client, events
 }
@@ -71,9 +68,7 @@ func TestRegistryOnAnEnsemble(t *testing.T) {
 	servers := ensemble(t)
 	client, events := connect(t, servers)
 	r := New(client, nil)
-	if err := r.EnsurePaths(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.EnsurePaths(ctx))
 	if err := r.EnsurePaths(ctx); err != nil {
 		t.Fatal("again: ", err)
 	}
@@ -153,9 +148,7 @@ func testController(t *testing.T, r *Registry, servers string, events chan zkcli
 	if _, err := r.Controller(ctx, true); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.ResignController(ctx, fence); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.ResignController(ctx, fence))
 	await(t, events, PathController)
 	next, won, _, err := other.ElectController(ctx, 2, 5)
 	if err != nil || !won || next.Epoch != 2 {
@@ -213,9 +206,7 @@ func testDeposing(t *testing.T, servers string) {
 	if result := brokers[1].Execute(ctx, &next, []Op{{Kind: OpSet, Path: PathISRChanges, Version: AnyVersion}})[0]; result.Err != nil {
 		t.Errorf("the new controller cannot write: %v", result.Err)
 	}
-	if err := brokers[1].ResignController(ctx, next); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, brokers[1].ResignController(ctx, next))
 	if _, isController, current, err := brokers[2].DeposeController(ctx, 6, 5, next); isController || current != cluster.NoBroker || err != nil {
 		t.Errorf("without a controller: won %v, current %d, %v", isController, current, err)
 	}
@@ -290,12 +281,8 @@ func testConfigs(t *testing.T, r *Registry) {
 	if _, won, _, err := r.ElectController(ctx, 1, 5); !won || err != nil {
 		t.Fatal(won, err)
 	}
-	if err := r.AlterTopicConfig(ctx, "u", false, replaceBy(map[string]string{"a": "b"})); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.AlterBrokerConfig(ctx, cluster.NoBroker, false, replaceBy(map[string]string{"c": "d"})); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, r.AlterTopicConfig(ctx, "u", false, replaceBy(map[string]string{"a": "b"})))
+	must.NoError(t, r.AlterBrokerConfig(ctx, cluster.NoBroker, false, replaceBy(map[string]string{"c": "d"})))
 	changes.OnEvent(zkclient.Event{Path: PathConfigChanges})
 	for _, want := range []string{"topics/u", "brokers/<default>"} {
 		select {
@@ -321,18 +308,14 @@ func testEntities(t *testing.T, r *Registry) {
 	both, quota := ClientOfUser("u", "<default>"), map[string]string{"producer_byte_rate": "1"}
 	for _, order := range [][]string{{"u", both}, {both, "u"}} {
 		for _, entity := range order {
-			if err := r.AlterEntityConfig(ctx, Users, entity, false, replaceBy(quota)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, r.AlterEntityConfig(ctx, Users, entity, false, replaceBy(quota)))
 		}
 		if configs, err := r.EntityConfigs(ctx, Users); len(configs) != 2 ||
 			configs["u"]["producer_byte_rate"] != "1" || configs[both]["producer_byte_rate"] != "1" || err != nil {
 			t.Errorf("configurations %v, %v", configs, err)
 		}
 		for i, entity := range order {
-			if err := r.AlterEntityConfig(ctx, Users, entity, false, replaceBy(nil)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, r.AlterEntityConfig(ctx, Users, entity, false, replaceBy(nil)))
 			other := order[1-i]
 			if config, err := r.EntityConfig(ctx, Users, other); i == 0 && len(config) != 1 || err != nil {
 				t.Errorf("without %s, %s has %v, %v", entity, other, config, err)
@@ -363,13 +346,9 @@ func testEntities(t *testing.T, r *Registry) {
 func testComingBack(t *testing.T, servers string) {
 	ctx := t.Context()
 	old, err := zkclient.Connect(ctx, zkclient.Config{Servers: servers, SessionTimeout: 10 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	first, err := New(old, nil).RegisterBroker(ctx, Registration{Broker: testBroker(7)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "session")
 	if err := SaveSession(file,
 		SavedSession{Servers: servers, ClusterID: "c", BrokerID: 7, ID: old.Session().ID, Password: old.Session().Password}); err != nil {
@@ -400,9 +379,7 @@ func testComingBack(t *testing.T, servers string) {
 	if !ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	if err := zkclient.CloseSession(ctx, zkclient.Config{Servers: servers}, saved.Session()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, zkclient.CloseSession(ctx, zkclient.Config{Servers: servers}, saved.Session()))
 	second, err := r.RegisterBroker(ctx, Registration{Broker: testBroker(7), Previous: []jute.SessionID{saved.ID}, WaitForExpiry: 10 * time.Second})
 	if err != nil || second <= first {
 		t.Errorf("back with epoch %d after %d, %v", second, first, err)
@@ -447,9 +424,7 @@ func TestLostRepliesAreSurvived(t *testing.T) {
 	client, _ := connect(t, ensemble(t))
 	for skew := range 2 { // 0 or 1: which operations are executed before the connection is lost
 		r := New(&lossyStore{client, map[string]bool{}, skew}, nil)
-		if err := r.EnsurePaths(ctx); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, r.EnsurePaths(ctx))
 		if id, err := r.ClusterID(ctx, "mine"); id != "mine" || err != nil {
 			t.Fatalf("cluster id %q, %v", id, err)
 		}
@@ -465,8 +440,6 @@ func TestLostRepliesAreSurvived(t *testing.T) {
 		if err != nil || !won || fence.Epoch != cluster.ControllerEpoch(skew+1) {
 			t.Fatalf("fence %+v, won %v, current %d, %v", fence, won, current, err)
 		}
-		if err := r.ResignController(ctx, fence); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, r.ResignController(ctx, fence))
 	}
 }

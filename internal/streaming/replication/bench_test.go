@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/record"
@@ -20,9 +21,7 @@ func kilobyteBatch(b *testing.B, count int) []byte {
 		builder.Append(time.Now().UnixMilli(), nil, value)
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	return batch
 }
 

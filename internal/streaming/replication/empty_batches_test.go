@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 )
 
@@ -39,9 +40,7 @@ func TestConsumerWaitsAfterEmptyBatches(t *testing.T) {
 	c.mustProduce(1, t0, "a")
 	result = <-answer
 	data, err := result.Slice.ReadAll()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	_ = result.Slice.Close()
 	if got := valuesOf(t, data); !slices.Equal(got, []string{"a"}) || record.Batch(data).BaseOffset() != 1 {
 		t.Errorf("got %v from offset %d", got, record.Batch(data).BaseOffset())

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/logtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 )
@@ -50,9 +51,7 @@ func TestOffsetOutOfRangeNextToRecords(t *testing.T) {
 		c.mustProduce(1, tp, "a")
 		c.mustProduce(1, tp, "b")
 	}
-	if err := c.brokers[1].logs.Get(t0).AdvanceStart(1); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[1].logs.Get(t0).AdvanceStart(1))
 	c.mu.Lock()
 	c.replicas[t0], c.replicas[t1] = ids(1, 2), ids(1, 2)
 	c.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	keys "understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
@@ -100,9 +101,7 @@ func (c *testCluster) start(b *testBroker) {
 		Dirs: dirs, FS: c.fs, ClusterID: "test", BrokerID: b.id, Periods: keys.DefaultBroker().LogPeriods, Logger: c.logger,
 		OnDirFailure: func(dir string, _ error) { go b.manager.LogDirFailed(dir) },
 	})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	b.logs, b.metadata, b.alive = logs, metadata.New(), true
 	b.peers = peers.New(peers.Config{Self: b.id, Listener: "PLAINTEXT", Metadata: b.metadata})
 	config := Config{
@@ -126,9 +125,7 @@ func (c *testCluster) start(b *testBroker) {
 	b.server.Handle(56, 0, 3, c.handleAlterPartition)
 	address := "127.0.0.1:0"
 	listener, err := net.Listen("tcp", address)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	b.address = listener.Addr().(*net.TCPAddr)
 	b.server.Serve(listener, "PLAINTEXT")
 	b.server.Enable()
@@ -154,9 +151,7 @@ func (c *testCluster) failDisk(id cluster.BrokerID) {
 	c.t.Helper()
 	b := c.brokers[id]
 	path := filepath.Join(b.dir, "t-0") // one rename: the log may be writing files there
-	if err := os.Rename(path, path+".gone"); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, os.Rename(path, path+".gone"))
 	if err := b.logs.Get(t0).Flush(); err == nil {
 		c.t.Fatal("a log without its directory was flushed")
 	}
@@ -452,13 +447,9 @@ func (c *testCluster) values(id cluster.BrokerID, tp cluster.TopicPartition) []s
 	var values []string
 	for from := log.StartOffset(); from < log.EndOffset(); {
 		slice, err := log.Read(from, 1<<20, log.EndOffset(), true)
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		must.NoError(c.t, err)
 		data, err := slice.ReadAll()
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		must.NoError(c.t, err)
 		from = slice.NextOffset()
 		_ = slice.Close()
 		values = append(values, valuesOf(c.t, data)...)
@@ -470,13 +461,9 @@ func valuesOf(t testing.TB, data []byte) []string {
 	t.Helper()
 	var values []string
 	for batch, err := range record.All(data) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for entry, err := range batch.Records(1 << 20) {
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			values = append(values, string(entry.Value))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -39,9 +40,7 @@ func TestLateReplicaBelowTheLeadersStart(t *testing.T) {
 					fillUpTo(1, end-1)
 					c.elect(t0, 1, ids(1))
 					fillUpTo(1, end)
-					if err := c.brokers[1].logs.Get(t0).AdvanceStart(start); err != nil {
-						t.Fatal(err)
-					}
+					must.NoError(t, c.brokers[1].logs.Get(t0).AdvanceStart(start))
 					next := cluster.BrokerID(1)
 					switch leader {
 					case "restarted":

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 )
@@ -127,9 +128,7 @@ func TestFailedDirectoryIsReportedWithoutAConfig(t *testing.T) {
 	if err == nil {
 		_, err = log.AppendLeader(batchOf("a"), commitlog.AppendOptions{})
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	c.failDisk(1)
 	c.elect(t0, 1, ids(1))
 	if code := c.tell(1, t0).Topics[0].Partitions[0].ErrorCode; code != kerr.KafkaStorageError.Code {
@@ -294,9 +293,7 @@ func TestDivergentRecordsBelowTheLeadersStartAreRemoved(t *testing.T) {
 	for _, value := range []string{"b", "c", "d"} {
 		c.mustProduce(2, t0, value)
 	}
-	if err := c.brokers[2].logs.Get(t0).AdvanceStart(2); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[2].logs.Get(t0).AdvanceStart(2))
 	c.restart(1)
 	c.tell(1, t0)
 	c.eventually("broker 1 is back in the ISR", func() bool { return len(c.describe(2, t0).ISR) == 2 })
@@ -310,9 +307,7 @@ func TestDivergentRecordsBelowTheLeadersStartAreRemoved(t *testing.T) {
 func TestDivergentRecordsUpToTheLeadersStartAreRemoved(t *testing.T) {
 	c := divergedCluster(t)
 	c.mustProduce(2, t0, "b", "c", "d", "e")
-	if err := c.brokers[2].logs.Get(t0).AdvanceStart(3); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, c.brokers[2].logs.Get(t0).AdvanceStart(3))
 	c.restart(1)
 	c.tell(1, t0)
 	c.eventually("broker 1 is back in the ISR", func() bool { return len(c.describe(2, t0).ISR) == 2 })

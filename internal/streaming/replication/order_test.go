@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/metadata"
@@ -26,9 +27,7 @@ func TestRefusedBatchIsNotOvertaken(t *testing.T) {
 		builder := record.NewBuilder(options)
 		builder.Append(time.Now().UnixMilli(), nil, []byte("x"))
 		batch, err := builder.Build()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return AppendPart{TP: t0, Records: batch, Sequenced: batch}
 	}
 	send := func(part AppendPart, acks int16, want error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -22,9 +23,7 @@ import (
 func (c *testCluster) damageSegment(id cluster.BrokerID, at int64) {
 	c.t.Helper()
 	file, err := os.OpenFile(filepath.Join(c.brokers[id].dir, "t-0", fmt.Sprintf("%020d.log", 0)), os.O_RDWR, 0)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, err)
 	defer func() { _ = file.Close() }()
 	var b [1]byte
 	if _, err := file.ReadAt(b[:], at); err != nil {
@@ -49,9 +48,7 @@ func (c *testCluster) fill(count int) (values []string) {
 // stopCleanly closes a broker's logs like a shutdown.
 func (c *testCluster) stopCleanly(id cluster.BrokerID) {
 	c.t.Helper()
-	if err := c.brokers[id].logs.Close(true); err != nil {
-		c.t.Fatal(err)
-	}
+	must.NoError(c.t, c.brokers[id].logs.Close(true))
 	c.kill(id)
 }
 
@@ -88,9 +85,7 @@ func TestDamagedLeaderIsRepairedFromAFollower(t *testing.T) {
 	})
 	c.eventually("the damage and its repair are counted", func() bool {
 		var out strings.Builder
-		if err := metric.WritePrometheus(&out, c.brokers[1].logs.Metrics(), nil); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, metric.WritePrometheus(&out, c.brokers[1].logs.Metrics(), nil))
 		return strings.Contains(out.String(), `understudy_damage_found_total{kind="records"} 1`) &&
 			strings.Contains(out.String(), `understudy_damage_repaired_total{kind="records"} 1`) &&
 			strings.Contains(out.String(), "understudy_damage_unrepaired 0")
@@ -183,9 +178,7 @@ func TestDamageWhereOtherReplicasWereCompacted(t *testing.T) {
 	c.topic.Compact, c.topic.Delete = true, false
 	leader := c.brokers[1].logs.Get(t0)
 	leader.SetConfig(c.topic)
-	if err := leader.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, leader.Flush())
 	c.brokers[1].logs.Compact()
 	left := c.values(1, t0)
 	if len(left) == 0 || len(left) >= len(values) {
@@ -276,9 +269,7 @@ func TestLostFirstSegments(t *testing.T) {
 				for segment := range test.lost[i] {
 					paths, _ := filepath.Glob(filepath.Join(c.brokers[id].dir, "t-0", fmt.Sprintf("%020d", segment*perSegment)+test.files))
 					for _, path := range paths {
-						if err := os.Remove(path); err != nil {
-							t.Fatal(err)
-						}
+						must.NoError(t, os.Remove(path))
 					}
 				}
 			}
@@ -318,9 +309,7 @@ func TestLostFirstSegmentWaitsForAReplicaThatIsDown(t *testing.T) {
 	values := c.fill(20)
 	c.stopCleanly(1)
 	c.stopCleanly(2)
-	if err := os.Remove(filepath.Join(c.brokers[1].dir, "t-0", fmt.Sprintf("%020d.log", 0))); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Remove(filepath.Join(c.brokers[1].dir, "t-0", fmt.Sprintf("%020d.log", 0))))
 	c.restart(1)
 	c.elect(t0, 1, []cluster.BrokerID{1, 2}, 1)
 	if c.brokers[1].manager.repairer.repairAll(t.Context(), map[commitlog.Damage]bool{}) || c.brokers[1].logs.Get(t0).StartOffset() != 0 {

@@ -17,7 +17,7 @@ func fetchScript(data []byte) (requests []*kmsg.FetchRequest, versions []int16) 
 		}
 		request.SetVersion(version)
 		request.SessionID, request.SessionEpoch = int32(data[1]%4), int32(data[2]%5)-1
-		topic := kmsg.FetchRequestTopic{Topic: string('a'+rune(data[3]%3)), TopicID: [16]byte{data[3] % 3}}
+		topic := kmsg.FetchRequestTopic{Topic: string('a' + rune(data[3]%3)), TopicID: [16]byte{data[3] % 3}}
 		for number := range int32(data[4] % 4) {
 			part := kmsg.NewFetchRequestTopicPartition()
 			part.Partition, part.FetchOffset = number, int64(data[5])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/access"
 )
 
@@ -80,9 +81,7 @@ func pipe(t *testing.T, server *Server) piped {
 	here, there := net.Pipe()
 	server.adopt(there, "PLAINTEXT")
 	client, err := Dial(t.Context(), "server", ClientOptions{DialContext: func(context.Context, string, string) (net.Conn, error) { return here, nil }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		client.Close()
 		_ = server.Close(context.Background())

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/must"
 )
 
 func heartbeat(version int16) *kmsg.HeartbeatRequest {
@@ -43,9 +45,7 @@ func TestCarriedRequestsEndWithoutAnAnswer(t *testing.T) {
 		server.Handle(12, 0, 4, func(r *Request) { held = r })
 		var outcomes []Outcome
 		hangUp, err := server.Carrier(nil).Carry(heartbeat(4), "", "", 7, func(o Outcome) { outcomes = append(outcomes, o) })
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		told := 0
 		held.OnClose(func() { told++ })
 		hangUp()

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/must"
 )
 
 func TestOnlyConsumersThatOnlyReadAreReaders(t *testing.T) {
@@ -43,9 +45,7 @@ func TestAnOrderlyDisconnectionResetsOnlyConnectionsWithoutAResponse(t *testing.
 	})
 	for _, answered := range []bool{true, false} {
 		conn, err := net.Dial("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(func() { _ = conn.Close() })
 		if answered {
 			_, _ = conn.Write(encodedRequest(kmsg.NewPtrMetadataRequest()))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/access"
 )
@@ -78,9 +79,7 @@ func TestElementsAreCounted(t *testing.T) {
 			request := kmsg.RequestForKey(api.Key)
 			request.SetVersion(version)
 			p, err := planFor(api.Key, 0, version, request.IsFlexible())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			for array := 1; ; array++ {
 				message := swollen{array: array, elements: elements}
 				if message.fields(*p); message.array > 0 {
@@ -125,9 +124,7 @@ func TestTooManyElements(t *testing.T) {
 			request := kmsg.RequestForKey(test.key)
 			request.SetVersion(test.version)
 			p, err := planFor(test.key, 0, test.version, request.IsFlexible())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			message := swollen{array: 1, elements: test.elements}
 			message.fields(*p)
 			frame := appendRequest(nil, request, 1, "c")[4:]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 )
 
@@ -32,9 +33,7 @@ func TestLoad(t *testing.T) {
 	expect := func(lines ...string) {
 		t.Helper()
 		var out strings.Builder
-		if err := metric.WritePrometheus(&out, server.Metrics(), nil); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, metric.WritePrometheus(&out, server.Metrics(), nil))
 		for _, line := range lines {
 			if !strings.Contains(out.String(), line+"\n") {
 				t.Errorf("the metrics lack %s", line)

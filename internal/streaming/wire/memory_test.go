@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/must"
 )
 
 // pipes is a listener whose connections are in memory, for tests with simulated time.
@@ -163,9 +165,7 @@ func TestLargeFramesReuseTheirMemory(t *testing.T) {
 		s.Handle(keyProduce, 0, 11, func(r *Request) { r.Reply(r.Body.ResponseKind()) })
 	})
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	const size, count = 6 << 20, 20
 	frame := encodedRequest(produceRequest(size))

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/must"
 )
 
 // stingy is an Authenticator whose sockets take at most so many bytes of an offer.
@@ -77,9 +79,7 @@ func TestAnOfferDoesNotOvertakeTheWriter(t *testing.T) {
 		})
 	})
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() { _ = conn.Close() }()
 	_, _ = conn.Write(appendRequest(nil, metadataRequest("first"), 1, ""))
 	first := <-requests

@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/must"
 )
 
 var rewriteSchemas = flag.Bool("rewrite-schemas", false, "write schemas.go anew, from kmsg's source")
@@ -28,9 +30,7 @@ func TestSchemasAreWhatKmsgReads(t *testing.T) {
 		t.Fatalf("go list -m kmsg: %v", err)
 	}
 	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(strings.TrimSpace(string(output)), "generated.go"), nil, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	decoders := map[string]*ast.FuncDecl{}
 	for _, decl := range file.Decls {
 		if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil && f.Name.Name == "readFrom" {
@@ -56,14 +56,10 @@ func TestSchemasAreWhatKmsgReads(t *testing.T) {
 	}
 	out.WriteString("}\n")
 	if *rewriteSchemas {
-		if err := os.WriteFile("schemas.go", []byte(out.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile("schemas.go", []byte(out.String()), 0o644))
 	}
 	stored, err := os.ReadFile("schemas.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if string(stored) != out.String() {
 		t.Error("schemas.go is not what kmsg's decoders read: run this test with -rewrite-schemas")
 	}

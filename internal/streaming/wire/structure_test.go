@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/logtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/queue"
 )
 
@@ -114,9 +115,7 @@ func TestNoArrayElementIsEmpty(t *testing.T) {
 	eachMessage(func(request kmsg.Request, _ kmsg.Response) {
 		for direction := range 2 {
 			p, err := planFor(request.Key(), direction, request.GetVersion(), request.IsFlexible())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			look(*p, kmsg.NameForKey(request.Key()), request.GetVersion())
 		}
 	})
@@ -153,9 +152,7 @@ func TestMalformedRequestClosesItsConnection(t *testing.T) {
 		s.Handle(3, 0, 12, func(r *Request) { r.Reply(echoTopic(r)) })
 	})
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() { _ = conn.Close() }()
 	frame := []byte{0, 0, 0, 20, 0, 3, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 1, 1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f}
 	if _, err := conn.Write(frame); err != nil {
@@ -294,9 +291,7 @@ func benchmarkRequest(b *testing.B, request kmsg.Request) {
 	b.Run("read", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if err := readBody(into, body); err != nil {
-				b.Fatal(err)
-			}
+			must.NoError(b, readBody(into, body))
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 )
 
@@ -38,9 +39,7 @@ func startServer(t *testing.T, options ServerOptions, register func(*Server)) st
 func dial(t *testing.T, addr string) *Client {
 	t.Helper()
 	client, err := Dial(t.Context(), addr, ClientOptions{ClientID: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(client.Close)
 	return client
 }
@@ -145,9 +144,7 @@ func TestUnknownApiVersionsVersion(t *testing.T) {
 		s.Handle(18, 0, 4, func(r *Request) { t.Error("the handler was called") })
 	})
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() { _ = conn.Close() }()
 	_, _ = conn.Write([]byte{0, 0, 0, 11, 0, 18, 0, 99, 0, 0, 0, 7, 0xff, 0xff, 0})
 	frame, err := readFrame(bufio.NewReader(conn), 1000, nil, allocate)
@@ -178,9 +175,7 @@ func TestBadInputClosesOnlyThatConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			conn, err := net.Dial("tcp", addr)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			defer func() { _ = conn.Close() }()
 			_, _ = conn.Write(bytes)
 			_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
@@ -220,9 +215,7 @@ func TestClosedFiresWhenThePeerDies(t *testing.T) {
 	listener := porttest.Listen(t)
 	client := dial(t, listener.Addr().String())
 	peer, err := listener.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	failed := make(chan error, 1)
 	client.Start(metadataRequest("x"), func(_ kmsg.Response, err error) { failed <- err })
 	_ = peer.Close()
@@ -324,9 +317,7 @@ func TestStopReplicaVersion4(t *testing.T) {
 	}
 	decoded := kmsg.NewPtrStopReplicaRequest()
 	decoded.SetVersion(4)
-	if err := readBody(decoded, body); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, readBody(decoded, body))
 	if decoded.ControllerEpoch != 2 || !decoded.IsKRaftController || decoded.BrokerEpoch != 3 {
 		t.Fatalf("decoded %+v", decoded)
 	}

@@ -8,6 +8,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 var memberPasswords = map[string]string{"member": "secret", "locked": ""}
@@ -55,9 +57,7 @@ func TestLoginChecksWhatTheOtherEndSends(t *testing.T) {
 		}{input, io.Discard}
 	}
 	login, input := started(t, &Login{User: "member", Password: "secret", Passwords: memberPasswords}), &bytes.Buffer{}
-	if err := errors.Join(writeToken(input, []byte(`nonce="1"`)), writeToken(input, []byte("rspauth=0"))); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(writeToken(input, []byte(`nonce="1"`)), writeToken(input, []byte("rspauth=0"))))
 	if err := login.prove(sending(input), ""); !strings.Contains(fmt.Sprint(err), "does not know the password") {
 		t.Errorf("a wrong confirmation: %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/socket"
@@ -19,9 +20,7 @@ import (
 func TestSilenceIsLimitedBelowAllLayers(t *testing.T) {
 	listener := porttest.Listen(t)
 	conn, err := net.Dial("tcp", listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() { _ = conn.Close() }()
 	breakWhenSilent(tls.Client(tls.Client(socket.Quiet(conn), nil), nil), 7*time.Second)
 	if limit := silenceLimit(t, conn); limit != 7*time.Second {
@@ -32,14 +31,10 @@ func TestSilenceIsLimitedBelowAllLayers(t *testing.T) {
 func silenceLimit(t *testing.T, conn net.Conn) time.Duration {
 	t.Helper()
 	raw, err := socket.Innermost(conn).(syscall.Conn).SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var limit int
 	unread := raw.Control(func(fd uintptr) { limit, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT) })
-	if err := errors.Join(unread, err); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(unread, err))
 	return time.Duration(limit) * time.Millisecond
 }
 
@@ -64,9 +59,7 @@ func TestSilentStreamsEndSoonerThanSnapshots(t *testing.T) {
 			}
 		}()
 		conn, _, err := transport.dialAt(2, listener.Addr().String(), why)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if limit := silenceLimit(t, conn); limit < streamSilenceMin || limit < time.Hour != (why == PurposeStream) {
 			t.Errorf("purpose %v has the limit %v", why, limit)
 		}

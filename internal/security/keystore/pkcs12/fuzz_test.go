@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 // FuzzRead reads damaged files.
@@ -14,9 +16,7 @@ func FuzzRead(f *testing.F) {
 	}
 	for _, path := range paths {
 		data, err := os.ReadFile(path)
-		if err != nil {
-			f.Fatal(err)
-		}
+		must.NoError(f, err)
 		f.Add(data)
 	}
 	iterationsMax = 2048 // more would take most of the time

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/access"
@@ -41,9 +42,7 @@ func TestClientsWaitForTheFirstAnnouncement(t *testing.T) {
 			listener <- there
 			client, err := wire.Dial(t.Context(), "server",
 				wire.ClientOptions{DialContext: func(context.Context, string, string) (net.Conn, error) { return here, nil }})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			clients = append(clients, client)
 			answered = make(chan error, 1)
 			go func() {
@@ -97,9 +96,7 @@ func TestClientsMustAuthenticate(t *testing.T) {
 	server.Serve(listener, "SASL")
 	server.Enable()
 	client, err := wire.Dial(t.Context(), listener.Addr().String(), wire.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	if _, err := client.Do(t.Context(), kmsg.NewPtrApiVersionsRequest()); err != nil {
 		t.Error(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
@@ -22,9 +23,7 @@ func TestMetadataWaitsForTheNextLeader(t *testing.T) {
 	server.Enable()
 	defer func() { _ = server.Close(t.Context()) }()
 	dead, err := net.Listen("tcp", porttest.Address(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	go func() { // a process that is being killed: the port closes last
 		if conn, err := dead.Accept(); err == nil {
 			_ = conn.Close()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -52,9 +53,7 @@ func oldBatch(t *testing.T, offset cluster.Offset, codec record.Codec, values ..
 		builder.Append(1000, nil, []byte(value))
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	batch.SetBaseOffset(offset)
 	return batch
 }
@@ -67,15 +66,11 @@ func TestDowngradeExaminesOnlyIfItMayWait(t *testing.T) {
 	}}
 	open := func() (*commitlog.Manager, *commitlog.Log) {
 		logs, err := commitlog.Open(config)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		settings := commitlog.DefaultLogConfig()
 		settings.SegmentBytes = 100 // one batch
 		log, err := logs.GetOrCreate(cluster.TopicPartition{Topic: "t"}, cluster.TopicID{1}, settings, true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		return logs, log
 	}
 	logs, log := open()
@@ -87,19 +82,13 @@ func TestDowngradeExaminesOnlyIfItMayWait(t *testing.T) {
 	}
 	closed, path := logs.Close(true), filepath.Join(config.Dirs[0], "t-0", "00000000000000000001.log")
 	segment, unread := os.ReadFile(path)
-	if err := errors.Join(err, closed, unread); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, errors.Join(err, closed, unread))
 	segment[record.HeaderSize+8] ^= 1
-	if err := os.WriteFile(path, segment, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, segment, 0o600))
 	logs, log = open()
 	defer logs.Close(false)
 	first, err := commitlog.Reader{Log: log}.Read(0, 1, 1, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	p := fetched{
 		partition: &replication.SessionPart{Part: replication.FetchPart{MaxBytes: 1}},
 		result:    replication.FetchResult{Slice: first, HighWatermark: log.EndOffset()},

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 )
 
@@ -47,9 +48,7 @@ func TestCheckProduced(t *testing.T) {
 	builder := record.NewBuilder(record.DefaultOptions())
 	builder.Append(1, nil, []byte("value"))
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	edited := func(edit func(b []byte)) []byte {
 		out := append([]byte(nil), batch...)
 		edit(out)

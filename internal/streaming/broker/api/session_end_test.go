@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/wire"
 )
@@ -35,9 +36,7 @@ func TestSessionsEnd(t *testing.T) {
 			Enabled: []string{authentication.Plain, authentication.OAuthBearer}, Passwords: map[string]string{"alice": "a", "bob": "b"},
 			SessionMax: map[string]time.Duration{authentication.Plain: time.Minute},
 		}}, slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		server, listener := wire.NewServer(wire.ServerOptions{Authenticator: authenticator}), make(pipes)
 		b := bare(t)
 		b.metadata.Complete(b.metadata.Image(), nil)
@@ -49,9 +48,7 @@ func TestSessionsEnd(t *testing.T) {
 		listener <- there
 		client, err := wire.Dial(t.Context(), "server",
 			wire.ClientOptions{DialContext: func(context.Context, string, string) (net.Conn, error) { return here, nil }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer func() {
 			client.Close()
 			close(listener)
@@ -60,9 +57,7 @@ func TestSessionsEnd(t *testing.T) {
 		do := func(request kmsg.Request) kmsg.Response {
 			t.Helper()
 			response, err := client.Do(t.Context(), request)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			return response
 		}
 		handshake := func(mechanism string) error {
@@ -77,9 +72,7 @@ func TestSessionsEnd(t *testing.T) {
 		}
 
 		for range 3 {
-			if err := handshake(authentication.Plain); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, handshake(authentication.Plain))
 			if response := logIn("\x00alice\x00a"); response.ErrorCode != 0 || response.SessionLifetimeMillis != 60_000 {
 				t.Fatalf("logging in: %+v", response)
 			}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/background"
 )
 
@@ -35,9 +36,7 @@ func TestALoginPrefersTheEnsembleAndDoesNotNeedIt(t *testing.T) {
 			synctest.Wait()
 		}
 		for range 2 {
-			if err := c.LoadAll(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, c.LoadAll(t.Context()))
 			delete(stored, "dave")
 		}
 		stored["alice"] = "changed" // no notification arrives

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 )
 
@@ -15,9 +16,7 @@ func FuzzProducerSnapshot(f *testing.F) {
 		builder := record.NewBuilder(options)
 		builder.Append(5, nil, nil)
 		batch, err := builder.Build()
-		if err != nil {
-			f.Fatal(err)
-		}
+		must.NoError(f, err)
 		table.Update(batch, nil, 0)
 	}
 	f.Add(table.Snapshot())

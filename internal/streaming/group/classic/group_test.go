@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/group/offsets"
 	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/statemachine"
@@ -556,18 +557,14 @@ func restore(t *testing.T, log []Record, now time.Time) *Group {
 	table := offsets.New("g")
 	for _, r := range log {
 		k, err := records.DecodeKey(r.Key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		tp := TopicPartition{Topic: k.Topic, Partition: k.Partition}
 		switch {
 		case k.Kind == records.OffsetKey && r.Value == nil:
 			table.Remove(tp)
 		case k.Kind == records.OffsetKey:
 			offset, err := records.DecodeOffset(r.Value)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			table.Put(tp, offset)
 		case r.Value == nil:
 			metadata = nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -26,9 +27,7 @@ func TestOffsetsSurviveTheLog(t *testing.T) {
 	for version := range int16(newestValueVersionRead + 1) {
 		value := kmsg.OffsetCommitValue{Version: version, Offset: 9, LeaderEpoch: 4, CommitTimestamp: 7, ExpireTimestamp: 8}
 		got, err := DecodeOffset(value.AppendTo(nil))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		expire, epoch := NoTimestamp, int32(-1)
 		if version == offsetValueWithExpiry {
 			expire = 8
@@ -47,9 +46,7 @@ func TestGroupsOfOldVersions(t *testing.T) {
 		value := kmsg.GroupMetadataValue{Version: version, ProtocolType: "consumer", Generation: 1, CurrentStateTimestamp: 77,
 			Members: []kmsg.GroupMetadataValueMember{{MemberID: "a", RebalanceTimeoutMillis: 50, SessionTimeoutMillis: 60}}}
 		got, err := DecodeGroup(value.AppendTo(nil))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		timestamp, timeout := int64(77), int32(50)
 		if version < 2 {
 			timestamp = -1

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/interop/foreign"
 )
 
@@ -26,9 +27,7 @@ func TestKafka4LoadsGeneratedHistories(t *testing.T) {
 		}
 		for _, value := range slices.DeleteFunc(w.written, func(value []byte) bool { return value == nil }) {
 			m, err := DecodeValue(value)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			fmt.Fprintf(&input, "%x\n", value)
 			want = append(want, fmt.Sprintln("=", m.Status, m.ProducerID, m.ProducerEpoch, m.PreviousID, m.Timeout.Milliseconds(), m.StartMs, m.Partitions))
 		}
@@ -38,9 +37,7 @@ func TestKafka4LoadsGeneratedHistories(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(file, []byte(input.String()), 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka4, source))
 	output, err := foreign.Java(t.Context(), t, foreign.Kafka4, "Load", file).CombinedOutput()
 	got := slices.DeleteFunc(slices.Collect(strings.Lines(string(output))), func(line string) bool { return !strings.HasPrefix(line, "= ") })

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/statemachine"
 )
@@ -199,9 +200,7 @@ func TestEachTransactionHasItsEpoch(t *testing.T) {
 	b.expect("commit with another id", b.endAs(commit), Result{Producer: Producer{ID: 9}})
 	b.expect("the next transaction waits", b.run(func(out *statemachine.Effects) { b.tx.Add(b.now, "client", Producer{ID: 9}, part0, out) }), nil)
 	stored, err := DecodeValue(b.log[len(b.log)-1].Value)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	b.tx = Restore("tx", b.settings(), stored, b.now) // another broker takes over
 	b.run(func(out *statemachine.Effects) { b.tx.Tick(b.now, out) })
 	b.marked()
@@ -239,9 +238,7 @@ func TestTheNextCoordinatorContinues(t *testing.T) {
 	restart := func() {
 		b.t.Helper()
 		metadata, err := DecodeValue(b.log[len(b.log)-1].Value)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		b.expect("as it was written", metadata, b.tx.Metadata)
 		b.tx = Restore("tx", b.settings(), metadata, b.now)
 	}
