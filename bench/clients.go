@@ -69,10 +69,8 @@ func (c *watchedClient) tick(partition int32) { c.progress[partition].Success(ti
 // await waits until the client has made progress on a partition after an instant.
 func (c *watchedClient) await(ctx context.Context, partition int32, after time.Time) error {
 	for !c.progress[partition].Since(after) {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s gets nowhere with partition %d: %w", c.name, partition, ctx.Err())
-		case <-time.After(10 * time.Millisecond):
+		if err := fleet.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return fmt.Errorf("%s gets nowhere with partition %d: %w", c.name, partition, err)
 		}
 	}
 	return nil

@@ -28,12 +28,7 @@ type compactionOptions struct {
 
 func compactionCommand() *cobra.Command {
 	var options compactionOptions
-	cmd := &cobra.Command{
-		Use:   "compaction",
-		Short: "Measure the log cleaner's CPU time, and how long other producers wait while it works",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return compactions(cmd.Context(), &options) },
-	}
+	cmd := benchmark("compaction", "Measure the log cleaner's CPU time, and how long other producers wait while it works", &options.runOptions, options.run)
 	cmd.Flags().IntSliceVar(&options.sizes, "size", []int{1024, 100}, "bytes of a record's value")
 	cmd.Flags().IntVar(&options.keys, "keys", 20_000, "keys that are updated in turn")
 	cmd.Flags().Int64Var(&options.volume, "volume", 1024, "MiB of record values to clean each time")
@@ -43,27 +38,14 @@ func compactionCommand() *cobra.Command {
 	return cmd
 }
 
-func compactions(ctx context.Context, options *compactionOptions) error {
-	r, err := openRun(ctx, options.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
-	fmt.Printf("1 broker; %d MiB of values for %d keys, in one partition with segments of 64 MiB; median of %d (lowest-highest) after one that is not counted;\n", options.volume, options.keys, options.repeat)
-	fmt.Printf("latency is of a producer that sends %d records per second to another topic, for as long with the cleaner at rest as while it works\n\n", options.pace)
+func (o *compactionOptions) run(ctx context.Context, r *run) error {
+	fmt.Printf("1 broker; %d MiB of values for %d keys, in one partition with segments of 64 MiB; median of %d (lowest-highest) after one that is not counted;\n", o.volume, o.keys, o.repeat)
+	fmt.Printf("latency is of a producer that sends %d records per second to another topic, for as long with the cleaner at rest as while it works\n\n", o.pace)
 	fmt.Printf("%-34s %26s %10s %18s %18s\n", "", "MB cleaned per CPU second", "MB/s", "p99 at rest, ms", "p99 cleaning, ms")
-	return r.each("compaction", func(dir string, program *fleet.Program) error { return compactionOn(ctx, options, dir, program) })
+	return r.eachFleet(ctx, "compaction", 1, o.measure)
 }
 
-func compactionOn(ctx context.Context, options *compactionOptions, dir string, program *fleet.Program) error {
-	f, err := newFleet(dir, program, 1, 1)
-	if err != nil {
-		return err
-	}
-	defer f.KillAll()
-	if err := f.Start(ctx); err != nil {
-		return err
-	}
+func (o *compactionOptions) measure(ctx context.Context, f *fleet.Fleet, name string) error {
 	const otherTopic = "other"
 	client, err := kgo.NewClient(kgo.SeedBrokers(f.Bootstrap()...), kgo.ProducerLinger(0), kgo.DefaultProduceTopic(otherTopic), kgo.MetadataMinAge(100*time.Millisecond))
 	if err != nil {
@@ -78,12 +60,11 @@ func compactionOn(ctx context.Context, options *compactionOptions, dir string, p
 	if err := altered(admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: "log.cleaner.backoff.ms", Value: kadm.StringPtr("100")}})); err != nil {
 		return err
 	}
-	name, _, _ := strings.Cut(program.Name, ",")
-	for _, size := range options.sizes {
+	for _, size := range o.sizes {
 		var cleaned figures
 		var resting, working []time.Duration
-		for i := range options.repeat + 1 {
-			c := compaction{options: options, fleet: f, client: client, topic: fmt.Sprintf("compacted-%d-%d", size, i)}
+		for i := range o.repeat + 1 {
+			c := compaction{options: o, fleet: f, client: client, topic: fmt.Sprintf("compacted-%d-%d", size, i)}
 			if err := c.fill(ctx, size); err != nil {
 				return err
 			}
@@ -100,9 +81,7 @@ func compactionOn(ctx context.Context, options *compactionOptions, dir string, p
 		}
 		fmt.Printf("%-34s %6s %s %18s %18s\n", fmt.Sprintf("%s, %d B", name, size), "", &cleaned, ms2(summarise(resting).p99), ms2(summarise(working).p99))
 	}
-	bounded, cancel := stopping(ctx)
-	defer cancel()
-	return f.Stop(bounded)
+	return nil
 }
 
 // compaction is one cleaning of one topic.
@@ -150,7 +129,7 @@ func (c *compaction) fill(ctx context.Context, size int) error {
 
 // closedBytes returns the size of all segments but the active one, which no cleaner touches.
 func (c *compaction) closedBytes() (total int64, err error) {
-	logs, err := filepath.Glob(filepath.Join(c.data(), c.topic+"-0", "*.log")) // sorted
+	logs, err := filepath.Glob(filepath.Join(c.fleet.Brokers[0].DataDir(), c.topic+"-0", "*.log")) // sorted
 	for _, log := range logs[:max(0, len(logs)-1)] {
 		info, statErr := os.Stat(log)
 		if statErr != nil {
@@ -160,8 +139,6 @@ func (c *compaction) closedBytes() (total int64, err error) {
 	}
 	return total, err
 }
-
-func (c *compaction) data() string { return filepath.Join(c.fleet.Brokers[0].Dir(), "data") }
 
 // measure lets the cleaner work, and then rest for as long. The difference of the processor times is
 // the cleaner's.
@@ -193,17 +170,13 @@ func (c *compaction) clean(ctx context.Context) error {
 	}
 	bounded, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	for {
-		checkpoint, err := os.ReadFile(filepath.Join(c.data(), "cleaner-offset-checkpoint"))
-		if err == nil && strings.Contains(string(checkpoint), c.topic+" 0 ") {
-			return nil
+	return fleet.Poll(bounded, 10*time.Millisecond, func() error {
+		checkpoint, err := os.ReadFile(filepath.Join(c.fleet.Brokers[0].DataDir(), "cleaner-offset-checkpoint"))
+		if !strings.Contains(string(checkpoint), c.topic+" 0 ") {
+			return errors.Join(fmt.Errorf("%s is not clean", c.topic), err)
 		}
-		select {
-		case <-bounded.Done():
-			return fmt.Errorf("%s is not clean: %w", c.topic, errors.Join(bounded.Err(), err))
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
+		return nil
+	})
 }
 
 func altered(responses kadm.AlterConfigsResponses, err error) error {

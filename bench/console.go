@@ -34,12 +34,8 @@ var consolePages = []string{
 
 func consoleCommand() *cobra.Command {
 	var options consoleOptions
-	cmd := &cobra.Command{
-		Use:   "console",
-		Short: "Measure the pages of the console in a large cluster, and what an open one costs its broker",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return measureConsole(cmd.Context(), &options) },
-	}
+	cmd := benchmark("console", "Measure the pages of the console in a large cluster, and what an open one costs its broker", &options.runOptions, options.run)
+	cmd.PreRunE = options.check
 	cmd.Flags().IntVar(&options.topics, "topics", 10_000, "topics, with 4 partitions each")
 	cmd.Flags().IntVar(&options.groups, "groups", 2000, "groups, with the offsets of one topic each")
 	cmd.Flags().DurationVar(&options.watch, "watch", 31*time.Minute, "how long the console stays open; its rarest reading is every 30 minutes")
@@ -47,15 +43,14 @@ func consoleCommand() *cobra.Command {
 	return cmd
 }
 
-func measureConsole(ctx context.Context, options *consoleOptions) error {
-	if options.groups < 1 || options.topics < options.groups {
+func (o *consoleOptions) check(*cobra.Command, []string) error {
+	if o.groups < 1 || o.topics < o.groups {
 		return errors.New("give at least one group, and a topic for each")
 	}
-	r, err := openRun(ctx, options.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
+	return nil
+}
+
+func (o *consoleOptions) run(ctx context.Context, r *run) error {
 	ports, err := port.Spare(1)
 	if err != nil {
 		return err
@@ -63,24 +58,13 @@ func measureConsole(ctx context.Context, options *consoleOptions) error {
 	address := fmt.Sprintf("127.0.0.1:%d", ports[0])
 	settings := fleetOptions(r.dir, r.programs[0], 1, 1)
 	settings.BrokerProperties[web.Setting] = address
-	f, err := fleet.New(settings)
-	if err != nil {
-		return err
-	}
-	defer f.KillAll()
-	if err := f.Start(ctx); err != nil {
-		return err
-	}
-	if err := fillForConsole(ctx, f, options); err != nil {
-		return err
-	}
-	fmt.Printf("%d topics, %d partitions and %d groups on one broker, which serves the console\n\n", options.topics, options.topics*consolePartitions, options.groups)
-	if err := watchConsole(ctx, f, "http://"+address, options.watch); err != nil {
-		return err
-	}
-	bounded, cancel := stopping(ctx)
-	defer cancel()
-	return f.Stop(bounded)
+	return withFleet(ctx, settings, func(f *fleet.Fleet) error {
+		if err := fillForConsole(ctx, f, o); err != nil {
+			return err
+		}
+		fmt.Printf("%d topics, %d partitions and %d groups on one broker, which serves the console\n\n", o.topics, o.topics*consolePartitions, o.groups)
+		return watchConsole(ctx, f, "http://"+address, o.watch)
+	})
 }
 
 // fillForConsole creates the topics, and groups that are behind.

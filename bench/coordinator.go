@@ -35,12 +35,7 @@ type coordinatorOptions struct {
 
 func coordinatorCommand() *cobra.Command {
 	var options coordinatorOptions
-	cmd := &cobra.Command{
-		Use:   "coordinator",
-		Short: "Measure the coordinators' CPU time for each operation, and their memory for sessions and znodes",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return coordinate(cmd.Context(), &options) },
-	}
+	cmd := benchmark("coordinator", "Measure the coordinators' CPU time for each operation, and their memory for sessions and znodes", &options.runOptions, options.run)
 	cmd.Flags().IntSliceVar(&options.members, "members", []int{1, 3}, "members of the ensemble")
 	cmd.Flags().IntSliceVar(&options.sessions, "sessions", []int{1, 64}, "client sessions, spread over the members")
 	cmd.Flags().IntVar(&options.inFlight, "in-flight", 128, "requests without an answer, over all sessions")
@@ -56,23 +51,19 @@ func coordinatorCommand() *cobra.Command {
 // znodeBytes is the size of the data written and read.
 const znodeBytes = 100
 
-func coordinate(ctx context.Context, options *coordinatorOptions) error {
-	r, err := openRun(ctx, options.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
-	for _, table := range options.only {
+func (o *coordinatorOptions) run(ctx context.Context, r *run) error {
+	for _, table := range o.only {
+		var err error
 		switch table {
 		case "operations":
-			err = measureOperations(ctx, r, options)
+			err = measureOperations(ctx, r, o)
 		case "sessions":
-			err = compareSingleServers(ctx, r, fmt.Sprint(options.idle, " sessions"), func(s *singleServer) error { return s.measureSessions(options.idle) })
+			err = compareSingleServers(ctx, r, fmt.Sprint(o.idle, " sessions"), func(s *singleServer) error { return s.measureSessions(o.idle) })
 			if err == nil {
-				err = withFloor(ctx, r.dir, func(f floor) error { return watchOnFloor(f, options.idle) })
+				err = withFloor(ctx, r.dir, func(f floor) error { return watchOnFloor(f, o.idle) })
 			}
 		case "znodes":
-			err = compareSingleServers(ctx, r, fmt.Sprintf("%d znodes of %d B", options.znodes, znodeBytes), func(s *singleServer) error { return s.measureZnodes(ctx, options.znodes) })
+			err = compareSingleServers(ctx, r, fmt.Sprintf("%d znodes of %d B", o.znodes, znodeBytes), func(s *singleServer) error { return s.measureZnodes(ctx, o.znodes) })
 		default:
 			err = fmt.Errorf("there is no table %q", table)
 		}
@@ -92,7 +83,9 @@ func measureOperations(ctx context.Context, r *run, options *coordinatorOptions)
 	}
 	for _, members := range options.members {
 		err := r.each("coordinator", func(dir string, program *fleet.Program) error {
-			return coordinateOn(ctx, options, dir, program, members)
+			return withFleet(ctx, fleetOptions(dir, program, members, fleet.NoBrokers), func(f *fleet.Fleet) error {
+				return coordinateOn(ctx, options, f, program)
+			})
 		})
 		if err != nil {
 			return err
@@ -101,16 +94,7 @@ func measureOperations(ctx context.Context, r *run, options *coordinatorOptions)
 	return nil
 }
 
-func coordinateOn(ctx context.Context, options *coordinatorOptions, dir string, program *fleet.Program, members int) error {
-	f, err := newFleet(dir, program, members, 1)
-	if err != nil {
-		return err
-	}
-	f.Brokers = nil // coordinators alone
-	defer f.KillAll()
-	if err := f.Start(ctx); err != nil {
-		return err
-	}
+func coordinateOn(ctx context.Context, options *coordinatorOptions, f *fleet.Fleet, program *fleet.Program) error {
 	name := "Apache ZooKeeper"
 	if program.Name == "understudy" {
 		name = program.Name
@@ -121,16 +105,14 @@ func coordinateOn(ctx context.Context, options *coordinatorOptions, dir string, 
 			return err
 		}
 		for _, operation := range []string{"setData", "getData", "create"} {
-			row := fmt.Sprintf("%s, %d, %d, %s", operation, members, count, name)
-			if err := options.measure(ctx, row, func() (time.Duration, error) { return fleetTime(f) }, load, operation); err != nil {
+			row := fmt.Sprintf("%s, %d, %d, %s", operation, len(f.Members), count, name)
+			if err := options.measure(ctx, row, clockOf(f), load, operation); err != nil {
 				return err
 			}
 		}
 		load.close()
 	}
-	bounded, cancel := stopping(ctx)
-	defer cancel()
-	return f.Stop(bounded)
+	return nil
 }
 
 // echoOnFloor sends each request by a write of its own, as go-zookeeper does.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -45,18 +43,14 @@ func (s *singleServer) noteTime(what string, d time.Duration) { s.note(what+", m
 func compareSingleServers(ctx context.Context, r *run, title string, measure func(*singleServer) error) error {
 	var columns [][]coordinatorFigure
 	err := r.each("coordinator", func(dir string, program *fleet.Program) error {
-		options := fleetOptions(dir, program, 1, 1)
+		options := fleetOptions(dir, program, 1, fleet.NoBrokers)
 		options.MemberProperties = map[string]string{"maxSessionTimeout": fmt.Sprint(longSessionMs), "clientPortListenBacklog": "1024"}
-		f, err := fleet.New(options)
+		f, err := startFleet(ctx, options)
 		if err != nil {
 			return err
 		}
-		f.Brokers = nil
 		defer f.KillAll()
 		defer context.AfterFunc(ctx, f.KillAll)()
-		if err := f.Start(ctx); err != nil {
-			return err
-		}
 		s := &singleServer{fleet: f, node: f.Members[0]}
 		err = measure(s)
 		columns = append(columns, s.figures)
@@ -120,7 +114,7 @@ func (s *singleServer) measureSessions(count int) error {
 	}
 	s.note("memory (VmRSS) with the idle sessions, MiB", after/1024)
 	s.note("memory that an idle session adds, KiB", (after-before)/float64(count))
-	wall, cpu, err := measureWatchers(func() (time.Duration, error) { return fleetTime(s.fleet) }, sessions,
+	wall, cpu, err := measureWatchers(clockOf(s.fleet), sessions,
 		func() error { return allSend(sessions, "watch") }, func() error { return writer.do(writer.request("setData")) })
 	s.noteTime("all watch one znode: until the last one knows, median", wall)
 	s.noteTime("the server's CPU time for that, mean", cpu)
@@ -223,12 +217,7 @@ func (s *singleServer) measureZnodes(ctx context.Context, count int) error {
 // each.
 func (s *singleServer) measureWriter(ctx context.Context, name string, snapCount int) error {
 	s.node.Kill()
-	path := filepath.Join(s.node.Dir(), "zoo.cfg")
-	config, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(path, fmt.Appendf(config, "\nsnapCount=%d\n", snapCount), 0o644); err != nil { // the last line counts
+	if err := s.node.Set("snapCount", fmt.Sprint(snapCount)); err != nil {
 		return err
 	}
 	if err := s.node.Start(ctx); err != nil {

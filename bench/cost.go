@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 
@@ -35,7 +34,7 @@ func processorTime(pid int) (time.Duration, error) {
 
 // costOf is the processor time that all servers of a fleet use while something runs.
 func costOf(f *fleet.Fleet, something func() error) (cpu, wall time.Duration, err error) {
-	return costBy(func() (time.Duration, error) { return fleetTime(f) }, something)
+	return costBy(clockOf(f), something)
 }
 
 // clock returns the processor time that some servers have used.
@@ -55,9 +54,11 @@ func costBy(used clock, something func() error) (cpu, wall time.Duration, err er
 	return after - before, wall, err
 }
 
+func clockOf(f *fleet.Fleet) clock { return func() (time.Duration, error) { return fleetTime(f) } }
+
 func fleetTime(f *fleet.Fleet) (time.Duration, error) {
 	var total time.Duration
-	for _, node := range slices.Concat(f.Members, f.Brokers) {
+	for _, node := range f.Nodes() {
 		process := node.Process()
 		if process == nil {
 			continue
@@ -71,15 +72,37 @@ func fleetTime(f *fleet.Fleet) (time.Duration, error) {
 	return total, nil
 }
 
-// newFleet makes a fleet of one program below dir; it does not start it.
-func newFleet(dir string, program *fleet.Program, members, brokers int) (*fleet.Fleet, error) {
-	return fleet.New(fleetOptions(dir, program, members, brokers))
+// startFleet starts servers. After an error, none runs.
+func startFleet(ctx context.Context, options fleet.Options) (*fleet.Fleet, error) {
+	f, err := fleet.New(options)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.Start(ctx); err != nil {
+		f.KillAll()
+		return nil, err
+	}
+	return f, nil
+}
+
+// withFleet runs servers during a measurement. It stops them cleanly, so that they write their profiles.
+func withFleet(ctx context.Context, options fleet.Options, measure func(*fleet.Fleet) error) error {
+	f, err := startFleet(ctx, options)
+	if err != nil {
+		return err
+	}
+	defer f.KillAll()
+	if err := measure(f); err != nil {
+		return err
+	}
+	bounded, cancel := stopping(ctx)
+	defer cancel()
+	return f.Stop(bounded)
 }
 
 func fleetOptions(dir string, program *fleet.Program, members, brokers int) fleet.Options {
-	choose := func(int) *fleet.Program { return program }
 	return fleet.Options{
-		Dir: dir, Members: members, Brokers: brokers, MemberProgram: choose, BrokerProgram: choose, ManualTimes: program.IsUnderstudy(),
+		Dir: dir, Members: members, Brokers: brokers, Program: program, ManualTimes: program.IsUnderstudy(),
 		BrokerProperties: map[string]string{
 			"inter.broker.protocol.version": "3.9",
 			"min.insync.replicas":           fmt.Sprint(min(2, brokers)),

@@ -65,15 +65,6 @@ func byLeader(view *kmsg.MetadataResponse, partitions []topicPartition) map[int3
 	return led
 }
 
-func rest(ctx context.Context, pause time.Duration) error {
-	select {
-	case <-time.After(pause):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // persist repeats an attempt until it succeeds. Its pauses add at most 10 ms and 5 % to the time.
 func persist(ctx context.Context, attempt func() error) error {
 	for began := time.Now(); ; {
@@ -81,7 +72,7 @@ func persist(ctx context.Context, attempt func() error) error {
 		if err == nil {
 			return nil
 		}
-		if ended := rest(ctx, 10*time.Millisecond+time.Since(began)/20); ended != nil {
+		if ended := fleet.Sleep(ctx, 10*time.Millisecond+time.Since(began)/20); ended != nil {
 			return fmt.Errorf("%w: %w", ended, err)
 		}
 	}

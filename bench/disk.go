@@ -35,12 +35,7 @@ const (
 
 func diskCommand() *cobra.Command {
 	var options diskOptions
-	cmd := &cobra.Command{
-		Use:   "disk",
-		Short: "Measure writes, reads of old segments and a replica that catches up, with more data than page cache",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return options.disk(cmd.Context()) },
-	}
+	cmd := benchmark("disk", "Measure writes, reads of old segments and a replica that catches up, with more data than page cache", &options.runOptions, options.run)
 	cmd.Flags().StringVar(&options.cgroup, "cgroup", "", "the folder of a cgroup with a memory limit, for the leader; without it, --volume must exceed the machine's memory")
 	cmd.Flags().Int64Var(&options.volume, "volume", 5120, "MiB that are written, read and copied")
 	cmd.Flags().Int64Var(&options.rate, "rate", 200, "MB/s at which the first half is written; the second is written at full speed")
@@ -50,12 +45,7 @@ func diskCommand() *cobra.Command {
 	return cmd
 }
 
-func (o *diskOptions) disk(ctx context.Context) error {
-	r, err := openRun(ctx, o.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
+func (o *diskOptions) run(ctx context.Context, r *run) error {
 	fmt.Printf("%d MiB in %d partitions; another producer writes %d records per second to them\n", o.volume, streamPartitions, o.pace)
 	_, rate, err := measureDisk(r.dir, streamPartitions, 16<<20, max(5*time.Second, o.during/5))
 	if err != nil {
@@ -105,8 +95,7 @@ type diskStep struct {
 }
 
 func (s *topicStream) asDiskServer(ctx context.Context, name string) diskServer {
-	used := func() (time.Duration, error) { return fleetTime(s.fleet) }
-	return diskServer{name, s.fleet.Brokers[0].Process().PID(), used, sendingBy(ctx, s.admin, s.size)}
+	return diskServer{name, s.fleet.Brokers[0].Process().PID(), clockOf(s.fleet), sendingBy(ctx, s.admin, s.size)}
 }
 
 // measure puts a server into the cgroup, and prints a row for each step.

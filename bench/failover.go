@@ -78,14 +78,7 @@ var faults = []fault{
 
 func failoverCommand() *cobra.Command {
 	var options failoverOptions
-	cmd := &cobra.Command{
-		Use:   "failover",
-		Short: "Measure how long writes stop when a server fails",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return failover(cmd.Context(), &options)
-		},
-	}
+	cmd := benchmark("failover", "Measure how long writes stop when a server fails", &options.runOptions, options.run)
 	cmd.Flags().IntVar(&options.count, "count", 100, "how often each fault is measured")
 	var names []string
 	for _, f := range faults {
@@ -102,10 +95,11 @@ func failoverCommand() *cobra.Command {
 }
 
 type failoverOptions struct {
+	runOptions
 	count, peerCount   int
 	only, casts, short []string
 	keep               string
-	peer, clients      bool
+	clients            bool
 }
 
 // theCasts lists the combinations of servers. Those that others are compared with come first.
@@ -204,14 +198,9 @@ func (t *testbed) close() {
 	}
 }
 
-func failover(ctx context.Context, options *failoverOptions) error {
-	r, err := openRun(ctx, runOptions{peer: options.peer})
-	if err != nil {
-		return err
-	}
-	defer r.close()
-	if options.keep != "" {
-		r.dir = options.keep
+func (o *failoverOptions) run(ctx context.Context, r *run) error {
+	if o.keep != "" {
+		r.dir = o.keep
 		if err := os.MkdirAll(r.dir, 0o755); err != nil {
 			return err
 		}
@@ -222,7 +211,7 @@ func failover(ctx context.Context, options *failoverOptions) error {
 	fmt.Printf("%-62s %8s %8s %8s %8s %6s   %-26s %s\n", "longest time without an acknowledgement, per round", "min", "median", "p99", "max", "ratio", "target", "detection/election/propagation (medians)")
 	var failed []error
 	for _, f := range faults {
-		if len(options.only) > 0 && !slices.Contains(options.only, f.name) || options.clients && f.wanted == nil {
+		if len(o.only) > 0 && !slices.Contains(o.only, f.name) || o.clients && f.wanted == nil {
 			continue
 		}
 		fmt.Println(f.what)
@@ -231,9 +220,9 @@ func failover(ctx context.Context, options *failoverOptions) error {
 			continue
 		}
 		var original time.Duration // Apache's median
-		for _, c := range options.theCasts(r) {
-			if options.clients {
-				if err := measureClients(ctx, r, f, c, options.short); err != nil {
+		for _, c := range o.theCasts(r) {
+			if o.clients {
+				if err := measureClients(ctx, r, f, c, o.short); err != nil {
 					failed = append(failed, fmt.Errorf("%s, %s: %w", f.name, c.name, err))
 				}
 				continue

@@ -238,19 +238,15 @@ func measureDisk(dir string, files, size int, during time.Duration) (syncs, rate
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	var count atomic.Int64
-	errs := make([]error, files)
-	var wait sync.WaitGroup
 	began := time.Now()
-	for i := range files {
-		wait.Go(func() {
-			for errs[i] == nil && time.Since(began) < during {
-				errs[i] = appendAndSync(filepath.Join(dir, fmt.Sprint(i)), size, began.Add(during), &count)
-			}
-		})
-	}
-	wait.Wait()
+	err = inParallel(files, func(i int) (err error) {
+		for err == nil && time.Since(began) < during {
+			err = appendAndSync(filepath.Join(dir, fmt.Sprint(i)), size, began.Add(during), &count)
+		}
+		return err
+	})
 	wall := time.Since(began)
-	return float64(count.Load()) / wall.Seconds(), megabytesPerSecond(count.Load()*int64(size), wall), errors.Join(errs...)
+	return float64(count.Load()) / wall.Seconds(), megabytesPerSecond(count.Load()*int64(size), wall), err
 }
 
 // diskFileBytes is the size of a file that a long measurement deletes to make room.
@@ -282,11 +278,7 @@ func measureCreation(dir string, partitions int) (time.Duration, error) {
 			return 0, err
 		}
 		for _, name := range []string{"00000000000000000000.log", "00000000000000000000.index", "00000000000000000000.timeindex", "partition.metadata"} {
-			file, err := os.Create(filepath.Join(partition, name))
-			if err != nil {
-				return 0, err
-			}
-			if err := file.Close(); err != nil {
+			if err := os.WriteFile(filepath.Join(partition, name), nil, 0o666); err != nil {
 				return 0, err
 			}
 		}

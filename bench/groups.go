@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
@@ -30,12 +29,7 @@ const groupsTopic = "read"
 
 func groupsCommand() *cobra.Command {
 	var options groupsOptions
-	cmd := &cobra.Command{
-		Use:   "groups",
-		Short: "Measure the rebalances of a large consumer group, and the memory of idle groups",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return groups(cmd.Context(), &options) },
-	}
+	cmd := benchmark("groups", "Measure the rebalances of a large consumer group, and the memory of idle groups", &options.runOptions, options.run)
 	cmd.Flags().IntVar(&options.members, "members", 1000, "members of the large group")
 	cmd.Flags().IntVar(&options.count, "count", 30, "rebalances")
 	cmd.Flags().IntVar(&options.idle, "idle", 10_000, "idle groups")
@@ -43,44 +37,28 @@ func groupsCommand() *cobra.Command {
 	return cmd
 }
 
-func groups(ctx context.Context, options *groupsOptions) error {
-	r, err := openRun(ctx, options.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
-	fmt.Printf("1 broker, classic protocol; rebalance: %d members, each with a connection, join at the same time; until the last one has its assignment; %d rebalances;\n", options.members, options.count)
-	fmt.Printf("idle: %d groups of one member with one committed offset, without the memory of connections\n\n", options.idle)
+func (o *groupsOptions) run(ctx context.Context, r *run) error {
+	fmt.Printf("1 broker, classic protocol; rebalance: %d members, each with a connection, join at the same time; until the last one has its assignment; %d rebalances;\n", o.members, o.count)
+	fmt.Printf("idle: %d groups of one member with one committed offset, without the memory of connections\n\n", o.idle)
 	fmt.Printf("%-28s %18s %18s %22s %16s\n", "", "rebalance p50, ms", "rebalance p99, ms", "CPU per rebalance, ms", "KiB per group")
-	return r.each("groups", func(dir string, program *fleet.Program) error { return groupsOn(ctx, options, dir, program) })
+	return r.eachFleet(ctx, "groups", 1, o.measure)
 }
 
-func groupsOn(ctx context.Context, options *groupsOptions, dir string, program *fleet.Program) error {
-	f, err := newFleet(dir, program, 1, 1)
-	if err != nil {
-		return err
-	}
-	defer f.KillAll()
-	if err := f.Start(ctx); err != nil {
-		return err
-	}
+func (o *groupsOptions) measure(ctx context.Context, f *fleet.Fleet, name string) error {
 	if _, err := prepareGroups(ctx, f, 1); err != nil {
 		return err
 	}
-	memory, err := idleGroups(f.Brokers[0], options.idle)
+	memory, err := idleGroups(f.Brokers[0], o.idle)
 	if err != nil {
 		return err
 	}
-	rebalances, cpu, err := rebalance(f, options)
+	rebalances, cpu, err := rebalance(f, o)
 	if err != nil {
 		return err
 	}
-	name, _, _ := strings.Cut(program.Name, ",")
 	q := summarise(rebalances)
-	fmt.Printf("%-28s %18s %18s %22s %16.1f\n", name, ms(q.median), ms(q.p99), ms(cpu/time.Duration(options.count)), memory)
-	bounded, cancel := stopping(ctx)
-	defer cancel()
-	return f.Stop(bounded)
+	fmt.Printf("%-28s %18s %18s %22s %16.1f\n", name, ms(q.median), ms(q.p99), ms(cpu/time.Duration(o.count)), memory)
+	return nil
 }
 
 // prepareGroups makes the topic that the groups read, with a replica on each broker. It waits until

@@ -20,21 +20,17 @@ import (
 )
 
 type hostileOptions struct {
+	runOptions
 	connections int
 	during      time.Duration
 	only        []string
 	nice        int
-	profile     string
 }
 
 func hostileCommand() *cobra.Command {
 	var options hostileOptions
-	cmd := &cobra.Command{
-		Use:   "hostile",
-		Short: "Measure what clients notice while others misbehave before they log in",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return hostile(cmd.Context(), &options) },
-	}
+	cmd := benchmark("hostile", "Measure what clients notice while others misbehave before they log in", &options.runOptions, options.run)
+	cmd.PreRunE = options.check
 	cmd.Flags().IntVar(&options.connections, "connections", 4000, "attackers, each with one connection at a time")
 	cmd.Flags().DurationVar(&options.during, "during", 10*time.Second, "how long each attack is measured, and the time before it")
 	cmd.Flags().StringSliceVar(&options.only, "only", attackNames, "which attacks")
@@ -46,22 +42,21 @@ func hostileCommand() *cobra.Command {
 // hostilePace is the time between two requests of a measured client.
 const hostilePace = 5 * time.Millisecond
 
-func hostile(ctx context.Context, options *hostileOptions) error {
-	for _, name := range options.only {
+func (o *hostileOptions) check(*cobra.Command, []string) error {
+	for _, name := range o.only {
 		if attacks[name] == nil {
 			return fmt.Errorf("--only %s: choose from %s", name, strings.Join(attackNames, ", "))
 		}
 	}
-	r, err := openRun(ctx, runOptions{profile: options.profile})
-	if err != nil {
-		return err
-	}
-	defer r.close()
+	return nil
+}
+
+func (o *hostileOptions) run(ctx context.Context, r *run) error {
 	fmt.Printf("one broker, whose clients use TLS and passwords, and one coordinator, whose clients may use TLS; one request at a time, every %v;\n", hostilePace)
-	fmt.Printf("%v alone, then while %d attackers on this machine (nice %d) attack another server like it, and then while they attack this one\n\n", options.during, options.connections, options.nice)
+	fmt.Printf("%v alone, then while %d attackers on this machine (nice %d) attack another server like it, and then while they attack this one\n\n", o.during, o.connections, o.nice)
 	fmt.Printf("%-14s %-10s %14s %16s %16s %16s %16s\n", "", "", "attackers'", "alone, ms", "another's, ms", "attacked, ms", "memory, MiB")
 	fmt.Printf("%-14s %-10s %14s %16s %16s %16s %16s\n", "server", "attack", "connections", "p50, p99", "p50, p99", "p50, p99", "before, most")
-	return r.each("hostile", func(dir string, program *fleet.Program) error { return hostileOn(ctx, options, dir, program) })
+	return r.each("hostile", func(dir string, program *fleet.Program) error { return hostileOn(ctx, o, dir, program) })
 }
 
 func hostileOn(ctx context.Context, options *hostileOptions, dir string, program *fleet.Program) error {
@@ -87,12 +82,7 @@ func hostileOn(ctx context.Context, options *hostileOptions, dir string, program
 		return err
 	}
 	defer session.conn.Close()
-	write := func(context.Context) error {
-		if _, err := session.conn.Write(session.request("setData")); err != nil {
-			return err
-		}
-		return session.readReply()
-	}
+	write := func(context.Context) error { return session.do(session.request("setData")) }
 	for _, attack := range options.only {
 		for _, target := range []struct {
 			node        *fleet.Node
@@ -131,11 +121,7 @@ func startHostile(ctx context.Context, dir string, program *fleet.Program) (*fle
 	if err := os.WriteFile(jaas, []byte(`Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_alice="secret"; };`), 0o600); err != nil {
 		return nil, err
 	}
-	f, err := fleet.New(options)
-	if err != nil {
-		return nil, err
-	}
-	return f, f.Start(ctx)
+	return startFleet(ctx, options)
 }
 
 // openProducer returns a function that produces one record over TLS, as a user with a password.
@@ -202,7 +188,7 @@ func (o *hostileOptions) measureRequests(ctx context.Context, server *fleet.Node
 			return q, 0, err
 		}
 		took = append(took, time.Since(sent))
-		memory, err := residentKiB(server.Process().PID())
+		memory, err := memoryKiB(server.Process().PID(), "VmRSS")
 		if err != nil {
 			return q, 0, err
 		}

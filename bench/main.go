@@ -1,19 +1,7 @@
 // Command bench measures understudy and prints the tables behind docs/performance.md:
 //
-//	go run ./bench failover [--peer] [--count 100] [--only leader,controller,…] [--cast …]
-//	go run ./bench start    [--peer] [--count 20]
-//	go run ./bench tools    [--peer] [--count 50]
-//	go run ./bench produce  [--peer] [--size 1024,100] [--codec none,lz4] [--replicas 1,3] [--client …]
-//	go run ./bench consume  [--peer] …
-//	go run ./bench tail     [--peer] [--consumers 200] [--pace 100]
-//	go run ./bench disk     [--peer] [--cgroup DIR] [--volume 5120] [--during 5m]
-//	go run ./bench coordinator [--peer] [--members 1,3] [--sessions 1,64] [--only operations,sessions,znodes]
-//	go run ./bench partitions  [--peer] [--count 10000] [--brokers 3] [--replicas 3]
-//	go run ./bench transactions [--peer] [--size 1,100,10000] [--brokers 3]
-//	go run ./bench compaction  [--peer] [--size 1024,100] [--volume 1024]
-//	go run ./bench groups      [--peer] [--members 1000] [--idle 10000]
-//	go run ./bench console     [--topics 10000] [--groups 2000]
-//	go run ./bench hostile     [--connections 4000] [--only slow,login,…]
+//	go run ./bench --help
+//	go run ./bench failover --peer --count 10
 //
 // Every table names the machine and the durability settings. Servers are processes on loopback;
 // most clients are franz-go.

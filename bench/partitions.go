@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,12 +21,8 @@ type partitionsOptions struct {
 
 func partitionsCommand() *cobra.Command {
 	var options partitionsOptions
-	cmd := &cobra.Command{
-		Use:   "partitions",
-		Short: "Measure a cluster with many partitions: creation, idle cost, failover, restart, deletion",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return partitions(cmd.Context(), &options) },
-	}
+	cmd := benchmark("partitions", "Measure a cluster with many partitions: creation, idle cost, failover, restart, deletion", &options.runOptions, options.run)
+	cmd.PreRunE = options.check
 	cmd.Flags().IntVar(&options.count, "count", 10_000, "partitions, ten in each topic")
 	cmd.Flags().IntVar(&options.brokers, "brokers", 3, "brokers; failovers need 3")
 	cmd.Flags().IntVar(&options.replicas, "replicas", 3, "replicas of each partition, at most one on each broker; failovers need 2")
@@ -40,28 +34,27 @@ func partitionsCommand() *cobra.Command {
 	return cmd
 }
 
-func partitions(ctx context.Context, options *partitionsOptions) error {
-	options.replicas = min(options.replicas, options.brokers)
-	if options.count < 2*topicPartitions || options.count%topicPartitions != 0 || options.replicas < 1 {
+func (o *partitionsOptions) check(*cobra.Command, []string) error {
+	o.replicas = min(o.replicas, o.brokers)
+	if o.count < 2*topicPartitions || o.count%topicPartitions != 0 || o.replicas < 1 {
 		return errors.New("--count must be 20, 30, 40 and so on; --brokers and --replicas must be 1 or more")
 	}
-	r, err := openRun(ctx, options.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
+	return nil
+}
+
+func (o *partitionsOptions) run(ctx context.Context, r *run) error {
 	fmt.Printf("%d partitions in %d topics, %d replica(s), %d broker(s); writes have acks=all; CPU time is of all servers\n",
-		options.count, options.count/topicPartitions, options.replicas, options.brokers)
+		o.count, o.count/topicPartitions, o.replicas, o.brokers)
 	const sample = 1000
 	floor, err := measureCreation(r.dir, sample)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("the file system creates the empty files of %d replicas in %.2f s, so all in %.2f s\n",
-		sample, floor.Seconds(), floor.Seconds()*float64(options.count*options.replicas)/sample)
+		sample, floor.Seconds(), floor.Seconds()*float64(o.count*o.replicas)/sample)
 	return r.each("partitions", func(dir string, program *fleet.Program) error {
 		fmt.Printf("\n%-60s %9s %9s\n", program.Name, "s", "CPU s")
-		err := partitionsOn(ctx, options, dir, program)
+		err := partitionsOn(ctx, o, dir, program)
 		if err != nil && program == r.peer() && ctx.Err() == nil {
 			fmt.Printf("not finished: %v\n", err)
 			return nil
@@ -95,13 +88,10 @@ func partitionsOn(ctx context.Context, options *partitionsOptions, dir string, p
 		address := fmt.Sprintf("127.0.0.1:%d", ports[0])
 		settings.BrokerProperties[web.Setting], p.metrics = address, "http://"+address+"/metrics"
 	}
-	if p.Fleet, err = fleet.New(settings); err != nil {
+	if p.Fleet, err = startFleet(ctx, settings); err != nil {
 		return err
 	}
 	defer p.KillAll()
-	if err := p.Start(ctx); err != nil {
-		return err
-	}
 	steps := []func(context.Context) error{p.fill, p.restartOnly, p.deleteAll}
 	if p.survivesAKill() {
 		steps = []func(context.Context) error{p.fill, p.loseLeader, p.loseController, p.deleteAll}
@@ -138,7 +128,7 @@ func (p *partitionsRun) row(ctx context.Context, name string, step func(context.
 func (p *partitionsRun) settle(ctx context.Context) error {
 	return p.row(ctx, "  background work after that", func(ctx context.Context) error {
 		for began := time.Now(); time.Since(began) < p.maxWait/5; {
-			cpu, wall, err := costOf(p.Fleet, func() error { return rest(ctx, time.Second) })
+			cpu, wall, err := costOf(p.Fleet, func() error { return fleet.Sleep(ctx, time.Second) })
 			if err != nil || cpu < wall/10 {
 				return err
 			}
@@ -169,10 +159,10 @@ func (p *partitionsRun) fill(ctx context.Context) error {
 	if err := p.row(ctx, "set a throttle, until all brokers have it", p.throttle); err != nil {
 		return err
 	}
-	if err := rest(ctx, idleFor); err != nil {
+	if err := fleet.Sleep(ctx, idleFor); err != nil {
 		return err
 	}
-	if err := p.row(ctx, "idle", func(ctx context.Context) error { return rest(ctx, p.idle) }); err != nil {
+	if err := p.row(ctx, "idle", func(ctx context.Context) error { return fleet.Sleep(ctx, p.idle) }); err != nil {
 		return err
 	}
 	after, err := memoryKiB(p.Brokers[0].Process().PID(), memory)
@@ -299,18 +289,7 @@ func measureScrape(ctx context.Context, f *fleet.Fleet, url string) (string, err
 	const scrapes = 20
 	cpu, _, err := costOf(f, func() error {
 		for range scrapes {
-			request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
-			if err != nil {
-				return err
-			}
-			response, err := http.DefaultClient.Do(request)
-			if err != nil {
-				return err
-			}
-			if _, err := io.Copy(io.Discard, response.Body); err != nil {
-				return err
-			}
-			if err := response.Body.Close(); err != nil {
+			if err := loadPage(ctx, url); err != nil {
 				return err
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,6 +30,18 @@ type runOptions struct {
 func (o *runOptions) register(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&o.peer, "peer", false, "measure Apache's servers, too (needs java and mvn)")
 	cmd.Flags().StringVar(&o.profile, "profile", "", "write understudy's processor profiles into this folder")
+}
+
+// benchmark returns a command that measures with a new run.
+func benchmark(name, short string, options *runOptions, measure func(context.Context, *run) error) *cobra.Command {
+	return &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
+		r, err := openRun(cmd.Context(), *options)
+		if err != nil {
+			return err
+		}
+		defer r.close()
+		return measure(cmd.Context(), r)
+	}}
 }
 
 // openRun builds the program, and fetches Apache's servers if they are to be measured, too. It
@@ -80,4 +93,12 @@ func (r *run) each(what string, measure func(dir string, program *fleet.Program)
 		}
 	}
 	return nil
+}
+
+// eachFleet runs a measurement with one member and some brokers of every program.
+func (r *run) eachFleet(ctx context.Context, what string, brokers int, measure func(ctx context.Context, f *fleet.Fleet, program string) error) error {
+	return r.each(what, func(dir string, program *fleet.Program) error {
+		name, _, _ := strings.Cut(program.Name, ",")
+		return withFleet(ctx, fleetOptions(dir, program, 1, brokers), func(f *fleet.Fleet) error { return measure(ctx, f, name) })
+	})
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"time"
 
 	"understudy/bench/rig"
@@ -48,7 +47,7 @@ func hangingDisk(with memberChoice) silence {
 		leader, err := t.EnsembleLeader()
 		each := func(ctx context.Context, do func(rig.Disk, context.Context) error) (err error) {
 			for _, node := range append(with(t.Members, leader), broker) {
-				err = errors.Join(err, do(rig.Disk(filepath.Join(node.Dir(), "data")), ctx))
+				err = errors.Join(err, do(rig.Disk(node.DataDir()), ctx))
 			}
 			return err
 		}

@@ -20,15 +20,11 @@ import (
 const idleFor = 10 * time.Second
 
 func startCommand() *cobra.Command {
-	count, peerCount, peer := 20, 5, false
-	cmd := &cobra.Command{
-		Use:   "start",
-		Short: "Measure the cold start of `understudy start` and its idle memory",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return start(cmd.Context(), count, peerCount, peer) },
-	}
+	var options runOptions
+	count, peerCount := 20, 5
+	cmd := benchmark("start", "Measure the cold start of `understudy start` and its idle memory", &options, func(ctx context.Context, r *run) error { return start(ctx, r, count, peerCount) })
 	cmd.Flags().IntVar(&count, "count", count, "how many cold starts")
-	cmd.Flags().BoolVar(&peer, "peer", peer, "measure Apache's servers, too (needs java and mvn)")
+	cmd.Flags().BoolVar(&options.peer, "peer", false, "measure Apache's servers, too (needs java and mvn)")
 	cmd.Flags().IntVar(&peerCount, "peer-count", peerCount, "how many cold starts of Apache's servers")
 	return cmd
 }
@@ -41,17 +37,12 @@ type aStart struct {
 	memory, own int
 }
 
-func start(ctx context.Context, count, peerCount int, peer bool) error {
-	r, err := openRun(ctx, runOptions{peer: peer})
-	if err != nil {
-		return err
-	}
-	defer r.close()
+func start(ctx context.Context, r *run, count, peerCount int) error {
 	fmt.Printf("in an empty directory: from starting the first process to the first acknowledged record (acks=all, topic created on the way); times in ms\n")
 	fmt.Printf("`understudy start` is one process; Apache's coordinator and broker are one each, the broker started once the coordinator serves\n")
 	fmt.Printf("durability: records in the page cache (Kafka's default), the coordinator fsyncs every write\n\n")
 	fmt.Printf("%-52s %8s %8s %8s %8s   %s\n", "", "min", "median", "p99", "max", "target")
-	err = startRows("understudy start", "< 150", "< 50", count, func(i int, idle time.Duration) (aStart, error) {
+	err := startRows("understudy start", "< 150", "< 50", count, func(i int, idle time.Duration) (aStart, error) {
 		return coldStart(ctx, r.binary, filepath.Join(r.dir, fmt.Sprint("data", i)), idle)
 	})
 	if err == nil {
@@ -122,7 +113,7 @@ func coldStart(ctx context.Context, binary, dir string, idle time.Duration) (one
 
 // coldStartOfFleet starts a member and then a broker.
 func coldStartOfFleet(ctx context.Context, program *fleet.Program, dir string, idle time.Duration) (one aStart, err error) {
-	f, err := newFleet(dir, program, 1, 1)
+	f, err := fleet.New(fleetOptions(dir, program, 1, 1))
 	if err != nil {
 		return one, err
 	}
@@ -187,9 +178,6 @@ func totalKiB(figure string, processes []*fleet.Process) (total int, err error) 
 	}
 	return total, nil
 }
-
-// residentKiB returns the memory that a process uses.
-func residentKiB(pid int) (int, error) { return memoryKiB(pid, "VmRSS") }
 
 // memoryKiB returns a figure of a process's status.
 func memoryKiB(pid int, figure string) (int, error) {

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -63,14 +64,7 @@ func (o *streamOptions) register(cmd *cobra.Command) {
 
 func produceCommand() *cobra.Command {
 	var options streamOptions
-	cmd := &cobra.Command{
-		Use:   "produce",
-		Short: "Measure the servers' CPU time for writes, and the time until the acknowledgement",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return stream(cmd.Context(), &options, "produce")
-		},
-	}
+	cmd := benchmark("produce", "Measure the servers' CPU time for writes, and the time until the acknowledgement", &options.runOptions, func(ctx context.Context, r *run) error { return stream(ctx, r, &options, "produce") })
 	options.register(cmd)
 	cmd.Flags().StringSliceVar(&options.clients, "client", []string{encodedClient, "franz-go", "librdkafka", "java"}, "who sends the records: encoded (requests encoded beforehand), franz-go, librdkafka (needs kcat) or java (needs java and mvn)")
 	cmd.Flags().IntVar(&options.pace, "pace", 2000, "records per second of the acknowledgement test; 0 leaves it out")
@@ -82,14 +76,7 @@ func produceCommand() *cobra.Command {
 
 func consumeCommand() *cobra.Command {
 	var options streamOptions
-	cmd := &cobra.Command{
-		Use:   "consume",
-		Short: "Measure the servers' CPU time for reads",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return stream(cmd.Context(), &options, "consume")
-		},
-	}
+	cmd := benchmark("consume", "Measure the servers' CPU time for reads", &options.runOptions, func(ctx context.Context, r *run) error { return stream(ctx, r, &options, "consume") })
 	options.register(cmd)
 	options.clients = []string{encodedClient}
 	return cmd
@@ -103,12 +90,7 @@ func codecNamed(name string) (record.Codec, error) {
 }
 
 // stream runs one benchmark: all programs' fleets for each replication factor, a topic per row.
-func stream(ctx context.Context, options *streamOptions, what string) error {
-	r, err := openRun(ctx, options.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
+func stream(ctx context.Context, r *run, options *streamOptions, what string) error {
 	if options.tls {
 		options.clients, options.pace = []string{encodedClient}, 0
 		fmt.Printf("%s, %s\n", tls.VersionName(tlsVersion), tls.CipherSuiteName(tlsSuite))
@@ -446,26 +428,14 @@ func (s *topicStream) awaitInSync(ctx context.Context, replicas int) error {
 
 // everyLeader runs f with connections to each broker that leads partitions, and waits for all.
 func (s *topicStream) everyLeader(connections int, f func(conn net.Conn, leader int32) error) error {
-	var wait sync.WaitGroup
-	var mu sync.Mutex
-	var errs []error
-	for leader := range s.leaders {
-		node, ok := s.fleet.Broker(leader)
+	leaders := slices.Repeat(slices.Collect(maps.Keys(s.leaders)), connections)
+	return inParallel(len(leaders), func(i int) error {
+		node, ok := s.fleet.Broker(leaders[i])
 		if !ok {
-			return fmt.Errorf("broker %d leads partitions and is not of this fleet", leader)
+			return fmt.Errorf("broker %d leads partitions and is not of this fleet", leaders[i])
 		}
-		for range connections {
-			wait.Go(func() {
-				if err := s.connected(node, func(conn net.Conn) error { return f(conn, leader) }); err != nil {
-					mu.Lock()
-					defer mu.Unlock()
-					errs = append(errs, err)
-				}
-			})
-		}
-	}
-	wait.Wait()
-	return errors.Join(errs...)
+		return s.connected(node, func(conn net.Conn) error { return f(conn, leaders[i]) })
+	})
 }
 
 // connected runs f with a connection to a broker.

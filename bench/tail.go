@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -27,12 +26,7 @@ const tailRecordBytes = 1024
 
 func tailCommand() *cobra.Command {
 	var options tailOptions
-	cmd := &cobra.Command{
-		Use:   "tail",
-		Short: "Measure many consumers at the end of one partition: CPU time, and the time from write to read",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return options.tail(cmd.Context()) },
-	}
+	cmd := benchmark("tail", "Measure many consumers at the end of one partition: CPU time, and the time from write to read", &options.runOptions, options.run)
 	cmd.Flags().IntVar(&options.consumers, "consumers", 200, "consumers, each with a connection")
 	cmd.Flags().IntVar(&options.pace, "pace", 100, "records per second")
 	cmd.Flags().DurationVar(&options.during, "during", 10*time.Second, "how long the measurement lasts, after a warm-up of the same length")
@@ -40,12 +34,7 @@ func tailCommand() *cobra.Command {
 	return cmd
 }
 
-func (o *tailOptions) tail(ctx context.Context) error {
-	r, err := openRun(ctx, o.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
+func (o *tailOptions) run(ctx context.Context, r *run) error {
 	fmt.Printf("%d consumers without fetch sessions, %d records of %d B per second, one replica\n\n", o.consumers, o.pace, tailRecordBytes)
 	fmt.Printf("%-44s %28s %32s\n", "", "CPU µs per record and reader", "ms from write to read: p50, p99")
 	if err := withFloor(ctx, r.dir, func(f floor) error { return o.onFloor(ctx, f) }); err != nil {
@@ -58,23 +47,14 @@ func (o *tailOptions) tail(ctx context.Context) error {
 
 // withTopic starts servers, and creates a topic with a replica on each broker.
 func withTopic(ctx context.Context, options fleet.Options, use func(*topicStream) error) error {
-	f, err := fleet.New(options)
-	if err != nil {
-		return err
-	}
-	defer f.KillAll()
-	if err := f.Start(ctx); err != nil {
-		return err
-	}
-	s := &topicStream{streamRow: &streamRow{options: &streamOptions{}, replicas: options.Brokers}, fleet: f, topic: "bench"}
-	if err := s.createTopic(ctx); err != nil {
-		return err
-	}
-	err = use(s)
-	s.close(ctx)
-	bounded, cancel := stopping(ctx)
-	defer cancel()
-	return errors.Join(err, f.Stop(bounded))
+	return withFleet(ctx, options, func(f *fleet.Fleet) error {
+		s := &topicStream{streamRow: &streamRow{options: &streamOptions{}, replicas: options.Brokers}, fleet: f, topic: "bench"}
+		if err := s.createTopic(ctx); err != nil {
+			return err
+		}
+		defer s.close(ctx)
+		return use(s)
+	})
 }
 
 func (o *tailOptions) onFloor(ctx context.Context, f floor) error {
@@ -103,7 +83,7 @@ func (o *tailOptions) onBroker(ctx context.Context, s *topicStream, name string)
 	}
 	broker, frames := s.fleet.Brokers[0], [][]byte{produceFrame(s.topic, 0, batch)}
 	return s.connected(broker, func(producer net.Conn) error {
-		return o.measure(ctx, name, func() (time.Duration, error) { return fleetTime(s.fleet) },
+		return o.measure(ctx, name, clockOf(s.fleet),
 			func() error { return (&producing{inFlight: 1, total: 1}).run(ctx, producer, frames) },
 			func(ctx context.Context, _ int, end int64, arrived func(int64)) error {
 				c := consuming{topic: s.topic, partitionMax: 1 << 20, partitions: []int32{0}, next: []int64{0}, end: []int64{end}, arrived: arrived}

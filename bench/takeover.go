@@ -28,29 +28,19 @@ const (
 
 func takeoverCommand() *cobra.Command {
 	var options takeoverOptions
-	cmd := &cobra.Command{
-		Use:   "takeover",
-		Short: "Measure how long consumer groups wait for their next coordinator",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return takeover(cmd.Context(), &options) },
-	}
+	cmd := benchmark("takeover", "Measure how long consumer groups wait for their next coordinator", &options.runOptions, options.run)
 	cmd.Flags().IntSliceVar(&options.commits, "commits", []int{takeoverKeys, 1_000_000}, "committed offsets, each number in a cluster of its own")
 	options.register(cmd)
 	return cmd
 }
 
-func takeover(ctx context.Context, options *takeoverOptions) error {
-	r, err := openRun(ctx, options.runOptions)
-	if err != nil {
-		return err
-	}
-	defer r.close()
+func (o *takeoverOptions) run(ctx context.Context, r *run) error {
 	fmt.Printf("2 brokers; %d groups commit offsets of %d partitions each, all to one partition of __consumer_offsets; from kill -9 of its leader to the first committed offset from the other broker\n\n",
 		takeoverGroups, takeoverPartitions)
 	fmt.Printf("%-28s %10s %14s\n", "", "commits", "without, ms")
 	return r.each("takeover", func(dir string, program *fleet.Program) error {
 		name, _, _ := strings.Cut(program.Name, ",")
-		for _, commits := range options.commits {
+		for _, commits := range o.commits {
 			took, err := takeoverOn(ctx, filepath.Join(dir, fmt.Sprint(commits)), program, commits)
 			if err != nil {
 				return err
@@ -66,14 +56,11 @@ func takeoverOn(ctx context.Context, dir string, program *fleet.Program, commits
 	options.BrokerProperties["offsets.topic.num.partitions"] = "1"
 	options.BrokerProperties["offsets.topic.replication.factor"] = "2"
 	options.BrokerProperties["min.insync.replicas"] = "1"
-	f, err := fleet.New(options)
+	f, err := startFleet(ctx, options)
 	if err != nil {
 		return 0, err
 	}
 	defer f.KillAll()
-	if err := f.Start(ctx); err != nil {
-		return 0, err
-	}
 	coordinator, err := prepareGroups(ctx, f, takeoverPartitions)
 	if err != nil {
 		return 0, err

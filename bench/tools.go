@@ -14,34 +14,22 @@ import (
 )
 
 func toolsCommand() *cobra.Command {
-	count, peerCount, peer := 50, 5, false
-	cmd := &cobra.Command{
-		Use:   "tools",
-		Short: "Measure how long a call of a command-line tool takes",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return measureTools(cmd.Context(), count, peerCount, peer) },
-	}
+	var options runOptions
+	count, peerCount := 50, 5
+	cmd := benchmark("tools", "Measure how long a call of a command-line tool takes", &options, func(ctx context.Context, r *run) error { return measureTools(ctx, r, count, peerCount) })
 	cmd.Flags().IntVar(&count, "count", count, "how many calls of each tool")
-	cmd.Flags().BoolVar(&peer, "peer", peer, "measure Apache's tools, too (needs java and mvn)")
+	cmd.Flags().BoolVar(&options.peer, "peer", false, "measure Apache's tools, too (needs java and mvn)")
 	cmd.Flags().IntVar(&peerCount, "peer-count", peerCount, "how many calls of each of Apache's tools")
 	return cmd
 }
 
 // measureTools calls tools with a broker and an ensemble of understudy.
-func measureTools(ctx context.Context, count, peerCount int, peer bool) error {
-	r, err := openRun(ctx, runOptions{peer: peer})
-	if err != nil {
-		return err
-	}
-	defer r.close()
-	f, err := newFleet(filepath.Join(r.dir, "servers"), r.programs[0], 1, 1)
+func measureTools(ctx context.Context, r *run, count, peerCount int) error {
+	f, err := startFleet(ctx, fleetOptions(filepath.Join(r.dir, "servers"), r.programs[0], 1, 1))
 	if err != nil {
 		return err
 	}
 	defer f.KillAll()
-	if err := f.Start(ctx); err != nil {
-		return err
-	}
 	brokers, ensemble := f.Brokers[0].Addr, f.ZooKeeperConnect()
 	fmt.Printf("from the start of the process to its end, with a running broker; times in ms\n\n")
 	fmt.Printf("%-40s %8s %8s %8s %8s %12s\n", "", "min", "median", "p99", "max", "median CPU")
@@ -57,7 +45,7 @@ func measureTools(ctx context.Context, count, peerCount int, peer bool) error {
 		if err := timeCalls(ctx, tool.name, count, slices.Concat([]string{r.binary, "tool", tool.name}, tool.args)); err != nil {
 			return err
 		}
-		if !peer {
+		if r.peer() == nil {
 			continue
 		}
 		jars, err := foreign.Jars(tool.set) // fetched by openRun

@@ -129,7 +129,7 @@ func backUpAll(ctx context.Context, s *stage) error {
 	if err := stopNodes(ctx, s.Nodes()); err != nil {
 		return err
 	}
-	if err := s.Nodes().Each(func(node *fleet.Node) error { return os.CopyFS(backup(node), os.DirFS(data(node))) }); err != nil {
+	if err := s.Nodes().Each(func(node *fleet.Node) error { return os.CopyFS(backup(node), os.DirFS(node.DataDir())) }); err != nil {
 		return err
 	}
 	return s.Start(ctx)
@@ -151,9 +151,8 @@ func returnEnsemble(ctx context.Context, s *stage) error {
 	return errors.Join(stopNodes(ctx, s.Nodes()), s.Members.Each(restoreBackup))
 }
 
-func data(node *fleet.Node) string   { return filepath.Join(node.Dir(), "data") }
 func backup(node *fleet.Node) string { return filepath.Join(node.Dir(), "backup") }
 
 func restoreBackup(node *fleet.Node) error {
-	return errors.Join(os.RemoveAll(data(node)), os.Rename(backup(node), data(node)))
+	return errors.Join(os.RemoveAll(node.DataDir()), os.Rename(backup(node), node.DataDir()))
 }

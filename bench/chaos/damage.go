@@ -62,7 +62,7 @@ var fileKinds = []fileKind{
 
 // candidates returns the files of a kind that a server has and that are not empty.
 func candidates(node *fleet.Node, k fileKind, partition string) ([]string, error) {
-	root := data(node)
+	root := node.DataDir()
 	var found []string
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -96,14 +96,8 @@ func candidates(node *fleet.Node, k fileKind, partition string) ([]string, error
 func (s *stage) awaitFiles(ctx context.Context, k fileKind) error {
 	ctx, cancel := context.WithTimeout(ctx, stageBound)
 	defer cancel()
-	partition := fmt.Sprintf("%s-%d", loadTopic, s.damagedPartition())
-	var nodes []*fleet.Node
-	if k.scope != member {
-		nodes = append(nodes, s.Brokers...)
-	}
-	if k.scope != broker {
-		nodes = append(nodes, s.Members...)
-	}
+	partition := fmt.Sprintf("%s-%d", loadTopic, damagedPartition)
+	nodes, _ := everybody(s, k.scope)
 	for _, node := range nodes {
 		for {
 			files, err := candidates(node, k, partition)
@@ -113,7 +107,7 @@ func (s *stage) awaitFiles(ctx context.Context, k fileKind) error {
 			if len(files) > 0 {
 				break
 			}
-			if err := sleep(ctx, 50*time.Millisecond); err != nil {
+			if err := fleet.Sleep(ctx, 50*time.Millisecond); err != nil {
 				return fmt.Errorf("%s has no %s yet: %w", node.Name, k.title, err)
 			}
 		}
@@ -123,7 +117,7 @@ func (s *stage) awaitFiles(ctx context.Context, k fileKind) error {
 
 // harm damages one file of each victim.
 func (s *stage) harm(k fileKind, how func(*stage, *os.File, int64) (string, error)) error {
-	partition := fmt.Sprintf("%s-%d", loadTopic, s.damagedPartition())
+	partition := fmt.Sprintf("%s-%d", loadTopic, damagedPartition)
 	for _, node := range s.victims {
 		files, err := candidates(node, k, partition)
 		if err != nil {
@@ -146,14 +140,14 @@ func (s *stage) harm(k fileKind, how func(*stage, *os.File, int64) (string, erro
 			return err
 		}
 		s.damaged = append(s.damaged, damage{node, path, what})
-		below, _ := filepath.Rel(data(node), path)
+		below, _ := filepath.Rel(node.DataDir(), path)
 		s.note("%s: %s, %s", node.Name, below, what)
 	}
 	return nil
 }
 
 // damagedPartition is the partition whose files are damaged: one that the first broker of the cast leads.
-func (s *stage) damagedPartition() int32 { return 0 }
+const damagedPartition = 0
 
 func flip(s *stage, file *os.File, size int64) (string, error) {
 	at, bit := s.random.Int64N(size), s.random.IntN(8)
@@ -180,12 +174,12 @@ func lead(ctx context.Context, s *stage) error {
 }
 
 func (s *stage) takeLead(ctx context.Context) {
-	if len(s.victims) > 1 || strings.HasPrefix(s.victims[0].Name, "coordinator") {
+	if len(s.victims) > 1 || isMember(s.victims[0]) {
 		return
 	}
 	bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if err := s.makeLeader(bounded, s.victims[0], s.damagedPartition()); err != nil {
+	if err := s.makeLeader(bounded, s.victims[0], damagedPartition); err != nil {
 		s.note("%s does not lead the damaged partition: %v", s.victims[0].Name, err)
 	}
 }
@@ -199,7 +193,7 @@ func (s *stage) awaitFound(ctx context.Context) {
 			s.note("found after %.1f s", time.Since(began).Seconds())
 			return
 		}
-		if sleep(ctx, 50*time.Millisecond) != nil {
+		if fleet.Sleep(ctx, 50*time.Millisecond) != nil {
 			return
 		}
 	}
@@ -214,7 +208,7 @@ const scrubRound = 13 * time.Second
 func (s *stage) readDamaged(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
 	defer cancel()
-	if _, err := s.Load.ReadBack(ctx, s.damagedPartition()); err != nil {
+	if _, err := s.Load.ReadBack(ctx, damagedPartition); err != nil {
 		s.note("reading the damaged partition: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 }
@@ -233,23 +227,19 @@ func (s *stage) makeLeader(ctx context.Context, node *fleet.Node, partition int3
 	request.Assign(loadTopic, partition, order)
 	var topics kadm.TopicsSet
 	topics.Add(loadTopic, partition)
-	for {
-		_, err := admin.AlterPartitionAssignments(ctx, request)
-		if err == nil {
-			_, err = admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, topics)
+	return fleet.Poll(ctx, 100*time.Millisecond, func() error {
+		if _, err := admin.AlterPartitionAssignments(ctx, request); err != nil {
+			return err
 		}
-		if err == nil {
-			var leaders map[int32]int32
-			if leaders, err = s.Load.Leaders(ctx); err == nil && leaders[partition] == int32(node.ID) {
-				return nil
-			}
+		if _, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, topics); err != nil {
+			return err
 		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(ctx.Err(), err)
-		case <-time.After(100 * time.Millisecond):
+		leaders, err := s.Load.Leaders(ctx)
+		if err == nil && leaders[partition] != int32(node.ID) {
+			err = fmt.Errorf("broker %d leads", leaders[partition])
 		}
-	}
+		return err
+	})
 }
 
 // damageFaults are a flip while the server runs, a flip while it is down, and a truncation
@@ -283,7 +273,7 @@ func damageFaults() (rows []*fault) {
 				s.awaitFound(ctx)
 			}
 			s.readDamaged(ctx)
-			return errors.Join(sleep(ctx, damageHold), kill(ctx, s))
+			return errors.Join(fleet.Sleep(ctx, damageHold), kill(ctx, s))
 		})
 		row("flip-"+k.name+"-down", "bit flip in the "+k.title+" of a killed server", func(ctx context.Context, s *stage) error {
 			return errors.Join(kill(ctx, s), s.harm(k, flip))
@@ -360,13 +350,13 @@ func (s *stage) remedy(ctx context.Context, node *fleet.Node) error {
 // emptyDisk removes everything from a server's data directory that an operator would not write into
 // a new one.
 func emptyDisk(node *fleet.Node) error {
-	entries, err := os.ReadDir(data(node))
+	entries, err := os.ReadDir(node.DataDir())
 	if err != nil {
 		return err
 	}
 	for _, entry := range entries {
 		if entry.Name() != "myid" {
-			if err := os.RemoveAll(filepath.Join(data(node), entry.Name())); err != nil {
+			if err := os.RemoveAll(filepath.Join(node.DataDir(), entry.Name())); err != nil {
 				return err
 			}
 		}

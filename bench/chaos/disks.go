@@ -131,9 +131,7 @@ func (s *stage) unmount() {
 	}
 }
 
-const fillerName = "filler"
-
-func filler(node *fleet.Node) string { return filepath.Join(data(node), fillerName) }
+func filler(node *fleet.Node) string { return filepath.Join(node.DataDir(), "filler") }
 
 // fill fills up the victims' disks.
 func fill(_ context.Context, s *stage) error {

@@ -28,6 +28,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -100,35 +101,17 @@ type cell struct {
 
 // choose returns the cells of the named rows and columns, in the table's order.
 func choose(faultNames, roleNames []string) ([]cell, error) {
-	wanted := func(names []string, name string) bool {
-		if names == nil {
-			return true
-		}
-		for i, wanted := range names {
-			if wanted == name {
-				names[i] += " " // found; no name has a space
-				return true
-			}
-			if wanted == name+" " {
-				return true
-			}
-		}
-		return false
-	}
 	var cells []cell
 	for _, f := range faults {
-		if !wanted(faultNames, f.name) {
-			continue
-		}
 		for _, r := range roles {
-			if wanted(roleNames, r.name) {
+			if (faultNames == nil || slices.Contains(faultNames, f.name)) && (roleNames == nil || slices.Contains(roleNames, r.name)) {
 				cells = append(cells, cell{f, r})
 			}
 		}
 	}
 	var unknown []error
-	for _, name := range append(faultNames, roleNames...) {
-		if !strings.HasSuffix(name, " ") {
+	for _, name := range slices.Concat(faultNames, roleNames) {
+		if !slices.ContainsFunc(cells, func(c cell) bool { return c.fault.name == name || c.role.name == name }) {
 			unknown = append(unknown, fmt.Errorf("there is no fault or role %q; -cells lists them", name))
 		}
 	}

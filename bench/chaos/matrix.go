@@ -163,16 +163,13 @@ func hash(text string) (sum uint64) {
 }
 
 func (m *matrix) setUp(ctx context.Context, s *stage, c cell) error {
-	if err := os.MkdirAll(s.dir, 0o755); err != nil {
-		return err
-	}
 	if err := s.dataDirs(ctx, c.fault); err != nil {
 		return err
 	}
 	options := fleet.Options{
 		StartTimeout: 15 * time.Second,
 		Dir:          s.dir, BrokerProperties: c.fault.brokers, MemberProperties: c.fault.members,
-		MemberProgram: m.program("coordinator", s, c.fault), BrokerProgram: m.program("broker", s, c.fault),
+		MemberProgram: m.program(s, c.fault), BrokerProgram: m.program(s, c.fault),
 	}
 	if c.fault.needs&namespaces != 0 {
 		s.network.Place(&options)
@@ -180,7 +177,7 @@ func (m *matrix) setUp(ctx context.Context, s *stage, c cell) error {
 	if err := s.open(ctx, options, c.role.name == "group-coordinator"); err != nil {
 		return err
 	}
-	if err := sleep(ctx, max(warmUp, c.fault.warmUp)); err != nil {
+	if err := fleet.Sleep(ctx, max(warmUp, c.fault.warmUp)); err != nil {
 		return err
 	}
 	if c.fault.before != nil {
@@ -199,32 +196,19 @@ func (m *matrix) setUp(ctx context.Context, s *stage, c cell) error {
 // producer snapshots and snapshots of the ensemble.
 const warmUp = 1500 * time.Millisecond
 
-func sleep(ctx context.Context, length time.Duration) error {
-	select {
-	case <-time.After(length):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // program returns how a server is run for a fault.
-func (m *matrix) program(role string, s *stage, f *fault) func(id int) *fleet.Program {
+func (m *matrix) program(s *stage, f *fault) func(id int) *fleet.Program {
 	return func(id int) *fleet.Program {
 		binary := m.plain
 		if f.needs&(hook|unsyncedHook|clockHook) != 0 {
 			binary = m.hooked
 		}
-		program := *fleet.Understudy(binary, "")
+		program := fleet.Understudy(binary, "")
 		inner := program.Command
 		program.Command = func(role, config string) []string {
-			command := inner(role, config)
-			if environment := s.environment(role, id, f); len(environment) > 0 {
-				command = slices.Concat([]string{"env"}, environment, command)
-			}
-			return command
+			return slices.Concat([]string{"env"}, s.environment(role, id, f), inner(role, config))
 		}
-		return &program
+		return program
 	}
 }
 
@@ -272,7 +256,7 @@ func (m *matrix) episode(ctx context.Context, s *stage, r *result) error {
 			return errors.Join(err, r.fault.repair(ctx, s))
 		}
 	}
-	if err := sleep(ctx, cmp.Or(m.hold, r.fault.hold)); err != nil {
+	if err := fleet.Sleep(ctx, cmp.Or(m.hold, r.fault.hold)); err != nil {
 		return err
 	}
 	if r.fault.repair != nil {
@@ -311,7 +295,7 @@ func (m *matrix) refused(ctx context.Context, s *stage, r *result, err error) er
 			continue
 		}
 		refusing = append(refusing, node)
-		if strings.HasPrefix(node.Name, "coordinator") {
+		if isMember(node) {
 			members++
 		}
 		r.refused = append(r.refused, node.Name+": "+s.reason(node))

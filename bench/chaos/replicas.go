@@ -18,7 +18,7 @@ func compareLogs(brokers []*fleet.Node, topic string, partitions int) (differenc
 	for partition := range partitions {
 		var first []byte
 		for i, node := range brokers {
-			content, err := logContent(filepath.Join(node.Dir(), "data", fmt.Sprintf("%s-%d", topic, partition)))
+			content, err := logContent(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition)))
 			if err != nil {
 				return differences, err
 			}
@@ -43,7 +43,7 @@ func awaitAlike(ctx context.Context, brokers []*fleet.Node) {
 	defer cancel()
 	for {
 		differences, err := compareLogs(brokers, loadTopic, loadPartitions)
-		if err == nil && len(differences) == 0 || sleep(ctx, 100*time.Millisecond) != nil {
+		if err == nil && len(differences) == 0 || fleet.Sleep(ctx, 100*time.Millisecond) != nil {
 			return
 		}
 	}

@@ -68,7 +68,7 @@ func plugIn(ctx context.Context, s *stage) error {
 
 func eachDisk(do func(rig.Disk, context.Context) error) func(context.Context, *stage) error {
 	return func(ctx context.Context, s *stage) error {
-		return s.victims.Each(func(node *fleet.Node) error { return do(rig.Disk(data(node)), ctx) })
+		return s.victims.Each(func(node *fleet.Node) error { return do(rig.Disk(node.DataDir()), ctx) })
 	}
 }
 
@@ -85,7 +85,7 @@ func (s *stage) continued(ctx context.Context) error {
 		if waiting == "" {
 			return nil
 		}
-		if sleep(ctx, 20*time.Millisecond) != nil {
+		if fleet.Sleep(ctx, 20*time.Millisecond) != nil {
 			return errors.New("while the fault lasts, " + waiting)
 		}
 	}

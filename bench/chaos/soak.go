@@ -32,7 +32,7 @@ func soaking(length time.Duration) *fault {
 				if err := f.strike(ctx, s); err != nil {
 					return err
 				}
-				if err := sleep(ctx, time.Duration(s.random.Int64N(int64(f.hold)))); err != nil {
+				if err := fleet.Sleep(ctx, time.Duration(s.random.Int64N(int64(f.hold)))); err != nil {
 					return err
 				}
 				if err := f.repair(ctx, s); err != nil {

@@ -1,11 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -167,21 +167,14 @@ func awaitController(ctx context.Context, client *kgo.Client) (int32, error) {
 }
 
 func createTopic(ctx context.Context, client *kgo.Client, name string, replicas [][]int32, configs map[string]string) error {
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = 10_000
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
+	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
 	for partition, brokers := range replicas {
-		assignment := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		assignment.Partition, assignment.Replicas = int32(partition), brokers
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment, assignment)
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(partition), Replicas: brokers})
 	}
-	for _, key := range slices.Sorted(maps.Keys(configs)) {
-		config := kmsg.NewCreateTopicsRequestTopicConfig()
-		config.Name, config.Value = key, kmsg.StringPtr(configs[key])
-		topic.Configs = append(topic.Configs, config)
+	for key, value := range configs {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}
-	request.Topics = append(request.Topics, topic)
+	request := kmsg.CreateTopicsRequest{TimeoutMillis: 10_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}
 	answer, err := request.RequestWith(ctx, client)
 	if err != nil {
 		return fmt.Errorf("create topic %s: %w", name, err)
@@ -202,7 +195,7 @@ func (s *stage) settled(ctx context.Context, revive bool) error {
 	defer cancel()
 	began := time.Now()
 	for {
-		waiting := s.unsettled(ctx, began)
+		waiting := cmp.Or(s.Unsettled(ctx), s.unanswered(began))
 		if waiting == "" {
 			return nil
 		}
@@ -211,20 +204,10 @@ func (s *stage) settled(ctx context.Context, revive bool) error {
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if fleet.Sleep(ctx, 20*time.Millisecond) != nil {
 			return fmt.Errorf("not settled after %v: %s", time.Since(began).Round(time.Second), waiting)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
-}
-
-// unsettled returns what settled still waits for, or "" if nothing.
-func (s *stage) unsettled(ctx context.Context, began time.Time) string {
-	if why := s.Unsettled(ctx); why != "" {
-		return why
-	}
-	return s.unanswered(began)
 }
 
 // unanswered returns which client has had no answer to a request since a time, or "".

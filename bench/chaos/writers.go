@@ -45,12 +45,9 @@ type writer struct {
 	findings     []string
 }
 
-func startWriters(ctx context.Context, nodes []*fleet.Node) (*writers, error) {
+func startWriters(ctx context.Context, nodes fleet.Nodes) (*writers, error) {
 	w := &writers{}
-	addresses := make([]string, len(nodes))
-	for i, node := range nodes {
-		addresses[i] = node.Addr
-	}
+	addresses := nodes.Addrs()
 	first, err := zkclient.Connect(ctx, zkclient.Config{Servers: strings.Join(addresses, ","), SessionTimeout: sessionTimeout})
 	if err != nil {
 		return nil, err

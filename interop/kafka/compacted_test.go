@@ -70,7 +70,7 @@ func TestCompactedLogs(t *testing.T) {
 	if err := broker.Stop(limited(t)); err != nil {
 		t.Fatal(err)
 	}
-	want := writeCompacted(t, filepath.Join(broker.Dir(), "data"))
+	want := writeCompacted(t, broker.DataDir())
 	if err := broker.Start(limited(t)); err != nil {
 		t.Fatal(err)
 	}

@@ -82,7 +82,7 @@ func TestTheControllerBalancesUnderLoad(t *testing.T) {
 	delete(left, lost.ID)
 	s.awaitReplicas(t, fmt.Sprint(left))
 	until(t, "all replicas in sync", func() string { return s.underReplicated(t) })
-	if err := os.RemoveAll(filepath.Join(lost.Dir(), "data")); err != nil {
+	if err := os.RemoveAll(lost.DataDir()); err != nil {
 		t.Fatal(err)
 	}
 	s.restart(t, lost)

@@ -23,7 +23,7 @@ func TestApacheTakesBareLogs(t *testing.T) {
 	}
 	var bare []int32
 	for number := range int32(partitions) {
-		if files, err := os.ReadDir(filepath.Join(a.node.Dir(), "data", fmt.Sprint(topic, "-", number))); err == nil && len(files) == 0 {
+		if files, err := os.ReadDir(filepath.Join(a.node.DataDir(), fmt.Sprint(topic, "-", number))); err == nil && len(files) == 0 {
 			bare = append(bare, number)
 		}
 	}

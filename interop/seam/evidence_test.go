@@ -46,7 +46,7 @@ func (s *stage) evidence(account trial.Account) string {
 
 // tellBatches shows the batches at some places, and each one's neighbours.
 func (s *stage) tellBatches(to *strings.Builder, node *fleet.Node, partition int32, places []trial.Place) {
-	log, err := readLog(filepath.Join(node.Dir(), "data", fmt.Sprintf("%s-%d", topic, partition)))
+	log, err := readLog(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition)))
 	if err != nil || log == nil {
 		fmt.Fprintf(to, "  no log: %v\n", err)
 		return
@@ -157,7 +157,7 @@ func TestEvidence(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Cluster = &trial.Cluster{Fleet: f}
-	partition := filepath.Join(f.Brokers[0].Dir(), "data", topic+"-3")
+	partition := filepath.Join(f.Brokers[0].DataDir(), topic+"-3")
 	if err := os.MkdirAll(partition, 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ func TestFilesPassBetween(t *testing.T) {
 		}
 		from := a.kinds[1]
 		a.verifySegments(t, !change.kill)
-		index := filepath.Join(a.node.Dir(), "data", transactionsTopic+"-0", "00000000000000000000.txnindex")
+		index := filepath.Join(a.node.DataDir(), transactionsTopic+"-0", "00000000000000000000.txnindex")
 		entries, err := os.ReadFile(index)
 		if err == nil && change.to == ours && !change.kill {
 			err = os.Remove(index)
@@ -345,7 +345,7 @@ func (a *archive) compact(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	data := filepath.Join(a.node.Dir(), "data")
+	data := a.node.DataDir()
 	until(t, "the compaction", func() string {
 		text, err := os.ReadFile(filepath.Join(data, "cleaner-offset-checkpoint"))
 		if err != nil {
@@ -600,7 +600,7 @@ func differing(before, after []string) string {
 // verifySegments checks every segment with kafka-dump-log, and after a clean stop also the indexes.
 func (a *archive) verifySegments(t *testing.T, clean bool) {
 	t.Helper()
-	verifySegments(t, filepath.Join(a.node.Dir(), "data"), append(slices.Clone(archiveTopics), "__consumer_offsets"), clean)
+	verifySegments(t, a.node.DataDir(), append(slices.Clone(archiveTopics), "__consumer_offsets"), clean)
 }
 
 func verifySegments(t *testing.T, dir string, topics []string, clean bool) {

@@ -55,7 +55,7 @@ func smallDisks(t *testing.T) *stage {
 // fill takes the last byte of a server's volume, as another program would. It returns how to undo that.
 func fill(t *testing.T, node *fleet.Node) (empty func()) {
 	t.Helper()
-	path := filepath.Join(node.Dir(), "data", "filler")
+	path := filepath.Join(node.DataDir(), "filler")
 	if err := os.WriteFile(path, make([]byte, 48<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ const moveThrottle = "replica.alter.log.dirs.io.max.bytes.per.second"
 // addDisk gives a broker that does not run a second log directory, and returns both.
 func addDisk(t *testing.T, node *fleet.Node) (first, second string) {
 	t.Helper()
-	first, second = filepath.Join(node.Dir(), "data"), filepath.Join(node.Dir(), "more")
+	first, second = node.DataDir(), filepath.Join(node.Dir(), "more")
 	file, err := os.OpenFile(filepath.Join(node.Dir(), "server.properties"), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -50,7 +50,7 @@ func (s *stage) sameLogs(t *testing.T) {
 		for partition := range partitions {
 			var first *replicaLog
 			for _, node := range s.Brokers {
-				log, err := readLog(filepath.Join(node.Dir(), "data", fmt.Sprintf("%s-%d", topic, partition)))
+				log, err := readLog(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition)))
 				if err != nil {
 					return err.Error()
 				}

@@ -54,7 +54,7 @@ func TestOldSegments(t *testing.T) {
 	want = append(want, writeOld(t, first, names, true, kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression())...)
 	stop(first)
 	for topic, formats := range map[string][2]int8{"format-0": {0, 0}, "format-1": {1, 1}, "lowered": {2, 1}} {
-		segments, err := filepath.Glob(filepath.Join(first.Dir(), "data", topic+"-0", "*.log"))
+		segments, err := filepath.Glob(filepath.Join(first.DataDir(), topic+"-0", "*.log"))
 		if err != nil || len(segments) < 2 {
 			t.Fatal(segments, err)
 		}

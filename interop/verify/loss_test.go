@@ -128,7 +128,7 @@ func awaitState(t *testing.T, admin *kadm.Client, topic string, fits func(kadm.P
 func loseTail(t *testing.T, node *fleet.Node, topic string) {
 	t.Helper()
 	for partition := range lossPartitions {
-		segments, err := filepath.Glob(filepath.Join(node.Dir(), "data", fmt.Sprintf("%s-%d", topic, partition), "*.log"))
+		segments, err := filepath.Glob(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition), "*.log"))
 		if err != nil || len(segments) == 0 {
 			t.Fatalf("segments of partition %d: %v, %v", partition, segments, err)
 		}

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ type Options struct {
 	Binary  string // the understudy program
 	Dir     string // configuration, data and logs go below it
 	Members int
-	Brokers int
+	Brokers int // or NoBrokers
 	// BrokerProperties and MemberProperties are added to every server.properties and zoo.cfg.
 	// They override the settings that this package writes.
 	BrokerProperties map[string]string
@@ -32,8 +33,9 @@ type Options struct {
 	LogLevel     string // "debug" adds the per-partition lines
 	OnLog        func(LogLine)
 	StartTimeout time.Duration // for one server; 0 = 30 s
-	// MemberProgram and BrokerProgram choose the program of each server; nil means understudy.
+	// Program runs the servers; nil means understudy. MemberProgram and BrokerProgram override it.
 	// Node.Use changes the program between a stop and a start.
+	Program                      *Program
 	MemberProgram, BrokerProgram func(id int) *Program
 	// MemberHost and BrokerHost choose the address of each server, for servers in network
 	// namespaces; nil means 127.0.0.1. Ports are chosen to be free on 127.0.0.1.
@@ -41,6 +43,9 @@ type Options struct {
 	// SecondListener names a second listener of each broker, on a free port; "" means none.
 	SecondListener string
 }
+
+// NoBrokers is the number of brokers of a fleet that is only an ensemble.
+const NoBrokers = -1
 
 func hostOf(choose func(id int) string, id int) string {
 	if choose == nil {
@@ -77,15 +82,10 @@ type Fleet struct {
 
 // New reserves ports and writes the configuration; nothing runs yet.
 func New(options Options) (*Fleet, error) {
-	if options.Members == 0 {
-		options.Members = 3
-	}
-	if options.Brokers == 0 {
-		options.Brokers = 3
-	}
-	if options.StartTimeout == 0 {
-		options.StartTimeout = 30 * time.Second
-	}
+	options.Members = cmp.Or(options.Members, 3)
+	options.Brokers = max(0, cmp.Or(options.Brokers, 3))
+	options.StartTimeout = cmp.Or(options.StartTimeout, 30*time.Second)
+	options.Program = cmp.Or(options.Program, Understudy(options.Binary, options.LogLevel))
 	f := &Fleet{options: options}
 	ports, err := port.Spare(3*options.Members + 2*options.Brokers)
 	if err != nil {
@@ -222,7 +222,7 @@ func (f *Fleet) node(role string, id int, addr, dir, config string, choose func(
 		Name: fmt.Sprintf("%s %d", role, id), ID: id, Addr: addr,
 		role: role, config: config, logFile: filepath.Join(dir, "log"), dir: dir, fleet: f,
 	}
-	n.mu.program = Understudy(f.options.Binary, f.options.LogLevel)
+	n.mu.program = f.options.Program
 	if choose != nil {
 		n.mu.program = choose(id)
 	}
@@ -238,22 +238,10 @@ func writeProperties(path string, settings map[string]string) error {
 }
 
 // ZooKeeperConnect lists the members' client addresses.
-func (f *Fleet) ZooKeeperConnect() string {
-	addrs := make([]string, len(f.Members))
-	for i, node := range f.Members {
-		addrs[i] = node.Addr
-	}
-	return strings.Join(addrs, ",")
-}
+func (f *Fleet) ZooKeeperConnect() string { return strings.Join(f.Members.Addrs(), ",") }
 
 // Bootstrap lists the brokers' client addresses.
-func (f *Fleet) Bootstrap() []string {
-	addrs := make([]string, len(f.Brokers))
-	for i, node := range f.Brokers {
-		addrs[i] = node.Addr
-	}
-	return addrs
-}
+func (f *Fleet) Bootstrap() []string { return f.Brokers.Addrs() }
 
 // Broker returns the node with a broker id.
 func (f *Fleet) Broker(id int32) (*Node, bool) {
@@ -336,9 +324,20 @@ func (n *Node) Stop(ctx context.Context) error {
 	return nil
 }
 
-// Dir returns the directory with the node's configuration and log. The node's data is in its
-// subdirectory data.
+// Dir returns the directory with the node's configuration, log and data directory.
 func (n *Node) Dir() string { return n.dir }
+
+// DataDir returns the node's dataDir or log.dirs.
+func (n *Node) DataDir() string { return filepath.Join(n.dir, "data") }
+
+// Set adds a line to the node's configuration, for its next start. The last line of a key counts.
+func (n *Node) Set(key, value string) error {
+	text, err := os.ReadFile(n.config)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(n.config, fmt.Appendf(text, "%s=%s\n", key, value), 0o644)
+}
 
 // LogFile returns the path of the file with the node's stderr.
 func (n *Node) LogFile() string { return n.logFile }

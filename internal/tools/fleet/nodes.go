@@ -3,6 +3,8 @@ package fleet
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"strings"
 	"sync"
 )
@@ -10,6 +12,14 @@ import (
 // Nodes are servers that are started, stopped or disturbed at the same time. Stop, Kill, Pause and
 // Resume affect only the nodes that are running.
 type Nodes []*Node
+
+// Addrs lists the nodes' client addresses.
+func (n Nodes) Addrs() (addrs []string) {
+	for _, node := range n {
+		addrs = append(addrs, node.Addr)
+	}
+	return addrs
+}
 
 // Each calls do for all nodes at the same time.
 func (n Nodes) Each(do func(*Node) error) error {
@@ -70,4 +80,15 @@ func (f *Fleet) MemberIn(mode string) (*Node, error) {
 		}
 	}
 	return nil, errors.New("no coordinator reports that it is a " + mode)
+}
+
+// LogEnds returns the end of each server's log, for the output of a failed test.
+func (f *Fleet) LogEnds() string {
+	var ends strings.Builder
+	for _, node := range f.Nodes() {
+		if text, err := os.ReadFile(node.LogFile()); err == nil {
+			fmt.Fprintf(&ends, "the end of the log of %s:\n%s\n", node.Name, text[max(0, len(text)-3000):])
+		}
+	}
+	return ends.String()
 }

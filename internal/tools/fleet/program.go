@@ -66,16 +66,30 @@ func AwaitServing(ctx context.Context, role, addr string) error {
 	if role == "coordinator" {
 		ask = memberServes
 	}
-	for {
-		err := ask(addr)
-		if err == nil {
-			return nil
+	if err := Poll(ctx, askEvery, func() error { return ask(addr) }); err != nil {
+		return fmt.Errorf("%s at %s does not serve: %w", role, addr, err)
+	}
+	return nil
+}
+
+// Poll repeats an attempt, with a pause, until it succeeds. If the context ends first, Poll returns
+// the last attempt's error and the context's.
+func Poll(ctx context.Context, pause time.Duration, attempt func() error) error {
+	for err := attempt(); err != nil; err = attempt() {
+		if ended := Sleep(ctx, pause); ended != nil {
+			return fmt.Errorf("%w: %w", err, ended)
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%s at %s does not serve: %w", role, addr, err)
-		case <-time.After(askEvery):
-		}
+	}
+	return nil
+}
+
+// Sleep returns the context's error if the context ends before the time is over.
+func Sleep(ctx context.Context, length time.Duration) error {
+	select {
+	case <-time.After(length):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
+
 	"understudy/internal/tools/fleet"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -89,7 +89,7 @@ func (c *Cluster) GroupsAt(ctx context.Context, broker int32, prefix string, cou
 		group := fmt.Sprintf("%s-%d", prefix, number)
 		coordinator, err := c.GroupCoordinator(ctx, group)
 		if err != nil {
-			if !pause(ctx, 2*retryEvery) { // the offsets topic is being created
+			if fleet.Sleep(ctx, 2*retryEvery) != nil { // the offsets topic is being created
 				return nil, fmt.Errorf("no group coordinator: %w", errors.Join(err, ctx.Err()))
 			}
 			continue
@@ -102,15 +102,4 @@ func (c *Cluster) GroupsAt(ctx context.Context, broker int32, prefix string, cou
 		}
 	}
 	return groups, nil
-}
-
-// LogEnds returns the end of each server's log, for the output of a failed test.
-func (c *Cluster) LogEnds() string {
-	var ends strings.Builder
-	for _, node := range c.Nodes() {
-		if text, err := os.ReadFile(node.LogFile()); err == nil {
-			fmt.Fprintf(&ends, "the end of the log of %s:\n%s\n", node.Name, text[max(0, len(text)-3000):])
-		}
-	}
-	return ends.String()
 }

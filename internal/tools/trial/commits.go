@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"understudy/internal/tools/fleet"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -75,7 +77,7 @@ func (c *Commits) run(ctx context.Context, coordinator int32) {
 				coordinator = known
 			}
 		}
-		pause(ctx, commitEvery)
+		_ = fleet.Sleep(ctx, commitEvery) // the loop checks the context
 	}
 }
 
@@ -108,7 +110,7 @@ func (c *Commits) Finish(ctx context.Context) (count int, findings []string, err
 				return c.count, c.findings, nil
 			}
 		}
-		if !pause(ctx, commitEvery) {
+		if fleet.Sleep(ctx, commitEvery) != nil {
 			return c.count, c.findings, fmt.Errorf("the committed offset cannot be read: %w", err)
 		}
 	}
@@ -137,14 +139,10 @@ func (c *Commits) commit(ctx context.Context, coordinator int32, value int64) er
 func (c *Commits) fetch(ctx context.Context, coordinator int32) (int64, error) {
 	request := kmsg.NewPtrOffsetFetchRequest()
 	request.Group = c.Group
-	topic := kmsg.NewOffsetFetchRequestTopic()
-	topic.Topic, topic.Partitions = c.topic, []int32{0}
-	request.Topics = []kmsg.OffsetFetchRequestTopic{topic}
+	request.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: c.topic, Partitions: []int32{0}}}
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group = c.Group
-	inGroup := kmsg.NewOffsetFetchRequestGroupTopic()
-	inGroup.Topic, inGroup.Partitions = c.topic, []int32{0}
-	group.Topics = []kmsg.OffsetFetchRequestGroupTopic{inGroup}
+	group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: c.topic, Partitions: []int32{0}}}
 	request.Groups = []kmsg.OffsetFetchRequestGroup{group}
 	response, err := request.RequestWith(ctx, c.brokers.at(coordinator))
 	if err != nil {

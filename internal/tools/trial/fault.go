@@ -56,16 +56,6 @@ func Pause(nodes ...*fleet.Node) Fault {
 	}
 }
 
-// pause waits for a while, or until ctx ends. It reports whether it has waited for the whole time.
-func pause(ctx context.Context, length time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(length):
-		return true
-	}
-}
-
 // Strike applies a fault and waits until each of the partitions acknowledges again.
 func (l *Load) Strike(ctx context.Context, name string, partitions []int32, fault Fault) (Outcome, error) {
 	return strike(ctx, l.gaps, name, partitions, fault)
@@ -98,7 +88,7 @@ func strike(ctx context.Context, gaps []Gap, name string, partitions []int32, fa
 // the given time.
 func awaitAcknowledgements(ctx context.Context, gaps []Gap, partitions []int32, after time.Time) error {
 	for slices.ContainsFunc(partitions, func(partition int32) bool { return !gaps[partition].Since(after) }) {
-		if !pause(ctx, time.Millisecond) {
+		if fleet.Sleep(ctx, time.Millisecond) != nil {
 			return fmt.Errorf("not every partition acknowledges: %w", ctx.Err())
 		}
 	}
@@ -149,15 +139,10 @@ func (l *Load) Controller(ctx context.Context) (int32, error) {
 // AwaitInSync waits until every partition has a leader and its full in-sync set, and, if
 // preferred is set, is led by its preferred replica.
 func (l *Load) AwaitInSync(ctx context.Context, preferred bool) error {
-	for {
-		waiting, err := l.notInSync(ctx, preferred)
-		if err == nil && waiting == "" {
-			return nil
-		}
-		if !pause(ctx, 20*time.Millisecond) {
-			return fmt.Errorf("not all replicas are in sync: %s: %w", waiting, ctx.Err())
-		}
+	if err := fleet.Poll(ctx, 20*time.Millisecond, func() error { return l.checkInSync(ctx, preferred) }); err != nil {
+		return fmt.Errorf("not all replicas are in sync: %w", err)
 	}
+	return nil
 }
 
 // Settle waits until every replica is in sync and every partition is led by its preferred replica.
@@ -188,42 +173,30 @@ func (l *Load) Settle(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !pause(ctx, retryEvery) {
+		if fleet.Sleep(ctx, retryEvery) != nil {
 			return errors.Join(refused, ctx.Err())
 		}
 	}
 }
 
-func (l *Load) notInSync(ctx context.Context, preferred bool) (string, error) {
+func (l *Load) checkInSync(ctx context.Context, preferred bool) error {
 	metadata, err := l.admin.Metadata(ctx, l.config.Topic)
 	if err != nil {
-		return "", err
+		return err
 	}
 	partitions := metadata.Topics[l.config.Topic].Partitions
 	if len(partitions) != int(l.config.Partitions) {
-		return fmt.Sprintf("%d of %d partitions are known", len(partitions), l.config.Partitions), nil
+		return fmt.Errorf("%d of %d partitions are known", len(partitions), l.config.Partitions)
 	}
-	for _, partition := range partitions {
-		if why := unsettled(partition, preferred); why != "" {
-			return why, nil
+	for _, p := range partitions {
+		switch {
+		case p.Err != nil || p.Leader < 0 || len(p.ISR) != len(p.Replicas):
+			return errors.Join(fmt.Errorf("partition %d has leader %d, in-sync %v of %v", p.Partition, p.Leader, p.ISR, p.Replicas), p.Err)
+		case preferred && p.Leader != p.Replicas[0]:
+			return fmt.Errorf("partition %d is led by %d, not by its preferred replica %d", p.Partition, p.Leader, p.Replicas[0])
 		}
 	}
-	return "", nil
-}
-
-func inSync(partition kadm.PartitionDetail) bool {
-	return partition.Err == nil && partition.Leader >= 0 && len(partition.ISR) == len(partition.Replicas)
-}
-
-// unsettled returns what a partition lacks, or "" if it lacks nothing.
-func unsettled(partition kadm.PartitionDetail, preferred bool) string {
-	switch {
-	case !inSync(partition):
-		return fmt.Sprintf("partition %d has leader %d, in-sync %v of %v, %v", partition.Partition, partition.Leader, partition.ISR, partition.Replicas, partition.Err)
-	case preferred && partition.Leader != partition.Replicas[0]:
-		return fmt.Sprintf("partition %d is led by %d, not by its preferred replica %d", partition.Partition, partition.Leader, partition.Replicas[0])
-	}
-	return ""
+	return nil
 }
 
 // events collects the log lines that show when the phases of a failover ended.

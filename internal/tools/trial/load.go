@@ -263,11 +263,8 @@ func (l *Load) Finish(ctx context.Context) (Account, error) {
 	l.stopProducer()
 	l.producing.Wait()
 	flushed := l.producer.Flush(ctx)
-	for l.ledger.Outstanding() > 0 {
-		if !pause(ctx, retryEvery) {
-			l.endConsumer()
-			return l.ledger.Account(), errors.Join(l.Err(), flushed)
-		}
+	for l.ledger.Outstanding() > 0 && ctx.Err() == nil {
+		time.Sleep(retryEvery)
 	}
 	l.endConsumer()
 	return l.ledger.Account(), errors.Join(l.Err(), flushed)

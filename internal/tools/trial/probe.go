@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/record"
+	"understudy/internal/tools/fleet"
 )
 
 // probeTimeout is how long a probe waits for one answer before it asks elsewhere.
@@ -66,16 +67,11 @@ func StartProbe(ctx context.Context, bootstrap []string, topic string, partition
 
 // meetBrokers waits until the probing client knows the brokers, however slow they are.
 func (p *Probe) meetBrokers(ctx context.Context) error {
-	for {
+	return fleet.Poll(ctx, retryEvery, func() error {
 		brokers, err := kadm.NewClient(p.brokers.client).BrokerMetadata(ctx)
-		if err == nil {
-			p.brokers.ids = brokers.Brokers.NodeIDs()
-			return nil
-		}
-		if !pause(ctx, retryEvery) {
-			return errors.Join(err, ctx.Err())
-		}
-	}
+		p.brokers.ids = brokers.Brokers.NodeIDs()
+		return err
+	})
 }
 
 // Close ends the probe.
@@ -100,7 +96,7 @@ func (p *Probe) run(ctx context.Context, partition int32) {
 				leader = known
 			}
 		}
-		pause(ctx, retryEvery)
+		_ = fleet.Sleep(ctx, retryEvery) // the loop checks the context
 	}
 }
 
@@ -164,7 +160,7 @@ func awaitLedBy(ctx context.Context, admin *kadm.Client, topic string, broker in
 		if len(led) > 0 {
 			return led, nil
 		}
-		if !pause(ctx, retryEvery) {
+		if fleet.Sleep(ctx, retryEvery) != nil {
 			return nil, fmt.Errorf("broker %d leads no partition of %s: %w", broker, topic, ctx.Err())
 		}
 	}

@@ -68,9 +68,7 @@ func (l *Load) ReadBack(ctx context.Context, partitions ...int32) (records int, 
 // ends returns the partitions' high watermarks.
 func (l *Load) ends(ctx context.Context, admin *kadm.Client, partitions []int32) (map[int32]int64, error) {
 	if len(partitions) == 0 {
-		for partition := range l.config.Partitions {
-			partitions = append(partitions, partition)
-		}
+		partitions = l.Partitions()
 	}
 	listed, err := admin.ListEndOffsets(ctx, l.config.Topic)
 	if err != nil {

@@ -45,7 +45,7 @@ func TestApacheStartsWithBackup(t *testing.T) {
 	}
 	client.Abandon()
 	node.Kill()
-	file := filepath.Join(node.Dir(), "data", "version-2", fmt.Sprintf("snapshot.%x", int64(want[0].Zxid)))
+	file := filepath.Join(node.DataDir(), "version-2", fmt.Sprintf("snapshot.%x", int64(want[0].Zxid)))
 	node.Use(theirs)
 	if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o755), os.WriteFile(file, backup.Bytes(), 0o600), node.Start(ctx)); err != nil {
 		t.Fatal(err)

@@ -41,7 +41,7 @@ func TestImport(t *testing.T) {
 			} else if err := node.Stop(ctx); err != nil {
 				t.Fatal(err)
 			}
-			files := filepath.Join(node.Dir(), "data", "version-2")
+			files := filepath.Join(node.DataDir(), "version-2")
 			kept := filepath.Join(t.TempDir(), "version-2")
 			if err := os.CopyFS(kept, os.DirFS(files)); err != nil {
 				t.Fatal(err)
