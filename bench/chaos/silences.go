@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -80,13 +81,9 @@ func separation(do func(*rig.Network, context.Context, *fleet.Node, fleet.Nodes,
 func (s *stage) continued(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, settleBound)
 	defer cancel()
-	for began := time.Now(); ; {
-		waiting := s.unanswered(began)
-		if waiting == "" {
-			return nil
-		}
-		if fleet.Sleep(ctx, 20*time.Millisecond) != nil {
-			return errors.New("while the fault lasts, " + waiting)
-		}
+	began := time.Now()
+	if err := fleet.Poll(ctx, 20*time.Millisecond, func() error { return s.unanswered(began) }); err != nil {
+		return fmt.Errorf("while the fault lasts, %w", err)
 	}
+	return nil
 }

@@ -196,7 +196,7 @@ func (s *stage) settled(ctx context.Context, revive bool) error {
 	began := time.Now()
 	for {
 		waiting := cmp.Or(s.Unsettled(ctx), s.unanswered(began))
-		if waiting == "" {
+		if waiting == nil {
 			return nil
 		}
 		if revive {
@@ -205,22 +205,22 @@ func (s *stage) settled(ctx context.Context, revive bool) error {
 			}
 		}
 		if fleet.Sleep(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("not settled after %v: %s", time.Since(began).Round(time.Second), waiting)
+			return fmt.Errorf("not settled after %v: %w", time.Since(began).Round(time.Second), waiting)
 		}
 	}
 }
 
-// unanswered returns which client has had no answer to a request since a time, or "".
-func (s *stage) unanswered(began time.Time) string {
+// unanswered returns which client has had no answer to a request since a time, or nil.
+func (s *stage) unanswered(began time.Time) error {
 	switch {
 	case !s.probe.Acknowledges(began):
-		return "not every partition acknowledges"
+		return errors.New("not every partition acknowledges")
 	case !s.commits.Gap.Since(began):
-		return "no offset is committed"
+		return errors.New("no offset is committed")
 	case !s.writers.gap.Since(began):
-		return "no znode is written"
+		return errors.New("no znode is written")
 	}
-	return ""
+	return nil
 }
 
 // revive starts all servers that exited by themselves. It starts them together, because a single

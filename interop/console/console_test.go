@@ -14,6 +14,7 @@ import (
 	"understudy/internal/tools/console/consoletest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 var binary string
@@ -21,19 +22,10 @@ var binary string
 func TestMain(m *testing.M) { foreign.RunWith(m, &binary) }
 
 func TestConsoleOfApachesCluster(t *testing.T) {
-	apache := foreign.Apache(t)
-	program := func(int) *fleet.Program { return apache }
-	f, err := fleet.New(fleet.Options{
-		Dir: t.TempDir(), Members: 1, Brokers: 2, MemberProgram: program, BrokerProgram: program, StartTimeout: 3 * time.Minute,
+	f := harness.StartFleet(t, fleet.Options{
+		Program: foreign.Apache(t), Members: 1, Brokers: 2,
 		BrokerProperties: map[string]string{"offsets.topic.num.partitions": "1", "min.insync.replicas": "1", "zookeeper.session.timeout.ms": "18000"},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(f.KillAll)
-	if err := f.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	r := consoletest.NewReader(t, startConsole(t, f.Brokers[0].Addr), nil)
 	r.Sees("/brokers", f.Brokers[0].Addr, f.Brokers[1].Addr, "standalone")
 	fill(t, f)
@@ -51,9 +43,7 @@ func TestConsoleOfApachesCluster(t *testing.T) {
 	r.Posts("/topics", "name", "drafts", "replicas", "2").Is(http.StatusOK, "The topic is created.")
 	r.Posts("/topics/drafts/delete", "name", "drafts").Is(http.StatusOK, "The topic is deleted.")
 
-	if err := f.Brokers[0].Stop(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.Stop(t, f.Brokers[0])
 	r.Sees("/", "Broker 1 is down since ", "3 partitions have a copy less.", "No election is on record.",
 		"Whether acknowledged records are lost is not known: the controller is Apache's").Lacks("is lost;")
 }
@@ -61,18 +51,11 @@ func TestConsoleOfApachesCluster(t *testing.T) {
 // fill makes a topic with a record, and a group that has not read it.
 func fill(t *testing.T, f *fleet.Fleet) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(f.Bootstrap()...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(100*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := harness.Client(t, kgo.SeedBrokers(f.Bootstrap()...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(100*time.Millisecond))
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	if _, err := admin.CreateTopic(t.Context(), 2, 2, nil, "plays"); err != nil {
-		t.Fatal(err)
-	}
-	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "plays", Value: []byte(`{"acts":5}`)}).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	harness.CreateTopics(t, admin, 2, 2, nil, "plays")
+	harness.Produce(t, client, &kgo.Record{Topic: "plays", Value: []byte(`{"acts":5}`)})
 	var offsets kadm.Offsets
 	offsets.AddOffset("plays", 0, 0, -1)
 	if err := admin.CommitAllOffsets(t.Context(), "critics", offsets); err != nil {

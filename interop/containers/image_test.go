@@ -1,14 +1,14 @@
 package containers
 
 import (
-	"os"
+	"errors"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 	"understudy/interop/pages"
 )
 
@@ -25,7 +25,7 @@ func TestImage(t *testing.T) {
 		"Testcontainers for Node.js": {node, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			report := output(t, e.inside(t, module.program(t)))
+			report := harness.CombinedOutput(t, e.inside(t, module.program(t)))
 			if strings.Count("\n"+report, "\nok ") != module.modes {
 				t.Errorf("not all of %d modes worked:\n%s", module.modes, report)
 			}
@@ -75,18 +75,14 @@ func testCommands(t *testing.T, e *engine) {
 			if cub kr-ready 127.0.0.1 8081 1; then exit 1; fi`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			output(t, e.inside(t, exec.CommandContext(limited(t), "podman", "run", "--rm", "--network=none", image, "bash", "-c", "set -ex"+script)))
+			harness.CombinedOutput(t, e.inside(t, exec.CommandContext(harness.Limited(t), "podman", "run", "--rm", "--network=none", image, "bash", "-c", "set -ex"+script)))
 		})
 	}
 }
 
 // testPage runs the commands of docs/containers.md, with podman in place of Docker.
 func testPage(t *testing.T, e *engine) {
-	text, err := os.ReadFile("../../docs/containers.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	page, err := pages.Read(string(text))
+	page, err := pages.Read(harness.ReadFile(t, "../../docs/containers.md"))
 	if err != nil || len(page.Steps) == 0 {
 		t.Fatalf("%d steps, %v", len(page.Steps), err)
 	}
@@ -97,7 +93,7 @@ func testPage(t *testing.T, e *engine) {
 		until podman logs "$container" 2>&1 | grep '^understudy ready'; do sleep 0.1; done
 	}
 	`
-	output(t, e.inside(t, exec.CommandContext(limited(t), "bash", "-euc", docker+strings.Join(page.Steps, "\n")+"\npodman rm -f -t 0 $container")))
+	harness.CombinedOutput(t, e.inside(t, exec.CommandContext(harness.Limited(t), "bash", "-euc", docker+strings.Join(page.Steps, "\n")+"\npodman rm -f -t 0 $container")))
 }
 
 // testBitnami writes a record, and reads it in new containers with the same volumes. The broker
@@ -105,7 +101,7 @@ func testPage(t *testing.T, e *engine) {
 func testBitnami(t *testing.T, e *engine) {
 	run := func(program string, arguments ...string) string {
 		t.Helper()
-		return output(t, e.inside(t, exec.CommandContext(limited(t), program, arguments...)))
+		return harness.CombinedOutput(t, e.inside(t, exec.CommandContext(harness.Limited(t), program, arguments...)))
 	}
 	compose := func(arguments ...string) {
 		t.Helper()
@@ -114,11 +110,12 @@ func testBitnami(t *testing.T, e *engine) {
 	up := func() {
 		t.Helper()
 		compose("up", "-d")
-		for began := time.Now(); !strings.Contains(run("podman", "logs", "bitnami_kafka_1"), "understudy ready"); time.Sleep(100 * time.Millisecond) {
-			if time.Since(began) > maxWait {
-				t.Fatal(run("podman", "logs", "bitnami_kafka_1"))
+		harness.Until(t, "the broker's start", func() error {
+			if log := run("podman", "logs", "bitnami_kafka_1"); !strings.Contains(log, "understudy ready") {
+				return errors.New(log)
 			}
-		}
+			return nil
+		})
 	}
 	inKafka := func(script string) string {
 		t.Helper()
@@ -139,25 +136,25 @@ func testBitnami(t *testing.T, e *engine) {
 }
 
 func java(t *testing.T) *exec.Cmd {
-	return foreign.Java(limited(t), t, foreign.Testcontainers, "testdata/Modules.java")
+	return foreign.Java(harness.Limited(t), t, foreign.Testcontainers, "testdata/Modules.java")
 }
 
 func golang(t *testing.T) *exec.Cmd {
 	program := filepath.Join(t.TempDir(), "module")
-	build := exec.CommandContext(limited(t), "go", "build", "-o", program, ".")
+	build := exec.CommandContext(harness.Limited(t), "go", "build", "-o", program, ".")
 	build.Dir = "testdata/golang"
-	output(t, build)
-	return exec.CommandContext(limited(t), program)
+	harness.CombinedOutput(t, build)
+	return exec.CommandContext(harness.Limited(t), program)
 }
 
 func python(t *testing.T) *exec.Cmd {
 	interpreter := foreign.Python(t, "testcontainers==4.15.0", "packaging==25.0", "kafka-python==3.0.12")
-	return exec.CommandContext(limited(t), interpreter, "testdata/modules.py")
+	return exec.CommandContext(harness.Limited(t), interpreter, "testdata/modules.py")
 }
 
 func node(t *testing.T) *exec.Cmd {
 	packages := foreign.Node(t, "@testcontainers/kafka@11.14.0", "kafkajs@2.2.4")
-	command := exec.CommandContext(limited(t), "node", "testdata/modules.js")
+	command := exec.CommandContext(harness.Limited(t), "node", "testdata/modules.js")
 	command.Env = []string{"NODE_PATH=" + filepath.Join(packages, "node_modules")}
 	return command
 }
@@ -166,11 +163,11 @@ func node(t *testing.T) *exec.Cmd {
 func testCompose(t *testing.T, e *engine) {
 	run := func(program string, arguments ...string) *exec.Cmd {
 		t.Helper()
-		return e.inside(t, exec.CommandContext(limited(t), program, arguments...))
+		return e.inside(t, exec.CommandContext(harness.Limited(t), program, arguments...))
 	}
 	compose := func(arguments ...string) {
 		t.Helper()
-		output(t, run("podman-compose", append([]string{"-f", "../../examples/compose.yaml"}, arguments...)...))
+		harness.CombinedOutput(t, run("podman-compose", append([]string{"-f", "../../examples/compose.yaml"}, arguments...)...))
 	}
 	program := foreign.Kcat(t)
 	kcat := func(brokers string, arguments ...string) *exec.Cmd {
@@ -181,29 +178,26 @@ func testCompose(t *testing.T, e *engine) {
 	up := func() {
 		t.Helper()
 		compose("up", "-d")
-		began := time.Now()
 		for _, broker := range brokers { // each has to know the others before it can create a topic
-			for listing := ""; !strings.Contains(listing, "3 brokers"); {
-				if time.Since(began) > maxWait {
-					t.Fatalf("%s does not know all brokers:\n%s", broker, listing)
+			harness.Until(t, broker+" knows all brokers", func() error {
+				if listing, _ := kcat(broker, "-L", "-m", "5").CombinedOutput(); !strings.Contains(string(listing), "3 brokers") { // it fails until the broker is ready
+					return errors.New(string(listing))
 				}
-				time.Sleep(100 * time.Millisecond)
-				text, _ := kcat(broker, "-L", "-m", "5").CombinedOutput() // it fails until the broker is ready
-				listing = string(text)
-			}
+				return nil
+			})
 		}
 	}
 	up()
-	output(t, kcat(brokers[0], "-P", "-t", "songs", "-X", "acks=all", "-l", "testdata/song"))
+	harness.CombinedOutput(t, kcat(brokers[0], "-P", "-t", "songs", "-X", "acks=all", "-l", "testdata/song"))
 	compose("down")
 	up()
-	if song := output(t, kcat(brokers[0], "-C", "-q", "-t", "songs", "-o", "beginning", "-c", "2")); !strings.Contains(song, "la\nla\n") {
+	if song := harness.CombinedOutput(t, kcat(brokers[0], "-C", "-q", "-t", "songs", "-o", "beginning", "-c", "2")); !strings.Contains(song, "la\nla\n") {
 		t.Errorf("read %q after a restart", song)
 	}
-	if topics := output(t, run("podman", "exec", "examples_broker-1_1", "kafka-topics.sh", "--bootstrap-server", "broker-1:29092", "--list")); !strings.Contains(topics, "songs") {
+	if topics := harness.CombinedOutput(t, run("podman", "exec", "examples_broker-1_1", "kafka-topics.sh", "--bootstrap-server", "broker-1:29092", "--list")); !strings.Contains(topics, "songs") {
 		t.Errorf("kafka-topics.sh --list: %s", topics)
 	}
-	if mode := output(t, run("podman", "exec", "examples_coordinator-1_1", "zkServer.sh", "status")); !strings.Contains(mode, "Mode: ") {
+	if mode := harness.CombinedOutput(t, run("podman", "exec", "examples_coordinator-1_1", "zkServer.sh", "status")); !strings.Contains(mode, "Mode: ") {
 		t.Errorf("zkServer.sh status: %s", mode)
 	}
 }

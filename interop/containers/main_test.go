@@ -8,15 +8,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/interop/harness"
 )
-
-// maxWait bounds every wait; nothing is expected to take nearly as long.
-const maxWait = 5 * time.Minute
 
 // images are the names by which the programs of this test ask for the image. Testcontainers puts the
 // prefix before the names of the original images.
@@ -46,17 +42,11 @@ func start(t *testing.T) *engine {
 		t.Skip("needs root, for a network of its own")
 	}
 	dir := t.TempDir()
-	for name, text := range map[string]string{
-		// The machine may not allow podman's default limits, and may not run systemd.
-		"containers.conf": "[containers]\ndefault_ulimits = ['nofile=4096:4096', 'nproc=4096:4096']\n" +
-			"[engine]\nruntime = 'runc'\ncgroup_manager = 'cgroupfs'\nevents_logger = 'file'\nlock_type = 'file'\ntmp_dir = '" + dir + "/tmp'\n" +
-			"[network]\nnetwork_backend = 'netavark'\nnetwork_config_dir = '" + dir + "/networks'\n",
-		"storage.conf": "[storage]\ndriver = 'overlay'\ngraphroot = '" + dir + "/graph'\nrunroot = '" + dir + "/run'\n",
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	// The machine may not allow podman's default limits, and may not run systemd.
+	harness.WriteFile(t, dir, "containers.conf", "[containers]\ndefault_ulimits = ['nofile=4096:4096', 'nproc=4096:4096']\n"+
+		"[engine]\nruntime = 'runc'\ncgroup_manager = 'cgroupfs'\nevents_logger = 'file'\nlock_type = 'file'\ntmp_dir = '"+dir+"/tmp'\n"+
+		"[network]\nnetwork_backend = 'netavark'\nnetwork_config_dir = '"+dir+"/networks'\n")
+	harness.WriteFile(t, dir, "storage.conf", "[storage]\ndriver = 'overlay'\ngraphroot = '"+dir+"/graph'\nrunroot = '"+dir+"/run'\n")
 	e := &engine{environment: append(os.Environ(), "CONTAINERS_CONF="+dir+"/containers.conf", "CONTAINERS_STORAGE_CONF="+dir+"/storage.conf")}
 	t.Cleanup(func() { e.run(t, "podman", "system", "reset", "--force") })
 	e.build(t, dir)
@@ -124,11 +114,11 @@ func (e *engine) serve(t *testing.T, dir string) {
 // run runs a program and returns its output.
 func (e *engine) run(t *testing.T, program string, arguments ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), maxWait) // also for cleaning up
+	ctx, cancel := context.WithTimeout(context.Background(), harness.MaxWait) // also for cleaning up
 	defer cancel()
 	command := exec.CommandContext(ctx, program, arguments...)
 	command.Env = e.environment
-	return output(t, command)
+	return harness.CombinedOutput(t, command)
 }
 
 // inside makes a command run in the network of the containers.
@@ -141,20 +131,4 @@ func (e *engine) inside(t *testing.T, command *exec.Cmd) *exec.Cmd {
 	command.Path, command.Args = nsenter, append([]string{nsenter, e.namespace}, command.Args...)
 	command.Env = append(slices.Clip(e.environment), command.Env...)
 	return command
-}
-
-func output(t *testing.T, command *exec.Cmd) string {
-	t.Helper()
-	output, err := command.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", strings.Join(command.Args, " "), err, output)
-	}
-	return string(output)
-}
-
-// limited returns a context for a program that a test starts.
-func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	t.Cleanup(cancel)
-	return ctx
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 const examples = "../../examples"
@@ -18,7 +19,7 @@ var binary string
 func TestMain(m *testing.M) { foreign.RunWith(m, &binary) }
 
 func TestPython(t *testing.T) {
-	python := foreign.Python(t, strings.Fields(string(read(t, "python/requirements.txt")))...)
+	python := foreign.Python(t, strings.Fields(harness.ReadFile(t, examples+"/python/requirements.txt"))...)
 	run(t, "python", "1 passed", python, "-m", "pytest")
 }
 
@@ -29,21 +30,12 @@ func TestJava(t *testing.T) {
 
 func TestNode(t *testing.T) {
 	var manifest struct{ DevDependencies map[string]string }
-	if err := json.Unmarshal(read(t, "node/package.json"), &manifest); err != nil {
+	if err := json.Unmarshal([]byte(harness.ReadFile(t, examples+"/node/package.json")), &manifest); err != nil {
 		t.Fatal(err)
 	}
 	installed := foreign.Node(t, "kafkajs@"+manifest.DevDependencies["kafkajs"])
 	t.Setenv("NODE_PATH", filepath.Join(installed, "node_modules"))
 	run(t, "node", "pass 1", "npm", "test")
-}
-
-func read(t *testing.T, name string) []byte {
-	t.Helper()
-	data, err := os.ReadFile(filepath.Join(examples, name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return data
 }
 
 // run runs a program in a copy of an example, and expects a text in its output.

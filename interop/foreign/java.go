@@ -180,13 +180,12 @@ func ZKCli(ctx context.Context, t testing.TB, server string, args ...string) *ex
 	return Java(ctx, t, ZooKeeper39, "org.apache.zookeeper.ZooKeeperMain", append([]string{"-server", server}, args...)...)
 }
 
-// CompileJava compiles sources against a set into a folder of the test and returns it.
-func CompileJava(t testing.TB, set Set, sources ...string) string {
+// CompileJava compiles a source file against a set into a folder of the test and returns it.
+func CompileJava(t testing.TB, set Set, source string) string {
 	t.Helper()
 	need(t, "javac", "javac")
 	dir := t.TempDir()
-	args := append([]string{"-nowarn", "-d", dir, "-cp", ClassPath(t, set)}, sources...)
-	if err := run(dir, "javac", args...); err != nil {
+	if err := run("", "javac", "-nowarn", "-d", dir, "-cp", ClassPath(t, set), source); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -15,13 +16,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
+	"understudy/interop/harness"
 )
 
 // closesOn sends bytes to a server and checks that it closes the connection without an answer.
@@ -65,48 +69,37 @@ func TestGarbageOnEitherPort(t *testing.T) {
 	if answer, err := fleet.FourLetterWord(single.Field("zookeeper"), "ruok"); err != nil || answer != "imok" {
 		t.Errorf("ruok is answered by %q, %v", answer, err)
 	}
-	produceLines(t, limited(t), seeds()[0], topicName(t), lines("still serving", 10))
+	produceLines(t, seeds()[0], topicName(t), lines("still serving", 10))
 }
 
 // leaderOf returns the leader of partition 0 and another broker. It waits until the broker that it
 // asks knows the topic: CreateTopics only waits for the controller.
-func leaderOf(t *testing.T, ctx context.Context, client *kgo.Client, topic string) (leader, other int32) {
+func leaderOf(t *testing.T, client *kgo.Client, topic string) (leader, other int32) {
 	t.Helper()
-	request := kmsg.NewPtrMetadataRequest()
-	asked := kmsg.NewMetadataRequestTopic()
-	asked.Topic = &topic
-	request.Topics = append(request.Topics, asked)
-	for {
-		response, err := request.RequestWith(ctx, client)
+	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+	harness.Until(t, "a leader and another broker", func() error {
+		response, err := request.RequestWith(harness.Limited(t), client)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if len(response.Topics) == 1 && len(response.Topics[0].Partitions) == 1 && response.Topics[0].Partitions[0].Leader >= 0 {
 			leader = response.Topics[0].Partitions[0].Leader
 			for _, broker := range response.Brokers {
-				if broker.NodeID != leader {
-					return leader, broker.NodeID
+				if other = broker.NodeID; other != leader {
+					return nil
 				}
 			}
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%s has no leader, or there is one broker only: %+v", topic, response.Topics)
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
+		return fmt.Errorf("%+v", response)
+	})
+	return leader, other
 }
 
 func produceRaw(t *testing.T, ctx context.Context, client *kgo.Client, broker int32, topic string, records []byte) kmsg.ProduceResponse {
 	t.Helper()
-	request := kmsg.NewPtrProduceRequest()
-	request.Acks, request.TimeoutMillis = -1, 10000
-	asked := kmsg.NewProduceRequestTopic()
-	asked.Topic = topic
-	partition := kmsg.NewProduceRequestTopicPartition()
-	partition.Records = records
-	asked.Partitions = append(asked.Partitions, partition)
-	request.Topics = append(request.Topics, asked)
+	request := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 10000, Topics: []kmsg.ProduceRequestTopic{
+		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}},
+	}}
 	response, err := client.Broker(int(broker)).RetriableRequest(ctx, request)
 	if err != nil {
 		t.Fatal(err)
@@ -115,14 +108,11 @@ func produceRaw(t *testing.T, ctx context.Context, client *kgo.Client, broker in
 }
 
 func TestWrongProduceRequests(t *testing.T) {
-	ctx, topic := limited(t), topicName(t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(seeds()...), kgo.MaxVersions(kafka39()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	createTopic(t, ctx, client, topic, 1, 3)
-	leader, follower := leaderOf(t, ctx, client, topic)
+	ctx, topic := harness.Limited(t), topicName(t)
+	// These versions identify topics by name, not by id.
+	client := harness.Client(t, kgo.SeedBrokers(seeds()...), kgo.MaxVersions(kversion.V3_9_0()))
+	harness.CreateTopics(t, kadm.NewClient(client), 1, 3, nil, topic)
+	leader, follower := leaderOf(t, client, topic)
 	good := record.Single(time.Now().UnixMilli(), []byte("one"))
 	flipped := bytes.Clone(good)
 	flipped[len(flipped)-2] ^= 0x40
@@ -131,7 +121,7 @@ func TestWrongProduceRequests(t *testing.T) {
 		broker  int32
 		topic   string
 		records []byte
-		want    *kerr.Error
+		want    error
 	}{
 		{"good", leader, topic, good, nil},
 		{"wrong CRC", leader, topic, flipped, kerr.CorruptMessage},
@@ -142,27 +132,20 @@ func TestWrongProduceRequests(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			response := produceRaw(t, ctx, client, test.broker, test.topic, test.records)
 			partition := response.Topics[0].Partitions[0]
-			if err := kerr.ErrorForCode(partition.ErrorCode); !errors.Is(err, errorOrNil(test.want)) {
+			if err := kerr.ErrorForCode(partition.ErrorCode); !errors.Is(err, test.want) {
 				t.Fatalf("got %v, want %v", err, test.want)
 			}
-			if test.want == kerr.NotLeaderForPartition && (partition.CurrentLeader.LeaderID != leader || len(response.Brokers) == 0) {
+			if errors.Is(test.want, kerr.NotLeaderForPartition) && (partition.CurrentLeader.LeaderID != leader || len(response.Brokers) == 0) {
 				t.Errorf("the new leader is not named: %+v, %v", partition.CurrentLeader, response.Brokers)
 			}
 		})
 	}
 }
 
-func errorOrNil(err *kerr.Error) error {
-	if err == nil {
-		return nil
-	}
-	return err
-}
-
 // refusesToStart runs the program, and expects exit status 1 and one line that contains the texts.
 func refusesToStart(t *testing.T, wants []string, args ...string) {
 	t.Helper()
-	command := exec.CommandContext(limited(t), program, args...)
+	command := exec.CommandContext(harness.Limited(t), program, args...)
 	var stdout, stderr bytes.Buffer
 	command.Stdout, command.Stderr = &stdout, &stderr
 	err := command.Run()
@@ -182,61 +165,43 @@ func refusesToStart(t *testing.T, wants []string, args ...string) {
 
 func TestRefusedStarts(t *testing.T) {
 	dir := t.TempDir()
-	file := func(name, text string) string {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
+	file := func(name, text string) string { return harness.WriteFile(t, dir, name, text) }
 	zookeeper, kafka := single.Field("zookeeper"), seeds()[0]
 	broker := "broker.id=77\nzookeeper.connect=" + zookeeper + "\nlisteners=PLAINTEXT://127.0.0.1:0\n"
 
-	t.Run("kafka port in use", func(t *testing.T) {
-		refusesToStart(t, []string{kafka}, "start", "--kafka", kafka, "--zookeeper", "127.0.0.1:0", "--data", filepath.Join(dir, "a"))
-	})
-	t.Run("zookeeper port in use", func(t *testing.T) {
-		refusesToStart(t, []string{zookeeper}, "start", "--kafka", "127.0.0.1:0", "--zookeeper", zookeeper, "--data", filepath.Join(dir, "b"))
-	})
-	t.Run("data in use", func(t *testing.T) {
-		refusesToStart(t, []string{single.Field("data")}, "start", "--kafka", "127.0.0.1:0", "--zookeeper", "127.0.0.1:0", "--data", single.Field("data"))
-	})
-	t.Run("another cluster's directory", func(t *testing.T) {
-		file("foreign/meta.properties", "version=0\nbroker.id=77\ncluster.id=AAAAAAAAAAAAAAAAAAAAAA\n")
-		refusesToStart(t, []string{"AAAAAAAAAAAAAAAAAAAAAA"}, "broker", "--config", file("c.properties", broker+"log.dirs="+filepath.Join(dir, "foreign")+"\n"))
-	})
-	t.Run("bad value", func(t *testing.T) {
-		refusesToStart(t, []string{"log.segment.bytes", "lots"}, "broker", "--config", file("d.properties", broker+"log.segment.bytes=lots\n"))
-	})
-	t.Run("security setting", func(t *testing.T) {
-		refusesToStart(t, []string{"sasl.login.class"}, "broker", "--config", file("e.properties", broker+"sasl.login.class=com.example.Login\n"))
-	})
-	t.Run("unknown key, strict", func(t *testing.T) {
-		refusesToStart(t, []string{"num.partitons", "num.partitions"}, "broker", "--strict", "--config", file("f.properties", broker+"num.partitons=3\n"))
-	})
-	t.Run("advertised 0.0.0.0", func(t *testing.T) {
-		refusesToStart(t, []string{"advertised.listeners"}, "broker", "--config", file("g.properties", broker+"advertised.listeners=PLAINTEXT://0.0.0.0:9092\n"))
-	})
-	t.Run("Apache's coordinator data", func(t *testing.T) {
-		file("apache/version-2/snapshot.0", "")
-		refusesToStart(t, []string{"snapshot.0", "damaged"}, "coordinator", "--config", file("zoo.cfg", "clientPort=0\ndataDir="+filepath.Join(dir, "apache")+"\n"))
-	})
+	file("foreign/meta.properties", "version=0\nbroker.id=77\ncluster.id=AAAAAAAAAAAAAAAAAAAAAA\n")
+	file("apache/version-2/snapshot.0", "")
+	start := func(kafka, zookeeper, data string) []string {
+		return []string{"start", "--kafka", kafka, "--zookeeper", zookeeper, "--data", data}
+	}
+	brokerWith := func(line string) []string {
+		return []string{"broker", "--config", harness.WriteFile(t, t.TempDir(), "server.properties", broker+line+"\n")}
+	}
+	const free = "127.0.0.1:0"
+	for name, test := range map[string]struct{ args, wants []string }{
+		"kafka port in use":           {start(kafka, free, filepath.Join(dir, "a")), []string{kafka}},
+		"zookeeper port in use":       {start(free, zookeeper, filepath.Join(dir, "b")), []string{zookeeper}},
+		"data in use":                 {start(free, free, single.Field("data")), []string{single.Field("data")}},
+		"another cluster's directory": {brokerWith("log.dirs=" + filepath.Join(dir, "foreign")), []string{"AAAAAAAAAAAAAAAAAAAAAA"}},
+		"bad value":                   {brokerWith("log.segment.bytes=lots"), []string{"log.segment.bytes", "lots"}},
+		"security setting":            {brokerWith("sasl.login.class=com.example.Login"), []string{"sasl.login.class"}},
+		"unknown key, strict":         {append(brokerWith("num.partitons=3"), "--strict"), []string{"num.partitons", "num.partitions"}},
+		"advertised 0.0.0.0":          {brokerWith("advertised.listeners=PLAINTEXT://0.0.0.0:9092"), []string{"advertised.listeners"}},
+		"Apache's coordinator data": {
+			[]string{"coordinator", "--config", file("zoo.cfg", "clientPort=0\ndataDir="+filepath.Join(dir, "apache")+"\n")}, []string{"snapshot.0", "damaged"},
+		},
+	} {
+		t.Run(name, func(t *testing.T) { refusesToStart(t, test.wants, test.args...) })
+	}
 }
 
 // TestCorruptedTail damages the end of a segment after kill -9; everything before it must survive.
 func TestCorruptedTail(t *testing.T) {
 	longtest.Require(t)
-	dir, topic, ctx := filepath.Join(t.TempDir(), "data"), topicName(t), limited(t)
-	spec := fleet.ProcessSpec{Name: "understudy start", Command: []string{program, "start", "--kafka", "127.0.0.1:0", "--zookeeper", "127.0.0.1:0", "--data", dir}}
-	process, err := fleet.Start(ctx, spec)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir, topic, ctx := filepath.Join(t.TempDir(), "data"), topicName(t), harness.Limited(t)
+	process := startIn(t, dir)
 	want := lines("before the damage", 1000)
-	produceLines(t, ctx, process.Field("kafka"), topic, want)
+	produceLines(t, process.Field("kafka"), topic, want)
 	process.Kill()
 	segments, err := filepath.Glob(filepath.Join(dir, "*", topic+"-0", "*.log"))
 	if err != nil || len(segments) != 1 {
@@ -253,12 +218,9 @@ func TestCorruptedTail(t *testing.T) {
 		t.Fatal(err)
 	}
 	segment.Close()
-	process, err = fleet.Start(ctx, spec)
-	if err != nil {
-		t.Fatal(err)
-	}
-	sameLines(t, consumeLines(t, ctx, process.Field("kafka"), topic, 1000), want)
-	produceLines(t, ctx, process.Field("kafka"), topic, lines("after the damage", 10))
+	process = startIn(t, dir)
+	sameLines(t, consumeLines(t, process.Field("kafka"), topic, 1000), want)
+	produceLines(t, process.Field("kafka"), topic, lines("after the damage", 10))
 	if err := process.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}

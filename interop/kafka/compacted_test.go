@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"os/exec"
@@ -23,6 +22,7 @@ import (
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // compacted has the shapes of logs after compaction, by topic. A shape has a letter for each offset:
@@ -44,36 +44,15 @@ var compacted = map[string]string{
 // with each client library.
 func TestCompactedLogs(t *testing.T) {
 	longtest.Require(t)
-	servers, err := fleet.New(fleet.Options{Binary: program, Dir: t.TempDir(), Members: 1, Brokers: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(servers.KillAll)
-	if err := servers.Start(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	servers := harness.StartFleet(t, fleet.Options{Binary: program, Members: 1, Brokers: 1})
 	broker := servers.Brokers[0]
-	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := harness.Client(t, kgo.SeedBrokers(broker.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	config := map[string]*string{"cleanup.policy": kadm.StringPtr("compact"), "segment.bytes": kadm.StringPtr("300"), "min.cleanable.dirty.ratio": kadm.StringPtr("1")}
-	var topics []string
-	for topic := range compacted {
-		topics = append(topics, topic)
-	}
-	slices.Sort(topics)
-	if created, err := kadm.NewClient(client).CreateTopics(limited(t), 1, 1, config, topics...); errors.Join(err, created.Error()) != nil {
-		t.Fatal(err, created.Error())
-	}
-	if err := broker.Stop(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	topics := slices.Sorted(maps.Keys(compacted))
+	harness.CreateTopics(t, kadm.NewClient(client), 1, 1, config, topics...)
+	harness.Stop(t, broker)
 	want := writeCompacted(t, broker.DataDir())
-	if err := broker.Start(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	harness.Start(t, broker)
 	check := func(t *testing.T, got string, want []string) {
 		t.Helper()
 		read := strings.Split(strings.TrimSpace(got), "\n")
@@ -88,15 +67,15 @@ func TestCompactedLogs(t *testing.T) {
 	t.Run("kcat", func(t *testing.T) {
 		var read strings.Builder
 		for _, topic := range topics {
-			kcat := exec.CommandContext(limited(t), foreign.Kcat(t), "-b", broker.Addr, "-q", "-C", "-e", "-o", "beginning", "-t", topic, "-f", "%t %o %s\n")
-			read.WriteString(output(t, kcat, nil))
+			kcat := exec.CommandContext(harness.Limited(t), foreign.Kcat(t), "-b", broker.Addr, "-q", "-C", "-e", "-o", "beginning", "-t", topic, "-f", "%t %o %s\n")
+			read.WriteString(harness.Output(t, kcat))
 		}
 		check(t, read.String(), want)
 	})
 	t.Run("kcat from before Kafka 0.11", func(t *testing.T) {
-		kcat := exec.CommandContext(limited(t), foreign.Kcat(t), "-b", broker.Addr, "-q", "-C", "-e", "-o", "beginning", "-t", "spans", "-f", "%t %o %s\n",
+		kcat := exec.CommandContext(harness.Limited(t), foreign.Kcat(t), "-b", broker.Addr, "-q", "-C", "-e", "-o", "beginning", "-t", "spans", "-f", "%t %o %s\n",
 			"-X", "api.version.request=false", "-X", "broker.version.fallback=0.9.0.1")
-		check(t, output(t, kcat, nil), slices.DeleteFunc(slices.Clone(want), func(line string) bool { return !strings.HasPrefix(line, "spans") }))
+		check(t, harness.Output(t, kcat), slices.DeleteFunc(slices.Clone(want), func(line string) bool { return !strings.HasPrefix(line, "spans") }))
 	})
 	t.Run("confluent-kafka", func(t *testing.T) {
 		check(t, runScript(t, "", foreign.Python(t, confluentKafka), "confluent_read_to_end.py", args...), want)
@@ -104,23 +83,17 @@ func TestCompactedLogs(t *testing.T) {
 	t.Run("kafka-python", func(t *testing.T) {
 		check(t, runScript(t, "", foreign.Python(t, "kafka-python==3.0.12"), "kafka_python_read_to_end.py", args...), want)
 	})
-	source, err := filepath.Abs(filepath.Join("testdata", "ReadToEnd.java"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, set := range []foreign.Set{foreign.Kafka39, foreign.Kafka4} {
 		t.Run(set.Name, func(t *testing.T) {
-			t.Setenv("CLASSPATH", foreign.CompileJava(t, set, source))
-			check(t, output(t, foreign.Java(limited(t), t, set, "ReadToEnd", args...), nil), want)
+			t.Setenv("CLASSPATH", foreign.CompileJava(t, set, "testdata/ReadToEnd.java"))
+			check(t, harness.Output(t, foreign.Java(harness.Limited(t), t, set, "ReadToEnd", args...)), want)
 		})
 	}
 
 	// The others read up to a new record.
 	for _, topic := range topics {
 		end := &kgo.Record{Topic: topic, Key: []byte("end"), Value: []byte("end")}
-		if err := client.ProduceSync(limited(t), end).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		harness.Produce(t, client, end)
 		after := slices.IndexFunc(want, func(line string) bool { return line > topic+"~" })
 		if after < 0 {
 			after = len(want)
@@ -146,7 +119,7 @@ func TestApacheTakesCompactedLogOver(t *testing.T) {
 	longtest.Require(t)
 	const rows, rounds = 20, 6
 	compacted := make(chan struct{}, 1)
-	servers, err := fleet.New(fleet.Options{Binary: program, Dir: t.TempDir(), Members: 1, Brokers: 1, StartTimeout: maxWait,
+	servers := harness.StartFleet(t, fleet.Options{Binary: program, Members: 1, Brokers: 1,
 		BrokerProperties: map[string]string{"log.cleaner.backoff.ms": "100"},
 		OnLog: func(line fleet.LogLine) {
 			if end, err := strconv.Atoi(line.Text("to")); line.Message == "log compacted" && err == nil && end > rows*(rounds-1) {
@@ -156,29 +129,14 @@ func TestApacheTakesCompactedLogOver(t *testing.T) {
 				}
 			}
 		}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(servers.KillAll)
-	if err := servers.Start(limited(t)); err != nil {
-		t.Fatal(err)
-	}
 	broker := servers.Brokers[0]
-	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr), kgo.DefaultProduceTopic("table"), kgo.DisableIdempotentWrite(), kgo.UnknownTopicRetries(-1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := harness.Client(t, kgo.SeedBrokers(broker.Addr), kgo.DefaultProduceTopic("table"), kgo.DisableIdempotentWrite(), kgo.UnknownTopicRetries(-1))
 	config := map[string]*string{"cleanup.policy": kadm.StringPtr("compact"), "segment.bytes": kadm.StringPtr("300"), "min.cleanable.dirty.ratio": kadm.StringPtr("0.01")}
-	if created, err := kadm.NewClient(client).CreateTopic(limited(t), 1, 1, config, "table"); errors.Join(err, created.Err) != nil {
-		t.Fatal(err, created.Err)
-	}
+	harness.CreateTopics(t, kadm.NewClient(client), 1, 1, config, "table")
 	want := map[string]string{}
 	write := func(key, value string) {
 		t.Helper()
-		if err := client.ProduceSync(limited(t), &kgo.Record{Key: []byte(key), Value: []byte(value)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		harness.Produce(t, client, &kgo.Record{Key: []byte(key), Value: []byte(value)})
 		want[key] = value
 	}
 	for round := range rounds {
@@ -193,16 +151,12 @@ func TestApacheTakesCompactedLogOver(t *testing.T) {
 	write("last", "end")
 	select {
 	case <-compacted:
-	case <-limited(t).Done():
+	case <-harness.Limited(t).Done():
 		t.Fatal("the log was never compacted")
 	}
-	if err := broker.Stop(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	harness.Stop(t, broker)
 	broker.Use(foreign.Apache(t))
-	if err := broker.Start(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	harness.Start(t, broker)
 	write("last", "end") // succeeds when clients can find the topic
 	check := func(name, lines string) {
 		t.Helper()
@@ -215,11 +169,11 @@ func TestApacheTakesCompactedLogOver(t *testing.T) {
 			t.Errorf("%s reads %d rows of %d: %v", name, len(got), len(want), got)
 		}
 	}
-	check("kcat", output(t, exec.CommandContext(limited(t), foreign.Kcat(t), "-b", broker.Addr, "-q", "-C", "-e", "-o", "beginning", "-t", "table", "-f", "%k %s\n"), nil))
+	check("kcat", harness.Output(t, exec.CommandContext(harness.Limited(t), foreign.Kcat(t), "-b", broker.Addr, "-q", "-C", "-e", "-o", "beginning", "-t", "table", "-f", "%k %s\n")))
 	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{broker.Addr}, Topic: "table"})
 	defer reader.Close()
 	var read strings.Builder
-	for ctx, value := limited(t), ""; value != "end"; {
+	for ctx, value := harness.Limited(t), ""; value != "end"; {
 		message, err := reader.ReadMessage(ctx)
 		if err != nil {
 			t.Fatalf("kafka-go: %v after\n%s", err, &read)
@@ -301,14 +255,11 @@ func compactedBatch(t *testing.T, kind byte, offset cluster.Offset) record.Batch
 
 func readWithFranzGo(t *testing.T, addr string, topics []string) string {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+	client := harness.Client(t, kgo.SeedBrokers(addr), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer client.Close()
 	var read strings.Builder
-	for ctx, unread := limited(t), len(topics); unread > 0; {
+	for ctx, unread := harness.Limited(t), len(topics); unread > 0; {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("%v after\n%s", err, &read)
@@ -339,7 +290,7 @@ func readWithSarama(t *testing.T, addr string, topics []string) string {
 			t.Fatal(err)
 		}
 		defer partition.Close()
-		for ctx, value := limited(t), ""; value != "end"; {
+		for ctx, value := harness.Limited(t), ""; value != "end"; {
 			select {
 			case message := <-partition.Messages():
 				value = string(message.Value)
@@ -360,7 +311,7 @@ func readWithKafkaGo(t *testing.T, addr string, topics []string) string {
 	for _, topic := range topics {
 		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{addr}, Topic: topic})
 		defer reader.Close()
-		for ctx, value := limited(t), ""; value != "end"; {
+		for ctx, value := harness.Limited(t), ""; value != "end"; {
 			message, err := reader.ReadMessage(ctx)
 			if err != nil {
 				t.Fatalf("%v after\n%s", err, &read)
@@ -375,9 +326,9 @@ func readWithKafkaGo(t *testing.T, addr string, topics []string) string {
 // runScript runs a program of testdata and returns its output.
 func runScript(t *testing.T, modules, interpreter, name string, args ...string) string {
 	t.Helper()
-	command := exec.CommandContext(limited(t), interpreter, append([]string{filepath.Join("testdata", name)}, args...)...)
+	command := exec.CommandContext(harness.Limited(t), interpreter, append([]string{filepath.Join("testdata", name)}, args...)...)
 	if modules != "" {
 		command.Env = append(command.Environ(), "NODE_PATH="+filepath.Join(modules, "node_modules"))
 	}
-	return output(t, command, nil)
+	return harness.Output(t, command)
 }

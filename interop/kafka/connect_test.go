@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -17,6 +18,7 @@ import (
 
 	"understudy/internal/platform/port/porttest"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // connectWorker is a worker of Kafka Connect in distributed mode, with exactly-once sources. It
@@ -42,10 +44,7 @@ func startConnect(t *testing.T, name string) *connectWorker {
 	} {
 		fmt.Fprintf(&properties, "%s=%s\n", key, value)
 	}
-	file := filepath.Join(dir, "worker.properties")
-	if err := os.WriteFile(file, []byte(properties.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := harness.WriteFile(t, dir, "worker.properties", properties.String())
 	log, err := os.Create(w.log)
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +58,7 @@ func startConnect(t *testing.T, name string) *connectWorker {
 	t.Cleanup(func() {
 		w.kill()
 		if text, err := os.ReadFile(w.log); t.Failed() && err == nil {
-			t.Logf("the worker's log:\n%s", clip(string(text)))
+			t.Logf("the worker's log:\n%s", harness.Clip(string(text)))
 		}
 	})
 	return w
@@ -79,32 +78,29 @@ func (w *connectWorker) create(ctx context.Context, t *testing.T, name string, c
 	if err != nil {
 		t.Fatal(err)
 	}
-	for last := ""; ; {
+	harness.Until(t, "the connector", func() error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodPut, w.url+"/connectors/"+name+"/config", bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
 		request.Header.Set("Content-Type", "application/json")
 		response, err := http.DefaultClient.Do(request)
-		if err == nil {
-			response.Body.Close()
-			if last = response.Status; response.StatusCode == http.StatusCreated {
-				return
-			}
+		if err != nil {
+			return err
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("the worker does not create the connector: %s %v", last, err)
-		case <-time.After(200 * time.Millisecond): // it has no other sign
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusCreated {
+			return errors.New(response.Status)
 		}
-	}
+		return nil
+	})
 }
 
 // TestConnectExactlyOnce copies a growing file into a topic while the worker is killed. Readers of
 // committed records must get each line once, in order.
 func TestConnectExactlyOnce(t *testing.T) {
 	const chunk, chunks, killed = 100, 30, 10
-	ctx, topic := limited(t), topicName(t)
+	ctx, topic := harness.Limited(t), topicName(t)
 	source, err := os.Create(filepath.Join(t.TempDir(), "source"))
 	if err != nil {
 		t.Fatal(err)
@@ -115,12 +111,8 @@ func TestConnectExactlyOnce(t *testing.T) {
 		"connector.class": "org.apache.kafka.connect.file.FileStreamSourceConnector", "tasks.max": "1", "file": source.Name(), "topic": topic,
 		"exactly.once.support": "required", "topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "3",
 	})
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(bootstrap(), ",")...), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	client := harness.Client(t, kgo.SeedBrokers(seeds()...), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(100*time.Millisecond), kgo.MetadataMaxAge(time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
 	want, got := lines("line", chunk*chunks), make([]byte, 0, 1<<20)
 	for written := range chunks {
 		text := lines("line", chunk*(written+1))[len(lines("line", chunk*written)):]
@@ -140,6 +132,6 @@ func TestConnectExactlyOnce(t *testing.T) {
 		}
 	}
 	if !bytes.Equal(got, want) {
-		t.Errorf("the topic differs from the file:\n%s", clip(string(got)))
+		t.Errorf("the topic differs from the file:\n%s", harness.Clip(string(got)))
 	}
 }

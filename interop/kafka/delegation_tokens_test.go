@@ -1,11 +1,8 @@
 package kafka
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,35 +10,26 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestDelegationTokens makes, uses, renews and ends a token with Apache's tools, and another one
 // with ours. Both must print the same.
 func TestDelegationTokens(t *testing.T) {
 	longtest.Require(t)
-	f, err := fleet.New(fleet.Options{Binary: program, Dir: t.TempDir(), Members: 1, Brokers: 1, StartTimeout: maxWait, BrokerProperties: map[string]string{
+	f := harness.StartFleet(t, fleet.Options{Binary: program, Members: 1, Brokers: 1, BrokerProperties: map[string]string{
 		"listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT", "inter.broker.listener.name": "PLAINTEXT",
 		"sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256", "sasl.mechanism.inter.broker.protocol": "PLAIN",
 		"listener.name.plaintext.plain.sasl.jaas.config": "org.apache.kafka.common.security.plain.PlainLoginModule required " +
 			`username="broker" password="x" user_broker="x" user_alice="x";`,
 		"delegation.token.secret.key": "secret",
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(f.KillAll)
-	if err := errors.Join(f.Members.Start(limited(t)), f.Brokers.Start(limited(t))); err != nil {
-		t.Fatal(err)
-	}
 	const alice = "PLAIN\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password=\"x\";"
-	config := filepath.Join(t.TempDir(), "client.properties")
 	session := func(command func(tool string, arguments ...string) *exec.Cmd) (transcript string) {
 		run := func(login, tool, arguments string) string {
-			if err := os.WriteFile(config, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism="+login), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			config := harness.WriteFile(t, t.TempDir(), "client.properties", "security.protocol=SASL_PLAINTEXT\nsasl.mechanism="+login)
 			arguments += " --command-config " + config + " --bootstrap-server " + f.Bootstrap()[0]
-			text := output(t, command(tool, strings.Fields(arguments)...), nil)
+			text := harness.Output(t, command(tool, strings.Fields(arguments)...))
 			transcript += text + "\n"
 			return text
 		}
@@ -61,10 +49,10 @@ func TestDelegationTokens(t *testing.T) {
 		return regexp.MustCompile(`\d+-\d+-\d+T\d+:\d+`).ReplaceAllString(transcript, "(date)")
 	}
 	want := session(func(tool string, arguments ...string) *exec.Cmd {
-		return foreign.KafkaTool(limited(t), t, foreign.Kafka39, tool, arguments...)
+		return foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, tool, arguments...)
 	})
 	got := session(func(tool string, arguments ...string) *exec.Cmd {
-		return exec.CommandContext(limited(t), program, append([]string{"tool", tool}, arguments...)...)
+		return exec.CommandContext(harness.Limited(t), program, append([]string{"tool", tool}, arguments...)...)
 	})
 	if got != want {
 		t.Errorf("Apache's tools print:\n%s\nours:\n%s", want, got)

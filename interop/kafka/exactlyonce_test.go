@@ -8,12 +8,14 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // restarting runs a program again whenever it ends, as an orchestrator does.
@@ -37,7 +39,7 @@ func keepRunning(ctx context.Context, t *testing.T, command func(context.Context
 			if err == nil {
 				err = next.Wait()
 			}
-			t.Logf("the program ended: %v %s", err, clip(output.String()))
+			t.Logf("the program ended: %v %s", err, harness.Clip(output.String()))
 		}
 	})
 	return r
@@ -56,25 +58,14 @@ func (r *restarting) kill() {
 func TestExactlyOnce(t *testing.T) {
 	longtest.Require(t)
 	python := foreign.Python(t, confluentKafka)
-	source, err := filepath.Abs(filepath.Join("testdata", "CopyNumbers.java"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	classes := foreign.CompileJava(t, foreign.Kafka39, source)
+	classes := foreign.CompileJava(t, foreign.Kafka39, "testdata/CopyNumbers.java")
 	t.Setenv("CLASSPATH", classes)
 	java := func(set foreign.Set) func(context.Context, ...string) *exec.Cmd {
 		return func(ctx context.Context, args ...string) *exec.Cmd {
 			return foreign.Java(ctx, t, set, "CopyNumbers", args...)
 		}
 	}
-	cluster, err := fleet.New(fleet.Options{Binary: program, Dir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cluster.KillAll)
-	if err := cluster.Start(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	cluster := harness.StartFleet(t, fleet.Options{Binary: program})
 	for name, command := range map[string]func(ctx context.Context, args ...string) *exec.Cmd{
 		"librdkafka": func(ctx context.Context, args ...string) *exec.Cmd {
 			return exec.CommandContext(ctx, python, append([]string{filepath.Join("testdata", "copy_numbers.py")}, args...)...)
@@ -83,15 +74,11 @@ func TestExactlyOnce(t *testing.T) {
 		"Java-4":   java(foreign.Kafka4), // each transaction has its own epoch
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithCancel(limited(t))
+			ctx, cancel := context.WithCancel(harness.Limited(t))
 			copying := trial.ExactlyOnce{Bootstrap: cluster.Bootstrap(), ID: name, In: topicName(t) + "-in", Out: topicName(t) + "-out", Total: 4000}
-			client, err := kgo.NewClient(kgo.SeedBrokers(copying.Bootstrap...))
-			if err != nil {
-				t.Fatal(err)
-			}
+			client := harness.Client(t, kgo.SeedBrokers(copying.Bootstrap...))
 			defer client.Close()
-			createTopic(t, ctx, client, copying.In, 3, 3)
-			createTopic(t, ctx, client, copying.Out, 3, 3)
+			harness.CreateTopics(t, kadm.NewClient(client), 3, 3, nil, copying.In, copying.Out)
 			running := keepRunning(ctx, t, func(ctx context.Context) *exec.Cmd {
 				return command(ctx, copying.Bootstrap[0]+","+copying.Bootstrap[1], copying.ID, copying.In, copying.Out)
 			})
@@ -103,7 +90,7 @@ func TestExactlyOnce(t *testing.T) {
 			for _, node := range []*fleet.Node{cluster.Brokers[0], cluster.Members[0], cluster.Brokers[1], cluster.Brokers[2]} {
 				kills = append(kills, func() {
 					node.Kill()
-					start(t, node)
+					harness.Start(t, node)
 				})
 			}
 			if err := copying.Check(ctx, kills...); err != nil {

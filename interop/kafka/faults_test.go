@@ -1,9 +1,7 @@
 package kafka
 
 import (
-	"bytes"
 	"encoding/json"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -12,6 +10,7 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
+	"understudy/interop/harness"
 )
 
 // show is a cluster under load for one test.
@@ -34,7 +33,7 @@ func startShow(t *testing.T) *show {
 			t.Log(s.LogEnds())
 		}
 	})
-	ctx := limited(t)
+	ctx := harness.Limited(t)
 	if err := s.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +50,7 @@ func startShow(t *testing.T) *show {
 // settle waits until all replicas are in sync and the preferred replicas lead.
 func (s *show) settle(t *testing.T) {
 	t.Helper()
-	if err := s.Load.Settle(limited(t)); err != nil {
+	if err := s.Load.Settle(harness.Limited(t)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -59,7 +58,7 @@ func (s *show) settle(t *testing.T) {
 // finish ends the load and checks that no record was lost, duplicated or reordered.
 func (s *show) finish(t *testing.T) {
 	t.Helper()
-	account, err := s.Load.Finish(limited(t))
+	account, err := s.Load.Finish(harness.Limited(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,32 +71,23 @@ func (s *show) finish(t *testing.T) {
 func (s *show) victim(t *testing.T) (*fleet.Node, []int32) {
 	t.Helper()
 	node := s.Brokers[0]
-	partitions, err := s.Load.AwaitLedBy(limited(t), int32(node.ID))
+	partitions, err := s.Load.AwaitLedBy(harness.Limited(t), int32(node.ID))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return node, partitions
 }
 
-func start(t *testing.T, nodes ...*fleet.Node) {
-	t.Helper()
-	for _, node := range nodes {
-		if err := node.Start(limited(t)); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 func TestKilledLeader(t *testing.T) {
 	s := startShow(t)
 	for range 3 {
 		node, partitions := s.victim(t)
-		outcome, err := s.Strike(limited(t), "kill -9", node, partitions, trial.Kill(node))
+		outcome, err := s.Strike(harness.Limited(t), "kill -9", node, partitions, trial.Kill(node))
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("no leader for %v", outcome.Gap)
-		start(t, node)
+		harness.Start(t, node)
 		s.settle(t)
 	}
 	s.finish(t)
@@ -110,12 +100,12 @@ func TestKilledLeaderAndEnsembleLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	outcome, err := s.Load.Strike(limited(t), "kill -9 of both", partitions, trial.Kill(member, node))
+	outcome, err := s.Load.Strike(harness.Limited(t), "kill -9 of both", partitions, trial.Kill(member, node))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("no leader for %v", outcome.Gap)
-	start(t, member, node)
+	harness.Start(t, member, node)
 	s.settle(t)
 	s.finish(t)
 }
@@ -123,7 +113,7 @@ func TestKilledLeaderAndEnsembleLeader(t *testing.T) {
 func TestPausedLeaderIsReplacedAndFenced(t *testing.T) {
 	s := startShow(t)
 	node, partitions := s.victim(t)
-	outcome, err := s.Load.Strike(limited(t), "SIGSTOP", partitions, trial.Pause(node))
+	outcome, err := s.Load.Strike(harness.Limited(t), "SIGSTOP", partitions, trial.Pause(node))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,16 +128,16 @@ func TestPausedLeaderIsReplacedAndFenced(t *testing.T) {
 func TestControlledShutdown(t *testing.T) {
 	s := startShow(t)
 	for _, node := range s.Brokers {
-		partitions, err := s.Load.LedBy(limited(t), int32(node.ID))
+		partitions, err := s.Load.LedBy(harness.Limited(t), int32(node.ID))
 		if err != nil {
 			t.Fatal(err)
 		}
-		outcome, err := s.Load.Strike(limited(t), "SIGTERM", partitions, trial.Sudden(func() error { return node.Stop(limited(t)) }))
+		outcome, err := s.Load.Strike(harness.Limited(t), "SIGTERM", partitions, trial.Sudden(func() error { return node.Stop(harness.Limited(t)) }))
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("%s: longest time without an acknowledgement %v", node.Name, outcome.Gap)
-		start(t, node)
+		harness.Start(t, node)
 		s.settle(t)
 	}
 	s.finish(t)
@@ -159,9 +149,9 @@ func TestEverythingKilledAtOnce(t *testing.T) {
 		// Strike waits for acknowledgements first. This matters for two reasons: a producer gives
 		// its records up if its first connection closes before it has its id, and killing an idle
 		// cluster shows little.
-		outcome, err := s.Load.Strike(limited(t), "kill -9 of everything", s.Load.Partitions(), trial.Sudden(func() error {
+		outcome, err := s.Load.Strike(harness.Limited(t), "kill -9 of everything", s.Load.Partitions(), trial.Sudden(func() error {
 			s.KillAll()
-			return s.Start(limited(t))
+			return s.Start(harness.Limited(t))
 		}))
 		if err != nil {
 			t.Fatal(err)
@@ -174,17 +164,8 @@ func TestEverythingKilledAtOnce(t *testing.T) {
 
 func TestDemo(t *testing.T) {
 	longtest.Require(t)
-	input := filepath.Join(t.TempDir(), "input")
-	if err := os.WriteFile(input, lines("a line of the play", 20000), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	command := exec.CommandContext(limited(t), program, "demo", "--kills", "3", "--input", input, "-o", "json")
-	var stderr bytes.Buffer
-	command.Stderr = &stderr
-	text, err := command.Output()
-	if err != nil {
-		t.Fatalf("%v\n%s\n%s", err, text, clip(stderr.String()))
-	}
+	input := harness.WriteFile(t, t.TempDir(), "input", string(lines("a line of the play", 20000)))
+	text := harness.Output(t, exec.CommandContext(harness.Limited(t), program, "demo", "--kills", "3", "--input", input, "-o", "json"))
 	var report struct {
 		Kills []struct {
 			Gap         int64  `json:"gap_ns"`
@@ -197,7 +178,7 @@ func TestDemo(t *testing.T) {
 			OutOfOrder                  int `json:"out_of_order"`
 		}
 	}
-	if err := json.Unmarshal(text, &report); err != nil {
+	if err := json.Unmarshal([]byte(text), &report); err != nil {
 		t.Fatal(err)
 	}
 	if len(report.Kills) != 3 || report.Records.Acknowledged < 20000 || report.Records.Lost+report.Records.Doubled+report.Records.OutOfOrder != 0 {
@@ -214,19 +195,15 @@ func TestDemo(t *testing.T) {
 func TestSecondStartFindsItsData(t *testing.T) {
 	longtest.Require(t)
 	dir := filepath.Join(t.TempDir(), "data")
-	spec := fleet.ProcessSpec{Name: "understudy start", Command: []string{program, "start", "--kafka", "127.0.0.1:0", "--zookeeper", "127.0.0.1:0", "--data", dir}}
-	ctx := limited(t)
+	ctx := harness.Limited(t)
 	want := lines("kept", 1000)
 	var topic = topicName(t)
 	for round := range 3 {
-		process, err := fleet.Start(ctx, spec)
-		if err != nil {
-			t.Fatal(err)
-		}
+		process := startIn(t, dir)
 		if round == 0 {
-			produceLines(t, ctx, process.Field("kafka"), topic, want)
+			produceLines(t, process.Field("kafka"), topic, want)
 		}
-		sameLines(t, consumeLines(t, ctx, process.Field("kafka"), topic, 1000), want)
+		sameLines(t, consumeLines(t, process.Field("kafka"), topic, 1000), want)
 		if round == 1 {
 			process.Kill() // the third start comes after kill -9
 		} else if err := process.Stop(ctx); err != nil {

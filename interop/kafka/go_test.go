@@ -12,30 +12,24 @@ import (
 	"github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/interop/harness"
 )
 
 func seeds() []string { return strings.Split(bootstrap(), ",") }
 
 func TestFranzGo(t *testing.T) {
-	ctx, topic, count := limited(t), topicName(t), 5000
-	client, err := kgo.NewClient(kgo.SeedBrokers(seeds()...), kgo.DefaultProduceTopic(topic),
+	ctx, topic, count := harness.Limited(t), topicName(t), 5000
+	client := harness.Client(t, kgo.SeedBrokers(seeds()...), kgo.DefaultProduceTopic(topic),
 		kgo.ConsumerGroup(topic+"-group"), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.DisableAutoCommit(), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
 	admin := kadm.NewClient(client)
-	if created, err := admin.CreateTopic(ctx, 6, 3, nil, topic); err != nil || created.Err != nil {
-		t.Fatalf("create the topic: %v, %v", err, created.Err)
-	}
+	harness.CreateTopics(t, admin, 6, 3, nil, topic)
 	var records []*kgo.Record
 	for i := range count {
 		records = append(records, &kgo.Record{Key: fmt.Appendf(nil, "k%d", i%100), Value: fmt.Appendf(nil, "line %d", i)})
 	}
-	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	harness.Produce(t, client, records...)
 	seen := map[string]bool{}
 	for len(seen) < count {
 		fetches := client.PollFetches(ctx)
@@ -57,7 +51,7 @@ func TestFranzGo(t *testing.T) {
 }
 
 func TestSarama(t *testing.T) {
-	ctx, topic, count := limited(t), topicName(t), 2000
+	ctx, topic, count := harness.Limited(t), topicName(t), 2000
 	config := sarama.NewConfig()
 	config.Version = sarama.V3_6_0_0
 	config.Producer.RequiredAcks = sarama.WaitForAll
@@ -139,7 +133,7 @@ func (r *saramaReader) ConsumeClaim(session sarama.ConsumerGroupSession, claim s
 }
 
 func TestKafkaGo(t *testing.T) {
-	ctx, topic, count := limited(t), topicName(t), 1000
+	ctx, topic, count := harness.Limited(t), topicName(t), 1000
 	client := &kafka.Client{Addr: kafka.TCP(seeds()...)}
 	created, err := client.CreateTopics(ctx, &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{{Topic: topic, NumPartitions: 2, ReplicationFactor: 3}}})
 	if err != nil || created.Errors[topic] != nil {

@@ -2,9 +2,7 @@ package kafka
 
 import (
 	"errors"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,6 +15,7 @@ import (
 
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestKerberos makes Java's tools, kcat and franz-go log in with tickets of a real KDC. The access
@@ -24,7 +23,7 @@ import (
 func TestKerberos(t *testing.T) {
 	realm := foreign.NewRealm(t)
 	admin, alice, bob := realm.Module(t, "admin"), realm.Keytab(t, "alice"), realm.Keytab(t, "bob")
-	f, err := fleet.New(fleet.Options{Binary: program, Dir: t.TempDir(), Members: 1, Brokers: 2, StartTimeout: maxWait,
+	f := harness.StartFleet(t, fleet.Options{Binary: program, Members: 1, Brokers: 2,
 		BrokerHost: func(int) string { return "localhost" },
 		BrokerProperties: map[string]string{
 			"listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT", "sasl.kerberos.service.name": "kafka", "java.security.krb5.conf": realm.Config,
@@ -32,40 +31,30 @@ func TestKerberos(t *testing.T) {
 			"sasl.kerberos.principal.to.local.rules":          "RULE:[1:$1@$0](alice@.*)s/@.*/-the-admin/,DEFAULT",
 			"authorizer.class.name":                           "kafka.security.authorizer.AclAuthorizer", "super.users": "User:kafka;User:admin;User:alice-the-admin",
 		}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(f.KillAll)
-	if err := errors.Join(f.Members.Start(limited(t)), f.Brokers.Start(limited(t))); err != nil {
-		t.Fatal(err)
-	}
 	server, topic := strings.Join(f.Bootstrap(), ","), topicName(t)
 
-	settings := filepath.Join(t.TempDir(), "client.properties")
-	if err := os.WriteFile(settings, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI\nsasl.kerberos.service.name=kafka\nsasl.jaas.config="+admin+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	settings := harness.WriteFile(t, t.TempDir(), "client.properties", "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI\nsasl.kerberos.service.name=kafka\nsasl.jaas.config="+admin+"\n")
 	t.Setenv("JDK_JAVA_OPTIONS", "-Djava.security.krb5.conf="+realm.Config)
 	tool := func(name string, arguments ...string) *exec.Cmd {
-		return foreign.KafkaTool(limited(t), t, foreign.Kafka39, name, append([]string{"--bootstrap-server", server, "--topic", topic}, arguments...)...)
+		return foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, name, append([]string{"--bootstrap-server", server, "--topic", topic}, arguments...)...)
 	}
-	output(t, tool("kafka-topics", "--command-config", settings, "--create", "--partitions", "2", "--replication-factor", "2", "--config", "min.insync.replicas=2"), nil)
-	output(t, tool("kafka-console-producer", "--producer.config", settings), []byte("from Java\n"))
-	if text := output(t, tool("kafka-console-consumer", "--consumer.config", settings, "--from-beginning", "--max-messages", "1"), nil); text != "from Java\n" {
+	harness.Output(t, tool("kafka-topics", "--command-config", settings, "--create", "--partitions", "2", "--replication-factor", "2", "--config", "min.insync.replicas=2"))
+	pipe(t, tool("kafka-console-producer", "--producer.config", settings), []byte("from Java\n"))
+	if text := harness.Output(t, tool("kafka-console-consumer", "--consumer.config", settings, "--from-beginning", "--max-messages", "1")); text != "from Java\n" {
 		t.Errorf("%q", text)
 	}
 
-	ours := exec.CommandContext(limited(t), program, "tool", "kafka-topics", "--bootstrap-server", server, "--command-config", settings, "--list", "--exclude-internal")
-	if text := output(t, ours, nil); text != topic+"\n" {
+	ours := exec.CommandContext(harness.Limited(t), program, "tool", "kafka-topics", "--bootstrap-server", server, "--command-config", settings, "--list", "--exclude-internal")
+	if text := harness.Output(t, ours); text != topic+"\n" {
 		t.Errorf("understudy's own tool lists %q", text)
 	}
 
 	kcat := func(user, keytab string, arguments ...string) *exec.Cmd {
-		return exec.CommandContext(limited(t), foreign.Kcat(t), append([]string{"-b", server, "-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=GSSAPI",
+		return exec.CommandContext(harness.Limited(t), foreign.Kcat(t), append([]string{"-b", server, "-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=GSSAPI",
 			"-X", "sasl.kerberos.keytab=" + keytab, "-X", "sasl.kerberos.principal=" + user, "-t", topic}, arguments...)...)
 	}
-	output(t, kcat("alice", alice, "-P", "-p", "1"), []byte("from kcat\n"))
-	if text := output(t, kcat("alice", alice, "-C", "-p", "1", "-o", "-1", "-e", "-q"), nil); text != "from kcat\n" {
+	pipe(t, kcat("alice", alice, "-P", "-p", "1"), []byte("from kcat\n"))
+	if text := harness.Output(t, kcat("alice", alice, "-C", "-p", "1", "-o", "-1", "-e", "-q")); text != "from kcat\n" {
 		t.Errorf("%q", text)
 	}
 
@@ -76,17 +65,12 @@ func TestKerberos(t *testing.T) {
 			t.Fatal(err)
 		}
 		login := kerberos.Auth{Client: client.NewWithKeytab(user, "EXAMPLE.COM", keys, realms), Service: "kafka"}
-		connection, err := kgo.NewClient(kgo.SeedBrokers(f.Bootstrap()...), kgo.SASL(login.AsMechanismWithClose()), kgo.DefaultProduceTopic(topic))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(connection.Close)
-		return connection
+		return harness.Client(t, kgo.SeedBrokers(f.Bootstrap()...), kgo.SASL(login.AsMechanismWithClose()), kgo.DefaultProduceTopic(topic))
 	}
-	if err := as("alice", alice).ProduceSync(limited(t), kgo.StringRecord("from franz-go")).FirstErr(); err != nil {
+	if err := as("alice", alice).ProduceSync(harness.Limited(t), kgo.StringRecord("from franz-go")).FirstErr(); err != nil {
 		t.Error(err)
 	}
-	if err := as("bob", bob).ProduceSync(limited(t), kgo.StringRecord("")).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+	if err := as("bob", bob).ProduceSync(harness.Limited(t), kgo.StringRecord("")).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("bob, whom no list allows anything: %v", err)
 	}
 }

@@ -10,13 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"understudy/internal/tools/fleet"
+	"understudy/interop/harness"
 )
-
-// maxWait bounds every wait; nothing is expected to take nearly as long.
-const maxWait = 2 * time.Minute
 
 // program is the understudy binary under test.
 var program string
@@ -33,7 +30,7 @@ func TestMain(m *testing.M) {
 
 // runTests starts the shared cluster in a directory, runs the tests and stops it.
 func runTests(m *testing.M, dir string) int {
-	ctx, cancel := context.WithTimeout(context.Background(), maxWait)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.MaxWait)
 	defer cancel()
 	var err error
 	single, err = startCluster(ctx, dir)
@@ -42,7 +39,7 @@ func runTests(m *testing.M, dir string) int {
 		return 1
 	}
 	status := m.Run()
-	stopping, cancelStop := context.WithTimeout(context.Background(), maxWait)
+	stopping, cancelStop := context.WithTimeout(context.Background(), harness.MaxWait)
 	defer cancelStop()
 	if err := single.Stop(stopping); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -64,35 +61,27 @@ func startCluster(ctx context.Context, dir string) (*fleet.Process, error) {
 	})
 }
 
+// startIn starts one broker on a data directory.
+func startIn(t *testing.T, dir string) *fleet.Process {
+	t.Helper()
+	process, err := fleet.Start(harness.Limited(t), fleet.ProcessSpec{
+		Name: "understudy start", Command: []string{program, "start", "--kafka", "127.0.0.1:0", "--zookeeper", "127.0.0.1:0", "--data", dir},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(process.Kill)
+	return process
+}
+
 // bootstrap is the shared cluster's address list.
 func bootstrap() string { return single.Field("kafka") }
 
-// limited returns a context that ends after maxWait.
-func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// output runs a command with input and returns its stdout; a failure shows everything.
-func output(t *testing.T, command *exec.Cmd, input []byte) string {
+// pipe runs a command with input, and returns its stdout.
+func pipe(t *testing.T, command *exec.Cmd, input []byte) string {
 	t.Helper()
-	var stdout, stderr bytes.Buffer
-	command.Stdout, command.Stderr = &stdout, &stderr
-	if input != nil {
-		command.Stdin = bytes.NewReader(input)
-	}
-	if err := command.Run(); err != nil {
-		t.Fatalf("%s: %v\nstdout:\n%s\nstderr:\n%s", strings.Join(command.Args, " "), err, clip(stdout.String()), clip(stderr.String()))
-	}
-	return stdout.String()
-}
-
-func clip(text string) string {
-	if len(text) > 6000 {
-		return text[:3000] + "\n…\n" + text[len(text)-3000:]
-	}
-	return text
+	command.Stdin = bytes.NewReader(input)
+	return harness.Output(t, command)
 }
 
 // lines makes count distinct lines.
@@ -123,7 +112,7 @@ func sameLines(t *testing.T, got, want []byte) {
 	var wrong []error
 	for line, n := range count {
 		if n != 0 && len(wrong) < 5 {
-			wrong = append(wrong, fmt.Errorf("%q: %+d", clip(line), -n))
+			wrong = append(wrong, fmt.Errorf("%q: %+d", harness.Clip(line), -n))
 		}
 	}
 	if len(wrong) > 0 {

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // Until Kafka 0.10, clients write and read message formats 0 and 1. In these tests, clients of each
@@ -39,7 +41,7 @@ func oldSarama(t *testing.T, versions []sarama.KafkaVersion, codecs ...sarama.Co
 		want = append(want, saramaWrite(t, topic, version, codecs...)...)
 	}
 	count := bytes.Count(want, []byte("\n"))
-	sameLines(t, consumeLines(t, limited(t), seeds()[0], topic, count), want)
+	sameLines(t, consumeLines(t, seeds()[0], topic, count), want)
 	for _, version := range versions {
 		t.Run(version.String(), func(t *testing.T) { sameLines(t, saramaRead(t, topic, version, count), want) })
 	}
@@ -48,18 +50,13 @@ func oldSarama(t *testing.T, versions []sarama.KafkaVersion, codecs ...sarama.Co
 // writeWithHeaders creates a topic and writes records that old formats cannot represent entirely.
 func writeWithHeaders(t *testing.T, topic string) (written []byte) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(seeds()...), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.SnappyCompression()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := harness.Client(t, kgo.SeedBrokers(seeds()...), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.SnappyCompression()))
 	defer client.Close()
-	createTopic(t, limited(t), client, topic, 1, 3)
+	harness.CreateTopics(t, kadm.NewClient(client), 1, 3, nil, topic)
 	written = lines("new client, line", 100)
 	for line := range bytes.Lines(written) {
 		record := &kgo.Record{Value: bytes.TrimRight(line, "\n"), Headers: []kgo.RecordHeader{{Key: "header"}}}
-		if err := client.ProduceSync(limited(t), record).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		harness.Produce(t, client, record)
 	}
 	return written
 }
@@ -69,7 +66,7 @@ func TestOldKcat(t *testing.T) {
 	run := func(version string, input []byte, args ...string) []byte {
 		t.Helper()
 		args = append([]string{"-b", bootstrap(), "-q", "-t", topic, "-X", "api.version.request=false", "-X", "broker.version.fallback=" + version}, args...)
-		return []byte(output(t, exec.CommandContext(limited(t), kcat, args...), input))
+		return []byte(pipe(t, exec.CommandContext(harness.Limited(t), kcat, args...), input))
 	}
 	want := writeWithHeaders(t, topic)
 	versions := []string{"0.8.2.2", "0.9.0.1", "0.10.0.1", "0.10.2.2"}
@@ -80,14 +77,14 @@ func TestOldKcat(t *testing.T) {
 			want = append(want, text...)
 		}
 	}
-	sameLines(t, consumeLines(t, limited(t), seeds()[0], topic, bytes.Count(want, []byte("\n"))), want)
+	sameLines(t, consumeLines(t, seeds()[0], topic, bytes.Count(want, []byte("\n"))), want)
 	for _, version := range versions {
 		sameLines(t, run(version, nil, "-C", "-e", "-o", "beginning"), want)
 	}
 }
 
 func TestOldKafkaPython(t *testing.T) {
-	script(t, limited(t), "", foreign.Python(t, "kafka-python==3.0.12"), "kafka_python_old_client.py")
+	script(t, "", foreign.Python(t, "kafka-python==3.0.12"), "kafka_python_old_client.py")
 }
 
 func saramaWrite(t *testing.T, topic string, version sarama.KafkaVersion, codecs ...sarama.CompressionCodec) (written []byte) {
@@ -137,7 +134,7 @@ func saramaRead(t *testing.T, topic string, version sarama.KafkaVersion, count i
 			text.WriteByte('\n')
 		case err := <-partition.Errors():
 			t.Fatal(err)
-		case <-time.After(maxWait):
+		case <-time.After(harness.MaxWait):
 			t.Fatalf("read %d of %d records", read, count)
 		}
 	}

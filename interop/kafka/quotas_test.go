@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestQuotas limits a producer and a consumer by kafka-configs while the cluster runs.
@@ -18,7 +19,7 @@ func TestQuotas(t *testing.T) {
 	topic, kcat := topicName(t), foreign.Kcat(t)
 	tool := func(name string, args ...string) string {
 		t.Helper()
-		return output(t, foreign.KafkaTool(limited(t), t, foreign.Kafka39, name, append([]string{"--bootstrap-server", bootstrap()}, args...)...), nil)
+		return harness.Output(t, foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, name, append([]string{"--bootstrap-server", bootstrap()}, args...)...))
 	}
 	tool("kafka-topics", "--create", "--topic", topic, "--partitions", "1")
 	client := []string{"--entity-type", "clients", "--entity-name", topic}
@@ -39,14 +40,14 @@ func TestQuotas(t *testing.T) {
 		}
 	}
 	timed("producing", func() {
-		report := output(t, foreign.KafkaTool(limited(t), t, foreign.Kafka39, "kafka-producer-perf-test", "--topic", topic, "--num-records", "10000",
-			"--record-size", "1000", "--throughput", "-1", "--producer-props", "bootstrap.servers="+bootstrap(), "client.id="+topic), nil)
+		report := harness.Output(t, foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, "kafka-producer-perf-test", "--topic", topic, "--num-records", "10000",
+			"--record-size", "1000", "--throughput", "-1", "--producer-props", "bootstrap.servers="+bootstrap(), "client.id="+topic))
 		if !strings.Contains(report, "10000 records sent") {
 			t.Errorf("unexpected report:\n%s", report)
 		}
 	})
 	timed("consuming", func() {
-		got := output(t, exec.CommandContext(limited(t), kcat, "-b", bootstrap(), "-q", "-C", "-t", topic, "-e", "-o", "beginning", "-X", "client.id="+topic), nil)
+		got := harness.Output(t, exec.CommandContext(harness.Limited(t), kcat, "-b", bootstrap(), "-q", "-C", "-t", topic, "-e", "-o", "beginning", "-X", "client.id="+topic))
 		if len(got) != messages*(size+1) {
 			t.Errorf("read %d bytes", len(got))
 		}

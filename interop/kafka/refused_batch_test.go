@@ -10,19 +10,20 @@ import (
 
 	"understudy"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // librdkafka has several batches in flight when the first is refused. It must not begin a new epoch, in which it would
 // also repeat the batches of other partitions whose responses were lost.
 func TestRefusedBatchKeepsLibrdkafkasEpoch(t *testing.T) {
-	kcat, ctx := foreign.Kcat(t), limited(t)
+	kcat, ctx := foreign.Kcat(t), harness.Limited(t)
 	cluster, err := understudy.Start(ctx, understudy.Config{Data: t.TempDir(), Faults: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = cluster.Stop(context.Background()) }()
 	server := cluster.Kafka()[0]
-	produceLines(t, ctx, server, "t", []byte("first"))
+	produceLines(t, server, "t", []byte("first"))
 	// The delay lets the batches gather. The log knows the producer after the first of them.
 	for _, fault := range []understudy.Fault{
 		{Kind: understudy.Delay, Request: "Produce", Delay: 200 * time.Millisecond},

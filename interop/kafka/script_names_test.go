@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -17,6 +16,7 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // toolCall is a command line for one of Kafka's tools. In the arguments, which spaces separate, $DIR
@@ -165,7 +165,7 @@ func TestScriptNames(t *testing.T) {
 	longtest.RequireNightly(t)
 	var servers [2]string
 	for i := range servers {
-		cluster, err := startCluster(limited(t), t.TempDir())
+		cluster, err := startCluster(harness.Limited(t), t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -180,16 +180,9 @@ func TestScriptNamesForACLs(t *testing.T) {
 	longtest.RequireNightly(t)
 	var servers [2]string
 	for i := range servers {
-		f, err := fleet.New(fleet.Options{Binary: program, Dir: t.TempDir(), Members: 1, Brokers: 1, StartTimeout: maxWait, BrokerProperties: map[string]string{
+		f := harness.StartFleet(t, fleet.Options{Binary: program, Members: 1, Brokers: 1, BrokerProperties: map[string]string{
 			"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS",
 		}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(f.KillAll)
-		if err := errors.Join(f.Members.Start(limited(t)), f.Brokers.Start(limited(t))); err != nil {
-			t.Fatal(err)
-		}
 		servers[i] = f.Bootstrap()[0]
 	}
 	sameOutput(t, aclCalls, servers)
@@ -200,20 +193,18 @@ func TestScriptNamesForACLs(t *testing.T) {
 func sameOutput(t *testing.T, calls []toolCall, servers [2]string) {
 	t.Helper()
 	apache := foreign.StartTools(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*maxWait) // for all calls together
+	ctx, cancel := context.WithTimeout(t.Context(), 2*harness.MaxWait) // for all calls together
 	defer cancel()
 	files := t.TempDir()
 	for name, text := range toolFiles {
-		if err := os.WriteFile(filepath.Join(files, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		harness.WriteFile(t, files, name, text)
 	}
 	arguments := func(call toolCall, servers string) []string {
 		return strings.Fields("--bootstrap-server " + servers + " " + strings.ReplaceAll(call.args, "$DIR", files))
 	}
 
 	links := t.TempDir()
-	output(t, exec.CommandContext(ctx, program, "tool", "link", links), nil)
+	harness.Output(t, exec.CommandContext(ctx, program, "tool", "link", links))
 	for _, call := range calls {
 		status, text, _ := apache.Run(t,
 			foreign.ToolCall{Tool: call.tool, Args: arguments(call, servers[0]), Input: call.input, Until: call.until})

@@ -8,5 +8,5 @@ import (
 
 func TestRecordsOfConfluentsSerializers(t *testing.T) {
 	python := foreign.Python(t, "confluent-kafka[avro,protobuf,json]==2.16.1")
-	script(t, limited(t), "", python, "confluent_serializers.py", program)
+	script(t, "", python, "confluent_serializers.py", program)
 }

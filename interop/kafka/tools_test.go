@@ -1,22 +1,20 @@
 package kafka
 
 import (
-	"context"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"understudy/internal/checks/longtest"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 func TestKcat(t *testing.T) {
 	kcat, topic := foreign.Kcat(t), topicName(t)
 	run := func(input []byte, args ...string) string {
-		return output(t, exec.CommandContext(limited(t), kcat, append([]string{"-b", bootstrap(), "-q"}, args...)...), input)
+		return pipe(t, exec.CommandContext(harness.Limited(t), kcat, append([]string{"-b", bootstrap(), "-q"}, args...)...), input)
 	}
 	if listing := run(nil, "-L"); !strings.Contains(listing, "3 brokers") {
 		t.Fatalf("kcat -L does not show three brokers:\n%s", listing)
@@ -47,7 +45,7 @@ func apacheTools(t *testing.T, set foreign.Set) {
 	topic := topicName(t)
 	tool := func(t *testing.T, input []byte, name string, args ...string) string {
 		t.Helper()
-		return output(t, foreign.KafkaTool(limited(t), t, set, name, append([]string{"--bootstrap-server", bootstrap()}, args...)...), input)
+		return pipe(t, foreign.KafkaTool(harness.Limited(t), t, set, name, append([]string{"--bootstrap-server", bootstrap()}, args...)...), input)
 	}
 	t.Run("topics", func(t *testing.T) {
 		tool(t, nil, "kafka-topics", "--create", "--topic", topic, "--partitions", "12", "--replication-factor", "3")
@@ -81,13 +79,10 @@ func apacheTools(t *testing.T, set foreign.Set) {
 		tool(t, nil, "kafka-consumer-groups", "--delete", "--group", topic+"-group")
 	})
 	t.Run("perf", func(t *testing.T) {
-		properties := filepath.Join(t.TempDir(), "producer.properties")
-		if err := os.WriteFile(properties, fmt.Appendf(nil, "bootstrap.servers=%s\nacks=all\n", bootstrap()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		producer := foreign.KafkaTool(limited(t), t, set, "kafka-producer-perf-test", "--topic", topic, "--num-records", "50000", "--record-size", "1000",
+		properties := harness.WriteFile(t, t.TempDir(), "producer.properties", "bootstrap.servers="+bootstrap()+"\nacks=all\n")
+		producer := foreign.KafkaTool(harness.Limited(t), t, set, "kafka-producer-perf-test", "--topic", topic, "--num-records", "50000", "--record-size", "1000",
 			"--throughput", "-1", "--producer.config", properties)
-		if report := output(t, producer, nil); !strings.Contains(report, "50000 records sent") {
+		if report := harness.Output(t, producer); !strings.Contains(report, "50000 records sent") {
 			t.Errorf("unexpected report:\n%s", report)
 		}
 		report := tool(t, nil, "kafka-consumer-perf-test", "--topic", topic, "--messages", "50000", "--timeout", "60000")
@@ -97,9 +92,9 @@ func apacheTools(t *testing.T, set foreign.Set) {
 	})
 	t.Run("throttled reassignment", func(t *testing.T) { throttledReassignment(t, tool, topic+"-moving") })
 	t.Run("election", func(t *testing.T) {
-		command := foreign.KafkaTool(limited(t), t, set, "kafka-leader-election", "--bootstrap-server", bootstrap(), "--election-type", "preferred", "--all-topic-partitions")
+		command := foreign.KafkaTool(harness.Limited(t), t, set, "kafka-leader-election", "--bootstrap-server", bootstrap(), "--election-type", "preferred", "--all-topic-partitions")
 		if text, err := command.CombinedOutput(); err != nil {
-			t.Errorf("%v\n%s", err, clip(string(text)))
+			t.Errorf("%v\n%s", err, harness.Clip(string(text)))
 		}
 	})
 	t.Run("offsets", func(t *testing.T) {
@@ -132,10 +127,7 @@ func apacheTools(t *testing.T, set foreign.Set) {
 func throttledReassignment(t *testing.T, tool func(t *testing.T, input []byte, name string, args ...string) string, moving string) {
 	tool(t, nil, "kafka-topics", "--create", "--topic", moving, "--replica-assignment", "1")
 	tool(t, lines(strings.Repeat("x", 1000), 3000), "kafka-console-producer", "--topic", moving)
-	plan := filepath.Join(t.TempDir(), "plan.json")
-	if err := os.WriteFile(plan, fmt.Appendf(nil, `{"version":1,"partitions":[{"topic":%q,"partition":0,"replicas":[2,3]}]}`, moving), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	plan := harness.WriteFile(t, t.TempDir(), "plan.json", fmt.Sprintf(`{"version":1,"partitions":[{"topic":%q,"partition":0,"replicas":[2,3]}]}`, moving))
 	settings := func() string {
 		return tool(t, nil, "kafka-configs", "--describe", "--entity-type", "brokers", "--entity-name", "1") +
 			tool(t, nil, "kafka-configs", "--describe", "--entity-type", "topics", "--entity-name", moving)
@@ -160,10 +152,10 @@ func throttledReassignment(t *testing.T, tool func(t *testing.T, input []byte, n
 // with its tool.
 func TestConsumerProtocol(t *testing.T) {
 	topic, want := topicName(t), lines("by the consumer protocol", 2000)
-	produceLines(t, limited(t), seeds()[0], topic, want)
+	produceLines(t, seeds()[0], topic, want)
 	tool := func(name string, args ...string) string {
 		t.Helper()
-		return output(t, foreign.KafkaTool(limited(t), t, foreign.Kafka4, name, append([]string{"--bootstrap-server", bootstrap(), "--group", topic}, args...)...), nil)
+		return harness.Output(t, foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka4, name, append([]string{"--bootstrap-server", bootstrap(), "--group", topic}, args...)...))
 	}
 	got := tool("kafka-console-consumer", "--topic", topic, "--from-beginning", "--max-messages", "2000", "--command-property", "group.protocol=consumer")
 	sameLines(t, []byte(got), want)
@@ -181,34 +173,26 @@ func TestApacheKafka4Tools(t *testing.T)  { apacheTools(t, foreign.Kafka4) }
 
 // script runs a client program in another language. The program writes and reads by itself, and
 // exits with status 0 if the result is right.
-func script(t *testing.T, ctx context.Context, dir, interpreter, name string, args ...string) {
+func script(t *testing.T, modules, interpreter, name string, args ...string) {
 	t.Helper()
-	path, err := filepath.Abs(filepath.Join("testdata", name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	command := exec.CommandContext(ctx, interpreter, append([]string{path, bootstrap(), topicName(t)}, args...)...)
-	if dir != "" {
-		command.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(dir, "node_modules"))
-	}
-	t.Log(clip(output(t, command, nil)))
+	t.Log(harness.Clip(runScript(t, modules, interpreter, name, append([]string{bootstrap(), topicName(t)}, args...)...)))
 }
 
 func TestKafkaPython(t *testing.T) {
-	script(t, limited(t), "", foreign.Python(t, "kafka-python==3.0.12"), "kafka_python_client.py")
+	script(t, "", foreign.Python(t, "kafka-python==3.0.12"), "kafka_python_client.py")
 }
 
 // confluentKafka has librdkafka, as most clients in C, C++, Python, Rust and .NET do.
 const confluentKafka = "confluent-kafka==2.16.1"
 
 func TestConfluentKafka(t *testing.T) {
-	script(t, limited(t), "", foreign.Python(t, confluentKafka), "confluent_client.py")
+	script(t, "", foreign.Python(t, confluentKafka), "confluent_client.py")
 }
 
 func TestConfluentKafkaWithConsumerProtocol(t *testing.T) {
-	script(t, limited(t), "", foreign.Python(t, "confluent-kafka==2.16.1"), "consumer_protocol.py")
+	script(t, "", foreign.Python(t, "confluent-kafka==2.16.1"), "consumer_protocol.py")
 }
 
 func TestKafkaJS(t *testing.T) {
-	script(t, limited(t), foreign.Node(t, "kafkajs@2.2.4"), "node", "kafkajs_client.js")
+	script(t, foreign.Node(t, "kafkajs@2.2.4"), "node", "kafkajs_client.js")
 }

@@ -5,14 +5,15 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestKafkaStreams counts words with exactly_once_v2. The program is killed in the middle, and
@@ -20,29 +21,18 @@ import (
 // counted twice or forgotten.
 func TestKafkaStreams(t *testing.T) {
 	longtest.RequireNightly(t)
-	source, err := filepath.Abs(filepath.Join("testdata", "CountWords.java"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	classes := foreign.CompileJava(t, foreign.Streams, source)
+	classes := foreign.CompileJava(t, foreign.Streams, "testdata/CountWords.java")
 	t.Setenv("CLASSPATH", classes)
-	ctx, topic := limited(t), topicName(t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(bootstrap(), ",")...), kgo.DefaultProduceTopic(topic),
+	ctx, topic := harness.Limited(t), topicName(t)
+	client := harness.Client(t, kgo.SeedBrokers(seeds()...), kgo.DefaultProduceTopic(topic),
 		kgo.ConsumeTopics(topic+"-counts"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	createTopic(t, ctx, client, topic, 3, 3)
-	createTopic(t, ctx, client, topic+"-counts", 3, 3)
+	harness.CreateTopics(t, kadm.NewClient(client), 3, 3, nil, topic, topic+"-counts")
 	const words, times = 50, 400
 	var records []*kgo.Record
 	for i := range words * times {
 		records = append(records, kgo.StringRecord(fmt.Sprint("word", i%words)))
 	}
-	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	harness.Produce(t, client, records...)
 
 	count := func() *exec.Cmd {
 		command := foreign.Java(ctx, t, foreign.Streams, "CountWords", bootstrap(), topic, topic+"-counts", t.TempDir())
@@ -96,7 +86,7 @@ func TestTransactionsWithApacheTools(t *testing.T) {
 			topic := topicName(t)
 			tool := func(name string, args ...string) string {
 				t.Helper()
-				return output(t, foreign.KafkaTool(context.WithoutCancel(limited(t)), t, set, name, args...), nil)
+				return harness.Output(t, foreign.KafkaTool(context.WithoutCancel(harness.Limited(t)), t, set, name, args...))
 			}
 			tool("kafka-topics", "--bootstrap-server", bootstrap(), "--create", "--topic", topic, "--partitions", "3", "--replication-factor", "3")
 			tool("kafka-producer-perf-test", "--topic", topic, "--num-records", "5000", "--record-size", "100", "--throughput", "-1",

@@ -4,25 +4,21 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // A Java consumer at the end of a topic waits in a fetch session, whose requests name no topic. Each kind of fault must
 // strike before it gets the next record.
 func TestFaultsOfWaitingJavaConsumer(t *testing.T) {
 	longtest.RequireNightly(t)
-	source, err := filepath.Abs("testdata/WaitingConsumer.java")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka39, source))
-	ctx := limited(t)
+	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka39, "testdata/WaitingConsumer.java"))
+	ctx := harness.Limited(t)
 	cluster, err := understudy.Start(ctx, understudy.Config{Data: t.TempDir(), Faults: true})
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +38,7 @@ func TestFaultsOfWaitingJavaConsumer(t *testing.T) {
 	args := []string{server}
 	for _, fault := range faults {
 		args = append(args, fault.Topic+fault.Client)
-		produceLines(t, ctx, server, fault.Topic+fault.Client, []byte("before"))
+		produceLines(t, server, fault.Topic+fault.Client, []byte("before"))
 	}
 	consumer := foreign.Java(ctx, t, foreign.Kafka39, "WaitingConsumer", args...)
 	consumer.Stderr = t.Output()
@@ -65,7 +61,7 @@ func TestFaultsOfWaitingJavaConsumer(t *testing.T) {
 		if _, err := cluster.Provoke(ctx, fault); err != nil {
 			t.Fatal(err)
 		}
-		produceLines(t, ctx, server, topic, []byte("after"))
+		produceLines(t, server, topic, []byte("after"))
 		if fault.Kind == understudy.Refuse {
 			expect("TopicAuthorizationException")
 		}

@@ -1,13 +1,11 @@
 package logformat
 
 import (
-	"context"
 	"fmt"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
@@ -15,9 +13,8 @@ import (
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/registry"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
-
-const maxWait = 2 * time.Minute
 
 // complaint matches the output of kafka-dump-log for an inconsistent file.
 var complaint = regexp.MustCompile(`(?i)mismatch|not found|invalid|corrupt|exception|isvalid: false|out of order`)
@@ -96,17 +93,11 @@ func dumpFiles(t *testing.T, set foreign.Set, dir, pattern string, flags ...stri
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no files %s: %v", pattern, err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), maxWait)
-	defer cancel()
-	command := foreign.KafkaTool(ctx, t, set, "kafka-dump-log", append(flags, "--files", strings.Join(files, ","))...)
-	output, err := command.CombinedOutput()
-	if err != nil {
-		t.Fatalf("kafka-dump-log: %v\n%s", err, output)
-	}
-	if found := complaint.FindAll(output, 3); found != nil {
+	output := harness.CombinedOutput(t, foreign.KafkaTool(harness.Limited(t), t, set, "kafka-dump-log", append(flags, "--files", strings.Join(files, ","))...))
+	if found := complaint.FindAllString(output, 3); found != nil {
 		t.Errorf("kafka-dump-log complains of %s: %q\n%s", pattern, found, output)
 	}
-	return string(output)
+	return output
 }
 
 func TestKafkaDumpLog(t *testing.T) {

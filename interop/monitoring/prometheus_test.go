@@ -19,9 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
-	"understudy/internal/platform/port"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 var program string
@@ -49,14 +50,11 @@ func query(address, expression string) string {
 // dashboard returns the expressions of Grafana's panels.
 func dashboard(t *testing.T, examples string) (expressions []string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(examples, "dashboard.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := harness.ReadFile(t, filepath.Join(examples, "dashboard.json"))
 	var board struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	if err := json.Unmarshal(text, &board); err != nil {
+	if err := json.Unmarshal([]byte(text), &board); err != nil {
 		t.Fatal(err)
 	}
 	for _, panel := range board.Panels {
@@ -79,44 +77,24 @@ func TestPrometheus(t *testing.T) {
 	for _, arguments := range [][]string{{"check", "config", "prometheus.yml"}, {"test", "rules", "alerts_test.yml"}} {
 		command := exec.CommandContext(t.Context(), "promtool", arguments...)
 		command.Dir = examples
-		if output, err := command.CombinedOutput(); err != nil {
-			t.Fatalf("promtool %v: %v\n%s", arguments, err, output)
-		}
+		harness.CombinedOutput(t, command)
 	}
 
-	ports, err := port.Spare(3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", ports[i]) }
-	brokerHTTP, memberHTTP, prometheus := address(0), address(1), address(2)
+	brokerHTTP, memberHTTP, prometheus := porttest.Address(t), porttest.Address(t), porttest.Address(t)
 	_, port, _ := net.SplitHostPort(memberHTTP)
-	f, err := fleet.New(fleet.Options{
-		Binary: program, Dir: t.TempDir(), Members: 1, Brokers: 1,
+	f := harness.StartFleet(t, fleet.Options{
+		Binary: program, Members: 1, Brokers: 1,
 		BrokerProperties: map[string]string{"understudy.http.address": brokerHTTP, "offsets.topic.replication.factor": "1"},
 		MemberProperties: map[string]string{
 			"metricsProvider.className": "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
 			"metricsProvider.httpHost":  "127.0.0.1", "metricsProvider.httpPort": port,
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(f.KillAll)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := f.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(f.Bootstrap()...), kgo.AllowAutoTopicCreation())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := harness.Client(t, kgo.SeedBrokers(f.Bootstrap()...), kgo.AllowAutoTopicCreation())
 	for i := range 7 {
-		if err := client.ProduceSync(ctx, &kgo.Record{Topic: "songs", Value: []byte(strconv.Itoa(i))}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		harness.Produce(t, client, &kgo.Record{Topic: "songs", Value: []byte(strconv.Itoa(i))})
 	}
 
 	committed := kadm.Offsets{}
@@ -125,12 +103,9 @@ func TestPrometheus(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	config := filepath.Join(t.TempDir(), "prometheus.yml")
 	text := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%s/alerts.yml]\nscrape_configs:\n"+
 		"  - {job_name: kafka, static_configs: [{targets: ['%s']}]}\n  - {job_name: zookeeper, static_configs: [{targets: ['%s']}]}\n", examples, brokerHTTP, memberHTTP)
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	config := harness.WriteFile(t, t.TempDir(), "prometheus.yml", text)
 	server := exec.CommandContext(t.Context(), "prometheus", "--config.file="+config, "--storage.tsdb.path="+t.TempDir(), "--web.listen-address="+prometheus)
 	server.Stderr = os.Stderr
 	if err := server.Start(); err != nil {

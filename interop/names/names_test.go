@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -41,11 +40,7 @@ func (q *question) String() string {
 // ask returns the answers of testdata/JavaNames.java.
 func ask(t *testing.T, questions []question) []string {
 	t.Helper()
-	source, err := filepath.Abs(filepath.Join("testdata", "JavaNames.java"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka39, source))
+	t.Setenv("CLASSPATH", foreign.CompileJava(t, foreign.Kafka39, "testdata/JavaNames.java"))
 	var in strings.Builder
 	for _, q := range questions {
 		in.WriteString(q.kind)

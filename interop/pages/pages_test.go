@@ -2,29 +2,22 @@ package pages
 
 import (
 	"context"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"understudy/internal/checks/longtest"
-	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // program is the understudy binary under test.
 var program string
 
-func TestMain(m *testing.M) {
-	os.Exit(fleet.WhileBuilt(func(binary, _ string) int {
-		program = binary
-		return m.Run()
-	}))
-}
+func TestMain(m *testing.M) { foreign.RunWith(m, &program) }
 
 // TestPages runs each page on machines of its own: in its own namespaces of Linux, whose ports and
 // folders nobody else uses.
@@ -39,23 +32,13 @@ func TestPages(t *testing.T) {
 }
 
 func run(t *testing.T, page string) {
-	text, err := os.ReadFile("../../docs/" + page + ".md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	script, err := Read(string(text))
+	script, err := Read(harness.ReadFile(t, "../../docs/"+page+".md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for _, name := range slices.Sorted(maps.Keys(script.Files)) {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(script.Files[name]), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	for name, text := range script.Files {
+		harness.WriteFile(t, dir, name, text)
 	}
 	here, err := filepath.Abs("testdata")
 	if err != nil {

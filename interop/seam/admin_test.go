@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/longtest"
+	"understudy/interop/harness"
 )
 
 func TestAdministrationUnderApacheController(t *testing.T) {
@@ -57,49 +58,42 @@ func administer(t *testing.T, cast cast) {
 // rotate moves each replica to the next broker, in a circle.
 func (s *stage) rotate(t *testing.T) {
 	t.Helper()
-	metadata, err := s.admin.Metadata(limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var wanted kadm.AlterPartitionAssignmentsReq
 	target := map[int32][]int32{}
-	for _, partition := range metadata.Topics[topic].Partitions {
+	for _, partition := range s.metadata(t).Partitions {
 		for _, id := range partition.Replicas {
 			target[partition.Partition] = append(target[partition.Partition], id%int32(len(s.Brokers))+1)
 		}
 		wanted.Assign(topic, partition.Partition, target[partition.Partition])
 	}
-	if answers, err := s.admin.AlterPartitionAssignments(limited(t), wanted); err != nil || answers.Error() != nil {
+	if answers, err := s.admin.AlterPartitionAssignments(harness.Limited(t), wanted); err != nil || answers.Error() != nil {
 		t.Fatal(err, answers.Error())
 	}
-	until(t, "the reassignment", func() string {
-		going, err := s.admin.ListPartitionReassignments(limited(t), nil)
+	harness.Until(t, "the reassignment", func() error {
+		going, err := s.admin.ListPartitionReassignments(harness.Limited(t), nil)
 		if err != nil || len(going) > 0 {
-			return fmt.Sprintf("going on: %v, %v", going, err)
+			return fmt.Errorf("going on: %v, %w", going, err)
 		}
-		metadata, err := s.admin.Metadata(limited(t), topic)
+		metadata, err := s.admin.Metadata(harness.Limited(t), topic)
 		if err != nil {
-			return err.Error()
+			return err
 		}
 		for _, partition := range metadata.Topics[topic].Partitions {
 			if !slices.Equal(partition.Replicas, target[partition.Partition]) {
-				return fmt.Sprintf("partition %d has %v, wanted %v", partition.Partition, partition.Replicas, target[partition.Partition])
+				return fmt.Errorf("partition %d has %v, wanted %v", partition.Partition, partition.Replicas, target[partition.Partition])
 			}
 		}
-		return ""
+		return nil
 	})
 }
 
 // alter changes a configuration through one broker.
 func (s *stage) alter(t *testing.T, through int, kind kmsg.ConfigResourceType, name, key, value string) {
 	t.Helper()
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kind, name
-	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	config.Name, config.Op, config.Value = key, kmsg.IncrementalAlterConfigOpSet, &value
-	resource.Configs = append(resource.Configs, config)
-	request.Resources = append(request.Resources, resource)
+	request := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kind, ResourceName: name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value}},
+	}}}
 	answer := s.ask(t, through, request).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
 	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
 		t.Fatalf("set %s=%s of %q through broker %d (%s): %v", key, value, name, through, s.kinds[through], err)
@@ -109,18 +103,15 @@ func (s *stage) alter(t *testing.T, through int, kind kmsg.ConfigResourceType, n
 // expectConfig waits until every broker reports the same value of a setting.
 func (s *stage) expectConfig(t *testing.T, kind kmsg.ConfigResourceType, name, key, value string) {
 	t.Helper()
-	until(t, key+"="+value, func() string {
+	harness.Until(t, key+"="+value, func() error {
 		for _, node := range s.Brokers {
-			request := kmsg.NewPtrDescribeConfigsRequest()
-			resource := kmsg.NewDescribeConfigsRequestResource()
-			resource.ResourceType, resource.ResourceName, resource.ConfigNames = kind, name, []string{key}
-			request.Resources = append(request.Resources, resource)
+			request := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: []string{key}}}}
 			answer := s.ask(t, node.ID, request).(*kmsg.DescribeConfigsResponse).Resources[0]
 			if len(answer.Configs) != 1 || answer.Configs[0].Value == nil || *answer.Configs[0].Value != value {
-				return fmt.Sprintf("broker %d (%s) answers %v with error code %d", node.ID, s.kinds[node.ID], answer.Configs, answer.ErrorCode)
+				return fmt.Errorf("broker %d (%s) answers %v with error code %d", node.ID, s.kinds[node.ID], answer.Configs, answer.ErrorCode)
 			}
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -138,14 +129,14 @@ func (s *stage) shareQuotas(t *testing.T) {
 			if answer := s.ask(t, node.ID, request).(*kmsg.AlterClientQuotasResponse).Entries[0]; answer.ErrorCode != 0 {
 				t.Fatalf("quota through broker %d (%s): %v", node.ID, s.kinds[node.ID], kerr.ErrorForCode(answer.ErrorCode))
 			}
-			until(t, "the quota of "+id, func() string {
+			harness.Until(t, "the quota of "+id, func() error {
 				for _, other := range s.Brokers {
 					paused := s.ask(t, other.ID, kmsg.NewPtrMetadataRequest(), kgo.ClientID(id)).(*kmsg.MetadataResponse).ThrottleMillis
 					if limited != (paused > 0) {
-						return fmt.Sprintf("broker %d (%s) lets the client pause for %d ms", other.ID, s.kinds[other.ID], paused)
+						return fmt.Errorf("broker %d (%s) lets the client pause for %d ms", other.ID, s.kinds[other.ID], paused)
 					}
 				}
-				return ""
+				return nil
 			})
 		}
 	}
@@ -154,12 +145,9 @@ func (s *stage) shareQuotas(t *testing.T) {
 // ask sends a request to one broker.
 func (s *stage) ask(t *testing.T, broker int, request kmsg.Request, options ...kgo.Opt) kmsg.Response {
 	t.Helper()
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.broker(broker).Addr))...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := harness.Client(t, append(options, kgo.SeedBrokers(s.broker(broker).Addr))...)
 	defer client.Close()
-	response, err := client.Broker(broker).RetriableRequest(limited(t), request)
+	response, err := client.Broker(broker).RetriableRequest(harness.Limited(t), request)
 	if err != nil {
 		t.Fatalf("%s to broker %d (%s): %v", kmsg.NameForKey(request.Key()), broker, s.kinds[broker], err)
 	}
@@ -170,24 +158,24 @@ func (s *stage) ask(t *testing.T, broker int, request kmsg.Request, options ...k
 func (s *stage) grow(t *testing.T) {
 	t.Helper()
 	const more = partitions + 6
-	if answers, err := s.admin.UpdatePartitions(limited(t), more, topic); err != nil || answers.Error() != nil {
+	if answers, err := s.admin.UpdatePartitions(harness.Limited(t), more, topic); err != nil || answers.Error() != nil {
 		t.Fatal(err, answers.Error())
 	}
-	until(t, "the new partitions", func() string {
+	harness.Until(t, "the new partitions", func() error {
 		for _, node := range s.Brokers {
 			request := kmsg.NewPtrMetadataRequest()
 			name := topic
 			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 			known := s.ask(t, node.ID, request).(*kmsg.MetadataResponse).Topics[0]
 			if len(known.Partitions) != more {
-				return fmt.Sprintf("broker %d (%s) knows %d", node.ID, s.kinds[node.ID], len(known.Partitions))
+				return fmt.Errorf("broker %d (%s) knows %d", node.ID, s.kinds[node.ID], len(known.Partitions))
 			}
 			for _, p := range known.Partitions {
 				if p.ErrorCode != 0 || len(p.ISR) != len(p.Replicas) {
-					return fmt.Sprintf("broker %d (%s): partition %d is in sync on %v of %v, error code %d", node.ID, s.kinds[node.ID], p.Partition, p.ISR, p.Replicas, p.ErrorCode)
+					return fmt.Errorf("broker %d (%s): partition %d is in sync on %v of %v, error code %d", node.ID, s.kinds[node.ID], p.Partition, p.ISR, p.Replicas, p.ErrorCode)
 				}
 			}
 		}
-		return ""
+		return nil
 	})
 }

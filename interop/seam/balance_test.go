@@ -2,6 +2,7 @@ package seam
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -15,6 +16,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/trial"
+	"understudy/interop/harness"
 )
 
 // TestGrowAndShrink balances and retires under load, with brokers of either kind. A third broker joins, with two
@@ -27,11 +29,11 @@ func TestGrowAndShrink(t *testing.T) {
 			s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{of, of, of}, properties: map[string]string{
 				"zookeeper.session.timeout.ms": "18000", "offsets.topic.replication.factor": "2",
 			}})
-			s.startTogether(t, s.Brokers[:2])
+			harness.Start(t, s.Brokers[:2]...)
 			s.loadTwoBrokers(t)
 			joining := s.broker(3)
-			s.addDisk(t, 3)
-			s.startTogether(t, s.Brokers[2:])
+			first, second := addDisk(t, joining)
+			harness.Start(t, s.Brokers[2:]...)
 			s.awaitReplicas(t, "map[1:6 2:6 3:0]")
 
 			s.interrupt(t, "cluster balance --limit 1000")
@@ -41,8 +43,8 @@ func TestGrowAndShrink(t *testing.T) {
 			s.understudy(t, "cluster balance")
 			s.awaitReplicas(t, "map[1:4 2:4 3:4]")
 			s.expectNoLimits(t)
-			for _, disk := range []string{"data", "disk"} {
-				if logs, _ := filepath.Glob(filepath.Join(joining.Dir(), disk, topic+"-?")); len(logs) == 0 {
+			for _, disk := range []string{first, second} {
+				if logs, _ := filepath.Glob(filepath.Join(disk, topic+"-?")); len(logs) == 0 {
 					t.Errorf("broker 3 has no replica in %s", disk)
 				}
 			}
@@ -71,9 +73,9 @@ func TestTheControllerBalancesUnderLoad(t *testing.T) {
 		"understudy.auto.balance.enable": "true", "understudy.auto.balance.dead.broker.ms": "2000",
 		"understudy.auto.balance.bytes.per.second": "3000000",
 	}})
-	s.startTogether(t, s.Brokers[:2])
+	harness.Start(t, s.Brokers[:2]...)
 	s.loadTwoBrokers(t)
-	s.startTogether(t, s.Brokers[2:])
+	harness.Start(t, s.Brokers[2:]...)
 	s.awaitReplicas(t, "map[1:4 2:4 3:4]")
 
 	lost := s.broker(s.controller(t))
@@ -81,28 +83,14 @@ func TestTheControllerBalancesUnderLoad(t *testing.T) {
 	left := map[int]int{1: 6, 2: 6, 3: 6}
 	delete(left, lost.ID)
 	s.awaitReplicas(t, fmt.Sprint(left))
-	until(t, "all replicas in sync", func() string { return s.underReplicated(t) })
+	awaitInSync(t, s.admin, 0, topic)
 	if err := os.RemoveAll(lost.DataDir()); err != nil {
 		t.Fatal(err)
 	}
 	s.restart(t, lost)
 	s.awaitReplicas(t, "map[1:4 2:4 3:4]")
-	until(t, "the end of the limits", s.limits)
+	harness.Until(t, "the end of the limits", s.noLimits)
 	s.finishAndReadAgain(t)
-}
-
-// underReplicated names a partition of the load with a replica that is not in sync.
-func (s *stage) underReplicated(t *testing.T) string {
-	metadata, err := s.admin.Metadata(limited(t), topic)
-	if err != nil {
-		return err.Error()
-	}
-	for p := range maps.Values(metadata.Topics[topic].Partitions) {
-		if len(p.ISR) < len(p.Replicas) {
-			return fmt.Sprintf("%+v", p)
-		}
-	}
-	return ""
 }
 
 // finishAndReadAgain is finish after moves: the consumer has read most records before they moved.
@@ -110,7 +98,7 @@ func (s *stage) finishAndReadAgain(t *testing.T) {
 	t.Helper()
 	s.finish(t)
 	s.Load.Ledger().Forget()
-	if _, err := s.Load.ReadBack(limited(t)); err != nil || !s.Load.Ledger().Account().Clean() {
+	if _, err := s.Load.ReadBack(harness.Limited(t)); err != nil || !s.Load.Ledger().Account().Clean() {
 		t.Errorf("read again: %v, %+v", err, s.Load.Ledger().Account())
 	}
 }
@@ -119,7 +107,7 @@ func (s *stage) finishAndReadAgain(t *testing.T) {
 func (s *stage) loadTwoBrokers(t *testing.T) {
 	const large = 6 * 30
 	noise, sent := rand.NewChaCha8([32]byte{}), 0
-	err := s.StartLoad(limited(t), trial.LoadConfig{
+	err := s.StartLoad(harness.Limited(t), trial.LoadConfig{
 		Topic: topic, Partitions: 6, Replicas: 2, MinInsync: 1, Every: 50 * time.Millisecond, ProducerLogger: &s.diary,
 		Next: func() ([]byte, error) {
 			value := make([]byte, 100)
@@ -133,34 +121,21 @@ func (s *stage) loadTwoBrokers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the large records", func() string {
+	harness.Until(t, "the large records", func() error {
 		if account := s.Load.Ledger().Account(); account.Acknowledged < 2*large {
-			return fmt.Sprintf("%+v", account)
+			return fmt.Errorf("%+v", account)
 		}
-		return ""
+		return nil
 	})
 }
 
-// addDisk gives a stopped broker a second log directory.
-func (s *stage) addDisk(t *testing.T, id int) {
-	dir := s.broker(id).Dir()
-	file := filepath.Join(dir, "server.properties")
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = os.WriteFile(file, fmt.Appendf(text, "log.dirs=%s,%s\n", filepath.Join(dir, "data"), filepath.Join(dir, "disk")), 0o644)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (s *stage) command(t *testing.T, line string) *exec.Cmd {
-	return exec.CommandContext(limited(t), program, append(strings.Fields(line), "-c", s.broker(2).Addr)...)
+	return exec.CommandContext(harness.Limited(t), program, append(strings.Fields(line), "-c", s.broker(2).Addr)...)
 }
 
 func (s *stage) understudy(t *testing.T, line string) string {
 	t.Helper()
-	return output(t, s.command(t, line))
+	return harness.Output(t, s.command(t, line))
 }
 
 // interrupt presses Ctrl-C when a command has begun to move partitions.
@@ -171,11 +146,11 @@ func (s *stage) interrupt(t *testing.T, line string) {
 	if err := command.Start(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a move", func() string {
+	harness.Until(t, "a move", func() error {
 		if listed := s.understudy(t, "topic list"); !strings.Contains(listed, "moving") {
-			return listed
+			return errors.New(listed)
 		}
-		return ""
+		return nil
 	})
 	if err := command.Process.Signal(os.Interrupt); err != nil || command.Wait() == nil || !strings.Contains(said.String(), "interrupted") {
 		t.Fatalf("%s: %v, %s", line, err, said)
@@ -185,8 +160,8 @@ func (s *stage) interrupt(t *testing.T, line string) {
 // awaitReplicas waits until the running brokers have these numbers of replicas of the load's topic.
 func (s *stage) awaitReplicas(t *testing.T, want string) {
 	t.Helper()
-	until(t, "the replicas "+want, func() string {
-		metadata, err := s.admin.Metadata(limited(t), topic)
+	harness.Until(t, "the replicas "+want, func() error {
+		metadata, err := s.admin.Metadata(harness.Limited(t), topic)
 		counts := map[int32]int{}
 		for _, id := range metadata.Brokers.NodeIDs() {
 			counts[id] = 0
@@ -195,25 +170,25 @@ func (s *stage) awaitReplicas(t *testing.T, want string) {
 			}
 		}
 		if got := fmt.Sprint(counts); got != want {
-			return fmt.Sprint(got, err)
+			return fmt.Errorf("%s, %w", got, err)
 		}
-		return ""
+		return nil
 	})
 }
 
 func (s *stage) expectNoLimits(t *testing.T) {
 	t.Helper()
-	if found := s.limits(); found != "" {
-		t.Error(found)
+	if err := s.noLimits(); err != nil {
+		t.Error(err)
 	}
 }
 
-// limits describes the limits of replication that are set.
-func (s *stage) limits() (found string) {
+// noLimits returns an error for each limit of replication that is set.
+func (s *stage) noLimits() (found error) {
 	for _, entity := range []string{"topics/" + topic, "topics/__consumer_offsets", "brokers/1", "brokers/2", "brokers/3"} {
 		data, _, _ := s.zk.Get("/config/" + entity) // a broker may have no znode
 		if bytes.Contains(data, []byte("throttled")) || bytes.Contains(data, []byte("per.second")) {
-			found += fmt.Sprintf("%s has %s\n", entity, data)
+			found = errors.Join(found, fmt.Errorf("%s has %s", entity, data))
 		}
 	}
 	return found

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/interop/harness"
 )
 
 // Of many new logs, our broker leaves most without files, and after their first record without indexes.
@@ -18,9 +20,7 @@ func TestApacheTakesBareLogs(t *testing.T) {
 	a.node = a.Brokers[0]
 	a.restart(t, a.node)
 	a.reconnect(t)
-	if _, err := a.admin.CreateTopic(limited(t), partitions, 1, nil, topic); err != nil {
-		t.Fatal(err)
-	}
+	harness.CreateTopics(t, a.admin, partitions, 1, nil, topic)
 	var bare []int32
 	for number := range int32(partitions) {
 		if files, err := os.ReadDir(filepath.Join(a.node.DataDir(), fmt.Sprint(topic, "-", number))); err == nil && len(files) == 0 {
@@ -32,29 +32,19 @@ func TestApacheTakesBareLogs(t *testing.T) {
 	}
 	write := func(partition int32, value string) {
 		t.Helper()
-		if err := a.client.ProduceSync(limited(t), &kgo.Record{Topic: topic, Partition: partition, Value: []byte(value)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		harness.Produce(t, a.client, &kgo.Record{Topic: topic, Partition: partition, Value: []byte(value)})
 	}
 	write(bare[0], "before")
 
 	a.node.Kill()
-	a.kinds[1] = apache
-	a.node.Use(a.program(apache))
-	a.restart(t, a.node)
-	a.reconnect(t)
-	a.awaitLeaders(t, topic)
+	a.continueWith(t, apache, topic)
 	write(bare[0], "after")
 	write(bare[1], "first")
 	start := kgo.NewOffset().AtStart()
 	a.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: {bare[0]: start, bare[1]: start}})
 	var read []string
-	for len(read) < 3 {
-		fetches := a.client.PollFetches(limited(t))
-		if err := fetches.Err(); err != nil {
-			t.Fatalf("after %v: %v", read, err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) { read = append(read, fmt.Sprint(string(r.Value), " at ", r.Offset)) })
+	for _, r := range harness.Consume(t, a.client, 3) {
+		read = append(read, fmt.Sprint(string(r.Value), " at ", r.Offset))
 	}
 	if slices.Sort(read); !slices.Equal(read, []string{"after at 1", "before at 0", "first at 0"}) {
 		t.Errorf("read %v", read)

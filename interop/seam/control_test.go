@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -18,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/metadata"
+	"understudy/interop/harness"
 )
 
 const (
@@ -229,27 +231,27 @@ func (s *stage) create(t *testing.T, path, data string) {
 
 func (s *stage) awaitNode(t *testing.T, path string, want bool) {
 	t.Helper()
-	until(t, path, func() string {
+	harness.Until(t, path, func() error {
 		if exists, _, err := s.zk.Exists(path); err != nil || exists != want {
-			return fmt.Sprintf("exists: %v, %v", exists, err)
+			return fmt.Errorf("exists: %v, %w", exists, err)
 		}
-		return ""
+		return nil
 	})
 }
 
 // awaitISR waits until a state node names a leader.
 func (s *stage) awaitISR(t *testing.T, path string, leader int) {
 	t.Helper()
-	until(t, path, func() string {
+	harness.Until(t, path, func() error {
 		data, _, err := s.zk.Get(path)
 		if err != nil {
-			return err.Error()
+			return err
 		}
 		var state struct{ Leader int }
 		if err := json.Unmarshal(data, &state); err != nil || state.Leader != leader {
-			return string(data)
+			return errors.New(string(data))
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -322,13 +324,13 @@ func (p *spy) deregister(t *testing.T) {
 
 func (p *spy) awaitRequest(t *testing.T) {
 	t.Helper()
-	until(t, "a request", func() string {
+	harness.Until(t, "a request", func() error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if len(p.requests) == 0 {
-			return "none yet"
+			return errors.New("none yet")
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -346,7 +348,7 @@ func (p *spy) mark(t *testing.T) int {
 func (p *spy) upTo(t *testing.T, mark int) []kmsg.Request {
 	t.Helper()
 	var taken []kmsg.Request
-	until(t, fmt.Sprintf("mark %d at broker %d", mark, p.id), func() string {
+	harness.Until(t, fmt.Sprintf("mark %d at broker %d", mark, p.id), func() error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.failed != nil {
@@ -362,14 +364,14 @@ func (p *spy) upTo(t *testing.T, mark int) []kmsg.Request {
 		for i, request := range p.requests {
 			if marked(request, mark) {
 				taken, p.requests = p.requests[:i], p.requests[i+1:]
-				return ""
+				return nil
 			}
 		}
 		if !exists { // a dead broker gets no requests
 			taken, p.requests = p.requests, nil
-			return ""
+			return nil
 		}
-		return fmt.Sprintf("not among %d requests", len(p.requests))
+		return fmt.Errorf("not among %d requests", len(p.requests))
 	})
 	p.sameEpochs(taken)
 	return taken

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"understudy/interop/harness"
 )
 
 // TestDelegationTokens makes a token on each kind of broker, uses and renews it on the other, and
@@ -30,12 +32,9 @@ func TestDelegationTokens(t *testing.T) {
 	s.open(t, 1)
 	// ask logs in to one broker, and returns its answer.
 	ask := func(broker int, login sasl.Mechanism, request kmsg.Request) (kmsg.Response, error) {
-		client, err := kgo.NewClient(kgo.SeedBrokers(s.addressOf(t, broker, "USERS")), kgo.SASL(login))
-		if err != nil {
-			t.Fatal(err)
-		}
+		client := harness.Client(t, kgo.SeedBrokers(s.addressOf(t, broker, "USERS")), kgo.SASL(login))
 		defer client.Close()
-		return client.Broker(broker).Request(limited(t), request)
+		return client.Broker(broker).Request(harness.Limited(t), request)
 	}
 	alice, bob := plain.Auth{User: "alice", Pass: "x"}.AsMechanism(), plain.Auth{User: "bob", Pass: "x"}.AsMechanism()
 	for maker, other := range map[int]int{1: 2, 2: 1} {
@@ -47,11 +46,9 @@ func TestDelegationTokens(t *testing.T) {
 		}
 		token := response.(*kmsg.CreateDelegationTokenResponse)
 		login := scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha512Mechanism()
-		until(t, fmt.Sprintf("login to broker %d with a token of broker %d", other, maker), func() string {
-			if _, err := ask(other, login, kmsg.NewPtrListGroupsRequest()); err != nil {
-				return err.Error()
-			}
-			return ""
+		harness.Until(t, fmt.Sprintf("login to broker %d with a token of broker %d", other, maker), func() error {
+			_, err := ask(other, login, kmsg.NewPtrListGroupsRequest())
+			return err
 		})
 
 		renew, expire := kmsg.NewPtrRenewDelegationTokenRequest(), kmsg.NewPtrExpireDelegationTokenRequest()
@@ -79,12 +76,12 @@ func TestDelegationTokens(t *testing.T) {
 			t.Fatalf("%+v %v", response, err)
 		}
 		for _, broker := range []int{maker, other} {
-			until(t, fmt.Sprintf("broker %d without expired tokens", broker), func() string {
+			harness.Until(t, fmt.Sprintf("broker %d without expired tokens", broker), func() error {
 				response, err := ask(broker, alice, kmsg.NewPtrDescribeDelegationTokenRequest())
 				if err != nil || len(response.(*kmsg.DescribeDelegationTokenResponse).TokenDetails) > 0 {
-					return fmt.Sprintf("%+v %v", response, err)
+					return fmt.Errorf("%+v %w", response, err)
 				}
-				return ""
+				return nil
 			})
 			if _, err := ask(broker, login, kmsg.NewPtrListGroupsRequest()); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 				t.Errorf("broker %d answers a client with an expired token: %v", broker, err)

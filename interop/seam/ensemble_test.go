@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"understudy/interop/harness"
 )
 
 // TestOurEnsembleContinuesApacheZooKeeper replaces an Apache ZooKeeper ensemble under running
@@ -20,12 +22,10 @@ func TestOurEnsembleContinuesApacheZooKeeper(t *testing.T) {
 	registrations := s.registrations(t)
 
 	for _, node := range s.Members {
-		if err := node.Stop(limited(t)); err != nil {
-			t.Fatal(err)
-		}
+		harness.Stop(t, node)
 		node.Use(s.program(ours))
 	}
-	s.startTogether(t, s.Members)
+	harness.Start(t, s.Members...)
 	s.settle(t)
 	if now := s.registrations(t); !slices.Equal(now, registrations) {
 		t.Errorf("brokers registered again: %v, before %v", now, registrations)

@@ -18,6 +18,7 @@ import (
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
+	"understudy/interop/harness"
 )
 
 // evidence explains the findings of an account: the records at these places in every replica's log,
@@ -150,21 +151,11 @@ func TestEvidence(t *testing.T) {
 		}
 		return built
 	}
-	dir := t.TempDir()
 	s := &stage{kinds: map[int]kind{1: ours}}
-	f, err := fleet.New(fleet.Options{Binary: program, Dir: dir, Brokers: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := harness.NewFleet(t, fleet.Options{Binary: program, Brokers: 1})
 	s.Cluster = &trial.Cluster{Fleet: f}
-	partition := filepath.Join(f.Brokers[0].DataDir(), topic+"-3")
-	if err := os.MkdirAll(partition, 0o755); err != nil {
-		t.Fatal(err)
-	}
 	data := slices.Concat(batch(0, 0, 0), batch(1, 0, 1), batch(2, 1, 0))
-	if err := os.WriteFile(filepath.Join(partition, "00000000000000000000.log"), data, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	harness.WriteFile(t, f.Brokers[0].DataDir(), topic+"-3/00000000000000000000.log", string(data))
 	s.diary.Log(kgo.LogLevelInfo, "batch errored", "partition", 3)
 	got := s.evidence(trial.Account{Places: []trial.Place{{Partition: 3, Offset: 2}}})
 	for _, want := range []string{

@@ -2,6 +2,7 @@ package seam
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"understudy/internal/checks/longtest"
+	"understudy/interop/harness"
 )
 
 // TestExplainWithApacheController: Apache's controllers do not record elections. The explain
@@ -21,42 +23,36 @@ func TestExplainWithApacheController(t *testing.T) {
 	s.create(t, "/brokers/topics/"+topic, assignment(`"0":[2,3,1]`))
 	explained := func(server string, texts ...string) {
 		t.Helper()
-		until(t, "what explain says", func() string {
-			said, err := exec.CommandContext(limited(t), program, "explain", topic+"-0", "--server", server).CombinedOutput()
+		harness.Until(t, "what explain says", func() error {
+			said, err := exec.CommandContext(harness.Limited(t), program, "explain", topic+"-0", "--server", server).CombinedOutput()
 			for _, text := range texts {
 				if err != nil || !strings.Contains(string(said), text) {
-					return string(said)
+					return errors.New(string(said))
 				}
 			}
 			t.Logf("%s", said)
-			return ""
+			return nil
 		})
 	}
 	explained(s.ZooKeeperConnect(), "is led by broker 2")
 
-	if err := s.broker(1).Stop(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	harness.Stop(t, s.broker(1))
 	s.expectController(t, apache)
-	if err := s.broker(2).Stop(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	harness.Stop(t, s.broker(2))
 	missed := "by now broker 3 leads, and broker 2 no longer; the election was not recorded"
 	explained(s.ZooKeeperConnect(), missed)
 	explained(s.broker(3).Addr, missed) // explain asks the Apache broker for the ensemble
 
 	s.restart(t, s.broker(1))
-	until(t, "broker 1 in sync", func() string {
+	harness.Until(t, "broker 1 in sync", func() error {
 		data, _, err := s.zk.Get("/brokers/topics/" + topic + "/partitions/0/state")
 		var state struct{ ISR []int }
 		if err != nil || json.Unmarshal(data, &state) != nil || !slices.Contains(state.ISR, 1) {
-			return fmt.Sprintf("%s %v", data, err)
+			return fmt.Errorf("%s %w", data, err)
 		}
-		return ""
+		return nil
 	})
-	if err := s.broker(3).Stop(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	harness.Stop(t, s.broker(3))
 	s.expectController(t, ours)
 	// Apache's controller elected twice, and only the result is known.
 	explained(s.ZooKeeperConnect(), "by now broker 1 leads, and broker 2 no longer; the election was not recorded", "is led by broker 1")

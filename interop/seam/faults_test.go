@@ -10,6 +10,7 @@ import (
 
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
+	"understudy/interop/harness"
 )
 
 func TestFaultsWithOurEnsembleAndOneApacheBroker(t *testing.T) {
@@ -38,7 +39,7 @@ func suffer(t *testing.T, cast cast) {
 	s := setUp(t, cast)
 	s.open(t, 1)
 	s.begin(t, 2)
-	probe, err := trial.StartProbe(limited(t), s.Bootstrap(), "probe", partitions)
+	probe, err := trial.StartProbe(harness.Limited(t), s.Bootstrap(), "probe", partitions)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,11 +55,11 @@ func suffer(t *testing.T, cast cast) {
 		t.Fatal(err)
 	}
 	s.strike(t, "kill -9 of the coordinators' leader beside the running "+s.broker(3).Name, s.broker(3), trial.Kill(leader))
-	s.startTogether(t, []*fleet.Node{leader})
+	harness.Start(t, leader)
 	s.settle(t)
 
 	s.KillAll()
-	s.startTogether(t, s.Members)
+	harness.Start(t, s.Members...)
 	for _, node := range s.Brokers {
 		s.restart(t, node)
 	}
@@ -74,17 +75,17 @@ func suffer(t *testing.T, cast cast) {
 // asks that broker for metadata (7, 11, 15 s …).
 func (s *stage) pause(t *testing.T, node *fleet.Node, probe *trial.Probe) {
 	t.Helper()
-	led, err := s.Load.AwaitLedBy(limited(t), int32(node.ID))
+	led, err := s.Load.AwaitLedBy(harness.Limited(t), int32(node.ID))
 	if err != nil {
 		t.Fatal(err)
 	}
-	probed, err := probe.AwaitLedBy(limited(t), int32(node.ID))
+	probed, err := probe.AwaitLedBy(harness.Limited(t), int32(node.ID))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var leaderless trial.Outcome
-	outcome, err := s.Load.Strike(limited(t), "SIGSTOP", led, func() (struck, over time.Time, err error) {
-		leaderless, err = probe.Strike(limited(t), "SIGSTOP", probed, trial.Pause(node))
+	outcome, err := s.Load.Strike(harness.Limited(t), "SIGSTOP", led, func() (struck, over time.Time, err error) {
+		leaderless, err = probe.Strike(harness.Limited(t), "SIGSTOP", probed, trial.Pause(node))
 		return leaderless.Struck, leaderless.Struck, err
 	})
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // The topics of an archive, of one partition each.
@@ -67,10 +68,8 @@ func TestFilesPassBetween(t *testing.T) {
 		how := "a clean stop"
 		if change.kill {
 			how = "kill -9"
-			a.node.Kill()
-		} else if err := a.node.Stop(limited(t)); err != nil {
-			t.Fatal(err)
 		}
+		a.end(t, change.kill)
 		from := a.kinds[1]
 		a.verifySegments(t, !change.kill)
 		index := filepath.Join(a.node.DataDir(), transactionsTopic+"-0", "00000000000000000000.txnindex")
@@ -81,11 +80,7 @@ func TestFilesPassBetween(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.kinds[1] = change.to
-		a.node.Use(a.program(change.to))
-		a.restart(t, a.node)
-		a.reconnect(t)
-		a.awaitLeaders(t, archiveTopics...)
+		a.continueWith(t, change.to, archiveTopics...)
 		after := a.fingerprint(t)
 		if difference := differing(before, after); difference != "" {
 			t.Fatalf("after %s, %s does not serve what %s did:\n%s", how, change.to, from, difference)
@@ -99,9 +94,7 @@ func TestFilesPassBetween(t *testing.T) {
 		a.transact(t)
 		a.compact(t)
 	}
-	if err := a.node.Stop(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	harness.Stop(t, a.node)
 }
 
 func openArchive(t *testing.T) *archive {
@@ -115,40 +108,55 @@ func openArchive(t *testing.T) *archive {
 	return a
 }
 
+// end kills the broker, or stops it cleanly.
+func (a *archive) end(t *testing.T, kill bool) {
+	t.Helper()
+	if kill {
+		a.node.Kill()
+	} else {
+		harness.Stop(t, a.node)
+	}
+}
+
+// continueWith starts a broker of a kind in the directory, and waits until it leads the topics.
+func (a *archive) continueWith(t *testing.T, kind kind, topics ...string) {
+	t.Helper()
+	a.kinds[1] = kind
+	a.node.Use(a.program(kind))
+	a.restart(t, a.node)
+	a.reconnect(t)
+	a.awaitLeaders(t, topics...)
+}
+
 // reconnect creates a new client: the old one would retry on broken connections.
 func (a *archive) reconnect(t *testing.T) {
 	t.Helper()
 	if a.client != nil {
 		a.client.Close()
 	}
-	var err error
-	a.client, err = kgo.NewClient(kgo.SeedBrokers(a.node.Addr), kgo.MetadataMinAge(10*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(a.client.Close)
+	a.client = harness.Client(t, kgo.SeedBrokers(a.node.Addr), kgo.MetadataMinAge(10*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	a.admin = kadm.NewClient(a.client)
 }
 
 // awaitLeaders waits for the controller's first requests: until then, a broker knows no topic.
 func (a *archive) awaitLeaders(t *testing.T, topics ...string) {
 	t.Helper()
-	until(t, "every partition led", func() string {
-		metadata, err := a.admin.Metadata(limited(t), topics...)
+	harness.Until(t, "every partition led", func() error {
+		metadata, err := a.admin.Metadata(harness.Limited(t), topics...)
 		if err != nil {
-			return err.Error()
+			return err
 		}
 		for _, topic := range metadata.Topics {
 			if topic.Err != nil {
-				return fmt.Sprintf("%s: %v", topic.Topic, topic.Err)
+				return fmt.Errorf("%s: %w", topic.Topic, topic.Err)
 			}
 			for _, partition := range topic.Partitions {
 				if partition.Err != nil || partition.Leader != 1 {
-					return fmt.Sprintf("%s-%d is led by %d, %v", topic.Topic, partition.Partition, partition.Leader, partition.Err)
+					return fmt.Errorf("%s-%d is led by %d, %w", topic.Topic, partition.Partition, partition.Leader, partition.Err)
 				}
 			}
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -166,10 +174,7 @@ func (a *archive) createTopics(t *testing.T) {
 			"cleanup.policy": kadm.StringPtr("compact"), "segment.bytes": kadm.StringPtr("16384"), "min.cleanable.dirty.ratio": kadm.StringPtr("0.01"),
 		},
 	} {
-		created, err := a.admin.CreateTopic(limited(t), 1, 1, configs, topic)
-		if err = errors.Join(err, created.Err); err != nil {
-			t.Fatalf("create %s: %v", topic, err)
-		}
+		harness.CreateTopics(t, a.admin, 1, 1, configs, topic)
 	}
 }
 
@@ -194,11 +199,8 @@ func (a *archive) write(t *testing.T) {
 // writeWith writes records in several batches with one codec.
 func (a *archive) writeWith(t *testing.T, codec kgo.CompressionCodec, act int, start time.Time) {
 	t.Helper()
-	producer, err := kgo.NewClient(kgo.SeedBrokers(a.node.Addr), kgo.ProducerBatchCompression(codec),
+	producer := harness.Client(t, kgo.SeedBrokers(a.node.Addr), kgo.ProducerBatchCompression(codec),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(16<<10), kgo.ProducerLinger(2*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer producer.Close()
 	for _, topic := range []string{codecsTopic, appendTimeTopic} {
 		records := make([]*kgo.Record, 400)
@@ -216,16 +218,14 @@ func (a *archive) writeWith(t *testing.T, codec kgo.CompressionCodec, act int, s
 			}
 			records[i] = r
 		}
-		if err := producer.ProduceSync(limited(t), records...).FirstErr(); err != nil {
-			t.Fatalf("write %s: %v", topic, err)
-		}
+		harness.Produce(t, producer, records...)
 	}
 }
 
 // request sends a request to the broker.
 func (a *archive) request(t *testing.T, request kmsg.Request) kmsg.Response {
 	t.Helper()
-	response, err := a.client.Broker(1).RetriableRequest(limited(t), request)
+	response, err := a.client.Broker(1).RetriableRequest(harness.Limited(t), request)
 	if err != nil {
 		t.Fatalf("%s: %v", kmsg.NameForKey(request.Key()), err)
 	}
@@ -235,14 +235,9 @@ func (a *archive) request(t *testing.T, request kmsg.Request) kmsg.Response {
 // produceBatch sends one batch unchanged and returns its base offset.
 func (a *archive) produceBatch(t *testing.T, batch record.Batch) (int64, error) {
 	t.Helper()
-	request := kmsg.NewPtrProduceRequest()
-	request.Acks, request.TimeoutMillis = -1, 10000
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.TopicID = sequencesTopic, a.topicID(t, sequencesTopic)
-	partition := kmsg.NewProduceRequestTopicPartition()
-	partition.Records = slices.Clone(batch)
-	topic.Partitions = append(topic.Partitions, partition)
-	request.Topics = append(request.Topics, topic)
+	request := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 10000, Topics: []kmsg.ProduceRequestTopic{
+		{Topic: sequencesTopic, TopicID: a.topicID(t, sequencesTopic), Partitions: []kmsg.ProduceRequestTopicPartition{{Records: slices.Clone(batch)}}},
+	}}
 	answer := a.request(t, request).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
 	return answer.BaseOffset, kerr.ErrorForCode(answer.ErrorCode)
 }
@@ -271,10 +266,8 @@ func (a *archive) appendSequence(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.producerID = answer.ProducerID
-		a.lastBatch = a.batch(t, 1, 0)
-	} else {
-		a.lastBatch = a.batch(t, 1, a.sequence)
 	}
+	a.lastBatch = a.batch(t, 1, a.sequence)
 	offset, err := a.produceBatch(t, a.lastBatch)
 	if err != nil {
 		t.Fatalf("sequence %d of producer %d: %v", a.sequence, a.producerID, err)
@@ -300,31 +293,26 @@ func (a *archive) checkSequences(t *testing.T) {
 // transact writes two transactions that commit and, between them, one that aborts.
 func (a *archive) transact(t *testing.T) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(a.node.Addr), kgo.TransactionalID("archive"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := harness.Client(t, kgo.SeedBrokers(a.node.Addr), kgo.TransactionalID("archive"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	defer client.Close()
 	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit} {
 		if err := client.BeginTransaction(); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 10 {
-			if err := client.ProduceSync(limited(t), &kgo.Record{Topic: transactionsTopic, Value: fmt.Appendf(nil, "%v %d", end, i)}).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
+			harness.Produce(t, client, &kgo.Record{Topic: transactionsTopic, Value: fmt.Appendf(nil, "%v %d", end, i)})
 		}
-		if err := client.EndTransaction(limited(t), end); err != nil {
+		if err := client.EndTransaction(harness.Limited(t), end); err != nil {
 			t.Fatal(err)
 		}
 	}
-	until(t, "the last marker", func() string { // Apache's coordinator answers before it is written
-		stable, stableErr := a.admin.ListCommittedOffsets(limited(t), transactionsTopic)
-		ends, endErr := a.admin.ListEndOffsets(limited(t), transactionsTopic)
+	harness.Until(t, "the last marker", func() error { // Apache's coordinator answers before it is written
+		stable, stableErr := a.admin.ListCommittedOffsets(harness.Limited(t), transactionsTopic)
+		ends, endErr := a.admin.ListEndOffsets(harness.Limited(t), transactionsTopic)
 		if from, to := stable[transactionsTopic][0].Offset, ends[transactionsTopic][0].Offset; from != to || stableErr != nil || endErr != nil {
-			return fmt.Sprint("stable up to ", from, " of ", to, stableErr, endErr)
+			return fmt.Errorf("stable up to %d of %d: %w, %w", from, to, stableErr, endErr)
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -341,25 +329,23 @@ func (a *archive) compact(t *testing.T) {
 			}
 			records[i] = r
 		}
-		if err := a.client.ProduceSync(limited(t), records...).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		harness.Produce(t, a.client, records...)
 	}
 	data := a.node.DataDir()
-	until(t, "the compaction", func() string {
+	harness.Until(t, "the compaction", func() error {
 		text, err := os.ReadFile(filepath.Join(data, "cleaner-offset-checkpoint"))
 		if err != nil {
-			return err.Error()
+			return err
 		}
 		segments, err := filepath.Glob(filepath.Join(data, compactedTopic+"-0", "*.log"))
 		if err != nil || len(segments) == 0 {
-			return fmt.Sprintf("no segments: %v", err)
+			return fmt.Errorf("no segments: %w", err)
 		}
 		active, _ := strconv.Atoi(strings.TrimSuffix(filepath.Base(segments[len(segments)-1]), ".log"))
 		if clean := fmt.Sprintf("%s 0 %d\n", compactedTopic, active); !strings.Contains(string(text), clean) {
-			return fmt.Sprintf("cleaner-offset-checkpoint %q, wanted %q", text, clean)
+			return fmt.Errorf("cleaner-offset-checkpoint %q, wanted %q", text, clean)
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -368,7 +354,7 @@ func (a *archive) deleteRecords(t *testing.T) {
 	t.Helper()
 	offsets := kadm.Offsets{}
 	offsets.Add(kadm.Offset{Topic: appendTimeTopic, At: 100})
-	deleted, err := a.admin.DeleteRecords(limited(t), offsets)
+	deleted, err := a.admin.DeleteRecords(harness.Limited(t), offsets)
 	if err = errors.Join(err, deleted.Error()); err != nil {
 		t.Fatal(err)
 	}
@@ -381,11 +367,8 @@ func (a *archive) commit(t *testing.T, act int) {
 	for i, topic := range archiveTopics {
 		offsets.Add(kadm.Offset{Topic: topic, At: int64(10*act + i), LeaderEpoch: int32(i - 1), Metadata: fmt.Sprintf("act %d", act)})
 	}
-	until(t, "the commit", func() string {
-		if err := a.admin.CommitAllOffsets(limited(t), archiveGroup, offsets); err != nil {
-			return err.Error()
-		}
-		return ""
+	harness.Until(t, "the commit", func() error {
+		return a.admin.CommitAllOffsets(harness.Limited(t), archiveGroup, offsets)
 	})
 }
 
@@ -411,7 +394,7 @@ type noter func(format string, args ...any)
 
 func (a *archive) topicID(t *testing.T, topic string) kadm.TopicID {
 	t.Helper()
-	metadata, err := a.admin.Metadata(limited(t), topic)
+	metadata, err := a.admin.Metadata(harness.Limited(t), topic)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -421,7 +404,7 @@ func (a *archive) topicID(t *testing.T, topic string) kadm.TopicID {
 func (a *archive) noteOffsets(t *testing.T, note noter) {
 	t.Helper()
 	list := func(what string, get func(context.Context, ...string) (kadm.ListedOffsets, error)) {
-		offsets, err := get(limited(t), archiveTopics...)
+		offsets, err := get(harness.Limited(t), archiveTopics...)
 		if err = errors.Join(err, offsets.Error()); err != nil {
 			t.Fatalf("list offsets, %s: %v", what, err)
 		}
@@ -452,7 +435,7 @@ func (a *archive) noteOffsets(t *testing.T, note noter) {
 // noteConfigs notes the topics' own settings, without the servers' defaults.
 func (a *archive) noteConfigs(t *testing.T, note noter) {
 	t.Helper()
-	configs, err := a.admin.DescribeTopicConfigs(limited(t), archiveTopics...)
+	configs, err := a.admin.DescribeTopicConfigs(harness.Limited(t), archiveTopics...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -469,15 +452,15 @@ func (a *archive) noteConfigs(t *testing.T, note noter) {
 
 func (a *archive) noteGroup(t *testing.T, note noter) {
 	t.Helper()
-	until(t, "the group's coordinator", func() string {
-		groups, err := a.admin.DescribeGroups(limited(t), archiveGroup)
+	harness.Until(t, "the group's coordinator", func() error {
+		groups, err := a.admin.DescribeGroups(harness.Limited(t), archiveGroup)
 		if err = errors.Join(err, groups.Error()); err != nil {
-			return err.Error()
+			return err
 		}
 		note("group: %s, type %q", groups[archiveGroup].State, groups[archiveGroup].ProtocolType)
-		return ""
+		return nil
 	})
-	offsets, err := a.admin.FetchOffsets(limited(t), archiveGroup)
+	offsets, err := a.admin.FetchOffsets(harness.Limited(t), archiveGroup)
 	if err = errors.Join(err, offsets.Error()); err != nil {
 		t.Fatal(err)
 	}
@@ -492,7 +475,7 @@ func (a *archive) noteGroup(t *testing.T, note noter) {
 // epochs at the log's end), and when this happens depends on the timing.
 func (a *archive) noteEpochs(t *testing.T, topic string, note noter) {
 	t.Helper()
-	ends, err := a.admin.ListEndOffsets(limited(t), topic)
+	ends, err := a.admin.ListEndOffsets(harness.Limited(t), topic)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -518,7 +501,7 @@ func (a *archive) noteEpochs(t *testing.T, topic string, note noter) {
 // noteRecords notes each batch as it comes over the wire, by a hash of all its bytes.
 func (a *archive) noteRecords(t *testing.T, topic string, isolation int8, note noter) {
 	t.Helper()
-	starts, err := a.admin.ListStartOffsets(limited(t), topic)
+	starts, err := a.admin.ListStartOffsets(harness.Limited(t), topic)
 	if err = errors.Join(err, starts.Error()); err != nil {
 		t.Fatal(err)
 	}
@@ -600,13 +583,9 @@ func differing(before, after []string) string {
 // verifySegments checks every segment with kafka-dump-log, and after a clean stop also the indexes.
 func (a *archive) verifySegments(t *testing.T, clean bool) {
 	t.Helper()
-	verifySegments(t, a.node.DataDir(), append(slices.Clone(archiveTopics), "__consumer_offsets"), clean)
-}
-
-func verifySegments(t *testing.T, dir string, topics []string, clean bool) {
-	t.Helper()
+	dir := a.node.DataDir()
 	var logs, indexes []string
-	for _, topic := range topics {
+	for _, topic := range append(slices.Clone(archiveTopics), "__consumer_offsets") {
 		for _, pattern := range []string{"*.log", "*.index", "*.timeindex", "*.txnindex", "*.snapshot"} {
 			found, err := filepath.Glob(filepath.Join(dir, topic+"-*", pattern))
 			if err != nil {
@@ -641,7 +620,7 @@ func notEmpty(file string) bool {
 // dumpLog runs kafka-dump-log and checks that it finds nothing wrong.
 func dumpLog(t *testing.T, files []string, flags ...string) {
 	t.Helper()
-	text := output(t, foreign.KafkaTool(limited(t), t, foreign.Kafka39, "kafka-dump-log", append([]string{"--files", strings.Join(files, ",")}, flags...)...))
+	text := harness.Output(t, foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, "kafka-dump-log", append([]string{"--files", strings.Join(files, ",")}, flags...)...))
 	for line := range strings.Lines(text) {
 		for _, complaint := range []string{"isvalid: false", "Mismatches in", "Non-consecutive offsets", "timestamp mismatch", "out of order timestamp", "failed", "Exception", "corrupt", "invalid"} {
 			if strings.Contains(line, complaint) && !strings.Contains(line, "payload: ") {

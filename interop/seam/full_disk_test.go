@@ -19,6 +19,7 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
+	"understudy/interop/harness"
 )
 
 // smallDisks starts a cluster under load in which each server has a volume of 48 MiB.
@@ -36,16 +37,16 @@ func smallDisks(t *testing.T) *stage {
 		}
 		t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() })
 	}
-	c, err := trial.NewCluster(fleet.Options{Binary: program, Dir: root, StartTimeout: maxWait})
+	c, err := trial.NewCluster(fleet.Options{Binary: program, Dir: root, StartTimeout: harness.MaxWait})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		c.KillAll()
-		keepLogs(t, c)
+		keepLogs(t, c.Fleet)
 	})
 	s := &stage{Cluster: c, replicas: 3, kinds: map[int]kind{1: ours, 2: ours, 3: ours}}
-	s.startTogether(t, s.Members)
+	harness.Start(t, s.Members...)
 	s.connect(t)
 	s.open(t, 1)
 	s.begin(t, 1)
@@ -68,18 +69,18 @@ func fill(t *testing.T, node *fleet.Node) (empty func()) {
 
 func (s *stage) awaitProgress(t *testing.T, what string) {
 	t.Helper()
-	if _, err := s.Load.Strike(limited(t), what, s.Load.Partitions(), trial.Sudden(func() error { return nil })); err != nil {
+	if _, err := s.Load.Strike(harness.Limited(t), what, s.Load.Partitions(), trial.Sudden(func() error { return nil })); err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
 }
 
 func awaitLine(t *testing.T, node *fleet.Node, line string) {
 	t.Helper()
-	until(t, node.Name+" logs "+line, func() string {
+	harness.Until(t, node.Name+" logs "+line, func() error {
 		if text, _ := os.ReadFile(node.LogFile()); !strings.Contains(string(text), line) {
-			return "it has not"
+			return errors.New("it has not")
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -88,26 +89,20 @@ func awaitLine(t *testing.T, node *fleet.Node, line string) {
 func TestFullDisksOfBrokers(t *testing.T) {
 	s := smallDisks(t)
 	admin := s.Load.Admin()
-	if _, err := admin.CreateTopic(limited(t), 3, 3, map[string]*string{"segment.bytes": new("1048576")}, "large"); err != nil {
-		t.Fatal(err)
-	}
-	hog, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap()...), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableIdempotentWrite(),
+	harness.CreateTopics(t, admin, 3, 3, map[string]*string{"segment.bytes": new("1048576")}, "large")
+	hog := harness.Client(t, kgo.SeedBrokers(s.Bootstrap()...), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableIdempotentWrite(),
 		kgo.RecordRetries(1), kgo.MetadataMinAge(10*time.Millisecond), kgo.ConsumeTopics("large"), kgo.ConsumerGroup("late"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer hog.Close()
 	hog.PauseFetchTopics("large")
 	written := 0
-	until(t, "full disks", func() string {
-		err := hog.ProduceSync(limited(t), &kgo.Record{Topic: "large", Value: make([]byte, 300<<10)}).FirstErr()
+	harness.Until(t, "full disks", func() error {
+		err := hog.ProduceSync(harness.Limited(t), &kgo.Record{Topic: "large", Value: make([]byte, 300<<10)}).FirstErr()
 		if err == nil {
 			written++
 		}
 		if !errors.Is(err, kerr.NotEnoughReplicas) {
-			return fmt.Sprint(written, " records: ", err)
+			return fmt.Errorf("%d records: %w", written, err)
 		}
-		return ""
+		return nil
 	})
 	for _, node := range s.Brokers {
 		awaitLine(t, node, "disk is full")
@@ -116,23 +111,20 @@ func TestFullDisksOfBrokers(t *testing.T) {
 	s.restart(t, s.broker(2))
 	hog.ResumeFetchTopics("large")
 	for read := 0; read < written; {
-		ctx := limited(t)
+		ctx := harness.Limited(t)
 		if read += hog.PollFetches(ctx).NumRecords(); ctx.Err() != nil {
 			t.Fatalf("read %d of %d records", read, written)
 		}
 	}
-	until(t, "a commit", func() string {
-		if err := hog.CommitUncommittedOffsets(limited(t)); err != nil {
-			return err.Error()
-		}
-		return ""
+	harness.Until(t, "a commit", func() error {
+		return hog.CommitUncommittedOffsets(harness.Limited(t))
 	})
-	report, _ := exec.CommandContext(limited(t), program, "doctor", s.broker(1).Addr).CombinedOutput()
+	report, _ := exec.CommandContext(harness.Limited(t), program, "doctor", s.broker(1).Addr).CombinedOutput()
 	if strings.Count(strings.Join(strings.Fields(string(report)), " "), "has been full since") != len(s.Brokers) {
 		t.Errorf("doctor:\n%s", report)
 	}
 	t.Logf("%d records of 300 KiB fill the disks", written)
-	if answers, err := admin.AlterTopicConfigs(limited(t), []kadm.AlterConfig{{Name: "retention.bytes", Value: new("1")}}, "large"); err != nil || answers[0].Err != nil {
+	if answers, err := admin.AlterTopicConfigs(harness.Limited(t), []kadm.AlterConfig{{Name: "retention.bytes", Value: new("1")}}, "large"); err != nil || answers[0].Err != nil {
 		t.Fatal(answers, err)
 	}
 	s.awaitProgress(t, "after retention")
@@ -143,11 +135,11 @@ func TestFullDisksOfBrokers(t *testing.T) {
 		empty = fill(t, s.broker(3))
 		return nil
 	}))
-	until(t, "other leaders", func() string {
-		if led, err := s.Load.LedBy(limited(t), 3); err != nil || len(led) > 0 {
-			return fmt.Sprint(led, err)
+	harness.Until(t, "other leaders", func() error {
+		if led, err := s.Load.LedBy(harness.Limited(t), 3); err != nil || len(led) > 0 {
+			return fmt.Errorf("%v, %w", led, err)
 		}
-		return ""
+		return nil
 	})
 	s.awaitProgress(t, "without broker 3")
 	s.broker(3).Kill()
@@ -165,19 +157,19 @@ func TestFullDisksOfCoordinators(t *testing.T) {
 		t.Fatal(err)
 	}
 	writes := 0
-	write := func(bytes int) string {
+	write := func(bytes int) error {
 		if _, err := s.zk.Create(fmt.Sprint("/n", writes), make([]byte, bytes), 0, zk.WorldACL(zk.PermAll)); err != nil && !errors.Is(err, zk.ErrNodeExists) {
-			return err.Error()
+			return err
 		}
 		writes++
-		return ""
+		return nil
 	}
 	empty := map[*fleet.Node]func(){}
 	for _, node := range s.Members {
 		empty[node] = fill(t, node)
 	}
 	for _, node := range s.Members {
-		until(t, "a write", func() string { return write(10_000) })
+		harness.Until(t, "a write", func() error { return write(10_000) })
 		awaitLine(t, node, "disk is full")
 		if node != leader {
 			node.Kill()
@@ -190,24 +182,24 @@ func TestFullDisksOfCoordinators(t *testing.T) {
 	}
 	process := leader.Process()
 	for writes < 20 {
-		until(t, "a large write", func() string { return write(500_000) })
+		harness.Until(t, "a large write", func() error { return write(500_000) })
 	}
 	awaitLine(t, leader, "this member will not lead")
-	until(t, "another leader", func() string {
+	harness.Until(t, "another leader", func() error {
 		write(10)
 		if now, err := s.EnsembleLeader(); err != nil || now == leader {
-			return fmt.Sprint("the same, or ", err)
+			return fmt.Errorf("the same, or %w", err)
 		}
-		return ""
+		return nil
 	})
 	empty[leader]()
 	awaitLine(t, leader, "the log's disk answers again")
 	for number := range writes {
-		until(t, "an acknowledged znode", func() string {
+		harness.Until(t, "an acknowledged znode", func() error {
 			if exists, _, err := s.zk.Exists(fmt.Sprint("/n", number)); !exists {
-				return fmt.Sprint(number, " is missing: ", err)
+				return fmt.Errorf("%d is missing: %w", number, err)
 			}
-			return ""
+			return nil
 		})
 	}
 	if leader.Process() != process {
@@ -229,15 +221,15 @@ func TestFullCoordinatorsRefuseWrites(t *testing.T) {
 		return s.zk.Create("/n", make([]byte, bytes), zk.FlagSequence, zk.WorldACL(zk.PermAll))
 	}
 	var last string
-	until(t, "a refusal", func() string {
+	harness.Until(t, "a refusal", func() error {
 		path, err := create(100_000)
 		if err == nil {
 			last = path
 		}
 		if strings.Contains(fmt.Sprint(err), "-119") {
-			return ""
+			return nil
 		}
-		return fmt.Sprint("the write ends with ", err)
+		return fmt.Errorf("the write ends with %w", err)
 	})
 	if err := s.zk.Delete(last, -1); err != nil {
 		t.Errorf("a deletion: %v", err)
@@ -247,11 +239,9 @@ func TestFullCoordinatorsRefuseWrites(t *testing.T) {
 	s.awaitProgress(t, "after the restart of a broker")
 	empty[0]()
 	empty[1]()
-	until(t, "a write", func() string {
-		if _, err := create(10); err != nil {
-			return err.Error()
-		}
-		return ""
+	harness.Until(t, "a write", func() error {
+		_, err := create(10)
+		return err
 	})
 	s.finish(t)
 }

@@ -3,6 +3,7 @@ package seam
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,10 +20,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
-	"understudy/internal/platform/port"
+	"understudy/internal/platform/port/porttest"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // These tests follow docs/migration.md with three brokers under load. Every record and transaction is accounted for, and
@@ -48,7 +50,7 @@ func (m *migration) run(steps ...[]func()) {
 	t, faults := m.t, slices.Concat(steps...)
 	m.takeTurn("classic")
 	m.takeTurn("consumer") // Kafka 4 loads the records of this change only in one order
-	ctx, cancel := context.WithTimeout(t.Context(), 10*maxWait)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*harness.MaxWait)
 	defer cancel()
 	leaderless := m.watchLeaders(ctx)
 	m.copying = &trial.ExactlyOnce{Bootstrap: m.Bootstrap(), ID: "copier", In: "in", Out: "out", Total: 300 * len(faults)}
@@ -88,34 +90,27 @@ func newMigration(t *testing.T) *migration {
 	s := setUp(t, cast{ensemble: ours, brokers: []kind{ours, ours, ours}, properties: map[string]string{
 		"zookeeper.session.timeout.ms": "18000",
 	}})
-	ports, err := port.Spare(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := &migration{stage: s, t: t, properties: map[int]string{}, quorum: fmt.Sprint("127.0.0.1:", ports[0])}
+	m := &migration{stage: s, t: t, properties: map[int]string{}, quorum: porttest.Address(t)}
 	m.kafka4 = &fleet.Program{Name: "Kafka 4", Await: fleet.AwaitServing, Terminated: s.originals.Terminated, Command: func(_, config string) []string {
 		return foreign.Java(t.Context(), t, foreign.Kafka4, "kafka.Kafka", config).Args
 	}}
 	for _, node := range s.Brokers {
-		text, err := os.ReadFile(filepath.Join(node.Dir(), "server.properties"))
-		m.must(err)
-		m.properties[node.ID] = string(text)
+		m.properties[node.ID] = harness.ReadFile(t, filepath.Join(node.Dir(), "server.properties"))
 	}
 	t.Cleanup(func() {
 		if m.kraft != nil {
 			m.kraft.Kill()
 		}
 		if text, err := os.ReadFile(filepath.Join(m.quorumDir, "log")); err == nil && t.Failed() {
-			t.Logf("the log of the KRaft controller:\n%s", clip(string(text)))
+			t.Logf("the log of the KRaft controller:\n%s", harness.Clip(string(text)))
 		}
 	})
 	s.open(t, 1)
-	m.must(s.StartLoad(limited(t), trial.LoadConfig{
+	m.must(s.StartLoad(harness.Limited(t), trial.LoadConfig{
 		Topic: topic, Partitions: partitions, Replicas: 3, MinInsync: 2, Every: 500 * time.Millisecond, ProducerLogger: &s.diary,
 	}))
 	for name, partitions := range map[string]int32{"in": 3, "out": 3, "turns": 1} {
-		_, err := s.admin.CreateTopic(limited(t), partitions, 3, nil, name)
-		m.must(err)
+		harness.CreateTopics(t, s.admin, partitions, 3, nil, name)
 	}
 	return m
 }
@@ -151,11 +146,11 @@ func (m *migration) roll(program *fleet.Program, to mode) (steps []func()) {
 			case onKRaft:
 				text = zooKeeperKeys.ReplaceAllString(text, "") + m.quorumProperties() + fmt.Sprintf("process.roles=broker\nnode.id=%d\n", node.ID)
 			}
-			m.must(node.Stop(limited(m.t)))
+			m.must(node.Stop(harness.Limited(m.t)))
 			m.must(os.WriteFile(filepath.Join(node.Dir(), "server.properties"), []byte(text), 0o644))
 			node.Use(program)
-			m.must(node.Start(limited(m.t)))
-			until(m.t, "all replicas in sync", func() string { return m.Unsettled(m.t.Context()) })
+			m.must(node.Start(harness.Limited(m.t)))
+			harness.Until(m.t, "all replicas in sync", func() error { return m.Unsettled(m.t.Context()) })
 			m.t.Logf("%s: %s runs %s in %s", time.Now().Format(time.TimeOnly), node.Name, program.Name, to)
 		})
 	}
@@ -187,14 +182,12 @@ func (m *migration) back() (steps []func()) {
 // has to cure (KAFKA-20488).
 func (m *migration) newQuorum() {
 	m.quorumDir = m.t.TempDir()
-	metadata, err := m.admin.BrokerMetadata(limited(m.t))
+	metadata, err := m.admin.BrokerMetadata(harness.Limited(m.t))
 	m.must(err)
-	output(m.t, foreign.Java(limited(m.t), m.t, foreign.Kafka39, "kafka.tools.StorageTool",
+	harness.Output(m.t, foreign.Java(harness.Limited(m.t), m.t, foreign.Kafka39, "kafka.tools.StorageTool",
 		"format", "--cluster-id="+metadata.Cluster, "--release-version", "3.9", "-c", m.configureController(true)))
-	state := filepath.Join(m.quorumDir, "data", "__cluster_metadata-0")
-	m.must(os.MkdirAll(state, 0o755))
-	m.must(os.WriteFile(filepath.Join(state, "quorum-state"),
-		[]byte(`{"leaderId":-1,"leaderEpoch":100,"votedId":-1,"currentVoters":[{"voterId":3000}],"data_version":0,"clusterId":"","appliedOffset":0}`), 0o644))
+	harness.WriteFile(m.t, m.quorumDir, "data/__cluster_metadata-0/quorum-state",
+		`{"leaderId":-1,"leaderEpoch":100,"votedId":-1,"currentVoters":[{"voterId":3000}],"data_version":0,"clusterId":"","appliedOffset":0}`)
 	m.restartController(m.originals, true)
 }
 
@@ -204,14 +197,12 @@ func (m *migration) configureController(withZooKeeper bool) (file string) {
 	if withZooKeeper {
 		text += migrationKey + "zookeeper.connect=" + m.ZooKeeperConnect() + "\n"
 	}
-	file = filepath.Join(m.quorumDir, "controller.properties")
-	m.must(os.WriteFile(file, []byte(text), 0o644))
-	return file
+	return harness.WriteFile(m.t, m.quorumDir, "controller.properties", text)
 }
 
 func (m *migration) stopController() {
 	if m.kraft != nil {
-		m.must(m.kraft.Stop(limited(m.t)))
+		m.must(m.kraft.Stop(harness.Limited(m.t)))
 		m.kraft = nil
 	}
 }
@@ -219,7 +210,7 @@ func (m *migration) stopController() {
 func (m *migration) restartController(program *fleet.Program, withZooKeeper bool) {
 	m.stopController()
 	var err error
-	m.kraft, err = fleet.Start(limited(m.t), fleet.ProcessSpec{
+	m.kraft, err = fleet.Start(harness.Limited(m.t), fleet.ProcessSpec{
 		Name: "KRaft controller", Command: program.Command("broker", m.configureController(withZooKeeper)),
 		Dir: m.quorumDir, LogFile: filepath.Join(m.quorumDir, "log"), Terminated: program.Terminated,
 		Await: func(ctx context.Context) error { return fleet.AwaitServing(ctx, "broker", m.quorum) },
@@ -229,11 +220,11 @@ func (m *migration) restartController(program *fleet.Program, withZooKeeper bool
 }
 
 func (m *migration) awaitCopiedMetadata() {
-	until(m.t, "the end of the migration of metadata", func() string {
+	harness.Until(m.t, "the end of the migration of metadata", func() error {
 		if text, err := os.ReadFile(filepath.Join(m.quorumDir, "log")); err != nil || !strings.Contains(string(text), "to DUAL_WRITE") {
-			return fmt.Sprint("the controller has not logged it: ", err)
+			return fmt.Errorf("the controller has not logged it: %w", err)
 		}
-		return ""
+		return nil
 	})
 	m.takeTurn("classic")
 }
@@ -243,22 +234,22 @@ func (m *migration) dropQuorum() {
 	m.stopController()
 	for _, problem := range []string{"/controller shows", "/migration shows", "KRaft has left a later controller epoch"} {
 		command := ""
-		until(m.t, "doctor's finding "+problem, func() string {
-			text, _ := exec.CommandContext(limited(m.t), program, "doctor", "--kafka4", "-o", "json", m.Brokers[0].Addr).Output() // findings make it fail
+		harness.Until(m.t, "doctor's finding "+problem, func() error {
+			text, _ := exec.CommandContext(harness.Limited(m.t), program, "doctor", "--kafka4", "-o", "json", m.Brokers[0].Addr).Output() // findings make it fail
 			var found []struct{ Problem, Command string }
 			if err := json.Unmarshal(text, &found); err != nil {
-				return fmt.Sprintf("%v: %s", err, text)
+				return fmt.Errorf("%w: %s", err, text)
 			}
 			for _, one := range found {
 				if strings.Contains(one.Problem, problem) {
 					command = one.Command
-					return ""
+					return nil
 				}
 			}
-			return string(text)
+			return errors.New(string(text))
 		})
 		for one := range strings.SplitSeq(command, " && ") {
-			output(m.t, exec.CommandContext(limited(m.t), program, strings.Fields(one)[1:]...))
+			harness.Output(m.t, exec.CommandContext(harness.Limited(m.t), program, strings.Fields(one)[1:]...))
 		}
 		m.t.Log(command)
 	}
@@ -266,13 +257,13 @@ func (m *migration) dropQuorum() {
 
 func (m *migration) leaveZooKeeper() {
 	m.restartController(m.originals, false)
-	m.must(m.Members.Stop(limited(m.t)))
+	m.must(m.Members.Stop(harness.Limited(m.t)))
 	m.Members = nil
 	m.takeTurn("classic")
 }
 
 func (m *migration) upgradeFeatures() {
-	output(m.t, foreign.Java(limited(m.t), m.t, foreign.Kafka4, "org.apache.kafka.tools.FeatureCommand",
+	harness.Output(m.t, foreign.Java(harness.Limited(m.t), m.t, foreign.Kafka4, "org.apache.kafka.tools.FeatureCommand",
 		"--bootstrap-server", m.Brokers[0].Addr, "upgrade", "--release-version", "4.2"))
 	m.takeTurn("consumer")
 }
@@ -291,7 +282,7 @@ func (m *migration) takeTurn(protocol string) {
 	client, err := kgo.NewClient(options...)
 	m.must(err)
 	defer client.Close()
-	ctx, want := limited(m.t), strconv.Itoa(m.turns)
+	ctx, want := harness.Limited(m.t), strconv.Itoa(m.turns)
 	m.must(client.ProduceSync(ctx, kgo.StringRecord(want)).FirstErr())
 	var read []*kgo.Record
 	for len(read) == 0 {

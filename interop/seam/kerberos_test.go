@@ -2,21 +2,18 @@ package seam
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestKerberosBetweenServers makes both kinds of broker log in with tickets, to each other and to
 // Apache ZooKeeper, where they protect their znodes.
 func TestKerberosBetweenServers(t *testing.T) {
 	realm := foreign.NewRealm(t)
-	jaas, broker := filepath.Join(t.TempDir(), "jaas.conf"), realm.Module(t, "kafka/localhost")
-	if err := os.WriteFile(jaas, fmt.Appendf(nil, "Server { %s }; Client { %s }; KafkaServer { %[2]s };", realm.Module(t, "zookeeper/localhost"), broker), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	broker := realm.Module(t, "kafka/localhost")
+	jaas := harness.WriteFile(t, t.TempDir(), "jaas.conf", fmt.Sprintf("Server { %s }; Client { %s }; KafkaServer { %[2]s };", realm.Module(t, "zookeeper/localhost"), broker))
 	t.Setenv("JDK_JAVA_OPTIONS", "-Djava.security.krb5.conf="+realm.Config+" -Djava.security.auth.login.config="+jaas)
 	s := setUp(t, cast{ensemble: apache, members: 1, brokers: []kind{ours, apache, ours}, listener: "INSIDE", properties: map[string]string{
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INSIDE:SASL_PLAINTEXT", "inter.broker.listener.name": "INSIDE",

@@ -1,6 +1,7 @@
 package seam
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 const moveThrottle = "replica.alter.log.dirs.io.max.bytes.per.second"
@@ -20,12 +22,7 @@ const moveThrottle = "replica.alter.log.dirs.io.max.bytes.per.second"
 func addDisk(t *testing.T, node *fleet.Node) (first, second string) {
 	t.Helper()
 	first, second = node.DataDir(), filepath.Join(node.Dir(), "more")
-	file, err := os.OpenFile(filepath.Join(node.Dir(), "server.properties"), os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	if _, err := fmt.Fprintf(file, "\nlog.dirs=%s,%s\n", first, second); err != nil {
+	if err := node.Set("log.dirs", first+","+second); err != nil {
 		t.Fatal(err)
 	}
 	return first, second
@@ -34,7 +31,7 @@ func addDisk(t *testing.T, node *fleet.Node) (first, second string) {
 // replicasIn counts the logs of some topics in a broker's directory, and the bytes of their futures.
 func replicasIn(t *testing.T, admin *kadm.Client, broker int32, dir string, topics ...string) (logs int, copied int64) {
 	t.Helper()
-	dirs, _ := admin.DescribeBrokerLogDirs(limited(t), broker, nil) // the caller asks again
+	dirs, _ := admin.DescribeBrokerLogDirs(harness.Limited(t), broker, nil) // the caller asks again
 	for _, name := range topics {
 		for _, p := range dirs[dir].Topics[name] {
 			if p.IsFuture {
@@ -59,17 +56,17 @@ func TestHalfDoneMovesPassBetween(t *testing.T) {
 	a.awaitLeaders(t, archiveTopics...)
 	throttle := func(rate string) {
 		t.Helper()
-		if answers, err := a.admin.AlterBrokerConfigs(limited(t), []kadm.AlterConfig{{Name: moveThrottle, Value: &rate}}, 1); err != nil || answers[0].Err != nil {
+		if answers, err := a.admin.AlterBrokerConfigs(harness.Limited(t), []kadm.AlterConfig{{Name: moveThrottle, Value: &rate}}, 1); err != nil || answers[0].Err != nil {
 			t.Fatal(answers, err)
 		}
-		until(t, "the throttle", func() string {
-			settings, _ := a.admin.DescribeBrokerConfigs(limited(t), 1)
+		harness.Until(t, "the throttle", func() error {
+			settings, _ := a.admin.DescribeBrokerConfigs(harness.Limited(t), 1)
 			for _, setting := range settings[0].Configs {
 				if setting.Key == moveThrottle && setting.MaybeValue() == rate {
-					return ""
+					return nil
 				}
 			}
-			return "it is not in effect"
+			return errors.New("it is not in effect")
 		})
 	}
 	changes := []struct {
@@ -83,41 +80,33 @@ func TestHalfDoneMovesPassBetween(t *testing.T) {
 		a.write(t)
 		a.transact(t)
 		before := a.fingerprint(t)
-		topics, err := a.admin.ListTopics(limited(t), archiveTopics...)
+		topics, err := a.admin.ListTopics(harness.Limited(t), archiveTopics...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		throttle("4000")
-		if _, err := a.admin.AlterBrokerReplicaLogDirs(limited(t), 1, kadm.AlterReplicaLogDirsReq{to: topics.TopicsSet()}); err != nil {
+		if _, err := a.admin.AlterBrokerReplicaLogDirs(harness.Limited(t), 1, kadm.AlterReplicaLogDirsReq{to: topics.TopicsSet()}); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "a half-done move", func() string {
+		harness.Until(t, "a half-done move", func() error {
 			if _, copied := replicasIn(t, a.admin, 1, to, archiveTopics...); copied < 6000 {
-				return fmt.Sprint(copied, " bytes are copied")
+				return fmt.Errorf("%d bytes are copied", copied)
 			}
-			return ""
+			return nil
 		})
-		if change.kill {
-			a.node.Kill()
-		} else if err := a.node.Stop(limited(t)); err != nil {
-			t.Fatal(err)
-		}
+		a.end(t, change.kill)
 		segments, _ := filepath.Glob(filepath.Join(to, "*-future", "*.log*"))
 		if len(segments) == 0 {
 			t.Fatal("no move is half done")
 		}
-		a.kinds[1] = change.to
-		a.node.Use(a.program(change.to))
-		a.restart(t, a.node)
-		a.reconnect(t)
-		a.awaitLeaders(t, archiveTopics...)
+		a.continueWith(t, change.to, archiveTopics...)
 		throttle("1000000000")
-		until(t, "the end of the moves", func() string {
+		harness.Until(t, "the end of the moves", func() error {
 			left, _ := replicasIn(t, a.admin, 1, from, archiveTopics...)
 			if moved, _ := replicasIn(t, a.admin, 1, to, archiveTopics...); left > 0 || moved == 0 {
-				return fmt.Sprint(left, " logs are left")
+				return fmt.Errorf("%d logs are left", left)
 			}
-			return ""
+			return nil
 		})
 		if difference := differing(before, a.fingerprint(t)); difference != "" {
 			t.Fatalf("%+v: not the same as before:\n%s", change, difference)
@@ -134,29 +123,26 @@ func TestReassignmentWithLogDirs(t *testing.T) {
 	first, second := addDisk(t, s.broker(1))
 	s.open(t, 1)
 	s.begin(t, 1)
-	plan := filepath.Join(t.TempDir(), "plan.json")
 	var printed []string
 	for _, dir := range []string{second, first} {
-		tool := func(args ...string) string {
-			args = append(args, "--bootstrap-server", s.broker(2).Addr, "--reassignment-json-file", plan)
-			if dir == second {
-				return output(t, foreign.KafkaTool(limited(t), t, foreign.Kafka39, "kafka-reassign-partitions", args...))
-			}
-			return output(t, exec.CommandContext(limited(t), program, append([]string{"tool", "kafka-reassign-partitions"}, args...)...))
-		}
 		var entries []string
 		for number := range partitions {
 			entries = append(entries, fmt.Sprintf(`{"topic":%q,"partition":%d,"replicas":[1,2],"log_dirs":[%q,"any"]}`, topic, number, dir))
 		}
-		if err := os.WriteFile(plan, []byte(`{"version":1,"partitions":[`+strings.Join(entries, ",")+`]}`), 0o600); err != nil {
-			t.Fatal(err)
+		plan := harness.WriteFile(t, t.TempDir(), "plan.json", `{"version":1,"partitions":[`+strings.Join(entries, ",")+`]}`)
+		tool := func(args ...string) string {
+			args = append(args, "--bootstrap-server", s.broker(2).Addr, "--reassignment-json-file", plan)
+			if dir == second {
+				return harness.Output(t, foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, "kafka-reassign-partitions", args...))
+			}
+			return harness.Output(t, exec.CommandContext(harness.Limited(t), program, append([]string{"tool", "kafka-reassign-partitions"}, args...)...))
 		}
 		_, text, _ := strings.Cut(tool("--execute", "--replica-alter-log-dirs-throttle", "1000000"), "rollback")
-		until(t, "the end of the moves", func() string {
+		harness.Until(t, "the end of the moves", func() error {
 			if logs, _ := replicasIn(t, s.Load.Admin(), 1, dir, topic); logs < partitions {
-				return fmt.Sprint(logs, " logs have moved")
+				return fmt.Errorf("%d logs have moved", logs)
 			}
-			return ""
+			return nil
 		})
 		printed = append(printed, strings.ReplaceAll(text+tool("--verify"), dir, "DIR"))
 	}

@@ -7,11 +7,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/interop/harness"
 )
 
 // flood writes records of many sizes as fast as they go, with each codec, so that followers of
@@ -26,33 +27,27 @@ func (s *stage) flood(t *testing.T) {
 	for _, codec := range []kgo.CompressionCodec{
 		kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(),
 	} {
-		producer, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap()...), kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(1<<20))
-		if err != nil {
-			t.Fatal(err)
-		}
+		producer := harness.Client(t, kgo.SeedBrokers(s.Bootstrap()...), kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(1<<20))
 		records := make([]*kgo.Record, 2000)
 		for i := range records {
 			from := random.IntN(len(noise) / 2)
 			records[i] = &kgo.Record{Topic: topic, Key: fmt.Appendf(nil, "%d", i), Value: noise[from : from+1<<random.IntN(15)]}
 		}
-		err = producer.ProduceSync(limited(t), records...).FirstErr()
+		harness.Produce(t, producer, records...)
 		producer.Close()
-		if err != nil {
-			t.Fatalf("flood: %v", err)
-		}
 	}
 }
 
 // sameLogs waits until the replicas of each partition hold the same bytes.
 func (s *stage) sameLogs(t *testing.T) {
 	t.Helper()
-	until(t, "the same log on every replica", func() string {
+	harness.Until(t, "the same log on every replica", func() error {
 		for partition := range partitions {
 			var first *replicaLog
 			for _, node := range s.Brokers {
 				log, err := readLog(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition)))
 				if err != nil {
-					return err.Error()
+					return err
 				}
 				if log == nil {
 					continue
@@ -61,12 +56,12 @@ func (s *stage) sameLogs(t *testing.T) {
 				if first == nil {
 					first = log
 				} else if first.sum != log.sum {
-					return fmt.Sprintf("partition %d: broker %d (%s) has %d bytes, sum %x, broker %d (%s) has %d, sum %x", partition,
+					return fmt.Errorf("partition %d: broker %d (%s) has %d bytes, sum %x, broker %d (%s) has %d, sum %x", partition,
 						first.broker, s.kinds[first.broker], first.size, first.sum[:4], log.broker, s.kinds[log.broker], log.size, log.sum[:4])
 				}
 			}
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -86,9 +81,8 @@ func readLog(dir string) (*replicaLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(entries, func(a, b os.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	var all bytes.Buffer
-	for _, entry := range entries {
+	for _, entry := range entries { // in the order of their names
 		if strings.HasSuffix(entry.Name(), ".log") {
 			segment, err := os.ReadFile(filepath.Join(dir, entry.Name()))
 			if err != nil {

@@ -1,19 +1,16 @@
 package seam
 
 import (
-	"bytes"
-	"context"
+	"errors"
+	"fmt"
 	"os"
-	"os/exec"
-	"strings"
 	"testing"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
-
-// maxWait bounds every wait; nothing is expected to take nearly as long.
-const maxWait = 4 * time.Minute
 
 // program is the understudy binary under test.
 var program string
@@ -28,45 +25,18 @@ func everyCombination(t *testing.T) {
 	}
 }
 
-// limited returns a context that ends after maxWait.
-func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// until polls the cluster until shortcoming returns "", because no event announces the state. If
-// that takes too long, the test fails with the last shortcoming.
-func until(t *testing.T, what string, shortcoming func() string) {
+// awaitInSync waits until each partition of some topics, or of all, has all its replicas in sync.
+// least is the smallest number of replicas that counts as all.
+func awaitInSync(t *testing.T, admin *kadm.Client, least int, topics ...string) {
 	t.Helper()
-	ctx := limited(t)
-	for {
-		last := shortcoming()
-		if last == "" {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("%s: %s", what, last)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
-}
-
-// output runs a command and returns its stdout; a failure shows everything.
-func output(t *testing.T, command *exec.Cmd) string {
-	t.Helper()
-	var stdout, stderr bytes.Buffer
-	command.Stdout, command.Stderr = &stdout, &stderr
-	if err := command.Run(); err != nil {
-		t.Fatalf("%s: %v\nstdout:\n%s\nstderr:\n%s", strings.Join(command.Args, " "), err, clip(stdout.String()), clip(stderr.String()))
-	}
-	return stdout.String()
-}
-
-func clip(text string) string {
-	if len(text) > 6000 {
-		return text[:3000] + "\n…\n" + text[len(text)-3000:]
-	}
-	return text
+	harness.Until(t, "all replicas in sync", func() error {
+		metadata, err := admin.Metadata(harness.Limited(t), topics...)
+		err = errors.Join(err, metadata.Topics.Error())
+		metadata.Topics.EachPartition(func(p kadm.PartitionDetail) {
+			if len(p.ISR) < max(least, len(p.Replicas)) {
+				err = fmt.Errorf("%s-%d: only %v", p.Topic, p.Partition, p.ISR)
+			}
+		})
+		return err
+	})
 }

@@ -1,13 +1,11 @@
 package seam
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
+	"understudy/interop/harness"
 )
 
 // oldTopics have message formats from before Kafka 0.11, by their message.format.version. The last one
@@ -28,31 +27,22 @@ func TestOldSegments(t *testing.T) {
 	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{apache, ours},
 		properties: map[string]string{"inter.broker.protocol.version": "2.8"}}) // from 3.0 on, brokers write format 2 only
 	first, second := s.Brokers[0], s.Brokers[1]
-	stop := func(node *fleet.Node) {
-		t.Helper()
-		if err := node.Stop(limited(t)); err != nil {
-			t.Fatal(err)
-		}
-	}
 	s.restart(t, first)
 	for topic, version := range oldTopics {
 		configs := map[string]*string{"message.format.version": &version, "segment.bytes": kadm.StringPtr("8192")}
 		if topic == "lowered" {
 			delete(configs, "message.format.version")
 		}
-		created, err := s.admin.CreateTopic(limited(t), 1, 1, configs, topic)
-		if err = errors.Join(err, created.Err); err != nil {
-			t.Fatal(err)
-		}
+		harness.CreateTopics(t, s.admin, 1, 1, configs, topic)
 	}
 	names := slices.Sorted(maps.Keys(oldTopics))
 	want := writeOld(t, first, []string{"lowered"}, false, kgo.NoCompression())
 	lower := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "message.format.version", Value: kadm.StringPtr(oldTopics["lowered"])}}
-	if altered, err := s.admin.AlterTopicConfigs(limited(t), lower, "lowered"); err != nil || altered[0].Err != nil {
+	if altered, err := s.admin.AlterTopicConfigs(harness.Limited(t), lower, "lowered"); err != nil || altered[0].Err != nil {
 		t.Fatal(err, altered)
 	}
 	want = append(want, writeOld(t, first, names, true, kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression())...)
-	stop(first)
+	harness.Stop(t, first)
 	for topic, formats := range map[string][2]int8{"format-0": {0, 0}, "format-1": {1, 1}, "lowered": {2, 1}} {
 		segments, err := filepath.Glob(filepath.Join(first.DataDir(), topic+"-0", "*.log"))
 		if err != nil || len(segments) < 2 {
@@ -65,12 +55,7 @@ func TestOldSegments(t *testing.T) {
 			}
 		}
 	}
-	path := filepath.Join(first.Dir(), "server.properties")
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = os.WriteFile(path, []byte(strings.Replace(string(text), "version=2.8", "version=3.9", 1)), 0o644)
-	}
-	if err != nil {
+	if err := first.Set("inter.broker.protocol.version", "3.9"); err != nil {
 		t.Fatal(err)
 	}
 	s.restart(t, first)
@@ -82,7 +67,7 @@ func TestOldSegments(t *testing.T) {
 	for topic := range oldTopics {
 		wanted.Assign(topic, 0, []int32{1, 2})
 	}
-	if answers, err := s.admin.AlterPartitionAssignments(limited(t), wanted); err != nil || answers.Error() != nil {
+	if answers, err := s.admin.AlterPartitionAssignments(harness.Limited(t), wanted); err != nil || answers.Error() != nil {
 		t.Fatal(err, answers.Error())
 	}
 	read := func(what string, node *fleet.Node) {
@@ -91,34 +76,18 @@ func TestOldSegments(t *testing.T) {
 			t.Errorf("%s: %d records, want %d; the first difference:\n%s", what, len(got), len(want), differing(want, got))
 		}
 	}
-	s.awaitOldInSync(t)
-	stop(first)
+	awaitInSync(t, s.admin, 2, names...)
+	harness.Stop(t, first)
 	read("as a follower", second)
 	first.Use(s.program(ours))
 	s.restart(t, first)
-	s.awaitOldInSync(t)
-	stop(second)
+	awaitInSync(t, s.admin, 2, names...)
+	harness.Stop(t, second)
 	read("with the files", first)
-	stop(first)
+	harness.Stop(t, first)
 	first.Use(s.program(apache))
 	s.restart(t, first)
 	read("back with Apache", first)
-}
-
-func (s *stage) awaitOldInSync(t *testing.T) {
-	t.Helper()
-	until(t, "both replicas in sync", func() string {
-		metadata, err := s.admin.Metadata(limited(t))
-		if err != nil {
-			return err.Error()
-		}
-		for topic := range oldTopics {
-			if isr := metadata.Topics[topic].Partitions[0].ISR; len(isr) != 2 {
-				return fmt.Sprintf("%s has only %v", topic, isr)
-			}
-		}
-		return ""
-	})
 }
 
 // writeOld writes records with each codec, and describes them as they will be read.
@@ -126,10 +95,7 @@ func writeOld(t *testing.T, node *fleet.Node, topics []string, old bool, codecs 
 	t.Helper()
 	start := time.Now().Add(-time.Hour).Truncate(time.Millisecond)
 	for _, codec := range codecs {
-		client, err := kgo.NewClient(kgo.SeedBrokers(node.Addr), kgo.ProducerBatchCompression(codec), kgo.DisableIdempotentWrite(), kgo.ProducerBatchMaxBytes(4000))
-		if err != nil {
-			t.Fatal(err)
-		}
+		client := harness.Client(t, kgo.SeedBrokers(node.Addr), kgo.ProducerBatchCompression(codec), kgo.DisableIdempotentWrite(), kgo.ProducerBatchMaxBytes(4000))
 		defer client.Close()
 		var records []*kgo.Record
 		for i := range 200 {
@@ -137,9 +103,7 @@ func writeOld(t *testing.T, node *fleet.Node, topics []string, old bool, codecs 
 				records = append(records, &kgo.Record{Topic: topic, Timestamp: start.Add(time.Duration(i) * time.Millisecond), Key: fmt.Appendf(nil, "key %d", i%7), Value: fmt.Appendf(nil, "%v, line %d", codec, i)})
 			}
 		}
-		if err := client.ProduceSync(limited(t), records...).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		harness.Produce(t, client, records...)
 		for _, r := range records {
 			if old && r.Topic == "format-0" {
 				r.Timestamp = time.UnixMilli(-1) // it has none
@@ -156,18 +120,10 @@ func describeOld(r *kgo.Record) string {
 
 func readOld(t *testing.T, node *fleet.Node, count int) (read []string) {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(node.Addr), kgo.ConsumeTopics(slices.Collect(maps.Keys(oldTopics))...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.MetadataMinAge(10*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := harness.Client(t, kgo.SeedBrokers(node.Addr), kgo.ConsumeTopics(slices.Collect(maps.Keys(oldTopics))...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.MetadataMinAge(10*time.Millisecond))
 	defer client.Close()
-	ctx := limited(t)
-	for len(read) < count {
-		fetches := client.PollFetches(ctx)
-		if err := errors.Join(ctx.Err(), fetches.Err()); err != nil {
-			t.Fatalf("read %d of %d records: %v", len(read), count, err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) { read = append(read, describeOld(r)) })
+	for _, r := range harness.Consume(t, client, count) {
+		read = append(read, describeOld(r))
 	}
 	slices.Sort(read)
 	return read

@@ -2,11 +2,8 @@ package seam
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // rackSelector makes consumers read from a replica in their rack.
@@ -27,12 +25,7 @@ const rackSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 func (s *stage) setRacks(t *testing.T) {
 	t.Helper()
 	for _, node := range s.Brokers {
-		file, err := os.OpenFile(filepath.Join(node.Dir(), "server.properties"), os.O_APPEND|os.O_WRONLY, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = fmt.Fprintf(file, "broker.rack=rack-%d\n", node.ID)
-		if err := errors.Join(err, file.Close()); err != nil {
+		if err := node.Set("broker.rack", fmt.Sprint("rack-", node.ID)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -58,23 +51,14 @@ func (b *servedBy) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, partiti
 // followers of each kind.
 func (s *stage) readInRacks(t *testing.T) {
 	t.Helper()
-	metadata, err := s.admin.Metadata(limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ends, err := s.admin.ListEndOffsets(limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	metadata := s.metadata(t)
+	ends := s.ends(t)
 	for _, node := range s.Brokers {
 		served := &servedBy{count: map[int32]map[int32]int{}}
-		consumer, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap()...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		consumer := harness.Client(t, kgo.SeedBrokers(s.Bootstrap()...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 			kgo.Rack(fmt.Sprintf("rack-%d", node.ID)), kgo.WithHooks(served))
-		if err != nil {
-			t.Fatal(err)
-		}
 		next := map[int32]int64{}
-		ctx := limited(t)
+		ctx := harness.Limited(t)
 		for short := true; short; {
 			fetches := consumer.PollFetches(ctx)
 			if ctx.Err() != nil {
@@ -91,7 +75,7 @@ func (s *stage) readInRacks(t *testing.T) {
 		}
 		consumer.Close()
 		sent := map[kind]int{}
-		for _, partition := range metadata.Topics[topic].Partitions {
+		for _, partition := range metadata.Partitions {
 			if !slices.Contains(partition.Replicas, int32(node.ID)) {
 				continue
 			}
@@ -112,10 +96,7 @@ func (s *stage) readInRacks(t *testing.T) {
 // javaReadsInRack reads the whole topic in a broker's rack with Kafka's console consumer.
 func (s *stage) javaReadsInRack(t *testing.T, broker int) {
 	t.Helper()
-	ends, err := s.admin.ListEndOffsets(limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ends := s.ends(t)
 	count := 0
 	ends.Each(func(end kadm.ListedOffset) { count += int(end.Offset) })
 	const settings = `log4j.rootLogger=WARN,out
@@ -125,11 +106,8 @@ log4j.appender.out.target=System.err
 log4j.appender.out.layout=org.apache.log4j.PatternLayout
 log4j.appender.out.layout.ConversionPattern=%m%n
 `
-	file := filepath.Join(t.TempDir(), "log4j.properties")
-	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	command := foreign.KafkaTool(limited(t), t, foreign.Kafka39, "kafka-console-consumer", "--bootstrap-server", s.broker(broker).Addr, "--topic", topic,
+	file := harness.WriteFile(t, t.TempDir(), "log4j.properties", settings)
+	command := foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, "kafka-console-consumer", "--bootstrap-server", s.broker(broker).Addr, "--topic", topic,
 		"--from-beginning", "--max-messages", fmt.Sprint(count), "--consumer-property", fmt.Sprintf("client.rack=rack-%d", broker))
 	for i, arg := range command.Args {
 		if strings.HasPrefix(arg, "-Dlog4j.configuration=") {
@@ -139,13 +117,13 @@ log4j.appender.out.layout.ConversionPattern=%m%n
 	var stdout, stderr bytes.Buffer
 	command.Stdout, command.Stderr = &stdout, &stderr
 	if err := command.Run(); err != nil {
-		t.Fatalf("kafka-console-consumer: %v\n%s", err, clip(stderr.String()))
+		t.Fatalf("kafka-console-consumer: %v\n%s", err, harness.Clip(stderr.String()))
 	}
 	if lines := strings.Count(stdout.String(), "\n"); lines != count {
 		t.Errorf("kafka-console-consumer printed %d records, want %d", lines, count)
 	}
 	if !strings.Contains(stderr.String(), fmt.Sprintf(" to %d, set to expire at", broker)) {
-		t.Errorf("kafka-console-consumer was not sent to broker %d:\n%s", broker, clip(stderr.String()))
+		t.Errorf("kafka-console-consumer was not sent to broker %d:\n%s", broker, harness.Clip(stderr.String()))
 	}
 }
 
@@ -153,10 +131,7 @@ log4j.appender.out.layout.ConversionPattern=%m%n
 // every replica must have deleted the records.
 func (s *stage) deleteRecords(t *testing.T) {
 	t.Helper()
-	ends, err := s.admin.ListEndOffsets(limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ends := s.ends(t)
 	wanted := kadm.Offsets{}
 	ends.Each(func(end kadm.ListedOffset) {
 		before := end.Offset / 2
@@ -165,14 +140,11 @@ func (s *stage) deleteRecords(t *testing.T) {
 		}
 		wanted.AddOffset(topic, end.Partition, before, -1)
 	})
-	deleted, err := s.admin.DeleteRecords(limited(t), wanted)
+	deleted, err := s.admin.DeleteRecords(harness.Limited(t), wanted)
 	if err != nil {
 		t.Fatal(err)
 	}
-	metadata, err := s.admin.Metadata(limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	metadata := s.metadata(t)
 	ends.Each(func(end kadm.ListedOffset) {
 		want := end.Offset / 2
 		if end.Partition == 0 {
@@ -181,11 +153,11 @@ func (s *stage) deleteRecords(t *testing.T) {
 		if answer, _ := deleted.Lookup(topic, end.Partition); answer.Err != nil || answer.LowWatermark != want {
 			t.Errorf("partition %d before %d: %+v", end.Partition, want, answer)
 		}
-		for _, replica := range metadata.Topics[topic].Partitions[end.Partition].Replicas {
+		for _, replica := range metadata.Partitions[end.Partition].Replicas {
 			request := kmsg.NewPtrFetchRequest()
 			request.SessionEpoch, request.MaxBytes = -1, 1
 			asked := kmsg.NewFetchRequestTopic()
-			asked.Topic, asked.TopicID = topic, metadata.Topics[topic].ID
+			asked.Topic, asked.TopicID = topic, metadata.ID
 			partition := kmsg.NewFetchRequestTopicPartition()
 			partition.Partition, partition.CurrentLeaderEpoch, partition.FetchOffset, partition.PartitionMaxBytes = end.Partition, -1, want-1, 1
 			asked.Partitions = append(asked.Partitions, partition)

@@ -3,7 +3,6 @@ package seam
 import (
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"understudy/internal/security/keystore/testkeys"
 	"understudy/internal/tools/cli/tools"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestSecurityBetweenBrokers makes both kinds of broker log in to each other and replicate over
@@ -26,9 +26,7 @@ func TestSecurityBetweenBrokers(t *testing.T) {
 	keys, trusted := filepath.Join(dir, "keys.jks"), filepath.Join(dir, "trusted.p12")
 	keytool := func(arguments ...string) {
 		t.Helper()
-		if output, err := exec.CommandContext(t.Context(), "keytool", arguments...).CombinedOutput(); err != nil {
-			t.Fatalf("keytool %v: %v\n%s", arguments, err, output)
-		}
+		harness.Output(t, exec.CommandContext(t.Context(), "keytool", arguments...))
 	}
 	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, apache, ours}, listener: "INSIDE", properties: map[string]string{
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INSIDE:SASL_SSL", "inter.broker.listener.name": "INSIDE",
@@ -50,21 +48,12 @@ func TestSecurityBetweenBrokers(t *testing.T) {
 // other one: each leads partitions, and acks=all needs all replicas.
 func (s *stage) replicateAmongAll(t *testing.T) {
 	t.Helper()
-	s.startTogether(t, s.Brokers)
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap()...), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.Start(t, s.Brokers...)
+	client := harness.Client(t, kgo.SeedBrokers(s.Bootstrap()...), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	defer client.Close()
-	all := "3"
-	created, err := kadm.NewClient(client).CreateTopic(limited(t), 6, 3, map[string]*string{"min.insync.replicas": &all}, "secrets")
-	if err != nil || created.Err != nil {
-		t.Fatal(err, created.Err)
-	}
+	harness.CreateTopics(t, kadm.NewClient(client), 6, 3, map[string]*string{"min.insync.replicas": new("3")}, "secrets")
 	for range 30 {
-		if err := client.ProduceSync(limited(t), &kgo.Record{Topic: "secrets", Value: make([]byte, 100_000)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		harness.Produce(t, client, &kgo.Record{Topic: "secrets", Value: make([]byte, 100_000)})
 	}
 }
 
@@ -73,7 +62,7 @@ func (s *stage) replicateAmongAll(t *testing.T) {
 // and zookeeper-shell sees that. Our tool of that name restores it.
 func TestSecureEnsemble(t *testing.T) {
 	ca, dir := testkeys.New(t), t.TempDir()
-	keys, jaas, toolsFile := filepath.Join(dir, "keys.pem"), filepath.Join(dir, "jaas.conf"), filepath.Join(dir, "tools.properties")
+	keys := filepath.Join(dir, "keys.pem")
 	ca.Issue(keys, "kafka")
 	toEnsemble := map[string]string{
 		"zookeeper.ssl.client.enable": "true", "zookeeper.clientCnxnSocket": "org.apache.zookeeper.ClientCnxnSocketNetty",
@@ -85,14 +74,8 @@ func TestSecureEnsemble(t *testing.T) {
 	for key, value := range toEnsemble {
 		fmt.Fprintf(&config, "%s=%s\n", key, value)
 	}
-	for path, content := range map[string]string{
-		jaas:      "Server { " + login + ` user_kafka="secret"; }; Client { ` + login + ` username="kafka" password="secret"; };`,
-		toolsFile: config.String(),
-	} {
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	jaas := harness.WriteFile(t, dir, "jaas.conf", "Server { "+login+` user_kafka="secret"; }; Client { `+login+` username="kafka" password="secret"; };`)
+	toolsFile := harness.WriteFile(t, dir, "tools.properties", config.String())
 	t.Setenv("JDK_JAVA_OPTIONS", "-Dzookeeper.fips-mode=false -Djava.security.auth.login.config="+jaas)
 	properties := map[string]string{
 		"zookeeper.set.acl": "true", "java.security.auth.login.config": jaas,
@@ -102,10 +85,8 @@ func TestSecureEnsemble(t *testing.T) {
 	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, apache}, properties: properties, zooCfg: map[string]string{
 		"client.portUnification": "true", "ssl.keyStore.location": keys, "ssl.trustStore.location": ca.Path, "java.security.auth.login.config": jaas,
 	}})
-	s.startTogether(t, s.Brokers)
-	if created, err := s.admin.CreateTopic(limited(t), 6, 2, nil, "secrets"); err != nil || created.Err != nil {
-		t.Fatal(err, created.Err)
-	}
+	harness.Start(t, s.Brokers...)
+	harness.CreateTopics(t, s.admin, 6, 2, nil, "secrets")
 	protected := func(path string) bool {
 		acl, _, err := s.zk.GetACL(path)
 		if err != nil {
@@ -120,11 +101,7 @@ func TestSecureEnsemble(t *testing.T) {
 	}
 	run := func(class string, arguments ...string) string {
 		t.Helper()
-		output, err := foreign.Java(limited(t), t, foreign.Kafka39, class, arguments...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", class, err, output)
-		}
-		return string(output)
+		return harness.CombinedOutput(t, foreign.Java(harness.Limited(t), t, foreign.Kafka39, class, arguments...))
 	}
 	run("kafka.admin.ZkSecurityMigrator", "--zookeeper.acl", "unsecure", "--zookeeper.connect", s.ZooKeeperConnect(), "--zk-tls-config-file", toolsFile)
 	shell := run("org.apache.zookeeper.ZooKeeperMainWithTlsSupportForKafka", "-server", s.ZooKeeperConnect(), "-zk-tls-config-file", toolsFile, "getAcl", "/brokers/ids/1")
@@ -138,7 +115,7 @@ func TestSecureEnsemble(t *testing.T) {
 		protected   bool
 	}{{"secure", "/brokers", 1, false}, {"secure", "", 0, true}, {"unsecure", "", 0, false}} {
 		var output strings.Builder
-		status := tools.Find("zookeeper-security-migration.sh").Run(limited(t), []string{
+		status := tools.Find("zookeeper-security-migration.sh").Run(harness.Limited(t), []string{
 			"--zookeeper.acl=" + step.acl, "--zookeeper.connect", s.ZooKeeperConnect() + step.chroot, "--zk-tls-config-file", toolsFile, "--enable.path.check",
 		}, tools.Terminal{Out: &output, Err: &output})
 		_, _, hidden := s.zk.Children("/config/users")

@@ -19,6 +19,7 @@ import (
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 const (
@@ -67,9 +68,6 @@ func setUp(t *testing.T, cast cast) *stage {
 	for i, kind := range cast.brokers {
 		s.kinds[i+1] = kind
 	}
-	choose := func(of func(id int) kind) func(int) *fleet.Program {
-		return func(id int) *fleet.Program { return s.program(of(id)) }
-	}
 	properties := map[string]string{
 		"inter.broker.protocol.version": "3.9",
 		// Apache's brokers notice a death by the session alone: Kafka's 18 s would make the tests
@@ -84,9 +82,9 @@ func setUp(t *testing.T, cast cast) *stage {
 	var err error
 	s.Cluster, err = trial.NewCluster(fleet.Options{
 		Binary: program, Dir: t.TempDir(), Members: cast.members, Brokers: len(cast.brokers), LogLevel: os.Getenv("UNDERSTUDY_SEAM_LOG"),
-		StartTimeout:     maxWait,
-		MemberProgram:    choose(func(int) kind { return cast.ensemble }),
-		BrokerProgram:    choose(func(id int) kind { return s.kinds[id] }),
+		StartTimeout:     harness.MaxWait,
+		Program:          s.program(cast.ensemble),
+		BrokerProgram:    func(id int) *fleet.Program { return s.program(s.kinds[id]) },
 		BrokerProperties: properties, MemberProperties: cast.zooCfg,
 		SecondListener: cast.listener,
 	})
@@ -95,9 +93,9 @@ func setUp(t *testing.T, cast cast) *stage {
 	}
 	t.Cleanup(func() {
 		s.KillAll()
-		keepLogs(t, s.Cluster)
+		keepLogs(t, s.Fleet)
 	})
-	s.startTogether(t, s.Members)
+	harness.Start(t, s.Members...)
 	s.connect(t)
 	return s
 }
@@ -112,12 +110,12 @@ func (s *stage) program(kind kind) *fleet.Program {
 
 // keepLogs shows the ends of the servers' logs after a failure, and keeps all of them in the
 // folder that UNDERSTUDY_SEAM_KEEP names.
-func keepLogs(t *testing.T, c *trial.Cluster) {
+func keepLogs(t *testing.T, f *fleet.Fleet) {
 	if t.Failed() {
-		t.Log(c.LogEnds())
+		t.Log(f.LogEnds())
 	}
 	keep := os.Getenv("UNDERSTUDY_SEAM_KEEP")
-	for _, node := range c.Nodes() {
+	for _, node := range f.Nodes() {
 		if text, err := os.ReadFile(node.LogFile()); err == nil && keep != "" {
 			name := fmt.Sprintf("%s-%s-%d.log", t.Name(), node.Name[:1], node.ID)
 			if err := os.WriteFile(filepath.Join(keep, name), text, 0o644); err != nil {
@@ -127,39 +125,18 @@ func keepLogs(t *testing.T, c *trial.Cluster) {
 	}
 }
 
-// quiet keeps the ZooKeeper client's chatter out of the test's output.
-type quiet struct{}
-
-func (quiet) Printf(string, ...any) {}
-
 func (s *stage) connect(t *testing.T) {
 	t.Helper()
-	conn, _, err := zk.Connect(strings.Split(s.ZooKeeperConnect(), ","), 10*time.Second, zk.WithLogger(quiet{}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap()...), kgo.MetadataMinAge(10*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	s.zk, s.admin = conn, kadm.NewClient(client)
-}
-
-func (s *stage) startTogether(t *testing.T, nodes fleet.Nodes) {
-	t.Helper()
-	if err := nodes.Start(limited(t)); err != nil {
-		t.Fatal(err)
-	}
+	s.zk = harness.ZooKeeper(t, 10*time.Second, s.Members.Addrs()...)
+	s.admin = kadm.NewClient(harness.Client(t, kgo.SeedBrokers(s.Bootstrap()...), kgo.MetadataMinAge(10*time.Millisecond)))
 }
 
 // open starts the brokers. The broker with the id first becomes the controller.
 func (s *stage) open(t *testing.T, first int) {
 	t.Helper()
 	director := s.broker(first)
-	s.startTogether(t, []*fleet.Node{director})
-	s.startTogether(t, slices.DeleteFunc(slices.Clone(s.Brokers), func(node *fleet.Node) bool { return node == director }))
+	harness.Start(t, director)
+	harness.Start(t, slices.DeleteFunc(slices.Clone(s.Brokers), func(node *fleet.Node) bool { return node == director })...)
 	s.expectController(t, s.kinds[first])
 }
 
@@ -169,7 +146,7 @@ func (s *stage) broker(id int) *fleet.Node { return s.Brokers[id-1] }
 // znode of its previous session still exists.
 func (s *stage) restart(t *testing.T, node *fleet.Node) {
 	t.Helper()
-	ctx := limited(t)
+	ctx := harness.Limited(t)
 	for {
 		err := node.Start(ctx)
 		if err == nil {
@@ -179,6 +156,26 @@ func (s *stage) restart(t *testing.T, node *fleet.Node) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// metadata returns the partitions of the load's topic.
+func (s *stage) metadata(t *testing.T) kadm.TopicDetail {
+	t.Helper()
+	metadata, err := s.admin.Metadata(harness.Limited(t), topic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return metadata.Topics[topic]
+}
+
+// ends returns the end offsets of the load's topic.
+func (s *stage) ends(t *testing.T) kadm.ListedOffsets {
+	t.Helper()
+	ends, err := s.admin.ListEndOffsets(harness.Limited(t), topic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ends
 }
 
 // controller returns the id of the broker that holds /controller, or 0 if none does.
@@ -202,11 +199,11 @@ func (s *stage) controller(t *testing.T) int {
 func (s *stage) expectController(t *testing.T, want kind) int {
 	t.Helper()
 	id := 0
-	until(t, "a controller", func() string {
+	harness.Until(t, "a controller", func() error {
 		if id = s.controller(t); id == 0 {
-			return "there is none"
+			return errors.New("there is none")
 		}
-		return ""
+		return nil
 	})
 	if s.kinds[id] != want {
 		t.Fatalf("broker %d is the controller and is %s: this test needs %s", id, s.kinds[id], want)
@@ -219,13 +216,13 @@ func (s *stage) expectController(t *testing.T, want kind) int {
 func (s *stage) coordinatorOf(t *testing.T, group string) int {
 	t.Helper()
 	id := 0
-	until(t, "the coordinator of group "+group, func() string {
-		found := s.admin.FindGroupCoordinators(limited(t), group)
+	harness.Until(t, "the coordinator of group "+group, func() error {
+		found := s.admin.FindGroupCoordinators(harness.Limited(t), group)
 		if err := found.Error(); err != nil {
-			return err.Error()
+			return err
 		}
 		id = int(found[group].NodeID)
-		return ""
+		return nil
 	})
 	return id
 }
@@ -233,7 +230,7 @@ func (s *stage) coordinatorOf(t *testing.T, group string) int {
 // groupOn returns the name of a group that a broker coordinates.
 func (s *stage) groupOn(t *testing.T, broker int) string {
 	t.Helper()
-	groups, err := s.GroupsAt(limited(t), int32(broker), "audience", 1)
+	groups, err := s.GroupsAt(harness.Limited(t), int32(broker), "audience", 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -244,7 +241,7 @@ func (s *stage) groupOn(t *testing.T, broker int) string {
 func (s *stage) begin(t *testing.T, coordinator int) {
 	t.Helper()
 	s.group = s.groupOn(t, coordinator)
-	err := s.StartLoad(limited(t), trial.LoadConfig{
+	err := s.StartLoad(harness.Limited(t), trial.LoadConfig{
 		Topic: topic, Partitions: partitions, Replicas: int16(s.replicas), MinInsync: s.replicas - 1,
 		Every: 20 * time.Millisecond, Group: s.group, ProducerLogger: &s.diary,
 	})
@@ -258,11 +255,11 @@ func (s *stage) begin(t *testing.T, coordinator int) {
 // leads some partitions and follows others.
 func (s *stage) settle(t *testing.T) {
 	t.Helper()
-	if err := s.Load.Settle(limited(t)); err != nil {
+	if err := s.Load.Settle(harness.Limited(t)); err != nil {
 		t.Fatal(err)
 	}
 	for _, node := range s.Brokers {
-		if _, err := s.Load.AwaitLedBy(limited(t), int32(node.ID)); err != nil {
+		if _, err := s.Load.AwaitLedBy(harness.Limited(t), int32(node.ID)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -272,12 +269,12 @@ func (s *stage) settle(t *testing.T) {
 // acknowledge again.
 func (s *stage) strike(t *testing.T, what string, node *fleet.Node, fault trial.Fault) {
 	t.Helper()
-	led, err := s.Load.AwaitLedBy(limited(t), int32(node.ID))
+	led, err := s.Load.AwaitLedBy(harness.Limited(t), int32(node.ID))
 	if err != nil {
 		t.Fatal(err)
 	}
 	controller := s.controller(t)
-	outcome, err := s.Load.Strike(limited(t), what, led, fault)
+	outcome, err := s.Load.Strike(harness.Limited(t), what, led, fault)
 	if err != nil {
 		t.Fatalf("%s of %s (%s): %v", what, node.Name, s.kinds[node.ID], err)
 	}
@@ -292,13 +289,13 @@ func (s *stage) kill(t *testing.T, node *fleet.Node) {
 
 func (s *stage) shutDown(t *testing.T, node *fleet.Node) {
 	t.Helper()
-	s.strike(t, "SIGTERM", node, trial.Sudden(func() error { return node.Stop(limited(t)) }))
+	s.strike(t, "SIGTERM", node, trial.Sudden(func() error { return node.Stop(harness.Limited(t)) }))
 }
 
 // finish ends the load and checks that no record was lost, duplicated or reordered.
 func (s *stage) finish(t *testing.T) {
 	t.Helper()
-	account, err := s.Load.Finish(limited(t))
+	account, err := s.Load.Finish(harness.Limited(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -316,19 +313,19 @@ func (s *stage) finish(t *testing.T) {
 func (s *stage) sameDescription(t *testing.T) {
 	t.Helper()
 	describe := func(node *fleet.Node) string {
-		return output(t, foreign.KafkaTool(limited(t), t, foreign.Kafka39, "kafka-topics", "--bootstrap-server", node.Addr, "--describe", "--topic", topic))
+		return harness.Output(t, foreign.KafkaTool(harness.Limited(t), t, foreign.Kafka39, "kafka-topics", "--bootstrap-server", node.Addr, "--describe", "--topic", topic))
 	}
-	until(t, "kafka-topics --describe through every broker", func() string {
+	harness.Until(t, "kafka-topics --describe through every broker", func() error {
 		want := describe(s.Brokers[0])
 		if strings.Count(want, "Partition: ") != partitions {
-			return fmt.Sprintf("through %s: %q", s.Brokers[0].Name, want)
+			return fmt.Errorf("through %s: %q", s.Brokers[0].Name, want)
 		}
 		for _, node := range s.Brokers[1:] {
 			if got := describe(node); got != want {
-				return fmt.Sprintf("through %s:\n%s\nthrough %s:\n%s", s.Brokers[0].Name, want, node.Name, got)
+				return fmt.Errorf("through %s:\n%s\nthrough %s:\n%s", s.Brokers[0].Name, want, node.Name, got)
 			}
 		}
-		return ""
+		return nil
 	})
 }
 
@@ -336,26 +333,26 @@ func (s *stage) sameDescription(t *testing.T) {
 // in any broker's directory.
 func (s *stage) deleteTopic(t *testing.T) {
 	t.Helper()
-	if deleted, err := s.admin.DeleteTopics(limited(t), topic); err != nil || deleted.Error() != nil {
+	if deleted, err := s.admin.DeleteTopics(harness.Limited(t), topic); err != nil || deleted.Error() != nil {
 		t.Fatal(err, deleted.Error())
 	}
-	until(t, "the deletion", func() string {
+	harness.Until(t, "the deletion", func() error {
 		for _, path := range []string{"/brokers/topics/" + topic, "/admin/delete_topics/" + topic, "/config/topics/" + topic} {
 			if exists, _, err := s.zk.Exists(path); err != nil || exists {
-				return fmt.Sprintf("%s exists: %v, %v", path, exists, err)
+				return fmt.Errorf("%s exists: %v, %w", path, exists, err)
 			}
 		}
 		for _, node := range s.Brokers {
-			entries, err := os.ReadDir(node.Dir() + "/data")
+			entries, err := os.ReadDir(node.DataDir())
 			if err != nil {
-				return err.Error()
+				return err
 			}
 			for _, entry := range entries {
 				if strings.HasPrefix(entry.Name(), topic+"-") && !strings.HasSuffix(entry.Name(), "-delete") {
-					return fmt.Sprintf("%s still has %s", node.Name, entry.Name())
+					return fmt.Errorf("%s still has %s", node.Name, entry.Name())
 				}
 			}
 		}
-		return ""
+		return nil
 	})
 }

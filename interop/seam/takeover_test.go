@@ -24,8 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"understudy/internal/tools/fleet"
-	"understudy/internal/tools/trial"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestSecureClusterMovesOver replaces each server of a cluster of Apache's that uses TLS, SCRAM,
@@ -33,14 +33,7 @@ import (
 // they are, and Java's clients continue.
 func TestSecureClusterMovesOver(t *testing.T) {
 	realm, dir := foreign.NewRealm(t), t.TempDir()
-	file := func(name, text string) string {
-		t.Helper()
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
+	file := func(name, text string) string { return harness.WriteFile(t, dir, name, text) }
 	keys, trusted, certificate := filepath.Join(dir, "keystore.jks"), filepath.Join(dir, "truststore.jks"), filepath.Join(dir, "broker.pem")
 	for _, arguments := range [][]string{
 		// Today's keytool writes PKCS#12 into a file of any name.
@@ -48,7 +41,7 @@ func TestSecureClusterMovesOver(t *testing.T) {
 		{"-exportcert", "-keystore", keys, "-alias", "localhost", "-rfc", "-file", certificate},
 		{"-importcert", "-noprompt", "-keystore", trusted, "-storetype", "JKS", "-alias", "CARoot", "-file", certificate},
 	} {
-		output(t, exec.CommandContext(limited(t), "keytool", append(arguments, "-storepass", "changeit")...))
+		harness.Output(t, exec.CommandContext(harness.Limited(t), "keytool", append(arguments, "-storepass", "changeit")...))
 	}
 	broker := realm.Module(t, "kafka/localhost")
 	logins := file("kafka_server_jaas.conf", fmt.Sprintf(`// The logins of all servers
@@ -72,14 +65,14 @@ KafkaClient { %[3]s };
 
 	localhost := func(int) string { return "localhost" }
 	f, err := fleet.New(fleet.Options{
-		Binary: program, Dir: dir, Members: 1, Brokers: 2, StartTimeout: maxWait, SecondListener: "CLIENTS",
+		Binary: program, Dir: dir, Members: 1, Brokers: 2, StartTimeout: harness.MaxWait, SecondListener: "CLIENTS",
 		MemberHost: localhost, BrokerHost: localhost,
 		OnLog: func(line fleet.LogLine) {
 			if line.Level == "ERROR" || strings.Contains(line.Message, "damaged") {
 				t.Errorf("%s finds fault with what Apache's server left: %s %v", line.Process, line.Message, line.Fields)
 			}
 		},
-		MemberProgram: func(int) *fleet.Program { return originals }, BrokerProgram: func(int) *fleet.Program { return originals },
+		Program: originals,
 		MemberProperties: map[string]string{
 			"authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider", "requireClientAuthScheme": "sasl", "jaasLoginRenew": "3600000",
 			"kerberos.removeHostFromPrincipal": "true", "kerberos.removeRealmFromPrincipal": "true",
@@ -100,9 +93,9 @@ KafkaClient { %[3]s };
 	}
 	t.Cleanup(func() {
 		f.KillAll()
-		keepLogs(t, &trial.Cluster{Fleet: f})
+		keepLogs(t, f)
 	})
-	if err := f.Start(limited(t)); err != nil {
+	if err := f.Start(harness.Limited(t)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -113,7 +106,7 @@ KafkaClient { %[3]s };
 		command.Args = asScript(command.Args)
 		return command
 	}
-	output(t, java("kafka-configs", "--bootstrap-server", f.Brokers[0].Addr, "--command-config", tickets,
+	harness.Output(t, java("kafka-configs", "--bootstrap-server", f.Brokers[0].Addr, "--command-config", tickets,
 		"--alter", "--entity-type", "users", "--entity-name", "admin", "--add-config", "SCRAM-SHA-512=[password=changeit]"))
 
 	roots := x509.NewCertPool()
@@ -122,16 +115,10 @@ KafkaClient { %[3]s };
 	}
 	client := func(node *fleet.Node, login sasl.Mechanism) *kgo.Client {
 		t.Helper()
-		client, err := kgo.NewClient(kgo.SeedBrokers(node.Second), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(login), kgo.MetadataMinAge(10*time.Millisecond))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return client
+		return harness.Client(t, kgo.SeedBrokers(node.Second), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(login), kgo.MetadataMinAge(10*time.Millisecond))
 	}
 	password := func(user string) sasl.Mechanism { return scram.Auth{User: user, Pass: "changeit"}.AsSha512Mechanism() }
-	connection := client(f.Brokers[0], password("admin"))
-	t.Cleanup(connection.Close)
-	admin := kadm.NewClient(connection)
+	admin := kadm.NewClient(client(f.Brokers[0], password("admin")))
 	token := prepare(t, admin)
 
 	// may describes what a broker lets a user do.
@@ -145,7 +132,7 @@ KafkaClient { %[3]s };
 			topic.Topic = &name
 			request.Topics = append(request.Topics, topic)
 		}
-		response, err := client.SeedBrokers()[0].Request(limited(t), request)
+		response, err := client.SeedBrokers()[0].Request(harness.Limited(t), request)
 		if err != nil {
 			return err.Error()
 		}
@@ -177,11 +164,11 @@ KafkaClient { %[3]s };
 				"alice's token": {token, alices},
 				"bob":           {password("bob"), "throttled: true; orders: TOPIC_AUTHORIZATION_FAILED; orders-closed: TOPIC_AUTHORIZATION_FAILED"},
 			} {
-				until(t, fmt.Sprintf("what %s (%s) lets %s do", node.Name, node.Program().Name, name), func() string {
+				harness.Until(t, fmt.Sprintf("what %s (%s) lets %s do", node.Name, node.Program().Name, name), func() error {
 					if got := may(node, expected.login); got != expected.want {
-						return fmt.Sprintf("%q, want %q", got, expected.want)
+						return fmt.Errorf("%q, want %q", got, expected.want)
 					}
-					return ""
+					return nil
 				})
 			}
 		}
@@ -203,41 +190,25 @@ retries=2147483647
 	proceed := func() {
 		t.Helper()
 		before := len(acknowledged(t, written.all()))
-		until(t, "the clients", func() string {
+		harness.Until(t, "the clients", func() error {
 			sent, received := acknowledged(t, written.all()), map[string]bool{}
 			for _, value := range read.all() {
 				received[value] = true
 			}
 			missing := slices.DeleteFunc(slices.Clone(sent), func(value string) bool { return received[value] })
 			if len(sent) < before+50 || len(missing) > 0 {
-				return fmt.Sprintf("%d records were acknowledged, %d before; the consumer lacks %.10q", len(sent), before, missing)
+				return fmt.Errorf("%d records were acknowledged, %d before; the consumer lacks %.10q", len(sent), before, missing)
 			}
-			return ""
+			return nil
 		})
 	}
 	proceed()
 
 	for _, node := range slices.Concat(f.Brokers, f.Members) {
-		until(t, "replicas in sync", func() string {
-			metadata, err := admin.Metadata(limited(t))
-			if err != nil {
-				return err.Error()
-			}
-			behind := ""
-			metadata.Topics.EachPartition(func(partition kadm.PartitionDetail) {
-				if len(partition.ISR) < len(f.Brokers) {
-					behind = fmt.Sprintf("%s-%d: only %v", partition.Topic, partition.Partition, partition.ISR)
-				}
-			})
-			return behind
-		})
-		if err := node.Stop(limited(t)); err != nil {
-			t.Fatal(err)
-		}
+		awaitInSync(t, admin, len(f.Brokers))
+		harness.Stop(t, node)
 		node.Use(fleet.Understudy(program, os.Getenv("UNDERSTUDY_SEAM_LOG")))
-		if err := node.Start(limited(t)); err != nil {
-			t.Fatal(err)
-		}
+		harness.Start(t, node)
 		check()
 		proceed()
 	}
@@ -252,14 +223,12 @@ func prepare(t *testing.T, admin *kadm.Client) sasl.Mechanism {
 			t.Fatal(err)
 		}
 	}
-	created, err := admin.CreateTopics(limited(t), 2, 2, nil, "orders", "orders-closed")
-	must(err)
-	must(created.Error())
+	harness.CreateTopics(t, admin, 2, 2, nil, "orders", "orders-closed")
 	var users []kadm.UpsertSCRAM
 	for _, name := range []string{"alice", "bob"} {
 		users = append(users, kadm.UpsertSCRAM{User: name, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "changeit"})
 	}
-	altered, err := admin.AlterUserSCRAMs(limited(t), nil, users)
+	altered, err := admin.AlterUserSCRAMs(harness.Limited(t), nil, users)
 	must(err)
 	must(altered.Error())
 	for _, rule := range []*kadm.ACLBuilder{
@@ -270,19 +239,19 @@ func prepare(t *testing.T, admin *kadm.Client) sasl.Mechanism {
 		kadm.NewACLs().Allow("User:carol").AllowHosts("127.0.0.1").Topics("orders").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead),
 		kadm.NewACLs().Allow("User:carol").AllowHosts("127.0.0.1").Groups("billing-").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead),
 	} {
-		added, err := admin.CreateACLs(limited(t), rule)
+		added, err := admin.CreateACLs(harness.Limited(t), rule)
 		must(err)
 		for _, result := range added {
 			must(result.Err)
 		}
 	}
 	bob := "bob"
-	quotas, err := admin.AlterClientQuotas(limited(t), []kadm.AlterClientQuotaEntry{{
+	quotas, err := admin.AlterClientQuotas(harness.Limited(t), []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: &bob}}, Ops: []kadm.AlterClientQuotaOp{{Key: "request_percentage"}},
 	}})
 	must(err)
 	must(quotas[0].Err)
-	token, err := admin.CreateDelegationToken(limited(t), kadm.CreateDelegationToken{Owner: &kadm.Principal{Type: "User", Name: "alice"}, MaxLifetime: time.Hour})
+	token, err := admin.CreateDelegationToken(harness.Limited(t), kadm.CreateDelegationToken{Owner: &kadm.Principal{Type: "User", Name: "alice"}, MaxLifetime: time.Hour})
 	must(err)
 	return scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha512Mechanism()
 }
@@ -340,7 +309,7 @@ func follow(t *testing.T, command *exec.Cmd) *printed {
 		<-done
 		_ = command.Wait()
 		if t.Failed() {
-			t.Logf("%s:\n%s", command.Args[len(command.Args)-1], clip(errors.String()))
+			t.Logf("%s:\n%s", command.Args[len(command.Args)-1], harness.Clip(errors.String()))
 		}
 	})
 	return p

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"understudy/internal/tools/trial"
+	"understudy/interop/harness"
 )
 
 // TestTransactionsAmongBothKinds copies numbers exactly once in clusters of both kinds of broker.
@@ -17,11 +18,7 @@ func TestTransactionsAmongBothKinds(t *testing.T) {
 		t.Run(string(cast.brokers[0])+" "+string(cast.brokers[1])+" "+string(cast.brokers[2]), func(t *testing.T) {
 			s := setUp(t, cast)
 			s.open(t, 1)
-			for _, name := range []string{"in", "out"} {
-				if _, err := s.admin.CreateTopic(limited(t), 3, 3, nil, name); err != nil {
-					t.Fatal(err)
-				}
-			}
+			harness.CreateTopics(t, s.admin, 3, 3, nil, "in", "out")
 			var kills []func()
 			for _, broker := range s.Brokers {
 				kills = append(kills, func() {
@@ -30,7 +27,7 @@ func TestTransactionsAmongBothKinds(t *testing.T) {
 				})
 			}
 			copying := trial.ExactlyOnce{Bootstrap: s.Bootstrap(), ID: "copier", In: "in", Out: "out", Total: 3000}
-			if err := copying.Run(limited(t), kills...); err != nil {
+			if err := copying.Run(harness.Limited(t), kills...); err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -7,6 +7,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // brokerProperties suit three Apache brokers on one machine; ours take them, too.
@@ -48,7 +49,7 @@ func TestKafkaUnderKills(t *testing.T) {
 func TestKafka4UnderKills(t *testing.T) {
 	longtest.RequireNightly(t)
 	t.Parallel()
-	nodes, bootstrap := foreign.KRaft(limited(t), t, 3)
+	nodes, bootstrap := foreign.KRaft(harness.Limited(t), t, 3)
 	r := launch(t, "kafka", bootstrap, "--transactions", "--duration", "10m", "--min-insync-replicas", "2", "--out", t.TempDir())
 	r.work(t)
 	nodes[0].Kill()

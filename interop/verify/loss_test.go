@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/tools/fleet"
+	"understudy/interop/harness"
 )
 
 // TestLastReplicaComesBackWithLess repeats the outage in which Apache Kafka's ZooKeeper mode loses
@@ -59,15 +60,13 @@ func lastReplicaComesBackWithLess(t *testing.T, kind kind, status int) string {
 			"--consumers", "1", "--group-members", "0")
 	}
 	phase("write", 1500*time.Millisecond).expect(t, 0)
-	admin := connect(t, f)
+	admin := kadm.NewClient(harness.Client(t, kgo.SeedBrokers(f.Bootstrap()...), kgo.MetadataMinAge(10*time.Millisecond)))
 	topic := onlyTopic(t, admin)
 	awaitState(t, admin, topic, func(p kadm.PartitionDetail) bool { return len(p.ISR) == 3 })
 
 	for _, node := range f.Brokers {
 		if node.ID != last {
-			if err := node.Stop(limited(t)); err != nil {
-				t.Fatal(err)
-			}
+			harness.Stop(t, node)
 		}
 	}
 	awaitState(t, admin, topic, func(p kadm.PartitionDetail) bool {
@@ -86,19 +85,9 @@ func lastReplicaComesBackWithLess(t *testing.T, kind kind, status int) string {
 	return phase("check", time.Second).expect(t, status)
 }
 
-func connect(t *testing.T, f *fleet.Fleet) *kadm.Client {
-	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(f.Bootstrap()...), kgo.MetadataMinAge(10*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return kadm.NewClient(client)
-}
-
 func onlyTopic(t *testing.T, admin *kadm.Client) string {
 	t.Helper()
-	topics, err := admin.ListTopics(limited(t))
+	topics, err := admin.ListTopics(harness.Limited(t))
 	if err != nil || len(topics.Names()) != 1 {
 		t.Fatalf("topics %v, %v", topics.Names(), err)
 	}
@@ -108,19 +97,14 @@ func onlyTopic(t *testing.T, admin *kadm.Client) string {
 // awaitState waits until the metadata of any broker shows the expected state of all partitions.
 func awaitState(t *testing.T, admin *kadm.Client, topic string, fits func(kadm.PartitionDetail) bool) {
 	t.Helper()
-	ctx := limited(t)
-	for {
-		metadata, err := admin.Metadata(ctx, topic)
+	harness.Until(t, "the state of the partitions", func() error {
+		metadata, err := admin.Metadata(harness.Limited(t), topic)
 		partitions := metadata.Topics[topic].Partitions.Sorted()
-		if err == nil && len(partitions) == lossPartitions && !slices.ContainsFunc(partitions, func(p kadm.PartitionDetail) bool { return !fits(p) }) {
-			return
+		if err == nil && (len(partitions) != lossPartitions || slices.ContainsFunc(partitions, func(p kadm.PartitionDetail) bool { return !fits(p) })) {
+			err = fmt.Errorf("%+v", partitions)
 		}
-		select {
-		case <-ctx.Done():
-			t.Fatalf("the partitions are %+v, %v", partitions, err)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+		return err
+	})
 }
 
 // loseTail changes the files of a stopped broker like a power loss that destroys unsynced records.

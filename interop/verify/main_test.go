@@ -3,7 +3,6 @@ package verify
 import (
 	"bytes"
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"strconv"
@@ -16,10 +15,8 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
-
-// maxWait bounds every wait; nothing is expected to take nearly as long.
-const maxWait = 2 * time.Minute
 
 // program is the understudy binary under test.
 var program string
@@ -40,13 +37,6 @@ func rounds(t *testing.T) int {
 	return n
 }
 
-// limited returns a context that ends after maxWait.
-func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	t.Cleanup(cancel)
-	return ctx
-}
-
 // kind is the project whose servers are tested.
 type kind string
 
@@ -59,44 +49,16 @@ const (
 func servers(t *testing.T, kind kind, members int, broker, member map[string]string) *fleet.Fleet {
 	t.Helper()
 	longtest.Require(t)
-	options := fleet.Options{
-		Binary: program, Dir: t.TempDir(), Members: members, BrokerProperties: broker, MemberProperties: member, StartTimeout: maxWait,
-	}
+	options := fleet.Options{Binary: program, Members: members, BrokerProperties: broker, MemberProperties: member}
 	if kind == apache {
-		originals := foreign.Apache(t)
-		choose := func(int) *fleet.Program { return originals }
-		options.MemberProgram, options.BrokerProgram = choose, choose
+		options.Program = foreign.Apache(t)
 	}
-	f, err := fleet.New(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		f.KillAll()
-		if t.Failed() {
-			showLogs(t, append(f.Members, f.Brokers...))
-		}
-	})
-	return f
-}
-
-func showLogs(t *testing.T, nodes []*fleet.Node) {
-	for _, node := range nodes {
-		if text, err := os.ReadFile(node.LogFile()); err == nil {
-			t.Logf("the end of the log of %s:\n%s", node.Name, text[max(0, len(text)-3000):])
-		}
-	}
+	return harness.NewFleet(t, options)
 }
 
 func start(t *testing.T, nodes ...*fleet.Node) {
 	t.Helper()
-	errs := make([]error, len(nodes))
-	var wait sync.WaitGroup
-	for i, node := range nodes {
-		wait.Go(func() { errs[i] = restart(limited(t), node) })
-	}
-	wait.Wait()
-	if err := errors.Join(errs...); err != nil {
+	if err := fleet.Nodes(nodes).Each(func(node *fleet.Node) error { return restart(harness.Limited(t), node) }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -149,7 +111,7 @@ func (p *progress) String() string {
 // launch starts `understudy verify` with arguments.
 func launch(t *testing.T, args ...string) *run {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rounds(t))*maxWait)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rounds(t))*harness.MaxWait)
 	t.Cleanup(cancel)
 	r := &run{command: exec.CommandContext(ctx, program, append([]string{"verify"}, args...)...), ended: make(chan struct{}), began: time.Now()}
 	r.stderr.atWork = make(chan struct{})

@@ -1,13 +1,13 @@
 package zookeeper
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"understudy/internal/coordination/apache"
 	"understudy/internal/coordination/member"
+	"understudy/interop/harness"
 )
 
 // TestBackupAndRestore has a backup of several pieces. The list of members is not restored.
@@ -19,11 +19,7 @@ func TestBackupAndRestore(t *testing.T) {
 	m.shell("reconfig -remove 9", "Committed")
 	m.shell("backup "+file, "Saved")
 	m.shell("set /kept after\nget /kept", "after")
-	content, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	backup, err := apache.Unpack(content)
+	backup, err := apache.Unpack([]byte(harness.ReadFile(t, file)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,12 +2,11 @@ package zookeeper
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"understudy/internal/tools/cli/tools"
+	"understudy/interop/harness"
 )
 
 // TestOurZKCli compares understudy's zkCli with what Apache's printed for the same commands.
@@ -17,11 +16,8 @@ func TestOurZKCli(t *testing.T) {
 	if status := tools.Find("zkCli.sh").Run(t.Context(), []string{"-server", server(t)}, terminal); status != 0 {
 		t.Errorf("exit status %d", status)
 	}
-	recorded, err := os.ReadFile(filepath.Join("testdata", "zkcli.txt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := normalized(output.String()); got != string(recorded) {
+	recorded := harness.ReadFile(t, "testdata/zkcli.txt")
+	if got := normalized(output.String()); got != recorded {
 		t.Errorf("got:\n%s\nwant:\n%s", got, recorded)
 	}
 }

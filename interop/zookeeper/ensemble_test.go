@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/znode"
@@ -16,6 +15,7 @@ import (
 	"understudy/internal/process/config"
 	convert "understudy/internal/process/server"
 	"understudy/internal/tools/cli/tools"
+	"understudy/interop/harness"
 )
 
 // superUser is the user:password whom no ACL of a machine restricts.
@@ -59,7 +59,7 @@ func (m *machine) Write(line []byte) (int, error) {
 
 func (m *machine) awaitLog(text string) {
 	m.t.Helper()
-	eventually(m.t, func() error {
+	harness.Until(m.t, "the log", func() error {
 		for line := range m.logged.Range {
 			if strings.Contains(line.(string), text) {
 				return nil
@@ -81,7 +81,7 @@ func (m *machine) stop() {
 // shell repeats a command of our zkCli as the super user, until its output has a text.
 func (m *machine) shell(command, want string) {
 	m.t.Helper()
-	eventually(m.t, func() error {
+	harness.Until(m.t, "zkCli", func() error {
 		var out, problems bytes.Buffer
 		terminal := tools.Terminal{In: strings.NewReader("addauth digest " + superUser + "\nsync /\n" + command + "\n"), Out: &out, Err: &problems}
 		tools.Find("zkCli").Run(m.t.Context(), []string{"-server", m.addr}, terminal)
@@ -90,17 +90,4 @@ func (m *machine) shell(command, want string) {
 		}
 		return nil
 	})
-}
-
-// eventually repeats an attempt that fails while an ensemble elects or copies.
-func eventually(t *testing.T, attempt func() error) {
-	t.Helper()
-	deadline := time.After(maxWait)
-	for err := attempt(); err != nil; err = attempt() {
-		select {
-		case <-deadline:
-			t.Fatal(err)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }

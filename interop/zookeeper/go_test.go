@@ -9,21 +9,9 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"understudy/interop/harness"
 )
-
-type quiet struct{}
-
-func (quiet) Printf(string, ...any) {}
-
-func goClient(t *testing.T, addr string, options ...any) (*zk.Conn, <-chan zk.Event) {
-	t.Helper()
-	c, events, err := zk.Connect([]string{addr}, 6*time.Second, zk.WithLogger(quiet{}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c, events
-}
 
 func must[T any](t *testing.T) func(v T, err error) T {
 	return func(v T, err error) T {
@@ -37,7 +25,7 @@ func must[T any](t *testing.T) func(v T, err error) T {
 
 func TestGoZookeeper(t *testing.T) {
 	addr := server(t)
-	c, _ := goClient(t, addr)
+	c := harness.ZooKeeper(t, 6*time.Second, addr)
 	base := must[string](t)(c.Create("/go-", nil, zk.FlagSequence, zk.WorldACL(zk.PermAll)))
 
 	t.Run("operations", func(t *testing.T) {
@@ -80,7 +68,7 @@ func TestGoZookeeper(t *testing.T) {
 			t.Fatal(err)
 		}
 		must[string](t)(c.Create(base+"/mine", []byte("x"), 0, zk.DigestACL(zk.PermAll, "user", "pass")))
-		stranger, _ := goClient(t, addr)
+		stranger := harness.ZooKeeper(t, 6*time.Second, addr)
 		if _, _, err := stranger.Get(base + "/mine"); !errors.Is(err, zk.ErrNoAuth) {
 			t.Errorf("%v", err)
 		}
@@ -90,7 +78,7 @@ func TestGoZookeeper(t *testing.T) {
 		inside := 0
 		for range 4 {
 			group.Go(func() {
-				c, _ := goClient(t, addr)
+				c := harness.ZooKeeper(t, 6*time.Second, addr)
 				lock := zk.NewLock(c, base+"/lock", zk.WorldACL(zk.PermAll))
 				for range 10 {
 					if err := lock.Lock(); err != nil {
@@ -137,7 +125,7 @@ func goWatches(t *testing.T, addr string, writer *zk.Conn, base string) {
 		conns = append(conns, conn)
 		return conn, err
 	}
-	c, events, err := zk.Connect([]string{addr}, 6*time.Second, zk.WithLogger(quiet{}), zk.WithDialer(dial))
+	c, events, err := zk.Connect([]string{addr}, 6*time.Second, harness.Quiet, zk.WithDialer(dial))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,21 +10,17 @@ import (
 	"testing"
 
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestZKCli runs a session of ZooKeeper's command line. Its output must be the same as with
 // Apache's server, which testdata/zkcli.txt has. To record it again, delete the file and set
 // UNDERSTUDY_ZOOKEEPER.
 func TestZKCli(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
+	ctx := harness.Limited(t)
 	command := foreign.ZKCli(ctx, t, server(t))
 	command.Stdin = strings.NewReader(zkCommands)
-	output, err := command.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	got := normalized(string(output))
+	got := normalized(harness.CombinedOutput(t, command))
 	file := filepath.Join("testdata", "zkcli.txt")
 	want, err := os.ReadFile(file)
 	if os.IsNotExist(err) && os.Getenv("UNDERSTUDY_ZOOKEEPER") != "" {
@@ -126,18 +122,13 @@ var (
 // TestCurator runs Curator's recipes: locks, latches, caches on persistent recursive watches,
 // containers.
 func TestCurator(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
+	ctx := harness.Limited(t)
 	report(t, curator(ctx, t, server(t)))
 }
 
 func curator(ctx context.Context, t *testing.T, addr string) *exec.Cmd {
 	t.Helper()
-	source, err := filepath.Abs("testdata/CuratorRecipes.java")
-	if err != nil {
-		t.Fatal(err)
-	}
-	classes := foreign.CompileJava(t, foreign.Curator, source)
+	classes := foreign.CompileJava(t, foreign.Curator, "testdata/CuratorRecipes.java")
 	return exec.CommandContext(ctx, "java", "-Xmx256m", "-XX:TieredStopAtLevel=1",
 		"-cp", foreign.ClassPath(t, foreign.Curator)+string(os.PathListSeparator)+classes, "CuratorRecipes", addr)
 }

@@ -3,22 +3,18 @@ package zookeeper
 import (
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestKerberos makes zkCli log in with a ticket. It must get the same from Apache ZooKeeper, which has
 // the same zoo.cfg and JAAS file.
 func TestKerberos(t *testing.T) {
 	realm := foreign.NewRealm(t)
-	jaas := filepath.Join(t.TempDir(), "jaas.conf")
-	if err := os.WriteFile(jaas, fmt.Appendf(nil, "Server { %s }; Client { %s };", realm.Module(t, "zookeeper/localhost"), realm.Module(t, "hbase/h")), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	jaas := harness.WriteFile(t, t.TempDir(), "jaas.conf", fmt.Sprintf("Server { %s }; Client { %s };", realm.Module(t, "zookeeper/localhost"), realm.Module(t, "hbase/h")))
 	options := "-Djava.security.krb5.conf=" + realm.Config + " -Djava.security.auth.login.config=" + jaas
 	t.Setenv("JDK_JAVA_OPTIONS", options)
 	for user, zooCfg := range map[string]map[string]string{
@@ -51,10 +47,7 @@ func TestKerberosBetweenMembers(t *testing.T) {
 		zooCfg = append(zooCfg, m.line)
 	}
 	start := func(m *machine, module string) {
-		jaas := filepath.Join(t.TempDir(), "jaas.conf")
-		if err := os.WriteFile(jaas, fmt.Appendf(nil, "QuorumServer { %s }; QuorumLearner { %s };", service, module), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		jaas := harness.WriteFile(t, t.TempDir(), "jaas.conf", fmt.Sprintf("QuorumServer { %s }; QuorumLearner { %s };", service, module))
 		m.start(append(zooCfg, "java.security.auth.login.config="+jaas)...)
 	}
 	for _, m := range all {

@@ -7,15 +7,12 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"understudy/internal/coordination/member"
 	"understudy/internal/process/config"
 	convert "understudy/internal/process/server"
+	"understudy/interop/harness"
 )
-
-// maxWait bounds every wait; nothing is expected to take nearly as long.
-const maxWait = 2 * time.Minute
 
 // server starts a coordinator of one member and returns its client address.
 func server(t *testing.T) string {
@@ -42,7 +39,7 @@ func coordinatorWith(t *testing.T, zooCfg map[string]string) (addr string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), maxWait)
+		ctx, cancel := context.WithTimeout(context.Background(), harness.MaxWait)
 		defer cancel()
 		if err := c.Stop(ctx); err != nil {
 			t.Error(err)

@@ -1,16 +1,15 @@
 package zookeeper
 
 import (
-	"context"
 	"os/exec"
 	"testing"
 
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 func TestKazoo(t *testing.T) {
 	python := foreign.Python(t, "kazoo==2.11.0")
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
+	ctx := harness.Limited(t)
 	report(t, exec.CommandContext(ctx, python, "testdata/kazoo_recipes.py", server(t)))
 }

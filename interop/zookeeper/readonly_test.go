@@ -2,7 +2,6 @@ package zookeeper
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -10,6 +9,7 @@ import (
 
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestReadOnlyMode lets kazoo read from a member without a quorum, and write when the quorum is back.
@@ -20,14 +20,13 @@ func TestReadOnlyMode(t *testing.T) {
 	two.start(one.line)
 	one.shell("create /kept value\nget /kept", "value")
 	two.stop()
-	eventually(t, func() error {
+	harness.Until(t, "read-only mode", func() error {
 		if answer, _ := fleet.FourLetterWord(one.addr, "isro"); answer != "ro" {
 			return fmt.Errorf("isro: %s", answer)
 		}
 		return nil
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
+	ctx := harness.Limited(t)
 	command := exec.CommandContext(ctx, python, "-u", "testdata/kazoo_readonly.py", one.addr)
 	command.Stderr = t.Output()
 	output, err := command.StdoutPipe()

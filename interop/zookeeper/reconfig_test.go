@@ -1,7 +1,6 @@
 package zookeeper
 
 import (
-	"context"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"understudy/internal/platform/port"
 	"understudy/internal/platform/port/porttest"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestReconfigOfOne needs no second process: the new member only observes.
@@ -45,12 +45,11 @@ func TestReconfig(t *testing.T) {
 	two.shell("config", one.line+"\nversion=100000000\n")
 	three.shell("get /kept", "value")
 
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
+	ctx := harness.Limited(t)
 	report(t, exec.CommandContext(ctx, python, "testdata/kazoo_reconfig.py", two.addr, superUser, two.line+","+three.line))
 
 	three.stop()
-	eventually(t, func() error {
+	harness.Until(t, "a reconfig by go-zookeeper", func() error {
 		conn, _, err := zk.Connect([]string{one.addr}, 30*time.Second, zk.WithLogInfo(false))
 		if err != nil {
 			return err
@@ -64,7 +63,7 @@ func TestReconfig(t *testing.T) {
 	moved.start(one.line, two.line)
 	moved.shell("get /kept", "value")
 
-	eventually(t, func() error {
+	harness.Until(t, "a reconfig by zkCli", func() error {
 		command := foreign.ZKCli(t.Context(), t, one.addr)
 		command.Stdin = strings.NewReader("addauth digest " + superUser + "\nreconfig -remove 1\nquit\n")
 		if output, _ := command.CombinedOutput(); !strings.Contains(string(output), "configuration:\n"+two.line+"\n"+moved.line) {
@@ -89,18 +88,14 @@ func TestReconfigWithNewPorts(t *testing.T) {
 	}
 	all[0].shell("create /kept value", "/kept")
 	for i, m := range all {
-		connected, _, err := zk.Connect([]string{m.addr}, 30*time.Second, zk.WithLogInfo(false))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer connected.Close()
+		connected := harness.ZooKeeper(t, 30*time.Second, m.addr)
 		read := func() error { _, _, err := connected.Get("/kept"); return err }
-		eventually(t, read)
+		harness.Until(t, "a read", read)
 
 		old, next := m.addr, newMachine(t, i+1)
 		all[(i+1)%3].shell("reconfig -add "+next.line+"\nconfig", next.line)
 		m.addr = next.addr
-		eventually(t, func() error { return port.Check("the old client port", old) })
+		harness.Until(t, "a free port", func() error { return port.Check("the old client port", old) })
 		m.shell("get /kept", "value")
 		if err := read(); err != nil {
 			t.Errorf("a client of the old port: %v", err)

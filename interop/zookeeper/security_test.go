@@ -1,7 +1,6 @@
 package zookeeper
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -16,6 +15,7 @@ import (
 	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestSecurity connects zkCli, kazoo and Curator with certificates and passwords. zkCli and kazoo
@@ -44,8 +44,7 @@ func TestSecurity(t *testing.T) {
 	}
 
 	python := foreign.Python(t, "kazoo==2.11.0", "pure-sasl==0.6.2")
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
+	ctx := harness.Limited(t)
 	for _, addr := range []string{ours, apache} {
 		report(t, exec.CommandContext(ctx, python, "testdata/kazoo_security.py", addr, users.file("bob.pem"), users.authority, "bob", password("bob")))
 	}
@@ -68,22 +67,15 @@ func newUsers(t *testing.T, names ...string) *users {
 	for _, name := range names {
 		ca.Issue(u.file(name+".pem"), name)
 		server += fmt.Sprintf(" user_%s=%q", name, password(name))
-		u.write(t, name+".jaas", fmt.Sprintf("Client { org.apache.zookeeper.server.auth.DigestLoginModule required username=%q password=%q; };", name, password(name)))
+		harness.WriteFile(t, u.dir, name+".jaas", fmt.Sprintf("Client { org.apache.zookeeper.server.auth.DigestLoginModule required username=%q password=%q; };", name, password(name)))
 	}
-	u.write(t, "server.jaas", server+"; };")
+	harness.WriteFile(t, u.dir, "server.jaas", server+"; };")
 	return u
 }
 
 func password(user string) string { return "secret of " + user }
 
 func (u *users) file(name string) string { return filepath.Join(u.dir, name) }
-
-func (u *users) write(t *testing.T, name, content string) {
-	t.Helper()
-	if err := os.WriteFile(u.file(name), []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // server starts a server with TLS and SASL, ours or another program, and returns the address of
 // its port with TLS.
@@ -110,17 +102,7 @@ func (u *users) server(t *testing.T, program *fleet.Program) (addr string) {
 // port.
 func startProgram(t *testing.T, program *fleet.Program, settings map[string]string) (addr string) {
 	t.Helper()
-	f, err := fleet.New(fleet.Options{
-		Dir: t.TempDir(), Members: 1, MemberProperties: settings, StartTimeout: maxWait, MemberProgram: func(int) *fleet.Program { return program },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(f.Members.Kill)
-	if err := f.Members.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return f.Members[0].Addr
+	return harness.StartFleet(t, fleet.Options{Program: program, Members: 1, Brokers: fleet.NoBrokers, MemberProperties: settings}).Members[0].Addr
 }
 
 // options makes ZooKeeper's Java client connect as a user.
@@ -141,16 +123,11 @@ func (u *users) zkCli(t *testing.T, user, addr, commands string) string {
 // prints, sorted: the order of ACL entries and identities means nothing.
 func zkCli(t *testing.T, options, addr, commands string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
+	ctx := harness.Limited(t)
 	command := foreign.ZKCli(ctx, t, addr)
 	command.Env = append(os.Environ(), "JDK_JAVA_OPTIONS="+options)
 	command.Stdin = strings.NewReader(commands + "quit\n")
-	output, err := command.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	lines := strings.Split(normalized(string(output)), "\n")
+	lines := strings.Split(normalized(harness.CombinedOutput(t, command)), "\n")
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
 }

@@ -40,13 +40,13 @@ func (c *Cluster) Strike(ctx context.Context, name string, broker *fleet.Node, p
 	return outcome, err
 }
 
-// Unsettled returns why the cluster is not whole, or "". In a whole cluster, every member of the
+// Unsettled returns why the cluster is not whole, or nil. In a whole cluster, every member of the
 // ensemble serves, every broker is registered, and all replicas of all topics are in sync.
-func (c *Cluster) Unsettled(ctx context.Context) string {
+func (c *Cluster) Unsettled(ctx context.Context) error {
 	for _, node := range c.Members {
 		text, err := fleet.FourLetterWord(node.Addr, "srvr")
 		if err != nil || !strings.Contains(text, "Mode: ") {
-			return fmt.Sprintf("%s does not serve: %v", node.Name, err)
+			return errors.Join(fmt.Errorf("%s does not serve", node.Name), err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -55,20 +55,20 @@ func (c *Cluster) Unsettled(ctx context.Context) string {
 		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.Load.producer.Broker(node.ID))
 		if err != nil {
 			c.Load.producer.ForceMetadataRefresh()
-			return fmt.Sprintf("no metadata from %s: %v", node.Name, err)
+			return fmt.Errorf("no metadata from %s: %w", node.Name, err)
 		}
 		if len(metadata.Brokers) != len(c.Brokers) {
-			return fmt.Sprintf("%s knows %d brokers", node.Name, len(metadata.Brokers))
+			return fmt.Errorf("%s knows %d brokers", node.Name, len(metadata.Brokers))
 		}
 		for _, topic := range metadata.Topics {
 			for _, p := range topic.Partitions {
 				if p.ErrorCode != 0 || p.Leader < 0 || len(p.ISR) != len(p.Replicas) {
-					return fmt.Sprintf("%s-%d has leader %d, in sync %v of %v, error %d", *topic.Topic, p.Partition, p.Leader, p.ISR, p.Replicas, p.ErrorCode)
+					return fmt.Errorf("%s-%d has leader %d, in sync %v of %v, error %d", *topic.Topic, p.Partition, p.Leader, p.ISR, p.Replicas, p.ErrorCode)
 				}
 			}
 		}
 	}
-	return ""
+	return nil
 }
 
 // GroupCoordinator asks which broker coordinates a group. It uses a new client, which has nothing

@@ -19,10 +19,8 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
-
-// maxWait bounds every wait; nothing is expected to take nearly as long.
-const maxWait = 2 * time.Minute
 
 // program is the understudy binary under test.
 var program string
@@ -31,8 +29,7 @@ func TestMain(m *testing.M) { foreign.RunWith(m, &program) }
 
 func TestSameAnswersAsKafka4(t *testing.T) {
 	longtest.Require(t)
-	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
-	defer cancel()
+	ctx := harness.Limited(t)
 	_, apache := foreign.KRaft(ctx, t, 1)
 	dir := t.TempDir()
 	ours, err := fleet.Start(ctx, fleet.ProcessSpec{
@@ -246,10 +243,7 @@ func transcript(ctx context.Context, t *testing.T, bootstrap string) []string {
 	for key, version := range map[int16]int16{8: 9, 9: 9, 15: 5} { // those of Kafka 3.9
 		versions.SetMaxKeyVersion(key, version)
 	}
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.MaxVersions(versions))
-	if err != nil {
-		t.Fatal(err)
-	}
+	kafka := harness.Client(t, kgo.SeedBrokers(bootstrap), kgo.MaxVersions(versions))
 	defer kafka.Close()
 	c := &client{ctx: ctx, t: t, kafka: kafka}
 	created, err := kadm.NewClient(kafka).CreateTopic(ctx, 6, 1, nil, "t")

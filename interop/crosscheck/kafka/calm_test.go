@@ -90,7 +90,7 @@ func (r *run) calm() {
 
 func (r *run) calmTopic(topic string) {
 	r.t.Helper()
-	for _, s := range []*side{r.pair.reference, r.pair.candidate} {
+	for _, s := range r.pair.sides() {
 		why := ""
 		err := s.await("rest in "+topic, func() bool {
 			why = s.unrest(topic, r.gen.live)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -62,23 +60,6 @@ func TestThreeBrokers(t *testing.T) {
 	}
 }
 
-// setRacks adds each broker's rack to its server.properties.
-func (s *side) setRacks() error {
-	for i, node := range s.fleet.Brokers {
-		file, err := os.OpenFile(filepath.Join(node.Dir(), "server.properties"), os.O_APPEND|os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		if _, err := fmt.Fprintf(file, "broker.rack=%s\n", racks[i]); err != nil {
-			return err
-		}
-		if err := file.Close(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // prepareCluster creates topics with the replicas that a run needs, the same on both sides.
 func (r *run) prepareCluster() {
 	create := kmsg.NewPtrCreateTopicsRequest()
@@ -130,14 +111,12 @@ func (r *run) awaitCoordinators() {
 	for i := range 40 {
 		group := fmt.Sprint("loaded-", i)
 		home := r.home(group)
-		for _, s := range []*side{r.pair.reference, r.pair.candidate} {
-			r.must(s.await("coordinators", func() bool {
-				fetch := kmsg.NewPtrOffsetFetchRequest()
-				fetch.Version, fetch.Group = 7, group
-				response, err := s.ask(home, fetch)
-				return err == nil && response.(*kmsg.OffsetFetchResponse).ErrorCode == 0
-			}))
-		}
+		r.pair.await(r.t, "coordinators", func(s *side) bool {
+			fetch := kmsg.NewPtrOffsetFetchRequest()
+			fetch.Version, fetch.Group = 7, group
+			response, err := s.ask(home, fetch)
+			return err == nil && response.(*kmsg.OffsetFetchResponse).ErrorCode == 0
+		})
 	}
 }
 
@@ -145,18 +124,16 @@ func (r *run) awaitCoordinators() {
 // request: a block of producer ids, and which brokers there are.
 func (r *run) awaitWarm(broker int) {
 	r.t.Helper()
-	for _, s := range []*side{r.pair.reference, r.pair.candidate} {
-		r.must(s.await("producer ids", func() bool {
-			response, err := s.ask(broker, kmsg.NewPtrInitProducerIDRequest())
-			return err == nil && response.(*kmsg.InitProducerIDResponse).ErrorCode == 0
-		}))
-		r.must(s.await("the features", func() bool {
-			request := kmsg.NewPtrApiVersionsRequest()
-			request.Version, request.ClientSoftwareName, request.ClientSoftwareVersion = 3, "crosscheck", "1"
-			response, err := s.ask(broker, request)
-			return err == nil && response.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch >= 0
-		}))
-	}
+	r.pair.await(r.t, "producer ids", func(s *side) bool {
+		response, err := s.ask(broker, kmsg.NewPtrInitProducerIDRequest())
+		return err == nil && response.(*kmsg.InitProducerIDResponse).ErrorCode == 0
+	})
+	r.pair.await(r.t, "the features", func(s *side) bool {
+		request := kmsg.NewPtrApiVersionsRequest()
+		request.Version, request.ClientSoftwareName, request.ClientSoftwareVersion = 3, "crosscheck", "1"
+		response, err := s.ask(broker, request)
+		return err == nil && response.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch >= 0
+	})
 }
 
 // The topics that are reassigned: moving while all brokers run, stuck while it has no leader.
@@ -272,7 +249,7 @@ func (r *run) placements() {
 		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 12, width
 		create.Topics = append(create.Topics, topic)
 		r.do(step{broker: 1, clientID: &crosscheckClient, request: create})
-		for _, s := range []*side{r.pair.reference, r.pair.candidate} {
+		for _, s := range r.pair.sides() {
 			r.checkPlacement(s, name, int(width))
 		}
 		remove := kmsg.NewPtrDeleteTopicsRequest()
@@ -357,7 +334,7 @@ func (r *run) stop(broker int) {
 	if broker == r.controllerID() {
 		r.loosen()
 	}
-	for _, s := range []*side{r.pair.reference, r.pair.candidate} {
+	for _, s := range r.pair.sides() {
 		r.must(s.fleet.Brokers[broker-1].Stop(ctx))
 		for key, c := range s.conns {
 			if key.broker == broker && c != nil {
@@ -391,7 +368,7 @@ func (r *run) loosen() (orphans []kmsg.ElectLeadersRequestTopic) {
 // alignLeaders elects the preferred leaders of partitions whose whole ISR has restarted, and compares nothing. Apache's
 // controller has elected the last in-sync replica there, and ours the first of the furthest logs.
 func (r *run) alignLeaders(partitions []kmsg.ElectLeadersRequestTopic) {
-	for _, s := range []*side{r.pair.reference, r.pair.candidate} {
+	for _, s := range r.pair.sides() {
 		_, err := s.ask(int(s.controller()), &kmsg.ElectLeadersRequest{Version: 2, Topics: partitions, TimeoutMillis: 60_000})
 		r.must(err)
 	}
@@ -402,12 +379,12 @@ func (r *run) resume(broker int) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), maxWait)
 	defer cancel()
-	for _, s := range []*side{r.pair.reference, r.pair.candidate} {
+	for _, s := range r.pair.sides() {
 		r.must(s.fleet.Brokers[broker-1].Start(ctx))
 	}
 	r.gen.live = append(r.gen.live, int32(broker))
 	slices.Sort(r.gen.live)
-	for _, s := range []*side{r.pair.reference, r.pair.candidate} {
+	for _, s := range r.pair.sides() {
 		r.must(s.knowEachOther(r.gen.live))
 	}
 	r.bindBroker(broker)
@@ -418,7 +395,7 @@ func (r *run) resume(broker int) {
 // settleController waits until both sides have a controller that runs, and learns its epoch.
 func (r *run) settleController() {
 	r.t.Helper()
-	for _, s := range []*side{r.pair.reference, r.pair.candidate} {
+	for _, s := range r.pair.sides() {
 		r.must(s.await("a controller", func() bool { return slices.Contains(r.gen.live, s.controller()) }))
 		r.must(s.knowEachOther(r.gen.live))
 	}

@@ -16,7 +16,7 @@ import (
 func TestDynamicBrokerSettings(t *testing.T) {
 	p := startPair(t, 1, nil)
 	values := map[string]string{"leader.replication.throttled.rate": "1000", "follower.replication.throttled.rate": "1000", "replica.alter.log.dirs.io.max.bytes.per.second": "1000"}
-	for _, s := range []*side{p.reference, p.candidate} {
+	for _, s := range p.sides() {
 		for _, entry := range s.settings(t, "1") {
 			if entry.Value != nil {
 				values[entry.Name] = *entry.Value

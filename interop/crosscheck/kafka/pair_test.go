@@ -3,11 +3,11 @@ package kafka
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -17,6 +17,7 @@ import (
 
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // side is one of the two clusters that are compared.
@@ -61,20 +62,22 @@ var properties = map[string]string{
 func startPair(t *testing.T, brokers int, more map[string]string) *pair {
 	t.Helper()
 	apache := foreign.Apache(t)
-	start := func(name string, choose func(int) *fleet.Program) (*side, error) {
+	start := func(name string, kind *fleet.Program) (*side, error) {
 		settings := maps.Clone(properties)
 		maps.Copy(settings, more)
 		f, err := fleet.New(fleet.Options{
 			Binary: program, Dir: path.Join(t.TempDir(), name), Members: 1, Brokers: brokers, StartTimeout: maxWait,
-			MemberProgram: choose, BrokerProgram: choose, BrokerProperties: settings,
+			Program: kind, BrokerProperties: settings,
 		})
 		if err != nil {
 			return nil, err
 		}
 		s := &side{name: name, fleet: f, conns: map[connKey]*conn{}}
 		if brokers > 1 {
-			if err := s.setRacks(); err != nil {
-				return nil, err
+			for i, node := range f.Brokers {
+				if err := node.Set("broker.rack", racks[i]); err != nil {
+					return nil, err
+				}
 			}
 		}
 		t.Cleanup(func() { s.end(t) })
@@ -83,40 +86,43 @@ func startPair(t *testing.T, brokers int, more map[string]string) *pair {
 	p := &pair{}
 	var errs [2]error
 	var wait sync.WaitGroup
-	wait.Go(func() { p.reference, errs[0] = start("Apache", func(int) *fleet.Program { return apache }) })
+	wait.Go(func() { p.reference, errs[0] = start("Apache", apache) })
 	wait.Go(func() { p.candidate, errs[1] = start("understudy", nil) })
 	wait.Wait()
-	for _, err := range errs {
-		if err != nil {
-			t.Fatal(err)
-		}
+	if err := errors.Join(errs[:]...); err != nil {
+		t.Fatal(err)
 	}
-	for _, s := range []*side{p.reference, p.candidate} {
-		err := s.await("the brokers in the metadata", func() bool {
-			for id := 1; id <= brokers; id++ {
-				response, err := s.ask(id, metadataOf("no-such-topic"))
-				if err != nil || len(response.(*kmsg.MetadataResponse).Brokers) != brokers {
-					return false
-				}
+	p.await(t, "the brokers in the metadata", func(s *side) bool {
+		for id := 1; id <= brokers; id++ {
+			response, err := s.ask(id, metadataOf("no-such-topic"))
+			if err != nil || len(response.(*kmsg.MetadataResponse).Brokers) != brokers {
+				return false
 			}
-			return true
-		})
-		if err != nil {
+		}
+		return true
+	})
+	return p
+}
+
+func (p *pair) sides() []*side { return []*side{p.reference, p.candidate} }
+
+// await waits until something has happened on both sides.
+func (p *pair) await(t *testing.T, what string, happened func(*side) bool) {
+	t.Helper()
+	for _, s := range p.sides() {
+		if err := s.await(what, func() bool { return happened(s) }); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return p
 }
 
 func (s *side) start() error {
 	ctx, cancel := context.WithTimeout(context.Background(), maxWait)
 	defer cancel()
-	for _, node := range s.fleet.Members {
-		if err := node.Start(ctx); err != nil {
-			return err
-		}
+	if err := s.fleet.Members.Start(ctx); err != nil {
+		return err
 	}
-	connection, _, err := zk.Connect(strings.Split(s.fleet.ZooKeeperConnect(), ","), 30*time.Second, zk.WithLogger(quiet{}))
+	connection, _, err := zk.Connect(s.fleet.Members.Addrs(), 30*time.Second, harness.Quiet)
 	if err != nil {
 		return err
 	}
@@ -137,10 +143,6 @@ func (s *side) start() error {
 		return err == nil && json.Unmarshal(data, &holder) == nil && holder.Broker == 1
 	})
 }
-
-type quiet struct{}
-
-func (quiet) Printf(string, ...any) {}
 
 func (s *side) exists(path string) bool {
 	found, _, err := s.zk.Exists(path)

@@ -50,7 +50,7 @@ func newRun(t *testing.T, p *pair, seed uint64, brokers int) *run {
 		asked: map[string]int{}, codes: map[string]int{}, seen: map[string]int{}, excused: map[string]int{}, loose: map[string]bool{},
 	}
 	t.Cleanup(r.summary)
-	for i, s := range []*side{p.reference, p.candidate} {
+	for i, s := range p.sides() {
 		pairs := []string{s.fleet.ZooKeeperConnect(), "<zookeeper>"}
 		for _, node := range s.fleet.Brokers {
 			pairs = append(pairs, node.Addr, fmt.Sprintf("<broker %d>", node.ID), node.Dir(), fmt.Sprintf("<directory %d>", node.ID))
@@ -129,7 +129,7 @@ func (r *run) start(s step) *sent {
 	}
 	r.asked[fmt.Sprintf("%s v%d", kmsg.NameForKey(s.key), s.version)]++
 	x := &sent{step: s, number: r.step}
-	for i, side := range []*side{r.pair.reference, r.pair.candidate} {
+	for i, side := range r.pair.sides() {
 		c, err := side.conn(key)
 		if err != nil {
 			r.t.Fatal(err)
@@ -144,7 +144,7 @@ func (r *run) start(s step) *sent {
 			x.frames[i] = s.raw(x.frames[i])
 		}
 	}
-	for i, side := range []*side{r.pair.reference, r.pair.candidate} {
+	for i, side := range r.pair.sides() {
 		x.wait.Go(func() { x.outcomes[i] = side.exchange(x, i, key) })
 	}
 	return x
@@ -214,7 +214,7 @@ func (r *run) finish(x *sent) kmsg.Response {
 	r.t.Helper()
 	x.wait.Wait()
 	key := connKey{x.step.broker, x.step.session}
-	for i, side := range []*side{r.pair.reference, r.pair.candidate} {
+	for i, side := range r.pair.sides() {
 		if x.outcomes[0].kind != answered || x.outcomes[1].kind != answered {
 			x.conns[i].close()
 			delete(side.conns, key)
@@ -360,7 +360,7 @@ func (r *run) created(answer *kmsg.CreateTopicsResponse) {
 func (r *run) refresh(name string) {
 	r.t.Helper()
 	var found [2]kmsg.MetadataResponseTopic
-	for i, side := range []*side{r.pair.reference, r.pair.candidate} {
+	for i, side := range r.pair.sides() {
 		err := side.await("topic "+name, func() bool {
 			response, err := side.ask(int(r.gen.live[0]), metadataOf(name))
 			if err != nil {
@@ -394,24 +394,19 @@ func (r *run) settled(topic string, number int32) {
 		r.calmTopic(topic)
 		return
 	}
-	for _, side := range []*side{r.pair.reference, r.pair.candidate} {
-		err := side.await("the leader epoch of "+topic, func() bool {
-			data, _, err := side.zk.Get(fmt.Sprintf("/brokers/topics/%s/partitions/%d/state", topic, number))
-			var state struct {
-				Epoch int32 `json:"leader_epoch"`
-			}
-			if err != nil || json.Unmarshal(data, &state) != nil {
-				return false
-			}
-			response, err := side.ask(1, metadataOf(topic))
-			return err == nil && slices.ContainsFunc(response.(*kmsg.MetadataResponse).Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
-				return p.Partition == number && p.LeaderEpoch == state.Epoch
-			})
-		})
-		if err != nil {
-			r.t.Fatal(err)
+	r.pair.await(r.t, "the leader epoch of "+topic, func(side *side) bool {
+		data, _, err := side.zk.Get(fmt.Sprintf("/brokers/topics/%s/partitions/%d/state", topic, number))
+		var state struct {
+			Epoch int32 `json:"leader_epoch"`
 		}
-	}
+		if err != nil || json.Unmarshal(data, &state) != nil {
+			return false
+		}
+		response, err := side.ask(1, metadataOf(topic))
+		return err == nil && slices.ContainsFunc(response.(*kmsg.MetadataResponse).Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+			return p.Partition == number && p.LeaderEpoch == state.Epoch
+		})
+	})
 }
 
 func metadataOf(name string) kmsg.Request {
@@ -430,15 +425,10 @@ func (r *run) deleted(name string) {
 		r.gen.deletedID = known.id
 		r.gen.topics = slices.DeleteFunc(r.gen.topics, func(topic *topicState) bool { return topic == known })
 	}
-	for _, side := range []*side{r.pair.reference, r.pair.candidate} {
-		err := side.await("the deletion of "+name, func() bool {
-			return !side.exists("/admin/delete_topics/"+name) && !side.exists("/brokers/topics/"+name) &&
-				!slices.ContainsFunc(r.gen.live, func(id int32) bool { return side.hosts(int(id), name) })
-		})
-		if err != nil {
-			r.t.Fatal(err)
-		}
-	}
+	r.pair.await(r.t, "the deletion of "+name, func(side *side) bool {
+		return !side.exists("/admin/delete_topics/"+name) && !side.exists("/brokers/topics/"+name) &&
+			!slices.ContainsFunc(r.gen.live, func(id int32) bool { return side.hosts(int(id), name) })
+	})
 }
 
 // hosts reports whether a broker's metadata still have a topic.

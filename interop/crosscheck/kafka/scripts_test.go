@@ -91,15 +91,10 @@ func (r *run) awaitJoinPhase(group string) {
 	r.t.Helper()
 	describe := kmsg.NewPtrDescribeGroupsRequest()
 	describe.Version, describe.Groups = 5, []string{group}
-	for _, side := range []*side{r.pair.reference, r.pair.candidate} {
-		err := side.await("the join phase of "+group, func() bool {
-			response, err := side.ask(r.home(group), describe)
-			return err == nil && response.(*kmsg.DescribeGroupsResponse).Groups[0].State == "PreparingRebalance"
-		})
-		if err != nil {
-			r.t.Fatal(err)
-		}
-	}
+	r.pair.await(r.t, "the join phase of "+group, func(side *side) bool {
+		response, err := side.ask(r.home(group), describe)
+		return err == nil && response.(*kmsg.DescribeGroupsResponse).Groups[0].State == "PreparingRebalance"
+	})
 }
 
 func (r *run) take(m *member, response kmsg.Response) {
@@ -186,7 +181,7 @@ func (r *run) automatic() {
 	for version := int16(0); version <= 12; version++ {
 		request := metadataOf(r.gen.newName("asked-for")).(*kmsg.MetadataRequest)
 		request.Version, request.AllowAutoTopicCreation = version, true
-		for _, side := range []*side{r.pair.reference, r.pair.candidate} {
+		for _, side := range r.pair.sides() {
 			response, err := side.ask(1, request)
 			if err != nil {
 				r.t.Fatal(err)

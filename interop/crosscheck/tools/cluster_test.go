@@ -18,6 +18,7 @@ import (
 	"understudy"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/fleet"
 )
 
 // side is the cluster of one kind of tools.
@@ -36,17 +37,9 @@ func must(t *testing.T, errs ...error) {
 
 // retry repeats an attempt while brokers learn of a change.
 func retry(ctx context.Context, maxWait time.Duration, attempt func() error) error {
-	for began := time.Now(); ; {
-		err := attempt()
-		if err == nil || time.Since(began) > maxWait {
-			return err
-		}
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			return err
-		}
-	}
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	return fleet.Poll(ctx, 10*time.Millisecond, attempt)
 }
 
 // firstReplicas are those of the partitions with which a cluster begins. Broker 1 leads both partitions of "led".

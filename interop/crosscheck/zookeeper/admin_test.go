@@ -8,18 +8,16 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestSameAdminServer asks a leader and a follower for every command that Apache's server lists. Programs
@@ -41,27 +39,19 @@ var adminDiffers = regexp.MustCompile(`^\w+ (monitor|system_properties|environme
 
 // adminFields returns the status of each command, and the type of each field, by role and path.
 func adminFields(t *testing.T, kind *fleet.Program) map[string]string {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	f := newCoordinators(t, kind, 2, map[string]string{"admin.enableServer": "true", "admin.serverAddress": "127.0.0.1", "syncLimit": "60"})
+	ctx := harness.Limited(t)
+	f := harness.NewFleet(t, coordinators(kind, 2, map[string]string{"admin.enableServer": "true", "admin.serverAddress": "127.0.0.1", "syncLimit": "60"}))
 	defer f.KillAll()
 	var urls []string
 	for _, node := range f.Members {
 		address := porttest.Address(t)
 		_, port, _ := net.SplitHostPort(address)
 		urls = append(urls, "http://"+address+"/commands")
-		path := filepath.Join(node.Dir(), "zoo.cfg")
-		config, err := os.ReadFile(path)
-		if err == nil {
-			err = os.WriteFile(path, fmt.Appendf(config, "\nadmin.serverPort=%s\n", port), 0o600)
-		}
-		if err != nil {
+		if err := node.Set("admin.serverPort", port); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := f.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	harness.Start(t, f.Members...)
 	fields := map[string]string{}
 	for i, node := range f.Members {
 		client, path := connectTo(ctx, t, node), fmt.Sprint("/n", i)

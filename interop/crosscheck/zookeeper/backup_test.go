@@ -2,7 +2,6 @@ package zookeeper
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,16 +13,16 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/tools/admin"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestApacheStartsWithBackup gives Apache's server a backup of ours. Clients must read the same bytes.
 func TestApacheStartsWithBackup(t *testing.T) {
 	theirs := foreign.Apache(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	node := startCoordinators(ctx, t, nil, 1, map[string]string{
+	ctx := harness.Limited(t)
+	node := harness.StartFleet(t, coordinators(nil, 1, map[string]string{
 		"maxSessionTimeout": fmt.Sprint(longTimeout), "extendedTypesEnabled": "true", "znode.container.checkIntervalMs": "3600000",
-	}).Members[0]
+	})).Members[0]
 	client := connectTo(ctx, t, node)
 	guarded := zkclient.Create("/a/guarded", []byte{}, zkclient.Persistent)
 	guarded.ACL = jute.ReadOnlyACL

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestImport lets a coordinator continue with the data directory of an Apache ZooKeeper server that
@@ -26,8 +26,7 @@ func TestImport(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			p := &pair{dir: t.TempDir()}
 			defer p.stop()
-			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-			defer cancel()
+			ctx := harness.Limited(t)
 			var err error
 			if p.apache, err = p.start(ctx, "apache", 1, apache); err != nil {
 				t.Fatal(err)

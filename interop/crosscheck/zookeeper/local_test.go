@@ -1,17 +1,16 @@
 package zookeeper
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestSameLocalSessions compares what clients of local sessions see, except the zxids of writes: our
@@ -39,12 +38,10 @@ var (
 )
 
 func localAnswers(t *testing.T, kind *fleet.Program, members int, upgrade bool) (answers []string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	f := startCoordinators(ctx, t, kind, members, map[string]string{
+	f := harness.StartFleet(t, coordinators(kind, members, map[string]string{
 		"localSessionsEnabled": "true", "localSessionsUpgradingEnabled": fmt.Sprint(upgrade), "syncLimit": "60",
 		"minSessionTimeout": fmt.Sprint(shortTimeout), "maxSessionTimeout": fmt.Sprint(longTimeout),
-	})
+	}))
 	defer f.KillAll()
 	leader, follower := f.Members[0].Addr, f.Members[members-1].Addr
 	if node, err := f.EnsembleLeader(); err == nil && node.Addr != leader {

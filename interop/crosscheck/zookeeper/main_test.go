@@ -107,29 +107,21 @@ func (p *pair) start(ctx context.Context, name string, members int, kind *fleet.
 	if p.enforceQuota {
 		properties["enforceQuota"] = "true"
 	}
-	options := fleet.Options{
-		Binary: program, Dir: filepath.Join(p.dir, name), Members: members, Brokers: 1, MemberProperties: properties,
-		StartTimeout: time.Minute,
-	}
 	if kind != nil {
 		properties["forceSync"] = "no"
 		properties["snapCount"] = "500" // TestImport needs snapshots that were written between changes
-		options.MemberProgram = func(int) *fleet.Program { return kind }
 	}
+	options := coordinators(kind, members, properties)
+	options.Dir, options.StartTimeout = filepath.Join(p.dir, name), time.Minute
 	f, err := fleet.New(options)
 	if err != nil {
 		return nil, err
 	}
 	p.fleets = append(p.fleets, f)
-	f.Brokers = nil
 	if err := f.Start(ctx); err != nil {
 		return nil, err
 	}
-	var addrs []string
-	for _, node := range f.Members {
-		addrs = append(addrs, node.Addr)
-	}
-	return newSide(addrs)
+	return newSide(f.Members.Addrs())
 }
 
 // stop kills the servers: there is nothing in them to keep.

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/platform/port"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestSameReconfig compares the answers of ensembles of two. The voters stay, because Apache's servers
@@ -29,11 +30,10 @@ func TestSameReconfig(t *testing.T) {
 }
 
 func reconfigAnswers(t *testing.T, kind *fleet.Program) (answers []string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	f := startCoordinators(ctx, t, kind, 2, map[string]string{
+	ctx := harness.Limited(t)
+	f := harness.StartFleet(t, coordinators(kind, 2, map[string]string{
 		"reconfigEnabled": "true", "syncLimit": "60", "DigestAuthenticationProvider.superDigest": znode.DigestID("super:secret").ID,
-	})
+	}))
 	defer f.KillAll()
 	client := connectTo(ctx, t, f.Members[0])
 	first, firstVersion, _ := strings.Cut(string(client.Do(ctx, zkclient.GetConfig(false)).Data), "version=")
@@ -77,9 +77,8 @@ func reconfigAnswers(t *testing.T, kind *fleet.Program) (answers []string) {
 // TestSameGroups: by weight, one member of three continues alone, and one that has none is a follower.
 func TestSameGroups(t *testing.T) {
 	observe := func(kind *fleet.Program) string {
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-		defer cancel()
-		f := startCoordinators(ctx, t, kind, 3, map[string]string{"group.1": "1:2", "group.2": "3", "weight.1": "2", "weight.3": "0", "syncLimit": "60"})
+		ctx := harness.Limited(t)
+		f := harness.StartFleet(t, coordinators(kind, 3, map[string]string{"group.1": "1:2", "group.2": "3", "weight.1": "2", "weight.3": "0", "syncLimit": "60"}))
 		defer f.KillAll()
 		list, _, _ := strings.Cut(string(connectTo(ctx, t, f.Members[2]).Do(ctx, zkclient.GetConfig(false)).Data), "version=")
 		report, err := fleet.FourLetterWord(f.Members[2].Addr, "srvr")
@@ -99,31 +98,6 @@ func TestSameGroups(t *testing.T) {
 
 var freePorts = regexp.MustCompile(`:\d{4,5}`)
 
-// startCoordinators starts servers of a kind; nil is ours.
-func startCoordinators(ctx context.Context, t *testing.T, kind *fleet.Program, count int, properties map[string]string) *fleet.Fleet {
-	t.Helper()
-	f := newCoordinators(t, kind, count, properties)
-	if err := f.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
-	return f
-}
-
-func newCoordinators(t *testing.T, kind *fleet.Program, count int, properties map[string]string) *fleet.Fleet {
-	t.Helper()
-	options := fleet.Options{Binary: program, Dir: t.TempDir(), Members: count, Brokers: 1, MemberProperties: properties, StartTimeout: 2 * time.Minute}
-	if kind != nil {
-		options.MemberProgram = func(int) *fleet.Program { return kind }
-	}
-	f, err := fleet.New(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(f.KillAll)
-	f.Brokers = nil
-	return f
-}
-
 func connectTo(ctx context.Context, t *testing.T, node *fleet.Node) *zkclient.Client {
 	t.Helper()
 	client, err := zkclient.Connect(ctx, zkclient.Config{Servers: node.Addr, SessionTimeout: time.Minute})
@@ -132,4 +106,9 @@ func connectTo(ctx context.Context, t *testing.T, node *fleet.Node) *zkclient.Cl
 	}
 	t.Cleanup(client.Abandon)
 	return client
+}
+
+// coordinators describes an ensemble of a kind; nil is ours.
+func coordinators(kind *fleet.Program, count int, properties map[string]string) fleet.Options {
+	return fleet.Options{Binary: program, Program: kind, Members: count, Brokers: fleet.NoBrokers, MemberProperties: properties}
 }

@@ -9,20 +9,19 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
+	"understudy/interop/harness"
 )
 
 // TestTakeover replaces an ensemble of Apache's servers while a client writes. The commands only print
 // their names, and the test acts on them.
 func TestTakeover(t *testing.T) {
 	theirs := foreign.Apache(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
-	defer cancel()
-	f := startCoordinators(ctx, t, theirs, 2, map[string]string{"syncLimit": "60"})
+	ctx := harness.Limited(t)
+	f := harness.StartFleet(t, coordinators(theirs, 2, map[string]string{"syncLimit": "60"}))
 	client := connectTo(ctx, t, f.Members[0])
 	if err := client.Do(ctx, zkclient.CreateEphemeral("/mine", nil)).Err; err != nil {
 		t.Fatal(err)
