@@ -25,7 +25,6 @@ func TestOldDataOpens(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit, "start", dir)
 			cluster := start(t, Config{Data: dir, Properties: map[string]string{"log.retention.ms": "-1"}})
-			defer stop(t, cluster)
 			consumer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics("old"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 			var read []string
 			for len(read) < 3 {
@@ -64,7 +63,6 @@ func TestOldPasswordOpens(t *testing.T) {
 		"listeners": "SSL://127.0.0.1:0,PLAINTEXT://127.0.0.1:0", "password.encoder.secret": "secret",
 		"ssl.keystore.location": "first.p12", "ssl.keystore.password": "first",
 	}})
-	defer stop(t, cluster)
 	connection, err := tls.Dial("tcp", cluster.Kafka()[0], &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // only the number counts
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +80,6 @@ func TestOldMovesEnd(t *testing.T) {
 	unpack(t, "8e167d37", "start", dir)
 	t.Chdir(dir)
 	cluster := start(t, Config{Data: "data", Properties: map[string]string{"log.dirs": "a,b", "log.retention.ms": "-1"}})
-	defer stop(t, cluster)
 	admin := kadm.NewClient(client(t, kgo.SeedBrokers(cluster.Kafka()...)))
 	limit := []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "replica.alter.log.dirs.io.max.bytes.per.second"}}
 	if answers, err := admin.AlterBrokerConfigs(t.Context(), limit, 1); err != nil || answers[0].Err != nil {

@@ -42,7 +42,6 @@ func TestFaultOfWaitingConsumer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := start(t, Config{Data: t.TempDir(), Faults: true})
-			defer stop(t, cluster)
 			writer, sent := orders(t, cluster, 1), make(fetchCounter, 1000)
 			reader := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics("orders"), kgo.ClientID("reader"),
 				kgo.FetchMaxWait(time.Hour), kgo.WithHooks(sent))
@@ -70,7 +69,6 @@ func TestFaultOfWaitingConsumer(t *testing.T) {
 // The other partitions of the same request are served.
 func TestFaultOfOnePartition(t *testing.T) {
 	cluster := start(t, Config{Data: t.TempDir(), Faults: true})
-	defer stop(t, cluster)
 	writer := orders(t, cluster, 1, kgo.ProducerLinger(time.Minute))
 	both := func() (errs [2]error) {
 		for number := range errs {
@@ -132,7 +130,6 @@ func TestHealRestoresLeaders(t *testing.T) {
 	cluster := start(t, Config{Data: t.TempDir(), Brokers: 3, Faults: true, Properties: map[string]string{
 		"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
 	}})
-	defer stop(t, cluster)
 	writer := orders(t, cluster, 3, kgo.TransactionalID("payments"))
 	coordinators := func() map[string]int {
 		request := kmsg.NewPtrFindCoordinatorRequest()
@@ -159,9 +156,7 @@ func TestHealRestoresLeaders(t *testing.T) {
 		if id, named := first[fault.Group+fault.TransactionalID]; named && (provoked.Broker == id) == (fault.Kind == MoveLeader) {
 			t.Errorf("the coordinator is broker %d: %+v", id, provoked)
 		}
-		if err := cluster.Heal(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		heal(t, cluster)
 		if after := placement(t, cluster, writer); !slices.Equal(after, before) {
 			t.Fatalf("%+v\nbefore: %v\nhealed: %v", fault, before, after)
 		}
@@ -188,9 +183,7 @@ func TestOutageOfEnsemble(t *testing.T) {
 	}
 	provoke(t, cluster, Fault{Kind: StopEnsemble})
 	provoke(t, cluster, Fault{Kind: Kill, Topic: "orders"})
-	if err := cluster.Heal(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	heal(t, cluster)
 	produce(t, writer, "after")
 	if ends, err := kadm.NewClient(writer).ListEndOffsets(t.Context(), "orders"); err != nil || ends["orders"][0].Offset != 3 {
 		t.Errorf("got %v and %v", ends, err)

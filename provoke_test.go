@@ -14,9 +14,7 @@ import (
 // faulty starts three brokers with faults. Their topics have a replica on each.
 func faulty(t *testing.T) *Cluster {
 	t.Helper()
-	cluster := start(t, Config{Data: t.TempDir(), Brokers: 3, Faults: true, Properties: map[string]string{"default.replication.factor": "3"}})
-	t.Cleanup(func() { stop(t, cluster) })
-	return cluster
+	return start(t, Config{Data: t.TempDir(), Brokers: 3, Faults: true, Properties: map[string]string{"default.replication.factor": "3"}})
 }
 
 func provoke(t *testing.T, cluster *Cluster, fault Fault) ProvokedFault {
@@ -40,6 +38,13 @@ func produce(t *testing.T, producer *kgo.Client, value string) {
 	}
 }
 
+func heal(t *testing.T, cluster *Cluster) {
+	t.Helper()
+	if err := cluster.Heal(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Whatever happens to the leader, the producer continues, and no record is lost or doubled.
 func TestProvokedFailuresOfLeaders(t *testing.T) {
 	cluster := faulty(t)
@@ -53,9 +58,7 @@ func TestProvokedFailuresOfLeaders(t *testing.T) {
 			t.Errorf("%+v", provoked)
 		}
 		produce(t, one, string(kind))
-		if err := cluster.Heal(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		heal(t, cluster)
 	}
 	provoke(t, cluster, Fault{Kind: FullDisk, Topic: "orders"})
 	produce(t, one, "full disk")
@@ -90,9 +93,7 @@ func TestPausedLeader(t *testing.T) {
 	produce(t, one, "after")
 	provoke(t, cluster, Fault{Kind: Pause, Broker: paused})
 	provoke(t, cluster, Fault{Kind: Kill, Broker: paused})
-	if err := cluster.Heal(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	heal(t, cluster)
 	provoke(t, cluster, Fault{Kind: Pause, Broker: paused}) // the cluster can stop nevertheless
 }
 
@@ -115,7 +116,6 @@ func TestProvokedEndOfTransaction(t *testing.T) {
 // The broker may still be on its way down when Heal begins.
 func TestHealAfterFullDisk(t *testing.T) {
 	cluster := start(t, Config{Data: t.TempDir(), Faults: true})
-	defer stop(t, cluster)
 	one := producer(t, cluster, kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
 	produce(t, one, "before")
 	provoke(t, cluster, Fault{Kind: FullDisk})
@@ -124,9 +124,7 @@ func TestHealAfterFullDisk(t *testing.T) {
 	for !cluster.faults.brokers[1].DiskFailed() {
 		runtime.Gosched()
 	}
-	if err := cluster.Heal(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	heal(t, cluster)
 	if err := <-written; err != nil {
 		t.Error(err)
 	}
@@ -134,7 +132,6 @@ func TestHealAfterFullDisk(t *testing.T) {
 
 func TestBadFaults(t *testing.T) {
 	cluster := start(t, Config{Data: t.TempDir(), Faults: true})
-	defer stop(t, cluster)
 	for _, test := range []struct {
 		fault Fault
 		want  string
@@ -171,7 +168,6 @@ func TestBadFaults(t *testing.T) {
 		t.Errorf("%+v", happened)
 	}
 	calm := start(t, Config{Data: t.TempDir()})
-	defer stop(t, calm)
 	if _, err := calm.Provoke(t.Context(), Fault{Kind: Kill, Broker: 1}); err == nil || !strings.Contains(err.Error(), "Config.Faults") {
 		t.Error(err)
 	}

@@ -15,12 +15,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// start starts a cluster, which is stopped at the end of the test at the latest.
 func start(t *testing.T, config Config) *Cluster {
 	t.Helper()
 	cluster, err := Start(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { stop(t, cluster) })
 	return cluster
 }
 
@@ -48,7 +50,6 @@ func client(t *testing.T, options ...kgo.Opt) *kgo.Client {
 // test asks each broker once, without a retry.
 func TestStartedMeansUsable(t *testing.T) {
 	cluster := start(t, Config{Data: t.TempDir(), Brokers: 3, Properties: map[string]string{"default.replication.factor": "3"}})
-	defer stop(t, cluster)
 	var answers []*kmsg.MetadataResponse
 	for _, addr := range cluster.Kafka() {
 		one := client(t, kgo.SeedBrokers(addr))
@@ -80,7 +81,6 @@ func TestStartFindsItsDataAgain(t *testing.T) {
 	}
 	stop(t, cluster)
 	cluster = start(t, config)
-	defer stop(t, cluster)
 	consumer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics("kept"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -93,7 +93,6 @@ func TestStartFindsItsDataAgain(t *testing.T) {
 // The offsets topic gets as many replicas as there are brokers.
 func TestInternalTopicsAreReplicated(t *testing.T) {
 	cluster := start(t, Config{Data: t.TempDir(), Brokers: 2})
-	defer stop(t, cluster)
 	one := client(t, kgo.SeedBrokers(cluster.Kafka()...))
 	admin := kadm.NewClient(one)
 	if _, err := admin.FetchOffsets(t.Context(), "anybody"); err != nil {
@@ -173,7 +172,6 @@ func TestIPv6(t *testing.T) {
 		_ = probe.Close()
 	}
 	cluster := start(t, Config{Data: t.TempDir(), Kafka: "[::1]:0", ZooKeeper: "[::1]:0", Brokers: 2})
-	defer stop(t, cluster)
 	for _, addr := range append(cluster.Kafka(), cluster.ZooKeeper()) {
 		if !strings.HasPrefix(addr, "[::1]:") {
 			t.Errorf("address %s", addr)
@@ -190,7 +188,6 @@ func TestIPv6(t *testing.T) {
 // A killed broker can be started again, with its address and its data.
 func TestKilledBrokerIsStartedAgain(t *testing.T) {
 	cluster := start(t, Config{Data: t.TempDir(), Brokers: 2})
-	defer stop(t, cluster)
 	addresses := cluster.Kafka()
 	producer := client(t, kgo.SeedBrokers(addresses[1]), kgo.AllowAutoTopicCreation())
 	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "kept", Value: []byte("x")}).FirstErr(); err != nil {

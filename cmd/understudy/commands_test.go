@@ -1,13 +1,43 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"understudy"
 )
+
+// startServers starts a cluster in this process, until the test ends.
+func startServers(t *testing.T, config understudy.Config) *understudy.Cluster {
+	t.Helper()
+	config.Data = t.TempDir()
+	servers, err := understudy.Start(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := servers.Stop(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	return servers
+}
+
+// execute runs a command line, and returns its stdout.
+func execute(t *testing.T, args ...string) (string, error) {
+	var out strings.Builder
+	root := command()
+	root.SetArgs(args)
+	root.SetOut(&out)
+	root.SetErr(io.Discard)
+	err := root.ExecuteContext(t.Context())
+	return out.String(), err
+}
 
 // TestWrongWords mistypes the commands below every command. None may report success.
 func TestWrongWords(t *testing.T) {
@@ -26,11 +56,7 @@ func TestWrongWords(t *testing.T) {
 		t.Fatalf("found only %q", lines)
 	}
 	for _, line := range lines {
-		root := command()
-		root.SetArgs(strings.Fields(line))
-		root.SetOut(io.Discard)
-		root.SetErr(io.Discard)
-		err := root.ExecuteContext(t.Context())
+		_, err := execute(t, strings.Fields(line)...)
 		if strings.HasPrefix(line, "verify") && errors.Is(err, statusNotRun) {
 			continue
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
+	"understudy/interop/harness"
 )
 
 // explained is a cluster of processes for tests of explain.
@@ -27,52 +27,21 @@ type explained struct {
 
 func newExplained(t *testing.T) *explained {
 	longtest.Require(t)
-	binary, dir, remove, err := fleet.Build(t.Context())
+	binary, _, remove, err := fleet.Build(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(remove)
 	// Leaders only move when the test moves them.
-	servers, err := fleet.New(fleet.Options{Binary: binary, Dir: dir, BrokerProperties: map[string]string{"auto.leader.rebalance.enable": "false"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(servers.KillAll)
-	if err := servers.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(servers.Bootstrap()...), kgo.MetadataMinAge(10*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
+	servers := harness.StartFleet(t, fleet.Options{Binary: binary, BrokerProperties: map[string]string{"auto.leader.rebalance.enable": "false"}})
+	client := harness.Client(t, kgo.SeedBrokers(servers.Bootstrap()...), kgo.MetadataMinAge(10*time.Millisecond))
 	return &explained{t, servers, client, kadm.NewClient(client)}
-}
-
-// until polls a condition that no event announces.
-func (e *explained) until(what string, holds func(ctx context.Context) (string, bool)) {
-	e.t.Helper()
-	ctx, cancel := context.WithTimeout(e.t.Context(), 60*time.Second)
-	defer cancel()
-	for {
-		last, ok := holds(ctx)
-		if ok {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			e.t.Fatalf("%s; last seen:\n%s", what, last)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
 }
 
 // create makes a topic with one partition.
 func (e *explained) create(topic string, settings map[string]*string, replicas ...int32) {
 	e.t.Helper()
-	if _, err := e.admin.CreateTopic(e.t.Context(), 1, int16(len(replicas)), settings, topic); err != nil {
-		e.t.Fatal(err)
-	}
+	harness.CreateTopics(e.t, e.admin, 1, int16(len(replicas)), settings, topic)
 	e.move(topic, replicas...)
 }
 
@@ -89,24 +58,24 @@ func (e *explained) move(topic string, replicas ...int32) {
 }
 
 // metadata asks a broker; kadm would answer from the client's cache.
-func (e *explained) metadata(ctx context.Context, topic string) *kmsg.MetadataResponse {
+func (e *explained) metadata(topic string) *kmsg.MetadataResponse {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	response, err := request.RequestWith(ctx, e.client)
+	response, err := request.RequestWith(harness.Limited(e.t), e.client)
 	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 		return &kmsg.MetadataResponse{ControllerID: -1, Topics: []kmsg.MetadataResponseTopic{{Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: -1}}}}}
 	}
 	return response
 }
 
-func (e *explained) partition(ctx context.Context, topic string) kmsg.MetadataResponseTopicPartition {
-	return e.metadata(ctx, topic).Topics[0].Partitions[0]
+func (e *explained) partition(topic string) kmsg.MetadataResponseTopicPartition {
+	return e.metadata(topic).Topics[0].Partitions[0]
 }
 
 func (e *explained) inSync(topic string, replicas []int32) {
 	e.t.Helper()
-	e.until(fmt.Sprintf("%s is not in sync on %v", topic, replicas), func(ctx context.Context) (string, bool) {
-		p := e.partition(ctx, topic)
+	until(e.t, fmt.Sprintf("%s is not in sync on %v", topic, replicas), func() (string, bool) {
+		p := e.partition(topic)
 		slices.Sort(p.ISR)
 		return fmt.Sprintf("%+v", p), slices.Equal(p.Replicas, replicas) && slices.Equal(p.ISR, slices.Sorted(slices.Values(replicas)))
 	})
@@ -114,19 +83,19 @@ func (e *explained) inSync(topic string, replicas []int32) {
 
 func (e *explained) prefer(topic string, leader int32) {
 	e.t.Helper()
-	e.until(fmt.Sprintf("broker %d does not lead %s", leader, topic), func(ctx context.Context) (string, bool) {
+	until(e.t, fmt.Sprintf("broker %d does not lead %s", leader, topic), func() (string, bool) {
 		set := kadm.TopicsSet{}
 		set.Add(topic, 0)
-		_, err := e.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set)
-		return fmt.Sprint(err), e.partition(ctx, topic).Leader == leader
+		_, err := e.admin.ElectLeaders(harness.Limited(e.t), kadm.ElectPreferredReplica, set)
+		return fmt.Sprint(err), e.partition(topic).Leader == leader
 	})
 }
 
 // controllerAfter waits for a controller other than the one before.
 func (e *explained) controllerAfter(before int32) (controller int32) {
 	e.t.Helper()
-	e.until("there is no other controller", func(ctx context.Context) (string, bool) {
-		controller = e.metadata(ctx, "plays").ControllerID
+	until(e.t, "there is no other controller", func() (string, bool) {
+		controller = e.metadata("plays").ControllerID
 		return fmt.Sprint(controller), controller >= 0 && controller != before
 	})
 	return controller
@@ -137,19 +106,12 @@ func (e *explained) broker(id int32) *fleet.Node {
 	return node
 }
 
-func (e *explained) start(id int32) {
-	e.t.Helper()
-	if err := e.broker(id).Start(e.t.Context()); err != nil {
-		e.t.Fatal(err)
-	}
-}
-
 // says waits until explain's output contains all texts.
 func (e *explained) says(subject string, texts ...string) {
 	e.t.Helper()
-	e.until(fmt.Sprintf("explain %s does not say %q", subject, texts), func(ctx context.Context) (string, bool) {
+	until(e.t, fmt.Sprintf("explain %s does not say %q", subject, texts), func() (string, bool) {
 		var out bytes.Buffer
-		if err := explain(ctx, &out, explainOptions{server: e.ZooKeeperConnect(), last: subject == ""}, subject); err != nil {
+		if err := explain(harness.Limited(e.t), &out, explainOptions{server: e.ZooKeeperConnect(), last: subject == ""}, subject); err != nil {
 			return err.Error(), false
 		}
 		said := out.String()
@@ -176,7 +138,7 @@ func TestExplainTellsWhatHappened(t *testing.T) {
 	took := fmt.Sprintf("broker %d died; broker %d took over after ", leader, other)
 	e.says("plays-0", took, fmt.Sprintf("replicas: %d (not running), %d (in sync), %d (in sync)", leader, other, controller), fmt.Sprintf("led by broker %d", other))
 	e.says("", fmt.Sprintf("Broker %d died at ", leader), "plays-0", "acks=all; with acks=1, the last ones may be lost. Start broker "+fmt.Sprint(leader), "Producers had no leader for ")
-	e.start(leader)
+	harness.Start(t, e.broker(leader))
 	e.inSync("plays", []int32{leader, other, controller})
 	e.says("", "Nothing to do: all replicas are in sync.")
 
@@ -188,7 +150,7 @@ func TestExplainTellsWhatHappened(t *testing.T) {
 	e.broker(controller).Kill()
 	successor := e.controllerAfter(controller)
 	e.says("plays-0", took, fmt.Sprintf("led by broker %d", leader)) // the record that the dead controller has written
-	e.start(controller)
+	harness.Start(t, e.broker(controller))
 	e.inSync("plays", []int32{leader, other, controller})
 
 	t.Log("the controller dies, and leads")
@@ -197,15 +159,13 @@ func TestExplainTellsWhatHappened(t *testing.T) {
 	e.move("plays", controller, follower)
 	e.broker(controller).Kill()
 	e.says("plays-0", fmt.Sprintf("broker %d died; broker %d took over after ", controller, follower))
-	e.start(controller)
+	harness.Start(t, e.broker(controller))
 	e.inSync("plays", []int32{controller, follower})
 
 	t.Log("a leader is shut down")
-	if err := e.broker(follower).Stop(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	harness.Stop(t, e.broker(follower))
 	e.says("plays-0", fmt.Sprintf("broker %d was shut down; broker %d took over after ", follower, controller))
-	e.start(follower)
+	harness.Start(t, e.broker(follower))
 	e.inSync("plays", []int32{controller, follower})
 
 	t.Log("a partition moves")
@@ -218,24 +178,24 @@ func TestExplainTellsWhatHappened(t *testing.T) {
 	e.broker(third).Kill()
 	e.says("monologue-0", "no replica could take over", "is led by no broker")
 	e.says("", fmt.Sprintf("Start broker %d", third), "monologue-0 has no leader")
-	e.start(third)
+	harness.Start(t, e.broker(third))
 	e.says("monologue-0", fmt.Sprintf("there was no leader; broker %d took over after ", third))
 
 	t.Log("an unclean election")
 	yes := "true"
 	e.create("gamble", map[string]*string{"unclean.leader.election.enable": &yes}, third, follower)
 	e.broker(follower).Kill()
-	e.until("the follower stays in sync", func(ctx context.Context) (string, bool) {
-		p := e.partition(ctx, "gamble")
+	until(e.t, "the follower stays in sync", func() (string, bool) {
+		p := e.partition("gamble")
 		return fmt.Sprintf("%+v", p), slices.Equal(p.ISR, []int32{third})
 	})
 	e.broker(third).Kill()
-	e.start(follower)
+	harness.Start(t, e.broker(follower))
 	e.says("gamble-0", "ACKNOWLEDGED RECORDS MAY BE LOST")
 	e.says("", "ACKNOWLEDGED RECORDS MAY BE LOST")
 
 	t.Log("a broker's address does as well")
-	e.start(third)
+	harness.Start(t, e.broker(third))
 	e.says("plays-0", fmt.Sprintf("there was no leader; broker %d took over", third))
 	history := func(server string) string {
 		var out bytes.Buffer

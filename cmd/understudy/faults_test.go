@@ -11,11 +11,7 @@ import (
 
 // Faults over HTTP: what programs send, and what they get.
 func TestFaultsHandler(t *testing.T) {
-	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Faults: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = cluster.Stop(t.Context()) }()
+	cluster := startServers(t, understudy.Config{Faults: true})
 	handler := faultsHandler(cluster)
 	for _, test := range []struct {
 		name, method, body, origin string
@@ -51,11 +47,7 @@ func TestFaultsHandler(t *testing.T) {
 }
 
 func TestOneFault(t *testing.T) {
-	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Faults: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = cluster.Stop(t.Context()) }()
+	cluster := startServers(t, understudy.Config{Faults: true})
 	for _, test := range []struct {
 		method, path, body string
 		status             int

@@ -26,6 +26,7 @@ import (
 	"understudy/internal/tools/cli"
 	"understudy/internal/tools/console"
 	"understudy/internal/tools/console/consoletest"
+	"understudy/interop/harness"
 )
 
 // accident is a cluster in which a test provokes a failure. It holds what the console, doctor and explain say against
@@ -78,17 +79,16 @@ func (a *accident) connect(options ...kgo.Opt) *admin.Client {
 }
 
 // until polls a condition that no event announces. holds returns what it has seen.
-func (a *accident) until(what string, holds func() (string, bool)) string {
-	a.t.Helper()
-	for deadline := time.Now().Add(90 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		seen, ok := holds()
-		if ok {
-			return seen
+func until(t *testing.T, what string, holds func() (string, bool)) (seen string) {
+	t.Helper()
+	harness.Until(t, what, func() error {
+		var ok bool
+		if seen, ok = holds(); !ok {
+			return errors.New("last seen:\n" + seen)
 		}
-		if time.Now().After(deadline) {
-			a.t.Fatalf("%s; last seen:\n%s", what, seen)
-		}
-	}
+		return nil
+	})
+	return seen
 }
 
 func (a *accident) topic(name string, replicas ...int32) {
@@ -99,7 +99,7 @@ func (a *accident) topic(name string, replicas ...int32) {
 
 func (a *accident) awaitLeader(topic string, leader int32, inSync int) {
 	a.t.Helper()
-	a.until(fmt.Sprintf("%s is not led by %d, with %d in sync", topic, leader, inSync), func() (string, bool) {
+	until(a.t, fmt.Sprintf("%s is not led by %d, with %d in sync", topic, leader, inSync), func() (string, bool) {
 		ctx, cancel := context.WithTimeout(a.t.Context(), time.Second)
 		defer cancel()
 		state, err := admin.ReadTopicMetadata(ctx, a.client, topic)
@@ -124,7 +124,7 @@ func (a *accident) write(client *admin.Client, topic string, count int) {
 // left returns how many records a topic has.
 func (a *accident) left(topic string) (count int64) {
 	a.t.Helper()
-	a.until("the leader of "+topic+" does not answer", func() (string, bool) {
+	until(a.t, "the leader of "+topic+" does not answer", func() (string, bool) {
 		state, err := admin.ReadTopicMetadata(a.t.Context(), a.client, topic)
 		if err != nil {
 			return err.Error(), false
@@ -144,7 +144,7 @@ func (a *accident) commit(group, topic string, offset int64) {
 
 func (a *accident) electUncleanly(topic string, leader int32) {
 	a.t.Helper()
-	a.until("no leader is elected", func() (string, bool) {
+	until(a.t, "no leader is elected", func() (string, bool) {
 		results, err := a.client.ElectLeaders(a.t.Context(), kadm.ElectLiveReplica, kadm.TopicsSet{topic: {0: {}}})
 		return fmt.Sprint(results, err), err == nil && results[topic][0].Err == nil
 	})
@@ -154,7 +154,7 @@ func (a *accident) electUncleanly(topic string, leader int32) {
 // prints waits until a command's output has all texts, and returns it with single spaces.
 func (a *accident) prints(name string, run func(out io.Writer) error, texts ...string) string {
 	a.t.Helper()
-	return a.until(fmt.Sprintf("%s does not say %q", name, texts), func() (string, bool) {
+	return until(a.t, fmt.Sprintf("%s does not say %q", name, texts), func() (string, bool) {
 		var out bytes.Buffer
 		if err := run(&out); err != nil {
 			return err.Error(), false
@@ -390,7 +390,7 @@ func TestDeletedJournalProvesNothing(t *testing.T) {
 	session, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: a.ZooKeeper()})
 	a.must(err)
 	defer func() { _ = session.Close() }()
-	a.until("the journal is not deleted", func() (string, bool) { // the controller may still be writing
+	until(a.t, "the journal is not deleted", func() (string, bool) { // the controller may still be writing
 		return fmt.Sprint(admin.DeleteZnodes(t.Context(), session, registry.PathElections)),
 			session.Do(t.Context(), zkclient.Exists(registry.PathElections, false)).Err != nil
 	})

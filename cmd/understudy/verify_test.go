@@ -2,21 +2,16 @@ package main
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"testing"
+
+	"understudy/interop/harness"
 )
 
 // Scripts rely on the difference between the exit statuses 1 and 2.
 func TestVerifyExitStatuses(t *testing.T) {
 	dir := t.TempDir()
-	write := func(name, text string) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
+	write := func(name, text string) string { return harness.WriteFile(t, dir, name, text) }
 	header := `{"history":"zookeeper","version":1}` + "\n"
 	attached := `{"kind":"attached","client":0,"n":0,"session":1,"timeout_ms":4000}` + "\n"
 	right := write("right", header+attached)
@@ -41,9 +36,7 @@ func TestVerifyExitStatuses(t *testing.T) {
 		{"no such output", []string{"zookeeper", "127.0.0.1:1", "-o", "xml"}, statusNotRun},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			cmd := command()
-			cmd.SetArgs(append([]string{"verify"}, test.args...))
-			err := cmd.ExecuteContext(t.Context())
+			_, err := execute(t, append([]string{"verify"}, test.args...)...)
 			var got exitStatus
 			if err != nil && !errors.As(err, &got) || got != test.want {
 				t.Fatalf("%v, want %v", err, test.want)

@@ -296,12 +296,7 @@ func (g *generator) incrementalAlterConfigs() kmsg.Request {
 
 func (g *generator) describeLogDirs() kmsg.Request {
 	request := kmsg.NewPtrDescribeLogDirsRequest()
-	request.Topics = few(g, 3, func() kmsg.DescribeLogDirsRequestTopic {
-		topic := kmsg.NewDescribeLogDirsRequestTopic()
-		topic.Topic = g.topic()
-		topic.Partitions = g.partitions(topic.Topic)
-		return topic
-	})
+	request.Topics = topicsWithPartitions[kmsg.DescribeLogDirsRequestTopic](g, 3)
 	if g.oneIn(6) {
 		request.Topics = nil
 	}
@@ -313,12 +308,7 @@ func (g *generator) alterReplicaLogDirs() kmsg.Request {
 	request.Dirs = few(g, 2, func() kmsg.AlterReplicaLogDirsRequestDir {
 		dir := kmsg.NewAlterReplicaLogDirsRequestDir()
 		dir.Dir = pick(g, "/no/such/dir", "relative", "")
-		dir.Topics = few(g, 2, func() kmsg.AlterReplicaLogDirsRequestDirTopic {
-			topic := kmsg.NewAlterReplicaLogDirsRequestDirTopic()
-			topic.Topic = g.topic()
-			topic.Partitions = g.partitions(topic.Topic)
-			return topic
-		})
+		dir.Topics = topicsWithPartitions[kmsg.AlterReplicaLogDirsRequestDirTopic](g, 2)
 		return dir
 	})
 	return request
@@ -331,12 +321,7 @@ func (g *generator) electLeaders() kmsg.Request {
 	if g.oneIn(8) {
 		return request // all partitions, by null
 	}
-	request.Topics = few(g, 3, func() kmsg.ElectLeadersRequestTopic {
-		topic := kmsg.NewElectLeadersRequestTopic()
-		topic.Topic = g.topic()
-		topic.Partitions = g.partitions(topic.Topic)
-		return topic
-	})
+	request.Topics = topicsWithPartitions[kmsg.ElectLeadersRequestTopic](g, 3)
 	return request
 }
 
@@ -374,12 +359,7 @@ func (g *generator) listReassignments() kmsg.Request {
 	if g.oneIn(6) {
 		return request
 	}
-	request.Topics = few(g, 2, func() kmsg.ListPartitionReassignmentsRequestTopic {
-		topic := kmsg.NewListPartitionReassignmentsRequestTopic()
-		topic.Topic = g.topic()
-		topic.Partitions = g.partitions(topic.Topic)
-		return topic
-	})
+	request.Topics = topicsWithPartitions[kmsg.ListPartitionReassignmentsRequestTopic](g, 2)
 	return request
 }
 

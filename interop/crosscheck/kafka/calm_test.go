@@ -152,10 +152,7 @@ func (s *side) unrest(topic string, live []int32) string {
 }
 
 func sameSet(a, b []int32) bool {
-	a, b = slices.Clone(a), slices.Clone(b)
-	slices.Sort(a)
-	slices.Sort(b)
-	return slices.Equal(a, b)
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
 // end is how far a replica is.

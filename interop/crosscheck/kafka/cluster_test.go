@@ -243,12 +243,7 @@ func (r *run) pairsAt(versions ...int16) {
 func (r *run) placements() {
 	for _, width := range []int16{1, 2, 3} {
 		name := r.gen.newName("placed")
-		create := kmsg.NewPtrCreateTopicsRequest()
-		create.Version, create.TimeoutMillis = 7, 60_000
-		topic := kmsg.NewCreateTopicsRequestTopic()
-		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 12, width
-		create.Topics = append(create.Topics, topic)
-		r.do(step{broker: 1, clientID: &crosscheckClient, request: create})
+		r.do(step{broker: 1, clientID: &crosscheckClient, request: creationOf(name, 12, width)})
 		for _, s := range r.pair.sides() {
 			r.checkPlacement(s, name, int(width))
 		}

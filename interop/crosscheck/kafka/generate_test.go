@@ -324,3 +324,17 @@ func init() {
 		58: func(*generator) kmsg.Request { return kmsg.NewPtrEnvelopeRequest() },
 	}
 }
+
+// topicPartitions is how many requests name partitions, each with a type of its own.
+type topicPartitions = struct {
+	Topic       string
+	Partitions  []int32
+	UnknownTags kmsg.Tags
+}
+
+func topicsWithPartitions[T ~topicPartitions](g *generator, most int) []T {
+	return few(g, most, func() T {
+		topic := g.topic()
+		return T{Topic: topic, Partitions: g.partitions(topic)}
+	})
+}

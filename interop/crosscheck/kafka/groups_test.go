@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -77,11 +78,7 @@ func (g *generator) joined(request *kmsg.JoinGroupRequest, response *kmsg.JoinGr
 		group = &groupState{name: request.Group}
 		g.groups = append(g.groups, group)
 	}
-	known := false
-	for _, member := range group.members {
-		known = known || member == response.MemberID
-	}
-	if !known {
+	if !slices.Contains(group.members, response.MemberID) {
 		group.members = append(group.members, response.MemberID)
 	}
 	if request.InstanceID != nil {
@@ -211,12 +208,7 @@ func (g *generator) offsetFetch() kmsg.Request {
 		}
 	}()
 	request.RequireStable = g.bool()
-	request.Topics = few(g, 3, func() kmsg.OffsetFetchRequestTopic {
-		topic := kmsg.NewOffsetFetchRequestTopic()
-		topic.Topic = g.topic()
-		topic.Partitions = g.partitions(topic.Topic)
-		return topic
-	})
+	request.Topics = topicsWithPartitions[kmsg.OffsetFetchRequestTopic](g, 3)
 	if g.version >= 2 && g.oneIn(3) {
 		request.Topics = nil
 	}

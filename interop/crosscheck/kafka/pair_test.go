@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -135,13 +134,7 @@ func (s *side) start() error {
 			return err
 		}
 	}
-	return s.await("a controller", func() bool {
-		data, _, err := s.zk.Get("/controller")
-		var holder struct {
-			Broker int `json:"brokerid"`
-		}
-		return err == nil && json.Unmarshal(data, &holder) == nil && holder.Broker == 1
-	})
+	return s.await("a controller", func() bool { return s.controller() == 1 })
 }
 
 func (s *side) exists(path string) bool {
@@ -151,13 +144,8 @@ func (s *side) exists(path string) bool {
 
 // await polls until something has happened that the servers do not report.
 func (s *side) await(what string, happened func() bool) error {
-	gaveUp := time.After(maxWait)
-	next := time.NewTicker(5 * time.Millisecond)
-	defer next.Stop()
-	for !happened() {
-		select {
-		case <-next.C:
-		case <-gaveUp:
+	for began := time.Now(); !happened(); time.Sleep(5 * time.Millisecond) {
+		if time.Since(began) > maxWait {
 			return fmt.Errorf("%s: gave up waiting for %s", s.name, what)
 		}
 	}

@@ -390,12 +390,7 @@ func (g *generator) deleteRecords() kmsg.Request {
 
 func (g *generator) describeProducers() kmsg.Request {
 	request := kmsg.NewPtrDescribeProducersRequest()
-	request.Topics = few(g, 3, func() kmsg.DescribeProducersRequestTopic {
-		topic := kmsg.NewDescribeProducersRequestTopic()
-		topic.Topic = g.topic()
-		topic.Partitions = g.partitions(topic.Topic)
-		return topic
-	})
+	request.Topics = topicsWithPartitions[kmsg.DescribeProducersRequestTopic](g, 3)
 	return request
 }
 

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -395,18 +394,18 @@ func (r *run) settled(topic string, number int32) {
 		return
 	}
 	r.pair.await(r.t, "the leader epoch of "+topic, func(side *side) bool {
-		data, _, err := side.zk.Get(fmt.Sprintf("/brokers/topics/%s/partitions/%d/state", topic, number))
-		var state struct {
-			Epoch int32 `json:"leader_epoch"`
-		}
-		if err != nil || json.Unmarshal(data, &state) != nil {
-			return false
-		}
+		state, found := side.states(topic)[number]
 		response, err := side.ask(1, metadataOf(topic))
-		return err == nil && slices.ContainsFunc(response.(*kmsg.MetadataResponse).Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
-			return p.Partition == number && p.LeaderEpoch == state.Epoch
+		return found && err == nil && slices.ContainsFunc(response.(*kmsg.MetadataResponse).Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+			return p.Partition == number && p.LeaderEpoch == state.LeaderEpoch
 		})
 	})
+}
+
+// creationOf asks for a topic whose replicas the controller places.
+func creationOf(name string, partitions int32, replicas int16) *kmsg.CreateTopicsRequest {
+	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: replicas}
+	return &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}
 }
 
 func metadataOf(name string) kmsg.Request {

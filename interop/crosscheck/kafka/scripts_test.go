@@ -172,12 +172,7 @@ func (r *run) lookAt(group string) {
 // leaders, and ours waits (docs/compatibility.md). So the test compares the refusals, and the
 // topics that exist afterwards.
 func (r *run) automatic() {
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Version, create.TimeoutMillis = 7, 60_000
-	taken := kmsg.NewCreateTopicsRequestTopic()
-	taken.Topic, taken.NumPartitions, taken.ReplicationFactor = "asked.for_and_taken", 1, 1
-	create.Topics = append(create.Topics, taken)
-	r.ask(create)
+	r.ask(creationOf("asked.for_and_taken", 1, 1))
 	for version := int16(0); version <= 12; version++ {
 		request := metadataOf(r.gen.newName("asked-for")).(*kmsg.MetadataRequest)
 		request.Version, request.AllowAutoTopicCreation = version, true

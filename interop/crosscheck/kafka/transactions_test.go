@@ -117,12 +117,7 @@ type transactional struct {
 
 func (s *transactional) prepare(t *testing.T) {
 	t.Helper()
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Version, create.TimeoutMillis = 7, 60_000
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = s.id, 3, 1
-	create.Topics = append(create.Topics, topic)
-	if _, err := s.ask(1, create); err != nil {
+	if _, err := s.ask(1, creationOf(s.id, 3, 1)); err != nil {
 		t.Fatal(err)
 	}
 	err := s.await("the coordinators", func() bool {
