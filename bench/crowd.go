@@ -80,7 +80,7 @@ func persist(ctx context.Context, attempt func() error) error {
 
 // askNode sends one request on a connection of its own.
 func askNode(ctx context.Context, node *fleet.Node, request kmsg.Request, response kmsg.Response) error {
-	c, err := dialGroups(node.Addr)
+	c, err := dialBroker(node.Addr)
 	if err != nil {
 		return err
 	}

@@ -76,15 +76,9 @@ func prepareGroups(ctx context.Context, f *fleet.Fleet, partitions int32) (*flee
 		return nil, err
 	}
 	const first = "first"
-	for {
-		// This makes __consumer_offsets, too.
-		_, err := admin.FetchOffsets(bounded, first)
-		if err == nil {
-			break
-		}
-		if bounded.Err() != nil {
-			return nil, err
-		}
+	// This makes __consumer_offsets, too.
+	if err := persist(bounded, func() error { _, err := admin.FetchOffsets(bounded, first); return err }); err != nil {
+		return nil, err
 	}
 	found := admin.FindGroupCoordinators(bounded, first)[first]
 	coordinator, _ := f.Broker(found.NodeID)
@@ -97,20 +91,9 @@ func idleGroups(broker *fleet.Node, count int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	const connections = 20 // each serves its share of the groups
-	err = inParallel(connections, func(i int) error {
-		c, err := dialGroups(broker.Addr)
-		if err != nil {
-			return err
-		}
-		defer c.conn.Close()
-		for group := i; group < count; group += connections {
-			m := groupMember{groupConnection: c, group: fmt.Sprintf("idle-%d", group)}
-			if err := errors.Join(m.identify(), m.rebalance(0), m.commit(1, 1000)); err != nil {
-				return err
-			}
-		}
-		return nil
+	err = shareGroups(broker, count, func(c *brokerConnection, group int) error {
+		m := groupMember{brokerConnection: c, group: fmt.Sprintf("idle-%d", group)}
+		return errors.Join(m.identify(), m.rebalance(0), m.commit(1, 1000))
 	})
 	if err != nil {
 		return 0, err
@@ -124,12 +107,12 @@ func idleGroups(broker *fleet.Node, count int) (float64, error) {
 func rebalance(f *fleet.Fleet, options *groupsOptions) (took []time.Duration, cpu time.Duration, err error) {
 	members := make([]groupMember, options.members)
 	for i := range members {
-		c, err := dialGroups(f.Brokers[0].Addr)
+		c, err := dialBroker(f.Brokers[0].Addr)
 		if err != nil {
 			return nil, 0, err
 		}
 		defer c.conn.Close()
-		members[i] = groupMember{groupConnection: c, group: "large"}
+		members[i] = groupMember{brokerConnection: c, group: "large"}
 		if err := members[i].identify(); err != nil {
 			return nil, 0, err
 		}
@@ -161,6 +144,22 @@ func rebalance(f *fleet.Fleet, options *groupsOptions) (took []time.Duration, cp
 	return took, cpu, err
 }
 
+// shareGroups calls do for the numbers of so many groups. Each of some connections serves its share.
+func shareGroups(broker *fleet.Node, count int, do func(c *brokerConnection, group int) error) error {
+	const connections = 20
+	return inParallel(connections, func(i int) error {
+		c, err := dialBroker(broker.Addr)
+		if err != nil {
+			return err
+		}
+		defer c.conn.Close()
+		for group := i; group < count && err == nil; group += connections {
+			err = do(c, group)
+		}
+		return err
+	})
+}
+
 func inParallel(count int, do func(i int) error) error {
 	errs := make([]error, count)
 	var wait sync.WaitGroup
@@ -171,23 +170,23 @@ func inParallel(count int, do func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-// groupConnection sends one request at a time.
-type groupConnection struct {
+// brokerConnection sends one request at a time.
+type brokerConnection struct {
 	conn   net.Conn
 	reader *bufio.Reader
 	buffer []byte
 }
 
-func dialGroups(addr string) (*groupConnection, error) {
+func dialBroker(addr string) (*brokerConnection, error) {
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	return &groupConnection{conn: conn, reader: bufio.NewReader(conn)}, nil
+	return &brokerConnection{conn: conn, reader: bufio.NewReader(conn)}, nil
 }
 
 // ask sends a request and reads its answer. Both need a flexible version.
-func (c *groupConnection) ask(request kmsg.Request, response kmsg.Response) error {
+func (c *brokerConnection) ask(request kmsg.Request, response kmsg.Response) error {
 	_, err := c.conn.Write(frame(request))
 	if err != nil {
 		return err
@@ -201,7 +200,7 @@ func (c *groupConnection) ask(request kmsg.Request, response kmsg.Response) erro
 
 // groupMember is a consumer without anything but its membership.
 type groupMember struct {
-	*groupConnection
+	*brokerConnection
 	group      string
 	id         string
 	generation int32

@@ -157,29 +157,17 @@ type consuming struct {
 // run fetches all remaining data repeatedly, as a consumer does without a session.
 func (c *consuming) run(ctx context.Context, conn net.Conn) error {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	reader := bufio.NewReaderSize(conn, 64<<10)
-	var buffer []byte
-	for {
-		request := c.request()
-		if request == nil {
-			return nil
-		}
-		if _, err := conn.Write(frame(request)); err != nil {
-			return err
-		}
-		var err error
-		if buffer, err = readAnswer(reader, buffer); err != nil {
-			return errors.Join(err, context.Cause(ctx))
-		}
+	broker := &brokerConnection{conn: conn, reader: bufio.NewReaderSize(conn, 64<<10)}
+	for request := c.request(); request != nil; request = c.request() {
 		response := kmsg.NewPtrFetchResponse()
-		response.SetVersion(rawFetchVersion)
-		if err := response.ReadFrom(buffer[5:]); err != nil {
-			return err
+		if err := broker.ask(request, response); err != nil {
+			return errors.Join(err, context.Cause(ctx))
 		}
 		if err := c.take(response); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 func (c *consuming) request() *kmsg.FetchRequest {

@@ -69,7 +69,7 @@ func takeoverOn(ctx context.Context, dir string, program *fleet.Program, commits
 	if other == coordinator {
 		other = f.Brokers[1]
 	}
-	c, err := dialGroups(coordinator.Addr)
+	c, err := dialBroker(coordinator.Addr)
 	if err != nil {
 		return 0, err
 	}
@@ -77,26 +77,15 @@ func takeoverOn(ctx context.Context, dir string, program *fleet.Program, commits
 	if _, err := untilServed(func() error { return outsider(c, 0).commit(takeoverPartitions, 0) }); err != nil {
 		return 0, err
 	}
-	const connections = 20 // each serves its share of the groups
-	err = inParallel(connections, func(i int) error {
-		c, err := dialGroups(coordinator.Addr)
-		if err != nil {
-			return err
+	for round := range int64(commits / takeoverKeys) {
+		commit := func(c *brokerConnection, group int) error {
+			return outsider(c, group).commit(takeoverPartitions, round)
 		}
-		defer c.conn.Close()
-		for round := range commits / takeoverKeys {
-			for group := i; group < takeoverGroups; group += connections {
-				if err := outsider(c, group).commit(takeoverPartitions, int64(round)); err != nil {
-					return err
-				}
-			}
+		if err := shareGroups(coordinator, takeoverGroups, commit); err != nil {
+			return 0, err
 		}
-		return nil
-	})
-	if err != nil {
-		return 0, err
 	}
-	c, err = dialGroups(other.Addr)
+	c, err = dialBroker(other.Addr)
 	if err != nil {
 		return 0, err
 	}
@@ -124,8 +113,8 @@ func untilServed(request func() error) (took time.Duration, err error) {
 }
 
 // outsider commits offsets as a consumer that is no member of its group.
-func outsider(c *groupConnection, group int) *groupMember {
-	return &groupMember{groupConnection: c, group: fmt.Sprintf("group-%d", group), generation: -1}
+func outsider(c *brokerConnection, group int) *groupMember {
+	return &groupMember{brokerConnection: c, group: fmt.Sprintf("group-%d", group), generation: -1}
 }
 
 // committed returns the offset of the first partition.

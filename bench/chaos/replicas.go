@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
 	"time"
 
 	"understudy/internal/tools/fleet"
@@ -18,7 +15,7 @@ func compareLogs(brokers []*fleet.Node, topic string, partitions int) (differenc
 	for partition := range partitions {
 		var first []byte
 		for i, node := range brokers {
-			content, err := logContent(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition)))
+			content, err := node.Records(topic, partition)
 			if err != nil {
 				return differences, err
 			}
@@ -47,23 +44,6 @@ func awaitAlike(ctx context.Context, brokers []*fleet.Node) {
 			return
 		}
 	}
-}
-
-func logContent(dir string) ([]byte, error) {
-	segments, err := filepath.Glob(filepath.Join(dir, "*.log"))
-	if err != nil {
-		return nil, err
-	}
-	slices.Sort(segments) // names are offsets with leading zeros
-	var content []byte
-	for _, segment := range segments {
-		part, err := os.ReadFile(segment)
-		if err != nil {
-			return nil, err
-		}
-		content = append(content, part...)
-	}
-	return content, nil
 }
 
 func differAt(a, b []byte) int {

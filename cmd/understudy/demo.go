@@ -223,10 +223,8 @@ func (s *stage) killLeader(ctx context.Context, kill int) (trial.Outcome, error)
 	if err := s.Load.AwaitInSync(bounded, false); err != nil {
 		return trial.Outcome{}, err
 	}
-	select {
-	case <-time.After(demoPause):
-	case <-ctx.Done():
-		return trial.Outcome{}, ctx.Err()
+	if err := fleet.Sleep(ctx, demoPause); err != nil {
+		return trial.Outcome{}, err
 	}
 	leaders, err := s.Load.Leaders(bounded)
 	if err != nil {

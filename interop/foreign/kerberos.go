@@ -4,13 +4,13 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"understudy/internal/platform/port/porttest"
+	"understudy/interop/harness"
 )
 
 // Realm is the Kerberos realm EXAMPLE.COM, with a KDC of its own.
@@ -27,18 +27,15 @@ func NewRealm(t testing.TB) *Realm {
 	need(t, "a KDC (Debian's krb5-kdc, krb5-admin-server and krb5-user)", kdc, "/usr/sbin/kadmin.local", "kinit")
 	address := porttest.Address(t)
 	r := &Realm{dir: t.TempDir()}
-	r.Config = filepath.Join(r.dir, "krb5.conf")
-	profile := filepath.Join(r.dir, "kdc.conf")
-	for path, text := range map[string]string{
-		r.Config: fmt.Sprintf(`[libdefaults]
+	r.Config = harness.WriteFile(t, r.dir, "krb5.conf", fmt.Sprintf(`[libdefaults]
 default_realm = EXAMPLE.COM
 dns_canonicalize_hostname = false
 [realms]
 EXAMPLE.COM = {
   kdc = %s
 }
-`, address),
-		profile: fmt.Sprintf(`[realms]
+`, address))
+	profile := harness.WriteFile(t, r.dir, "kdc.conf", fmt.Sprintf(`[realms]
 EXAMPLE.COM = {
   database_name = %[1]s/principal
   key_stash_file = %[1]s/stash
@@ -47,12 +44,7 @@ EXAMPLE.COM = {
 }
 [logging]
 kdc = STDERR
-`, r.dir, address),
-	} {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+`, r.dir, address))
 	t.Setenv("KRB5_CONFIG", r.Config)
 	t.Setenv("KRB5_KDC_PROFILE", profile)
 	t.Setenv("KRB5CCNAME", filepath.Join(r.dir, "tickets"))

@@ -3,13 +3,13 @@ package foreign
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"understudy/internal/platform/port"
 	"understudy/internal/tools/fleet"
+	"understudy/interop/harness"
 )
 
 // KRaft starts a cluster of Apache Kafka 4, which has no ZooKeeper mode. Each node is broker and
@@ -30,7 +30,6 @@ func KRaft(ctx context.Context, t testing.TB, count int) (nodes []*fleet.Process
 	errs := make(chan error, count)
 	for i := range nodes {
 		dir := t.TempDir()
-		file := filepath.Join(dir, "server.properties")
 		text := fmt.Sprintf(`process.roles=broker,controller
 node.id=%d
 controller.quorum.voters=%s
@@ -45,9 +44,7 @@ offsets.topic.replication.factor=%d
 group.initial.rebalance.delay.ms=0
 log.cleaner.dedupe.buffer.size=4194304
 `, i+1, strings.Join(voters, ","), ports[count+i], ports[i], ports[count+i], dir, min(count, 3))
-		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		file := harness.WriteFile(t, dir, "server.properties", text)
 		format := Java(ctx, t, Kafka4, "kafka.tools.StorageTool", "format", "-t", cluster, "-c", file)
 		server := Java(ctx, t, Kafka4, "kafka.Kafka", file)
 		go func() {

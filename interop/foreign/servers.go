@@ -1,21 +1,17 @@
 package foreign
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
 	"understudy/internal/tools/fleet"
+	"understudy/interop/harness"
 )
 
-// Servers log more than the tools, because their logs explain a failed test.
-const serverLogging = `log4j.rootLogger=INFO,out
+// Servers log more than the tools, because their logs explain a failed test. The last line of a key counts.
+const serverLogging = logging + `log4j.rootLogger=INFO,out
 log4j.logger.kafka.server.KafkaConfig=WARN
 log4j.logger.org.apache.zookeeper.ZooKeeper=WARN
-log4j.appender.out=org.apache.log4j.ConsoleAppender
-log4j.appender.out.target=System.err
-log4j.appender.out.layout=org.apache.log4j.PatternLayout
-log4j.appender.out.layout.ConversionPattern=%d{HH:mm:ss.SSS} %-5p %c{1} %m%n
 `
 
 // terminatedJVM is the exit status of a JVM that SIGTERM shut down.
@@ -27,10 +23,7 @@ const terminatedJVM = 143
 func Apache(t testing.TB) *fleet.Program {
 	t.Helper()
 	kafka, zookeeper := jars(t, Kafka39), jars(t, ZooKeeper39)
-	logging := filepath.Join(t.TempDir(), "log4j.properties")
-	if err := os.WriteFile(logging, []byte(serverLogging), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	logging := harness.WriteFile(t, t.TempDir(), "log4j.properties", serverLogging)
 	common := []string{
 		"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xms64m",
 		"-Dlog4j.configuration=file:" + logging,

@@ -8,15 +8,16 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"understudy/interop/harness"
 )
 
 //go:embed RunTools.java
-var runTools []byte
+var runTools string
 
 // Tools is one JVM that runs the command-line tools of Kafka 3.9, one call after the other.
 type Tools struct {
@@ -36,10 +37,7 @@ type ToolCall struct {
 // StartTools starts the JVM, which ends with the test. It sets CLASSPATH.
 func StartTools(t *testing.T) *Tools {
 	t.Helper()
-	source := filepath.Join(t.TempDir(), "RunTools.java")
-	if err := os.WriteFile(source, runTools, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	source := harness.WriteFile(t, t.TempDir(), "RunTools.java", runTools)
 	t.Setenv("CLASSPATH", CompileJava(t, Kafka39, source))
 	command := Java(t.Context(), t, Kafka39, "RunTools")
 	calls, err1 := command.StdinPipe()

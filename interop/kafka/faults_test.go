@@ -78,15 +78,21 @@ func (s *show) victim(t *testing.T) (*fleet.Node, []int32) {
 	return node, partitions
 }
 
+// strike applies a fault, and waits until the partitions acknowledge again.
+func (s *show) strike(t *testing.T, name string, partitions []int32, fault trial.Fault) {
+	t.Helper()
+	outcome, err := s.Load.Strike(harness.Limited(t), name, partitions, fault)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s: longest time without an acknowledgement %v", name, outcome.Gap)
+}
+
 func TestKilledLeader(t *testing.T) {
 	s := startShow(t)
 	for range 3 {
 		node, partitions := s.victim(t)
-		outcome, err := s.Strike(harness.Limited(t), "kill -9", node, partitions, trial.Kill(node))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Logf("no leader for %v", outcome.Gap)
+		s.strike(t, "kill -9", partitions, trial.Kill(node))
 		harness.Start(t, node)
 		s.settle(t)
 	}
@@ -100,11 +106,7 @@ func TestKilledLeaderAndEnsembleLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	outcome, err := s.Load.Strike(harness.Limited(t), "kill -9 of both", partitions, trial.Kill(member, node))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("no leader for %v", outcome.Gap)
+	s.strike(t, "kill -9 of both", partitions, trial.Kill(member, node))
 	harness.Start(t, member, node)
 	s.settle(t)
 	s.finish(t)
@@ -113,11 +115,7 @@ func TestKilledLeaderAndEnsembleLeader(t *testing.T) {
 func TestPausedLeaderIsReplacedAndFenced(t *testing.T) {
 	s := startShow(t)
 	node, partitions := s.victim(t)
-	outcome, err := s.Load.Strike(harness.Limited(t), "SIGSTOP", partitions, trial.Pause(node))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("no leader for %v", outcome.Gap)
+	s.strike(t, "SIGSTOP", partitions, trial.Pause(node))
 	if err := node.Process().Resume(); err != nil {
 		t.Fatal(err)
 	}
@@ -132,11 +130,7 @@ func TestControlledShutdown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		outcome, err := s.Load.Strike(harness.Limited(t), "SIGTERM", partitions, trial.Sudden(func() error { return node.Stop(harness.Limited(t)) }))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Logf("%s: longest time without an acknowledgement %v", node.Name, outcome.Gap)
+		s.strike(t, "SIGTERM", partitions, trial.Sudden(func() error { return node.Stop(harness.Limited(t)) }))
 		harness.Start(t, node)
 		s.settle(t)
 	}
@@ -149,14 +143,10 @@ func TestEverythingKilledAtOnce(t *testing.T) {
 		// Strike waits for acknowledgements first. This matters for two reasons: a producer gives
 		// its records up if its first connection closes before it has its id, and killing an idle
 		// cluster shows little.
-		outcome, err := s.Load.Strike(harness.Limited(t), "kill -9 of everything", s.Load.Partitions(), trial.Sudden(func() error {
+		s.strike(t, "kill -9 of everything", s.Load.Partitions(), trial.Sudden(func() error {
 			s.KillAll()
 			return s.Start(harness.Limited(t))
 		}))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Logf("longest time without an acknowledgement %v", outcome.Gap)
 		s.settle(t)
 	}
 	s.finish(t)

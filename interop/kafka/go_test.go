@@ -113,23 +113,16 @@ func (r *saramaReader) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (r *saramaReader) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
 func (r *saramaReader) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
-	for {
-		select {
-		case message, ok := <-claim.Messages():
-			if !ok {
-				return nil
-			}
-			session.MarkMessage(message, "")
-			r.mu.Lock()
-			r.seen[string(message.Value)] = true
-			if len(r.seen) == r.want {
-				r.done()
-			}
-			r.mu.Unlock()
-		case <-session.Context().Done():
-			return nil
+	for message := range claim.Messages() { // closed at the end of the session
+		session.MarkMessage(message, "")
+		r.mu.Lock()
+		r.seen[string(message.Value)] = true
+		if len(r.seen) == r.want {
+			r.done()
 		}
+		r.mu.Unlock()
 	}
+	return nil
 }
 
 func TestKafkaGo(t *testing.T) {

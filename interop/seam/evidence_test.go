@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -47,14 +46,14 @@ func (s *stage) evidence(account trial.Account) string {
 
 // tellBatches shows the batches at some places, and each one's neighbours.
 func (s *stage) tellBatches(to *strings.Builder, node *fleet.Node, partition int32, places []trial.Place) {
-	log, err := readLog(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition)))
-	if err != nil || log == nil {
+	log, err := node.Records(topic, int(partition))
+	if err != nil {
 		fmt.Fprintf(to, "  no log: %v\n", err)
 		return
 	}
 	var batches []record.Batch
 	shown := map[int]bool{}
-	for batch, err := range record.All(log.data) {
+	for batch, err := range record.All(log) {
 		if err != nil {
 			fmt.Fprintf(to, "  behind %d batches: %v\n", len(batches), err)
 			break

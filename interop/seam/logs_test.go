@@ -1,13 +1,13 @@
 package seam
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -43,53 +43,21 @@ func (s *stage) sameLogs(t *testing.T) {
 	t.Helper()
 	harness.Until(t, "the same log on every replica", func() error {
 		for partition := range partitions {
-			var first *replicaLog
+			sums := map[[sha256.Size]byte]string{}
 			for _, node := range s.Brokers {
-				log, err := readLog(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition)))
+				if _, err := os.Stat(filepath.Join(node.DataDir(), fmt.Sprintf("%s-%d", topic, partition))); os.IsNotExist(err) {
+					continue // it has no replica
+				}
+				log, err := node.Records(topic, partition)
 				if err != nil {
 					return err
 				}
-				if log == nil {
-					continue
-				}
-				log.broker = node.ID
-				if first == nil {
-					first = log
-				} else if first.sum != log.sum {
-					return fmt.Errorf("partition %d: broker %d (%s) has %d bytes, sum %x, broker %d (%s) has %d, sum %x", partition,
-						first.broker, s.kinds[first.broker], first.size, first.sum[:4], log.broker, s.kinds[log.broker], log.size, log.sum[:4])
-				}
+				sums[sha256.Sum256(log)] += fmt.Sprintf("%s (%s) has %d bytes; ", node.Name, s.kinds[node.ID], len(log))
+			}
+			if len(sums) > 1 {
+				return fmt.Errorf("partition %d: %q", partition, slices.Collect(maps.Values(sums)))
 			}
 		}
 		return nil
 	})
-}
-
-type replicaLog struct {
-	broker int
-	data   []byte
-	size   int
-	sum    [sha256.Size]byte
-}
-
-// readLog reads all segments of a partition. It returns nil if the broker has no replica.
-func readLog(dir string) (*replicaLog, error) {
-	entries, err := os.ReadDir(dir)
-	if os.IsNotExist(err) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	var all bytes.Buffer
-	for _, entry := range entries { // in the order of their names
-		if strings.HasSuffix(entry.Name(), ".log") {
-			segment, err := os.ReadFile(filepath.Join(dir, entry.Name()))
-			if err != nil {
-				return nil, err
-			}
-			all.Write(segment)
-		}
-	}
-	return &replicaLog{data: all.Bytes(), size: all.Len(), sum: sha256.Sum256(all.Bytes())}, nil
 }

@@ -330,6 +330,23 @@ func (n *Node) Dir() string { return n.dir }
 // DataDir returns the node's dataDir or log.dirs.
 func (n *Node) DataDir() string { return filepath.Join(n.dir, "data") }
 
+// Records returns the content of all segments of a broker's replica, in order. The error is
+// fs.ErrNotExist if the replica is missing, or a segment was deleted meanwhile.
+func (n *Node) Records(topic string, partition int) (content []byte, err error) {
+	dir := filepath.Join(n.DataDir(), fmt.Sprintf("%s-%d", topic, partition))
+	entries, err := os.ReadDir(dir) // sorted, and the names are offsets with leading zeros
+	for _, entry := range entries {
+		if filepath.Ext(entry.Name()) == ".log" {
+			segment, err := os.ReadFile(filepath.Join(dir, entry.Name()))
+			if err != nil {
+				return nil, err
+			}
+			content = append(content, segment...)
+		}
+	}
+	return content, err
+}
+
 // Set adds a line to the node's configuration, for its next start. The last line of a key counts.
 func (n *Node) Set(key, value string) error {
 	text, err := os.ReadFile(n.config)
