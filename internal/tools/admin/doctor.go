@@ -285,8 +285,8 @@ func (s *ClusterState) Diagnose() Findings {
 		CheckEnsemble(s.Members), s.checkController(), s.checkTruncations(), s.checkElections(), s.CheckGroups(s.readers),
 		checkSpace(s.spaces, s.unresponsive),
 		s.checkPartitions(), s.checkDirectories(), s.checkFolders(), s.checkAddresses(), s.checkOutdated(), s.checkBrokers(),
-		s.checkDeletions(), s.checkLimits(), s.checkTokens(), CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive), s.checkLinks(),
-		s.CheckTransactions(open, s.at, transactionNoteAge), s.checkGaps(),
+		s.checkDeletions(), s.checkLimits(), s.checkTokens(), CheckConnections(s.unreachable), CheckUnresponsive(s.unresponsive),
+		CheckLinks(s.Brokers, s.unresponsive, s.silences), s.CheckTransactions(open, s.at, transactionNoteAge), s.checkGaps(),
 	).Sorted()
 }
 

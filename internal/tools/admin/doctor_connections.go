@@ -97,19 +97,39 @@ func CheckUnresponsive(verdict journal.Verdict) Findings {
 	return found
 }
 
-// checkLinks finds running brokers that hear nothing of each other, while the rest hear both.
-func (s *ClusterState) checkLinks() Findings {
+// CheckLinks finds running brokers that hear nothing of each other, while the rest hear both.
+func CheckLinks(running []int32, unresponsive journal.Verdict, silences []journal.Silence) Findings {
 	var found Findings
 	responsive := func(id cluster.BrokerID) bool {
-		return slices.Contains(s.Brokers, int32(id)) && !slices.ContainsFunc(s.unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Broker == id })
+		return slices.Contains(running, int32(id)) && !slices.ContainsFunc(unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Broker == id })
 	}
-	for _, report := range s.silences {
+	for _, report := range silences {
 		if report.Witness != report.Broker && responsive(report.Witness) && responsive(report.Broker) {
 			found.add(Warning, fmt.Sprintf("Broker %d has got no answer from broker %d since %s.", report.Witness, report.Broker, timeText(report.Since)),
-				"Check the network and the firewalls between the two. Neither can copy the other's records.").Kind = NoConnection
+				"Check the network and the firewalls between the two. Neither can copy the other's records.").Kind = BrokenLink
 		}
 	}
 	return found
+}
+
+// CheckServing finds those of some running brokers that this user cannot use at their addresses for clients.
+func CheckServing(ctx context.Context, client *Client, ids []int32) (Findings, error) {
+	// Unlike a question to the controller, this one makes kgo forget the addresses from before a restart.
+	_, err := askAny(ctx, func(ctx context.Context) (*kmsg.MetadataResponse, error) {
+		return metadataRequest([]kmsg.MetadataRequestTopic{}).RequestWith(ctx, client.Requests)
+	})
+	if err != nil {
+		return nil, err
+	}
+	state, err := ReadTopicMetadata(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	if down := replicasExcept(ids, state.Brokers); len(down) > 0 {
+		return nil, fmt.Errorf("the metadata lack %s", BrokerList(down))
+	}
+	_, state.unanswered, _ = brokerSettings(ctx, client, ids) // a broker that denies the access has answered
+	return state.checkAddresses(), nil
 }
 
 // checkAddresses finds running brokers that this machine does not reach where they tell clients to connect, or that

@@ -30,6 +30,7 @@ const (
 	BrokerDown      FindingKind = iota + 1
 	NoLeader                    // partitions have none
 	NoConnection                // between brokers, or to a disk
+	BrokenLink                  // two brokers do not hear each other, and both stay in use
 	RecordsLost                 // or they may be; a note is only about acks=1
 	ReadersHindered             // a group misses records, or a transaction holds them back
 	Incomplete                  // the brokers have not told everything, so there may be more

@@ -31,7 +31,8 @@ func rollCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "roll --run COMMAND", Short: "Restart all brokers or coordinators, one safe step at a time", Args: cobra.NoArgs,
 		Long: `Restarts the brokers one at a time, the controller last. Before each, it waits until the other replicas can take over. After
-each, it waits until the broker has registered again and all its replicas are in sync. It stops at the first error.
+each, it waits until the broker has registered again, all its replicas are in sync, and it answers at its address for clients.
+It stops at the first error.
 
 The command restarts one broker. It finds its id in $BROKER_ID and its host in $BROKER_HOST:
     understudy roll --run 'ssh "$BROKER_HOST" systemctl restart understudy-broker'
@@ -156,7 +157,7 @@ func (r *roller) topics(ctx context.Context) ([]admin.Topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	sight, err := state.SightByEnsemble(ctx, r.Client, registry.New(r.registry, slog.New(slog.DiscardHandler)))
+	sight, err := state.SightByEnsemble(ctx, r.Client, r.znodes())
 	if err := cmp.Or(err, sight.Require("which restarts are safe")); err != nil {
 		return nil, err
 	}
@@ -207,9 +208,14 @@ func behind(topics []admin.Topic, id int32) []string {
 }
 
 func (r *roller) roll(ctx context.Context, broker kadm.BrokerDetail, progress string) error {
-	err := r.await(ctx, "other replicas are not in sync", func(topics []admin.Topic) []string {
-		waiting, _ := obstacles(topics, broker.NodeID)
-		return waiting
+	err := r.await(ctx, func(topics []admin.Topic) string {
+		if waiting, _ := obstacles(topics, broker.NodeID); len(waiting) > 0 {
+			return "other replicas are not in sync: " + admin.Some(waiting)
+		}
+		if r.downtime {
+			return ""
+		}
+		return r.checkOthers(ctx, broker.NodeID)
 	})
 	if err != nil {
 		return err
@@ -232,11 +238,47 @@ func (r *roller) roll(ctx context.Context, broker kadm.BrokerDetail, progress st
 	if err != nil {
 		return err
 	}
-	if err := r.await(ctx, "its replicas are not in sync", func(topics []admin.Topic) []string { return behind(topics, broker.NodeID) }); err != nil {
+	err = r.await(ctx, func(topics []admin.Topic) string {
+		if names := behind(topics, broker.NodeID); len(names) > 0 {
+			return "its replicas are not in sync: " + admin.Some(names)
+		}
+		return firstProblem(admin.CheckServing(ctx, r.Client, []int32{broker.NodeID}))
+	})
+	if err != nil {
 		return err
 	}
 	r.say("Broker %d (%s): in sync after %.1f s", broker.NodeID, progress, time.Since(began).Seconds())
 	return nil
+}
+
+// checkOthers returns why the other running brokers cannot take over from one, or "". That they are in sync does not
+// prove it: replication can have a listener of its own, and an idle replica leaves the ISR late.
+func (r *roller) checkOthers(ctx context.Context, id int32) string {
+	state, err := admin.ReadTopicMetadata(ctx, r.Client)
+	if err != nil {
+		return firstProblem(nil, err)
+	}
+	others := slices.DeleteFunc(state.Brokers, func(other int32) bool { return other == id })
+	silences, err := r.znodes().Silences(ctx, false)
+	if problem := firstProblem(admin.CheckLinks(others, nil, silences), err); problem != "" {
+		return problem
+	}
+	return firstProblem(admin.CheckServing(ctx, r.Client, others))
+}
+
+// firstProblem returns "" if a check has found nothing.
+func firstProblem(found admin.Findings, err error) string {
+	switch {
+	case err != nil:
+		return "it is not known whether the brokers answer: " + err.Error()
+	case len(found) > 0:
+		return found[0].Problem + " " + found[0].Remedy
+	}
+	return ""
+}
+
+func (r *roller) znodes() *registry.Registry {
+	return registry.New(r.registry, slog.New(slog.DiscardHandler))
 }
 
 // registration returns the zxid that created a broker's registration. Each start of the broker has
@@ -246,8 +288,8 @@ func (r *roller) registration(ctx context.Context, id int32) (jute.Zxid, error) 
 	return result.Stat.Czxid, result.Err
 }
 
-// await waits until a function of the topics returns no partitions.
-func (r *roller) await(ctx context.Context, problem string, open func([]admin.Topic) []string) error {
+// await waits until a function of the topics returns no problem.
+func (r *roller) await(ctx context.Context, check func([]admin.Topic) (problem string)) error {
 	return r.poll(ctx, r.settle, func() string {
 		topics, err := r.topics(ctx)
 		if err != nil {
@@ -256,10 +298,7 @@ func (r *roller) await(ctx context.Context, problem string, open func([]admin.To
 		if r.LacksController() {
 			return "the controller does not say which replicas are in sync"
 		}
-		if names := open(topics); len(names) > 0 {
-			return problem + ": " + admin.Some(names)
-		}
-		return ""
+		return check(topics)
 	})
 }
 

@@ -3,8 +3,15 @@ package cli
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,9 +19,14 @@ import (
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
+	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/registry"
 )
 
 func TestObstacles(t *testing.T) {
@@ -82,6 +94,80 @@ func TestRoll(t *testing.T) {
 	if want := []int32{another, before.Controller}; !slices.Equal(order, want) {
 		t.Errorf("restarted %v, want %v: the controller at the end", order, want)
 	}
+}
+
+// TestRollNeedsServingBrokers has brokers that are in sync, and of no use to clients or to each other.
+func TestRollNeedsServingBrokers(t *testing.T) {
+	s := newStage(t, 3)
+	s.topic("orders", 1, []int32{1, 2, 3})
+	znodes, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: s.ZooKeeper()})
+	s.must(err)
+	defer znodes.Abandon()
+	state, err := admin.ReadTopicMetadata(t.Context(), s.client)
+	s.must(err)
+	spoilt, other := state.Controller%3+1, (state.Controller+1)%3+1
+	var closed atomic.Bool // the port of spoilt, for this client
+	client := s.connect(kgo.SeedBrokers(s.Kafka()...), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+		if closed.Load() && address == s.Kafka()[spoilt-1] {
+			return nil, &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}))
+	// waitsFor rolls brokers until the roll reports a problem, and returns those that it has restarted.
+	waitsFor := func(problem string, ids ...int32) (restarted []int32) {
+		t.Helper()
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		r := &roller{session: &session{Client: client, out: t.Output()}, registry: znodes}
+		r.pace = pace{limit: time.Minute, progress: interrupter{problem, interrupt}}
+		r.restart = func(ctx context.Context, broker kadm.BrokerDetail) error {
+			restarted = append(restarted, broker.NodeID)
+			closed.Store(true)
+			s.must(s.KillBroker(int(broker.NodeID)))
+			return s.StartBroker(ctx, int(broker.NodeID))
+		}
+		if err := r.run(ctx, ids); !errors.Is(err, context.Canceled) {
+			t.Fatalf("the roll of %v does not wait for %q: %v", ids, problem, err)
+		}
+		return restarted
+	}
+
+	reports := registry.New(znodes, slog.New(slog.DiscardHandler))
+	silence := &journal.Silence{Witness: cluster.BrokerID(other), Broker: cluster.BrokerID(spoilt)}
+	_, err = reports.Silences(t.Context(), true) // creates their parent
+	s.must(err)
+	permit := func(perms int32) {
+		acl := []jute.ACL{{Perms: perms, ID: jute.OpenACL[0].ID}}
+		s.must(znodes.Do(t.Context(), zkclient.SetACL(registry.PathSilences, acl, registry.AnyVersion)).Err)
+	}
+	permit(jute.PermAll &^ jute.PermDelete) // the witness would withdraw the report
+	s.must(reports.ReportSilence(t.Context(), silence))
+	if got := waitsFor("has got no answer from", state.Controller); len(got) > 0 {
+		t.Errorf("restarted %v while the others do not hear each other", got)
+	}
+	permit(jute.PermAll)
+	s.must(reports.WithdrawSilence(t.Context(), silence))
+
+	unusable := fmt.Sprintf("Broker %d does not answer this machine", spoilt)
+	if got := waitsFor(unusable, spoilt); len(got) != 1 {
+		t.Errorf("restarted %v", got)
+	}
+	if got := waitsFor(unusable, other); len(got) > 0 {
+		t.Errorf("restarted %v while clients cannot reach broker %d", got, spoilt)
+	}
+}
+
+// interrupter is Ctrl-C when a text is printed.
+type interrupter struct {
+	text      string
+	interrupt func()
+}
+
+func (i interrupter) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte(i.text)) {
+		i.interrupt()
+	}
+	return len(line), nil
 }
 
 // TestPollReports shows what roll waits for, but not at each attempt.
