@@ -101,6 +101,7 @@ func deleteGroups(ctx context.Context, s *session, names []string, dry bool) err
 	for _, text := range contents {
 		s.note("%s", text)
 	}
+	s.warnOfHiddenOffsets(ctx, "more offsets may be deleted")
 	if dry {
 		return s.wouldDelete(names)
 	}
@@ -125,6 +126,7 @@ func showGroup(ctx context.Context, s *session, name string) error {
 	for _, err := range group.Unknown {
 		s.note("WARN: %v", err)
 	}
+	s.warnOfHiddenOffsets(ctx, "partitions and their lag can be missing here")
 	var rows [][]string
 	var total, uncommitted int64
 	for _, offset := range group.Offsets {
@@ -214,6 +216,8 @@ func resetGroup(ctx context.Context, s *session, name string, topics []string, t
 		if partitions, err = tools.PartitionsOf(ctx, s.Client, topics); err != nil {
 			return err
 		}
+	} else {
+		s.warnOfHiddenOffsets(ctx, "the reset can leave out offsets")
 	}
 	if len(partitions) == 0 {
 		return fmt.Errorf("group %s has read nothing yet: name a topic with --topic", name)
@@ -274,5 +278,12 @@ func resetGroup(ctx context.Context, s *session, name string, topics []string, t
 func (s *session) warnOfHiddenGroups(ctx context.Context) {
 	if gap := admin.GroupsGap(ctx, s.Client); gap != "" {
 		s.note("WARN: %s", gap)
+	}
+}
+
+// warnOfHiddenOffsets says what follows if the user may not describe all topics: brokers leave out a group's offsets in those.
+func (s *session) warnOfHiddenOffsets(ctx context.Context, consequence string) {
+	if sight := new(admin.ClusterState).ReadSight(ctx, s.Client, nil); !sight.Whole() {
+		s.note("WARN: %s, because %s", consequence, sight.Gap())
 	}
 }

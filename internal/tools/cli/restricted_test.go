@@ -127,6 +127,25 @@ func TestHiddenTopic(t *testing.T) {
 	s.await("broker retire 2", "No replicas are left on broker 2") // a rule alone hides nothing
 }
 
+// TestHiddenOffsets has a group that reads two topics, and a user who may describe one of them.
+func TestHiddenOffsets(t *testing.T) {
+	cluster, as := startSecured(t, 1)
+	s := &stage{Cluster: cluster, t: t}
+	t.Setenv(clusterVariable, as("broker"))
+	s.client = s.connectBy(as("broker"))
+	s.topic("seen", 1, []int32{1})
+	s.topic("secret", 1, []int32{1})
+	s.await("group reset readers --to earliest --topic seen --topic secret", "ok$")
+	s.expect("group delete readers --dry-run", "secret-0 at 0, seen-0 at 0 ok$")
+	rights := kadm.NewACLs().Topics("seen").Groups("readers").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:alice")
+	_, err := s.client.CreateACLs(t.Context(), rights.Operations(kadm.OpAll))
+	s.must(err)
+	t.Setenv(clusterVariable, as("alice"))
+	for _, line := range []string{"group show readers", "group reset readers --to latest", "group delete readers --dry-run"} {
+		s.await(line, "WARN: .*topics that this user may not describe.* ok$")
+	}
+}
+
 // TestHiddenMove has a move that cannot end, of a topic that the user may not describe.
 func TestHiddenMove(t *testing.T) {
 	cluster, as := startSecured(t, 2)
