@@ -22,8 +22,10 @@ import (
 )
 
 const (
-	// explainBound is how long explain may take to find the cluster and read it.
+	// explainBound is how long explain may take to read the ensemble.
 	explainBound = 15 * time.Second
+	// examineBound is how long it may take to examine the brokers. One that hangs costs some seconds in each step.
+	examineBound = 45 * time.Second
 	// recordBound limits how long a controller may need to write the record of an election.
 	recordBound = 3 * time.Second
 )
@@ -70,8 +72,6 @@ happened, who took over, how long producers had no leader, and what is left to d
 }
 
 func explain(ctx context.Context, out io.Writer, options explainOptions, subject string) error {
-	ctx, cancel := context.WithTimeout(ctx, explainBound)
-	defer cancel()
 	ensemble, err := admin.FindEnsemble(ctx, options.server)
 	if err != nil {
 		return err
@@ -128,6 +128,8 @@ func subjectOf(overview *journal.Overview, name string) []journal.State {
 // readOverview reads the state of the cluster. If the record of an election is still being written,
 // it waits for it.
 func readOverview(ctx context.Context, ensemble zkclient.Config) (*journal.Overview, error) {
+	ctx, cancel := context.WithTimeout(ctx, explainBound)
+	defer cancel()
 	ensemble.SessionTimeout = explainBound
 	client, err := zkclient.Connect(ctx, ensemble)
 	if err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func printAfter(out io.Writer, found admin.Findings) error {
 // brokerFindings returns the findings of doctor about lost records, and about clients that cannot work. It leaves
 // out those that the overview tells itself.
 func brokerFindings(ctx context.Context, server string, overview *journal.Overview) (admin.Findings, error) {
-	ctx, cancel := context.WithTimeout(ctx, explainBound/2)
+	ctx, cancel := context.WithTimeout(ctx, examineBound)
 	defer cancel()
 	to, err := brokersOf(server, overview)
 	if err != nil {
@@ -73,7 +74,7 @@ func brokerFindings(ctx context.Context, server string, overview *journal.Overvi
 	}
 	client, err := to.Connect(io.Discard, kgo.WithContext(ctx), kgo.DialTimeout(2*time.Second), kgo.RetryTimeout(2*time.Second))
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(ctx.Err(), err) // if the time is up, some brokers were not tried
 	}
 	defer client.Close()
 	state, err := admin.Examine(ctx, client, to)
@@ -84,8 +85,8 @@ func brokerFindings(ctx context.Context, server string, overview *journal.Overvi
 		return nil, fmt.Errorf("on this machine, %s is %w", to.Servers, admin.ErrOtherCluster)
 	}
 	return slices.DeleteFunc(state.Diagnose(), func(f admin.Finding) bool {
-		matters := f.Kind == admin.RecordsLost || f.Kind == admin.Incomplete || f.Severity == admin.Critical ||
-			f.Kind == admin.ReadersHindered && f.Severity < admin.Note
+		matters := f.Kind == admin.RecordsLost || f.Kind == admin.Incomplete || f.Kind == admin.BrokenLink ||
+			f.Severity == admin.Critical || f.Kind == admin.ReadersHindered && f.Severity < admin.Note
 		return !matters || f.Kind == admin.NoConnection
 	}), nil
 }

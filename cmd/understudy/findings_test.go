@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +23,7 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli"
@@ -422,5 +425,44 @@ func TestDeathOfAllBrokersIsTold(t *testing.T) {
 	}, "No broker ")
 	if err := explain(t.Context(), io.Discard, explainOptions{server: a.ZooKeeper(), last: true, asJSON: true}, ""); err == nil {
 		t.Error("a script does not learn of the outage")
+	}
+}
+
+// TestBrokenLinkIsTold has the report of a broker that does not hear another one, which changes no partition.
+func TestBrokenLinkIsTold(t *testing.T) {
+	a := newAccident(t, 3, nil)
+	a.topic("plays", 1, 2, 3)
+	session, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: a.ZooKeeper()})
+	a.must(err)
+	defer session.Abandon()
+	znodes := registry.New(session, slog.New(slog.DiscardHandler))
+	silence := &journal.Silence{Witness: 2, Broker: 3}
+	_, err = znodes.Silences(t.Context(), true) // creates their parent
+	a.must(err)
+	acl := []jute.ACL{{Perms: jute.PermAll &^ jute.PermDelete, ID: jute.OpenACL[0].ID}} // the witness would withdraw the report
+	a.must(session.Do(t.Context(), zkclient.SetACL(registry.PathSilences, acl, registry.AnyVersion)).Err)
+	a.must(znodes.ReportSilence(t.Context(), silence))
+
+	if said := a.allSay("Broker 2 has got no answer from broker 3"); strings.Contains(said, "Nothing to do") {
+		t.Error(said)
+	}
+}
+
+// TestExplainOutlastsHangingBrokers names two addresses that accept connections and never answer, before one that works.
+func TestExplainOutlastsHangingBrokers(t *testing.T) {
+	longtest.Require(t)
+	a := newAccident(t, 1, nil)
+	a.topic("plays", 1)
+	servers := a.Kafka()[0]
+	for range 2 {
+		hanging, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+		a.must(err)
+		defer hanging.Close()
+		servers = hanging.Addr().String() + "," + servers
+	}
+	var out bytes.Buffer
+	a.must(explain(t.Context(), &out, explainOptions{server: servers, last: true}, ""))
+	if !strings.Contains(out.String(), "Nothing to do") {
+		t.Error(out.String())
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
@@ -112,15 +114,23 @@ func JVMProperties(variable string) map[string]string {
 }
 
 // isMember reports whether one of the servers is a member of an ensemble. A broker closes the connection.
+// It asks all at the same time, because any of them may hang.
 func isMember(ctx context.Context, client zkclient.Config, servers string) bool {
 	hosts, _, _ := strings.Cut(servers, "/")
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var found atomic.Bool
+	var asking sync.WaitGroup
 	for host := range strings.SplitSeq(hosts, ",") {
-		answer, err := client.FourLetterWord(ctx, host, "srvr")
-		if err == nil && isZooKeeper(answer) {
-			return true
-		}
+		asking.Go(func() {
+			if answer, err := client.FourLetterWord(ctx, host, "srvr"); err == nil && isZooKeeper(answer) {
+				found.Store(true)
+				cancel()
+			}
+		})
 	}
-	return false
+	asking.Wait()
+	return found.Load()
 }
 
 // isZooKeeper reports whether a member gave this answer to srvr: its state, that it has no quorum,

@@ -126,11 +126,7 @@ func (v *viewer) readZnodes(ctx context.Context, p part) (update func(*snapshot)
 	switch p {
 	case registeredPart:
 		brokers, err := registryOf(session).Brokers(ctx, false)
-		ids := make([]int32, len(brokers))
-		for i := range brokers {
-			ids[i] = int32(brokers[i].ID)
-		}
-		return func(s *snapshot) { s.registered = brokers; s.noteRunning(ids) }, err
+		return func(s *snapshot) { s.registered = brokers; s.noteRunning(brokerIDs(brokers)) }, err
 	case overviewPart:
 		overview, err := registryOf(session).Overview(ctx)
 		return func(s *snapshot) { s.overview = overview }, err
@@ -138,6 +134,14 @@ func (v *viewer) readZnodes(ctx context.Context, p part) (update func(*snapshot)
 		history, err := v.get(ctx).readHistory(ctx, session)
 		return func(s *snapshot) { s.history = history }, err
 	}
+}
+
+func brokerIDs(brokers []kafka.Broker) []int32 {
+	ids := make([]int32, len(brokers))
+	for i := range brokers {
+		ids[i] = int32(brokers[i].ID)
+	}
+	return ids
 }
 
 // firstChange returns the oldest of the times at which partitions last changed; zero: it is not known.

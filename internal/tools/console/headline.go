@@ -35,7 +35,7 @@ func (s *snapshot) headline() *headline {
 	// The notes are about the members that doctor was given.
 	more := slices.DeleteFunc(admin.CheckEnsemble(s.members), func(f admin.Finding) bool { return f.Severity == admin.Note })
 	if past != nil {
-		more = slices.Concat(more, admin.CheckUnresponsive(past.unresponsive), admin.CheckConnections(past.unreachable))
+		more = slices.Concat(more, admin.CheckUnresponsive(past.unresponsive), admin.CheckConnections(past.unreachable), past.brokenLinks)
 	}
 	lossy := past.events(s.sees(), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
 	for _, e := range lossy {
@@ -82,6 +82,8 @@ func (c *clusterView) headline(more admin.Findings, doubt string) *headline {
 			h.Class = "bad"
 		}
 		h.Text, h.Problem = h.Problem, ""
+	case c.health == nil && !c.partial:
+		h.Records = "The brokers have not been examined yet: their addresses, disks and lost records, and what this user may not see."
 	}
 	return h
 }

@@ -44,3 +44,15 @@ func TestHeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestHeadlineBeforeTheChecks(t *testing.T) {
+	s := &clusterView{ClusterState: &admin.ClusterState{Brokers: []int32{1}, Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1}}}}}
+	s.derive()
+	if h := s.headline(nil, ""); !strings.Contains(h.Records, "not been examined") {
+		t.Errorf("before: %+v", h)
+	}
+	s.health = &health{}
+	if h := s.headline(nil, ""); h.Records != "" {
+		t.Errorf("after: %+v", h)
+	}
+}

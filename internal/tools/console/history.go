@@ -12,6 +12,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/tools/admin"
 )
 
 // history is what controllers and brokers have written down at the ensemble.
@@ -23,6 +24,7 @@ type history struct {
 	unrecorded   []event // after them: elections that only the states of partitions reveal
 	unreachable  []journal.Unreachable
 	unresponsive journal.Verdict
+	brokenLinks  admin.Findings
 	doubt        string // see journal.Account
 }
 
@@ -91,6 +93,11 @@ func (s *snapshot) readHistory(ctx context.Context, session *zkclient.Client) (h
 	if h.unresponsive, err = reg.Unresponsive(ctx); err != nil {
 		return nil, err
 	}
+	silences, err := reg.Silences(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	h.brokenLinks = admin.CheckLinks(brokerIDs(present.Brokers), h.unresponsive, silences)
 	h.unreachable, err = reg.Unreachable(ctx)
 	return h, err
 }
