@@ -14,12 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/zkclient"
 )
 
 // TestOldDataOpens opens the directories that earlier commits have written: a topic of three records, a
 // consumer group that has read them, and a znode.
 func TestOldDataOpens(t *testing.T) {
+	longtest.Slow(t)
 	for _, commit := range []string{"ad0ddc0", "3930dbd"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/longtest"
 )
 
 // orders creates the topic with two partitions, and returns a client for a chosen partition.
@@ -127,6 +129,7 @@ func placement(t *testing.T, cluster *Cluster, asking *kgo.Client) (lines []stri
 }
 
 func TestHealRestoresLeaders(t *testing.T) {
+	longtest.Slow(t)
 	cluster := start(t, Config{Data: t.TempDir(), Brokers: 3, Faults: true, Properties: map[string]string{
 		"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
 	}})

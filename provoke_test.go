@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/checks/longtest"
 )
 
 // faulty starts three brokers with faults. Their topics have a replica on each.
@@ -80,6 +82,7 @@ func TestProvokedFailuresOfLeaders(t *testing.T) {
 // A paused leader keeps its connections and accepts new ones, but answers nothing. When it resumes,
 // it must not lead any more.
 func TestPausedLeader(t *testing.T) {
+	longtest.Slow(t)
 	cluster := faulty(t)
 	one := producer(t, cluster, kgo.ProduceRequestTimeout(time.Second), kgo.RequestTimeoutOverhead(time.Second))
 	produce(t, one, "before")

@@ -32,6 +32,7 @@ func eachWorld(t *testing.T, test func(*testing.T, *engine.World)) {
 }
 
 func TestSeeds(t *testing.T) {
+	longtest.Slow(t)
 	eachWorld(t, func(t *testing.T, world *engine.World) {
 		count := seeds[world.Name].usual
 		if longtest.Enabled() {
@@ -71,6 +72,7 @@ func TestSameSeedSameRun(t *testing.T) {
 
 // TestPartsOfASchedule runs them: each part is a schedule, too.
 func TestPartsOfASchedule(t *testing.T) {
+	longtest.Slow(t)
 	eachWorld(t, func(t *testing.T, world *engine.World) {
 		seed := longtest.Seed(t)
 		whole := world.Draw(seed, 0.5)

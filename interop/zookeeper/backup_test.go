@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/apache"
 	"understudy/internal/coordination/member"
 	"understudy/interop/harness"
@@ -12,6 +13,7 @@ import (
 
 // TestBackupAndRestore has a backup of several pieces. The list of members is not restored.
 func TestBackupAndRestore(t *testing.T) {
+	longtest.Slow(t)
 	m, file := newMachine(t, 1), filepath.Join(t.TempDir(), "backup")
 	m.start()
 	large := strings.Repeat("x", 50_000)

@@ -230,7 +230,7 @@ func (c *catcher) run(t *testing.T, bug int, folder, program string, args ...str
 	defer cancel()
 	command := exec.CommandContext(bounded, program, args...)
 	command.Dir = filepath.Join(c.root, folder)
-	command.Env = append(os.Environ(), variable+"="+strconv.Itoa(bug), "GOGC=400") // there is memory, and little time
+	command.Env = append(os.Environ(), variable+"="+strconv.Itoa(bug), "UNDERSTUDY_TEST=slow", "GOGC=400") // there is memory, and little time
 	text, err := command.CombinedOutput()
 	if bounded.Err() != nil {
 		t.Fatalf("no result in %v", runTimeout)

@@ -22,6 +22,14 @@ func Require(t testing.TB) {
 	}
 }
 
+// Slow skips a test that needs only Go, but takes seconds. UNDERSTUDY_TEST=slow includes it, and so does all.
+func Slow(t testing.TB) {
+	t.Helper()
+	if !Enabled() && os.Getenv("UNDERSTUDY_TEST") != "slow" {
+		t.Skip("runs with UNDERSTUDY_TEST=slow")
+	}
+}
+
 // RequireNightly skips the test unless UNDERSTUDY_NIGHTLY=1 is set, too: it takes minutes.
 func RequireNightly(t testing.TB) {
 	t.Helper()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -60,6 +61,7 @@ func (c *cluster) agreed(voters ...znode.MemberID) {
 
 // TestGrowAndShrink restarts one member after the other with a new list, while a client writes.
 func TestGrowAndShrink(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 1)
 	first := c.leader()

@@ -145,6 +145,7 @@ func (w *writer) run(t *testing.T, m *node, session jute.SessionID, stop <-chan 
 // TestNothingAcknowledgedIsLost repeatedly kills a random member, or all of them, while every
 // member writes. Each write must be applied once, in order.
 func TestNothingAcknowledgedIsLost(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	t.Run("3 members", func(t *testing.T) { testNothingIsLost(t, 3, 6) })
 	t.Run("5 members", func(t *testing.T) { testNothingIsLost(t, 5, 3) })
@@ -210,6 +211,7 @@ func testNothingIsLost(t *testing.T, size, rounds int) {
 // TestForwardsApplyOnce drops and duplicates forwarded batches while the leader changes. Every
 // write is applied once, in order.
 func TestForwardsApplyOnce(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	var mu sync.Mutex
 	random := rand.New(rand.NewPCG(3, 4))
@@ -351,6 +353,7 @@ func TestMemberThatLostItsDiskCatchesUp(t *testing.T) {
 // An isolated leader is replaced after the election timeout, and steps down. A follower that
 // reconnects does not disturb the leader.
 func TestIsolatedMembers(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	var isolated atomic.Uint64
 	c := newCluster(t, 3, func(config *Config) {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
@@ -50,6 +51,7 @@ func (c *cluster) awaitRecovered(id znode.MemberID) {
 // A member whose log is damaged sets it aside, copies the others' state, and is a full
 // member again: the ensemble then survives the loss of another one.
 func TestDamagedMemberCopiesTheOthers(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, victim := range []string{"follower", "leader"} {
 		t.Run(victim, func(t *testing.T) {
@@ -201,6 +203,7 @@ func TestLeaderWithoutCommittedEntriesIsRefused(t *testing.T) {
 
 // After a crash during the recovery, the recovery starts again.
 func TestCrashDuringRecovery(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	id := c.leader().config.ID%3 + 1
@@ -235,6 +238,7 @@ func TestDamagedStandaloneRefuses(t *testing.T) {
 // An empty directory with the recovery mark belongs to a damaged member. It must recover before it
 // votes.
 func TestEmptyDirectoryWithTheMarkRecovers(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	id := c.leader().config.ID%3 + 1

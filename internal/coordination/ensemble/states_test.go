@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/ensemble/transport"
@@ -444,6 +445,7 @@ func TestReconfigLosesItsPermission(t *testing.T) {
 
 // TestShrinkToTwoWithALostDisk replaces a disk at each moment of the change.
 func TestShrinkToTwoWithALostDisk(t *testing.T) {
+	longtest.Slow(t)
 	for moment := range 40 {
 		c := begun(t, 1, 2, 3)
 		leader := c.leader()

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 )
@@ -152,6 +153,7 @@ func TestTornTail(t *testing.T) {
 
 // TestBitFlip flips one bit in each byte of every segment. Open must notice the damage.
 func TestBitFlip(t *testing.T) {
+	longtest.Slow(t)
 	base := vfs.NewMem()
 	l := openLog(t, base)
 	fill(t, l, 1, 40, 1)
@@ -233,6 +235,7 @@ func saveSnapshot(t testing.TB, l *Log, index uint64) {
 
 // TestAgainstTwin does random work, with reopening, against a map of entries.
 func TestAgainstTwin(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range int64(100) {
 		random := rand.New(rand.NewSource(seed))
 		fs := vfs.NewMem()

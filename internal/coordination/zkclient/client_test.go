@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
@@ -257,6 +258,7 @@ func TestReattachRestoresWatches(t *testing.T) {
 }
 
 func TestConnectionLossIsReported(t *testing.T) {
+	longtest.Slow(t)
 	cfg := root(t, Config{Servers: liveServers(t), MaxInFlight: 10})
 	var p proxy
 	cfg.Dial = p.dial

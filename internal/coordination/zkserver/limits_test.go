@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -152,6 +153,7 @@ var limits = []struct {
 
 // TestLimits exceeds each limit, and checks that another client is served as before.
 func TestLimits(t *testing.T) {
+	longtest.Slow(t)
 	for _, test := range limits {
 		t.Run(test.name, func(t *testing.T) {
 			s, m, addr := start(t, test.config)

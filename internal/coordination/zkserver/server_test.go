@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -542,6 +543,7 @@ func TestSlowReaderWaitsAndOthersGoOn(t *testing.T) {
 
 // A client that watches and does not read is closed once its events have become too many.
 func TestWatcherThatDoesNotReadIsClosed(t *testing.T) {
+	longtest.Slow(t)
 	s, _, addr := start(t, Config{})
 	slow, writer := open(t, addr), open(t, addr)
 	path := "/" + strings.Repeat("long", 4000)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 )
@@ -12,6 +13,7 @@ import (
 // log already is applied again at every start. If each entry were compared with all others, this test
 // would not end before the time limit of all tests.
 func TestResolveACLIsLinear(t *testing.T) {
+	longtest.Slow(t)
 	list := make([]jute.ACL, 1_000_000)
 	for i := range list {
 		list[i] = jute.ACL{Perms: int32(i), ID: jute.ID{Scheme: SchemeAuth}}

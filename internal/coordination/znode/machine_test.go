@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
 )
@@ -702,6 +703,7 @@ func TestACLTableForgets(t *testing.T) {
 }
 
 func TestSnapshotDamage(t *testing.T) {
+	longtest.Slow(t)
 	m := run(t, 5, 300, nil)
 	var buf bytes.Buffer
 	s := m.Freeze()

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"math/rand"
 	"testing"
+
+	"understudy/internal/checks/longtest"
 )
 
 func checksumOf(content []byte) []byte {
@@ -30,6 +32,7 @@ func TestSizeClasses(t *testing.T) {
 
 // TestPageStoreMatchesMap drives the store and a map, with freezes that open and close in between.
 func TestPageStoreMatchesMap(t *testing.T) {
+	longtest.Slow(t)
 	type frozen struct {
 		pages frozenPages
 		mark  *freeze

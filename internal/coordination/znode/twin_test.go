@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/watch"
@@ -524,6 +525,7 @@ func compareAll(t *testing.T, m *Machine, model *twin, g generator) {
 }
 
 func TestMachineMatchesTwin(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range int64(8) {
 		run(t, seed, 2000, nil)
 	}
@@ -531,6 +533,7 @@ func TestMachineMatchesTwin(t *testing.T) {
 
 // TestMachineMatchesTwinThroughSnapshots freezes and restores the machine between requests.
 func TestMachineMatchesTwinThroughSnapshots(t *testing.T) {
+	longtest.Slow(t)
 	var open *Snapshot
 	var sum uint64
 	m := run(t, 99, 1800, func(m *Machine, step int) *Machine {

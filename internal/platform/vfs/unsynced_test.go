@@ -8,10 +8,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/longtest"
 )
 
 // After each step, the directory on disk equals what Mem leaves after a crash.
 func TestUnsyncedStaysInMemory(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range int64(60) {
 		root := t.TempDir()
 		fsys := must[FS](t)(WithUnsyncedInMemory(OS(), root, nil))

@@ -204,6 +204,7 @@ func grown(t *testing.T, keys ...string) []*machine {
 }
 
 func TestFirstMemberWithANewDisk(t *testing.T) {
+	longtest.Slow(t)
 	all := grown(t)
 	all[1].stop()
 	all[2].stop()
@@ -223,6 +224,7 @@ func TestFirstMemberWithANewDisk(t *testing.T) {
 }
 
 func TestRestoreKeepsTheMembers(t *testing.T) {
+	longtest.Slow(t)
 	all := grown(t)
 	backup := all[0].backup()
 	for _, m := range all {
@@ -346,6 +348,7 @@ func TestMovedMemberUnderAnotherName(t *testing.T) {
 
 // TestReconfigChangesHosts gives running members other addresses of their machines. No file is edited.
 func TestReconfigChangesHosts(t *testing.T) {
+	longtest.Slow(t)
 	probe, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Skip("this system has one loopback address")
@@ -373,6 +376,7 @@ func TestReconfigChangesHosts(t *testing.T) {
 
 // TestDoctorSeesAListThatDoesNotCount: most members are to be replaced through zoo.cfg.
 func TestDoctorSeesAListThatDoesNotCount(t *testing.T) {
+	longtest.Slow(t)
 	all := newMachines(t, 5)
 	for _, m := range all[:3] {
 		m.configure(lines(all[:3]...)).start()
@@ -468,6 +472,7 @@ func TestFirstStartWithoutAMember(t *testing.T) {
 
 // TestNewDiskInAnotherPlace: the note next to zoo.cfg counts although dataDir has changed.
 func TestNewDiskInAnotherPlace(t *testing.T) {
+	longtest.Slow(t)
 	first := grown(t)[0]
 	settings, converted := first.settings()
 	converted.DataDir = t.TempDir()
@@ -563,6 +568,7 @@ func TestTwoServersWithData(t *testing.T) {
 
 // TestLeaderLeavesForALateMember: only the followers get the new lines, so the leader and the new member do not know each other.
 func TestLeaderLeavesForALateMember(t *testing.T) {
+	longtest.Slow(t)
 	all := newMachines(t, 4)
 	for _, m := range all[:3] {
 		m.configure(lines(all[:3]...)).start()
@@ -602,6 +608,7 @@ func TestEnsembleOfOne(t *testing.T) {
 
 // TestKeptStateIsChosen: only the operator's choice protects a single server from the claims of another ensemble.
 func TestKeptStateIsChosen(t *testing.T) {
+	longtest.Slow(t)
 	all := grown(t)
 	for _, m := range all {
 		m.stop()

@@ -86,6 +86,7 @@ func racksOf(brokers []Broker, replicas []int32) (racks map[string]bool, known i
 
 // TestProperties plans for random clusters that gain and lose brokers, and change their replication factors.
 func TestProperties(t *testing.T) {
+	longtest.Slow(t)
 	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
 	for round := range 1500 {
 		old, racks := 1+random.IntN(8), random.IntN(5)

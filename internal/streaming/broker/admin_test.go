@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -242,6 +243,7 @@ func TestDescribeClusterAndBrokers(t *testing.T) {
 
 // A client may turn to any broker after it has created a topic.
 func TestEveryBrokerKnowsACreatedTopic(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	admin := kadm.NewClient(c.client())

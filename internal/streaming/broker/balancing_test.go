@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/balance"
 	"understudy/internal/streaming/cluster"
@@ -79,6 +80,7 @@ func TestCordonedBrokerGetsNoReplicas(t *testing.T) {
 // A new broker fills, and the replicas of a dead one are made again. A limit of the operator stays, and those that an
 // earlier controller has listed go.
 func TestAutomaticBalance(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, map[string]string{
 		"understudy.auto.balance.enable": "true", "understudy.auto.balance.dead.broker.ms": "500", "leader.imbalance.check.interval.seconds": "1",
@@ -122,6 +124,7 @@ func TestAutomaticBalance(t *testing.T) {
 
 // Cruise Control skips a broker unless it has every kind of value for brokers.
 func TestReportsForCruiseControl(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for name, create := range map[string]string{"by the reporter": "true", "on demand": "false"} {
 		t.Run(name, func(t *testing.T) {
@@ -154,6 +157,7 @@ func TestReportsForCruiseControl(t *testing.T) {
 
 // Two partitions leave a broker that is down. An unclean election has lost records of one, which only this broker has.
 func TestLeftoversAreDeleted(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	admin := kadm.NewClient(c.client())
@@ -193,6 +197,7 @@ func TestLeftoversAreDeleted(t *testing.T) {
 
 // More partitions move than at one time. The first one takes hours until the limit is raised.
 func TestASlowAutomaticMoveHoldsUpNoOther(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{
 		"understudy.auto.balance.enable": "true", "understudy.auto.balance.bytes.per.second": "1000", "leader.imbalance.check.interval.seconds": "1",

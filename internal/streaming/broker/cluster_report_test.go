@@ -7,12 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 )
 
 // TestLagIsReportedOnce reads the lag of a group, which exactly one broker of the cluster reports.
 func TestLagIsReportedOnce(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	c.createTopic("songs", 2, 3, nil)

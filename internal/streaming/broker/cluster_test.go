@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -40,6 +41,7 @@ func consume(t *testing.T, client *kgo.Client, count int) []*kgo.Record {
 }
 
 func TestProduceAndConsume(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	for _, test := range []struct {
@@ -165,6 +167,7 @@ func (p pinned) ResponseKind() kmsg.Response { return p.Request.ResponseKind() }
 // A leader dies while a producer writes. No acknowledged record is lost, none is duplicated, and
 // the dead broker is in sync again after its restart.
 func TestFailover(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, map[string]string{"min.insync.replicas": "2"})
 	c.createTopic("failover", 3, 3, nil)

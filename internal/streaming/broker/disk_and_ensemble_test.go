@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/logtest"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/member"
 	"understudy/internal/streaming/broker/registration"
@@ -163,6 +164,7 @@ func (c *pastCluster) backup() string {
 // The ensemble is restored from a backup. All records stay readable, those of new producers are stored,
 // and a consumer that has run all the time continues.
 func TestRestoredEnsemble(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 1)
 	c.createTopic("t", 1, 1, nil)
@@ -204,6 +206,7 @@ func TestEpochOfANoteIsNotUsedAgain(t *testing.T) {
 // In the restored data, broker 1 leads, and all replicas are in sync. But it was away when the last
 // records were written.
 func TestRestoredEnsembleTrustsTheLogs(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 3)
 	c.createTopic("t", 1, 3, nil)
@@ -228,6 +231,7 @@ func TestRestoredEnsembleTrustsTheLogs(t *testing.T) {
 // The ensemble is restored while a broker runs. It knows a partition's state better, and stops before it
 // acts on the old one. In that, the other broker is in sync.
 func TestEnsembleRestoredUnderARunningBroker(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createTopic("t", 1, 2, nil)
@@ -293,6 +297,7 @@ func TestRestoredDisk(t *testing.T) {
 // The ensemble's data are lost. After meta.properties was deleted, and the topics were created again, the
 // old records are there, with the offsets that a group has committed.
 func TestLostEnsemble(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.extra["offsets.topic.replication.factor"] = "2"

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -103,6 +104,7 @@ func TestAFullBrokerHandsOverAndReturns(t *testing.T) {
 }
 
 func TestAFullDirectoryConcernsOnlyItsReplicas(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c, mem := newTestCluster(t, 0, nil), vfs.NewMem()
 	c.fs, c.dirs = mem, []string{"a", "b"}

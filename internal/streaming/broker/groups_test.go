@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
@@ -105,6 +106,7 @@ func produceNumbers(t *testing.T, client *kgo.Client, topic string, from, to int
 }
 
 func TestGroupOfTwoAndItsTools(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, balancer := range []kgo.GroupBalancer{kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()} {
 		t.Run(balancer.ProtocolName(), func(t *testing.T) {
@@ -154,6 +156,7 @@ func TestGroupOfTwoAndItsTools(t *testing.T) {
 // There is one exception: franz-go gives up its partitions if it cannot dial the broker that it
 // knows as the coordinator, and begins again at the committed offsets.
 func TestGroupSurvivesItsCoordinator(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, map[string]string{"offsets.topic.replication.factor": "3", "min.insync.replicas": "1"})
 	c.createTopic("t", 6, 3, nil)
@@ -191,6 +194,7 @@ func TestGroupSurvivesItsCoordinator(t *testing.T) {
 }
 
 func TestProducerIDsAreDistinctAcrossBrokers(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	seen := map[int64]bool{}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
@@ -83,6 +84,7 @@ func (c *pastCluster) awaitLine(text string) {
 
 // Broker 1 is the last in sync, and stops cleanly. Then one of its disks is taken out of log.dirs.
 func TestMissingFolderEmptiesNoReplica(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 3)
 	c.createTopic("t", 1, 3, map[string]*string{"min.insync.replicas": new("2")})
@@ -101,6 +103,7 @@ func TestMissingFolderEmptiesNoReplica(t *testing.T) {
 
 // Broker 1 has committed records alone, and returns with an empty disk. A second start does not hide that.
 func TestOperatorDecidesAfterALostDisk(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createTopic("t", 1, 2, nil)
@@ -126,6 +129,7 @@ func TestOperatorDecidesAfterALostDisk(t *testing.T) {
 
 // An unclean election lets a replica lead that is behind. The other one keeps what it has to truncate.
 func TestCommittedRecordsAreKeptAside(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.extra["understudy.election.replica.wait.ms"] = "100" // for broker 1, which is down then
@@ -253,6 +257,7 @@ func TestEmptyCopyOfAnEmptyLogLacksNothing(t *testing.T) {
 
 // A single replica leads with an empty log, and says so.
 func TestSingleReplicaReportsItsLoss(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 1)
 	c.createTopic("t", 1, 1, nil)
@@ -292,6 +297,7 @@ func TestLateReplicaKeepsWhatMayBeCommitted(t *testing.T) {
 
 // Broker 1 is the preferred leader. It misses the deletion, or all brokers are killed right after it.
 func TestDeletedRecordsStayDeleted(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, killed := range []bool{false, true} {
 		c := newPastCluster(t, 2)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
@@ -61,6 +62,7 @@ func TestEmptiedLogBeatsAnOldOne(t *testing.T) {
 
 // The controller has no folder of the topic. A client must not create it: the default retention would apply.
 func TestForgottenTopicOnOtherBrokers(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 3)
 	c.createOn("t", 2, 3)
@@ -165,6 +167,7 @@ func TestDeletedTopicIsNotForgotten(t *testing.T) {
 
 // The only replica has moved since the backup. Both brokers say so when they register.
 func TestSingleReplicaMovedSinceTheBackup(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createOn("t", 1)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/registry"
@@ -29,6 +30,7 @@ func filesBelow(t *testing.T, dir string) map[string]string {
 }
 
 func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	const tiered, local = `{"version":1,"config":{"remote.storage.enable":"true"}}`, `{"version":1,"config":{}}`
 	topicConfig := registry.TopicConfigPath("t")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
@@ -22,6 +23,7 @@ func endSession(t *testing.T, c *testCluster, b *Broker) {
 
 // A broker whose session has expired registers again with a new epoch, and leads and writes again.
 func TestSessionExpiry(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, test := range []struct {
 		name    string

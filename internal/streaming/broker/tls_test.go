@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/security/keystore/testkeys"
 )
@@ -33,6 +34,7 @@ func secureCluster(t *testing.T, ca *testkeys.Authority, brokers int, extra map[
 // TestTLS: a broker refuses clients without a certificate, and uses a renewed certificate without a
 // restart.
 func TestTLS(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	ca := testkeys.New(t)
 	c, keys := secureCluster(t, ca, 3, nil)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/metadata"
@@ -18,6 +19,7 @@ import (
 // TestLimitsOfTopics exceeds each limit, which must cost next to nothing, and then sends a valid
 // request. docs/limits.md has a row for each limit.
 func TestLimitsOfTopics(t *testing.T) {
+	longtest.Slow(t)
 	const placingMax = 4
 	c, held := newTestCluster(t, 0, nil), holding{entered: make(chan struct{}), release: make(chan struct{})}
 	c.authorizer = held

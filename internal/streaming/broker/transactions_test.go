@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
@@ -42,6 +43,7 @@ func endTransaction(t *testing.T, client *kgo.Client, commit kgo.TransactionEndT
 // TestReadCommitted: a consumer of committed records reads all records of a transaction or none. It
 // waits for an open transaction.
 func TestReadCommitted(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, transactions(3))
 	c.createTopic("t", 6, 3, nil)
@@ -83,6 +85,7 @@ func TestReadCommitted(t *testing.T) {
 // TestExactlyOnceThroughFailures copies numbers from one topic to another in transactions, with
 // their offsets, while brokers crash. Each number arrives once.
 func TestExactlyOnceThroughFailures(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, transactions(3))
 	c.createTopic("in", 3, 3, nil)

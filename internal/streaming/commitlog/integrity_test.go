@@ -125,6 +125,7 @@ func readAround(t testing.TB, l *Log) (values []string, refused []cluster.Offset
 // others with the position of the damage. After a repair from another replica, the log is whole
 // again.
 func TestFlippedBitsInSegments(t *testing.T) {
+	longtest.Slow(t)
 	fsys, values := damageLog(t)
 	original := openLog(t, openManager(t, testConfig(fsys.Clone(), testDir)), damageConfig())
 	paths, sizes := filesOf(t, fsys, ".log")
@@ -208,6 +209,7 @@ func without(values []string, refused []cluster.Offset) []string {
 // A flipped bit in an index, a checkpoint or a producer snapshot does not change the records that
 // the log serves.
 func TestFlippedBitsInOtherFiles(t *testing.T) {
+	longtest.Slow(t)
 	fsys, values := damageLog(t)
 	var timestamps []int64
 	for ts := int64(990); ts < 1250; ts += 5 {
@@ -344,6 +346,7 @@ func TestRepairTakesNoOtherBatches(t *testing.T) {
 // After kill -9, recovery reads everything above the recovery point. A flipped bit there is not
 // mistaken for a torn end: the other batches stay and are served, and the damage is repaired.
 func TestFlippedBitsAboveTheRecoveryPoint(t *testing.T) {
+	longtest.Slow(t)
 	fsys := vfs.NewMem()
 	m := openManager(t, testConfig(fsys, testDir))
 	l := openLog(t, m, DefaultLogConfig())

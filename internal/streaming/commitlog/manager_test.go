@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/platform/vfs"
@@ -465,6 +466,7 @@ func TestWindowSurvives(t *testing.T) {
 
 // An idle partition costs a few KiB, no goroutine and no open file.
 func TestIdlePartitionsAreCheap(t *testing.T) {
+	longtest.Slow(t)
 	const partitions = 200
 	dir := t.TempDir()
 	config := testConfig(nil, dir)

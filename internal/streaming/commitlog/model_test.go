@@ -102,6 +102,7 @@ func (m *model) epochEnd(epoch cluster.LeaderEpoch) (least, most cluster.Offset,
 // TestLogAgainstModel drives a log with random appends, flushes, truncations, clean
 // restarts, kill -9 and power failures, and compares it with the model after each.
 func TestLogAgainstModel(t *testing.T) {
+	longtest.Slow(t)
 	seeds := int64(300)
 	if !longtest.Enabled() {
 		seeds = 30

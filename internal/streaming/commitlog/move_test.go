@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -131,6 +132,7 @@ func disturb(t *testing.T, m *Manager, l *Log, step int) {
 }
 
 func TestMoveSurvivesACrashAtEveryStep(t *testing.T) {
+	longtest.Slow(t)
 	type crash struct {
 		at     string
 		disk   *vfs.Mem

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
@@ -143,6 +144,7 @@ func (l *testLog) records() (count int) {
 // TestCleaningKeepsTheTable cleans random logs repeatedly. A reader always gets the same table.
 // After the last write, when all horizons have passed, the log has only the records of the table.
 func TestCleaningKeepsTheTable(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		l := newTestLog(t)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )
@@ -20,6 +21,7 @@ var simulationSeeds = flag.Int("simulation.seeds", 150, "how many seeds TestSimu
 // znode is checked (see checkState). A deposed controller must change nothing. When all brokers
 // have returned, every partition must have a leader.
 func TestSimulation(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range *simulationSeeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			s := newSimulation(t, uint64(seed))

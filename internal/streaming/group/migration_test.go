@@ -156,6 +156,7 @@ func (m *migration) oldLife(name string, until time.Time) {
 // TestRandomMigrations checks that no partition ever has two readers, that each has one in the end, and that
 // Kafka 4 loads the log however far it is compacted.
 func TestRandomMigrations(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range uint64(6) {
 		h := migrate(t, seed)
 		step := 1 + len(h)/20

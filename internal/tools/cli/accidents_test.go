@@ -154,6 +154,7 @@ func TestSettingsThatEndTheKeepingOfRecordsWarn(t *testing.T) {
 }
 
 func TestDeletionThatWaitsForABroker(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 3)
 	s.topic("waits", 1, []int32{1, 3})
 	s.topic("goes", 1, []int32{1, 2})

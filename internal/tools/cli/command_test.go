@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/admin"
 
 	"github.com/spf13/cobra"
@@ -167,6 +168,7 @@ NOTE      There is one coordinator. Without it, no partition can get a new leade
 
 // TestCommands runs the commands on a cluster in this process, which they find by a profile.
 func TestCommands(t *testing.T) {
+	longtest.Slow(t)
 	cluster, err := understudy.Start(t.Context(), understudy.Config{
 		Data: t.TempDir(), Brokers: 3, Properties: map[string]string{"offsets.topic.num.partitions": "1"},
 	})

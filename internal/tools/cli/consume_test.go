@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -77,6 +78,7 @@ func TestUnwrittenOutputFails(t *testing.T) {
 
 // librdkafka, kafka-python and sarama have range, and not cooperative-sticky.
 func TestConsumersJoinOthers(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 1, []int32{1}, []int32{1})
 	s.background("kafka-console-consumer --topic a --group g")
@@ -240,6 +242,7 @@ func TestGroupCommitsItsStart(t *testing.T) {
 }
 
 func TestRebalanceRepeatsNoRecord(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	for name, line := range map[string]string{
 		"a": "consume a -g a -n 1", "b": "kafka-console-consumer --topic b --group b --from-beginning --max-messages 1",
@@ -307,6 +310,7 @@ func (m *meanwhile) Write(text []byte) (int, error) {
 }
 
 func TestChangesWhileReadingAreReported(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	write := func(topic string, partition int32) {
 		s.must(s.connect(kgo.RecordPartitioner(kgo.ManualPartitioner())).Requests.ProduceSync(t.Context(),
@@ -343,6 +347,7 @@ func TestChangesWhileReadingAreReported(t *testing.T) {
 
 // A member that drops out of its group before it has committed continues after what it has printed.
 func TestMemberJoinsAgain(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	for name, line := range map[string]string{
 		"a": "consume a -g a -n 3 --format %o",

@@ -87,6 +87,7 @@ func TestCancelledMoveFails(t *testing.T) {
 
 // TestBalanceAndRetire fills new brokers, changes a replication factor, and empties a running and a dead broker.
 func TestBalanceAndRetire(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 4)
 	s.topic("a", 50, slices.Repeat([][]int32{{1, 2}}, 8)...)
 	s.topic("single", 50, []int32{1}, []int32{1}, []int32{1}, []int32{1})
@@ -199,6 +200,7 @@ func TestTheTargetOfAMoveDies(t *testing.T) {
 
 // The deletion waits for the broker that is down. The retirement of another one goes on, and leaves no limits.
 func TestAMovingTopicIsDeleted(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 3)
 	s.topic("a", lasting, []int32{2})
 	s.topic("b", 0, []int32{2})

@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/cli/tools"
 )
 
 func TestProducerKnowsTheLimits(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.expect("topic create a --set max.message.bytes=1000", "ok$")
 	s.await("config show topic/a", "1000")

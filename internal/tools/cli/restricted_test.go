@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -87,6 +88,7 @@ func (s *stage) connectBy(properties string, options ...kgo.Opt) *admin.Client {
 
 // TestHiddenTopic has a user who may do everything, except with the topic whose only replica is on broker 2.
 func TestHiddenTopic(t *testing.T) {
+	longtest.Slow(t)
 	cluster, as := startSecured(t, 2)
 	s := &stage{Cluster: cluster, t: t}
 	t.Setenv(clusterVariable, as("broker"))

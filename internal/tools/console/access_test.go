@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/security/keystore"
 	"understudy/internal/security/keystore/testkeys"
 	"understudy/internal/tools/admin"
@@ -71,6 +72,7 @@ func awaitAlice(t *testing.T, s *stage, trusting *tls.Config) {
 const plainLogin = `org.apache.kafka.common.security.plain.PlainLoginModule required username="root" password="crown"`
 
 func TestUserWhoMaySeeOneTopic(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	s, keys, trusting := securedStage(t, 1)
 	profile := admin.Connection{Servers: s.Kafka()[0], Properties: map[string]string{

@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/admin"
 )
 
 // A move to a broker that has a replica and is down cannot end.
 func TestOverviewShowsMoves(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	s := newStage(t, 3, nil)
 	s.topic("plays", []int32{1, 3})

@@ -432,6 +432,7 @@ func (w *world) settle() {
 // TestRandomGroups checks that no partition ever has two owners, that the members reach the target,
 // and that the log has the group as it is, whatever clients and coordinators do.
 func TestRandomGroups(t *testing.T) {
+	longtest.Slow(t)
 	first, count := uint64(1), uint64(50)
 	if longtest.Enabled() {
 		first, count = longtest.Seed(t), 500

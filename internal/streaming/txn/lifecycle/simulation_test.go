@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/statemachine"
 )
@@ -395,6 +396,7 @@ func (w *world) settle() {
 }
 
 func TestRandomLifecycles(t *testing.T) {
+	longtest.Slow(t)
 	committed := 0
 	for seed := range uint64(2000) {
 		w := newWorld(t, seed)
