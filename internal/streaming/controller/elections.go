@@ -203,7 +203,7 @@ func (e *elections) initialise(parts []*partition, done func()) {
 		p.state = cluster.PartitionState{
 			Leader: replicas[0], LeaderEpoch: first[p.topic], ISR: replicas, ControllerEpoch: e.states.epoch, AsOf: asOf,
 		}
-		if e.mayHaveLogs(p) && (len(p.assignment.Replicas) > 1 || e.hasRival(p)) {
+		if e.mayHaveLogs(p) && (len(p.assignment.Replicas) > 1 || e.hasUnassignedLog(p)) {
 			p.state.Leader, p.state.ISR, p.state.AsOf = cluster.NoBroker, p.assignment.Replicas, beforeAllRegistrations
 		}
 		starting = append(starting, p)

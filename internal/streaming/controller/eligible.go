@@ -66,7 +66,7 @@ func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	if m.bounced(p, id) {
 		unknown = m.restarted(p, b) || m.mayBeRestored(p)
 	}
-	return unknown && (len(p.assignment.Replicas) > 1 || b.LacksRecords || m.hasRival(p))
+	return unknown && (len(p.assignment.Replicas) > 1 || b.LacksRecords || m.hasUnassignedLog(p))
 }
 
 // mayBeRestored reports whether a partition's state is older than a broker's report of a restore. A process
@@ -80,8 +80,8 @@ func (m *model) mayBeRestored(p *partition) bool {
 	return false
 }
 
-// hasRival reports whether, after a restore, a broker that is no replica has records of a partition.
-func (m *model) hasRival(p *partition) bool {
+// hasUnassignedLog reports whether, after a restore, a broker that is no replica has records of a partition.
+func (m *model) hasUnassignedLog(p *partition) bool {
 	if m.epochFloor() == 0 {
 		return false
 	}

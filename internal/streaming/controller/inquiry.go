@@ -100,8 +100,8 @@ type inquiry struct {
 	begins map[cluster.BrokerID]epochBegin
 	asked  map[cluster.BrokerID]cluster.BrokerEpoch // since the last tick, so that no broker is asked twice in a row
 	logged bool                                     // logStuck has logged why there is no leader
-	// vouched is set if, according to the last assessment, the furthest log has all committed records.
-	vouched bool
+	// complete is set if, according to the last assessment, the furthest log has all committed records.
+	complete bool
 }
 
 // incomplete reports whether the elected log lacks committed records, or may lack some. isr is that before the election.
@@ -114,7 +114,8 @@ func (m *model) incomplete(p *partition, leader cluster.BrokerID, isr []cluster.
 		end, answered := p.inquiry.ends[id]
 		return answered && end.offset >= elected.tail.Committed
 	}
-	return !p.inquiry.vouched || elected.lost || m.epochFloor() == 0 && !slices.ContainsFunc(isr, kept)
+	allMembersLost := m.epochFloor() == 0 && !slices.ContainsFunc(isr, kept)
+	return !p.inquiry.complete || elected.lost || allMembersLost
 }
 
 // logEnd is where a replica's log ends, according to one incarnation of its broker.
@@ -527,7 +528,7 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 			continue
 		}
 		_, v := q.assess(p)
-		verdicts[p], p.inquiry.vouched = v, v == elect
+		verdicts[p], p.inquiry.complete = v, v == elect
 		if v == elect {
 			ready = append(ready, p)
 		} else if v != waitOn {
@@ -570,12 +571,12 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 	}
 	candidates, _ := q.assess(p)
 	if v == ifEnough {
-		p.inquiry.vouched = true
+		p.inquiry.complete = true
 		return len(candidates) >= min(rules.minISR, len(p.assignment.Replicas))
 	}
 	survives := v == ifSurvives && p.survives(rules)
 	// min.insync.replicas proves nothing. The other copies may not have been flushed, or a cancelled move has deleted them.
-	p.inquiry.vouched = survives && p.survives(topicRules{minISR: 1})
+	p.inquiry.complete = survives && p.survives(topicRules{minISR: 1})
 	if survives || rules.unclean && slices.ContainsFunc(candidates, p.established) {
 		return true
 	}

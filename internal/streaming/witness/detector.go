@@ -7,8 +7,8 @@ const (
 	ticksPerTimeout = 3
 	// growthMax is how many times its floor a limit can become.
 	growthMax = 10
-	// growthSeconded is the same after another witness has reported the broker.
-	growthSeconded = 3
+	// growthConfirmed is the same after another witness has reported the broker.
+	growthConfirmed = 3
 	// outageAfter is how many times the limit a delay has to last to count as an outage. A shorter one is a
 	// property of the link, and raises the limit.
 	outageAfter = 3
@@ -28,9 +28,9 @@ type detector struct {
 	since  time.Time     // of the oldest question without an answer; zero: there is none
 	waited time.Duration // the ticks since then
 	silent bool
-	// seconded says that another witness has just reported the broker. A high peak then no longer delays this
+	// reportedByOther is set if another witness has just reported the broker. A high peak then no longer delays this
 	// one's report: it may stem from a fault of this witness's own link, which raises all of its limits.
-	seconded bool
+	reportedByOther bool
 
 	// A new connection needs many round trips until its first answer: for TCP, TLS and the login.
 	connecting bool          // one is being made
@@ -45,10 +45,10 @@ func (d *detector) limit() time.Duration {
 	return min(d.floor+2*d.peak, growthMax*d.floor)
 }
 
-// patience is the wait after which the broker is silent.
-func (d *detector) patience() time.Duration {
-	if d.seconded && d.heard {
-		return min(d.limit(), growthSeconded*d.floor+2*d.delay)
+// timeout is the wait after which the broker is silent.
+func (d *detector) timeout() time.Duration {
+	if d.reportedByOther && d.heard {
+		return min(d.limit(), growthConfirmed*d.floor+2*d.delay)
 	}
 	return d.limit()
 }
@@ -94,6 +94,6 @@ func (d *detector) tick(interval time.Duration, late bool) {
 		d.grace -= interval
 	default:
 		d.waited += interval
-		d.silent = d.silent || d.waited+interval/2 >= d.patience()
+		d.silent = d.silent || d.waited+interval/2 >= d.timeout()
 	}
 }

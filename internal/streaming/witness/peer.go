@@ -57,10 +57,10 @@ type observation struct {
 	isolated    bool
 }
 
-func (p *peer) setSeconded(seconded bool) {
+func (p *peer) setReportedByOther(reportedByOther bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.seconded = seconded
+	p.mu.reportedByOther = reportedByOther
 }
 
 // tick sends the next ping if the previous one is answered. With askList, the ping asks for the list of brokers.

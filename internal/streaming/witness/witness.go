@@ -230,7 +230,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	links := w.seen.brokenLinks()
 	for _, p := range w.peers {
 		// A link that stays broken says nothing new of the broker, and must not undo the damping of other links.
-		p.setSeconded(w.brokenFor < 2*brokenAfter && slices.ContainsFunc(links, func(link journal.Silence) bool {
+		p.setReportedByOther(w.brokenFor < 2*brokenAfter && slices.ContainsFunc(links, func(link journal.Silence) bool {
 			return link.Broker == p.broker.ID && link.Witness != self
 		}))
 		seen := p.tick(ctx, now, late, !w.evidence.connected)

@@ -91,7 +91,7 @@ func TestWitnessesOnLossyLinksNeverAgree(t *testing.T) {
 		lines := []*line{newLine(), newLine()}
 		for tick := range int(10 * time.Minute / interval) {
 			for i, l := range lines {
-				l.seconded = lines[1-i].silent
+				l.reportedByOther = lines[1-i].silent
 				delay := 100 * time.Millisecond
 				for repeat := 300 * time.Millisecond; random.IntN(50) == 0; repeat *= 2 {
 					delay += repeat
@@ -385,8 +385,8 @@ func TestReportOfAnotherWitnessShortensARaisedLimit(t *testing.T) {
 		want          int // the limit, in timeouts
 	}{
 		{"no report", "", 0, 0, growthMax},
-		{"a report", "32", 0, 0, growthSeconded},
-		{"the link is still slow", "32", 0, time.Second, growthSeconded + 2},
+		{"a report", "32", 0, 0, growthConfirmed},
+		{"the link is still slow", "32", 0, time.Second, growthConfirmed + 2},
 		{"a report of another broker", "23", 0, 0, growthMax},
 		{"an old report", "32", 2 * brokenAfter, 0, growthMax},
 	} {

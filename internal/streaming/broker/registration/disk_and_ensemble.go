@@ -115,7 +115,9 @@ const unknownTopicsMax = 10_000
 func unknownTopics(logs []*commitlog.Log, known map[string]registry.TopicAssignment, clock registry.TopicClock) (ids []cluster.TopicID) {
 	for _, l := range logs {
 		_, exists := known[l.TopicPartition().Topic].Partitions[l.TopicPartition().Partition]
-		if other := isOther(known, l); other && clock.Before(l.TopicID()) || !exists && (!other || !clock.After(l.TopicID())) {
+		unknown := isOther(known, l)
+		forgotten, maybeDeleted := unknown && clock.Before(l.TopicID()), unknown && clock.After(l.TopicID())
+		if forgotten || !exists && !maybeDeleted {
 			ids = append(ids, l.TopicID())
 		}
 	}
