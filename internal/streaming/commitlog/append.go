@@ -233,6 +233,11 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 	if err := w.location.failure(); err != nil { // it may have failed while this append waited
 		return err
 	}
+	if _, err := w.topicID.stage(w.location, false); vfs.IsFull(err) {
+		return w.location.dir().NoteFull(err)
+	} else if err != nil {
+		return w.location.fail(err)
+	}
 	w.endBare()
 	active, err := w.maybeRoll(int64(len(data)), record.Batch(data).BaseOffset(), last, maxTimestamp, config, nowMs)
 	if err != nil {

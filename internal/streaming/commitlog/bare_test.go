@@ -95,3 +95,17 @@ func TestBareLogBeginsAtAnotherOffset(t *testing.T) {
 		t.Errorf("start %d, id %v", killed.StartOffset(), killed.TopicID())
 	}
 }
+
+func TestNoRecordIsWithoutItsTopicIDAfterAKill(t *testing.T) {
+	fsys := vfs.NewMem()
+	m, bare := crowded(t, fsys)
+	for _, l := range []*Log{m.All()[0], bare} { // the background work has not run
+		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "x"))
+		disk := fsys.Clone()
+		killed := openManager(t, testConfig(disk, testDir)).Get(l.TopicPartition())
+		names := filesIn(t, disk, killed)
+		if killed.EndOffset() != 1 || killed.TopicID() != (cluster.TopicID{1}) || slices.Contains(names, stagedMetadataName) {
+			t.Errorf("%v: end %d, id %v, files %v", l.TopicPartition(), killed.EndOffset(), killed.TopicID(), names)
+		}
+	}
+}

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/record"
@@ -240,6 +239,12 @@ func (l *loader) finishSwaps(entries []fs.DirEntry) (replaced []cluster.Offset, 
 			replaced = append(replaced, base)
 		}
 		switch {
+		case name == stagedMetadataName:
+			if kept, err := l.keepStagedTopicID(); err != nil {
+				return nil, false, err
+			} else if !kept {
+				remove = append(remove, name)
+			}
 		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, ".tmp"):
 			remove = append(remove, name)
 		case strings.HasSuffix(name, cleanedSuffix):
@@ -766,16 +771,4 @@ func (l *loader) loadEpochs() (known bool) {
 		l.location.metrics.rebuilt(damagedCheckpoint)
 	}
 	return false
-}
-
-func (l *loader) loadTopicID() {
-	path := l.location.filePath(partitionMetadataName)
-	data, err := vfs.ReadFile(l.location.files.fs, path)
-	if err == nil {
-		l.log.topicID.id, err = decodePartitionMetadata(data)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.location.dir().Logger.Warn("partition.metadata damaged; using the topic id from the controller", "path", path, "error", err)
-		l.location.metrics.rebuilt(damagedCheckpoint)
-	}
 }

@@ -1,15 +1,12 @@
 package commitlog
 
 import (
-	"fmt"
 	"sync"
 	"sync/atomic"
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // Log is one partition's replica on disk. It appends, reads, truncates and flushes. Its parts own
@@ -43,13 +40,6 @@ type Log struct {
 	maintenance sync.Mutex
 }
 
-// topicID is the topic's id in partition.metadata.
-type topicID struct {
-	sync.Mutex
-	id    cluster.TopicID
-	dirty bool // partition.metadata is to be written
-}
-
 // newLog returns a log without content, for a loader.
 func newLog(at *location, flushBytes int64) *Log {
 	config := DefaultLogConfig()
@@ -59,7 +49,7 @@ func newLog(at *location, flushBytes int64) *Log {
 	l.producers = Producers{location: at, published: l.published, checker: l.checker, writing: &l.writer.Mutex}
 	l.writer = writer{
 		location: at, published: l.published, epochs: &l.epochs, checker: l.checker,
-		producers: &l.producers, synced: &l.synced, flushBytes: flushBytes,
+		producers: &l.producers, synced: &l.synced, topicID: &l.topicID, flushBytes: flushBytes,
 	}
 	l.synced.writer, l.synced.turn.L = &l.writer, &l.synced.Mutex
 	l.examiner = examiner{location: at, published: l.published, checker: l.checker, writer: &l.writer}
@@ -120,34 +110,6 @@ func (l *Log) LeaderIsEmpty() { l.writer.tailIsComplete() }
 
 // tailIsComplete makes LostTail return false.
 func (w *writer) tailIsComplete() { w.startHighWatermark.Store(0) }
-
-// TopicID is the id in partition.metadata, zero if none is known.
-func (l *Log) TopicID() cluster.TopicID {
-	l.topicID.Lock()
-	defer l.topicID.Unlock()
-	return l.topicID.id
-}
-
-// SetTopicID records the topic's id. If another one is known, it returns INCONSISTENT_TOPIC_ID.
-func (l *Log) SetTopicID(id cluster.TopicID) error {
-	if id.IsZero() {
-		return nil
-	}
-	l.topicID.Lock()
-	known := l.topicID.id
-	if known.IsZero() {
-		l.topicID.id, l.topicID.dirty = id, true
-	}
-	l.topicID.Unlock()
-	switch {
-	case known.IsZero():
-		l.location.background(taskTopicID)
-	case known != id:
-		return fmt.Errorf("commitlog: %s in %s belongs to topic id %s, not %s: %w",
-			l.location.tp, l.location.dir().Path, known, id, kerr.InconsistentTopicID)
-	}
-	return nil
-}
 
 // ProvenOffset returns the offset below which the log is known to be as it was last written. After
 // an unclean stop, that is the recovery point, which is lowered before batches are replaced. Above
@@ -259,36 +221,6 @@ func (l *Log) EndOffsetForEpoch(epoch cluster.LeaderEpoch) (cluster.LeaderEpoch,
 // EpochForOffset returns the leader epoch of the record at an offset, from the cache.
 func (l *Log) EpochForOffset(offset cluster.Offset) cluster.LeaderEpoch {
 	return l.epochs.forOffset(offset)
-}
-
-// writeTopicID writes partition.metadata if it has changed. The content is fsynced before the file
-// gets its name, because an empty file would stop Apache's broker. That broker also fsyncs the
-// directory each time.
-//
-// Without durable, the next fsync of the directory makes the name durable. If a power loss takes
-// the name, the partition has no topic id, and gets it from the controller, as in Kafka. That id
-// could only be wrong for a topic that was deleted and created again since then, if records of the
-// old one were durable. So the next fsync of records includes the directory.
-func (l *Log) writeTopicID(durable bool) error {
-	l.topicID.Lock()
-	id, dirty := l.topicID.id, l.topicID.dirty
-	l.topicID.dirty = false
-	l.topicID.Unlock()
-	if !dirty {
-		return nil
-	}
-	if err := vfs.ReplaceFile(l.location.files.fs, l.location.filePath(partitionMetadataName), encodePartitionMetadata(id), durable); err != nil {
-		l.topicID.Lock()
-		defer l.topicID.Unlock()
-		l.topicID.dirty = true
-		return err
-	}
-	if !durable {
-		l.writer.Lock()
-		defer l.writer.Unlock()
-		l.published.segments[len(l.published.segments)-1].namesSynced = false
-	}
-	return nil
 }
 
 // writeSmallFiles writes the epoch checkpoint and partition.metadata if they have changed.

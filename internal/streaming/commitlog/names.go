@@ -28,6 +28,7 @@ const (
 	moveSourceName        = "move-source" // ours: see future.takeOver
 	moveTargetName        = "move-target"
 	partitionMetadataName = "partition.metadata"
+	stagedMetadataName    = partitionMetadataName + ".tmp"
 
 	offsetDigits = 20
 )

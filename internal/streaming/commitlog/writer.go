@@ -17,6 +17,7 @@ type writer struct {
 	checker   *checker
 	producers *Producers
 	synced    *syncer
+	topicID   *topicID
 
 	flushBytes int64 // appended bytes after which the log is flushed
 
