@@ -61,6 +61,10 @@ type Config struct {
 const (
 	// hungAfter is for how many ticks a write must last before the broker reports its disk.
 	hungAfter = 3 * ticksPerTimeout
+	// slowHungAfter replaces hungAfter for slowDiskTicks after a disk has answered again within that time. Otherwise
+	// brokers whose disks stall again and again would resign in turns, which costs more than the stalls.
+	slowHungAfter = growthMax * ticksPerTimeout
+	slowDiskTicks = 200 * ticksPerTimeout
 	// brokenAfter is for how many ticks a lone report must last before the link between the two brokers counts
 	// as broken. Until then, more reports may show that one of them has failed.
 	brokenAfter = 3 * ticksPerTimeout
@@ -95,6 +99,7 @@ type Witness struct {
 	brokenFor int                         // ticks in a row at which a link was broken
 	oneWayFor int                         // ticks at which others reached this broker, since it has heard none of them
 	silentFor map[cluster.BrokerEpoch]int // ticks since each silent broker has been in the verdict
+	slowFor   int                         // ticks for which slowHungAfter still holds
 	standing  cluster.Standing
 	told      journal.Verdict // the last one for OnVerdict
 	namedAt   time.Time       // since when the verdict has named this broker; zero: it does not
@@ -314,10 +319,13 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 	if w.config.Timeout == 0 {
 		return nil
 	}
-	self := w.config.Self
+	self, limit := w.config.Self, hungAfter
+	if w.slowFor > 0 {
+		w.slowFor, limit = w.slowFor-1, slowHungAfter
+	}
 	report := journal.Silence{
 		Witness: self, Broker: self, BrokerEpoch: w.config.Epoch(),
-		Since: now.Add(-hungAfter * w.interval), Directory: w.config.HungDirectory(hungAfter),
+		Since: now.Add(-time.Duration(limit) * w.interval), Directory: w.config.HungDirectory(limit),
 	}
 	hung := report.Directory != ""
 	if !hung && w.config.FullDirectory != nil {
@@ -327,7 +335,11 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 	at := slices.IndexFunc(before, func(r journal.Silence) bool { return r.Broker == self })
 	switch hungBefore := at >= 0 && before[at].Full == ""; {
 	case hungBefore && !hung:
-		w.log(slog.LevelInfo, "disk answers again", "directory", before[at].Directory, "after", now.Sub(before[at].Since).Round(time.Millisecond))
+		lasted := now.Sub(before[at].Since)
+		if lasted < slowHungAfter*w.interval {
+			w.slowFor = slowDiskTicks
+		}
+		w.log(slog.LevelInfo, "disk answers again", "directory", before[at].Directory, "after", lasted.Round(time.Millisecond))
 	case hung && !hungBefore:
 		w.log(slog.LevelError, "disk does not answer", "directory", report.Directory)
 	case at >= 0:

@@ -446,3 +446,31 @@ func TestUnresponsiveControllerLeavesTheElectionsToItsSuccessor(t *testing.T) {
 		}
 	}
 }
+
+func TestDiskThatStallsAgainAndAgainIsReportedOnce(t *testing.T) {
+	w, now, stuck := connectedWitness(t), time.Now(), 0
+	w.config.HungDirectory = func(calls int) string {
+		if stuck >= calls {
+			return "/data"
+		}
+		return ""
+	}
+	var reports []journal.Silence
+	// stall returns after how many ticks the disk was reported, or 0.
+	stall := func(ticks int) (reportedAt int) {
+		for tick := 1; tick <= ticks+1; tick++ {
+			now, stuck = now.Add(w.interval), tick%(ticks+1)
+			if reports = w.checkDisks(now, reports); len(reports) > 0 && reportedAt == 0 {
+				reportedAt = tick
+			}
+		}
+		return reportedAt
+	}
+	got := []int{stall(2 * slowHungAfter), stall(2 * hungAfter), stall(2 * hungAfter), stall(2 * slowHungAfter)}
+	for range slowDiskTicks {
+		stall(0)
+	}
+	if got = append(got, stall(2*hungAfter)); !slices.Equal(got, []int{hungAfter, hungAfter, 0, slowHungAfter, hungAfter}) {
+		t.Errorf("reported after %v ticks", got)
+	}
+}
