@@ -101,6 +101,7 @@ func TestPausedLeader(t *testing.T) {
 }
 
 func TestProvokedEndOfTransaction(t *testing.T) {
+	longtest.Slow(t)
 	cluster := faulty(t)
 	one := producer(t, cluster, kgo.TransactionalID("payments"))
 	if err := one.BeginTransaction(); err != nil {

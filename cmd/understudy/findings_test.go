@@ -290,6 +290,7 @@ func TestRecordsDeletedUnreadAreTold(t *testing.T) {
 }
 
 func TestOpenTransactionIsTold(t *testing.T) {
+	longtest.Slow(t)
 	a := newAccident(t, 1, nil)
 	a.topic("orders", 1)
 	a.write(a.client, "orders", 1)

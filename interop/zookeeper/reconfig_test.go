@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/port"
 	"understudy/internal/platform/port/porttest"
 	"understudy/interop/foreign"
@@ -81,6 +82,7 @@ func TestReconfig(t *testing.T) {
 
 // TestReconfigWithNewPorts gives each member other ports while it runs. No zoo.cfg knows of them.
 func TestReconfigWithNewPorts(t *testing.T) {
+	longtest.Slow(t)
 	all := []*machine{newMachine(t, 1), newMachine(t, 2), newMachine(t, 3)}
 	lines := []string{all[0].line, all[1].line, all[2].line}
 	for _, m := range all {
@@ -121,6 +123,7 @@ func TestReconfigWithNewPorts(t *testing.T) {
 
 // TestGroups lets a running ensemble change to groups, in which two of five members decide.
 func TestGroups(t *testing.T) {
+	longtest.Slow(t)
 	var all []*machine
 	var lines []string
 	for id := range 5 {

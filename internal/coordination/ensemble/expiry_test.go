@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -21,6 +22,7 @@ func (n *node) alive(id jute.SessionID) (alive bool) {
 // TestSilentSessionExpires opens two sessions with the same timeout, and sends heartbeats for one
 // of them through a follower. Only the other one may expire.
 func TestSilentSessionExpires(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	m := c.follower()
@@ -94,6 +96,7 @@ func TestLostConnectionExpiresFast(t *testing.T) {
 // TestLossSurvivesTheLeader: the loss of a connection is part of the replicated state, so the next
 // leader knows of it.
 func TestLossSurvivesTheLeader(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	leader := c.leader()
@@ -110,6 +113,7 @@ func TestLossSurvivesTheLeader(t *testing.T) {
 // TestDeadMembersSessions kills a follower or the leader. Its sessions with fast expiry end, unless
 // they re-attach to another member. Other sessions keep their timeout.
 func TestDeadMembersSessions(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, who := range []string{"follower", "leader"} {
 		t.Run(who, func(t *testing.T) {

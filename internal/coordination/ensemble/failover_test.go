@@ -266,6 +266,7 @@ func TestForwardsApplyOnce(t *testing.T) {
 // TestBehindTheLogCatchesUp restarts a member while the others write. The entries that it needs
 // were removed from their logs.
 func TestBehindTheLogCatchesUp(t *testing.T) {
+	longtest.Slow(t)
 	c := newCluster(t, 3, func(config *Config) { config.SnapshotEntries, config.KeepEntries = 200, 20 })
 	leader, behind := c.leader(), c.follower()
 	generation := leader.session(t, 1, longTimeout, 0)
@@ -298,6 +299,7 @@ func TestBehindTheLogCatchesUp(t *testing.T) {
 }
 
 func TestQuorumLossStopsServing(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	leader := c.leader()

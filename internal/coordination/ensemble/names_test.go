@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
@@ -56,6 +57,7 @@ func byName(config *Config) {
 }
 
 func TestOwnNameResolvesLate(t *testing.T) {
+	longtest.Slow(t)
 	var known atomic.Bool
 	resolveWith(t, known.Load)
 	c := newCluster(t, 2, byName)

@@ -4,12 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
 
 // Observers serve clients, and count for no majority.
 func TestObservers(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 5, func(config *Config) { config.Observers = []znode.MemberID{4, 5} })
 	c.agree()
@@ -43,6 +45,7 @@ func TestObservers(t *testing.T) {
 
 // A leader that has stepped down keeps its connections, and only stops sending heartbeats.
 func TestObserverNoticesThatItsLeaderHasNoQuorum(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newCluster(t, 3, func(config *Config) { config.Observers = []znode.MemberID{3} })
 	c.agree()

@@ -113,6 +113,7 @@ func claim(m *Stepped) error {
 // TestStates leads member 3 into each state and out of it. In between it checks what the member reports, and
 // that it neither serves nor is elected where it must not.
 func TestStates(t *testing.T) {
+	longtest.Slow(t)
 	type step = func(*testing.T, *steppedCluster)
 	add := func(t *testing.T, c *steppedCluster) { c.change(t, peersOf(1, 2, 3)) }
 	shown := map[state]bool{}
@@ -529,6 +530,7 @@ func TestEditIsTakenBack(t *testing.T) {
 
 // TestOldFilesChangeNothing: most members get a new disk and the file from before the last change.
 func TestOldFilesChangeNothing(t *testing.T) {
+	longtest.Slow(t)
 	c := begun(t, 1, 2, 3)
 	c.startWith(t, ids{1, 2, 3, 4, 5}, 4, 5)
 	c.awaitLeader(t)
@@ -611,6 +613,7 @@ func TestSingleServerWithAGuest(t *testing.T) {
 
 // TestNoVoteBeforeTheData: members 4 and 5 still copy when the list is to change. Then an old member dies.
 func TestNoVoteBeforeTheData(t *testing.T) {
+	longtest.Slow(t)
 	for _, byLines := range []bool{true, false} {
 		c, all := begun(t, 1, 2, 3), ids{1, 2, 3, 4, 5}
 		c.loses = func(_, to znode.MemberID, label string) bool { return to > 3 && label == "MsgApp" }

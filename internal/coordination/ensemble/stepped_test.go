@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
@@ -381,6 +382,7 @@ func TestOldRefusalIsNoEvidence(t *testing.T) {
 // A member receives a snapshot while the others take several more. It then catches up from the log,
 // unless the log has grown beyond the bound for slow members.
 func TestLogIsKeptWhileASnapshotIsSent(t *testing.T) {
+	longtest.Slow(t)
 	for _, test := range []struct {
 		name          string
 		snapshotBytes int64 // bounds the log that is kept

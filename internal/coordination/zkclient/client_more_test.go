@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -124,6 +125,7 @@ func TestFastExpiryIsCalledOffByAReattach(t *testing.T) {
 // A client that is disconnected for longer than its grace becomes doubtful, keeps trying, and
 // learns whether its session has expired.
 func TestDoubtfulThenConnectedOrExpired(t *testing.T) {
+	longtest.Slow(t)
 	s := startServer(t)
 	for _, test := range []struct {
 		name  string
@@ -178,6 +180,7 @@ func TestDoubtfulThenConnectedOrExpired(t *testing.T) {
 // The ensemble's data are replaced by older data while the client is connected. The servers refuse its
 // session for ever, so it must begin a new one.
 func TestOlderEnsemble(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	var target atomic.Pointer[string]
 	target.Store(&startServer(t).addr)

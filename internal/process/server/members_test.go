@@ -281,6 +281,7 @@ func TestRestoreWithOldLines(t *testing.T) {
 }
 
 func TestSingleParticipantGrowsWithTLS(t *testing.T) {
+	longtest.Slow(t)
 	ca, keys := testkeys.New(t), filepath.Join(t.TempDir(), "member.pem")
 	ca.Issue(keys, "member")
 	all := grown(t, "sslQuorum=true", "ssl.quorum.keyStore.location="+filepath.ToSlash(keys), "ssl.quorum.trustStore.location="+filepath.ToSlash(ca.Path))
@@ -289,6 +290,7 @@ func TestSingleParticipantGrowsWithTLS(t *testing.T) {
 
 // TestShrinkWithTLS: the member that leaves is needed for a majority while the others restart.
 func TestShrinkWithTLS(t *testing.T) {
+	longtest.Slow(t)
 	ca, keys := testkeys.New(t), filepath.Join(t.TempDir(), "member.pem")
 	ca.Issue(keys, "member")
 	secure := "sslQuorum=true\nssl.quorum.keyStore.location=" + filepath.ToSlash(keys) + "\nssl.quorum.trustStore.location=" + filepath.ToSlash(ca.Path)
@@ -307,6 +309,7 @@ func TestShrinkWithTLS(t *testing.T) {
 }
 
 func TestSingleServerBecomesAnyMember(t *testing.T) {
+	longtest.Slow(t)
 	all := newMachines(t, 3)
 	for _, m := range all { // two of them have no client
 		m.configure().start()
@@ -330,6 +333,7 @@ func TestSingleServerBecomesAnyMember(t *testing.T) {
 
 // TestMovedMemberUnderAnotherName: the member that takes the reconfig knows the others as localhost.
 func TestMovedMemberUnderAnotherName(t *testing.T) {
+	longtest.Slow(t)
 	all := newMachines(t, 4)
 	moved := all[3]
 	moved.number, moved.line = 3, strings.Replace(moved.line, "server.4", "server.3", 1)
@@ -430,6 +434,7 @@ func TestDoctorSeesAShrinkThatHasNotHappened(t *testing.T) {
 }
 
 func TestLostLogDisk(t *testing.T) {
+	longtest.Slow(t)
 	m := newMachines(t, 1)[0]
 	logs := filepath.Join(m.dir, "logs")
 	m.configure("dataLogDir=" + filepath.ToSlash(logs)).start()
@@ -531,6 +536,7 @@ func TestKeepWithoutAVote(t *testing.T) {
 // TestTwoServersWithData are configured as one ensemble, and the third member copies the wrong one. The steps that
 // the log names work.
 func TestTwoServersWithData(t *testing.T) {
+	longtest.Slow(t)
 	all := newMachines(t, 3)
 	all[0].configure().start()
 	all[0].write()

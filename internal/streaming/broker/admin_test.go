@@ -147,6 +147,7 @@ func testTopicConfigs(t *testing.T, admin *kadm.Client) {
 
 // TestLeadershipIsMovedAndGivenBack: controlled shutdown, preferred election, reassignment.
 func TestLeadershipIsMovedAndGivenBack(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, map[string]string{"auto.leader.rebalance.enable": "false"}) // the test elects by itself
 	client := c.client()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/registry"
@@ -58,6 +59,7 @@ func (m messages) WithAttrs([]slog.Attr) slog.Handler       { return m }
 // A broker that does not answer may be paused, or cut off from its copy. The copy waits, and leaves
 // the session alone.
 func TestCopyOfASilentBroker(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 0, map[string]string{"zookeeper.session.timeout.ms": "30000"})
 	c.grace = -1

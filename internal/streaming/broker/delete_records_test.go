@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 )
@@ -14,6 +15,7 @@ import (
 // TestDeleteRecords deletes existing records, records that are deleted already, future ones, and
 // some of an unknown partition. After the response it checks every replica.
 func TestDeleteRecords(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	c.createTopic("t", 1, 3, nil)

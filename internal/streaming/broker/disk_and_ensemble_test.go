@@ -275,6 +275,7 @@ func (c *pastCluster) committed() int64 {
 // Broker 1's disk is restored from an older copy, which was made after a clean stop. Its log lacks
 // records, although ZooKeeper says that it alone is in sync.
 func TestRestoredDisk(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createTopic("t", 1, 2, nil)

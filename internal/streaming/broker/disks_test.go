@@ -72,6 +72,7 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 }
 
 func TestAFullBrokerHandsOverAndReturns(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c, mem := newTestCluster(t, 0, nil), vfs.NewMem()
 	c.fs = mem

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
@@ -19,6 +20,7 @@ import (
 // Two groups have changed their protocol in an order that Kafka 4 refuses. The tombstone of one is last, and that
 // of the other is missing. After a restart, Kafka 4 can load every replica, and the offsets are still there.
 func TestOffsetsAreRepairedForKafka4(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, map[string]string{"offsets.topic.num.partitions": "1", "offsets.topic.replication.factor": "2"})
 	c.createTopic("t", 1, 1, nil)

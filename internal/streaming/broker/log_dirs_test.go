@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -19,6 +20,7 @@ import (
 // One disk of several fails. Other brokers take over all its partitions, also idle ones. The
 // partitions on the other disk stay, and producers find the new leaders.
 func TestPartitionsOfAFailedDiskMove(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 0, nil)
 	dead := filepath.Join(c.dir, "1", "more")

@@ -44,6 +44,7 @@ func (c *pastCluster) logDir(id int) string { return filepath.Join(c.dir, strcon
 // Both replicas are in sync when the power fails, and broker 1 loses its records. It starts, and is restarted
 // while the partition waits for broker 2.
 func TestCleanStopDoesNotClearASuspect(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createTopic("t", 1, 2, nil)
@@ -241,6 +242,7 @@ func TestSecondRegistrationNamesTheFirst(t *testing.T) {
 
 // A follower gets a new disk, and is in sync again with a partition that has no records.
 func TestEmptyCopyOfAnEmptyLogLacksNothing(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.extra["auto.leader.rebalance.enable"] = "false" // as the leader, it would have no doubts either
@@ -273,6 +275,7 @@ func TestSingleReplicaReportsItsLoss(t *testing.T) {
 
 // The power fails, and broker 1 loses unflushed records. Broker 2 has them, does not know that they were committed, and is late.
 func TestLateReplicaKeepsWhatMayBeCommitted(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.extra["understudy.election.replica.wait.ms"] = "100"

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/broker/registration"
@@ -36,6 +37,7 @@ func (deaf) DoAll(ctx context.Context, ops []zkclient.Op) []zkclient.Result {
 // TestLoginsWithoutTheEnsemble: a broker knows the credentials that existed at its start, and their changes since,
 // although no client has used them.
 func TestLoginsWithoutTheEnsemble(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{
 		"listeners": "SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol": "SASL_PLAINTEXT",

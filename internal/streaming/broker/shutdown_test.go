@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
@@ -56,6 +57,7 @@ func TestBrokersStoppedTogetherDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestBrokersStopThoughTheEnsembleIsGone(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	ensemble := membertest.Start(t, member.Config{Logger: testLogger(t)})
 	c := &testCluster{t: t, dir: t.TempDir(), servers: ensemble.Addr(), brokers: map[int]*Broker{}, extra: neverAgain}

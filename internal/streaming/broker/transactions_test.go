@@ -194,6 +194,7 @@ func TestTimedOutTransactionsAreAborted(t *testing.T) {
 // TestIdleProducersAreForgotten: the broker forgets their sequences after
 // producer.id.expiration.ms, and transactional ids after transactional.id.expiration.ms.
 func TestIdleProducersAreForgotten(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)

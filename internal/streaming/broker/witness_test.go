@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/faults"
@@ -151,6 +152,7 @@ func TestSilentBrokerIsReplacedAndReturns(t *testing.T) {
 }
 
 func TestNewTopicAvoidsASilentBroker(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newSilentCluster(t)
 	victim, _ := c.pick(false)
@@ -163,6 +165,7 @@ func TestNewTopicAvoidsASilentBroker(t *testing.T) {
 }
 
 func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newSilentCluster(t)
 	victim, tp := c.pick(true)
@@ -196,6 +199,7 @@ func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 }
 
 func TestMarkersDoNotWaitForAReplacedLeader(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newSilentCluster(t)
 	producer := c.client(toChosenPartition, kgo.TransactionalID("payer"))

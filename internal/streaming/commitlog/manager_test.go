@@ -238,6 +238,7 @@ func TestADirectoryThatFailsAtTheStartIsOffline(t *testing.T) {
 // Readers, writers, flushes, syncs, truncations and retention run concurrently, with few open
 // files. The race detector checks them.
 func TestConcurrency(t *testing.T) {
+	longtest.Slow(t)
 	config := testConfig(nil, t.TempDir())
 	config.OpenFilesMax = 4
 	config.FlushBytes = 20_000

@@ -192,6 +192,7 @@ func TestMoveSurvivesACrashAtEveryStep(t *testing.T) {
 
 // Either disk fails at any operation. What the log takes afterwards is there when both disks work again.
 func TestMoveSurvivesAFailedDiskAtEveryStep(t *testing.T) {
+	longtest.Slow(t)
 	for failAt, met := 1, true; met; failAt++ {
 		mem, count, dead := vfs.NewMem(), -1<<30, ""
 		m := twoDirs(t, vfs.WithFaults(mem, func(_ vfs.Operation, path string) error {
@@ -342,6 +343,7 @@ func TestAFutureWithoutItsLogIsKept(t *testing.T) {
 }
 
 func TestMovesWhileTheLogIsUsed(t *testing.T) {
+	longtest.Slow(t)
 	dirs := []string{t.TempDir(), t.TempDir()}
 	config := testConfig(nil, "")
 	config.Dirs = dirs

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -68,6 +69,7 @@ func replaceSegments(l *Log, old []ClosedSegment, keep func(record.Batch) bool) 
 // TestReplacementIsAtomic stops a replacement before each of its operations on files, by kill -9
 // and by a power loss. The next start finds the old segments or the new one.
 func TestReplacementIsAtomic(t *testing.T) {
+	longtest.Slow(t)
 	for _, keep := range []func(cluster.Offset) bool{
 		func(offset cluster.Offset) bool { return offset%3 == 0 || offset == 4 },
 		func(offset cluster.Offset) bool { return offset == 4 },

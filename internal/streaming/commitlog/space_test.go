@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -105,6 +106,7 @@ func TestWritersStopOneAfterTheOther(t *testing.T) {
 
 // Another program takes the last byte. Without the ballast, this is a directory that Apache's broker has filled.
 func TestAFullDiskAtTheStart(t *testing.T) {
+	longtest.Slow(t)
 	for _, ballast := range []bool{true, false} {
 		for _, clean := range []bool{true, false} {
 			mem := vfs.NewMem()

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
@@ -166,6 +167,7 @@ func spoilTxnIndex(t *testing.T, disk vfs.FS, random *rand.Rand) (how string) {
 // Whatever has happened to transaction indexes while the broker was down, consumers get exactly the
 // committed records, and the cleaner keeps exactly those.
 func TestBatchesOutvoteTheTransactionIndex(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range uint64(6) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		h := newHistory(t, random, seed%2 == 0)
@@ -274,6 +276,7 @@ func TestConcurrentAudits(t *testing.T) {
 
 // A damaged batch is no evidence against an index, also if it went wrong after it was verified.
 func TestDamagedMarkerChangesNoIndex(t *testing.T) {
+	longtest.Slow(t)
 	h := newHistory(t, rand.New(rand.NewPCG(1, 5)), true)
 	want := txnIndexes(t, h.disk)
 	paths, _ := filesOf(t, h.disk, logSuffix)

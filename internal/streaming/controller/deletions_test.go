@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )
@@ -43,6 +44,7 @@ func TestDeletionEndsAReassignment(t *testing.T) {
 
 // The brokers get the deletions in parts, so that an election does not wait for all of them.
 func TestElectionsDoNotWaitForDeletions(t *testing.T) {
+	longtest.Slow(t)
 	w, _ := threeBrokers(t)
 	for i := range 3 * replicasAtOnce / 10 {
 		name := fmt.Sprint("old", i)
@@ -67,6 +69,7 @@ func TestElectionsDoNotWaitForDeletions(t *testing.T) {
 
 // Brokers answer one after the other. Their next requests must not become ever smaller.
 func TestDeletionsStayInBatches(t *testing.T) {
+	longtest.Slow(t)
 	const topics, replicas = 600, 600 * 4 // of each broker
 	w, _ := threeBrokers(t)
 	for i := range topics {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
 	"understudy/internal/coordination/zkclient"
@@ -387,6 +388,7 @@ func (s *stage) withBusyBroker() (controller, slow *scriptedBroker) {
 }
 
 func TestAwaitAnswersWaitsForWhatIsQueued(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	s := newStage(t, 2)
 	controller, slow := s.withBusyBroker()

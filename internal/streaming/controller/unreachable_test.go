@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
@@ -71,6 +72,7 @@ func (l *links) allow() {
 // A firewall begins to reject connections between the controller and another broker. Both run, so
 // neither the controller nor the leader is replaced. The reports name both addresses.
 func TestRunningBrokersCannotReachEachOther(t *testing.T) {
+	longtest.Slow(t)
 	s := newStageWithGrace(t, 3, time.Second)
 	controller := s.awaitController(0)
 	other := s.brokers[1+controller.id%3]

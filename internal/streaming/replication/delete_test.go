@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -33,6 +34,7 @@ func (c *testCluster) awaitDeleted(done <-chan []DeleteRecordsResult) DeleteReco
 }
 
 func TestDeleteRecordsWaitsForTheFollowers(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	c.elect(t0, 1, ids(1, 2, 3))

@@ -6,11 +6,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 )
 
 // A leader that commits the records of earlier leaders has saved where its leadership began.
 func TestEpochBeginIsSaved(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for _, durable := range []bool{false, true} {
 		c := newTestCluster(t, 3, nil)

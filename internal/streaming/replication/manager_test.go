@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -707,6 +708,7 @@ func TestStopReplicaDeletes(t *testing.T) {
 }
 
 func TestManyPartitionsAndTopicsOfWork(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 3, func(config *Config) { config.NumFetchers = 2 })
 	var parts []AppendPart
 	for i := range int32(30) {

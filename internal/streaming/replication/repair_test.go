@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
@@ -94,6 +95,7 @@ func TestDamagedLeaderIsRepairedFromAFollower(t *testing.T) {
 
 // A flipped bit in a follower's log is repaired from the leader. The follower stays in sync.
 func TestDamagedFollowerIsRepairedFromTheLeader(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	c.elect(t0, 1, []cluster.BrokerID{1, 2})
@@ -116,6 +118,7 @@ func TestDamagedFollowerIsRepairedFromTheLeader(t *testing.T) {
 // A damaged batch is repaired even if its first records are deleted. The repairer fetches from the
 // log start offset on.
 func TestDamageAroundTheLogStartIsRepaired(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 2, nil)
 	c.elect(t0, 1, []cluster.BrokerID{1, 2})
 	c.mustProduce(1, t0, "a", "b", strings.Repeat("c", 500))
@@ -302,6 +305,7 @@ func TestLostFirstSegments(t *testing.T) {
 }
 
 func TestLostFirstSegmentWaitsForAReplicaThatIsDown(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	c.topic.SegmentBytes = 800
@@ -321,6 +325,7 @@ func TestLostFirstSegmentWaitsForAReplicaThatIsDown(t *testing.T) {
 }
 
 func TestSearchByTimeWaitsForTheRepair(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	c.elect(t0, 1, []cluster.BrokerID{1, 2})

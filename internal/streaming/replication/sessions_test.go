@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -117,6 +118,7 @@ func TestFetchSessionEviction(t *testing.T) {
 // A follower's session looks only at a few partitions of an idle topic, in turn. An append makes
 // its partition busy again.
 func TestIdleSessionsFallQuiet(t *testing.T) {
+	longtest.Slow(t)
 	const partitions = 120
 	c := newTestCluster(t, 2, nil)
 	for number := range int32(partitions) {

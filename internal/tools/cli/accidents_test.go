@@ -42,6 +42,7 @@ func redirected(addresses map[string]string) kgo.Opt {
 }
 
 func TestMistakesChangeNothing(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.expect("topic create a -p 010", "ok$")
 	s.await("topic list", " a 10 ")
@@ -107,6 +108,7 @@ func TestCommandsWithoutTheEnsemble(t *testing.T) {
 }
 
 func TestRetiringOneAfterTheOtherWarns(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{1})
 	s.expect("broker retire 2", "may be stopped")
@@ -172,6 +174,7 @@ func TestDeletionThatWaitsForABroker(t *testing.T) {
 }
 
 func TestRetiredBrokerThatWasDownReturnsClosed(t *testing.T) {
+	longtest.Slow(t)
 	s := newStageWith(t, 3, map[string]string{"offsets.topic.replication.factor": "3"})
 	s.topic("a", 1, []int32{1, 3})
 	s.must(s.KillBroker(3))
@@ -203,6 +206,7 @@ func TestSettingsAreJudgedByTheWorstBroker(t *testing.T) {
 }
 
 func TestInheritedSettingsAreShownAsSuch(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.expect("config set brokers log.retention.ms=-1", "ok$")
 	s.topic("ledger", 1, []int32{2, 1})

@@ -24,6 +24,7 @@ import (
 
 // TestIncompleteReadingFails reads from a broker that stalls, and is interrupted.
 func TestIncompleteReadingFails(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 10, []int32{1})
 	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "Fetch", Error: "NOT_LEADER_OR_FOLLOWER", Count: 2})
@@ -88,6 +89,7 @@ func TestConsumersJoinOthers(t *testing.T) {
 }
 
 func TestPartitionWithoutLeader(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 3)
 	s.topic("a", 2, []int32{1}, []int32{3})
 	s.await("group reset g --topic a --to 1", "ok$")
@@ -118,6 +120,7 @@ func TestPartitionThatBrokersDoNotDescribe(t *testing.T) {
 }
 
 func TestDeletionNamesReaders(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 1, []int32{1})
 	s.topic("b", 1, []int32{1})
@@ -142,6 +145,7 @@ func TestGroupBehindTheLog(t *testing.T) {
 }
 
 func TestJSON(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 0, []int32{1})
 	s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{
@@ -269,6 +273,7 @@ func TestRebalanceRepeatsNoRecord(t *testing.T) {
 }
 
 func TestWaitBeginsAfterJoining(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 3, []int32{1})
 	s.provoke(understudy.Fault{Kind: understudy.Delay, Request: "JoinGroup", Delay: 300 * time.Millisecond, Count: 2})
@@ -380,6 +385,7 @@ func TestMemberJoinsAgain(t *testing.T) {
 }
 
 func TestGroupContinuesAfterLostRecords(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{1, 2})
 	s.expect("config set topic/a unclean.leader.election.enable=true", "ok$")

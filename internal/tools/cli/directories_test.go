@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/balance"
 )
 
 // TestBalanceOverDirectories fills a second disk. The slow moves are cancelled, and then continued without their limit.
 func TestBalanceOverDirectories(t *testing.T) {
+	longtest.Slow(t)
 	dir := t.TempDir()
 	first, second := filepath.Join(dir, "first"), filepath.Join(dir, "second")
 	s := newStageWith(t, 1, map[string]string{"log.dirs": first + "," + second, "cordoned.log.dirs": second})
@@ -43,6 +45,7 @@ func TestBalanceOverDirectories(t *testing.T) {
 
 // A broker that is down shows no copy, but its move has not ended.
 func TestAMoveBetweenDirectoriesWaitsForItsBroker(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{1, 2})
 	s.must(s.KillBroker(2))

@@ -14,10 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
 )
 
 // The cluster has one obstacle of each kind. The commands of the findings remove KRaft's leftovers.
 func TestDoctorForKafka4(t *testing.T) {
+	longtest.Slow(t)
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Properties: map[string]string{
 		"offsets.topic.num.partitions": "1", "delegation.token.master.key": "secret",
 	}})

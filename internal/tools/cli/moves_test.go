@@ -48,6 +48,7 @@ func TestMoveInProgress(t *testing.T) {
 
 // TestPartitionMoveWaits cancels, interrupts and continues a move that lasts.
 func TestPartitionMoveWaits(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", lasting, []int32{1})
 	const slow = "partition move a --to 2 --limit 1000"
@@ -120,6 +121,7 @@ func TestBalanceAndRetire(t *testing.T) {
 }
 
 func TestRepeatedMoveLiftsItsLimit(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", lasting, []int32{1})
 	result, interrupt := s.background("partition move a --to 2 --limit 1000")
@@ -183,6 +185,7 @@ func TestAPlanRespectsALaterRetirement(t *testing.T) {
 }
 
 func TestTheTargetOfAMoveDies(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", lasting, []int32{1})
 	result, interrupt := s.background("partition move a --to 2 --limit 1000")
@@ -254,6 +257,7 @@ func TestOnFewerRacks(t *testing.T) {
 }
 
 func TestASlowMoveDoesNotHoldUpTheRest(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", lasting, []int32{1})
 	s.topic("b", 0, []int32{1}, []int32{1}, []int32{1})
@@ -336,6 +340,7 @@ func TestFormerLimitsReturn(t *testing.T) {
 
 // A move has replaced one of two dead replicas, and waits for the other.
 func TestCancelKeepsNeededReplicas(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 4)
 	s.topic("a", 1, []int32{1, 2, 3})
 	s.expect("config set topic/a min.insync.replicas=2", "ok$")
@@ -371,6 +376,7 @@ func TestVerifyNamesPartitionsWithoutALeader(t *testing.T) {
 
 // Broker 2 misses the deletion of a topic, because its replicas have moved away.
 func TestFoldersOfADeletedTopic(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 3)
 	s.topic("a", 1, []int32{1, 2}, []int32{1, 2})
 	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 2})
@@ -420,6 +426,7 @@ func TestMovesOfOtherTopicsKeepTheirRoom(t *testing.T) {
 
 // No broker is left to take the replicas of the dead one, so the factor has to fall.
 func TestAClusterShrinksByADeadBroker(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 3)
 	s.topic("a", 10, []int32{1, 2, 3}, []int32{3, 1, 2})
 	s.topic("b", 0, []int32{1, 3})

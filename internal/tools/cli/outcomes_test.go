@@ -64,6 +64,7 @@ func TestPartitionsWithoutACommit(t *testing.T) {
 }
 
 func TestPartialAnswersSaySo(t *testing.T) {
+	longtest.Slow(t)
 	s := newStageWith(t, 2, map[string]string{"offsets.topic.replication.factor": "1"})
 	s.topic("a", 1, []int32{1}, []int32{2})
 	s.await("group reset g --topic a --to earliest", "ok$")

@@ -177,6 +177,7 @@ func (c wrongPassword) Write(data []byte) (int, error) {
 
 // TestUnusableBroker has a user without any rights, who cannot use broker 2.
 func TestUnusableBroker(t *testing.T) {
+	longtest.Slow(t)
 	cluster, as := startSecured(t, 2)
 	s := &stage{Cluster: cluster, t: t}
 	t.Setenv(clusterVariable, as("broker"))

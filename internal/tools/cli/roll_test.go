@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -50,6 +51,7 @@ func TestObstacles(t *testing.T) {
 
 // TestRoll restarts two brokers of a cluster in this process.
 func TestRoll(t *testing.T) {
+	longtest.Slow(t)
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: 3})
 	if err != nil {
 		t.Fatal(err)
@@ -98,6 +100,7 @@ func TestRoll(t *testing.T) {
 
 // TestRollNeedsServingBrokers has brokers that are in sync, and of no use to clients or to each other.
 func TestRollNeedsServingBrokers(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 3)
 	s.topic("orders", 1, []int32{1, 2, 3})
 	znodes, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: s.ZooKeeper()})
