@@ -168,6 +168,7 @@ func TestHealRestoresLeaders(t *testing.T) {
 
 // During an outage of the ensemble, leaders continue to take records.
 func TestOutageOfEnsemble(t *testing.T) {
+	longtest.Slow(t)
 	cluster := faulty(t)
 	writer := orders(t, cluster, 3)
 	produce(t, writer, "before")

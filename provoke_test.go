@@ -49,6 +49,7 @@ func heal(t *testing.T, cluster *Cluster) {
 
 // Whatever happens to the leader, the producer continues, and no record is lost or doubled.
 func TestProvokedFailuresOfLeaders(t *testing.T) {
+	longtest.Slow(t)
 	cluster := faulty(t)
 	one := producer(t, cluster)
 	produce(t, one, "first")

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/checks/longtest"
 )
 
 // start starts a cluster, which is stopped at the end of the test at the latest.
@@ -92,6 +94,7 @@ func TestStartFindsItsDataAgain(t *testing.T) {
 
 // The offsets topic gets as many replicas as there are brokers.
 func TestInternalTopicsAreReplicated(t *testing.T) {
+	longtest.Slow(t)
 	cluster := start(t, Config{Data: t.TempDir(), Brokers: 2})
 	one := client(t, kgo.SeedBrokers(cluster.Kafka()...))
 	admin := kadm.NewClient(one)

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/znode"
@@ -55,6 +56,7 @@ func TestMembersUseTheirSecondAddresses(t *testing.T) {
 
 // TestMovedMemberRestartsFirst: the others still have its old address. It moves with its data, without, and back.
 func TestMovedMemberRestartsFirst(t *testing.T) {
+	longtest.Slow(t)
 	c := newCluster(t, 3)
 	c.agree()
 	config := c.configs[3]

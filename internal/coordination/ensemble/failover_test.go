@@ -40,6 +40,7 @@ func TestLeaderIsReplacedByEvidence(t *testing.T) {
 // TestElectionOverLongDistances elects leaders with a high latency between the members. Attempts
 // that are repeated before the answers arrive undo each other.
 func TestElectionOverLongDistances(t *testing.T) {
+	longtest.Slow(t)
 	for _, ms := range []int{20, 60, 100, 150, 200} {
 		latency := time.Duration(ms) * time.Millisecond
 		t.Run(latency.String(), func(t *testing.T) {
@@ -335,6 +336,7 @@ func TestQuorumLossStopsServing(t *testing.T) {
 // TestMemberThatLostItsDiskCatchesUp removes a member's directory. The member restarts with an
 // empty one, and copies the others' state.
 func TestMemberThatLostItsDiskCatchesUp(t *testing.T) {
+	longtest.Slow(t)
 	c := newCluster(t, 3)
 	leader, victim := c.leader(), c.follower()
 	generation := leader.session(t, 1, longTimeout, 0)

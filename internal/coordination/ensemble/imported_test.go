@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
@@ -102,6 +103,7 @@ func TestAServerWithDataImportsNothing(t *testing.T) {
 
 // TestCrashDuringAnImport: a start after a crash at any moment has the whole state.
 func TestCrashDuringAnImport(t *testing.T) {
+	longtest.Slow(t)
 	config := Config{Dir: "/data", Logger: slog.New(slog.DiscardHandler), Import: importing("x"), Subscriber: newRecorder()}
 	for last := int64(1); ; last++ {
 		disk := vfs.NewMem()

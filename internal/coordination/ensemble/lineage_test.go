@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/znode"
 )
@@ -49,6 +50,7 @@ func (c *cluster) refused(n *node) {
 // TestMembersOfAClonedEnsemble: an ensemble and its copy have counted the same terms and entries since
 // they were separated. A member of the copy that comes to the original one must not mix with it.
 func TestMembersOfAClonedEnsemble(t *testing.T) {
+	longtest.Slow(t)
 	original := newCluster(t, 3)
 	original.write(original.leader(), original.leader().session(t, 1, longTimeout, 0), 0, 5)
 	original.killAll()
@@ -78,6 +80,7 @@ func TestMembersOfAClonedEnsemble(t *testing.T) {
 // TestOlderCopyOfADirectory: a member gets back its own directory from before its last start. It has
 // forgotten votes and acknowledgements, so the others refuse it. With an empty directory it returns.
 func TestOlderCopyOfADirectory(t *testing.T) {
+	longtest.Slow(t)
 	c := newCluster(t, 3)
 	c.agree()
 	c.kill(2)

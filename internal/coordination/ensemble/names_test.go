@@ -67,6 +67,7 @@ func TestOwnNameResolvesLate(t *testing.T) {
 
 // TestSlowNameServer: the look-up takes longer than a connection may.
 func TestSlowNameServer(t *testing.T) {
+	longtest.Slow(t)
 	resolveWith(t, func() bool { time.Sleep(transport.DialTimeout + 200*time.Millisecond); return true })
 	c := newCluster(t, 2)
 	conn, _, err := c.members[1].transport.Dial(2, "member.test.:"+portOf(c.configs[2].Peers[2]), transport.PurposeWho)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
@@ -42,6 +43,7 @@ func connect(t *testing.T, ca *testkeys.Authority, addr, user string) *zkclient.
 // TestTLS: clients of both ports have the identity of their certificate, and ACLs of the scheme x509
 // use it. A renewed certificate is used without a restart.
 func TestTLS(t *testing.T) {
+	longtest.Slow(t)
 	ca, keys := testkeys.New(t), filepath.Join(t.TempDir(), "server.pem")
 	ca.Issue(keys, "server")
 	config := Config{

@@ -496,6 +496,7 @@ func (m *machine) beginAgain(part member.Part) {
 
 // TestKeepWithoutAVote is refused, and the steps that the refusal names work.
 func TestKeepWithoutAVote(t *testing.T) {
+	longtest.Slow(t)
 	for _, role := range []string{"removed", "observer"} {
 		t.Run(role, func(t *testing.T) {
 			all := grown(t)

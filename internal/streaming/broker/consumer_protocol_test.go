@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/broker/zkmode"
@@ -63,6 +64,7 @@ func TestGroupMigratesWhileItIsRead(t *testing.T) {
 // A broker of ours is replaced by Apache's while no client asks. A producer that is restarted then must not be offered
 // the transactions of Kafka 4.
 func TestABrokerThatReturnsMayBeApaches(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	mixed := zkmode.NewMixedCluster(c.brokers[1].zk)

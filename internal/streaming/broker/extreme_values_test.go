@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/process/config"
 )
@@ -50,6 +51,7 @@ func extremes(largest bool, without ...string) map[string]string {
 // A cluster works with all keys at one end of their range. The exceptions ask for what cannot work, or
 // for waits that the test would notice.
 func TestClusterWithExtremeValues(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for name, values := range map[string]func() map[string]string{
 		"largest": func() map[string]string {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -143,6 +144,7 @@ func TestStrangersAreNoFollowers(t *testing.T) {
 // A marker with an invented coordinator epoch would fence the producer's coordinator, and the next
 // transaction would never end.
 func TestStrangersAreNoCoordinators(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)

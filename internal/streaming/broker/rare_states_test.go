@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
@@ -44,6 +45,7 @@ func TestTopicInDeletionIsSaidToBeMarked(t *testing.T) {
 }
 
 func TestPlanInTheZnodeWaitsForItsTarget(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	c.createTopic("t", 1, 1, nil)

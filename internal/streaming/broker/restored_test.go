@@ -41,6 +41,7 @@ func (c *pastCluster) createWithISR(topic string, inSync int, replicas ...int32)
 
 // Broker 2 is away while more records are written, and then all are deleted. An empty log has no last epoch.
 func TestEmptiedLogBeatsAnOldOne(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createOn("t", 1, 2)
@@ -95,6 +96,7 @@ func TestForgottenTopicOnOtherBrokers(t *testing.T) {
 
 // The backup has a deletion that was under way. The topic was created again after it.
 func TestRepeatedDeletionSparesTheNextTopic(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createOn("t", 1, 2)

@@ -123,6 +123,7 @@ func (c *silentCluster) expect(want ...string) {
 var toChosenPartition = kgo.RecordPartitioner(kgo.ManualPartitioner())
 
 func TestSilentBrokerIsReplacedAndReturns(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	for name, controller := range map[string]bool{"controller": true, "other broker": false} {
 		t.Run(name, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )
@@ -31,6 +32,7 @@ func partitionsIn(request kmsg.Request) (count int) {
 // The work of the controller grows with what has changed, not with the square of it, nor with the
 // size of the cluster.
 func TestWorkGrowsWithTheChange(t *testing.T) {
+	longtest.Slow(t)
 	const small, large, partitions = 15, 150, 10
 	everybody := func(cluster.BrokerID) bool { return true }
 	measure := func(topics int) (names []string, work map[string]int) {

@@ -415,6 +415,7 @@ func TestAwaitAnswersWaitsForWhatIsQueued(t *testing.T) {
 }
 
 func TestAwaitAnswersGivesUpOnABrokerThatDoesNotRespond(t *testing.T) {
+	longtest.Slow(t)
 	for name, fail := range map[string]func(controller, other *scriptedBroker){
 		"dead":   func(_, other *scriptedBroker) { _ = other.listener.Close() },
 		"frozen": func(controller, other *scriptedBroker) { other.frozen.Store(true) },

@@ -15,6 +15,7 @@ import (
 // TestNothingAcknowledgedIsLost kills and restarts brokers, with crashed logs, during a steady
 // stream of appends with acks=all. Then it checks that every acknowledged record exists.
 func TestNothingAcknowledgedIsLost(t *testing.T) {
+	longtest.Slow(t)
 	random := rand.New(rand.NewPCG(longtest.Seed(t), 1))
 	c := newTestCluster(t, 3, func(config *Config) { config.ReplicaLagTimeMax = 400 * time.Millisecond })
 	c.topic.MinInsyncReplicas = 2

@@ -60,6 +60,7 @@ func TestDeleteRecordsWaitsForTheFollowers(t *testing.T) {
 
 // The follower's disk takes its time for the new start. Records are replicated meanwhile, and only the deletion waits.
 func TestSavingALogStartDelaysNoRecords(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	var slow atomic.Bool
@@ -109,6 +110,7 @@ func TestDeleteRecordsDoesNotWaitForTheDead(t *testing.T) {
 }
 
 func TestDeleteRecordsDoesNotWaitForAFollowerThatHasBeenReplaced(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 3, func(config *Config) { config.FollowerSilenceMax = 100 * time.Millisecond })
 	c.elect(t0, 1, ids(1, 2, 3))
 	c.mustProduce(1, t0, "a")
@@ -165,6 +167,7 @@ func TestDeleteRecordsRefusals(t *testing.T) {
 // A new replica joins after records were deleted up to an offset within a batch. Kafka Streams does
 // that: it deletes records up to its committed offset.
 func TestANewReplicaJoinsAfterADeletionWithinABatch(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 3, nil)
 	c.elect(t0, 1, ids(1, 2))
 	c.mustProduce(1, t0, "a", "b", "c", "d")

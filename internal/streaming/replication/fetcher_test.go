@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/logtest"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -21,6 +22,7 @@ var t1 = cluster.TopicPartition{Topic: "t", Partition: 1}
 // A partition that the leader cannot serve is tried again and again. The healthy one next to it
 // keeps its connection and its session.
 func TestBrokenPartitionDisturbsNoOther(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 2, nil)
 	c.kill(1)
 	c.brokers[1].second = t.TempDir()

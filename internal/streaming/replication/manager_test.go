@@ -23,6 +23,7 @@ import (
 func ids(ids ...cluster.BrokerID) []cluster.BrokerID { return ids }
 
 func TestAcksAllWaitsForTheISR(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	c.elect(t0, 1, ids(1, 2, 3))
@@ -595,6 +596,7 @@ func TestRoleChangesAreTold(t *testing.T) {
 }
 
 func TestConsumerFetch(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	c.elect(t0, 1, ids(1, 2))

@@ -66,6 +66,7 @@ func (c *testCluster) fetchOnce(id cluster.BrokerID, from cluster.Offset) FetchR
 // A bit is flipped in a leader's log. Reads of the damaged batches get an error that clients retry,
 // until the leader has repaired the batches from a follower.
 func TestDamagedLeaderIsRepairedFromAFollower(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, nil)
 	c.elect(t0, 1, []cluster.BrokerID{1, 2})
@@ -237,6 +238,7 @@ func TestRecordsOfAnotherLeaderAreNoCopy(t *testing.T) {
 
 // The oldest files of stopped brokers are deleted by hand. Then broker 1 leads, and its start becomes that of all.
 func TestLostFirstSegments(t *testing.T) {
+	longtest.Slow(t)
 	const perSegment = 4
 	for name, test := range map[string]struct {
 		lost     []int // the number of segments, by broker

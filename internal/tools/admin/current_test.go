@@ -13,11 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/admin"
 )
 
 // TestOutdatedBroker has a bootstrap broker that has missed a topic, and takes itself for the controller.
 func TestOutdatedBroker(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	must := func(err error) {
 		t.Helper()

@@ -20,6 +20,7 @@ import (
 
 // An address that a cluster names, such as localhost:2181, can be that of another cluster on the user's machine.
 func TestAddressesOfAnotherCluster(t *testing.T) {
+	longtest.Slow(t)
 	local := newStage(t, 1)
 	ensemble := admin.Ensemble{Config: zkclient.Config{Servers: local.ZooKeeper()}, ClusterID: "remote"}
 	if _, err := ensemble.Connect(t.Context()); !errors.Is(err, admin.ErrOtherCluster) {
@@ -121,6 +122,7 @@ func TestRetiringOneAfterTheOtherWarns(t *testing.T) {
 }
 
 func TestSettingsThatDeleteRecordsWarn(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	for topic, setting := range map[string]string{"kept": "retention.ms=-1", "keyed": "cleanup.policy=compact"} {
 		s.expect("topic create "+topic+" --set "+setting, "ok$")
@@ -137,6 +139,7 @@ func TestSettingsThatDeleteRecordsWarn(t *testing.T) {
 }
 
 func TestSettingsThatEndTheKeepingOfRecordsWarn(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.expect("config show brokers --all", "config show broker/ID --all")
 	s.expect("topic create kept --set cleanup.policy= --set message.timestamp.type=LogAppendTime", "ok$")
@@ -189,6 +192,7 @@ func TestRetiredBrokerThatWasDownReturnsClosed(t *testing.T) {
 }
 
 func TestSettingsAreJudgedByTheWorstBroker(t *testing.T) {
+	longtest.Slow(t)
 	s := newStageWith(t, 2, map[string]string{"log.cleanup.policy": "compact"})
 	s.expect("topic create a --set retention.ms=-1 --set cleanup.policy=delete", "ok$")
 	old := &kgo.Record{Topic: "a", Value: []byte("v"), Timestamp: time.Now().AddDate(0, 0, -2)}

@@ -45,6 +45,7 @@ func TestIncompleteReadingFails(t *testing.T) {
 
 // The last offsets of a log have no records after a transaction.
 func TestReadingEndsAfterMarker(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 1, []int32{1})
 	writer := s.connect(kgo.TransactionalID("t")).Requests
@@ -61,6 +62,7 @@ type fullDisk struct{}
 func (fullDisk) Write([]byte) (int, error) { return 0, errors.New("no space") }
 
 func TestUnwrittenOutputFails(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 3, []int32{1})
 	s.await("group reset g --topic a --to 0", "ok$")
@@ -106,6 +108,7 @@ func TestPartitionWithoutLeader(t *testing.T) {
 
 // A partition whose brokers have not run since its creation is not in the metadata.
 func TestPartitionThatBrokersDoNotDescribe(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.expect(`znode create /brokers/topics/a {"version":1,"partitions":{"0":[9],"1":[1]}}`, "ok$")
 	s.await("topic list", " a 2 1 1 without leader ")
@@ -133,6 +136,7 @@ func TestDeletionNamesReaders(t *testing.T) {
 }
 
 func TestGroupBehindTheLog(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 10, []int32{1})
 	s.await("group reset g --topic a --to 1", "ok$")
@@ -175,6 +179,7 @@ func TestJSON(t *testing.T) {
 }
 
 func TestSchemaRegistry(t *testing.T) {
+	longtest.Slow(t)
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/schemas/ids/42" {
 			http.NotFound(w, r)
@@ -196,6 +201,7 @@ func TestSchemaRegistry(t *testing.T) {
 }
 
 func TestReadingDoesNotContinueInANewTopic(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 3, []int32{1})
 	s.provoke(understudy.Fault{Kind: understudy.Refuse, Request: "Fetch", Error: "NOT_LEADER_OR_FOLLOWER", Count: 100_000})
@@ -223,6 +229,7 @@ func (r recreating) Write(text []byte) (int, error) {
 }
 
 func TestAGroupCommitsNothingIntoANewTopic(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 1, []int32{1})
 	if _, err := s.execute(t.Context(), "consume a -g g --from earliest -n 1", recreating{s, "a"}); err == nil || !strings.Contains(err.Error(), "created again") {
@@ -235,6 +242,7 @@ func TestAGroupCommitsNothingIntoANewTopic(t *testing.T) {
 }
 
 func TestGroupCommitsItsStart(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 2, []int32{1}, []int32{1})
 	for group, line := range map[string]string{"g": "consume a --from latest -g g", "h": "kafka-console-consumer --topic a --group h"} {
@@ -295,6 +303,7 @@ func (p *closedPipe) Write(text []byte) (int, error) {
 }
 
 func TestClosedPipeCommitsNothingMore(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 700, []int32{1})
 	if _, err := s.execute(t.Context(), "consume a -g g --format x", &closedPipe{room: 1200}); !errors.Is(err, syscall.EPIPE) {
@@ -408,6 +417,7 @@ func TestGroupContinuesAfterLostRecords(t *testing.T) {
 }
 
 func TestConsumerThatMustNotCommit(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 1, []int32{1})
 	s.await("group reset g --topic a --to 0", "ok$")

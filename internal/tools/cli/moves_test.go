@@ -325,6 +325,7 @@ func TestFullDisksAreNamed(t *testing.T) {
 
 // An operator limits all replicas of a topic, with a rate on one broker. The topic moves, too.
 func TestFormerLimitsReturn(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{1})
 	s.expect("config set topic/a leader.replication.throttled.replicas=*", "ok$")

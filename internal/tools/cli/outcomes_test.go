@@ -14,6 +14,7 @@ import (
 )
 
 func TestChangesWithoutAnAnswer(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 5, []int32{1}, []int32{1})
 	s.await("group reset g --topic a --to 1", "ok$")
@@ -100,6 +101,7 @@ func TestFirstAddressHangs(t *testing.T) {
 }
 
 func TestWaitThatEndsBeforeTheRecords(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 2, []int32{1})
 	s.await("consume a --wait 300ms -f %k", "^0 1 ok$")

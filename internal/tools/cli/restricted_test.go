@@ -150,6 +150,7 @@ func TestHiddenOffsets(t *testing.T) {
 
 // TestHiddenMove has a move that cannot end, of a topic that the user may not describe.
 func TestHiddenMove(t *testing.T) {
+	longtest.Slow(t)
 	cluster, as := startSecured(t, 2)
 	s := &stage{Cluster: cluster, t: t}
 	t.Setenv(clusterVariable, as("broker"))

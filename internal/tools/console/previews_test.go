@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/console/consoletest"
 )
 
@@ -98,6 +99,7 @@ func TestAHarmlessPreviewCanGoStale(t *testing.T) {
 }
 
 func TestChangesOfTopicsShowWhatTheyDestroy(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	s := newStage(t, 1, map[string]string{"log.retention.hours": "2", "log.retention.check.interval.ms": "86400000"})
 	s.topic("orders", []int32{1})

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
@@ -151,6 +152,7 @@ func changing(change func(c *conversation, frame []byte) [][]byte) liar {
 // TestALyingServerIsFoundOut has a liar between real clients and a real server. Check must find
 // each kind of lie.
 func TestALyingServerIsFoundOut(t *testing.T) {
+	longtest.Slow(t)
 	server := serving(t)
 	for _, test := range []struct {
 		name string
