@@ -59,6 +59,7 @@ and files of a broker's container. The Helm chart runs it before each upgrade.`,
 			if s.brokers < 1 || s.coordinators < 1 && cmd.Flags().Changed("coordinators") {
 				return errors.New("give --brokers and --coordinators: how many stay, 1 or more")
 			}
+			// The chart writes numbers. Without its ConfigMap they are unset, which gives 0: unknown.
 			s.before.brokers, _ = strconv.Atoi(os.Getenv("UNDERSTUDY_INSTALLED_BROKERS"))
 			s.before.minimum, _ = strconv.Atoi(os.Getenv("UNDERSTUDY_INSTALLED_MINIMUM"))
 			plan, err := container.Read(container.Kafka, variables(), os.DirFS("/"))

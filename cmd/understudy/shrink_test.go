@@ -15,23 +15,30 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
-func TestShrinkKeepsBrokersWithReplicas(t *testing.T) {
+// startWithSession starts one broker, and returns its ensemble and a session with it.
+func startWithSession(t *testing.T) (zkclient.Config, *zkclient.Client) {
+	t.Helper()
 	running, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = running.Stop(context.Background()) }()
+	t.Cleanup(func() { _ = running.Stop(context.Background()) })
 	ensemble := zkclient.Config{Servers: running.ZooKeeper()}
 	client, err := zkclient.Connect(t.Context(), ensemble)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = client.Close() }()
+	t.Cleanup(func() { _ = client.Close() })
+	return ensemble, client
+}
+
+func TestShrinkKeepsBrokersWithReplicas(t *testing.T) {
+	ensemble, client := startWithSession(t)
 	assignment := `{"version":2,"partitions":{"0":[1,2],"1":[1,3],"2":[1,3]}}` // brokers 2 and 3 are down
 	if err := client.Do(t.Context(), zkclient.Create(registry.TopicPath("orders"), []byte(assignment), 0)).Err; err != nil {
 		t.Fatal(err)
 	}
-	err = shrinking{brokers: 2, coordinators: 1}.run(t.Context(), ensemble, io.Discard)
+	err := shrinking{brokers: 2, coordinators: 1}.run(t.Context(), ensemble, io.Discard)
 	if want := "broker 3 has replicas (2, such as orders-1): move them first"; err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("without broker 3: %v", err)
 	}
@@ -44,17 +51,7 @@ func TestShrinkKeepsBrokersWithReplicas(t *testing.T) {
 }
 
 func TestShrinkKeepsASpareReplica(t *testing.T) {
-	running, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = running.Stop(context.Background()) }()
-	ensemble := zkclient.Config{Servers: running.ZooKeeper()}
-	client, err := zkclient.Connect(t.Context(), ensemble)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = client.Close() }()
+	ensemble, client := startWithSession(t)
 	create := func(path string, data []byte) {
 		if err := client.Do(t.Context(), zkclient.Create(path, data, 0)).Err; err != nil {
 			t.Fatal(err)
