@@ -67,14 +67,15 @@ type broker struct {
 
 	endLastingWrite func() // see hangOneWrite; may be nil
 
-	corrupted bool      // its files have been damaged, and are not whole again
-	healed    bool      // they were, and are whole again
-	stray     bool      // but only logs that are no longer assigned to it are damaged
-	diskFault diskFault // of the present process
-	failed    bool      // it has given a log directory up
-	deadDir   string    // whose disk does not work, in this process and the next; "": none
-	filledDir string    // whose volume another program has filled; "": none
-	opening   bool      // its logs are being opened
+	corrupted   bool          // its files have been damaged, and are not whole again
+	healed      bool          // they were, and are whole again
+	stray       bool          // but only logs that are no longer assigned to it are damaged
+	diskFault   diskFault     // of the present process
+	failed      bool          // it has given a log directory up
+	deadDir     string        // whose disk does not work, in this process and the next; "": none
+	filledDir   string        // whose volume another program has filled; "": none
+	filledUntil time.Duration // the end of the last such time
+	opening     bool          // its logs are being opened
 
 	loops   *engine.Coroutines // of the present process
 	logs    *commitlog.Manager

@@ -46,6 +46,8 @@ type partitionTruth struct {
 	moving   bool                      // a reassignment is in progress
 	target   []cluster.BrokerID        // of the last reassignment
 	joined   map[cluster.BrokerID]bool // brokers that have been in the ISR since it began
+	added    []cluster.BrokerID        // by it
+	removed  []cluster.BrokerID        // by it
 	states   []cluster.PartitionState  // by partition epoch
 	ledger   []entry                   // committed records
 	leaders  map[cluster.LeaderEpoch]cluster.BrokerID
@@ -672,17 +674,30 @@ func (c *checker) reassigned(p *partitionTruth, at *registry.Assignment) {
 	same := p.moving && slices.Equal(target, p.target)
 	if same && !at.Reassigning() && !p.deleting {
 		for _, id := range target {
-			if !p.joined[id] {
+			if !p.joined[id] && !c.mayLagForRoom(p, id) {
 				c.w.Fail("reassignment-early", "the reassignment of %v to %v ends, and %d has not been in sync since it began", p, target, id)
 			}
 		}
 	}
 	if !same {
 		p.target, p.joined = slices.Clone(target), map[cluster.BrokerID]bool{}
+		p.added, p.removed = at.Adding, at.Removing
 		if state := p.state(); state != nil {
 			p.join(state.ISR)
 		}
 	}
+}
+
+// mayLagForRoom reports whether a reassignment may end without a replica: it was there before, and the simulator has
+// filled its disk. The write that ended the reassignment must have kept the whole ISR, which has two members or more, and
+// an added one for each removed replica.
+func (c *checker) mayLagForRoom(p *partitionTruth, id cluster.BrokerID) bool {
+	if len(p.states) < 2 || slices.Contains(p.added, id) || len(p.added) < len(p.removed) || !c.w.brokers[id-1].mayCountAsFull() {
+		return false
+	}
+	isr := p.state().ISR
+	return len(isr) >= 2 && slices.Equal(isr, p.states[len(p.states)-2].ISR) &&
+		!slices.ContainsFunc(p.added, func(added cluster.BrokerID) bool { return !slices.Contains(isr, added) })
 }
 
 // dirClosed checks that a broker which has closed the partitions of a failed directory has answered

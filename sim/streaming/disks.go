@@ -109,8 +109,15 @@ func (b *broker) fill(d time.Duration, rng *rand.Rand) {
 	leave := []int64{0, reserveBytes / 2, reserveBytes}[rng.IntN(3)] + rng.Int64N(2)*rng.Int64N(3000)
 	b.w.Trace("disk", "broker %d: %d bytes of %s are left for %v", b.id, leave, b.filledDir, d)
 	b.disk.Fill(b.filledDir, leave)
+	b.filledUntil = b.w.Now() + d
 	b.w.After(d, func() {
 		b.disk.Fill(b.filledDir, -1)
 		b.filledDir = ""
 	})
+}
+
+// mayCountAsFull reports whether a controller may act on a report that fill has caused. The broker needs a second to notice
+// that there is room. Its report, and then the controller's write, can each be late by as long as a session lasts.
+func (b *broker) mayCountAsFull() bool {
+	return b.filledUntil > 0 && b.w.Now() <= b.filledUntil+time.Second+2*b.w.config.sessionTimeout
 }

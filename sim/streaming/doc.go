@@ -128,7 +128,8 @@
 //	live-controller        a controller is deposed only if its process has died
 //	state-node             a partition state has its leader in the ISR, the ISR within the assignment, and
 //	                       an epoch that is not older than the one before
-//	reassignment-early     a reassignment ends only after all its replicas have been in the ISR
+//	reassignment-early     a reassignment ends only after all its replicas have been in the ISR, except kept
+//	                       ones on a disk that was filled; then the ISR does not shrink
 //	ack-uncommitted        acknowledged records are committed, at the offset that was returned
 //	ack-without-right      a broker acknowledges nothing while it is not sure of its session, or after its
 //	                       disk has failed

@@ -97,7 +97,7 @@ func (c *isrChanges) relieveFullBrokers(parts []*partition) {
 		return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return c.spared(p, id) })
 	})
 	if len(parts) > 0 {
-		c.elections.adjust(parts, "disk is full", func(map[cluster.BrokerID]int) {})
+		c.elections.adjust(parts, "disk is full", func(map[cluster.BrokerID]int) { c.reassignments.complete(parts, nothing) })
 	}
 }
 

@@ -94,3 +94,79 @@ func TestCommitsKeepAFullReplicaWhileAnotherIsOutOfSync(t *testing.T) {
 		t.Errorf("the ISR is %v", p.state.ISR)
 	}
 }
+
+func (w *world) moves() bool {
+	return w.core.partition(cluster.TopicPartition{Topic: "t"}).assignment.Reassigning()
+}
+
+// t-0 is on 2, 3 and 1, and 2 leads. The end of a move must not depend on whether the disks fill first or last.
+func TestAMoveEndsWithoutFullReplicas(t *testing.T) {
+	for name, c := range map[string]struct {
+		target    []int32
+		isr, full []cluster.BrokerID
+		ends      bool
+	}{
+		"a kept and the removed one are full": {[]int32{2, 3, 4}, ids(2, 4), ids(1, 3), true},
+		"the kept one has room":               {[]int32{2, 3, 4}, ids(2, 4), ids(1), false},
+		"the removed one is in sync":          {[]int32{2, 3, 4}, ids(2, 1, 4), ids(3), false},
+		"the added one lags":                  {[]int32{2, 3, 4}, ids(2, 3), ids(1, 4), false},
+	} {
+		for _, fullFirst := range []bool{false, true} {
+			w, _ := threeBrokers(t)
+			w.register(4)
+			w.step(brokersChanged{})
+			if fullFirst {
+				w.fill(c.full...)
+			}
+			w.move(c.target...)
+			if err := w.askForISR(c.isr...); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			if !fullFirst {
+				w.fill(c.full...)
+			}
+			if w.moves() == c.ends {
+				t.Errorf("%s, full first: %v: state %+v, ends: %v", name, fullFirst, w.state("t", 0), !c.ends)
+			} else if c.ends {
+				wantDeleted(t, w, 1)
+			}
+		}
+	}
+}
+
+// Broker 1 is full, and is in sync until the added replica lets the others do without it.
+func TestAMoveEndsWhenItsFullReplicaGivesWay(t *testing.T) {
+	w, _ := threeBrokers(t)
+	w.register(4)
+	w.step(brokersChanged{})
+	err := w.askForISR(2, 1)
+	w.fill(1, 3)
+	w.move(2, 3, 4)
+	if err = errors.Join(err, w.askForISR(2, 1, 4)); err != nil || w.moves() {
+		t.Fatalf("state %+v, %v", w.state("t", 0), err)
+	}
+	wantDeleted(t, w, 1)
+}
+
+func TestAMoveWaitsForFullReplicasIfCopiesAreAtRisk(t *testing.T) {
+	for name, risk := range map[string]func(*world, *partition){
+		"":                             func(*world, *partition) {},
+		"no leader":                    func(_ *world, p *partition) { p.state.Leader = cluster.NoBroker },
+		"one replica in sync":          func(_ *world, p *partition) { p.state.Leader, p.state.ISR = 4, ids(4) },
+		"an ISR member is away":        func(w *world, _ *partition) { w.core.brokers[4].suspected = true },
+		"an ISR member has restarted":  func(w *world, p *partition) { w.core.brokers[4].Epoch = p.state.AsOf + 1 },
+		"the full one is away":         func(w *world, _ *partition) { w.core.brokers[3].suspected = true },
+		"a replica has no replacement": func(_ *world, p *partition) { p.assignment.Adding = nil },
+	} {
+		w, _ := threeBrokers(t)
+		w.register(4)
+		w.step(brokersChanged{})
+		w.move(2, 3, 4)
+		w.fill(1, 2, 3)
+		p := w.core.partition(cluster.TopicPartition{Topic: "t"})
+		p.state.ISR = ids(2, 4)
+		if risk(w, p); w.core.reassignments.mayEnd(p) != (name == "") {
+			t.Errorf("risk %q: the move may end: %v", name, name != "")
+		}
+	}
+}

@@ -18,8 +18,8 @@ import (
 //
 // During a reassignment, the topic's znode lists the union of the old and the new replicas, and
 // which of them are being added or removed. The leader learns of the union in a new leader epoch.
-// When all target replicas are in sync, one of them becomes the leader if none is. The removed
-// replicas leave the ISR and are deleted. Then the znode lists only the target.
+// When all target replicas are in sync (mayEnd has the exception), one of them becomes the leader if
+// none is. The removed replicas leave the ISR and are deleted. Then the znode lists only the target.
 type reassignments struct {
 	shared
 	states *stateWriter
@@ -136,6 +136,30 @@ func inSync(p *partition) bool {
 	return p.known
 }
 
+// mayEnd reports whether a partition has a reassignment that need not wait any longer.
+func (r *reassignments) mayEnd(p *partition) bool {
+	return p.assignment.Reassigning() && p.topic.deletion == nil && (inSync(p) || r.onlyFullReplicasLag(p))
+}
+
+// onlyFullReplicasLag reports whether a move waits only for replicas that it keeps, whose disks are full, and risks
+// nothing if it ends without them. They cannot catch up before other moves make room, and those may wait for this one.
+//
+// The ISR must stay as it is, and each deleted replica must have a replacement in it. So no committed record has
+// fewer copies than before the move. The ISR must also be beyond doubt: if its members are away or have restarted, or
+// an election has just left a single one, a removed replica may have records that they lack.
+func (r *reassignments) onlyFullReplicasLag(p *partition) bool {
+	at, isr, online := &p.assignment, p.state.ISR, r.online(p.tp)
+	if !p.known || p.state.Leader < 0 || len(isr) < 2 || len(at.Adding) < len(at.Removing) {
+		return false
+	}
+	target := at.Target()
+	mayLeave := func(id cluster.BrokerID) bool { return !slices.Contains(target, id) || !online(id) || r.bounced(p, id) }
+	awaited := func(id cluster.BrokerID) bool {
+		return !slices.Contains(isr, id) && (slices.Contains(at.Adding, id) || !online(id) || !r.full(p, id))
+	}
+	return !slices.ContainsFunc(isr, mayLeave) && !slices.ContainsFunc(target, awaited)
+}
+
 // announce raises the leader epochs, and notifies all replicas of the union. It marks added
 // replicas as new, so that they may create an empty log. An added replica that is already in sync
 // is not new: this controller continues a reassignment. If the broker lacks the log, the log may be
@@ -173,10 +197,16 @@ func (r *reassignments) keepAssigned(p *partition) cluster.PartitionState {
 	return next
 }
 
-// complete ends the reassignments whose target replicas are all in sync.
+// errMoveWaits means that a partition's state has changed, so that its reassignment may not end after all.
+var errMoveWaits = errors.New("the in-sync replicas have changed")
+
+// complete ends the reassignments that may end.
 func (r *reassignments) complete(parts []*partition, done func()) {
-	ready := filterPartitions(parts, func(p *partition) bool { return p.assignment.Reassigning() && p.topic.deletion == nil && inSync(p) })
+	ready := filterPartitions(parts, r.mayEnd)
 	finish := func(p *partition) (cluster.PartitionState, bool, error) {
+		if !r.mayEnd(p) { // the state was read again after a conflict
+			return p.state, false, errMoveWaits
+		}
 		target := p.assignment.Target()
 		next := p.state
 		if !slices.Contains(target, next.Leader) || !r.leaderOnline(p) {
@@ -262,7 +292,7 @@ func (r *reassignments) resume(started []cluster.BrokerID, done func()) {
 		if started == nil && (len(removed) > 0 || moving && !inSync(p)) {
 			waiting, cancelled[p] = append(waiting, p), removed
 		}
-		if moving && inSync(p) {
+		if r.mayEnd(p) {
 			ready = append(ready, p)
 		}
 	})

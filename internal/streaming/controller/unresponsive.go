@@ -104,8 +104,10 @@ func (m *membership) onVerdict(verdict journal.Verdict) {
 	rest := func() { m.startup(recovered) }
 	if len(full) > 0 {
 		rest = func() {
-			parts := filterPartitions(m.partitionsOn(full...), m.needsAdjusting)
-			m.elections.adjust(parts, "disk is full", func(map[cluster.BrokerID]int) { m.startup(recovered) })
+			parts := m.partitionsOn(full...)
+			m.elections.adjust(filterPartitions(parts, m.needsAdjusting), "disk is full", func(map[cluster.BrokerID]int) {
+				m.reassignments.complete(parts, func() { m.startup(recovered) })
+			})
 		}
 	}
 	if len(lost) == 0 {

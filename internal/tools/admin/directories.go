@@ -101,8 +101,8 @@ func (s *Storage) ClaimForMoves(moves map[cluster.TopicPartition]Partition) {
 	}
 }
 
-// FullDisks returns the brokers on whose full disks a move makes room, and those for whose full disks it waits: a move
-// ends only when all replicas of its target are in sync.
+// FullDisks returns the brokers on whose full disks a move makes room, and those for whose full disks it may wait: a move
+// usually ends only when all replicas of its target are in sync.
 func (s *Storage) FullDisks(move *balance.Move) (relieved, awaited []int32) {
 	full := func(id int32, path string) bool { // a replica without a directory can get any
 		dirs := s.Directories[id]
