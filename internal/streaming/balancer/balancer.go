@@ -4,8 +4,6 @@
 // It is a client of the controller, as "cluster balance" is: package balance plans, and the moves are ordinary
 // reassignments. A new controller begins with a new plan, and counts the time of a broker that is down from its start.
 // Only the list of the limits that are to be removed is stored.
-//
-// Leftovers runs on every broker, and deletes the replicas that have moved away in its absence.
 package balancer
 
 import (

@@ -9,6 +9,7 @@ import (
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/balancer"
 	"understudy/internal/streaming/cruisecontrol"
+	"understudy/internal/streaming/leftover"
 )
 
 // cordon is whether the other brokers have been told that this one takes no new replicas.
@@ -40,7 +41,7 @@ func (b *Broker) startBalancing() {
 		Interval: b.config.LeaderImbalanceCheckInterval,
 		Metadata: b.metadata, Controller: b.controller, Registry: b.registry, Peers: b.outside.Network, Logger: b.logger,
 	}).Run)
-	b.background.Loop((&balancer.Leftovers{
+	b.background.Loop((&leftover.Sweeper{
 		Self: b.id, Logs: b.logs, Metadata: b.metadata, Peers: b.outside.Network, Delete: b.replicas.DeleteLeftover, Logger: b.logger,
 	}).Run)
 	if b.config.CruiseControl == nil {

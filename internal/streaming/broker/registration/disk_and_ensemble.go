@@ -192,7 +192,7 @@ const foldersNamed = 10
 const unassignedLogsMax = 4000
 
 // reportUnassigned names the folders that the ensemble does not know, or has not assigned to this
-// broker. They take space, but nothing reads them until balancer.Leftovers deletes them. The registration says where they end.
+// broker. They take space, but nothing reads them until leftover.Sweeper deletes them. The registration says where they end.
 func (k *Keeper) reportUnassigned(logs []*commitlog.Log, known map[string]registry.TopicAssignment, older bool) {
 	var unassigned []string
 	var moved, forgotten []cluster.UnassignedLog

@@ -1,4 +1,9 @@
-package balancer
+// Package leftover deletes the replicas that were moved off a broker while it was away, and so missed the controller's
+// request. They would take room forever. If the partition came back, they would have keys whose tombstones are gone.
+//
+// The assignment alone proves nothing: after a restore of the ensemble or an unclean election, such a log can be the
+// only copy. So the leader must confirm that it has the records, as it does for a follower (KIP-101).
+package leftover
 
 import (
 	"context"
@@ -15,12 +20,15 @@ import (
 	"understudy/internal/streaming/peers"
 )
 
-// Leftovers deletes the replicas that were moved off this broker while it was away, and so missed the controller's
-// request. They would take room forever. If the partition came back, they would have keys whose tombstones are gone.
-//
-// The assignment alone proves nothing: after a restore of the ensemble or an unclean election, such a log can be the
-// only copy. So the leader must confirm that it has the records, as it does for a follower (KIP-101).
-type Leftovers struct {
+const (
+	// stepEvery is how often a Sweeper looks whether the metadata have changed.
+	stepEvery = time.Second
+	// stepTimeout bounds the requests of one step.
+	stepTimeout = time.Minute
+)
+
+// Sweeper runs on every broker, and has the parts of it that it uses.
+type Sweeper struct {
 	Self     cluster.BrokerID
 	Logs     *commitlog.Manager
 	Metadata *metadata.Cache
@@ -30,7 +38,7 @@ type Leftovers struct {
 }
 
 // Run works until ctx ends.
-func (o *Leftovers) Run(ctx context.Context) {
+func (s *Sweeper) Run(ctx context.Context) {
 	ticker := time.NewTicker(stepEvery)
 	defer ticker.Stop()
 	var done *metadata.Image // all leaders have answered for it
@@ -40,29 +48,29 @@ func (o *Leftovers) Run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if image := o.Metadata.Image(); image != done && image.Current() && o.step(ctx, image) {
+		if image := s.Metadata.Image(); image != done && image.Current() && s.step(ctx, image) {
 			done = image
 		}
 	}
 }
 
 // step reports whether all leaders have answered.
-func (o *Leftovers) step(ctx context.Context, image *metadata.Image) (answered bool) {
+func (s *Sweeper) step(ctx context.Context, image *metadata.Image) (answered bool) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	answered = true
-	for _, l := range o.Logs.All() {
+	for _, l := range s.Logs.All() {
 		p, found := image.Partition(l.TopicPartition())
-		if !found || !o.replaced(image, l, &p) {
+		if !found || !s.replaced(image, l, &p) {
 			continue
 		}
-		shared, err := o.shared(ctx, l, &p)
+		shared, err := s.shared(ctx, l, &p)
 		if err != nil {
 			answered = false
-			o.Logger.Debug("cannot compare a replica that has moved away with its leader", "folder", l.Path(), "error", err)
+			s.Logger.Debug("cannot compare a replica that has moved away with its leader", "folder", l.Path(), "error", err)
 		} else if holdsAll(l.StartOffset(), l.HighWatermark(), l.EndOffset(), shared) {
-			if err := o.Delete(l, p.LeaderEpoch, shared); err != nil {
-				o.Logger.Warn("cannot delete a replica that has moved away", "folder", l.Path(), "error", err)
+			if err := s.Delete(l, p.LeaderEpoch, shared); err != nil {
+				s.Logger.Warn("cannot delete a replica that has moved away", "folder", l.Path(), "error", err)
 			}
 		}
 	}
@@ -70,8 +78,8 @@ func (o *Leftovers) step(ctx context.Context, image *metadata.Image) (answered b
 }
 
 // replaced reports whether a log's partition is on other brokers, which are all in sync.
-func (o *Leftovers) replaced(image *metadata.Image, l *commitlog.Log, p *metadata.Partition) bool {
-	if slices.Contains(p.Replicas, o.Self) || !image.Alive(p.Leader) || len(p.ISR) < len(p.Replicas) {
+func (s *Sweeper) replaced(image *metadata.Image, l *commitlog.Log, p *metadata.Partition) bool {
+	if slices.Contains(p.Replicas, s.Self) || !image.Alive(p.Leader) || len(p.ISR) < len(p.Replicas) {
 		return false
 	}
 	id := l.TopicID()
@@ -79,7 +87,7 @@ func (o *Leftovers) replaced(image *metadata.Image, l *commitlog.Log, p *metadat
 }
 
 // shared returns the offset below which the leader has had the same records as a log, or NoOffset if that is not known.
-func (o *Leftovers) shared(ctx context.Context, l *commitlog.Log, p *metadata.Partition) (cluster.Offset, error) {
+func (s *Sweeper) shared(ctx context.Context, l *commitlog.Log, p *metadata.Partition) (cluster.Offset, error) {
 	end := l.EndOffset()
 	if end == l.StartOffset() {
 		return end, nil
@@ -89,8 +97,8 @@ func (o *Leftovers) shared(ctx context.Context, l *commitlog.Log, p *metadata.Pa
 		return cluster.NoOffset, nil //nolint:nilerr // asking again does not help
 	}
 	tp := l.TopicPartition()
-	response, err := o.Peers.Ask(ctx, p.Leader, &kmsg.OffsetForLeaderEpochRequest{
-		Version: 3, ReplicaID: int32(o.Self),
+	response, err := s.Peers.Ask(ctx, p.Leader, &kmsg.OffsetForLeaderEpochRequest{
+		Version: 3, ReplicaID: int32(s.Self),
 		Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
 			{Partition: tp.Partition, CurrentLeaderEpoch: int32(p.LeaderEpoch), LeaderEpoch: int32(epoch)},
 		}}},
