@@ -201,12 +201,10 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 		// The plan is made after this. So of two commands that begin together, at least one sees the other's cordon.
 		open = now.cordon(ctx, s, ids)
 	}
-	filled, err := m.empty(ctx, s, ids)
+	filled, err := m.empty(ctx, s, ids, nil)
 	for plans := 1; plans < plansMax && errors.As(err, new(outdatedError)); plans++ {
 		s.note("Other changes have outdated the plan. Planning again.")
-		var more []int32
-		more, err = m.empty(ctx, s, ids)
-		filled = append(filled, more...)
+		filled, err = m.empty(ctx, s, ids, filled)
 	}
 	if err != nil || m.dry {
 		return err
@@ -216,7 +214,7 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 		s.say("Until then, new topics and later moves can put replicas on %s, also after a restart.", admin.BrokerList(open))
 	}
 	if len(filled) > 0 {
-		s.say("Do not stop %s, which had no replicas before, and now has some.", admin.BrokerList(filled))
+		s.say("Do not stop %s, which had no replicas before, and got some.", admin.BrokerList(filled))
 	}
 	return nil
 }
@@ -233,8 +231,9 @@ func readWholePlacement(ctx context.Context, s *session) (*placement, error) {
 // plansMax bounds how often a retirement is planned, in case another tool keeps moving replicas back.
 const plansMax = 10
 
-// empty plans and carries out the moves off some brokers. It returns the brokers that had no replicas before, and get some.
-func (m *mover) empty(ctx context.Context, s *session, ids []int32) (filled []int32, err error) {
+// empty plans and carries out the moves off some brokers. It returns the brokers that had no replicas before, and get some,
+// with those of earlier plans. After a success, it returns only those that have replicas: a plan can be given up halfway.
+func (m *mover) empty(ctx context.Context, s *session, ids, earlier []int32) (filled []int32, err error) {
 	now, err := readWholePlacement(ctx, s)
 	if err != nil {
 		return nil, err
@@ -253,6 +252,7 @@ func (m *mover) empty(ctx context.Context, s *session, ids []int32) (filled []in
 	if len(filled) > 0 {
 		s.note("WARN: replicas move to %s, which had none. If that is to be stopped too, name it in this command.", admin.BrokerList(filled))
 	}
+	filled = slices.Compact(slices.Sorted(slices.Values(append(filled, earlier...))))
 	if err := errors.Join(m.run(ctx, s, now, plan), stuck); err != nil || m.dry {
 		return filled, err
 	}
@@ -264,8 +264,9 @@ func (m *mover) empty(ctx context.Context, s *session, ids []int32) (filled []in
 		if plan, moving, _ = now.evacuate(ids); len(plan)+len(moving) > 0 {
 			err = outdatedError{err}
 		}
+		return filled, err
 	}
-	return filled, err
+	return slices.DeleteFunc(filled, func(id int32) bool { return len(now.on([]int32{id})) == 0 }), nil
 }
 
 // evacuate returns the moves that take all replicas off some brokers: those that are to begin, and those that run.

@@ -48,7 +48,11 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	if err := from.checkKeptCopies(ctx, s, plan); err != nil {
 		return err
 	}
-	if err := m.show(s, plan); err != nil {
+	saved, err := m.savePlan(s, plan)
+	if err != nil {
+		return err
+	}
+	if err := showPlan(s, plan); err != nil {
 		return err
 	}
 	if narrowed := from.onFewerRacks(plan); len(narrowed) > 0 {
@@ -60,7 +64,7 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 		}
 		return nil
 	}
-	if m.save != "" {
+	if saved {
 		s.note("The plan is in %s, and is carried out now. With --dry-run, it is only saved.", m.save)
 	}
 	if m.rate > 0 && len(plan)+len(from.moving) > 0 && m.former == nil {
@@ -79,7 +83,7 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 		return slices.ContainsFunc(plan, func(other balance.Move) bool { return other.Of() == move.Of() })
 	}), plan)
 	sortForRoom(all, from.storage)
-	err := m.carryOut(ctx, s, from, all)
+	err = m.carryOut(ctx, s, from, all)
 	if ctx.Err() != nil {
 		return errors.New(`interrupted; moves that have begun continue: repeat the command, or use "understudy partition cancel"`)
 	}
@@ -229,12 +233,33 @@ func (s *session) stopped(ctx context.Context, ids []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(running, id) })
 }
 
-func (m *mover) show(s *session, plan []balance.Move) error {
-	if m.save != "" {
-		if err := os.WriteFile(m.save, []byte(tools.PlanJSON(plan)+"\n"), 0o644); err != nil {
-			return err
-		}
+// savePlan writes the file of --save, and reports whether it has. An empty plan replaces no other text: a command that is
+// repeated finds nothing more to begin. In a dry run that is an error, or a script would carry out the old plan.
+func (m *mover) savePlan(s *session, plan []balance.Move) (bool, error) {
+	if m.save == "" {
+		return false, nil
 	}
+	text := tools.PlanJSON(plan) + "\n"
+	if len(plan) > 0 || !hasOtherText(m.save, text) {
+		return true, os.WriteFile(m.save, []byte(text), 0o644)
+	}
+	if m.dry {
+		return false, fmt.Errorf("there is no move to begin, so %s is not replaced, and is out of date: remove it, or name another file", m.save)
+	}
+	s.note("There is no move to begin, so %s is not replaced.", m.save)
+	return false, nil
+}
+
+// hasOtherText reports whether a regular file is neither empty nor known to have this text.
+func hasOtherText(path, text string) bool {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		return false
+	}
+	found, err := os.ReadFile(path)
+	return err != nil || string(found) != text
+}
+
+func showPlan(s *session, plan []balance.Move) error {
 	if err := showMoves(s, plan); err != nil {
 		return err
 	}
@@ -440,26 +465,56 @@ func awaitAllMoves(ctx context.Context, s *session) error {
 		now.checkUnseenMoves())
 }
 
+// cancelMoves looks again after it has taken moves back. Reading a placement takes a while, and a command or the controller
+// that works through a plan begins more moves meanwhile.
 func cancelMoves(ctx context.Context, s *session, topics []string) error {
-	now, err := readPlacement(ctx, s, topics)
-	if err != nil {
-		return err
+	back := []balance.Move{}
+	for looks := 1; ; looks++ {
+		now, err := readPlacement(ctx, s, topics)
+		if err != nil {
+			return errors.Join(err, showSome(s, back))
+		}
+		_, done := assignments(back)
+		now.moving = slices.DeleteFunc(now.moving, func(move balance.Move) bool { // a broker drops a copy between its disks later
+			return done[move.Of()] != nil && slices.Equal(move.From, move.To)
+		})
+		more, needed, err := now.takeBack(ctx, s)
+		if back = append(back, more...); err == nil && len(more) > 0 && looks == plansMax {
+			err = errors.New("new moves keep beginning: stop the command or the balancer that starts them, and repeat this command")
+		}
+		if err != nil {
+			return errors.Join(err, showSome(s, back))
+		}
+		if len(more) == 0 {
+			return errors.Join(awaitCancelled(ctx, s, back, needed), now.checkUnseenMoves())
+		}
 	}
-	back, cancelled, reordered := []balance.Move{}, admin.Assignment{}, admin.Assignment{}
-	needed, err := now.neededMoves(ctx, s)
-	if err != nil {
-		return err
+}
+
+// showSome shows the moves of a command that has failed, if there are any.
+func showSome(s *session, moves []balance.Move) error {
+	if len(moves) == 0 {
+		return nil
 	}
-	for _, move := range now.moving {
+	return showMoves(s, moves)
+}
+
+// takeBack cancels the moves that run, except the needed ones, and returns their reversals.
+func (p *placement) takeBack(ctx context.Context, s *session) (back []balance.Move, needed []string, err error) {
+	if needed, err = p.neededMoves(ctx, s); err != nil {
+		return nil, nil, err
+	}
+	cancelled, reordered := admin.Assignment{}, admin.Assignment{}
+	for _, move := range p.moving {
 		if slices.Contains(needed, move.Of().String()) {
 			continue
 		}
-		reverse := balance.Move{Topic: move.Topic, Partition: move.Partition, From: move.To, To: now.restored(&move)}
+		reverse := balance.Move{Topic: move.Topic, Partition: move.Partition, From: move.To, To: p.restored(&move)}
 		if !slices.Equal(reverse.To, move.From) {
 			reordered[move.Of()] = reverse.To
 		}
 		for i, id := range reverse.To {
-			if stored := now.storage.Replicas[move.Of()][id]; stored.Future != "" {
+			if stored := p.storage.Replicas[move.Of()][id]; stored.Future != "" {
 				reverse.SetDirectory(i, stored.Directory)
 			}
 		}
@@ -467,25 +522,27 @@ func cancelMoves(ctx context.Context, s *session, topics []string) error {
 			cancelled[move.Of()] = nil
 		}
 	}
-	if err := showMoves(s, back); err != nil {
-		return err
-	}
 	if err := errors.Join(alterMoves(ctx, s, cancelled), admin.MoveDirectories(ctx, s.Client, back, 0)); err != nil {
-		return err
+		return back, needed, err
 	}
-	if err := alterMoves(ctx, s, reordered); err != nil {
+	return back, needed, alterMoves(ctx, s, reordered)
+}
+
+func awaitCancelled(ctx context.Context, s *session, back []balance.Move, needed []string) error {
+	if err := showMoves(s, back); err != nil {
 		return err
 	}
 	shown := newProgress(s, back)
 	defer shown.end()
-	if err := shown.await(ctx, back); err != nil {
+	err := shown.await(ctx, back)
+	if err != nil {
 		return err
 	}
 	if len(needed) > 0 {
 		err = fmt.Errorf("%s would refuse records without the new replicas, so these moves continue: bring the old replicas in sync "+
 			"first, or use kafka-reassign-partitions --cancel", admin.Some(needed))
 	}
-	return errors.Join(err, endLimits(ctx, s, brokersOf(back), nil), now.checkUnseenMoves())
+	return errors.Join(err, endLimits(ctx, s, brokersOf(back), nil))
 }
 
 // neededMoves returns the partitions that have min.insync.replicas only with the replicas that their moves add.

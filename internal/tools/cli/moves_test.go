@@ -7,10 +7,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy"
 	"understudy/internal/checks/longtest"
@@ -99,7 +102,9 @@ func TestBalanceAndRetire(t *testing.T) {
 	s.expect("cluster balance", "ok$")
 	s.expect("kafka-reassign-partitions --verify --reassignment-json-file "+saved, `^Status of partition reassignment: (Reassignment of partition \S+ is completed. )+Clearing`)
 	s.await("broker list", `( \d \S+ \w+ 3 5 .*){4}`)
-	s.expect("cluster balance", "Partitions to move: 0,")
+	s.expect("cluster balance --save "+saved, "is not replaced.* Partitions to move: 0,.* ok$")
+	s.expect("cluster balance --dry-run --save "+saved, "error: there is no move to begin")
+	s.expect("kafka-reassign-partitions --verify --reassignment-json-file "+saved, "is completed")
 	s.expectNoLimits("a")
 
 	s.expect("broker retire 9", "error: there is no broker 9")
@@ -172,13 +177,13 @@ func TestAPlanRespectsALaterRetirement(t *testing.T) {
 	s.topic("b", 0, slices.Repeat([][]int32{{1}}, 10)...)
 	result, _ := s.background("broker retire 1 --limit 1000 --together 1")
 	s.await("kafka-reassign-partitions --list", "a-0")
-	closed := "2" // the broker that a-0 does not move to
+	closed, filled := "2", "3" // a-0 moves to the latter
 	if strings.Contains(s.run(t.Context(), "kafka-reassign-partitions --list"), "a-0: replicas: 2") {
-		closed = "3"
+		closed, filled = "3", "2"
 	}
 	s.await("broker retire "+closed, "may be stopped")
 	s.expect("config unset topic/a leader.replication.throttled.replicas follower.replication.throttled.replicas", "ok$")
-	if got := <-result; !strings.Contains(got, "No replicas are left on broker 1") {
+	if got := <-result; !regexp.MustCompile("No replicas are left on broker 1.* Do not stop broker " + filled + ",").MatchString(got) {
 		t.Error(got)
 	}
 	s.await("broker list", " "+closed+` \S+ \w+ 0 0 `)
@@ -219,6 +224,35 @@ func TestAMovingTopicIsDeleted(t *testing.T) {
 		t.Error(got)
 	}
 	s.expectNoLimits("b")
+}
+
+// beforeCancel calls a function when a client sends its first AlterPartitionReassignments.
+type beforeCancel struct{ once func() }
+
+func (h beforeCancel) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.AlterPartitionAssignments.Int16() {
+		h.once()
+	}
+}
+
+func TestCancelFindsMovesThatBeginMeanwhile(t *testing.T) {
+	longtest.Require(t)
+	s := newStage(t, 2)
+	s.topic("a", lasting, []int32{1})
+	s.topic("b", lasting, []int32{1})
+	move := func(topic string) string {
+		return "kafka-reassign-partitions --execute --additional --throttle 1000 --reassignment-json-file " +
+			s.file(`{"partitions":[{"topic":"`+topic+`","partition":0,"replicas":[2]}]}`)
+	}
+	s.expect(move("a"), "Successfully started")
+	later := move("b")
+	client := s.connect(kgo.WithHooks(beforeCancel{sync.OnceFunc(func() { s.run(t.Context(), later) })}))
+	var out strings.Builder
+	s.must(cancelMoves(t.Context(), &session{Client: client, out: &out, err: t.Output()}, nil))
+	if got := strings.Join(strings.Fields(out.String()), " "); got != "TOPIC PARTITION FROM TO a 0 2 1 b 0 2 1" {
+		t.Error(got)
+	}
+	s.expect("kafka-reassign-partitions --list", "No partition reassignments")
 }
 
 func TestCancelKeepsThePreferredLeader(t *testing.T) {
