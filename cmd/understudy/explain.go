@@ -19,6 +19,7 @@ import (
 	"understudy/internal/streaming/registry"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli"
+	"understudy/internal/tools/doctor"
 )
 
 const (
@@ -103,8 +104,8 @@ func explain(ctx context.Context, out io.Writer, options explainOptions, subject
 	if _, err := io.WriteString(out, overview.Explain(states, since)+unasked(overview, err)); err != nil {
 		return err
 	}
-	return printAfter(out, slices.DeleteFunc(found, func(f admin.Finding) bool {
-		return f.Topic != states[0].Partition.Topic && f.Kind != admin.Incomplete
+	return printAfter(out, slices.DeleteFunc(found, func(f doctor.Finding) bool {
+		return f.Topic != states[0].Partition.Topic && f.Kind != doctor.Incomplete
 	}))
 }
 

@@ -17,6 +17,7 @@ import (
 	"understudy/internal/streaming/journal"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli"
+	"understudy/internal/tools/doctor"
 )
 
 // explainLast tells the latest failover, and then the findings of doctor that the story would hide.
@@ -24,8 +25,8 @@ func explainLast(ctx context.Context, out io.Writer, options explainOptions, ove
 	found, err := brokerFindings(ctx, options.server, overview)
 	overview.Evidence = journal.Evidence{
 		Lost: found.ShowLoss(), Silent: errors.Is(err, admin.ErrNoBroker),
-		Troubled: err != nil || slices.ContainsFunc(found, func(f admin.Finding) bool {
-			return f.Severity < admin.Note || f.Kind == admin.Incomplete
+		Troubled: err != nil || slices.ContainsFunc(found, func(f doctor.Finding) bool {
+			return f.Severity < doctor.Note || f.Kind == doctor.Incomplete
 		}),
 	}
 	if options.asJSON {
@@ -53,7 +54,7 @@ func printJSON(out io.Writer, data any, overview *journal.Overview) error {
 	return errors.New("no broker runs or answers, so this is the state from before")
 }
 
-func printAfter(out io.Writer, found admin.Findings) error {
+func printAfter(out io.Writer, found doctor.Findings) error {
 	if len(found) == 0 {
 		return nil
 	}
@@ -65,7 +66,7 @@ func printAfter(out io.Writer, found admin.Findings) error {
 
 // brokerFindings returns the findings of doctor about lost records, and about clients that cannot work. It leaves
 // out those that the overview tells itself.
-func brokerFindings(ctx context.Context, server string, overview *journal.Overview) (admin.Findings, error) {
+func brokerFindings(ctx context.Context, server string, overview *journal.Overview) (doctor.Findings, error) {
 	ctx, cancel := context.WithTimeout(ctx, examineBound)
 	defer cancel()
 	to, err := brokersOf(server, overview)
@@ -84,10 +85,10 @@ func brokerFindings(ctx context.Context, server string, overview *journal.Overvi
 	if state.Metadata.Cluster != overview.ClusterID {
 		return nil, fmt.Errorf("on this machine, %s is %w", to.Servers, admin.ErrOtherCluster)
 	}
-	return slices.DeleteFunc(state.Diagnose(), func(f admin.Finding) bool {
-		matters := f.Kind == admin.RecordsLost || f.Kind == admin.Incomplete || f.Kind == admin.BrokenLink ||
-			f.Severity == admin.Critical || f.Kind == admin.ReadersHindered && f.Severity < admin.Note
-		return !matters || f.Kind == admin.NoConnection
+	return slices.DeleteFunc(doctor.Diagnose(state), func(f doctor.Finding) bool {
+		matters := f.Kind == doctor.RecordsLost || f.Kind == doctor.Incomplete || f.Kind == doctor.BrokenLink ||
+			f.Severity == doctor.Critical || f.Kind == doctor.ReadersHindered && f.Severity < doctor.Note
+		return !matters || f.Kind == doctor.NoConnection
 	}), nil
 }
 

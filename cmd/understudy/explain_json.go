@@ -5,7 +5,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
-	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // shownElection is an election in JSON: one decision for one or more partitions.
@@ -49,11 +49,11 @@ type shownFailover struct {
 	Changes []journal.Change   `json:"changes"`
 	InSync  bool               `json:"inSync"` // all replicas of the cluster, now
 	// Findings are those of doctor that matter after a failover.
-	Findings admin.Findings `json:"findings,omitempty"`
+	Findings doctor.Findings `json:"findings,omitempty"`
 }
 
 // lastFailover returns nil if the journal has none.
-func lastFailover(overview *journal.Overview, found admin.Findings) *shownFailover {
+func lastFailover(overview *journal.Overview, found doctor.Findings) *shownFailover {
 	last := overview.LastFailover()
 	if last == nil {
 		return nil

@@ -29,6 +29,7 @@ import (
 	"understudy/internal/tools/cli"
 	"understudy/internal/tools/console"
 	"understudy/internal/tools/console/consoletest"
+	"understudy/internal/tools/doctor"
 	"understudy/interop/harness"
 )
 
@@ -174,7 +175,7 @@ func (a *accident) doctorSays(texts ...string) string {
 		if err != nil {
 			return err
 		}
-		return cli.PrintFindings(out, state.Diagnose(), "")
+		return cli.PrintFindings(out, doctor.Diagnose(state), "")
 	}, texts...)
 }
 

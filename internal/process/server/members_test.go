@@ -24,6 +24,7 @@ import (
 	"understudy/internal/process/server"
 	"understudy/internal/security/keystore/testkeys"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 func TestMain(m *testing.M) { longtest.Overlap(m) }
@@ -393,11 +394,11 @@ func TestDoctorSeesAListThatDoesNotCount(t *testing.T) {
 	}
 	all[0].eventually(func() error {
 		asked := admin.AskEnsemble(t.Context(), zkclient.Config{Servers: all[3].addr + "," + all[4].addr + "," + all[0].addr})
-		found := fmt.Sprint(admin.CheckEnsemble(asked))
+		found := fmt.Sprint(doctor.CheckEnsemble(asked))
 		if !strings.Contains(found, "not on the ensemble's list [1 2 3], and do not vote: "+all[3].addr) || !strings.Contains(found, "server.2") {
 			return errors.New(found)
 		}
-		if needed := admin.CallRoll(asked).Needed(); !slices.Equal(needed, []string{all[0].addr}) {
+		if needed := doctor.CallRoll(asked).Needed(); !slices.Equal(needed, []string{all[0].addr}) {
 			return fmt.Errorf("needed: %v", needed)
 		}
 		return nil
@@ -421,7 +422,7 @@ func TestDoctorSeesAShrinkThatHasNotHappened(t *testing.T) {
 	}
 	all[0].eventually(func() error {
 		ask := func(names ...string) string {
-			return fmt.Sprint(admin.CheckEnsemble(admin.AskEnsemble(t.Context(), zkclient.Config{Servers: strings.Join(names, ",")})))
+			return fmt.Sprint(doctor.CheckEnsemble(admin.AskEnsemble(t.Context(), zkclient.Config{Servers: strings.Join(names, ",")})))
 		}
 		if found := ask(all[0].addr); !strings.Contains(found, "server.3") {
 			return errors.New(found)

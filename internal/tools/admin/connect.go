@@ -182,7 +182,7 @@ func ping(requests *kgo.Client, seeds []string) ([]string, error) {
 		return requests.Ping(ctx)
 	}
 	for range len(seeds) - 1 {
-		if err := within(brokerTimeout); !IsAny(err, context.DeadlineExceeded, os.ErrDeadlineExceeded) {
+		if err := within(BrokerTimeout); !IsAny(err, context.DeadlineExceeded, os.ErrDeadlineExceeded) {
 			return seeds, err
 		}
 		seeds = append(seeds[1:], seeds[0])

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -96,7 +95,7 @@ func askLater(ctx context.Context, client *Client, topics []kmsg.MetadataRequest
 	answers := make(chan *kmsg.MetadataResponse, len(ids))
 	for _, id := range ids {
 		go func() {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerTimeout)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), BrokerTimeout)
 			defer cancel()
 			response, err := metadataRequest(topics).RequestWith(ctx, client.Requests.Broker(int(id)))
 			if err != nil {
@@ -155,7 +154,7 @@ func listedBrokers(response *kmsg.MetadataResponse) (ids []int32) {
 
 // readOutdated notes the brokers whose metadata keep differing from the controller's.
 func (s *ClusterState) readOutdated(ctx context.Context, client *Client) {
-	if !s.Runs(s.Controller) || s.unanswered[s.Controller] != nil || len(s.Brokers) < 2 {
+	if !s.Runs(s.Controller) || s.Unanswered[s.Controller] != nil || len(s.Brokers) < 2 {
 		return
 	}
 	current := factsOf(<-askLater(ctx, client, nil, s.Controller))
@@ -166,14 +165,14 @@ func (s *ClusterState) readOutdated(ctx context.Context, client *Client) {
 	outdated := make([]bool, len(s.Brokers))
 	var asking sync.WaitGroup
 	for i, id := range s.Brokers {
-		if id != s.Controller && s.unanswered[id] == nil {
+		if id != s.Controller && s.Unanswered[id] == nil {
 			asking.Go(func() { outdated[i] = staysBehind(ctx, client, id, s.Controller, current) })
 		}
 	}
 	asking.Wait()
 	for i, id := range s.Brokers {
 		if outdated[i] {
-			s.outdated = append(s.outdated, id)
+			s.Outdated = append(s.Outdated, id)
 		}
 	}
 }
@@ -217,12 +216,4 @@ func factsOf(answer *kmsg.MetadataResponse) map[fact]bool {
 		}
 	}
 	return facts
-}
-
-func (s *ClusterState) checkOutdated() (found Findings) {
-	for _, id := range s.outdated {
-		found.add(Critical, fmt.Sprintf("Broker %d has outdated metadata, so clients that ask it miss topics or go to the wrong leaders.", id),
-			fmt.Sprintf("Check the network from the controller, broker %d, to it, and look into the logs of both.", s.Controller))
-	}
-	return found
 }

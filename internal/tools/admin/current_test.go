@@ -15,6 +15,7 @@ import (
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // TestOutdatedBroker has a bootstrap broker that has missed a topic, and takes itself for the controller.
@@ -62,7 +63,7 @@ func TestOutdatedBroker(t *testing.T) {
 	}
 	state, err := admin.Examine(t.Context(), client, to)
 	must(err)
-	found := state.Diagnose()
+	found := doctor.Diagnose(state)
 	want := "Broker " + admin.Join([]int32{old.ControllerID}, "") + " has outdated metadata"
 	if state.Controller != controller || len(found) == 0 || !strings.HasPrefix(found[0].Problem, want) {
 		t.Errorf("the controller is %d, and doctor finds %+v", state.Controller, found)

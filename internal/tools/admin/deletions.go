@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -39,8 +38,8 @@ func PlanDeletion(ctx context.Context, client *Client, name string) (*Deletion, 
 	}
 	d := &Deletion{Topic: *state.Topic(name)}
 	settings, _, _ := brokerSettings(ctx, client, state.Brokers) // not every user may see them
-	if d.waits = len(settings) == 0 || zookeeperConnect(settings) != ""; d.waits {
-		d.Down = state.notRunning(d.brokers())
+	if d.waits = len(settings) == 0 || ZooKeeperConnect(settings) != ""; d.waits {
+		d.Down = state.NotRunning(d.brokers())
 	}
 	return d, nil
 }
@@ -57,7 +56,7 @@ func GroupsByTopic(ctx context.Context, client *Client) (readers map[string][]st
 	for i, group := range groups {
 		names[i] = group.Name
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	committed := client.FetchManyOffsets(ctx, names...)
 	described, err := client.DescribeGroups(ctx, names...)
@@ -105,7 +104,7 @@ func (d *Deletion) Await(ctx context.Context, client *Client) (unconfirmed []int
 	request := func() kmsg.Request {
 		return &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{asked}}
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*BrokerTimeout)
 	defer cancel()
 	for unconfirmed = replicasExcept(d.brokers(), d.Down); ; {
 		shards := askBrokers(ctx, client, unconfirmed, request)
@@ -165,13 +164,4 @@ func (s *ClusterState) readDeletions(ctx context.Context, znodes *registry.Regis
 		}
 	}
 	return err
-}
-
-func (s *ClusterState) checkDeletions() Findings {
-	var found Findings
-	for _, id := range slices.Sorted(maps.Keys(s.Deletions)) {
-		found.add(Warning, fmt.Sprintf("The deletion of %s waits for broker %d, which is down.", Some(s.Deletions[id]), id),
-			"Start it. "+DeletionRemedy)
-	}
-	return found
 }

@@ -42,7 +42,7 @@ type Storage struct {
 func ReadStorage(ctx context.Context, client *Client, partitions kadm.TopicsSet) (*Storage, error) {
 	described, err := client.DescribeAllLogDirs(ctx, partitions)
 	s := &Storage{map[cluster.TopicPartition]map[int32]Stored{}, map[int32][]balance.Directory{}}
-	var spaces []dirSpace
+	var spaces []DirSpace
 	if partitions == nil { // only plans need it
 		spaces = readSpace(ctx, client)
 	}
@@ -51,7 +51,7 @@ func ReadStorage(ctx context.Context, client *Client, partitions kadm.TopicsSet)
 			continue
 		}
 		var space *cluster.DiskSpace
-		if at := slices.IndexFunc(spaces, func(of dirSpace) bool { return of.broker == dir.Broker && of.dir == dir.Dir }); at >= 0 {
+		if at := slices.IndexFunc(spaces, func(of DirSpace) bool { return of.Broker == dir.Broker && of.Dir == dir.Dir }); at >= 0 {
 			space = &spaces[at].DiskSpace
 		}
 		s.Directories[dir.Broker] = append(s.Directories[dir.Broker], balance.NewDirectory(dir.Dir, dir.TotalBytes, dir.UsableBytes, space))
@@ -173,7 +173,7 @@ func applySetting(ctx context.Context, client *Client, broker int32, key, value 
 	if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(broker))}, map[string]string{key: value}, nil); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	for {
 		settings, _, _ := brokerSettings(ctx, client, []int32{broker})
@@ -251,4 +251,19 @@ func alterStopped(ctx context.Context, to Connection, id int32, edit func(map[st
 		return err
 	}
 	return stored.UpdateEntityConfig(ctx, "brokers", strconv.Itoa(int(id)), edit)
+}
+
+// Cordoned returns the running brokers all of whose log directories are closed to new replicas.
+func (s *ClusterState) Cordoned() (ids []int32) {
+	cordons := cordonsOf(s.Settings)
+	for _, id := range s.Brokers {
+		dirs := entriesOf(s.Settings[id]["log.dirs"])
+		if len(dirs) == 0 {
+			dirs = entriesOf(s.Settings[id]["log.dir"])
+		}
+		if len(cordons[id]) > 0 && !slices.ContainsFunc(dirs, func(dir string) bool { return !cordons.Has(id, dir) }) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }

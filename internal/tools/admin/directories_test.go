@@ -11,7 +11,7 @@ func TestABrokerIsCordonedWithAllItsDirectories(t *testing.T) {
 		s := &ClusterState{Brokers: []int32{1}, Settings: map[int32]map[string]kadm.Config{
 			1: {"log.dirs": {Value: new("/a,/disk b")}, CordonedLogDirs: {Value: &cordons}},
 		}}
-		if got := len(s.cordoned()) > 0; got != want {
+		if got := len(s.Cordoned()) > 0; got != want {
 			t.Errorf("%q: %t", cordons, got)
 		}
 	}

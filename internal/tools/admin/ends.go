@@ -22,13 +22,6 @@ func (e *Ends) Of(topic string, partition int32) int64 {
 	return e.Offsets.Of(topic, partition)
 }
 
-func (e *Ends) damaged() []string {
-	if e == nil {
-		return nil
-	}
-	return e.Damaged
-}
-
 // ReadEnds asks for the ends of all partitions.
 //
 // It asks as a debugging tool does (replica -2). A broker of understudy then puts the offset after damaged

@@ -142,7 +142,7 @@ func isZooKeeper(answer string) bool {
 func findZooKeeper(ctx context.Context, client *Client, brokers []int32) (string, error) {
 	for _, id := range brokers { // one that answers is enough
 		settings, _, err := brokerSettings(ctx, client, []int32{id})
-		if connect := zookeeperConnect(settings); err == nil && connect != "" {
+		if connect := ZooKeeperConnect(settings); err == nil && connect != "" {
 			return connect, nil
 		}
 	}

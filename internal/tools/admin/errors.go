@@ -71,7 +71,7 @@ func Partly(sentence string, changed, failed []string, err error) error {
 	return fmt.Errorf("%s, but for %s: %w", fmt.Sprintf(sentence, Some(changed)), Some(failed), err)
 }
 
-// refusesLogin reports whether a broker has not let the user in.
-func refusesLogin(err error) bool {
+// RefusesLogin reports whether a broker has not let the user in.
+func RefusesLogin(err error) bool {
 	return IsAny(err, kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState)
 }

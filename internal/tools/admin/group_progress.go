@@ -3,8 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -52,7 +50,7 @@ type Readers struct {
 func ReadReaders(ctx context.Context, client *Client, topics []Topic, groups ...string) *Readers {
 	r := &Readers{Groups: map[string][]Progress{}, failedGroups: map[string]error{}}
 	r.First = ReadOffsets(ctx, client, topics, FirstOffsets)
-	asking, cancel := context.WithTimeout(ctx, brokerTimeout)
+	asking, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	committed := client.FetchManyOffsets(asking, groups...)
 	r.End = ReadOffsets(ctx, client, topics, HighWatermarks)
@@ -103,43 +101,4 @@ func ListReachableGroups(ctx context.Context, client *Client) (groups []ListedGr
 	}
 	slices.SortFunc(groups, func(a, b ListedGroup) int { return strings.Compare(a.Name, b.Name) })
 	return groups, append(silent, running.lostCoordinators()...), err
-}
-
-// CheckGroups finds groups that have missed records, or will. r may be nil.
-func (s *ClusterState) CheckGroups(r *Readers) Findings {
-	if r == nil {
-		return nil
-	}
-	var found Findings
-	for _, name := range slices.Sorted(maps.Keys(r.Groups)) {
-		var deleted, beyond []string
-		var count int64
-		for _, p := range r.Groups[name] {
-			if p.Deleted() > 0 {
-				count += p.Deleted()
-				deleted = append(deleted, fmt.Sprintf("offsets %d to %d of %s-%d", p.Committed, p.First-1, p.Topic, p.Partition))
-			}
-			if p.Beyond() {
-				beyond = append(beyond, fmt.Sprintf("%d in %s-%d, which ends at %d", p.Committed, p.Topic, p.Partition, p.End))
-			}
-		}
-		if len(deleted) > 0 {
-			severity := Warning
-			if count == int64(len(deleted)) { // one offset in each: the marker that ends a transaction, most likely
-				severity = Note
-			}
-			found.add(severity, fmt.Sprintf("The brokers have deleted up to %d record%s that group %s had not read: %s.",
-				count, Plural(int(count)), name, Some(deleted)),
-				"Raise the retention of the topics, so that no more are deleted. Let the group continue with auto.offset.reset=earliest: "+
-					"with latest, it also skips the records that are left.").Kind = ReadersHindered
-		}
-		if len(beyond) > 0 {
-			found.add(Warning, fmt.Sprintf("Group %s has committed offsets that the logs do not reach: %s. Unless these offsets were set "+
-				"by hand, records that it has read are lost.", name, Some(beyond)),
-				"The group can miss new records up to these offsets. Stop it, and reset it to the offsets at which the logs ended "+
-					"after the loss. This shows its offsets:",
-				"kafka-consumer-groups --bootstrap-server "+s.bootstrap()+" --describe --group "+shellWord(name)).Kind = RecordsLost
-		}
-	}
-	return found.limited()
 }

@@ -124,7 +124,7 @@ func (s *ClusterState) lostCoordinators() (brokers []int32) {
 		if s.Runs(p.Leader) {
 			continue
 		}
-		if down := s.notRunning(p.Replicas); len(down) > 0 {
+		if down := s.NotRunning(p.Replicas); len(down) > 0 {
 			brokers = append(brokers, down...)
 		} else {
 			brokers = append(brokers, p.Replicas...)

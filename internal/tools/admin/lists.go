@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Some lists the first names, and says how many follow.
@@ -39,3 +40,5 @@ func Plural(count int) string {
 	}
 	return "s"
 }
+
+func TimeText(at time.Time) string { return at.UTC().Format(time.DateTime) + " UTC" }

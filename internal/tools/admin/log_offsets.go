@@ -53,7 +53,7 @@ func ReadOffsets(ctx context.Context, client *Client, topics []Topic, query Offs
 func readOffsets(ctx context.Context, client *Client, topics []Topic, query OffsetQuery,
 	observe func(topic string, answer *kmsg.ListOffsetsResponseTopicPartition),
 ) LogOffsets {
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	offsets := make(LogOffsets, len(topics))
 	for i := range topics {

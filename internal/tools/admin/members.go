@@ -2,16 +2,140 @@ package admin
 
 import (
 	"context"
-	"fmt"
+	"errors"
+	"net"
 	"slices"
+	"strconv"
+	"strings"
+	"sync"
 
-	quorum "understudy/internal/coordination/ensemble"
-	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/memberlist"
-	"understudy/internal/platform/vfs"
-	"understudy/internal/process/config"
+	"understudy/internal/coordination/zkclient"
 )
+
+// MemberState is what the tools know of a member of an ensemble.
+type MemberState struct {
+	Address string
+	Reached bool
+	Foreign bool   // it does not speak ZooKeeper's protocol, or only with TLS
+	Serving bool   // it belongs to a quorum, and has everything that was written before
+	Mode    string // leader, follower, observer or standalone; "": it does not say
+	// List is the content of /zookeeper/config, and Number the member's own N; nil if that is not known.
+	List    memberlist.List
+	Number  uint64
+	Version string
+	Refused bool // it serves, and has refused the session's requests
+
+	Full        bool   // its disk; only our members tell
+	SecondsLeft *int64 // until then; nil: unknown, or the free space does not shrink
+}
+
+// AskEnsemble asks all members at the same time.
+func AskEnsemble(ctx context.Context, client zkclient.Config) []MemberState {
+	_ = client.AwaitNames(ctx) // a member without an address is not reached
+	return askEach(client, func(member *MemberState) { member.Ask(ctx, client) })
+}
+
+// GlanceAtEnsemble is like AskEnsemble, but believes a member that says that it serves. It begins no
+// session, which would be a write, so it can be repeated every second.
+func GlanceAtEnsemble(ctx context.Context, client zkclient.Config) []MemberState {
+	return askEach(client, func(member *MemberState) { member.glance(ctx, client) })
+}
+
+func askEach(client zkclient.Config, ask func(*MemberState)) []MemberState {
+	hosts, _, _ := strings.Cut(client.Servers, "/")
+	var members []MemberState
+	for host := range strings.SplitSeq(hosts, ",") {
+		if host = strings.TrimSpace(host); host != "" {
+			if !strings.Contains(host, ":") {
+				host += ":2181" // ZooKeeper's default
+			}
+			if !slices.ContainsFunc(members, func(m MemberState) bool { return m.Address == host }) {
+				members = append(members, MemberState{Address: host})
+			}
+		}
+	}
+	var asking sync.WaitGroup
+	for i := range members {
+		asking.Go(func() { ask(&members[i]) })
+	}
+	asking.Wait()
+	return members
+}
+
+func (c *MemberState) Ask(ctx context.Context, client zkclient.Config) {
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
+	defer cancel()
+	*c = MemberState{Address: c.Address}
+	if c.glance(ctx, client); c.Reached && !c.Foreign {
+		err := c.sync(ctx, client)
+		c.Serving = err == nil || errors.As(err, new(jute.Code)) // such as that it wants a login
+		c.Refused = c.Serving && err != nil
+	}
+}
+
+func (c *MemberState) glance(ctx context.Context, client zkclient.Config) {
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
+	defer cancel()
+	answer, err := client.FourLetterWord(ctx, c.Address, "srvr")
+	var broken *net.OpError
+	reset := errors.As(err, &broken) && broken.Op == "read" && !errors.Is(err, net.ErrClosed) // and not the end of ctx
+	c.Reached = err == nil || reset
+	if c.Foreign = c.Reached && !isZooKeeper(answer); !c.Reached || c.Foreign {
+		return
+	}
+	for line := range strings.Lines(answer) {
+		if mode, found := strings.CutPrefix(line, "Mode: "); found {
+			c.Mode = strings.TrimSpace(mode)
+		}
+		if version, found := strings.CutPrefix(line, "Zookeeper version: "); found {
+			c.Version, _, _ = strings.Cut(strings.TrimSpace(version), ",")
+		}
+	}
+	c.Serving = !strings.Contains(answer, "not currently serving")
+	if c.Version == "" || strings.Contains(c.Version, "understudy") { // without a quorum, it names no version
+		c.askForSpace(ctx, client)
+	}
+}
+
+// sync returns nil when the member has everything that was written before. It needs a quorum.
+func (c *MemberState) sync(ctx context.Context, client zkclient.Config) error {
+	client.Servers = c.Address
+	session, err := zkclient.Connect(ctx, client)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = session.Close() }() // otherwise the session ends by its timeout
+	if err := session.Do(ctx, zkclient.Sync("/")).Err; err != nil {
+		return err
+	}
+	config := session.Do(ctx, zkclient.GetConfig(false))
+	if list, _, err := memberlist.Parse(string(config.Data)); config.Err == nil && err == nil && c.Mode != "standalone" {
+		c.List, c.Number = identify(list, session.Session().ID)
+	}
+	return nil
+}
+
+// IsAliasOf reports whether two addresses have led to the same member.
+func (c *MemberState) IsAliasOf(other MemberState) bool {
+	return len(c.List) > 1 && c.Number == other.Number && c.Mode == other.Mode && c.List.Lines() == other.List.Lines()
+}
+
+// askForSpace asks one of our members about its disk. Apache's do not know the word.
+func (c *MemberState) askForSpace(ctx context.Context, client zkclient.Config) {
+	answer, _ := client.FourLetterWord(ctx, c.Address, "disk") // without an answer, no finding is made
+	for line := range strings.Lines(answer) {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(line), ": "); key {
+		case "Full":
+			c.Full = value == "true"
+		case "Seconds left":
+			if seconds, err := strconv.ParseInt(value, 10, 64); err == nil {
+				c.SecondsLeft = &seconds
+			}
+		}
+	}
+}
 
 // identify returns the list, and the number of the member that has made a session. The id of a session begins
 // with the number's lowest byte. The list is nil if that is ambiguous, or if there is none.
@@ -25,128 +149,4 @@ func identify(list memberlist.List, session jute.SessionID) (memberlist.List, ui
 		return list, matching[0]
 	}
 	return list, low
-}
-
-// RollCall compares the members that were asked with the ensemble's own list.
-type RollCall struct {
-	List    memberlist.List // the leader's, if it was asked; nil if no member has shown one
-	members []MemberState
-}
-
-// CallRoll takes the results of AskEnsemble.
-func CallRoll(members []MemberState) RollCall {
-	roll := RollCall{members: members}
-	for _, m := range members {
-		if m.List != nil && (roll.List == nil || m.Mode == "leader") {
-			roll.List = m.List
-		}
-	}
-	return roll
-}
-
-// addresses returns those of the members that have shown a list, and for which is returns true.
-func (r RollCall) addresses(is func(m MemberState, line memberlist.Member, listed bool) bool) (addresses []string) {
-	for _, m := range r.members {
-		if line, listed := r.List[m.Number]; m.List != nil && is(m, line, listed) {
-			addresses = append(addresses, m.Address)
-		}
-	}
-	return addresses
-}
-
-// Guests serve clients, and are not on the list.
-func (r RollCall) Guests() []string {
-	return r.addresses(func(_ MemberState, _ memberlist.Member, listed bool) bool { return !listed })
-}
-
-// Copying are participants that do not vote yet.
-func (r RollCall) Copying() []string {
-	return r.addresses(func(m MemberState, line memberlist.Member, listed bool) bool {
-		return listed && !line.Observer && m.Mode == "observer"
-	})
-}
-
-// Absent are the members of the list that have not answered: they were not asked, or do not serve.
-func (r RollCall) Absent() (names []string) {
-	for _, number := range r.List.Numbers() {
-		if !slices.ContainsFunc(r.members, func(m MemberState) bool { return m.List != nil && m.Number == number }) {
-			names = append(names, fmt.Sprintf("server.%d (%s)", number, r.List[number].Host))
-		}
-	}
-	return names
-}
-
-// Needed are the voters without which the others that have answered are no majority.
-func (r RollCall) Needed() []string {
-	return r.addresses(func(one MemberState, line memberlist.Member, listed bool) bool {
-		return listed && !line.Observer && !line.Weightless() && !roster.Decides(r.List, func(number uint64) bool {
-			return number != one.Number && slices.ContainsFunc(r.members, func(m MemberState) bool {
-				return m.List != nil && m.Number == number && m.Mode != "observer"
-			})
-		})
-	})
-}
-
-func (r RollCall) check() (found Findings) {
-	if guests := r.Guests(); len(guests) > 0 {
-		found.add(Warning, fmt.Sprintf("These coordinators are not on the ensemble's list %v, and do not vote: %s.", r.List.Numbers(), Some(guests)),
-			"Stop them if they were removed. Otherwise stop no other member yet: start all new members, and add them with reconfig, "+
-				"or restart a majority of the listed members with the new server.N lines. If a reconfig has made the present list, "+
-				"restart those with the lines of /zookeeper/config first.")
-	}
-	if copying := r.Copying(); len(copying) > 0 {
-		found.add(Warning, "These coordinators copy the others' state, and do not vote yet: "+Some(copying)+".",
-			"They need an answer of every other participant: start those that are down, or remove them from the list.")
-	}
-	unknown := 0
-	for _, m := range r.members {
-		if m.List == nil {
-			unknown++
-		}
-	}
-	if absent := r.Absent(); len(absent) > unknown {
-		found.add(Note, "These members of the ensemble were not checked: "+Some(absent)+".", "Name all of them: HOST:PORT,HOST:PORT,HOST:PORT.")
-	}
-	return append(found, adviseList(r.List)...)
-}
-
-// adviseList checks which losses a list of members survives.
-func adviseList(list memberlist.List) (found Findings) {
-	voters := slices.DeleteFunc(list.Numbers(), func(number uint64) bool { return list[number].Observer })
-	if !list.HasGroups() {
-		return adviseQuorum(max(len(voters), 1))
-	}
-	for _, one := range voters {
-		if !roster.Decides(list, func(number uint64) bool { return number != one }) {
-			found.add(Warning, fmt.Sprintf("By groups and weights, there is no quorum without server.%d (%s).", one, list[one].Host),
-				"Choose group.N and weight.N so that any one member can be down.")
-		}
-	}
-	return found
-}
-
-// adviseMembers checks the server.N lines of a zoo.cfg, on the machine that it is for.
-func adviseMembers(settings *config.Zoo) Findings {
-	found := adviseList(settings.Members)
-	if agreed, err := quorum.ReadMembers(vfs.OS(), settings.DataDir); err == nil && agreed != nil && !roster.SameMembers(agreed, settings.Members) {
-		found.add(Warning, fmt.Sprintf("The server.N lines have the members %v, and differ from the ensemble's list %v.",
-			settings.Members.Numbers(), agreed.Numbers()), "Unless you are changing the members, copy the lines from /zookeeper/config.")
-	}
-	own, listed := settings.Members[settings.MyID]
-	if !listed || settings.QuorumOnAllInterfaces {
-		return found
-	}
-	var others []string
-	for _, number := range settings.Members.Numbers() {
-		if number != settings.MyID {
-			others = append(others, settings.Members[number].QuorumAddress())
-		}
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), brokerTimeout)
-	defer cancel()
-	if routes, _ := quorum.BeyondLoopback(ctx, own.QuorumAddress(), others); len(routes) > 0 { // unknown names may come later
-		found.add(Warning, fmt.Sprintf("%s is a loopback address on this machine, so the coordinator also listens on %s.", own.Host, Some(routes)),
-			"Give the name the machine's address in /etc/hosts, or set quorumListenOnAllIPs=true.")
-	}
-	return found
 }

@@ -90,14 +90,14 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 	for i := range s.Topics {
 		names[i] = s.Topics[i].Name
 	}
-	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection}, replicaLists...)...)
+	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection}, ReplicaLists...)...)
 	if err != nil {
-		s.unread = append(s.unread, "the settings and reassignments of topics, which brokers get from the coordinators")
+		s.Unread = append(s.Unread, "the settings and reassignments of topics, which brokers get from the coordinators")
 		return ctx.Err()
 	}
 	moves, err := glanceAtMoves(ctx, client)
 	if err != nil {
-		s.unread = append(s.unread, "the reassignments, which the controller has")
+		s.Unread = append(s.Unread, "the reassignments, which the controller has")
 	}
 	var hidden []string
 	for i := range s.Topics {
@@ -125,8 +125,8 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 func (s *ClusterState) Renewed(metadata *ClusterState) *ClusterState {
 	state := *s
 	state.Metadata, state.Brokers, state.Controller = metadata.Metadata, metadata.Brokers, metadata.Controller
-	state.unanswered = maps.Clone(s.unanswered) // a broker that did not answer then may have restarted
-	maps.DeleteFunc(state.unanswered, func(_ int32, err error) bool { return !errors.Is(err, kerr.InvalidRequest) })
+	state.Unanswered = maps.Clone(s.Unanswered) // a broker that did not answer then may have restarted
+	maps.DeleteFunc(state.Unanswered, func(_ int32, err error) bool { return !errors.Is(err, kerr.InvalidRequest) })
 	state.Topics = slices.Clone(metadata.Topics)
 	for i := range state.Topics {
 		topic := &state.Topics[i]
@@ -157,11 +157,6 @@ func (s *ClusterState) Addresses() []string {
 	return addresses
 }
 
-// bootstrap returns the address for the commands in remedies.
-func (s *ClusterState) bootstrap() string {
-	return cmp.Or(s.servers, cmp.Or(s.Addresses()...), "HOST:PORT")
-}
-
 // PartitionCount returns the number of partitions of all topics.
 func (s *ClusterState) PartitionCount() (count int) {
 	for i := range s.Topics {
@@ -189,7 +184,7 @@ func MayAlterCluster(ctx context.Context, client *Client) (bool, error) {
 // askBrokers sends a request to each of some brokers. kgo and kadm would first ask one of them for metadata, and wait
 // if it hangs.
 func askBrokers(ctx context.Context, client *Client, ids []int32, request func() kmsg.Request) []kgo.ResponseShard {
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	shards := make([]kgo.ResponseShard, len(ids))
 	var asking sync.WaitGroup
@@ -219,7 +214,7 @@ func askAny[T any](ctx context.Context, ask func(ctx context.Context) (T, error)
 		}()
 		select {
 		case first := <-results:
-			ofOneBroker := errors.As(first.err, new(*net.DNSError)) || refusesLogin(first.err) // kgo tries no other then
+			ofOneBroker := errors.As(first.err, new(*net.DNSError)) || RefusesLogin(first.err) // kgo tries no other then
 			if attempt == attempts-1 || !ofOneBroker {
 				return first.value, first.err
 			}
@@ -228,4 +223,13 @@ func askAny[T any](ctx context.Context, ask func(ctx context.Context) (T, error)
 	}
 	first := <-results
 	return first.value, first.err
+}
+
+func (s *ClusterState) NotRunning(ids []int32) (down []int32) {
+	for _, id := range ids {
+		if !s.Runs(id) {
+			down = append(down, id)
+		}
+	}
+	return down
 }

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -44,7 +43,7 @@ func transactionsBetween(ctx context.Context, client *Client, topics []Topic, st
 	if len(held) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	producers, _ := client.DescribeProducers(ctx, asked) // the transactions are listed without their producers
 	var open []OpenTransaction
@@ -91,44 +90,4 @@ func nameTransactions(ctx context.Context, client *Client, open []OpenTransactio
 			open[i].Deadline = open[i].Began.Add(time.Duration(known.TimeoutMillis) * time.Millisecond)
 		}
 	}
-}
-
-// Transactions are open all the time where producers use them. Only old ones are findings.
-const (
-	transactionNoteAge    = 2 * time.Second
-	transactionWarningAge = time.Minute // the default of transaction.timeout.ms
-)
-
-// CheckTransactions describes the transactions that began at least minAge before now, with a finding for each.
-func (s *ClusterState) CheckTransactions(open []OpenTransaction, now time.Time, minAge time.Duration) Findings {
-	var order []OpenTransaction
-	places := map[int64][]string{}
-	for _, one := range open {
-		if places[one.ProducerID] == nil {
-			order = append(order, one)
-		}
-		places[one.ProducerID] = append(places[one.ProducerID],
-			fmt.Sprintf("%s-%d from offset %d on (%d held back)", one.Topic, one.Partition, one.From, one.End-one.From))
-	}
-	var found Findings
-	for _, one := range order {
-		age, severity := max(0, now.Sub(one.Began)), Note
-		if age < minAge {
-			continue
-		}
-		if age >= transactionWarningAge && !one.Began.IsZero() {
-			severity = Warning
-		}
-		subject, remedy := "An open transaction", "If it does not end, this finds out whether it hangs:"
-		tool := "kafka-transactions --bootstrap-server " + s.bootstrap()
-		command := fmt.Sprintf("%s find-hanging --topic %s --partition %d", tool, one.Topic, one.Partition)
-		if one.ID != "" {
-			subject = fmt.Sprintf("The transaction of %s, open since %s,", one.ID, timeText(one.Began))
-			remedy = "Let its producer commit it. Otherwise the coordinator aborts it at " + timeText(one.Deadline) + ". This shows it:"
-			command = tool + " describe --transactional-id " + shellWord(one.ID)
-		}
-		found.add(severity, subject+" keeps consumers with read_committed from reading "+Some(places[one.ProducerID])+".",
-			remedy, command).Kind = ReadersHindered
-	}
-	return found.limited()
 }

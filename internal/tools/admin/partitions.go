@@ -205,7 +205,7 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 	}
 	topics, brokers := balance.Throttled(all)
 	if keepAll {
-		settings, _ := TopicSettings(ctx, client, slices.Collect(maps.Keys(topics)), replicaLists...) // as far as the user may see them
+		settings, _ := TopicSettings(ctx, client, slices.Collect(maps.Keys(topics)), ReplicaLists...) // as far as the user may see them
 		for topic, lists := range topics {
 			for _, setting := range settings[topic].Configs {
 				if limitsAll(setting) {
@@ -237,7 +237,7 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 // rates are the settings of a broker that limit moves, and replicaLists those of a topic.
 var (
 	rates        = []string{balance.LeaderRate, balance.FollowerRate, directoryRate}
-	replicaLists = []string{balance.LeaderReplicas, balance.FollowerReplicas}
+	ReplicaLists = []string{balance.LeaderReplicas, balance.FollowerReplicas}
 )
 
 func limitsAll(list kmsg.DescribeConfigsResponseResourceConfig) bool {
@@ -288,7 +288,7 @@ func EndLimits(ctx context.Context, client *Client, brokers []int32, topics []st
 		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, nil, rates))
 	}
 	for _, topic := range topics {
-		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"topic", topic}, nil, replicaLists))
+		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"topic", topic}, nil, ReplicaLists))
 	}
 	return first
 }
@@ -330,7 +330,7 @@ func EndIdleLimits(ctx context.Context, client *Client, to Connection, brokers [
 	}
 	slices.Sort(stopped)
 	stopped = slices.DeleteFunc(slices.Compact(stopped), state.Runs)
-	settings, err := TopicSettings(ctx, client, names, replicaLists...)
+	settings, err := TopicSettings(ctx, client, names, ReplicaLists...)
 	if err != nil {
 		return kept, err
 	}
@@ -359,7 +359,7 @@ func EndIdleLimits(ctx context.Context, client *Client, to Connection, brokers [
 		removed := slices.DeleteFunc(slices.Clone(rates), func(key string) bool { return kept.Rates[id][key] != "" })
 		err = cmp.Or(err, AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, kept.Rates[id], removed))
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout) // many users cannot reach the ensemble
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout) // many users cannot reach the ensemble
 	defer cancel()
 	for i, id := range stopped {
 		if kept.Why = alterStopped(ctx, to, id, func(settings map[string]string) {

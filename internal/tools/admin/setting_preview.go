@@ -126,7 +126,7 @@ func PreviewSettings(
 func lackingInSync(ctx context.Context, client *Client, name string, needed int) (short []string) {
 	if state, err := ReadTopicMetadata(ctx, client, name); err == nil && state.Topic(name) != nil {
 		for _, p := range state.Topic(name).Partitions {
-			if (&Topic{MinInSync: needed}).refusesAcksAll(&p) {
+			if (&Topic{MinInSync: needed}).RefusesAcksAll(&p) {
 				short = append(short, p.String())
 			}
 		}
@@ -164,7 +164,7 @@ func viewsOf(ctx context.Context, client *Client, of Resource, current []kadm.Co
 		if state, err := affectedBy(ctx, client, of); err == nil {
 			brokers, unanswered, _ = brokerSettings(ctx, client, state.Brokers) // not every user may see them
 			for _, topic := range state.Topics {
-				silent = append(silent, state.notRunning(topic.brokers())...)
+				silent = append(silent, state.NotRunning(topic.brokers())...)
 			}
 		}
 	}
@@ -327,7 +327,7 @@ func expiringRecords(ctx context.Context, client *Client, of Resource, until tim
 		}
 	}
 	if topic == nil {
-		return "The brokers may delete the records from before " + timeText(until) + " now."
+		return "The brokers may delete the records from before " + TimeText(until) + " now."
 	}
 	kept := ReadOffsets(ctx, client, []Topic{*topic}, OffsetsSince(until))
 	ranges := ReadRanges(ctx, client, *topic)
@@ -341,7 +341,7 @@ func expiringRecords(ctx context.Context, client *Client, of Resource, until tim
 			expiring += min(inLog, max(0, from-ranges.First.Of(p.Topic, p.Partition)))
 		}
 	}
-	text := fmt.Sprintf("The brokers may delete %d of %d records now: those from before %s.", expiring, all, timeText(until))
+	text := fmt.Sprintf("The brokers may delete %d of %d records now: those from before %s.", expiring, all, TimeText(until))
 	if len(unknown) > 0 {
 		text += " They may also delete those of " + Some(unknown) + ", which could not be counted."
 	}

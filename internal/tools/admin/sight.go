@@ -85,7 +85,7 @@ func (s *ClusterState) denied(ctx context.Context, client *Client, names []strin
 	if len(names) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*BrokerTimeout)
 	defer cancel()
 	found, err := findTopics(ctx, client, names)
 	for i := range found {
@@ -99,7 +99,7 @@ func (s *ClusterState) denied(ctx context.Context, client *Client, names []strin
 
 // sampleNames returns a name for each pattern of topics in the access control lists, and one that matches none.
 func sampleNames(ctx context.Context, client *Client) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	response, err := askAny(ctx, func(ctx context.Context) (*kmsg.DescribeACLsResponse, error) {
 		request := kmsg.NewPtrDescribeACLsRequest()
@@ -125,8 +125,8 @@ func sampleNames(ctx context.Context, client *Client) ([]string, error) {
 	return names, nil
 }
 
-// mayHide reports whether a topic that the state lacks can exist all the same. The topic must be on a disk.
-func (s *ClusterState) mayHide(topic string) bool {
+// MayHide reports whether a topic that the state lacks can exist all the same. The topic must be on a disk.
+func (s *ClusterState) MayHide(topic string) bool {
 	_, hidden := slices.BinarySearch(s.Sight.Hidden, topic)
 	return hidden || s.Topic(topic) == nil && len(s.Sight.Hidden) == 0 && s.Sight.doubt != ""
 }

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"understudy/internal/streaming/cluster"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
 )
 
 // Partition is the state of a partition, as all brokers know it.
@@ -319,14 +319,14 @@ func TopicSettings(ctx context.Context, client *Client, names []string, settings
 // glanceAtSettings is TopicSettings for a description that must not wait: without their ensemble, brokers do not answer.
 func glanceAtSettings(ctx context.Context, client *Client, names []string, settings ...string,
 ) (map[string]kmsg.DescribeConfigsResponseResource, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*brokerTimeout+time.Duration(len(names))*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, 2*BrokerTimeout+time.Duration(len(names))*time.Millisecond)
 	defer cancel()
 	return TopicSettings(ctx, client, names, settings...)
 }
 
 // glanceAtMoves is the same for ListMoves.
 func glanceAtMoves(ctx context.Context, client *Client) (map[cluster.TopicPartition]Partition, error) {
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	moves, err := ListMoves(ctx, client)
 	if isUnsupported(err) {
@@ -338,4 +338,9 @@ func glanceAtMoves(ctx context.Context, client *Client) (map[cluster.TopicPartit
 // isUnsupported reports that the cluster does not know a request, or does not let this user send it.
 func isUnsupported(err error) bool {
 	return IsAny(err, kerr.UnsupportedVersion, kerr.ClusterAuthorizationFailed)
+}
+
+// RefusesAcksAll applies the rule of the brokers, which require at most as many in-sync replicas as there are.
+func (t *Topic) RefusesAcksAll(p *Partition) bool {
+	return len(p.InSync) < min(t.MinInSync, len(p.Replicas))
 }

@@ -18,7 +18,7 @@ func RevealPartitions(ctx context.Context, client *Client, topics []Topic) {
 	if len(topics) == 0 || len(topics) > revealedTopicsMax {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	for asked, controller := alterable(ctx, client, topics); len(asked) > 0; {
 		request := kmsg.NewPtrCreatePartitionsRequest()

@@ -9,10 +9,11 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/spf13/cobra"
+
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli/tools"
-
-	"github.com/spf13/cobra"
+	"understudy/internal/tools/doctor"
 )
 
 func doctorCommand() *cobra.Command {
@@ -40,11 +41,11 @@ the remedy. It changes nothing. The exit status is 1 if there is more than notes
 				return err
 			}
 			if t.format == "json" {
-				err = PrintJSON(cmd.OutOrStdout(), append(admin.Findings{}, found...))
+				err = PrintJSON(cmd.OutOrStdout(), append(doctor.Findings{}, found...))
 			} else {
 				err = PrintFindings(cmd.OutOrStdout(), found, healthy)
 			}
-			if err == nil && len(found) > 0 && found[0].Severity < admin.Note {
+			if err == nil && len(found) > 0 && found[0].Severity < doctor.Note {
 				err = tools.ExitStatus(1)
 			}
 			return err
@@ -56,20 +57,20 @@ the remedy. It changes nothing. The exit status is 1 if there is more than notes
 }
 
 // examine checks the target. It also returns the text for the case that nothing is wrong.
-func (t *target) examine(cmd *cobra.Command) (found admin.Findings, healthy string, err error) {
+func (t *target) examine(cmd *cobra.Command) (found doctor.Findings, healthy string, err error) {
 	if err := t.check(); err != nil {
 		return nil, "", err
 	}
 	healthy = "Nothing is wrong with " + t.cluster + "."
 	info, err := os.Stat(t.cluster)
 	if err == nil && info.IsDir() {
-		found, err := admin.DiagnoseData(t.cluster, showProgress(cmd.ErrOrStderr()))
+		found, err := doctor.DiagnoseData(t.cluster, showProgress(cmd.ErrOrStderr()))
 		return found, healthy, err
 	}
 	if err == nil {
 		// Client properties name a cluster. Other files configure a server.
 		if properties, err := admin.ReadProperties(t.cluster); err != nil || properties["bootstrap.servers"] == "" {
-			found, err := admin.DiagnoseFile(t.cluster)
+			found, err := doctor.DiagnoseFile(t.cluster)
 			return found, healthy, err
 		}
 	}
@@ -82,14 +83,14 @@ func (t *target) examine(cmd *cobra.Command) (found admin.Findings, healthy stri
 	if err != nil {
 		return nil, "", err
 	}
-	found = append(state.CheckLeaderless(cmd.Context(), s.to), state.Diagnose()...).Sorted()
+	found = append(doctor.CheckLeaderless(cmd.Context(), state, s.to), doctor.Diagnose(state)...).Sorted()
 	return found, fmt.Sprintf("Nothing is wrong. Brokers: %d, topics: %d, partitions: %d, coordinators: %d.",
 		len(state.Brokers), len(state.Topics), state.PartitionCount(), len(state.Members)), nil
 }
 
 // examineEnsemble checks an ensemble. If the target is no ensemble, it returns the error of the attempt
 // to reach brokers.
-func (t *target) examineEnsemble(ctx context.Context, noBroker error) (found admin.Findings, healthy string, err error) {
+func (t *target) examineEnsemble(ctx context.Context, noBroker error) (found doctor.Findings, healthy string, err error) {
 	to, err := admin.ConnectionTo(t.cluster)
 	if err != nil {
 		return nil, "", err
@@ -102,7 +103,7 @@ func (t *target) examineEnsemble(ctx context.Context, noBroker error) (found adm
 		return nil, "", noBroker
 	}
 	members := admin.AskEnsemble(ctx, ensemble)
-	return admin.CheckEnsemble(members).Sorted(), fmt.Sprintf("Nothing is wrong. Coordinators: %d.", len(members)), nil
+	return doctor.CheckEnsemble(members).Sorted(), fmt.Sprintf("Nothing is wrong. Coordinators: %d.", len(members)), nil
 }
 
 // showProgress returns a function that shows on a terminal how much is checked.
@@ -119,7 +120,7 @@ func showProgress(out io.Writer) func(done, total int64) {
 }
 
 // PrintFindings prints what is wrong, or that nothing is.
-func PrintFindings(out io.Writer, found admin.Findings, healthy string) error {
+func PrintFindings(out io.Writer, found doctor.Findings, healthy string) error {
 	if len(found) == 0 {
 		_, err := fmt.Fprintln(out, healthy)
 		return err

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 func TestPrintFindings(t *testing.T) {
 	var out bytes.Buffer
-	found := admin.Findings{{Severity: admin.Warning, Problem: strings.Repeat("word ", 20) + "end.", Remedy: "Do this:", Command: "command"}}
+	found := doctor.Findings{{Severity: doctor.Warning, Problem: strings.Repeat("word ", 20) + "end.", Remedy: "Do this:", Command: "command"}}
 	if err := PrintFindings(&out, found, ""); err != nil {
 		t.Fatal(err)
 	}

@@ -14,15 +14,15 @@ import (
 	"testing"
 	"time"
 
-	"understudy/internal/tools/admin"
-	"understudy/internal/tools/cli/tools"
-
 	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
 	"understudy/internal/process/server"
 	"understudy/internal/security/keystore/testkeys"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
+	"understudy/internal/tools/doctor"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
 )
@@ -172,11 +172,11 @@ func TestRollEnsemble(t *testing.T) {
 			if want := []string{"follower", "follower", "leader"}; !slices.Equal(modes, want) {
 				t.Errorf("restarted %v, want %v", modes, want)
 			}
-			if found := admin.CheckEnsemble(admin.AskEnsemble(t.Context(), ensemble)); len(found) > 0 {
+			if found := doctor.CheckEnsemble(admin.AskEnsemble(t.Context(), ensemble)); len(found) > 0 {
 				t.Error(found)
 			}
 			f.Members[0].Kill()
-			found := admin.CheckEnsemble(admin.AskEnsemble(t.Context(), ensemble))
+			found := doctor.CheckEnsemble(admin.AskEnsemble(t.Context(), ensemble))
 			if len(found) != 1 || found[0].Problem != "Coordinators that do not serve: "+f.Members[0].Addr+"." {
 				t.Error(found)
 			}
@@ -220,7 +220,7 @@ func TestRollEndsWhenAnEditedListCounts(t *testing.T) {
 			return err
 		}
 		return r.poll(ctx, 0, func() string {
-			if len(admin.CallRoll(admin.AskEnsemble(ctx, ensemble)).Needed()) == 0 {
+			if len(doctor.CallRoll(admin.AskEnsemble(ctx, ensemble)).Needed()) == 0 {
 				return "the edited list does not count"
 			}
 			return ""

@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // examineForKafka4 is examine for doctor --kafka4. What is wrong with the cluster stands in the way, too.
-func (t *target) examineForKafka4(cmd *cobra.Command) (found admin.Findings, healthy string, err error) {
+func (t *target) examineForKafka4(cmd *cobra.Command) (found doctor.Findings, healthy string, err error) {
 	if err := t.check(); err != nil {
 		return nil, "", err
 	}
@@ -22,8 +23,8 @@ func (t *target) examineForKafka4(cmd *cobra.Command) (found admin.Findings, hea
 	if err != nil {
 		return nil, "", err
 	}
-	if found, err = state.CheckKafka4(cmd.Context(), s.Client, s.to); err != nil {
+	if found, err = doctor.CheckKafka4(cmd.Context(), state, s.Client, s.to); err != nil {
 		return nil, "", err
 	}
-	return slices.Concat(found, state.Diagnose()).Sorted(), "Nothing stands in the way of Kafka 4.", nil
+	return slices.Concat(found, doctor.Diagnose(state)).Sorted(), "Nothing stands in the way of Kafka 4.", nil
 }

@@ -12,13 +12,13 @@ import (
 	"syscall"
 	"testing"
 
-	"understudy/internal/checks/longtest"
-	"understudy/internal/tools/admin"
-
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // restrictedLines are commands of a user who may see one topic, but no settings.
@@ -198,7 +198,7 @@ func TestUnusableBroker(t *testing.T) {
 		}))
 		state, err := admin.Examine(t.Context(), client, admin.Connection{})
 		s.must(err)
-		if found := state.Diagnose(); found[0].Severity != admin.Critical || !strings.HasPrefix(found[0].Problem, want) {
+		if found := doctor.Diagnose(state); found[0].Severity != doctor.Critical || !strings.HasPrefix(found[0].Problem, want) {
 			t.Errorf("want %q, got %+v", want, found)
 		}
 	}

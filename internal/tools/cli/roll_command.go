@@ -12,14 +12,14 @@ import (
 	"strconv"
 	"time"
 
-	"understudy/internal/tools/admin"
-
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 func rollCommand() *cobra.Command {
@@ -242,7 +242,7 @@ func (r *roller) roll(ctx context.Context, broker kadm.BrokerDetail, progress st
 		if names := behind(topics, broker.NodeID); len(names) > 0 {
 			return "its replicas are not in sync: " + admin.Some(names)
 		}
-		return firstProblem(admin.CheckServing(ctx, r.Client, []int32{broker.NodeID}))
+		return firstProblem(doctor.CheckServing(ctx, r.Client, []int32{broker.NodeID}))
 	})
 	if err != nil {
 		return err
@@ -260,14 +260,14 @@ func (r *roller) checkOthers(ctx context.Context, id int32) string {
 	}
 	others := slices.DeleteFunc(state.Brokers, func(other int32) bool { return other == id })
 	silences, err := r.znodes().Silences(ctx, false)
-	if problem := firstProblem(admin.CheckLinks(others, nil, silences), err); problem != "" {
+	if problem := firstProblem(doctor.CheckLinks(others, nil, silences), err); problem != "" {
 		return problem
 	}
-	return firstProblem(admin.CheckServing(ctx, r.Client, others))
+	return firstProblem(doctor.CheckServing(ctx, r.Client, others))
 }
 
 // firstProblem returns "" if a check has found nothing.
-func firstProblem(found admin.Findings, err error) string {
+func firstProblem(found doctor.Findings, err error) string {
 	switch {
 	case err != nil:
 		return "it is not known whether the brokers answer: " + err.Error()

@@ -11,11 +11,11 @@ import (
 	"slices"
 	"time"
 
-	"understudy/internal/tools/admin"
-
 	"github.com/spf13/cobra"
 
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // ensembleRoller restarts members one at a time.
@@ -70,7 +70,7 @@ func (r *ensembleRoller) run(ctx context.Context) error {
 
 // describe compares the given members with the ensemble's list.
 func (r *ensembleRoller) describe(members []admin.MemberState) {
-	roll := admin.CallRoll(members)
+	roll := doctor.CallRoll(members)
 	if roll.List == nil && len(members) > 1 {
 		fmt.Fprintln(r.out, "The ensemble's list of members could not be read, so it is unknown whether the others keep a quorum. "+
 			"If it asks for a login, use a profile with one.")
@@ -85,7 +85,7 @@ func (r *ensembleRoller) describe(members []admin.MemberState) {
 
 // check returns an error if a restart would end the quorum.
 func (r *ensembleRoller) check(members []admin.MemberState) error {
-	roll := admin.CallRoll(members)
+	roll := doctor.CallRoll(members)
 	needed := roll.Needed()
 	if roll.List == nil && len(members) < 3 {
 		needed = []string{r.ensemble.Servers}
@@ -102,7 +102,7 @@ func (r *ensembleRoller) check(members []admin.MemberState) error {
 func (r *ensembleRoller) awaitAll(ctx context.Context) error {
 	return r.poll(ctx, r.settle, func() string {
 		members := admin.AskEnsemble(ctx, r.ensemble)
-		behind := admin.CallRoll(members).Copying()
+		behind := doctor.CallRoll(members).Copying()
 		for _, member := range members {
 			if !member.Serving {
 				behind = append(behind, member.Address)

@@ -12,6 +12,7 @@ import (
 	kafka "understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // clusterView is the state of all partitions, with what the pages derive from it.
@@ -27,7 +28,7 @@ type clusterView struct {
 	troubles    map[string]trouble // of the topics that have some
 	unclean     bool               // one of them may elect replicas that lack records
 	urgent      []*admin.Topic     // all topics: those in trouble first, internal ones last
-	findings    admin.Findings
+	findings    doctor.Findings
 	brokers     []brokerRow
 	downSince   map[int32]time.Time
 	at          time.Time
@@ -101,7 +102,7 @@ func (c *clusterView) derive() {
 		*rank = append(*rank, topic)
 	}
 	c.urgent = slices.Concat(append(ranks[0][:], ranks[1][:]...)...)
-	c.findings, c.brokers = c.Diagnose(), brokerRows(c.ClusterState)
+	c.findings, c.brokers = doctor.Diagnose(c.ClusterState), brokerRows(c.ClusterState)
 	for i := range c.brokers {
 		c.brokers[i].Unreachable = c.brokers[i].Running && c.unreachable[c.brokers[i].ID] != nil
 	}

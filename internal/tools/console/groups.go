@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // groupListing has the groups of the brokers that answer.
@@ -52,7 +53,7 @@ type groupPage struct {
 	Rows     []offsetRow
 	Total    int64 // lag
 	AtLeast  bool  // the ends of some partitions are not known, or they have records and no commit
-	Findings admin.Findings
+	Findings doctor.Findings
 }
 
 type offsetRow struct {
@@ -123,7 +124,7 @@ func (g *groupPage) readOffsets(ctx context.Context, r *request, client *admin.C
 			rows = append(rows, offsetRow{readers.Progress(p.Topic, p.Partition, *cmp.Or(committed[p], new(int64(-1)))), clients[p]})
 		}
 	}
-	g.Findings = append(state.CheckGroups(readers), state.CheckTransactions(readers.Transactions, time.Now(), transactionShown)...)
+	g.Findings = append(doctor.CheckGroups(state, readers), doctor.CheckTransactions(state, readers.Transactions, time.Now(), transactionShown)...)
 	return rows, nil
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/streaming/journal"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // headline says what matters most about the cluster, and what to do.
@@ -16,8 +17,8 @@ type headline struct {
 	Text    string
 	Records string // what is known about lost records, in addition to Text
 	// Finding has the remedy. Its Problem is empty if that is Text.
-	admin.Finding
-	Others admin.Findings
+	doctor.Finding
+	Others doctor.Findings
 }
 
 // Lines returns the text with a line for each sentence.
@@ -33,35 +34,35 @@ func (s *snapshot) headline() *headline {
 		doubt = past.doubt
 	}
 	// The notes are about the members that doctor was given.
-	more := slices.DeleteFunc(admin.CheckEnsemble(s.members), func(f admin.Finding) bool { return f.Severity == admin.Note })
+	more := slices.DeleteFunc(doctor.CheckEnsemble(s.members), func(f doctor.Finding) bool { return f.Severity == doctor.Note })
 	if past != nil {
-		more = slices.Concat(more, admin.CheckUnresponsive(past.unresponsive), admin.CheckConnections(past.unreachable), past.brokenLinks)
+		more = slices.Concat(more, doctor.CheckUnresponsive(past.unresponsive), doctor.CheckConnections(past.unreachable), past.brokenLinks)
 	}
 	lossy := past.events(s.sees(), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
 	for _, e := range lossy {
-		more = append(more, s.cluster.CheckElection(e.At, e.Change))
+		more = append(more, doctor.CheckElection(s.cluster.ClusterState, e.At, e.Change))
 	}
 	return s.cluster.headline(more, doubt)
 }
 
 // headline takes the findings that are not from the brokers, and the journal's doubt that its elections have kept
 // all records.
-func (c *clusterView) headline(more admin.Findings, doubt string) *headline {
-	isDown := func(f admin.Finding) bool { return f.Kind == admin.BrokerDown }
+func (c *clusterView) headline(more doctor.Findings, doubt string) *headline {
+	isDown := func(f doctor.Finding) bool { return f.Kind == doctor.BrokerDown }
 	findings := slices.DeleteFunc(slices.Concat(more, c.findings).Sorted(), isDown)
 	h := &headline{Class: "good", Text: c.summary(), Others: findings}
 	promote := func(class string, at int) {
 		h.Class, h.Finding, h.Others = class, findings[at], slices.Delete(slices.Clone(findings), at, at+1)
 	}
 	// Other warnings are about what may happen. They follow the headline, and do not mark every page.
-	urgent := slices.IndexFunc(findings, func(f admin.Finding) bool {
-		return f.Severity == admin.Critical ||
-			f.Severity == admin.Warning && (f.Kind == admin.RecordsLost || f.Kind == admin.ReadersHindered || slices.Contains(more, f))
+	urgent := slices.IndexFunc(findings, func(f doctor.Finding) bool {
+		return f.Severity == doctor.Critical ||
+			f.Severity == doctor.Warning && (f.Kind == doctor.RecordsLost || f.Kind == doctor.ReadersHindered || slices.Contains(more, f))
 	})
-	if urgent < 0 && c.trouble != (trouble{}) && len(findings) > 0 && findings[0].Severity == admin.Warning {
+	if urgent < 0 && c.trouble != (trouble{}) && len(findings) > 0 && findings[0].Severity == doctor.Warning {
 		urgent = 0
 	}
-	critical := urgent >= 0 && findings[urgent].Severity == admin.Critical
+	critical := urgent >= 0 && findings[urgent].Severity == doctor.Critical
 	switch down := c.down(); {
 	case len(c.Brokers) == 0 && c.partitions == 0: // an ensemble without Kafka
 		h.Others = more
@@ -74,7 +75,7 @@ func (c *clusterView) headline(more admin.Findings, doubt string) *headline {
 			promote("bad", urgent)
 			break
 		}
-		if h.Class, h.Remedy = "warning", admin.DownRemedy; len(down) > 1 {
+		if h.Class, h.Remedy = "warning", doctor.DownRemedy; len(down) > 1 {
 			h.Remedy = "For each of them: " + h.Remedy
 		}
 	case urgent >= 0:
@@ -131,7 +132,7 @@ func (c *clusterView) outage(down []int32, lost bool, doubt string) (text, recor
 	case doubt != "":
 	case c.health == nil:
 		doubt = "the brokers have not been examined"
-	case slices.ContainsFunc(c.findings, func(f admin.Finding) bool { return f.Kind == admin.Incomplete }):
+	case slices.ContainsFunc(c.findings, func(f doctor.Finding) bool { return f.Kind == doctor.Incomplete }):
 		doubt = "the checks are incomplete"
 	}
 	switch {

@@ -8,26 +8,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 func TestHeadline(t *testing.T) {
 	const down = "Broker 3 is down since 2020-01-01 05:58:30. "
-	quorum := admin.Finding{Severity: admin.Critical, Problem: "No quorum.", Remedy: "Start the coordinators."}
+	quorum := doctor.Finding{Severity: doctor.Critical, Problem: "No quorum.", Remedy: "Start the coordinators."}
 	const safe = "Nothing written with acks=all is lost; 1 partition has a copy less.|With acks=1, the last records of a leader that went down may be lost."
 	const unknown = "|Whether acknowledged records are lost is not known: "
-	loss := admin.Finding{Severity: admin.Warning, Kind: admin.RecordsLost}
+	loss := doctor.Finding{Severity: doctor.Warning, Kind: doctor.RecordsLost}
 	for _, test := range []struct {
 		name, unclean string
 		leader        int32
-		more          admin.Findings
+		more          doctor.Findings
 		doubt, want   string
 	}{
 		{"a copy less", "false", 1, nil, "", "warning|" + down + safe + "||Start it."},
 		{"unclean elections", "true", 1, nil, "", "warning|" + down + "1 partition has a copy less." + unknown + "unclean"},
 		{"no proof", "false", 1, nil, "no journal", "warning|" + down + "1 partition has a copy less." + unknown + "no journal."},
-		{"a loss", "false", 1, admin.Findings{loss}, "", "warning|" + down + "Acknowledged records may be lost; "},
+		{"a loss", "false", 1, doctor.Findings{loss}, "", "warning|" + down + "Acknowledged records may be lost; "},
 		{"no leader", "false", -1, nil, "", "bad|" + down + "1 partition has no leader." + unknown},
-		{"something worse", "false", 1, admin.Findings{quorum}, "", "bad|" + down + safe + "|No quorum.|Start the coordinators."},
+		{"something worse", "false", 1, doctor.Findings{quorum}, "", "bad|" + down + safe + "|No quorum.|Start the coordinators."},
 	} {
 		s := &clusterView{downSince: map[int32]time.Time{3: time.Date(2020, 1, 1, 5, 58, 30, 0, time.UTC)}, ClusterState: &admin.ClusterState{
 			Brokers: []int32{1}, Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1}}},

@@ -12,7 +12,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
-	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // history is what controllers and brokers have written down at the ensemble.
@@ -24,7 +24,7 @@ type history struct {
 	unrecorded   []event // after them: elections that only the states of partitions reveal
 	unreachable  []journal.Unreachable
 	unresponsive journal.Verdict
-	brokenLinks  admin.Findings
+	brokenLinks  doctor.Findings
 	doubt        string // see journal.Account
 }
 
@@ -97,7 +97,7 @@ func (s *snapshot) readHistory(ctx context.Context, session *zkclient.Client) (h
 	if err != nil {
 		return nil, err
 	}
-	h.brokenLinks = admin.CheckLinks(brokerIDs(present.Brokers), h.unresponsive, silences)
+	h.brokenLinks = doctor.CheckLinks(brokerIDs(present.Brokers), h.unresponsive, silences)
 	h.unreachable, err = reg.Unreachable(ctx)
 	return h, err
 }

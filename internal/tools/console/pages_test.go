@@ -14,8 +14,8 @@ import (
 
 	"understudy"
 	"understudy/internal/checks/longtest"
-	"understudy/internal/tools/admin"
 	"understudy/internal/tools/console/consoletest"
+	"understudy/internal/tools/doctor"
 )
 
 func TestPages(t *testing.T) {
@@ -140,7 +140,7 @@ func TestABadNight(t *testing.T) {
 		_, err := s.Provoke(t.Context(), understudy.Fault{Kind: kind, Broker: 2})
 		must(t, err)
 	}
-	r.Sees("/", "Broker 2 is down since ", "Nothing written with acks=all is lost; 3 partitions have a copy less.", admin.DownRemedy, "broker 3 took over")
+	r.Sees("/", "Broker 2 is down since ", "Nothing written with acks=all is lost; 3 partitions have a copy less.", doctor.DownRemedy, "broker 3 took over")
 	must(t, s.Heal(t.Context()))
 	r.Sees("/", "all replicas are in sync")
 	r.Posts("/topics/plays/elect").Is(http.StatusOK, "preferred replicas lead")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // replica is the state of a replica.
@@ -37,7 +38,7 @@ type topicPage struct {
 	Groups     []slowGroup // that read it
 	Records    int64
 	AtLeast    bool // some partitions are not counted
-	Findings   admin.Findings
+	Findings   doctor.Findings
 }
 
 // topic returns the topic that the address names. It asks a broker, because the snapshot of a large cluster is old.
@@ -79,7 +80,7 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 	if err == nil {
 		t.Settings, err = topicSettings(ctx, client, topic.Name)
 		readers := admin.ReadReaders(ctx, client, r.reachable(*topic))
-		ranges, t.Findings = readers.Ranges, state.CheckTransactions(readers.Transactions, time.Now(), transactionShown)
+		ranges, t.Findings = readers.Ranges, doctor.CheckTransactions(state, readers.Transactions, time.Now(), transactionShown)
 	}
 	if err != nil {
 		t.Hidden = pageErrorOf(err).text

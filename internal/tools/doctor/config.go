@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"cmp"
@@ -15,6 +15,7 @@ import (
 	"understudy/internal/platform/socket"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
+	"understudy/internal/tools/admin"
 )
 
 // DiagnoseFile checks a server.properties or a zoo.cfg. It returns what is wrong, most urgent first.
@@ -109,7 +110,7 @@ func isOneMachine(server string) bool {
 	if err != nil {
 		host = strings.Trim(server, "[]")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), brokerTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), admin.BrokerTimeout)
 	defer cancel()
 	ips, err := socket.Lookup(ctx, host)
 	return err == nil && !socket.HasSeveralMachines(ips)

@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"strings"
@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"understudy/internal/process/config"
+	"understudy/internal/tools/admin"
 )
 
 func TestUnboundTokensAreNamed(t *testing.T) {
@@ -24,8 +25,8 @@ func TestUnboundTokensAreNamed(t *testing.T) {
 		for _, entry := range config.DescribeBroker(config.BrokerLayers{Static: values}) {
 			settings[entry.Name] = kadm.Config{Value: entry.Value}
 		}
-		state := &ClusterState{Settings: map[int32]map[string]kadm.Config{1: settings}}
-		for _, found := range []Findings{state.checkTokens(), adviseTokens(&config.Broker{Values: values})} {
+		state := &admin.ClusterState{Settings: map[int32]map[string]kadm.Config{1: settings}}
+		for _, found := range []Findings{checkTokens(state), adviseTokens(&config.Broker{Values: values})} {
 			if (len(found) == 1) != named || named && !strings.Contains(found[0].Problem, "CVE-2026-110952") {
 				t.Errorf("%s: %v", lines, found)
 			}

@@ -1,4 +1,6 @@
-package admin
+// Package doctor finds what is wrong with a cluster, an ensemble, a configuration file or a data directory, and says
+// what to do about it. Most checks only judge an admin.ClusterState; those with a context also ask the cluster.
+package doctor
 
 import (
 	"cmp"

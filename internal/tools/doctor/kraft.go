@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/tools/admin"
 )
 
 // kraftLeftovers is what a migration to KRaft has left in the ensemble.
@@ -23,14 +24,14 @@ type kraftLeftovers struct {
 // CheckKRaft names what a migration to KRaft that was rolled back has left in the ensemble. Of the partitions' states,
 // it reads those given. It finds nothing if the ensemble cannot be read, and returns why.
 func CheckKRaft(ctx context.Context, ensemble zkclient.Config, partitions []cluster.TopicPartition) (Findings, error) {
-	connecting, cancel := context.WithTimeout(ctx, brokerTimeout)
+	connecting, cancel := context.WithTimeout(ctx, admin.BrokerTimeout)
 	defer cancel()
 	client, err := zkclient.Connect(connecting, ensemble)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
-	reading, cancel := context.WithTimeout(ctx, RequestTimeout)
+	reading, cancel := context.WithTimeout(ctx, admin.RequestTimeout)
 	defer cancel()
 	left, err := readKRaftLeftovers(reading, registry.New(client, slog.New(slog.DiscardHandler)), partitions)
 	if err != nil {
@@ -65,7 +66,7 @@ func (k *kraftLeftovers) check(znode string) Findings {
 		found.add(Warning, k.path+" shows that a KRaft controller has taken this cluster over. understudy's brokers do not start with it.",
 			"During a migration that is right. After a rollback, when all KRaft controllers are stopped:", znode+" delete "+k.path)
 	case len(k.ahead) > 0:
-		found.add(Critical, "Partitions that cannot get a new leader, because KRaft has left a later controller epoch in their state: "+Some(k.ahead)+".",
+		found.add(Critical, "Partitions that cannot get a new leader, because KRaft has left a later controller epoch in their state: "+admin.Some(k.ahead)+".",
 			"Raise the cluster's epoch, and have a controller elected. No unclean election is needed:",
 			fmt.Sprintf("%s set %s %d && %s delete %s", znode, registry.PathControllerEpoch, k.highest, znode, registry.PathController))
 	}
@@ -73,27 +74,27 @@ func (k *kraftLeftovers) check(znode string) Findings {
 }
 
 // CheckLeaderless is CheckKRaft for the partitions without a leader. Other findings name an ensemble that does not answer.
-func (s *ClusterState) CheckLeaderless(ctx context.Context, to Connection) (found Findings) {
-	if partitions := s.partitionsWhere(func(p *Partition) bool { return !slices.Contains(s.Brokers, p.Leader) }); len(partitions) > 0 {
-		found, _ = s.checkKRaft(ctx, to, partitions)
+func CheckLeaderless(ctx context.Context, s *admin.ClusterState, to admin.Connection) (found Findings) {
+	if partitions := partitionsWhere(s, func(p *admin.Partition) bool { return !slices.Contains(s.Brokers, p.Leader) }); len(partitions) > 0 {
+		found, _ = checkKRaft(ctx, s, to, partitions)
 	}
 	return found
 }
 
-func (s *ClusterState) checkKRaft(ctx context.Context, to Connection, partitions []cluster.TopicPartition) (Findings, error) {
-	if errors.Is(s.ReportsErr, ErrOtherCluster) {
+func checkKRaft(ctx context.Context, s *admin.ClusterState, to admin.Connection, partitions []cluster.TopicPartition) (Findings, error) {
+	if errors.Is(s.ReportsErr, admin.ErrOtherCluster) {
 		return nil, s.ReportsErr
 	}
-	ensemble, err := ZooKeeperClient(to.ZooKeeper)
+	ensemble, err := admin.ZooKeeperClient(to.ZooKeeper)
 	if err != nil {
 		return nil, err
 	}
-	ensemble.Servers = cmp.Or(ensemble.Servers, zookeeperConnect(s.Settings))
+	ensemble.Servers = cmp.Or(ensemble.Servers, admin.ZooKeeperConnect(s.Settings))
 	return CheckKRaft(ctx, ensemble, partitions)
 }
 
 // partitionsWhere returns those partitions of the cluster that meet a condition.
-func (s *ClusterState) partitionsWhere(meets func(*Partition) bool) (partitions []cluster.TopicPartition) {
+func partitionsWhere(s *admin.ClusterState, meets func(*admin.Partition) bool) (partitions []cluster.TopicPartition) {
 	for i := range s.Topics {
 		for j := range s.Topics[i].Partitions {
 			if p := &s.Topics[i].Partitions[j]; meets(p) {

@@ -1,14 +1,15 @@
-package admin
+package doctor
 
 import (
 	"maps"
 	"slices"
 
 	"understudy/internal/process/config"
+	"understudy/internal/tools/admin"
 )
 
 // checkTokens finds listeners that accept the tokens of other services.
-func (s *ClusterState) checkTokens() Findings {
+func checkTokens(s *admin.ClusterState) Findings {
 	brokers := map[string][]int32{}
 	for _, id := range slices.Sorted(maps.Keys(s.Settings)) {
 		values := map[string]string{}
@@ -23,7 +24,7 @@ func (s *ClusterState) checkTokens() Findings {
 	}
 	var found Findings
 	for _, listener := range slices.Sorted(maps.Keys(brokers)) {
-		found.addUnboundTokens(listener + " of " + BrokerList(brokers[listener]))
+		found.addUnboundTokens(listener + " of " + admin.BrokerList(brokers[listener]))
 	}
 	return found
 }

@@ -1,4 +1,4 @@
-package admin_test
+package doctor_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"understudy"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // TestDoctorNamesUnreadableFiles takes the permissions from each file and folder of a broker and a coordinator in turn.
@@ -48,7 +49,7 @@ func TestDoctorNamesUnreadableFiles(t *testing.T) {
 		defer runtime.UnlockOSThread()
 		_ = syscall.Setfsuid(65534) // root may read everything; it has no effect for other users
 		defer func() { _ = syscall.Setfsuid(os.Geteuid()) }()
-		found, err := admin.DiagnoseData(dir, func(int64, int64) {})
+		found, err := doctor.DiagnoseData(dir, func(int64, int64) {})
 		if err != nil {
 			return "error: " + err.Error()
 		}

@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"errors"
@@ -17,6 +17,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/record"
+	"understudy/internal/tools/admin"
 )
 
 // texts shows findings as doctor prints them, without line breaks and remedies.
@@ -35,11 +36,11 @@ func TestDiagnoseCluster(t *testing.T) {
 			"broker.id":         {Key: "broker.id", Value: &value, Source: kmsg.ConfigSourceStaticBrokerConfig},
 		}
 	}
-	healthy := func() *ClusterState {
-		return &ClusterState{
-			servers: "b:9092", Brokers: []int32{1, 2, 3}, Controller: 1,
+	healthy := func() *admin.ClusterState {
+		return &admin.ClusterState{
+			Servers: "b:9092", Brokers: []int32{1, 2, 3}, Controller: 1,
 			Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1, Host: "a", Port: 9092}, {NodeID: 2, Host: "b", Port: 9092}, {NodeID: 3, Host: "c", Port: 9092}}},
-			Topics: []Topic{{Name: "t", MinInSync: 2, Partitions: []Partition{
+			Topics: []admin.Topic{{Name: "t", MinInSync: 2, Partitions: []admin.Partition{
 				{Topic: "t", Partition: 0, Leader: 1, Replicas: []int32{1, 2, 3}, InSync: []int32{1, 2, 3}},
 				{Topic: "t", Partition: 1, Leader: 2, Replicas: []int32{2, 3, 1}, InSync: []int32{1, 2, 3}},
 			}}},
@@ -49,27 +50,27 @@ func TestDiagnoseCluster(t *testing.T) {
 		}
 	}
 	for name, test := range map[string]struct {
-		change func(s *ClusterState, p *Partition)
+		change func(s *admin.ClusterState, p *admin.Partition)
 		want   string
 	}{
-		"healthy": {func(*ClusterState, *Partition) {}, ""},
+		"healthy": {func(*admin.ClusterState, *admin.Partition) {}, ""},
 		"brokers that cannot connect to each other": {
-			func(s *ClusterState, _ *Partition) {
-				s.unreachable = []journal.Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: time.Unix(0, 0)}}
+			func(s *admin.ClusterState, _ *admin.Partition) {
+				s.Unreachable = []journal.Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: time.Unix(0, 0)}}
 			}, "critical: Broker 2 (b:9092) cannot connect to broker 1 (localhost:9092), although both run, since 1970-01-01 00:00:00 UTC.",
 		},
 		"a disk that hangs": {
-			func(s *ClusterState, _ *Partition) {
-				s.unresponsive = journal.Verdict{{Broker: 2, Directory: "/data", Since: time.Unix(0, 0)}}
+			func(s *admin.ClusterState, _ *admin.Partition) {
+				s.Unresponsive = journal.Verdict{{Broker: 2, Directory: "/data", Since: time.Unix(0, 0)}}
 			}, "critical: The disk of broker 2 (/data) has not answered since 1970-01-01 00:00:00 UTC.",
 		},
 		"a silent broker, which metadata leaves out": {
-			func(s *ClusterState, _ *Partition) {
-				s.Brokers, s.unresponsive = []int32{1, 2}, journal.Verdict{{Broker: 3, Witnesses: []cluster.BrokerID{1, 2}, Since: time.Unix(0, 0)}}
+			func(s *admin.ClusterState, _ *admin.Partition) {
+				s.Brokers, s.Unresponsive = []int32{1, 2}, journal.Verdict{{Broker: 3, Witnesses: []cluster.BrokerID{1, 2}, Since: time.Unix(0, 0)}}
 			}, "critical: Broker 3 has not answered brokers 1, 2 since 1970-01-01 00:00:00 UTC, although its session lives.",
 		},
 		"a dead broker": {
-			func(s *ClusterState, p *Partition) {
+			func(s *admin.ClusterState, p *admin.Partition) {
 				s.Brokers = []int32{1, 2}
 				for i := range s.Topics[0].Partitions {
 					s.Topics[0].Partitions[i].InSync = []int32{1, 2}
@@ -77,176 +78,180 @@ func TestDiagnoseCluster(t *testing.T) {
 			}, "warning: Broker 3 is down. Its replicas: 2.",
 		},
 		"no leader": {
-			func(s *ClusterState, p *Partition) { p.Leader, p.InSync = -1, []int32{3} },
+			func(s *admin.ClusterState, p *admin.Partition) { p.Leader, p.InSync = -1, []int32{3} },
 			"critical: Partitions without a leader, which clients can neither write nor read: t-0.",
 		},
 		"too few in sync": {
-			func(s *ClusterState, p *Partition) { p.InSync = []int32{1} },
+			func(s *admin.ClusterState, p *admin.Partition) { p.InSync = []int32{1} },
 			"critical: Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync: t-0.\n" +
 				"warning: Partitions with replicas that are not in sync, although their brokers run: t-0.",
 		},
 		"a high minimum": {
-			func(s *ClusterState, p *Partition) { s.Topics[0].MinInSync = 4 },
+			func(s *admin.ClusterState, p *admin.Partition) { s.Topics[0].MinInSync = 4 },
 			"warning: Partitions that acknowledge records with fewer copies than min.insync.replicas, because they do not have so many replicas: t-0, t-1.",
 		},
 		"no spare replica": {
-			func(s *ClusterState, p *Partition) { s.Topics[0].MinInSync = 3 },
+			func(s *admin.ClusterState, p *admin.Partition) { s.Topics[0].MinInSync = 3 },
 			"warning: Partitions that refuse writes with acks=all when one broker stops, because min.insync.replicas is their number of replicas: t-0, t-1.",
 		},
 		"one replica": {
-			func(s *ClusterState, p *Partition) {
+			func(s *admin.ClusterState, p *admin.Partition) {
 				s.Topics[0].MinInSync, p.Replicas, p.InSync = 1, []int32{1}, []int32{1}
 			},
 			"warning: Partitions with one replica, whose records are lost with the disk of one broker: t-0.",
 		},
 		"a reassignment": {
-			func(s *ClusterState, p *Partition) {
+			func(s *admin.ClusterState, p *admin.Partition) {
 				p.Replicas, p.Adding, p.InSync = []int32{1, 2, 3}, []int32{3}, []int32{1, 2}
 				s.Topics[0].MinInSync = 1
 			}, "",
 		},
 		"another leader": {
-			func(s *ClusterState, p *Partition) { p.Leader = 3 },
+			func(s *admin.ClusterState, p *admin.Partition) { p.Leader = 3 },
 			"note: Partitions that their preferred broker does not lead, which may load brokers unevenly: t-0.",
 		},
 		"a broken disk and a full one": {
-			func(s *ClusterState, p *Partition) {
+			func(s *admin.ClusterState, p *admin.Partition) {
 				s.Directories = []kadm.DescribedLogDir{{Broker: 1, Dir: "/a", TotalBytes: 100, UsableBytes: 4}, {Broker: 2, Dir: "/b", Err: kerr.KafkaStorageError}}
 			},
 			"critical: Broker 2 cannot use its log directory /b: " + kerr.KafkaStorageError.Error() + ".\nwarning: The disk of broker 1 with /a is 96 % full.",
 		},
 		"different settings": {
-			func(s *ClusterState, p *Partition) { s.Settings[3] = setting("7") },
+			func(s *admin.ClusterState, p *admin.Partition) { s.Settings[3] = setting("7") },
 			"note: Brokers have different values of message.max.bytes: 5 (brokers 1, 2), 7 (broker 3).",
 		},
 		"damaged records": {
-			func(s *ClusterState, p *Partition) { s.Ends = &Ends{Damaged: []string{"t-1"}} },
+			func(s *admin.ClusterState, p *admin.Partition) { s.Ends = &admin.Ends{Damaged: []string{"t-1"}} },
 			"critical: Partitions with damaged records, which consumers do not get: t-1.",
 		},
 		"another broker at the address": {
-			func(s *ClusterState, p *Partition) { s.unanswered = map[int32]error{2: kerr.InvalidRequest} },
+			func(s *admin.ClusterState, p *admin.Partition) {
+				s.Unanswered = map[int32]error{2: kerr.InvalidRequest}
+			},
 			"critical: At the address of broker 2, another broker answers.",
 		},
 		"an unknown host name": {
-			func(s *ClusterState, p *Partition) { s.unanswered = map[int32]error{3: errors.New("no such host")} },
+			func(s *admin.ClusterState, p *admin.Partition) {
+				s.Unanswered = map[int32]error{3: errors.New("no such host")}
+			},
 			"critical: Broker 3 does not answer this machine at c:9092, its address for clients: no such host.",
 		},
 		"folders of other topics": {
-			func(s *ClusterState, p *Partition) {
+			func(s *admin.ClusterState, p *admin.Partition) {
 				s.Topics[0].ID = "new"
-				s.folders = []folder{
-					{broker: 1, path: "/data/t-0", topic: "t", partition: 0, otherID: "old"}, {broker: 1, path: "/data/t-1", topic: "t", partition: 1},
-					{broker: 2, path: "/data/t-7", topic: "t", partition: 7}, {broker: 2, path: "/data/gone-0", topic: "gone"},
-					{broker: 2, path: "/data/t-8", topic: "t", partition: 8, otherID: "old"},
+				s.Folders = []admin.Folder{
+					{Broker: 1, Path: "/data/t-0", Topic: "t", Partition: 0, OtherID: "old"}, {Broker: 1, Path: "/data/t-1", Topic: "t", Partition: 1},
+					{Broker: 2, Path: "/data/t-7", Topic: "t", Partition: 7}, {Broker: 2, Path: "/data/gone-0", Topic: "gone"},
+					{Broker: 2, Path: "/data/t-8", Topic: "t", Partition: 8, OtherID: "old"},
 				}
 			},
 			"critical: Broker 1 does not serve t-0: the topic has the id new, but the records in /data/t-0 have the id old.\n" +
 				"note: Broker 2 has partitions on disk that the cluster has not assigned to it: /data/t-7, /data/gone-0, /data/t-8.",
 		},
 		"no controller": {
-			func(s *ClusterState, p *Partition) { s.Controller = -1 },
+			func(s *admin.ClusterState, p *admin.Partition) { s.Controller = -1 },
 			"critical: No broker is the controller, so no partition can get a new leader.",
 		},
 	} {
 		state := healthy()
 		test.change(state, &state.Topics[0].Partitions[0])
-		if got := texts(state.Diagnose()); got != test.want {
+		if got := texts(Diagnose(state)); got != test.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, test.want)
 		}
 	}
 }
 
 func TestFolderOfAFormerReplicaAfterALoss(t *testing.T) {
-	s := &ClusterState{at: time.Unix(2, 0)}
-	s.Topics = []Topic{{Name: "t", Partitions: []Partition{{Topic: "t", Replicas: []int32{1}}}}}
-	s.folders = []folder{{broker: 2, path: "/data/t-0", topic: "t", size: 100}}
-	s.lossyElections = []journal.Event{{
+	s := &admin.ClusterState{At: time.Unix(2, 0)}
+	s.Topics = []admin.Topic{{Name: "t", Partitions: []admin.Partition{{Topic: "t", Replicas: []int32{1}}}}}
+	s.Folders = []admin.Folder{{Broker: 2, Path: "/data/t-0", Topic: "t", Size: 100}}
+	s.LossyElections = []journal.Event{{
 		Wave: &journal.Wave{At: time.Unix(1, 0)}, Change: journal.Change{Partitions: map[string]journal.Spans{"t": {{}}}},
 	}}
-	if got := texts(s.checkFolders()); !strings.HasPrefix(got, "warning: Broker 2 may have the only copy of acknowledged records of t-0") {
+	if got := texts(checkFolders(s)); !strings.HasPrefix(got, "warning: Broker 2 may have the only copy of acknowledged records of t-0") {
 		t.Error(got)
 	}
 }
 
 func TestElectionWithoutAnInSyncReplica(t *testing.T) {
-	s := &ClusterState{}
-	s.Topics = []Topic{{Name: "t", Partitions: []Partition{{Topic: "t", Replicas: []int32{1, 2}, InSync: []int32{1}}}}}
+	s := &admin.ClusterState{}
+	s.Topics = []admin.Topic{{Name: "t", Partitions: []admin.Partition{{Topic: "t", Replicas: []int32{1, 2}, InSync: []int32{1}}}}}
 	change := journal.Change{Partitions: map[string]journal.Spans{"t": {{}}}}
 	change.Replicas = []journal.Replica{{Broker: 1, Standing: journal.Suspect}, {Broker: 2, Standing: journal.Gone}}
 	change.Rule = journal.Partial
 	overview := journal.Overview{Waves: []journal.Wave{{At: time.Unix(1, 0), Changes: []journal.Change{change}}}}
-	s.partialElections = overview.Account(time.Time{}).Partial
-	if got := texts(s.checkElections()); !strings.HasPrefix(got, "warning: ") || !strings.Contains(got, "without broker 2") {
+	s.PartialElections = overview.Account(time.Time{}).Partial
+	if got := texts(checkElections(s)); !strings.HasPrefix(got, "warning: ") || !strings.Contains(got, "without broker 2") {
 		t.Error(got)
 	}
 	s.Topics[0].Partitions[0].InSync = []int32{1, 2}
-	if got := texts(s.checkElections()); got != "" {
+	if got := texts(checkElections(s)); got != "" {
 		t.Errorf("after its return: %s", got)
 	}
 }
 
 // ensemble returns three healthy members.
-func ensemble() []MemberState {
-	return []MemberState{
-		{Address: "a:2181", Reached: true, Serving: true, Mode: "leader", version: "3.9"},
-		{Address: "b:2181", Reached: true, Serving: true, Mode: "follower", version: "3.9"},
-		{Address: "c:2181", Reached: true, Serving: true, Mode: "follower", version: "3.9"},
+func ensemble() []admin.MemberState {
+	return []admin.MemberState{
+		{Address: "a:2181", Reached: true, Serving: true, Mode: "leader", Version: "3.9"},
+		{Address: "b:2181", Reached: true, Serving: true, Mode: "follower", Version: "3.9"},
+		{Address: "c:2181", Reached: true, Serving: true, Mode: "follower", Version: "3.9"},
 	}
 }
 
 func TestDiagnoseEnsemble(t *testing.T) {
 	for name, test := range map[string]struct {
-		change func(members []MemberState) []MemberState
+		change func(members []admin.MemberState) []admin.MemberState
 		want   string
 	}{
-		"healthy": {func(m []MemberState) []MemberState { return m }, ""},
+		"healthy": {func(m []admin.MemberState) []admin.MemberState { return m }, ""},
 		"one down": {
-			func(m []MemberState) []MemberState { m[1].Reached, m[1].Serving = false, false; return m },
+			func(m []admin.MemberState) []admin.MemberState { m[1].Reached, m[1].Serving = false, false; return m },
 			"warning: Coordinators that do not serve: b:2181.",
 		},
 		"no quorum": {
-			func(m []MemberState) []MemberState {
-				return []MemberState{{Address: "a:2181", Reached: true}, {Address: "b:2181"}, {Address: "c:2181"}}
+			func(m []admin.MemberState) []admin.MemberState {
+				return []admin.MemberState{{Address: "a:2181", Reached: true}, {Address: "b:2181"}, {Address: "c:2181"}}
 			},
 			"critical: The coordinators have no quorum, so no partition can get a new leader. These do not serve: b:2181, c:2181, a:2181.",
 		},
 		"TLS": {
-			func(m []MemberState) []MemberState {
-				m[1] = MemberState{Address: "b:2181", Reached: true, Foreign: true}
+			func(m []admin.MemberState) []admin.MemberState {
+				m[1] = admin.MemberState{Address: "b:2181", Reached: true, Foreign: true}
 				return m
 			},
 			"note: These coordinators were not checked, because they do not answer without TLS: b:2181.",
 		},
 		"a disk that fills": {
-			func(m []MemberState) []MemberState { m[1].secondsLeft = new(int64(600)); return m },
+			func(m []admin.MemberState) []admin.MemberState { m[1].SecondsLeft = new(int64(600)); return m },
 			"warning: The disk of the coordinator b:2181 will be full in 10 minutes, at its recent rate.",
 		},
 		"a full disk": {
-			func(m []MemberState) []MemberState { m[1].full = true; return m },
+			func(m []admin.MemberState) []admin.MemberState { m[1].Full = true; return m },
 			"warning: These coordinators have full disks, and stop serving when their reserve is used: b:2181.",
 		},
 		"two full disks": {
-			func(m []MemberState) []MemberState { m[1].full, m[2].full = true, true; return m },
+			func(m []admin.MemberState) []admin.MemberState { m[1].Full, m[2].Full = true, true; return m },
 			"critical: These coordinators have full disks, and the ensemble needs them: b:2181, c:2181. " +
 				"They refuse most writes when half of their reserve is used, and all when it is gone.",
 		},
 		"two ensembles": {
-			func(m []MemberState) []MemberState { m[2].Mode = "standalone"; return m },
+			func(m []admin.MemberState) []admin.MemberState { m[2].Mode = "standalone"; return m },
 			"critical: These coordinators do not belong together, and each has znodes of its own: a:2181, c:2181.",
 		},
 		"two versions": {
-			func(m []MemberState) []MemberState { m[2].version = "3.8"; return m },
+			func(m []admin.MemberState) []admin.MemberState { m[2].Version = "3.8"; return m },
 			"note: Coordinators have different versions: 3.8 (c:2181), 3.9 (a:2181, b:2181).",
 		},
 		"an even number": {
-			func(m []MemberState) []MemberState { return m[:2] }, "warning: 2 coordinators survive no more losses than 1.",
+			func(m []admin.MemberState) []admin.MemberState { return m[:2] }, "warning: 2 coordinators survive no more losses than 1.",
 		},
 		"one name that does not answer": {
-			func([]MemberState) []MemberState { return []MemberState{{Address: "all:2181"}} },
+			func([]admin.MemberState) []admin.MemberState { return []admin.MemberState{{Address: "all:2181"}} },
 			"warning: No coordinator answers on this machine's network: all:2181.",
 		},
 		"one of several": {
-			func(m []MemberState) []MemberState { return m[:1] }, "note: a:2181 belongs to an ensemble, and the other members were not checked.",
+			func(m []admin.MemberState) []admin.MemberState { return m[:1] }, "note: a:2181 belongs to an ensemble, and the other members were not checked.",
 		},
 	} {
 		if got := texts(CheckEnsemble(test.change(ensemble())).Sorted()); got != test.want {
@@ -387,12 +392,12 @@ func TestDiagnoseApacheData(t *testing.T) {
 // After a restore, the records of a partition without a leader are on broker 2.
 func TestAdviceOnMovedRecords(t *testing.T) {
 	for want, replicas := range map[string][]int32{"repeat the reassignments": {1}, "this election finds its records": {2, 1}} {
-		s := &ClusterState{
+		s := &admin.ClusterState{
 			Brokers: []int32{1, 2},
-			Topics:  []Topic{{Name: "t", Partitions: []Partition{{Topic: "t", Leader: -1, Replicas: replicas, InSync: []int32{1}}}}},
-			folders: []folder{{broker: 1, topic: "t"}, {broker: 2, topic: "t", size: 100}},
+			Topics:  []admin.Topic{{Name: "t", Partitions: []admin.Partition{{Topic: "t", Leader: -1, Replicas: replicas, InSync: []int32{1}}}}},
+			Folders: []admin.Folder{{Broker: 1, Topic: "t"}, {Broker: 2, Topic: "t", Size: 100}},
 		}
-		if f := s.checkLeaders(s.group())[0]; !strings.Contains(f.Remedy+f.LastResort, want) {
+		if f := checkLeaders(s, group(s))[0]; !strings.Contains(f.Remedy+f.LastResort, want) {
 			t.Errorf("replicas %v: %+v", replicas, f)
 		}
 	}
@@ -404,11 +409,11 @@ func TestDoctorStartsNoBrokerThatRuns(t *testing.T) {
 		"Make broker 3 answer again, and wait":                 {1, 3},
 		"Start broker 2, make broker 3 answer again, and wait": {1, 2, 3},
 	} {
-		s := &ClusterState{
-			servers: "b:9092", Brokers: []int32{1}, unresponsive: journal.Verdict{{Broker: 3, Witnesses: []cluster.BrokerID{1, 4}}},
-			Topics: []Topic{{Name: "t", MinInSync: 2, Partitions: []Partition{{Topic: "t", Leader: 1, Replicas: replicas, InSync: []int32{1}}}}},
+		s := &admin.ClusterState{
+			Servers: "b:9092", Brokers: []int32{1}, Unresponsive: journal.Verdict{{Broker: 3, Witnesses: []cluster.BrokerID{1, 4}}},
+			Topics: []admin.Topic{{Name: "t", MinInSync: 2, Partitions: []admin.Partition{{Topic: "t", Leader: 1, Replicas: replicas, InSync: []int32{1}}}}},
 		}
-		if got := s.checkPartitions()[0].Remedy; !strings.HasPrefix(got, want) {
+		if got := checkPartitions(s)[0].Remedy; !strings.HasPrefix(got, want) {
 			t.Errorf("replicas %v: %s", replicas, got)
 		}
 	}

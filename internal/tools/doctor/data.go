@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"encoding/binary"
@@ -13,6 +13,7 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/record"
+	"understudy/internal/tools/admin"
 )
 
 // DiagnoseData reads all segments in a broker's log directory and checks each batch. It changes nothing.
@@ -32,7 +33,7 @@ func DiagnoseData(dir string, progress func(done, total int64)) (Findings, error
 		found, err = diagnoseMemberData(dir, denied)
 	}
 	if err != nil && len(denied) > 0 {
-		return nil, fmt.Errorf("this user may not read %s: run doctor as the user of the server", Some(denied))
+		return nil, fmt.Errorf("this user may not read %s: run doctor as the user of the server", admin.Some(denied))
 	}
 	return append(found, denied.check()...).Sorted(), err
 }

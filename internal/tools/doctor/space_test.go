@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/tools/admin"
 )
 
 func TestCheckSpace(t *testing.T) {
@@ -28,7 +29,7 @@ func TestCheckSpace(t *testing.T) {
 		{cluster.DiskSpace{Full: true}, nil, Critical, "broker 1 with /data is full"},
 		{cluster.DiskSpace{Full: true}, journal.Verdict{{Broker: 1, Full: true}}, Critical, ""},
 	} {
-		found := checkSpace([]dirSpace{{1, "/data", test.space}}, test.verdict)
+		found := checkSpace([]admin.DirSpace{{Broker: 1, Dir: "/data", DiskSpace: test.space}}, test.verdict)
 		if (len(found) == 0) != (test.want == "") || len(found) > 0 && (found[0].Severity != test.severity || !strings.Contains(found[0].Problem, test.want)) {
 			t.Errorf("%+v, want %q", found, test.want)
 		}
@@ -36,24 +37,24 @@ func TestCheckSpace(t *testing.T) {
 }
 
 func TestAReplicaWithoutRoomForItsCopyIsNamed(t *testing.T) {
-	p := Partition{Topic: "t", Leader: 2, Replicas: []int32{1, 2}, InSync: []int32{2}}
-	s := &ClusterState{Topics: []Topic{{Name: "t", Partitions: []Partition{p}}}, folders: []folder{{
-		broker: 1, path: "/data/t-0", topic: "t",
-		truncations: []cluster.Truncation{{From: 100, End: 1300, Committed: 1300, Obstacle: "the copy needs 7 bytes"}},
+	p := admin.Partition{Topic: "t", Leader: 2, Replicas: []int32{1, 2}, InSync: []int32{2}}
+	s := &admin.ClusterState{Topics: []admin.Topic{{Name: "t", Partitions: []admin.Partition{p}}}, Folders: []admin.Folder{{
+		Broker: 1, Path: "/data/t-0", Topic: "t",
+		Truncations: []cluster.Truncation{{From: 100, End: 1300, Committed: 1300, Obstacle: "the copy needs 7 bytes"}},
 	}}}
-	found := s.checkTruncations()
+	found := checkTruncations(s)
 	if len(found) != 1 || !strings.Contains(found[0].Problem, "needs 7 bytes") || !strings.Contains(found[0].Remedy, "move /data/t-0") {
 		t.Errorf("%+v", found)
 	}
 	s.Topics[0].Partitions[0].InSync = []int32{1, 2} // it was elected after all
-	if found := s.checkTruncations(); len(found) > 0 {
+	if found := checkTruncations(s); len(found) > 0 {
 		t.Errorf("in sync: %+v", found)
 	}
 }
 
 func TestEachFullDiskOfABrokerIsNamed(t *testing.T) {
 	full := cluster.DiskSpace{Full: true}
-	found := checkSpace([]dirSpace{{1, "/a", full}, {1, "/b", full}}, journal.Verdict{{Broker: 1, Directory: "/a", Full: true}})
+	found := checkSpace([]admin.DirSpace{{Broker: 1, Dir: "/a", DiskSpace: full}, {Broker: 1, Dir: "/b", DiskSpace: full}}, journal.Verdict{{Broker: 1, Directory: "/a", Full: true}})
 	if len(found) != 1 {
 		t.Errorf("besides the verdict: %v", found)
 	}
@@ -61,10 +62,10 @@ func TestEachFullDiskOfABrokerIsNamed(t *testing.T) {
 
 func TestReplicasOnAFullDiskDoNotCatchUp(t *testing.T) {
 	for _, minInSync := range []int{1, 2} {
-		s := &ClusterState{Brokers: []int32{1, 2}, unresponsive: journal.Verdict{{Broker: 2, Full: true}}, Topics: []Topic{
-			{Name: "t", MinInSync: minInSync, Partitions: []Partition{{Topic: "t", Leader: 1, Replicas: []int32{1, 2}, InSync: []int32{1}}}},
+		s := &admin.ClusterState{Brokers: []int32{1, 2}, Unresponsive: journal.Verdict{{Broker: 2, Full: true}}, Topics: []admin.Topic{
+			{Name: "t", MinInSync: minInSync, Partitions: []admin.Partition{{Topic: "t", Leader: 1, Replicas: []int32{1, 2}, InSync: []int32{1}}}},
 		}}
-		if found := s.checkPartitions(); len(found) == 0 || !strings.HasPrefix(found[0].Remedy, "Make room") {
+		if found := checkPartitions(s); len(found) == 0 || !strings.HasPrefix(found[0].Remedy, "Make room") {
 			t.Errorf("min.insync.replicas=%d: %v", minInSync, found)
 		}
 	}
@@ -72,11 +73,11 @@ func TestReplicasOnAFullDiskDoNotCatchUp(t *testing.T) {
 
 func TestAFullDiskIsReportedOnce(t *testing.T) {
 	for _, verdict := range []journal.Verdict{nil, {{Broker: 1, Directory: "/a", Full: true}}} {
-		s := &ClusterState{
+		s := &admin.ClusterState{
 			Directories: []kadm.DescribedLogDir{{Broker: 1, Dir: "/a", TotalBytes: 100, UsableBytes: 9}},
-			spaces:      []dirSpace{{1, "/a", cluster.DiskSpace{Full: true}}},
+			Spaces:      []admin.DirSpace{{Broker: 1, Dir: "/a", DiskSpace: cluster.DiskSpace{Full: true}}},
 		}
-		found := append(append(checkSpace(s.spaces, verdict), CheckUnresponsive(verdict)...), s.checkDirectories()...)
+		found := append(append(checkSpace(s.Spaces, verdict), CheckUnresponsive(verdict)...), checkDirectories(s)...)
 		if len(found) != 1 || !strings.Contains(found[0].Problem, "refuses producers") ||
 			!strings.Contains(found[0].Remedy, "whole segments") || !strings.Contains(found[0].Remedy, "while the reserve lasts") {
 			t.Errorf("with the verdict %v: %+v", verdict, found)
@@ -100,8 +101,8 @@ func TestOnlyOurCoordinatorsAreAskedForSpace(t *testing.T) {
 			}()
 			return ours, nil
 		}
-		member := GlanceAtEnsemble(t.Context(), zkclient.Config{Servers: "a:2181", Dial: dial})[0]
-		if member.full != want || want && *member.secondsLeft != 7 {
+		member := admin.GlanceAtEnsemble(t.Context(), zkclient.Config{Servers: "a:2181", Dial: dial})[0]
+		if member.Full != want || want && *member.SecondsLeft != 7 {
 			t.Errorf("%q: %+v", srvr, member)
 		}
 	}

@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"fmt"
@@ -7,16 +7,17 @@ import (
 	"testing"
 
 	"understudy/internal/coordination/memberlist"
+	"understudy/internal/tools/admin"
 )
 
 // answers returns the states of members 1, 2, … of a list of five, with these modes. "" is one that is down.
-func answers(t *testing.T, seats string, modes ...string) (members []MemberState) {
+func answers(t *testing.T, seats string, modes ...string) (members []admin.MemberState) {
 	list, _, err := memberlist.Parse("server.1=a:1:2,server.2=b:1:2,server.3=c:1:2,server.4=d:1:2,server.5=e:1:2," + seats)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, mode := range modes {
-		m := MemberState{Address: fmt.Sprint("m", i+1)}
+		m := admin.MemberState{Address: fmt.Sprint("m", i+1)}
 		if mode != "" {
 			m.Reached, m.Serving, m.Mode, m.List, m.Number = true, true, mode, list, uint64(i+1)
 		}
@@ -28,7 +29,7 @@ func answers(t *testing.T, seats string, modes ...string) (members []MemberState
 func TestRollCall(t *testing.T) {
 	const l, f, o = "leader", "follower", "observer"
 	for name, test := range map[string]struct {
-		members []MemberState
+		members []admin.MemberState
 		finding string
 		needed  []string
 	}{

@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"understudy/internal/tools/admin"
 )
 
 // unreadable lists the files and folders of a data directory that the user may not read. They are neither absent nor
@@ -49,7 +51,7 @@ func (u unreadable) within(path string) bool {
 
 func (u unreadable) check() (found Findings) {
 	if len(u) > 0 {
-		found.add(Warning, "Not everything is checked, because this user may not read "+Some(u)+".", accessRemedy).Kind = Incomplete
+		found.add(Warning, "Not everything is checked, because this user may not read "+admin.Some(u)+".", accessRemedy).Kind = Incomplete
 	}
 	return found
 }

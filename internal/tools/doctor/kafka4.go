@@ -1,4 +1,4 @@
-package admin
+package doctor
 
 import (
 	"cmp"
@@ -14,10 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/tools/admin"
 )
 
 // CheckKafka4 names what stands in the way of a migration to Apache Kafka 4, and what could not be checked.
-func (s *ClusterState) CheckKafka4(ctx context.Context, client *Client, to Connection) (Findings, error) {
+func CheckKafka4(ctx context.Context, s *admin.ClusterState, client *admin.Client, to admin.Connection) (Findings, error) {
 	reports, failures := map[int32]*cluster.Kafka4Report{}, map[string][]int32{}
 	for _, id := range s.Brokers {
 		report, err := askKafka4Report(ctx, client, id)
@@ -27,20 +28,20 @@ func (s *ClusterState) CheckKafka4(ctx context.Context, client *Client, to Conne
 		}
 		reports[id] = report
 	}
-	removed, err := s.checkRemovedSettings(ctx, client)
+	removed, err := checkRemovedSettings(ctx, s, client)
 	if err != nil {
 		return nil, err
 	}
 	found := slices.Concat(checkOldClients(reports), checkNewTransactions(reports), checkOffsetsReplicas(reports), removed)
 	for _, cause := range slices.Sorted(maps.Keys(failures)) {
-		found.add(Warning, "Old clients and __consumer_offsets are not checked on "+BrokerList(failures[cause])+": "+cause+".",
+		found.add(Warning, "Old clients and __consumer_offsets are not checked on "+admin.BrokerList(failures[cause])+": "+cause+".",
 			"Check before the first broker is replaced by Apache's, as a user who may describe the cluster.")
 	}
-	groups, err := ListGroups(ctx, client)
+	groups, err := admin.ListGroups(ctx, client)
 	if err != nil {
 		return nil, err
 	}
-	left, err := s.checkKRaft(ctx, to, s.partitionsWhere(func(*Partition) bool { return true }))
+	left, err := checkKRaft(ctx, s, to, partitionsWhere(s, func(*admin.Partition) bool { return true }))
 	if err != nil {
 		left.add(Warning, "The ensemble is not checked for leftovers of an earlier migration: "+err.Error()+".",
 			"Run this where the ensemble can be reached, with its settings in the profile.")
@@ -48,8 +49,8 @@ func (s *ClusterState) CheckKafka4(ctx context.Context, client *Client, to Conne
 	return slices.Concat(found, checkGroupProtocols(groups), left), nil
 }
 
-func askKafka4Report(ctx context.Context, client *Client, broker int32) (*cluster.Kafka4Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, brokerTimeout)
+func askKafka4Report(ctx context.Context, client *admin.Client, broker int32) (*cluster.Kafka4Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, admin.BrokerTimeout)
 	defer cancel()
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.UnknownTags.Set(cluster.Kafka4Tag, []byte{})
@@ -103,7 +104,7 @@ func checkNewTransactions(reports map[int32]*cluster.Kafka4Report) (found Findin
 	}
 	if slices.Sort(clients); len(clients) > 0 {
 		found.add(Warning, "Producers with Kafka 4's transactions, which Apache's brokers serve only at the end of the migration: "+
-			Some(slices.Compact(clients))+".",
+			admin.Some(slices.Compact(clients))+".",
 			"Restart them as soon as the first of Apache's brokers runs. Otherwise some libraries abort every transaction from then on.")
 	}
 	return found
@@ -121,16 +122,16 @@ func checkOffsetsReplicas(reports map[int32]*cluster.Kafka4Report) Findings {
 	}
 	var found Findings
 	if len(unloadable) > 0 {
-		found.add(Critical, "Partitions of __consumer_offsets that Kafka 4 cannot load, so that all their groups would stop: "+Some(unloadable)+".",
+		found.add(Critical, "Partitions of __consumer_offsets that Kafka 4 cannot load, so that all their groups would stop: "+admin.Some(unloadable)+".",
 			"The brokers repair them by compaction. If this lasts, their logs say why: look for \"Kafka 4\".")
 	}
 	if len(unchecked) > 0 {
-		found.add(Warning, "Partitions of __consumer_offsets that are not checked for Kafka 4 yet: "+Some(unchecked)+".", "Ask again in a moment.")
+		found.add(Warning, "Partitions of __consumer_offsets that are not checked for Kafka 4 yet: "+admin.Some(unchecked)+".", "Ask again in a moment.")
 	}
 	return found
 }
 
-func checkGroupProtocols(groups []ListedGroup) Findings {
+func checkGroupProtocols(groups []admin.ListedGroup) Findings {
 	var names []string
 	for _, group := range groups {
 		if strings.EqualFold(group.Type, "consumer") && group.State != "Empty" {
@@ -163,13 +164,13 @@ var removedSettings = map[string]string{
 	"offsets.commit.required.acks":            "Remove it.",
 }
 
-func (s *ClusterState) checkRemovedSettings(ctx context.Context, client *Client) (found Findings, err error) {
+func checkRemovedSettings(ctx context.Context, s *admin.ClusterState, client *admin.Client) (found Findings, err error) {
 	keys, names, having := slices.Sorted(maps.Keys(removedSettings)), make([]string, len(s.Topics)), map[string][]string{}
 	for i := range s.Topics {
 		names[i] = s.Topics[i].Name
 	}
 	if len(names) > 0 {
-		described, err := TopicSettings(ctx, client, names, keys...)
+		described, err := admin.TopicSettings(ctx, client, names, keys...)
 		if err != nil {
 			return nil, err
 		}
@@ -189,10 +190,10 @@ func (s *ClusterState) checkRemovedSettings(ctx context.Context, client *Client)
 			}
 		}
 		if len(brokers) > 0 {
-			found.add(Warning, "Kafka 4 has no setting "+name+", which is set on "+BrokerList(brokers)+".", removedSettings[name])
+			found.add(Warning, "Kafka 4 has no setting "+name+", which is set on "+admin.BrokerList(brokers)+".", removedSettings[name])
 		}
 		if topics := having[name]; len(topics) > 0 {
-			found.add(Warning, "Kafka 4 has no setting "+name+", which these topics have: "+Some(topics)+".", removedSettings[name])
+			found.add(Warning, "Kafka 4 has no setting "+name+", which these topics have: "+admin.Some(topics)+".", removedSettings[name])
 		}
 	}
 	return found, nil

@@ -1,4 +1,4 @@
-package admin_test
+package doctor_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"understudy"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // The user connects to broker 1. The address that broker 2 advertises is unknown on the user's machine.
@@ -38,7 +39,7 @@ func TestDoctorFindsUnknownAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "Broker 2 does not answer this machine at " + unknown
-	found := slices.DeleteFunc(state.Diagnose(), func(f admin.Finding) bool { return strings.HasPrefix(f.Problem, "The disk of") }) // this machine's
+	found := slices.DeleteFunc(doctor.Diagnose(state), func(f doctor.Finding) bool { return strings.HasPrefix(f.Problem, "The disk of") }) // this machine's
 	if len(found) != 1 || !strings.HasPrefix(found[0].Problem, want) {
 		t.Errorf("doctor finds %+v", found)
 	}

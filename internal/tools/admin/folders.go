@@ -1,0 +1,130 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// Folder is a partition's directory on a broker.
+type Folder struct {
+	Broker    int32
+	Path      string
+	Topic     string
+	Partition int32
+	Size      int64
+	OtherID   string // the topic id on disk, if the cluster's topic has another one
+
+	Truncations []cluster.Truncation
+}
+
+// readFolders lists the partitions on the disks of all brokers, and the brokers that do not answer.
+func readFolders(ctx context.Context, client *Client) (folders []Folder, failed []int32) {
+	for _, shard := range client.Requests.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
+		response, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
+		if shard.Err != nil || !ok || response.ErrorCode != 0 && response.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
+			failed = append(failed, shard.Meta.NodeID)
+			continue
+		}
+		for _, dir := range response.Dirs {
+			if kerr.ErrorForCode(dir.ErrorCode) != nil {
+				continue
+			}
+			for _, topic := range dir.Topics {
+				for i := range topic.Partitions {
+					p := &topic.Partitions[i]
+					if p.IsFuture {
+						continue
+					}
+					f := Folder{Broker: shard.Meta.NodeID, Path: path.Join(dir.Dir, fmt.Sprintf("%s-%d", topic.Topic, p.Partition)), Topic: topic.Topic, Partition: p.Partition, Size: p.Size}
+					p.UnknownTags.Each(func(tag uint32, value []byte) {
+						if tag == cluster.OtherTopicIDTag && len(value) == len(cluster.TopicID{}) {
+							f.OtherID = cluster.TopicID(value).String()
+						}
+						if tag == cluster.TruncationsTag && json.Unmarshal(value, &f.Truncations) != nil {
+							f.Truncations = nil // another server uses the tag
+						}
+					})
+					folders = append(folders, f)
+				}
+			}
+		}
+	}
+	return folders, failed
+}
+
+// KeptCopy is a folder in which a broker keeps acknowledged records that its partition has lost.
+type KeptCopy struct {
+	Partition cluster.TopicPartition
+	Broker    int32
+	Path      string
+	Doubtful  bool // the broker does not know whether they were acknowledged
+}
+
+// KeptCopies returns those of the brokers that answer, and the other brokers that run.
+func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent []int32) {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	folders, silent := readFolders(ctx, client)
+	for _, f := range folders {
+		for _, t := range f.Truncations {
+			if kept := cmp.Or(t.Path, t.DoubtfulPath); kept != "" {
+				copies = append(copies, KeptCopy{cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}, f.Broker, kept, t.Path == ""})
+			}
+		}
+	}
+	return copies, silent
+}
+
+// dropNewFolders forgets the folders of replicas that were assigned after the metadata were read, which would look unused.
+func (s *ClusterState) dropNewFolders(ctx context.Context, client *Client) {
+	if !slices.ContainsFunc(s.Folders, func(f Folder) bool { return !s.Assigns(&f) }) {
+		return
+	}
+	if later, err := ReadMetadata(ctx, client); err == nil {
+		s.Folders = slices.DeleteFunc(s.Folders, func(f Folder) bool { return !s.Assigns(&f) && later.Assigns(&f) })
+	}
+}
+
+// Assigns reports whether the cluster has a replica in a folder.
+func (s *ClusterState) Assigns(f *Folder) bool {
+	topic := s.Topic(f.Topic)
+	return topic != nil && uint(f.Partition) < uint(len(topic.Partitions)) && slices.Contains(topic.Partitions[f.Partition].Replicas, f.Broker)
+}
+
+// DirSpace is what one of our brokers says of the room in a log directory.
+type DirSpace struct {
+	Broker int32
+	Dir    string
+	cluster.DiskSpace
+}
+
+// readSpace asks all brokers. Apache's say nothing; readFolders notes those that do not answer.
+func readSpace(ctx context.Context, client *Client) (spaces []DirSpace) {
+	request := kmsg.NewPtrDescribeLogDirsRequest()
+	request.UnknownTags.Set(cluster.DiskSpaceTag, nil)
+	for _, shard := range client.Requests.RequestSharded(ctx, request) {
+		response, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
+		if shard.Err != nil || !ok {
+			continue
+		}
+		for _, dir := range response.Dirs {
+			dir.UnknownTags.Each(func(tag uint32, value []byte) {
+				found := DirSpace{Broker: shard.Meta.NodeID, Dir: dir.Dir}
+				if tag == cluster.DiskSpaceTag && json.Unmarshal(value, &found.DiskSpace) == nil {
+					spaces = append(spaces, found)
+				}
+			})
+		}
+	}
+	slices.SortFunc(spaces, func(a, b DirSpace) int { return cmp.Or(cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Dir, b.Dir)) })
+	return spaces
+}

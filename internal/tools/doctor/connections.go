@@ -1,0 +1,84 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/tools/admin"
+)
+
+// CheckConnections finds running brokers that cannot connect to each other.
+func CheckConnections(unreachable []journal.Unreachable) Findings {
+	var found Findings
+	for i := range unreachable {
+		found.add(Critical, unreachable[i].String(), journal.UnreachableRemedy).Kind = NoConnection
+	}
+	return found
+}
+
+// CheckUnresponsive finds registered brokers that do not answer the others, or whose disks hang.
+func CheckUnresponsive(verdict journal.Verdict) Findings {
+	var found Findings
+	for i := range verdict {
+		found.add(Critical, verdict[i].String(), verdict[i].Remedy()).Kind = NoConnection
+	}
+	return found
+}
+
+// CheckLinks finds running brokers that hear nothing of each other, while the rest hear both.
+func CheckLinks(running []int32, unresponsive journal.Verdict, silences []journal.Silence) Findings {
+	var found Findings
+	responsive := func(id cluster.BrokerID) bool {
+		return slices.Contains(running, int32(id)) && !slices.ContainsFunc(unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Broker == id })
+	}
+	for _, report := range silences {
+		if report.Witness != report.Broker && responsive(report.Witness) && responsive(report.Broker) {
+			found.add(Warning, fmt.Sprintf("Broker %d has got no answer from broker %d since %s.", report.Witness, report.Broker, admin.TimeText(report.Since)),
+				"Check the network and the firewalls between the two. Neither can copy the other's records.").Kind = BrokenLink
+		}
+	}
+	return found
+}
+
+// CheckServing finds those of some running brokers that this user cannot use at their addresses for clients.
+func CheckServing(ctx context.Context, client *admin.Client, ids []int32) (Findings, error) {
+	state, err := admin.ReadServing(ctx, client, ids)
+	if err != nil {
+		return nil, err
+	}
+	return checkAddresses(state), nil
+}
+
+// checkAddresses finds running brokers that this machine does not reach where they tell clients to connect, or that
+// this user cannot use.
+func checkAddresses(s *admin.ClusterState) Findings {
+	var found Findings
+	var mistaken []int32
+	for i, address := range s.Addresses() {
+		id := s.Metadata.Brokers[i].NodeID
+		switch err := s.Unanswered[id]; {
+		case errors.Is(err, kerr.InvalidRequest): // "Unexpected broker id"
+			mistaken = append(mistaken, id)
+		case admin.RefusesLogin(err):
+			found.add(Critical, fmt.Sprintf("Broker %d at %s refuses the login of this user: %s.", id, address, strings.TrimSuffix(err.Error(), ".")),
+				"Give all brokers the same users, passwords and mechanisms. The broker's log has the reason.")
+		case errors.As(err, new(*kerr.Error)):
+			found.add(Warning, fmt.Sprintf("Broker %d is not checked, because it answers with an error: %s.", id, strings.TrimSuffix(err.Error(), ".")),
+				"Look again in a moment. If it stays so, look into the broker's log.").Kind = Incomplete
+		case err != nil:
+			found.add(Critical, fmt.Sprintf("Broker %d does not answer this machine at %s, its address for clients: %v.", id, address, err),
+				"If the broker runs, correct advertised.listeners, the name in DNS or /etc/hosts, or the firewall.")
+		}
+	}
+	if len(mistaken) > 0 {
+		found.add(Critical, "At the address of "+admin.BrokerList(mistaken)+", another broker answers.", "Correct the name in DNS or /etc/hosts, or advertised.listeners.")
+	}
+	return found
+}

@@ -1,0 +1,206 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/tools/admin"
+)
+
+// CheckElection describes an election that has or may have lost records.
+func CheckElection(s *admin.ClusterState, at time.Time, change journal.Change) Finding {
+	subject := "--last" // the names did not fit into the journal
+	if len(change.Partitions) > 0 {
+		subject = slices.Min(slices.Collect(maps.Keys(change.Partitions)))
+	}
+	return Finding{
+		Severity: Warning, Kind: RecordsLost,
+		Problem: fmt.Sprintf("The election at %s may have lost acknowledged records of %s.", admin.TimeText(at), journal.Names([]journal.Change{change})),
+		Remedy: "A broker that was in sync before may still have them. understudy keeps them when it starts, and doctor then " +
+			"names their folder. Apache Kafka deletes them, so copy its folders first. Otherwise let the producers send again what " +
+			"they wrote before that time. This tells what happened:",
+		Command: "understudy explain --cluster " + bootstrap(s) + " " + subject,
+	}
+}
+
+func checkElections(s *admin.ClusterState) Findings {
+	var found Findings
+	for _, loss := range s.LossyElections {
+		found = append(found, CheckElection(s, loss.Wave.At, loss.Change))
+	}
+	for _, election := range s.PartialElections {
+		for _, replica := range election.Change.Replicas {
+			if names := stillMissing(s, &election.Change, replica); len(names) > 0 {
+				found.add(Warning, fmt.Sprintf("The election at %s took place without broker %d. If the other replicas had lost power, "+
+					"it may have the only copy of acknowledged records of %s.", admin.TimeText(election.Wave.At), replica.Broker, admin.Some(names)),
+					"Start it with its own disk, unless it has been in sync since. It keeps the records that the leader lacks, and "+
+						"doctor then names their folder.").Kind = RecordsLost
+			}
+		}
+	}
+	return found.limited()
+}
+
+// stillMissing returns the partitions of an election whose replica could not be asked then, and is not in sync now.
+func stillMissing(s *admin.ClusterState, change *journal.Change, replica journal.Replica) (names []string) {
+	if replica.Standing == journal.Suspect || replica.Standing == journal.Behind {
+		return nil
+	}
+	id := int32(replica.Broker)
+	for _, topic := range s.Topics {
+		for _, p := range topic.Partitions {
+			if change.Partitions[p.Topic].Contains(p.Partition) && slices.Contains(p.Replicas, id) && !slices.Contains(p.InSync, id) {
+				names = append(names, p.String())
+			}
+		}
+	}
+	return names
+}
+
+// checkTruncations lists the records that replicas had, and that their partitions no longer have.
+func checkTruncations(s *admin.ClusterState) Findings {
+	var found Findings
+	var uncommitted []string
+	for _, f := range s.Folders {
+		if s.Topic(f.Topic) == nil { // deleted, or the user may not see it
+			continue
+		}
+		name := fmt.Sprintf("%s-%d", f.Topic, f.Partition)
+		for _, t := range f.Truncations {
+			at := time.UnixMilli(t.TimeMs)
+			lost := func(problem, remedy string, command ...string) {
+				one := found.add(Warning, problem, remedy, command...)
+				one.Kind, one.Topic = RecordsLost, f.Topic
+			}
+			afterLoss := lostByElection(s, &f, at)
+			switch {
+			case t.Obstacle != "":
+				if s.Assigns(&f) && !slices.Contains(s.Topic(f.Topic).Partitions[f.Partition].InSync, f.Broker) {
+					lost(fmt.Sprintf("Broker %d cannot get in sync with %s: it has %s, which the leader lacks and which may have been "+
+						"acknowledged. It has to keep a copy of them, but %s.", f.Broker, name, offsetsText(t), t.Obstacle),
+						"Make room on that disk, or move the replica to another log directory; the broker then continues by itself. "+
+							"Or stop the broker, move "+f.Path+" off the disk, and start the broker: that folder is then the copy.")
+				}
+			case t.Path != "" || t.DoubtfulPath != "" && afterLoss:
+				are, path, until := "may be", cmp.Or(t.Path, t.DoubtfulPath), ""
+				if t.From < t.Committed {
+					are = "are"
+				}
+				if t.Path == "" {
+					until = " for a week"
+				}
+				lost(fmt.Sprintf("Acknowledged records of %s %s lost: broker %d removed %s at %s, because the leader lacks them.",
+					name, are, f.Broker, offsetsText(t), admin.TimeText(at)),
+					"The broker has kept them in "+path+until+". Send again what you need, then delete that folder. "+
+						"If the replica moves away, the folder goes into one that ends with -stray. "+
+						"On that broker, Apache's tool shows them:",
+					dumpCommand(path))
+			case s.At.Sub(at) > journal.Recent:
+			case t.From < t.Committed:
+				lost(fmt.Sprintf("Acknowledged records of %s are or may be lost: broker %d began to lead at %s without %s.",
+					name, f.Broker, admin.TimeText(at), offsetsText(t)),
+					"If the broker runs with another disk or other log.dirs than before, stop it and the producers, and start it with its "+
+						"own. Otherwise let the producers send the records again.")
+			case afterLoss:
+				lost(fmt.Sprintf("Acknowledged records of %s may be lost: broker %d removed %s at %s, and kept no copy.",
+					name, f.Broker, offsetsText(t), admin.TimeText(at)), "Let the producers send the records again.")
+			default:
+				where := fmt.Sprintf("broker %d, %s", f.Broker, admin.TimeText(at))
+				if t.DoubtfulPath != "" {
+					where += ", kept for a week in " + t.DoubtfulPath
+				}
+				uncommitted = append(uncommitted, fmt.Sprintf("%s of %s (%s)", offsetsText(t), name, where))
+			}
+		}
+	}
+	found = found.limited()
+	if len(uncommitted) > 0 {
+		// A replica learns late what is committed, so after a loss it cannot exclude acks=all either.
+		found.add(Note, "Records that a new leader did not have are gone: "+admin.Some(uncommitted)+".",
+			"Producers with acks=1 or 0 have lost them. Those with acks=all were told to send them again, unless the election "+
+				"has lost acknowledged records or was not recorded.").Kind = RecordsLost
+	}
+	return found
+}
+
+// lostByElection reports whether an election before a time has or may have lost records of a folder's partition.
+func lostByElection(s *admin.ClusterState, f *admin.Folder, before time.Time) bool {
+	return slices.ContainsFunc(s.LossyElections, func(e journal.Event) bool {
+		return e.Change.Partitions[f.Topic].Contains(f.Partition) && e.Wave.At.Before(before)
+	})
+}
+
+func dumpCommand(folder string) string {
+	return "kafka-dump-log --print-data-log --files \"$(ls " + shellWord(folder) + "/*.log | paste -sd, -)\""
+}
+
+func offsetsText(t cluster.Truncation) string {
+	switch t.End {
+	case math.MaxInt64:
+		return fmt.Sprintf("the offsets from %d on", t.From)
+	case t.From + 1:
+		return fmt.Sprintf("offset %d", t.From)
+	default:
+		return fmt.Sprintf("offsets %d to %d", t.From, t.End-1)
+	}
+}
+
+// largerCopies returns the folders of a partition that have more bytes than those of its in-sync replicas.
+func largerCopies(s *admin.ClusterState, p *admin.Partition) (copies []admin.Folder) {
+	var largest int64
+	for _, f := range s.Folders {
+		if f.Topic != p.Topic || f.Partition != p.Partition || f.OtherID != "" {
+			continue
+		}
+		if copies = append(copies, f); slices.Contains(p.InSync, f.Broker) {
+			largest = max(largest, f.Size)
+		}
+	}
+	return slices.DeleteFunc(copies, func(f admin.Folder) bool { return f.Size <= largest })
+}
+
+// checkFolders finds partitions on disk that the cluster does not use.
+func checkFolders(s *admin.ClusterState) Findings {
+	var found Findings
+	ids, replicas := map[string]string{}, map[string][]int32{}
+	for _, t := range s.Topics {
+		ids[t.Name] = t.ID
+		for _, p := range t.Partitions {
+			replicas[p.String()] = p.Replicas
+		}
+	}
+	unused := map[int32][]string{}
+	for _, f := range s.Folders {
+		name := fmt.Sprintf("%s-%d", f.Topic, f.Partition)
+		switch assigned := slices.Contains(replicas[name], f.Broker); {
+		case assigned && f.OtherID != "":
+			found.add(Critical, fmt.Sprintf("Broker %d does not serve %s: the topic has the id %s, but the records in %s have the id %s.", f.Broker, name, ids[f.Topic], f.Path, f.OtherID),
+				"The topic was created again, or ZooKeeper was restored. To serve the folder's records, if no replica has others: stop all "+
+					"brokers of the topic, delete the file partition.metadata in all its folders, start the brokers, and set the offsets of "+
+					"its groups again. If the records are of a deleted topic, stop the broker, move the folder away, and start the broker.")
+		case assigned, s.MayHide(f.Topic):
+		case f.OtherID == "" && f.Size > 0 && lostByElection(s, &f, s.At):
+			one := found.add(Warning, fmt.Sprintf("Broker %d may have the only copy of acknowledged records of %s, in %s: an election "+
+				"has lost some, and the broker is no replica any more.", f.Broker, name, f.Path),
+				"Send again what you need before you move the folder away. On that broker, Apache's tool shows the records:",
+				dumpCommand(f.Path))
+			one.Kind, one.Topic = RecordsLost, f.Topic
+		default:
+			unused[f.Broker] = append(unused[f.Broker], f.Path)
+		}
+	}
+	for _, id := range s.Brokers {
+		if len(unused[id]) > 0 {
+			found.add(Note, fmt.Sprintf("Broker %d has partitions on disk that the cluster has not assigned to it: %s.", id, admin.Some(unused[id])),
+				"After a restore or a loss of ZooKeeper they may be the only copies: before producers start, create the topics again with "+
+					"the same partitions and brokers, and repeat the reassignments. Otherwise stop the broker, and move the folders away.")
+		}
+	}
+	return found
+}

@@ -1,0 +1,86 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"understudy/internal/streaming/journal"
+	"understudy/internal/tools/admin"
+)
+
+const secondsPerDay = 24 * 3600
+
+// checkSpace finds disks that are full, or will be within a week. CheckUnresponsive has those that the verdict names.
+func checkSpace(spaces []admin.DirSpace, verdict journal.Verdict) Findings {
+	var found Findings
+	for _, s := range spaces {
+		disk := fmt.Sprintf("The disk of broker %d with %s", s.Broker, s.Dir)
+		named := func(u journal.UnresponsiveBroker) bool { // its path can be relative
+			return u.Full && int32(u.Broker) == s.Broker && strings.HasSuffix(s.Dir, u.Directory)
+		}
+		switch {
+		case slices.ContainsFunc(verdict, named):
+		case s.Full:
+			found.add(Critical, disk+" is full: it refuses producers.", journal.RemedyForFullDisk)
+		default:
+			found.forecast(disk, s.SecondsLeft, journal.RemedyForFullDisk)
+		}
+	}
+	return found
+}
+
+// forecast adds a finding if a disk will be full within a week.
+func (f *Findings) forecast(disk string, secondsLeft *int64, remedy string) {
+	if secondsLeft == nil || *secondsLeft >= 7*secondsPerDay {
+		return
+	}
+	severity := Note
+	if *secondsLeft < secondsPerDay {
+		severity = Warning
+	}
+	f.add(severity, fmt.Sprintf("%s will be full in %s, at its recent rate.", disk, roughly(time.Duration(*secondsLeft)*time.Second)), remedy)
+}
+
+// checkEnsembleSpace finds coordinators whose disks are full, or will be within a week.
+func checkEnsembleSpace(members []admin.MemberState) Findings {
+	const remedy = "Remove other files from the disk, or enlarge it. Deleting znodes frees no space. The coordinator needs no restart."
+	var found Findings
+	var full []string
+	voters, withRoom := 0, 0
+	for _, member := range members {
+		if member.Full {
+			full = append(full, member.Address)
+		} else {
+			found.forecast("The disk of the coordinator "+member.Address, member.SecondsLeft, remedy)
+		}
+		if member.Mode != "observer" {
+			voters++
+			if member.Reached && !member.Full {
+				withRoom++
+			}
+		}
+	}
+	switch {
+	case len(full) == 0:
+	case 2*withRoom <= voters:
+		found.add(Critical, "These coordinators have full disks, and the ensemble needs them: "+admin.Some(full)+
+			". They refuse most writes when half of their reserve is used, and all when it is gone.", remedy)
+	default:
+		found.add(Warning, "These coordinators have full disks, and stop serving when their reserve is used: "+admin.Some(full)+".", remedy)
+	}
+	return found
+}
+
+func roughly(d time.Duration) string {
+	switch {
+	case d >= 48*time.Hour:
+		return fmt.Sprintf("%d days", d/(24*time.Hour))
+	case d >= 2*time.Hour:
+		return fmt.Sprintf("%d hours", d/time.Hour)
+	case d >= 2*time.Minute:
+		return fmt.Sprintf("%d minutes", d/time.Minute)
+	}
+	return "less than 2 minutes"
+}
