@@ -210,6 +210,10 @@ func otherBrokerKey(s *settings, name, value string) bool {
 			"write "+meant+"; in a variable, two underscores stand for one")
 		return true
 	}
+	if suffix == "sasl.mechanism" {
+		s.warnings = append(s.warnings, Warning{name, "", "no effect here, nor in Kafka: it is a key of clients; brokers have sasl.enabled.mechanisms"})
+		return true
+	}
 	if strings.Contains(suffix, "ssl.") || strings.Contains(suffix, "sasl.") || strings.HasSuffix(suffix, "principal.builder.class") {
 		s.refuseSecurity(name, "[hidden]", "encrypts or authenticates the connections of a listener")
 		return true

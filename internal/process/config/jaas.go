@@ -56,6 +56,22 @@ func (s *settings) readJAAS(text string) {
 // hasLogins reports whether there is a JAAS file, even one that cannot be read.
 func (s *settings) hasLogins() bool { return s.str(jaasFile) != "" || s.logins != nil }
 
+// loginsUnreadable reports whether the JAAS file has a problem. Then it is not known which logins are missing.
+func (s *settings) loginsUnreadable() bool { return s.hasLogins() && s.logins == nil }
+
+const writeValue = "write its value"
+
+// optionsOf returns the options of a module that is in use.
+func (s *settings) optionsOf(section string, login jaas.Module) map[string]string {
+	if login.Unresolved != nil {
+		problem := Problem{Key: jaasFile, Value: s.str(jaasFile), Reason: "section " + section + ": " + login.Unresolved.Error(), Remedy: writeValue}
+		if !slices.Contains(s.problems, problem) { // several listeners can use it
+			s.problems = append(s.problems, problem)
+		}
+	}
+	return login.Options
+}
+
 // parseJAAS returns the options of the module in a value of sasl.jaas.config.
 func parseJAAS(text string) (map[string]string, error) {
 	modules, err := jaas.Parse(text)
@@ -83,6 +99,9 @@ func ClientLogin(text string, environment func(name string) string) (map[string]
 	if err == nil && len(sections["KafkaClient"]) != 1 {
 		err = errors.New("there is no section KafkaClient with one login module")
 	}
+	if err == nil && sections["KafkaClient"][0].Unresolved != nil {
+		err = fmt.Errorf("%w; %s", sections["KafkaClient"][0].Unresolved, writeValue)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -102,9 +121,9 @@ func (s *settings) zookeeperLogin(section string) (options map[string]string, is
 	options = map[string]string{}
 	for _, login := range s.logins[section] {
 		if login.Name() == kerberosModule {
-			return login.Options, true
+			return s.optionsOf(section, login), true
 		}
-		maps.Copy(options, login.Options)
+		maps.Copy(options, s.optionsOf(section, login))
 	}
 	return options, false
 }
@@ -141,7 +160,7 @@ func (s *settings) brokerLogin(key, listener, mechanism string) map[string]strin
 		options, found := map[string]string{}, false
 		for _, login := range slices.Backward(s.logins[section]) { // the first module with an option counts
 			if login.Name() == brokerModules[mechanism] {
-				maps.Copy(options, login.Options)
+				maps.Copy(options, s.optionsOf(section, login))
 				found = true
 			}
 		}

@@ -24,7 +24,7 @@ var zooKeys = index(sorted(zooTLSKeys("ssl.", "clients"), zooTLSKeys("ssl.quorum
 	{"admin.snapshot.enabled", Bool, "true", nil, readOnly, supported, "Whether the admin server sends backups."},
 	{"allowSaslFailedClients", Bool, "false", nil, readOnly, supported, "Whether a client whose login by SASL fails can continue without one."},
 	{"audit.enable", Bool, "false", nil, readOnly, supported, "Whether the log says who changed what, in lines with the message audit."},
-	{"authProvider", String, unset, nil, readOnly, security, "adds a way to authenticate"},
+	{"authProvider", String, unset, nil, readOnly, noEffect, "needs a name, as in authProvider.1, and ZooKeeper ignores it, too"},
 	{"autopurge.purgeInterval", Int, "0", nil, readOnly, noEffect, "removes old snapshots and logs periodically; they are removed as soon as they are not needed"},
 	{"autopurge.snapRetainCount", Int, "3", nil, readOnly, noEffect, "says how many old snapshots are kept; those that recovery needs are kept"},
 	{"client.certReload", Bool, "false", nil, readOnly, noEffect, "reads changed certificates again; that is always done"},

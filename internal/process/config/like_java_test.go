@@ -2,8 +2,10 @@ package config
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -28,7 +30,7 @@ func TestSecurityValuesOfKafka(t *testing.T) {
 	starts := func(*Broker) bool { return true }
 	for lines, effect := range map[string]func(b *Broker) bool{
 		"": func(b *Broker) bool {
-			return fmt.Sprint(b.SASL["A"].Passwords) == "map[a:b c:d]" && b.TLS["A"].AmongEquals
+			return fmt.Sprint(b.SASL["A"].Passwords) == "map[a:b c:d]" && b.TLS["A"].AmongEquals && b.TLS["A"].ToItself
 		},
 
 		own + "ssl.client.auth=REQUIRED":       func(b *Broker) bool { return b.TLS["A"].ClientAuth == tls.RequireAndVerifyClientCert },
@@ -45,6 +47,7 @@ func TestSecurityValuesOfKafka(t *testing.T) {
 		"sasl.mechanism.inter.broker.protocol=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=file:/token\n" +
 			oauth + "jaas.config=OAuthBearerLoginModule required ssl.protocol=TLS ssl.endpoint.identification.algorithm=https;": starts,
 
+		own + "sasl.mechanism=PLAIN\nsuper.users=admin": starts,
 		own + "ssl.protocol=TLS\n" + own + "ssl.secure.random.implementation=SHA1PRNG\n" + own + "ssl.keymanager.algorithm=PKIX":  starts,
 		own + "sasl.mechanism.inter.broker.protocol=PLAIN\n" + own + "sasl.jaas.config=x required;\nsasl.jaas.config=x required;": starts,
 		oauth + "login.refresh.window.factor=0.5\n" + oauth + "login.connect.timeout.ms=15000":                                    starts,
@@ -62,13 +65,34 @@ func TestSecurityValuesOfKafka(t *testing.T) {
 	for line, want := range map[string]string{
 		own + "plain.sasl.server.callback.handler.class=com.example.Ldap":                  "a security setting that is not enforced",
 		oauth + "server.callback.handler.class=" + kafkas + "x.PlainServerCallbackHandler": "a security setting that is not enforced",
+		"super.users=admin\nauthorizer.class.name=" + aclAuthorizer:                        "admin is no principal",
 		own + "plain.ssl.client.auth=required":                                             "cannot be set with this prefix; set ssl.client.auth",
 		own + "PLAIN.sasl.jaas.config=x required;":                                         "has a mechanism with capital letters",
 		own + "connections.max.reauth.ms=soon":                                             "not a whole number",
 		"sasl.mechanism.inter.broker.protocol=OAUTHBEARER":                                 "has no address at which brokers get tokens",
 	} {
-		if _, _, err := ParseBroker(minimal(append(common, line)...), false); !strings.Contains(fmt.Sprint(err), want) {
+		if _, _, err := ParseBroker(minimal(append(common, strings.Split(line, "\n")...)...), false); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", line, err, want)
+		}
+	}
+}
+
+// A system property counts only in a section that is used, and a damaged file is one problem.
+func TestProblemsOfJAASFiles(t *testing.T) {
+	const server = "KafkaServer { " + plainModule + "username=a password=b user_a=b"
+	for text, want := range map[string]string{
+		server + `; }; KafkaClient { Krb5LoginModule required ticketCache="${user.home}/x"; };`: "",
+		server + ` user_c="${secret}"; };`:                                               "section KafkaServer: the option user_c refers to a system property",
+		server + "; }; Client { " + digestModule + `username=a password="${secret}"; };`: "section Client: the option password refers",
+		server + "; }": "there is no ;",
+	} {
+		path := filepath.Join(t.TempDir(), "jaas.conf")
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		_, _, err := ParseBroker(minimal(jaasFile+"="+path, "listeners=SASL_PLAINTEXT://h:1", "security.inter.broker.protocol=SASL_PLAINTEXT",
+			"sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN"), false)
+		problems, _ := errors.AsType[Problems](err)
+		if (err == nil) != (want == "") || err != nil && (len(problems) != 1 || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: %v, want only %q", text, err, want)
 		}
 	}
 }
@@ -108,6 +132,11 @@ func TestSecurityValuesOfZooKeeper(t *testing.T) {
 		JAASText + "=Server { " + digestModule + "user_a=b; " + digestModule + "user_c=d; };":    users("map[a:b c:d]"),
 		JAASText + "=Server {}; KafkaServer { " + plainModule + "user_a=b; };":                   users("map[]"),
 		"ssl.quorum.protocol=TLS\nssl.protocol=TLSv1.1\nssl.clientAuth=\nssl.quorum.clientAuth=": func(c *Zoo) bool { return c.TLS == nil },
+
+		secure + "ssl.quorum.crl=true\nsslQuorum=false":                                                              users("map[]"),
+		secure + "ssl.client.enable=true\nssl.switch=on\nssl.key.password=x\nssl.endpoint.identification.algorithm=": users("map[]"),
+		"ssl.ocsp=true\nDigestAuthenticationProvider.digestAlg=SHA\nauthProvider=x.Y":                                users("map[]"),
+		"allowSaslFailedClients=no\nssl.quorum.hostnameVerification=No":                                              func(c *Zoo) bool { return !c.KeepFailedLogins },
 
 		secure + "ssl.protocol=tls":     func(c *Zoo) bool { return c.TLS.MinVersion == 0 && c.TLS.MaxVersion == 0 },
 		secure + "ssl.protocol=tlsv1.2": func(c *Zoo) bool { return c.TLS.MaxVersion == tls.VersionTLS12 },

@@ -178,13 +178,13 @@ func (s *settings) interBroker(b *Broker, protocols map[string]string) {
 		name, key = protocol, "security.inter.broker.protocol"
 	}
 	if config, used := b.TLS[name]; used {
-		config.AmongEquals = true
+		config.AmongEquals, config.ToItself = true, true
 		b.TLS[name] = config
 	}
 	if config, used := b.SASL[name]; used {
 		s.require(config.Mechanism != authentication.OAuthBearer || schemeOf(config.OAuth.TokenURL) != "", "sasl.oauthbearer.token.endpoint.url",
 			"has no address at which brokers get tokens for each other", "set it to an https address, or to file:/PATH")
-		s.require(config.User != "" && slices.Contains(config.Enabled, config.Mechanism), "sasl.mechanism.inter.broker.protocol",
+		s.require((config.User != "" || s.loginsUnreadable()) && slices.Contains(config.Enabled, config.Mechanism), "sasl.mechanism.inter.broker.protocol",
 			"brokers cannot log in to each other on listener "+name, "enable the mechanism there, and give username and password in its sasl.jaas.config")
 	}
 	b.InterBrokerListener = name

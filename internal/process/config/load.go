@@ -90,7 +90,7 @@ func newSettings(t table, values map[string]string, strict bool, server string, 
 		value := strings.TrimSpace(values[name])
 		k := t.byName[name]
 		if k != nil && server == "ZooKeeper" {
-			value = k.asJava(value)
+			k, value = k.inZoo(values), k.asJava(value)
 		}
 		if reason, remedy, meant := k.misread(name, value); reason != "" {
 			s.problems.add(name, value, reason, remedy)

@@ -87,8 +87,8 @@ func TestOutdatedTLS(t *testing.T) {
 	for line, want := range map[string]string{
 		"ssl.enabled.protocols=TLSv1.2,TLSv1.1,TLSv1":                                                 "771 771 []; TLSv1.1 TLSv1",
 		"ssl.cipher.suites=TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,TLS_DHE_RSA_WITH_AES_256_GCM_SHA384": "771 772 [49200]; TLS_DHE_RSA_WITH_AES_256_GCM_SHA384",
-		"ssl.enabled.protocols=TLSv1.1":                                                               "ssl.enabled.protocols=TLSv1.1: is unknown, or no longer secure; write TLSv1.2, TLSv1.3 or both",
-		"ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA":                                              "ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA: is unknown, or no longer secure; remove it",
+		"ssl.enabled.protocols=TLSv1.1":                                                               "ssl.enabled.protocols=TLSv1.1: is unknown, or not offered because it is outdated; write TLSv1.2, TLSv1.3 or both",
+		"ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA":                                              "ssl.cipher.suites=TLS_RSA_WITH_AES_128_CBC_SHA: is unknown, or not offered because it is outdated; add a suite with ECDHE and GCM, such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or remove the key",
 	} {
 		b, warnings, err := ParseBroker(minimal("listeners=SSL://h:1,OTHER://h:2", "listener.security.protocol.map=SSL:SSL,OTHER:SSL", "inter.broker.listener.name=SSL",
 			"ssl.keystore.location=k", line), false)

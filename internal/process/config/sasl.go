@@ -39,7 +39,7 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 			config.OAuth = s.oauthOf(listener, options)
 		}
 		if options == nil {
-			if mechanism == authentication.Plain || mechanism == authentication.GSSAPI {
+			if (mechanism == authentication.Plain || mechanism == authentication.GSSAPI) && !s.loginsUnreadable() {
 				s.problems.add(key, "", "is not set, so that nobody can log in", "see docs/security.md")
 			}
 			continue

@@ -27,7 +27,7 @@ func (s *settings) authorization(b *Broker) {
 	b.AllowWithoutACL = s.bool("allow.everyone.if.no.acl.found")
 	for _, principal := range strings.Split(s.str("super.users"), ";") {
 		if principal = strings.TrimSpace(principal); principal != "" {
-			s.require(strings.Contains(principal, ":"), "super.users", principal+" is no principal", "write User:NAME; separate several by semicolons")
+			s.require(!b.ACLs || strings.Contains(principal, ":"), "super.users", principal+" is no principal", "write User:NAME; separate several by semicolons")
 			if strings.Contains(principal, ",User:") {
 				s.warnings = append(s.warnings, Warning{"super.users", principal, "is one user with a comma in its name; separate several by semicolons"})
 			}
@@ -182,7 +182,8 @@ func (s *settings) suites(t *keystore.TLS, key string, names []string) {
 		}
 		t.Suites = append(t.Suites, suites[i].ID)
 	}
-	s.leaveOut(key, others, len(t.Suites) > 0, "remove it")
+	s.leaveOut(key, others, len(t.Suites) > 0,
+		"add a suite with ECDHE and GCM, such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or remove the key")
 }
 
 // leaveOut reports the names in a list that TLS does not have here. Many configurations still list
@@ -191,10 +192,10 @@ func (s *settings) suites(t *keystore.TLS, key string, names []string) {
 func (s *settings) leaveOut(key string, names []string, rest bool, action string) {
 	for _, name := range names {
 		if !rest {
-			s.problems.add(key, name, "is unknown, or no longer secure", action)
+			s.problems.add(key, name, "is unknown, or not offered because it is outdated", action)
 			continue
 		}
-		warning := Warning{key, name, "is unknown, or no longer secure: clients cannot use it"}
+		warning := Warning{key, name, "is unknown, or not offered because it is outdated: clients cannot use it"}
 		if !slices.Contains(s.warnings, warning) { // another listener can have the same key
 			s.warnings = append(s.warnings, warning)
 		}

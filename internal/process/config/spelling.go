@@ -55,8 +55,8 @@ func (k *key) misread(name, value string) (reason, remedy, meant string) {
 	return "", "", ""
 }
 
-// asJava returns a value of a zoo.cfg as ZooKeeper's own code reads it: words in any case, and hexadecimal
-// numbers.
+// asJava returns a value of a zoo.cfg as ZooKeeper's own code reads it: words in any case, their synonyms, and
+// hexadecimal numbers.
 func (k *key) asJava(value string) string {
 	switch k.typ {
 	case Int, Long:
@@ -64,7 +64,14 @@ func (k *key) asJava(value string) string {
 		if whole, err := strconv.ParseInt(digits, 16, 64); found && err == nil {
 			return strconv.FormatInt(whole, 10)
 		}
+	case Bool: // Java reads every word but true as false. So "no" means what it says, and "yes" does not.
+		if strings.EqualFold(value, "no") && (protects(k.name) || k.name == "allowSaslFailedClients" || strings.HasPrefix(k.name, "kerberos.") || strings.HasPrefix(k.name, "quorum.auth.")) {
+			return "false"
+		}
 	case String:
+		if k.name == "DigestAuthenticationProvider.digestAlg" && (strings.EqualFold(value, "SHA") || strings.EqualFold(value, "SHA-1")) {
+			return k.fallback // Java's other names for it
+		}
 		if k.check != nil {
 			if i := slices.IndexFunc(k.check.allowed, func(word string) bool { return strings.EqualFold(word, value) }); i >= 0 {
 				return k.check.allowed[i]

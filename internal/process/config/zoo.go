@@ -190,6 +190,10 @@ func otherZooKey(s *settings, c *Zoo, name, value string) bool {
 		s.values[name] = value // see authentication
 		return true
 	}
+	if instead := foreignTLSKeys[name]; instead != "" {
+		s.warnings = append(s.warnings, Warning{name, "", "no such key, so that ZooKeeper ignores it, too; " + instead})
+		return true
+	}
 	for _, family := range memberPrefixes {
 		if strings.HasPrefix(name, family.prefix) {
 			if meant := ZooKey(strings.ReplaceAll(name, ".", "")); family.support == security && zooKeys.byName[meant] != nil {

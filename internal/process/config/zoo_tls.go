@@ -53,6 +53,33 @@ func zooTLSKeys(prefix, others string) []key {
 	return keys
 }
 
+// foreignTLSKeys are keys of other programs that are found in a zoo.cfg, with what counts instead.
+var foreignTLSKeys = map[string]string{
+	"ssl.client.enable":                     "secureClientPort turns on TLS",
+	"ssl.switch":                            "secureClientPort turns on TLS",
+	"ssl.key.password":                      "a key has the password of its key store",
+	"ssl.endpoint.identification.algorithm": "members have ssl.quorum.hostnameVerification",
+}
+
+// inZoo returns a key as it counts among the values of a zoo.cfg. A setting of TLS protects nothing while that TLS is off.
+func (k *key) inZoo(values map[string]string) *key {
+	if k.support != security || !strings.HasPrefix(k.name, "ssl.") {
+		return k
+	}
+	on := func(name string) bool { return strings.EqualFold(strings.TrimSpace(values[name]), "true") }
+	_, used := values["secureClientPort"]
+	used = used || on("client.portUnification")
+	if strings.HasPrefix(k.name, "ssl.quorum.") {
+		used = on("sslQuorum") || on("portUnification")
+	}
+	if used {
+		return k
+	}
+	unused := *k
+	unused.support, unused.text = noEffect, "is for TLS that is off; with TLS, the server starts only with its default"
+	return &unused
+}
+
 // zooTLS reads the keys with a prefix for a server. user is the key that turns TLS on.
 func (s *settings) zooTLS(prefix, user string) *keystore.TLS {
 	t := s.zooClientTLS(prefix)

@@ -68,7 +68,7 @@ func newTokens(config OAuth, logger *slog.Logger) (*tokens, error) {
 	}
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = &tls.Config{RootCAs: trust.Trusted, Certificates: trust.Certificates}
-	client := &http.Client{Transport: transport, Timeout: requestBound, CheckRedirect: checkRedirect}
+	client := &http.Client{Transport: explaining{transport, trust}, Timeout: requestBound, CheckRedirect: checkRedirect}
 	return &tokens{
 		config: config,
 		keys: &publicKeys{address: config.KeysURL, refresh: config.Refresh, client: client, failed: func(err error) {
@@ -186,4 +186,15 @@ func (t *tokens) message() ([]byte, error) {
 		return nil, fmt.Errorf("get a token from %s: %w", t.config.TokenURL, withoutAnswer(err))
 	}
 	return []byte("n,,\x01auth=Bearer " + token.AccessToken + "\x01\x01"), nil
+}
+
+// explaining says why the certificate of an authorization server is refused.
+type explaining struct {
+	*http.Transport
+	trust *keystore.Store
+}
+
+func (e explaining) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := e.Transport.RoundTrip(request)
+	return response, e.trust.Explain(err)
 }

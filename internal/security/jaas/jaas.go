@@ -15,6 +15,9 @@ import (
 type Module struct {
 	Class   string // with its package
 	Options map[string]string
+	// Unresolved says that an option refers to a system property, which has no value here. Such a module must not be
+	// used, but the other sections of its file can.
+	Unresolved error
 }
 
 // Name returns the class without its package.
@@ -141,11 +144,13 @@ func (p *parser) module() (Module, error) {
 		if isCurly(value) {
 			return m, fmt.Errorf("line %d: the value of %s has typographic quotes; write \"", p.current.line, key)
 		}
-		if err == nil && p.references {
-			value, err = expand(key, value)
-		}
 		if err != nil {
 			return m, err
+		}
+		if p.references {
+			if value, err = expand(key, value); err != nil {
+				m.Unresolved = err
+			}
 		}
 		m.Options[key] = value
 	}
@@ -170,7 +175,7 @@ func expand(option, value string) (expanded string, err error) {
 			return "/"
 		}
 		if !strings.HasPrefix(text, "${{") && strings.HasSuffix(text, "}") {
-			err = fmt.Errorf("the option %s refers to a system property of Java with ${…}, which does not exist here; write its value", option)
+			err = fmt.Errorf("the option %s refers to a system property of Java with ${…}, which does not exist here", option)
 		}
 		return text
 	})

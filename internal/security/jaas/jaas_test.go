@@ -28,6 +28,9 @@ func TestPasswords(t *testing.T) {
 	} {
 		module := "\n// a comment\n a.b.PlainLoginModule required /* and */ username=\"x\" password = " + test.written + " ;"
 		result := func(modules []Module, err error) string {
+			if err == nil && len(modules) == 1 {
+				err = modules[0].Unresolved
+			}
 			if err != nil {
 				if strings.Contains(err.Error(), "secret") || strings.Contains(err.Error(), "123") {
 					t.Errorf("the error quotes the text: %v", err)

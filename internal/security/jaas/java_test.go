@@ -48,6 +48,11 @@ func TestLikeJava(t *testing.T) {
 			t.Errorf("sasl.jaas.config=%q\n%s, and Kafka reads\n%s", text, ours, lines[2*i])
 		}
 		sections, err := ParseFile(text)
+		for _, m := range slices.Concat(slices.Collect(maps.Values(sections))...) {
+			if m.Unresolved != nil { // Java has no such property either, and refuses the whole file
+				err = m.Unresolved
+			}
+		}
 		if ours := show(sections["S"], err); ours != lines[2*i+1] {
 			t.Errorf("the file %q\n%s, and Java reads\n%s", text, ours, lines[2*i+1])
 		}

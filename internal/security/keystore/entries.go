@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"understudy/internal/security/keystore/pkcs12"
 )
 
 // entries is the content of a key store or a trust store.
@@ -30,7 +32,7 @@ type privateKey struct {
 func (e *entries) addCertificate(der []byte, trusted bool) *x509.Certificate {
 	certificate, err := x509.ParseCertificate(der)
 	if err != nil {
-		e.unreadable = fmt.Errorf("a certificate cannot be read: %w", err)
+		e.unreadable = fmt.Errorf("a certificate cannot be read: %w; %s", err, wellFormed)
 		return nil
 	}
 	if e.certificates = append(e.certificates, certificate); trusted {
@@ -45,11 +47,14 @@ func (e *entries) addKey(key any, err error, own ...*x509.Certificate) {
 	if err == nil && !usable {
 		err = fmt.Errorf("%T cannot sign", key)
 	}
-	if err != nil {
+	switch {
+	case err == nil:
+		e.keys = append(e.keys, privateKey{signer, own})
+	case errors.Is(err, pkcs12.ErrPassword):
 		e.unusable = fmt.Errorf("private key: %w", err)
-		return
+	default:
+		e.unusable = fmt.Errorf("private key: %w; check the file, and %s", err, usableKeys)
 	}
-	e.keys = append(e.keys, privateKey{signer, own})
 }
 
 // identities returns each private key with its certificate and those of its issuers. Their order in

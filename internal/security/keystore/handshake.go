@@ -3,6 +3,7 @@ package keystore
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"runtime"
 
@@ -20,8 +21,9 @@ func Handshake(ctx context.Context, connection *tls.Conn) error {
 	socket.ctx = ctx
 	err := connection.HandshakeContext(ctx)
 	socket.rest()
-	socket.ctx = nil
-	return err
+	store := socket.store
+	socket.ctx, socket.store = nil, nil
+	return store.explain(err, x509.ExtKeyUsageClientAuth)
 }
 
 // handshaking is a server's socket. Until the handshake is over, it holds a place in computing from
@@ -29,6 +31,7 @@ func Handshake(ctx context.Context, connection *tls.Conn) error {
 type handshaking struct {
 	net.Conn
 	ctx    context.Context // of the handshake; nil after it
+	store  *Store          // the same
 	placed bool
 }
 

@@ -34,6 +34,9 @@ type Store struct {
 	Certificates []tls.Certificate // one for each private key
 	Trusted      *x509.CertPool    // nil: the system's
 	LeftOut      error             // why a certificate of the trust store is not among them; nil: all are
+	Unsent       error             // why a certificate of the key store is in no chain; nil: all could be read
+
+	authorities []*x509.Certificate // those in Trusted, as the file has them
 }
 
 // Read reads the files.
@@ -60,6 +63,7 @@ func (f Files) Read() (*Store, error) {
 		if err != nil {
 			return nil, fmt.Errorf("key store %s: %w", f.KeyPath, explained(err, f.KeyPassword+f.EntryPassword))
 		}
+		store.Unsent = found.unreadable
 	}
 	if f.TrustPath != "" || f.TrustPEM != "" {
 		found, err := readEntries(f.TrustPath, f.TrustPEM, f.TrustPassword, "")
@@ -69,8 +73,8 @@ func (f Files) Read() (*Store, error) {
 		if err != nil {
 			return nil, fmt.Errorf("trust store %s: %w", f.TrustPath, explained(err, f.TrustPassword))
 		}
-		store.trust(found.trusted)
 		store.LeftOut = found.unreadable
+		store.trust(found.trusted)
 	}
 	return store, nil
 }

@@ -77,7 +77,7 @@ func testFiles(t *testing.T, dir string) {
 				continue
 			}
 			certificate := owner(t, Files{KeyPath: filepath.Join(dir, "bags.pem")})
-			if err := verifyChain(certificate, store.Trusted); err != nil {
+			if err := store.verify(certificate, x509.ExtKeyUsageServerAuth); err != nil {
 				t.Errorf("%s: %v", test.name, err)
 			}
 		}
@@ -97,7 +97,7 @@ func owners(t *testing.T, files Files, root string) string {
 	var names []string
 	for _, identity := range store.Certificates {
 		chain := parse(t, identity)
-		if err := verifyChain(chain, store.Trusted); err != nil {
+		if err := store.verify(chain, x509.ExtKeyUsageServerAuth); err != nil {
 			t.Errorf("%s: %v", files.KeyPath, err)
 		}
 		names = append(names, chain[0].Subject.CommonName)

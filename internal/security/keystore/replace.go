@@ -36,6 +36,11 @@ func (e *Endpoint) Check(files Files, allowed Changes) error {
 			return ChangeError("the new trust store does not accept the present certificate; renew the key stores first")
 		}
 	}
+	if e.config.ToItself {
+		if _, err := next.checkOwn(e.config.ClientAuth); err != nil {
+			return err // the next start would fail
+		}
+	}
 	for i := range present.Certificates {
 		if err := keeps(next, present.Certificates[i].Leaf, allowed); err != nil {
 			return err

@@ -3,6 +3,7 @@ package keystore
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -25,6 +26,8 @@ type TLS struct {
 	SkipHostname bool
 	// AmongEquals says that other servers of this program check this end's certificate.
 	AmongEquals bool
+	// ToItself says that this server is one of those, so that its own trust store must accept its certificate.
+	ToItself bool
 }
 
 // Endpoint encrypts connections. Each new one uses the current certificates.
@@ -42,11 +45,21 @@ func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := keys.Store().checkAcceptable(); err != nil && config.AmongEquals {
-		return nil, fmt.Errorf("key store %s: %w", config.Keys.KeyPath, err)
+	store := keys.Store()
+	if config.AmongEquals {
+		switch flawed, err := store.checkOwn(config.ClientAuth); {
+		case err == nil:
+		case flawed || config.ToItself:
+			return nil, fmt.Errorf("key store %s: servers cannot connect to each other: %w", config.Keys.KeyPath, err)
+		default: // each member can have a trust store with only the others
+			logger.Warn("this server's trust store does not accept its own certificate; the trust stores of the others must", "file", config.Keys.KeyPath, "error", err)
+		}
 	}
-	if err := keys.Store().LeftOut; err != nil {
-		logger.Warn("a certificate of the trust store cannot be read, and is not trusted", "file", config.Keys.TrustPath, "error", err)
+	if store.LeftOut != nil {
+		logger.Warn("a certificate of the trust store cannot be read, and is not trusted", "file", config.Keys.TrustPath, "error", store.LeftOut)
+	}
+	if store.Unsent != nil {
+		logger.Warn("a certificate of the key store cannot be read, and is not sent", "file", config.Keys.KeyPath, "error", store.Unsent)
 	}
 	if path := config.Keys.KeyPath; path != "" && readableByAll(path) {
 		logger.Warn("every user of this machine can read the private key; change that with chmod o-rwx", "file", path)
@@ -62,8 +75,7 @@ func readableByAll(path string) bool {
 // HasCertificate reports whether there is a key, which servers need.
 func (e *Endpoint) HasCertificate() bool { return len(e.keys.Store().Certificates) > 0 }
 
-func (e *Endpoint) settings() *tls.Config {
-	store := e.keys.Store()
+func (e *Endpoint) settings(store *Store) *tls.Config {
 	return &tls.Config{
 		Certificates: store.Certificates, ClientCAs: store.Trusted, RootCAs: store.Trusted, ClientAuth: e.config.ClientAuth,
 		MinVersion: e.config.MinVersion, MaxVersion: e.config.MaxVersion, CipherSuites: e.config.Suites,
@@ -72,7 +84,8 @@ func (e *Endpoint) settings() *tls.Config {
 
 // Server wraps an accepted connection. The caller then calls Handshake.
 func (e *Endpoint) Server(socket net.Conn) *tls.Conn {
-	return tls.Server(&handshaking{Conn: socket}, e.settings())
+	store := e.keys.Store()
+	return tls.Server(&handshaking{Conn: socket, store: store}, e.settings(store))
 }
 
 // ErrHandshake says that a server was there, but did not agree with this end about the encryption.
@@ -94,11 +107,12 @@ func (e *Endpoint) Secure(ctx context.Context, socket net.Conn, address string) 
 		_ = socket.Close()
 		return nil, err
 	}
-	settings := e.settings()
+	store := e.keys.Store()
+	settings := e.settings(store)
 	settings.ServerName = host
 	settings.InsecureSkipVerify = true // VerifyConnection checks the same, and names as Java does
 	settings.VerifyConnection = func(state tls.ConnectionState) error {
-		if err := verifyChain(state.PeerCertificates, settings.RootCAs); err != nil || e.config.SkipHostname {
+		if err := store.verify(state.PeerCertificates, x509.ExtKeyUsageServerAuth); err != nil || e.config.SkipHostname {
 			return err
 		}
 		return VerifyHost(state.PeerCertificates[0], host)
@@ -106,7 +120,7 @@ func (e *Endpoint) Secure(ctx context.Context, socket net.Conn, address string) 
 	connection := tls.Client(socket, settings)
 	if err := connection.HandshakeContext(ctx); err != nil {
 		_ = socket.Close()
-		return nil, fmt.Errorf("%w with %s: %w", ErrHandshake, address, err)
+		return nil, fmt.Errorf("%w with %s: %w", ErrHandshake, address, store.Explain(err))
 	}
 	return connection, nil
 }

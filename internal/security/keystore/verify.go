@@ -1,6 +1,7 @@
 package keystore
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -12,60 +13,86 @@ import (
 	"time"
 )
 
-// trust makes certificates the authorities. Like Java, it ignores their dates: an administrator has chosen them.
+// trust makes certificates the authorities. An administrator has chosen them. So, as in Java, only their names and keys
+// count, and whether they may sign. Their dates, limits and other extensions do not (the JDK's PKIXValidator).
 func (s *Store) trust(authorities []*x509.Certificate) {
-	s.Trusted = x509.NewCertPool()
-	for _, certificate := range authorities {
-		timeless := *certificate
-		timeless.NotBefore, timeless.NotAfter = time.Time{}, time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
-		s.Trusted.AddCert(&timeless)
+	s.Trusted, s.authorities = x509.NewCertPool(), authorities
+	for _, c := range authorities {
+		s.Trusted.AddCert(&x509.Certificate{
+			Raw: c.Raw, RawSubject: c.RawSubject, Subject: c.Subject, SerialNumber: c.SerialNumber, SubjectKeyId: c.SubjectKeyId,
+			RawSubjectPublicKeyInfo: c.RawSubjectPublicKeyInfo, PublicKeyAlgorithm: c.PublicKeyAlgorithm, PublicKey: c.PublicKey,
+			Version: c.Version, BasicConstraintsValid: c.BasicConstraintsValid, IsCA: c.IsCA, KeyUsage: c.KeyUsage,
+			MaxPathLen: -1, NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC),
+		})
+		if !usableKey(c) && s.LeftOut == nil {
+			s.LeftOut = errors.New(about(c) + " has a key that is not supported; " + usableKeys)
+		}
 	}
 }
 
-func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
+// verify checks a chain as crypto/tls does, but not the name of a host.
+func (s *Store) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
 	if len(chain) == 0 {
 		return errors.New("the server has no certificate")
 	}
-	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+	options := x509.VerifyOptions{Roots: s.Trusted, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
 	for _, certificate := range chain[1:] {
 		options.Intermediates.AddCert(certificate)
 	}
-	_, err := chain[0].Verify(options)
-	return err
-}
-
-// checkAcceptable returns an error if servers with the same authorities would refuse the certificates for a reason that
-// lies in these alone.
-func (s *Store) checkAcceptable() (err error) {
-	if s.trusts(s) {
-		return nil
-	}
-	for i := range s.Certificates {
-		if err = acceptable(&s.Certificates[i]); err == nil {
-			return nil
-		}
-	}
-	return err
-}
-
-var weakSignatures = []x509.SignatureAlgorithm{x509.MD2WithRSA, x509.MD5WithRSA, x509.SHA1WithRSA, x509.DSAWithSHA1, x509.ECDSAWithSHA1}
-
-func acceptable(identity *tls.Certificate) error {
-	if leaf := identity.Leaf; time.Now().After(leaf.NotAfter) {
-		return fmt.Errorf("the certificate of %s has expired on %s; renew it", Subject(leaf), leaf.NotAfter.Format(time.DateOnly))
-	}
-	for _, c := range chainOf(identity) {
-		if slices.Contains(weakSignatures, c.SignatureAlgorithm) && !issued(c, c) { // a root's own signature is not checked
-			return fmt.Errorf("the certificate of %s is signed with %v, which can be forged; have it signed with SHA-256",
-				Subject(c), c.SignatureAlgorithm)
-		}
+	if _, err := chain[0].Verify(options); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
 	}
 	return nil
 }
 
+// checkOwn returns an error if servers with the same authorities and the same demand would refuse all own certificates.
+// flawed says that other authorities would not help.
+func (s *Store) checkOwn(demand tls.ClientAuthType) (flawed bool, err error) {
+	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	if demand != tls.NoClientCert {
+		usages = append(usages, x509.ExtKeyUsageClientAuth)
+	}
+	for _, usage := range usages {
+		var refusals []error
+		flaws := 0
+		for i := range s.Certificates {
+			chain := chainOf(&s.Certificates[i])
+			if err := s.accept(chain, usage, demand); err != nil {
+				refusals = append(refusals, err)
+				if s.flaw(chain, usage) != "" {
+					flaws++
+				}
+			}
+		}
+		if len(refusals) > 0 && len(refusals) == len(s.Certificates) {
+			return flaws == len(refusals), refusals[0]
+		}
+	}
+	return false, nil
+}
+
+// accept returns why a handshake with an own chain would fail.
+func (s *Store) accept(chain []*x509.Certificate, usage x509.ExtKeyUsage, demand tls.ClientAuthType) error {
+	// A server names its authorities, and a client sends only a chain that one of them has issued.
+	if usage == x509.ExtKeyUsageClientAuth && s.Trusted != nil && !slices.ContainsFunc(chain, s.namesIssuerOf) {
+		if demand == tls.VerifyClientCertIfGiven {
+			return nil
+		}
+		return fmt.Errorf("%s is not sent to servers that demand one; add the certificate of %s to the trust store", about(chain[0]), chain[len(chain)-1].Issuer)
+	}
+	if !usableKey(chain[0]) {
+		return errors.New(s.flaw(chain, usage))
+	}
+	return s.explain(s.verify(chain, usage), usage)
+}
+
+func (s *Store) namesIssuerOf(c *x509.Certificate) bool {
+	return slices.ContainsFunc(s.authorities, func(a *x509.Certificate) bool { return bytes.Equal(a.RawSubject, c.RawIssuer) })
+}
+
 // trusts reports whether the authorities of one store accept a certificate of another.
 func (s *Store) trusts(other *Store) bool {
-	return slices.ContainsFunc(other.Certificates, func(c tls.Certificate) bool { return verifyChain(chainOf(&c), s.Trusted) == nil })
+	return slices.ContainsFunc(other.Certificates, func(c tls.Certificate) bool { return s.verify(chainOf(&c), x509.ExtKeyUsageServerAuth) == nil })
 }
 
 func chainOf(identity *tls.Certificate) (chain []*x509.Certificate) {
