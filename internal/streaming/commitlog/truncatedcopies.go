@@ -46,8 +46,8 @@ const (
 	doubtfulCopyLife = 7 * 24 * time.Hour
 	// othersMax is how many truncations without a folder a log remembers.
 	othersMax = 4
-	// A copy that has failed may have filled the disk, so the next one waits for copyPause.
-	copyPause = time.Minute
+	// A copy that has failed may have filled the disk, so the next one waits. The pause doubles with each failure.
+	firstCopyPause, lastCopyPause = time.Second, time.Minute
 	// copyStep is how many bytes are copied between two looks at the free space.
 	copyStep = 4 << 20
 )
@@ -59,8 +59,8 @@ type truncations struct {
 	kept   []Truncation
 	others []Truncation
 
-	blocked Truncation // the latest one, if it has an Obstacle
-	retryMs int64      // when its copy is tried again
+	blocked Truncation    // the latest one, if it has an Obstacle
+	wait    time.Duration // from its TimeMs until its copy is tried again
 }
 
 // load is called with the entries of the folder at the start. It saves most logs another listing.
@@ -179,8 +179,8 @@ func (l *Log) block(t Truncation, cause error) error {
 	r := &l.removed
 	r.Lock()
 	defer r.Unlock()
-	if r.retryMs = t.TimeMs; !errors.Is(cause, logdir.ErrFull) { // which is found before the room is used
-		r.retryMs += copyPause.Milliseconds()
+	if r.wait = min(max(2*r.wait, firstCopyPause), lastCopyPause); errors.Is(cause, logdir.ErrFull) {
+		r.wait = 0 // that is found before the room is used
 	}
 	if !r.blocks(t) {
 		l.location.dir().Logger.Error("a replica stays out of sync: it cannot copy the records that it has to truncate",
@@ -201,7 +201,7 @@ func (r *truncations) blocks(t Truncation) bool {
 func (r *truncations) pause(t Truncation) error {
 	r.Lock()
 	defer r.Unlock()
-	if r.blocks(t) && r.blocked.TimeMs <= t.TimeMs && t.TimeMs < r.retryMs {
+	if r.blocks(t) && r.blocked.TimeMs <= t.TimeMs && t.TimeMs < r.blocked.TimeMs+r.wait.Milliseconds() {
 		return errors.New(r.blocked.Obstacle)
 	}
 	return nil
@@ -231,7 +231,7 @@ func (l *Log) NoteLostTail() bool {
 func (r *truncations) add(t Truncation) {
 	r.Lock()
 	defer r.Unlock()
-	r.blocked = Truncation{}
+	r.blocked, r.wait = Truncation{}, 0
 	if t.Path != "" {
 		r.listed = false
 		return

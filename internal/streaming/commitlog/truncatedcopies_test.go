@@ -137,11 +137,15 @@ func TestACopyThatFailsIsNotRepeatedImmediately(t *testing.T) {
 	config.Stepped, config.Now = true, at.now
 	l := openLog(t, openManager(t, config), movedConfig())
 	grow(t, l, 5, "v")
-	_ = l.block(Truncation{From: 2, End: 5, TimeMs: at.Load()}, errors.New("quota exceeded"))
-	if err := l.BeforeTruncation(2, 5, 0); err == nil {
-		t.Fatal("no pause")
+	for _, seconds := range []int64{1, 2, 4, 8, 16, 32, 60, 60} {
+		_ = l.block(Truncation{From: 2, End: 5, TimeMs: at.Load()}, errors.New("quota exceeded"))
+		at.Add(seconds*1000 - 1)
+		if err := l.BeforeTruncation(2, 5, 0); err == nil {
+			t.Fatalf("no pause of %d s", seconds)
+		}
+		at.Add(1)
+		must.NoError(t, l.removed.pause(Truncation{From: 2, End: 5, TimeMs: at.Load()}))
 	}
-	at.Add(copyPause.Milliseconds())
 	must.NoError(t, l.BeforeTruncation(2, 5, 0))
 }
 
