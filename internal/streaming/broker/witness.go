@@ -22,6 +22,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		Stalled:           b.replicas.Stalled,
 		OnBrokerStart:     b.discardProducerIDs,
 		OnStanding:        b.setStanding,
+		OnListed:          b.replicas.ConfirmByPeers,
 		ReplaceController: b.controller.Replace,
 		MoveCoordinators:  b.controller.MoveCoordinators,
 		FreeReaders:       func() { b.server.DisconnectReaders() },

@@ -557,6 +557,23 @@ func TestPausedLeaderDoesNotAcknowledge(t *testing.T) {
 	}
 }
 
+func TestPeersEndAPauseWithoutTheEnsemble(t *testing.T) {
+	c := newTestCluster(t, 1, func(config *Config) {
+		config.ConfirmSession = func(context.Context) error { return errors.New("no ensemble") }
+	})
+	c.elect(t0, 1, ids(1))
+	m := c.brokers[1].manager
+	m.right.lastTick.Add(-int64(10 * time.Second))
+	if m.MayLead(t0) {
+		t.Fatal("it has not noticed the pause")
+	}
+	if m.right.confirmByPeers(time.Now().Add(m.config.PauseLimit / 2)); m.MayLead(t0) {
+		t.Fatal("the ensemble had no time to answer")
+	}
+	m.ConfirmByPeers(time.Now().Add(time.Hour))
+	c.eventually("leadership is resumed", func() bool { return m.MayLead(t0) })
+}
+
 func TestControlValidation(t *testing.T) {
 	c := newTestCluster(t, 1, nil)
 	c.elect(t0, 1, ids(1))

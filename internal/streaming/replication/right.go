@@ -17,7 +17,7 @@ import (
 // suspend it. They are counted separately, because the right returns in different ways:
 //
 //   - After a pause of the process, all partitions get the right back when the ensemble confirms
-//     that the broker's registration still exists.
+//     that the broker's registration still exists. Without an ensemble, the other brokers can.
 //   - After the loss of the session, a partition gets the right back with the first LeaderAndIsr
 //     that was sent to a newer incarnation of this broker.
 //
@@ -34,6 +34,7 @@ type leadershipRight struct {
 
 	mu          sync.Mutex
 	brokerEpoch cluster.BrokerEpoch // the highest known at the last loss
+	pauseEnd    time.Time           // of the last pause
 }
 
 // granted reports whether h has the right, without checking the clock.
@@ -103,6 +104,7 @@ func (r *leadershipRight) detectPause() {
 		return // another goroutine has counted it
 	}
 	pause := r.pauses.Add(1)
+	r.pauseEnd = m.background.Now()
 	r.paused.Add(int64(gap))
 	r.lastTick.Store(int64(m.now())) // last: a goroutine that sees no gap must see the pause
 	m.logger.Warn("leadership suspended", "reason", "the process was paused", "gap", gap)
@@ -128,12 +130,12 @@ func (r *leadershipRight) beat() (now partition.Instant, gap time.Duration) {
 func (r *leadershipRight) confirmSession(ctx context.Context, pause uint64) {
 	runner := r.m.background
 	retry := background.Retry{First: confirmRetry, Last: 10 * confirmRetry}
-	for ctx.Err() == nil {
+	for ctx.Err() == nil && r.pausesOver.Load() < pause {
 		attempt, cancel := runner.WithTimeout(ctx, 10*time.Second)
 		err := r.m.config.ConfirmSession(attempt)
 		cancel()
 		if err == nil {
-			r.pauseConfirmed(pause)
+			r.pauseConfirmed(pause, "session confirmed after a pause")
 			return
 		}
 		r.m.logger.Warn("cannot confirm the zookeeper session after a pause", "err", err)
@@ -141,15 +143,33 @@ func (r *leadershipRight) confirmSession(ctx context.Context, pause uint64) {
 	}
 }
 
+// ConfirmByPeers is called while this broker has no ensemble, and its standing follows from answers to questions of a
+// certain time or later. If that time is after the last pause, the broker knows as much as one that was never paused,
+// and the standing sets the limits. The ensemble knows better, so it first gets PauseLimit to answer. It does not wait.
+func (m *Manager) ConfirmByPeers(asked time.Time) {
+	if r := &m.right; r.pausesOver.Load() < r.pauses.Load() {
+		m.background.Do(func() { r.confirmByPeers(asked) })
+	}
+}
+
+func (r *leadershipRight) confirmByPeers(asked time.Time) {
+	r.mu.Lock()
+	pause, end := r.pauses.Load(), r.pauseEnd
+	r.mu.Unlock()
+	if asked.Sub(end) >= r.m.config.PauseLimit {
+		r.pauseConfirmed(pause, "no coordinator answers, and no other broker knows of the session's end")
+	}
+}
+
 // pauseConfirmed ends a pause, and all earlier ones.
-func (r *leadershipRight) pauseConfirmed(pause uint64) {
+func (r *leadershipRight) pauseConfirmed(pause uint64, reason string) {
 	for {
 		over := r.pausesOver.Load()
 		if over >= pause {
 			return
 		}
 		if r.pausesOver.CompareAndSwap(over, pause) {
-			r.m.logger.Info("leadership resumed", "reason", "session confirmed after a pause")
+			r.m.logger.Info("leadership resumed", "reason", reason)
 			return
 		}
 	}

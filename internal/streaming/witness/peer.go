@@ -45,6 +45,7 @@ type peer struct {
 		busy       bool             // dialling, or waiting for an answer
 		began      time.Time        // when busy was set
 		unlisted   bool             // the broker's list of brokers lacks this one
+		listedAt   time.Time        // when it was last asked for that list, and was not unlisted
 		isolated   bool             // the broker has said so in its last answer
 		closed     bool
 	}
@@ -53,6 +54,7 @@ type peer struct {
 // observation is what a witness knows of a peer.
 type observation struct {
 	silentSince time.Time // zero: it answers
+	listedAt    time.Time
 	unlisted    bool
 	isolated    bool
 }
@@ -71,7 +73,7 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 		seen.silentSince = p.mu.since
 	}
 	p.mu.unlisted = p.mu.unlisted && askList
-	seen.unlisted, seen.isolated = p.mu.unlisted, p.mu.isolated
+	seen.listedAt, seen.unlisted, seen.isolated = p.mu.listedAt, p.mu.unlisted, p.mu.isolated
 	connection, maxWait, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)
 	if connection == nil || p.mu.connecting {
 		maxWait += p.mu.handshake
@@ -142,7 +144,9 @@ func (p *peer) ping(connection peers.Connection, askList bool) {
 		pong, _ := response.(*kmsg.ApiVersionsResponse)
 		p.mu.isolated = pong != nil && pong.ErrorCode == kerr.BrokerNotAvailable.Code
 		if list, ok := response.(*kmsg.MetadataResponse); ok { // a broker that has just started lists none
-			p.mu.unlisted = lists(list, p.broker.ID) && !lists(list, p.w.config.Self)
+			if p.mu.unlisted = lists(list, p.broker.ID) && !lists(list, p.w.config.Self); !p.mu.unlisted {
+				p.mu.listedAt = p.mu.began
+			}
 		}
 	})
 }

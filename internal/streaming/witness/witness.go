@@ -44,6 +44,9 @@ type Config struct {
 	// process was paused for so long that the others may have reported it. An isolated broker is cut off from
 	// the silent ones.
 	OnStanding func(standing cluster.Standing, lease time.Duration, silent []cluster.BrokerID)
+	// OnListed follows OnStanding while this broker has no ensemble, but the peers that it hears still list it. They
+	// were asked at that time or later.
+	OnListed func(asked time.Time)
 	// ReplaceController names a registration that must not be the controller, as long as that holds.
 	ReplaceController func(cluster.BrokerEpoch)
 	// MoveCoordinators is called about once a second while links are broken, with the brokers at their ends.
@@ -115,6 +118,8 @@ type evidence struct {
 	unstoredFor   int  // ticks in a row at which the ensemble lacked a report of this witness
 	cutOffFor     int  // ticks in a row without the ensemble and most peers
 	unlisted      bool // another broker's metadata lacks this one, so its session has ended
+
+	listedAt time.Time // the oldest observation.listedAt of the peers that answer; the time of the tick without any
 }
 
 // New returns a witness that does nothing before Start.
@@ -226,7 +231,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	w.silent, w.peersMax = nil, max(w.peersMax, len(w.peers))
 	w.evidence = evidence{
 		connected: w.config.Connected(), peers: len(w.peers), peersLeft: len(w.peers) < w.peersMax,
-		unstoredFor: w.evidence.unstoredFor, cutOffFor: w.evidence.cutOffFor,
+		unstoredFor: w.evidence.unstoredFor, cutOffFor: w.evidence.cutOffFor, listedAt: now,
 	}
 	unstored := func(report journal.Silence) bool { return !slices.ContainsFunc(w.seen.reports, sameAs(report)) }
 	if w.evidence.unstoredFor++; !slices.ContainsFunc(before, unstored) {
@@ -247,7 +252,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 			if w.evidence.silent++; w.seen.verdict.Of(p.broker.Epoch) != nil {
 				w.evidence.reported++
 			}
-		} else if seen.isolated {
+		} else if w.evidence.noteListing(seen.listedAt); seen.isolated {
 			seen.silentSince = now
 		}
 		w.evidence.unlisted = w.evidence.unlisted || seen.unlisted
@@ -384,6 +389,9 @@ func (w *Witness) conclude() {
 		silent = v.others(w.config.Self)
 	}
 	w.config.OnStanding(standing, lease, silent)
+	if w.config.Timeout > 0 && standing == cluster.Doubtful && w.evidence.reliesOnPeers() {
+		w.config.OnListed(w.evidence.listedAt)
+	}
 	// Peers that have just woken answer sooner, and must not report a broker whose ensemble was frozen with them.
 	w.isolated.Store(alone && !w.evidence.connected || w.oneWayFor >= ticksPerTimeout)
 	if before := w.standing; standing != before {
@@ -405,6 +413,15 @@ func (w *Witness) conclude() {
 		w.config.ReplaceController(worse)
 	}
 }
+
+func (e *evidence) noteListing(asked time.Time) {
+	if asked.Before(e.listedAt) {
+		e.listedAt = asked
+	}
+}
+
+// reliesOnPeers reports whether the ensemble is away and a peer answers, if there are any.
+func (e *evidence) reliesOnPeers() bool { return !e.connected && (e.peers == 0 || e.silent < e.peers) }
 
 // hasEnsemble does not rely on the connection alone. A member that is cut off with this broker keeps it for seconds.
 func (e *evidence) hasEnsemble() bool { return e.connected && e.unstoredFor < cutOffAfter }

@@ -238,6 +238,7 @@ func connectedWitness(t *testing.T) *Witness {
 		Self: 1, Timeout: time.Second, Runner: background.New(), Logger: slog.New(slog.DiscardHandler),
 		Epoch: func() cluster.BrokerEpoch { return 10 }, Connected: func() bool { return true }, Reconnect: func(cluster.Endpoint) {},
 		Stalled: func(cluster.BrokerID) bool { return false }, HungDirectory: func(int) string { return "" },
+		OnListed: func(time.Time) {},
 	})
 	t.Cleanup(w.Stop)
 	return w
@@ -359,6 +360,35 @@ func TestBrokerOfARackThatIsCutOffIsIsolated(t *testing.T) {
 		}
 		if w.Pong(&kmsg.ApiVersionsResponse{}).ErrorCode != 0 {
 			t.Errorf("%s: it asks to be reported", test.name)
+		}
+	}
+}
+
+func TestWithoutEnsembleTheOldestAnswerOfAPeerCounts(t *testing.T) {
+	for name, c := range map[string]struct {
+		brokers   cluster.BrokerID
+		silent    []cluster.BrokerID
+		connected bool
+		unlisted  bool
+		wantAge   time.Duration // -1: OnListed is not called
+	}{
+		"all answer":            {brokers: 3, wantAge: 3 * time.Second},
+		"one of two is silent":  {brokers: 3, silent: []cluster.BrokerID{3}, wantAge: 2 * time.Second},
+		"there are no peers":    {brokers: 1},
+		"all are silent":        {brokers: 3, silent: []cluster.BrokerID{2, 3}, wantAge: -1},
+		"the only is silent":    {brokers: 2, silent: []cluster.BrokerID{2}, wantAge: -1},
+		"the ensemble is there": {brokers: 3, connected: true, wantAge: -1},
+		"its session has ended": {brokers: 3, unlisted: true, wantAge: -1},
+	} {
+		w, now, age := watching(t, c.brokers, "", c.silent...), time.Now(), time.Duration(-1)
+		w.config.Connected = func() bool { return c.connected }
+		w.config.OnListed = func(asked time.Time) { age = now.Sub(asked) }
+		for _, p := range w.peers {
+			p.mu.listedAt, p.mu.unlisted = now.Add(-time.Duration(p.broker.ID)*time.Second), c.unlisted
+		}
+		w.tick(t.Context(), now, false)
+		if w.conclude(); age != c.wantAge {
+			t.Errorf("%s: the answers are %v old", name, age)
 		}
 	}
 }
