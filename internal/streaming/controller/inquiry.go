@@ -405,12 +405,14 @@ const (
 // assess decides whether the partition's furthest log can be elected. candidates are the replicas
 // that have answered, the furthest log first. Equal logs are in the order of the assignment.
 func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdict) {
-	var whole, absent, silent, emptied bool
+	var whole, absent, silent, memberMayRun, emptied bool
 	for _, id := range p.assignment.Replicas {
 		member := slices.Contains(p.state.ISR, id)
 		switch b := q.brokers[id]; {
-		case b == nil || !q.online(p.tp)(id):
+		case b == nil || q.logFailed(id, p.tp):
 			absent = true
+		case !b.live(): // its process may still run, with every record
+			absent, memberMayRun = true, memberMayRun || member
 		case !b.Ours: // Apache's broker, outside the ISR: it is not asked
 		case !p.inquiry.knows(b): // no answer yet, or none possible: the broker does not host the replica
 			absent, silent = true, true
@@ -430,7 +432,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		return slices.Contains(p.state.ISR, id) && p.inquiry.preferred(id, candidates[0]) == 0
 	})
 	wait := q.wait
-	if silent || !furthestInSync || q.epochFloor() > 0 {
+	if silent || memberMayRun || !furthestInSync || q.epochFloor() > 0 {
 		wait *= longWait
 	}
 	switch rivals := q.needsUncleanInquiry(p); {

@@ -328,6 +328,30 @@ func TestRestartsWithLateReturns(t *testing.T) {
 	}
 }
 
+// Broker 1 may have come back with an older copy of its disk. Broker 2 has kept running, but its links are slow.
+func TestRestartWaitsLongerForAnUnresponsiveMember(t *testing.T) {
+	w := newWorld(t)
+	for _, id := range ids(9, 1, 2) {
+		w.register(id)
+	}
+	w.addTopic("t", ids(1, 2))
+	w.electedCore(9)
+	w.step(verdictChanged{&journal.Verdict{{Broker: 2, Epoch: w.epochOf(2), Witnesses: ids(1, 9)}}})
+	w.unregister(1)
+	w.step(brokersChanged{})
+	w.returned(1)
+	w.step(brokersChanged{})
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 10}}, nil)
+	w.waitForAnswers(defaultReplicaWait + time.Second)
+	if state := w.state("t", 0); state.Leader != cluster.NoBroker {
+		t.Fatalf("after the usual wait: %+v", state)
+	}
+	w.waitForAnswers(longWait * defaultReplicaWait)
+	if state := w.state("t", 0); state.Leader != 1 {
+		t.Errorf("after the long wait: %+v", state)
+	}
+}
+
 func alwaysPreferred() Event { return electLeaders{kmsg.NewPtrElectLeadersRequest()} }
 
 // Answers of an earlier incarnation do not count. A new controller continues to wait for the
