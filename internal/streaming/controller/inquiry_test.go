@@ -336,7 +336,7 @@ func TestRestartWaitsLongerForAnUnresponsiveMember(t *testing.T) {
 	}
 	w.addTopic("t", ids(1, 2))
 	w.electedCore(9)
-	w.step(verdictChanged{&journal.Verdict{{Broker: 2, Epoch: w.epochOf(2), Witnesses: ids(1, 9)}}})
+	w.step(verdictChanged{&journal.Verdict{{Broker: 1, Epoch: w.epochOf(1)}, {Broker: 2, Epoch: w.epochOf(2)}}})
 	w.unregister(1)
 	w.step(brokersChanged{})
 	w.returned(1)
