@@ -52,6 +52,7 @@ func closesOn(t *testing.T, addr string, bytes []byte) {
 }
 
 func TestGarbageOnEitherPort(t *testing.T) {
+	longtest.Require(t)
 	noise := make([]byte, 4096)
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range noise {
@@ -108,6 +109,7 @@ func produceRaw(t *testing.T, ctx context.Context, client *kgo.Client, broker in
 }
 
 func TestWrongProduceRequests(t *testing.T) {
+	longtest.Require(t)
 	ctx, topic := harness.Limited(t), topicName(t)
 	// These versions identify topics by name, not by id.
 	client := harness.Client(t, kgo.SeedBrokers(seeds()...), kgo.MaxVersions(kversion.V3_9_0()))
@@ -164,6 +166,7 @@ func refusesToStart(t *testing.T, wants []string, args ...string) {
 }
 
 func TestRefusedStarts(t *testing.T) {
+	longtest.Require(t)
 	dir := t.TempDir()
 	file := func(name, text string) string { return harness.WriteFile(t, dir, name, text) }
 	zookeeper, kafka := single.Field("zookeeper"), seeds()[0]

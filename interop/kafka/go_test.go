@@ -13,12 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/interop/harness"
 )
 
 func seeds() []string { return strings.Split(bootstrap(), ",") }
 
 func TestFranzGo(t *testing.T) {
+	longtest.Require(t)
 	ctx, topic, count := harness.Limited(t), topicName(t), 5000
 	client := harness.Client(t, kgo.SeedBrokers(seeds()...), kgo.DefaultProduceTopic(topic),
 		kgo.ConsumerGroup(topic+"-group"), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -51,6 +53,7 @@ func TestFranzGo(t *testing.T) {
 }
 
 func TestSarama(t *testing.T) {
+	longtest.Require(t)
 	ctx, topic, count := harness.Limited(t), topicName(t), 2000
 	config := sarama.NewConfig()
 	config.Version = sarama.V3_6_0_0
@@ -126,6 +129,7 @@ func (r *saramaReader) ConsumeClaim(session sarama.ConsumerGroupSession, claim s
 }
 
 func TestKafkaGo(t *testing.T) {
+	longtest.Require(t)
 	ctx, topic, count := harness.Limited(t), topicName(t), 1000
 	client := &kafka.Client{Addr: kafka.TCP(seeds()...)}
 	created, err := client.CreateTopics(ctx, &kafka.CreateTopicsRequest{Topics: []kafka.TopicConfig{{Topic: topic, NumPartitions: 2, ReplicationFactor: 3}}})

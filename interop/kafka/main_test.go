@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/harness"
 )
@@ -22,6 +23,9 @@ var program string
 var single *fleet.Process
 
 func TestMain(m *testing.M) {
+	if !longtest.Enabled() { // every test is skipped
+		os.Exit(m.Run())
+	}
 	os.Exit(fleet.WhileBuilt(func(binary, dir string) int {
 		program = binary
 		return runTests(m, dir)

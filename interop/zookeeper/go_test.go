@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"understudy/internal/checks/longtest"
 	"understudy/interop/harness"
 )
 
@@ -24,6 +25,7 @@ func must[T any](t *testing.T) func(v T, err error) T {
 }
 
 func TestGoZookeeper(t *testing.T) {
+	longtest.Slow(t)
 	addr := server(t)
 	c := harness.ZooKeeper(t, 6*time.Second, addr)
 	base := must[string](t)(c.Create("/go-", nil, zk.FlagSequence, zk.WorldACL(zk.PermAll)))

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/znode"
 )
@@ -219,6 +220,7 @@ func TestLocalSessionsAreLimited(t *testing.T) {
 }
 
 func TestLocalSessionContinuesWithoutAQuorum(t *testing.T) {
+	longtest.Slow(t)
 	_, m, addr := start(t, Config{LocalSessions: upgrading, ReadOnlyMode: true})
 	r := open(t, addr)
 	r.do(jute.OpCreate, create("/a", "", 0))

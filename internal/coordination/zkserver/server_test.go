@@ -95,6 +95,7 @@ func TestReattach(t *testing.T) {
 }
 
 func TestClientAheadOfTheServerIsClosed(t *testing.T) {
+	longtest.Slow(t)
 	_, _, addr := start(t, Config{})
 	r := dialRaw(t, addr)
 	request := jute.ConnectRequest{TimeoutMs: 8000, LastZxidSeen: 1 << 40, Password: make([]byte, 16)}

@@ -20,6 +20,7 @@ import (
 
 // TestTopicAdministration creates a topic, changes it and deletes it.
 func TestTopicAdministration(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, map[string]string{"num.partitions": "2", "default.replication.factor": "2"})
 	client := c.client()

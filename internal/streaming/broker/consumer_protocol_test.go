@@ -81,6 +81,7 @@ func TestABrokerThatReturnsMayBeApaches(t *testing.T) {
 // TestNothingOfKafka4NextToApacheBrokers registers a broker as Apache's do. While it is there, members of
 // the consumer protocol are refused, and told why, and producers use the transactions of Kafka 3.9.
 func TestNothingOfKafka4NextToApacheBrokers(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	client := c.client()

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -17,6 +18,7 @@ import (
 // TestNearReader sends fetches of consumers in several racks to a leader, in every version. If a
 // consumer's rack has a replica, the leader refers the consumer to it, and it serves the consumer.
 func TestNearReader(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 0, map[string]string{"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector", "broker.rack": "a"})
 	for id, rack := range map[int]string{1: "a", 2: "b", 3: "c"} {
@@ -100,6 +102,7 @@ func (f *fetchedFrom) OnFetchBatchRead(meta kgo.BrokerMetadata, _ string, _ int3
 // TestConsumersReadInTheirRack reads from a follower while the follower and the leader are
 // replaced.
 func TestConsumersReadInTheirRack(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 0, map[string]string{
 		"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector", "replica.fetch.wait.max.ms": "50",

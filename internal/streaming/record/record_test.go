@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 )
@@ -301,6 +302,7 @@ func BenchmarkCheck(b *testing.B) {
 // Batches that decompress to much more than their size are decompressed one at a time, even from
 // different connections.
 func TestHugeBatchesAreOpenedInTurn(t *testing.T) {
+	longtest.Slow(t)
 	options := DefaultOptions()
 	options.Codec = Zstd
 	builder := NewBuilder(options)

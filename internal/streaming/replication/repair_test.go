@@ -173,6 +173,7 @@ func TestDamageWithoutACopyIsRefused(t *testing.T) {
 // TestDamageWhereOtherReplicasWereCompacted damages batches of a follower that the leader has
 // removed by compaction. The follower copies the leader's log.
 func TestDamageWhereOtherReplicasWereCompacted(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 2, nil)
 	c.topic.SegmentBytes = 700
 	c.elect(t0, 1, []cluster.BrokerID{1, 2})

@@ -5,10 +5,13 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"understudy/internal/checks/longtest"
 )
 
 // TestPerformanceTools writes and reads records, and compares the lines with those of Apache's tools.
 func TestPerformanceTools(t *testing.T) {
+	longtest.Slow(t)
 	broker := startBroker(t)
 	for _, test := range []struct{ line, want string }{
 		{"kafka-producer-perf-test --topic lines --num-records 50 --record-size 10 --throughput 1000 --producer-props acks=all linger.ms=1 compression.type=lz4 bootstrap.servers=" + broker,
