@@ -32,7 +32,8 @@ func inContainer(system string, root fs.FS) bool {
 // images are for a container, whose ports are closed until the user publishes them.
 func keepLocal(plan *container.Plan, environment map[string]string) {
 	advertised := cmp.Or(environment["KAFKA_ADVERTISED_LISTENERS"], environment["KAFKA_CFG_ADVERTISED_LISTENERS"])
-	if plan.Broker != nil && environment["KAFKA_LISTENERS"]+environment["KAFKA_CFG_LISTENERS"] == "" && (advertised == "" || allLocal(strings.Split(advertised, ","))) {
+	namesListeners := environment["KAFKA_LISTENERS"]+environment["KAFKA_CFG_LISTENERS"] != ""
+	if plan.Broker != nil && !namesListeners && (advertised == "" || allLocal(strings.Split(advertised, ","))) {
 		listeners := strings.Split(cmp.Or(plan.Broker["listeners"], "PLAINTEXT://:9092"), ",")
 		for i, listener := range listeners {
 			name, address, _ := strings.Cut(listener, "://")

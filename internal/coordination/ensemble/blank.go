@@ -63,7 +63,8 @@ func (r *recovery) beginEnsemble() {
 		return // a member with state has told its list
 	}
 	waited := r.now.Sub(r.since)
-	if r.m.awaitsName || r.m.config.Joinable && waited < unlistedWait || r.reliesOnSilence() && waited < soleVoterWait {
+	mayBeAdded := r.m.config.Joinable && waited < unlistedWait
+	if r.m.awaitsName || mayBeAdded || r.reliesOnSilence() && waited < soleVoterWait {
 		return
 	}
 	missing := r.silentMembers()

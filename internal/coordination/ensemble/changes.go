@@ -542,7 +542,8 @@ func (c *changes) inSync() func(znode.MemberID) bool {
 	least := c.members.roster().Index
 	c.node.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		in := c.met[znode.MemberID(id)]
-		if in != nil && in.Ready && p.State == trackerReplicate && p.RecentActive && p.Match >= least {
+		upToDate := p.State == trackerReplicate && p.RecentActive && p.Match >= least
+		if in != nil && in.Ready && upToDate {
 			synced[znode.MemberID(id)] = true
 		}
 	})

@@ -50,7 +50,8 @@ func (c *consensus) lastAppended() uint64 {
 func (c *consensus) successor(not znode.MemberID, match uint64) (best znode.MemberID) {
 	c.node.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		member := znode.MemberID(id)
-		if c.members.connected(member) && c.members.votes(member) && member != not && p.RecentActive && p.Match >= match {
+		upToDate := p.RecentActive && p.Match >= match
+		if c.members.connected(member) && c.members.votes(member) && member != not && upToDate {
 			best, match = member, p.Match
 		}
 	})

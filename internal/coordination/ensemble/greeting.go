@@ -47,7 +47,7 @@ func (g *greeter) Check(h transport.Hello) transport.HelloStatus {
 		return transport.HelloVersionWrong
 	case h.Status < transport.HelloMembers && g.roster().Index > 0:
 		return transport.HelloVersionWrong // it does not know that the members can change
-	case (h.Members != g.hash() || !slices.Contains(g.ids(), h.From)) && !g.mayDiffer(h, mine) || h.From == g.self || h.From == 0:
+	case g.listConflicts(h, mine) || h.From == g.self || h.From == 0:
 		if h.To == g.self && h.From != g.self && h.Members != g.hash() {
 			g.otherList.Store(uint32(h.From))
 		}
@@ -66,6 +66,11 @@ func (g *greeter) Check(h transport.Hello) transport.HelloStatus {
 		return transport.HelloCopiedDirectory
 	}
 	return transport.HelloWelcome
+}
+
+// listConflicts reports whether the sender has another list of members, or is not on ours, and may not differ.
+func (g *greeter) listConflicts(h transport.Hello, mine uint64) bool {
+	return (h.Members != g.hash() || !slices.Contains(g.ids(), h.From)) && !g.mayDiffer(h, mine)
 }
 
 // mayDiffer reports whether a member can have another list of members: because one of the two does not

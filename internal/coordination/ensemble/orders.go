@@ -188,7 +188,8 @@ func (s *reconfigs) obstacle() string {
 func (s *reconfigs) check() {
 	r, t := s.members.roster(), &s.taken
 	// A member that joins begins a new term. That does not end an order which waits for it.
-	if t.open && (r.Listed != t.Since || t.proposed && s.term != t.term || s.now.Sub(t.at) > s.timeout()) {
+	overtaken := r.Listed != t.Since || t.proposed && s.term != t.term
+	if t.open && (overtaken || s.now.Sub(t.at) > s.timeout()) {
 		if t.open = false; !t.proposed {
 			s.send(t.from, &reconfigOrder{ID: t.ID, Refused: jute.NewConfigNoQuorum, Cause: s.obstacle()})
 		}

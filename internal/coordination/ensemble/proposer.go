@@ -103,7 +103,8 @@ func (p *proposer) proposeDecisions(term uint64, requests []znode.Request) {
 // without origin and requests, which changes no tree. A leader proposes one only after it has
 // applied an entry of its own term, and with it everything that an earlier leader had proposed.
 func (p *proposer) nameEnsemble() {
-	if !p.leads() || p.members.alone() || p.log.Ensemble() > wal.UnnamedEnsemble || p.namedIn == p.term || p.applier.term.Load() < p.term {
+	named := p.log.Ensemble() > wal.UnnamedEnsemble || p.namedIn == p.term
+	if !p.leads() || p.members.alone() || named || p.applier.term.Load() < p.term {
 		return
 	}
 	id := ensembleID(p.random.Uint64(), p.applier.imported.Load())

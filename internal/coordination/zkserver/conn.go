@@ -259,13 +259,18 @@ func (c *conn) admit(bytes int) error {
 		c.flush()
 		c.mu.Lock()
 	}
-	for !c.mu.closed && (c.mu.queue.full() || c.mu.queue.Len() > 0 && c.server.crowded() || (c.mu.writing && len(c.mu.out) > outputSoftBytes)) {
+	for !c.mu.closed && c.backloggedLocked() {
 		c.mu.moved.Wait()
 	}
 	if c.mu.closed {
 		return net.ErrClosed
 	}
 	return nil
+}
+
+// backloggedLocked reports whether too many requests or responses wait to accept another request.
+func (c *conn) backloggedLocked() bool {
+	return c.mu.queue.full() || c.mu.queue.Len() > 0 && c.server.crowded() || c.mu.writing && len(c.mu.out) > outputSoftBytes
 }
 
 // close closes the connection, but not the session. Any goroutine may call it, also under the

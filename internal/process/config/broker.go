@@ -312,7 +312,8 @@ func connectString(text string) string {
 // splitHostPort reads host, host:port or [v6]:port.
 func splitHostPort(text string, defaultPort int) (host string, port int, reason string) {
 	host, port = text, defaultPort
-	if separator := strings.LastIndexByte(text, ':'); separator >= 0 && !strings.HasSuffix(text, "]") && (strings.HasPrefix(text, "[") || strings.Count(text, ":") == 1) {
+	endsWithIPv6 := strings.HasSuffix(text, "]") || !strings.HasPrefix(text, "[") && strings.Count(text, ":") > 1
+	if separator := strings.LastIndexByte(text, ':'); separator >= 0 && !endsWithIPv6 {
 		parsed, err := strconv.ParseUint(text[separator+1:], 10, 16)
 		if err != nil {
 			return "", 0, "has no port from 0 to 65535"

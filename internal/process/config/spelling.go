@@ -24,7 +24,9 @@ var (
 // misread returns why a value cannot mean what it says, and what was meant instead. k is nil for keys that
 // are not in the table.
 func (k *key) misread(name, value string) (reason, remedy, meant string) {
-	if k == nil && !isMemberKey(name) || k != nil && k.typ == Password || slices.Contains(freeTexts, name) {
+	unknown := k == nil && !isMemberKey(name)
+	secret := k != nil && k.typ == Password
+	if unknown || secret || slices.Contains(freeTexts, name) {
 		return "", "", ""
 	}
 	isPath := k != nil && (strings.HasSuffix(name, ".location") || slices.Contains([]string{"dataDir", "dataLogDir", "dynamicConfigFile", jaasFile, krb5File, "log.dir", "log.dirs"}, name))

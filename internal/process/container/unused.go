@@ -61,7 +61,8 @@ func checkUnusedVolumes(plan *Plan, files fs.FS) error {
 func dataVolumes(files fs.FS) (volumes []string) {
 	for _, m := range mounts(files) {
 		info, err := fs.Stat(files, strings.Trim(m.point, "/"))
-		if !m.anonymous && !m.readOnly && !hasPrefix(m.point, notForData) && (err != nil || info.IsDir()) {
+		mayBeFolder := err != nil || info.IsDir()
+		if !m.anonymous && !m.readOnly && !hasPrefix(m.point, notForData) && mayBeFolder {
 			volumes = append(volumes, path.Clean(m.point))
 		}
 	}

@@ -114,7 +114,8 @@ func (b *Broker) ElectPreferred(ctx context.Context, chosen func(cluster.TopicPa
 			wanted := kmsg.ElectLeadersRequestTopic{Topic: topic.Name}
 			for number, p := range topic.Partitions {
 				tp := cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)}
-				if p != nil && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0]) && chosen(tp) {
+				canReturn := p != nil && len(p.Replicas) > 0 && p.Leader != p.Replicas[0] && slices.Contains(p.ISR, p.Replicas[0])
+				if canReturn && chosen(tp) {
 					wanted.Partitions = append(wanted.Partitions, tp.Partition)
 				}
 			}

@@ -77,7 +77,8 @@ func (s *Spans) UnmarshalText(text []byte) error {
 		}
 		from, err := strconv.ParseUint(first, 10, 31)
 		to, errTo := strconv.ParseUint(last, 10, 31)
-		if err != nil || errTo != nil || to < from || len(*s) > 0 && int64(from) <= int64((*s)[len(*s)-1].Last) {
+		overlaps := len(*s) > 0 && int64(from) <= int64((*s)[len(*s)-1].Last)
+		if err != nil || errTo != nil || to < from || overlaps {
 			return fmt.Errorf("%q is not a list of partitions", text)
 		}
 		*s = append(*s, Span{int32(from), int32(to)})

@@ -117,7 +117,8 @@ func (r *Registry) ChangeToken(ctx context.Context, kind OpKind, token *access.T
 	change := Op{Kind: kind, Path: tokenPath(token.ID), Data: encodeToken(token), Version: AnyVersion}
 	err := r.do(ctx, zkclient.Multi(change.request(), zkclient.CreateSequential(pathTokenChanges+"/token_change_", []byte(token.ID)))).Err
 	// If the connection was lost, the first attempt may have succeeded.
-	if err == nil || kind == OpCreate && errors.Is(err, ErrNodeExists) || kind == OpDelete && errors.Is(err, ErrNoNode) {
+	alreadyDone := kind == OpCreate && errors.Is(err, ErrNodeExists) || kind == OpDelete && errors.Is(err, ErrNoNode)
+	if err == nil || alreadyDone {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", &change, err)

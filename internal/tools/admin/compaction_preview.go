@@ -36,7 +36,8 @@ func soonerCompaction(of Resource, view *SettingsPreview) (losses []string) {
 		}
 		before, err1 := strconv.ParseFloat(view.Before[key], 64)
 		after, err2 := strconv.ParseFloat(view.After[key], 64)
-		if view.Before[key] != view.After[key] && (err1 != nil || err2 != nil || after != before && after > before == setting.rising) {
+		mayLoseMore := err1 != nil || err2 != nil || after != before && after > before == setting.rising
+		if view.Before[key] != view.After[key] && mayLoseMore {
 			losses = append(losses, "With this "+key+" and compaction, "+setting.loss)
 		}
 	}

@@ -84,7 +84,8 @@ func (g *Group) translate(r *classic.JoinRequest) *HeartbeatRequest {
 		size += len(r.Protocols[i].Name) + len(r.Protocols[i].Metadata)
 	}
 	longest := max(len(r.MemberID), len(r.NewMemberID), len(text(r.InstanceID)))
-	if r.ProtocolType != classic.ConsumerProtocolType || len(r.Protocols) == 0 || size > g.settings.WriteBytes/2 || longest > math.MaxInt16 {
+	tooLarge := size > g.settings.WriteBytes/2 || longest > math.MaxInt16
+	if r.ProtocolType != classic.ConsumerProtocolType || len(r.Protocols) == 0 || tooLarge {
 		return nil
 	}
 	var metadata kmsg.ConsumerMemberMetadata // it has the same topics for each protocol

@@ -93,10 +93,12 @@ func entitiesOf(args *arguments) ([]admin.Entity, error) {
 			return nil, usageError(fmt.Sprintf("Invalid entity type %s, the entity type must be one of topics, clients, users, brokers, ips", e.Kind))
 		}
 	}
+	isQuota := func(i int) bool { return admin.QuotaTypes[entities[i].Kind] != "" }
+	isUserAndClient := len(entities) == 2 && isQuota(0) && isQuota(1) && entities[0].Kind != entities[1].Kind
 	switch {
 	case len(entities) == 0:
 		return nil, usageError("At least one entity type must be specified")
-	case len(entities) > 2 || len(entities) == 2 && (admin.QuotaTypes[entities[0].Kind] == "" || admin.QuotaTypes[entities[1].Kind] == "" || entities[0].Kind == entities[1].Kind):
+	case len(entities) > 1 && !isUserAndClient:
 		return nil, usageError("Only 'users' and 'clients' entity types may be specified together")
 	case entities[0].Kind == "topics" && entities[0].Name != nil && *entities[0].Name == "":
 		return nil, usageError("an entity name must be specified with topics")

@@ -207,7 +207,8 @@ func NewLineReader(topic string, format map[string]string) (*LineReader, error) 
 	if r.headersEnd == r.headersSeparator || r.headersEnd == r.headerKeySeparator || r.headersSeparator == r.headerKeySeparator {
 		return nil, usageError("headers.delimiter, headers.separator and headers.key.separator may not be equal")
 	}
-	if r.nullMarker != "" && (r.nullMarker == r.keySeparator || r.nullMarker == r.headersEnd || r.nullMarker == r.headersSeparator || r.nullMarker == r.headerKeySeparator) {
+	isSeparator := r.nullMarker == r.keySeparator || r.nullMarker == r.headersEnd || r.nullMarker == r.headersSeparator || r.nullMarker == r.headerKeySeparator
+	if r.nullMarker != "" && isSeparator {
 		return nil, usageError("null.marker and a separator may not be equal")
 	}
 	return r, nil

@@ -154,12 +154,13 @@ func ReadHistory(r io.Reader) (*History, error) {
 
 // check refuses entries that the checks cannot handle. No recording writes them.
 func (e *Entry) check(clients int) error {
+	returnsStat := e.Name == opGetData || e.Name == opExists || e.Name == opChildren
 	switch {
 	case e.Client < 0 || e.Client > clients:
 		return errors.New("there are not that many clients")
 	case e.Kind == kindOp && e.Session == 0:
 		return errors.New("an operation without a session")
-	case e.Kind == kindOp && e.Outcome == outcomeOK && e.Stat == nil && (e.Name == opGetData || e.Name == opExists || e.Name == opChildren):
+	case e.Kind == kindOp && e.Outcome == outcomeOK && e.Stat == nil && returnsStat:
 		return errors.New("a reading without a stat")
 	}
 	return nil
