@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"understudy/internal/checks/must"
 )
 
 func TestClientFilesAsPeopleHaveThem(t *testing.T) {
@@ -19,13 +21,9 @@ func TestClientFilesAsPeopleHaveThem(t *testing.T) {
 		"ssl.engine.factory.class=com.example.Pinning":                                              "ssl.engine.factory.class",
 	} {
 		path := filepath.Join(t.TempDir(), "client.properties")
-		if err := os.WriteFile(path, []byte("bootstrap.servers=SASL_SSL://a:1, b:2,\n"+text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, []byte("bootstrap.servers=SASL_SSL://a:1, b:2,\n"+text), 0o600))
 		to, err := ConnectionTo(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := addresses(to.Servers); !slices.Equal(got, []string{"a:1", "b:2"}) {
 			t.Errorf("the brokers are %q", got)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"understudy"
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/doctor"
 )
@@ -22,27 +23,21 @@ import (
 func TestOutdatedBroker(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: 3})
-	must(err)
+	must.NoError(t, err)
 	defer func() { _ = cluster.Stop(context.Background()) }()
 	direct, err := admin.Connection{Servers: cluster.Kafka()[0]}.Connect(t.Output())
-	must(err)
+	must.NoError(t, err)
 	defer direct.Close()
 	var old *kmsg.MetadataResponse
 	for old == nil || len(old.Brokers) < 3 {
 		old, err = kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), direct.Requests)
-		must(err)
+		must.NoError(t, err)
 	}
 	controller := old.ControllerID
 	old.ControllerID = controller%3 + 1
-	must(admin.CreateTopic(t.Context(), direct, admin.TopicSpec{Name: "new", Assignment: [][]int32{{controller}}}))
-	must(direct.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "new"}).FirstErr())
+	must.NoError(t, admin.CreateTopic(t.Context(), direct, admin.TopicSpec{Name: "new", Assignment: [][]int32{{controller}}}))
+	must.NoError(t, direct.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "new"}).FirstErr())
 
 	to := admin.Connection{Servers: cluster.Kafka()[old.ControllerID-1]}
 	client, err := to.Connect(t.Output(), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -54,7 +49,7 @@ func TestOutdatedBroker(t *testing.T) {
 		go answerMetadata(far, broker, *old)
 		return near, nil
 	}))
-	must(err)
+	must.NoError(t, err)
 	defer client.Close()
 	for range 10 { // kgo takes the brokers in turn
 		if names, err := admin.ListTopics(t.Context(), client, false); err != nil || !slices.Equal(names, []string{"new"}) {
@@ -62,7 +57,7 @@ func TestOutdatedBroker(t *testing.T) {
 		}
 	}
 	state, err := admin.Examine(t.Context(), client, to)
-	must(err)
+	must.NoError(t, err)
 	found := doctor.Diagnose(state)
 	want := "Broker " + admin.Join([]int32{old.ControllerID}, "") + " has outdated metadata"
 	if state.Controller != controller || len(found) == 0 || !strings.HasPrefix(found[0].Problem, want) {

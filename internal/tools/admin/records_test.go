@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 )
 
@@ -18,40 +19,28 @@ import (
 func connect(t *testing.T) *admin.Client {
 	t.Helper()
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { _ = cluster.Stop(context.Background()) })
 	client, err := admin.Connection{Servers: cluster.Kafka()[0]}.Connect(io.Discard)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(client.Close)
 	return client
 }
 
 func TestReadRecords(t *testing.T) {
 	client := connect(t)
-	if err := admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: "t", Partitions: 2}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: "t", Partitions: 2}))
 	// Ten records in each partition, each a millisecond later than the one before.
 	began := time.Now()
 	producer, err := kgo.NewClient(append(client.Requests.Opts(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.ZstdCompression()))...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer producer.Close()
 	for i := range 20 {
 		one := &kgo.Record{Topic: "t", Partition: int32(i % 2), Timestamp: began.Add(time.Duration(i) * time.Millisecond), Key: fmt.Append(nil, "k", i%3), Value: []byte(strings.Repeat("v", i)), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{byte(i)}}}}
-		if err := producer.ProduceSync(t.Context(), one).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, producer.ProduceSync(t.Context(), one).FirstErr())
 	}
 	state, err := admin.ReadMetadata(t.Context(), client)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	read := func(query admin.RecordQuery) (string, *admin.FoundRecords) {
 		t.Helper()
 		query.Topic, query.Clip = state.Topic("t"), 5
@@ -59,9 +48,7 @@ func TestReadRecords(t *testing.T) {
 			query.Max = 100
 		}
 		found, err := admin.ReadRecords(t.Context(), client, query)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		var texts []string
 		for _, r := range found.Records {
 			texts = append(texts, fmt.Sprintf("%d-%d", r.Partition, r.Offset))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 
 	"github.com/spf13/cobra"
@@ -172,9 +173,7 @@ func TestCommands(t *testing.T) {
 	cluster, err := understudy.Start(t.Context(), understudy.Config{
 		Data: t.TempDir(), Brokers: 3, Properties: map[string]string{"offsets.topic.num.partitions": "1"},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := cluster.Stop(context.Background()); err != nil {
 			t.Error(err)
@@ -184,9 +183,7 @@ func TestCommands(t *testing.T) {
 		t.Setenv(variable, t.TempDir())
 	}
 	dir, err := os.UserConfigDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if err := os.MkdirAll(filepath.Join(dir, "understudy"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -198,13 +195,9 @@ func TestCommands(t *testing.T) {
 
 	assignment := admin.TopicSpec{Name: "lines", Assignment: [][]int32{{1}}}
 	to, err := admin.ConnectionTo("test")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	client, err := to.Connect(os.Stderr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	for _, step := range strings.Split(strings.TrimPrefix(commandLines, "\n$ "), "\n$ ") {
 		command, rest, _ := strings.Cut(step, "\n")
@@ -295,9 +288,7 @@ func TestShownMembers(t *testing.T) {
 
 func TestHighlight(t *testing.T) {
 	terminal, err := os.Open(os.DevNull) // a character device, too
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer terminal.Close()
 	t.Setenv("TERM", "xterm")
 	t.Setenv("NO_COLOR", "")

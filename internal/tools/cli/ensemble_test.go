@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
@@ -31,13 +32,9 @@ import (
 func startMember(t *testing.T, zooCfg map[string]string) *member.Server {
 	t.Helper()
 	settings, _, err := config.ParseZoo(zooCfg, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	running, err := member.Start(t.Context(), server.Member(settings, slog.New(slog.DiscardHandler)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return running
 }
 
@@ -108,9 +105,7 @@ func TestRollOneMember(t *testing.T) {
 	defer func() { stopMember(t, running) }()
 	address := running.Addr()
 	ensemble, err := admin.FindEnsemble(t.Context(), address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	restarts := 0
 	r := &ensembleRoller{pace: pace{limit: time.Minute, progress: t.Output()}, ensemble: ensemble, out: t.Output()}
 	r.restart = func(context.Context, string) error {
@@ -137,26 +132,20 @@ func TestRollOneMember(t *testing.T) {
 func TestRollEnsemble(t *testing.T) {
 	longtest.Require(t)
 	binary, _, remove, err := fleet.Build(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(remove)
 	for _, program := range []*fleet.Program{fleet.Understudy(binary, ""), foreign.Apache(t)} {
 		t.Run(program.Name, func(t *testing.T) {
 			f, err := fleet.New(fleet.Options{
 				Dir: t.TempDir(), StartTimeout: time.Minute, MemberProgram: func(int) *fleet.Program { return program },
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			t.Cleanup(f.KillAll)
 			if err := f.Members.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			ensemble, err := admin.FindEnsemble(t.Context(), f.ZooKeeperConnect())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			var modes []string
 			r := &ensembleRoller{pace: pace{limit: time.Minute, progress: t.Output()}, ensemble: ensemble, out: t.Output()}
 			r.restart = func(ctx context.Context, address string) error {
@@ -188,17 +177,13 @@ func TestRollEnsemble(t *testing.T) {
 func TestRollEndsWhenAnEditedListCounts(t *testing.T) {
 	longtest.Require(t)
 	binary, _, remove, err := fleet.Build(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(remove)
 	dir := t.TempDir()
 	f, err := fleet.New(fleet.Options{
 		Dir: dir, StartTimeout: time.Minute, MemberProgram: func(int) *fleet.Program { return fleet.Understudy(binary, "") },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(f.KillAll)
 	if err := f.Members.Start(t.Context()); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	"understudy"
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 )
 
 // The cluster has one obstacle of each kind. The commands of the findings remove KRaft's leftovers.
@@ -23,9 +24,7 @@ func TestDoctorForKafka4(t *testing.T) {
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Properties: map[string]string{
 		"offsets.topic.num.partitions": "1", "delegation.token.master.key": "secret",
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := cluster.Stop(context.Background()); err != nil {
 			t.Error(err)
@@ -34,9 +33,7 @@ func TestDoctorForKafka4(t *testing.T) {
 	t.Setenv(clusterVariable, cluster.Kafka()[0])
 	client := func(options ...kgo.Opt) *kgo.Client {
 		made, err := kgo.NewClient(append(options, kgo.SeedBrokers(cluster.Kafka()...))...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		t.Cleanup(made.Close)
 		return made
 	}
@@ -51,9 +48,7 @@ func TestDoctorForKafka4(t *testing.T) {
 	payer := client(kgo.ClientID("payer"), kgo.TransactionalID("payer"))
 	err = errors.Join(payer.Ping(t.Context()), payer.BeginTransaction(), payer.ProduceSync(t.Context(), &kgo.Record{Topic: "songs"}).FirstErr(),
 		payer.EndTransaction(t.Context(), kgo.TryCommit))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	modern := client(kgo.ClientID("modern"), kgo.ConsumerGroup("choir"), kgo.ConsumeTopics("songs"), kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
 	if err := modern.PollFetches(t.Context()).Err(); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 
 	"understudy"
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/doctor"
 )
@@ -62,9 +63,7 @@ func startSecured(t *testing.T, brokers int) (cluster *understudy.Cluster, as fu
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required username="broker" password="x" user_broker="x" user_alice="x";`,
 		"authorizer.class.name":                               "kafka.security.authorizer.AclAuthorizer", "super.users": "User:broker",
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { _ = cluster.Stop(context.Background()) })
 	return cluster, func(user string) string {
 		path := filepath.Join(t.TempDir(), user)
@@ -214,13 +213,9 @@ func TestRestrictedUser(t *testing.T) {
 		}
 	}
 	to, err := admin.ConnectionTo(as("broker"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	client, err := to.Connect(os.Stderr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	rights := kadm.NewACLs().Topics("seen").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe).Allow("User:alice")
 	if created, err := client.CreateACLs(t.Context(), rights); err != nil || created[0].Err != nil {
@@ -228,9 +223,7 @@ func TestRestrictedUser(t *testing.T) {
 	}
 	t.Setenv(clusterVariable, as("alice"))
 	metadata, err := client.BrokerMetadata(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	varying := strings.NewReplacer(cluster.Kafka()[0], "(broker)", metadata.Cluster, "(id)")
 	for step := range strings.SplitSeq(strings.TrimPrefix(restrictedLines, "\n$ "), "\n$ ") {
 		command, want, _ := strings.Cut(step, "\n")

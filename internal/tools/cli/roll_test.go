@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -53,9 +54,7 @@ func TestObstacles(t *testing.T) {
 func TestRoll(t *testing.T) {
 	longtest.Slow(t)
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: 3})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := cluster.Stop(context.Background()); err != nil {
 			t.Error(err)
@@ -63,22 +62,16 @@ func TestRoll(t *testing.T) {
 	})
 	servers := strings.Join(cluster.Kafka(), ",")
 	client, err := admin.Connection{Servers: servers}.Connect(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	if err := admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: "orders", Partitions: 2, Factor: 3, Settings: map[string]string{"min.insync.replicas": "2"}}); err != nil {
 		t.Fatal(err)
 	}
 	registry, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: cluster.ZooKeeper()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer registry.Abandon()
 	before, err := client.BrokerMetadata(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var order []int32
 	var output, progress bytes.Buffer
 	r := &roller{session: &session{Client: client, to: admin.Connection{Servers: servers}, out: &output}, registry: registry, pace: pace{limit: time.Minute, progress: &progress}}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli/tools"
 )
@@ -38,9 +39,7 @@ func newStageWith(t *testing.T, brokers int, properties map[string]string) *stag
 	t.Helper()
 	properties["offsets.topic.num.partitions"], properties["group.initial.rebalance.delay.ms"] = "1", "0"
 	servers, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: brokers, Faults: true, Properties: properties})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := servers.Stop(context.Background()); err != nil {
 			t.Error(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/doctor"
 )
@@ -21,29 +22,23 @@ import (
 // TestDoctorNamesUnreadableFiles takes the permissions from each file and folder of a broker and a coordinator in turn.
 func TestDoctorNamesUnreadableFiles(t *testing.T) {
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	data := t.TempDir()
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: data})
-	must(err)
+	must.NoError(t, err)
 	client, err := admin.Connection{Servers: cluster.Kafka()[0]}.Connect(t.Output())
-	must(err)
-	must(admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: "orders"}))
-	must(client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	must.NoError(t, err)
+	must.NoError(t, admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: "orders"}))
+	must.NoError(t, client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
 	client.Close()
-	must(cluster.Stop(context.Background()))
+	must.NoError(t, cluster.Stop(context.Background()))
 
 	walk := func(root string, visit func(path string)) {
-		must(filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+		must.NoError(t, filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 			visit(path)
 			return err
 		}))
 	}
-	walk(filepath.Dir(data), func(path string) { must(os.Chmod(path, 0o755)) })
+	walk(filepath.Dir(data), func(path string) { must.NoError(t, os.Chmod(path, 0o755)) })
 	diagnose := func(dir string) string {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
@@ -68,9 +63,9 @@ func TestDoctorNamesUnreadableFiles(t *testing.T) {
 			t.Fatalf("with all permissions: %s", got)
 		}
 		walk(dir, func(path string) {
-			must(os.Chmod(path, 0))
+			must.NoError(t, os.Chmod(path, 0))
 			got := diagnose(dir)
-			must(os.Chmod(path, 0o755))
+			must.NoError(t, os.Chmod(path, 0o755))
 			if got != "warning Not everything is checked, because this user may not read "+path+".\n" &&
 				!strings.HasPrefix(got, "error: this user may not read "+path) {
 				t.Errorf("without access to %s: %s", path, got)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/doctor"
 )
@@ -19,9 +20,7 @@ import (
 func TestDoctorFindsUnknownAddress(t *testing.T) {
 	t.Parallel()
 	cluster, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir(), Brokers: 2})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer func() { _ = cluster.Stop(context.Background()) }()
 	known, unknown := cluster.Kafka()[0], cluster.Kafka()[1]
 	requests, err := kgo.NewClient(kgo.SeedBrokers(known), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -30,14 +29,10 @@ func TestDoctorFindsUnknownAddress(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer requests.Close()
 	state, err := admin.ReadBrokers(t.Context(), &admin.Client{Client: kadm.NewClient(requests), Requests: requests})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	want := "Broker 2 does not answer this machine at " + unknown
 	found := slices.DeleteFunc(doctor.Diagnose(state), func(f doctor.Finding) bool { return strings.HasPrefix(f.Problem, "The disk of") }) // this machine's
 	if len(found) != 1 || !strings.HasPrefix(found[0].Problem, want) {

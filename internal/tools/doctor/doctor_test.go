@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -272,13 +273,9 @@ note: retention: no such key.`,
 		"dataDir=/data\nclientPort=2181\nserver.1=a:1:2\nserver.2=b:1:2\ninitLimit=5\nsyncLimit=5\nmyid=1\n": "warning: 2 coordinators survive no more losses than 1.",
 	} {
 		path := filepath.Join(t.TempDir(), "server.properties")
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 		found, err := DiagnoseFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := texts(found); !strings.HasPrefix(got, want) {
 			t.Errorf("%s\ngot\n%s\nwant\n%s", text, got, want)
 		}
@@ -312,9 +309,7 @@ func TestDiagnoseData(t *testing.T) {
 			builder := record.NewBuilder(options)
 			builder.Append(1, nil, []byte("value"))
 			batch, err := builder.Build()
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			segments[i] = batch
 		}
 		first, last := test.change(segments[0], segments[1])
@@ -328,9 +323,7 @@ func TestDiagnoseData(t *testing.T) {
 			"orders-0/00000000000000000000.log":       first, "orders-0/00000000000000000001.log": last,
 		} {
 			path = filepath.Join(dir, path)
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)))
 		}
 		var err error
 		switch oldest := filepath.Join(dir, "orders-0", "00000000000000000000.log"); name {
@@ -348,13 +341,9 @@ func TestDiagnoseData(t *testing.T) {
 		case "retention at work":
 			err = os.Rename(oldest, oldest+".deleted")
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		found, err := DiagnoseData(dir, func(int64, int64) {})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := texts(found); !strings.HasPrefix(got, test.want) || (got == "") != (test.want == "") {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
@@ -365,24 +354,16 @@ func TestDiagnoseData(t *testing.T) {
 func TestDiagnoseApacheData(t *testing.T) {
 	for changed, want := range map[string]string{"": "", "log.1": "critical: ", "snapshot.b": "critical: "} {
 		dir := t.TempDir()
-		if err := os.CopyFS(dir, os.DirFS(filepath.Join("..", "..", "coordination", "apache", "testdata"))); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.CopyFS(dir, os.DirFS(filepath.Join("..", "..", "coordination", "apache", "testdata"))))
 		if changed != "" {
 			path := filepath.Join(dir, "version-2", changed)
 			data, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			data[100] ^= 1
-			if err := os.WriteFile(path, data, 0o644); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, os.WriteFile(path, data, 0o644))
 		}
 		found, err := DiagnoseData(dir, func(int64, int64) {})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if got := texts(found); !strings.HasPrefix(got, want) || !strings.Contains(got, changed) || (got == "") != (want == "") {
 			t.Errorf("%s: got %q, want %q", changed, got, want)
 		}

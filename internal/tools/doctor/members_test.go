@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/memberlist"
 	"understudy/internal/tools/admin"
 )
@@ -13,9 +14,7 @@ import (
 // answers returns the states of members 1, 2, … of a list of five, with these modes. "" is one that is down.
 func answers(t *testing.T, seats string, modes ...string) (members []admin.MemberState) {
 	list, _, err := memberlist.Parse("server.1=a:1:2,server.2=b:1:2,server.3=c:1:2,server.4=d:1:2,server.5=e:1:2," + seats)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for i, mode := range modes {
 		m := admin.MemberState{Address: fmt.Sprint("m", i+1)}
 		if mode != "" {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/checks/must"
 )
 
 // TestConsole makes records of lines, and lines of records.
@@ -34,14 +36,10 @@ func TestConsole(t *testing.T) {
 			return pairs
 		}
 		reader, err := NewLineReader("topic", properties(test.reader))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		var out bytes.Buffer
 		printer, err := NewRecordPrinter(Terminal{Out: &out}, properties(test.printer))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		record, err := reader.record(test.line)
 		if err != nil {
 			out.WriteString(err.Error())

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 )
 
@@ -44,9 +45,7 @@ func expect(t *testing.T, broker, line string, status int, part string) {
 func TestBadInputChangesNothing(t *testing.T) {
 	broker := startBroker(t)
 	client, err := admin.Connection{Servers: broker}.Connect(t.Output())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	for _, name := range []string{"a", "b"} {
 		if err := admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: name, Partitions: 2}); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -61,9 +62,7 @@ exit status 1
 func TestTools(t *testing.T) {
 	dir := t.TempDir()
 	servers, err := understudy.Start(t.Context(), understudy.Config{Data: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := servers.Stop(context.Background()); err != nil {
 			t.Error(err)
@@ -78,9 +77,7 @@ func TestTools(t *testing.T) {
 		}
 	}
 	client, err := admin.Connection{Servers: servers.Kafka()[0]}.Connect(t.Output(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	if err := admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: "lines", Partitions: 2}); err != nil {
 		t.Fatal(err)
@@ -117,9 +114,7 @@ func runTool(t *testing.T, line string, more ...string) string {
 func startBroker(t *testing.T) string {
 	t.Helper()
 	servers, err := understudy.Start(t.Context(), understudy.Config{Data: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		if err := servers.Stop(context.Background()); err != nil {
 			t.Error(err)
@@ -132,9 +127,7 @@ func startBroker(t *testing.T) string {
 func TestTransactionsTool(t *testing.T) {
 	broker := startBroker(t)
 	client, err := admin.Connection{Servers: broker}.Connect(t.Output(), kgo.TransactionalID("payments"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer client.Close()
 	if err := admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: "lines", Partitions: 1}); err != nil {
 		t.Fatal(err)

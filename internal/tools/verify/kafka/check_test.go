@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/verify"
 )
 
@@ -220,9 +221,7 @@ func TestAHistoryIsReadAsItWasWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 		file, err := os.Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		got, err := ReadHistory(file)
 		file.Close()
 		if err != nil {

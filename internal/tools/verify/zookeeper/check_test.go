@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/verify"
 )
 
@@ -416,9 +417,7 @@ func TestAHistoryIsReadAsItWasWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 		file, err := os.Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		got, err := ReadHistory(file)
 		file.Close()
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/member/membertest"
@@ -54,9 +55,7 @@ func (l liar) between(t *testing.T, target string, enough func()) (addr string) 
 		}
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
 	go func() {
 		for {
@@ -199,9 +198,7 @@ func TestALyingServerIsFoundOut(t *testing.T) {
 				Servers: test.liar.between(t, server, enough), Duration: maxWait, Clients: 4, Seed: 1,
 				SessionTimeout: 400 * time.Millisecond, Settle: maxWait, Say: t.Logf,
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			report := Check(h, maxWait)
 			var text strings.Builder
 			report.Print(&text)
