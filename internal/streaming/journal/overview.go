@@ -165,7 +165,7 @@ func (o *Overview) Explain(states []State, since time.Time) string {
 		if i+1 < len(events) {
 			until, now = events[i+1].Wave.At, ""
 		} else if event.Change.To >= 0 && !o.Runs(event.Change.To) {
-			detail("broker %d does not run any more; its end is not recorded", event.Change.To)
+			detail("broker %d is no longer registered; its end is not recorded", event.Change.To)
 			continue
 		}
 		if lasted := round(until.Sub(event.Wave.At)); event.Change.To >= 0 {
