@@ -262,12 +262,12 @@ func merge(d *draft, topic string, state *kmsg.UpdateMetadataRequestTopicPartiti
 		PartitionState: cluster.PartitionState{
 			Leader:          cluster.BrokerID(state.Leader),
 			LeaderEpoch:     cluster.LeaderEpoch(state.LeaderEpoch),
-			ISR:             brokerIDs(state.ISR),
+			ISR:             cluster.BrokerIDs(state.ISR),
 			ControllerEpoch: cluster.ControllerEpoch(state.ControllerEpoch),
 			PartitionEpoch:  cluster.PartitionEpoch(state.ZKVersion),
 		},
-		Replicas: brokerIDs(state.Replicas),
-		Offline:  brokerIDs(state.OfflineReplicas),
+		Replicas: cluster.BrokerIDs(state.Replicas),
+		Offline:  cluster.BrokerIDs(state.OfflineReplicas),
 	})
 }
 
@@ -280,24 +280,13 @@ func overlay(d *draft, before *Image, topic string, state *kmsg.LeaderAndISRRequ
 		PartitionState: cluster.PartitionState{
 			Leader:          cluster.BrokerID(state.Leader),
 			LeaderEpoch:     cluster.LeaderEpoch(state.LeaderEpoch),
-			ISR:             brokerIDs(state.ISR),
+			ISR:             cluster.BrokerIDs(state.ISR),
 			Recovery:        cluster.LeaderRecoveryState(state.LeaderRecoveryState),
 			ControllerEpoch: cluster.ControllerEpoch(state.ControllerEpoch),
 			PartitionEpoch:  cluster.PartitionEpoch(state.ZKVersion),
 		},
-		Replicas: brokerIDs(state.Replicas),
+		Replicas: cluster.BrokerIDs(state.Replicas),
 		Offline:  known.Offline,
 	})
 	return true
-}
-
-func brokerIDs(ids []int32) []cluster.BrokerID {
-	if len(ids) == 0 {
-		return nil
-	}
-	brokers := make([]cluster.BrokerID, len(ids))
-	for i, id := range ids {
-		brokers[i] = cluster.BrokerID(id)
-	}
-	return brokers
 }
