@@ -39,6 +39,7 @@ func (c fetchCounter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _
 // A consumer at the end of a topic waits in a Fetch of its session, which names no topic. It must get the error, and
 // not the next record.
 func TestFaultOfWaitingConsumer(t *testing.T) {
+	longtest.Slow(t)
 	for name, fault := range map[string]Fault{
 		"topic": {Topic: "orders"}, "client": {Client: "reader"}, "partition": {Topic: "orders", OnlyPartition: true},
 	} {
@@ -70,6 +71,7 @@ func TestFaultOfWaitingConsumer(t *testing.T) {
 
 // The other partitions of the same request are served.
 func TestFaultOfOnePartition(t *testing.T) {
+	longtest.Slow(t)
 	cluster := start(t, Config{Data: t.TempDir(), Faults: true})
 	writer := orders(t, cluster, 1, kgo.ProducerLinger(time.Minute))
 	both := func() (errs [2]error) {

@@ -120,6 +120,7 @@ func TestProvokedEndOfTransaction(t *testing.T) {
 
 // The broker may still be on its way down when Heal begins.
 func TestHealAfterFullDisk(t *testing.T) {
+	longtest.Slow(t)
 	cluster := start(t, Config{Data: t.TempDir(), Faults: true})
 	one := producer(t, cluster, kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
 	produce(t, one, "before")

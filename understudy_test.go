@@ -51,6 +51,7 @@ func client(t *testing.T, options ...kgo.Opt) *kgo.Client {
 // When Start returns, clients can use every broker: each knows all others and the controller. The
 // test asks each broker once, without a retry.
 func TestStartedMeansUsable(t *testing.T) {
+	longtest.Slow(t)
 	cluster := start(t, Config{Data: t.TempDir(), Brokers: 3, Properties: map[string]string{"default.replication.factor": "3"}})
 	var answers []*kmsg.MetadataResponse
 	for _, addr := range cluster.Kafka() {
@@ -75,6 +76,7 @@ func TestStartedMeansUsable(t *testing.T) {
 }
 
 func TestStartFindsItsDataAgain(t *testing.T) {
+	longtest.Slow(t)
 	config := Config{Data: t.TempDir(), Brokers: 2}
 	cluster := start(t, config)
 	producer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.AllowAutoTopicCreation())
@@ -123,6 +125,7 @@ func TestInternalTopicsAreReplicated(t *testing.T) {
 // A failed start returns an error that says what to do. It leaves nothing behind, and does not
 // prevent the next start.
 func TestFailedStarts(t *testing.T) {
+	longtest.Slow(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -169,6 +172,7 @@ func TestFailedStarts(t *testing.T) {
 }
 
 func TestIPv6(t *testing.T) {
+	longtest.Slow(t)
 	if probe, err := net.Listen("tcp", "[::1]:0"); err != nil {
 		t.Skip("no IPv6 here: ", err)
 	} else {
@@ -190,6 +194,7 @@ func TestIPv6(t *testing.T) {
 
 // A killed broker can be started again, with its address and its data.
 func TestKilledBrokerIsStartedAgain(t *testing.T) {
+	longtest.Slow(t)
 	cluster := start(t, Config{Data: t.TempDir(), Brokers: 2})
 	addresses := cluster.Kafka()
 	producer := client(t, kgo.SeedBrokers(addresses[1]), kgo.AllowAutoTopicCreation())

@@ -271,6 +271,7 @@ func TestLossWithAcksOneIsTold(t *testing.T) {
 }
 
 func TestRecordsDeletedUnreadAreTold(t *testing.T) {
+	longtest.Slow(t)
 	a := newAccident(t, 1, nil)
 	a.topic("orders", 1)
 	a.write(a.client, "orders", 1000)
@@ -334,6 +335,7 @@ func TestOpenTransactionIsTold(t *testing.T) {
 }
 
 func TestSettingsAreJudgedByTheRulesOfTheBrokers(t *testing.T) {
+	longtest.Slow(t)
 	a := newAccident(t, 1, map[string]string{"min.insync.replicas": "2", "offsets.topic.replication.factor": "3"})
 	a.topic("orders", 1)
 	a.write(a.client, "orders", 1) // with acks=all
@@ -344,6 +346,7 @@ func TestSettingsAreJudgedByTheRulesOfTheBrokers(t *testing.T) {
 }
 
 func TestWhatCannotBeReadIsTold(t *testing.T) {
+	longtest.Slow(t)
 	a := newAccident(t, 1, nil)
 	a.topic("orders", 1)
 	a.commit("billing", "orders", 0)
@@ -388,6 +391,7 @@ func TestBrokerThatDoesNotAnswerIsTold(t *testing.T) {
 }
 
 func TestDeletedJournalProvesNothing(t *testing.T) {
+	longtest.Slow(t)
 	a := newAccident(t, 2, nil)
 	a.topic("pair", 2, 1)
 	a.must(a.KillBroker(2))
@@ -404,6 +408,7 @@ func TestDeletedJournalProvesNothing(t *testing.T) {
 
 // No controller sees that the only replica is away, but its disk may have lost records.
 func TestRestartOfTheOnlyBrokerProvesNothing(t *testing.T) {
+	longtest.Slow(t)
 	a := newAccident(t, 1, nil)
 	a.topic("single", 1)
 	a.explainSays("No election has lost")
@@ -432,6 +437,7 @@ func TestDeathOfAllBrokersIsTold(t *testing.T) {
 
 // TestBrokenLinkIsTold has the report of a broker that does not hear another one, which changes no partition.
 func TestBrokenLinkIsTold(t *testing.T) {
+	longtest.Slow(t)
 	a := newAccident(t, 3, nil)
 	a.topic("plays", 1, 2, 3)
 	session, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: a.ZooKeeper()})

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"understudy/internal/checks/longtest"
 )
 
 // unitData is the variable that makes the test a server, and names its folder.
@@ -19,6 +21,7 @@ const unitData = "UNDERSTUDY_TEST_UNIT"
 
 // TestServerInAUnit runs a server as systemd does, after the reader of its log has ended, and stops it.
 func TestServerInAUnit(t *testing.T) {
+	longtest.Slow(t)
 	if data := os.Getenv(unitData); data != "" {
 		os.Args = []string{"understudy", "start", "--kafka=127.0.0.1:0", "--zookeeper=127.0.0.1:0", "--page=false", "--data", data}
 		main()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/port/porttest"
 	"understudy/interop/foreign"
 	"understudy/interop/harness"
@@ -99,6 +100,7 @@ func (w *connectWorker) create(ctx context.Context, t *testing.T, name string, c
 // TestConnectExactlyOnce copies a growing file into a topic while the worker is killed. Readers of
 // committed records must get each line once, in order.
 func TestConnectExactlyOnce(t *testing.T) {
+	longtest.Require(t)
 	const chunk, chunks, killed = 100, 30, 10
 	ctx, topic := harness.Limited(t), topicName(t)
 	source, err := os.Create(filepath.Join(t.TempDir(), "source"))

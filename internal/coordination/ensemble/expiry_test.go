@@ -71,6 +71,7 @@ func TestHeartbeatsWaitForTheLeader(t *testing.T) {
 }
 
 func TestLostConnectionExpiresFast(t *testing.T) {
+	longtest.Slow(t)
 	c := newCluster(t, 3)
 	m := c.follower()
 	lost := m.session(t, 1, longTimeout, 100*time.Millisecond)
@@ -162,6 +163,7 @@ func TestDeadMembersConnectionsAreLost(t *testing.T) {
 // TestMemberDiesBeforeItsSessionIsApplied: a member opens a session and dies, and the leader learns
 // of the death before it has applied the session. The session ends without waiting for its timeout.
 func TestMemberDiesBeforeItsSessionIsApplied(t *testing.T) {
+	longtest.Slow(t)
 	c := newCluster(t, 3)
 	leader, victim := c.leader(), c.follower()
 	leader.View(func(*znode.Machine) { // the leader applies nothing while this runs

@@ -53,6 +53,7 @@ func TestEnsembleContinuesWithAnImportedState(t *testing.T) {
 // TestAServerGrowsIntoAnEnsemble: three members continue with copies of a single server's directory,
 // which was killed.
 func TestAServerGrowsIntoAnEnsemble(t *testing.T) {
+	longtest.Slow(t)
 	alone := newCluster(t, 1, func(config *Config) { config.SnapshotEntries = 50 })
 	n := alone.leader()
 	generation := n.session(t, 1, longTimeout, 0)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
@@ -49,6 +50,7 @@ func TestStandaloneKeepsWhatItAcknowledged(t *testing.T) {
 }
 
 func TestWritesFromEveryMember(t *testing.T) {
+	longtest.Slow(t)
 	for _, size := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			c := newCluster(t, size)

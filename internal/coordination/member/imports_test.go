@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/zkclient"
 )
@@ -127,6 +128,7 @@ func TestNoteOfTheBeginningIsMissing(t *testing.T) {
 
 // TestIncompleteImports do not start a server with less than was copied.
 func TestIncompleteImports(t *testing.T) {
+	longtest.Slow(t)
 	old := t.TempDir()
 	expect(t, old, "own", "", "/own")
 	copied := func(folder string, without ...string) func(t *testing.T, dir string) {

@@ -186,6 +186,7 @@ func TestBitFlip(t *testing.T) {
 // TestCrash copies the disk as a crash would leave it, after random writes. All acknowledged
 // entries are there.
 func TestCrash(t *testing.T) {
+	longtest.Slow(t)
 	for seed := range int64(200) {
 		random := rand.New(rand.NewSource(seed))
 		fs := vfs.NewMem()

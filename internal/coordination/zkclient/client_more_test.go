@@ -83,6 +83,7 @@ func TestInMemoryConnection(t *testing.T) {
 
 // A killed process is noticed when its socket closes, not when its session's timer runs out.
 func TestFastExpiry(t *testing.T) {
+	longtest.Slow(t)
 	s := startServer(t)
 	events := make(chan Event, 1)
 	watcher := connect(t, Config{Servers: s.addr, SessionTimeout: 30 * time.Second, OnEvent: func(e Event) { events <- e }})
@@ -104,6 +105,7 @@ func TestFastExpiry(t *testing.T) {
 
 // A client that reconnects within the grace keeps its session.
 func TestFastExpiryIsCalledOffByAReattach(t *testing.T) {
+	longtest.Slow(t)
 	s := startServer(t)
 	var p proxy
 	c := connect(t, Config{Servers: s.addr, SessionTimeout: 30 * time.Second, FastExpiryGrace: 500 * time.Millisecond, Dial: p.dial})

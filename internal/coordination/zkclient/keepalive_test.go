@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 )
 
@@ -63,6 +64,7 @@ func (w thawed) Write(data []byte) (int, error) {
 }
 
 func TestSessionLeavesASilentServer(t *testing.T) {
+	longtest.Slow(t)
 	for _, name := range []string{"two servers", "one name with two addresses"} {
 		t.Run(name, func(t *testing.T) {
 			s := startServer(t)

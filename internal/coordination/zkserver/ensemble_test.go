@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/ensemble"
 	"understudy/internal/coordination/jute"
@@ -75,6 +76,7 @@ func leaderAndFollower(nodes []*node) (leader, follower *node) {
 
 // A client sees the same bytes from a follower as from a server that is alone.
 func TestTranscriptsOnAFollower(t *testing.T) {
+	longtest.Slow(t)
 	_, follower := leaderAndFollower(startEnsemble(t))
 	for _, script := range scripts {
 		if script.name == "words" { // show the mode
@@ -118,6 +120,7 @@ func TestSessionMovesBetweenMembers(t *testing.T) {
 
 // After a sync, a read sees another session's write that another member has acknowledged.
 func TestSyncSeesWhatWasAcknowledgedElsewhere(t *testing.T) {
+	longtest.Slow(t)
 	leader, follower := leaderAndFollower(startEnsemble(t))
 	writer, reader := open(t, leader.addr), open(t, follower.addr)
 	writer.do(jute.OpCreate, create("/synced", "", 0))

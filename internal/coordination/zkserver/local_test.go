@@ -176,6 +176,7 @@ func TestLocalSessionNeedsItsPassword(t *testing.T) {
 }
 
 func TestLocalSessionExpires(t *testing.T) {
+	longtest.Slow(t)
 	s, _, addr := start(t, Config{LocalSessions: upgrading})
 	silent, heard := open(t, addr), open(t, addr)
 	between := time.Since(s.start)

@@ -4,10 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 )
 
 func TestReadOnlyMode(t *testing.T) {
+	longtest.Slow(t)
 	s, m, addr := start(t, Config{ReadOnlyMode: true})
 	s.mu.Lock() // orders this before the connections
 	s.holdServing = 20 * time.Millisecond

@@ -25,6 +25,7 @@ func TestResolveACLIsLinear(t *testing.T) {
 
 // However deep clients nest nodes, a snapshot contains them all.
 func TestDeepTree(t *testing.T) {
+	longtest.Slow(t)
 	m, path := withSession(t), ""
 	for range 2000 {
 		path += "/a"

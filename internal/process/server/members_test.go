@@ -251,6 +251,7 @@ func TestRestoreKeepsTheMembers(t *testing.T) {
 
 // TestRestoreWithOldLines: the backup knows the members, also if no reconfig has made them.
 func TestRestoreWithOldLines(t *testing.T) {
+	longtest.Slow(t)
 	all := newMachines(t, 4)
 	for _, m := range all[:3] {
 		m.configure(lines(all[:3]...)).start()
@@ -407,6 +408,7 @@ func TestDoctorSeesAListThatDoesNotCount(t *testing.T) {
 
 // TestDoctorSeesAShrinkThatHasNotHappened: only the member that is asked has the shorter list in its zoo.cfg.
 func TestDoctorSeesAShrinkThatHasNotHappened(t *testing.T) {
+	longtest.Slow(t)
 	all := newMachines(t, 3)
 	for _, m := range all {
 		m.configure(lines(all...)).start()
@@ -463,6 +465,7 @@ func TestLostLogDisk(t *testing.T) {
 }
 
 func TestFirstStartWithoutAMember(t *testing.T) {
+	longtest.Slow(t)
 	all := newMachines(t, 3)
 	for _, m := range all[:2] {
 		_, err := member.BeginAgain(m.data(), member.NoState)

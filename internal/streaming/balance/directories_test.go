@@ -63,6 +63,7 @@ func TestDirectories(t *testing.T) {
 }
 
 func TestClosedBrokers(t *testing.T) {
+	longtest.Slow(t)
 	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
 	for round := range 500 {
 		brokers := someBrokers(1, 4+random.IntN(5), random.IntN(4)) // broker 0 leaves

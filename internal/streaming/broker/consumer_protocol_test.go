@@ -22,6 +22,7 @@ import (
 // TestGroupMigratesWhileItIsRead: a member of the consumer protocol joins a classic one and takes half of
 // its partitions. Then each reads alone, and the group has the protocol of its members.
 func TestGroupMigratesWhileItIsRead(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{"group.consumer.heartbeat.interval.ms": "20"})
 	c.createTopic("t", 6, 1, nil)

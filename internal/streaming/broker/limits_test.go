@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 )
 
@@ -96,6 +97,7 @@ func (l *limited) heartbeat(change func(*kmsg.ConsumerGroupHeartbeatRequest)) st
 // TestLimits exceeds the limits of docs/limits.md, and checks after each that another client is
 // served. Package wire tests the memory of connections, and package record tests decompression.
 func TestLimits(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{
 		"socket.request.max.bytes": "1000000", "max.connections.per.ip": "40", "message.max.bytes": "100000", "fetch.max.bytes": "2000",

@@ -166,6 +166,7 @@ func TestCommittedRecordsAreKeptAside(t *testing.T) {
 
 // A folder is left over from a topic that has been deleted, and perhaps created again.
 func TestLeftoverFolderIsNoRestore(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 1)
 	c.createTopic("t", 1, 1, nil)

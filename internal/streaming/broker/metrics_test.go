@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/metric"
 	"understudy/internal/streaming/cluster"
@@ -15,6 +16,7 @@ import (
 
 // TestMetrics compares a few metrics with the requests of clients.
 func TestMetrics(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	c.createTopic("songs", 1, 3, nil)
@@ -56,6 +58,7 @@ func TestMetrics(t *testing.T) {
 
 // TestMetricsOfAFailure kills a leader that is not the controller, and reads the controller's metrics.
 func TestMetricsOfAFailure(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, nil)
 	controller := int(c.brokers[1].metadata.Image().ControllerID())

@@ -128,6 +128,7 @@ func TestRepeatedDeletionSparesTheNextTopic(t *testing.T) {
 
 // No leader has changed since the backup, so only the id of the topic shows that the ensemble is older.
 func TestTopicNewerThanTheBackup(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 1)
 	c.stopAll()
@@ -148,6 +149,7 @@ func TestTopicNewerThanTheBackup(t *testing.T) {
 
 // A folder is left over from a topic that was deleted before the backup. A restore does not bring it back.
 func TestDeletedTopicIsNotForgotten(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 1)
 	c.createOn("t", 1)
@@ -202,6 +204,7 @@ func TestSingleReplicaMovedSinceTheBackup(t *testing.T) {
 
 // Broker 2 has a folder of a deleted topic. It cannot serve the new topic of that name, so it must not lead it.
 func TestLeftoverFolderDoesNotLead(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newPastCluster(t, 2)
 	c.createOn("t", 2)

@@ -48,6 +48,7 @@ func (c *testCluster) shutdownTogether() {
 var neverAgain = map[string]string{"controlled.shutdown.retry.backoff.ms": "600000"}
 
 func TestBrokersStoppedTogetherDoNotWaitForEachOther(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 3, neverAgain)
 	for _, factor := range []int16{2, 3} {

@@ -172,6 +172,7 @@ func TestALaterProducerFencesTheEarlierOne(t *testing.T) {
 
 // TestTimedOutTransactionsAreAborted: they can be listed as long as they are open.
 func TestTimedOutTransactionsAreAborted(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 1, transactions(1))
 	c.createTopic("t", 1, 1, nil)

@@ -278,6 +278,7 @@ func TestGroupSize(t *testing.T) {
 
 // TestKeyMapGrows puts many more keys than the first slots hold.
 func TestKeyMapGrows(t *testing.T) {
+	longtest.Slow(t)
 	const count = 20 * firstSlots
 	keys := NewKeyMap(count, math.MaxInt64)
 	key := func(i int) []byte { return fmt.Appendf(nil, "key-%d", i) }

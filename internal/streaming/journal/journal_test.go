@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 )
@@ -43,6 +44,7 @@ func TestWaveIsReadAsWritten(t *testing.T) {
 // TestWavesAreBounded checks that the record of a broker's death has a bounded size and counts all
 // partitions, whatever the broker led.
 func TestWavesAreBounded(t *testing.T) {
+	longtest.Slow(t)
 	const partitions = 10_000
 	for _, test := range []struct {
 		name  string

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 )
 
@@ -62,6 +63,7 @@ func checkGunzip(t *testing.T, src []byte) (taken bool) {
 }
 
 func TestGunzipAgreesWithTheStandardLibrary(t *testing.T) {
+	longtest.Slow(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, size := range []int{0, 1, 30, 500, 20_000, 200_000} {
 		for _, level := range []int{gzip.HuffmanOnly, gzip.NoCompression, gzip.BestSpeed, gzip.DefaultCompression} {

@@ -8,12 +8,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 )
 
 // A batch of a few bytes can announce a record of two gigabytes, or grow to gigabytes. Whatever the
 // broker does with it takes little memory, and ends with INVALID_RECORD.
 func TestSmallBatchesTakeLittleMemory(t *testing.T) {
+	longtest.Slow(t)
 	const limit, memoryMax = 1 << 20, 24 << 20
 	for name, payload := range map[string][]byte{
 		"a record of 2 GiB":          append(binary.AppendVarint(nil, 1<<31-1), 0, 0, 0, 1, 1, 0),

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 )
@@ -12,6 +13,7 @@ import (
 // With flush.messages=1, every in-sync replica has fsynced the records that are acknowledged with
 // acks=all, and those that consumers may read.
 func TestDurableAcknowledgements(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 3, nil)
 	c.topic.FlushMessages = 1
 	tps := []cluster.TopicPartition{t0, {Topic: "t", Partition: 1}}

@@ -100,6 +100,7 @@ func TestLowerMinISRCommitsWhatWaited(t *testing.T) {
 }
 
 func TestUnreadTopicConfigIsReadAgain(t *testing.T) {
+	longtest.Slow(t)
 	var reads atomic.Int32
 	c := newTestCluster(t, 1, func(config *Config) {
 		read := config.TopicConfig
@@ -171,6 +172,7 @@ func TestADeletedReplicaIsNotHostedLate(t *testing.T) {
 
 // A change that is announced while a topic's first partition is being hosted reaches its log.
 func TestConfigChangeDuringHostingIsNotLost(t *testing.T) {
+	longtest.Slow(t)
 	var c *testCluster
 	var reads atomic.Int32
 	c = newTestCluster(t, 1, func(config *Config) {
@@ -316,6 +318,7 @@ func TestDivergentRecordsUpToTheLeadersStartAreRemoved(t *testing.T) {
 }
 
 func TestISRShrinksAndExpands(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 3, func(config *Config) { config.ReplicaLagTimeMax = 300 * time.Millisecond })
 	c.elect(t0, 1, ids(1, 2, 3))
 	c.mustProduce(1, t0, "a")
@@ -360,6 +363,7 @@ func TestSilentFollowerLeavesTheISR(t *testing.T) {
 // The high watermark waits for a follower that is about to join the ISR, but not forever: that follower
 // may end now.
 func TestFollowerEndsBeforeItJoins(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 2, func(config *Config) { config.ReplicaLagTimeMax = 300 * time.Millisecond })
 	c.refuse = kerr.OperationNotAttempted

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
@@ -47,6 +48,7 @@ func stopClock(b *testBroker) (*Manager, *slowClock) {
 // The controller announces the elections of a wave in chunks. The follower adds them to its session,
 // and does not begin a new one for each.
 func TestWaveKeepsTheFetchSession(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 2, func(config *Config) { config.FetchMaxWait = time.Hour })
 	tps := manyOn(c, manyPartitions+10)
 	leader := c.brokers[1]

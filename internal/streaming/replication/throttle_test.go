@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/quota"
 )
@@ -12,6 +13,7 @@ import (
 // TestThrottle makes an out-of-sync replica copy its leader's log while one side is throttled. Only
 // this replica waits.
 func TestThrottle(t *testing.T) {
+	longtest.Slow(t)
 	moving, settled := cluster.TopicPartition{Topic: "t"}, cluster.TopicPartition{Topic: "t", Partition: 1}
 	for _, test := range []struct {
 		name             string

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/access"
@@ -64,6 +65,7 @@ func (s *swollen) list(step *step) {
 // The server counts at least the memory that a decoded request takes, whichever of its arrays is
 // large.
 func TestElementsAreCounted(t *testing.T) {
+	longtest.Slow(t)
 	const elements = 5000
 	server := NewServer(ServerOptions{})
 	for key := range int16(kmsg.MaxKey + 1) {
@@ -105,6 +107,7 @@ func TestElementsAreCounted(t *testing.T) {
 
 // A request with more elements than any real one has is refused before it takes memory.
 func TestTooManyElements(t *testing.T) {
+	longtest.Slow(t)
 	server := NewServer(ServerOptions{})
 	server.Handle(0, 0, 11, func(*Request) {})
 	server.Handle(3, 0, 12, func(*Request) {})

@@ -33,6 +33,7 @@ func (s *stage) expectNoLimits(topic string) {
 
 // TestMoveInProgress looks at a move that lasts with Apache's tools, and cancels it.
 func TestMoveInProgress(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", lasting, []int32{1})
 	plan := " --reassignment-json-file " + s.file(`{"partitions":[{"topic":"a","partition":0,"replicas":[2]}]}`)
@@ -256,6 +257,7 @@ func TestCancelFindsMovesThatBeginMeanwhile(t *testing.T) {
 }
 
 func TestCancelKeepsThePreferredLeader(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 3)
 	s.topic("a", lasting, []int32{1, 2})
 	plan := s.file(`{"partitions":[{"topic":"a","partition":0,"replicas":[3,2]}]}`)
@@ -393,6 +395,7 @@ func TestCancelKeepsNeededReplicas(t *testing.T) {
 
 // The move names a log directory on a broker that is no replica after its cancellation.
 func TestWaitEndsWithACancelledMove(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{1})
 	shown := newProgress(&session{Client: s.client, err: t.Output()}, nil)
@@ -402,6 +405,7 @@ func TestWaitEndsWithACancelledMove(t *testing.T) {
 }
 
 func TestVerifyNamesPartitionsWithoutALeader(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{2})
 	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 2})
@@ -501,6 +505,7 @@ func TestTheTimeLeftFollowsTheMove(t *testing.T) {
 }
 
 func TestDoctorNamesLimitsWithoutMoves(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{1, 2})
 	s.topic("b", 1, []int32{1, 2})
@@ -512,6 +517,7 @@ func TestDoctorNamesLimitsWithoutMoves(t *testing.T) {
 }
 
 func TestBalanceReturnsTheLeaders(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 2)
 	s.topic("a", 1, []int32{1, 2}, []int32{2, 1})
 	s.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 2})

@@ -56,6 +56,7 @@ func TestDeletionWhileAFollowerHangs(t *testing.T) {
 }
 
 func TestPartitionsWithoutACommit(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 5, []int32{1}, []int32{1})
 	s.await("group reset g --topic a:0 --to earliest --dry-run", "WARN: there is no group g yet")

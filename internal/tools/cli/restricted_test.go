@@ -130,6 +130,7 @@ func TestHiddenTopic(t *testing.T) {
 
 // TestHiddenOffsets has a group that reads two topics, and a user who may describe one of them.
 func TestHiddenOffsets(t *testing.T) {
+	longtest.Slow(t)
 	cluster, as := startSecured(t, 1)
 	s := &stage{Cluster: cluster, t: t}
 	t.Setenv(clusterVariable, as("broker"))
@@ -205,6 +206,7 @@ func TestUnusableBroker(t *testing.T) {
 
 // TestRestrictedUser shows what the user may see, and says what is missing.
 func TestRestrictedUser(t *testing.T) {
+	longtest.Slow(t)
 	cluster, as := startSecured(t, 1)
 	t.Setenv(clusterVariable, as("broker"))
 	for _, topic := range []string{"seen", "hidden"} {

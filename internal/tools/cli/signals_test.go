@@ -6,9 +6,12 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"understudy/internal/checks/longtest"
 )
 
 func TestTerminatedMemberCommitsAndLeaves(t *testing.T) {
+	longtest.Slow(t)
 	s := newStage(t, 1)
 	s.topic("a", 1, []int32{1})
 	terminate := func() { s.must(syscall.Kill(os.Getpid(), syscall.SIGTERM)) }

@@ -137,6 +137,7 @@ func TestChangesOfTopicsShowWhatTheyDestroy(t *testing.T) {
 }
 
 func TestPagesSayWhatIsNotKnown(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	s := newStage(t, 2, map[string]string{"offsets.topic.replication.factor": "1"})
 	s.topic("orders", []int32{1, 2})

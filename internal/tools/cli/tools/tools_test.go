@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 
@@ -125,6 +126,7 @@ func startBroker(t *testing.T) string {
 
 // TestTransactionsTool finds a transaction that its producer has left open, and ends it.
 func TestTransactionsTool(t *testing.T) {
+	longtest.Slow(t)
 	broker := startBroker(t)
 	client, err := admin.Connection{Servers: broker}.Connect(t.Output(), kgo.TransactionalID("payments"))
 	must.NoError(t, err)
