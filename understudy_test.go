@@ -15,15 +15,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 )
 
 // start starts a cluster, which is stopped at the end of the test at the latest.
 func start(t *testing.T, config Config) *Cluster {
 	t.Helper()
 	cluster, err := Start(t.Context(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { stop(t, cluster) })
 	return cluster
 }
@@ -41,9 +40,7 @@ func stop(t *testing.T, cluster *Cluster) {
 func client(t *testing.T, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	made, err := kgo.NewClient(options...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(made.Close)
 	return made
 }
@@ -59,9 +56,7 @@ func TestStartedMeansUsable(t *testing.T) {
 		request := kmsg.NewPtrMetadataRequest()
 		request.Topics = []kmsg.MetadataRequestTopic{}
 		answer, err := request.RequestWith(t.Context(), one.SeedBrokers()[0])
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		answers = append(answers, answer)
 	}
 	for i, answer := range answers {
@@ -110,9 +105,7 @@ func TestInternalTopicsAreReplicated(t *testing.T) {
 	for err == nil && len(topics[internal].Partitions) == 0 { // the broker that answers does not know the topic yet
 		topics, err = admin.ListTopicsWithInternal(ctx)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, topic := range topics {
 		for _, partition := range topic.Partitions {
 			if len(partition.Replicas) != 2 {
@@ -127,9 +120,7 @@ func TestInternalTopicsAreReplicated(t *testing.T) {
 func TestFailedStarts(t *testing.T) {
 	longtest.Slow(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer taken.Close()
 	data := t.TempDir()
 	running := start(t, Config{Data: data})
@@ -202,9 +193,7 @@ func TestKilledBrokerIsStartedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader, _, err := producer.PartitionLeader("kept", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if err := cluster.StartBroker(t.Context(), int(leader)); err == nil {
 		t.Error("a running broker was started")
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/harness"
@@ -32,9 +33,7 @@ import (
 func closesOn(t *testing.T, addr string, bytes []byte) {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	if err := conn.SetDeadline(time.Now().Add(30 * time.Second)); err != nil {
 		t.Fatal(err)
@@ -80,9 +79,7 @@ func leaderOf(t *testing.T, client *kgo.Client, topic string) (leader, other int
 	request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
 	harness.Until(t, "a leader and another broker", func() error {
 		response, err := request.RequestWith(harness.Limited(t), client)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if len(response.Topics) == 1 && len(response.Topics[0].Partitions) == 1 && response.Topics[0].Partitions[0].Leader >= 0 {
 			leader = response.Topics[0].Partitions[0].Leader
 			for _, broker := range response.Brokers {
@@ -102,9 +99,7 @@ func produceRaw(t *testing.T, ctx context.Context, client *kgo.Client, broker in
 		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: records}}},
 	}}
 	response, err := client.Broker(int(broker)).RetriableRequest(ctx, request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return *response.(*kmsg.ProduceResponse)
 }
 
@@ -214,9 +209,7 @@ func TestCorruptedTail(t *testing.T) {
 		}
 	}
 	segment, err := os.OpenFile(segments[0], os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if _, err := segment.Write(bytes.Repeat([]byte("torn"), 100)); err != nil {
 		t.Fatal(err)
 	}

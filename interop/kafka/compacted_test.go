@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -189,9 +190,7 @@ func TestApacheTakesCompactedLogOver(t *testing.T) {
 func writeCompacted(t *testing.T, dir string) (committed []string) {
 	t.Helper()
 	logs, err := commitlog.Open(commitlog.Config{Dirs: []string{dir}, BrokerID: 1, Periods: config.DefaultBroker().LogPeriods})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for topic, shape := range compacted {
 		log := logs.Get(cluster.TopicPartition{Topic: topic})
 		config := log.Config()
@@ -245,9 +244,7 @@ func compactedBatch(t *testing.T, kind byte, offset cluster.Offset) record.Batch
 	if kind == 'e' || kind == 'm' {
 		batch, err = batch.Clean(1000, func(record.Record) bool { return false }, 0)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	batch.SetBaseOffset(offset)
 	batch.SetLeaderEpoch(0)
 	return batch
@@ -279,16 +276,12 @@ func readWithSarama(t *testing.T, addr string, topics []string) string {
 	config := sarama.NewConfig()
 	config.Version, config.Consumer.IsolationLevel, config.Consumer.Return.Errors = sarama.V3_6_0_0, sarama.ReadCommitted, true
 	consumer, err := sarama.NewConsumer([]string{addr}, config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer consumer.Close()
 	var read strings.Builder
 	for _, topic := range topics {
 		partition, err := consumer.ConsumePartition(topic, 0, sarama.OffsetOldest)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer partition.Close()
 		for ctx, value := harness.Limited(t), ""; value != "end"; {
 			select {

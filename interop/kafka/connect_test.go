@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
 	"understudy/interop/foreign"
 	"understudy/interop/harness"
@@ -47,9 +48,7 @@ func startConnect(t *testing.T, name string) *connectWorker {
 	}
 	file := harness.WriteFile(t, dir, "worker.properties", properties.String())
 	log, err := os.Create(w.log)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer log.Close()
 	w.process = foreign.Java(context.Background(), t, foreign.Connect, "org.apache.kafka.connect.cli.ConnectDistributed", file)
 	w.process.Stdout, w.process.Stderr = log, log
@@ -76,14 +75,10 @@ func (w *connectWorker) kill() {
 func (w *connectWorker) create(ctx context.Context, t *testing.T, name string, config map[string]string) {
 	t.Helper()
 	body, err := json.Marshal(config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	harness.Until(t, "the connector", func() error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodPut, w.url+"/connectors/"+name+"/config", bytes.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		request.Header.Set("Content-Type", "application/json")
 		response, err := http.DefaultClient.Do(request)
 		if err != nil {
@@ -104,9 +99,7 @@ func TestConnectExactlyOnce(t *testing.T) {
 	const chunk, chunks, killed = 100, 30, 10
 	ctx, topic := harness.Limited(t), topicName(t)
 	source, err := os.Create(filepath.Join(t.TempDir(), "source"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer source.Close()
 	worker := startConnect(t, topic)
 	worker.create(ctx, t, "file", map[string]string{

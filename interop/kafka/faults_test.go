@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 	"understudy/interop/harness"
@@ -24,9 +25,7 @@ func startShow(t *testing.T) *show {
 	s := &show{}
 	var err error
 	s.Cluster, err = trial.NewCluster(fleet.Options{Binary: program, Dir: t.TempDir(), LogLevel: "debug"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		s.KillAll()
 		if t.Failed() {
@@ -40,9 +39,7 @@ func startShow(t *testing.T) *show {
 	err = s.StartLoad(ctx, trial.LoadConfig{
 		Topic: showTopic, Partitions: 12, Replicas: 3, MinInsync: 2, Every: 5 * time.Millisecond,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	s.settle(t)
 	return s
 }
@@ -59,9 +56,7 @@ func (s *show) settle(t *testing.T) {
 func (s *show) finish(t *testing.T) {
 	t.Helper()
 	account, err := s.Load.Finish(harness.Limited(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if !account.Clean() {
 		t.Fatalf("the account is not clean: %+v", account)
 	}
@@ -72,9 +67,7 @@ func (s *show) victim(t *testing.T) (*fleet.Node, []int32) {
 	t.Helper()
 	node := s.Brokers[0]
 	partitions, err := s.Load.AwaitLedBy(harness.Limited(t), int32(node.ID))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return node, partitions
 }
 
@@ -82,9 +75,7 @@ func (s *show) victim(t *testing.T) (*fleet.Node, []int32) {
 func (s *show) strike(t *testing.T, name string, partitions []int32, fault trial.Fault) {
 	t.Helper()
 	outcome, err := s.Load.Strike(harness.Limited(t), name, partitions, fault)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Logf("%s: longest time without an acknowledgement %v", name, outcome.Gap)
 }
 
@@ -103,9 +94,7 @@ func TestKilledLeaderAndEnsembleLeader(t *testing.T) {
 	s := startShow(t)
 	node, partitions := s.victim(t)
 	member, err := s.EnsembleLeader()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	s.strike(t, "kill -9 of both", partitions, trial.Kill(member, node))
 	harness.Start(t, member, node)
 	s.settle(t)
@@ -127,9 +116,7 @@ func TestControlledShutdown(t *testing.T) {
 	s := startShow(t)
 	for _, node := range s.Brokers {
 		partitions, err := s.Load.LedBy(harness.Limited(t), int32(node.ID))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		s.strike(t, "SIGTERM", partitions, trial.Sudden(func() error { return node.Stop(harness.Limited(t)) }))
 		harness.Start(t, node)
 		s.settle(t)

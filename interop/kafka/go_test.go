@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/interop/harness"
 )
 
@@ -64,17 +65,13 @@ func TestSarama(t *testing.T) {
 	config.Producer.Compression = sarama.CompressionSnappy
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	admin, err := sarama.NewClusterAdmin(seeds(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer admin.Close()
 	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 3, ReplicationFactor: 3}, false); err != nil {
 		t.Fatal(err)
 	}
 	producer, err := sarama.NewSyncProducer(seeds(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var messages []*sarama.ProducerMessage
 	for i := range count {
 		messages = append(messages, &sarama.ProducerMessage{Topic: topic, Value: sarama.StringEncoder(fmt.Sprintf("line %d", i))})
@@ -86,9 +83,7 @@ func TestSarama(t *testing.T) {
 		t.Fatal(err)
 	}
 	group, err := sarama.NewConsumerGroup(seeds(), topic+"-group", config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer group.Close()
 	reader := &saramaReader{seen: map[string]bool{}, want: count}
 	ctx, cancel := context.WithCancel(ctx)

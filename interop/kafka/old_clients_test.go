@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 	"understudy/interop/foreign"
 	"understudy/interop/harness"
 )
@@ -95,9 +96,7 @@ func saramaWrite(t *testing.T, topic string, version sarama.KafkaVersion, codecs
 		config.Producer.RequiredAcks = sarama.WaitForAll
 		config.Producer.Return.Successes = true
 		producer, err := sarama.NewSyncProducer(seeds(), config)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		var messages []*sarama.ProducerMessage
 		text := lines(fmt.Sprintf("%s, %s, line", version, codec), 20)
 		for line := range bytes.Lines(text) {
@@ -117,14 +116,10 @@ func saramaRead(t *testing.T, topic string, version sarama.KafkaVersion, count i
 	config.Version = version
 	config.Consumer.Return.Errors = true
 	consumer, err := sarama.NewConsumer(seeds(), config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer consumer.Close()
 	partition, err := consumer.ConsumePartition(topic, 0, sarama.OffsetOldest)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer partition.Close()
 	var text bytes.Buffer
 	for read := range count {

@@ -18,6 +18,7 @@ import (
 	"github.com/go-zookeeper/zk"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/metadata"
 	"understudy/interop/harness"
 )
@@ -271,9 +272,7 @@ type spy struct {
 func newSpy(t *testing.T, s *stage, id int) *spy {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
 	p := &spy{stage: s, id: id, listener: listener}
 	go func() {
@@ -358,9 +357,7 @@ func (p *spy) upTo(t *testing.T, mark int) []kmsg.Request {
 			t.Fatal(err)
 		}
 		exists, _, err := p.stage.zk.Exists(p.path())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		for i, request := range p.requests {
 			if marked(request, mark) {
 				taken, p.requests = p.requests[:i], p.requests[i+1:]
@@ -541,9 +538,7 @@ func (p *spy) remember(request kmsg.Request) {
 func (p *spy) shutDown(t *testing.T) {
 	t.Helper()
 	conn, err := net.Dial("tcp", p.stage.broker(1).Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer conn.Close()
 	request := kmsg.NewPtrControlledShutdownRequest()
 	request.SetVersion(3)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 	"understudy/interop/harness"
@@ -40,9 +41,7 @@ func suffer(t *testing.T, cast cast) {
 	s.open(t, 1)
 	s.begin(t, 2)
 	probe, err := trial.StartProbe(harness.Limited(t), s.Bootstrap(), "probe", partitions)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, id := range []int{2, 1} {
 		s.pause(t, s.broker(id), probe)
 		s.settle(t)
@@ -51,9 +50,7 @@ func suffer(t *testing.T, cast cast) {
 	s.stutter(t)
 
 	leader, err := s.EnsembleLeader()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	s.strike(t, "kill -9 of the coordinators' leader beside the running "+s.broker(3).Name, s.broker(3), trial.Kill(leader))
 	harness.Start(t, leader)
 	s.settle(t)
@@ -76,13 +73,9 @@ func suffer(t *testing.T, cast cast) {
 func (s *stage) pause(t *testing.T, node *fleet.Node, probe *trial.Probe) {
 	t.Helper()
 	led, err := s.Load.AwaitLedBy(harness.Limited(t), int32(node.ID))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	probed, err := probe.AwaitLedBy(harness.Limited(t), int32(node.ID))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var leaderless trial.Outcome
 	outcome, err := s.Load.Strike(harness.Limited(t), "SIGSTOP", led, func() (struck, over time.Time, err error) {
 		leaderless, err = probe.Strike(harness.Limited(t), "SIGSTOP", probed, trial.Pause(node))

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
 	"understudy/interop/foreign"
@@ -77,9 +78,7 @@ func TestFilesPassBetween(t *testing.T) {
 		if err == nil && change.to == ours && !change.kill {
 			err = os.Remove(index)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		a.continueWith(t, change.to, archiveTopics...)
 		after := a.fingerprint(t)
 		if difference := differing(before, after); difference != "" {
@@ -251,9 +250,7 @@ func (a *archive) batch(t *testing.T, epoch int16, sequence int32) record.Batch 
 		builder.Append(time.Now().UnixMilli(), nil, fmt.Appendf(nil, "sequence %d", sequence+int32(i)))
 	}
 	batch, err := builder.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return batch
 }
 
@@ -395,9 +392,7 @@ type noter func(format string, args ...any)
 func (a *archive) topicID(t *testing.T, topic string) kadm.TopicID {
 	t.Helper()
 	metadata, err := a.admin.Metadata(harness.Limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return metadata.Topics[topic].ID
 }
 
@@ -436,9 +431,7 @@ func (a *archive) noteOffsets(t *testing.T, note noter) {
 func (a *archive) noteConfigs(t *testing.T, note noter) {
 	t.Helper()
 	configs, err := a.admin.DescribeTopicConfigs(harness.Limited(t), archiveTopics...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	slices.SortFunc(configs, func(a, b kadm.ResourceConfig) int { return strings.Compare(a.Name, b.Name) })
 	for _, resource := range configs {
 		slices.SortFunc(resource.Configs, func(a, b kadm.Config) int { return strings.Compare(a.Key, b.Key) })
@@ -476,9 +469,7 @@ func (a *archive) noteGroup(t *testing.T, note noter) {
 func (a *archive) noteEpochs(t *testing.T, topic string, note noter) {
 	t.Helper()
 	ends, err := a.admin.ListEndOffsets(harness.Limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	end, _ := ends.Lookup(topic, 0)
 	acts := len(a.times) / 2
 	for epoch := range int32(acts) {
@@ -588,9 +579,7 @@ func (a *archive) verifySegments(t *testing.T, clean bool) {
 	for _, topic := range append(slices.Clone(archiveTopics), "__consumer_offsets") {
 		for _, pattern := range []string{"*.log", "*.index", "*.timeindex", "*.txnindex", "*.snapshot"} {
 			found, err := filepath.Glob(filepath.Join(dir, topic+"-*", pattern))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			for _, file := range found {
 				switch {
 				case pattern == "*.log" || pattern == "*.snapshot" || pattern == "*.txnindex":

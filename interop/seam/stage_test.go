@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 	"understudy/interop/foreign"
@@ -88,9 +89,7 @@ func setUp(t *testing.T, cast cast) *stage {
 		BrokerProperties: properties, MemberProperties: cast.zooCfg,
 		SecondListener: cast.listener,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() {
 		s.KillAll()
 		keepLogs(t, s.Fleet)
@@ -162,9 +161,7 @@ func (s *stage) restart(t *testing.T, node *fleet.Node) {
 func (s *stage) metadata(t *testing.T) kadm.TopicDetail {
 	t.Helper()
 	metadata, err := s.admin.Metadata(harness.Limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return metadata.Topics[topic]
 }
 
@@ -172,9 +169,7 @@ func (s *stage) metadata(t *testing.T) kadm.TopicDetail {
 func (s *stage) ends(t *testing.T) kadm.ListedOffsets {
 	t.Helper()
 	ends, err := s.admin.ListEndOffsets(harness.Limited(t), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return ends
 }
 
@@ -231,9 +226,7 @@ func (s *stage) coordinatorOf(t *testing.T, group string) int {
 func (s *stage) groupOn(t *testing.T, broker int) string {
 	t.Helper()
 	groups, err := s.GroupsAt(harness.Limited(t), int32(broker), "audience", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return groups[0]
 }
 
@@ -245,9 +238,7 @@ func (s *stage) begin(t *testing.T, coordinator int) {
 		Topic: topic, Partitions: partitions, Replicas: int16(s.replicas), MinInsync: s.replicas - 1,
 		Every: 20 * time.Millisecond, Group: s.group, ProducerLogger: &s.diary,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	s.settle(t)
 }
 
@@ -270,9 +261,7 @@ func (s *stage) settle(t *testing.T) {
 func (s *stage) strike(t *testing.T, what string, node *fleet.Node, fault trial.Fault) {
 	t.Helper()
 	led, err := s.Load.AwaitLedBy(harness.Limited(t), int32(node.ID))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	controller := s.controller(t)
 	outcome, err := s.Load.Strike(harness.Limited(t), what, led, fault)
 	if err != nil {
@@ -296,9 +285,7 @@ func (s *stage) shutDown(t *testing.T, node *fleet.Node) {
 func (s *stage) finish(t *testing.T) {
 	t.Helper()
 	account, err := s.Load.Finish(harness.Limited(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	if lines := s.diary.renumberings(); lines != "" {
 		t.Logf("the producer began new sequences:\n%s", lines)
 	}
