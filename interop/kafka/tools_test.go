@@ -151,6 +151,7 @@ func throttledReassignment(t *testing.T, tool func(t *testing.T, input []byte, n
 // TestConsumerProtocol reads with Kafka's own consumer by the protocol of KIP-848, and looks at the group
 // with its tool.
 func TestConsumerProtocol(t *testing.T) {
+	longtest.Require(t)
 	topic, want := topicName(t), lines("by the consumer protocol", 2000)
 	produceLines(t, seeds()[0], topic, want)
 	tool := func(name string, args ...string) string {

@@ -81,6 +81,7 @@ func kill(t *testing.T, command *exec.Cmd) {
 // TestTransactionsWithApacheTools commits transactions with Java's producer. Apache's tools must
 // then list and describe them.
 func TestTransactionsWithApacheTools(t *testing.T) {
+	longtest.Require(t)
 	for _, set := range []foreign.Set{foreign.Kafka39, foreign.Kafka4} {
 		t.Run(set.Name, func(t *testing.T) {
 			topic := topicName(t)

@@ -22,7 +22,7 @@ func Require(t testing.TB) {
 	}
 }
 
-// Slow skips a test that needs only Go, but takes seconds. UNDERSTUDY_TEST=slow includes it, and so does all.
+// Slow skips a test that needs only Go, but takes long. UNDERSTUDY_TEST=slow includes it, and so does all.
 func Slow(t testing.TB) {
 	t.Helper()
 	if !Enabled() && os.Getenv("UNDERSTUDY_TEST") != "slow" {
