@@ -107,6 +107,7 @@ type broker struct {
 	believed    map[cluster.BrokerID]cluster.BrokerEpoch // the registrations that its controller has read
 	lossSeen    bool
 	unconfirmed bool            // it was paused, and its session is not confirmed since
+	resumedAt   time.Duration   // the end of that pause
 	pauses      int             // long ones
 	stepNo      uint64          // of the current step
 	aborted     map[uint64]bool // steps in whose middle it died: nothing of theirs left the machine

@@ -878,7 +878,7 @@ func (c *checker) mayBeDamaged(b *broker) bool {
 		}
 		if !slices.ContainsFunc(state.ISR, func(id cluster.BrokerID) bool {
 			other := c.w.brokers[id-1]
-			soundDisk := !other.failed && !other.corrupted && !other.diskFault.badSync && !other.lostData
+			soundDisk := other.keepsRecords() && !other.corrupted
 			runs := other.registered && other.epoch <= state.AsOf && !other.paused && !other.expired
 			return other != b && soundDisk && runs && p.holds(id) && !c.w.network.isolated(node(id))
 		}) {

@@ -79,7 +79,7 @@ func (b *broker) dirFailed(dir string, err error) {
 }
 
 // damage changes a file of a broker that is down, or deletes files that are derived from the records. It
-// leaves out partition.metadata: with another topic id, the log belongs to another topic
+// leaves out partition.metadata and its staged copy: with another topic id, the log belongs to another topic
 // (INCONSISTENT_TOPIC_ID, as in Kafka) until an operator removes the file.
 func (b *broker) damage(rng *rand.Rand) {
 	var files []string
@@ -87,7 +87,8 @@ func (b *broker) damage(rng *rand.Rand) {
 		files = append(files, b.files(dir)...)
 	}
 	files = slices.DeleteFunc(files, func(name string) bool {
-		return path.Dir(path.Dir(name)) == "/" && !strings.Contains(name, "checkpoint") || path.Base(name) == "partition.metadata"
+		hasTopicID := strings.HasPrefix(path.Base(name), "partition.metadata")
+		return hasTopicID || path.Dir(path.Dir(name)) == "/" && !strings.Contains(name, "checkpoint")
 	})
 	endingWith := func(suffixes ...string) []string {
 		suffix := suffixes[rng.IntN(len(suffixes))]

@@ -132,7 +132,7 @@
 //	                       ones on a disk that was filled; then the ISR does not shrink
 //	ack-uncommitted        acknowledged records are committed, at the offset that was returned
 //	ack-without-right      a broker acknowledges nothing while it is not sure of its session, or after its
-//	                       disk has failed
+//	                       disk has failed. Peers may end a pause only if the ensemble stays away after it
 //	duplicate, order       no record is in a log twice, or before an earlier one of its producer
 //	producer-forgotten     a leader that has the last batch of a producer accepts the next one
 //	producer-state         a log's producer state agrees with its records

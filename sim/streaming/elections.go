@@ -106,9 +106,14 @@ func (c *checker) survivesElsewhere(b *broker) bool {
 	return !c.fragile() && !slices.ContainsFunc(c.parts, func(p *partitionTruth) bool {
 		return !p.deleting && (p.state() == nil || p.moving || !slices.ContainsFunc(p.replicas, func(id cluster.BrokerID) bool {
 			other := c.w.brokers[id-1]
-			return other != b && p.holds(id) && !other.lostData && !other.failed && other.deadDir == "" && !other.diskFault.badSync
+			return other != b && p.holds(id) && other.keepsRecords()
 		}))
 	})
+}
+
+// keepsRecords reports whether no fault has taken records from the broker, or will with its next write.
+func (b *broker) keepsRecords() bool {
+	return !b.lostData && !b.failed && b.deadDir == "" && !b.diskFault.badSync
 }
 
 // acceptLosses is the operator, who looks every second. If the faults have taken records from all members of

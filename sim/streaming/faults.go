@@ -194,6 +194,14 @@ func (b *broker) pause(d time.Duration) {
 	})
 }
 
+// pauseLimit is the shortest pause that suspends a leader.
+const pauseLimit = 300 * time.Millisecond
+
+// longSince reports whether pauseLimit has passed since a moment, by the broker's clock.
+func (b *broker) longSince(at time.Duration) bool {
+	return time.Duration(float64(b.w.Now()-at)*b.clockRate) >= pauseLimit
+}
+
 func (b *broker) resume() {
 	w := b.w
 	if !b.paused {
@@ -201,8 +209,8 @@ func (b *broker) resume() {
 	}
 	w.Trace("resume", "broker %d", b.id)
 	b.paused = false
-	if time.Duration(float64(w.Now()-b.pausedAt)*b.clockRate) >= 300*time.Millisecond && b.registered {
-		b.unconfirmed = true
+	if b.longSince(b.pausedAt) && b.registered {
+		b.unconfirmed, b.resumedAt = true, w.Now()
 		b.pauses++
 	}
 	deferred := b.deferred

@@ -147,13 +147,17 @@ func (b *broker) endWrite() {
 
 // State is Connected unless the broker is cut off from the ensemble.
 func (c *zkClient) State() zkclient.State {
-	switch {
-	case c.expired:
-		return zkclient.Expired
-	case c.b.w.network.split(node(c.b.id), ensembleNode):
-		return zkclient.Disconnected
+	state := zkclient.Disconnected
+	if c.expired {
+		state = zkclient.Expired
+	} else if !c.b.w.network.split(node(c.b.id), ensembleNode) {
+		return zkclient.Connected
 	}
-	return zkclient.Connected
+	// With witnesses, the peers may now end a pause. The broker is then held to the rules for one that was never paused.
+	if b := c.b; b.w.config.silenceTimeout > 0 && b.longSince(b.resumedAt) {
+		b.unconfirmed = false
+	}
+	return state
 }
 
 // hasReports reports whether a witness has not yet withdrawn a report.

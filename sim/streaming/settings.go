@@ -73,7 +73,7 @@ func (b *broker) replicationConfig() replication.Config {
 		Logs:           b.logs,
 		TopicConfig:    b.readTopicConfig,
 		ConfirmSession: b.confirmSession,
-		Settings:       settings, FollowerSilenceMax: b.w.config.lagTime / 3, PauseLimit: 300 * time.Millisecond, Logger: b.logger(),
+		Settings:       settings, FollowerSilenceMax: b.w.config.lagTime / 3, PauseLimit: pauseLimit, Logger: b.logger(),
 	}
 }
 
