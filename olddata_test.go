@@ -22,7 +22,7 @@ import (
 // consumer group that has read them, and a znode.
 func TestOldDataOpens(t *testing.T) {
 	longtest.Slow(t)
-	for _, commit := range []string{"ad0ddc0", "3930dbd"} {
+	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit, "start", dir)
@@ -52,6 +52,20 @@ func TestOldDataOpens(t *testing.T) {
 				t.Errorf("the znode has %q, %v", result.Data, result.Err)
 			}
 		})
+	}
+}
+
+// TestOldEmptyFoldersOpen writes to a partition that was never written to, and whose folder is empty.
+func TestOldEmptyFoldersOpen(t *testing.T) {
+	longtest.Slow(t)
+	dir := t.TempDir()
+	unpack(t, "4055ab9a", "start", dir)
+	if files, err := os.ReadDir(filepath.Join(dir, "broker-1/log/many-199")); err != nil || len(files) > 0 {
+		t.Fatal(files, err)
+	}
+	producer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if record, err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "many", Partition: 199}).First(); err != nil || record.Offset != 0 {
+		t.Errorf("the first record is at %d, %v", record.Offset, err)
 	}
 }
 

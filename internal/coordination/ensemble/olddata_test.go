@@ -16,7 +16,7 @@ import (
 // TestOldDirectories starts an ensemble on directories that earlier commits have written. Its members
 // were killed.
 func TestOldDirectories(t *testing.T) {
-	for _, commit := range []string{"ad0ddc0", "3930dbd"} {
+	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a"} {
 		archive, err := zip.OpenReader("../../../testdata/" + commit + ".zip")
 		must.NoError(t, err)
 		c := newSteppedCluster(t)
