@@ -23,6 +23,14 @@ func (b BrokerLayers) storeKey(name string) *key {
 
 var storeKeys = append([]string{"ssl.keystore.type", "ssl.truststore.type"}, fileKeys...)
 
+// NamesStore reports whether one of some dynamic settings is about the key store or trust store of a listener.
+func NamesStore(values map[string]string, listener string) bool {
+	return slices.ContainsFunc(storeKeys, func(name string) bool {
+		_, given := values["listener.name."+strings.ToLower(listener)+"."+name]
+		return given
+	})
+}
+
 // tlsListeners returns names in lower case.
 func (b BrokerLayers) tlsListeners() (names []string) {
 	s := &settings{table: brokerKeys, values: b.Static}

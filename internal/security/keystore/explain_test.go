@@ -7,14 +7,17 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/big"
 	"net"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"understudy/internal/checks/must"
@@ -176,4 +179,42 @@ func TestOwnStoresAtTheStart(t *testing.T) {
 			t.Errorf("%q, want %q", said.String(), test.want)
 		}
 	}
+}
+
+// Files that are overwritten while a server runs get the check of a start.
+func TestChangedFilesDoNotCutServersOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own, root := chain(t, nil)
+		foreign, foreignRoot := chain(t, nil)
+		expired, expiredRoot := chain(t, map[string]change{"localhost": func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }})
+		for name, test := range map[string]struct {
+			config       TLS
+			key, trusted string
+			taken        bool
+		}{
+			"another authority":       {TLS{AmongEquals: true, ToItself: true}, foreign, root, false},
+			"another trust store":     {TLS{AmongEquals: true, ToItself: true}, own, foreignRoot, false},
+			"both":                    {TLS{AmongEquals: true, ToItself: true}, foreign, foreignRoot, true},
+			"expired, member":         {TLS{AmongEquals: true}, expired, expiredRoot, false},
+			"trusted by other member": {TLS{AmongEquals: true}, foreign, root, true},
+			"only for clients":        {TLS{}, foreign, root, true},
+		} {
+			files := Files{KeyPath: filepath.Join(t.TempDir(), "key"), TrustPath: filepath.Join(t.TempDir(), "trust")}
+			must.NoError(t, errors.Join(os.WriteFile(files.KeyPath, []byte(own), 0o600), os.WriteFile(files.TrustPath, []byte(root), 0o600)))
+			test.config.Keys = files
+			var said strings.Builder
+			e, err := NewEndpoint(test.config, slog.New(slog.NewTextHandler(&said, nil)))
+			must.NoError(t, err)
+			before := e.keys.Store()
+			must.NoError(t, errors.Join(os.WriteFile(files.KeyPath, []byte(test.key), 0o600), os.WriteFile(files.TrustPath, []byte(test.trusted), 0o600),
+				os.Chtimes(files.KeyPath, time.Now(), time.Now())))
+			time.Sleep(checkInterval)
+			if taken := e.keys.Store() != before; taken != test.taken || taken == strings.Contains(said.String(), "could not connect") {
+				t.Errorf("%s: taken: %v; log: %s", name, taken, said.String())
+			}
+			if err := e.Use(files); (err == nil) != test.taken {
+				t.Errorf("%s: Use: %v", name, err)
+			}
+		}
+	})
 }

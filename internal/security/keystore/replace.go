@@ -54,7 +54,7 @@ func (e *Endpoint) Use(files Files) error {
 	stamps := files.stamps()
 	store, err := e.read(files)
 	if err == nil {
-		e.keys.replace(files, store, stamps)
+		err = e.keys.replace(files, store, stamps)
 	}
 	return err
 }

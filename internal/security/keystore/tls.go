@@ -39,7 +39,7 @@ type Endpoint struct {
 // NewEndpoint reads the keys. Later it logs a failure to read changed files, and continues with the
 // previous ones.
 func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
-	keys, err := Watch(config.Keys, func(err error) {
+	keys, err := Watch(config.Keys, config.keepsServersConnected, func(err error) {
 		logger.Error("cannot read new certificates; the old ones stay in use", "error", err)
 	})
 	if err != nil {
@@ -65,6 +65,22 @@ func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
 		logger.Warn("every user of this machine can read the private key; change that with chmod o-rwx", "file", path)
 	}
 	return &Endpoint{config: config, keys: keys}, nil
+}
+
+// keepsServersConnected refuses to replace stores that work by those with which a start would fail. Such files
+// are half renewed, or wrong.
+func (t TLS) keepsServersConnected(present, next *Store) error {
+	if !t.AmongEquals {
+		return nil
+	}
+	flawed, err := next.checkOwn(t.ClientAuth)
+	if err == nil || !flawed && !t.ToItself {
+		return nil
+	}
+	if flawed, broken := present.checkOwn(t.ClientAuth); broken != nil && (flawed || t.ToItself) {
+		return nil // nothing gets worse, and a new trust store must count
+	}
+	return fmt.Errorf("servers could not connect to each other: %w", err)
 }
 
 func readableByAll(path string) bool {

@@ -8,6 +8,7 @@ import (
 
 // Watched is a Store that is read again when its files change.
 type Watched struct {
+	accept func(present, next *Store) error
 	failed func(error)
 
 	mu      sync.Mutex
@@ -20,14 +21,14 @@ type Watched struct {
 // checkInterval is the minimum time between two checks of the files.
 const checkInterval = time.Second
 
-// Watch reads the files. When they have changed, Watched.Store reads them again. If that fails, it
-// calls failed and continues with the previous content.
-func Watch(files Files, failed func(error)) (*Watched, error) {
+// Watch reads the files. When they have changed, Watched.Store reads them again. If that fails, or accept
+// returns an error, it calls failed and continues with the previous content.
+func Watch(files Files, accept func(present, next *Store) error, failed func(error)) (*Watched, error) {
 	store, err := files.Read()
 	if err != nil {
 		return nil, err
 	}
-	return &Watched{files: files, failed: failed, store: store, stamps: files.stamps(), checked: time.Now()}, nil
+	return &Watched{files: files, accept: accept, failed: failed, store: store, stamps: files.stamps(), checked: time.Now()}, nil
 }
 
 // Store returns the current content.
@@ -40,6 +41,9 @@ func (w *Watched) Store() *Store {
 	w.checked = time.Now()
 	if stamps := w.files.stamps(); stamps != w.stamps {
 		store, err := w.files.Read()
+		if err == nil {
+			err = w.accept(w.store, store)
+		}
 		if err != nil {
 			w.failed(err)
 			return w.store
@@ -49,10 +53,14 @@ func (w *Watched) Store() *Store {
 	return w.store
 }
 
-func (w *Watched) replace(files Files, store *Store, stamps [2]time.Time) {
+func (w *Watched) replace(files Files, store *Store, stamps [2]time.Time) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.files, w.store, w.stamps = files, store, stamps
+	err := w.accept(w.store, store)
+	if err == nil {
+		w.files, w.store, w.stamps = files, store, stamps
+	}
+	return err
 }
 
 // stamps returns when the files were last written, or zero for a file that cannot be read.

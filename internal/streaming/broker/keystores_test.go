@@ -2,6 +2,7 @@ package broker
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"math/big"
 	"os"
@@ -37,7 +38,8 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 		return connection.ConnectionState().PeerCertificates[0].SerialNumber
 	}
 	second, renamed, foreign, text := filepath.Join(dir, "2"), filepath.Join(dir, "3"), filepath.Join(dir, "4"), filepath.Join(dir, "5")
-	ca.Issue(second, "broker")
+	leaf, err := x509.ParseCertificate(ca.Issue(second, "broker").Certificate[0])
+	must.NoError(t, err)
 	ca.Issue(renamed, "other")
 	testkeys.New(t).Issue(foreign, "broker")
 	must.NoError(t, os.WriteFile(text, []byte("private"), 0o600))
@@ -51,10 +53,18 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 		}
 	}
 	before := served()
+	testkeys.New(t).Issue(first, "broker")
+	if got := set(location, first); !strings.HasSuffix(got, "add its authority to the trust stores first") || served().Cmp(before) != 0 {
+		t.Errorf("the same path with a foreign certificate: %s", got)
+	}
+	if got := set("log.cleaner.threads", "2"); got != "<nil>" {
+		t.Errorf("another setting, while the file is wrong: %s", got)
+	}
+	ca.Issue(first, "broker")
 	if got := set(password, "changeit") + set(location, second); got != "<nil><nil>" {
 		t.Fatal(got)
 	}
-	c.until("the new certificate is used", func() bool { return served().Cmp(before) != 0 })
+	c.until("the new certificate is used", func() bool { return served().Cmp(leaf.SerialNumber) == 0 })
 	stored, err := c.brokers[1].registry.BrokerConfig(t.Context(), 1)
 	if err != nil || stored[password] == "" || strings.Contains(stored[password], "changeit") {
 		t.Errorf("stored: %v, %v", stored, err)

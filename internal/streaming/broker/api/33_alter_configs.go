@@ -136,7 +136,8 @@ func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, val
 		if name == "" {
 			return next, nil
 		}
-		return h.checkKeystores(layers, next)
+		named, _ := edit(nil) // it has succeeded with the present settings
+		return h.checkKeystores(layers, next, named)
 	})
 }
 
@@ -145,8 +146,9 @@ func refuseDynamic(err error) error {
 }
 
 // checkKeystores returns the new settings of this broker as they are stored, if the files that they name can be used.
+// named are the settings in the request: one that repeats a path asks for the file's new content.
 // The client does not learn what is in a file, nor whether there is one.
-func (h *configHandlers) checkKeystores(layers config.BrokerLayers, next map[string]string) (map[string]string, error) {
+func (h *configHandlers) checkKeystores(layers config.BrokerLayers, next, named map[string]string) (map[string]string, error) {
 	stored, err := layers.Encrypted(next)
 	if err != nil {
 		return nil, refuseDynamic(err)
@@ -156,7 +158,7 @@ func (h *configHandlers) checkKeystores(layers config.BrokerLayers, next map[str
 	after, _ := layers.Stores() // the same, so that other settings can still be changed
 	for _, listener := range slices.Sorted(maps.Keys(after)) {
 		endpoint := h.authenticator.Keystore(listener)
-		if endpoint == nil || after[listener] == before[listener] {
+		if endpoint == nil || after[listener] == before[listener] && !config.NamesStore(named, listener) {
 			continue
 		}
 		err := endpoint.Check(after[listener], layers.StoreChanges())
