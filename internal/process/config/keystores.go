@@ -84,3 +84,22 @@ func (b BrokerLayers) Encrypted(next map[string]string) (map[string]string, erro
 	}
 	return stored, s.problems.err()
 }
+
+// Reencrypt encrypts those of a broker's dynamic settings with password.encoder.secret that only
+// password.encoder.old.secret decrypts. It reports whether there were any.
+func (b BrokerLayers) Reencrypt(dynamic map[string]string) (changed bool) {
+	s := &settings{table: brokerKeys, values: b.Static}
+	secret, old := s.str("password.encoder.secret"), s.str("password.encoder.old.secret")
+	if secret == "" || old == "" {
+		return false
+	}
+	for name, stored := range dynamic {
+		if _, err := decryptPassword(stored, secret); err == nil {
+			continue
+		}
+		if password, err := decryptPassword(stored, old); err == nil {
+			dynamic[name], changed = s.encrypt(name, password), true
+		}
+	}
+	return changed
+}

@@ -2,7 +2,9 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"strconv"
 	"time"
 
 	"understudy/internal/process/config"
@@ -40,4 +42,19 @@ func (b *Broker) renewedTLS(ctx context.Context) map[string]authentication.TLS {
 		}
 	}
 	return renewed
+}
+
+// reencryptPasswords stores the dynamic passwords under a new password.encoder.secret, so that the next start does not
+// need the old one (Kafka: DynamicBrokerConfig.maybeReEncodePasswords).
+func (b *Broker) reencryptPasswords(ctx context.Context) error {
+	layers := b.dynamic.Layers()
+	if !layers.Reencrypt(maps.Clone(layers.Dynamic)) {
+		return nil
+	}
+	err := b.registry.UpdateEntityConfig(ctx, "brokers", strconv.Itoa(int(b.id)), func(stored map[string]string) { layers.Reencrypt(stored) })
+	if err != nil {
+		return fmt.Errorf("store the passwords under the new password.encoder.secret: %w", err)
+	}
+	b.logger.Info("stored the passwords under the new secret; password.encoder.old.secret can be removed")
+	return b.dynamic.Load(ctx)
 }

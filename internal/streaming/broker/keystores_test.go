@@ -85,4 +85,9 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	if served().Cmp(renewed) != 0 {
 		t.Error("after a restart, the broker has the certificate of server.properties")
 	}
+	for _, old := range []string{"secret", ""} { // one start with the old secret is enough
+		c.shutdown(1)
+		c.extra["password.encoder.secret"], c.extra["password.encoder.old.secret"] = "new", old
+		c.start(1)
+	}
 }
