@@ -14,6 +14,12 @@ const (
 	authToLocalKey = "security.auth_to_local"
 )
 
+// These replace the default realm of krb5.conf, and its servers.
+const (
+	realmKey = "java.security.krb5.realm"
+	kdcKey   = "java.security.krb5.kdc"
+)
+
 // kerberosOf reads who a server is from the options of a Krb5LoginModule, which come from the key
 // source.
 func (s *settings) kerberosOf(source string, options map[string]string) kerberos.Config {
@@ -21,7 +27,9 @@ func (s *settings) kerberosOf(source string, options map[string]string) kerberos
 		s.problems.add(source, "", "does not name the key of this server",
 			`write com.sun.security.auth.module.Krb5LoginModule required keyTab="FILE" principal="SERVICE/HOST@REALM";`)
 	}
-	return kerberos.Config{Path: s.str(krb5File), Keytab: options["keyTab"], Principal: options["principal"]}
+	c := kerberos.Config{Path: s.str(krb5File), Keytab: options["keyTab"], Principal: options["principal"], Realm: s.str(realmKey), KDCs: s.str(kdcKey)}
+	s.require((c.Realm == "") == (c.KDCs == ""), realmKey, "and "+kdcKey+" need each other", "set both or neither")
+	return c
 }
 
 // kerberosRules reads how a server names its clients.

@@ -99,6 +99,8 @@ var brokerKeys = index([]key{
 	{"inter.broker.protocol.version", String, "3.9-IV0", aVersion, readOnly, supported, "The protocol spoken between brokers: 3.9."},
 	{"java.security.auth.login.config", String, unset, nil, readOnly, supported, "The JAAS file with the sections KafkaServer, for logins to this broker, and Client, for its login to ZooKeeper. Kafka reads it as a JVM property only."},
 	{"java.security.krb5.conf", String, "/etc/krb5.conf", nil, readOnly, supported, "The file with the realms of Kerberos and their servers. Kafka reads it as a JVM property only."},
+	{"java.security.krb5.kdc", String, unset, nil, readOnly, supported, "The hosts of the default realm's servers, between colons. Kafka reads it as a JVM property only."},
+	{"java.security.krb5.realm", String, unset, nil, readOnly, supported, "The default realm, in place of that of krb5.conf. Kafka reads it as a JVM property only."},
 	{"javax.net.ssl.trustStore", String, unset, nil, readOnly, supported, "The trusted certificates where no other key names any. Kafka reads it as a JVM property only."},
 	{"javax.net.ssl.trustStorePassword", Password, unset, nil, readOnly, supported, "The password of that file."},
 	{"kafka.metrics.polling.interval.secs", Int, "10", atLeast(1), readOnly, noEffect, "tunes Java metrics reporters; there are none here"},

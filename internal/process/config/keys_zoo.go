@@ -60,6 +60,8 @@ var zooKeys = index(sorted(zooTLSKeys("ssl.", "clients"), zooTLSKeys("ssl.quorum
 	{"initLimit", Int, unset, atLeast(1), readOnly, supported, "Ticks that a member may take to confirm a snapshot, and that a new ensemble waits for missing members."},
 	{"java.security.auth.login.config", String, "", nil, readOnly, supported, "The JAAS file that says how clients log in by SASL. ZooKeeper reads it as a JVM property only."},
 	{"java.security.krb5.conf", String, "/etc/krb5.conf", nil, readOnly, supported, "The file with the realms of Kerberos and their servers. ZooKeeper reads it as a JVM property only."},
+	{"java.security.krb5.kdc", String, "", nil, readOnly, supported, "The hosts of the default realm's servers, between colons. ZooKeeper reads it as a JVM property only."},
+	{"java.security.krb5.realm", String, "", nil, readOnly, supported, "The default realm, in place of that of krb5.conf. ZooKeeper reads it as a JVM property only."},
 	{"jute.maxbuffer", Int, "1048575", atLeast(1024), readOnly, supported, "Maximum size of a request in bytes, and so of a znode's data; 50 MiB at most is used. (ZooKeeper reads it as a JVM property only.)"},
 	{"jvm.pause.info-threshold.ms", Long, "1000", nil, readOnly, noEffect, "watches the JVM; there is none"},
 	{"jvm.pause.monitor", Bool, "false", nil, readOnly, noEffect, "watches the JVM; there is none"},

@@ -90,18 +90,38 @@ func (s *Service) account() (*krb5.Client, error) {
 	return s.mu.tickets, nil
 }
 
-// nameOf returns the name of a host that is given by its address. Java asks for tickets in this way.
+// nameOf returns the name of a host as it is in its principal.
 func (s *Service) nameOf(host string) string {
 	if name, known := s.names.Load(host); known {
 		return name.(string)
 	}
-	names, err := net.LookupAddr(host)
-	if err != nil { // it is a name
+	address := host
+	if net.ParseIP(host) == nil {
+		if !s.realms.LibDefaults.DNSCanonicalizeHostname {
+			return host
+		}
+		addresses, err := net.LookupHost(host)
+		if err != nil {
+			return host
+		}
+		address = addresses[0]
+	}
+	names, err := net.LookupAddr(address)
+	if err != nil || len(names) == 0 {
 		return host
 	}
-	name := strings.TrimSuffix(names[0], ".")
+	name := fullName(host, strings.TrimSuffix(names[0], "."))
 	s.names.Store(host, name)
 	return name
+}
+
+// fullName chooses between a host and the name that DNS has for its address. As in Java (PrincipalName), DNS may name an
+// address or complete a name, but it may not replace a name by another one.
+func fullName(host, found string) string {
+	if net.ParseIP(host) != nil || strings.HasPrefix(strings.ToLower(found), strings.ToLower(host)+".") {
+		return found
+	}
+	return host
 }
 
 // present returns the first message to a server, and the key for the rest of the login.

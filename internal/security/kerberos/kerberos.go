@@ -23,6 +23,8 @@ type Config struct {
 	Principal string // the server's name, such as kafka/host@REALM; the default realm can be left out
 	Peer      string // replaces the service in Connect, or as SERVICE/HOST also the host; "": nothing
 	Rules     Rules
+	// Realm replaces the default realm of krb5.conf, which need not exist then. KDCs are its hosts, between colons.
+	Realm, KDCs string
 	// KeepHost and KeepRealm append these parts of a client's principal to the name from Rules.
 	KeepHost, KeepRealm bool
 }
@@ -31,7 +33,7 @@ type Config struct {
 type Service struct {
 	config Config
 	realms *config.Config
-	names  sync.Map // of hosts, by address
+	names  sync.Map // full names of hosts, by address or short name
 	mu     struct {
 		sync.RWMutex
 		tickets *krb5.Client // for logins to other servers; nil before the first one
@@ -40,7 +42,7 @@ type Service struct {
 
 // New reads the configuration of the realm, and checks that the keytab has the server's key.
 func New(c Config) (*Service, error) {
-	realms, err := readRealms(c.Path)
+	realms, err := readRealms(c)
 	if err != nil {
 		return nil, fmt.Errorf("configuration of Kerberos: %w", err)
 	}

@@ -32,13 +32,13 @@ const separator = "\x00"
 
 func pathOf(names ...string) string { return strings.Join(names, separator) }
 
-// last returns the value of a relation in [libdefaults], or "". The last one counts, as in Java.
-func (p *profile) last(name string) string {
+// first returns the value of a relation in [libdefaults], or "". The first one counts, as in Java 17 and MIT Kerberos.
+func (p *profile) first(name string) string {
 	values := p.values[pathOf("libdefaults", name)]
 	if len(values) == 0 {
 		return ""
 	}
-	return values[len(values)-1]
+	return values[0]
 }
 
 // includable are the names of files that includedir reads.
@@ -65,13 +65,16 @@ func (p *profile) read(path string, depth int) error {
 		directive, argument, _ := strings.Cut(line, " ")
 		name, value, isRelation := strings.Cut(line, "=")
 		name, value = strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(name), "*")), valueOf(value)
+		if isRelation && name == directive { // such as "module = ..." in [plugins], which SSSD writes
+			directive = ""
+		}
 		switch {
 		case directive == "include":
 			err = p.read(strings.TrimSpace(argument), depth+1)
 		case directive == "includedir":
 			err = p.readDir(strings.TrimSpace(argument), depth+1)
 		case directive == "module":
-			err = wrong("modules are not supported")
+			err = wrong("modules are not supported; write their settings into the file")
 		case line[0] == '[':
 			if len(blocks) > 1 {
 				return wrong("a } is missing before this section")

@@ -3,7 +3,9 @@ package kerberos
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"os"
 	"slices"
 	"strings"
 
@@ -12,15 +14,22 @@ import (
 )
 
 // readRealms reads a krb5.conf for the library, whose own reader knows only simple files.
-func readRealms(path string) (*config.Config, error) {
+func readRealms(c Config) (*config.Config, error) {
 	p := &profile{values: map[string][]string{}}
-	if err := p.read(path, 0); err != nil {
-		return nil, err
+	if _, err := os.Stat(c.Path); c.Realm == "" || !errors.Is(err, fs.ErrNotExist) {
+		if err := p.read(c.Path, 0); err != nil {
+			return nil, err
+		}
+	}
+	if c.Realm != "" {
+		p.realms = append(p.realms, c.Realm)
+		p.values[pathOf("libdefaults", "default_realm")] = []string{c.Realm}
+		p.values[pathOf("realms", c.Realm, "kdc")] = strings.Split(c.KDCs, ":")
 	}
 	// The library converts these.
 	text := "[libdefaults]\n"
 	for _, name := range []string{"clockskew", "ticket_lifetime", "renew_lifetime", "udp_preference_limit"} {
-		if value := p.last(name); value != "" {
+		if value := p.first(name); value != "" {
 			text += name + " = " + value + "\n"
 		}
 	}
@@ -29,16 +38,17 @@ func readRealms(path string) (*config.Config, error) {
 		return nil, err
 	}
 	defaults := &realms.LibDefaults
-	defaults.DefaultRealm = p.last("default_realm")
-	defaults.DNSLookupKDC = !isFalse(p.last("dns_lookup_kdc")) // for realms without a kdc
-	defaults.Forwardable, defaults.Proxiable = isTrue(p.last("forwardable")), isTrue(p.last("proxiable"))
-	if defaults.PermittedEnctypeIDs, err = encryptions(p.last("permitted_enctypes"), usual); err != nil {
+	defaults.DefaultRealm = p.first("default_realm")
+	defaults.DNSLookupKDC = !isFalse(p.first("dns_lookup_kdc")) // for realms without a kdc
+	defaults.DNSCanonicalizeHostname = !isFalse(p.first("dns_canonicalize_hostname"))
+	defaults.Forwardable, defaults.Proxiable = isTrue(p.first("forwardable")), isTrue(p.first("proxiable"))
+	if defaults.PermittedEnctypeIDs, err = encryptions(p.first("permitted_enctypes"), usual); err != nil {
 		return nil, fmt.Errorf("permitted_enctypes: %w", err)
 	}
-	if defaults.DefaultTktEnctypeIDs, err = encryptions(p.last("default_tkt_enctypes"), defaults.PermittedEnctypeIDs); err != nil {
+	if defaults.DefaultTktEnctypeIDs, err = encryptions(p.first("default_tkt_enctypes"), defaults.PermittedEnctypeIDs); err != nil {
 		return nil, fmt.Errorf("default_tkt_enctypes: %w", err)
 	}
-	if defaults.DefaultTGSEnctypeIDs, err = encryptions(p.last("default_tgs_enctypes"), defaults.PermittedEnctypeIDs); err != nil {
+	if defaults.DefaultTGSEnctypeIDs, err = encryptions(p.first("default_tgs_enctypes"), defaults.PermittedEnctypeIDs); err != nil {
 		return nil, fmt.Errorf("default_tgs_enctypes: %w", err)
 	}
 	for _, name := range p.realms {
@@ -46,7 +56,7 @@ func readRealms(path string) (*config.Config, error) {
 			continue // it has several blocks
 		}
 		realm := config.Realm{Realm: name}
-		for _, server := range p.values[pathOf("realms", name, "kdc")] {
+		for _, server := range words(strings.Join(p.values[pathOf("realms", name, "kdc")], " ")) {
 			address, err := kdcAddress(server)
 			if err != nil {
 				return nil, fmt.Errorf("realm %s: %w", name, err)
@@ -57,10 +67,15 @@ func readRealms(path string) (*config.Config, error) {
 	}
 	for key, values := range p.values {
 		if domain, found := strings.CutPrefix(key, pathOf("domain_realm", "")); found {
-			realms.DomainRealm[strings.ToLower(domain)] = values[len(values)-1]
+			realms.DomainRealm[strings.ToLower(domain)] = values[0]
 		}
 	}
 	return realms, nil
+}
+
+// words splits a list.
+func words(text string) []string {
+	return strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == '\t' || c == ',' })
 }
 
 func isTrue(value string) bool {
@@ -97,7 +112,7 @@ func encryptions(text string, standard []int32) ([]int32, error) {
 		return standard, nil
 	}
 	var chosen []int32
-	for _, word := range strings.FieldsFunc(strings.ToLower(text), func(c rune) bool { return c == ' ' || c == '\t' || c == ',' }) {
+	for _, word := range words(strings.ToLower(text)) {
 		name := strings.TrimLeft(word, "+-")
 		types := families[name]
 		if id := etypeID.EtypeSupported(name); id != 0 {

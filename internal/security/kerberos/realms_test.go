@@ -23,9 +23,10 @@ func TestRealms(t *testing.T) {
 				"    dns_canonicalize_hostname = fallback\n    qualify_shortname = \"\"\n#    default_realm = OTHER\n    default_realm = EXAMPLE.COM\n" +
 				"    default_ccache_name = KEYRING:persistent:%{uid}\n\n[realms]\n EXAMPLE.COM = {\n     kdc = kerberos.example.com\n     admin_server = kerberos.example.com\n }\n\n" +
 				"[domain_realm]\n .example.com = EXAMPLE.COM\n example.com = EXAMPLE.COM\n",
-			"krb5.conf.d/crypto-policies": "[libdefaults]\npermitted_enctypes = aes256-cts-hmac-sha384-192 aes128-cts-hmac-sha256-128 aes256-cts-hmac-sha1-96 camellia256-cts-cmac\n",
-			"krb5.conf.d/krb5.rpmsave":    "this is not read",
-			"krb5.conf.d/.hidden.conf":    "neither is this",
+			"krb5.conf.d/crypto-policies":  "[libdefaults]\npermitted_enctypes = aes256-cts-hmac-sha384-192 aes128-cts-hmac-sha256-128 aes256-cts-hmac-sha1-96 camellia256-cts-cmac\n",
+			"krb5.conf.d/localauth_plugin": "[plugins]\n localauth = {\n  module = sssd:/usr/lib64/sssd/modules/sssd_krb5_localauth_plugin.so\n }\n",
+			"krb5.conf.d/krb5.rpmsave":     "this is not read",
+			"krb5.conf.d/.hidden.conf":     "neither is this",
 		}, "EXAMPLE.COM [kerberos.example.com:88] [20 19 18] EXAMPLE.COM"},
 		"Debian": {map[string]string{
 			"krb5.conf": "[libdefaults]\n\tdefault_realm = EXAMPLE.COM\n\n# The following krb5.conf variables are only for MIT Kerberos.\n\tkdc_timesync = 1\n\tccache_type = 4\n\tforwardable = true\n" +
@@ -40,12 +41,12 @@ func TestRealms(t *testing.T) {
 		}, "AD.EXAMPLE.COM [dc1.ad.example.com:88 [::1]:88] [18 23] AD.EXAMPLE.COM"},
 		"in other files": {map[string]string{
 			"krb5.conf":      "include DIR/realm\n[libdefaults]\npermitted_enctypes = DEFAULT -des3 -rc4 -aes256-sha1\nincludedir DIR/more\n",
-			"realm":          "[libdefaults]\ndefault_realm = A\n",
-			"more/last.conf": "[libdefaults]\ndefault_realm = B\n[realms]\nB = {\nkdc = b\n}\nB = {\nkdc = c\n}\n",
-		}, "B [b:88 c:88] [17 20 19] "},
+			"realm":          "[libdefaults]\ndefault_realm = B\n",
+			"more/last.conf": "[libdefaults]\ndefault_realm = A\n[realms]\nB = {\nkdc = a b\n}\nB = {\nkdc = c\n}\n",
+		}, "B [a:88 b:88 c:88] [17 20 19] "},
 	} {
 		path := writeFiles(t, test.files)
-		realms, err := readRealms(path)
+		realms, err := readRealms(Config{Path: path})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -59,6 +60,25 @@ func TestRealms(t *testing.T) {
 		got := fmt.Sprintf("%s %s %v %s", realms.LibDefaults.DefaultRealm, servers, realms.LibDefaults.DefaultTktEnctypeIDs, realms.ResolveRealm("db.example.com"))
 		if got != test.want {
 			t.Errorf("%s: %s, want %s", name, got, test.want)
+		}
+	}
+}
+
+func TestRealmOfJavaOptions(t *testing.T) {
+	other := writeFiles(t, map[string]string{"krb5.conf": "[libdefaults]\ndefault_realm = B\n[realms]\nA = {\nkdc = c\n}\n"})
+	for _, path := range []string{other, other + ".missing"} {
+		realms, err := readRealms(Config{Path: path, Realm: "A", KDCs: "a:b"})
+		must.NoError(t, err)
+		if got := fmt.Sprint(realms.LibDefaults.DefaultRealm, realms.Realms[0].KDC); got != "A[a:88 b:88]" {
+			t.Errorf("%s: %s", path, got)
+		}
+	}
+}
+
+func TestFullName(t *testing.T) {
+	for host, want := range map[string]string{"b1": "b1.example.com", "10.0.0.1": "b1.example.com", "b": "b", "alias.example.com": "alias.example.com"} {
+		if got := fullName(host, "b1.example.com"); got != want {
+			t.Errorf("%s: %s, want %s", host, got, want)
 		}
 	}
 }
@@ -77,7 +97,7 @@ func TestDamagedRealms(t *testing.T) {
 		"[realms]\nA = {\nkdc = https://a/KdcProxy\n}\n": "realm A: kdc https://a/KdcProxy: only host and port are supported",
 		"[libdefaults]\nclockskew = soon\n":              "clockskew = soon",
 	} {
-		if _, err := readRealms(writeFiles(t, map[string]string{"krb5.conf": content})); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := readRealms(Config{Path: writeFiles(t, map[string]string{"krb5.conf": content})}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", content, err, want)
 		}
 	}

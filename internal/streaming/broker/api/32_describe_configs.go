@@ -109,7 +109,7 @@ var undescribed = map[string]bool{
 	"server.max.startup.time.ms": true, "unclean.leader.election.interval.ms": true,
 	"unstable.api.versions.enable": true, "unstable.feature.versions.enable": true,
 	"zookeeper.metadata.migration.min.batch.size": true, "zookeeper.sasl.clientconfig": true,
-	"javax.net.ssl.trustStore": true, "javax.net.ssl.trustStorePassword": true,
+	"java.security.krb5.kdc": true, "java.security.krb5.realm": true, "javax.net.ssl.trustStore": true, "javax.net.ssl.trustStorePassword": true,
 	"zookeeper.sasl.client": true, "zookeeper.sasl.client.username": true, "zookeeper.server.principal": true,
 }
 
