@@ -22,9 +22,11 @@ var (
 // jvmTrustStore replaces the system's authorities.
 const jvmTrustStore = "javax.net.ssl.trustStore"
 
-// jvmTLS are the options with which Java's TLS is made stricter. They are no keys of either server.
+// jvmTLS are the options with which Java's TLS is made stricter, or led through a proxy. They are no keys of either server.
 var jvmTLS = index([]key{
 	{"com.sun.net.ssl.checkRevocation", Bool, "false", nil, readOnly, security, "refuses revoked certificates"},
+	{"http.proxyHost", String, "", nil, readOnly, noEffect, "names a proxy for the authorization server; set the variable HTTP_PROXY"},
+	{"https.proxyHost", String, "", nil, readOnly, noEffect, "names a proxy for the authorization server; set the variable HTTPS_PROXY"},
 	{"jdk.tls.server.cipherSuites", List, "", nil, readOnly, noEffect, "limits the cipher suites; use the server's own key for them"},
 	{"jdk.tls.server.protocols", List, "", nil, readOnly, noEffect, "limits the versions of TLS; use the server's own key for them"},
 })

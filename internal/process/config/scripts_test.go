@@ -94,7 +94,7 @@ func TestPlacesOfOptions(t *testing.T) {
 
 func TestTLSOptionsOfJava(t *testing.T) {
 	options := func(name string) string {
-		return map[string]string{"KAFKA_OPTS": "-Dcom.sun.net.ssl.checkRevocation=true -Djdk.tls.server.protocols=TLSv1.3"}[name]
+		return map[string]string{"KAFKA_OPTS": "-Dcom.sun.net.ssl.checkRevocation=true -Djdk.tls.server.protocols=TLSv1.3 -Dhttps.proxyHost=p"}[name]
 	}
 	broker, member := map[string]string{"zookeeper.connect": "z:1"}, map[string]string{"dataDir": "d", "clientPort": "1"}
 	AddBrokerOptions(broker, options)
@@ -102,7 +102,8 @@ func TestTLSOptionsOfJava(t *testing.T) {
 	_, ofBroker, brokerErr := ParseBroker(broker, true)
 	_, ofMember, memberErr := ParseZoo(member, true)
 	for _, got := range []string{fmt.Sprint(brokerErr, ofBroker), fmt.Sprint(memberErr, ofMember)} {
-		if !strings.Contains(got, "checkRevocation=true: a security setting") || !strings.Contains(got, "protocols=TLSv1.3: known to Java, no effect") {
+		if !strings.Contains(got, "checkRevocation=true: a security setting") || !strings.Contains(got, "protocols=TLSv1.3: known to Java, no effect") ||
+			!strings.Contains(got, "set the variable HTTPS_PROXY") {
 			t.Error(got)
 		}
 	}

@@ -107,6 +107,9 @@ func (e *Endpoint) Server(socket net.Conn) *tls.Conn {
 // ErrHandshake says that a server was there, but did not agree with this end about the encryption.
 var ErrHandshake = errors.New("TLS handshake")
 
+// ErrOtherHost says that a server has a trusted certificate, but not for the host that was dialled.
+var ErrOtherHost = errors.New("wrong host")
+
 // Dial connects to an address and makes the handshake.
 func (e *Endpoint) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := socket.Dial(ctx, network, address)
@@ -131,7 +134,10 @@ func (e *Endpoint) Secure(ctx context.Context, socket net.Conn, address string) 
 		if err := store.verify(state.PeerCertificates, x509.ExtKeyUsageServerAuth); err != nil || e.config.SkipHostname {
 			return err
 		}
-		return VerifyHost(state.PeerCertificates[0], host)
+		if err := VerifyHost(state.PeerCertificates[0], host); err != nil {
+			return fmt.Errorf("%w: %w", ErrOtherHost, err)
+		}
+		return nil
 	}
 	connection := tls.Client(socket, settings)
 	if err := connection.HandshakeContext(ctx); err != nil {

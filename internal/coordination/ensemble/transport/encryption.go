@@ -3,6 +3,8 @@ package transport
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -42,6 +44,10 @@ func (e *encryption) dial(ctx context.Context, addr string) (net.Conn, error) {
 		dial, timeout = e.endpoint.Dial, DialTimeout+helloTimeout
 	}
 	conn, err := dialWithin(ctx, timeout, func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) })
+	if errors.Is(err, keystore.ErrOtherHost) {
+		err = fmt.Errorf("%w; write the certificate's host in server.N, or set ssl.quorum.hostnameVerification=false "+
+			"(ZooKeeper 3.9 checks hosts only with fips-mode=false)", err)
+	}
 	return socket.Quiet(conn), err
 }
 
