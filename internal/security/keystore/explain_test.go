@@ -212,6 +212,9 @@ func TestChangedFilesDoNotCutServersOff(t *testing.T) {
 			if taken := e.keys.Store() != before; taken != test.taken || taken == strings.Contains(said.String(), "could not connect") {
 				t.Errorf("%s: taken: %v; log: %s", name, taken, said.String())
 			}
+			if err := e.Check(files, Changes{}); (err == nil) != test.taken {
+				t.Errorf("%s: Check: %v", name, err)
+			}
 			if err := e.Use(files); (err == nil) != test.taken {
 				t.Errorf("%s: Use: %v", name, err)
 			}

@@ -28,6 +28,9 @@ func (e *Endpoint) Check(files Files, allowed Changes) error {
 		return err
 	}
 	present := e.keys.Store()
+	if e.keys.watches(files) { // their content comes into use anyway, unless this refuses it
+		return e.config.keepsServersConnected(present, next)
+	}
 	if e.config.AmongEquals && present.trusts(present) { // the others are taken to have the same authorities
 		if !present.trusts(next) {
 			return ChangeError("the other servers would not trust the new certificate; add its authority to the trust stores first")

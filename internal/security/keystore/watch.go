@@ -53,6 +53,12 @@ func (w *Watched) Store() *Store {
 	return w.store
 }
 
+func (w *Watched) watches(files Files) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.files == files
+}
+
 func (w *Watched) replace(files Files, store *Store, stamps [2]time.Time) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

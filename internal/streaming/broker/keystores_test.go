@@ -54,7 +54,7 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	}
 	before := served()
 	testkeys.New(t).Issue(first, "broker")
-	if got := set(location, first); !strings.HasSuffix(got, "add its authority to the trust stores first") || served().Cmp(before) != 0 {
+	if got := set(location, first); !strings.HasSuffix(got, unusable) || served().Cmp(before) != 0 {
 		t.Errorf("the same path with a foreign certificate: %s", got)
 	}
 	if got := set("log.cleaner.threads", "2"); got != "<nil>" {
