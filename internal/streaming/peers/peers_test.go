@@ -56,7 +56,7 @@ func newStage(t *testing.T) *stage {
 	}})
 	t.Cleanup(func() {
 		s.pool.Close()
-		_ = s.server.Close(context.Background())
+		_ = s.server.Close(t.Context()) // it has ended, so a request that a test has left unanswered is not awaited
 	})
 	return s
 }
