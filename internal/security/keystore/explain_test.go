@@ -221,3 +221,34 @@ func TestChangedFilesDoNotCutServersOff(t *testing.T) {
 		}
 	})
 }
+
+// A broker with several keys connects to itself, although the first one does not fit.
+func TestChoiceAmongSeveralKeys(t *testing.T) {
+	for name, spoil := range map[string]change{
+		"expires while in use": func(c *x509.Certificate) { c.NotAfter = time.Now().Add(time.Second) },
+		"not valid yet":        func(c *x509.Certificate) { c.NotBefore = c.NotAfter },
+		"for servers":          func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} },
+		"for clients":          func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth} },
+		"another authority":    nil,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			first, firstRoot := chain(t, map[string]change{"localhost": spoil, "issuer": func(c *x509.Certificate) { c.Subject.CommonName = "earlier" }})
+			second, trusted := chain(t, nil)
+			if spoil != nil {
+				trusted += firstRoot
+			}
+			config := TLS{Keys: Files{KeyPEM: first + second, TrustPEM: trusted}, ClientAuth: tls.RequireAndVerifyClientCert, AmongEquals: true, ToItself: true}
+			e, err := NewEndpoint(config, slog.New(slog.DiscardHandler))
+			must.NoError(t, err)
+			time.Sleep(time.Minute)
+			dialed, accepted := net.Pipe()
+			must.NoError(t, accepted.SetDeadline(time.Now().Add(time.Minute))) // a pipe has no buffer for an alert
+			served := make(chan error)
+			go func() { served <- errors.Join(Handshake(t.Context(), e.Server(accepted)), accepted.Close()) }()
+			_, err = e.Secure(t.Context(), dialed, "localhost:1")
+			if err := errors.Join(err, <-served); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
+	}
+}

@@ -37,6 +37,7 @@ type Store struct {
 	Unsent       error             // why a certificate of the key store is in no chain; nil: all could be read
 
 	authorities []*x509.Certificate // those in Trusted, as the file has them
+	distrusted  []*x509.Certificate // of several own certificates, those that the authorities do not accept
 }
 
 // Read reads the files.
@@ -75,6 +76,11 @@ func (f Files) Read() (*Store, error) {
 		}
 		store.LeftOut = found.unreadable
 		store.trust(found.trusted)
+	}
+	for _, c := range store.Certificates {
+		if len(store.Certificates) > 1 && store.verify(chainOf(&c), x509.ExtKeyUsageAny) != nil {
+			store.distrusted = append(store.distrusted, c.Leaf)
+		}
 	}
 	return store, nil
 }

@@ -10,6 +10,8 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
+	"time"
 
 	"understudy/internal/platform/socket"
 )
@@ -91,9 +93,27 @@ func readableByAll(path string) bool {
 // HasCertificate reports whether there is a key, which servers need.
 func (e *Endpoint) HasCertificate() bool { return len(e.keys.Store().Certificates) > 0 }
 
-func (e *Endpoint) settings(store *Store) *tls.Config {
+// preferred returns the own certificates, with those last that the other end would refuse. crypto/tls takes the first
+// one whose algorithm and name fit, whereas Java's key manager PKIX also looks at dates and usages.
+func (e *Endpoint) preferred(store *Store, usage x509.ExtKeyUsage) []tls.Certificate {
+	var good, distrusted, invalid []tls.Certificate
+	now := time.Now()
+	for _, c := range store.Certificates {
+		switch {
+		case now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter) || !allows(c.Leaf, usage):
+			invalid = append(invalid, c)
+		case e.config.AmongEquals && slices.Contains(store.distrusted, c.Leaf):
+			distrusted = append(distrusted, c)
+		default:
+			good = append(good, c)
+		}
+	}
+	return slices.Concat(good, distrusted, invalid)
+}
+
+func (e *Endpoint) settings(store *Store, usage x509.ExtKeyUsage) *tls.Config {
 	return &tls.Config{
-		Certificates: store.Certificates, ClientCAs: store.Trusted, RootCAs: store.Trusted, ClientAuth: e.config.ClientAuth,
+		Certificates: e.preferred(store, usage), ClientCAs: store.Trusted, RootCAs: store.Trusted, ClientAuth: e.config.ClientAuth,
 		MinVersion: e.config.MinVersion, MaxVersion: e.config.MaxVersion, CipherSuites: e.config.Suites,
 	}
 }
@@ -101,7 +121,7 @@ func (e *Endpoint) settings(store *Store) *tls.Config {
 // Server wraps an accepted connection. The caller then calls Handshake.
 func (e *Endpoint) Server(socket net.Conn) *tls.Conn {
 	store := e.keys.Store()
-	return tls.Server(&handshaking{Conn: socket, store: store}, e.settings(store))
+	return tls.Server(&handshaking{Conn: socket, store: store}, e.settings(store, x509.ExtKeyUsageServerAuth))
 }
 
 // ErrHandshake says that a server was there, but did not agree with this end about the encryption.
@@ -127,7 +147,7 @@ func (e *Endpoint) Secure(ctx context.Context, socket net.Conn, address string) 
 		return nil, err
 	}
 	store := e.keys.Store()
-	settings := e.settings(store)
+	settings := e.settings(store, x509.ExtKeyUsageClientAuth)
 	settings.ServerName = host
 	settings.InsecureSkipVerify = true // VerifyConnection checks the same, and names as Java does
 	settings.VerifyConnection = func(state tls.ConnectionState) error {
