@@ -42,25 +42,23 @@ func (b BrokerLayers) tlsListeners() (names []string) {
 	return names
 }
 
-// Stores returns the key stores and trust stores that are in effect, by listener. A listener is missing if one of its
-// passwords cannot be decrypted, and the error says so.
+// Stores returns the key stores and trust stores that are in effect, by listener. As in Kafka, a password that cannot be
+// decrypted is left out, and the other settings count. The error names it.
 func (b BrokerLayers) Stores() (map[string]keystore.Files, error) {
 	s, stores := &settings{table: brokerKeys, values: maps.Clone(b.Static)}, map[string]keystore.Files{}
 	for _, listener := range b.tlsListeners() {
-		known := len(s.problems)
 		for _, name := range storeKeys {
+			known := len(s.problems)
 			own := "listener.name." + listener + "." + name
 			value, given := b.Dynamic[own]
 			if given && brokerKeys.byName[name].typ == Password {
 				value = s.decrypt(own, value)
 			}
-			if given {
+			if given && len(s.problems) == known {
 				s.values[own] = strings.TrimSpace(value)
 			}
 		}
-		if len(s.problems) == known {
-			stores[strings.ToUpper(listener)] = s.storesOf(listener)
-		}
+		stores[strings.ToUpper(listener)] = s.storesOf(listener)
 	}
 	return stores, s.problems.err()
 }

@@ -194,7 +194,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	if err := b.dynamic.Load(ctx); err != nil {
 		return err
 	}
-	if err := b.reencryptPasswords(ctx); err != nil {
+	if err := b.startKeystores(ctx); err != nil {
 		return err
 	}
 	if err := b.startAuthorizer(ctx); err != nil {

@@ -141,7 +141,11 @@ func (b *Broker) readConfig(kind, entity string) error {
 // applyKeystores reads the key stores and trust stores that the dynamic configuration names. As in Kafka, any change of
 // the broker's configuration has them read again.
 func (b *Broker) applyKeystores() {
-	stores, err := b.dynamic.Layers().Stores()
+	stores, undecrypted := b.dynamic.Layers().Stores()
+	if undecrypted != nil {
+		b.logger.Error("ignoring a secret that kafka-configs has set; that of server.properties counts", "error", undecrypted)
+	}
+	var err error
 	for _, listener := range slices.Sorted(maps.Keys(stores)) {
 		if endpoint := b.authenticator.Keystore(listener); endpoint != nil {
 			err = errors.Join(err, endpoint.Use(stores[listener]))

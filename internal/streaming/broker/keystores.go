@@ -2,8 +2,10 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -33,7 +35,7 @@ func (b *Broker) renewedTLS(ctx context.Context) map[string]authentication.TLS {
 	if err != nil || len(layers.Dynamic) == 0 {
 		return nil
 	}
-	stores, _ := layers.Stores() // a listener that is missing keeps its files, and their error
+	stores, _ := layers.Stores() // applyKeystores logs the error
 	renewed := maps.Clone(b.config.TLS)
 	for listener, settings := range renewed {
 		if files, found := stores[listener]; found {
@@ -42,6 +44,24 @@ func (b *Broker) renewedTLS(ctx context.Context) map[string]authentication.TLS {
 		}
 	}
 	return renewed
+}
+
+// startKeystores puts the stores that kafka-configs has set into use, before any client connects. Those of
+// server.properties are no substitute: they may have a key or an authority that was withdrawn.
+func (b *Broker) startKeystores(ctx context.Context) error {
+	layers := b.dynamic.Layers()
+	stores, undecrypted := layers.Stores()
+	for _, listener := range slices.Sorted(maps.Keys(stores)) {
+		endpoint := b.authenticator.Keystore(listener)
+		if endpoint == nil || !config.NamesStore(layers.Dynamic, listener) {
+			continue
+		}
+		if err := endpoint.Use(stores[listener]); err != nil {
+			return fmt.Errorf("listener %s cannot use the stores that kafka-configs has set: %w; "+
+				"restore the files, or remove their keys from the znode /config/brokers/%d", listener, errors.Join(err, undecrypted), b.id)
+		}
+	}
+	return b.reencryptPasswords(ctx)
 }
 
 // reencryptPasswords stores the dynamic passwords under a new password.encoder.secret, so that the next start does not

@@ -88,6 +88,21 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 	for _, old := range []string{"secret", ""} { // one start with the old secret is enough
 		c.shutdown(1)
 		c.extra["password.encoder.secret"], c.extra["password.encoder.old.secret"] = "new", old
-		c.start(1)
+		_, err := c.start(1).dynamic.Layers().Stores()
+		must.NoError(t, err)
+	}
+
+	// The stores of server.properties do not return, even if they work.
+	c.shutdown(1)
+	ca.Issue(first, "broker")
+	c.extra["password.encoder.secret"] = "wrong"
+	c.start(1)
+	if served().Cmp(renewed) != 0 {
+		t.Error("with a wrong secret, the broker has the certificate of server.properties")
+	}
+	c.shutdown(1)
+	must.NoError(t, os.Remove(second))
+	if err := c.tryStart(1); !strings.Contains(fmt.Sprint(err), "/config/brokers/1") {
+		t.Errorf("a start without the renewed file: %v", err)
 	}
 }
