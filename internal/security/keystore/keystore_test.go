@@ -122,6 +122,13 @@ func parse(t *testing.T, identity tls.Certificate) (chain []*x509.Certificate) {
 	return chain
 }
 
+// The file is openssl3.p12 after keytool -importkeystore -deststoretype BCPKCS12, with Bouncy Castle 1.72.
+func TestBER(t *testing.T) {
+	if got := owners(t, Files{KeyPath: "testdata/bouncy-castle.p12", KeyPassword: "secret"}, "testdata/root.crt"); got != "broker" {
+		t.Errorf("it has keys of %q", got)
+	}
+}
+
 func TestProblems(t *testing.T) {
 	in := func(name string) string { return filepath.Join("testdata", name) }
 	for _, test := range []struct {

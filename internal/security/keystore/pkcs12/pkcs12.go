@@ -63,7 +63,7 @@ type encrypted struct {
 	Content struct {
 		Type      asn1.ObjectIdentifier
 		Algorithm pkix.AlgorithmIdentifier
-		Data      []byte `asn1:"tag:0,optional"`
+		Data      asn1.RawValue `asn1:"tag:0,optional"`
 	}
 }
 
@@ -81,9 +81,6 @@ type attribute struct {
 // Read reads a file. The keys in it can have a password of their own. Without a password, Read does
 // not check the integrity of the file, like Java, and needs none if the file is not encrypted.
 func Read(data []byte, password, keyPassword string) (*Store, error) {
-	if len(data) > 1 && data[1] == 0x80 {
-		return nil, errors.New("the PKCS#12 file has the encoding BER, which is not supported; write it again with openssl or keytool")
-	}
 	var f file
 	if err := unmarshal(data, &f); err != nil {
 		return nil, fmt.Errorf("it is no PKCS#12 file: %w", err)
@@ -134,7 +131,13 @@ func (c *content) open(secret []byte) (bags []byte, err error) {
 		if err := unmarshal(c.Value.Bytes, &e); err != nil {
 			return nil, err
 		}
-		return decrypt(e.Content.Algorithm, e.Content.Data, secret)
+		data := e.Content.Data.Bytes
+		if e.Content.Data.IsCompound { // its tag hides from toDER that it is a string
+			if data, err = joined(data); err != nil {
+				return nil, err
+			}
+		}
+		return decrypt(e.Content.Algorithm, data, secret)
 	}
 	return nil, errors.New("the PKCS#12 file is encrypted for the owner of a certificate, which is not supported")
 }
@@ -210,7 +213,10 @@ func decryptKey(data []byte, secrets ...[]byte) (pkcs8 []byte, err error) {
 }
 
 func unmarshal(data []byte, into any) error {
-	rest, err := asn1.Unmarshal(data, into)
+	der, rest, err := toDER(data, 0)
+	if err == nil {
+		_, err = asn1.Unmarshal(der, into)
+	}
 	if err == nil && len(bytes.Trim(rest, "\x00\r\n")) > 0 {
 		err = errors.New("unknown data follow the end")
 	}
