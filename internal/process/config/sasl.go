@@ -40,7 +40,8 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 		}
 		if options == nil {
 			if (mechanism == authentication.Plain || mechanism == authentication.GSSAPI) && !s.loginsUnreadable() {
-				s.problems.add(key, "", "is not set, so that nobody can log in", "see docs/security.md")
+				s.problems.add(key, "", "is not set, so that nobody can log in",
+					"set it as in docs/security.md, or take "+mechanism+" out of sasl.enabled.mechanisms")
 			}
 			continue
 		}

@@ -116,5 +116,5 @@ func (e *entries) checkTrusted() error {
 	case len(e.certificates) > 0:
 		return errors.New("none of its certificates is marked as trusted; import them with keytool -importcert, or use a PEM file")
 	}
-	return errors.New("it has no certificate")
+	return errors.New("it has no certificate; import an authority with keytool -importcert")
 }

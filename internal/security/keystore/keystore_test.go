@@ -144,6 +144,7 @@ func TestProblems(t *testing.T) {
 		{Files{KeyPath: in("trust.jks")}, "it has no private key"},
 		{Files{KeyPEM: "-----BEGIN PRIVATE KEY-----\nMII"}, "1 of its 1 parts are damaged"},
 		{Files{TrustPath: in("unmarked.p12"), TrustPassword: "secret"}, "none of its certificates is marked as trusted"},
+		{Files{TrustPEM: "-----BEGIN OTHER-----\nAAAA\n-----END OTHER-----\n"}, "it has no certificate; import an authority"},
 		{Files{TrustPath: in("make")}, "it is no PKCS#12 file"},
 	} {
 		if _, err := test.files.Read(); err == nil || !strings.Contains(err.Error(), test.want) {
