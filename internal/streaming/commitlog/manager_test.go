@@ -497,6 +497,41 @@ func TestIdlePartitionsAreCheap(t *testing.T) {
 	runtime.KeepAlive(m)
 }
 
+func TestFoldersWithoutFilesAreALostDisk(t *testing.T) {
+	const meta, checkpoint = "meta.properties", "replication-offset-checkpoint"
+	for name, test := range map[string]struct {
+		removed       []string
+		records, lost bool
+	}{
+		"no files are left":                  {removed: []string{meta, checkpoint}, lost: true},
+		"the log's files are left":           {removed: []string{meta, checkpoint}, records: true},
+		"a bare log, for a new ensemble":     {removed: []string{meta}},
+		"a bare log, before any checkpoints": {removed: []string{checkpoint}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := vfs.NewMem()
+			config := testConfig(mem, testDir)
+			config.Bare = true
+			m := openManager(t, config)
+			if l := openLog(t, m, DefaultLogConfig()); test.records {
+				mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "v"))
+			}
+			must.NoError(t, m.Close(true))
+			must.NoError(t, mem.MkdirAll(filepath.Join(testDir, testPartition.String(), "truncated-1-0-1-1")))
+			for _, file := range test.removed {
+				must.NoError(t, mem.Remove(filepath.Join(testDir, file)))
+			}
+			must.NoError(t, openManager(t, config).Close(true)) // this start writes meta.properties again
+
+			l, err := openManager(t, config).GetOrCreate(testPartition, cluster.TopicID{1, 2, 3}, DefaultLogConfig(), false)
+			must.NoError(t, err)
+			if l.LostTail() != test.lost {
+				t.Errorf("LostTail is %v, with the end at %d", l.LostTail(), l.EndOffset())
+			}
+		})
+	}
+}
+
 // A restart detects that a log has lost its tail.
 func TestLostTail(t *testing.T) {
 	mem := vfs.NewMem()

@@ -129,7 +129,39 @@ func (d *Directory) read() error {
 	}
 	_, missing := d.FS.Stat(filepath.Join(d.Path, cleanShutdownName))
 	d.CleanShutdown = missing == nil
-	return d.list()
+	if err := d.list(); err != nil {
+		return err
+	}
+	if _, err := d.FS.Stat(d.HighWatermarks.path); !d.hasMeta && errors.Is(err, fs.ErrNotExist) {
+		return d.removeEmptiedFolders()
+	}
+	return nil
+}
+
+// removeEmptiedFolders is for a directory that has lost its files, but not its folders. An empty folder
+// would pass for a log that never had records. A log without a folder is known to be lost.
+func (d *Directory) removeEmptiedFolders() error {
+	found := len(d.FoundLogs)
+	for _, tp := range slices.SortedFunc(maps.Keys(d.FoundLogs), cluster.TopicPartition.Compare) {
+		if d.mayHaveFiles(d.FoundLogs[tp]) {
+			continue
+		}
+		if err := d.FS.RemoveAll(d.FoundLogs[tp]); err != nil {
+			return err
+		}
+		delete(d.FoundLogs, tp)
+	}
+	if len(d.FoundLogs) == found {
+		return nil
+	}
+	return d.FS.SyncDir(d.Path) // before meta.properties is written again
+}
+
+func (d *Directory) mayHaveFiles(folder string) bool {
+	entries, err := d.FS.List(folder)
+	return err != nil || slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
+		return !entry.IsDir() || d.mayHaveFiles(filepath.Join(folder, entry.Name()))
+	})
 }
 
 // list finds the partitions, and schedules the removal of files that unfinished deletions left.
