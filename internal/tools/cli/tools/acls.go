@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -106,40 +107,56 @@ func runACLs(ctx context.Context, terminal Terminal, args *arguments) error {
 	if args.has("list") {
 		return printACLs(ctx, terminal, args, client, resources)
 	}
+	// All questions share one reader, because it reads ahead. It starts with the first question.
+	nextAnswer, stop := iter.Pull2(readLines(ctx, terminal, func() string { return "" }))
+	defer stop()
+	const partly = "changed the ACLs of %s"
 	var changed []string
 	for _, list := range lists {
-		switch {
-		case args.has("add"):
+		resources := fmt.Sprint(list.Resources)
+		if args.has("remove") && !args.has("force") {
+			yes, err := confirmed(terminal, list, nextAnswer)
+			if err != nil {
+				return admin.Partly(partly, changed, []string{resources}, err)
+			}
+			if !yes {
+				continue
+			}
+		}
+		if args.has("add") {
 			fmt.Fprintf(terminal.Out, "Adding ACLs for resource `ResourcePattern%v`: \n %s \n\n", list.Resources, entryLines(list.Entries))
 			err = admin.AddACLs(ctx, client, list)
-		case confirmed(ctx, terminal, args, list):
+		} else {
 			err = admin.RemoveACLs(ctx, client, list)
-		default:
-			continue
 		}
-		resources := fmt.Sprint(list.Resources)
 		if err != nil {
-			return admin.Partly("changed the ACLs of %s", changed, []string{resources}, err)
+			return admin.Partly(partly, changed, []string{resources}, err)
 		}
 		changed = append(changed, resources)
 	}
 	return nil
 }
 
-// confirmed asks whether entries shall be removed.
-func confirmed(ctx context.Context, terminal Terminal, args *arguments, list admin.ACLList) bool {
-	if args.has("force") {
-		return true
-	}
+// confirmed asks whether entries shall be removed. A missing answer is an error, so that a script does not take
+// the access for revoked.
+func confirmed(terminal Terminal, list admin.ACLList, nextAnswer func() (string, error, bool)) (bool, error) {
 	if len(list.Entries) == 0 {
 		fmt.Fprintf(terminal.Out, "Are you sure you want to delete all ACLs for resource filter `ResourcePattern%v`? (y/n)\n", list.Resources)
 	} else {
 		fmt.Fprintf(terminal.Out, "Are you sure you want to remove ACLs: \n %s \n from resource filter `ResourcePattern%v`? (y/n)\n", entryLines(list.Entries), list.Resources)
 	}
-	for line, err := range readLines(ctx, terminal, func() string { return "" }) {
-		return err == nil && strings.EqualFold(line, "y")
+	answer, err, answered := nextAnswer()
+	switch {
+	case err != nil:
+		return false, err
+	case !answered:
+		return false, errors.New("the input has ended without an answer, so the ACLs remain: answer y, or give --force")
+	case strings.EqualFold(answer, "y"):
+		return true, nil
+	case !strings.EqualFold(answer, "n"):
+		fmt.Fprintf(terminal.Err, "WARN: the answer %q is not y, so the ACLs remain\n", answer)
 	}
-	return false
+	return false, nil
 }
 
 func entryLines(entries []admin.ACLEntry) string { return "\t" + admin.Join(entries, "\n\t") }
