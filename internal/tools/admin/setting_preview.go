@@ -82,6 +82,9 @@ func PreviewSettings(
 		if after.compacts && !before.compacts {
 			lose("The brokers delete all records but the newest of each key, and all records without a key.")
 		}
+		if policy, given := set[prefix+"cleanup.policy"]; given && strings.Trim(policy, ", ") == "" {
+			lose("With an empty cleanup policy, the brokers neither delete nor compact records, so the disks can fill up.")
+		}
 		if after.compacts || of.Kind == "broker" {
 			for _, text := range soonerCompaction(of, &view) {
 				lose(text)

@@ -70,6 +70,7 @@ func TestMistakesChangeNothing(t *testing.T) {
 	s.expect("znode --dry-run setAcl /x nonsense", "^error: nonsense")
 	s.expect("config set topic/a min.insync.replicas=2 --dry-run", `to "2" ok$`) // brokers require no more replicas than there are
 	s.expect("config set topic/none retention.ms=1", "^error: there is no topic none")
+	s.expect("group reset g --to latest --topic none", `^error: topic "none": `)
 	s.expect("config show broker/9", "^error: no broker with the id 9 runs")
 	s.expect("roll --run true --brokers 1,1", "^error: clients cannot write")
 	s.expect("kafka-get-offsets --topic-partitions a:4294967296-", "too large .* error: ")
@@ -131,6 +132,8 @@ func TestSettingsThatDeleteRecordsWarn(t *testing.T) {
 	}
 	s.expect("config unset topic/kept retention.ms --dry-run", `to the default, "604800000" WARN: .* delete 1 of 1 records`)
 	s.expect("config set topic/kept cleanup.policy=compact --dry-run", `WARN: .* all records but the newest`)
+	s.expect("config set topic/keyed cleanup.policy= --dry-run", `WARN: With an empty cleanup policy`)
+	s.expect("config set brokers log.cleanup.policy= --dry-run", `WARN: .* With an empty cleanup policy`)
 	s.expect("config set topic/keyed cleanup.policy=compact,delete --dry-run", `WARN: .* delete 1 of 1 records`)
 	s.expect("config unset topic/keyed cleanup.policy --dry-run", `WARN: .* delete 1 of 1 records`)
 	s.expect("config set topic/keyed retention.ms=1 --dry-run", `to "1" ok$`)

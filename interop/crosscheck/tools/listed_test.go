@@ -25,6 +25,8 @@ var refusals = map[string]string{
 	"an empty entity name for `--alter`":                                     `entity name is empty`,
 	"`--dry-run` with a deletion":                                            `has no preview`,
 	"`--topic` with `--all-topics`":                                          `contradict each other`,
+	"with `--export` or a position":                                          `would ignore it`,
+	"a host that lacks its principal":                                        `-host has no effect without`,
 	"a list of only commas":                                                  `but received: ,`,
 }
 

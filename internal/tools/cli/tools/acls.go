@@ -67,6 +67,11 @@ func checkACLs(args *arguments) error {
 			return err
 		}
 	}
+	for _, side := range []string{"allow", "deny"} {
+		if args.has("add") && args.has(side+"-host") && !args.has(side+"-principal") {
+			return usageError(fmt.Sprintf("--%s-host has no effect without --%[1]s-principal: name the principal", side))
+		}
+	}
 	switch {
 	case args.has("principal") && !args.has("list"):
 		return usageError("The --principal option is only available if --list is set")

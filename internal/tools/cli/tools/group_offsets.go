@@ -28,7 +28,7 @@ func PartitionsOf(ctx context.Context, client *admin.Client, topics []string) ([
 		if !strings.Contains(text, ":") {
 			topic, err := admin.FindTopic(ctx, client, text)
 			if err != nil {
-				return nil, err
+				return nil, fmt.Errorf("topic %q: %w", text, err)
 			}
 			for _, p := range topic.Partitions {
 				partitions = append(partitions, cluster.TopicPartition{Topic: text, Partition: p.Partition})
@@ -63,7 +63,7 @@ func toolDeletesOffsets(ctx context.Context, terminal Terminal, client *admin.Cl
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		partitions, err := PartitionsOf(ctx, client, []string{topic})
 		if errors.As(err, new(*kerr.Error)) {
-			rows = append(rows, []string{topic, "Not Provided", status(err)})
+			rows = append(rows, []string{topic, "Not Provided", status(errors.Unwrap(err))}) // the row names the topic
 		} else if err != nil {
 			return err
 		}

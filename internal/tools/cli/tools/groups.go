@@ -83,6 +83,11 @@ func checkGroups(args *arguments) error {
 	if args.has("dry-run") && strings.HasPrefix(action, "delete") {
 		return usageError("--dry-run is only for --reset-offsets; --" + action + " has no preview")
 	}
+	for _, option := range append([]string{"export"}, resetPositions...) {
+		if args.has(option) && strings.HasPrefix(action, "delete") {
+			return usageError("--" + option + " is only for --reset-offsets; --" + action + " would ignore it")
+		}
+	}
 	switch action {
 	case "describe":
 		if args.has("members") || args.has("offsets") || args.has("state") {
