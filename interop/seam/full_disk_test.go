@@ -105,6 +105,10 @@ func TestFullDisksOfBrokers(t *testing.T) {
 		return nil
 	})
 	for _, node := range s.Brokers {
+		// Two full brokers stop all producers, so the third can lack a record or two to be full.
+		if err := os.WriteFile(filepath.Join(node.DataDir(), "rest"), make([]byte, 1<<20), 0o600); err != nil {
+			t.Fatal(err)
+		}
 		awaitLine(t, node, "disk is full")
 	}
 	s.broker(2).Kill()

@@ -14,11 +14,11 @@ func (b *Broker) newWitness() *witness.Witness {
 	return witness.New(witness.Config{
 		Self: b.id, Epoch: b.Epoch, Timeout: b.config.SilenceTimeout, Listener: b.config.InterBrokerListener,
 		Network: b.outside.Network, Registry: b.registry, Runner: b.outside.NewRunner(), Logger: b.logger,
-		Connected:         func() bool { return b.session.Client().State() == zkclient.Connected },
+		Connected:         b.hasEnsemble,
 		Controller:        func() cluster.BrokerID { return b.metadata.Image().ControllerID() },
 		HungDirectory:     b.replicas.HungDirectory,
 		FullDirectory:     b.logs.Full,
-		OnVerdict:         b.controller.SetVerdict,
+		OnVerdict:         b.setVerdict,
 		Stalled:           b.replicas.Stalled,
 		OnBrokerStart:     b.discardProducerIDs,
 		OnStanding:        b.setStanding,
@@ -28,6 +28,26 @@ func (b *Broker) newWitness() *witness.Witness {
 		FreeReaders:       func() { b.server.DisconnectReaders() },
 		FreeClients:       b.freeClients,
 		Reconnect:         b.outside.Reconnect,
+	})
+}
+
+func (b *Broker) hasEnsemble() bool { return b.session.Client().State() == zkclient.Connected }
+
+func (b *Broker) setVerdict(verdict journal.Verdict) {
+	b.controller.SetVerdict(verdict)
+	full := map[cluster.BrokerID]func(cluster.TopicPartition) bool{}
+	for _, found := range verdict {
+		if found.Full {
+			full[found.Broker] = found.Replicas.Set()
+		}
+	}
+	if len(full) == 0 {
+		b.replicas.SetFullReplicas(nil)
+		return
+	}
+	// Without an ensemble, this broker would not learn that there is room again.
+	b.replicas.SetFullReplicas(func(id cluster.BrokerID, tp cluster.TopicPartition) bool {
+		return full[id] != nil && full[id](tp) && b.hasEnsemble()
 	})
 }
 

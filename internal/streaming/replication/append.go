@@ -119,6 +119,7 @@ func (m *Manager) notHosted(tp cluster.TopicPartition) error {
 // end before the batch is in the log. Decompression comes first, so that no election waits for it.
 func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effects) {
 	batches := h.log.Validate(op.request.Parts[part].Records, op.request.Origin, nowMs)
+	noRoom := op.request.Origin == commitlog.Client && h.dependsOnFullFollower()
 	h.role.RLock()
 	defer h.role.RUnlock()
 
@@ -131,7 +132,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		err = errNotLeader
 	case notLeading != nil:
 		err = notLeading
-	case op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR):
+	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR):
 		err = kerr.NotEnoughReplicas
 	}
 	epoch, repairable := h.replica.LeaderEpoch(), len(h.replica.Replicas()) > 1

@@ -33,6 +33,7 @@ type Manager struct {
 	stalls      sync.Map // see stallsOf
 	refused     refusedBatches
 	disks       disks
+	full        atomic.Pointer[FullReplicas]
 	activity    fetchActivities
 	throttles   throttles
 	repairer    repairer
