@@ -399,3 +399,19 @@ func TestDoctorStartsNoBrokerThatRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorDoesNotWaitForADiskThatHangs(t *testing.T) {
+	s := &admin.ClusterState{
+		Servers: "b:9092", Brokers: []int32{1, 2}, Unresponsive: journal.Verdict{{Broker: 2, Directory: "/data"}},
+		Topics: []admin.Topic{{Name: "t", MinInSync: 2, Partitions: []admin.Partition{{Topic: "t", Leader: 1, Replicas: []int32{1, 2}, InSync: []int32{1}}}}},
+	}
+	found := checkPartitions(s)
+	if len(found) < 2 {
+		t.Fatalf("want the refused writes and the replica that is out of sync: %v", found)
+	}
+	for _, f := range found[:2] {
+		if !strings.HasPrefix(f.Remedy, "Make broker 2 answer again") || strings.Contains(f.Remedy, "started recently") {
+			t.Errorf("%s %s", f.Problem, f.Remedy)
+		}
+	}
+}

@@ -61,7 +61,7 @@ func group(s *admin.ClusterState) *partitionGroups {
 	return g
 }
 
-// bringBack says what to do about brokers that metadata leaves out, without a full stop.
+// bringBack says what to do about brokers that are down or unresponsive, without a full stop.
 func bringBack(s *admin.ClusterState, ids []int32) string {
 	down := slices.DeleteFunc(slices.Clone(ids), s.IsUnresponsive)
 	silent := slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return !s.IsUnresponsive(id) })
@@ -72,6 +72,21 @@ func bringBack(s *admin.ClusterState, ids []int32) string {
 		return "Make " + admin.BrokerList(silent) + " answer again"
 	}
 	return "Start " + admin.BrokerList(down) + ", make " + admin.BrokerList(silent) + " answer again"
+}
+
+// cannotCatchUp returns the brokers that are down, are silent, or have a disk that hangs. Metadata may still list them.
+func cannotCatchUp(s *admin.ClusterState, ids []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
+		return s.Runs(id) && !slices.ContainsFunc(s.Unresponsive, func(u journal.UnresponsiveBroker) bool { return int32(u.Broker) == id && !u.Full })
+	})
+}
+
+// lagRemedy says what to do about running brokers whose replicas are not in sync.
+func lagRemedy(s *admin.ClusterState, laggards []int32) string {
+	if len(cannotCatchUp(s, laggards)) == len(laggards) {
+		return bringBack(s, laggards) + "."
+	}
+	return "If " + admin.BrokerList(laggards) + " started recently, wait. Otherwise look for errors of disk and network in the log."
 }
 
 // brokersOf collects some brokers of each partition.
@@ -110,7 +125,7 @@ func checkPartitions(s *admin.ClusterState) Findings {
 				"start again. The log of the leader names the offsets.").Kind = RecordsLost
 	}
 	catchUp := "Wait until the replicas have caught up."
-	if down := brokersOf(g.refusing, func(p *admin.Partition) []int32 { return s.NotRunning(p.Replicas) }); len(down) > 0 {
+	if down := brokersOf(g.refusing, func(p *admin.Partition) []int32 { return cannotCatchUp(s, p.Replicas) }); len(down) > 0 {
 		catchUp = bringBack(s, down) + ", and wait until the replicas have caught up."
 	}
 	makeRoom := ""
@@ -129,8 +144,7 @@ func checkPartitions(s *admin.ClusterState) Findings {
 		}
 		found.add(Warning, fmt.Sprintf("Broker %d is down. Its replicas: %d.", id, g.byDeadBroker[id]), remedy).Kind = BrokerDown
 	}
-	add(Warning, g.lagging, "Partitions with replicas that are not in sync, although their brokers run",
-		makeRoom+"If "+admin.BrokerList(g.laggards)+" started recently, wait. Otherwise look for errors of disk and network in the log.")
+	add(Warning, g.lagging, "Partitions with replicas that are not in sync, although their brokers run", makeRoom+lagRemedy(s, g.laggards))
 	add(Warning, g.fewerCopies, "Partitions that acknowledge records with fewer copies than min.insync.replicas, "+
 		"because they do not have so many replicas", "Add replicas with kafka-reassign-partitions.")
 	if len(g.noSpare) > 0 {
