@@ -29,7 +29,8 @@ func (h *Handlers) unlessExcluded(key int16, handle func(*wire.Request)) func(*w
 }
 
 // unlistSilent removes the silent brokers that lead nothing from a response. Clients send many requests to any
-// broker of the list, and would wait for their timeout.
+// broker of the list, and would wait for their timeout. A broker whose disk hangs stays in the list: librdkafka 2.16
+// hangs in send_offsets_to_transaction if a coordinator leaves the list before it has answered NOT_COORDINATOR.
 func (h *clusterHandlers) unlistSilent(image *metadata.Image, response *kmsg.MetadataResponse) {
 	for _, found := range h.witness.Verdict() {
 		if found.Cause() == journal.Silent && found.Broker != h.id && found.Broker != image.ControllerID() && !image.LeadsAny(found.Broker) {
