@@ -172,18 +172,21 @@ func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 	victim, tp := c.pick(true)
 	producer := c.client(toChosenPartition, kgo.ProduceRequestTimeout(10*time.Minute)) // only a closed connection frees it
 	c.write(producer, tp, "before")
+	c.awaitTopicOfCoordinators()
 	directory := victim.config.LogDirs[0]
 	c.mu.Lock()
 	c.frozen = directory + string(filepath.Separator)
 	c.mu.Unlock()
 	c.write(producer, tp, "during")
 
-	// A new client that asks the victim first gets an error after which it tries again.
+	// A new client that asks the victim first learns of the new leaders, or gets an error after which it tries again.
 	c.awaitStanding(victim, cluster.Excluded)
 	asker, err := kgo.NewClient(kgo.SeedBrokers(address(victim.Endpoints()[0])))
 	must.NoError(t, err)
 	defer asker.Close()
-	if _, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), asker.SeedBrokers()[0]); err == nil || !kgo.IsRetryableBrokerErr(err) {
+	expectOtherLeaders(c, victim, asker.SeedBrokers()[0])
+	create := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("missing")}}, AllowAutoTopicCreation: true}
+	if _, err := create.RequestWith(t.Context(), asker.SeedBrokers()[0]); err == nil || !kgo.IsRetryableBrokerErr(err) {
 		t.Errorf("metadata from the excluded broker: %v", err)
 	}
 
@@ -197,6 +200,30 @@ func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 	c.awaitReturn(victim)
 	c.write(producer, tp, "after")
 	c.expect("before", "during", "after")
+}
+
+func (c *silentCluster) awaitTopicOfCoordinators() {
+	c.t.Helper()
+	_, err := (&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}).RequestWith(c.t.Context(), c.client())
+	must.NoError(c.t, err)
+	c.await("the topic of the groups", func(image *metadata.Image) bool { return image.AllLed("__consumer_offsets") })
+}
+
+// expectOtherLeaders waits until a broker whose disk hangs names others as controller, leaders and coordinators.
+func expectOtherLeaders(c *silentCluster, victim *Broker, asked *kgo.Broker) {
+	c.t.Helper()
+	other := func(id int32) bool { return id > 0 && id != int32(victim.id) }
+	c.until("the victim names other leaders", func() bool {
+		request := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}
+		response, err := request.RequestWith(c.t.Context(), asked)
+		return err == nil && other(response.ControllerID) && len(response.Topics[0].Partitions) == 3 &&
+			!slices.ContainsFunc(response.Topics[0].Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return !other(p.Leader) })
+	})
+	c.until("the victim names other coordinators", func() bool {
+		response, err := (&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{"a", "b", "c"}}).RequestWith(c.t.Context(), asked)
+		return err == nil && len(response.Coordinators) == 3 &&
+			!slices.ContainsFunc(response.Coordinators, func(found kmsg.FindCoordinatorResponseCoordinator) bool { return !other(found.NodeID) })
+	})
 }
 
 func TestMarkersDoNotWaitForAReplacedLeader(t *testing.T) {

@@ -57,6 +57,8 @@ type conn struct {
 	use       atomic.Int32   // see noteUse
 	asked     atomic.Int64   // requests after the handshake and the login
 
+	lastTimer atomic.Pointer[time.Timer] // see Request.DisconnectIfLast
+
 	mu struct {
 		sync.Mutex
 		room     sync.Cond  // signalled when the queue shrinks, a pause is over or the connection ends

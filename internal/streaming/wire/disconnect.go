@@ -3,6 +3,7 @@ package wire
 import (
 	"crypto/tls"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -90,6 +91,27 @@ func (r *Request) ResetConnection() {
 		r.conn.reset()
 	}
 	r.CloseConnection()
+}
+
+// DisconnectIfLast closes the connection after a time, if this request is answered, no other has followed, and the
+// condition holds then. A connection has one such timer.
+func (r *Request) DisconnectIfLast(after time.Duration, condition func() bool) {
+	if r.carried != nil {
+		return
+	}
+	c := r.conn
+	asked := c.asked.Load()
+	timer := time.AfterFunc(after, func() {
+		c.mu.Lock()
+		answered := len(c.mu.queue) == c.mu.head && !c.mu.writing
+		c.mu.Unlock()
+		if answered && condition() && c.asked.Load() == asked {
+			c.disconnect()
+		}
+	})
+	if earlier := c.lastTimer.Swap(timer); earlier != nil {
+		earlier.Stop()
+	}
 }
 
 func (c *conn) reset() {

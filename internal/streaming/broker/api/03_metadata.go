@@ -33,6 +33,10 @@ func (h *clusterHandlers) handleMetadata(request *wire.Request) {
 	body.Topics = distinct(onlyIDs(body.Topics), func(topic *kmsg.MetadataRequestTopic) topicKey {
 		return topicKey{textOrEmpty(topic.Topic), topic.TopicID}
 	})
+	if h.diskHangs() {
+		h.replyBorrowedMetadata(request, body)
+		return
+	}
 	image := h.metadata.Image()
 	missing, errs := h.missingTopics(request, image)
 	if len(missing) == 0 {

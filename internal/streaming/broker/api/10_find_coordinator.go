@@ -10,6 +10,7 @@ import (
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/wire"
@@ -49,29 +50,34 @@ func (h *clusterHandlers) handleFindCoordinator(request *wire.Request) {
 	if request.Version < 4 {
 		keys = []string{body.CoordinatorKey}
 	}
+	if topic != "" && h.diskHangs() {
+		h.replyBorrowedCoordinator(request, topic)
+		return
+	}
 	allowed := func(key string) bool { return h.mayFind(request, body.CoordinatorType, key) == nil }
 	if topic == "" || h.metadata.Image().Topic(topic) != nil || !slices.ContainsFunc(keys, allowed) {
-		h.replyFindCoordinator(request, body)
+		h.replyFindCoordinator(request, h.metadata.Image())
 		return
 	}
 	h.autoCreate([]string{topic}, func(errs map[string]error) {
 		if err := errs[topic]; err != nil && h.complaint.allow(h.runner.Now().Unix()) {
 			h.logger.Warn("cannot create an internal topic", "topic", topic, "error", err)
 		}
-		h.replyFindCoordinator(request, body)
+		h.replyFindCoordinator(request, h.metadata.Image())
 	})
 }
 
-func (h *clusterHandlers) replyFindCoordinator(request *wire.Request, body *kmsg.FindCoordinatorRequest) {
+func (h *clusterHandlers) replyFindCoordinator(request *wire.Request, image *metadata.Image) {
+	body := request.Body.(*kmsg.FindCoordinatorRequest)
 	response := respond[*kmsg.FindCoordinatorResponse](request)
 	if request.Version >= 4 {
 		for _, key := range body.CoordinatorKeys {
-			response.Coordinators = append(response.Coordinators, h.findCoordinator(request, body.CoordinatorType, key))
+			response.Coordinators = append(response.Coordinators, h.findCoordinator(request, image, body.CoordinatorType, key))
 		}
 		request.Reply(response)
 		return
 	}
-	found := h.findCoordinator(request, body.CoordinatorType, body.CoordinatorKey)
+	found := h.findCoordinator(request, image, body.CoordinatorType, body.CoordinatorKey)
 	response.ErrorCode, response.ErrorMessage = found.ErrorCode, found.ErrorMessage
 	if found.ErrorCode == 0 {
 		response.ErrorMessage = kmsg.StringPtr("NONE")
@@ -90,15 +96,15 @@ func (h *clusterHandlers) mayFind(request *wire.Request, kind int8, key string) 
 	return nil
 }
 
-func (h *clusterHandlers) findCoordinator(request *wire.Request, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
+func (h *clusterHandlers) findCoordinator(request *wire.Request, image *metadata.Image, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
 	denied := h.mayFind(request, kind, key)
 	switch {
 	case denied != nil:
 		return coordinatorError(key, refusal.Of(denied))
 	case kind == groupCoordinator:
-		return h.leaderOf(request, key, cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(key)})
+		return coordinatorOf(request, image, key, cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(key)})
 	case kind == transactionCoordinator && key != "":
-		return h.leaderOf(request, key, cluster.TopicPartition{Topic: txn.Topic, Partition: h.transactions.PartitionOf(key)})
+		return coordinatorOf(request, image, key, cluster.TopicPartition{Topic: txn.Topic, Partition: h.transactions.PartitionOf(key)})
 	case kind == shareCoordinator && request.Version >= 6:
 		answer := coordinatorError(key, kerr.CoordinatorNotAvailable)
 		answer.ErrorMessage = kmsg.StringPtr("")
@@ -108,19 +114,15 @@ func (h *clusterHandlers) findCoordinator(request *wire.Request, kind int8, key 
 	}
 }
 
-// leaderOf returns the leader of a coordinator's partition.
-func (h *clusterHandlers) leaderOf(request *wire.Request, key string, tp cluster.TopicPartition) kmsg.FindCoordinatorResponseCoordinator {
-	partition, found := h.metadata.Image().Partition(tp)
+// coordinatorOf returns the leader of a coordinator's partition, if it is alive and has the listener that the request
+// came in on.
+func coordinatorOf(request *wire.Request, image *metadata.Image, key string, tp cluster.TopicPartition) kmsg.FindCoordinatorResponseCoordinator {
+	partition, found := image.Partition(tp)
 	if !found {
 		return coordinatorError(key, kerr.CoordinatorNotAvailable)
 	}
-	return h.coordinatorAt(request, key, partition.Leader)
-}
-
-// coordinatorAt returns a broker's address, if it is alive and has the listener that the request
-// came in on.
-func (h *clusterHandlers) coordinatorAt(request *wire.Request, key string, id cluster.BrokerID) kmsg.FindCoordinatorResponseCoordinator {
-	endpoint, found := h.metadata.Image().Endpoint(id, request.Listener)
+	id := partition.Leader
+	endpoint, found := image.Endpoint(id, request.Listener)
 	if !found {
 		return coordinatorError(key, kerr.CoordinatorNotAvailable)
 	}

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/leaders"
@@ -38,6 +39,7 @@ type Parts struct {
 	Fetches    *replication.FetchSessions
 	Controller *controller.Controller
 	Witness    *witness.Witness
+	Network    peers.Network
 	// Ping returns nil if another broker answers.
 	Ping         func(context.Context, cluster.BrokerID) error
 	Groups       *group.Coordinator
@@ -96,6 +98,7 @@ type (
 		clusterID    string
 		leaders      *leaderCheck
 		witness      *witness.Witness
+		network      peers.Network
 		groups       *group.Coordinator
 		transactions *txn.Coordinator
 		logs         *commitlog.Manager
@@ -189,7 +192,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 			groups: p.Groups, logs: p.Logs, newProducerID: p.NewProducerID,
 		},
 		cluster: &clusterHandlers{
-			node: n, clusterID: p.ClusterID, leaders: newLeaderCheck(n, p.Ping), witness: p.Witness,
+			node: n, clusterID: p.ClusterID, leaders: newLeaderCheck(n, p.Ping), witness: p.Witness, network: p.Network,
 			groups: p.Groups, transactions: p.Transactions, logs: p.Logs,
 		},
 	}
