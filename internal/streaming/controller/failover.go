@@ -2,6 +2,7 @@ package controller
 
 import (
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -149,7 +150,7 @@ func (t *takeover) electAndAnnounce(next func()) {
 			}
 		}
 	})
-	for _, id := range sortedIDs(missing) {
+	for _, id := range slices.Sorted(maps.Keys(missing)) {
 		if !t.registered(id) { // its registration ended before this controller was elected
 			t.log(slog.LevelInfo, "broker lost", "broker", id, "brokerEpoch", cluster.UnknownBrokerEpoch, "evidence", "session",
 				"at", t.now.UTC().Format(time.RFC3339Nano))
@@ -157,7 +158,7 @@ func (t *takeover) electAndAnnounce(next func()) {
 	}
 	unsettled := filterPartitions(parts, t.needsAdjusting)
 	t.elections.adjust(unsettled, "controller failover", func(electedFrom map[cluster.BrokerID]int) {
-		for _, id := range sortedIDs(missing) {
+		for _, id := range slices.Sorted(maps.Keys(missing)) {
 			t.log(slog.LevelInfo, "partitions elected", "broker", id, "partitions", electedFrom[id], "took", t.now.Sub(since))
 		}
 		t.flush()
@@ -183,13 +184,4 @@ func filterPartitions(parts []*partition, keep func(*partition) bool) []*partiti
 		}
 	}
 	return out
-}
-
-func sortedIDs(set map[cluster.BrokerID]bool) []cluster.BrokerID {
-	ids := make([]cluster.BrokerID, 0, len(set))
-	for id := range set {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
 }

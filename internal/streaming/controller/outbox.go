@@ -135,15 +135,7 @@ func sortedPartitions[V any](set map[*partition]V) []*partition {
 	return list
 }
 
-func comparePartitions(a, b *partition) int {
-	switch {
-	case a.tp.Less(b.tp):
-		return -1
-	case b.tp.Less(a.tp):
-		return 1
-	}
-	return 0
-}
+func comparePartitions(a, b *partition) int { return a.tp.Compare(b.tp) }
 
 func (o *outbox) flushLeaderAndISR(out *pendingUpdates) {
 	order := make([]cluster.BrokerID, 0, len(out.leaderAndISR))

@@ -87,7 +87,7 @@ func (c *alterPartitionChannel) run(ctx context.Context) {
 func (c *alterPartitionChannel) takePending() []*isrChange {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.SortedFunc(maps.Values(c.pending), func(a, b *isrChange) int { return comparePartitions(a.host.tp, b.host.tp) })
+	return slices.SortedFunc(maps.Values(c.pending), func(a, b *isrChange) int { return a.host.tp.Compare(b.host.tp) })
 }
 
 // send makes one attempt with all items.

@@ -98,7 +98,7 @@ func (f *fetcher) chooseWaitLocked() time.Duration {
 
 // allLocked returns the partitions by topic and number.
 func (f *fetcher) allLocked() []*fetchState {
-	return slices.SortedFunc(maps.Values(f.parts), func(a, b *fetchState) int { return comparePartitions(a.host.tp, b.host.tp) })
+	return slices.SortedFunc(maps.Values(f.parts), func(a, b *fetchState) int { return a.host.tp.Compare(b.host.tp) })
 }
 
 // fetchBuilder groups partitions by topic.

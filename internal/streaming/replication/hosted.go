@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -101,10 +100,6 @@ func (p *hostedPartitions) of(topic string) (hosts []*hosted) {
 		hosts = append(hosts, h)
 	}
 	return hosts
-}
-
-func comparePartitions(a, b cluster.TopicPartition) int {
-	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
 func (h *hosted) environment() partition.Environment {
