@@ -31,6 +31,30 @@ func NamesStore(values map[string]string, listener string) bool {
 	})
 }
 
+// ignoredFiles returns the keys for paths that have no effect, each with the key whose PEM text replaces the file.
+func ignoredFiles(files keystore.Files) map[string]string {
+	ignored := map[string]string{}
+	if files.KeyPath != "" && files.KeyPEM != "" {
+		ignored["ssl.keystore.location"] = "ssl.keystore.key"
+	}
+	if files.TrustPath != "" && files.TrustPEM != "" {
+		ignored["ssl.truststore.location"] = "ssl.truststore.certificates"
+	}
+	return ignored
+}
+
+// CheckNamedFiles returns an error if dynamic settings name a file that a listener with these stores does not read.
+func CheckNamedFiles(values map[string]string, listener string, files keystore.Files) error {
+	var s settings
+	ignored := ignoredFiles(files)
+	for _, name := range sortedKeys(ignored) {
+		if own := "listener.name." + strings.ToLower(listener) + "." + name; values[own] != "" {
+			s.problems.add(own, values[own], "would not be read, because "+ignored[name]+" replaces the file", "give the new PEM text there, or remove that key")
+		}
+	}
+	return s.problems.err()
+}
+
 // tlsListeners returns names in lower case.
 func (b BrokerLayers) tlsListeners() (names []string) {
 	s := &settings{table: brokerKeys, values: b.Static}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/streaming/cluster"
 )
 
 const (
@@ -173,5 +174,13 @@ func TestDynamicPasswords(t *testing.T) {
 	}
 	if _, err := (BrokerLayers{Static: static()}).Encrypted(map[string]string{name: "x"}); !strings.Contains(fmt.Sprint(err), "set password.encoder.secret") {
 		t.Errorf("without a secret: %v", err)
+	}
+}
+
+func TestWarningForFileThatATextReplaces(t *testing.T) {
+	s := &settings{table: brokerKeys, values: map[string]string{"ssl.truststore.certificates": "text", "listener.name.a.ssl.truststore.location": "file"}}
+	s.tlsOf(cluster.Endpoint{Listener: "A", Protocol: "SSL"})
+	if said := fmt.Sprint(s.warnings); !strings.Contains(said, "is not read for listener A, because ssl.truststore.certificates") {
+		t.Errorf("warnings: %s", said)
 	}
 }

@@ -121,6 +121,10 @@ func (s *settings) tlsOf(endpoint cluster.Endpoint) authentication.TLS {
 	}
 	s.require(t.Keys.KeyPath != "" || t.Keys.KeyPEM != "", key("ssl.keystore.location"), "listener "+listener+" has the protocol SSL and no certificate",
 		"name a file with its key and certificate (JKS, PKCS#12 or PEM)")
+	ignored := ignoredFiles(t.Keys)
+	for _, name := range sortedKeys(ignored) {
+		s.warnings = append(s.warnings, Warning{key(name), text(name), "is not read for listener " + listener + ", because " + key(ignored[name]) + " replaces the file; keep one of them"})
+	}
 	s.versions(&t.TLS, key("ssl.enabled.protocols"), list(text("ssl.enabled.protocols")))
 	s.suites(&t.TLS, key("ssl.cipher.suites"), list(text("ssl.cipher.suites")))
 	rules, err := authentication.ParsePrincipalRules(text("ssl.principal.mapping.rules"))

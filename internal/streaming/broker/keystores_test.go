@@ -106,3 +106,24 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 		t.Errorf("a start without the renewed file: %v", err)
 	}
 }
+
+func TestFileThatATextReplacesIsRefused(t *testing.T) {
+	t.Parallel()
+	ca, key := testkeys.New(t), filepath.Join(t.TempDir(), "key")
+	ca.Issue(key, "broker")
+	texts := map[string]string{}
+	for name, path := range map[string]string{"ssl.keystore.key": key, "ssl.truststore.certificates": ca.Path} {
+		content, err := os.ReadFile(path)
+		must.NoError(t, err)
+		texts[name] = string(content)
+	}
+	c, _ := secureCluster(t, ca, 1, texts)
+	admin := kadm.NewClient(c.client())
+	for name, path := range map[string]string{"ssl.keystore.location": key, "ssl.truststore.location": ca.Path} {
+		answers, err := admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "listener.name.ssl." + name, Value: &path}}, 1)
+		must.NoError(t, err)
+		if !strings.Contains(answers[0].ErrMessage, "would not be read") {
+			t.Errorf("%s: %+v", name, answers[0])
+		}
+	}
+}

@@ -161,6 +161,9 @@ func (h *configHandlers) checkKeystores(layers config.BrokerLayers, next, named 
 		if endpoint == nil || after[listener] == before[listener] && !config.NamesStore(named, listener) {
 			continue
 		}
+		if err := config.CheckNamedFiles(named, listener, after[listener]); err != nil {
+			return nil, refuseDynamic(err)
+		}
 		err := endpoint.Check(after[listener], layers.StoreChanges())
 		if change := keystore.ChangeError(""); errors.As(err, &change) {
 			return nil, refusal.New(kerr.InvalidRequest, "listener %s: %s", listener, change)
