@@ -113,11 +113,13 @@ func (s *settings) tlsOf(endpoint cluster.Endpoint) authentication.TLS {
 		return name
 	}
 	text := func(name string) string { return s.ofListener(listener, name) }
+	renewal := BrokerLayers{Static: s.values}.StoreChanges()
 	var t authentication.TLS
 	t.TLS = keystore.TLS{
 		Keys:         s.storesOf(listener),
 		ClientAuth:   map[string]tls.ClientAuthType{"required": tls.RequireAndVerifyClientCert, "requested": tls.VerifyClientCertIfGiven}[s.clientAuth(endpoint)],
 		SkipHostname: text("ssl.endpoint.identification.algorithm") == "",
+		Renewal:      &renewal,
 	}
 	s.require(t.Keys.KeyPath != "" || t.Keys.KeyPEM != "", key("ssl.keystore.location"), "listener "+listener+" has the protocol SSL and no certificate",
 		"name a file with its key and certificate (JKS, PKCS#12 or PEM)")

@@ -252,3 +252,32 @@ func TestChoiceAmongSeveralKeys(t *testing.T) {
 		})
 	}
 }
+
+func TestOverwrittenCertificateKeepsItsNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for name, test := range map[string]struct {
+			allowed Changes
+			after   time.Duration
+			taken   bool
+		}{
+			"refused":             {Changes{}, checkInterval, false},
+			"allowed":             {Changes{Names: true}, checkInterval, true},
+			"the old one expired": {Changes{}, 2 * time.Hour, true},
+		} {
+			own, _ := chain(t, nil)
+			files := Files{KeyPath: filepath.Join(t.TempDir(), "key")}
+			must.NoError(t, os.WriteFile(files.KeyPath, []byte(own), 0o600))
+			e, err := NewEndpoint(TLS{Keys: files, Renewal: &test.allowed}, slog.New(slog.DiscardHandler))
+			must.NoError(t, err)
+			before := e.keys.Store()
+			time.Sleep(test.after)
+			other, _ := chain(t, map[string]change{"localhost": func(c *x509.Certificate) { c.DNSNames = []string{"other"} }})
+			must.NoError(t, errors.Join(os.WriteFile(files.KeyPath, []byte(other), 0o600), os.Chtimes(files.KeyPath, time.Now(), time.Now())))
+			taken, checked, used := e.keys.Store() != before, e.Check(files, test.allowed), e.Use(files)
+			if taken != test.taken || (checked == nil) != taken || (used == nil) != taken {
+				t.Errorf("%s: taken: %v; Check: %v; Use: %v", name, taken, checked, used)
+			}
+			must.NoError(t, e.Use(Files{KeyPEM: other})) // as a start does with the stores of kafka-configs
+		}
+	})
+}

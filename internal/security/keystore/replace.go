@@ -29,7 +29,7 @@ func (e *Endpoint) Check(files Files, allowed Changes) error {
 	}
 	present := e.keys.Store()
 	if e.keys.watches(files) { // their content comes into use anyway, unless this refuses it
-		return e.config.keepsServersConnected(present, next)
+		return e.config.acceptsOverwritten(present, next)
 	}
 	if e.config.AmongEquals && present.trusts(present) { // the others are taken to have the same authorities
 		if !present.trusts(next) {
@@ -57,7 +57,7 @@ func (e *Endpoint) Use(files Files) error {
 	stamps := files.stamps()
 	store, err := e.read(files)
 	if err == nil {
-		err = e.keys.replace(files, store, stamps)
+		err = e.keys.replace(files, store, stamps, e.config.keepsServersConnected)
 	}
 	return err
 }

@@ -30,6 +30,8 @@ type TLS struct {
 	AmongEquals bool
 	// ToItself says that this server is one of those, so that its own trust store must accept its certificate.
 	ToItself bool
+	// Renewal limits how the certificate in an overwritten file may differ from the present one; nil: no limit.
+	Renewal *Changes
 }
 
 // Endpoint encrypts connections. Each new one uses the current certificates.
@@ -41,7 +43,7 @@ type Endpoint struct {
 // NewEndpoint reads the keys. Later it logs a failure to read changed files, and continues with the
 // previous ones.
 func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
-	keys, err := Watch(config.Keys, config.keepsServersConnected, func(err error) {
+	keys, err := Watch(config.Keys, config.acceptsOverwritten, func(err error) {
 		logger.Error("cannot read new certificates; the old ones stay in use", "error", err)
 	})
 	if err != nil {
@@ -67,6 +69,22 @@ func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
 		logger.Warn("every user of this machine can read the private key; change that with chmod o-rwx", "file", path)
 	}
 	return &Endpoint{config: config, keys: keys}, nil
+}
+
+// acceptsOverwritten checks the new content of the files that are in use.
+func (t TLS) acceptsOverwritten(present, next *Store) error {
+	if err := t.keepsServersConnected(present, next); err != nil || t.Renewal == nil {
+		return err
+	}
+	for _, c := range present.Certificates {
+		if time.Now().After(c.Leaf.NotAfter) {
+			continue // any successor is better
+		}
+		if err := keeps(next, c.Leaf, *t.Renewal); err != nil {
+			return ChangeError(err.Error() + ", or restart with the new file")
+		}
+	}
+	return nil
 }
 
 // keepsServersConnected refuses to replace stores that work by those with which a start would fail. Such files

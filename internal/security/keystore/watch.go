@@ -59,10 +59,14 @@ func (w *Watched) watches(files Files) bool {
 	return w.files == files
 }
 
-func (w *Watched) replace(files Files, store *Store, stamps [2]time.Time) error {
+// replace puts files into use if accept agrees. The files that are already watched get the check of Watch instead.
+func (w *Watched) replace(files Files, store *Store, stamps [2]time.Time, accept func(present, next *Store) error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	err := w.accept(w.store, store)
+	if files == w.files {
+		accept = w.accept
+	}
+	err := accept(w.store, store)
 	if err == nil {
 		w.files, w.store, w.stamps = files, store, stamps
 	}

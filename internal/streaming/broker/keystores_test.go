@@ -53,6 +53,10 @@ func TestKeystoreIsSetByAlterConfigs(t *testing.T) {
 		}
 	}
 	before := served()
+	ca.Issue(first, "other")
+	if got := set(location, first); !strings.Contains(got, "ssl.allow.dn.changes") || served().Cmp(before) != 0 {
+		t.Errorf("the same path with another subject: %s", got)
+	}
 	testkeys.New(t).Issue(first, "broker")
 	if got := set(location, first); !strings.HasSuffix(got, unusable) || served().Cmp(before) != 0 {
 		t.Errorf("the same path with a foreign certificate: %s", got)

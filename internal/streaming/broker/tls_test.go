@@ -37,7 +37,7 @@ func TestTLS(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()
 	ca := testkeys.New(t)
-	c, keys := secureCluster(t, ca, 3, nil)
+	c, keys := secureCluster(t, ca, 3, map[string]string{"ssl.allow.dn.changes": "true"})
 	client := ca.Client("alice")
 	c.createTopic("songs", 3, 3, nil)
 	user := c.client(kgo.ConsumeTopics("songs"))
