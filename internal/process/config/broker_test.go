@@ -113,7 +113,7 @@ func TestBadBrokerValues(t *testing.T) {
 		{"zookeeper.connect=z1:2181/k,z2:2181/k", "zookeeper.connect=z1:2181/k,z2:2181/k: has the path /k before the last host; only the last host may have a path, which then counts for all; write host:port, or host:port,host:port/chroot"},
 		{"listeners=SSL://h:9093", "ssl.keystore.location: listener SSL has the protocol SSL and no certificate; name a file with its key and certificate (JKS, PKCS#12 or PEM)"},
 		{"listeners=SASL_PLAINTEXT://h:9093", "listener.name.sasl_plaintext.gssapi.sasl.jaas.config: is not set, so that nobody can log in; " +
-			"set it as in docs/security.md, or take GSSAPI out of sasl.enabled.mechanisms"},
+			"set it as in docs/security.md, add Krb5LoginModule to the section KafkaServer of a JAAS file, or take GSSAPI out of sasl.enabled.mechanisms"},
 		{"ssl.engine.factory.class=x.Y", "ssl.engine.factory.class=x.Y: a security setting that is not enforced yet (it encrypts and authenticates connections); remove it to run without this protection"},
 		{"sasl.login.class=x.Y", "sasl.login.class=x.Y: a security setting that is not enforced yet (it authenticates clients)"},
 		{"zookeeper.set.acl=true", "zookeeper.set.acl=true: is set, and the broker has no identity that an ACL could name; set java.security.auth.login.config or zookeeper.ssl.keystore.location"},

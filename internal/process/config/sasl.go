@@ -41,7 +41,7 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 		if options == nil {
 			if (mechanism == authentication.Plain || mechanism == authentication.GSSAPI) && !s.loginsUnreadable() {
 				s.problems.add(key, "", "is not set, so that nobody can log in",
-					"set it as in docs/security.md, or take "+mechanism+" out of sasl.enabled.mechanisms")
+					"set it as in docs/security.md, add "+brokerModules[mechanism]+" to the section KafkaServer of a JAAS file, or take "+mechanism+" out of sasl.enabled.mechanisms")
 			}
 			continue
 		}

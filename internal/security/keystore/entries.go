@@ -51,7 +51,7 @@ func (e *entries) addKey(key any, err error, own ...*x509.Certificate) {
 	case err == nil:
 		e.keys = append(e.keys, privateKey{signer, own})
 	case errors.Is(err, pkcs12.ErrPassword):
-		e.unusable = fmt.Errorf("private key: %w", err)
+		e.unusable = fmt.Errorf("private key: %w; brokers and Kafka's tools take it from ssl.key.password", err)
 	default:
 		e.unusable = fmt.Errorf("private key: %w; check the file, and %s", err, usableKeys)
 	}

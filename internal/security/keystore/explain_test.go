@@ -281,3 +281,23 @@ func TestOverwrittenCertificateKeepsItsNames(t *testing.T) {
 		}
 	})
 }
+
+func TestAdviceForRenewals(t *testing.T) {
+	own, root := chain(t, nil)
+	expired, otherRoot := chain(t, map[string]change{"localhost": func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }})
+	e, err := NewEndpoint(TLS{Keys: Files{KeyPEM: own, TrustPEM: root + otherRoot}, AmongEquals: true}, slog.New(slog.DiscardHandler))
+	must.NoError(t, err)
+	for want, files := range map[string]Files{
+		"has expired":        {KeyPEM: expired, TrustPEM: root + otherRoot},
+		"keep its authority": {KeyPEM: own, TrustPEM: otherRoot},
+	} {
+		if err := e.Check(files, Changes{}); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+	var said strings.Builder
+	_, err = NewEndpoint(TLS{Keys: Files{KeyPEM: expired}}, slog.New(slog.NewTextHandler(&said, nil)))
+	if err != nil || !strings.Contains(said.String(), "has expired") {
+		t.Errorf("a start with an expired certificate for clients: %v; log: %s", err, said.String())
+	}
+}

@@ -138,7 +138,7 @@ func TestProblems(t *testing.T) {
 		{Files{KeyPath: in("openssl3.p12"), KeyPassword: "wrong"}, "openssl3.p12: the password is wrong"},
 		{Files{KeyPath: in("openssl3.p12")}, "it is encrypted, and no password is set"},
 		{Files{KeyPath: in("keys.jks"), KeyPassword: "wrong"}, "the password is wrong"},
-		{Files{KeyPath: in("keys.jks"), KeyPassword: "secret"}, "private key: the password is wrong"},
+		{Files{KeyPath: in("keys.jks"), KeyPassword: "secret"}, "private key: the password is wrong; brokers and Kafka's tools take it from ssl.key.password"},
 		{Files{KeyPath: in("encrypted.pem")}, "it is encrypted, and no password is set"},
 		{Files{KeyPath: in("encrypted-rsa.pem"), KeyPassword: "wrong"}, "private key: the password is wrong"},
 		{Files{KeyPath: in("trust.jks")}, "it has no private key"},

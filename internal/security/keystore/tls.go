@@ -59,6 +59,9 @@ func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
 			logger.Warn("this server's trust store does not accept its own certificate; the trust stores of the others must", "file", config.Keys.KeyPath, "error", err)
 		}
 	}
+	if store.outOfDate() {
+		logger.Warn("the certificate has expired or is not valid yet; renew it", "file", config.Keys.KeyPath)
+	}
 	if store.LeftOut != nil {
 		logger.Warn("a certificate of the trust store cannot be read, and is not trusted", "file", config.Keys.TrustPath, "error", store.LeftOut)
 	}
@@ -103,6 +106,16 @@ func (t TLS) keepsServersConnected(present, next *Store) error {
 	return fmt.Errorf("servers could not connect to each other: %w", err)
 }
 
+func validNow(c tls.Certificate) bool {
+	now := time.Now()
+	return !now.Before(c.Leaf.NotBefore) && !now.After(c.Leaf.NotAfter)
+}
+
+// outOfDate reports whether there are own certificates, and none is valid now.
+func (s *Store) outOfDate() bool {
+	return len(s.Certificates) > 0 && !slices.ContainsFunc(s.Certificates, validNow)
+}
+
 func readableByAll(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && runtime.GOOS != "windows" && info.Mode().Perm()&0o004 != 0
@@ -115,10 +128,9 @@ func (e *Endpoint) HasCertificate() bool { return len(e.keys.Store().Certificate
 // one whose algorithm and name fit, whereas Java's key manager PKIX also looks at dates and usages.
 func (e *Endpoint) preferred(store *Store, usage x509.ExtKeyUsage) []tls.Certificate {
 	var good, distrusted, invalid []tls.Certificate
-	now := time.Now()
 	for _, c := range store.Certificates {
 		switch {
-		case now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter) || !allows(c.Leaf, usage):
+		case !validNow(c) || !allows(c.Leaf, usage):
 			invalid = append(invalid, c)
 		case e.config.AmongEquals && slices.Contains(store.distrusted, c.Leaf):
 			distrusted = append(distrusted, c)
