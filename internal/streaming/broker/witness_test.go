@@ -33,7 +33,7 @@ type silentCluster struct {
 func newSilentCluster(t *testing.T) *silentCluster {
 	c := &silentCluster{thawed: make(chan struct{}), testCluster: newTestCluster(t, 0, map[string]string{
 		"zookeeper.session.timeout.ms": "60000", "request.timeout.ms": "600000", "replica.lag.time.max.ms": "600000",
-		"transaction.state.log.num.partitions": "1", "min.insync.replicas": "2",
+		"transaction.state.log.num.partitions": "1", "offsets.topic.replication.factor": "3", "min.insync.replicas": "2",
 	})}
 	c.faults = faults.NewList(c.logger)
 	c.fs = vfs.WithFaults(vfs.OS(), func(operation vfs.Operation, path string) error {
