@@ -80,20 +80,37 @@ func (set *segmentSet) countOld(config *LogConfig, nowMs int64, truncations uint
 	set.RLock()
 	highWatermark := set.highWatermark
 	set.RUnlock()
+	return now.countOldBelow(highWatermark, config, nowMs, truncations)
+}
+
+// pastRetention reports whether retention would delete all records if they were committed.
+func (l *Log) pastRetention(nowMs int64) bool {
+	if !l.location.configured.Load() {
+		return false
+	}
+	l.writer.Lock()
+	truncations := l.writer.truncations
+	l.writer.Unlock()
+	now := l.published.view()
+	count, err := now.countOldBelow(now.end, l.location.config.Load(), nowMs, truncations)
+	return err == nil && count > 0 && now.endOf(count-1) == now.end
+}
+
+func (v view) countOldBelow(highWatermark cluster.Offset, config *LogConfig, nowMs int64, truncations uint64) (int, error) {
 	excess := int64(-1)
 	if config.Delete && config.RetentionBytes >= 0 {
 		excess = -config.RetentionBytes
-		for i := range now.segments {
-			excess += now.limit(i)
+		for i := range v.segments {
+			excess += v.limit(i)
 		}
 	}
 	count := 0
-	for i, s := range now.segments {
-		size := now.limit(i)
-		if size == 0 && i == len(now.segments)-1 || now.endOf(i) > highWatermark {
+	for i, s := range v.segments {
+		size := v.limit(i)
+		if size == 0 && i == len(v.segments)-1 || v.endOf(i) > highWatermark {
 			break
 		}
-		old := now.endOf(i) <= now.start
+		old := v.endOf(i) <= v.start
 		if !old && excess >= 0 && excess-size >= 0 {
 			old = true
 		}

@@ -113,8 +113,8 @@ func (l *Log) Truncations() []Truncation {
 
 // BeforeTruncation records that a follower is about to remove the records from an offset on. If some of
 // them are or may be committed, it copies all of them to a folder, and logs that. After an error, the caller
-// must not truncate. It also copies records from before the start, but there only a lack of room is an error.
-// The caller excludes appends.
+// must not truncate. It also copies records from before the start, but there only a lack of room is an error,
+// unless the disk is full and they are past retention. The caller excludes appends.
 func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch cluster.LeaderEpoch) error {
 	t := Truncation{From: max(from, l.StartOffset()), End: l.EndOffset(), Committed: committed, TimeMs: l.location.nowMs()}
 	if t.From >= t.End {
@@ -144,7 +144,10 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 		t.Path = path
 		err := l.examiner.retryAfterScan(func() error { return l.saveBeforeTruncation(&t) })
 		if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) {
-			return l.block(t, err)
+			// Retention cannot delete the segment of uncommitted records, so the room for their copy might never come.
+			if !l.location.dir().IsFull() || !l.pastRetention(t.TimeMs) {
+				return l.block(t, err)
+			}
 		}
 		if err != nil {
 			t.Path = ""

@@ -130,6 +130,35 @@ func TestAFullDiskHasRoomForASmallCopy(t *testing.T) {
 	}
 }
 
+// Another program has filled the volume. Only retention can make room, and it stops at the uncommitted records.
+func TestAFullDiskNeedsNoCopyOfRecordsPastRetention(t *testing.T) {
+	mem, at := vfs.NewMem(), newClock(1000)
+	settings := movedConfig()
+	settings.SegmentBytes, settings.Delete, settings.RetentionMs = smallVolume, true, 60_000
+	open := func() (*Manager, *Log) {
+		config := testConfig(mem, testDir)
+		config.Stepped, config.Now = true, at.now
+		m := openManager(t, config)
+		return m, openLog(t, m, settings)
+	}
+	_, l := open()
+	grow(t, l, 100, strings.Repeat("x", 1000))
+	mem = mem.Clone()
+	m, l := open()
+	mem.SetCapacity(testDir, l.Size())
+	m.Directories().SetReserve(smallVolume)
+	last, _ := l.LastEpoch()
+	wantCode(t, l.BeforeTruncation(90, 90, last), logdir.ErrFull)
+
+	at.Add(1 << 50)
+	wantCode(t, l.BeforeTruncation(90, 91, last), logdir.ErrFull)                        // committed
+	wantCode(t, l.BeforeTruncation(90, 90, last+1+cluster.EpochReserve), logdir.ErrFull) // unproven
+	must.NoError(t, l.BeforeTruncation(90, 90, last))
+	if got := l.Truncations(); len(got) != 1 || got[0].Path != "" || got[0].Obstacle != "" {
+		t.Errorf("past retention: %+v", got)
+	}
+}
+
 // A quota does not show in the free space.
 func TestACopyThatFailsIsNotRepeatedImmediately(t *testing.T) {
 	mem, at := vfs.NewMem(), newClock(1000)
