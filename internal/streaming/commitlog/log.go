@@ -173,8 +173,8 @@ func (c *checker) epochBegun() {
 func (l *Log) LatestEpoch() cluster.LeaderEpoch { return l.epochs.latest() }
 
 // ReadEpoch returns the leader epoch of the batch that holds an offset, from the batch itself.
-func (l *Log) ReadEpoch(offset cluster.Offset) (cluster.LeaderEpoch, error) {
-	slice, err := l.Read(offset, 1, l.EndOffset(), true)
+func (r Reader) ReadEpoch(offset cluster.Offset) (cluster.LeaderEpoch, error) {
+	slice, err := r.Read(offset, 1, r.Log.EndOffset(), true)
 	if err != nil {
 		return cluster.NoLeaderEpoch, err
 	}

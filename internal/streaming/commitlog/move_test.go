@@ -361,7 +361,7 @@ func TestMovesWhileTheLogIsUsed(t *testing.T) {
 		},
 		func() error {
 			_, _, err := waiting(l).OffsetForTimestamp(5)
-			_, readErr := l.ReadEpoch(l.EndOffset() - 1)
+			_, readErr := Reader{Log: l, MayWait: true}.ReadEpoch(l.EndOffset() - 1)
 			return errors.Join(err, readErr, l.Flush())
 		},
 	} {

@@ -92,7 +92,7 @@ func (s *Sweeper) shared(ctx context.Context, l *commitlog.Log, p *metadata.Part
 	if end == l.StartOffset() {
 		return end, nil
 	}
-	epoch, err := l.ReadEpoch(end - 1)
+	epoch, err := commitlog.Reader{Log: l, MayWait: true}.ReadEpoch(end - 1)
 	if err != nil || epoch == cluster.NoLeaderEpoch {
 		return cluster.NoOffset, nil //nolint:nilerr // asking again does not help
 	}

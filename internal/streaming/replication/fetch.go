@@ -25,6 +25,7 @@ type fetchOp struct {
 	done     func([]FetchResult)
 	answered atomic.Bool
 	due      atomic.Bool // an event has happened, and no goroutine has begun to wake the op
+	inTask   atomic.Bool // see respond
 	entry    wheelEntry
 	waiters  []waiter  // by part; linked while the op waits
 	added    []*waiter // of parts that a session added while the op waits
@@ -195,7 +196,11 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if v.nearReader = op.nearReaderLocked(h, part.FetchOffset); v.nearReader != nil {
 		return nil // the nearer replica checks the rest
 	}
-	if part.LastFetchedEpoch != cluster.NoLeaderEpoch && !(op.isFollower() && h.agreesDespiteEpochCache(part)) {
+	agrees, wouldWait := op.agreesDespiteEpochCache(h, part)
+	if wouldWait {
+		return commitlog.ErrWouldWait
+	}
+	if part.LastFetchedEpoch != cluster.NoLeaderEpoch && !agrees {
 		endOf, comparableFrom := (*commitlog.Log).EndOffsetForEpoch, v.logStart
 		if op.isFollower() { // before it deletes its records below the start, it learns whether this log has had them
 			endOf, comparableFrom = (*commitlog.Log).EndOffsetInHistory, 0
@@ -306,6 +311,7 @@ func (op *fetchOp) respond(parts []FetchPart, views []view) {
 	if op.tryRespond(parts, views, op.m.right.closed.Load()) {
 		return
 	}
+	op.inTask.Store(true)
 	op.m.background.Do(func() { op.tryRespond(parts, op.lookAnew(parts), true) })
 }
 
@@ -324,16 +330,16 @@ func (op *fetchOp) tryRespond(parts []FetchPart, views []view, mayWait bool) boo
 		result.HighWatermark, result.LastStableOffset, result.LogStartOffset = v.highWatermark, v.lastStableOffset, v.logStart
 		result.Diverging = v.diverging
 		result.Leader, result.NearReader = v.leader, v.nearReader
-		if v.err != nil || v.diverging != nil || v.nearReader != nil || v.limit <= part.FetchOffset || v.withheld || budget <= 0 {
-			continue
+		admitted := v.err == nil && v.diverging == nil && v.nearReader == nil && !v.withheld
+		if admitted && v.limit > part.FetchOffset && budget > 0 {
+			size := op.readPart(part, v, result, min(int(part.MaxBytes), budget), minOne, mayWait)
+			budget -= size
+			minOne = minOne && size == 0
 		}
-		size := op.readPart(part, v, result, min(int(part.MaxBytes), budget), minOne, mayWait)
-		if errors.Is(result.Err, commitlog.ErrWouldWait) {
+		if !mayWait && errors.Is(result.Err, commitlog.ErrWouldWait) {
 			closeSlices(results)
 			return false
 		}
-		budget -= size
-		minOne = minOne && size == 0
 	}
 	if op.isFollower() {
 		op.noteSent(views, results)

@@ -24,12 +24,12 @@ func positionOf(log *commitlog.Log, leaderEpoch cluster.LeaderEpoch) position {
 // agreesDespiteEpochCache reports whether a leader's log agrees with a follower's although the epoch cache does not
 // know the follower's last epoch: it is later than the leader's. See positionOf. The leader's own batch
 // before the offset then has the same epoch.
-func (h *hosted) agreesDespiteEpochCache(part *FetchPart) bool {
-	if part.LastFetchedEpoch <= h.log.LatestEpoch() {
-		return false
+func (op *fetchOp) agreesDespiteEpochCache(h *hosted, part *FetchPart) (agrees, wouldWait bool) {
+	if !op.isFollower() || part.LastFetchedEpoch <= h.log.LatestEpoch() {
+		return false, false
 	}
-	epoch, err := h.log.ReadEpoch(part.FetchOffset - 1)
-	return err == nil && epoch == part.LastFetchedEpoch
+	epoch, err := commitlog.Reader{Log: h.log, MayWait: op.inTask.Load()}.ReadEpoch(part.FetchOffset - 1)
+	return err == nil && epoch == part.LastFetchedEpoch, errors.Is(err, commitlog.ErrWouldWait)
 }
 
 // stillFollowedLocked checks that a response is not too late. The caller holds the role lock,

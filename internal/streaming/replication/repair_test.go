@@ -386,3 +386,31 @@ func TestReadsLeaveTheExaminationToATask(t *testing.T) {
 		}
 	}
 }
+
+// A follower with a later epoch than the leader's cache is compared with a batch of the leader, which may be damaged.
+func TestComparisonWithADamagedBatchIsLeftToATask(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newTestCluster(t, 2, nil)
+	c.elect(t0, 1, ids(1, 2))
+	c.fill(20)
+	c.kill(2)
+	c.stopCleanly(1)
+	c.damageSegment(1, 100)
+	c.restart(1)
+	c.elect(t0, 1, ids(1))
+	returned, answered := make(chan struct{}), make(chan error, 1)
+	c.brokers[1].manager.Fetch(FetchRequest{
+		Replica: 2, ReplicaEpoch: cluster.UnknownBrokerEpoch, MaxBytes: 1 << 20,
+		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LastFetchedEpoch: 99, FetchOffset: 1, MaxBytes: 1 << 20}},
+	}, func(results []FetchResult) {
+		select {
+		case <-returned:
+			answered <- results[0].Err
+		case <-time.After(time.Minute):
+			answered <- errors.New("by the caller of Fetch")
+		}
+	})
+	close(returned)
+	must.NoError(t, <-answered)
+}
