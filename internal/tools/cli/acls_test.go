@@ -37,3 +37,13 @@ func TestRemovalOfACLsNeedsAnAnswerToEachQuestion(t *testing.T) {
 		}
 	}
 }
+
+func TestIdempotentProducerOfPrefixedTopics(t *testing.T) {
+	longtest.Slow(t)
+	s := newStageWith(t, 1, map[string]string{"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS"})
+	const role = " --producer --idempotent --topic a --resource-pattern-type prefixed --allow-principal User:x"
+	s.expect("kafka-acls --add"+role, "IDEMPOTENT_WRITE")
+	s.await("kafka-acls --list --cluster", "IDEMPOTENT_WRITE")
+	s.expect("kafka-acls --remove --force"+role, "ok$")
+	s.await("kafka-acls --list", "^ok$")
+}

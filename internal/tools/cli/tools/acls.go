@@ -211,7 +211,7 @@ func aclResources(args *arguments) ([]admin.ACLPattern, error) {
 			resources = append(resources, admin.ACLPattern{Kind: kind.kind, Name: strings.TrimSpace(name), Pattern: pattern})
 		}
 	}
-	if pattern == kmsg.ACLResourcePatternTypeLiteral && (args.has("cluster") || args.has("idempotent")) {
+	if pattern == kmsg.ACLResourcePatternTypeLiteral && args.has("cluster") || args.has("idempotent") {
 		resources = append(resources, aclCluster)
 	}
 	switch {
