@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -32,31 +35,57 @@ func runDeleteRecords(ctx context.Context, terminal Terminal, args *arguments) e
 	if err != nil {
 		return err
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	retry, err := newRetrier(terminal, args, time.Minute) // Java's default.api.timeout.ms
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer retry.close()
 	fmt.Fprintln(terminal.Out, "Executing records delete operation")
-	responses, err := client.DeleteRecords(ctx, offsets)
-	if err != nil && !errors.As(err, new(*kadm.ShardErrors)) {
-		return err
-	}
+	results := map[cluster.TopicPartition]kadm.DeleteRecordsResponse{}
+	_ = retry.do(ctx, func(client *admin.Client) (pending error) { // the results have the errors
+		responses, err := client.DeleteRecords(ctx, offsets)
+		for _, asked := range offsets.Sorted() {
+			p := cluster.TopicPartition{Topic: asked.Topic, Partition: asked.Partition}
+			result, answered := responses.Lookup(p.Topic, p.Partition)
+			if !answered {
+				result.Err = deletionError(err, p)
+			}
+			results[p] = result
+			if worthRetrying(result.Err) {
+				pending = fmt.Errorf("partition %s: %w", p, result.Err)
+			} else {
+				offsets.Delete(p.Topic, p.Partition) // a repeated -1 would delete newer records
+			}
+		}
+		return pending
+	})
 	fmt.Fprintln(terminal.Out, "Records delete operation completed:")
 	hashOrder(partitions, 16, func(p cluster.TopicPartition) int32 { return hashPartition(p.Topic, p.Partition) })
 	for _, p := range partitions {
-		response, answered := responses.Lookup(p.Topic, p.Partition)
-		failed := response.Err
-		if !answered {
-			failed = err
-		}
-		if failed == nil {
-			fmt.Fprintf(terminal.Out, "partition: %s\tlow_watermark: %d\n", p, response.LowWatermark)
+		if results[p].Err == nil {
+			fmt.Fprintf(terminal.Out, "partition: %s\tlow_watermark: %d\n", p, results[p].LowWatermark)
 			continue
 		}
-		fmt.Fprintf(terminal.Out, "partition: %s\terror: %s\n", p, javaError(admin.Refused(failed, "")))
+		fmt.Fprintf(terminal.Out, "partition: %s\terror: %s\n", p, javaError(admin.Refused(results[p].Err, "")))
 	}
 	return nil
+}
+
+// deletionError returns the part of kadm's error that is about a partition.
+func deletionError(err error, p cluster.TopicPartition) error {
+	var shards *kadm.ShardErrors
+	if !errors.As(err, &shards) {
+		return err
+	}
+	isAsked := func(asked kmsg.DeleteRecordsRequestTopicPartition) bool { return asked.Partition == p.Partition }
+	for _, shard := range shards.Errs {
+		for _, topic := range shard.Req.(*kmsg.DeleteRecordsRequest).Topics {
+			if topic.Topic == p.Topic && slices.ContainsFunc(topic.Partitions, isAsked) {
+				return shard.Err
+			}
+		}
+	}
+	return err
 }
 
 func readDeletions(path string) ([]cluster.TopicPartition, kadm.Offsets, error) {

@@ -51,7 +51,7 @@ func PartitionsOf(ctx context.Context, client *admin.Client, topics []string) ([
 	return slices.Compact(partitions), nil
 }
 
-func toolDeletesOffsets(ctx context.Context, terminal Terminal, client *admin.Client, name string, topics []string) error {
+func toolDeletesOffsets(ctx context.Context, terminal Terminal, retry *retrier, name string, topics []string) error {
 	var set kadm.TopicsSet
 	var rows [][]string
 	status := func(err error) string {
@@ -61,7 +61,7 @@ func toolDeletesOffsets(ctx context.Context, terminal Terminal, client *admin.Cl
 		return "Error: :" + javaError(admin.Refused(err, ""))
 	}
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
-		partitions, err := PartitionsOf(ctx, client, []string{topic})
+		partitions, err := PartitionsOf(ctx, retry.client, []string{topic})
 		if errors.As(err, new(*kerr.Error)) {
 			rows = append(rows, []string{topic, "Not Provided", status(errors.Unwrap(err))}) // the row names the topic
 		} else if err != nil {
@@ -71,7 +71,11 @@ func toolDeletesOffsets(ctx context.Context, terminal Terminal, client *admin.Cl
 			set.Add(p.Topic, p.Partition)
 		}
 	}
-	responses, refused := client.DeleteOffsets(ctx, name, set)
+	var responses kadm.DeleteOffsetsResponses
+	refused := retry.do(ctx, func(client *admin.Client) (err error) {
+		responses, err = client.DeleteOffsets(ctx, name, set)
+		return err
+	})
 	switch {
 	case errors.Is(refused, kerr.GroupIDNotFound):
 		fmt.Fprintf(terminal.Out, "\nError: '%s' does not exist.\n", name)
@@ -112,7 +116,7 @@ func positionOf(args *arguments) (admin.Position, error) {
 	return admin.Position{Name: strings.TrimPrefix(option, "to-")}, nil
 }
 
-func toolResetsOffsets(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, names []string) error {
+func toolResetsOffsets(ctx context.Context, terminal Terminal, args *arguments, retry *retrier, names []string) error {
 	if !args.has("dry-run") && !args.has("execute") {
 		fmt.Fprintln(terminal.Err, "WARN: No action will be performed as the --execute option is missing.")
 	}
@@ -142,7 +146,11 @@ func toolResetsOffsets(ctx context.Context, terminal Terminal, args *arguments, 
 			}
 			return admin.Partly("reset the offsets of %s", changed, []string{name}, err)
 		}
-		group, err := admin.FindGroup(ctx, client, name)
+		var group *admin.Group
+		err := retry.do(ctx, func(client *admin.Client) (err error) {
+			group, err = admin.FindGroup(ctx, client, name)
+			return err
+		})
 		if err != nil {
 			return failed(err)
 		}
@@ -155,12 +163,17 @@ func toolResetsOffsets(ctx context.Context, terminal Terminal, args *arguments, 
 		case args.has("from-file") && !planned:
 			fmt.Fprintf(terminal.Out, "\nError: No reset plan for group %s found\n", name)
 		case planned:
-			err = keepWithinLogs(ctx, terminal, client, offsets)
+			err = retry.do(ctx, func(client *admin.Client) error { return keepWithinLogs(ctx, terminal, client, offsets) })
 		default:
-			offsets, err = toolPlansOffsets(ctx, terminal, args, client, name, to)
+			err = retry.do(ctx, func(client *admin.Client) (err error) {
+				offsets, err = toolPlansOffsets(ctx, terminal, args, client, name, to)
+				return err
+			})
 		}
 		if err == nil && args.has("execute") && len(offsets) > 0 {
-			if err = admin.CommitOffsets(ctx, client, name, offsets); err == nil {
+			// A step of its own: a new plan would shift offsets that a failed commit has changed.
+			err = retry.do(ctx, func(client *admin.Client) error { return admin.CommitOffsets(ctx, client, name, offsets) })
+			if err == nil {
 				changed = append(changed, name)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -147,22 +148,28 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 	if err := checkGroups(args); err != nil {
 		return err
 	}
+	limit := admin.RequestTimeout
 	if args.has("timeout") {
-		limited, cancel := context.WithTimeout(ctx, time.Duration(args.number("timeout", 0))*time.Millisecond)
+		limit = time.Duration(args.number("timeout", 0)) * time.Millisecond
+		limited, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		ctx = limited
 	}
-	client, err := connectTool(terminal, args, "command-config")
+	retry, err := newRetrier(terminal, args, limit)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer retry.close()
 	if args.has("list") {
-		return toolListsGroups(ctx, terminal, args, client)
+		return toolListsGroups(ctx, terminal, args, retry.client)
 	}
 	names := args.all("group")
 	if args.has("all-groups") {
-		listed, err := listGroups(ctx, terminal, client)
+		var listed []admin.ListedGroup
+		err := retry.do(ctx, func(client *admin.Client) (err error) {
+			listed, err = listGroups(ctx, terminal, client)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -173,18 +180,18 @@ func runGroups(ctx context.Context, terminal Terminal, args *arguments) error {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	switch {
 	case args.has("delete"):
-		return toolDeletesGroups(ctx, terminal, client, names)
+		return toolDeletesGroups(ctx, terminal, retry, names)
 	case args.has("delete-offsets"):
-		return toolDeletesOffsets(ctx, terminal, client, names[0], args.all("topic"))
+		return toolDeletesOffsets(ctx, terminal, retry, names[0], args.all("topic"))
 	case args.has("reset-offsets"):
-		return toolResetsOffsets(ctx, terminal, args, client, names)
+		return toolResetsOffsets(ctx, terminal, args, retry, names)
 	}
 	detail := admin.UsedOffsets
 	if args.has("members") || args.has("state") {
 		detail = admin.NoOffsets
 	}
 	for _, name := range names {
-		group, err := admin.DescribeGroup(ctx, client, name, detail)
+		group, err := admin.DescribeGroup(ctx, retry.client, name, detail)
 		if err != nil {
 			return err
 		}
@@ -356,10 +363,19 @@ func printGroupState(terminal Terminal, group *admin.Group) {
 	}, []int{max(25, len(coordinator)), 25, 20, 15, 0}, " ")
 }
 
-func toolDeletesGroups(ctx context.Context, terminal Terminal, client *admin.Client, names []string) error {
-	responses, err := client.DeleteGroups(ctx, names...)
-	if err != nil {
+func toolDeletesGroups(ctx context.Context, terminal Terminal, retry *retrier, names []string) error {
+	responses := kadm.DeleteGroupResponses{}
+	err := retry.do(ctx, func(client *admin.Client) error {
+		answers, err := client.DeleteGroups(ctx, names...) // kgo retries the errors in the answers
+		maps.Copy(responses, answers)
+		names = slices.DeleteFunc(names, func(name string) bool { _, answered := answers[name]; return answered })
 		return err
+	})
+	if err != nil && len(responses) == 0 {
+		return err
+	}
+	for _, name := range names {
+		responses[name] = kadm.DeleteGroupResponse{Group: name, Err: cmp.Or(err, admin.ErrOutcomeUnknown)}
 	}
 	var deleted, failures []string
 	sorted := responses.Sorted()

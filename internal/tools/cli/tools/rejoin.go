@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,12 +27,10 @@ type uncommitted struct {
 // would not find its place again.
 func (p *Positions) rejoins(err error) bool {
 	var session *kgo.ErrGroupSession
-	var network net.Error
 	if !p.commits || !errors.As(err, &session) {
 		return false
 	}
-	return kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.As(err, &network) ||
-		admin.IsAny(err, kerr.UnknownMemberID, kerr.IllegalGeneration, io.EOF)
+	return transient(err) || admin.IsAny(err, kerr.UnknownMemberID, kerr.IllegalGeneration)
 }
 
 // warnOfOutage warns once for each time that the member drops out, and of the records that other members print again.
