@@ -193,6 +193,8 @@ func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) err
 			if everyBroker {
 				single = append(single, name)
 			}
+		case b.storeKey(strings.ToLower(name)) != nil:
+			problems.add(name, "", "has capital letters", "write "+strings.ToLower(name))
 		case k == nil || k.dynamic == readOnly:
 			fixed = append(fixed, name)
 		case (k.dynamic == fixedPerBroker || k.dynamic == inOneBroker) && everyBroker:

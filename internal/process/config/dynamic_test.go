@@ -59,6 +59,15 @@ func TestEveryDynamicKeyTakesEffectOrIsRefused(t *testing.T) {
 	}
 }
 
+func TestStoreOfListenerInCapitals(t *testing.T) {
+	static := minimal()
+	static["listeners"], static["ssl.keystore.location"] = "PLAINTEXT://h:1,SSL://h:2", "key.pem"
+	err := BrokerLayers{Static: static}.CheckDynamic(map[string]string{"listener.name.SSL.ssl.key.password": "SECRET"}, false)
+	if err == nil || !strings.Contains(err.Error(), "write listener.name.ssl.ssl.key.password") || strings.Contains(err.Error(), "SECRET") {
+		t.Errorf("got %v, want the key in lower case and no password", err)
+	}
+}
+
 func TestCheckDynamic(t *testing.T) {
 	for _, test := range []struct {
 		name, value string
