@@ -282,14 +282,38 @@ func TestOverwrittenCertificateKeepsItsNames(t *testing.T) {
 	})
 }
 
+func TestValidCertificateStaysUntilItsSuccessorIsValid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own, _ := chain(t, nil)
+		early, _ := chain(t, map[string]change{"localhost": func(c *x509.Certificate) { c.NotBefore = time.Now().Add(10 * time.Minute) }})
+		files := Files{KeyPath: filepath.Join(t.TempDir(), "key")}
+		must.NoError(t, os.WriteFile(files.KeyPath, []byte(own), 0o600))
+		e, err := NewEndpoint(TLS{Keys: files, Renewal: &Changes{}}, slog.New(slog.DiscardHandler))
+		must.NoError(t, err)
+		before := e.keys.Store()
+		must.NoError(t, errors.Join(os.WriteFile(files.KeyPath, []byte(early), 0o600), os.Chtimes(files.KeyPath, time.Now(), time.Now())))
+		for _, valid := range []bool{false, true} {
+			time.Sleep(6 * time.Minute)
+			checked, taken := e.Check(Files{KeyPEM: early}, Changes{}), e.keys.Store() != before
+			if taken != valid || (checked == nil) != valid {
+				t.Errorf("valid: %v; taken: %v; Check: %v", valid, taken, checked)
+			}
+		}
+	})
+}
+
 func TestAdviceForRenewals(t *testing.T) {
+	foreign, _ := chain(t, nil)
 	own, root := chain(t, nil)
 	expired, otherRoot := chain(t, map[string]change{"localhost": func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }})
 	e, err := NewEndpoint(TLS{Keys: Files{KeyPEM: own, TrustPEM: root + otherRoot}, AmongEquals: true}, slog.New(slog.DiscardHandler))
 	must.NoError(t, err)
 	for want, files := range map[string]Files{
-		"has expired":        {KeyPEM: expired, TrustPEM: root + otherRoot},
-		"keep its authority": {KeyPEM: own, TrustPEM: otherRoot},
+		"has expired":              {KeyPEM: expired, TrustPEM: root + otherRoot},
+		"keep its authority":       {KeyPEM: own, TrustPEM: otherRoot},
+		"its whole chain":          {KeyPEM: foreign, TrustPEM: root},
+		"key store given as PEM":   {KeyPath: "unused", KeyPEM: root},
+		"trust store given as PEM": {KeyPEM: own, TrustPath: "unused", TrustPEM: "x"},
 	} {
 		if err := e.Check(files, Changes{}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %s", err, want)

@@ -62,7 +62,7 @@ func (f Files) Read() (*Store, error) {
 			store.Certificates, err = found.identities()
 		}
 		if err != nil {
-			return nil, fmt.Errorf("key store %s: %w", f.KeyPath, explained(err, f.KeyPassword+f.EntryPassword))
+			return nil, fmt.Errorf("key store %s: %w", source(f.KeyPath, f.KeyPEM), explained(err, f.KeyPassword+f.EntryPassword))
 		}
 		store.Unsent = found.unreadable
 	}
@@ -72,7 +72,7 @@ func (f Files) Read() (*Store, error) {
 			err = found.checkTrusted()
 		}
 		if err != nil {
-			return nil, fmt.Errorf("trust store %s: %w", f.TrustPath, explained(err, f.TrustPassword))
+			return nil, fmt.Errorf("trust store %s: %w", source(f.TrustPath, f.TrustPEM), explained(err, f.TrustPassword))
 		}
 		store.LeftOut = found.unreadable
 		store.trust(found.trusted)
@@ -83,6 +83,14 @@ func (f Files) Read() (*Store, error) {
 		}
 	}
 	return store, nil
+}
+
+// source names a store in a message. A PEM text replaces the file.
+func source(path, text string) string {
+	if text != "" {
+		return "given as PEM text"
+	}
+	return path
 }
 
 // readEntries reads a file, or a PEM text in its place. The content decides about the format, not the

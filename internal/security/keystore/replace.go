@@ -21,6 +21,8 @@ type ChangeError string
 
 func (e ChangeError) Error() string { return string(e) }
 
+const errOutOfDate = ChangeError("the certificate has expired or is not valid yet; name a key store with one that is valid now")
+
 // Check reports whether other files can take the place of the present ones.
 func (e *Endpoint) Check(files Files, allowed Changes) error {
 	next, err := e.read(files)
@@ -31,12 +33,12 @@ func (e *Endpoint) Check(files Files, allowed Changes) error {
 	if e.keys.watches(files) { // their content comes into use anyway, unless this refuses it
 		return e.config.acceptsOverwritten(present, next)
 	}
-	if e.config.AmongEquals && next.outOfDate() {
-		return ChangeError("the certificate has expired or is not valid yet; name a key store with one that is valid now")
+	if next.outOfDate() && (e.config.AmongEquals || !present.outOfDate()) {
+		return errOutOfDate
 	}
 	if e.config.AmongEquals && present.trusts(present) { // the others are taken to have the same authorities
 		if !present.trusts(next) {
-			return ChangeError("the other servers would not trust the new certificate; add its authority to the trust stores first")
+			return ChangeError("the other servers would not trust the new certificate; put its whole chain into the key store, or add its authority to the trust stores first")
 		}
 		if !next.trusts(present) {
 			return ChangeError("the new trust store does not accept the present certificate; keep its authority next to the new one until all key stores are renewed")

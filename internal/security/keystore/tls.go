@@ -54,7 +54,7 @@ func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
 		switch flawed, err := store.checkOwn(config.ClientAuth); {
 		case err == nil:
 		case flawed || config.ToItself:
-			return nil, fmt.Errorf("key store %s: servers cannot connect to each other: %w", config.Keys.KeyPath, err)
+			return nil, fmt.Errorf("key store %s: servers cannot connect to each other: %w", source(config.Keys.KeyPath, config.Keys.KeyPEM), err)
 		default: // each member can have a trust store with only the others
 			logger.Warn("this server's trust store does not accept its own certificate; the trust stores of the others must", "file", config.Keys.KeyPath, "error", err)
 		}
@@ -78,6 +78,9 @@ func NewEndpoint(config TLS, logger *slog.Logger) (*Endpoint, error) {
 func (t TLS) acceptsOverwritten(present, next *Store) error {
 	if err := t.keepsServersConnected(present, next); err != nil || t.Renewal == nil {
 		return err
+	}
+	if next.outOfDate() && !present.outOfDate() {
+		return errOutOfDate
 	}
 	for _, c := range present.Certificates {
 		if time.Now().After(c.Leaf.NotAfter) {
