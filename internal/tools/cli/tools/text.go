@@ -138,6 +138,9 @@ func duplicates[T comparable](values []T) []T {
 // irregularJava are the exceptions of Kafka's Java client that are not called like their error code.
 var irregularJava = map[string]string{
 	"INVALID_CONFIG": "InvalidConfigurationException", "NON_EMPTY_GROUP": "GroupNotEmptyException", "TOPIC_ALREADY_EXISTS": "TopicExistsException", "REQUEST_TIMED_OUT": "TimeoutException",
+	"DELEGATION_TOKEN_AUTH_DISABLED": "DelegationTokenDisabledException", "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED": "UnsupportedByAuthenticationException",
+	"STALE_CONTROLLER_EPOCH": "ControllerMovedException", "FEATURE_UPDATE_FAILED": "FeatureUpdateFailedException",
+	"MESSAGE_TOO_LARGE": "RecordTooLargeException", "RECORD_LIST_TOO_LARGE": "RecordBatchTooLargeException", "CORRUPT_MESSAGE": "CorruptRecordException",
 }
 
 // javaError writes an error of the cluster as a Java exception, which some of Kafka's tools print.
@@ -151,7 +154,10 @@ func javaError(err error) string {
 		for word := range strings.SplitSeq(known.Message, "_") {
 			name += word[:1] + strings.ToLower(word[1:])
 		}
-		name = strings.TrimSuffix(name, "Exception") + "Exception"
+		for _, suffix := range []string{"Exception", "Error", "Failed"} {
+			name = strings.TrimSuffix(name, suffix)
+		}
+		name += "Exception"
 	}
 	return "org.apache.kafka.common.errors." + name + ": " + err.Error()
 }

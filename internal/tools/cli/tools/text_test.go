@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/streaming/cluster"
 )
 
@@ -43,6 +45,23 @@ func TestReadOffsets(t *testing.T) {
 			if got := plan[group][cluster.TopicPartition{Topic: "songs", Partition: 3}]; got != offset {
 				t.Errorf("%q: group %s continues at %d", test.text, group, got)
 			}
+		}
+	}
+}
+
+// Scripts search the output for these names, because some tools exit with 0 after an error.
+func TestErrorsHaveTheNamesOfJavaExceptions(t *testing.T) {
+	t.Parallel()
+	for err, name := range map[*kerr.Error]string{
+		kerr.TopicAuthorizationFailed:    "TopicAuthorizationException",
+		kerr.GroupAuthorizationFailed:    "GroupAuthorizationException",
+		kerr.UnknownServerError:          "UnknownServerException",
+		kerr.KafkaStorageError:           "KafkaStorageException",
+		kerr.InvalidTopicException:       "InvalidTopicException",
+		kerr.DelegationTokenAuthDisabled: "DelegationTokenDisabledException",
+	} {
+		if got, want := javaError(err), "org.apache.kafka.common.errors."+name+": "+err.Error(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }
