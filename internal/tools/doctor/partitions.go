@@ -131,6 +131,9 @@ func checkPartitions(s *admin.ClusterState) Findings {
 	makeRoom := ""
 	if slices.ContainsFunc(s.Unresponsive, func(u journal.UnresponsiveBroker) bool { return u.Full }) {
 		makeRoom = "Make room: replicas on a full disk stay out of sync. "
+		// The high watermark stands still below min.insync.replicas, and retention ends there.
+		catchUp += " Retention may keep the newest segments of these partitions until then. If nothing else makes room, " +
+			"lower the topic's min.insync.replicas until the disk has room. New records have fewer copies during that time."
 	}
 	add(Critical, g.refusing, "Partitions that refuse writes with acks=all, because fewer replicas than min.insync.replicas are in sync", makeRoom+catchUp)
 	lastInSync := brokersOf(slices.Concat(g.offline, g.waiting), func(p *admin.Partition) []int32 { return p.InSync })

@@ -67,6 +67,8 @@ func TestReplicasOnAFullDiskDoNotCatchUp(t *testing.T) {
 		}}
 		if found := checkPartitions(s); len(found) == 0 || !strings.HasPrefix(found[0].Remedy, "Make room") {
 			t.Errorf("min.insync.replicas=%d: %v", minInSync, found)
+		} else if strings.Contains(found[0].Remedy, "lower the topic's min.insync.replicas") != (minInSync == 2) {
+			t.Errorf("min.insync.replicas=%d: retention needs help only below the minimum: %v", minInSync, found)
 		}
 	}
 }
