@@ -27,7 +27,7 @@
 {{- if hasKey $given "inter.broker.listener.name" }}
 {{- $_ := unset $config "security.inter.broker.protocol" }}
 {{- end }}
-{{- include "understudy.checkFolders" (list .Values.brokers "log.dirs" "/var/lib/kafka/data") }}
+{{- include "understudy.checkFolders" (list .Values.brokers "log.dirs" "KAFKA_LOG_DIRS" "/var/lib/kafka/data") }}
 {{- if and (or (hasKey $given "broker.id") (hasKey $given "node.id")) (gt (int .Values.brokers.replicas) 1) }}
 {{- fail "each broker has the number of its pod: remove broker.id and node.id from brokers.config" }}
 {{- end }}

@@ -11,8 +11,13 @@
 {{- if $values.tls }}
 {{- $_ = merge $config (dict "secureClientPort" 2181 "sslQuorum" true) }}
 {{- end }}
-{{- include "understudy.checkFolders" (list $values "dataDir" "/data") }}
-{{- include "understudy.checkFolders" (list $values "dataLogDir" "/data") }}
+{{- include "understudy.checkFolders" (list $values "dataDir" "ZOO_DATA_DIR" "/data") }}
+{{- include "understudy.checkFolders" (list $values "dataLogDir" "ZOO_DATA_LOG_DIR" "/data") }}
+{{- range ($values.container).env }}
+{{- if eq .name "ZOO_CFG_EXTRA" }}
+{{- fail "ZOO_CFG_EXTRA would replace the chart's own keys: move its keys to coordinators.config" }}
+{{- end }}
+{{- end }}
 {{- range $key, $value := mergeOverwrite $config ($values.config | default dict) }}
 {{- printf "%s=%s " $key (include "understudy.property" $value | replace " " "\\u0020") }}
 {{- end }}

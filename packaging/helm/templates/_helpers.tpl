@@ -42,12 +42,16 @@ annotations:
 {{ include "understudy.text" . | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" | replace "\t" "\\t" | replace "$$" "$$$$" }}
 {{- end }}
 
-{{/* Fails if a key of config names a folder that is on no volume: (list .Values.brokers KEY MOUNT_OF_THE_CLAIM) */}}
+{{/* Fails if a key or its variable names a folder that is on no volume: (list .Values.brokers KEY VARIABLE MOUNT_OF_THE_CLAIM) */}}
 {{- define "understudy.checkFolders" -}}
 {{- $values := first . }}
 {{- $key := index . 1 }}
 {{- $claim := last . }}
-{{- range $folder := get ($values.config | default dict) $key | toString | nospace | splitList "," | compact }}
+{{- $folders := list (get ($values.config | default dict) $key) }}
+{{- range ($values.container).env }}{{/* only Kubernetes knows the value of $(NAME) */}}
+{{- if and (eq .name (index $ 2)) .value (not (contains "$(" .value)) }}{{ $folders = append $folders .value }}{{ end }}
+{{- end }}
+{{- range $folder := join "," $folders | nospace | splitList "," | compact }}
 {{- $kept := false }}
 {{- range append (($values.container).volumeMounts | default list) (dict "mountPath" $claim) }}
 {{- $kept = or $kept (hasPrefix (printf "%s/" (clean .mountPath)) (printf "%s/" (clean $folder))) }}
