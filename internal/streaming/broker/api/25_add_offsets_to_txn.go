@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -10,6 +11,7 @@ import (
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/txn/lifecycle"
 	"understudy/internal/streaming/wire"
 )
@@ -37,8 +39,12 @@ func (h *transactionHandlers) handleAddOffsetsToTxn(request *wire.Request) {
 func (h *transactionHandlers) addOffsets(request *wire.Request) {
 	body := request.Body.(*kmsg.AddOffsetsToTxnRequest)
 	partition := cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(body.Group)}
+	producer := lifecycle.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}
 	reply := func(code *kerr.Error) {
-		request.DisconnectIfLast(stuckProducerWait, func() bool { return h.mayHaveMoved(partition) })
+		request.DisconnectIfLast(stuckProducerWait, func() bool {
+			state, found := h.metadata.Image().Partition(partition)
+			return found && h.stuck.suspect(producer.ID, partition.Partition, state)
+		})
 		response := respond[*kmsg.AddOffsetsToTxnResponse](request)
 		response.ErrorCode = fencedCode(code, request.Version >= 2)
 		request.Reply(response)
@@ -47,7 +53,6 @@ func (h *transactionHandlers) addOffsets(request *wire.Request) {
 		reply(kerr.CoordinatorNotAvailable) // the producer tries again
 		return
 	}
-	producer := lifecycle.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}
 	h.transactions.AddPartitions(body.TransactionalID, producer, []cluster.TopicPartition{partition}, reply)
 }
 
@@ -56,8 +61,36 @@ func (h *transactionHandlers) addOffsets(request *wire.Request) {
 // has passed. So the connection is closed if nothing follows for stuckProducerWait. Other producers just connect again.
 const stuckProducerWait = 1500 * time.Millisecond
 
-// mayHaveMoved reports whether a partition shows signs of a failover.
-func (h *transactionHandlers) mayHaveMoved(tp cluster.TopicPartition) bool {
-	p, found := h.metadata.Image().Partition(tp)
-	return found && len(p.Replicas) > 0 && (p.Leader != p.Replicas[0] || len(p.ISR) < len(p.Replicas))
+// maxFreedProducers limits the memory of stuckProducers. A producer that is forgotten connects once more.
+const maxFreedProducers = 10_000
+
+// stuckProducers remembers whose connections were closed, so that a producer that is only slow does not lose its
+// connection in every transaction.
+type stuckProducers struct {
+	mu    sync.Mutex
+	freed map[offsetsSender]cluster.LeaderEpoch
+}
+
+type offsetsSender struct {
+	producerID int64
+	partition  int32
+}
+
+// suspect reports whether to close the connection of a silent producer, given the state of its group's partition:
+// always during a failover, and once after each, because the producer may have been idle until the leader was back.
+func (s *stuckProducers) suspect(producerID int64, partition int32, state metadata.Partition) bool {
+	if len(state.Replicas) > 0 && (state.Leader != state.Replicas[0] || len(state.ISR) < len(state.Replicas)) {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sender := offsetsSender{producerID, partition}
+	if s.freed[sender] == state.LeaderEpoch {
+		return false
+	}
+	if s.freed == nil || len(s.freed) >= maxFreedProducers {
+		s.freed = map[offsetsSender]cluster.LeaderEpoch{}
+	}
+	s.freed[sender] = state.LeaderEpoch
+	return true
 }

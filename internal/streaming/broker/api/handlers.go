@@ -129,6 +129,7 @@ type (
 		groups        *group.Coordinator
 		logs          *commitlog.Manager
 		newProducerID func(done func(int64, error))
+		stuck         stuckProducers
 	}
 
 	// controlHandlers serve the controller's requests to brokers, and those that the controller
