@@ -207,10 +207,12 @@ func (s *syncer) await(offset cluster.Offset, turns *logdir.SyncQueue) error {
 }
 
 // SyncedOffset returns the offset below which everything has been fsynced.
-func (l *Log) SyncedOffset() cluster.Offset {
-	l.synced.Lock()
-	defer l.synced.Unlock()
-	return l.synced.offset
+func (l *Log) SyncedOffset() cluster.Offset { return l.synced.end() }
+
+func (s *syncer) end() cluster.Offset {
+	s.Lock()
+	defer s.Unlock()
+	return s.offset
 }
 
 // syncInTurn fsyncs the batches when it is the log's turn, if there are turns.

@@ -71,3 +71,23 @@ func syncInTurn(t *testing.T, failing bool) {
 		t.Errorf("synced to %d, %v", end, outcomes)
 	}
 }
+
+func TestAPowerLossBringsNoTruncatedBatchesBack(t *testing.T) {
+	for name, store := range map[string]func(*Manager, *Log){
+		"flushed": func(_ *Manager, l *Log) { must.NoError(t, l.Flush()) },
+		"synced":  func(_ *Manager, l *Log) { must.NoError(t, l.SyncTo(l.EndOffset())) },
+		"moved":   func(m *Manager, _ *Log) { mustMove(t, m, "/b"); finishMove(t, m) },
+	} {
+		for _, batches := range []int{8, 25} { // in one segment, and in three
+			mem := vfs.NewMem()
+			m := twoDirs(t, mem)
+			l := openLog(t, m, movedConfig())
+			grow(t, l, batches, "x")
+			store(m, l)
+			must.NoError(t, l.TruncateTo(5))
+			if end := openLog(t, twoDirs(t, mem.Crash(nil)), movedConfig()).EndOffset(); end != 5 {
+				t.Errorf("%d batches, %s: the log ends at %d", batches, name, end)
+			}
+		}
+	}
+}

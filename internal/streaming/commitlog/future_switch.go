@@ -130,7 +130,7 @@ func (f *future) publish(old *logdir.Directory, now view) {
 	for _, s := range now.segments {
 		s.markDeleted()
 	}
-	l.writer.namesSynced = true
+	l.writer.namesSynced, l.writer.movedEnd = true, now.end
 	l.removed.Lock()
 	l.removed.listed = false
 	l.removed.Unlock()

@@ -85,6 +85,7 @@ func (w *writer) truncate(offset cluster.Offset) error {
 	if err != nil {
 		return w.location.readError(err)
 	}
+	onDisk := end < max(w.recoveryPoint, w.inheritedEnd, w.movedEnd, w.synced.end())
 	if err := w.lowerRecoveryPoint(end); err != nil {
 		return w.location.fail(err)
 	}
@@ -107,6 +108,13 @@ func (w *writer) truncate(offset cluster.Offset) error {
 	}
 	if err := active.cut(size, end); err != nil {
 		return w.location.fail(err)
+	}
+	// A power loss must not bring flushed batches back: the checkpoints of the start and the high watermark may
+	// have passed them by then. The usual truncation after a failover removes only recent ones, and does not wait.
+	if onDisk {
+		if err := errors.Join(w.location.syncSegments([]*segment{active}, false), w.location.files.fs.SyncDir(w.location.path())); err != nil {
+			return w.location.fail(err)
+		}
 	}
 	// If a power loss undoes the truncation, recovery must not find the epochs of the old batches in
 	// the checkpoint: it would take them for right (see checkSuccession).

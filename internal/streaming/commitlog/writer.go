@@ -33,5 +33,6 @@ type writer struct {
 	truncations        uint64
 	proven             cluster.Offset // see ProvenOffset
 	inheritedEnd       cluster.Offset // the records below it are from before the start
+	movedEnd           cluster.Offset // the last move to another directory has fsynced the batches below it
 	dirty              bool           // a clean close would change the files
 }
