@@ -32,13 +32,13 @@ var refusals = map[string]string{
 
 // others are the other calls that differ, by the words of the manual.
 var others = map[string]string{
-	"a partition that is named twice":             `consumer-groups .*--topic a:0,0`,
-	"a time without milliseconds":                 `--to-datetime 2020-01-01T00:00:03 `,
-	"an operation with an underscore":             `--operation describe_configs`,
-	"a list without its closing bracket":          `=\[compact$`,
-	"a byte order mark":                           `@\x{feff}`,
-	"empty lines in `--from-file`":                `--from-file @(\S*\|\|\S*)? `,
-	"empty items in a list of settings to delete": `--delete-config ('' |''$|\S*,|'\S*,)`,
+	"a partition that is named twice":                         `consumer-groups .*--topic a:0,0`,
+	"a time without milliseconds":                             `--to-datetime 2020-01-01T00:00:03 `,
+	"an operation with an underscore":                         `--operation describe_configs`,
+	"a list without its closing bracket":                      `=\[compact$`,
+	"a byte order mark":                                       `@\x{feff}`,
+	"empty lines in `--from-file`":                            `--from-file @(\S*\|\|\S*)? `,
+	"empty or repeated items in a list of settings to delete": `--delete-config ('' |''$|\S*,|'\S*,)`,
 }
 
 // isListed reports whether the manual lists a difference. A refusal must have changed nothing. Without a result, only
