@@ -33,10 +33,13 @@ import (
 // TestOnToKafka4 goes through Apache's migration (KIP-866) to its end, and upgrades to Kafka 4.
 func TestOnToKafka4(t *testing.T) {
 	m := newMigration(t)
-	m.run(m.toDualWrite(),
-		[]func(){m.leaveZooKeeper, func() { m.restartController(m.kafka4, false) }},
-		m.roll(m.kafka4, onKRaft),
-		[]func(){m.upgradeFeatures})
+	// One step, because a transaction may not end while Kafka 4.2.0 runs next to older brokers (KAFKA-20322).
+	upgradeBrokers := func() {
+		for _, step := range m.roll(m.kafka4, onKRaft) {
+			step()
+		}
+	}
+	m.run(m.toDualWrite(), []func(){m.leaveZooKeeper, func() { m.restartController(m.kafka4, false) }, upgradeBrokers, m.upgradeFeatures})
 }
 
 // TestBackFromDualWrite returns to understudy at the last moment.
