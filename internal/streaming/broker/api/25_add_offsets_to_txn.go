@@ -41,7 +41,8 @@ func (h *transactionHandlers) addOffsets(request *wire.Request) {
 	partition := cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(body.Group)}
 	producer := lifecycle.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}
 	reply := func(code *kerr.Error) {
-		request.DisconnectIfLast(stuckProducerWait, func() bool {
+		before, _ := h.metadata.Image().Partition(partition)
+		request.DisconnectIfLast(h.stuck.wait(producer.ID, partition.Partition, before.LeaderEpoch), func() bool {
 			state, found := h.metadata.Image().Partition(partition)
 			return found && h.stuck.suspect(producer.ID, partition.Partition, state)
 		})
@@ -61,6 +62,13 @@ func (h *transactionHandlers) addOffsets(request *wire.Request) {
 // has passed. So the connection is closed if nothing follows for stuckProducerWait. Other producers just connect again.
 const stuckProducerWait = 1500 * time.Millisecond
 
+// librdkafka doubles its delay before each new connection, up to 10 s (reconnect.backoff.max.ms). So a producer that is
+// only slow loses maxQuickCloses connections in one leader epoch, and more only after slowProducerWait.
+const (
+	maxQuickCloses   = 3
+	slowProducerWait = 10 * time.Second
+)
+
 // maxFreedProducers limits the memory of stuckProducers. A producer that is forgotten connects once more.
 const maxFreedProducers = 10_000
 
@@ -68,7 +76,7 @@ const maxFreedProducers = 10_000
 // connection in every transaction.
 type stuckProducers struct {
 	mu    sync.Mutex
-	freed map[offsetsSender]cluster.LeaderEpoch
+	freed map[offsetsSender]closesInEpoch
 }
 
 type offsetsSender struct {
@@ -76,21 +84,38 @@ type offsetsSender struct {
 	partition  int32
 }
 
+type closesInEpoch struct {
+	epoch cluster.LeaderEpoch
+	count int
+}
+
+// wait returns how long a producer may be silent, given the leader epoch of its group's partition.
+func (s *stuckProducers) wait(producerID int64, partition int32, epoch cluster.LeaderEpoch) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if closes := s.freed[offsetsSender{producerID, partition}]; closes.epoch == epoch && closes.count >= maxQuickCloses {
+		return slowProducerWait
+	}
+	return stuckProducerWait
+}
+
 // suspect reports whether to close the connection of a silent producer, given the state of its group's partition:
 // always during a failover, and once after each, because the producer may have been idle until the leader was back.
 func (s *stuckProducers) suspect(producerID int64, partition int32, state metadata.Partition) bool {
-	if len(state.Replicas) > 0 && (state.Leader != state.Replicas[0] || len(state.ISR) < len(state.Replicas)) {
-		return true
-	}
+	failover := len(state.Replicas) > 0 && (state.Leader != state.Replicas[0] || len(state.ISR) < len(state.Replicas))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sender := offsetsSender{producerID, partition}
-	if s.freed[sender] == state.LeaderEpoch {
+	closes := s.freed[sender]
+	if closes.epoch != state.LeaderEpoch {
+		closes = closesInEpoch{epoch: state.LeaderEpoch}
+	} else if !failover {
 		return false
 	}
 	if s.freed == nil || len(s.freed) >= maxFreedProducers {
-		s.freed = map[offsetsSender]cluster.LeaderEpoch{}
+		s.freed = map[offsetsSender]closesInEpoch{}
 	}
-	s.freed[sender] = state.LeaderEpoch
+	closes.count++
+	s.freed[sender] = closes
 	return true
 }

@@ -32,3 +32,23 @@ func TestSilentProducerIsFreedDuringAFailoverAndOnceAfterIt(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowProducerGetsMoreTimeUntilTheNextFailover(t *testing.T) {
+	var stuck stuckProducers
+	state := metadata.Partition{Replicas: []cluster.BrokerID{1, 2, 3}}
+	state.Leader = 2
+	for state.LeaderEpoch = range 3 {
+		for closes := range maxQuickCloses + 2 {
+			want := stuckProducerWait
+			if closes >= maxQuickCloses {
+				want = slowProducerWait
+			}
+			if got := stuck.wait(7, 0, state.LeaderEpoch); got != want {
+				t.Errorf("epoch %d, after %d closes: waits %v, want %v", state.LeaderEpoch, closes, got, want)
+			}
+			if !stuck.suspect(7, 0, state) {
+				t.Errorf("epoch %d, after %d closes: the producer is not freed", state.LeaderEpoch, closes)
+			}
+		}
+	}
+}
