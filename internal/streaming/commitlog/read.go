@@ -6,7 +6,6 @@ import (
 	"io"
 	"sync"
 
-	"understudy/internal/platform/processor"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 
@@ -250,7 +249,6 @@ func (r *segmentReader) locate(scanner *headerScanner, from cluster.Offset, maxB
 		next = upTo
 	}
 	if bound-start > maxBytes {
-		processor.WakePoller() // the reader lags, so its batches may have left the page cache
 		if bound, next, err = r.cut(scanner, start, maxBytes, minOne, bound); err != nil {
 			return extent{}, false, err
 		}

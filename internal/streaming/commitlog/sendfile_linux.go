@@ -6,8 +6,6 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-
-	"understudy/internal/platform/processor"
 )
 
 // sendfile sends the slice from the page cache. It passes an explicit offset, because the
@@ -29,12 +27,7 @@ func (s *Slice) sendfile(conn net.Conn) (sent int64, handled bool, err error) {
 	source := int(file.Fd())
 	position := s.position
 	var sendErr error
-	resumed := false
 	waitErr := raw.Write(func(target uintptr) (done bool) {
-		if resumed {
-			processor.WakePoller()
-		}
-		resumed = true
 		for sent < int64(s.size) {
 			n, err := unix.Sendfile(int(target), source, &position, s.size-int(sent))
 			sent += int64(max(n, 0))
