@@ -2,6 +2,8 @@ package zkclient
 
 import (
 	"time"
+
+	"understudy/internal/platform/processor"
 )
 
 const (
@@ -34,7 +36,8 @@ func (w *silenceWatch) limit(cfg *Config, l *link, session Session) time.Duratio
 	if session.Grace == 0 { // Apache's server answers a ping only after the writes before it
 		return max(cfg.SilenceTimeout, session.Timeout/3)
 	}
-	return min(min(cfg.SilenceTimeout, session.Timeout)<<min(w.moves, 8)+2*l.distance, session.Timeout/2)
+	distance := l.distance.Truncate(cfg.SilenceTimeout / 30) // none in a LAN, so that the pings keep the process's beat
+	return min(min(cfg.SilenceTimeout, session.Timeout)<<min(w.moves, 8)+2*distance, session.Timeout/2)
 }
 
 // tick reports whether the client must leave the server.
@@ -77,7 +80,7 @@ func (c *Client) keepalive() {
 		if limit > 0 {
 			interval = limit / pingsPerSilence
 		}
-		timer.Reset(max(interval, time.Millisecond))
+		timer.Reset(time.Until(processor.NextTick(time.Now(), max(interval, time.Millisecond))))
 		now := monotonic()
 		switch silent := time.Duration(now - l.lastRecv.Load()); {
 		case limit > 0 && watch.tick(l):

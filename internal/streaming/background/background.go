@@ -11,11 +11,15 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"understudy/internal/platform/processor"
 )
 
 // Runner runs the background work of one component, and is its clock.
 type Runner interface {
 	Now() time.Time
+	// NextTick returns when a periodic loop runs again: after about that interval.
+	NextTick(now time.Time, interval time.Duration) time.Time
 	// Go runs a loop that returns when the context ends. It waits for events and for time in Wait
 	// alone, or in calls that do the same. So the simulator runs the same loop, as a coroutine that
 	// gives back control when it waits.
@@ -77,6 +81,10 @@ type goroutines struct {
 }
 
 func (g *goroutines) Now() time.Time { return time.Now() }
+
+func (g *goroutines) NextTick(now time.Time, interval time.Duration) time.Time {
+	return processor.NextTick(now, interval)
+}
 
 func (g *goroutines) Wait(ctx context.Context, until time.Time, wake ...<-chan struct{}) bool {
 	var on [wakesMax]<-chan struct{} // nil delivers nothing

@@ -35,6 +35,8 @@ func (s *stepped) Alarm(ring func()) Alarm    { return &steppedAlarm{loops: s.lo
 func (s *stepped) Stop()                      { s.cancel() }
 func (s *stepped) Join()                      {}
 
+func (s *stepped) NextTick(now time.Time, interval time.Duration) time.Time { return now.Add(interval) }
+
 func (s *stepped) Do(task func()) { s.Go(func(context.Context) { task() }) }
 
 func (s *stepped) Go(run func(ctx context.Context)) {

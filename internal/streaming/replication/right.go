@@ -211,7 +211,7 @@ func (r *leadershipRight) confirmByController(h *hosted, brokerEpoch cluster.Bro
 // tick detects pauses, and finds followers that must leave the ISR.
 func (m *Manager) tick(ctx context.Context) {
 	state := tickState{lastISRCheck: m.now()}
-	for m.background.Wait(ctx, m.background.Now().Add(tickInterval)) {
+	for m.background.Wait(ctx, m.background.NextTick(m.background.Now(), tickInterval)) {
 		m.tickOnce(&state)
 	}
 }

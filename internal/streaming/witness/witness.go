@@ -174,7 +174,7 @@ func (w *Witness) watch(ctx context.Context) {
 		}
 		if now := runner.Now(); !now.Before(due) {
 			w.tick(ctx, now, now.Sub(due) > w.interval)
-			if due = now.Add(w.interval); len(w.peers) == 0 {
+			if due = runner.NextTick(now, w.interval); len(w.peers) == 0 {
 				due = now.Add(max(w.interval, idleInterval))
 			}
 		}
