@@ -308,11 +308,16 @@ func (op *fetchOp) answer(parts []FetchPart, views []view) {
 // respond runs on a connection's reader, or on the goroutine that has woken the fetch: a producer's, or the
 // wheel's. If a log has to be examined first, a task of its own responds. A manager that closes starts none.
 func (op *fetchOp) respond(parts []FetchPart, views []view) {
-	if op.tryRespond(parts, views, op.m.right.closed.Load()) {
+	if op.tryRespond(parts, views, false) {
 		return
 	}
 	op.inTask.Store(true)
-	op.m.background.Do(func() { op.tryRespond(parts, op.lookAnew(parts), true) })
+	task := func() { op.tryRespond(parts, op.lookAnew(parts), true) }
+	if op.m.right.closed.Load() {
+		task()
+	} else {
+		op.m.background.Do(task)
+	}
 }
 
 // tryRespond reads all parts and responds. It reports false if that would wait, but may not.

@@ -387,10 +387,9 @@ func TestReadsLeaveTheExaminationToATask(t *testing.T) {
 	}
 }
 
-// A follower with a later epoch than the leader's cache is compared with a batch of the leader, which may be damaged.
-func TestComparisonWithADamagedBatchIsLeftToATask(t *testing.T) {
-	longtest.Slow(t)
-	t.Parallel()
+// leaderWithDamagedBatch returns a leader, and the fetch of a follower with a later epoch than the leader's cache. That
+// follower is compared with a batch of the leader, which is damaged.
+func leaderWithDamagedBatch(t *testing.T) (*Manager, FetchRequest) {
 	c := newTestCluster(t, 2, nil)
 	c.elect(t0, 1, ids(1, 2))
 	c.fill(20)
@@ -399,11 +398,18 @@ func TestComparisonWithADamagedBatchIsLeftToATask(t *testing.T) {
 	c.damageSegment(1, 100)
 	c.restart(1)
 	c.elect(t0, 1, ids(1))
-	returned, answered := make(chan struct{}), make(chan error, 1)
-	c.brokers[1].manager.Fetch(FetchRequest{
+	return c.brokers[1].manager, FetchRequest{
 		Replica: 2, ReplicaEpoch: cluster.UnknownBrokerEpoch, MaxBytes: 1 << 20,
 		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LastFetchedEpoch: 99, FetchOffset: 1, MaxBytes: 1 << 20}},
-	}, func(results []FetchResult) {
+	}
+}
+
+func TestComparisonWithADamagedBatchIsLeftToATask(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	leader, request := leaderWithDamagedBatch(t)
+	returned, answered := make(chan struct{}), make(chan error, 1)
+	leader.Fetch(request, func(results []FetchResult) {
 		select {
 		case <-returned:
 			answered <- results[0].Err
@@ -413,4 +419,17 @@ func TestComparisonWithADamagedBatchIsLeftToATask(t *testing.T) {
 	})
 	close(returned)
 	must.NoError(t, <-answered)
+}
+
+func TestComparisonWithADamagedBatchDuringAStop(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	leader, request := leaderWithDamagedBatch(t)
+	answer := commitlog.ErrWouldWait
+	op := &fetchOp{m: leader, request: request, done: func(results []FetchResult) { answer = results[0].Err }}
+	views := op.lookAnew(request.Parts)
+	leader.Close()
+	if op.respond(request.Parts, views); errors.Is(answer, commitlog.ErrWouldWait) {
+		t.Error("the follower gets no answer, or an internal error")
+	}
 }
