@@ -33,6 +33,9 @@ func (h *clusterHandlers) handleMetadata(request *wire.Request) {
 	body.Topics = distinct(onlyIDs(body.Topics), func(topic *kmsg.MetadataRequestTopic) topicKey {
 		return topicKey{textOrEmpty(topic.Topic), topic.TopicID}
 	})
+	if request.Version == 0 && len(body.Topics) == 0 {
+		body.Topics = nil // all topics: this version has no null
+	}
 	if h.diskHangs() {
 		h.replyBorrowedMetadata(request, body)
 		return
@@ -140,7 +143,7 @@ func (h *clusterHandlers) replyMetadata(request *wire.Request, image *metadata.I
 	}
 
 	view := metadataView{node: h.node, request: request, image: image, operations: body.IncludeTopicAuthorizedOperations}
-	if body.Topics == nil || request.Version == 0 && len(body.Topics) == 0 {
+	if body.Topics == nil {
 		response.Topics = make([]kmsg.MetadataResponseTopic, 0, image.TopicCount())
 		for topic := range image.Topics() {
 			if h.may(request, access.Describe, access.Topic(topic.Name)) == nil {

@@ -91,7 +91,7 @@ func (c *leaderCheck) leadersAsked(image *metadata.Image, body *kmsg.MetadataReq
 			}
 		}
 	}
-	if body.Topics == nil || body.Version == 0 && len(body.Topics) == 0 {
+	if body.Topics == nil {
 		for topic := range image.Topics() {
 			add(topic)
 		}

@@ -69,9 +69,6 @@ func hasAllTopics(borrowed, own *metadata.Image) bool {
 }
 
 func (h *clusterHandlers) replyBorrowedMetadata(request *wire.Request, body *kmsg.MetadataRequest) {
-	if request.Version == 0 && len(body.Topics) == 0 {
-		body.Topics = nil
-	}
 	h.borrowImage(request, body.Topics, func(image *metadata.Image) {
 		missing, errs := h.missingTopics(request, image)
 		if len(missing) > 0 {
