@@ -331,7 +331,7 @@ var brokerKeys = index([]key{
 	{"understudy.auto.balance.enable", Bool, "false", nil, inBroker, supported, "Whether the controller fills new brokers, evens out the others, and replaces the replicas of dead ones. Set it for all brokers."},
 	{"understudy.cluster.id", String, unset, nil, readOnly, supported, "The id that a new cluster gets; a random one if unset. An existing cluster keeps its id. Not a Kafka key."},
 	{"understudy.disk.reserve.bytes", Long, "268435456", atLeast(0), inBroker, supported, "Producers are refused while less than this is free on a log directory's volume. At most a tenth of the volume counts; 0: no reserve."},
-	{"understudy.election.replica.wait.ms", Int, "10000", atLeast(1), readOnly, supported, "How long the controller waits for missing replicas after all in-sync replicas of a partition have restarted."},
+	{"understudy.election.replica.wait.ms", Int, "10000", atLeast(1), readOnly, supported, "How long the controller waits for missing replicas after all in-sync replicas of a partition have restarted. Each replica that returns begins the wait again."},
 	{"understudy.hide.kafka4", Bool, "false", nil, readOnly, supported, "Whether ApiVersions lists exactly the APIs of Kafka 3.9, for tools that compare the whole list. Set it on all brokers."},
 	{"understudy.http.address", String, unset, nil, readOnly, supported, "Where the broker serves metrics and the console, for example 127.0.0.1:9091. At other than loopback addresses, the console asks for a login."},
 	{"understudy.log.scrub.bytes.per.second", Long, "1048576", atLeast(0), readOnly, supported, "How fast old segments are reread in the background to find damage early; 0: not at all."},
