@@ -744,31 +744,47 @@ func suspectsDuringAMove(t *testing.T) *world {
 	return w
 }
 
-// A reassignment is overridden by one whose target is in sync, but that cannot complete: all brokers are
-// suspect. The replica that only the first one had added leaves the ISR. It keeps its log, which may be
-// the only copy.
-func TestOverriddenReassignmentLeavesTheISR(t *testing.T) {
-	for name, override := range map[string]func(*world){
-		"by this controller": func(w *world) { w.move(2, 3) },
-		"by one that has died before it wrote the state": func(w *world) {
-			node := w.nodes[registry.StatePath(cluster.TopicPartition{Topic: "t"})]
-			before := *node
-			w.move(2, 3)
-			*node = before
-			w.sends = nil
+// Only the added replica has kept all records. Neither a cancellation nor another target keeps it out of the election.
+func TestChangedReassignmentKeepsSuspects(t *testing.T) {
+	for _, target := range [][]int32{nil, {2, 3}, {5}} {
+		w := suspectsDuringAMove(t)
+		w.move(target...)
+		w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 10}, 2: {offset: 10}, 3: {offset: 10}, 4: {offset: 20}}, nil)
+		w.waitForAnswers(time.Hour)
+		if state := w.state("t", 0); state.Leader != 4 {
+			t.Errorf("target %v: %+v", target, state)
+		}
+	}
+}
+
+// A reassignment is overridden, and all brokers in sync are suspect. A replica that only the first one had added
+// keeps its log, which may be the only copy.
+func TestOverriddenReassignmentKeepsLogs(t *testing.T) {
+	for name, test := range map[string]struct {
+		override func(*world)
+		isr      []cluster.BrokerID
+	}{
+		"by this controller": {func(w *world) { w.move(2, 4) }, ids(2, 3, 1, 4)},
+		"by one that has died before it wrote the state": {func(w *world) {
+			assign(t, w, 2, 3, 1)
 			w.electedCore(1)
-		},
+		}, ids(2, 3, 1)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := suspectsDuringAMove(t)
-			override(w)
-			if state := w.state("t", 0); state.Leader >= 0 || !slices.Equal(state.ISR, ids(2, 3, 1)) {
+			w.sends = nil
+			test.override(w)
+			if state := w.state("t", 0); state.Leader >= 0 || !slices.Equal(state.ISR, test.isr) {
 				t.Errorf("state %+v", state)
 			}
+			var deletes []bool
 			for _, send := range w.sends {
-				if r, ok := send.Request.(*kmsg.StopReplicaRequest); ok && r.Topics[0].PartitionStates[0].Delete {
-					t.Errorf("broker %d deletes its log", send.To)
+				if r, ok := send.Request.(*kmsg.StopReplicaRequest); ok {
+					deletes = append(deletes, r.Topics[0].PartitionStates[0].Delete)
 				}
+			}
+			if !slices.Equal(deletes, []bool{false}) {
+				t.Errorf("stopped replicas delete their logs: %v, want one that does not", deletes)
 			}
 		})
 	}

@@ -372,6 +372,12 @@ func checkTarget(p *partition, target []cluster.BrokerID) error {
 	if p.known && !slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return slices.Contains(next.Replicas, id) }) {
 		return refusal.New(kerr.InvalidReplicaAssignment, "None of the in-sync replicas %v would remain.", p.state.ISR)
 	}
+	// An election asks only assigned replicas, and the members that would remain may have lost records.
+	dropped := filter(p.state.ISR, func(id cluster.BrokerID) bool { return p.has(id) && !slices.Contains(next.Replicas, id) })
+	if p.known && p.state.Leader < 0 && len(dropped) > 0 {
+		return refusal.New(kerr.InvalidReplicaAssignment, "%v has no leader, and the in-sync replicas %v may have the only copy of "+
+			"some records. Wait for a leader, or reassign it to brokers that include them.", p.tp, dropped)
+	}
 	return nil
 }
 
