@@ -68,7 +68,7 @@ func (s *Sweeper) step(ctx context.Context, image *metadata.Image) (answered boo
 		if err != nil {
 			answered = false
 			s.Logger.Debug("cannot compare a replica that has moved away with its leader", "folder", l.Path(), "error", err)
-		} else if holdsAll(l.StartOffset(), l.HighWatermark(), l.EndOffset(), shared) {
+		} else if holdsAll(l.StartOffset(), l.HighWatermark(), l.EndOffset(), shared, p.LeaderEpoch.FollowsGap(l.LatestEpoch())) {
 			if err := s.Delete(l, p.LeaderEpoch, shared); err != nil {
 				s.Logger.Warn("cannot delete a replica that has moved away", "folder", l.Path(), "error", err)
 			}
@@ -118,6 +118,7 @@ func (s *Sweeper) shared(ctx context.Context, l *commitlog.Log, p *metadata.Part
 
 // holdsAll reports whether a leader that shares a log's records below an offset has all that the log knows to be committed.
 // A leader without any of them proves nothing: the high watermark of a broker that was killed may be old.
-func holdsAll(start, committed, end, shared cluster.Offset) bool {
-	return shared >= end || shared >= committed && shared > start
+// After a gap in the leader epochs, the leader may lack committed records, so it must have all.
+func holdsAll(start, committed, end, shared cluster.Offset, afterGap bool) bool {
+	return shared >= end || !afterGap && shared >= committed && shared > start
 }

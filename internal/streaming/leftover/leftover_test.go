@@ -17,8 +17,11 @@ func TestLeftoversNeedProof(t *testing.T) {
 		"it has none, and none is known":        {10, 10, false},
 		"it does not know the epoch":            {10, cluster.NoOffset, false},
 	} {
-		if holdsAll(10, c.committed, 20, c.shared) != c.want {
+		if holdsAll(10, c.committed, 20, c.shared, false) != c.want {
 			t.Error(name)
+		}
+		if holdsAll(10, c.committed, 20, c.shared, true) != (c.shared >= 20) {
+			t.Error("after a gap:", name)
 		}
 	}
 }
