@@ -189,6 +189,25 @@ func TestElectionWithoutAnInSyncReplica(t *testing.T) {
 	if got := texts(checkElections(s)); got != "" {
 		t.Errorf("after its return: %s", got)
 	}
+	s.Topics[0].Partitions[0] = admin.Partition{Topic: "t", Replicas: []int32{1}, InSync: []int32{1}}
+	if got := texts(checkElections(s)); !strings.Contains(got, "without broker 2") {
+		t.Errorf("after a move in its absence: %s", got)
+	}
+	s.Brokers, s.Folders = []int32{1, 2}, []admin.Folder{{Broker: 2, Topic: "t", Size: 100}}
+	if got := texts(append(checkElections(s), checkFolders(s)...)); !strings.HasPrefix(got, "warning: Broker 2 may have the only copy") {
+		t.Errorf("after the move and its return: %s", got)
+	}
+}
+
+func TestInternalTopicIsOnlyOnDisk(t *testing.T) {
+	s := &admin.ClusterState{Brokers: []int32{1}, Folders: []admin.Folder{{Broker: 1, Topic: "__consumer_offsets"}}}
+	if got := texts(checkCoordinators(s, nil)); !strings.HasPrefix(got, "warning: __consumer_offsets does not exist") {
+		t.Error(got)
+	}
+	s.Sight.Hidden = []string{"__consumer_offsets"}
+	if got := texts(checkCoordinators(s, nil)); got != "" {
+		t.Errorf("for a user who may not see it: %s", got)
+	}
 }
 
 // ensemble returns three healthy members.
@@ -372,14 +391,19 @@ func TestDiagnoseApacheData(t *testing.T) {
 
 // After a restore, the records of a partition without a leader are on broker 2.
 func TestAdviceOnMovedRecords(t *testing.T) {
-	for want, replicas := range map[string][]int32{"repeat the reassignments": {1}, "this election finds its records": {2, 1}} {
+	for want, p := range map[string]admin.Partition{
+		"repeat the reassignments":        {Replicas: []int32{1}},
+		"this election finds its records": {Replicas: []int32{2, 1}, Adding: []int32{2}, Removing: []int32{1}},
+		"Only if these disks are lost":    {Replicas: []int32{2, 1}},
+	} {
+		p.Topic, p.Leader, p.InSync = "t", -1, []int32{1}
 		s := &admin.ClusterState{
 			Brokers: []int32{1, 2},
-			Topics:  []admin.Topic{{Name: "t", Partitions: []admin.Partition{{Topic: "t", Leader: -1, Replicas: replicas, InSync: []int32{1}}}}},
+			Topics:  []admin.Topic{{Name: "t", Partitions: []admin.Partition{p}}},
 			Folders: []admin.Folder{{Broker: 1, Topic: "t"}, {Broker: 2, Topic: "t", Size: 100}},
 		}
 		if f := checkLeaders(s, group(s))[0]; !strings.Contains(f.Remedy+f.LastResort, want) {
-			t.Errorf("replicas %v: %+v", replicas, f)
+			t.Errorf("want %q: %+v", want, f)
 		}
 	}
 }

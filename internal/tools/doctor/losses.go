@@ -47,15 +47,22 @@ func checkElections(s *admin.ClusterState) Findings {
 	return found.limited()
 }
 
+// missedElection reports whether an election could not ask a replica.
+func missedElection(replica journal.Replica) bool {
+	return replica.Standing != journal.Suspect && replica.Standing != journal.Behind
+}
+
 // stillMissing returns the partitions of an election whose replica could not be asked then, and is not in sync now.
+// A replica that has moved away counts until its broker runs: then checkFolders sees its folder.
 func stillMissing(s *admin.ClusterState, change *journal.Change, replica journal.Replica) (names []string) {
-	if replica.Standing == journal.Suspect || replica.Standing == journal.Behind {
+	if !missedElection(replica) {
 		return nil
 	}
 	id := int32(replica.Broker)
 	for _, topic := range s.Topics {
 		for _, p := range topic.Partitions {
-			if change.Partitions[p.Topic].Contains(p.Partition) && slices.Contains(p.Replicas, id) && !slices.Contains(p.InSync, id) {
+			if change.Partitions[p.Topic].Contains(p.Partition) && !slices.Contains(p.InSync, id) &&
+				(slices.Contains(p.Replicas, id) || !s.Runs(id)) {
 				names = append(names, p.String())
 			}
 		}
@@ -136,6 +143,14 @@ func lostByElection(s *admin.ClusterState, f *admin.Folder, before time.Time) bo
 	})
 }
 
+// electedWithout reports whether an election of a folder's partition could not ask the folder's broker.
+func electedWithout(s *admin.ClusterState, f *admin.Folder) bool {
+	missed := func(r journal.Replica) bool { return int32(r.Broker) == f.Broker && missedElection(r) }
+	return slices.ContainsFunc(s.PartialElections, func(e journal.Event) bool {
+		return e.Change.Partitions[f.Topic].Contains(f.Partition) && slices.ContainsFunc(e.Change.Replicas, missed)
+	})
+}
+
 func dumpCommand(folder string) string {
 	return "kafka-dump-log --print-data-log --files \"$(ls " + shellWord(folder) + "/*.log | paste -sd, -)\""
 }
@@ -185,9 +200,9 @@ func checkFolders(s *admin.ClusterState) Findings {
 					"brokers of the topic, delete the file partition.metadata in all its folders, start the brokers, and set the offsets of "+
 					"its groups again. If the records are of a deleted topic, stop the broker, move the folder away, and start the broker.")
 		case assigned, s.MayHide(f.Topic):
-		case f.OtherID == "" && f.Size > 0 && lostByElection(s, &f, s.At):
+		case f.OtherID == "" && f.Size > 0 && (lostByElection(s, &f, s.At) || electedWithout(s, &f)):
 			one := found.add(Warning, fmt.Sprintf("Broker %d may have the only copy of acknowledged records of %s, in %s: an election "+
-				"has lost some, and the broker is no replica any more.", f.Broker, name, f.Path),
+				"may have lost some, and the broker is no replica any more.", f.Broker, name, f.Path),
 				"Send again what you need before you move the folder away. On that broker, Apache's tool shows the records:",
 				dumpCommand(f.Path))
 			one.Kind, one.Topic = RecordsLost, f.Topic

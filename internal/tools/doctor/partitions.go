@@ -219,7 +219,7 @@ func adviseOnMovedRecords(s *admin.ClusterState, finding *Finding, p *admin.Part
 	case len(unassigned) > 0:
 		finding.Remedy = fmt.Sprintf("More of %v is on %s, unassigned. If ZooKeeper was restored, repeat the reassignments since the backup, "+
 			"and run doctor again. Otherwise: ", p, admin.BrokerList(unassigned)) + finding.Remedy
-	case len(assigned) > 0:
+	case len(assigned) > 0 && p.Moves():
 		finding.LastResort = fmt.Sprintf("More of %v is on %s. If it has moved there since a restored backup, this election finds its records. "+
 			"Otherwise run it only if the disks are lost: the leader may lack acknowledged records.", p, admin.BrokerList(assigned))
 	}
@@ -252,8 +252,14 @@ func checkCoordinators(s *admin.ClusterState, down []int32) Findings {
 			}
 			continue
 		}
-		if !s.Sight.Whole() || slices.ContainsFunc(s.Folders, func(f admin.Folder) bool { return f.Topic == internal.name }) {
+		if !s.Sight.Whole() {
 			continue // the user may not see the topic
+		}
+		if slices.ContainsFunc(s.Folders, func(f admin.Folder) bool { return f.Topic == internal.name }) {
+			found.add(Warning, fmt.Sprintf("%s does not exist, but brokers have its folders. Every %s needs that topic.", internal.name, internal.client),
+				"After a restore or a loss of ZooKeeper, clients cannot create it. Create it with cleanup.policy=compact, and with "+
+					"its old partitions and brokers (kafka-topics --replica-assignment).")
+			continue
 		}
 		needed := 0 // any broker can create the topic, with its own setting
 		for _, settings := range s.Settings {
