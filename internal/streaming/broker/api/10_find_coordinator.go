@@ -10,6 +10,7 @@ import (
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/txn"
@@ -97,14 +98,14 @@ func (h *clusterHandlers) mayFind(request *wire.Request, kind int8, key string) 
 }
 
 func (h *clusterHandlers) findCoordinator(request *wire.Request, image *metadata.Image, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
-	denied := h.mayFind(request, kind, key)
+	denied, verdict := h.mayFind(request, kind, key), h.witness.Verdict()
 	switch {
 	case denied != nil:
 		return coordinatorError(key, refusal.Of(denied))
 	case kind == groupCoordinator:
-		return coordinatorOf(request, image, key, cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(key)})
+		return coordinatorOf(request, image, verdict, key, cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(key)})
 	case kind == transactionCoordinator && key != "":
-		return coordinatorOf(request, image, key, cluster.TopicPartition{Topic: txn.Topic, Partition: h.transactions.PartitionOf(key)})
+		return coordinatorOf(request, image, verdict, key, cluster.TopicPartition{Topic: txn.Topic, Partition: h.transactions.PartitionOf(key)})
 	case kind == shareCoordinator && request.Version >= 6:
 		answer := coordinatorError(key, kerr.CoordinatorNotAvailable)
 		answer.ErrorMessage = kmsg.StringPtr("")
@@ -116,9 +117,11 @@ func (h *clusterHandlers) findCoordinator(request *wire.Request, image *metadata
 
 // coordinatorOf returns the leader of a coordinator's partition, if it is alive and has the listener that the request
 // came in on.
-func coordinatorOf(request *wire.Request, image *metadata.Image, key string, tp cluster.TopicPartition) kmsg.FindCoordinatorResponseCoordinator {
+func coordinatorOf(
+	request *wire.Request, image *metadata.Image, verdict journal.Verdict, key string, tp cluster.TopicPartition,
+) kmsg.FindCoordinatorResponseCoordinator {
 	partition, found := image.Partition(tp)
-	if !found {
+	if !found || awaitsNextLeader(partition, verdict) {
 		return coordinatorError(key, kerr.CoordinatorNotAvailable)
 	}
 	id := partition.Leader
@@ -127,6 +130,17 @@ func coordinatorOf(request *wire.Request, image *metadata.Image, key string, tp 
 		return coordinatorError(key, kerr.CoordinatorNotAvailable)
 	}
 	return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: int32(id), Host: endpoint.Host, Port: endpoint.Port, ErrorMessage: new("")}
+}
+
+// awaitsNextLeader reports whether a partition's leader is silent, and another replica can replace it. A client that
+// is sent to that leader dials it until a timeout, 30 s in librdkafka. After an error it asks again.
+func awaitsNextLeader(partition metadata.Partition, verdict journal.Verdict) bool {
+	answers := func(id cluster.BrokerID) bool {
+		return !slices.ContainsFunc(verdict, func(found journal.UnresponsiveBroker) bool {
+			return found.Broker == id && found.Cause() == journal.Silent
+		})
+	}
+	return !answers(partition.Leader) && slices.ContainsFunc(partition.ISR, answers)
 }
 
 func coordinatorError(key string, code *kerr.Error) kmsg.FindCoordinatorResponseCoordinator {
