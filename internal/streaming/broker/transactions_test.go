@@ -2,8 +2,11 @@ package broker
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"testing"
 	"time"
 
@@ -228,5 +231,40 @@ func TestIdleProducersAreForgotten(t *testing.T) {
 		if producers, ids, err := remembered(admin); err == nil && producers+ids == 0 {
 			break
 		}
+	}
+}
+
+// librdkafka adds the partitions of its records in the background, often after the group's.
+func TestStuckProducerIsFreedAfterItAddsPartitions(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newTestCluster(t, 2, transactions(2))
+	c.createTopic("t", 1, 2, nil)
+	c.createTopic(group.Topic, 1, 2, nil)
+	victim := c.leader(group.Topic, 0)
+	_, _, err := c.client(kgo.TransactionalID("first")).ProducerID(t.Context()) // creates the coordinators' topic
+	must.NoError(t, err)
+	c.shutdown(victim)
+	id, epoch, err := c.client(kgo.TransactionalID("tx")).ProducerID(t.Context())
+	must.NoError(t, err)
+
+	conn, err := net.Dial("tcp", c.seeds()[0])
+	must.NoError(t, err)
+	defer func() { _ = conn.Close() }()
+	must.NoError(t, conn.SetDeadline(time.Now().Add(30*time.Second)))
+	for _, request := range []kmsg.Request{
+		&kmsg.AddOffsetsToTxnRequest{TransactionalID: "tx", ProducerID: id, ProducerEpoch: epoch, Group: "g"},
+		&kmsg.AddPartitionsToTxnRequest{TransactionalID: "tx", ProducerID: id, ProducerEpoch: epoch,
+			Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}}},
+	} {
+		_, err = conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, request, 0))
+		must.NoError(t, err)
+		var size int32
+		must.NoError(t, binary.Read(conn, binary.BigEndian, &size))
+		_, err = io.CopyN(io.Discard, conn, int64(size))
+		must.NoError(t, err)
+	}
+	if _, err := io.ReadAll(conn); err != nil {
+		t.Errorf("the broker did not close the connection: %v", err)
 	}
 }

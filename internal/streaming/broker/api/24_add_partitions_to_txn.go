@@ -44,6 +44,7 @@ func (h *transactionHandlers) handleAddPartitionsToTxn(request *wire.Request) {
 	}
 	producer := lifecycle.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}
 	h.addPartitions(request, body.TransactionalID, producer, partitions, false, func(errs []*kerr.Error) {
+		h.stuck.watch(request, producer.ID) // librdkafka adds partitions in the background, also while it is stuck
 		response := respond[*kmsg.AddPartitionsToTxnResponse](request)
 		refused := slices.Contains(errs, kerr.UnknownTopicOrPartition) || slices.Contains(errs, kerr.TopicAuthorizationFailed)
 		for _, topic := range body.Topics {

@@ -20,6 +20,7 @@ func (h *transactionHandlers) endTxnAPI() api {
 func (h *transactionHandlers) handleEndTxn(request *wire.Request) {
 	body := request.Body.(*kmsg.EndTxnRequest)
 	producer, renew := lifecycle.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}, request.Version >= 5
+	h.stuck.end(producer.ID, body.Commit)
 	h.transactions.End(body.TransactionalID, producer, body.Commit, renew, h.newProducerID, func(next lifecycle.Producer, err error) {
 		response := respond[*kmsg.EndTxnResponse](request)
 		response.ProducerID, response.ProducerEpoch = next.ID, next.Epoch

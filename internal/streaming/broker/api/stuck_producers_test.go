@@ -2,6 +2,7 @@ package api
 
 import (
 	"testing"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
@@ -51,4 +52,60 @@ func TestSlowProducerGetsMoreTimeUntilTheNextFailover(t *testing.T) {
 			}
 		}
 	}
+}
+
+// silentConnection has a timer that the test fires.
+type silentConnection struct {
+	after     time.Duration
+	condition func() bool
+}
+
+func (c *silentConnection) DisconnectIfLast(after time.Duration, condition func() bool) {
+	c.after, c.condition = after, condition
+}
+
+func (c *silentConnection) closesWithin(limit time.Duration) bool {
+	for c.condition != nil && c.after <= limit {
+		condition := c.condition
+		c.condition, limit = nil, limit-c.after
+		if condition() {
+			return true
+		}
+	}
+	return false
+}
+
+func TestProducerIsWatchedUntilItsTransactionEnds(t *testing.T) {
+	var stuck stuckProducers
+	var conn silentConnection
+	state := metadata.Partition{Replicas: []cluster.BrokerID{1, 2, 3}}
+	state.Leader, state.ISR = 1, state.Replicas
+	addOffsets := func() {
+		stuck.begin(7, 0, func() (metadata.Partition, bool) { return state, true })
+		stuck.watch(&conn, 7)
+	}
+	expect := func(when string, limit time.Duration, want bool) {
+		t.Helper()
+		if got := conn.closesWithin(limit); got != want {
+			t.Errorf("%s: closed %v, want %v", when, got, want)
+		}
+	}
+
+	addOffsets()
+	expect("without a failover", maxProducerSilence, false)
+	if conn.condition != nil {
+		t.Error("the watch does not end")
+	}
+	addOffsets()
+	expect("before a late failover", stuckProducerWait, false)
+	state.Leader, state.LeaderEpoch = 2, 1
+	expect("after it", stuckProducerWait, true)
+
+	addOffsets()
+	stuck.end(7, true)
+	expect("after a commit", maxProducerSilence, false)
+	addOffsets()
+	expect("in a pause of the next transaction", 3*stuckProducerWait, false)
+	state.Leader, state.LeaderEpoch = 3, 2
+	expect("after a failover in that pause", stuckProducerWait, true)
 }
