@@ -494,6 +494,7 @@ func (m *member) afterRound() {
 	}
 	if leads != m.leads {
 		m.leads = leads
+		m.noteMajority() // a leader that leaves the ensemble can resign before its next tick
 		m.w.Trace(m.name, "leads: %v, term %d", leads, term)
 		m.w.check.leaderChangedAt = m.w.Now()
 		m.w.Counts["elections"]++

@@ -123,12 +123,17 @@ func (m *member) heardFrom(from *member, label string) {
 	}
 }
 
-// leaderless is how long a member has run without evidence of a leader that has a majority.
-func (m *member) leaderless() time.Duration {
+// noteMajority notes the time if this member leads, and has heard from a majority.
+func (m *member) noteMajority() {
 	recent := func(id znode.MemberID) bool { return id == m.id || m.w.Now()-m.heard[id] < 400*time.Millisecond }
 	if m.leads && m.agreed().seats.majority(recent) {
 		m.ledAt = m.w.Now()
 	}
+}
+
+// leaderless is how long a member has run without evidence of a leader that has a majority.
+func (m *member) leaderless() time.Duration {
+	m.noteMajority()
 	return m.w.Now() - m.ledAt - m.slept(m.ledAt, 0)
 }
 
