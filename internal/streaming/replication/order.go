@@ -141,6 +141,9 @@ func (m *Manager) gapError(part *AppendPart, err error) error {
 	if first, found := m.earlier(part); found && m.running() < first.at+shortRefusal {
 		return first.cause
 	}
+	if m.mayBeReplaced(part.TP) {
+		return errNotLeader // the next leader may have the missing batches
+	}
 	return err
 }
 

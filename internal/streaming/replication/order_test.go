@@ -64,6 +64,28 @@ func TestRefusedBatchIsNotOvertaken(t *testing.T) {
 	send(part(4, 0, 1), AcksLeader, nil)
 }
 
+// A transactional producer does not survive OUT_OF_ORDER_SEQUENCE_NUMBER, so a replaced leader must not send it.
+func TestLeaderThatMayBeReplacedReportsNoGap(t *testing.T) {
+	m := newTestCluster(t, 1, nil).brokers[1].manager
+	m.config.Metadata.ApplyUpdateMetadata(&kmsg.UpdateMetadataRequest{Version: 8, TopicStates: []kmsg.UpdateMetadataRequestTopicState{
+		{Topic: t0.Topic, PartitionStates: []kmsg.UpdateMetadataRequestTopicPartition{{Leader: 1, ISR: []int32{1, 2}}}},
+	}})
+	for _, test := range []struct {
+		standing cluster.Standing
+		silent   cluster.BrokerID
+		want     error
+	}{
+		{cluster.Trusted, 2, errNotLeader},
+		{cluster.Doubtful, 3, kerr.OutOfOrderSequenceNumber},
+		{cluster.Doubtful, 2, errNotLeader},
+	} {
+		m.SetStanding(test.standing, 0, test.silent)
+		if err := m.gapError(&AppendPart{TP: t0}, kerr.OutOfOrderSequenceNumber); !errors.Is(err, test.want) {
+			t.Errorf("%v, and broker %d is silent: %v instead of %v", test.standing, test.silent, err, test.want)
+		}
+	}
+}
+
 func TestRefusalsEnd(t *testing.T) {
 	refused := refusedBatch{cause: kerr.NotEnoughReplicas, topicID: cluster.TopicID{1}, leaderEpoch: 3}
 	if early, late := refused.later(0), refused.later(shortRefusal); !errors.Is(early, refused.cause) || !errors.Is(late, kerr.OutOfOrderSequenceNumber) {

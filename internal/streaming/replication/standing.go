@@ -82,7 +82,14 @@ func (m *Manager) StandsAside(tp cluster.TopicPartition) bool {
 	return !known || state.Leader != m.config.Self || len(state.ISR) > 1
 }
 
-// withinReach reports whether an isolated broker hears the whole ISR of a partition. Then no silent broker can have
+// mayBeReplaced reports whether a broker that this one does not hear could lead a partition. The standing does not
+// tell: a replaced broker can be trusted again while one of its witnesses restarts.
+func (m *Manager) mayBeReplaced(tp cluster.TopicPartition) bool {
+	state, known := m.config.Metadata.Image().Partition(tp)
+	return known && m.standing.silent.Load() != nil && !m.withinReach(&state)
+}
+
+// withinReach reports whether this broker hears the whole ISR of a partition. Then no silent broker can have
 // taken it over.
 func (m *Manager) withinReach(p *metadata.Partition) bool {
 	silent := *m.standing.silent.Load()
