@@ -94,7 +94,7 @@ func (r *Request) ResetConnection() {
 }
 
 // DisconnectIfLast closes the connection after a time, if this request is answered, no other has followed, and the
-// condition holds then. A connection has one such timer.
+// condition holds then. A connection has one such timer. Unlike other methods, it may be called after the answer.
 func (r *Request) DisconnectIfLast(after time.Duration, condition func() bool) {
 	if r.carried != nil {
 		return
