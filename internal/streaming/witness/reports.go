@@ -54,6 +54,16 @@ func (v *view) others(self cluster.BrokerID) (ids []cluster.BrokerID) {
 	return ids
 }
 
+// rank returns how many responsive brokers have a lower id.
+func (v *view) rank(id cluster.BrokerID) (lower int) {
+	for i := range v.brokers {
+		if b := &v.brokers[i]; b.ID < id && v.verdict.Of(b.Epoch) == nil {
+			lower++
+		}
+	}
+	return lower
+}
+
 // brokenLinks returns the reports in which one responsive broker cannot reach another.
 func (v *view) brokenLinks() (links []journal.Silence) {
 	responsive := func(b *cluster.Broker) bool { return b != nil && v.verdict.Of(b.Epoch) == nil }

@@ -71,6 +71,9 @@ const (
 	// brokenAfter is for how many ticks a lone report must last before the link between the two brokers counts
 	// as broken. Until then, more reports may show that one of them has failed.
 	brokenAfter = 3 * ticksPerTimeout
+	// secondTurnAfter is how many ticks later every second broker frees its readers. If librdkafka loses all its
+	// connections at once, it reports that all brokers are down, and can deadlock (its issue 5476).
+	secondTurnAfter = 2 * ticksPerTimeout
 	// cutOffAfter is for how many ticks a broker that still hears a peer must be cut off to be isolated, and for
 	// how many the ensemble may leave a report unstored.
 	cutOffAfter = 3 * ticksPerTimeout
@@ -101,7 +104,7 @@ type Witness struct {
 	silent    []cluster.BrokerID          // the peers that did not answer at the last tick
 	brokenFor int                         // ticks in a row at which a link was broken
 	oneWayFor int                         // ticks at which others reached this broker, since it has heard none of them
-	silentFor map[cluster.BrokerEpoch]int // ticks since each silent broker has been in the verdict
+	freeAfter map[cluster.BrokerEpoch]int // ticks until the clients of each silent broker are freed
 	slowFor   int                         // ticks for which slowHungAfter still holds
 	standing  cluster.Standing
 	told      journal.Verdict // the last one for OnVerdict
@@ -301,19 +304,22 @@ func (w *Witness) checkLinks(links []journal.Silence) {
 // checkSilences frees the clients of a broker whose silence is too long for a false alarm. By then its
 // partitions have new leaders.
 func (w *Witness) checkSilences() {
-	before := w.silentFor
-	w.silentFor = nil
+	before := w.freeAfter
+	w.freeAfter = nil
 	for _, found := range w.seen.verdict {
-		free := w.config.FreeReaders
+		free, after := w.config.FreeReaders, brokenAfter+w.seen.rank(w.config.Self)%2*secondTurnAfter
 		if found.Broker == w.config.Self && !found.Full {
-			free = w.config.FreeClients
+			free, after = w.config.FreeClients, brokenAfter
 		} else if found.Cause() != journal.Silent {
 			continue
 		}
-		if w.silentFor == nil {
-			w.silentFor = map[cluster.BrokerEpoch]int{}
+		if w.freeAfter == nil {
+			w.freeAfter = map[cluster.BrokerEpoch]int{}
 		}
-		if w.silentFor[found.Epoch] = before[found.Epoch] + 1; w.silentFor[found.Epoch] == brokenAfter {
+		if left, known := before[found.Epoch]; known {
+			after = left
+		}
+		if w.freeAfter[found.Epoch] = after - 1; after == 1 {
 			free()
 		}
 	}

@@ -219,6 +219,27 @@ func TestReadersAreFreedOnceAndOnlyAfterALongSilence(t *testing.T) {
 	}
 }
 
+func TestSurvivorsDoNotFreeReadersTogether(t *testing.T) {
+	for _, survivors := range [][]cluster.BrokerID{{1, 2}, {1, 3}, {2, 3}} {
+		victim := 6 - survivors[0] - survivors[1]
+		seen := &view{
+			brokers: []cluster.Broker{{ID: 1, Epoch: 1}, {ID: 2, Epoch: 2}, {ID: 3, Epoch: 3}},
+			verdict: journal.Verdict{{Broker: victim, Epoch: cluster.BrokerEpoch(victim), Witnesses: survivors}},
+		}
+		var freedAt []int
+		for _, self := range survivors {
+			tick := 1
+			w := New(Config{Self: self, FreeReaders: func() { freedAt = append(freedAt, tick) }})
+			for w.seen = seen; tick < 100; tick++ {
+				w.checkSilences()
+			}
+		}
+		if !slices.Equal(freedAt, []int{9, 15}) {
+			t.Errorf("brokers %v free their readers at the ticks %v", survivors, freedAt)
+		}
+	}
+}
+
 // answering is a connection to another broker.
 type answering struct {
 	peers.Connection
