@@ -757,18 +757,46 @@ func TestChangedReassignmentKeepsSuspects(t *testing.T) {
 	}
 }
 
+// Broker 5 has the furthest log, but is not in the ISR, as if it had died a moment before the others. It stays a
+// replica until the others have copied its records.
+func TestChangedReassignmentWaitsForTheElection(t *testing.T) {
+	for _, target := range [][]int32{nil, {2, 4}} {
+		w := suspectsDuringAMove(t)
+		w.unregister(5)
+		w.returned(5)
+		w.step(brokersChanged{})
+		p := w.core.partition(cluster.TopicPartition{Topic: "t"})
+		want := p.assignment.Origin()
+		if target != nil {
+			want = cluster.BrokerIDs(target)
+		}
+		w.move(target...)
+		w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 10}, 2: {offset: 10}, 3: {offset: 10}, 4: {offset: 10}, 5: {offset: 20}}, nil)
+		state := w.state("t", 0)
+		if state.Leader != 5 {
+			t.Errorf("target %v: %+v", target, state)
+			continue
+		}
+		w.step(alterRequest(w, 5, state.LeaderEpoch, state.PartitionEpoch, 5, 1, 2, 3, 4))
+		if p.assignment.Reassigning() || !slices.Equal(p.assignment.Replicas, want) {
+			t.Errorf("target %v: %+v, want %v", target, p.assignment, want)
+		}
+	}
+}
+
 // A reassignment is overridden, and all brokers in sync are suspect. A replica that only the first one had added
 // keeps its log, which may be the only copy.
 func TestOverriddenReassignmentKeepsLogs(t *testing.T) {
 	for name, test := range map[string]struct {
 		override func(*world)
 		isr      []cluster.BrokerID
+		deletes  []bool // of each replica that stops
 	}{
-		"by this controller": {func(w *world) { w.move(2, 4) }, ids(2, 3, 1, 4)},
+		"by this controller": {func(w *world) { w.move(2, 4) }, ids(2, 3, 1, 4), nil},
 		"by one that has died before it wrote the state": {func(w *world) {
 			assign(t, w, 2, 3, 1)
 			w.electedCore(1)
-		}, ids(2, 3, 1)},
+		}, ids(2, 3, 1), []bool{false}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := suspectsDuringAMove(t)
@@ -783,8 +811,8 @@ func TestOverriddenReassignmentKeepsLogs(t *testing.T) {
 					deletes = append(deletes, r.Topics[0].PartitionStates[0].Delete)
 				}
 			}
-			if !slices.Equal(deletes, []bool{false}) {
-				t.Errorf("stopped replicas delete their logs: %v, want one that does not", deletes)
+			if !slices.Equal(deletes, test.deletes) {
+				t.Errorf("stopped replicas delete their logs: %v, want %v", deletes, test.deletes)
 			}
 		})
 	}

@@ -30,16 +30,24 @@ type reassignments struct {
 }
 
 // reassigned returns the assignment during a move from the current one to target.
-func reassigned(current *registry.Assignment, target []cluster.BrokerID) registry.Assignment {
-	origin := current.Origin()
+//
+// A partition without a leader keeps the replicas that an earlier move was adding, until this move ends. An election
+// asks only assigned replicas, and any of them may have the furthest log: brokers that die together leave the ISR
+// one by one. Such a replica is listed as both added and removed, so it is in neither the origin nor the target.
+func (p *partition) reassigned(target []cluster.BrokerID) registry.Assignment {
+	origin := p.assignment.Origin()
 	next := registry.Assignment{Replicas: slices.Clone(target)}
-	for _, id := range origin {
+	kept := origin
+	if p.known && p.state.Leader < 0 {
+		kept = p.assignment.Replicas
+	}
+	for _, id := range kept {
 		if !slices.Contains(target, id) {
 			next.Replicas = append(next.Replicas, id)
 			next.Removing = append(next.Removing, id)
 		}
 	}
-	for _, id := range target {
+	for _, id := range next.Replicas {
 		if !slices.Contains(origin, id) {
 			next.Adding = append(next.Adding, id)
 		}
@@ -62,7 +70,7 @@ func (r *reassignments) start(moves []move, done func()) {
 	for i := range moves {
 		m := &moves[i]
 		m.before = m.p.assignment
-		m.p.assignment = reassigned(&m.before, m.target)
+		m.p.assignment = m.p.reassigned(m.target)
 		topics[m.p.topic] = true
 	}
 	writes := r.topicWrites(topics)
@@ -368,15 +376,9 @@ func checkTarget(p *partition, target []cluster.BrokerID) error {
 		return refusal.New(kerr.InvalidReplicaAssignment, "Empty replica list.")
 	}
 	// Kafka accepts this target, and deletes the last replica that has all committed records.
-	next := reassigned(&p.assignment, target)
+	next := p.reassigned(target)
 	if p.known && !slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return slices.Contains(next.Replicas, id) }) {
 		return refusal.New(kerr.InvalidReplicaAssignment, "None of the in-sync replicas %v would remain.", p.state.ISR)
-	}
-	// An election asks only assigned replicas, and the members that would remain may have lost records.
-	dropped := filter(p.state.ISR, func(id cluster.BrokerID) bool { return p.has(id) && !slices.Contains(next.Replicas, id) })
-	if p.known && p.state.Leader < 0 && len(dropped) > 0 {
-		return refusal.New(kerr.InvalidReplicaAssignment, "%v has no leader, and the in-sync replicas %v may have the only copy of "+
-			"some records. Wait for a leader, or reassign it to brokers that include them.", p.tp, dropped)
 	}
 	return nil
 }

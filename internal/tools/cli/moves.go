@@ -518,7 +518,9 @@ func (p *placement) takeBack(ctx context.Context, s *session) (back []balance.Mo
 				reverse.SetDirectory(i, stored.Directory)
 			}
 		}
-		if back = append(back, reverse); !slices.Equal(move.From, move.To) {
+		// A move that was cancelled without a leader has the same origin and target, and further replicas.
+		pending := len(p.Topic(move.Topic).Partitions[move.Partition].Replicas) > len(move.To)
+		if back = append(back, reverse); pending || !slices.Equal(move.From, move.To) {
 			cancelled[move.Of()] = nil
 		}
 	}

@@ -393,6 +393,25 @@ func TestCancelKeepsNeededReplicas(t *testing.T) {
 	s.expect("kafka-reassign-partitions --cancel"+plan, "Successfully cancelled")
 }
 
+// A move that was cancelled without a leader waits for broker 2. A second cancellation ends it.
+func TestCancelAgainWithALeader(t *testing.T) {
+	longtest.Slow(t)
+	s := newStage(t, 4)
+	s.topic("a", 1, []int32{3, 2})
+	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 2})
+	s.await("kafka-topics --describe --topic a", "Isr: 3 ")
+	s.provoke(understudy.Fault{Kind: understudy.Kill, Broker: 3})
+	s.await("kafka-topics --describe --topic a", "Leader: none")
+	for _, target := range [][]int32{{4}, nil} {
+		_, err := admin.Move(t.Context(), s.client, admin.Assignment{{Topic: "a"}: target})
+		s.must(err)
+	}
+	s.provoke(understudy.Fault{Kind: understudy.Restart, Broker: 3})
+	s.await("kafka-topics --describe --topic a", "Leader: 3 Replicas: 3,2,4 ")
+	s.expect("partition cancel", "ok$")
+	s.expect("kafka-reassign-partitions --list", "No partition reassignments")
+}
+
 // The move names a log directory on a broker that is no replica after its cancellation.
 func TestWaitEndsWithACancelledMove(t *testing.T) {
 	longtest.Slow(t)
