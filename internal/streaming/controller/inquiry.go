@@ -66,6 +66,7 @@ import (
 //     answers only after it has opened its partitions. It also waits longer if the ISR seems outdated,
 //     because a log outside it goes further or a broker knows later epochs than the ensemble. And it waits
 //     longer while fewer than min.insync.replicas have answered: they could not take acks=all anyway.
+//     The unfinished copies of a move do not count.
 //   - If every ISR member that has answered knows that its log lacks committed records (commitlog's
 //     LostTail; the answer is OFFSET_NOT_AVAILABLE), it waits for all replicas, without a limit. Even
 //     then, one outside the ISR is only elected if it should have all committed records (survives), and
@@ -574,7 +575,7 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 	candidates, _ := q.assess(p)
 	if v == ifEnough {
 		p.inquiry.complete = true
-		return len(candidates) >= min(rules.minISR, len(p.assignment.Replicas))
+		return len(filter(candidates, p.established)) >= min(rules.minISR, len(p.assignment.Replicas))
 	}
 	survives := v == ifSurvives && p.survives(rules)
 	// min.insync.replicas proves nothing. The other copies may not have been flushed, or a cancelled move has deleted them.

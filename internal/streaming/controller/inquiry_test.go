@@ -657,6 +657,24 @@ func TestAddedReplicasProveNothing(t *testing.T) {
 	}
 }
 
+// A move that begins while the partition has no leader adds an empty log, which is no second copy.
+func TestAddedReplicasDoNotShortenTheWait(t *testing.T) {
+	w := newStoppedWorld(t, ids(1))
+	w.create(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{minISRKey: "2"}))
+	w.returned(1)
+	w.returned(4)
+	w.electedCore(9)
+	w.move(1, 2, 4)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 80}, 4: {epoch: -1}}, nil)
+	for waits := 1; waits <= longWait; waits++ {
+		w.now = w.now.Add(defaultReplicaWait)
+		w.step(inquiryTicked{})
+		if state := w.state("t", 0); (state.Leader == 1) != (waits == longWait) {
+			t.Fatalf("after %d waits: %+v", waits, state)
+		}
+	}
+}
+
 // A replica that has lost unflushed records cannot know it. So only the answers of the whole ISR raise no doubt.
 func TestElectionsSayWhatTheyMayHaveLost(t *testing.T) {
 	type ends = map[cluster.BrokerID]logEnd
