@@ -197,6 +197,10 @@ func TestElectionWithoutAnInSyncReplica(t *testing.T) {
 	if got := texts(append(checkElections(s), checkFolders(s)...)); !strings.HasPrefix(got, "warning: Broker 2 may have the only copy") {
 		t.Errorf("after the move and its return: %s", got)
 	}
+	s.PartialElections = nil
+	if got := checkFolders(s)[0].Remedy; !strings.Contains(got, "only copy of acknowledged records") {
+		t.Errorf("if it had left the ISR before the election: %s", got)
+	}
 }
 
 func TestInternalTopicIsOnlyOnDisk(t *testing.T) {
@@ -393,6 +397,7 @@ func TestDiagnoseApacheData(t *testing.T) {
 func TestAdviceOnMovedRecords(t *testing.T) {
 	for want, p := range map[string]admin.Partition{
 		"repeat the reassignments":        {Replicas: []int32{1}},
+		"add broker 2 to its replicas":    {Replicas: []int32{1}},
 		"this election finds its records": {Replicas: []int32{2, 1}, Adding: []int32{2}, Removing: []int32{1}},
 		"Only if these disks are lost":    {Replicas: []int32{2, 1}},
 	} {

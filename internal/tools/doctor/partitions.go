@@ -217,8 +217,8 @@ func adviseOnMovedRecords(s *admin.ClusterState, finding *Finding, p *admin.Part
 	}
 	switch {
 	case len(unassigned) > 0:
-		finding.Remedy = fmt.Sprintf("More of %v is on %s, unassigned. If ZooKeeper was restored, repeat the reassignments since the backup, "+
-			"and run doctor again. Otherwise: ", p, admin.BrokerList(unassigned)) + finding.Remedy
+		finding.Remedy = fmt.Sprintf("More of %v is on %s, unassigned. If ZooKeeper was restored, repeat the reassignments since the backup. "+
+			"If not, add %[2]s to its replicas. Then run doctor again. If that does not help: ", p, admin.BrokerList(unassigned)) + finding.Remedy
 	case len(assigned) > 0 && p.Moves():
 		finding.LastResort = fmt.Sprintf("More of %v is on %s. If it has moved there since a restored backup, this election finds its records. "+
 			"Otherwise run it only if the disks are lost: the leader may lack acknowledged records.", p, admin.BrokerList(assigned))
