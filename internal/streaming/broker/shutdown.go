@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
 )
 
@@ -21,15 +23,22 @@ const ensembleAbsenceMax = 2 * time.Second
 
 var errEnsembleGone = fmt.Errorf("no zookeeper server has answered for %v", ensembleAbsenceMax)
 
+// replacedCheckInterval is how often an excluded broker that is stopping reads the cluster's state.
+const replacedCheckInterval = time.Second
+
+var errReplaced = errors.New("other brokers have taken over")
+
 // controlledShutdown asks the controller to move leaders away from this broker, as often as
 // configured. It stops early if ctx ends, or if no other broker can lead. The controller then
 // learns from the closed connections that this broker has stopped.
 func (b *Broker) controlledShutdown(ctx context.Context) {
 	b.replicas.Leave()
+	ctx, stop := b.untilReplaced(ctx)
+	defer stop()
 	for attempt := 1; ; attempt++ {
 		image := b.metadata.Image()
 		remaining, err := b.requestShutdown(ctx)
-		if err == nil && len(remaining) == 0 {
+		if err == nil && len(remaining) == 0 || errors.Is(context.Cause(ctx), errReplaced) {
 			b.logger.Info("controlled shutdown succeeded")
 			return
 		}
@@ -52,6 +61,32 @@ func (b *Broker) controlledShutdown(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// untilReplaced returns a context that ends when this broker is excluded and has nothing to hand
+// over. The controller's answer may never reach such a broker.
+func (b *Broker) untilReplaced(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		for b.replicas.Standing() != cluster.Excluded || !b.replaced(ctx) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(replacedCheckInterval):
+			}
+		}
+		cancel(errReplaced)
+	}()
+	return ctx, func() { cancel(nil) }
+}
+
+// replaced reports whether this broker has left the ISRs of all partitions with other replicas. It
+// asks the ensemble, because the metadata of an excluded broker can be stale.
+func (b *Broker) replaced(ctx context.Context) bool {
+	overview, err := b.registry.Overview(ctx)
+	return err == nil && !slices.ContainsFunc(overview.States, func(state journal.State) bool {
+		return len(state.Replicas) > 1 && slices.Contains(state.ISR, b.id)
+	})
 }
 
 // whileEnsembleAnswers returns a context that ends when no ZooKeeper server has been connected for

@@ -103,3 +103,20 @@ func TestIrreplaceable(t *testing.T) {
 		})
 	}
 }
+
+func TestReplacedBrokerStopsWithoutTheController(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newSilentCluster(t)
+	c.createTopic("unreplicated", 3, 1, nil)
+	victim, _ := c.pick(false)
+	if victim.replaced(t.Context()) {
+		t.Error("a leader counts as replaced")
+	}
+	c.cutOff(victim)
+	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
+	defer cancel()
+	victim.controlledShutdown(ctx)
+	must.NoError(t, ctx.Err())
+	c.awaitReplaced(victim)
+}
