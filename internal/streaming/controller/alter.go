@@ -177,7 +177,7 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 		return kerr.InvalidRequest
 	case r.next.Recovery == cluster.Recovering && cached.Recovery == cluster.Recovered:
 		return kerr.InvalidRequest
-	case len(r.next.ISR) == 0:
+	case len(r.next.ISR) == 0, r.next.Leader != cached.Leader: // the sender may have led an earlier topic of that name
 		return kerr.InvalidRequest
 	}
 	for i, id := range r.next.ISR {

@@ -139,7 +139,7 @@ func mentionsNotController(response *kmsg.AlterPartitionResponse) bool {
 func (c *alterPartitionChannel) build(items []*isrChange) *kmsg.AlterPartitionRequest {
 	request := kmsg.NewPtrAlterPartitionRequest()
 	request.SetVersion(alterPartitionVersion)
-	topics := map[string]int{}
+	topics := map[partKey]int{} // a change of a deleted topic can still be pending next to those of its successor
 	for _, item := range items {
 		if item.topicID.IsZero() {
 			request.SetVersion(1)
@@ -149,10 +149,11 @@ func (c *alterPartitionChannel) build(items []*isrChange) *kmsg.AlterPartitionRe
 	request.BrokerEpoch = int64(c.m.config.Epoch())
 	for _, item := range items {
 		tp := item.host.tp
-		at, found := topics[tp.Topic]
+		key := partKey{topic: tp.Topic, id: item.topicID}
+		at, found := topics[key]
 		if !found {
 			at = len(request.Topics)
-			topics[tp.Topic] = at
+			topics[key] = at
 			request.Topics = append(request.Topics, kmsg.AlterPartitionRequestTopic{Topic: tp.Topic, TopicID: item.topicID})
 		}
 		part := kmsg.NewAlterPartitionRequestTopicPartition()

@@ -105,19 +105,20 @@ func (f *fetcher) allLocked() []*fetchState {
 type fetchBuilder struct {
 	f         *fetcher
 	request   *kmsg.FetchRequest
-	topics    map[string]int  // index into request.Topics
+	topics    map[partKey]int // index into request.Topics
 	forgotten map[partKey]int // without a partition; index into request.ForgottenTopics
 }
 
 func (b *fetchBuilder) add(state *fetchState) {
 	tp := state.host.tp
-	at, found := b.topics[tp.Topic]
+	key := partKey{topic: tp.Topic, id: state.topicID}
+	at, found := b.topics[key]
 	if !found {
 		if b.topics == nil {
-			b.topics = map[string]int{}
+			b.topics = map[partKey]int{}
 		}
 		at = len(b.request.Topics)
-		b.topics[tp.Topic] = at
+		b.topics[key] = at
 		b.request.Topics = append(b.request.Topics, kmsg.FetchRequestTopic{Topic: tp.Topic, TopicID: state.topicID})
 	}
 	part := kmsg.NewFetchRequestTopicPartition()

@@ -1,0 +1,41 @@
+package replication
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/partition"
+)
+
+func TestChangeOfADeletedTopicKeepsItsID(t *testing.T) {
+	ids := []cluster.TopicID{{2}, {1}, {2}} // by partition
+	var changes []*isrChange
+	for number, id := range ids {
+		host := &hosted{tp: cluster.TopicPartition{Topic: "t", Partition: int32(number)}}
+		changes = append(changes, &isrChange{host: host, topicID: id, Change: &partition.Change{}})
+	}
+	var sent [3]cluster.TopicID
+	for _, topic := range newTestCluster(t, 1, nil).brokers[1].manager.isrChanges.build(changes).Topics {
+		for _, part := range topic.Partitions {
+			sent[part.Partition] = topic.TopicID
+		}
+	}
+	if sent != [3]cluster.TopicID(ids) {
+		t.Errorf("the changes are sent for the topics %v, want %v", sent, ids)
+	}
+}
+
+func TestFetchOfADeletedTopicKeepsItsID(t *testing.T) {
+	c := newTestCluster(t, 1, nil)
+	c.elect(t0, 1, ids(1))
+	builder := fetchBuilder{f: &fetcher{m: c.brokers[1].manager}, request: kmsg.NewPtrFetchRequest()}
+	for number, id := range []cluster.TopicID{{2}, {1}} {
+		host := &hosted{tp: cluster.TopicPartition{Topic: "t", Partition: int32(number)}, log: c.brokers[1].logs.Get(t0)}
+		builder.add(&fetchState{host: host, topicID: id})
+	}
+	if topics := builder.request.Topics; len(topics) != 2 || topics[1].TopicID != (cluster.TopicID{1}) {
+		t.Errorf("the request has %+v", topics)
+	}
+}
