@@ -38,6 +38,7 @@ func (w *world) outage() {
 		if b.deadDir != "" { // it would be a second failure, and its repair a third
 			b.repairDir()
 		}
+		b.endWrite() // so would a write that still hangs
 	}
 	whole := func() bool {
 		return w.settled() && !w.hasReports() && !slices.ContainsFunc(w.brokers, func(b *broker) bool { return !b.listening() })
