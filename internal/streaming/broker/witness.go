@@ -16,7 +16,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		Network: b.outside.Network, Registry: b.registry, Runner: b.outside.NewRunner(), Logger: b.logger,
 		Connected:         b.hasEnsemble,
 		Controller:        func() cluster.BrokerID { return b.metadata.Image().ControllerID() },
-		HungDirectory:     b.replicas.HungDirectory,
+		LongestWrite:      b.replicas.LongestWrite,
 		FullDirectory:     b.logs.Full,
 		OnVerdict:         b.setVerdict,
 		Stalled:           b.replicas.Stalled,

@@ -13,7 +13,7 @@ type diskWrites struct {
 	directory string
 	present   atomic.Int32
 	groups    [2]atomic.Int32
-	stuck     int // calls of HungDirectory in a row that have found the other group occupied
+	stuck     int // calls of LongestWrite in a row that have found the other group occupied
 }
 
 // begin returns the counter from which the caller subtracts 1 when the write has ended.
@@ -52,8 +52,8 @@ func (h *hosted) beginWrite() *atomic.Int32 {
 	return disk.begin()
 }
 
-// HungDirectory returns a log directory in which one write has lasted for so many calls, or "".
-func (m *Manager) HungDirectory(calls int) (hung string) {
+// LongestWrite returns the log directory with the oldest write in progress, and for how many calls that has lasted.
+func (m *Manager) LongestWrite() (directory string, calls int) {
 	m.disks.mu.Lock()
 	defer m.disks.mu.Unlock()
 	for _, d := range m.disks.all {
@@ -61,8 +61,8 @@ func (m *Manager) HungDirectory(calls int) (hung string) {
 			d.present.Store(other)
 			d.stuck = 0
 		} else if d.stuck++; d.stuck >= calls {
-			hung = d.directory
+			directory, calls = d.directory, d.stuck
 		}
 	}
-	return hung
+	return directory, calls
 }

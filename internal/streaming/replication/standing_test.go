@@ -47,18 +47,20 @@ func TestOneLongWriteIsAHungDiskAndManyShortOnesAreNot(t *testing.T) {
 	for range 10 { // there is always one in progress
 		next := disk.begin()
 		last.Add(-1)
-		if last = next; m.HungDirectory(3) != "" {
+		last = next
+		if _, calls := m.LongestWrite(); calls >= 3 {
 			t.Fatal("a busy disk hangs")
 		}
 	}
 	for range 2 {
-		m.HungDirectory(3)
+		m.LongestWrite()
 		disk.begin().Add(-1)
 	}
-	if got := m.HungDirectory(3); got != "/data" {
-		t.Errorf("hung: %q", got)
+	if got, calls := m.LongestWrite(); got != "/data" || calls < 3 {
+		t.Errorf("%q hangs for %d calls", got, calls)
 	}
-	if last.Add(-1); m.HungDirectory(3) != "" {
+	last.Add(-1)
+	if _, calls := m.LongestWrite(); calls > 0 {
 		t.Error("it still hangs")
 	}
 }

@@ -31,8 +31,8 @@ type Config struct {
 	Connected  func() bool                 // reports whether the session has a connection
 	Stalled    func(cluster.BrokerID) bool // reports whether no records arrive from a leader that this broker follows
 	Controller func() cluster.BrokerID     // according to this broker's metadata
-	// HungDirectory returns a log directory in which one write has lasted for so many calls, or "".
-	HungDirectory func(calls int) string
+	// LongestWrite returns the log directory with the oldest write in progress, and for how many calls that has lasted.
+	LongestWrite func() (directory string, calls int)
 	// FullDirectory returns a log directory that refuses producers for lack of room, or "", and the replicas that
 	// lack it. It may be nil.
 	FullDirectory func() (string, cluster.Replicas)
@@ -64,8 +64,9 @@ type Config struct {
 const (
 	// hungAfter is for how many ticks a write must last before the broker reports its disk.
 	hungAfter = 3 * ticksPerTimeout
-	// slowHungAfter replaces hungAfter for slowDiskTicks after a disk has answered again within that time. Otherwise
-	// brokers whose disks stall again and again would resign in turns, which costs more than the stalls.
+	// slowHungAfter replaces hungAfter for slowDiskTicks after a write that lasted for slowAfter has ended within that time.
+	// Otherwise brokers whose disks are only busy would resign in turns, which costs more than the stalls.
+	slowAfter     = ticksPerTimeout
 	slowHungAfter = growthMax * ticksPerTimeout
 	slowDiskTicks = 200 * ticksPerTimeout
 	// brokenAfter is for how many ticks a lone report must last before the link between the two brokers counts
@@ -105,6 +106,7 @@ type Witness struct {
 	brokenFor int                         // ticks in a row at which a link was broken
 	oneWayFor int                         // ticks at which others reached this broker, since it has heard none of them
 	freeAfter map[cluster.BrokerEpoch]int // ticks until the clients of each silent broker are freed
+	writeFor  int                         // ticks for which the longest write had lasted at the last one
 	slowFor   int                         // ticks for which slowHungAfter still holds
 	standing  cluster.Standing
 	told      journal.Verdict // the last one for OnVerdict
@@ -330,16 +332,23 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 	if w.config.Timeout == 0 {
 		return nil
 	}
+	directory, writeFor := w.config.LongestWrite()
+	if ended := writeFor < w.writeFor; ended && w.writeFor >= slowAfter && w.writeFor < slowHungAfter {
+		w.slowFor = slowDiskTicks
+	}
+	w.writeFor = writeFor
 	self, limit := w.config.Self, hungAfter
 	if w.slowFor > 0 {
 		w.slowFor, limit = w.slowFor-1, slowHungAfter
 	}
 	report := journal.Silence{
 		Witness: self, Broker: self, BrokerEpoch: w.config.Epoch(),
-		Since: now.Add(-time.Duration(limit) * w.interval), Directory: w.config.HungDirectory(limit),
+		Since: now.Add(-time.Duration(limit) * w.interval),
 	}
-	hung := report.Directory != ""
-	if !hung && w.config.FullDirectory != nil {
+	hung := writeFor >= limit
+	if hung {
+		report.Directory = directory
+	} else if w.config.FullDirectory != nil {
 		report.Since = now
 		report.Directory, report.Full = w.config.FullDirectory()
 	}
@@ -347,9 +356,6 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 	switch hungBefore := at >= 0 && before[at].Full == ""; {
 	case hungBefore && !hung:
 		lasted := now.Sub(before[at].Since)
-		if lasted < slowHungAfter*w.interval {
-			w.slowFor = slowDiskTicks
-		}
 		w.log(slog.LevelInfo, "disk answers again", "directory", before[at].Directory, "after", lasted.Round(time.Millisecond))
 	case hung && !hungBefore:
 		w.log(slog.LevelError, "disk does not answer", "directory", report.Directory)

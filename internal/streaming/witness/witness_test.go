@@ -258,7 +258,7 @@ func connectedWitness(t *testing.T) *Witness {
 		Controller: func() cluster.BrokerID { return 1 }, OnStanding: func(cluster.Standing, time.Duration, []cluster.BrokerID) {},
 		Self: 1, Timeout: time.Second, Runner: background.New(), Logger: slog.New(slog.DiscardHandler),
 		Epoch: func() cluster.BrokerEpoch { return 10 }, Connected: func() bool { return true }, Reconnect: func(cluster.Endpoint) {},
-		Stalled: func(cluster.BrokerID) bool { return false }, HungDirectory: func(int) string { return "" },
+		Stalled: func(cluster.BrokerID) bool { return false }, LongestWrite: func() (string, int) { return "", 0 },
 		OnListed: func(time.Time) {},
 	})
 	t.Cleanup(w.Stop)
@@ -500,12 +500,7 @@ func TestUnresponsiveControllerLeavesTheElectionsToItsSuccessor(t *testing.T) {
 
 func TestDiskThatStallsAgainAndAgainIsReportedOnce(t *testing.T) {
 	w, now, stuck := connectedWitness(t), time.Now(), 0
-	w.config.HungDirectory = func(calls int) string {
-		if stuck >= calls {
-			return "/data"
-		}
-		return ""
-	}
+	w.config.LongestWrite = func() (string, int) { return "/data", stuck }
 	var reports []journal.Silence
 	// stall returns after how many ticks the disk was reported, or 0.
 	stall := func(ticks int) (reportedAt int) {
@@ -523,5 +518,11 @@ func TestDiskThatStallsAgainAndAgainIsReportedOnce(t *testing.T) {
 	}
 	if got = append(got, stall(2*hungAfter)); !slices.Equal(got, []int{hungAfter, hungAfter, 0, slowHungAfter, hungAfter}) {
 		t.Errorf("reported after %v ticks", got)
+	}
+	for earlier, want := range map[int]int{slowAfter - 1: hungAfter, slowAfter: 0} {
+		w.slowFor = 0
+		if first, second := stall(earlier), stall(2*hungAfter); first != 0 || second != want {
+			t.Errorf("a write of %d ticks is reported after %d, and a long one then after %d", earlier, first, second)
+		}
 	}
 }
