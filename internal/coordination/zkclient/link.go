@@ -153,8 +153,8 @@ const proofInterval = time.Second
 // prove finds out whether the ensemble has lost the session, although no server says so. That happens if
 // its data were replaced by older data: then the client has seen changes that the servers do not know,
 // and all of them refuse it for ever. A server that has just begun another session knows everything that
-// was committed before. If it refuses this one, the session is lost. If it takes it, the link is
-// returned. Both results are nil if nothing is proven.
+// was committed before. If it refuses this one and has an older zxid, the session is lost. If it takes it,
+// the link is returned. Both results are nil if nothing is proven.
 func (c *Client) prove() (*link, error) {
 	c.mu.Lock()
 	due := c.mu.state == Doubtful && time.Since(c.mu.proof) >= proofInterval
@@ -173,14 +173,30 @@ func (c *Client) prove() (*link, error) {
 	if err != nil {
 		return nil, nil
 	}
+	defer func() { _ = other.Close() }() // otherwise it expires
 	l, err := c.try(other.target(), len(c.servers) > 1, c.cfg.ConnectTimeout)
-	_ = other.Close() // otherwise it expires
 	if err == nil || errors.Is(err, errServerExpired) || c.ctx.Err() != nil {
 		return l, err
+	}
+	if !c.isAheadOf(other) {
+		return nil, nil // the server may only be slow
 	}
 	c.log.Warn("the zookeeper servers begin new sessions, but refuse this one: their data are older than what this client has seen",
 		"session", sessionText(c.Session().ID), "servers", c.cfg.Servers, "err", err)
 	return nil, errServerExpired
+}
+
+// isAheadOf reports whether this client has seen a change that the server of a new session does not know.
+func (c *Client) isAheadOf(other *Client) bool {
+	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.SessionTimeout)
+	defer cancel()
+	return other.Do(ctx, Sync("/")).Err == nil && other.seen() < c.seen()
+}
+
+func (c *Client) seen() jute.Zxid {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.lastZxid
 }
 
 // try connects to one server and makes the handshake.
