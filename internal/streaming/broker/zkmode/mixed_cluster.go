@@ -32,6 +32,7 @@ type MixedCluster struct {
 	mu struct {
 		sync.Mutex
 		reading  bool
+		failing  bool // the last read has failed
 		read     time.Time
 		arrivals int                // Image.Arrivals before that read
 		brokers  []cluster.BrokerID // registered at that time
@@ -144,8 +145,10 @@ func (m *MixedCluster) readRegistrations() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.reading = false
-	if err != nil {
+	if err != nil && !m.mu.failing {
 		m.Logger.Warn("cannot read which brokers run Apache Kafka; clients have to do without the protocols of Kafka 4", "error", err)
+	}
+	if m.mu.failing = err != nil; m.mu.failing {
 		return
 	}
 	m.mu.read, m.mu.brokers, m.mu.apache = m.Runner.Now(), nil, cluster.NoBroker
