@@ -730,6 +730,23 @@ func (w *world) move(replicas ...int32) {
 	w.step(alterReassignments{request})
 }
 
+func TestTheNextControllerDoesNotRepeatAnOverriddenPlan(t *testing.T) {
+	for name, replicas := range map[string][]int32{"cancelled": nil, "replaced": {5}} {
+		t.Run(name, func(t *testing.T) {
+			w, _ := threeBrokers(t)
+			w.register(5)
+			w.step(brokersChanged{})
+			w.create(registry.PathReassignPartitions, registry.EncodeReassignments(map[cluster.TopicPartition][]cluster.BrokerID{{Topic: "t"}: ids(4)}))
+			w.step(reassignAsked{})
+			w.move(replicas...)
+			w.electedCore(2)
+			if p := w.core.topics["t"].partitions[0]; p.has(4) {
+				t.Errorf("the partition moves to broker 4 again: %+v", p.assignment)
+			}
+		})
+	}
+}
+
 // suspectsDuringAMove: t-0 moves to brokers 4 and 5. When 4 is in sync, all brokers in sync lose their power.
 func suspectsDuringAMove(t *testing.T) *world {
 	w, _ := threeBrokers(t)

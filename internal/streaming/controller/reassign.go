@@ -385,6 +385,7 @@ func checkTarget(p *partition, target []cluster.BrokerID) error {
 
 func (r *reassignments) onAlter(request *kmsg.AlterPartitionAssignmentsRequest) {
 	response := request.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
+	planned := len(r.zkMoves)
 	var moves []move
 	for _, t := range request.Topics {
 		answered := kmsg.AlterPartitionAssignmentsResponseTopic{Topic: t.Topic}
@@ -407,7 +408,12 @@ func (r *reassignments) onAlter(request *kmsg.AlterPartitionAssignmentsRequest) 
 		}
 		response.Topics = append(response.Topics, answered)
 	}
-	r.start(moves, func() { r.reply(response) })
+	// Overridden moves leave the znode first, or the next controller would start them again.
+	var writes []registry.Op
+	if len(r.zkMoves) < planned {
+		writes = r.zkMoveWrites()
+	}
+	r.executeIgnoring(writes, func() { r.start(moves, func() { r.reply(response) }) })
 }
 
 // parseMove checks a requested reassignment. A nil list of replicas cancels the one in progress.
