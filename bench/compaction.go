@@ -35,6 +35,7 @@ func compactionCommand() *cobra.Command {
 	cmd.Flags().IntVar(&options.repeat, "repeat", 3, "how often each size is measured")
 	cmd.Flags().IntVar(&options.pace, "pace", 1000, "records per second of the producer whose latency is measured")
 	options.register(cmd)
+	cmd.PreRunE = requirePositive("size", "keys", "volume", "repeat", "pace")
 	return cmd
 }
 

@@ -45,6 +45,7 @@ func coordinatorCommand() *cobra.Command {
 	cmd.Flags().IntVar(&options.idle, "idle", 10_000, "sessions of the table sessions, which then watch one znode")
 	cmd.Flags().IntVar(&options.znodes, "znodes", 1_000_000, "znodes of the table znodes")
 	options.register(cmd)
+	cmd.PreRunE = requirePositive("members", "sessions", "in-flight", "during", "idle", "znodes")
 	return cmd
 }
 
@@ -75,7 +76,7 @@ func (o *coordinatorOptions) run(ctx context.Context, r *run) error {
 }
 
 func measureOperations(ctx context.Context, r *run, options *coordinatorOptions) error {
-	fmt.Printf("client %s, %d B of data, %d requests in flight over all sessions, %v per row; CPU is user and system time of all members;\n", options.client, znodeBytes, options.inFlight, options.during)
+	fmt.Printf("client %s, %d B of data, %d requests in flight over all sessions (rounded down to equal shares, at least 1 each), %v per row; CPU is user and system time of all members;\n", options.client, znodeBytes, options.inFlight, options.during)
 	fmt.Printf("durability: every write fsynced by a majority (both programs' default)\n\n")
 	fmt.Printf("%-56s %12s %22s %16s\n", "operation, members, sessions", "CPU µs each", "ops per CPU second", "ops per second")
 	if err := withFloor(ctx, r.dir, func(f floor) error { return echoOnFloor(ctx, f, options) }); err != nil {

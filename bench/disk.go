@@ -42,6 +42,7 @@ func diskCommand() *cobra.Command {
 	cmd.Flags().IntVar(&options.pace, "pace", 1000, "records per second of the producer whose acknowledgements are timed")
 	cmd.Flags().DurationVar(&options.during, "during", 0, "only write at full speed, for so long; retention keeps about --volume")
 	options.register(cmd)
+	cmd.PreRunE = requirePositive("volume", "rate", "pace")
 	return cmd
 }
 
@@ -98,10 +99,19 @@ func (s *topicStream) asDiskServer(ctx context.Context, name string) diskServer 
 	return diskServer{name, s.fleet.Brokers[0].Process().PID(), clockOf(s.fleet), sendingBy(ctx, s.admin, s.size)}
 }
 
+// joinCgroup moves a process into the cgroup with the folder dir.
+func joinCgroup(dir string, pid int) error {
+	path := filepath.Join(dir, "cgroup.procs")
+	if _, err := os.Stat(path); err != nil {
+		return fmt.Errorf("--cgroup must be the folder of a cgroup: %w", err)
+	}
+	return os.WriteFile(path, fmt.Append(nil, pid), 0o644)
+}
+
 // measure puts a server into the cgroup, and prints a row for each step.
 func (o *diskOptions) measure(server diskServer, steps ...diskStep) error {
 	if o.cgroup != "" {
-		if err := os.WriteFile(filepath.Join(o.cgroup, "cgroup.procs"), fmt.Append(nil, server.pid), 0o644); err != nil {
+		if err := joinCgroup(o.cgroup, server.pid); err != nil {
 			return err
 		}
 	}

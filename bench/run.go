@@ -44,6 +44,20 @@ func benchmark(name, short string, options *runOptions, measure func(context.Con
 	}}
 }
 
+// requirePositive returns a check of flags that hold a number, a list of numbers or a duration.
+func requirePositive(names ...string) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		for _, name := range names {
+			for value := range strings.SplitSeq(strings.Trim(cmd.Flag(name).Value.String(), "[]"), ",") {
+				if value == "0" || value == "0s" || strings.HasPrefix(value, "-") {
+					return fmt.Errorf("--%s must be more than 0", name)
+				}
+			}
+		}
+		return nil
+	}
+}
+
 // openRun builds the program, and fetches Apache's servers if they are to be measured, too. It
 // prints what is compared, and on which machine.
 func openRun(ctx context.Context, options runOptions) (*run, error) {

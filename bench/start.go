@@ -26,6 +26,7 @@ func startCommand() *cobra.Command {
 	cmd.Flags().IntVar(&count, "count", count, "how many cold starts")
 	cmd.Flags().BoolVar(&options.peer, "peer", false, "measure Apache's servers, too (needs java and mvn)")
 	cmd.Flags().IntVar(&peerCount, "peer-count", peerCount, "how many cold starts of Apache's servers")
+	cmd.PreRunE = requirePositive("count")
 	return cmd
 }
 

@@ -60,6 +60,7 @@ func (o *streamOptions) register(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&o.repeat, "repeat", 3, "how often each row's cost is measured")
 	cmd.Flags().BoolVar(&o.tls, "tls", false, "send and receive over TLS; only with the client encoded")
 	o.runOptions.register(cmd)
+	cmd.PreRunE = requirePositive("size", "replicas", "volume", "producers", "in-flight", "repeat")
 }
 
 func produceCommand() *cobra.Command {

@@ -31,6 +31,7 @@ func tailCommand() *cobra.Command {
 	cmd.Flags().IntVar(&options.pace, "pace", 100, "records per second")
 	cmd.Flags().DurationVar(&options.during, "during", 10*time.Second, "how long the measurement lasts, after a warm-up of the same length")
 	options.register(cmd)
+	cmd.PreRunE = requirePositive("consumers", "pace", "during")
 	return cmd
 }
 
@@ -97,7 +98,7 @@ func (o *tailOptions) onBroker(ctx context.Context, s *topicStream, name string)
 func (o *tailOptions) measure(ctx context.Context, name string, used clock, write func() error,
 	follow func(ctx context.Context, consumer int, end int64, arrived func(offset int64)) error,
 ) error {
-	half, began := int64(o.during.Seconds()*float64(o.pace)), time.Now()
+	half, began := max(1, int64(o.during.Seconds()*float64(o.pace))), time.Now()
 	written, delays := make([]atomic.Int64, 2*half), make([][]time.Duration, o.consumers)
 	group, ctx := errgroup.WithContext(ctx)
 	for i := range o.consumers {

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+func TestAmountsMustBePositive(t *testing.T) {
+	for line, valid := range map[string]bool{
+		"produce --pace 0": true, "produce --producers 0": false,
+		"consume": true, "consume --size 100,0": false,
+		"tail --during 0.5s": true, "tail --during 0": false,
+		"disk --during 0": true, "disk --volume -1": false,
+		"start": true, "start --count 0": false,
+		"coordinator": true, "coordinator --sessions 0": false,
+		"compaction": true, "compaction --repeat 0": false,
+	} {
+		root := &cobra.Command{SilenceUsage: true}
+		root.AddCommand(produceCommand(), consumeCommand(), tailCommand(), diskCommand(), startCommand(), coordinatorCommand(), compactionCommand())
+		for _, cmd := range root.Commands() {
+			cmd.RunE = func(*cobra.Command, []string) error { return nil }
+		}
+		root.SetErr(io.Discard)
+		root.SetArgs(strings.Fields(line))
+		if err := root.Execute(); (err == nil) != valid {
+			t.Errorf("%s: error %v, want valid = %v", line, err, valid)
+		}
+	}
+}
+
+func TestOrdinaryFolderIsNoCgroup(t *testing.T) {
+	if joinCgroup(t.TempDir(), 1) == nil {
+		t.Error("no error, so the measurement would run without a memory limit")
+	}
+}
