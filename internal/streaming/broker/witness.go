@@ -17,6 +17,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		Connected:         b.hasEnsemble,
 		Controller:        func() cluster.BrokerID { return b.metadata.Image().ControllerID() },
 		LongestWrite:      b.replicas.LongestWrite,
+		TakeLongestSync:   b.logs.TakeLongestSync,
 		FullDirectory:     b.logs.Full,
 		OnVerdict:         b.setVerdict,
 		Stalled:           b.replicas.Stalled,

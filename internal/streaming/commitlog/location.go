@@ -146,7 +146,7 @@ func (h *location) syncSegments(segments []*segment, indexes bool) error {
 	for _, s := range segments {
 		began := h.now()
 		err := syncCached(h.files, &s.log)
-		h.metrics.fsyncs.Add(h.now().Sub(began))
+		h.metrics.synced(h.now().Sub(began))
 		if err != nil {
 			if isSegmentDeleted(err) {
 				continue

@@ -2,6 +2,8 @@ package commitlog
 
 import (
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"understudy/internal/platform/metric"
 )
@@ -9,7 +11,22 @@ import (
 // metrics has the metrics of all log directories together.
 type metrics struct {
 	fsyncs          metric.Times // of segment files
+	longestSync     atomic.Int64 // see TakeLongestSync
 	found, repaired metric.Counts[damageKind]
+}
+
+func (f *metrics) synced(took time.Duration) {
+	f.fsyncs.Add(took)
+	for longest := f.longestSync.Load(); int64(took) > longest; longest = f.longestSync.Load() {
+		if f.longestSync.CompareAndSwap(longest, int64(took)) {
+			return
+		}
+	}
+}
+
+// TakeLongestSync returns the time of the longest fsync of a segment that has ended since the last call.
+func (m *Manager) TakeLongestSync() time.Duration {
+	return time.Duration(m.metrics.longestSync.Swap(0))
 }
 
 // damageKind is what was damaged.

@@ -33,6 +33,8 @@ type Config struct {
 	Controller func() cluster.BrokerID     // according to this broker's metadata
 	// LongestWrite returns the log directory with the oldest write in progress, and for how many calls that has lasted.
 	LongestWrite func() (directory string, calls int)
+	// TakeLongestSync returns the time of the longest fsync that has ended since the last call.
+	TakeLongestSync func() time.Duration
 	// FullDirectory returns a log directory that refuses producers for lack of room, or "", and the replicas that
 	// lack it. It may be nil.
 	FullDirectory func() (string, cluster.Replicas)
@@ -64,7 +66,7 @@ type Config struct {
 const (
 	// hungAfter is for how many ticks a write must last before the broker reports its disk.
 	hungAfter = 3 * ticksPerTimeout
-	// slowHungAfter replaces hungAfter for slowDiskTicks after a write that lasted for slowAfter has ended within that time.
+	// slowHungAfter replaces hungAfter for slowDiskTicks after a write or fsync of slowAfter or more has ended within that time.
 	// Otherwise brokers whose disks are only busy would resign in turns, which costs more than the stalls.
 	slowAfter     = ticksPerTimeout
 	slowHungAfter = growthMax * ticksPerTimeout
@@ -333,7 +335,8 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 		return nil
 	}
 	directory, writeFor := w.config.LongestWrite()
-	if ended := writeFor < w.writeFor; ended && w.writeFor >= slowAfter && w.writeFor < slowHungAfter {
+	slow := func(ticks int) bool { return ticks >= slowAfter && ticks < slowHungAfter }
+	if ended := writeFor < w.writeFor; slow(int(w.config.TakeLongestSync()/w.interval)) || ended && slow(w.writeFor) {
 		w.slowFor = slowDiskTicks
 	}
 	w.writeFor = writeFor

@@ -259,7 +259,8 @@ func connectedWitness(t *testing.T) *Witness {
 		Self: 1, Timeout: time.Second, Runner: background.New(), Logger: slog.New(slog.DiscardHandler),
 		Epoch: func() cluster.BrokerEpoch { return 10 }, Connected: func() bool { return true }, Reconnect: func(cluster.Endpoint) {},
 		Stalled: func(cluster.BrokerID) bool { return false }, LongestWrite: func() (string, int) { return "", 0 },
-		OnListed: func(time.Time) {},
+		TakeLongestSync: func() time.Duration { return 0 },
+		OnListed:        func(time.Time) {},
 	})
 	t.Cleanup(w.Stop)
 	return w
@@ -524,5 +525,10 @@ func TestDiskThatStallsAgainAndAgainIsReportedOnce(t *testing.T) {
 		if first, second := stall(earlier), stall(2*hungAfter); first != 0 || second != want {
 			t.Errorf("a write of %d ticks is reported after %d, and a long one then after %d", earlier, first, second)
 		}
+		w.slowFor, w.config.TakeLongestSync = 0, func() time.Duration { return time.Duration(earlier) * w.interval }
+		if got := stall(2 * hungAfter); got != want {
+			t.Errorf("with fsyncs of %d ticks, a long write is reported after %d", earlier, got)
+		}
+		w.config.TakeLongestSync = func() time.Duration { return 0 }
 	}
 }
