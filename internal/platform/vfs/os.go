@@ -82,14 +82,3 @@ func wrapOSFile(file *os.File, err error) (File, error) {
 
 func (f osFile) OSFile() *os.File { return f.File }
 func (f osFile) Sync() error      { return syncData(f.File) }
-
-// Truncate leaves an empty file alone. ext4 takes a truncation to 0 for a rewrite, and makes the next Close
-// send all unwritten data to the disk (auto_da_alloc).
-func (f osFile) Truncate(size int64) error {
-	if size == 0 {
-		if info, err := f.File.Stat(); err == nil && info.Size() == 0 {
-			return nil
-		}
-	}
-	return f.File.Truncate(size)
-}

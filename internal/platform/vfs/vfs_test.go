@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 )
 
 func must[T any](t *testing.T) func(T, error) T {
@@ -199,20 +198,5 @@ func TestFaults(t *testing.T) {
 	fault = nil
 	if got := readFile(t, fsys, "f"); string(got) != "ab" {
 		t.Fatalf("content %q", got)
-	}
-}
-
-// The system call would change the file's time.
-func TestOnlyAFileWithContentIsTruncated(t *testing.T) {
-	for _, content := range []string{"", "records"} {
-		path, written := filepath.Join(t.TempDir(), "segment"), time.Unix(1e9, 0)
-		file := must[File](t)(OS().Create(path))
-		must[int](t)(file.WriteAt([]byte(content), 0))
-		if err := errors.Join(os.Chtimes(path, written, written), file.Truncate(0), file.Close()); err != nil {
-			t.Fatal(err)
-		}
-		if info := must[fs.FileInfo](t)(os.Stat(path)); info.Size() != 0 || info.ModTime().Equal(written) != (content == "") {
-			t.Errorf("with %q: %d bytes, changed at %v", content, info.Size(), info.ModTime())
-		}
 	}
 }

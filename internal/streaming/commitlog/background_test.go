@@ -1,12 +1,10 @@
 package commitlog
 
 import (
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/record"
 )
@@ -38,46 +36,6 @@ func TestSlowRemovalDelaysNoFlush(t *testing.T) {
 		defer l.writer.Unlock()
 		if flushed := l.writer.recoveryPoint; flushed != 1 {
 			t.Errorf("flushed up to %d", flushed)
-		}
-	})
-}
-
-// snapshotRemovals is a disk that calls a function before it removes a producer snapshot.
-type snapshotRemovals struct {
-	vfs.FS
-	before func()
-}
-
-func (s *snapshotRemovals) Remove(path string) error {
-	if strings.HasSuffix(path, snapshotSuffix) {
-		s.before()
-	}
-	return s.FS.Remove(path)
-}
-
-func TestRemovalOfSnapshotsDelaysNoAppend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		disk, config, removed := &snapshotRemovals{FS: vfs.NewMem()}, DefaultLogConfig(), 0
-		config.SegmentBytes, config.RetentionBytes = 500, 1
-		m := openManager(t, testConfig(disk, testDir))
-		l := openLog(t, m, config)
-		disk.before = func() {
-			if removed++; l.writer.TryLock() {
-				l.writer.Unlock()
-			} else {
-				t.Error("a snapshot is removed under the writer lock")
-			}
-		}
-		for range 20 {
-			mustAppend(t, l, batchOf(t, record.DefaultOptions(), time.Now().UnixMilli(), "value"))
-			synctest.Wait()
-			must.NoError(t, l.Flush())
-			must.NoError(t, l.location.dir().RecoveryPoints.Write(false))
-		}
-		byFlushes := removed
-		l.SetHighWatermark(20)
-		if m.RunRetention(); byFlushes == 0 || removed == byFlushes {
-			t.Errorf("%d snapshots were removed, %d of them by flushes", removed, byFlushes)
 		}
 	})
 }

@@ -144,13 +144,12 @@ func (l *Log) finishFlush(plan flushPlan, closing bool) {
 	for _, s := range plan.segments {
 		s.namesSynced = true
 	}
-	useless := l.producers.forgetSnapshots(never)
+	l.producers.trimSnapshots(never)
 	l.writer.recoveryPoint = max(l.writer.recoveryPoint, plan.target)
 	truncations := l.writer.truncations
 	l.writer.Unlock()
 	l.location.dir().RecoveryPoints.Set(l.location.tp, plan.target)
 	l.synced.raise(plan.target, truncations)
-	l.producers.removeSnapshots(useless)
 }
 
 // syncer fsyncs batches for appends that wait for it.

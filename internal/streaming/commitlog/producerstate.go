@@ -242,11 +242,6 @@ func (ps *Producers) addSnapshot(offset cluster.Offset) {
 // segment's base, not the newest, and below the recovery point on disk, where a start after a crash
 // would begin.
 func (ps *Producers) trimSnapshots(drop func(cluster.Offset) bool) {
-	ps.removeSnapshots(ps.forgetSnapshots(drop))
-}
-
-// forgetSnapshots is the part of trimSnapshots that needs the writer lock.
-func (ps *Producers) forgetSnapshots(drop func(cluster.Offset) bool) (forgotten []cluster.Offset) {
 	bases := make(map[cluster.Offset]bool, len(ps.published.segments))
 	for _, s := range ps.published.segments {
 		bases[s.base] = true
@@ -257,22 +252,14 @@ func (ps *Producers) forgetSnapshots(drop func(cluster.Offset) bool) (forgotten 
 	for i, offset := range snapshots {
 		if !drop(offset) && (bases[offset] || i == len(snapshots)-1 || offset >= recoveryPoint) {
 			kept = append(kept, offset)
-		} else {
-			forgotten = append(forgotten, offset)
+			continue
 		}
-	}
-	ps.snapshots = kept
-	return forgotten
-}
-
-// removeSnapshots can wait for a busy disk. Below the log's end, the maintenance lock is enough for it.
-func (ps *Producers) removeSnapshots(offsets []cluster.Offset) {
-	for _, offset := range offsets {
 		path := ps.location.filePath(offsetName(offset, snapshotSuffix))
 		if err := ps.location.files.fs.Remove(path); err != nil {
 			ps.location.dir().Logger.Warn("cannot delete an old producer snapshot", "path", path, "error", err)
 		}
 	}
+	ps.snapshots = kept
 }
 
 func never(cluster.Offset) bool { return false }

@@ -29,8 +29,6 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	}
 	l.maintenance.Lock() // a replacement in progress would bring deleted segments back
 	defer l.maintenance.Unlock()
-	var useless []cluster.Offset
-	defer func() { l.producers.removeSnapshots(useless) }() // while appends continue
 	l.writer.Lock()
 	defer l.writer.Unlock()
 	count, err := l.published.countOld(config, nowMs, l.writer.truncations)
@@ -65,7 +63,7 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	if err := l.location.dropSegments(dropped); err != nil {
 		return l.location.fail(err)
 	}
-	useless = l.producers.forgetSnapshots(func(offset cluster.Offset) bool { return offset < kept[0].base })
+	l.producers.trimSnapshots(func(offset cluster.Offset) bool { return offset < kept[0].base })
 	if start == kept[0].base {
 		l.location.dir().StartOffsets.Remove(l.location.tp) // the files show the start
 	} else {
