@@ -202,7 +202,7 @@ func checkFolders(s *admin.ClusterState) Findings {
 		case assigned, s.MayHide(f.Topic):
 		case f.OtherID == "" && f.Size > 0 && (lostByElection(s, &f, s.At) || electedWithout(s, &f)):
 			one := found.add(Warning, fmt.Sprintf("Broker %d may have the only copy of acknowledged records of %s, in %s: an election "+
-				"may have lost some, and the broker is no replica any more.", f.Broker, name, f.Path),
+				"may have lost some, and the partition is no longer assigned to that broker.", f.Broker, name, f.Path),
 				"Send again what you need before you move the folder away. On that broker, Apache's tool shows the records:",
 				dumpCommand(f.Path))
 			one.Kind, one.Topic = RecordsLost, f.Topic
