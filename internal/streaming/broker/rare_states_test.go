@@ -74,6 +74,27 @@ func TestPlanInTheZnodeWaitsForItsTarget(t *testing.T) {
 	}
 }
 
+func TestPlanInTheZnodeIsReplaced(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	c.createTopic("t", 1, 1, nil)
+	const path = registry.PathReassignPartitions
+	znodes := c.znodes()
+	for _, target := range []cluster.BrokerID{2, 3, 4} { // none runs
+		plan := registry.EncodeReassignments(map[cluster.TopicPartition][]cluster.BrokerID{{Topic: "t"}: {target}})
+		write := zkclient.Create(path, plan, zkclient.Persistent)
+		switch target {
+		case 3:
+			write = zkclient.SetData(path, plan, -1)
+		case 4:
+			must.NoError(t, znodes.Do(t.Context(), zkclient.Delete(path, -1)).Err)
+		}
+		must.NoError(t, znodes.Do(t.Context(), write).Err)
+		c.await("the new target", func(image *metadata.Image) bool { return replicasOf(image, "t")[target] > 0 })
+	}
+}
+
 // znodes returns a client of the cluster's ensemble.
 func (c *testCluster) znodes() *zkclient.Client {
 	c.t.Helper()

@@ -157,7 +157,7 @@ func (c *Core) handle(event Event) {
 	case preferredAsked:
 		c.requested.readPreferred(nothing)
 	case reassignAsked:
-		c.reassignments.read(nothing)
+		c.reassignments.onPlanChanged()
 	case uncleanEnabled:
 		c.elections.retryLeaderless("unclean election enabled", func(p *partition) bool { return p.tp.Topic == event.topic }, nothing)
 	case uncleanDefault:

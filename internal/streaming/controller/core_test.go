@@ -747,6 +747,22 @@ func TestTheNextControllerDoesNotRepeatAnOverriddenPlan(t *testing.T) {
 	}
 }
 
+// Only a target of the first move is in sync. It is no part of the second move, and stays until that ends.
+func TestReplacedReassignmentKeepsTheLastReplicaInSync(t *testing.T) {
+	w := suspectsDuringAMove(t)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 10}, 2: {offset: 10}, 3: {offset: 10}, 4: {offset: 20}}, nil)
+	w.waitForAnswers(time.Hour)
+	w.move(5)
+	p, state := w.core.partition(cluster.TopicPartition{Topic: "t"}), w.state("t", 0)
+	if state.Leader != 4 || !p.has(4) || !slices.Equal(p.assignment.Target(), ids(5)) {
+		t.Fatalf("state %+v, assignment %+v", state, p.assignment)
+	}
+	w.step(alterRequest(w, 4, state.LeaderEpoch, state.PartitionEpoch, 4, 5))
+	if !slices.Equal(p.assignment.Replicas, ids(5)) {
+		t.Errorf("at the end: %+v", p.assignment)
+	}
+}
+
 // suspectsDuringAMove: t-0 moves to brokers 4 and 5. When 4 is in sync, all brokers in sync lose their power.
 func suspectsDuringAMove(t *testing.T) *world {
 	w, _ := threeBrokers(t)

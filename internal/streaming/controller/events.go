@@ -157,9 +157,7 @@ func watchEvent(event zkclient.Event) Event {
 			return preferredAsked{}
 		}
 	case registry.PathReassignPartitions:
-		if event.Type != zkclient.NodeDeleted {
-			return reassignAsked{}
-		}
+		return reassignAsked{}
 	default:
 		if id, ok := registry.BrokerOfPath(event.Path); ok && event.Type == zkclient.NodeDataChanged {
 			return brokerModified{id}

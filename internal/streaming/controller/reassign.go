@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"bytes"
 	"errors"
 	"log/slog"
 	"maps"
@@ -27,6 +28,8 @@ type reassignments struct {
 	// zkMoves is the unfinished rest of /admin/reassign_partitions; nil if the znode does not
 	// exist.
 	zkMoves map[cluster.TopicPartition][]cluster.BrokerID
+	// zkWritten is what this controller has last written to that znode.
+	zkWritten []byte
 }
 
 // reassigned returns the assignment during a move from the current one to target.
@@ -34,11 +37,13 @@ type reassignments struct {
 // A partition without a leader keeps the replicas that an earlier move was adding, until this move ends. An election
 // asks only assigned replicas, and any of them may have the furthest log: brokers that die together leave the ISR
 // one by one. Such a replica is listed as both added and removed, so it is in neither the origin nor the target.
+// A move to another target also keeps them if no other replica is in sync.
 func (p *partition) reassigned(target []cluster.BrokerID) registry.Assignment {
 	origin := p.assignment.Origin()
 	next := registry.Assignment{Replicas: slices.Clone(target)}
 	kept := origin
-	if p.known && p.state.Leader < 0 {
+	remains := func(id cluster.BrokerID) bool { return slices.Contains(origin, id) || slices.Contains(target, id) }
+	if p.known && (p.state.Leader < 0 || !slices.Equal(target, origin) && !slices.ContainsFunc(p.state.ISR, remains)) {
 		kept = p.assignment.Replicas
 	}
 	for _, id := range kept {
@@ -81,6 +86,9 @@ func (r *reassignments) start(moves []move, done func()) {
 		for i, m := range moves {
 			r.log(slog.LevelInfo, "reassignment started", "topic", m.p.tp.Topic, "partition", m.p.tp.Partition,
 				"from", m.before.Replicas, "to", m.target)
+			if m.p.known && m.p.state.Leader < 0 { // no new state may follow that would tell of the new order
+				r.tellAllBrokers(m.p)
+			}
 			parts[i], dropped[m.p] = m.p, m.p.unassigned(m.before.Replicas)
 			if len(dropped[m.p]) > 0 || !inSync(m.p) || !m.p.assignment.Reassigning() {
 				waiting = append(waiting, m.p)
@@ -276,14 +284,10 @@ func (r *reassignments) zkMoveWrites() []registry.Op {
 		return nil
 	case len(r.zkMoves) == 0:
 		r.zkMoves = nil
-		return []registry.Op{
-			{Kind: registry.OpDelete, Path: registry.PathReassignPartitions, Version: registry.AnyVersion},
-			{Kind: registry.OpExists, Path: registry.PathReassignPartitions, Watch: true},
-		}
+		return []registry.Op{{Kind: registry.OpDelete, Path: registry.PathReassignPartitions, Version: registry.AnyVersion}}
 	}
-	return []registry.Op{
-		{Kind: registry.OpSet, Path: registry.PathReassignPartitions, Data: registry.EncodeReassignments(r.zkMoves), Version: registry.AnyVersion},
-	}
+	r.zkWritten = registry.EncodeReassignments(r.zkMoves)
+	return []registry.Op{{Kind: registry.OpSet, Path: registry.PathReassignPartitions, Data: r.zkWritten, Version: registry.AnyVersion}}
 }
 
 // resume continues reassignments after a failover (started is nil), or after brokers have started.
@@ -331,11 +335,21 @@ func (r *reassignments) announceWithout(parts []*partition, cancelled map[*parti
 	})
 }
 
+// onPlanChanged follows every change of /admin/reassign_partitions: operators also replace a plan that is stuck.
+func (r *reassignments) onPlanChanged() {
+	r.executeIgnoring([]registry.Op{{Kind: registry.OpExists, Path: registry.PathReassignPartitions, Watch: true}}, func() { r.read(nothing) })
+}
+
 // read serves old tools, which write their reassignments to a znode. They take its deletion for success,
 // so a move to a broker that is down stays there until the broker has returned and caught up.
 func (r *reassignments) read(then func()) {
 	r.execute([]registry.Op{{Kind: registry.OpGet, Path: registry.PathReassignPartitions}}, func(results []registry.OpResult) {
 		if results[0].Err != nil {
+			r.zkMoves = nil
+			then()
+			return
+		}
+		if r.zkMoves != nil && bytes.Equal(results[0].Data, r.zkWritten) {
 			then()
 			return
 		}
