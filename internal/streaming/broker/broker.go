@@ -12,6 +12,7 @@ import (
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/security/authentication"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/background"
@@ -49,6 +50,7 @@ type Broker struct {
 
 	metadata   *metadata.Cache
 	logs       *commitlog.Manager
+	devices    map[string]vfs.Device // by log directory
 	session    *registration.Keeper
 	registry   *registry.Registry
 	server     *wire.Server
@@ -265,6 +267,7 @@ func (b *Broker) openLogs() error {
 		return err
 	}
 	b.logs = logs
+	b.findDevices()
 	b.checkDescriptors(len(logs.All()))
 	return nil
 }

@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"path/filepath"
 	"time"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/metric"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/witness"
@@ -18,6 +20,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		Controller:        func() cluster.BrokerID { return b.metadata.Image().ControllerID() },
 		LongestWrite:      b.replicas.LongestWrite,
 		TakeLongestSync:   b.logs.TakeLongestSync,
+		DeviceWork:        b.deviceWork,
 		FullDirectory:     b.logs.Full,
 		OnVerdict:         b.setVerdict,
 		Stalled:           b.replicas.Stalled,
@@ -89,4 +92,21 @@ func (b *Broker) witnessMetrics() []metric.Metric {
 		list = append(list, gauge("understudy_unresponsive_brokers", counts[cause], metric.Label{Name: "cause", Value: string(cause)}))
 	}
 	return list
+}
+
+// findDevices notes the devices of the log directories while these answer.
+func (b *Broker) findDevices() {
+	b.devices = map[string]vfs.Device{}
+	for _, dir := range b.config.LogDirs {
+		b.devices[filepath.Clean(dir)] = vfs.DeviceOf(dir)
+	}
+}
+
+func (b *Broker) deviceWork(directory string) vfs.DeviceWork {
+	for dir, device := range b.devices {
+		if dir == directory || len(b.devices) == 1 { // a log that is being created names no directory
+			return device.Work()
+		}
+	}
+	return vfs.DeviceWork{}
 }

@@ -47,7 +47,7 @@ func (d *detector) limit() time.Duration {
 
 // timeout is the wait after which the broker is silent.
 func (d *detector) timeout() time.Duration {
-	if d.reportedByOther && d.heard {
+	if d.reportedByOther {
 		return min(d.limit(), growthConfirmed*d.floor+2*d.delay)
 	}
 	return d.limit()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"understudy/internal/platform/queue"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -35,6 +36,8 @@ type Config struct {
 	LongestWrite func() (directory string, calls int)
 	// TakeLongestSync returns the time of the longest fsync that has ended since the last call.
 	TakeLongestSync func() time.Duration
+	// DeviceWork returns what the device below a log directory has done, or zeros.
+	DeviceWork func(directory string) vfs.DeviceWork
 	// FullDirectory returns a log directory that refuses producers for lack of room, or "", and the replicas that
 	// lack it. It may be nil.
 	FullDirectory func() (string, cluster.Replicas)
@@ -64,13 +67,6 @@ type Config struct {
 }
 
 const (
-	// hungAfter is for how many ticks a write must last before the broker reports its disk.
-	hungAfter = 3 * ticksPerTimeout
-	// slowHungAfter replaces hungAfter for slowDiskTicks after a write or fsync of slowAfter or more has ended within that time.
-	// Otherwise brokers whose disks are only busy would resign in turns, which costs more than the stalls.
-	slowAfter     = ticksPerTimeout
-	slowHungAfter = growthMax * ticksPerTimeout
-	slowDiskTicks = 200 * ticksPerTimeout
 	// brokenAfter is for how many ticks a lone report must last before the link between the two brokers counts
 	// as broken. Until then, more reports may show that one of them has failed.
 	brokenAfter = 3 * ticksPerTimeout
@@ -108,8 +104,7 @@ type Witness struct {
 	brokenFor int                         // ticks in a row at which a link was broken
 	oneWayFor int                         // ticks at which others reached this broker, since it has heard none of them
 	freeAfter map[cluster.BrokerEpoch]int // ticks until the clients of each silent broker are freed
-	writeFor  int                         // ticks for which the longest write had lasted at the last one
-	slowFor   int                         // ticks for which slowHungAfter still holds
+	disk      diskWatch
 	standing  cluster.Standing
 	told      journal.Verdict // the last one for OnVerdict
 	namedAt   time.Time       // since when the verdict has named this broker; zero: it does not
@@ -327,48 +322,6 @@ func (w *Witness) checkSilences() {
 			free()
 		}
 	}
-}
-
-// checkDisks returns this broker's report of itself, if there is one.
-func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.Silence {
-	if w.config.Timeout == 0 {
-		return nil
-	}
-	directory, writeFor := w.config.LongestWrite()
-	slow := func(ticks int) bool { return ticks >= slowAfter && ticks < slowHungAfter }
-	if ended := writeFor < w.writeFor; slow(int(w.config.TakeLongestSync()/w.interval)) || ended && slow(w.writeFor) {
-		w.slowFor = slowDiskTicks
-	}
-	w.writeFor = writeFor
-	self, limit := w.config.Self, hungAfter
-	if w.slowFor > 0 {
-		w.slowFor, limit = w.slowFor-1, slowHungAfter
-	}
-	report := journal.Silence{
-		Witness: self, Broker: self, BrokerEpoch: w.config.Epoch(),
-		Since: now.Add(-time.Duration(limit) * w.interval),
-	}
-	hung := writeFor >= limit
-	if hung {
-		report.Directory = directory
-	} else if w.config.FullDirectory != nil {
-		report.Since = now
-		report.Directory, report.Full = w.config.FullDirectory()
-	}
-	at := slices.IndexFunc(before, func(r journal.Silence) bool { return r.Broker == self })
-	switch hungBefore := at >= 0 && before[at].Full == ""; {
-	case hungBefore && !hung:
-		lasted := now.Sub(before[at].Since)
-		w.log(slog.LevelInfo, "disk answers again", "directory", before[at].Directory, "after", lasted.Round(time.Millisecond))
-	case hung && !hungBefore:
-		w.log(slog.LevelError, "disk does not answer", "directory", report.Directory)
-	case at >= 0:
-		report.Since = before[at].Since
-	}
-	if report.Directory == "" {
-		return nil
-	}
-	return []journal.Silence{report}
 }
 
 // tellVerdict passes on a new verdict. One that names this broker waits for a timeout, in which another broker

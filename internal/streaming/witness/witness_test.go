@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -259,8 +260,8 @@ func connectedWitness(t *testing.T) *Witness {
 		Self: 1, Timeout: time.Second, Runner: background.New(), Logger: slog.New(slog.DiscardHandler),
 		Epoch: func() cluster.BrokerEpoch { return 10 }, Connected: func() bool { return true }, Reconnect: func(cluster.Endpoint) {},
 		Stalled: func(cluster.BrokerID) bool { return false }, LongestWrite: func() (string, int) { return "", 0 },
-		TakeLongestSync: func() time.Duration { return 0 },
-		OnListed:        func(time.Time) {},
+		TakeLongestSync: func() time.Duration { return 0 }, DeviceWork: func(string) vfs.DeviceWork { return vfs.DeviceWork{} },
+		OnListed: func(time.Time) {},
 	})
 	t.Cleanup(w.Stop)
 	return w
@@ -521,14 +522,53 @@ func TestDiskThatStallsAgainAndAgainIsReportedOnce(t *testing.T) {
 		t.Errorf("reported after %v ticks", got)
 	}
 	for earlier, want := range map[int]int{slowAfter - 1: hungAfter, slowAfter: 0} {
-		w.slowFor = 0
+		w.disk.slowFor = 0
 		if first, second := stall(earlier), stall(2*hungAfter); first != 0 || second != want {
 			t.Errorf("a write of %d ticks is reported after %d, and a long one then after %d", earlier, first, second)
 		}
-		w.slowFor, w.config.TakeLongestSync = 0, func() time.Duration { return time.Duration(earlier) * w.interval }
+		w.disk.slowFor, w.config.TakeLongestSync = 0, func() time.Duration { return time.Duration(earlier) * w.interval }
 		if got := stall(2 * hungAfter); got != want {
 			t.Errorf("with fsyncs of %d ticks, a long write is reported after %d", earlier, got)
 		}
 		w.config.TakeLongestSync = func() time.Duration { return 0 }
+	}
+}
+
+func TestAWriteMayWaitWhileItsDeviceWorks(t *testing.T) {
+	for name, c := range map[string]struct {
+		eachTick    vfs.DeviceWork
+		until, want int
+	}{
+		"overloaded":             {vfs.DeviceWork{Bytes: 10 << 20, Busy: interval}, 1000, workingHungAfter},
+		"overloaded, then hangs": {vfs.DeviceWork{Bytes: 10 << 20, Busy: interval}, 20, 20 + hungAfter/2},
+		"frozen after a flush":   {vfs.DeviceWork{Bytes: 10 << 20, Busy: interval}, 3, hungAfter},
+		"failing":                {vfs.DeviceWork{Bytes: 4096, Busy: interval}, 1000, hungAfter},
+		"serves others easily":   {vfs.DeviceWork{Bytes: 10 << 20, Busy: interval / 10}, 1000, hungAfter},
+	} {
+		w, stuck := connectedWitness(t), 0
+		w.interval = interval
+		w.config.LongestWrite = func() (string, int) { return "/data", stuck }
+		w.config.DeviceWork = func(string) vfs.DeviceWork {
+			ticks := int64(1000 + min(stuck, c.until))
+			return vfs.DeviceWork{Bytes: ticks * c.eachTick.Bytes, Busy: time.Duration(ticks) * c.eachTick.Busy}
+		}
+		for hung := false; !hung && stuck < 1000; {
+			stuck++
+			_, hung = w.hungDirectory()
+		}
+		if stuck != c.want {
+			t.Errorf("%s: reported after %d ticks, want %d", name, stuck, c.want)
+		}
+		stuck, w.config.TakeLongestSync = stuck+1, func() time.Duration { return slowAfter * interval }
+		if _, hung := w.hungDirectory(); !hung {
+			t.Errorf("%s: a slow fsync on another disk ends the report", name)
+		}
+	}
+}
+
+func TestANewWitnessSoonConfirmsAReport(t *testing.T) {
+	l := &line{detector: detector{floor: floor, reportedByOther: true}, now: time.Unix(1, 0)}
+	if waited := l.untilSilent(); waited != growthConfirmed*floor {
+		t.Errorf("after %v", waited)
 	}
 }
