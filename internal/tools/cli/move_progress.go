@@ -40,6 +40,7 @@ type progress struct {
 	full              []int32   // the same for full disks
 	offline           []string  // the same for replicas that are offline on running brokers
 	seenOffline       []string  // at the last look
+	leaderless        []string  // the partitions whose lack of a leader has been reported
 	measured          time.Time // when it last looked for full disks
 }
 
@@ -163,6 +164,7 @@ func (p *progress) noteOffline(ctx context.Context, moves []balance.Move) {
 	if err != nil {
 		return
 	}
+	p.noteLeaderless(moves, state.Topics)
 	var offline []string
 	running := state.Brokers.NodeIDs()
 	for _, move := range moves {
@@ -182,6 +184,21 @@ func (p *progress) noteOffline(ctx context.Context, moves []balance.Move) {
 			`see "understudy doctor". "understudy partition cancel" takes the moves back.`, admin.Some(offline))
 	}
 	p.offline = offline
+}
+
+// noteLeaderless names the moving partitions from which nothing can be copied.
+func (p *progress) noteLeaderless(moves []balance.Move, topics kadm.TopicDetails) {
+	var names []string
+	for _, move := range moves {
+		if topics[move.Topic].Partitions[move.Partition].Leader < 0 {
+			names = append(names, move.Of().String())
+		}
+	}
+	if len(names) > 0 && !slices.Equal(names, p.leaderless) {
+		p.end()
+		p.note(`WARN: moves wait for a leader of %s: see "understudy doctor".`, admin.Some(names))
+	}
+	p.leaderless = names
 }
 
 func partitionsOf(moves []balance.Move) (set kadm.TopicsSet) {
@@ -222,7 +239,7 @@ func (p *progress) timeLeft(now sample) string {
 	p.samples = append(p.samples, now)
 	elapsed, gained := now.at.Sub(p.samples[0].at), p.samples[0].left-now.left
 	switch {
-	case len(p.down)+len(p.full)+len(p.offline) > 0:
+	case len(p.down)+len(p.full)+len(p.offline)+len(p.leaderless) > 0:
 		p.samples = []sample{now}
 	case gained > 0:
 		return (time.Duration(min(elapsed.Seconds()*float64(now.left)/float64(gained), 1e9)) * time.Second).String()

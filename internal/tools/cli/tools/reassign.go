@@ -370,7 +370,13 @@ func toolEndsLimits(ctx context.Context, terminal Terminal, client *admin.Client
 	topics := target.Topics()
 	hashOrder(topics, 16, hashText)
 	fmt.Fprintf(terminal.Out, "Clearing topic-level throttles on topic%s %s\n", admin.Plural(len(topics)), strings.Join(topics, ","))
-	return admin.EndLimits(ctx, client, brokers, topics)
+	if err := admin.EndLimits(ctx, client, known.NodeIDs(), topics); err != nil {
+		return err
+	}
+	if down := slices.DeleteFunc(brokers, func(id int32) bool { return slices.Contains(known.NodeIDs(), id) }); len(down) > 0 {
+		return fmt.Errorf("the throttles are cleared, except on brokers that are down: repeat the command after the start of %s", admin.BrokerList(down))
+	}
+	return nil
 }
 
 func toolCancelsMoves(ctx context.Context, terminal Terminal, args *arguments, client *admin.Client, target admin.Assignment, dirs logDirs) error {
