@@ -190,9 +190,11 @@ func TestLeftoversAreDeleted(t *testing.T) {
 	c.awaitStored("true", func(*registry.Registry) (any, error) {
 		return logs.Get(cluster.TopicPartition{Topic: "moved"}) == nil, nil
 	})
-	if logs.Get(cluster.TopicPartition{Topic: "lost"}) == nil { // its turn is first
-		t.Error("the only copy is deleted")
+	lost := logs.Get(cluster.TopicPartition{Topic: "lost"})
+	if lost == nil { // its turn is first
+		t.Fatal("the only copy is deleted")
 	}
+	c.awaitStored("true", func(*registry.Registry) (any, error) { return lost.OnlyCopy(), nil })
 }
 
 // More partitions move than at one time. The first one takes hours until the limit is raised.

@@ -4,6 +4,10 @@ package cluster
 // replica's Truncations, if it has any.
 const TruncationsTag = 10002
 
+// OnlyCopyTag is another such field, without a value. The partition has moved away, and its leader does not confirm
+// that it has the records of this folder.
+const OnlyCopyTag = 10006
+
 // Truncation describes records that a replica had, and that the partition no longer has.
 type Truncation struct {
 	From      Offset `json:"from"`

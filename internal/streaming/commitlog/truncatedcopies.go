@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"understudy/internal/platform/vfs"
@@ -61,7 +62,16 @@ type truncations struct {
 
 	blocked Truncation    // the latest one, if it has an Obstacle
 	wait    time.Duration // from its TimeMs until its copy is tried again
+
+	onlyCopy atomic.Bool // see Log.OnlyCopy
 }
+
+// OnlyCopy reports whether the log is no replica any more, and its leader does not confirm that it has the records.
+// Such a log is never truncated. It is its own copy.
+func (l *Log) OnlyCopy() bool { return l.removed.onlyCopy.Load() }
+
+// SetOnlyCopy notes the result of a comparison with the leader, in memory.
+func (l *Log) SetOnlyCopy(only bool) { l.removed.onlyCopy.Store(only) }
 
 // load is called with the entries of the folder at the start. It saves most logs another listing.
 func (r *truncations) load(entries []fs.DirEntry) {

@@ -61,29 +61,30 @@ func (s *Sweeper) step(ctx context.Context, image *metadata.Image) (answered boo
 	answered = true
 	for _, l := range s.Logs.All() {
 		p, found := image.Partition(l.TopicPartition())
-		if !found || !s.replaced(image, l, &p) {
+		if !found || slices.Contains(p.Replicas, s.Self) || l.TopicID().IsZero() || l.TopicID() != image.TopicID(l.TopicPartition().Topic) {
+			l.SetOnlyCopy(false)
+			continue
+		}
+		if !image.Alive(p.Leader) {
 			continue
 		}
 		shared, err := s.shared(ctx, l, &p)
 		if err != nil {
 			answered = false
 			s.Logger.Debug("cannot compare a replica that has moved away with its leader", "folder", l.Path(), "error", err)
-		} else if holdsAll(l.StartOffset(), l.HighWatermark(), l.EndOffset(), shared, p.LeaderEpoch.FollowsGap(l.LatestEpoch())) {
+			continue
+		}
+		confirmed := holdsAll(l.StartOffset(), l.HighWatermark(), l.EndOffset(), shared, p.LeaderEpoch.FollowsGap(l.LatestEpoch()))
+		if !confirmed && !l.OnlyCopy() {
+			s.Logger.Warn("a replica that has moved away may have the only copy of acknowledged records", "folder", l.Path())
+		}
+		if l.SetOnlyCopy(!confirmed); confirmed && len(p.ISR) >= len(p.Replicas) {
 			if err := s.Delete(l, p.LeaderEpoch, shared); err != nil {
 				s.Logger.Warn("cannot delete a replica that has moved away", "folder", l.Path(), "error", err)
 			}
 		}
 	}
 	return answered
-}
-
-// replaced reports whether a log's partition is on other brokers, which are all in sync.
-func (s *Sweeper) replaced(image *metadata.Image, l *commitlog.Log, p *metadata.Partition) bool {
-	if slices.Contains(p.Replicas, s.Self) || !image.Alive(p.Leader) || len(p.ISR) < len(p.Replicas) {
-		return false
-	}
-	id := l.TopicID()
-	return !id.IsZero() && id == image.TopicID(l.TopicPartition().Topic)
 }
 
 // shared returns the offset below which the leader has had the same records as a log, or NoOffset if that is not known.

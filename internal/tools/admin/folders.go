@@ -22,6 +22,7 @@ type Folder struct {
 	Partition int32
 	Size      int64
 	OtherID   string // the topic id on disk, if the cluster's topic has another one
+	OnlyCopy  bool   // see cluster.OnlyCopyTag
 
 	Truncations []cluster.Truncation
 }
@@ -46,6 +47,7 @@ func readFolders(ctx context.Context, client *Client) (folders []Folder, failed 
 					}
 					f := Folder{Broker: shard.Meta.NodeID, Path: path.Join(dir.Dir, fmt.Sprintf("%s-%d", topic.Topic, p.Partition)), Topic: topic.Topic, Partition: p.Partition, Size: p.Size}
 					p.UnknownTags.Each(func(tag uint32, value []byte) {
+						f.OnlyCopy = f.OnlyCopy || tag == cluster.OnlyCopyTag
 						if tag == cluster.OtherTopicIDTag && len(value) == len(cluster.TopicID{}) {
 							f.OtherID = cluster.TopicID(value).String()
 						}
@@ -75,9 +77,13 @@ func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent 
 	defer cancel()
 	folders, silent := readFolders(ctx, client)
 	for _, f := range folders {
+		tp := cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}
+		if f.OnlyCopy {
+			copies = append(copies, KeptCopy{tp, f.Broker, f.Path, false})
+		}
 		for _, t := range f.Truncations {
 			if kept := cmp.Or(t.Path, t.DoubtfulPath); kept != "" {
-				copies = append(copies, KeptCopy{cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}, f.Broker, kept, t.Path == ""})
+				copies = append(copies, KeptCopy{tp, f.Broker, kept, t.Path == ""})
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"understudy/internal/streaming/balance"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/doctor"
 )
 
 // balanceRate is the default of --limit where a whole cluster moves: a tenth of a network of 10 Gbit/s.
@@ -209,6 +210,7 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 	if err != nil || m.dry {
 		return err
 	}
+	warnOfKeptCopies(ctx, s, ids)
 	s.say("No replicas are left on %s, which may be stopped.", admin.BrokerList(ids))
 	if len(open) > 0 {
 		s.say("Until then, new topics and later moves can put replicas on %s, also after a restart.", admin.BrokerList(open))
@@ -313,6 +315,10 @@ func (p *placement) checkStopped(ctx context.Context, s *session, id int32) erro
 	if lost := state.LostByElections(id); len(lost) > 0 {
 		s.note("WARN: broker %d is down, and may have the only copy of acknowledged records of %s, which an election has lost. "+
 			"Keep its disk.", id, admin.Some(lost))
+	}
+	if missed := doctor.MissedElections(state, id); len(missed) > 0 {
+		s.note("WARN: broker %d is down, and has missed an election of %s. If the other replicas had lost power, "+
+			"it may have the only copy of acknowledged records. Keep its disk.", id, admin.Some(missed))
 	}
 	return nil
 }

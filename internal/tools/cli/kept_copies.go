@@ -20,7 +20,7 @@ func (p *placement) checkKeptCopies(ctx context.Context, s *session, plan []bala
 	}
 	for _, kept := range copies {
 		if !slices.ContainsFunc(plan, func(move balance.Move) bool {
-			return move.Of() == kept.Partition && !slices.Contains(move.To, kept.Broker)
+			return move.Of() == kept.Partition && p.assigns(kept) && !slices.Contains(move.To, kept.Broker)
 		}) {
 			continue
 		}
@@ -41,4 +41,19 @@ func (p *placement) checkKeptCopies(ctx context.Context, s *session, plan []bala
 			"first move that folder out of the log directory, or delete it", kept.Partition, kept.Path, kept.Broker)
 	}
 	return nil
+}
+
+// assigns reports whether a copy is on a broker that has a replica of its partition.
+func (p *placement) assigns(kept admin.KeptCopy) bool {
+	return p.Assigns(&admin.Folder{Broker: kept.Broker, Topic: kept.Partition.Topic, Partition: kept.Partition.Partition})
+}
+
+// warnOfKeptCopies names the copies that are left on retired brokers.
+func warnOfKeptCopies(ctx context.Context, s *session, retired []int32) {
+	copies, _ := admin.KeptCopies(ctx, s.Client)
+	for _, kept := range copies {
+		if slices.Contains(retired, kept.Broker) && !kept.Doubtful {
+			s.note("WARN: %s on broker %d may have the only copy of acknowledged records. Keep that folder.", kept.Path, kept.Broker)
+		}
+	}
 }

@@ -172,6 +172,10 @@ func TestFolderOfAFormerReplicaAfterALoss(t *testing.T) {
 	if got := texts(checkFolders(s)); !strings.HasPrefix(got, "warning: Broker 2 may have the only copy of acknowledged records of t-0") {
 		t.Error(got)
 	}
+	s.LossyElections, s.Folders[0].OnlyCopy = nil, true
+	if got := texts(checkFolders(s)); !strings.HasPrefix(got, "warning: Broker 2 may have the only copy") {
+		t.Errorf("if only the broker knows of the loss: %s", got)
+	}
 }
 
 func TestElectionWithoutAnInSyncReplica(t *testing.T) {
@@ -184,6 +188,9 @@ func TestElectionWithoutAnInSyncReplica(t *testing.T) {
 	s.PartialElections = overview.Account(time.Time{}).Partial
 	if got := texts(checkElections(s)); !strings.HasPrefix(got, "warning: ") || !strings.Contains(got, "without broker 2") {
 		t.Error(got)
+	}
+	if asked, missed := MissedElections(s, 1), MissedElections(s, 2); len(asked) != 0 || len(missed) != 1 {
+		t.Errorf("broker 1 has missed %v, and broker 2 %v", asked, missed)
 	}
 	s.Topics[0].Partitions[0].InSync = []int32{1, 2}
 	if got := texts(checkElections(s)); got != "" {

@@ -47,6 +47,19 @@ func checkElections(s *admin.ClusterState) Findings {
 	return found.limited()
 }
 
+// MissedElections returns the partitions whose elections could not ask a broker, which has not returned to them.
+func MissedElections(s *admin.ClusterState, broker int32) (names []string) {
+	for _, election := range s.PartialElections {
+		for _, replica := range election.Change.Replicas {
+			if int32(replica.Broker) == broker {
+				names = append(names, stillMissing(s, &election.Change, replica)...)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // missedElection reports whether an election could not ask a replica.
 func missedElection(replica journal.Replica) bool {
 	return replica.Standing != journal.Suspect && replica.Standing != journal.Behind
@@ -200,7 +213,7 @@ func checkFolders(s *admin.ClusterState) Findings {
 					"brokers of the topic, delete the file partition.metadata in all its folders, start the brokers, and set the offsets of "+
 					"its groups again. If the records are of a deleted topic, stop the broker, move the folder away, and start the broker.")
 		case assigned, s.MayHide(f.Topic):
-		case f.OtherID == "" && f.Size > 0 && (lostByElection(s, &f, s.At) || electedWithout(s, &f)):
+		case f.OnlyCopy, f.OtherID == "" && f.Size > 0 && (lostByElection(s, &f, s.At) || electedWithout(s, &f)):
 			one := found.add(Warning, fmt.Sprintf("Broker %d may have the only copy of acknowledged records of %s, in %s: an election "+
 				"may have lost some, and the partition is no longer assigned to that broker.", f.Broker, name, f.Path),
 				"Send again what you need before you move the folder away. On that broker, Apache's tool shows the records:",

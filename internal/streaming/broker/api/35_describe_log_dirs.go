@@ -86,6 +86,9 @@ func (h *partitionHandlers) describeReplica(log *commitlog.Log) kmsg.DescribeLog
 	if truncations := encodeTruncations(log); truncations != nil {
 		partition.UnknownTags.Set(cluster.TruncationsTag, truncations)
 	}
+	if log.OnlyCopy() {
+		partition.UnknownTags.Set(cluster.OnlyCopyTag, nil)
+	}
 	return partition
 }
 
