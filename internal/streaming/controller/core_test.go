@@ -747,6 +747,21 @@ func TestTheNextControllerDoesNotRepeatAnOverriddenPlan(t *testing.T) {
 	}
 }
 
+func TestAPlanThatOnlyReordersEnds(t *testing.T) {
+	w, _ := threeBrokers(t)
+	p := w.core.topics["t"].partitions[0]
+	target := slices.Clone(p.assignment.Replicas)
+	slices.Reverse(target)
+	w.create(registry.PathReassignPartitions, registry.EncodeReassignments(map[cluster.TopicPartition][]cluster.BrokerID{p.tp: target}))
+	w.step(reassignAsked{})
+	if !slices.Equal(p.assignment.Replicas, target) {
+		t.Errorf("assignment: %+v", p.assignment)
+	}
+	if plan := w.nodes[registry.PathReassignPartitions]; plan != nil {
+		t.Errorf("the znode stays: %s", plan.data)
+	}
+}
+
 // Only a target of the first move is in sync. It is no part of the second move, and stays until that ends.
 func TestReplacedReassignmentKeepsTheLastReplicaInSync(t *testing.T) {
 	w := suspectsDuringAMove(t)

@@ -98,9 +98,24 @@ func (r *reassignments) start(moves []move, done func()) {
 			if slices.ContainsFunc(parts, func(p *partition) bool { return p.state.Leader < 0 }) {
 				r.ask()
 			}
-			r.complete(parts, done)
+			r.complete(parts, func() { r.dropFinished(parts, done) })
 		})
 	})
+}
+
+// dropFinished takes the moves out of the znode that had nothing to add or remove, and so ended with their start.
+func (r *reassignments) dropFinished(parts []*partition, done func()) {
+	planned := len(r.zkMoves)
+	for _, p := range parts {
+		if !p.assignment.Reassigning() {
+			delete(r.zkMoves, p.tp)
+		}
+	}
+	if len(r.zkMoves) == planned {
+		done()
+		return
+	}
+	r.executeIgnoring(r.zkMoveWrites(), done)
 }
 
 func (p *partition) unassigned(replicas []cluster.BrokerID) []cluster.BrokerID {
