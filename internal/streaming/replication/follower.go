@@ -100,6 +100,7 @@ func (h *hosted) appendFetched(state *fetchState, part *kmsg.FetchResponseTopicP
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.comparedIn = state.epoch
 	if h.replica.FollowerHighWatermark(cluster.Offset(part.HighWatermark), next.logStart, next.offset) {
 		h.highWatermarkMovedLocked(effects)
 	}

@@ -47,6 +47,8 @@ type hosted struct {
 	waiters waitList
 	deletes []*deleteWait // deletions that wait for followers; see delete.go
 	stopped bool          // deleted, and no longer in hostedPartitions
+
+	comparedIn cluster.LeaderEpoch // of the last fetch in which the leader found no divergence
 }
 
 // hostedPartitions are all partitions with a replica on this broker.

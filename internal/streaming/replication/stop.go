@@ -129,12 +129,16 @@ func (m *Manager) stopOne(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, 
 	h := m.partitions.get(tp)
 	if h == nil {
 		if remove {
-			return m.deleteLog(tp, epoch)
+			return m.deleteIfCompared(tp, epoch, cluster.NoLeaderEpoch)
 		}
 		return nil
 	}
 	h.mu.Lock()
 	current, err := h.replica.LeaderEpoch(), h.usableLocked()
+	compared := h.comparedIn
+	if h.replica.IsLeader() {
+		compared = current
+	}
 	h.mu.Unlock()
 	if err != nil {
 		return err
@@ -150,7 +154,20 @@ func (m *Manager) stopOne(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, 
 		h.mu.Unlock()
 		return nil
 	}
-	return m.unhost(h, effects, func() error { return m.deleteLog(tp, epoch) })
+	return m.unhost(h, effects, func() error { return m.deleteIfCompared(tp, epoch, compared) })
+}
+
+// deleteIfCompared deletes a log, unless an election may have lost records since the log last agreed with a leader's.
+// It may then be their only copy, and stays until leftover.Sweeper has asked the leader. The epoch of a topic's
+// deletion is negative, so it follows no gap.
+func (m *Manager) deleteIfCompared(tp cluster.TopicPartition, epoch, compared cluster.LeaderEpoch) error {
+	if l := m.config.Logs.Get(tp); l != nil {
+		if last, end := l.LastEpoch(); end > l.StartOffset() && epoch.FollowsGap(max(last, compared)) {
+			m.logger.Info("a replica that has moved away stays until its leader confirms the records", "folder", l.Path())
+			return nil
+		}
+	}
+	return m.deleteLog(tp, epoch)
 }
 
 // unhost ends a replica whose fetcher has stopped, and then calls remove for its log.

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"understudy/internal/streaming/cluster"
 )
 
@@ -61,5 +63,48 @@ func TestAMoveSetsAHostedNamesakeAside(t *testing.T) {
 	data, err := os.ReadFile(kept[0])
 	if values := valuesOf(t, data); err != nil || len(values) != 1 || values[0] != "old" {
 		t.Errorf("kept: %v, %v", values, err)
+	}
+}
+
+// Broker 1 is elected after a restart, so it may lack records of broker 2, whose replica is then removed.
+func TestStopReplicaSparesALogThatNoLeaderHasCompared(t *testing.T) {
+	for name, kept := range map[string]bool{"hosted": true, "not hosted": true, "compared": false, "topic deleted": false} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestCluster(t, 2, nil)
+			c.elect(t0, 2, ids(2, 1))
+			c.mustProduce(2, t0, "x")
+			c.mu.Lock()
+			c.states[t0].LeaderEpoch += cluster.EpochReserve
+			epoch := c.states[t0].LeaderEpoch + 2
+			c.mu.Unlock()
+			switch name {
+			case "hosted":
+				c.kill(1)
+				c.elect(t0, 1, ids(1))
+			case "not hosted":
+				c.stopCleanly(2)
+				c.restart(2)
+			case "compared":
+				c.elect(t0, 1, ids(1))
+				h := c.brokers[2].manager.partitions.get(t0)
+				c.eventually("the leader has answered", func() bool {
+					h.mu.Lock()
+					defer h.mu.Unlock()
+					return h.comparedIn > 0
+				})
+			case "topic deleted":
+				epoch = cluster.EpochDuringDelete
+			}
+			b := c.brokers[2]
+			response := b.manager.StopReplica(&kmsg.StopReplicaRequest{
+				Version: 3, BrokerEpoch: int64(b.epoch), ControllerEpoch: c.leaderAndISR(b.epoch, t0).ControllerEpoch,
+				Topics: []kmsg.StopReplicaRequestTopic{{Topic: t0.Topic, PartitionStates: []kmsg.StopReplicaRequestTopicPartitionState{
+					{LeaderEpoch: int32(epoch), Delete: true},
+				}}},
+			})
+			if got := b.logs.Get(t0) != nil; got != kept || response.Partitions[0].ErrorCode != 0 || b.manager.partitions.get(t0) != nil {
+				t.Errorf("kept: %v; response: %+v", got, response)
+			}
+		})
 	}
 }
