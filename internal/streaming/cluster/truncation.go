@@ -8,6 +8,17 @@ const TruncationsTag = 10002
 // that it has the records of this folder.
 const OnlyCopyTag = 10006
 
+// StraysTag is a tagged field of a DescribeLogDirs request, without a value. Each directory of the response then has
+// it with a JSON array of its Strays, if there are any.
+const StraysTag = 10007
+
+// Stray is a copy of truncated records that may have been committed, whose replica has been deleted.
+type Stray struct {
+	Topic     string `json:"topic"` // shortened if it is very long
+	Partition int32  `json:"partition"`
+	Path      string `json:"path"`
+}
+
 // Truncation describes records that a replica had, and that the partition no longer has.
 type Truncation struct {
 	From      Offset `json:"from"`

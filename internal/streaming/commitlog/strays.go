@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
@@ -74,4 +75,26 @@ func (l *Log) keepTruncatedAsStray() error {
 		}
 	}
 	return nil
+}
+
+// Strays returns the Permanent copies that deleted replicas have left in an entry of log.dirs, as far as it can be read.
+func (m *Manager) Strays(dir string) (strays []cluster.Stray) {
+	d := m.Directories().Find(dir)
+	if d == nil {
+		return nil
+	}
+	folders, _ := d.FS.List(d.Path)
+	for _, folder := range folders {
+		tp, ok := logdir.ParseStray(folder.Name())
+		if !ok {
+			continue
+		}
+		entries, _ := d.FS.List(filepath.Join(d.Path, folder.Name()))
+		for _, entry := range entries {
+			if t, ok := parseTruncation(filepath.Join(d.Path, folder.Name(), entry.Name())); ok && t.Permanent() {
+				strays = append(strays, cluster.Stray{Topic: tp.Topic, Partition: tp.Partition, Path: t.Path})
+			}
+		}
+	}
+	return strays
 }

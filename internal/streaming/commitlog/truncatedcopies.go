@@ -107,8 +107,7 @@ func (l *Log) Truncations() []Truncation {
 		entries, err := l.location.files.fs.List(l.location.path())
 		r.listed, r.kept = err == nil, nil
 		for _, entry := range entries {
-			t := Truncation{Path: l.location.filePath(entry.Name()), Unproven: strings.HasSuffix(entry.Name(), unprovenSuffix)}
-			if _, err := fmt.Sscanf(entry.Name(), truncationFormat, &t.TimeMs, &t.From, &t.Committed, &t.End); err == nil {
+			if t, ok := parseTruncation(l.location.filePath(entry.Name())); ok {
 				r.kept = append(r.kept, t)
 			}
 		}
@@ -119,6 +118,12 @@ func (l *Log) Truncations() []Truncation {
 	}
 	slices.SortStableFunc(all, func(a, b Truncation) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
 	return all
+}
+
+func parseTruncation(path string) (t Truncation, ok bool) {
+	t = Truncation{Path: path, Unproven: strings.HasSuffix(path, unprovenSuffix)}
+	_, err := fmt.Sscanf(filepath.Base(path), truncationFormat, &t.TimeMs, &t.From, &t.Committed, &t.End)
+	return t, err == nil
 }
 
 // BeforeTruncation records that a follower is about to remove the records from an offset on. If some of

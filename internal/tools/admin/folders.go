@@ -27,9 +27,11 @@ type Folder struct {
 	Truncations []cluster.Truncation
 }
 
-// readFolders lists the partitions on the disks of all brokers, and the brokers that do not answer.
-func readFolders(ctx context.Context, client *Client) (folders []Folder, failed []int32) {
-	for _, shard := range client.Requests.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
+// readFolders lists the partitions on the disks of all brokers, their strays, and the brokers that do not answer.
+func readFolders(ctx context.Context, client *Client) (folders []Folder, strays []KeptCopy, failed []int32) {
+	request := kmsg.NewPtrDescribeLogDirsRequest()
+	request.UnknownTags.Set(cluster.StraysTag, nil)
+	for _, shard := range client.Requests.RequestSharded(ctx, request) {
 		response, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
 		if shard.Err != nil || !ok || response.ErrorCode != 0 && response.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
 			failed = append(failed, shard.Meta.NodeID)
@@ -39,6 +41,7 @@ func readFolders(ctx context.Context, client *Client) (folders []Folder, failed 
 			if kerr.ErrorForCode(dir.ErrorCode) != nil {
 				continue
 			}
+			strays = append(strays, decodeStrays(shard.Meta.NodeID, &dir.UnknownTags)...)
 			for _, topic := range dir.Topics {
 				for i := range topic.Partitions {
 					p := &topic.Partitions[i]
@@ -60,7 +63,18 @@ func readFolders(ctx context.Context, client *Client) (folders []Folder, failed 
 			}
 		}
 	}
-	return folders, failed
+	return folders, strays, failed
+}
+
+func decodeStrays(broker int32, tags *kmsg.Tags) (copies []KeptCopy) {
+	var strays []cluster.Stray
+	if value, _ := cluster.Tagged(tags, cluster.StraysTag); json.Unmarshal(value, &strays) != nil {
+		return nil
+	}
+	for _, stray := range strays {
+		copies = append(copies, KeptCopy{cluster.TopicPartition{Topic: stray.Topic, Partition: stray.Partition}, broker, stray.Path, false})
+	}
+	return copies
 }
 
 // KeptCopy is a folder in which a broker keeps acknowledged records that its partition has lost.
@@ -75,10 +89,11 @@ type KeptCopy struct {
 func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent []int32) {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	folders, silent := readFolders(ctx, client)
+	folders, copies, silent := readFolders(ctx, client)
+	state, err := ReadMetadata(ctx, client)
 	for _, f := range folders {
 		tp := cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}
-		if f.OnlyCopy {
+		if f.OnlyCopy || err == nil && state.cannotConfirm(&f) {
 			copies = append(copies, KeptCopy{tp, f.Broker, f.Path, false})
 		}
 		for _, t := range f.Truncations {
@@ -88,6 +103,13 @@ func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent 
 		}
 	}
 	return copies, silent
+}
+
+// cannotConfirm reports whether a folder that is no replica has records of a partition without a leader.
+func (s *ClusterState) cannotConfirm(f *Folder) bool {
+	topic := s.Topic(f.Topic)
+	return f.Size > 0 && f.OtherID == "" && !s.Assigns(f) &&
+		topic != nil && uint(f.Partition) < uint(len(topic.Partitions)) && topic.Partitions[f.Partition].Leader < 0
 }
 
 // dropNewFolders forgets the folders of replicas that were assigned after the metadata were read, which would look unused.

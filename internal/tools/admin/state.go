@@ -34,6 +34,7 @@ type ClusterState struct {
 	Ends        *Ends                            // of all logs
 	Directories []kadm.DescribedLogDir
 	Folders     []Folder
+	Strays      []KeptCopy // see cluster.Stray
 	Spaces      []DirSpace
 	Members     []MemberState
 	Unreachable []journal.Unreachable // running brokers that others cannot connect to
@@ -142,14 +143,17 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 	if err := state.hide(err, "their log directories"); err != nil && !errors.As(err, new(*kadm.ShardErrors)) {
 		return nil, err
 	}
-	folders, failed := readFolders(asking, client)
-	state.Directories, state.Folders = directories.Sorted(), folders
+	folders, strays, failed := readFolders(asking, client)
+	state.Directories, state.Folders, state.Strays = directories.Sorted(), folders, strays
 	state.Spaces = readSpace(asking, client)
 	state.noteUnread("the log directories", failed)
 	state.dropNewFolders(asking, client)
 	stored := make([]string, len(state.Folders))
 	for i := range state.Folders {
 		stored[i] = state.Folders[i].Topic
+	}
+	for _, stray := range strays {
+		stored = append(stored, stray.Partition.Topic)
 	}
 	state.Sight = state.ReadSight(ctx, client, stored)
 	if withConsumers {

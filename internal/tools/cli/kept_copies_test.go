@@ -40,4 +40,20 @@ func TestReassignmentKeepsTheCopyOfLostRecords(t *testing.T) {
 	plan := s.file(`{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[3,1]}]}`)
 	s.expect("kafka-reassign-partitions --execute --reassignment-json-file "+plan, "Successfully")
 	s.await("doctor "+kept[1], "-stray/"+kept[2]+" has records that their partition has lost")
+	s.await("doctor", "-stray/"+kept[2]+". Send again")
+	s.expect("broker retire 2", "-stray/"+kept[2]+" on broker 2 may have the only copy")
+}
+
+func TestRetirementNamesAFolderOfAPartitionWithoutALeader(t *testing.T) {
+	longtest.Require(t)
+	s := newStage(t, 3)
+	s.topic("a", 1, []int32{3, 2})
+	s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("x")}).FirstErr())
+	s.must(s.KillBroker(2))
+	plan := s.file(`{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[3]}]}`)
+	s.await("kafka-reassign-partitions --execute --reassignment-json-file "+plan, "Successfully")
+	s.await("topic show a", "END 0 3 3 3 ")
+	s.must(s.KillBroker(3))
+	s.must(s.StartBroker(t.Context(), 2))
+	s.await("broker retire 2", "a-0 on broker 2 may have the only copy")
 }

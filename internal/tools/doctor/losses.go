@@ -139,12 +139,26 @@ func checkTruncations(s *admin.ClusterState) Findings {
 			}
 		}
 	}
-	found = found.limited()
+	found = append(found, checkStrays(s)...).limited()
 	if len(uncommitted) > 0 {
 		// A replica learns late what is committed, so after a loss it cannot exclude acks=all either.
 		found.add(Note, "Records that a new leader did not have are gone: "+admin.Some(uncommitted)+".",
 			"Producers with acks=1 or 0 have lost them. Those with acks=all were told to send them again, unless the election "+
 				"has lost acknowledged records or was not recorded.").Kind = RecordsLost
+	}
+	return found
+}
+
+func checkStrays(s *admin.ClusterState) (found Findings) {
+	for _, kept := range s.Strays {
+		if s.MayHide(kept.Partition.Topic) {
+			continue
+		}
+		one := found.add(Warning, fmt.Sprintf("Acknowledged records of %s are or may be lost: the leader lacked them, and the replica "+
+			"of broker %d has moved away since.", kept.Partition, kept.Broker),
+			"The broker has kept them in "+kept.Path+". Send again what you need, then delete that folder. "+
+				"On that broker, Apache's tool shows them:", dumpCommand(kept.Path))
+		one.Kind, one.Topic = RecordsLost, kept.Partition.Topic
 	}
 	return found
 }

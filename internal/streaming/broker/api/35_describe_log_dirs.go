@@ -34,11 +34,16 @@ func (h *partitionHandlers) handleDescribeLogDirs(request *wire.Request) {
 		}
 	}
 	_, withSpace := cluster.Tagged(&body.UnknownTags, cluster.DiskSpaceTag)
+	_, withStrays := cluster.Tagged(&body.UnknownTags, cluster.StraysTag)
 	go func() { // it asks the file system
 		response := respond[*kmsg.DescribeLogDirsResponse](request)
 		replicas := h.describeReplicas(wanted)
 		for _, dir := range h.config.LogDirs {
-			response.Dirs = append(response.Dirs, h.describeLogDir(dir, replicas[filepath.Clean(dir)], withSpace))
+			answer := h.describeLogDir(dir, replicas[filepath.Clean(dir)], withSpace)
+			if withStrays && answer.ErrorCode == 0 {
+				h.addStrays(&answer)
+			}
+			response.Dirs = append(response.Dirs, answer)
 		}
 		request.Reply(response)
 	}()
@@ -110,6 +115,13 @@ func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLog
 		answer.UnknownTags.Set(cluster.DiskSpaceTag, data)
 	}
 	return answer
+}
+
+func (h *partitionHandlers) addStrays(answer *kmsg.DescribeLogDirsResponseDir) {
+	if strays := h.logs.Strays(answer.Dir); strays != nil {
+		data, _ := json.Marshal(strays) // numbers and strings cannot fail
+		answer.UnknownTags.Set(cluster.StraysTag, data)
+	}
 }
 
 // encodeTruncations returns the value of cluster.TruncationsTag, or nil.

@@ -69,6 +69,15 @@ func parseDirName(name string) (cluster.TopicPartition, dirKind) {
 	return cluster.TopicPartition{Topic: name[:dash], Partition: int32(partition)}, dirPartition
 }
 
+// ParseStray returns the partition in the name of a folder that ends with StraySuffix.
+func ParseStray(name string) (tp cluster.TopicPartition, ok bool) {
+	if !strings.HasSuffix(name, StraySuffix) {
+		return tp, false
+	}
+	tp, kind := parseDirName(name[:max(strings.LastIndexByte(name, '.'), 0)])
+	return tp, kind == dirPartition
+}
+
 const dirNameLengthMax = 255
 
 // FitsFuture reports whether the name of a partition's future has room for the whole name of the topic.
