@@ -93,8 +93,10 @@ func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent 
 	state, err := ReadMetadata(ctx, client)
 	for _, f := range folders {
 		tp := cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}
-		if f.OnlyCopy || err == nil && state.cannotConfirm(&f) {
+		if f.OnlyCopy {
 			copies = append(copies, KeptCopy{tp, f.Broker, f.Path, false})
+		} else if err == nil && state.isLeftover(&f) { // a leader may still confirm its records
+			copies = append(copies, KeptCopy{tp, f.Broker, f.Path, state.Topic(f.Topic).Partitions[f.Partition].Leader >= 0})
 		}
 		for _, t := range f.Truncations {
 			if kept := cmp.Or(t.Path, t.DoubtfulPath); kept != "" {
@@ -105,11 +107,10 @@ func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent 
 	return copies, silent
 }
 
-// cannotConfirm reports whether a folder that is no replica has records of a partition without a leader.
-func (s *ClusterState) cannotConfirm(f *Folder) bool {
+// isLeftover reports whether a folder has records of a partition that is on other brokers.
+func (s *ClusterState) isLeftover(f *Folder) bool {
 	topic := s.Topic(f.Topic)
-	return f.Size > 0 && f.OtherID == "" && !s.Assigns(f) &&
-		topic != nil && uint(f.Partition) < uint(len(topic.Partitions)) && topic.Partitions[f.Partition].Leader < 0
+	return f.Size > 0 && f.OtherID == "" && !s.Assigns(f) && topic != nil && uint(f.Partition) < uint(len(topic.Partitions))
 }
 
 // dropNewFolders forgets the folders of replicas that were assigned after the metadata were read, which would look unused.

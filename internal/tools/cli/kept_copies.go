@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"understudy/internal/streaming/balance"
 	"understudy/internal/tools/admin"
@@ -48,12 +49,27 @@ func (p *placement) assigns(kept admin.KeptCopy) bool {
 	return p.Assigns(&admin.Folder{Broker: kept.Broker, Topic: kept.Partition.Topic, Partition: kept.Partition.Partition})
 }
 
-// warnOfKeptCopies names the copies that are left on retired brokers.
+// warnOfKeptCopies names the copies that are left on retired brokers. These first get time to ask the leaders.
 func warnOfKeptCopies(ctx context.Context, s *session, retired []int32) {
-	copies, _ := admin.KeptCopies(ctx, s.Client)
-	for _, kept := range copies {
-		if slices.Contains(retired, kept.Broker) && !kept.Doubtful {
-			s.note("WARN: %s on broker %d may have the only copy of acknowledged records. Keep that folder.", kept.Path, kept.Broker)
+	var copies []admin.KeptCopy
+	for began := time.Now(); ; {
+		copies, _ = admin.KeptCopies(ctx, s.Client)
+		copies = slices.DeleteFunc(copies, func(kept admin.KeptCopy) bool { return !slices.Contains(retired, kept.Broker) })
+		undecided := slices.ContainsFunc(copies, func(kept admin.KeptCopy) bool { return kept.Doubtful })
+		if !undecided || time.Since(began) > learning || untilNextPoll(ctx) != nil {
+			break
 		}
+	}
+	var unconfirmed []string
+	for _, kept := range copies {
+		where := fmt.Sprintf("%s on broker %d", kept.Path, kept.Broker)
+		if kept.Doubtful {
+			unconfirmed = append(unconfirmed, where)
+		} else {
+			s.note("WARN: %s may have the only copy of acknowledged records. Keep that folder.", where)
+		}
+	}
+	if len(unconfirmed) > 0 {
+		s.note("WARN: former replicas are not deleted yet: %s. Keep the disks until doctor has checked them.", admin.Some(unconfirmed))
 	}
 }
