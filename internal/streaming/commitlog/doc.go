@@ -25,8 +25,8 @@
 // All methods may be called concurrently. Within a Log, one goroutine at a time writes. It holds
 // the writer's lock until the data is in the file. Readers never take that lock. They read the
 // published state (segments, sizes, end offset) under a lock that is held for nanoseconds. Locks
-// nest in this order: Manager.mu, Log.moving, Log.replacing, Log.begin, Log.maintenance, Log.writer,
-// published, then those of the file cache and the checkpoints.
+// nest in this order: Manager.changes, Manager.mu, Log.moving, Log.replacing, Log.begin,
+// Log.maintenance, Log.writer, published, then those of the file cache and the checkpoints.
 //
 // An idle partition costs its Log value (some KiB), and no goroutine, timer or open file: files are
 // opened on use, and the least recently used ones are closed.

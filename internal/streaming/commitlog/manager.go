@@ -24,8 +24,6 @@ import (
 
 // Manager owns the logs of a broker.
 type Manager struct {
-	lastListed atomic.Pointer[[]*Log] // by Full
-
 	config Config
 	files  *fileCache
 	dirs   logdir.Directories
@@ -34,13 +32,19 @@ type Manager struct {
 	metrics metrics
 	some    someLogs
 
+	// changes is held to add or remove a log. Its holder may wait for a disk.
+	changes struct {
+		sync.Mutex
+		closed bool
+		// preferred has the directories for logs that do not exist yet: see Move.
+		preferred map[cluster.TopicPartition]*logdir.Directory
+	}
+
+	// mu is never held during disk I/O: a broker whose disk hangs needs it to refuse requests.
 	mu struct {
 		sync.RWMutex
 		logs    map[cluster.TopicPartition]*Log
 		ordered cluster.Roster[Log] // the same
-		closed  bool
-		// preferred has the directories for logs that do not exist yet: see Move.
-		preferred map[cluster.TopicPartition]*logdir.Directory
 	}
 
 	work struct {
@@ -87,7 +91,7 @@ func Open(config Config) (*Manager, error) {
 	}
 	m.expirationMs.Store(config.Periods.ProducerExpiration.Milliseconds())
 	m.mu.logs = make(map[cluster.TopicPartition]*Log)
-	m.mu.preferred = make(map[cluster.TopicPartition]*logdir.Directory)
+	m.changes.preferred = make(map[cluster.TopicPartition]*logdir.Directory)
 	m.work.tasks = make(map[*Log]task)
 	if err := m.open(); err != nil {
 		m.dirs.Unlock()
@@ -179,8 +183,7 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 			return errors.Join(duplicateError(d.FS, tp, m.mu.logs[tp].location.path(), path), group.Wait())
 		}
 		l := m.newLog(d, tp)
-		m.mu.logs[tp] = l
-		m.mu.ordered.Set(tp, l)
+		m.add(l)
 		d.LogCount.Add(1)
 		group.Go(func() error {
 			recoveryPoint, _ := d.RecoveryPoints.Get(tp)
@@ -228,14 +231,15 @@ const recreated cluster.Offset = 1
 // room. isNew means that the controller has just created the partition. Without isNew, it
 // creates no log while a directory is offline, because the log may be there.
 func (m *Manager) GetOrCreate(tp cluster.TopicPartition, topicID cluster.TopicID, config LogConfig, isNew bool) (*Log, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	l := m.mu.logs[tp]
+	m.changes.Lock()
+	defer m.changes.Unlock()
+	l := m.Get(tp)
 	if l == nil {
 		var err error
 		if l, err = m.createLocked(tp, isNew); err != nil {
 			return nil, err
 		}
+		defer m.add(l) // last, so that no lookup finds it without its settings
 	}
 	if err := l.Failed(); err != nil {
 		return nil, err
@@ -247,11 +251,18 @@ func (m *Manager) GetOrCreate(tp cluster.TopicPartition, topicID cluster.TopicID
 	return l, nil
 }
 
+func (m *Manager) add(l *Log) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.logs[l.location.tp] = l
+	m.mu.ordered.Set(l.location.tp, l)
+}
+
 // Unavailable returns the error that GetOrCreate would return because of a failed directory.
 func (m *Manager) Unavailable(tp cluster.TopicPartition, isNew bool) error {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if l := m.mu.logs[tp]; l != nil {
+	m.changes.Lock()
+	defer m.changes.Unlock()
+	if l := m.Get(tp); l != nil {
 		return l.Failed()
 	}
 	_, err := m.dirs.Choose(tp, isNew, nil)
@@ -259,13 +270,13 @@ func (m *Manager) Unavailable(tp cluster.TopicPartition, isNew bool) error {
 }
 
 func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, error) {
-	if m.mu.closed {
+	if m.changes.closed {
 		return nil, fmt.Errorf("commitlog: create %s: the logs are closed: %w", tp, kerr.KafkaStorageError)
 	}
 	if topics.ValidateName(tp.Topic) != nil || tp.Partition < 0 {
 		return nil, fmt.Errorf("commitlog: %s is not a valid partition name: %w", tp, kerr.InvalidTopicException)
 	}
-	best, err := m.dirs.Choose(tp, isNew, m.mu.preferred[tp])
+	best, err := m.dirs.Choose(tp, isNew, m.changes.preferred[tp])
 	if err != nil {
 		return nil, err
 	}
@@ -287,9 +298,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if !isNew { // the partition may have records; as a high watermark, the doubt outlives this process
 		l.writer.startHighWatermark.Store(int64(recreated))
 	}
-	m.mu.logs[tp] = l
-	m.mu.ordered.Set(tp, l)
-	delete(m.mu.preferred, tp)
+	delete(m.changes.preferred, tp)
 	best.LogCount.Add(1)
 	return l, nil
 }
@@ -319,11 +328,13 @@ func (m *Manager) SetAside(tp cluster.TopicPartition) error {
 }
 
 func (m *Manager) delete(tp cluster.TopicPartition, vacate func(*Log) error) error {
+	m.changes.Lock()
 	m.mu.Lock()
 	l := m.mu.logs[tp]
 	delete(m.mu.logs, tp)
 	m.mu.ordered.Set(tp, nil)
 	m.mu.Unlock()
+	m.changes.Unlock()
 	if l == nil {
 		return m.dirs.MayBeOffline(tp)
 	}
@@ -418,13 +429,13 @@ func (m *Manager) CheckpointedHighWatermark(tp cluster.TopicPartition) cluster.O
 // Close stops the background work and closes all logs. clean flushes them and leaves the
 // clean-shutdown mark; otherwise the directories look as after a crash.
 func (m *Manager) Close(clean bool) error {
-	m.mu.Lock()
-	if m.mu.closed {
-		m.mu.Unlock()
+	m.changes.Lock()
+	if m.changes.closed {
+		m.changes.Unlock()
 		return nil
 	}
-	m.mu.closed = true
-	m.mu.Unlock()
+	m.changes.closed = true
+	m.changes.Unlock()
 	close(m.stop)
 	m.stopped.Wait()
 	var failure error
@@ -514,14 +525,9 @@ func (m *Manager) Full() (dir string, replicas cluster.Replicas) {
 	if !hasRoom {
 		return dir, cluster.AllReplicas
 	}
-	// A disk that hangs can hold the lock, and the caller is the one to report that.
-	if m.mu.TryLock() {
-		m.lastListed.Store(new(m.mu.ordered.All()))
-		m.mu.Unlock()
-	}
 	var in []cluster.TopicPartition
 	dir = ""
-	for _, l := range *cmp.Or(m.lastListed.Load(), new([]*Log)) {
+	for _, l := range m.All() {
 		if d := l.location.dir(); d.IsFull() && d.Failure() == nil {
 			dir, in = d.Path, append(in, l.location.tp)
 		}

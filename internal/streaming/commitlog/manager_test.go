@@ -619,3 +619,39 @@ func TestDeletionsSurviveAPowerLoss(t *testing.T) {
 		}
 	}
 }
+
+// beforeMkdir calls a function before it creates a folder.
+type beforeMkdir struct {
+	vfs.FS
+	call func()
+}
+
+func (f *beforeMkdir) MkdirAll(path string) error {
+	f.call()
+	return f.FS.MkdirAll(path)
+}
+
+// A broker whose disk hangs looks its logs up while it sends their producers to the new leaders.
+func TestLookupsDoNotWaitForTheDiskOfANewLog(t *testing.T) {
+	disk := &beforeMkdir{FS: vfs.OS(), call: func() {}}
+	config := testConfig(disk, t.TempDir())
+	config.Stepped = true // no other goroutine takes the lock
+	m := openManager(t, config)
+	old := openLog(t, m, DefaultLogConfig())
+	tp := cluster.TopicPartition{Topic: "new"}
+	found := false
+	disk.call = func() {
+		if m.mu.TryLock() {
+			m.mu.Unlock()
+			found = m.Get(testPartition) == old && m.Get(tp) == nil && len(m.All()) == 1
+		}
+	}
+	created, err := m.GetOrCreate(tp, cluster.TopicID{4}, DefaultLogConfig(), true)
+	must.NoError(t, err)
+	if !found {
+		t.Error("during the creation, lookups wait or find the unfinished log")
+	}
+	if m.Get(tp) != created {
+		t.Error("the new log is not found")
+	}
+}

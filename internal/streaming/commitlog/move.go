@@ -57,19 +57,19 @@ func (m *Manager) Move(tp cluster.TopicPartition, dir string) error {
 }
 
 func (m *Manager) getOrPrefer(tp cluster.TopicPartition, target *logdir.Directory) (*Log, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if l := m.mu.logs[tp]; l != nil {
+	m.changes.Lock()
+	defer m.changes.Unlock()
+	if l := m.Get(tp); l != nil {
 		return l, nil
 	}
 	if err := target.CheckNotCordoned(); err != nil {
 		return nil, err
 	}
-	if len(m.mu.preferred) >= preferredMax {
-		clear(m.mu.preferred)
+	if len(m.changes.preferred) >= preferredMax {
+		clear(m.changes.preferred)
 	}
 	tp.Topic = strings.Clone(tp.Topic) // it may be a part of a request
-	m.mu.preferred[tp] = target
+	m.changes.preferred[tp] = target
 	return nil, fmt.Errorf("commitlog: there is no log of %s: %w", tp, kerr.ReplicaNotAvailable)
 }
 
