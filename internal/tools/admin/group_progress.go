@@ -3,8 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -99,6 +97,5 @@ func ListReachableGroups(ctx context.Context, client *Client) (groups []ListedGr
 	if len(silent) < len(shards) {
 		err = nil
 	}
-	slices.SortFunc(groups, func(a, b ListedGroup) int { return strings.Compare(a.Name, b.Name) })
-	return groups, append(silent, running.lostCoordinators()...), err
+	return distinctGroups(groups), append(silent, running.lostCoordinators()...), err
 }

@@ -96,8 +96,13 @@ func ListGroups(ctx context.Context, client *Client) ([]ListedGroup, error) {
 			}
 		}
 	}
+	return distinctGroups(groups), failed
+}
+
+// distinctGroups sorts groups by name. A coordinator that was replaced may still list them, next to its successor.
+func distinctGroups(groups []ListedGroup) []ListedGroup {
 	slices.SortFunc(groups, func(a, b ListedGroup) int { return strings.Compare(a.Name, b.Name) })
-	return groups, failed
+	return slices.CompactFunc(groups, func(a, b ListedGroup) bool { return a.Name == b.Name })
 }
 
 const offsetsTopic = "__consumer_offsets"
