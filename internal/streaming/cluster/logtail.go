@@ -9,6 +9,10 @@ const LogTailTag = 10003
 // LogStartTag is another tagged field of the answer to the controller: the log start offset in 64 bits, unless it is 0.
 const LogStartTag = 10004
 
+// EpochHistoryTag is a tagged field of an OffsetForLeaderEpoch request, without a value. The leader then also answers
+// for epochs that ended before its log start. Without it, all of these seem to end at the log start, as in Kafka.
+const EpochHistoryTag = 10008
+
 // EncodeLogStart returns the value of LogStartTag.
 func EncodeLogStart(start Offset) []byte { return binary.BigEndian.AppendUint64(nil, uint64(start)) }
 

@@ -98,12 +98,14 @@ func (s *Sweeper) shared(ctx context.Context, l *commitlog.Log, p *metadata.Part
 		return cluster.NoOffset, nil //nolint:nilerr // asking again does not help
 	}
 	tp := l.TopicPartition()
-	response, err := s.Peers.Ask(ctx, p.Leader, &kmsg.OffsetForLeaderEpochRequest{
-		Version: 3, ReplicaID: int32(s.Self),
+	request := &kmsg.OffsetForLeaderEpochRequest{
+		Version: 4, ReplicaID: int32(s.Self),
 		Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
 			{Partition: tp.Partition, CurrentLeaderEpoch: int32(p.LeaderEpoch), LeaderEpoch: int32(epoch)},
 		}}},
-	})
+	}
+	request.UnknownTags.Set(cluster.EpochHistoryTag, nil)
+	response, err := s.Peers.Ask(ctx, p.Leader, request)
 	if err != nil {
 		return cluster.NoOffset, err
 	}

@@ -201,6 +201,7 @@ type EndOffsetPart struct {
 	TP                 cluster.TopicPartition
 	CurrentLeaderEpoch cluster.LeaderEpoch
 	LeaderEpoch        cluster.LeaderEpoch
+	InHistory          bool // see cluster.EpochHistoryTag
 }
 
 // EndOffsetResult answers an EndOffsetPart. Epoch and EndOffset are -1 if the leader does not know.

@@ -224,7 +224,11 @@ func (m *Manager) EndOffsetForLeaderEpoch(parts []EndOffsetPart) []EndOffsetResu
 			results[i].Err = err
 			continue
 		}
-		results[i].Epoch, results[i].EndOffset = h.log.EndOffsetForEpoch(parts[i].LeaderEpoch)
+		endOf := h.log.EndOffsetForEpoch
+		if parts[i].InHistory {
+			endOf = h.log.EndOffsetInHistory
+		}
+		results[i].Epoch, results[i].EndOffset = endOf(parts[i].LeaderEpoch)
 	}
 	return results
 }

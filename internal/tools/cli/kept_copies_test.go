@@ -10,7 +10,8 @@ import (
 	"understudy/internal/checks/longtest"
 )
 
-func stageWithLostRecord(t *testing.T) *stage {
+// stageWithLateReplica leaves broker 2 down, with a record that the leader lacks.
+func stageWithLateReplica(t *testing.T) *stage {
 	s := newStage(t, 3)
 	s.topic("a", 1, []int32{2, 3})
 	s.must(s.KillBroker(3))
@@ -19,6 +20,11 @@ func stageWithLostRecord(t *testing.T) *stage {
 	s.must(s.KillBroker(2))
 	s.must(s.StartBroker(t.Context(), 3))
 	s.await("kafka-leader-election --election-type unclean --topic a --partition 0", "Successfully")
+	return s
+}
+
+func stageWithLostRecord(t *testing.T) *stage {
+	s := stageWithLateReplica(t)
 	s.must(s.StartBroker(t.Context(), 2))
 	s.await("doctor", "has kept them in")
 	return s
@@ -54,6 +60,20 @@ func TestRetirementNamesAFolderOfAPartitionWithoutALeader(t *testing.T) {
 	s.await("kafka-reassign-partitions --execute --reassignment-json-file "+plan, "Successfully")
 	s.await("topic show a", "END 0 3 3 3 ")
 	s.must(s.KillBroker(3))
+	s.must(s.StartBroker(t.Context(), 2))
+	s.await("broker retire 2", "a-0 on broker 2 may have the only copy")
+}
+
+// The leader has had another record at the offset of the lost one, and has deleted it.
+func TestAMovedReplicaKeepsLostRecordsBelowTheLeadersStart(t *testing.T) {
+	longtest.Require(t)
+	s := stageWithLateReplica(t)
+	s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("only on 3")}).FirstErr())
+	plan := s.file(`{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[3]}]}`)
+	s.await("kafka-reassign-partitions --execute --reassignment-json-file "+plan, "Successfully")
+	s.await("topic show a", "END 0 3 3 3 ")
+	offsets := s.file(`{"version":1,"partitions":[{"topic":"a","partition":0,"offset":-1}]}`)
+	s.await("kafka-delete-records --offset-json-file "+offsets, "low_watermark")
 	s.must(s.StartBroker(t.Context(), 2))
 	s.await("broker retire 2", "a-0 on broker 2 may have the only copy")
 }

@@ -19,6 +19,7 @@ func (h *partitionHandlers) offsetForLeaderEpochAPI() api {
 
 func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 	body := request.Body.(*kmsg.OffsetForLeaderEpochRequest)
+	_, inHistory := cluster.Tagged(&body.UnknownTags, cluster.EpochHistoryTag)
 	var parts []replication.EndOffsetPart
 	for i := range body.Topics {
 		for _, partition := range body.Topics[i].Partitions {
@@ -30,6 +31,7 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 				TP:                 cluster.TopicPartition{Topic: body.Topics[i].Topic, Partition: partition.Partition},
 				CurrentLeaderEpoch: current,
 				LeaderEpoch:        cluster.LeaderEpoch(partition.LeaderEpoch),
+				InHistory:          inHistory,
 			})
 		}
 	}
