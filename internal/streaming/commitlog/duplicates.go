@@ -39,7 +39,9 @@ func (m *Manager) removeDuplicates() {
 			}
 		}
 	}
-	_ = m.dirs.SyncDeletions() // failures are recorded and reported
+	for d := range m.dirs.Usable {
+		_ = d.SyncDeletions() // a failure is recorded and reported
+	}
 }
 
 func (m *Manager) duplicatesIn(d *logdir.Directory) []cluster.TopicPartition {

@@ -611,7 +611,7 @@ func TestDeletionsSurviveAPowerLoss(t *testing.T) {
 	l := openLog(t, m, DefaultLogConfig())
 	mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "value"))
 	must.NoError(t, l.Flush())
-	must.NoError(t, errors.Join(m.Delete(testPartition), m.Directories().SyncDeletions()))
+	must.NoError(t, errors.Join(m.Delete(testPartition), l.location.dir().SyncDeletions()))
 	for seed := range int64(10) {
 		again := openManager(t, testConfig(fsys.Crash(rand.New(rand.NewSource(seed))), testDir))
 		if l := again.Get(testPartition); l != nil {

@@ -74,6 +74,7 @@ func (s *fetchers) setPerLeader(perLeader int) (changed bool) {
 
 // reassign moves a partition to another fetcher if its number has changed.
 func (s *fetchers) reassign(h *hosted) {
+	defer h.beginWrite().Add(-1)
 	h.role.Lock() // no response is being appended
 	defer h.role.Unlock()
 	s.mu.Lock()

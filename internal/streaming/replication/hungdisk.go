@@ -4,11 +4,16 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"understudy/internal/streaming/cluster"
 )
 
 // diskWrites counts the writes in progress in one log directory, without a clock and without a lock. They
 // are in two groups. New ones join the present group, which changes when the other one has emptied. So the
 // other group stays occupied only while a single write lasts.
+//
+// A change of role and the removal of a log count as writes, also while they wait for the log's background work. The
+// controller's requests run one at a time, so a directory without appends could otherwise stop all of them unnoticed.
 type diskWrites struct {
 	directory string
 	present   atomic.Int32
@@ -29,7 +34,7 @@ type disks struct {
 	all []*diskWrites
 }
 
-// anyDirectory represents the directory of a log that is being created.
+// anyDirectory represents the directory of a log that is being created or moved.
 const anyDirectory = "log.dirs"
 
 func (d *disks) of(directory string) *diskWrites {
@@ -50,6 +55,26 @@ func (h *hosted) beginWrite() *atomic.Int32 {
 		h.disk.Store(disk)
 	}
 	return disk.begin()
+}
+
+// beginRemoval is diskWrites.begin for a log that need not be hosted.
+func (m *Manager) beginRemoval(tp cluster.TopicPartition) *atomic.Int32 {
+	if l := m.config.Logs.Get(tp); l != nil {
+		if directory, moving := l.Locate(); moving == nil {
+			return m.disks.of(directory).begin()
+		}
+	}
+	return m.disks.of(anyDirectory).begin()
+}
+
+// MoveLog is commitlog.Manager.Move. The start of a move counts as a write to the target.
+func (m *Manager) MoveLog(tp cluster.TopicPartition, directory string) error {
+	if l, target := m.config.Logs.Get(tp), m.config.Logs.Directories().Find(directory); l != nil && target != nil {
+		if _, moving := l.Locate(); moving == nil { // otherwise it waits for the earlier move, on another disk
+			defer m.disks.of(target.Path).begin().Add(-1)
+		}
+	}
+	return m.config.Logs.Move(tp, directory)
 }
 
 // LongestWrite returns the log directory with the oldest write in progress, and for how many calls that has lasted.

@@ -205,6 +205,7 @@ func startsCopy(self cluster.BrokerID, a *partition.Assignment) bool {
 
 // setAside keeps the log of another topic as a stray folder. A broker that was paused or cut off may still host it.
 func (m *Manager) setAside(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) error {
+	defer m.beginRemoval(tp).Add(-1)
 	rename := func() error { return m.config.Logs.SetAside(tp) }
 	if h := m.partitions.get(tp); h != nil {
 		return m.evict(h, epoch, rename)
@@ -307,6 +308,7 @@ func (w *roleWork) makeLeaders() {
 
 func (w *roleWork) makeLeader(t *transition) {
 	m, h := w.m, t.host
+	defer h.beginWrite().Add(-1)
 	h.role.Lock()
 	defer h.role.Unlock()
 	end := h.log.EndOffset()
@@ -376,6 +378,7 @@ func (w *roleWork) leaderKnown(leader cluster.BrokerID) bool {
 
 func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
 	m, h := w.m, t.host
+	defer h.beginWrite().Add(-1)
 	m.fetchers.stop(h)
 	h.role.Lock()
 	defer h.role.Unlock()

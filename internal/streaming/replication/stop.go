@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"errors"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -55,13 +57,22 @@ func (m *Manager) StopReplica(request *kmsg.StopReplicaRequest) *kmsg.StopReplic
 	for _, notify := range notifications {
 		notify()
 	}
-	if err := m.config.Logs.Directories().SyncDeletions(); err != nil {
+	if err := m.syncDeletions(); err != nil {
 		m.logger.Error("cannot sync the deletion of logs", "err", err)
 		for i := range response.Partitions {
 			response.Partitions[i].ErrorCode = kerr.KafkaStorageError.Code
 		}
 	}
 	return response
+}
+
+func (m *Manager) syncDeletions() (failures error) {
+	for d := range m.config.Logs.Directories().Usable {
+		writing := m.disks.of(d.Path).begin()
+		failures = errors.Join(failures, d.SyncDeletions())
+		writing.Add(-1)
+	}
+	return failures
 }
 
 // isOfOtherTopic reports whether a log that is not hosted belongs to another topic than the request's. A restored
@@ -173,7 +184,9 @@ func (m *Manager) deleteIfCompared(tp cluster.TopicPartition, epoch, compared cl
 // unhost ends a replica whose fetcher has stopped, and then calls remove for its log.
 func (m *Manager) unhost(h *hosted, effects *effects, remove func() error) error {
 	m.partitions.remove(h)
+	writing := h.beginWrite()
 	h.role.Lock() // no append is in progress below
+	writing.Add(-1)
 	defer h.role.Unlock()
 	h.mu.Lock()
 	h.stopped = true
@@ -184,6 +197,7 @@ func (m *Manager) unhost(h *hosted, effects *effects, remove func() error) error
 }
 
 func (m *Manager) deleteLog(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) error {
+	defer m.beginRemoval(tp).Add(-1)
 	remove := m.config.Logs.DeleteReplica
 	if epoch == cluster.EpochDuringDelete {
 		remove = m.config.Logs.Delete

@@ -54,7 +54,7 @@ func (h *partitionHandlers) handleAlterReplicaLogDirs(request *wire.Request) {
 }
 
 func (h *partitionHandlers) move(request *wire.Request, tp cluster.TopicPartition, dir string) error {
-	err := h.logs.Move(tp, dir)
+	err := h.replicas.MoveLog(tp, dir)
 	if _, exists := h.metadata.Image().Partition(tp); !exists && errors.Is(err, kerr.ReplicaNotAvailable) {
 		return kerr.UnknownTopicOrPartition
 	}

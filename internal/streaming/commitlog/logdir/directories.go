@@ -227,17 +227,14 @@ func (ds *Directories) MayBeOffline(tp cluster.TopicPartition) error {
 
 // SyncDeletions makes the deletions so far survive a power loss. A deleted log that reappears
 // would block the next topic of that name.
-func (ds *Directories) SyncDeletions() error {
-	var failures error
-	for _, d := range ds.all {
-		if !d.deletions.Swap(false) || d.Failure() != nil {
-			continue
-		}
-		if err := d.FS.SyncDir(d.Path); err != nil {
-			failures = errors.Join(failures, d.Fail(err))
-		}
+func (d *Directory) SyncDeletions() error {
+	if !d.deletions.Swap(false) {
+		return nil
 	}
-	return failures
+	if err := d.FS.SyncDir(d.Path); err != nil {
+		return d.Fail(err)
+	}
+	return nil
 }
 
 // WriteCheckpoints writes the selected checkpoints of each usable directory, if they have changed.

@@ -1,0 +1,76 @@
+package replication
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"understudy/internal/checks/longtest"
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+)
+
+func TestDiskThatHangsWithoutAppendsIsFound(t *testing.T) {
+	longtest.Slow(t)
+	remove := func(b *testBroker) {
+		effects := takeEffects()
+		defer effects.run()
+		_ = b.manager.stopOne(t0, cluster.EpochDuringDelete, true, effects)
+		_ = b.manager.syncDeletions()
+	}
+	retain := func(b *testBroker) {
+		_ = b.logs.Get(t0).AdvanceStart(1)
+		b.logs.RunRetention()
+	}
+	for name, test := range map[string]struct {
+		op        vfs.Operation // hangs for paths with the suffix
+		suffix    string
+		work      func(*testBroker)
+		thenElect bool
+	}{
+		"deletion":                 {vfs.OpRename, "t-0", remove, false},
+		"fsync of a deletion":      {vfs.OpSyncDir, "", remove, false},
+		"other topic's folder":     {vfs.OpRename, "t-0", func(b *testBroker) { _ = b.manager.setAside(t0, 1) }, false},
+		"move":                     {vfs.OpMkdir, "-future", func(b *testBroker) { _ = b.manager.MoveLog(t0, b.second) }, false},
+		"election after retention": {vfs.OpOpen, "1.log", retain, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestCluster(t, 1, nil)
+			b := c.brokers[1]
+			var frozen atomic.Bool
+			var hung atomic.Pointer[string]
+			thawed := make(chan struct{})
+			c.fs = vfs.WithFaults(vfs.OS(), func(op vfs.Operation, path string) error {
+				if frozen.Load() && op == test.op && strings.HasSuffix(path, test.suffix) {
+					hung.Store(&path)
+					<-thawed
+				}
+				return nil
+			})
+			c.elect(t0, 1, ids(1))
+			c.kill(1)
+			b.second = t.TempDir()
+			c.restart(1)
+			c.elect(t0, 1, ids(1))
+			c.mustProduce(1, t0, "a")
+
+			var working sync.WaitGroup
+			defer working.Wait()
+			thaw := sync.OnceFunc(func() { close(thawed) })
+			defer thaw()
+			defer time.AfterFunc(20*time.Second, thaw).Stop() // the report of a failure waits for the partition
+			frozen.Store(true)
+			working.Go(func() { test.work(b) })
+			c.eventually("the disk hangs", func() bool { return hung.Load() != nil })
+			if test.thenElect {
+				working.Go(func() { c.elect(t0, 1, ids(1)) })
+			}
+			c.eventually("its directory is named", func() bool {
+				directory, calls := b.manager.LongestWrite()
+				return calls >= 3 && strings.HasPrefix(*hung.Load(), directory)
+			})
+		})
+	}
+}
