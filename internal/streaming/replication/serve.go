@@ -104,6 +104,9 @@ func (f *sessionFetch) hasNews(p *SessionPart, result *FetchResult) bool {
 	hasData := result.Slice != nil && result.Slice.Size() > 0
 	changed := p.sentHighWatermark != result.HighWatermark || p.sentLogStart != result.LogStartOffset
 	p.sentHighWatermark, p.sentLogStart = result.HighWatermark, result.LogStartOffset
+	if result.Diverging != nil { // a follower only truncates, and ignores the high watermark
+		p.sentHighWatermark = cluster.NoOffset
+	}
 	if hasData && p.place != nil {
 		f.session.busy.MoveToBack(p.place)
 	}

@@ -88,6 +88,10 @@ func TestFetchSessions(t *testing.T) {
 	if fetch.hasNews(fetch.Parts[0], &FetchResult{}) {
 		t.Fatal("an unchanged result counts as news")
 	}
+	if !fetch.hasNews(fetch.Parts[0], &FetchResult{HighWatermark: 1, Diverging: &DivergingEpoch{}}) ||
+		!fetch.hasNews(fetch.Parts[0], &FetchResult{HighWatermark: 1}) {
+		t.Fatal("a follower that has truncated does not learn the high watermark")
+	}
 	// The last partition forgotten ends the session.
 	last := fetchOf(id, 4)
 	last.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "t", Partitions: []int32{7}}}
