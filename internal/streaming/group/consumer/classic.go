@@ -181,6 +181,7 @@ func (g *Group) Join(now time.Time, r *classic.JoinRequest, out *Effects) {
 	g.advance(now, m, heartbeat)
 	m.rebalance = now.Add(m.rebalanceTimeout()) // until its Sync
 	g.schedule(m.rebalance)
+	g.journal.beforeNews(m)
 	g.finish(r.Token, classic.JoinResult{
 		MemberID: m.id, Generation: m.epoch, ProtocolType: classic.ConsumerProtocolType, Protocol: r.Protocols[0].Name,
 	}, refuse, out)

@@ -42,6 +42,26 @@ func joining(id string, topics ...string) HeartbeatRequest {
 	return HeartbeatRequest{MemberID: id, RebalanceTimeoutMs: 5000, Topics: topics}
 }
 
+// A coordinator loads its whole log, whose end may never be committed.
+func TestNewsFromTheLogWaitForAWrite(t *testing.T) {
+	w := quietWorld(t)
+	epoch := w.ask(joining("m", "unknown")).Epoch
+	w.g = w.replay()
+	for i, step := range []struct {
+		request HeartbeatRequest
+		writes  bool
+	}{
+		{HeartbeatRequest{MemberID: "m", Epoch: epoch, RebalanceTimeoutMs: -1}, false},
+		{joining("m", "unknown"), true},
+		{joining("m", "unknown"), false},
+	} {
+		before := len(w.log)
+		if got := w.ask(step.request); got.Err != nil || len(w.log) > before != step.writes {
+			t.Errorf("heartbeat %d: %+v after %d records", i, got, len(w.log)-before)
+		}
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	w := quietWorld(t)
 	w.settings.MaxSize = 2

@@ -65,6 +65,9 @@ func (g *Group) Heartbeat(now time.Time, r *HeartbeatRequest, out *Effects) (uns
 		assignment := m.assigned.byTopic()
 		result.Assignment = &assignment
 	}
+	if m.epoch != r.Epoch || result.Assignment != nil {
+		g.journal.beforeNews(m)
+	}
 	g.finish(r.Token, result, refuseHeartbeat, out)
 	return nil
 }

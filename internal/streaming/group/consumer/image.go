@@ -137,6 +137,7 @@ func (i *Image) noteAll(g *Group) {
 // that the log has a classic group of the same id, without a tombstone.
 func (i *Image) Restore(id string, settings *Settings, table *offsets.Table, classicRemains bool, now time.Time) *Group {
 	g := i.restore(id, settings, table, now)
+	g.journal.loaded = true
 	differs := classicRemains || len(g.journal.changed) > 0
 	for name, counted := range i.live { // any order: one is enough
 		differs = differs || !counted || g.content(name) == nil

@@ -24,6 +24,8 @@ type journal struct {
 	// two owners.
 	released map[partition]bool
 	opening  bool // from open until all records are durable
+	// loaded is set from Restore until the first flight. The end of the log that was read may not be committed yet.
+	loaded bool
 }
 
 // recordName names a record of the group. Its content follows from the group's state.
@@ -91,6 +93,14 @@ type answer struct {
 	refuse func(*kerr.Error) any // makes the answer in case of an error
 }
 
+// beforeNews makes an answer with a member's new epoch or partitions wait until what was loaded is committed. Any
+// write shows that. Otherwise the next coordinator might not know of them.
+func (j *journal) beforeNews(m *member) {
+	if j.loaded {
+		j.note(records.CurrentMemberKey, m.id)
+	}
+}
+
 // finish ends an event. It answers when everything that the answer may show is durable.
 func (g *Group) finish(to Token, body any, refuse func(*kerr.Error) any, out *Effects) {
 	j := &g.journal
@@ -111,6 +121,7 @@ func (g *Group) finish(to Token, body any, refuse func(*kerr.Error) any, out *Ef
 // startWrite writes what has changed.
 func (g *Group) startWrite(out *Effects) {
 	f := &pendingWrite{answers: g.journal.waiting, released: g.journal.released}
+	g.journal.loaded = false
 	size := 0
 	headless := g.journal.noted[recordName{kind: records.GroupKey}] // the log would have no group after this part
 	for _, c := range g.takeChanges() {
