@@ -45,6 +45,7 @@ type partitionTruth struct {
 	trimmed  int                       // records below it may be deleted
 	moving   bool                      // a reassignment is in progress
 	target   []cluster.BrokerID        // of the last reassignment
+	askedFor map[string]int            // how often the simulator has asked for each target
 	joined   map[cluster.BrokerID]bool // brokers that have been in the ISR since it began
 	added    []cluster.BrokerID        // by it
 	removed  []cluster.BrokerID        // by it
@@ -672,7 +673,9 @@ func (c *checker) assignmentWritten(topic, path string) {
 func (c *checker) reassigned(p *partitionTruth, at *registry.Assignment) {
 	target := at.Target()
 	same := p.moving && slices.Equal(target, p.target)
-	if same && !at.Reassigning() && !p.deleting {
+	// A repeated cancellation drops the former targets at once, as the first one does if there is a leader.
+	cancelled := slices.Equal(p.added, p.removed) && p.askedFor[fmt.Sprint(target)] > 1
+	if same && !at.Reassigning() && !p.deleting && !cancelled {
 		for _, id := range target {
 			if !p.joined[id] && !c.mayLagForRoom(p, id) {
 				c.w.Fail("reassignment-early", "the reassignment of %v to %v ends, and %d has not been in sync since it began", p, target, id)

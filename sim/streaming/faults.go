@@ -2,6 +2,7 @@ package streaming
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -317,6 +318,10 @@ func (w *world) move(p *partitionTruth, rng *rand.Rand) {
 		part.Partition, part.Replicas = p.tp.Partition, replicas
 		asked.Partitions = append(asked.Partitions, part)
 		request.Topics = append(request.Topics, asked)
+		if p.askedFor == nil {
+			p.askedFor = map[string]int{}
+		}
+		p.askedFor[fmt.Sprint(replicas)]++
 		w.Trace("move", "%v to %v", p, replicas)
 		b.step(func() {
 			b.serving.Controller.AlterPartitionReassignments(request, func(*kmsg.AlterPartitionAssignmentsResponse) {})

@@ -40,9 +40,8 @@ func (w *world) outage() {
 		}
 		b.endWrite() // so would a write that still hangs
 	}
-	whole := func() bool {
-		return w.settled() && !w.hasReports() && !slices.ContainsFunc(w.brokers, func(b *broker) bool { return !b.listening() })
-	}
+	unwell := func(b *broker) bool { return !b.listening() || b.failed } // the simulator soon kills one whose disk has failed
+	whole := func() bool { return w.settled() && !w.hasReports() && !slices.ContainsFunc(w.brokers, unwell) }
 	if w.Advance(w.Now()+20*time.Second, whole); !whole() {
 		return
 	}
