@@ -148,9 +148,9 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 	state.Spaces = readSpace(asking, client)
 	state.noteUnread("the log directories", failed)
 	state.dropNewFolders(asking, client)
-	stored := make([]string, len(state.Folders))
+	var stored []string
 	for i := range state.Folders {
-		stored[i] = state.Folders[i].Topic
+		stored = append(stored, state.Folders[i].Topic)
 	}
 	for _, stray := range strays {
 		stored = append(stored, stray.Partition.Topic)
