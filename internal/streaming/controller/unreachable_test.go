@@ -42,6 +42,10 @@ func (l *links) from(id cluster.BrokerID) func(context.Context, string, string) 
 		if err == nil {
 			l.Lock()
 			defer l.Unlock()
+			if l.refused[link{id, address}] { // since the dial began
+				_ = conn.Close()
+				return nil, syscall.ECONNREFUSED
+			}
 			if l.open == nil {
 				l.open = map[link][]net.Conn{}
 			}
