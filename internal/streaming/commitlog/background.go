@@ -90,7 +90,9 @@ func (m *Manager) runTasks() {
 			return
 		}
 		if l.Failed() == nil && tasks[l]&(taskFlush|taskCheckpoint) != 0 {
+			writes := l.location.dir().Background.Begin()
 			_ = l.Flush() // the failure is recorded and reported
+			writes.Add(-1)
 		}
 	}
 	for _, l := range logs {
@@ -135,6 +137,7 @@ func (m *Manager) stopping() bool {
 
 // writePending writes the small files. A deletion of the log waits for it.
 func (l *Log) writePending(what task) {
+	defer l.location.dir().Background.Begin().Add(-1)
 	l.maintenance.Lock()
 	defer l.maintenance.Unlock()
 	if l.Failed() != nil {
@@ -233,7 +236,10 @@ func (m *Manager) removeDue() {
 func (m *Manager) RunRetention() {
 	nowMs := m.nowMs()
 	for _, l := range m.All() {
-		if err := cmp.Or(l.deleteOld(nowMs), l.deleteDoubtfulCopies(nowMs)); err != nil {
+		writes := l.location.dir().Background.Begin()
+		err := cmp.Or(l.deleteOld(nowMs), l.deleteDoubtfulCopies(nowMs))
+		writes.Add(-1)
+		if err != nil {
 			m.logger.Warn("cannot delete old segments", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "error", err)
 		}
 	}

@@ -6,27 +6,19 @@ import (
 	"sync/atomic"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
-// diskWrites counts the writes in progress in one log directory, without a clock and without a lock. They
-// are in two groups. New ones join the present group, which changes when the other one has emptied. So the
-// other group stays occupied only while a single write lasts.
+// diskWrites counts the writes in progress in one log directory.
 //
 // A change of role and the removal of a log count as writes, also while they wait for the log's background work. The
 // controller's requests run one at a time, so a directory without appends could otherwise stop all of them unnoticed.
 type diskWrites struct {
 	directory string
-	present   atomic.Int32
-	groups    [2]atomic.Int32
-	stuck     int // calls of LongestWrite in a row that have found the other group occupied
+	writes    logdir.Writes
 }
 
-// begin returns the counter from which the caller subtracts 1 when the write has ended.
-func (d *diskWrites) begin() *atomic.Int32 {
-	group := &d.groups[d.present.Load()]
-	group.Add(1)
-	return group
-}
+func (d *diskWrites) begin() *atomic.Int32 { return d.writes.Begin() }
 
 // disks are the log directories that have been written to.
 type disks struct {
@@ -77,16 +69,25 @@ func (m *Manager) MoveLog(tp cluster.TopicPartition, directory string) error {
 	return m.config.Logs.Move(tp, directory)
 }
 
+// backgroundGrace is for how many calls of LongestWrite background work does not count: a minute by default.
+// It is long because the flush of a large segment is slow on a healthy disk, too.
+const backgroundGrace = 600
+
 // LongestWrite returns the log directory with the oldest write in progress, and for how many calls that has lasted.
 func (m *Manager) LongestWrite() (directory string, calls int) {
 	m.disks.mu.Lock()
 	defer m.disks.mu.Unlock()
 	for _, d := range m.disks.all {
-		if other := 1 - d.present.Load(); d.groups[other].Load() == 0 {
-			d.present.Store(other)
-			d.stuck = 0
-		} else if d.stuck++; d.stuck >= calls {
-			directory, calls = d.directory, d.stuck
+		if age := d.writes.Tick(); age > 0 && age >= calls {
+			directory, calls = d.directory, age
+		}
+	}
+	// The directories share the background goroutines, so one that hangs stops the flushes and the retention of all.
+	if logs := m.config.Logs; logs != nil && len(logs.Directories().All()) > 1 {
+		for d := range logs.Directories().Usable {
+			if age := d.Background.Tick() - backgroundGrace; age > calls {
+				directory, calls = d.Path, age
+			}
 		}
 	}
 	return directory, calls

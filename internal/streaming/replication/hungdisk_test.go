@@ -24,17 +24,21 @@ func TestDiskThatHangsWithoutAppendsIsFound(t *testing.T) {
 		_ = b.logs.Get(t0).AdvanceStart(1)
 		b.logs.RunRetention()
 	}
+	checkpoint := func(b *testBroker) { _ = b.logs.Directories().Find(b.second).StartOffsets.Write(true) }
 	for name, test := range map[string]struct {
-		op        vfs.Operation // hangs for paths with the suffix
-		suffix    string
-		work      func(*testBroker)
-		thenElect bool
+		op         vfs.Operation // hangs for paths with the suffix
+		suffix     string
+		work       func(*testBroker)
+		thenElect  bool
+		background bool
 	}{
-		"deletion":                 {vfs.OpRename, "t-0", remove, false},
-		"fsync of a deletion":      {vfs.OpSyncDir, "", remove, false},
-		"other topic's folder":     {vfs.OpRename, "t-0", func(b *testBroker) { _ = b.manager.setAside(t0, 1) }, false},
-		"move":                     {vfs.OpMkdir, "-future", func(b *testBroker) { _ = b.manager.MoveLog(t0, b.second) }, false},
-		"election after retention": {vfs.OpOpen, "1.log", retain, true},
+		"deletion":                 {vfs.OpRename, "t-0", remove, false, false},
+		"fsync of a deletion":      {vfs.OpSyncDir, "", remove, false, false},
+		"other topic's folder":     {vfs.OpRename, "t-0", func(b *testBroker) { _ = b.manager.setAside(t0, 1) }, false, false},
+		"move":                     {vfs.OpMkdir, "-future", func(b *testBroker) { _ = b.manager.MoveLog(t0, b.second) }, false, false},
+		"election after retention": {vfs.OpOpen, "1.log", retain, true, false},
+		"retention":                {vfs.OpOpen, "1.log", retain, false, true},
+		"checkpoint":               {vfs.OpSyncDir, "", checkpoint, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestCluster(t, 1, nil)
@@ -67,9 +71,19 @@ func TestDiskThatHangsWithoutAppendsIsFound(t *testing.T) {
 			if test.thenElect {
 				working.Go(func() { c.elect(t0, 1, ids(1)) })
 			}
+			if test.background {
+				for range backgroundGrace {
+					if _, calls := b.manager.LongestWrite(); calls > 0 {
+						t.Fatal("slow background work counts as a write that hangs")
+					}
+				}
+			}
+			polls := 0
 			c.eventually("its directory is named", func() bool {
+				polls++
 				directory, calls := b.manager.LongestWrite()
-				return calls >= 3 && strings.HasPrefix(*hung.Load(), directory)
+				onlyBackground := calls <= polls-backgroundGrace
+				return calls >= 3 && !onlyBackground && strings.HasPrefix(*hung.Load(), directory)
 			})
 		})
 	}

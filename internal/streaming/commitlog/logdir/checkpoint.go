@@ -132,8 +132,9 @@ func ReadStartOffsets(fsys vfs.FS, dir string) map[cluster.TopicPartition]cluste
 
 // OffsetCheckpoint is a checkpoint file, with the content that the next write will give it.
 type OffsetCheckpoint struct {
-	fs   vfs.FS
-	path string
+	fs     vfs.FS
+	path   string
+	writes *Writes
 
 	writing sync.Mutex // one write of the file at a time; taken before mu
 	mu      sync.Mutex
@@ -196,6 +197,7 @@ func (c *OffsetCheckpoint) Write(always bool) error {
 	data, content := encodeOffsets(c.offsets), maps.Clone(c.offsets)
 	c.dirty = false
 	c.mu.Unlock()
+	defer c.writes.Begin().Add(-1)
 	if err := vfs.ReplaceFile(c.fs, c.path, data, true); err != nil {
 		c.mu.Lock()
 		c.dirty = true

@@ -38,6 +38,7 @@ type Directory struct {
 	CleanedOffsets OffsetCheckpoint // how far compacted logs were cleaned
 	Remover        Remover
 	SyncQueue      SyncQueue
+	Background     Writes // flushes, retention and checkpoints
 	space          space
 
 	CleanShutdown bool                              // the mark was there at start
@@ -112,6 +113,7 @@ func (d *Directory) read() error {
 		of   *OffsetCheckpoint
 		name string
 	}{{&d.RecoveryPoints, recoveryPointName}, {&d.StartOffsets, logStartName}, {&d.HighWatermarks, highWatermarkName}, {&d.CleanedOffsets, cleanedName}} {
+		checkpoint.of.writes = &d.Background
 		path := filepath.Join(d.Path, checkpoint.name)
 		offsets, err := readOffsets(d.FS, path)
 		if errors.Is(err, errDamaged) {
