@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -19,6 +20,7 @@ func (p *placement) checkKeptCopies(ctx context.Context, s *session, plan []bala
 		s.note("WARN: there is no answer from %s, which may keep the only copy of lost records. Keep the disks until doctor has checked them.",
 			admin.BrokerList(silent))
 	}
+	var refusals []error
 	for _, kept := range copies {
 		if !slices.ContainsFunc(plan, func(move balance.Move) bool {
 			return move.Of() == kept.Partition && p.assigns(kept) && !slices.Contains(move.To, kept.Broker)
@@ -38,10 +40,10 @@ func (p *placement) checkKeptCopies(ctx context.Context, s *session, plan []bala
 				continue
 			}
 		}
-		return fmt.Errorf("the move of %s would leave behind the only copy of acknowledged records, %s on broker %d: "+
-			"first move that folder out of the log directory, or delete it", kept.Partition, kept.Path, kept.Broker)
+		refusals = append(refusals, fmt.Errorf("the move of %s would leave behind the only copy of acknowledged records, %s on broker %d: "+
+			"first move that folder out of the log directory, or delete it", kept.Partition, kept.Path, kept.Broker))
 	}
-	return nil
+	return errors.Join(refusals...)
 }
 
 // assigns reports whether a copy is on a broker that has a replica of its partition.

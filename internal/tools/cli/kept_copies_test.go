@@ -10,16 +10,23 @@ import (
 	"understudy/internal/checks/longtest"
 )
 
-// stageWithLateReplica leaves broker 2 down, with a record that the leader lacks.
-func stageWithLateReplica(t *testing.T) *stage {
+// stageWithLateReplica leaves broker 2 down, with a record that the leader lacks, in topic a and in the others.
+func stageWithLateReplica(t *testing.T, others ...string) *stage {
 	s := newStage(t, 3)
-	s.topic("a", 1, []int32{2, 3})
+	topics := append(others, "a")
+	for _, topic := range topics {
+		s.topic(topic, 1, []int32{2, 3})
+	}
 	s.must(s.KillBroker(3))
-	s.await("topic show a", "END 0 2 2,3 2 ")
-	s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: "a", Value: []byte("only on 2")}).FirstErr())
+	for _, topic := range topics {
+		s.await("topic show "+topic, "END 0 2 2,3 2 ")
+		s.must(s.client.Requests.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("only on 2")}).FirstErr())
+	}
 	s.must(s.KillBroker(2))
 	s.must(s.StartBroker(t.Context(), 3))
-	s.await("kafka-leader-election --election-type unclean --topic a --partition 0", "Successfully")
+	for _, topic := range topics {
+		s.await("kafka-leader-election --election-type unclean --partition 0 --topic "+topic, "Successfully")
+	}
 	return s
 }
 
@@ -37,6 +44,15 @@ func TestMoveSparesTheCopyOfLostRecords(t *testing.T) {
 	folder := regexp.MustCompile(`(\S+) on broker 2`).FindStringSubmatch(s.run(t.Context(), "broker retire 2 --dry-run"))
 	s.must(os.RemoveAll(folder[1]))
 	s.await("broker retire 2", "may be stopped")
+}
+
+func TestARefusedMoveNamesAllCopies(t *testing.T) {
+	longtest.Require(t)
+	s := stageWithLateReplica(t, "b")
+	s.must(s.StartBroker(t.Context(), 2))
+	s.await("doctor", "has kept them in.*has kept them in")
+	s.expect("broker retire 2", "/a-0/truncated-")
+	s.expect("broker retire 2", "/b-0/truncated-")
 }
 
 func TestReassignmentKeepsTheCopyOfLostRecords(t *testing.T) {
