@@ -83,7 +83,7 @@ type broker struct {
 	rep     *replication.Stepped
 	groups  *group.Coordinator
 	// producing are the produce requests without a response yet, except those that may wait for a
-	// transaction coordinator, or for the controller's first announcement.
+	// transaction coordinator, for the controller's first announcement, or behind another request.
 	producing   []*kmsg.ProduceRequest
 	closedDir   string // the failed directory whose partitions the broker has closed, and when
 	closedDirAt time.Duration
@@ -339,10 +339,12 @@ func (b *broker) serve(request kmsg.Request, client node, done func(kmsg.Respons
 
 // serveOn is serve for a request that comes on a connection whose number matters.
 func (b *broker) serveOn(connection uint64, request kmsg.Request, client node, done func(kmsg.Response, error)) {
-	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.TransactionID == nil && b.meta.Image().Complete() {
+	clientID := fmt.Sprintf("client-%d", client)
+	handledAtOnce := b.meta.Image().Complete() && !b.serving.Holds(clientID, connection)
+	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.TransactionID == nil && handledAtOnce {
 		b.producing = append(b.producing, produce)
 	}
-	b.serving.Serve(request, fmt.Sprintf("client-%d", client), connection, func(response kmsg.Response, err error) {
+	b.serving.Serve(request, clientID, connection, func(response kmsg.Response, err error) {
 		b.producing = slices.DeleteFunc(b.producing, func(other *kmsg.ProduceRequest) bool { return other == request })
 		if !b.dying { // nothing of this step leaves the machine
 			done(response, err)

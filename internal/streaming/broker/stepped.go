@@ -115,3 +115,8 @@ func (s *Stepped) Serve(request kmsg.Request, clientID string, connection uint64
 	}
 	return hangUp
 }
+
+// Holds is wire.Carrier.Holds.
+func (s *Stepped) Holds(clientID string, connection uint64) bool {
+	return s.carrier.Holds(clientID, connection)
+}

@@ -35,6 +35,12 @@ func (s *Server) Carrier(spawn func(task func())) *Carrier {
 	return &Carrier{s, spawn, map[line][]*Request{}}
 }
 
+// Holds reports whether a connection's next request would wait behind an earlier one.
+func (c *Carrier) Holds(clientID string, connection uint64) bool {
+	_, held := c.held[line{clientID, connection}]
+	return held
+}
+
 // handle does what the reader of a connection does.
 func (c *Carrier) handle(r *Request) {
 	on := line{r.ClientID, r.Connection}
