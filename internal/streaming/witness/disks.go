@@ -17,8 +17,9 @@ const (
 	slowAfter     = ticksPerTimeout
 	slowHungAfter = growthMax * ticksPerTimeout
 	slowDiskTicks = 200 * ticksPerTimeout
-	// workingHungAfter is the limit while the device works hard on other writes. A write can wait long in its queue.
-	workingHungAfter = 50 * ticksPerTimeout
+	// workingHungAfter is the limit while the device works hard on other writes. A write can wait long in its queue,
+	// and a truncation waits for the flush of whole segments.
+	workingHungAfter = 200 * ticksPerTimeout
 	// workingRate is the least number of bytes that such a device writes in a second. One that fails writes less.
 	workingRate = 4 << 20
 )
