@@ -75,3 +75,25 @@ func TestSlowDisksEverywhereKeepTheLeader(t *testing.T) {
 		t.Fatalf("the leader of term %d was replaced in term %d", term, now)
 	}
 }
+
+// Members whose disks hang send their clients away, so these cannot keep their sessions alive.
+func TestSessionsOutliveHungDisksEverywhere(t *testing.T) {
+	c := newSteppedCluster(t)
+	leader := c.awaitLeader(t)
+	c.open(leader, 1)
+	c.run(t, func() bool { return hasSession(leader, 1) })
+	c.hangs = map[znode.MemberID]bool{1: true, 2: true, 3: true}
+	c.open(leader, 2)
+	leader.loop.serving.diskTimeout = 2 * diskHungTicks * raftTick
+	if !c.run(t, func() bool { return !leader.loop.serving.on }) {
+		t.Fatal("the leader still serves")
+	}
+	c.run(t, func() bool { return false }) // twice the session's timeout
+	clear(c.hangs)
+	if c.write(t, leader, 3); !hasSession(leader, 1) {
+		t.Fatal("the session has expired while no member served")
+	}
+	if !c.run(t, func() bool { return !hasSession(leader, 1) }) {
+		t.Error("the silent session does not expire afterwards")
+	}
+}

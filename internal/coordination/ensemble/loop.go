@@ -236,9 +236,13 @@ func (l *loop) checkQuorum() {
 }
 
 // protectSessions gives the sessions of a member that has just fallen silent time to move to another one.
+// If a leader has sent its clients away for its disk and has found no successor, all disks hang, and all sessions get time.
 func (l *loop) protectSessions() {
 	if !l.leads() {
 		return
+	}
+	if l.disk.hung() && !l.serving.on {
+		l.m.sessions.onClock((*session.Clock).Unserved)
 	}
 	for _, id := range l.members.others() {
 		if silence := l.now.Sub(l.members.link(id).heard); silence >= silentMember && silence < 2*silentMember {

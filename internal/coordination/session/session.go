@@ -295,6 +295,9 @@ func (c *Clock) noticePause(now time.Duration) {
 	c.lastRun = now
 }
 
+// Unserved reports that clients may find no member that serves. Their timeouts begin again.
+func (c *Clock) Unserved(now time.Duration) { c.restart(c.clockTime(now)) }
+
 // restart gives each session its full timeout and grace from t on, unless its expiry is decided.
 func (c *Clock) restart(t time.Duration) {
 	for _, e := range c.sessions { // any order: each is independent
