@@ -85,7 +85,7 @@ type KeptCopy struct {
 	Doubtful  bool // the broker does not know whether they were acknowledged
 }
 
-// KeptCopies returns those of the brokers that answer, and the other brokers that run.
+// KeptCopies returns those of the brokers that answer, and the running brokers that could not be checked.
 func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent []int32) {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
@@ -93,6 +93,9 @@ func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent 
 	state, err := ReadMetadata(ctx, client)
 	for _, f := range folders {
 		tp := cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}
+		if err != nil && !slices.Contains(silent, f.Broker) { // any of its folders may be a former replica
+			silent = append(silent, f.Broker)
+		}
 		if f.OnlyCopy {
 			copies = append(copies, KeptCopy{tp, f.Broker, f.Path, false})
 		} else if err == nil && state.isLeftover(&f) { // a leader may still confirm its records

@@ -14,12 +14,9 @@ import (
 // checkKeptCopies returns an error if a plan would leave behind the only copy of records that a partition has lost.
 func (p *placement) checkKeptCopies(ctx context.Context, s *session, plan []balance.Move) error {
 	copies, silent := admin.KeptCopies(ctx, s.Client)
-	if silent = slices.DeleteFunc(silent, func(id int32) bool {
+	warnOfSilent(s, slices.DeleteFunc(silent, func(id int32) bool {
 		return !slices.ContainsFunc(plan, func(move balance.Move) bool { return slices.Contains(move.From, id) && !slices.Contains(move.To, id) })
-	}); len(silent) > 0 {
-		s.note("WARN: there is no answer from %s, which may keep the only copy of lost records. Keep the disks until doctor has checked them.",
-			admin.BrokerList(silent))
-	}
+	}))
 	var refusals []error
 	for _, kept := range copies {
 		if !slices.ContainsFunc(plan, func(move balance.Move) bool {
@@ -46,6 +43,13 @@ func (p *placement) checkKeptCopies(ctx context.Context, s *session, plan []bala
 	return errors.Join(refusals...)
 }
 
+func warnOfSilent(s *session, silent []int32) {
+	if len(silent) > 0 {
+		s.note("WARN: there is no answer from %s, which may keep the only copy of lost records. Keep the disks until doctor has checked them.",
+			admin.BrokerList(silent))
+	}
+}
+
 // assigns reports whether a copy is on a broker that has a replica of its partition.
 func (p *placement) assigns(kept admin.KeptCopy) bool {
 	return p.Assigns(&admin.Folder{Broker: kept.Broker, Topic: kept.Partition.Topic, Partition: kept.Partition.Partition})
@@ -54,14 +58,16 @@ func (p *placement) assigns(kept admin.KeptCopy) bool {
 // warnOfKeptCopies names the copies that are left on retired brokers. These first get time to ask the leaders.
 func warnOfKeptCopies(ctx context.Context, s *session, retired []int32) {
 	var copies []admin.KeptCopy
+	var silent []int32
 	for began := time.Now(); ; {
-		copies, _ = admin.KeptCopies(ctx, s.Client)
+		copies, silent = admin.KeptCopies(ctx, s.Client)
 		copies = slices.DeleteFunc(copies, func(kept admin.KeptCopy) bool { return !slices.Contains(retired, kept.Broker) })
 		undecided := slices.ContainsFunc(copies, func(kept admin.KeptCopy) bool { return kept.Doubtful })
 		if !undecided || time.Since(began) > learning || untilNextPoll(ctx) != nil {
 			break
 		}
 	}
+	warnOfSilent(s, slices.DeleteFunc(silent, func(id int32) bool { return !slices.Contains(retired, id) }))
 	var unconfirmed []string
 	for _, kept := range copies {
 		where := fmt.Sprintf("%s on broker %d", kept.Path, kept.Broker)
