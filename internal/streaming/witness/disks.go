@@ -28,6 +28,7 @@ const (
 type diskWatch struct {
 	writeFor int // ticks for which it had lasted at the last one
 	workedAt int // its age at the last tick at which its device worked hard
+	usedAt   int // the same for any work; without figures, that is every tick
 	work     vfs.DeviceWork
 	hung     bool
 	slowFor  int // ticks for which slowHungAfter still holds
@@ -42,10 +43,8 @@ func (w *Witness) hungDirectory() (directory string, hung bool) {
 	if slow(int(w.config.TakeLongestSync()/w.interval)) || ended && slow(d.writeFor) {
 		d.slowFor = slowDiskTicks
 	}
-	limit := hungAfter
-	if d.slowFor > 0 {
-		d.slowFor, limit = d.slowFor-1, slowHungAfter
-	}
+	wasSlow := d.slowFor > 0
+	d.slowFor = max(d.slowFor-1, 0)
 	if ended {
 		*d = diskWatch{slowFor: d.slowFor}
 	}
@@ -57,6 +56,13 @@ func (w *Witness) hungDirectory() (directory string, hung bool) {
 	rate := float64(d.work.Bytes-before.Bytes) / w.interval.Seconds()
 	if before.Bytes > 0 && rate >= workingRate && d.work.Busy-before.Busy >= w.interval/2 {
 		d.workedAt = writeFor
+	}
+	if d.work != before || before.Bytes == 0 {
+		d.usedAt = writeFor
+	}
+	limit := hungAfter
+	if wasSlow && writeFor-d.usedAt < hungAfter { // a write does not wait for a device that is idle
+		limit = slowHungAfter
 	}
 	d.hung = writeFor >= max(limit, min(d.workedAt+limit/2, workingHungAfter))
 	return directory, d.hung

@@ -566,6 +566,24 @@ func TestAWriteMayWaitWhileItsDeviceWorks(t *testing.T) {
 	}
 }
 
+func TestASlowDiskGetsMoreTimeOnlyWhileItIsInUse(t *testing.T) {
+	for busyUntil, want := range map[int]int{1: 1 + hungAfter, 5: 5 + hungAfter, 1000: slowHungAfter} {
+		w, stuck := connectedWitness(t), 0
+		w.interval, w.disk.slowFor = interval, slowDiskTicks
+		w.config.LongestWrite = func() (string, int) { return "/data", stuck }
+		w.config.DeviceWork = func(string) vfs.DeviceWork {
+			return vfs.DeviceWork{Bytes: 1 << 30, Busy: time.Duration(min(stuck, busyUntil)) * interval}
+		}
+		for hung := false; !hung && stuck < 1000; {
+			stuck++
+			_, hung = w.hungDirectory()
+		}
+		if stuck != want {
+			t.Errorf("busy for %d ticks: reported after %d, want %d", busyUntil, stuck, want)
+		}
+	}
+}
+
 func TestANewWitnessSoonConfirmsAReport(t *testing.T) {
 	l := &line{detector: detector{floor: floor, reportedByOther: true}, now: time.Unix(1, 0)}
 	if waited := l.untilSilent(); waited != growthConfirmed*floor {
