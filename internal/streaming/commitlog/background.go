@@ -2,13 +2,16 @@ package commitlog
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
 )
@@ -25,40 +28,87 @@ const (
 // recovery point, and both this broker and Apache's read later epochs from the batches.
 const newEpochsPerTick = 100
 
+// A keeper does the background work of one log directory. It has goroutines of its own, so a disk that is slow or
+// hangs delays no other one.
+type keeper struct {
+	m    *Manager
+	dir  *logdir.Directory
+	wake queue.Signal // there are tasks
+
+	work struct {
+		sync.Mutex
+		tasks     map[*Log]task
+		newEpochs int // since the last tick
+		newLogs   int // the same
+	}
+	schedule schedule // belongs to the caller of tick
+}
+
+func newKeeper(m *Manager, d *logdir.Directory) *keeper {
+	k := &keeper{m: m, dir: d, wake: queue.NewSignal(), schedule: schedule{}}
+	k.work.tasks = make(map[*Log]task)
+	return k
+}
+
+func (k *keeper) start() {
+	k.m.stopped.Go(k.runFlusher)
+	k.m.stopped.Go(func() { k.eachTick(k.tick) })
+	k.m.stopped.Go(func() { k.eachTick(k.removeDue) }) // apart, because some disks take seconds to delete a segment
+	if k.m.config.Compact {
+		k.m.stopped.Go(k.runCleaner)
+	}
+}
+
+// usableKeepers yields those of the directories that have not failed, in the order of log.dirs.
+func (m *Manager) usableKeepers(yield func(*keeper) bool) {
+	m.dirs.Usable(func(d *logdir.Directory) bool { return yield(m.keepers[d]) })
+}
+
+// logs yields the logs in the directory.
+func (k *keeper) logs(yield func(*Log) bool) {
+	for _, l := range k.m.All() {
+		if l.location.dir() == k.dir && !yield(l) {
+			return
+		}
+	}
+}
+
 // enqueue adds a task for a log to the background work. The number of logs bounds the queue.
-func (m *Manager) enqueue(l *Log, what task) {
+func (k *keeper) enqueue(l *Log, what task) {
 	if l.location.bare.Load() && what != taskCheckpoint {
 		return
 	}
-	m.work.Lock()
-	defer m.work.Unlock()
+	k.work.Lock()
+	defer k.work.Unlock()
 	if what == taskNewEpoch {
-		if m.work.newEpochs++; m.work.newEpochs > newEpochsPerTick {
+		if k.work.newEpochs++; k.work.newEpochs > newEpochsPerTick {
 			return
 		}
 		what = taskFiles
 	}
-	m.work.tasks[l] |= what
-	m.wake.Wake()
+	k.work.tasks[l] |= what
+	k.wake.Wake()
 }
 
 // runFlusher carries out the tasks that logs ask for.
-func (m *Manager) runFlusher() {
+func (k *keeper) runFlusher() {
 	for {
 		select {
-		case <-m.stop:
+		case <-k.m.stop:
 			return
-		case <-m.wake.Ready():
+		case <-k.wake.Ready():
 		}
-		m.runTasks()
+		k.runTasks()
 	}
 }
 
 // Background does the work that is due now, for a manager without goroutines (Config.Stepped).
 func (m *Manager) Background() {
-	m.runTasks()
-	m.tick(&m.stepped)
-	m.removeDue()
+	for _, work := range []func(*keeper){(*keeper).runTasks, (*keeper).tick, (*keeper).removeDue} {
+		for k := range m.usableKeepers {
+			work(k)
+		}
+	}
 	m.mover.step(m.config.Now)
 	if m.config.Compact && m.stepped.due("compaction", m.config.Now(), m.cleaner.config.Backoff) {
 		m.Compact()
@@ -73,20 +123,20 @@ const writingThreads = 32
 
 // runTasks writes small files and flushes logs. It flushes one log at a time, because all use the
 // same disk.
-func (m *Manager) runTasks() {
-	m.work.Lock()
-	tasks := m.work.tasks
-	m.work.tasks = make(map[*Log]task)
-	m.work.Unlock()
+func (k *keeper) runTasks() {
+	k.work.Lock()
+	tasks := k.work.tasks
+	k.work.tasks = make(map[*Log]task)
+	k.work.Unlock()
 	logs := slices.SortedFunc(maps.Keys(tasks), func(a, b *Log) int { return a.location.tp.Compare(b.location.tp) })
 	for _, l := range logs {
 		if tasks[l]&taskWriteback != 0 {
 			l.startWriteback()
 		}
 	}
-	m.writeAllPending(logs, tasks) // small files first: they are quick
+	k.m.writeAllPending(logs, tasks) // small files first: they are quick
 	for _, l := range logs {
-		if m.stopping() {
+		if k.m.stopping() {
 			return
 		}
 		if l.Failed() == nil && tasks[l]&(taskFlush|taskCheckpoint) != 0 {
@@ -97,7 +147,7 @@ func (m *Manager) runTasks() {
 	}
 	for _, l := range logs {
 		if tasks[l]&taskCheckpoint != 0 {
-			_ = m.CheckpointHighWatermarks(nil)
+			_ = k.checkpointHighWatermarks()
 			return
 		}
 	}
@@ -152,106 +202,117 @@ func (l *Log) writePending(what task) {
 	}
 }
 
-// runTicker does the periodic work.
-func (m *Manager) runTicker() {
-	due := schedule{next: make(map[string]time.Time)}
-	m.eachTick(func() { m.tick(&due) })
-}
-
-// runRemover is apart from the ticker, because some disks take seconds to delete a segment.
-func (m *Manager) runRemover() { m.eachTick(m.removeDue) }
-
-func (m *Manager) eachTick(do func()) {
+// eachTick calls a function regularly, until the manager stops or the directory fails.
+func (k *keeper) eachTick(do func()) {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-m.stop:
+		case <-k.m.stop:
 			return
 		case <-ticker.C:
-			do()
 		}
+		if k.dir.Failure() != nil {
+			return
+		}
+		do()
 	}
 }
 
 // schedule knows when each periodic task is due again. A task is due for the first time one
 // interval after the first call.
-type schedule struct{ next map[string]time.Time }
+type schedule map[string]time.Time
 
-func (s *schedule) due(name string, now time.Time, interval time.Duration) bool {
-	next, known := s.next[name]
+func (s schedule) due(name string, now time.Time, interval time.Duration) bool {
+	next, known := s[name]
 	if known && now.Before(next) {
 		return false
 	}
-	s.next[name] = now.Add(interval)
+	s[name] = now.Add(interval)
 	return known
 }
 
-func (m *Manager) tick(due *schedule) {
-	m.work.Lock()
-	m.work.newEpochs, m.work.newLogs = 0, 0
-	m.work.Unlock()
-	now := m.config.Now()
-	for d := range m.dirs.Usable {
-		d.MeasureSpace()
+// tick does the periodic work. Failures are recorded and reported.
+func (k *keeper) tick() {
+	k.work.Lock()
+	k.work.newEpochs, k.work.newLogs = 0, 0
+	k.work.Unlock()
+	d, periods, now := k.dir, &k.m.config.Periods, k.m.config.Now()
+	due := func(name string, interval time.Duration) bool { return k.schedule.due(name, now, interval) }
+	d.MeasureSpace()
+	if due("recovery points", recoveryPointWriteInterval) {
+		_ = d.WriteCheckpoint(&d.RecoveryPoints)
 	}
-	if due.due("recovery points", now, recoveryPointWriteInterval) {
-		_ = m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
-			return []*logdir.OffsetCheckpoint{&d.RecoveryPoints}
-		})
+	if due("start offsets", periods.Checkpoint) {
+		_ = d.WriteCheckpoint(&d.StartOffsets)
 	}
-	if due.due("start offsets", now, m.config.Periods.Checkpoint) {
-		_ = m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
-			return []*logdir.OffsetCheckpoint{&d.StartOffsets}
-		})
+	if due("high watermarks", periods.HighWatermark) && d.HighWatermarkMoved.Swap(false) {
+		_ = k.checkpointHighWatermarks()
 	}
-	if due.due("high watermarks", now, m.config.Periods.HighWatermark) && m.some.moved.Swap(false) {
-		_ = m.CheckpointHighWatermarks(nil)
+	if due("retention", periods.RetentionCheck) || d.IsFull() && due("full", retentionWhenFull) {
+		k.runRetention()
 	}
-	if due.due("retention", now, m.config.Periods.RetentionCheck) || m.dirs.Full() != "" && due.due("full", now, retentionWhenFull) {
-		m.RunRetention()
-	}
-	if due.due("producers", now, m.config.Periods.ProducerExpirationCheck) {
-		for _, l := range m.All() {
+	if due("producers", periods.ProducerExpirationCheck) {
+		for l := range k.logs {
 			l.writer.Lock()
-			l.producers.table.Expire(now.UnixMilli(), m.expirationMs.Load())
+			l.producers.table.Expire(now.UnixMilli(), k.m.expirationMs.Load())
 			l.writer.Unlock()
 		}
 	}
-	m.flushByTime(now.UnixMilli())
+	k.flushByTime(now.UnixMilli())
+}
+
+// CheckpointHighWatermarks writes replication-offset-checkpoint in all directories. The background also does this
+// regularly, and so does Close.
+func (m *Manager) CheckpointHighWatermarks() (err error) {
+	for k := range m.usableKeepers {
+		err = errors.Join(err, k.checkpointHighWatermarks())
+	}
+	return err
+}
+
+func (k *keeper) checkpointHighWatermarks() error {
+	for l := range k.logs {
+		l.checkpointHighWatermark(l.HighWatermark())
+	}
+	return k.dir.WriteCheckpoint(&k.dir.HighWatermarks)
 }
 
 // removeDue removes the files of deleted segments and logs.
-func (m *Manager) removeDue() {
-	for d := range m.dirs.Usable {
-		if d.IsFull() {
-			d.Remover.Run(math.MaxInt64) // file.delete.delay.ms protects no reader here: they keep their files open
-		} else {
-			d.Remover.Run(m.nowMs())
-		}
+func (k *keeper) removeDue() {
+	if k.dir.IsFull() {
+		k.dir.Remover.Run(math.MaxInt64) // file.delete.delay.ms protects no reader here: they keep their files open
+	} else {
+		k.dir.Remover.Run(k.m.nowMs())
 	}
 }
 
 // RunRetention applies retention to all logs now. The background also does this regularly.
 func (m *Manager) RunRetention() {
-	nowMs := m.nowMs()
-	for _, l := range m.All() {
-		writes := l.location.dir().Background.Begin()
+	for k := range m.usableKeepers {
+		k.runRetention()
+	}
+}
+
+func (k *keeper) runRetention() {
+	nowMs := k.m.nowMs()
+	for l := range k.logs {
+		writes := k.dir.Background.Begin()
 		err := cmp.Or(l.deleteOld(nowMs), l.deleteDoubtfulCopies(nowMs))
 		writes.Add(-1)
 		if err != nil {
-			m.logger.Warn("cannot delete old segments", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "error", err)
+			k.m.logger.Warn("cannot delete old segments", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "error", err)
 		}
 	}
 }
 
 // flushByTime serves flush.ms and flush.messages where a topic sets them. With flush.messages=1,
 // the append itself waits for the fsync (SyncTo).
-func (m *Manager) flushByTime(nowMs int64) {
-	if !m.some.flushed.Load() {
+func (k *keeper) flushByTime(nowMs int64) {
+	if !k.m.some.flushed.Load() {
 		return
 	}
-	for _, l := range m.All() {
+	for l := range k.logs {
 		config := l.location.config.Load()
 		if !config.flushesByItself() {
 			continue
@@ -263,7 +324,7 @@ func (m *Manager) flushByTime(nowMs int64) {
 		l.writer.flushAsked = l.writer.flushAsked || ask
 		l.writer.Unlock()
 		if ask {
-			m.enqueue(l, taskFlush)
+			k.enqueue(l, taskFlush)
 		}
 	}
 }

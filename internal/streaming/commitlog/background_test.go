@@ -1,41 +1,104 @@
 package commitlog
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/platform/vfs"
-	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/cluster"
 )
 
-// slowRemovals is a disk whose removals end with a channel.
-type slowRemovals struct {
-	vfs.FS
-	end chan struct{}
+// giveWork creates logs in a directory that need a flush, retention and a compaction.
+func giveWork(t *testing.T, m *Manager, dir string) (flushed, retained, compacted *Log) {
+	t.Helper()
+	create := func(topic string, change func(*LogConfig)) *Log {
+		tp, config := cluster.TopicPartition{Topic: topic + dir[1:]}, smallSegments()
+		config.Compact, config.FileDeleteDelayMs = false, 0
+		change(&config)
+		_ = m.Move(tp, dir) // it remembers the directory for the creation
+		l, err := m.GetOrCreate(tp, cluster.TopicID{1}, config, true)
+		must.NoError(t, err)
+		for i := range 100 {
+			keyed(t, l, time.Now().UnixMilli(), "key", fmt.Sprint(i))
+		}
+		return l
+	}
+	return create("flushed", func(c *LogConfig) { c.FlushMs = 1000 }),
+		create("retained", func(c *LogConfig) { c.Delete, c.RetentionMs = true, 1000 }),
+		create("compacted", func(c *LogConfig) { c.Compact = true })
 }
 
-func (s slowRemovals) RemoveAll(path string) error {
-	<-s.end
-	return s.FS.RemoveAll(path)
+func TestADirectoryThatHangsStopsNoWorkInAnother(t *testing.T) {
+	for name, hangs := range map[string]struct {
+		op   vfs.Operation
+		path string
+	}{
+		"flush":      {vfs.OpSync, "flushed"},
+		"checkpoint": {vfs.OpSync, highWatermarkName},
+		"removal":    {vfs.OpRemove, droppedSuffix},
+		"compaction": {vfs.OpWrite, cleanedSuffix},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var hung atomic.Bool
+				mem, thawed := vfs.NewMem(), make(chan struct{})
+				defer close(thawed)
+				config := testConfig(vfs.WithFaults(mem, func(op vfs.Operation, path string) error {
+					if op == hangs.op && strings.HasPrefix(path, "/a/") && strings.Contains(path, hangs.path) {
+						hung.Store(true)
+						<-thawed
+					}
+					return nil
+				}), "/a")
+				config.Dirs, config.Compact, config.Periods.RetentionCheck = []string{"/a", "/b"}, true, time.Second
+				m := openManager(t, config)
+				giveWork(t, m, "/a")
+				if time.Sleep(stalledAfter / 2); !hung.Load() {
+					t.Fatal("nothing hangs")
+				}
+				flushed, retained, compacted := giveWork(t, m, "/b")
+				dirty := compacted.Size()
+				time.Sleep(stalledAfter)
+
+				d, tp := m.dirs.Find("/b"), flushed.TopicPartition()
+				if point, committed := d.RecoveryPoints.OnDisk(tp), d.HighWatermarks.OnDisk(tp); point != 100 || committed != 100 {
+					t.Errorf("recovery point %d, high watermark %d", point, committed)
+				}
+				files := filesIn(t, mem, retained)
+				if retained.StartOffset() != 100 || slices.ContainsFunc(files, func(name string) bool { return strings.HasSuffix(name, droppedSuffix) }) {
+					t.Errorf("after retention: start %d, files %v", retained.StartOffset(), files)
+				}
+				if compacted.Size() > dirty/2 {
+					t.Errorf("compaction has left %d of %d bytes", compacted.Size(), dirty)
+				}
+			})
+		})
+	}
 }
 
-func TestSlowRemovalDelaysNoFlush(t *testing.T) {
+func TestDirectoriesShareTheThreadsOfTheCleaner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := slowRemovals{vfs.NewMem(), make(chan struct{})}
-		defer close(disk.end)
-		config := movedConfig()
-		config.FlushMs = 100
-		l := openLog(t, openManager(t, testConfig(disk, testDir)), config)
-		l.SetConfig(config)
-		l.location.dir().Remover.Schedule(l.location.filePath("old"), 0)
-		time.Sleep(2 * tickInterval)
-		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 5, "v"))
-		time.Sleep(2 * tickInterval)
-		l.writer.Lock()
-		defer l.writer.Unlock()
-		if flushed := l.writer.recoveryPoint; flushed != 1 {
-			t.Errorf("flushed up to %d", flushed)
+		config := testConfig(vfs.NewMem(), "/a")
+		config.Dirs, config.Compact = []string{"/a", "/b"}, true
+		m := openManager(t, config)
+		synctest.Wait()
+		_, _, a := giveWork(t, m, "/a")
+		_, _, b := giveWork(t, m, "/b")
+		dirty, slow := a.Size(), DefaultCleanerConfig()
+		slow.BytesPerSecond = 10
+		m.SetCleaner(slow)
+		began := time.Now()
+		for a.Size() > dirty/2 && b.Size() > dirty/2 {
+			time.Sleep(time.Second)
+		}
+		if took := time.Since(began); took < 2*stalledAfter || max(a.Size(), b.Size()) != dirty {
+			t.Errorf("after %v, the logs have %d and %d of %d bytes", took, a.Size(), b.Size(), dirty)
 		}
 	})
 }

@@ -6,15 +6,15 @@ package commitlog
 // nothing in a crash: an empty log can take any topic id, and keeps no epochs. Apache's broker, too,
 // takes an empty folder for an empty log.
 
-// newLogsPerTick is how many new logs get their files immediately.
+// newLogsPerTick is how many new logs of a directory get their files immediately.
 const newLogsPerTick = 100
 
 // createsFilesNow reports whether the next new log gets its files immediately.
-func (m *Manager) createsFilesNow() bool {
-	m.work.Lock()
-	defer m.work.Unlock()
-	m.work.newLogs++
-	return m.work.newLogs <= newLogsPerTick && !m.config.Bare
+func (k *keeper) createsFilesNow() bool {
+	k.work.Lock()
+	defer k.work.Unlock()
+	k.work.newLogs++
+	return k.work.newLogs <= newLogsPerTick && !k.m.config.Bare
 }
 
 // bareSegment returns the only segment of a bare log.

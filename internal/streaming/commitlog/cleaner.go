@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 	"sync"
@@ -39,18 +40,24 @@ const uncleanablePause = 10 * time.Minute
 // fullPause is the pause after a log had no room for its new segment.
 const fullPause = time.Minute
 
-// cleaner compacts the logs of a Manager, the dirtiest one first. Package compaction has the rules.
+// stalledAfter is how long a cleaning may keep its thread without progress. Its disk may hang, and other directories wait.
+const stalledAfter = time.Minute
+
+// cleaner compacts the logs of a Manager, in each directory the dirtiest one first. Package compaction has the rules.
 type cleaner struct {
 	m    *Manager
 	rate *quota.Rate // bytes read and written
 
 	mu          sync.Mutex
 	config      CleanerConfig
+	threads     chan struct{}      // has an element for each one in use; its capacity is config.Threads
 	uncleanable map[*Log]time.Time // logs that could not be cleaned, and when to try again
 }
 
 func newCleaner(m *Manager) *cleaner {
-	return &cleaner{m: m, rate: quota.NewRate(10, 300*time.Millisecond), config: DefaultCleanerConfig(), uncleanable: map[*Log]time.Time{}}
+	c := &cleaner{m: m, rate: quota.NewRate(10, 300*time.Millisecond), config: DefaultCleanerConfig(), uncleanable: map[*Log]time.Time{}}
+	c.threads = make(chan struct{}, c.config.Threads)
+	return c
 }
 
 // SetCleaner changes how logs are compacted. The new rate applies immediately, the other settings
@@ -59,6 +66,9 @@ func (m *Manager) SetCleaner(config CleanerConfig) {
 	c := m.cleaner
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if config.Threads != c.config.Threads {
+		c.threads = make(chan struct{}, config.Threads)
+	}
 	c.config = config
 	limit := quota.Unlimited
 	if config.BytesPerSecond < math.MaxInt64 {
@@ -70,9 +80,10 @@ func (m *Manager) SetCleaner(config CleanerConfig) {
 // backoffMin keeps an idle cleaner from using a whole processor.
 const backoffMin = 10 * time.Millisecond
 
-func (m *Manager) runCleaner() {
+func (k *keeper) runCleaner() {
+	m := k.m
 	for {
-		m.cleaner.run()
+		m.cleaner.run(k.logs)
 		m.cleaner.mu.Lock()
 		backoff := m.cleaner.config.Backoff
 		m.cleaner.mu.Unlock()
@@ -95,28 +106,32 @@ func (m *Manager) pause(duration time.Duration) bool {
 }
 
 // Compact cleans the logs that are dirty enough now. The background also does this regularly.
-func (m *Manager) Compact() { m.cleaner.run() }
+func (m *Manager) Compact() { m.cleaner.run(slices.Values(m.All())) }
 
 // run cleans logs until all are clean enough.
-func (c *cleaner) run() {
-	c.mu.Lock()
-	config := c.config
-	c.mu.Unlock()
+func (c *cleaner) run(logs iter.Seq[*Log]) {
 	for !c.m.stopping() {
-		due := c.due()
+		c.mu.Lock()
+		config, threads := c.config, c.threads
+		c.mu.Unlock()
+		due := c.due(logs)
 		if len(due) == 0 || config.Threads == 0 {
 			return
+		}
+		sharers := config.Threads
+		if len(c.m.keepers) == 1 {
+			sharers = min(sharers, len(due))
 		}
 		var group errgroup.Group
 		group.SetLimit(config.Threads)
 		for _, cleaning := range due {
-			cleaning.keyMapBytes = config.KeyMapBytes / int64(min(config.Threads, len(due)))
+			cleaning.keyMapBytes = config.KeyMapBytes / int64(sharers)
 			if c.m.config.Stepped {
 				c.clean(cleaning)
 				continue
 			}
 			group.Go(func() error {
-				c.clean(cleaning)
+				c.cleanInTurn(cleaning, threads)
 				return nil
 			})
 		}
@@ -124,11 +139,25 @@ func (c *cleaner) run() {
 	}
 }
 
+// cleanInTurn first waits for one of the threads, which all directories share.
+func (c *cleaner) cleanInTurn(cleaning *cleaning, threads chan struct{}) {
+	select {
+	case threads <- struct{}{}:
+	case <-c.m.stop:
+		return
+	}
+	release := sync.OnceFunc(func() { <-threads })
+	defer release()
+	cleaning.stall = time.AfterFunc(stalledAfter, release)
+	defer cleaning.stall.Stop()
+	c.clean(cleaning)
+}
+
 // due lists the logs that are dirty enough, the dirtiest first.
-func (c *cleaner) due() []*cleaning {
+func (c *cleaner) due(logs iter.Seq[*Log]) []*cleaning {
 	now := c.m.config.Now()
 	var due []*cleaning
-	for _, l := range c.m.All() {
+	for l := range logs {
 		if !l.location.configured.Load() || !l.location.config.Load().Compact || l.Failed() != nil || c.isPostponed(l, now) {
 			continue
 		}
@@ -198,15 +227,24 @@ func (c *cleaning) pace(bytes int) error {
 	switch {
 	case m.config.Stepped:
 	case wait > 0:
+		c.keepThread(wait)
 		m.pause(wait)
 	case now.Sub(c.turnBegan) > timeSlice:
+		c.keepThread(0)
 		processor.Yield()
 		c.turnBegan = m.config.Now()
 	}
-	if m.stopping() {
+	if m.stopping() || !c.log.location.config.Load().Compact { // cleanup.policy may have changed since the plan
 		return errCleanerStopped
 	}
 	return nil
+}
+
+// keepThread notes that the cleaning has made progress, and continues after a pause.
+func (c *cleaning) keepThread(pause time.Duration) {
+	if c.stall != nil {
+		c.stall.Reset(pause + stalledAfter)
+	}
 }
 
 // cleaning is the compaction of one log.
@@ -219,6 +257,7 @@ type cleaning struct {
 	keyMapBytes int64
 
 	turnBegan time.Time
+	stall     *time.Timer // gives its thread away; nil if it has none
 
 	before, after int64 // bytes of the segments that were replaced
 }

@@ -239,3 +239,20 @@ func TestRecoveryOfACompactedLogKeepsAllRecords(t *testing.T) {
 		}
 	}
 }
+
+func TestAChangeOfThePolicyEndsAPlannedCompaction(t *testing.T) {
+	now, config := newClock(1_000_000), smallSegments()
+	m := steppedCleaner(t, vfs.NewMem(), now)
+	l := openLog(t, m, config)
+	for range 100 {
+		keyed(t, l, now.Load(), "key", "value")
+	}
+	m.Background()
+	planned, size := m.cleaner.due(slices.Values(m.All()))[0], l.Size()
+	planned.keyMapBytes = 1 << 20
+	config.Delete, config.Compact = true, false
+	l.SetConfig(config)
+	if m.cleaner.clean(planned); l.Size() != size {
+		t.Errorf("%d of %d bytes are left", l.Size(), size)
+	}
+}

@@ -8,7 +8,7 @@
 // # Owners
 //
 // Package logdir owns the log directories: their locks, identity and checkpoints. A Manager owns the
-// logs in them, and the background work (retention, flushes, deletion). A Log owns one partition's
+// logs in them, and a keeper for each directory's background work. A Log owns one partition's
 // replica on disk: its bytes, its offsets, the leader epochs, and the producers' sequence numbers. It
 // knows nothing of leaders, followers and in-sync replicas: the caller decides which broker may append,
 // and sets the high watermark. The comment of Log lists its parts.

@@ -134,6 +134,7 @@ func (f *future) publish(old *logdir.Directory, now view) {
 	l.removed.Lock()
 	l.removed.listed = false
 	l.removed.Unlock()
+	f.dir.HighWatermarkMoved.Store(true) // it may have, since the checkpoint was copied
 	old.LogCount.Add(-1)
 	l.future.Store(nil)
 }

@@ -529,7 +529,7 @@ func TestFailedSyncGivesUpTheDirectory(t *testing.T) {
 		broken = true
 		err := errors.Join(l.Flush(), m.writeAllCheckpoints())
 		l.SetHighWatermark(l.EndOffset())
-		err = errors.Join(err, m.CheckpointHighWatermarks(nil))
+		err = errors.Join(err, m.CheckpointHighWatermarks())
 		broken = false
 		if err == nil || l.Failed() == nil {
 			t.Errorf("%s: the failed fsync went unnoticed", name)

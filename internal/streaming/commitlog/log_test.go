@@ -248,7 +248,7 @@ func TestTransactions(t *testing.T) {
 	}
 	check(l)
 	for _, clean := range []bool{true, false, true} {
-		must.NoError(t, m.CheckpointHighWatermarks(nil))
+		must.NoError(t, m.CheckpointHighWatermarks())
 		must.NoError(t, m.Close(clean))
 		m = openManager(t, testConfig(mem, testDir))
 		l = openLog(t, m, DefaultLogConfig())

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"understudy/internal/platform/queue"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
@@ -47,17 +46,11 @@ type Manager struct {
 		ordered cluster.Roster[Log] // the same
 	}
 
-	work struct {
-		sync.Mutex
-		tasks     map[*Log]task
-		newEpochs int // since the last tick
-		newLogs   int // the same
-	}
-	wake    queue.Signal // there is work
+	keepers map[*logdir.Directory]*keeper // does not change after Open
 	stop    chan struct{}
 	stopped sync.WaitGroup
 
-	stepped schedule // of the periodic work in Background
+	stepped schedule // of the compaction in Background
 	cleaner *cleaner
 	mover   *mover
 
@@ -66,7 +59,6 @@ type Manager struct {
 
 // someLogs records what is true of at least one log. Periodic work visits the logs only then.
 type someLogs struct {
-	moved   atomic.Bool // its high watermark, since the last periodic checkpoint
 	damaged atomic.Bool // now or earlier
 	flushed atomic.Bool // by flush.ms or flush.messages, now or earlier
 }
@@ -84,27 +76,23 @@ func Open(config Config) (*Manager, error) {
 	m := &Manager{
 		config:  config,
 		logger:  config.Logger,
-		wake:    queue.NewSignal(),
+		keepers: make(map[*logdir.Directory]*keeper),
 		stop:    make(chan struct{}),
-		stepped: schedule{next: make(map[string]time.Time)},
+		stepped: schedule{},
 		mover:   newMover(),
 	}
 	m.expirationMs.Store(config.Periods.ProducerExpiration.Milliseconds())
 	m.mu.logs = make(map[cluster.TopicPartition]*Log)
 	m.changes.preferred = make(map[cluster.TopicPartition]*logdir.Directory)
-	m.work.tasks = make(map[*Log]task)
 	if err := m.open(); err != nil {
 		m.dirs.Unlock()
 		return nil, err
 	}
 	m.cleaner = newCleaner(m)
 	if !config.Stepped {
-		m.stopped.Go(m.runTicker)
-		m.stopped.Go(m.runRemover)
-		if config.Compact {
-			m.stopped.Go(m.runCleaner)
+		for k := range m.usableKeepers {
+			k.start()
 		}
-		m.stopped.Go(m.runFlusher)
 		if len(config.Dirs) > 1 {
 			m.stopped.Go(m.runMover)
 		}
@@ -142,6 +130,9 @@ func (m *Manager) open() (err error) {
 		return err
 	}
 	m.files = newFileCache(c.FS, c.OpenFilesMax)
+	for _, d := range m.dirs.All() {
+		m.keepers[d] = newKeeper(m, d)
+	}
 	m.removeDuplicates()
 	for d := range m.dirs.Usable {
 		if err := m.dirs.HandleStartError(d, m.loadAll(d)); err != nil {
@@ -213,7 +204,7 @@ func (m *Manager) newLog(d *logdir.Directory, tp cluster.TopicPartition) *Log {
 	at := &location{tp: tp, files: m.files, metrics: &m.metrics, some: &m.some, now: m.config.Now}
 	at.setDir(d)
 	l := newLog(at, m.config.FlushBytes)
-	at.background = func(what task) { m.enqueue(l, what) }
+	at.background = func(what task) { m.keepers[at.dir()].enqueue(l, what) }
 	return l
 }
 
@@ -289,7 +280,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 		return nil, best.Fail(err)
 	}
 	loader := newLoader(l)
-	if err = loader.create(); err == nil && !best.IsFull() && m.createsFilesNow() {
+	if err = loader.create(); err == nil && !best.IsFull() && m.keepers[best].createsFilesNow() {
 		err = loader.createFiles()
 	}
 	if err != nil {
@@ -353,7 +344,7 @@ func (m *Manager) delete(tp cluster.TopicPartition, vacate func(*Log) error) err
 	if err := vacate(l); err != nil {
 		return err
 	}
-	m.some.moved.Store(true)
+	d.HighWatermarkMoved.Store(true)
 	m.logger.Debug("log deleted", "topic", tp.Topic, "partition", tp.Partition, "dir", d.Path)
 	return nil
 }
@@ -394,25 +385,6 @@ func (m *Manager) Damaged() (logs []*Log) {
 		}
 	}
 	return logs
-}
-
-// CheckpointHighWatermarks writes replication-offset-checkpoint. each yields high watermarks that
-// replace those of the logs. It may be nil. The manager also writes the file regularly, and at
-// Close.
-func (m *Manager) CheckpointHighWatermarks(each func(yield func(cluster.TopicPartition, cluster.Offset))) error {
-	for _, l := range m.All() {
-		l.checkpointHighWatermark(l.HighWatermark())
-	}
-	if each != nil {
-		each(func(tp cluster.TopicPartition, offset cluster.Offset) {
-			if l := m.Get(tp); l != nil {
-				l.checkpointHighWatermark(offset)
-			}
-		})
-	}
-	return m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
-		return []*logdir.OffsetCheckpoint{&d.HighWatermarks}
-	})
 }
 
 // CheckpointedHighWatermark returns a partition's high watermark in the checkpoint, or 0.
@@ -477,7 +449,7 @@ func (m *Manager) closeClean() error {
 		})
 	}
 	_ = group.Wait()
-	failures.errs = append(failures.errs, m.CheckpointHighWatermarks(nil), m.writeAllCheckpoints())
+	failures.errs = append(failures.errs, m.CheckpointHighWatermarks(), m.writeAllCheckpoints())
 	full := slices.ContainsFunc(failures.errs, vfs.IsFull) // something is not flushed, so the next start recovers
 	for d := range m.dirs.Usable {
 		if full {
@@ -497,19 +469,17 @@ func (l *Log) closeClean() error {
 	return l.flush(true)
 }
 
-func (m *Manager) writeAllCheckpoints() error {
-	hosted := func(d *logdir.Directory) func(cluster.TopicPartition) bool {
-		return func(tp cluster.TopicPartition) bool {
-			l := m.Get(tp)
-			return l != nil && l.location.dir() == d
+func (m *Manager) writeAllCheckpoints() (err error) {
+	for d := range m.dirs.Usable {
+		for _, checkpoint := range d.Checkpoints() {
+			checkpoint.Retain(func(tp cluster.TopicPartition) bool {
+				l := m.Get(tp)
+				return l != nil && l.location.dir() == d
+			})
+			err = errors.Join(err, d.WriteCheckpoint(checkpoint))
 		}
 	}
-	return m.dirs.WriteCheckpoints(func(d *logdir.Directory) []*logdir.OffsetCheckpoint {
-		for _, checkpoint := range d.Checkpoints() {
-			checkpoint.Retain(hosted(d))
-		}
-		return d.Checkpoints()
-	})
+	return err
 }
 
 // Full returns a directory that refuses producers, and the replicas in all such directories. Without a replica there,

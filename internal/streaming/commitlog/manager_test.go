@@ -102,8 +102,8 @@ func TestHighWatermarkSurvives(t *testing.T) {
 	for range 5 {
 		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, "v"))
 	}
-	l.SetHighWatermark(3)
-	must.NoError(t, m.CheckpointHighWatermarks(func(yield func(cluster.TopicPartition, cluster.Offset)) { yield(testPartition, 4) }))
+	l.SetHighWatermark(4)
+	must.NoError(t, m.CheckpointHighWatermarks())
 	_ = m.Close(false)
 	m = openManager(t, testConfig(mem, testDir))
 	if got := m.CheckpointedHighWatermark(testPartition); got != 4 || m.Get(testPartition).HighWatermark() != 4 {

@@ -154,7 +154,7 @@ func TestMoveSurvivesACrashAtEveryStep(t *testing.T) {
 	for step := 0; moving(l); step++ {
 		values = nil
 		disturb(t, m, l, step)
-		must.NoError(t, errors.Join(l.Flush(), m.CheckpointHighWatermarks(nil), m.writeAllCheckpoints(), mem.SyncDir(l.Path())))
+		must.NoError(t, errors.Join(l.Flush(), m.CheckpointHighWatermarks(), m.writeAllCheckpoints(), mem.SyncDir(l.Path())))
 		values = allValues(t, l)
 		m.Background()
 	}

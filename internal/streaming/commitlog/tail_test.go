@@ -44,7 +44,7 @@ func TestFirstRecordOfARecreatedLogIsNotCommitted(t *testing.T) {
 	m := openManager(t, testConfig(fsys, "/logs"))
 	l, err := m.GetOrCreate(testPartition, cluster.TopicID{}, DefaultLogConfig(), false)
 	must.NoError(t, err)
-	must.NoError(t, m.CheckpointHighWatermarks(nil))
+	must.NoError(t, m.CheckpointHighWatermarks())
 	mustAppend(t, l, batchOf(t, record.BuilderOptions{}, 1, "v"))
 	again := openManager(t, testConfig(fsys.Clone(), "/logs")).Get(testPartition)
 	if again.EndOffset() != 1 || again.HighWatermark() != 0 {

@@ -66,8 +66,7 @@ type truncations struct {
 	onlyCopy atomic.Bool // see Log.OnlyCopy
 }
 
-// OnlyCopy reports whether the log is no replica any more, and its leader does not confirm that it has the records.
-// Such a log is never truncated. It is its own copy.
+// OnlyCopy reports whether this is a former replica with records that the partition's leader may lack.
 func (l *Log) OnlyCopy() bool { return l.removed.onlyCopy.Load() }
 
 // SetOnlyCopy notes the result of a comparison with the leader, in memory.

@@ -23,7 +23,7 @@ func TestRecordsFromBeforeTheStartAreKeptAside(t *testing.T) {
 	}
 	m, l := open()
 	grow(t, l, 2, "old")
-	must.NoError(t, m.CheckpointHighWatermarks(nil))
+	must.NoError(t, m.CheckpointHighWatermarks())
 	grow(t, l, 3, "acknowledged")
 	mem = mem.Clone()
 	m, l = open()

@@ -15,10 +15,8 @@ import (
 // controller's requests run one at a time, so a directory without appends could otherwise stop all of them unnoticed.
 type diskWrites struct {
 	directory string
-	writes    logdir.Writes
+	logdir.Writes
 }
-
-func (d *diskWrites) begin() *atomic.Int32 { return d.writes.Begin() }
 
 // disks are the log directories that have been written to.
 type disks struct {
@@ -39,31 +37,31 @@ func (d *disks) of(directory string) *diskWrites {
 	return d.all[len(d.all)-1]
 }
 
-// beginWrite is diskWrites.begin for the directory that has the log now.
+// beginWrite is Writes.Begin for the directory that has the log now.
 func (h *hosted) beginWrite() *atomic.Int32 {
 	disk := h.disk.Load()
 	if directory := h.log.Dir(); disk == nil || disk.directory != directory {
 		disk = h.m.disks.of(directory)
 		h.disk.Store(disk)
 	}
-	return disk.begin()
+	return disk.Begin()
 }
 
-// beginRemoval is diskWrites.begin for a log that need not be hosted.
+// beginRemoval is Writes.Begin for a log that need not be hosted.
 func (m *Manager) beginRemoval(tp cluster.TopicPartition) *atomic.Int32 {
 	if l := m.config.Logs.Get(tp); l != nil {
 		if directory, moving := l.Locate(); moving == nil {
-			return m.disks.of(directory).begin()
+			return m.disks.of(directory).Begin()
 		}
 	}
-	return m.disks.of(anyDirectory).begin()
+	return m.disks.of(anyDirectory).Begin()
 }
 
 // MoveLog is commitlog.Manager.Move. The start of a move counts as a write to the target.
 func (m *Manager) MoveLog(tp cluster.TopicPartition, directory string) error {
 	if l, target := m.config.Logs.Get(tp), m.config.Logs.Directories().Find(directory); l != nil && target != nil {
 		if _, moving := l.Locate(); moving == nil { // otherwise it waits for the earlier move, on another disk
-			defer m.disks.of(target.Path).begin().Add(-1)
+			defer m.disks.of(target.Path).Begin().Add(-1)
 		}
 	}
 	return m.config.Logs.Move(tp, directory)
@@ -78,12 +76,11 @@ func (m *Manager) LongestWrite() (directory string, calls int) {
 	m.disks.mu.Lock()
 	defer m.disks.mu.Unlock()
 	for _, d := range m.disks.all {
-		if age := d.writes.Tick(); age > 0 && age >= calls {
+		if age := d.Tick(); age > 0 && age >= calls {
 			directory, calls = d.directory, age
 		}
 	}
-	// The directories share the background goroutines, so one that hangs stops the flushes and the retention of all.
-	if logs := m.config.Logs; logs != nil && len(logs.Directories().All()) > 1 {
+	if logs := m.config.Logs; logs != nil {
 		for d := range logs.Directories().Usable {
 			if age := d.Background.Tick() - backgroundGrace; age > calls {
 				directory, calls = d.Path, age

@@ -265,7 +265,7 @@ func (w *roleWork) hostNew(tp cluster.TopicPartition, id cluster.TopicID, isNew 
 		// The controller has to know of a failed directory. This broker repeats the work without it.
 		return nil, cmp.Or(m.config.Logs.Unavailable(tp, isNew), read.err)
 	}
-	writing := m.disks.of(anyDirectory).begin()
+	writing := m.disks.of(anyDirectory).Begin()
 	log, err := m.config.Logs.GetOrCreate(tp, id, read.config, isNew)
 	writing.Add(-1)
 	if err != nil {

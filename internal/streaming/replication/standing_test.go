@@ -43,9 +43,9 @@ func TestLeaderInDoubtAcknowledgesOnlyWhatIsReplicated(t *testing.T) {
 func TestOneLongWriteIsAHungDiskAndManyShortOnesAreNot(t *testing.T) {
 	var m Manager
 	disk := m.disks.of("/data")
-	last := disk.begin()
+	last := disk.Begin()
 	for range 10 { // there is always one in progress
-		next := disk.begin()
+		next := disk.Begin()
 		last.Add(-1)
 		last = next
 		if _, calls := m.LongestWrite(); calls >= 3 {
@@ -54,7 +54,7 @@ func TestOneLongWriteIsAHungDiskAndManyShortOnesAreNot(t *testing.T) {
 	}
 	for range 2 {
 		m.LongestWrite()
-		disk.begin().Add(-1)
+		disk.Begin().Add(-1)
 	}
 	if got, calls := m.LongestWrite(); got != "/data" || calls < 3 {
 		t.Errorf("%q hangs for %d calls", got, calls)

@@ -37,7 +37,7 @@ func (s *Stepped) Sync() {
 
 // BeginWrite counts a write to a directory as lasting until the returned function is called.
 func (s *Stepped) BeginWrite(directory string) (end func()) {
-	writing := s.disks.of(directory).begin()
+	writing := s.disks.of(directory).Begin()
 	return func() { writing.Add(-1) }
 }
 

@@ -68,7 +68,7 @@ func (m *Manager) StopReplica(request *kmsg.StopReplicaRequest) *kmsg.StopReplic
 
 func (m *Manager) syncDeletions() (failures error) {
 	for d := range m.config.Logs.Directories().Usable {
-		writing := m.disks.of(d.Path).begin()
+		writing := m.disks.of(d.Path).Begin()
 		failures = errors.Join(failures, d.SyncDeletions())
 		writing.Add(-1)
 	}

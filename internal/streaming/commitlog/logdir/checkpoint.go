@@ -223,6 +223,21 @@ func (d *Directory) Checkpoints() []*OffsetCheckpoint {
 	return []*OffsetCheckpoint{&d.RecoveryPoints, &d.StartOffsets, &d.HighWatermarks, &d.CleanedOffsets}
 }
 
+// WriteCheckpoint writes one of them if it has changed, unless the directory has failed.
+func (d *Directory) WriteCheckpoint(checkpoint *OffsetCheckpoint) error {
+	if err := d.Failure(); err != nil {
+		return err
+	}
+	switch err := checkpoint.Write(false); {
+	case err == nil:
+		return nil
+	case vfs.IsFull(err):
+		return d.NoteFull(err) // the old file stays until there is room
+	default:
+		return d.Fail(err)
+	}
+}
+
 // Lower makes sure that a partition's offset is not above a limit.
 func (c *OffsetCheckpoint) Lower(tp cluster.TopicPartition, limit cluster.Offset) {
 	if offset, ok := c.Get(tp); ok && offset > limit {

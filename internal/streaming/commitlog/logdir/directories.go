@@ -237,21 +237,6 @@ func (d *Directory) SyncDeletions() error {
 	return nil
 }
 
-// WriteCheckpoints writes the selected checkpoints of each usable directory, if they have changed.
-func (ds *Directories) WriteCheckpoints(of func(*Directory) []*OffsetCheckpoint) error {
-	var failures []error
-	for d := range ds.Usable {
-		for _, checkpoint := range of(d) {
-			if err := checkpoint.Write(false); vfs.IsFull(err) {
-				failures = append(failures, d.NoteFull(err)) // the old file stays until there is room
-			} else if err != nil {
-				failures = append(failures, d.Fail(err))
-			}
-		}
-	}
-	return errors.Join(failures...)
-}
-
 func (ds *Directories) Unlock() {
 	for _, d := range ds.all {
 		d.unlock()

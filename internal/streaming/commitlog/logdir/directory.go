@@ -41,6 +41,9 @@ type Directory struct {
 	Background     Writes // flushes, retention and checkpoints
 	space          space
 
+	// HighWatermarkMoved is set if that of any log has, since the last periodic checkpoint.
+	HighWatermarkMoved atomic.Bool
+
 	CleanShutdown bool                              // the mark was there at start
 	FoundLogs     map[cluster.TopicPartition]string // partition directories found at start
 	FoundFutures  []FoundFuture                     // the same
