@@ -176,6 +176,14 @@ func (m *Manager) writeAllPending(logs []*Log, tasks map[*Log]task) {
 	_ = group.Wait()
 }
 
+// threads returns a limit for concurrent work. A stepped manager works in order, so that the simulator can repeat a run.
+func (m *Manager) threads(wanted int) int {
+	if m.config.Stepped {
+		return 1
+	}
+	return wanted
+}
+
 func (m *Manager) stopping() bool {
 	select {
 	case <-m.stop:
@@ -278,13 +286,17 @@ func (k *keeper) checkpointHighWatermarks() error {
 	return k.dir.WriteCheckpoint(&k.dir.HighWatermarks)
 }
 
+// removingThreads is how many files are deleted at the same time. On a volume that is mounted with discard, each
+// deletion can wait in the device's queue. One at a time, they fall behind fast producers until the disk is full.
+const removingThreads = 16
+
 // removeDue removes the files of deleted segments and logs.
 func (k *keeper) removeDue() {
+	dueMs := k.m.nowMs()
 	if k.dir.IsFull() {
-		k.dir.Remover.Run(math.MaxInt64) // file.delete.delay.ms protects no reader here: they keep their files open
-	} else {
-		k.dir.Remover.Run(k.m.nowMs())
+		dueMs = math.MaxInt64 // file.delete.delay.ms protects no reader here: they keep their files open
 	}
+	k.dir.Remover.Run(dueMs, k.m.threads(removingThreads))
 }
 
 // RunRetention applies retention to all logs now. The background also does this regularly.

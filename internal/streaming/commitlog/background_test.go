@@ -82,6 +82,25 @@ func TestADirectoryThatHangsStopsNoWorkInAnother(t *testing.T) {
 	}
 }
 
+func TestSlowDeletionsOverlap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var removed atomic.Int32
+		m := openManager(t, testConfig(vfs.WithFaults(vfs.NewMem(), func(op vfs.Operation, path string) error {
+			if op == vfs.OpRemove && strings.HasSuffix(path, droppedSuffix) {
+				time.Sleep(time.Second)
+				removed.Add(1)
+			}
+			return nil
+		}), "/a"))
+		for i := range 100 {
+			m.dirs.Find("/a").Remover.Schedule(fmt.Sprint("/a/", i, droppedSuffix), 0)
+		}
+		if time.Sleep(10 * time.Second); removed.Load() != 100 {
+			t.Errorf("%d files are removed", removed.Load())
+		}
+	})
+}
+
 func TestDirectoriesShareTheThreadsOfTheCleaner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := testConfig(vfs.NewMem(), "/a")

@@ -183,7 +183,7 @@ func (m *Manager) resumeMoves() {
 			case l == nil:
 				d.KeepAsStray(found)
 			case d.Discard(found.TP, found.Path, 0) == nil && l.location.dir() != d && l.future.Load() == nil:
-				d.Remover.Run(0) // the new copy needs the room
+				d.Remover.Run(0, 1) // the new copy needs the room
 				_ = m.beginMoveLocked(l, d)
 			}
 		}

@@ -431,10 +431,7 @@ func (m *Manager) closeClean() error {
 		errs []error
 	}
 	var group errgroup.Group
-	group.SetLimit(closingThreads)
-	if m.config.Stepped {
-		group.SetLimit(1) // in order, so that the simulator can repeat a run
-	}
+	group.SetLimit(m.threads(closingThreads))
 	for _, l := range m.All() {
 		if l.location.dir().Failure() != nil {
 			continue // the directory has failed already

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"understudy/internal/platform/vfs"
 )
 
@@ -34,8 +36,8 @@ func (r *Remover) Schedule(path string, delayMs int64) {
 	r.queue = append(r.queue, removal{path, due})
 }
 
-// Run deletes the files and directories that are due.
-func (r *Remover) Run(nowMs int64) {
+// Run deletes the files and directories that are due, up to threads of them at a time.
+func (r *Remover) Run(nowMs int64, threads int) {
 	r.mu.Lock()
 	var due []string
 	kept := r.queue[:0]
@@ -48,9 +50,15 @@ func (r *Remover) Run(nowMs int64) {
 	}
 	r.queue = kept
 	r.mu.Unlock()
+	var group errgroup.Group
+	group.SetLimit(threads)
 	for _, path := range due {
-		if err := r.fs.RemoveAll(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			r.logger.Warn("cannot delete files", "path", path, "error", err)
-		}
+		group.Go(func() error {
+			if err := r.fs.RemoveAll(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				r.logger.Warn("cannot delete files", "path", path, "error", err)
+			}
+			return nil
+		})
 	}
+	_ = group.Wait()
 }
