@@ -1,0 +1,26 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// keepProgramInMemory locks the program's code and constants, as far as RLIMIT_MEMLOCK allows. Otherwise the system
+// drops pages that are rarely used, and reads them again from a disk that may be overloaded or hang. If the garbage
+// collector needs such a page, the whole server stands still, and is taken for dead.
+func keepProgramInMemory() {
+	program, err := os.Executable()
+	if err != nil {
+		return
+	}
+	mappings, _ := os.ReadFile("/proc/self/maps")
+	for line := range strings.Lines(string(mappings)) {
+		var from, to uintptr
+		if _, err := fmt.Sscanf(line, "%x-%x r-", &from, &to); err == nil && strings.HasSuffix(line, " "+program+"\n") {
+			_, _, _ = unix.Syscall(unix.SYS_MLOCK, from, to-from, 0)
+		}
+	}
+}
