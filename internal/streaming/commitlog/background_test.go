@@ -82,6 +82,24 @@ func TestADirectoryThatHangsStopsNoWorkInAnother(t *testing.T) {
 	}
 }
 
+func TestTheFlushOfManySegmentsIsNotOneLongWrite(t *testing.T) {
+	tick, ticks, longest := func() {}, 0, 0
+	m := steppedCleaner(t, vfs.WithFaults(vfs.NewMem(), func(op vfs.Operation, path string) error {
+		if op == vfs.OpSync && strings.HasSuffix(path, logSuffix) {
+			tick()
+		}
+		return nil
+	}), newClock(1000))
+	l := openLog(t, m, smallSegments())
+	for range 100 {
+		keyed(t, l, 1000, "key", "value")
+	}
+	tick = func() { ticks, longest = ticks+1, max(longest, l.location.dir().Background.Tick()) }
+	if m.Background(); ticks < 10 || longest > 0 {
+		t.Errorf("a write has lasted for %d of %d fsyncs", longest, ticks)
+	}
+}
+
 func TestSlowDeletionsOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var removed atomic.Int32

@@ -147,6 +147,7 @@ func (h *location) syncSegments(segments []*segment, indexes bool) error {
 		began := h.now()
 		err := syncCached(h.files, &s.log)
 		h.metrics.synced(h.now().Sub(began))
+		h.dir().Background.NoteProgress()
 		if err != nil {
 			if isSegmentDeleted(err) {
 				continue

@@ -22,50 +22,69 @@ const (
 	workingHungAfter = 200 * ticksPerTimeout
 	// workingRate is the least number of bytes that such a device writes in a second. One that fails writes less.
 	workingRate = 4 << 20
+	// pauseMax is for how many ticks an overloaded device may be busy and finish nothing, as it does to flush its cache.
+	pauseMax = 50 * ticksPerTimeout
 )
 
-// diskWatch is what a witness knows of its broker's longest write.
+// diskWatch is what a witness knows of its broker's disks.
 type diskWatch struct {
-	writeFor int // ticks for which it had lasted at the last one
-	workedAt int // its age at the last tick at which its device worked hard
-	usedAt   int // the same for any work; without figures, that is every tick
+	longestWrite
+	slowFor       int // ticks for which slowHungAfter still holds
+	overloadedFor int // the same for pauseMax
+}
+
+// longestWrite is the oldest write in progress. Its age is in ticks.
+type longestWrite struct {
+	writeFor int // its age at the last tick
+	usedAt   int // at the last one at which its device was not known to be idle
+	wroteAt  int // at the last one at which the device was busy, and wrote at workingRate
+	workedAt int // the same, or in a pause after it
 	work     vfs.DeviceWork
 	hung     bool
-	slowFor  int // ticks for which slowHungAfter still holds
 }
 
 // hungDirectory lets a tick pass, and reports whether a write hangs. It then does so until that write ends.
 func (w *Witness) hungDirectory() (directory string, hung bool) {
 	d := &w.disk
+	d.slowFor, d.overloadedFor = max(d.slowFor-1, 0), max(d.overloadedFor-1, 0)
 	directory, writeFor := w.config.LongestWrite()
 	ended := writeFor <= d.writeFor
 	slow := func(ticks int) bool { return ticks >= slowAfter && ticks < slowHungAfter }
 	if slow(int(w.config.TakeLongestSync()/w.interval)) || ended && slow(d.writeFor) {
 		d.slowFor = slowDiskTicks
 	}
-	wasSlow := d.slowFor > 0
-	d.slowFor = max(d.slowFor-1, 0)
 	if ended {
-		*d = diskWatch{slowFor: d.slowFor}
+		d.longestWrite = longestWrite{}
 	}
 	if d.writeFor = writeFor; writeFor == 0 || d.hung {
 		return directory, d.hung
 	}
-	before := d.work
-	d.work = w.config.DeviceWork(directory)
-	rate := float64(d.work.Bytes-before.Bytes) / w.interval.Seconds()
-	if before.Bytes > 0 && rate >= workingRate && d.work.Busy-before.Busy >= w.interval/2 {
-		d.workedAt = writeFor
-	}
-	if d.work != before || before.Bytes == 0 {
-		d.usedAt = writeFor
-	}
+	d.noteWork(w.config.DeviceWork(directory), w.interval)
 	limit := hungAfter
-	if wasSlow && writeFor-d.usedAt < hungAfter { // a write does not wait for a device that is idle
+	if d.slowFor > 0 && writeFor-d.usedAt < hungAfter { // a write does not wait for a device that is idle
 		limit = slowHungAfter
 	}
 	d.hung = writeFor >= max(limit, min(d.workedAt+limit/2, workingHungAfter))
 	return directory, d.hung
+}
+
+// noteWork compares the device's figures with those of the tick before.
+func (d *diskWatch) noteWork(work vfs.DeviceWork, interval time.Duration) {
+	before := d.work
+	d.work = work
+	if work != before || before.Bytes == 0 {
+		d.usedAt = d.writeFor
+	}
+	switch {
+	case before.Bytes == 0 || work.Busy-before.Busy < interval/2:
+	case float64(work.Bytes-before.Bytes)/interval.Seconds() >= workingRate:
+		d.wroteAt, d.workedAt = d.writeFor, d.writeFor
+		if d.writeFor >= slowAfter {
+			d.overloadedFor = slowDiskTicks
+		}
+	case d.overloadedFor > 0 && d.writeFor-d.wroteAt <= pauseMax:
+		d.workedAt = d.writeFor
+	}
 }
 
 // checkDisks returns this broker's report of itself, if there is one.

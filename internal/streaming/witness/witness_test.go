@@ -584,6 +584,31 @@ func TestASlowDiskGetsMoreTimeOnlyWhileItIsInUse(t *testing.T) {
 	}
 }
 
+func TestAnOverloadedDeviceMayPause(t *testing.T) {
+	w, stuck, work := connectedWitness(t), 0, vfs.DeviceWork{Bytes: 1}
+	w.interval = interval
+	w.config.LongestWrite = func() (string, int) { return "/data", stuck }
+	w.config.DeviceWork = func(string) vfs.DeviceWork { return work }
+	reportedAfter := func(writing int) int { // the device stays busy
+		for stuck = 0; ; stuck++ {
+			if work.Busy += interval; stuck <= writing {
+				work.Bytes += 10 << 20
+			}
+			if _, hung := w.hungDirectory(); hung {
+				return stuck
+			}
+		}
+	}
+	got := []int{reportedAfter(20), reportedAfter(0)}
+	stuck = 0
+	for range slowDiskTicks {
+		w.hungDirectory()
+	}
+	if got = append(got, reportedAfter(0)); !slices.Equal(got, []int{20 + pauseMax + hungAfter/2, pauseMax + hungAfter/2, hungAfter}) {
+		t.Errorf("reported after %v ticks", got)
+	}
+}
+
 func TestANewWitnessSoonConfirmsAReport(t *testing.T) {
 	l := &line{detector: detector{floor: floor, reportedByOther: true}, now: time.Unix(1, 0)}
 	if waited := l.untilSilent(); waited != growthConfirmed*floor {

@@ -8,7 +8,8 @@ import "sync/atomic"
 type Writes struct {
 	present atomic.Int32
 	groups  [2]atomic.Int32
-	stuck   int // ticks in a row that have found the other group occupied
+	moving  atomic.Bool // see NoteProgress
+	stuck   int         // ticks in a row that have found the other group occupied
 }
 
 // Begin returns the counter from which the caller subtracts 1 when the write has ended.
@@ -18,9 +19,14 @@ func (w *Writes) Begin() *atomic.Int32 {
 	return group
 }
 
+// NoteProgress lets the writes in progress count as new. It is for work of many steps.
+func (w *Writes) NoteProgress() { w.moving.Store(true) }
+
 // Tick returns for how many calls the oldest write has lasted. The calls must not overlap.
 func (w *Writes) Tick() int {
-	w.stuck++
+	if w.stuck++; w.moving.Swap(false) {
+		w.stuck = 0
+	}
 	if other := 1 - w.present.Load(); w.groups[other].Load() == 0 {
 		w.present.Store(other)
 		w.stuck = 0
