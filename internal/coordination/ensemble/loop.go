@@ -243,6 +243,8 @@ func (l *loop) protectSessions() {
 	}
 	if l.disk.hung() && !l.serving.on {
 		l.m.sessions.onClock((*session.Clock).Unserved)
+	} else if l.disk.ticks >= electionTicks {
+		l.m.sessions.onClock((*session.Clock).SlowLog)
 	}
 	for _, id := range l.members.others() {
 		if silence := l.now.Sub(l.members.link(id).heard); silence >= silentMember && silence < 2*silentMember {

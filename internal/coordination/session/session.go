@@ -74,6 +74,7 @@ type entry struct {
 	Session
 	put      time.Duration // when it was put in, in real time
 	seen     time.Duration // last heartbeat
+	extra    time.Duration // added to the timeout until the next one: see SlowLog
 	bucket   int64         // the bucket of its deadline
 	fast     time.Duration // length of the running fast clock; 0: none
 	fastEnd  time.Duration // its deadline
@@ -162,7 +163,7 @@ func (c *Clock) Touch(id jute.SessionID, seen time.Duration) {
 		delete(c.fast, id)
 	}
 	if t := c.clockTime(seen); t > e.seen {
-		e.seen = t
+		e.seen, e.extra = t, 0
 		c.schedule(e)
 	}
 }
@@ -254,7 +255,7 @@ func (c *Clock) Expired(now time.Duration) []Expiry {
 	t := c.clockTime(now)
 	var out []Expiry
 	decide := func(e *entry, reason Reason) {
-		e.proposed = reason
+		e.proposed, e.extra = reason, 0
 		out = append(out, Expiry{e.ID, e.Generation, reason})
 		e.seen = t + c.config.Retry - e.Timeout // its deadline is the next attempt
 		c.schedule(e)
@@ -298,11 +299,26 @@ func (c *Clock) noticePause(now time.Duration) {
 // Unserved reports that clients may find no member that serves. Their timeouts begin again.
 func (c *Clock) Unserved(now time.Duration) { c.restart(c.clockTime(now)) }
 
+// extraMax bounds what SlowLog adds, so that sessions also end on a disk that is always slow.
+const extraMax = 15 * time.Second
+
+// SlowLog reports that a write of the log takes long. Re-attaches and syncs wait for it, and heartbeats behind them.
+// So the timeouts of sessions with fast expiry begin again: brokers have other ways to find a failure. Other sessions
+// keep ZooKeeper's times.
+func (c *Clock) SlowLog(now time.Duration) {
+	for _, e := range c.sessions { // any order: each is independent
+		if e.Grace > 0 && e.proposed == "" {
+			e.extra = min(max(c.clockTime(now)-e.seen, 0), extraMax)
+			c.schedule(e)
+		}
+	}
+}
+
 // restart gives each session its full timeout and grace from t on, unless its expiry is decided.
 func (c *Clock) restart(t time.Duration) {
 	for _, e := range c.sessions { // any order: each is independent
 		if e.proposed == "" {
-			e.seen, e.fastEnd = t, t+e.fast
+			e.seen, e.extra, e.fastEnd = t, 0, t+e.fast
 			c.schedule(e)
 		}
 	}
@@ -330,9 +346,9 @@ func (c *Clock) Proposed(id jute.SessionID) Reason {
 	return ""
 }
 
-// schedule puts an entry into the bucket of its deadline: ((seen + timeout) / bucket + 1).
+// schedule puts an entry into the bucket of its deadline: ((seen + timeout + extra) / bucket + 1).
 func (c *Clock) schedule(e *entry) {
-	bucket := int64(e.seen+e.Timeout)/int64(c.config.Bucket) + 1
+	bucket := int64(e.seen+e.Timeout+e.extra)/int64(c.config.Bucket) + 1
 	if bucket < c.next {
 		bucket = c.next
 	}

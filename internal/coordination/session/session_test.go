@@ -49,6 +49,9 @@ func TestClock(t *testing.T) {
 			c.Touch(1, 2500*ms)
 			c.Touch(1, 1000*ms) // an older report changes nothing
 		}, 6500 * ms, 6600 * ms, ReasonTimeout},
+		{"slow log", func(c *Clock) { c.Put(fast, 0); runTo(c, 0, 3000*ms); c.SlowLog(3000 * ms) }, 7000 * ms, 7100 * ms, ReasonTimeout},
+		{"slow log, ordinary", func(c *Clock) { c.Put(ordinary, 0); runTo(c, 0, 3000*ms); c.SlowLog(3000 * ms) }, 4000 * ms, 4100 * ms, ReasonTimeout},
+		{"slow log, connection lost", func(c *Clock) { c.Put(lost, 0); c.SlowLog(100 * ms) }, 500 * ms, 502 * ms, ReasonConnectionLost},
 		{"no grace asked for", func(c *Clock) { c.Put(ordinary, 0); c.ConnectionLost(1, 1, 0); c.MemberLost(1, 0, 0) }, 4000 * ms, 4100 * ms, ReasonTimeout},
 		{"connection lost", func(c *Clock) { c.Put(fast, 0); c.ConnectionLost(1, 1, 100*ms) }, 600 * ms, 602 * ms, ReasonConnectionLost},
 		{"older connection lost", func(c *Clock) { c.Put(fast, 0); c.ConnectionLost(1, 0, 100*ms) }, 4000 * ms, 4100 * ms, ReasonTimeout},
@@ -259,5 +262,16 @@ func TestLongPause(t *testing.T) {
 		if at := when[id+1]; at < 23000*ms || at > 23200*ms {
 			t.Errorf("session %d expired at %v", id+1, at)
 		}
+	}
+}
+
+func TestASessionEndsAlthoughTheLogStaysSlow(t *testing.T) {
+	c, now := New(testConfig, 0), time.Duration(0)
+	c.Put(Session{ID: 1, Timeout: 3000 * ms, Grace: 100 * ms}, now)
+	for ; len(c.Expired(now)) == 0 && now < time.Minute; now += 100 * ms {
+		c.SlowLog(now)
+	}
+	if now != 18100*ms {
+		t.Errorf("it ends after %v", now)
 	}
 }
