@@ -8,12 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// residentLimitMin is the smallest limit of a container in which limitMemory leaves enough for the whole program.
+const residentLimitMin = 256 << 20
+
 // keepProgramInMemory locks the program's code and constants, as far as RLIMIT_MEMLOCK allows. Otherwise the system
 // drops pages that are rarely used, and reads them again from a disk that may be overloaded or hang. If the garbage
 // collector needs such a page, the whole server stands still, and is taken for dead.
 func keepProgramInMemory() {
 	program, err := os.Executable()
-	if err != nil {
+	if limit := memoryLimit(os.DirFS("/")); err != nil || limit > 0 && limit < residentLimitMin {
 		return
 	}
 	mappings, _ := os.ReadFile("/proc/self/maps")
