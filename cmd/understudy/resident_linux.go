@@ -11,7 +11,7 @@ import (
 // residentLimitMin is the smallest limit of a container in which limitMemory leaves enough for the whole program.
 const residentLimitMin = 256 << 20
 
-// keepProgramInMemory locks the program's code and constants, as far as RLIMIT_MEMLOCK allows. Otherwise the system
+// keepProgramInMemory locks the program's code and constants, if RLIMIT_MEMLOCK allows it. Otherwise the system
 // drops pages that are rarely used, and reads them again from a disk that may be overloaded or hang. If the garbage
 // collector needs such a page, the whole server stands still, and is taken for dead.
 func keepProgramInMemory() {

@@ -202,6 +202,54 @@ func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 	c.expect("before", "during", "after")
 }
 
+// The controller's requests wait for the disk, so the broker learns of none of these changes.
+func TestClusterChangesWhileADiskHangs(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newSilentCluster(t)
+	victim, tp := c.pick(true)
+	c.createTopic("deleted", 1, 1, nil)
+	must.NoError(t, victim.askController(t.Context(), reassignment("deleted", int32(victim.id%3+1))))
+	c.awaitReplicas("deleted", map[cluster.BrokerID]int{victim.id%3 + 1: 1})
+	c.createTopic("alone", 1, 1, map[string]*string{"min.insync.replicas": new("1")})
+	must.NoError(t, victim.askController(t.Context(), reassignment("alone", int32(victim.id))))
+	c.awaitReplicas("alone", map[cluster.BrokerID]int{victim.id: 1})
+	producer := c.client(toChosenPartition)
+	c.write(producer, cluster.TopicPartition{Topic: "alone"}, "kept")
+	c.mu.Lock()
+	c.frozen = victim.config.LogDirs[0] + string(filepath.Separator)
+	c.mu.Unlock()
+	c.write(producer, tp, "during")
+	c.awaitStanding(victim, cluster.Excluded)
+	delete(c.brokers, int(victim.id))
+	defer func() { c.brokers[int(victim.id)] = victim }()
+
+	must.NoError(t, victim.registry.MarkTopicsDeleted(t.Context(), []string{"deleted"})[0])
+	c.createTopic("new", 1, 2, nil)
+	joined := c.start(4)
+	c.awaitAlive(4)
+	must.NoError(t, joined.askController(t.Context(), reassignment("alone", int32(victim.id), 4)))
+	c.awaitReplicas("alone", map[cluster.BrokerID]int{victim.id: 1, 4: 1})
+
+	asked := c.client().Broker(int(victim.id))
+	c.until("the victim lists the present brokers and topics", func() bool {
+		all, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), asked)
+		return err == nil && len(all.Brokers) == 4 && len(all.Topics) == 3
+	})
+	c.until("the victim names the new controller", func() bool {
+		described, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(t.Context(), asked)
+		return err == nil && described.ControllerID == int32(joined.metadata.Image().ControllerID())
+	})
+	c.until("the victim describes the new topic", func() bool {
+		resources := []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "new"}}
+		configs, err := (&kmsg.DescribeConfigsRequest{Resources: resources}).RequestWith(t.Context(), asked)
+		return err == nil && configs.Resources[0].ErrorCode == 0
+	})
+	if got := consume(t, c.client(kgo.ConsumeTopics("alone")), 1); string(got[0].Value) != "kept" {
+		t.Errorf("read %q", got[0].Value)
+	}
+}
+
 func (c *silentCluster) awaitTopicOfCoordinators() {
 	c.t.Helper()
 	_, err := (&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}).RequestWith(c.t.Context(), c.client())

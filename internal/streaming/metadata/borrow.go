@@ -9,11 +9,11 @@ import (
 )
 
 // Borrow returns an image with the controller and the topics of another broker's response. That has the addresses
-// of one listener only, so the brokers are from i. ok is false if i lacks one of them.
-func (i *Image) Borrow(response *kmsg.MetadataResponse) (borrowed *Image, ok bool) {
+// of one listener only, so the brokers are from registered, which is sorted. ok is false if that lacks one of them.
+func Borrow(response *kmsg.MetadataResponse, registered []cluster.Broker) (borrowed *Image, ok bool) {
 	d := newDraft(New().Image())
 	d.image.controllerID = cluster.BrokerID(response.ControllerID)
-	for _, broker := range i.brokers {
+	for _, broker := range registered {
 		if slices.ContainsFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == int32(broker.ID) }) {
 			d.image.brokers = append(d.image.brokers, broker)
 		}

@@ -40,7 +40,7 @@ func (w *waiter) link(part *FetchPart, v *view) bool {
 	if h.usableLocked() != nil {
 		return false
 	}
-	epochChanged := h.replica.CheckEpoch(part.CurrentLeaderEpoch) != nil
+	epochChanged := h.checkEpochLocked(part.CurrentLeaderEpoch, w.bound == untilHighWatermark) != nil
 	switch w.bound {
 	case untilRoleChange:
 		if !epochChanged {

@@ -240,7 +240,8 @@ func checkFolders(s *admin.ClusterState) Findings {
 	for _, id := range s.Brokers {
 		if len(unused[id]) > 0 {
 			found.add(Note, fmt.Sprintf("Broker %d has partitions on disk that the cluster has not assigned to it: %s.", id, admin.Some(unused[id])),
-				"After a restore or a loss of ZooKeeper they may be the only copies: before producers start, create the topics again with "+
+				"If you have deleted their topic, they go when the broker and its disks answer. "+
+					"After a restore or a loss of ZooKeeper they may be the only copies: before producers start, create the topics again with "+
 					"the same partitions and brokers, and repeat the reassignments. The broker deletes the folder of a moved replica "+
 					"when the new ones are in sync and have its records. If it stays, it may have the only copy of acknowledged records: "+
 					"read it with kafka-dump-log. To remove folders that you do not need, stop the broker, and move the folders away.")

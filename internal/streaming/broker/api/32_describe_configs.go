@@ -132,7 +132,9 @@ func (h *configHandlers) describeTopic(ctx context.Context, topic string) ([]con
 	if err := topics.ValidateName(topic); err != nil {
 		return nil, err
 	}
-	if h.metadata.Image().Topic(topic) == nil {
+	if exists, err := h.hasTopic(ctx, topic); err != nil {
+		return nil, err
+	} else if !exists {
 		return nil, kerr.UnknownTopicOrPartition
 	}
 	overrides, err := h.store.TopicConfig(ctx, topic)

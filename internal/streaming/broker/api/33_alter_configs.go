@@ -89,7 +89,9 @@ func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, val
 	if topic == "" {
 		return refusal.New(kerr.InvalidRequest, "Default topic resources are not allowed.")
 	}
-	if h.metadata.Image().Topic(topic) == nil {
+	if exists, err := h.hasTopic(ctx, topic); err != nil {
+		return err
+	} else if !exists {
 		if _, err := edit(nil); err != nil {
 			return err
 		}

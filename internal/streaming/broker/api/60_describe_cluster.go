@@ -8,6 +8,7 @@ import (
 
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/wire"
 )
 
@@ -36,7 +37,15 @@ func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
 		request.Reply(response)
 		return
 	}
-	image := h.metadata.Image()
+	if h.diskHangs() {
+		h.borrowImage(request, []kmsg.MetadataRequestTopic{}, func(image *metadata.Image) { h.replyCluster(request, response, image) })
+		return
+	}
+	h.replyCluster(request, response, h.metadata.Image())
+}
+
+func (h *clusterHandlers) replyCluster(request *wire.Request, response *kmsg.DescribeClusterResponse, image *metadata.Image) {
+	body := request.Body.(*kmsg.DescribeClusterRequest)
 	response.EndpointType = endpointTypeBroker
 	response.ClusterID = h.clusterID
 	if body.IncludeClusterAuthorizedOperations {

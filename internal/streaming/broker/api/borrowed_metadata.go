@@ -1,14 +1,17 @@
 package api
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/topics"
 	"understudy/internal/streaming/wire"
 )
 
@@ -32,17 +35,16 @@ func (h *clusterHandlers) borrowImage(request *wire.Request, topics []kmsg.Metad
 	request.Hold(func() {
 		ctx, cancel := h.runner.WithTimeout(h.running, borrowWait)
 		defer cancel()
-		own := h.metadata.Image()
-		for _, broker := range own.Brokers() {
+		registered := h.witness.Brokers()
+		for _, broker := range registered {
 			if broker.ID == h.id || slices.Contains(h.witness.Unresponsive(), broker.ID) {
 				continue
 			}
-			response, err := h.network.Ask(ctx, broker.ID, &kmsg.MetadataRequest{Version: 12, Topics: topics})
-			if err != nil {
+			theirs := h.askForMetadata(ctx, broker.ID, topics)
+			if theirs == nil {
 				continue
 			}
-			theirs := response.(*kmsg.MetadataResponse)
-			if image, ok := own.Borrow(theirs); ok && !deniesTopics(theirs) && (topics != nil || hasAllTopics(image, own)) {
+			if image, ok := metadata.Borrow(theirs, registered); ok && (topics != nil || h.hasAllTopics(ctx, broker.ID, image)) {
 				answer(image)
 				return
 			}
@@ -51,21 +53,40 @@ func (h *clusterHandlers) borrowImage(request *wire.Request, topics []kmsg.Metad
 	})
 }
 
-// deniesTopics reports whether the brokers' own user may not describe a topic that it has named.
-func deniesTopics(response *kmsg.MetadataResponse) bool {
-	return slices.ContainsFunc(response.Topics, func(topic kmsg.MetadataResponseTopic) bool {
+// askForMetadata returns nil without an answer, or if the brokers' own user may not describe one of the topics.
+func (h *clusterHandlers) askForMetadata(ctx context.Context, lender cluster.BrokerID, topics []kmsg.MetadataRequestTopic) *kmsg.MetadataResponse {
+	response, err := h.network.Ask(ctx, lender, &kmsg.MetadataRequest{Version: 12, Topics: topics})
+	if err != nil {
+		return nil
+	}
+	theirs := response.(*kmsg.MetadataResponse)
+	if slices.ContainsFunc(theirs.Topics, func(topic kmsg.MetadataResponseTopic) bool {
 		return topic.ErrorCode == kerr.TopicAuthorizationFailed.Code
-	})
+	}) {
+		return nil
+	}
+	return theirs
 }
 
-// hasAllTopics is needed because a list of all topics leaves out the denied ones without an error.
-func hasAllTopics(borrowed, own *metadata.Image) bool {
-	for topic := range own.Topics() {
+// hasAllTopics is needed because a list of all topics leaves out the denied ones without an error. Only a request
+// that names them tells them from deleted ones.
+func (h *clusterHandlers) hasAllTopics(ctx context.Context, lender cluster.BrokerID, borrowed *metadata.Image) bool {
+	var missing []kmsg.MetadataRequestTopic
+	for topic := range h.metadata.Image().Topics() {
 		if borrowed.Topic(topic.Name) == nil {
-			return false
+			missing = append(missing, kmsg.MetadataRequestTopic{Topic: &topic.Name})
 		}
 	}
-	return true
+	return missing == nil || h.askForMetadata(ctx, lender, missing) != nil
+}
+
+// hasTopic asks the ensemble if this broker's own metadata may be outdated.
+func (h *configHandlers) hasTopic(ctx context.Context, topic string) (bool, error) {
+	if h.standing() != cluster.Excluded || topics.ValidateName(topic) != nil {
+		return h.metadata.Image().Topic(topic) != nil, nil
+	}
+	assignment, err := h.store.TopicAssignment(ctx, topic)
+	return len(assignment.Partitions) > 0, err
 }
 
 func (h *clusterHandlers) replyBorrowedMetadata(request *wire.Request, body *kmsg.MetadataRequest) {
