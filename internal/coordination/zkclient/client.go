@@ -49,7 +49,8 @@ type Client struct {
 	ended           chan struct{} // closed when run has returned
 	timeoutsChanged chan struct{} // a token means that the timeouts changed; for keepalive
 
-	// watches and addresses belong to the goroutine run.
+	// patience, watches and addresses belong to the goroutine run.
+	patience  time.Duration // added to the timeout of a handshake
 	watches   watchSet
 	addresses addressBook
 	absences  atomic.Int64

@@ -236,6 +236,30 @@ func TestSlowEnsembleIsNotTakenForAnOlderOne(t *testing.T) {
 	}
 }
 
+// lateConn delays the first answer.
+type lateConn struct {
+	net.Conn
+	delay time.Duration
+}
+
+func (c *lateConn) Read(p []byte) (int, error) {
+	time.Sleep(c.delay)
+	c.delay = 0
+	return c.Conn.Read(p)
+}
+
+func TestHandshakesThatAreAlwaysSlowGetMoreTime(t *testing.T) {
+	server := startServer(t)
+	c := connect(t, Config{
+		Servers: "a,b,c", ConnectTimeout: 20 * time.Millisecond,
+		Dial: func(context.Context, string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", server.addr)
+			return &lateConn{conn, 100 * time.Millisecond}, err
+		},
+	})
+	mustDo(t, c, Exists("/", false))
+}
+
 func TestStartFromCallbackAndPanicOfDo(t *testing.T) {
 	c := connect(t, Config{Servers: liveServers(t)})
 	panicked := make(chan any, 1)

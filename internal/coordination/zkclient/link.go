@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"understudy/internal/coordination/jute"
@@ -49,7 +51,13 @@ func (l *link) wakeWriter() {
 	}
 }
 
-var errServerExpired = errors.New("the server says the session has expired")
+var (
+	errServerExpired = errors.New("the server says the session has expired")
+	errUnanswered    = errors.New("does not answer the handshake")
+)
+
+// patienceMax is the most time that a handshake gets beyond its timeout.
+const patienceMax = 7 * time.Second
 
 // run keeps the client connected until it is finished.
 func (c *Client) run() {
@@ -102,10 +110,12 @@ func (c *Client) pause(n int) bool {
 // attach tries the servers in turn until one attaches the session. The first round starts
 // immediately, because the owner cannot coordinate without a session.
 func (c *Client) attach() (*link, error) {
+	c.patience = 0
 	for rounds := 0; ; rounds++ {
 		if !c.pause(rounds) {
 			return nil, c.ctx.Err()
 		}
+		unanswered, turnedAway := 0, false
 		for range c.servers {
 			addr := c.servers[0]
 			c.servers = append(c.servers[1:], addr)
@@ -116,6 +126,10 @@ func (c *Client) attach() (*link, error) {
 			if errors.Is(err, errServerExpired) || c.ctx.Err() != nil {
 				return nil, err
 			}
+			if errors.Is(err, errUnanswered) {
+				unanswered++
+			}
+			turnedAway = turnedAway || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 			c.mu.Lock()
 			c.mu.refused = err
 			c.mu.Unlock()
@@ -123,6 +137,11 @@ func (c *Client) attach() (*link, error) {
 			if rounds == 1 { // once per outage, and not for a short one
 				c.log.Warn("zookeeper server refused the connection; trying the others", "server", addr, "err", err)
 			}
+		}
+		// A handshake waits for the ensemble's disks, so on slow ones it needs more time. But an ensemble that turns
+		// clients away has no quorum, and its silent servers must not hold the client when that returns.
+		if c.patience = min(2*c.patience+c.cfg.ConnectTimeout, patienceMax); turnedAway || unanswered <= len(c.servers)/2 {
+			c.patience = 0
 		}
 		c.absences.Add(1)
 		if l, err := c.prove(); l != nil || err != nil {
@@ -210,7 +229,7 @@ func (c *Client) try(to target, alternatives bool, timeout time.Duration) (*link
 	}
 	// The handshake goes to the server, on to its leader, and on to the other members.
 	distance := time.Since(began)
-	ctx, cancel := context.WithTimeout(c.ctx, timeout+3*distance)
+	ctx, cancel := context.WithTimeout(c.ctx, timeout+3*distance+c.patience)
 	defer cancel()
 	// Closing interrupts the handshake on every kind of connection.
 	interrupt := context.AfterFunc(ctx, func() { conn.Close() })
@@ -225,7 +244,7 @@ func (c *Client) try(to target, alternatives bool, timeout time.Duration) (*link
 	if err != nil {
 		conn.Close()
 		if ctx.Err() != nil && c.ctx.Err() == nil {
-			err = fmt.Errorf("%s does not answer the handshake: %w", to.server, ctx.Err())
+			err = fmt.Errorf("%s %w: %w", to.server, errUnanswered, ctx.Err())
 		}
 		return nil, err
 	}
