@@ -36,6 +36,8 @@ type election struct {
 	idle  bool      // no majority is connected, so no attempt is planned
 	votes int       // asked for and given since there was a leader
 
+	yieldsUntil time.Time // see yield
+
 	leaderHeard time.Time // when the last message came that only a leader sends
 	watches     bool      // raft's clock has stood still at some time since then
 }
@@ -63,9 +65,13 @@ func (e *election) roleChanged() {
 // waitForVotes gives a vote that was asked for or given the time to be counted.
 func (e *election) waitForVotes() {
 	wait := time.Duration(100+e.random.IntN(50)) * time.Millisecond
-	e.planIn(wait << min(max(e.votes-1, 0), 4))
+	e.planIn(wait << min(max(e.votes-1, 0), 6))
 	e.votes++
 }
+
+// awaitsVotes reports whether that time is running. Raft's own clock would end it within a second, which
+// is too soon for a voter with a slow disk.
+func (e *election) awaitsVotes() bool { return e.state == raft.StateCandidate && e.now.Before(e.due) }
 
 // voted postpones this member's attempt after it has voted for another member. responses are those
 // that raft sends when the vote is durable.
@@ -89,13 +95,19 @@ func (e *election) voted(responses []*pb.Message) {
 // attempt goes first. Otherwise both would get the pre-votes, and split the votes. Raft allows a
 // member not to answer.
 func (e *election) outranks(m *pb.Message) bool {
-	if e.state != raft.StatePreCandidate || m.GetFrom() < uint64(e.members.self) {
+	first := e.state == raft.StatePreCandidate && m.GetFrom() >= uint64(e.members.self)
+	patient := e.awaitsVotes() && e.votes > 2 // after failed attempts, the other's vote may be on its way to a slow disk
+	if !first && !patient || e.now.Before(e.yieldsUntil) {
 		return false
 	}
 	index := e.lastAppended()
 	term, err := e.log.Term(index)
 	return err == nil && (term > m.GetLogTerm() || term == m.GetLogTerm() && index >= m.GetIndex())
 }
+
+// yield lets the others go first for an election timeout. It is called while this member's disk hangs. If that is only
+// slow, the member would campaign between two writes, and undo the election for which it has just stored its vote.
+func (e *election) yield() { e.yieldsUntil = e.now.Add(2 * electionTicks * raftTick) }
 
 // memberConnected plans an attempt when a stream to or from another member begins: a majority may
 // be connected now. If a leader is alive, its heartbeat comes before the attempt is due.
@@ -161,10 +173,10 @@ func (e *election) campaignIfDue() {
 
 const busyRetry = 5 * time.Millisecond
 
-// busy reports whether an attempt would do harm now: a vote of this member is being stored, or the log
+// busy reports whether an attempt would do harm now: this member yields, its vote is being stored, or the log
 // is being applied after a restart. Raft reads all entries that are not applied for each attempt.
 func (e *election) busy() bool {
-	return e.leader == 0 && (e.votes > 0 && e.storing() || e.node.BasicStatus().Applied < e.replay)
+	return e.leader == 0 && (e.now.Before(e.yieldsUntil) || e.votes > 0 && e.storing() || e.node.BasicStatus().Applied < e.replay)
 }
 
 func (e *election) campaign() {

@@ -2,6 +2,7 @@ package ensemble
 
 import (
 	"testing"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -95,5 +96,32 @@ func TestSessionsOutliveHungDisksEverywhere(t *testing.T) {
 	}
 	if !c.run(t, func() bool { return !hasSession(leader, 1) }) {
 		t.Error("the silent session does not expire afterwards")
+	}
+}
+
+func TestElectionWaitsForAVoterWithASlowDisk(t *testing.T) {
+	for _, write := range []time.Duration{1500 * time.Millisecond, 3 * time.Second} {
+		for next := range znode.MemberID(2) {
+			c := newSteppedCluster(t)
+			old := c.awaitLeader(t)
+			c.write(t, old, 1)
+			slow, fast := c.members[(old.config.ID+next)%3], c.members[(old.config.ID+1-next)%3]
+			c.kill(old.config.ID)
+			began, ledSince := c.now, c.now
+			settled := func() bool {
+				if !slow.Work().Log {
+					began = c.now
+				}
+				if c.hangs[slow.config.ID] = c.now.Sub(began) < write; !fast.loop.leads() {
+					ledSince = c.now
+				}
+				return c.now.Sub(ledSince) > 2*write
+			}
+			for rounds := 1; !c.run(t, settled); rounds++ {
+				if rounds == 6 {
+					t.Fatalf("with writes of %v on member %d, there is no lasting leader by term %d", write, slow.config.ID, fast.loop.term)
+				}
+			}
+		}
 	}
 }

@@ -203,13 +203,16 @@ func (l *loop) tick() {
 		l.beforeTick()
 	}
 	l.recovery.tick()
-	if l.leads() || l.mayLead() && !l.election.busy() {
+	if l.leads() || l.mayLead() && !l.election.busy() && !l.election.awaitsVotes() {
 		l.node.Tick() // on other members, raft's clock could only start a campaign
 	}
 	l.election.watchLeader()
 	l.claims.tick()
 	if l.disk.tick() {
 		l.serving.resume()
+	}
+	if l.disk.hung() {
+		l.election.yield()
 	}
 	l.m.snapshots.noteFollowers(l.consensus)
 	l.m.snapshots.tick()
