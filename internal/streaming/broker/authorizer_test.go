@@ -10,19 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/security/keystore/testkeys"
 )
 
 // TestACLs adds and deletes an ACL as an administrator, and checks what another user may do.
 func TestACLs(t *testing.T) {
 	t.Parallel()
-	ca := testkeys.New(t)
-	c, _ := secureCluster(t, ca, 2, map[string]string{
-		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:CN=broker;User:CN=admin",
-	})
-	c.createTopic("songs", 2, 2, nil)
-	admin := kadm.NewClient(c.client())
-	c.dial = kgo.DialTLSConfig(ca.Client("alice"))
+	c, admin := songsAndAlice(t)
 	alice := c.client(kgo.DefaultProduceTopic("songs"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.AllISRAcks()))
 	produce := func() error { return alice.ProduceSync(t.Context(), kgo.StringRecord("la")).FirstErr() }
@@ -110,5 +105,42 @@ func TestUnknownValuesInACLs(t *testing.T) {
 	described, err := kadm.NewClient(c.client()).DescribeACLs(t.Context(), all)
 	if err != nil || len(described) == 0 || len(described[0].Described) != 1 {
 		t.Errorf("the list that was there before: %+v, %v", described, err)
+	}
+}
+
+// songsAndAlice returns a cluster with one topic, whose further clients are a user without rights.
+func songsAndAlice(t *testing.T) (*testCluster, *kadm.Client) {
+	t.Helper()
+	ca := testkeys.New(t)
+	c, _ := secureCluster(t, ca, 2, map[string]string{
+		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:CN=broker;User:CN=admin",
+	})
+	c.createTopic("songs", 2, 2, nil)
+	admin := kadm.NewClient(c.client())
+	c.dial = kgo.DialTLSConfig(ca.Client("alice"))
+	return c, admin
+}
+
+func TestOnlyBrokersMayBorrowMetadata(t *testing.T) {
+	t.Parallel()
+	c, admin := songsAndAlice(t)
+	alice := c.client()
+	sees := func(borrows bool) bool {
+		request := kmsg.NewPtrMetadataRequest()
+		if borrows {
+			request.UnknownTags.Set(10009, nil)
+		}
+		response, err := request.RequestWith(t.Context(), alice.SeedBrokers()[0])
+		return err == nil && len(response.Topics) > 0
+	}
+	if sees(true) {
+		t.Fatal("alice may borrow metadata like a broker")
+	}
+	asBroker := kadm.NewACLs().Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpClusterAction).Allow("User:CN=alice").AllowHosts("127.0.0.1")
+	_, err := admin.CreateACLs(t.Context(), asBroker)
+	must.NoError(t, err)
+	c.until("a broker's user may borrow metadata", func() bool { return sees(true) })
+	if sees(false) {
+		t.Error("an ordinary request shows topics that may not be described")
 	}
 }

@@ -412,6 +412,7 @@ func (b *Broker) startPeers() {
 	if b.config.Faults != nil {
 		config.Dial = b.config.Faults.Dial(config.Dial)
 	}
+	config.Ensemble = ensembleForPeers{b}
 	b.peers = peers.New(config)
 	b.outside.Network, b.outside.Ping, b.outside.Reconnect = b.peers, b.peers.Answers, b.peers.Reconnect
 	b.report = &clusterReport{Broker: b}

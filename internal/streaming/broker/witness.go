@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"path/filepath"
 	"time"
 
@@ -33,6 +34,19 @@ func (b *Broker) newWitness() *witness.Witness {
 		FreeClients:       b.freeClients,
 		Reconnect:         b.outside.Reconnect,
 	})
+}
+
+// ensembleForPeers lets a broker whose disk hangs find the others. It still has to get producer ids and metadata.
+type ensembleForPeers struct{ b *Broker }
+
+func (e ensembleForPeers) Needed() bool {
+	return e.b.replicas.Standing() == cluster.Excluded && e.b.witness.DiskHangs() // the pool is older than the witness
+}
+
+func (e ensembleForPeers) Brokers() []cluster.Broker { return e.b.witness.Brokers() }
+
+func (e ensembleForPeers) Controller(ctx context.Context) (cluster.BrokerID, error) {
+	return e.b.registry.Controller(ctx, false)
 }
 
 func (b *Broker) hasEnsemble() bool { return b.session.Client().State() == zkclient.Connected }

@@ -245,6 +245,10 @@ func TestClusterChangesWhileADiskHangs(t *testing.T) {
 		configs, err := (&kmsg.DescribeConfigsRequest{Resources: resources}).RequestWith(t.Context(), asked)
 		return err == nil && configs.Resources[0].ErrorCode == 0
 	})
+	c.until("the victim gets producer ids", func() bool {
+		id, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(t.Context(), asked)
+		return err == nil && id.ErrorCode == 0
+	})
 	if got := consume(t, c.client(kgo.ConsumeTopics("alone")), 1); string(got[0].Value) != "kept" {
 		t.Errorf("read %q", got[0].Value)
 	}

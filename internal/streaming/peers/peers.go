@@ -66,11 +66,19 @@ type Connection interface {
 	Close()
 }
 
+// Ensemble replaces the metadata cache of a broker that cannot take the controller's requests.
+type Ensemble interface {
+	Needed() bool
+	Brokers() []cluster.Broker
+	Controller(ctx context.Context) (cluster.BrokerID, error)
+}
+
 // Config of a Pool.
 type Config struct {
 	Self     cluster.BrokerID
 	Listener string          // the name of the listener that brokers use among themselves
 	Metadata *metadata.Cache // knows the brokers' addresses, and the controller
+	Ensemble Ensemble        // knows them while Metadata is outdated; may be nil
 	// Dial opens a connection; nil: TCP. It resolves the address each time.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Own is this broker's advertised endpoint, and OwnAddress where it listens. Perhaps only clients
@@ -135,6 +143,13 @@ var errControllerReplaced = errors.New("another broker has become the controller
 // AskController is Ask for the broker that is the controller according to the metadata cache. It
 // fails when the cache learns of another controller: the old one may be paused.
 func (p *Pool) AskController(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	if e := p.config.Ensemble; e != nil && e.Needed() {
+		id, err := e.Controller(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return p.ask(ctx, sharedBy{id, asController}, request)
+	}
 	id := p.config.Metadata.Image().ControllerID()
 	if id == cluster.NoBroker {
 		return nil, errors.New("no controller is known")
@@ -244,9 +259,16 @@ func (c *connection) close() {
 	}
 }
 
-// Endpoint returns where other brokers reach a broker, according to the metadata cache.
+// Endpoint returns where other brokers reach a broker.
 func (p *Pool) Endpoint(id cluster.BrokerID) (cluster.Endpoint, error) {
 	endpoint, found := p.config.Metadata.Image().Endpoint(id, p.config.Listener)
+	if e := p.config.Ensemble; e != nil && e.Needed() {
+		for _, broker := range e.Brokers() {
+			if broker.ID == id {
+				endpoint, found = broker.Endpoint(p.config.Listener)
+			}
+		}
+	}
 	if !found {
 		return endpoint, fmt.Errorf("broker %d is not alive, or has no listener %s", id, p.config.Listener)
 	}

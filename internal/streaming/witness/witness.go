@@ -162,6 +162,13 @@ func (w *Witness) Unresponsive() (ids []cluster.BrokerID) {
 	return ids
 }
 
+// DiskHangs reports whether this broker was replaced because of its disk.
+func (w *Witness) DiskHangs() bool {
+	return slices.ContainsFunc(w.Verdict(), func(found journal.UnresponsiveBroker) bool {
+		return found.Broker == w.config.Self && found.Cause() == journal.DiskHung
+	})
+}
+
 // Brokers returns the registrations, as last read.
 func (w *Witness) Brokers() []cluster.Broker { return w.view.Load().brokers }
 

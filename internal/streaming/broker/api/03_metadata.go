@@ -36,7 +36,7 @@ func (h *clusterHandlers) handleMetadata(request *wire.Request) {
 	if request.Version == 0 && len(body.Topics) == 0 {
 		body.Topics = nil // all topics: this version has no null
 	}
-	if h.diskHangs() {
+	if h.witness.DiskHangs() {
 		h.replyBorrowedMetadata(request, body)
 		return
 	}
@@ -142,11 +142,11 @@ func (h *clusterHandlers) replyMetadata(request *wire.Request, image *metadata.I
 		response.AuthorizedOperations = h.clusterOperations(request)
 	}
 
-	view := metadataView{node: h.node, request: request, image: image, operations: body.IncludeTopicAuthorizedOperations}
+	view := metadataView{node: h.node, request: request, image: image, operations: body.IncludeTopicAuthorizedOperations, lent: h.lendsTo(request)}
 	if body.Topics == nil {
 		response.Topics = make([]kmsg.MetadataResponseTopic, 0, image.TopicCount())
 		for topic := range image.Topics() {
-			if h.may(request, access.Describe, access.Topic(topic.Name)) == nil {
+			if view.mayDescribe(topic.Name) == nil {
 				response.Topics = append(response.Topics, view.topic(topic))
 			}
 		}
@@ -164,6 +164,14 @@ type metadataView struct {
 	image   *metadata.Image
 	// operations: the response lists the operations that the client may perform on each topic.
 	operations bool
+	lent       bool // see borrowTag
+}
+
+func (v *metadataView) mayDescribe(topic string) error {
+	if v.lent {
+		return nil
+	}
+	return v.may(v.request, access.Describe, access.Topic(topic))
 }
 
 // asked returns the response for a topic that the request names, by name or, from version 12 on, by
@@ -193,7 +201,7 @@ func (v *metadataView) asked(asked *kmsg.MetadataRequestTopic, errs map[string]e
 		refused.ErrorCode = kerr.InvalidTopicException.Code
 		return refused
 	}
-	if err := v.may(v.request, access.Describe, access.Topic(name)); err != nil {
+	if err := v.mayDescribe(name); err != nil {
 		refused.ErrorCode = refusal.Code(err) // whether the topic exists or not
 		return refused
 	}

@@ -51,7 +51,7 @@ func (h *clusterHandlers) handleFindCoordinator(request *wire.Request) {
 	if request.Version < 4 {
 		keys = []string{body.CoordinatorKey}
 	}
-	if topic != "" && h.diskHangs() {
+	if topic != "" && h.witness.DiskHangs() {
 		h.replyBorrowedCoordinator(request, topic)
 		return
 	}

@@ -37,7 +37,7 @@ func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
 		request.Reply(response)
 		return
 	}
-	if h.diskHangs() {
+	if h.witness.DiskHangs() {
 		h.borrowImage(request, []kmsg.MetadataRequestTopic{}, func(image *metadata.Image) { h.replyCluster(request, response, image) })
 		return
 	}

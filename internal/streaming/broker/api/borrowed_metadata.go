@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/topics"
 	"understudy/internal/streaming/wire"
@@ -23,11 +23,14 @@ import (
 // borrowWait includes the other broker's leaderWait.
 const borrowWait = time.Second
 
-// diskHangs reports whether this broker was replaced because of its disk.
-func (h *clusterHandlers) diskHangs() bool {
-	return slices.ContainsFunc(h.witness.Verdict(), func(found journal.UnresponsiveBroker) bool {
-		return found.Broker == h.id && found.Cause() == journal.DiskHung
-	})
+// borrowTag is a tagged field of a Metadata request, without a value. A user who may act as a broker then sees all
+// topics, as it does in the controller's requests. Apache's brokers ignore it.
+const borrowTag = 10009
+
+// lendsTo reports whether a Metadata request is from a broker that borrows.
+func (h *clusterHandlers) lendsTo(request *wire.Request) bool {
+	_, tagged := cluster.Tagged(&request.Body.(*kmsg.MetadataRequest).UnknownTags, borrowTag)
+	return tagged && h.may(request, access.ClusterAction, access.Cluster) == nil
 }
 
 // borrowImage calls answer with another broker's view of some topics; nil: of all. Without one, it resets the connection.
@@ -55,7 +58,9 @@ func (h *clusterHandlers) borrowImage(request *wire.Request, topics []kmsg.Metad
 
 // askForMetadata returns nil without an answer, or if the brokers' own user may not describe one of the topics.
 func (h *clusterHandlers) askForMetadata(ctx context.Context, lender cluster.BrokerID, topics []kmsg.MetadataRequestTopic) *kmsg.MetadataResponse {
-	response, err := h.network.Ask(ctx, lender, &kmsg.MetadataRequest{Version: 12, Topics: topics})
+	request := &kmsg.MetadataRequest{Version: 12, Topics: topics}
+	request.UnknownTags.Set(borrowTag, nil)
+	response, err := h.network.Ask(ctx, lender, request)
 	if err != nil {
 		return nil
 	}
@@ -82,7 +87,7 @@ func (h *clusterHandlers) hasAllTopics(ctx context.Context, lender cluster.Broke
 
 // hasTopic asks the ensemble if this broker's own metadata may be outdated.
 func (h *configHandlers) hasTopic(ctx context.Context, topic string) (bool, error) {
-	if h.standing() != cluster.Excluded || topics.ValidateName(topic) != nil {
+	if valid := topics.ValidateName(topic) == nil; !valid || !h.outdated() {
 		return h.metadata.Image().Topic(topic) != nil, nil
 	}
 	assignment, err := h.store.TopicAssignment(ctx, topic)

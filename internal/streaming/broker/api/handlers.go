@@ -109,7 +109,7 @@ type (
 	// configHandlers read and write the configurations of topics and brokers.
 	configHandlers struct {
 		*node
-		standing      func() cluster.Standing
+		outdated      func() bool                   // the metadata
 		authenticator *authentication.Authenticator // nil if all listeners are PLAINTEXT
 	}
 
@@ -182,7 +182,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		users:   &userHandlers{node: n, active: p.Controller.Active},
 		tokens:  &tokenHandlers{node: n, tokens: p.Tokens},
 		acls:    &aclHandlers{node: n, acls: p.ACLs},
-		configs: &configHandlers{node: n, standing: p.Replicas.Standing, authenticator: p.Authenticator},
+		configs: &configHandlers{node: n, outdated: p.Witness.DiskHangs, authenticator: p.Authenticator},
 		quotas:  &quotaHandlers{node: n},
 		control: &controlHandlers{node: n, replicas: p.Replicas, groups: p.Groups, controller: p.Controller, listTopics: p.ListTopics},
 		topics: &topicAdmin{

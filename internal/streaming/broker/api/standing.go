@@ -14,14 +14,14 @@ import (
 )
 
 // unlessExcluded keeps an excluded broker from sending clients to itself. The controller may not reach it, so
-// its metadata is outdated. After a closed connection, every client asks another broker. For a disk that hangs, see
-// borrowed_metadata.go.
+// its metadata is outdated, and it gets no producer ids. After a closed connection, every client asks another broker.
+// For a disk that hangs, see borrowed_metadata.go.
 func (h *Handlers) unlessExcluded(key int16, handle func(*wire.Request)) func(*wire.Request) {
-	if key != kmsg.Metadata.Int16() && key != kmsg.FindCoordinator.Int16() {
+	if key != kmsg.Metadata.Int16() && key != kmsg.FindCoordinator.Int16() && key != kmsg.InitProducerID.Int16() {
 		return handle
 	}
 	return func(request *wire.Request) {
-		if h.partitions.replicas.Standing() == cluster.Excluded && !h.cluster.diskHangs() {
+		if h.partitions.replicas.Standing() == cluster.Excluded && !h.cluster.witness.DiskHangs() {
 			request.ResetConnection()
 			return
 		}
