@@ -228,8 +228,11 @@ func TestClusterChangesWhileADiskHangs(t *testing.T) {
 	c.createTopic("new", 1, 2, nil)
 	joined := c.start(4)
 	c.awaitAlive(4)
-	must.NoError(t, joined.askController(t.Context(), reassignment("alone", int32(victim.id), 4)))
-	c.awaitReplicas("alone", map[cluster.BrokerID]int{victim.id: 1, 4: 1})
+	moved, err := reassignment("alone", int32(victim.id), 4).RequestWith(t.Context(), c.client())
+	must.NoError(t, err)
+	if why := moved.Topics[0].Partitions[0].ErrorMessage; why == nil || !strings.Contains(*why, "is unresponsive (disk-hung)") {
+		t.Errorf("a move from the victim: %+v", moved.Topics[0])
+	}
 
 	asked := c.client().Broker(int(victim.id))
 	c.until("the victim lists the present brokers and topics", func() bool {

@@ -461,6 +461,11 @@ func (r *reassignments) parseMove(tp cluster.TopicPartition, replicas []int32) (
 	if err := checkTarget(p, target); err != nil {
 		return move{}, err
 	}
+	// That leader would not learn of the new epoch, and so refuse the consumers that it still serves.
+	if leader := r.brokers[p.state.Leader]; p.known && leader != nil && leader.unresponsive != nil {
+		return move{}, refusal.New(kerr.InvalidReplicaAssignment,
+			"%v cannot be copied now: its leader, broker %d, is unresponsive (%s).", tp, leader.ID, leader.unresponsive.Cause())
+	}
 	for _, id := range target {
 		if !p.has(id) && !r.live(id) {
 			return move{}, refusal.New(kerr.InvalidReplicaAssignment, "Replica assignment has brokers that are not alive (%d).", id)

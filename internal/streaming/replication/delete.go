@@ -85,7 +85,7 @@ func (m *Manager) DeleteRecords(parts []DeleteRecordsPart, timeout time.Duration
 func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effects) {
 	m, result := op.m, &op.results[part]
 	result.LowWatermark = cluster.NoOffset
-	h, err := m.leaderAccess(asked.TP, cluster.NoLeaderEpoch, false)
+	h, err := m.leaderAccess(asked.TP, cluster.NoLeaderEpoch)
 	if err != nil {
 		result.Err = err
 		return

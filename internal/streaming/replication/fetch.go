@@ -171,7 +171,7 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if !part.TopicID.IsZero() && !h.topicID.IsZero() && part.TopicID != h.topicID {
 		return kerr.InconsistentTopicID
 	}
-	if err := h.checkEpochLocked(part.CurrentLeaderEpoch, op.request.Replica == ConsumerReplica); err != nil {
+	if err := h.replica.CheckEpoch(part.CurrentLeaderEpoch); err != nil {
 		v.awaited = errors.Is(err, kerr.UnknownLeaderEpoch)
 		return err
 	}

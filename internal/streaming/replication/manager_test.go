@@ -516,7 +516,7 @@ func TestLostSessionSuspendsLeadership(t *testing.T) {
 	if result := c.await(c.produce(1, t0, AcksLeader, "c")); !errors.Is(result.Err, kerr.NotLeaderForPartition) {
 		t.Errorf("a new append: %v", result.Err)
 	}
-	if _, err := leader.manager.leaderAccess(t0, cluster.NoLeaderEpoch, false); !errors.Is(err, kerr.NotLeaderForPartition) {
+	if _, err := leader.manager.leaderAccess(t0, cluster.NoLeaderEpoch); !errors.Is(err, kerr.NotLeaderForPartition) {
 		t.Errorf("a question for the end of the partition: %v", err)
 	}
 	// A request to the old incarnation may have been sent before the loss.
@@ -696,10 +696,10 @@ func TestListOffsetsAndEndOffsets(t *testing.T) {
 			t.Errorf("timestamp %d: %+v", timestamp, got)
 		}
 	}
-	if got := m.EndOffsetForLeaderEpoch(ConsumerReplica, []EndOffsetPart{{t0, 1, 0, false}})[0]; got != (EndOffsetResult{nil, 0, 2}) {
+	if got := m.EndOffsetForLeaderEpoch([]EndOffsetPart{{t0, 1, 0, false}})[0]; got != (EndOffsetResult{nil, 0, 2}) {
 		t.Errorf("end of epoch 0: %+v", got)
 	}
-	if got := m.EndOffsetForLeaderEpoch(ConsumerReplica, []EndOffsetPart{{t0, 5, 0, false}})[0]; !errors.Is(got.Err, kerr.UnknownLeaderEpoch) {
+	if got := m.EndOffsetForLeaderEpoch([]EndOffsetPart{{t0, 5, 0, false}})[0]; !errors.Is(got.Err, kerr.UnknownLeaderEpoch) {
 		t.Errorf("unknown epoch: %+v", got)
 	}
 	data, next, end, err := m.ReadLocal(t0, 0, 1<<20, nil)

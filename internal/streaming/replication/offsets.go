@@ -20,7 +20,7 @@ const (
 )
 
 // leaderAccess returns a partition that this broker leads, for requests that only leaders answer.
-func (m *Manager) leaderAccess(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, consumer bool) (*hosted, error) {
+func (m *Manager) leaderAccess(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) (*hosted, error) {
 	h := m.partitions.get(tp)
 	if h == nil {
 		return nil, m.notHosted(tp)
@@ -33,7 +33,7 @@ func (m *Manager) leaderAccess(tp cluster.TopicPartition, epoch cluster.LeaderEp
 	if err := h.usableLocked(); err != nil {
 		return nil, err
 	}
-	if err := h.checkEpochLocked(epoch, consumer); err != nil {
+	if err := h.replica.CheckEpoch(epoch); err != nil {
 		return nil, err
 	}
 	if !h.replica.IsLeader() || m.right.lost(h) {
@@ -143,7 +143,7 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 		}
 		return m.epochBegin(part.TP)
 	}
-	h, err := m.leaderAccess(part.TP, part.CurrentLeaderEpoch, replica == ConsumerReplica)
+	h, err := m.leaderAccess(part.TP, part.CurrentLeaderEpoch)
 	if errors.Is(err, errNotLeader) && replica == DebugReplica && part.Timestamp == timestampLatest {
 		return m.logEnd(part.TP)
 	}
@@ -215,12 +215,11 @@ func (h *hosted) followsDamage(at cluster.Offset, found bool) bool {
 }
 
 // EndOffsetForLeaderEpoch answers OffsetForLeaderEpoch, with a result for each of parts.
-func (m *Manager) EndOffsetForLeaderEpoch(replica cluster.BrokerID, parts []EndOffsetPart) []EndOffsetResult {
+func (m *Manager) EndOffsetForLeaderEpoch(parts []EndOffsetPart) []EndOffsetResult {
 	results := make([]EndOffsetResult, len(parts))
 	for i := range parts {
 		results[i] = EndOffsetResult{Epoch: cluster.NoLeaderEpoch, EndOffset: cluster.NoOffset}
-		consumer := replica < 0 // librdkafka's version of the request has no replica id
-		h, err := m.leaderAccess(parts[i].TP, parts[i].CurrentLeaderEpoch, consumer)
+		h, err := m.leaderAccess(parts[i].TP, parts[i].CurrentLeaderEpoch)
 		if err != nil {
 			results[i].Err = err
 			continue
@@ -240,7 +239,7 @@ func (m *Manager) EndOffsetForLeaderEpoch(replica cluster.BrokerID, parts []EndO
 // load is complete when next reaches end, the log end. The records replace the content of buffer if
 // its memory is large enough.
 func (m *Manager) ReadLocal(tp cluster.TopicPartition, from cluster.Offset, maxBytes int, buffer []byte) (records []byte, next, end cluster.Offset, err error) {
-	h, err := m.leaderAccess(tp, cluster.NoLeaderEpoch, false)
+	h, err := m.leaderAccess(tp, cluster.NoLeaderEpoch)
 	if err != nil {
 		return nil, from, from, err
 	}

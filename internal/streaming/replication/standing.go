@@ -82,16 +82,6 @@ func (m *Manager) StandsAside(tp cluster.TopicPartition) bool {
 	return !known || state.Leader != m.config.Self || len(state.ISR) > 1
 }
 
-// checkEpochLocked compares a request's leader epoch with the replica's. An excluded broker may not get the controller's
-// requests, and so miss the epoch with which a reassignment begins. If it is the only replica in sync, it has all
-// committed records, so it serves the consumers that this epoch has sent here.
-func (h *hosted) checkEpochLocked(epoch cluster.LeaderEpoch, consumer bool) error {
-	if r := h.replica; consumer && epoch > r.LeaderEpoch() && h.m.Standing() == cluster.Excluded && r.IsLeader() && len(r.ISR()) == 1 {
-		return nil
-	}
-	return h.replica.CheckEpoch(epoch)
-}
-
 // mayBeReplaced reports whether a broker that this one does not hear could lead a partition. The standing does not
 // tell: a replaced broker can be trusted again while one of its witnesses restarts.
 func (m *Manager) mayBeReplaced(tp cluster.TopicPartition) bool {

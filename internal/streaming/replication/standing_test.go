@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
@@ -96,38 +95,8 @@ func TestExcludedBrokerRefusesConsumersWithoutThePartitionsLock(t *testing.T) {
 	if result := c.fetchOnce(1, 0); !errors.Is(result.Err, errNotLeader) {
 		t.Errorf("a fetch: %v", result.Err)
 	}
-	if _, err := old.leaderAccess(tp, cluster.NoLeaderEpoch, false); !errors.Is(err, errNotLeader) || old.LeaderOf(tp).Leader != cluster.NoBroker {
+	if _, err := old.leaderAccess(tp, cluster.NoLeaderEpoch); !errors.Is(err, errNotLeader) || old.LeaderOf(tp).Leader != cluster.NoBroker {
 		t.Errorf("a question for offsets: %v, with the leader %v", err, old.LeaderOf(tp))
-	}
-}
-
-// learnISR puts the ISR of t0 into a broker's metadata. The first member leads.
-func learnISR(m *Manager, isr ...int32) {
-	m.config.Metadata.ApplyUpdateMetadata(&kmsg.UpdateMetadataRequest{Version: 8, TopicStates: []kmsg.UpdateMetadataRequestTopicState{{
-		Topic: t0.Topic, PartitionStates: []kmsg.UpdateMetadataRequestTopicPartition{{Leader: isr[0], ISR: isr}},
-	}}})
-}
-
-func TestOnlyConsumersMayBeAnEpochAheadOfAnExcludedLeader(t *testing.T) {
-	c := newTestCluster(t, 1, nil)
-	c.elect(t0, 1, ids(1))
-	m := c.brokers[1].manager
-	learnISR(m, 1)
-	for _, test := range []struct {
-		standing cluster.Standing
-		replica  cluster.BrokerID
-		want     error
-	}{
-		{cluster.Trusted, ConsumerReplica, kerr.UnknownLeaderEpoch},
-		{cluster.Excluded, ConsumerReplica, nil},
-		{cluster.Excluded, DebugReplica, nil},
-		{cluster.Excluded, 2, kerr.UnknownLeaderEpoch},
-	} {
-		m.SetStanding(test.standing, 0)
-		parts := []EndOffsetPart{{TP: t0, CurrentLeaderEpoch: 5}}
-		if got := m.EndOffsetForLeaderEpoch(test.replica, parts)[0].Err; !errors.Is(got, test.want) {
-			t.Errorf("%+v: %v", test, got)
-		}
 	}
 }
 
@@ -144,7 +113,9 @@ func TestIsolatedBrokerServesOnlyWhereItHearsTheISR(t *testing.T) {
 		{"the leader is silent", []int32{3}, false},
 	} {
 		m := newTestCluster(t, 1, nil).brokers[1].manager
-		learnISR(m, test.isr...)
+		m.config.Metadata.ApplyUpdateMetadata(&kmsg.UpdateMetadataRequest{Version: 8, TopicStates: []kmsg.UpdateMetadataRequestTopicState{{
+			Topic: t0.Topic, PartitionStates: []kmsg.UpdateMetadataRequestTopicPartition{{Leader: test.isr[0], ISR: test.isr}},
+		}}})
 		if m.SetStanding(cluster.Isolated, 0, 3); m.StandsAside(t0) == test.serves {
 			t.Errorf("%s: stands aside: %v", test.name, test.serves)
 		}

@@ -40,7 +40,7 @@ func (w *waiter) link(part *FetchPart, v *view) bool {
 	if h.usableLocked() != nil {
 		return false
 	}
-	epochChanged := h.checkEpochLocked(part.CurrentLeaderEpoch, w.bound == untilHighWatermark) != nil
+	epochChanged := h.replica.CheckEpoch(part.CurrentLeaderEpoch) != nil
 	switch w.bound {
 	case untilRoleChange:
 		if !epochChanged {

@@ -35,7 +35,7 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 			})
 		}
 	}
-	results := h.replicas.EndOffsetForLeaderEpoch(cluster.BrokerID(body.ReplicaID), parts)
+	results := h.replicas.EndOffsetForLeaderEpoch(parts)
 
 	response := respond[*kmsg.OffsetForLeaderEpochResponse](request)
 	follower := h.may(request, access.ClusterAction, access.Cluster) == nil
