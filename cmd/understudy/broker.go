@@ -74,7 +74,7 @@ func serveBroker(ctx context.Context, stop <-chan os.Signal, settings *config.Br
 		return err
 	}
 	ready("kafka=%s id=%d cluster=%s data=%s", addresses(running.Endpoints()), running.ID(), running.ClusterID(), strings.Join(settings.LogDirs, ","))
-	go keepProgramInMemory()
+	go keepProgramCached(ctx)
 	// Programs that start Apache's servers, such as Testcontainers, wait for one of these messages.
 	logger.Info(fmt.Sprintf("[KafkaServer id=%d] started. Kafka Server started. Transitioning from RECOVERY to RUNNING.", running.ID()))
 	return serve(logger, stop, serving)
