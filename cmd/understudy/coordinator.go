@@ -78,7 +78,6 @@ func serveMember(ctx context.Context, stop <-chan os.Signal, settings *config.Zo
 		}
 	} else {
 		ready("zookeeper=%s data=%s id=%d", running.Addr(), settings.DataDir, max(settings.MyID, 1))
-		go keepProgramCached(ctx)
 	}
 	return serve(logger, stop, serving)
 }
