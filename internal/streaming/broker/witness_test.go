@@ -145,6 +145,12 @@ func TestSilentBrokerIsReplacedAndReturns(t *testing.T) {
 				t.Errorf("verdict %v, %v", verdict, err)
 			}
 
+			admin := c.client()
+			c.until("tools are not sent to the silent broker", func() bool {
+				described, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(t.Context(), admin.SeedBrokers()[0])
+				return err == nil && len(described.Brokers) == 2
+			})
+
 			heal()
 			c.awaitReturn(victim)
 			c.expect("before", "during")

@@ -54,6 +54,7 @@ type peer struct {
 // observation is what a witness knows of a peer.
 type observation struct {
 	silentSince time.Time // zero: it answers
+	heard       bool      // it has answered at some time
 	listedAt    time.Time
 	unlisted    bool
 	isolated    bool
@@ -73,7 +74,7 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 		seen.silentSince = p.mu.since
 	}
 	p.mu.unlisted = p.mu.unlisted && askList
-	seen.listedAt, seen.unlisted, seen.isolated = p.mu.listedAt, p.mu.unlisted, p.mu.isolated
+	seen.heard, seen.listedAt, seen.unlisted, seen.isolated = p.mu.heard, p.mu.listedAt, p.mu.unlisted, p.mu.isolated
 	connection, maxWait, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)
 	if connection == nil || p.mu.connecting {
 		maxWait += p.mu.handshake

@@ -116,6 +116,7 @@ type evidence struct {
 	connected     bool
 	peers, silent int
 	reported      int  // of the silent peers, those that are unresponsive
+	answered      bool // by any peer; one that is new may be neither heard nor silent
 	peersLeft     bool // it has had more peers, whose sessions have ended
 	unstoredFor   int  // ticks in a row at which the ensemble lacked a report of this witness
 	cutOffFor     int  // ticks in a row without the ensemble and most peers
@@ -264,6 +265,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 		} else if w.evidence.noteListing(seen.listedAt); seen.isolated {
 			seen.silentSince = now
 		}
+		w.evidence.answered = w.evidence.answered || seen.heard && seen.silentSince.IsZero()
 		w.evidence.unlisted = w.evidence.unlisted || seen.unlisted
 		report := journal.Silence{Witness: self, Broker: p.broker.ID, BrokerEpoch: p.broker.Epoch, Since: seen.silentSince}
 		switch reported := slices.ContainsFunc(before, sameAs(report)); {
@@ -353,7 +355,7 @@ func (w *Witness) tellVerdict(now time.Time) {
 func (w *Witness) conclude() {
 	v, epoch := w.seen, w.config.Epoch()
 	controller := v.broker(w.config.Controller())
-	standing := w.evidence.standing(v.verdict.Of(epoch) != nil, controller == nil || controller.Ours)
+	standing := w.evidence.standing(v.verdict.Of(epoch) != nil || w.staysExcluded(), controller == nil || controller.Ours)
 	lease := w.config.Timeout
 	if len(w.peers) == 0 {
 		lease = 0
@@ -387,6 +389,20 @@ func (w *Witness) conclude() {
 	for _, worse := range v.worseControllers(w.config.Self, w.brokenFor) {
 		w.config.ReplaceController(worse)
 	}
+}
+
+// staysExcluded reports whether the cause of this broker's exclusion lasts. The verdict also ends when too few other
+// brokers run, as during their restarts. This one would then serve logs and metadata that are outdated.
+func (w *Witness) staysExcluded() bool {
+	if w.standing != cluster.Excluded {
+		return false
+	}
+	if len(w.seen.others(w.config.Self)) == 0 {
+		return w.disk.hung
+	}
+	return !w.evidence.answered && slices.ContainsFunc(w.seen.reports, func(r journal.Silence) bool {
+		return r.BrokerEpoch == w.config.Epoch() && r.Witness != w.config.Self
+	})
 }
 
 func (e *evidence) noteListing(asked time.Time) {

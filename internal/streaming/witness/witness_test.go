@@ -267,6 +267,31 @@ func connectedWitness(t *testing.T) *Witness {
 	return w
 }
 
+func TestAnExclusionOutlastsTheRestartOfOtherBrokers(t *testing.T) {
+	alone, two := []cluster.Broker{{ID: 1, Epoch: 10, Ours: true}}, []cluster.Broker{{ID: 1, Epoch: 10, Ours: true}, {ID: 2, Epoch: 20, Ours: true}}
+	report := []journal.Silence{{Witness: 2, Broker: 1, BrokerEpoch: 10}}
+	for name, test := range map[string]struct {
+		view
+		hung, answered bool
+		before, want   cluster.Standing
+	}{
+		"still cut off":               {view{brokers: two, reports: report}, false, false, cluster.Excluded, cluster.Excluded},
+		"a peer answers":              {view{brokers: two, reports: report}, false, true, cluster.Excluded, cluster.Trusted},
+		"no report is left":           {view{brokers: two}, false, false, cluster.Excluded, cluster.Trusted},
+		"one witness alone":           {view{brokers: two, reports: report}, false, false, cluster.Trusted, cluster.Trusted},
+		"the disk still hangs":        {view{brokers: alone}, true, false, cluster.Excluded, cluster.Excluded},
+		"the disk answers":            {view{brokers: alone}, false, false, cluster.Excluded, cluster.Trusted},
+		"the disk of a single broker": {view{brokers: alone}, true, false, cluster.Trusted, cluster.Trusted},
+	} {
+		w := connectedWitness(t)
+		w.seen, w.disk.hung, w.standing = &test.view, test.hung, test.before
+		w.evidence = evidence{connected: true, answered: test.answered}
+		if w.conclude(); w.standing != test.want {
+			t.Errorf("%s: %v, want %v", name, w.standing, test.want)
+		}
+	}
+}
+
 // A firewall can let connections in, and none out.
 func TestBrokerThatIsReachedAndReachesNobodySaysSo(t *testing.T) {
 	w := connectedWitness(t)

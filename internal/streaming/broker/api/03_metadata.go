@@ -136,7 +136,7 @@ func (h *clusterHandlers) replyMetadata(request *wire.Request, image *metadata.I
 	body := request.Body.(*kmsg.MetadataRequest)
 	response := respond[*kmsg.MetadataResponse](request)
 	listBrokers(request, image, response)
-	h.unlistSilent(image, response)
+	response.Brokers = slices.DeleteFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return h.unlisted(image, cluster.BrokerID(b.NodeID)) })
 	response.ClusterID = &h.clusterID
 	if body.IncludeClusterAuthorizedOperations {
 		response.AuthorizedOperations = h.clusterOperations(request)

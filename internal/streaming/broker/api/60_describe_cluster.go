@@ -55,7 +55,7 @@ func (h *clusterHandlers) replyCluster(request *wire.Request, response *kmsg.Des
 	for i := range image.Brokers() {
 		known := &image.Brokers()[i]
 		endpoint, found := known.Endpoint(request.Listener)
-		if !found {
+		if !found || h.unlisted(image, known.ID) {
 			continue
 		}
 		broker := kmsg.NewDescribeClusterResponseBroker()

@@ -15,7 +15,7 @@ import (
 	"understudy/internal/streaming/wire"
 )
 
-// A broker whose disk hangs stays in the clients' list of brokers (see unlistSilent), so they keep asking it for
+// A broker whose disk hangs stays in the clients' list of brokers (see unlisted), so they keep asking it for
 // metadata. Its own is outdated, because the controller's requests wait for the disk. Closing the connection is
 // only the last resort: after that, a new consumer of librdkafka 2.16 may not ask again for five minutes. So the
 // broker answers with the metadata of a healthy one.

@@ -29,15 +29,14 @@ func (h *Handlers) unlessExcluded(key int16, handle func(*wire.Request)) func(*w
 	}
 }
 
-// unlistSilent removes the silent brokers that lead nothing from a response. Clients send many requests to any
-// broker of the list, and would wait for their timeout. A broker whose disk hangs stays in the list: librdkafka 2.16
+// unlisted reports whether a broker is silent and leads nothing, so that responses omit it. Clients send many requests to
+// any broker of the list, and would wait for their timeout. A broker whose disk hangs stays in the list: librdkafka 2.16
 // hangs in send_offsets_to_transaction if a coordinator leaves the list before it has answered NOT_COORDINATOR.
-func (h *clusterHandlers) unlistSilent(image *metadata.Image, response *kmsg.MetadataResponse) {
-	for _, found := range h.witness.Verdict() {
-		if found.Cause() == journal.Silent && found.Broker != h.id && found.Broker != image.ControllerID() && !image.LeadsAny(found.Broker) {
-			response.Brokers = slices.DeleteFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == int32(found.Broker) })
-		}
+func (h *clusterHandlers) unlisted(image *metadata.Image, id cluster.BrokerID) bool {
+	silent := func(found journal.UnresponsiveBroker) bool {
+		return found.Broker == id && found.Cause() == journal.Silent
 	}
+	return slices.ContainsFunc(h.witness.Verdict(), silent) && id != h.id && id != image.ControllerID() && !image.LeadsAny(id)
 }
 
 // isPing reports whether a request is from a witness. Others who claim that gain nothing but ApiVersions
