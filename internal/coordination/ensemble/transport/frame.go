@@ -123,8 +123,7 @@ func readAtMost(r io.Reader, n int) ([]byte, error) {
 	}
 }
 
-// Frame is a frame to be sent: an encoded one, or a raft message, which the peer's goroutine
-// encodes.
+// Frame is a frame to be sent: an encoded one, or a raft message, which is encoded when it is written.
 type Frame struct {
 	Message *pb.Message
 	encoded []byte

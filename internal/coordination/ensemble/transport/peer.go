@@ -13,6 +13,7 @@ import (
 	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/queue"
+	"understudy/internal/platform/socket"
 )
 
 // peer is our stream to one other member.
@@ -44,10 +45,35 @@ func (p *peer) send(body Frame) bool {
 		p.mu.Unlock()
 		return false
 	}
+	if copies == 1 && p.offerLocked(body) {
+		p.mu.Unlock()
+		return true
+	}
 	p.mu.bytes += copies * body.bytes
 	p.mu.Unlock()
 	for range copies {
 		p.queue.Put(body)
+	}
+	return true
+}
+
+// offerBytesMax is enough for raft's heartbeats and their responses.
+const offerBytesMax = 64
+
+// offerLocked writes a short frame without waiting, if the stream is idle, and reports whether the frame has left or
+// is queued. Waking the writer for each heartbeat would be much of an idle member's work.
+func (p *peer) offerLocked(body Frame) bool {
+	offerer, ok := p.mu.conn.(socket.Offerer)
+	if !ok || p.mu.bytes > 0 || body.bytes > offerBytesMax {
+		return false
+	}
+	frame, err := body.Append(nil)
+	if err != nil {
+		return false
+	}
+	if rest := frame[offerer.Offer(frame):]; len(rest) > 0 {
+		p.mu.bytes = len(rest)
+		p.queue.Put(Frame{encoded: rest, Kind: body.Kind, bytes: len(rest)})
 	}
 	return true
 }
