@@ -38,7 +38,7 @@ func (r *recovery) leaveBlank() {
 	switch {
 	case from == 0:
 		r.beginEnsemble()
-	case r.members.isIrreplaceable():
+	case r.isIrreplaceable():
 		r.refuse(errIrreplaceable)
 	case r.members.canReplace() || r.members.roster().Changing() || len(r.members.otherVoters()) > 1:
 		r.storeMark(wal.Recovery{Cause: fmt.Sprintf("the data directory is empty, and member %d has the ensemble's state", from)})

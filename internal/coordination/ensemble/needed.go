@@ -5,6 +5,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/znode"
 )
 
@@ -19,6 +20,7 @@ type heldAnswer struct {
 	Ensemble uint64 `json:"ensemble"`
 	// Voters: every decision under that list needs a majority of them.
 	Voters []znode.MemberID `json:"voters"`
+	Index  uint64           `json:"index,omitempty"` // of that list's entry
 }
 
 // holdAnswer returns nil if a leader can settle the list, or if this member lacks its state.
@@ -26,7 +28,7 @@ func (r *recovery) holdAnswer(incarnation uint64) *heldAnswer {
 	if r.leader != 0 || r.active {
 		return nil
 	}
-	held := &heldAnswer{incarnation, r.node.BasicStatus().GetTerm(), r.log.Ensemble(), r.members.roster().Voters()}
+	held := &heldAnswer{incarnation, r.node.BasicStatus().GetTerm(), r.log.Ensemble(), r.members.roster().Voters(), 0}
 	last := min(r.log.MembersEntry(), r.lastAppended())
 	for next := max(r.members.roster().Index, r.applier.applied.Load()) + 1; next <= last; {
 		entries, err := r.log.Entries(next, last+1, 1<<20)
@@ -36,7 +38,7 @@ func (r *recovery) holdAnswer(incarnation uint64) *heldAnswer {
 		for _, e := range entries {
 			if list := rosterOf(e); list != nil {
 				all := list.Electorates()
-				held.Voters = all[len(all)-1].IDs()
+				held.Voters, held.Index = all[len(all)-1].IDs(), list.Index
 			}
 		}
 		next += uint64(len(entries))
@@ -62,7 +64,18 @@ func (r *recovery) suffices(held *heldAnswer) bool {
 }
 
 // isNeeded reports whether the others have everything that was committed, and yet are no majority.
-func (r *recovery) isNeeded() bool { return !r.members.canReplace() && !r.members.isIrreplaceable() }
+func (r *recovery) isNeeded() bool { return !r.members.canReplace() && !r.isIrreplaceable() }
+
+// isIrreplaceable leaves out the list before a change if another member holds the entry that ends the change. A leader
+// proposes that entry when both lists count, so it follows all that the old list has committed alone.
+func (r *recovery) isIrreplaceable() bool {
+	list := r.members.roster()
+	holdsEnd := func(id znode.MemberID) bool { return r.suffices(r.held[id]) && r.held[id].Index > list.Index }
+	if list.Changing() && slices.ContainsFunc(r.members.otherVoters(), holdsEnd) {
+		return roster.ElectorateOf(list.Peers).NeedsOnly(r.members.self)
+	}
+	return r.members.isIrreplaceable()
+}
 
 // mayVoteFor reports whether this member answers a candidate although it recovers. It does if it is needed, and
 // the candidate's log is at least as recent as that of every other voter. A pre-vote binds no member, and lets the

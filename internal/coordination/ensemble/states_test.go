@@ -466,6 +466,37 @@ func TestShrinkToTwoWithALostDisk(t *testing.T) {
 	}
 }
 
+// TestGrowFromOneWithALostDisk replaces the first member's disk at each moment of the change. The ensemble continues if
+// the second member has the entry that ends the change. Otherwise the first one stops, and says why.
+func TestGrowFromOneWithALostDisk(t *testing.T) {
+	longtest.Slow(t)
+	outcomes := map[bool]int{}
+	for moment := range 100 {
+		c := begun(t, 1)
+		leader := c.leader()
+		c.startWith(t, ids{1, 2}, 2)
+		second := c.awaitState(t, 2, stateGuest)
+		c.latency = 5 * time.Millisecond
+		leader.Reconfigure(leader.Members(), peersOf(1, 2), func(error) {})
+		steps := moment
+		c.run(t, func() bool { steps--; return steps < 0 })
+		c.frames = nil
+		c.replaceDisk(1)
+		c.run(t, func() bool { return second.loop.leader == 0 })
+		list := second.members.roster()
+		hasEnd := list.Votes(2) && (!list.Changing() || second.log.MembersEntry() > list.Index)
+		m := c.start(t, 1)
+		c.run(t, func() bool { return m.Ended() || c.leader() != nil && !m.Recovering() && c.haveVoters(1, 2)() })
+		if hasEnd && (c.leader() == nil || !hasSession(m, 1)) || !hasEnd && !errors.Is(m.failure, errIrreplaceable) {
+			t.Errorf("moment %d: member 1 is %s, with the list %v and the error %v", moment, m.loop.state(), m.members.roster(), m.failure)
+		}
+		outcomes[hasEnd]++
+	}
+	if len(outcomes) < 2 {
+		t.Errorf("the moments do not span the change: %v", outcomes)
+	}
+}
+
 // An operator stops a member as soon as the list no longer shows it.
 func TestALeavingMemberIsShownWhileItsVoteCounts(t *testing.T) {
 	c := begun(t, 1, 2, 3)
