@@ -41,4 +41,44 @@ var witnessBugs = []mutant.Bug{
 		Test:    "internal/streaming/replication.TestLeaderInDoubtAcknowledgesOnlyWhatIsReplicated",
 		Because: "a leader that returns acknowledges until the controller reaches it",
 	},
+	{
+		Name:    "followers count as witnesses",
+		Edits:   when(inJournal+"unresponsive.go", "!r.Follower", "true"),
+		Test:    "internal/streaming/witness.TestFollowerReportsALeaderThatItDoesNotWatch",
+		Because: "three brokers that are cut off report all their leaders, and then no verdict holds",
+	},
+	{
+		Name:    "a leader is replaced that cannot be told",
+		Edits:   when(inController+"links.go", "!e.hears(e.self, old)", "false"),
+		Test:    "internal/streaming/controller.TestLeaderThatItsFollowersDoNotHearIsReplaced",
+		Because: "it continues to acknowledge records with acks=1",
+	},
+	{
+		Name:    "a leader stays that its followers do not hear",
+		Edits:   when(inController+"links.go", "2*len(filter(p.assignment.Replicas, deaf)) > len(p.assignment.Replicas)", "deaf == nil"),
+		Test:    "internal/streaming/controller.TestLeaderThatItsFollowersDoNotHearIsReplaced",
+		Because: "in a cluster of four, two reports are no verdict",
+	},
+}
+
+// The simulator finds these when a silent fault does not heal.
+var machineBugs = []mutant.Bug{
+	{
+		Name:    "the controller ignores the verdict",
+		Edits:   stmt(inController+"unresponsive.go", "b.unresponsive = verdict.Of(b.Epoch)", "b.unresponsive = nil"),
+		Caught:  []string{"no-convergence"},
+		Because: "a silent broker keeps its partitions",
+	},
+	{
+		Name:    "a silent controller stays",
+		Edits:   when(inController+"unresponsive.go", "c.incumbent.broker.Epoch == event.epoch", "false"),
+		Caught:  []string{"no-convergence"},
+		Because: "no leader moves",
+	},
+	{
+		Name:    "a disk may hang for ever",
+		Edits:   when(inWitness+"disks.go", "writeFor >= max(limit, min(d.workedAt+limit/2, workingHungAfter))", "limit < 0"),
+		Caught:  []string{"no-convergence"},
+		Because: "its broker answers pings, and so keeps its partitions",
+	},
 }

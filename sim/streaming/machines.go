@@ -53,8 +53,11 @@ func (w *world) outage() {
 		}
 	}
 	kind := []string{"frozen", "disk", "plug", "peers", "link"}[w.Rand.IntN(5)]
+	if kind == "link" && len(w.brokers) > 3 && w.config.factor == 3 && w.Seed%2 == 0 {
+		kind = "two links"
+	}
 	w.Trace("outage", "of broker %d: %s", victim.id, kind)
-	o.peers = kind == "peers"
+	o.peers = kind == "peers" || kind == "two links"
 	switch kind {
 	case "frozen": // and its session lives
 		victim.hang(outageBound)
@@ -64,12 +67,14 @@ func (w *world) outage() {
 		victim.pause(outageBound)
 	case "link":
 		at := slices.IndexFunc(o.cutFrom, func(id cluster.BrokerID) bool { return w.brokers[id-1].controls() })
-		o.oneLink, o.cutFrom = true, o.cutFrom[max(at, 0):][:1]
-		fallthrough
+		o.fewLinks, o.cutFrom = true, o.cutFrom[max(at, 0):][:1]
+		o.cutLinks()
+	case "two links": // too few reports for a verdict, and yet these may be all its followers
+		spared := w.Rand.IntN(len(o.cutFrom))
+		o.fewLinks, o.cutFrom = true, slices.Delete(o.cutFrom, spared, spared+1)
+		o.cutLinks()
 	case "peers":
-		for _, id := range o.cutFrom {
-			w.cut([][2]node{{node(victim.id), node(id)}, {node(id), node(victim.id)}}, outageBound)
-		}
+		o.cutLinks()
 	}
 	over := w.Now() + outageBound
 	for producer := range w.config.producers() {
@@ -94,8 +99,14 @@ type outage struct {
 	// incarnation is the victim's. A fault from before may still kill it, and then it is silent no longer.
 	incarnation int
 	cutFrom     []cluster.BrokerID
-	oneLink     bool
-	peers       bool // it runs, and is cut off from all other brokers
+	fewLinks    bool // it stays responsive
+	peers       bool // it runs, and may be cut off from all its followers
+}
+
+func (o *outage) cutLinks() {
+	for _, id := range o.cutFrom {
+		o.w.cut([][2]node{{node(o.victim.id), node(id)}, {node(id), node(o.victim.id)}}, outageBound)
+	}
 }
 
 // stalls reports whether a partition that the other replicas could serve does not commit what it is given.
@@ -118,7 +129,7 @@ func (o *outage) stalls(p *partitionTruth) bool {
 		if o.w.config.minISR > 1 {
 			return false
 		}
-	case !o.oneLink && slices.Contains(state.ISR, victim):
+	case !o.fewLinks && slices.Contains(state.ISR, victim):
 		return true
 	}
 	// After the loss of one link, a follower that lacks nothing may stay in the ISR, as in Kafka.

@@ -29,7 +29,7 @@ func (b *Broker) newWitness() *witness.Witness {
 		OnStanding:        b.setStanding,
 		OnListed:          b.replicas.ConfirmByPeers,
 		ReplaceController: b.controller.Replace,
-		MoveCoordinators:  b.controller.MoveCoordinators,
+		OnBrokenLinks:     b.controller.SetBrokenLinks,
 		FreeReaders:       func() { b.server.DisconnectReaders() },
 		FreeClients:       b.freeClients,
 		Reconnect:         b.outside.Reconnect,
@@ -118,7 +118,7 @@ func (b *Broker) findDevices() {
 
 func (b *Broker) deviceWork(directory string) vfs.DeviceWork {
 	for dir, device := range b.devices {
-		if dir == directory || len(b.devices) == 1 { // a log that is being created names no directory
+		if dir == directory || len(b.devices) == 1 { // for a log that is being created, the text names all directories
 			return device.Work()
 		}
 	}

@@ -76,6 +76,8 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 		return journal.DiskFull
 	case !slices.Contains(p.assignment.Target(), id):
 		return journal.Reassigned
+	case e.stranded(p, id):
+		return journal.Silent
 	}
 	return journal.Preferred
 }

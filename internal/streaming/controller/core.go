@@ -172,7 +172,7 @@ func (c *Core) handle(event Event) {
 	case brokerAnswered:
 		c.membership.onAnswered(event.id, event.epoch)
 	case linksBroken:
-		c.elections.onLinksBroken(*event.ends)
+		c.elections.onLinksBroken(*event.links)
 	case verdictChanged:
 		c.membership.onVerdict(*event.verdict)
 	case inquiryTicked:

@@ -97,7 +97,7 @@ func (r *requestedElections) elect(parts []*partition, unclean bool, each func(o
 		return
 	}
 	r.elections.electWith(parts, "preferred leader", kerr.PreferredLeaderNotAvailable, func(p *partition) (cluster.PartitionState, bool) {
-		return electPreferred(p.assignment.Replicas, &p.state, r.eligible(p))
+		return electPreferred(p.assignment.Replicas, &p.state, r.connected(p))
 	}, assigned, each, done)
 }
 
@@ -161,7 +161,7 @@ func (r *requestedElections) rebalance() {
 			continue
 		}
 		for _, p := range misplaced[id] {
-			if _, ok := electPreferred(p.assignment.Replicas, &p.state, r.eligible(p)); ok {
+			if _, ok := electPreferred(p.assignment.Replicas, &p.state, r.connected(p)); ok {
 				parts = append(parts, p)
 			}
 		}

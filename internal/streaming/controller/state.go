@@ -90,6 +90,7 @@ type model struct {
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
 	verdict    journal.Verdict
+	links      []journal.Silence // that are broken
 }
 
 func newModel() *model {

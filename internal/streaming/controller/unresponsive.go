@@ -2,9 +2,6 @@ package controller
 
 import (
 	"log/slog"
-	"slices"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
@@ -19,13 +16,10 @@ type (
 	verdictChanged struct{ verdict *journal.Verdict }
 	// controllerUnresponsive: the broker with this registration must not be the controller. Only the shell handles it.
 	controllerUnresponsive struct{ epoch cluster.BrokerEpoch }
-	// linksBroken has the responsive brokers that do not reach all others.
-	linksBroken struct{ ends *[]cluster.BrokerID }
 )
 
 func (verdictChanged) event()         {}
 func (controllerUnresponsive) event() {}
-func (linksBroken) event()            {}
 
 // SetVerdict says which brokers are unresponsive. It does not block.
 func (c *Controller) SetVerdict(verdict journal.Verdict) {
@@ -42,32 +36,6 @@ func (c *Controller) reported(epoch cluster.BrokerEpoch) bool {
 // Replace makes this broker the controller if the broker with this registration is it. It does not block.
 func (c *Controller) Replace(epoch cluster.BrokerEpoch) {
 	c.inbox.pushOnce(controllerUnresponsive{epoch})
-}
-
-// MoveCoordinators takes the transactions from the brokers at the ends of broken links. It does not block.
-func (c *Controller) MoveCoordinators(ends []cluster.BrokerID) {
-	c.inbox.push(item{event: linksBroken{&ends}})
-}
-
-// onLinksBroken gives the partitions of the transactions' topic to replicas that reach all brokers. A coordinator
-// cannot end a transaction without the leaders of its partitions. Other leaders need not move: they remove the
-// follower beyond the link from their ISRs.
-func (e *elections) onLinksBroken(ends []cluster.BrokerID) {
-	rule := func(p *partition) (cluster.PartitionState, bool) {
-		others := filter(p.assignment.Replicas, func(id cluster.BrokerID) bool { return !slices.Contains(ends, id) })
-		return electReassign(others, &p.state, e.eligible(p))
-	}
-	parts := filterPartitions(e.partitionsOn(ends...), func(p *partition) bool {
-		if p.tp.Topic != cluster.TransactionsTopic || !p.known || p.topic.deletion != nil || !slices.Contains(ends, p.state.Leader) {
-			return false
-		}
-		_, possible := rule(p)
-		return possible
-	})
-	if len(parts) > 0 {
-		e.log(slog.LevelWarn, "moving transaction coordinators away from a broken link", "brokers", ends, "partitions", len(parts))
-		e.electWith(parts, "broken link", kerr.EligibleLeadersNotAvailable, rule, assigned, func(outcome) {}, nothing)
-	}
 }
 
 func (c *Controller) replace(event controllerUnresponsive) {

@@ -7,27 +7,6 @@ import (
 	"understudy/internal/streaming/journal"
 )
 
-func TestOnlyTransactionCoordinatorsLeaveABrokenLink(t *testing.T) {
-	w := newWorld(t)
-	for id := cluster.BrokerID(1); id <= 3; id++ {
-		w.register(id)
-	}
-	w.addTopic("t", ids(1, 2, 3))
-	w.addTopic(cluster.TransactionsTopic, ids(1, 2, 3), ids(2, 1, 3), ids(3, 1, 2), ids(1, 2))
-	w.electedCore(3)
-	ends := ids(1, 2)
-	w.step(linksBroken{&ends})
-	w.step(linksBroken{&ends})
-	for number, want := range []cluster.PartitionState{{Leader: 3, LeaderEpoch: 1}, {Leader: 3, LeaderEpoch: 1}, {Leader: 3}, {Leader: 1}} {
-		if got := w.state(cluster.TransactionsTopic, int32(number)); got.Leader != want.Leader || got.LeaderEpoch != want.LeaderEpoch {
-			t.Errorf("partition %d: %+v, want leader %d in epoch %d", number, got, want.Leader, want.LeaderEpoch)
-		}
-	}
-	if got := w.state("t", 0); got.Leader != 1 {
-		t.Errorf("another topic's leader has moved: %+v", got)
-	}
-}
-
 func TestADeadFollowerLeavesTheISRWhenItsLeaderRespondsAgain(t *testing.T) {
 	w := newWorld(t)
 	for id := cluster.BrokerID(1); id <= 3; id++ {

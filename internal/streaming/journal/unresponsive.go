@@ -20,6 +20,9 @@ type Silence struct {
 	Since       time.Time           `json:"since"`
 	Directory   string              `json:"directory,omitempty"`
 	Full        cluster.Replicas    `json:"full,omitempty"` // those in full directories; "": the directory hangs
+	// Follower is set if the reporting broker is none of the other's witnesses, and only follows partitions there. Its report
+	// shows a broken link, and does not count for the verdict: three brokers that are cut off would report all their leaders.
+	Follower bool `json:"follower,omitempty"`
 }
 
 // UnresponsiveBroker is a registered broker that must not lead, although its session lives. If its disk is full,
@@ -70,10 +73,14 @@ func (u *UnresponsiveBroker) Remedy() string {
 		return RemedyForFullDisk
 	}
 	if u.Cause() == DiskHung {
-		return "Check that disk. The broker returns by itself when the write ends."
+		return "Check that disk. The broker returns by itself when the write ends, unless it was told to stop."
 	}
 	return "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
 }
+
+// VerdictTag is a tagged field of Metadata. In a request it has no value, and asks for the Verdict. A user who may describe
+// the cluster gets that as JSON, unless it is empty. So tools know it without a connection to the ensemble.
+const VerdictTag = 10010
 
 // Verdict has the unresponsive brokers, ordered by id. It is never changed.
 type Verdict []UnresponsiveBroker
@@ -114,7 +121,7 @@ func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
 			if j != i && brokers[j].Ours { // Apache's brokers watch nobody
 				witnesses++
 			}
-			at := slices.IndexFunc(reports, func(r Silence) bool { return r.Witness == brokers[j].ID && r.BrokerEpoch == b.Epoch })
+			at := slices.IndexFunc(reports, func(r Silence) bool { return r.Witness == brokers[j].ID && r.BrokerEpoch == b.Epoch && !r.Follower })
 			switch {
 			case at < 0:
 			case j == i:

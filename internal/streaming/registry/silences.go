@@ -19,6 +19,9 @@ func silencePath(report *journal.Silence) string {
 	if report.Full != "" { // other replicas make another report, which is stored before the old one is withdrawn
 		path += fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(report.Full)))
 	}
+	if report.Follower {
+		path += "-follower"
+	}
 	return path
 }
 

@@ -155,6 +155,6 @@ func (w *Witness) exchangeOnce(ctx context.Context) (err error) {
 
 func sameAs(a journal.Silence) func(journal.Silence) bool {
 	return func(b journal.Silence) bool {
-		return a.Witness == b.Witness && a.BrokerEpoch == b.BrokerEpoch && a.Full == b.Full
+		return a.Witness == b.Witness && a.BrokerEpoch == b.BrokerEpoch && a.Full == b.Full && a.Follower == b.Follower
 	}
 }

@@ -54,8 +54,8 @@ type Config struct {
 	OnListed func(asked time.Time)
 	// ReplaceController names a registration that must not be the controller, as long as that holds.
 	ReplaceController func(cluster.BrokerEpoch)
-	// MoveCoordinators is called about once a second while links are broken, with the brokers at their ends.
-	MoveCoordinators func(ends []cluster.BrokerID)
+	// OnBrokenLinks is called about once a second while links are broken, and with none when that is over.
+	OnBrokenLinks func([]journal.Silence)
 	// FreeReaders is called once when another broker has been silent for about a second. Its machine may be dead,
 	// and then nothing else tells its consumers of the new leaders.
 	FreeReaders func()
@@ -279,7 +279,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 			w.config.Reconnect(p.endpoint)
 		}
 	}
-	reports = append(reports, w.checkDisks(now, before)...)
+	reports = slices.Concat(reports, w.stalledLeaders(now), w.checkDisks(now, before))
 	if !slices.EqualFunc(before, reports, func(a, b journal.Silence) bool { return sameAs(a)(b) }) {
 		w.wanted.Store(&reports)
 		w.changed.Wake()
@@ -296,17 +296,28 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	w.checkSilences()
 }
 
+// stalledLeaders reports the leaders that this broker does not watch, and from which no records arrive.
+func (w *Witness) stalledLeaders(now time.Time) (reports []journal.Silence) {
+	for i := range w.seen.brokers {
+		b := &w.seen.brokers[i]
+		if w.config.Timeout > 0 && w.config.Stalled(b.ID) && !slices.ContainsFunc(w.peers, func(p *peer) bool { return p.broker.ID == b.ID }) {
+			reports = append(reports, journal.Silence{Witness: w.config.Self, Broker: b.ID, BrokerEpoch: b.Epoch, Since: now, Follower: true})
+		}
+	}
+	return reports
+}
+
 func (w *Witness) checkLinks(links []journal.Silence) {
-	var ends []cluster.BrokerID
-	for _, link := range links {
-		ends = append(ends, link.Witness, link.Broker)
+	if len(links) > 0 {
+		if w.brokenFor++; w.brokenFor%brokenAfter == 0 {
+			w.config.OnBrokenLinks(links)
+		}
+		return
 	}
-	if w.brokenFor++; len(ends) == 0 {
-		w.brokenFor = 0
-	} else if w.brokenFor%brokenAfter == 0 {
-		slices.Sort(ends)
-		w.config.MoveCoordinators(slices.Compact(ends))
+	if w.brokenFor >= brokenAfter {
+		w.config.OnBrokenLinks(nil)
 	}
+	w.brokenFor = 0
 }
 
 // checkSilences frees the clients of a broker whose silence is too long for a false alarm. By then its

@@ -469,7 +469,7 @@ func TestReportOfAnotherWitnessShortensARaisedLimit(t *testing.T) {
 		{"an old report", "32", 2 * brokenAfter, 0, growthMax},
 	} {
 		w := watching(t, 3, test.reports, 2)
-		w.brokenFor, w.config.MoveCoordinators = test.brokenFor, func([]cluster.BrokerID) {}
+		w.brokenFor, w.config.OnBrokenLinks = test.brokenFor, func([]journal.Silence) {}
 		p := w.peers[slices.IndexFunc(w.peers, func(p *peer) bool { return p.broker.ID == 2 })]
 		p.mu.silent, p.mu.peak, p.mu.delay = false, time.Hour, test.latestDelay
 		ticks := 0
@@ -485,7 +485,7 @@ func TestReportOfAnotherWitnessShortensARaisedLimit(t *testing.T) {
 func TestEnsembleThatStoresNoReportCountsAsLost(t *testing.T) {
 	for stored, want := range map[string]cluster.Standing{"": cluster.Isolated, "12 13": cluster.Doubtful} {
 		w := watching(t, 3, stored, 2, 3)
-		w.config.MoveCoordinators = func([]cluster.BrokerID) {}
+		w.config.OnBrokenLinks = func([]journal.Silence) {}
 		for tick := range cutOffAfter + 1 {
 			if w.standing > cluster.Doubtful {
 				t.Errorf("stored %q: %v after %d ticks", stored, w.standing, tick)
@@ -638,5 +638,42 @@ func TestANewWitnessSoonConfirmsAReport(t *testing.T) {
 	l := &line{detector: detector{floor: floor, reportedByOther: true}, now: time.Unix(1, 0)}
 	if waited := l.untilSilent(); waited != growthConfirmed*floor {
 		t.Errorf("after %v", waited)
+	}
+}
+
+func TestFollowerReportsALeaderThatItDoesNotWatch(t *testing.T) {
+	w := watching(t, 9, "")
+	w.config.Stalled = func(id cluster.BrokerID) bool { return id != 1 }
+	w.tick(t.Context(), time.Now(), false)
+	reports := *w.wanted.Load()
+	for _, report := range reports {
+		if watched := slices.ContainsFunc(w.peers, func(p *peer) bool { return p.broker.ID == report.Broker }); watched == report.Follower {
+			t.Errorf("broker %d is watched: %v, and the report is %+v", report.Broker, watched, report)
+		}
+	}
+	if len(reports) != 8 {
+		t.Errorf("%d reports of 8 leaders", len(reports))
+	}
+	var ofFollowers []journal.Silence
+	for id := cluster.BrokerID(2); id <= 9; id++ {
+		ofFollowers = append(ofFollowers, journal.Silence{Witness: id, Broker: 1, BrokerEpoch: 1, Follower: true})
+	}
+	if verdict := journal.Judge(w.seen.brokers, ofFollowers); len(verdict) > 0 {
+		t.Errorf("followers alone make the verdict %+v", verdict)
+	}
+}
+
+func TestControllerLearnsOfTheEndOfABrokenLink(t *testing.T) {
+	w := watching(t, 3, "23")
+	var told []int
+	w.config.OnBrokenLinks = func(links []journal.Silence) { told = append(told, len(links)) }
+	for tick := range 4 * brokenAfter {
+		if tick == 2*brokenAfter {
+			w.seen.reports = nil
+		}
+		w.tick(t.Context(), time.Now(), false)
+	}
+	if want := []int{1, 1, 0}; !slices.Equal(told, want) {
+		t.Errorf("it is told of %v links, want %v", told, want)
 	}
 }

@@ -1,0 +1,87 @@
+package controller
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+)
+
+// broken makes the event from pairs of digits: the first broker does not hear the second.
+func broken(pairs string) linksBroken {
+	var links []journal.Silence
+	for pair := range strings.FieldsSeq(pairs) {
+		links = append(links, journal.Silence{Witness: cluster.BrokerID(pair[0] - '0'), Broker: cluster.BrokerID(pair[1] - '0')})
+	}
+	return linksBroken{&links}
+}
+
+func TestOnlyTransactionCoordinatorsLeaveABrokenLink(t *testing.T) {
+	w := newWorld(t)
+	for id := cluster.BrokerID(1); id <= 3; id++ {
+		w.register(id)
+	}
+	w.addTopic("t", ids(1, 2, 3))
+	w.addTopic(cluster.TransactionsTopic, ids(1, 2, 3), ids(2, 1, 3), ids(3, 1, 2), ids(1, 2))
+	w.electedCore(3)
+	w.step(broken("12"))
+	w.step(broken("12"))
+	for number, want := range []cluster.PartitionState{{Leader: 3, LeaderEpoch: 1}, {Leader: 3, LeaderEpoch: 1}, {Leader: 3}, {Leader: 1}} {
+		if got := w.state(cluster.TransactionsTopic, int32(number)); got.Leader != want.Leader || got.LeaderEpoch != want.LeaderEpoch {
+			t.Errorf("partition %d: %+v, want leader %d in epoch %d", number, got, want.Leader, want.LeaderEpoch)
+		}
+	}
+	if got := w.state("t", 0); got.Leader != 1 {
+		t.Errorf("another topic's leader has moved: %+v", got)
+	}
+}
+
+func fiveBrokers(t *testing.T, topic string) *world {
+	w := newWorld(t)
+	for id := cluster.BrokerID(1); id <= 5; id++ {
+		w.register(id)
+	}
+	w.addTopic(topic, ids(1, 2, 3))
+	w.electedCore(5)
+	return w
+}
+
+func TestLeaderThatItsFollowersDoNotHearIsReplaced(t *testing.T) {
+	for _, test := range []struct {
+		name, topic, links string
+		leader             cluster.BrokerID
+		isr                []cluster.BrokerID
+	}{
+		{"both followers", "t", "21 31 12 13", 2, ids(2, 3)},
+		{"they say it alone", "t", "21 31", 2, ids(2, 3)},
+		{"a coordinator without a better successor", cluster.TransactionsTopic, "21 31 12 13", 2, ids(2, 3)},
+		{"one follower, and a broker without a replica", "t", "21 41", 1, ids(1, 2, 3)},
+		{"the leader says it alone", "t", "12 13", 1, ids(1, 2, 3)},
+		{"the first successor is cut off, too", "t", "21 31 12 32", 3, ids(2, 3)},
+		{"no replica hears another", "t", "21 31 12 13 23 32", 1, ids(1, 2, 3)},
+		{"the controller could not tell the leader", "t", "21 31 51", 1, ids(1, 2, 3)},
+	} {
+		w := fiveBrokers(t, test.topic)
+		w.step(broken(test.links))
+		w.step(broken(test.links))
+		if got := w.state(test.topic, 0); got.Leader != test.leader || !slices.Equal(got.ISR, test.isr) || got.LeaderEpoch > 1 {
+			t.Errorf("%s: %+v, want leader %d with %v", test.name, got, test.leader, test.isr)
+		}
+	}
+}
+
+func TestPreferredLeaderReturnsWhenItsLinksAreWhole(t *testing.T) {
+	w := fiveBrokers(t, cluster.TransactionsTopic)
+	for _, step := range []struct {
+		links  string
+		leader cluster.BrokerID
+	}{{"14", 2}, {"", 1}} {
+		w.step(broken(step.links))
+		w.step(rebalanceTicked{})
+		if got := w.state(cluster.TransactionsTopic, 0); got.Leader != step.leader {
+			t.Errorf("with the broken links %q: %+v, want leader %d", step.links, got, step.leader)
+		}
+	}
+}
