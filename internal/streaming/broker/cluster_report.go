@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -31,6 +32,8 @@ const (
 	collectInterval = 5 * time.Second
 	// collectTimeout is the longest wait for a broker. Its part of the report is missing then.
 	collectTimeout = 5 * time.Second
+	// unresponsiveTimeout replaces it for a broker that was replaced. That is when the metrics are needed most.
+	unresponsiveTimeout = 250 * time.Millisecond
 )
 
 func (r *clusterReport) read() []metric.Metric {
@@ -50,13 +53,17 @@ type brokerReport struct {
 }
 
 func (r *clusterReport) collect() []metric.Metric {
-	ctx, cancel := context.WithTimeout(context.Background(), collectTimeout)
-	defer cancel()
 	image := r.metadata.Image()
 	parts := make([]brokerReport, len(image.Brokers()))
 	var asking sync.WaitGroup
 	for i, broker := range image.Brokers() {
+		timeout := collectTimeout
+		if slices.Contains(r.witness.Unresponsive(), broker.ID) {
+			timeout = unresponsiveTimeout
+		}
 		asking.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
+			defer cancel()
 			var err error
 			if parts[i], err = r.ask(ctx, image, broker.ID); err != nil {
 				r.logger.Warn("metrics of topics and groups are incomplete", "broker", broker.ID, "error", err)

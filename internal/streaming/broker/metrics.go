@@ -152,12 +152,17 @@ func (b *Broker) groupMetrics() []metric.Metric {
 // be restarted when this one is ready. reason says why the broker is not ready.
 //
 // A broker is not ready while one of its replicas is out of sync and needed: if the partition lost
-// oneIf more broker, it would have fewer in-sync replicas than min.insync.replicas.
+// one more broker, it would have fewer in-sync replicas than min.insync.replicas. A broker that was
+// replaced cannot tell that, because its metadata are outdated.
 func (b *Broker) Ready() (ready bool, reason string) {
-	image := b.metadata.Image()
+	image, unresponsive := b.metadata.Image(), b.witness.Verdict().Of(b.Epoch())
 	switch {
 	case b.stopping.Load():
 		return false, "the broker is stopping"
+	case unresponsive != nil:
+		return false, unresponsive.String()
+	case b.replicas.Standing() >= cluster.Isolated:
+		return false, "the broker is " + b.replicas.Standing().String() + ": the others may have replaced it"
 	case !image.Alive(b.id):
 		return false, "the controller has not listed this broker as alive yet"
 	}

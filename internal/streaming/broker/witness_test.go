@@ -202,6 +202,10 @@ func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 		t.Errorf("explain does not name the disk:\n%s", text)
 	}
 
+	if ready, reason := victim.Ready(); ready || !strings.Contains(reason, directory) {
+		t.Errorf("the health check: %s", reason)
+	}
+
 	close(c.thawed)
 	c.awaitReturn(victim)
 	c.write(producer, tp, "after")
@@ -321,4 +325,50 @@ func reassignment(topic string, replicas ...int32) *kmsg.AlterPartitionAssignmen
 	return &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: 30_000, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{{
 		Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: replicas}},
 	}}}
+}
+
+// The witness is stopped, and the test sets the standing.
+func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newSilentCluster(t)
+	c.createTopic("single", 3, 1, nil)
+	c.awaitTopicOfCoordinators()
+	victim, _ := c.pick(false)
+	victim.witness.Stop()
+	others := slices.DeleteFunc([]cluster.BrokerID{1, 2, 3}, func(id cluster.BrokerID) bool { return id == victim.id })
+	ofTopics := func(names ...string) kmsg.Request {
+		request := &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{}}
+		for _, name := range names {
+			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		}
+		return request
+	}
+	settings := func(kind kmsg.ConfigResourceType, name string) kmsg.Request {
+		return &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}}
+	}
+	for _, test := range []struct {
+		name    string
+		request kmsg.Request
+		upTo    cluster.Standing // the worst in which it answers
+	}{
+		{"the brokers", ofTopics(), cluster.Isolated},
+		{"a topic of which it has an only replica", ofTopics("t", "single"), cluster.Isolated},
+		{"a topic that the others can lead", ofTopics("t"), cluster.Doubtful},
+		{"a topic that may be new", ofTopics("single", "new"), cluster.Doubtful},
+		{"a coordinator", &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: []string{"g"}}, cluster.Doubtful},
+		{"a topic's settings", settings(kmsg.ConfigResourceTypeTopic, "t"), cluster.Doubtful},
+		{"its own settings", settings(kmsg.ConfigResourceTypeBroker, fmt.Sprint(victim.id)), cluster.Excluded},
+	} {
+		for _, standing := range []cluster.Standing{cluster.Doubtful, cluster.Isolated, cluster.Excluded} {
+			victim.replicas.SetStanding(standing, 0, others...)
+			_, err := c.connect(address(victim.Endpoints()[0]), "test").Do(t.Context(), test.request)
+			if answers := standing <= test.upTo; answers != (err == nil) {
+				t.Errorf("asked for %s, a broker that is %v should answer: %v, and the error is %v", test.name, standing, answers, err)
+			}
+			if ready, reason := victim.Ready(); ready != (standing == cluster.Doubtful) {
+				t.Errorf("a broker that is %v: %s", standing, reason)
+			}
+		}
+	}
 }

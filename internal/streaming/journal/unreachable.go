@@ -2,6 +2,7 @@ package journal
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"understudy/internal/streaming/cluster"
@@ -22,6 +23,12 @@ func (u *Unreachable) String() string {
 		u.From, u.FromAddress, u.To, u.ToAddress, u.Since.UTC().Format(time.DateTime))
 }
 
+// ExplainedBy reports whether the broker that refuses connections has a disk that hangs. It has then closed its ports
+// to stop, and waits for the disk.
+func (u *Unreachable) ExplainedBy(verdict Verdict) bool {
+	return slices.ContainsFunc(verdict, func(found UnresponsiveBroker) bool { return found.Broker == u.To && found.Cause() == DiskHung })
+}
+
 // UnreachableRemedy is what to do about it.
 const UnreachableRemedy = "Check advertised.listeners of both, and the firewalls between them."
 
@@ -31,7 +38,9 @@ func (o *Overview) appendUnreachable(text string) string {
 		text += o.Unresponsive[i].String() + " " + o.Unresponsive[i].Remedy() + "\n"
 	}
 	for i := range o.Unreachable {
-		text += o.Unreachable[i].String() + " " + UnreachableRemedy + "\n"
+		if !o.Unreachable[i].ExplainedBy(o.Unresponsive) {
+			text += o.Unreachable[i].String() + " " + UnreachableRemedy + "\n"
+		}
 	}
 	return text
 }

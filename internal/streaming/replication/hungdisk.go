@@ -1,7 +1,9 @@
 package replication
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -81,6 +83,13 @@ func (m *Manager) LongestWrite() (directory string, calls int) {
 		}
 	}
 	if logs := m.config.Logs; logs != nil {
+		if directory == anyDirectory {
+			var paths []string
+			for d := range logs.Directories().Usable {
+				paths = append(paths, d.Path)
+			}
+			directory = cmp.Or(strings.Join(paths, " or "), directory)
+		}
 		for d := range logs.Directories().Usable {
 			if age := d.Background.Tick() - backgroundGrace; age > calls {
 				directory, calls = d.Path, age

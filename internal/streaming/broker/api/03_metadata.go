@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -50,6 +51,12 @@ func (h *clusterHandlers) handleMetadata(request *wire.Request) {
 		maps.Copy(errs, failed)
 		h.replyMetadata(request, h.metadata.Image(), errs)
 	})
+}
+
+// topicAsked returns a topic by its name or id, or nil.
+func topicAsked(image *metadata.Image, asked *kmsg.MetadataRequestTopic) *metadata.Topic {
+	name, _ := image.TopicName(cluster.TopicID(asked.TopicID))
+	return image.Topic(cmp.Or(textOrEmpty(asked.Topic), name))
 }
 
 // namesNeeded reports whether a request has a topic without a name, or with an id. Only version 12
@@ -138,6 +145,7 @@ func (h *clusterHandlers) replyMetadata(request *wire.Request, image *metadata.I
 	listBrokers(request, image, response)
 	response.Brokers = slices.DeleteFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return h.unlisted(image, cluster.BrokerID(b.NodeID)) })
 	response.ClusterID = &h.clusterID
+	h.addVerdict(request, response)
 	if body.IncludeClusterAuthorizedOperations {
 		response.AuthorizedOperations = h.clusterOperations(request)
 	}

@@ -45,12 +45,27 @@ func coordinatorTopic(kind int8) string {
 	return ""
 }
 
+func coordinatorKeys(body *kmsg.FindCoordinatorRequest) []string {
+	if body.Version < 4 {
+		return []string{body.CoordinatorKey}
+	}
+	return body.CoordinatorKeys
+}
+
+// coordinatorPartition returns the partition whose leader coordinates a group or a transactional id.
+func (h *clusterHandlers) coordinatorPartition(kind int8, key string) (_ cluster.TopicPartition, valid bool) {
+	switch {
+	case kind == groupCoordinator:
+		return cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(key)}, true
+	case kind == transactionCoordinator && key != "":
+		return cluster.TopicPartition{Topic: txn.Topic, Partition: h.transactions.PartitionOf(key)}, true
+	}
+	return cluster.TopicPartition{}, false
+}
+
 func (h *clusterHandlers) handleFindCoordinator(request *wire.Request) {
 	body := request.Body.(*kmsg.FindCoordinatorRequest)
-	topic, keys := coordinatorTopic(body.CoordinatorType), body.CoordinatorKeys
-	if request.Version < 4 {
-		keys = []string{body.CoordinatorKey}
-	}
+	topic, keys := coordinatorTopic(body.CoordinatorType), coordinatorKeys(body)
 	if topic != "" && h.witness.DiskHangs() {
 		h.replyBorrowedCoordinator(request, topic)
 		return
@@ -98,14 +113,12 @@ func (h *clusterHandlers) mayFind(request *wire.Request, kind int8, key string) 
 }
 
 func (h *clusterHandlers) findCoordinator(request *wire.Request, image *metadata.Image, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
-	denied, verdict := h.mayFind(request, kind, key), h.witness.Verdict()
-	switch {
-	case denied != nil:
+	if denied := h.mayFind(request, kind, key); denied != nil {
 		return coordinatorError(key, refusal.Of(denied))
-	case kind == groupCoordinator:
-		return coordinatorOf(request, image, verdict, key, cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(key)})
-	case kind == transactionCoordinator && key != "":
-		return coordinatorOf(request, image, verdict, key, cluster.TopicPartition{Topic: txn.Topic, Partition: h.transactions.PartitionOf(key)})
+	}
+	switch tp, valid := h.coordinatorPartition(kind, key); {
+	case valid:
+		return coordinatorOf(request, image, h.witness.Verdict(), key, tp)
 	case kind == shareCoordinator && request.Version >= 6:
 		answer := coordinatorError(key, kerr.CoordinatorNotAvailable)
 		answer.ErrorMessage = kmsg.StringPtr("")

@@ -97,11 +97,7 @@ func (c *leaderCheck) leadersAsked(image *metadata.Image, body *kmsg.MetadataReq
 		}
 	}
 	for i := range body.Topics {
-		name, _ := image.TopicName(cluster.TopicID(body.Topics[i].TopicID))
-		if body.Topics[i].Topic != nil {
-			name = *body.Topics[i].Topic
-		}
-		if topic := image.Topic(name); topic != nil {
+		if topic := topicAsked(image, &body.Topics[i]); topic != nil {
 			add(topic)
 		}
 	}
