@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -152,45 +151,6 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 		return nil, err
 	}
 	return client, nil
-}
-
-type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
-
-// newRequests returns a client that connects with dial, within kgo.DialTimeout. kgo applies that option only to its own
-// dialer, which blames the name server whenever the time is up.
-func newRequests(dial dialer, options []kgo.Opt) (*kgo.Client, error) {
-	created := make(chan struct{})
-	defer close(created)
-	var requests *kgo.Client
-	var err error
-	limited := kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-		<-created // a consumer dials before NewClient returns
-		ctx, cancel := context.WithTimeout(ctx, requests.OptValue(kgo.DialTimeout).(time.Duration))
-		defer cancel()
-		return dial(ctx, network, address)
-	})
-	requests, err = kgo.NewClient(append([]kgo.Opt{limited}, options...)...)
-	return requests, err
-}
-
-// ping waits for an answer from one of the seeds, and returns them in their new order. kgo would spend all the time on
-// the first one if it hangs.
-func ping(requests *kgo.Client, seeds []string) ([]string, error) {
-	within := func(limit time.Duration) error {
-		ctx, cancel := context.WithTimeout(context.Background(), limit)
-		defer cancel()
-		return requests.Ping(ctx)
-	}
-	for range len(seeds) - 1 {
-		if err := within(BrokerTimeout); !IsAny(err, context.DeadlineExceeded, os.ErrDeadlineExceeded) {
-			return seeds, err
-		}
-		seeds = append(seeds[1:], seeds[0])
-		if err := requests.UpdateSeedBrokers(seeds...); err != nil {
-			return nil, err
-		}
-	}
-	return seeds, within(RequestTimeout)
 }
 
 // retryTimeout lets a question that another broker can take over outlast one that hangs, for which kgo waits up to 20 s.

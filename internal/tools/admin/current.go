@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/journal"
 )
 
 // Each broker answers Metadata from its own copy, which ages without a sign while the broker is cut off from the
@@ -31,6 +33,7 @@ type source struct {
 func metadataRequest(topics []kmsg.MetadataRequestTopic) *kmsg.MetadataRequest {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics, request.AllowAutoTopicCreation = topics, false
+	request.UnknownTags.Set(journal.VerdictTag, nil)
 	return request
 }
 

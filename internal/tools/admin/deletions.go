@@ -23,8 +23,9 @@ const DeletionRemedy = "Until then, the records stay on the disks, and no topic 
 // Deletion is the deletion of a topic.
 type Deletion struct {
 	Topic
-	Down  []int32 // the brokers with replicas that do not run
-	waits bool    // false in KRaft mode
+	Down     []int32 // the brokers with replicas that do not run
+	replaced []int32 // those that run, and cannot confirm it
+	waits    bool    // false in KRaft mode
 }
 
 // PlanDeletion changes nothing.
@@ -39,7 +40,8 @@ func PlanDeletion(ctx context.Context, client *Client, name string) (*Deletion, 
 	d := &Deletion{Topic: *state.Topic(name)}
 	settings, _, _ := brokerSettings(ctx, client, state.Brokers) // not every user may see them
 	if d.waits = len(settings) == 0 || ZooKeeperConnect(settings) != ""; d.waits {
-		d.Down = state.NotRunning(d.brokers())
+		d.replaced = slices.DeleteFunc(d.brokers(), func(id int32) bool { return state.Replaced(id) == nil })
+		d.Down = replicasExcept(state.NotRunning(d.brokers()), d.replaced)
 	}
 	return d, nil
 }
@@ -106,7 +108,7 @@ func (d *Deletion) Await(ctx context.Context, client *Client) (unconfirmed []int
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*BrokerTimeout)
 	defer cancel()
-	for unconfirmed = replicasExcept(d.brokers(), d.Down); ; {
+	for unconfirmed = replicasExcept(d.brokers(), slices.Concat(d.Down, d.replaced)); ; {
 		shards := askBrokers(ctx, client, unconfirmed, request)
 		unconfirmed = nil
 		for _, shard := range shards {
@@ -115,12 +117,15 @@ func (d *Deletion) Await(ctx context.Context, client *Client) (unconfirmed []int
 				unconfirmed = append(unconfirmed, shard.Meta.NodeID)
 			}
 		}
-		if len(unconfirmed) == 0 || d.createdAgain(ctx, client) {
+		if len(unconfirmed) == 0 {
+			return d.replaced
+		}
+		if d.createdAgain(ctx, client) {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return unconfirmed
+			return append(unconfirmed, d.replaced...)
 		case <-time.After(20 * time.Millisecond): // Kafka's protocol has no event for it
 		}
 	}
@@ -146,7 +151,7 @@ func (d *Deletion) createdAgain(ctx context.Context, client *Client) bool {
 	return err == nil && state.Topic(d.Name) != nil && state.Topic(d.Name).ID != d.ID
 }
 
-// readDeletions notes the topics whose deletion waits for brokers that are down.
+// readDeletions notes the topics whose deletion waits for brokers that are down or replaced.
 func (s *ClusterState) readDeletions(ctx context.Context, znodes *registry.Registry) error {
 	marked, err := znodes.TopicsMarkedDeleted(ctx)
 	if err != nil {
@@ -157,7 +162,7 @@ func (s *ClusterState) readDeletions(ctx context.Context, znodes *registry.Regis
 	for _, name := range slices.Sorted(maps.Keys(assignments)) {
 		for _, partition := range assignments[name].Partitions {
 			for _, replica := range partition.Replicas {
-				if id := int32(replica); !s.Runs(id) && !slices.Contains(s.Deletions[id], name) {
+				if id := int32(replica); (!s.Runs(id) || s.Replaced(id) != nil) && !slices.Contains(s.Deletions[id], name) {
 					s.Deletions[id] = append(s.Deletions[id], name)
 				}
 			}

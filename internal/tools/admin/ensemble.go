@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/process/config"
@@ -64,6 +65,7 @@ func (c Connection) LocateEnsemble(ctx context.Context) (ensemble Ensemble, err 
 	if err != nil {
 		return ensemble, err
 	}
+	state.DropReplaced()
 	ensemble.ClusterID = state.Metadata.Cluster
 	ensemble.Servers, err = findZooKeeper(ctx, client, state.Brokers)
 	return ensemble, err
@@ -119,13 +121,17 @@ func isMember(ctx context.Context, client zkclient.Config, servers string) bool 
 	hosts, _, _ := strings.Cut(servers, "/")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	began := time.Now()
 	var found atomic.Bool
 	var asking sync.WaitGroup
 	for host := range strings.SplitSeq(hosts, ",") {
 		asking.Go(func() {
-			if answer, err := client.FourLetterWord(ctx, host, "srvr"); err == nil && isZooKeeper(answer) {
+			answer, err := client.FourLetterWord(ctx, host, "srvr")
+			if err == nil && isZooKeeper(answer) {
 				found.Store(true)
 				cancel()
+			} else if !isDialError(err) { // probably a broker, and then so are the others
+				time.AfterFunc(seedGrace+2*time.Since(began), cancel)
 			}
 		})
 	}

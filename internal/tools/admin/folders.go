@@ -87,9 +87,9 @@ type KeptCopy struct {
 
 // KeptCopies returns those of the brokers that answer, and the running brokers that could not be checked.
 func KeptCopies(ctx context.Context, client *Client) (copies []KeptCopy, silent []int32) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	asking, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	folders, copies, silent := readFolders(ctx, client)
+	folders, copies, silent := readFolders(asking, client)
 	state, err := ReadMetadata(ctx, client)
 	for _, f := range folders {
 		tp := cluster.TopicPartition{Topic: f.Topic, Partition: f.Partition}

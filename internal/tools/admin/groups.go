@@ -75,6 +75,22 @@ func (o *GroupOffset) Unread() (left, deleted int64, known bool) {
 
 // ListGroups returns the consumer groups, sorted by name. With an error, it returns those of the other brokers.
 func ListGroups(ctx context.Context, client *Client) ([]ListedGroup, error) {
+	groups, err := listGroups(ctx, client, func(int32) bool { return true })
+	if err == nil {
+		return groups, nil
+	}
+	state, unread := ReadTopicMetadata(ctx, client, offsetsTopic)
+	if unread != nil || state.Topic(offsetsTopic) == nil || len(state.Unresponsive) == 0 {
+		return groups, err
+	}
+	// The groups of a replaced broker may have moved after their new coordinators had answered, so all are asked again.
+	return listGroups(ctx, client, func(id int32) bool {
+		return state.Replaced(id) == nil || slices.ContainsFunc(state.Topic(offsetsTopic).Partitions, func(p Partition) bool { return p.Leader == id })
+	})
+}
+
+// listGroups ignores the failure of a broker that is not needed.
+func listGroups(ctx context.Context, client *Client, needed func(int32) bool) ([]ListedGroup, error) {
 	groups := []ListedGroup{}
 	var failed error
 	for _, shard := range client.Requests.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
@@ -86,7 +102,9 @@ func ListGroups(ctx context.Context, client *Client) ([]ListedGroup, error) {
 			return groups, shard.Err
 		}
 		if shard.Err != nil {
-			failed = errors.Join(failed, fmt.Errorf("the groups of broker %d are missing: %w", shard.Meta.NodeID, shard.Err))
+			if needed(shard.Meta.NodeID) {
+				failed = errors.Join(failed, fmt.Errorf("the groups of broker %d are missing: %w", shard.Meta.NodeID, shard.Err))
+			}
 			continue
 		}
 		for _, g := range response.Groups {

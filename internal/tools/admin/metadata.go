@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"maps"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 )
 
 // ReadMetadata asks for all brokers, and the topics and partitions that the user may describe. The result has no
@@ -51,6 +53,9 @@ func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataReq
 	}
 	slices.SortFunc(state.Metadata.Brokers, func(a, b kadm.BrokerDetail) int { return int(a.NodeID - b.NodeID) })
 	state.Brokers = state.Metadata.Brokers.NodeIDs()
+	if text, _ := cluster.Tagged(&response.UnknownTags, journal.VerdictTag); json.Unmarshal(text, &state.Unresponsive) != nil {
+		state.Unresponsive = nil // there is none, or another server uses the tag
+	}
 	for i := range response.Topics {
 		if t := &response.Topics[i]; t.Topic != nil && kerr.ErrorForCode(t.ErrorCode) == nil { // an error: it is being deleted
 			state.Topics = append(state.Topics, topicOf(t))
@@ -125,6 +130,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 func (s *ClusterState) Renewed(metadata *ClusterState) *ClusterState {
 	state := *s
 	state.Metadata, state.Brokers, state.Controller = metadata.Metadata, metadata.Brokers, metadata.Controller
+	state.Unresponsive = metadata.Unresponsive
 	state.Unanswered = maps.Clone(s.Unanswered) // a broker that did not answer then may have restarted
 	maps.DeleteFunc(state.Unanswered, func(_ int32, err error) bool { return !errors.Is(err, kerr.InvalidRequest) })
 	state.Topics = slices.Clone(metadata.Topics)

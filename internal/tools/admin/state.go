@@ -38,7 +38,7 @@ type ClusterState struct {
 	Spaces      []DirSpace
 	Members     []MemberState
 	Unreachable []journal.Unreachable // running brokers that others cannot connect to
-	Deletions   map[int32][]string    // the topics whose deletion waits for a broker that is down
+	Deletions   map[int32][]string    // the topics whose deletion waits for a broker that is down or replaced
 	Hidden      []string              // what the user may not see
 	Sight       Sight                 // whether Topics has all topics
 	Outdated    []int32               // brokers whose metadata are behind
@@ -277,10 +277,11 @@ func (s *ClusterState) readReports(ctx context.Context, brokers *Client, ensembl
 	}
 	defer func() { _ = client.Close() }() // otherwise the session ends by its timeout
 	znodes := registry.New(client, slog.New(slog.DiscardHandler))
-	var connections, silences error
+	var connections error
 	s.Unreachable, connections = znodes.Unreachable(ctx)
-	s.Unresponsive, silences = znodes.Unresponsive(ctx)
+	verdict, silences := znodes.Unresponsive(ctx)
 	if silences == nil {
+		s.Unresponsive = verdict
 		s.Silences, silences = znodes.Silences(ctx, false)
 	}
 	kept, err := znodes.Journal(ctx)
@@ -340,6 +341,28 @@ func ReadServing(ctx context.Context, client *Client, ids []int32) (*ClusterStat
 // IsUnresponsive reports whether a broker runs, although metadata may leave it out.
 func (s *ClusterState) IsUnresponsive(id int32) bool {
 	return slices.ContainsFunc(s.Unresponsive, func(u journal.UnresponsiveBroker) bool { return int32(u.Broker) == id })
+}
+
+// Replaced returns why a broker may not lead although it runs: it is silent, or its disk hangs. Otherwise it returns nil.
+func (s *ClusterState) Replaced(id int32) *journal.UnresponsiveBroker {
+	if at := slices.IndexFunc(s.Unresponsive, func(u journal.UnresponsiveBroker) bool { return int32(u.Broker) == id && !u.Full }); at >= 0 {
+		return &s.Unresponsive[at]
+	}
+	return nil
+}
+
+// Absence is the word for a broker that cannot be used.
+func (s *ClusterState) Absence(id int32) string {
+	if s.Replaced(id) != nil {
+		return "unresponsive"
+	}
+	return "down"
+}
+
+// DropReplaced removes the replaced brokers from those that run, in a state that is not shared yet.
+func (s *ClusterState) DropReplaced() {
+	s.Metadata.Brokers = slices.DeleteFunc(s.Metadata.Brokers, func(b kadm.BrokerDetail) bool { return s.Replaced(b.NodeID) != nil })
+	s.Brokers = s.Metadata.Brokers.NodeIDs()
 }
 
 // LostByElections returns the partitions on a broker of which a recent election may have lost records.

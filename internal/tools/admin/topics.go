@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -117,11 +118,9 @@ func CreateTopic(ctx context.Context, client *Client, spec TopicSpec) error {
 		created.Configs = append(created.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
 	request.Topics = append(request.Topics, created)
-	response, err := request.RequestWith(ctx, client.Requests)
-	if err != nil {
-		return Outcome(err)
-	}
-	return Outcome(RefusedCode(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage))
+	return changeOnce(ctx, client, request, kerr.TopicAlreadyExists, func(response *kmsg.CreateTopicsResponse) error {
+		return RefusedCode(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage)
+	})
 }
 
 // AddPartitions raises the number of partitions. assignment has the replicas of the new ones; nil:
@@ -137,11 +136,40 @@ func AddPartitions(ctx context.Context, client *Client, topic string, count int3
 		grown.Assignment = append(grown.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: replicas})
 	}
 	request.Topics = append(request.Topics, grown)
-	response, err := request.RequestWith(ctx, client.Requests)
+	return changeOnce(ctx, client, request, kerr.InvalidPartitions, func(response *kmsg.CreatePartitionsResponse) error {
+		return RefusedCode(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage)
+	})
+}
+
+// controllerRequest has the methods from which kgo learns where a request goes, and how long it may take.
+type controllerRequest interface {
+	kmsg.AdminRequest
+	kmsg.TimeoutRequest
+}
+
+// countedRequest counts how often kgo sends a request.
+type countedRequest struct {
+	controllerRequest
+	sent atomic.Int32
+}
+
+func (r *countedRequest) AppendTo(frame []byte) []byte {
+	r.sent.Add(1)
+	return r.controllerRequest.AppendTo(frame)
+}
+
+// changeOnce sends a change that is refused with again if it is made already. kgo repeats a request when the controller
+// fails, so that refusal may be the result of this very call.
+func changeOnce[R kmsg.Response](ctx context.Context, client *Client, request controllerRequest, again error, result func(R) error) error {
+	counted := &countedRequest{controllerRequest: request}
+	response, err := client.Requests.Request(ctx, counted)
 	if err != nil {
 		return Outcome(err)
 	}
-	return Outcome(RefusedCode(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage))
+	if err = result(response.(R)); errors.Is(err, again) && counted.sent.Load() > 1 {
+		return fmt.Errorf("%w The request had to be repeated, so its first attempt may have made this change", err)
+	}
+	return Outcome(err)
 }
 
 func DeleteTopics(ctx context.Context, client *Client, names []string) error {

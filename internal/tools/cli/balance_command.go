@@ -51,6 +51,9 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 	brokers := now.brokers
 	if len(to) > 0 {
 		if i := slices.IndexFunc(to, func(id int32) bool { return !now.Runs(id) }); i >= 0 {
+			if found := now.Replaced(to[i]); found != nil {
+				return fmt.Errorf("broker %d can get no replica. %s", to[i], found)
+			}
 			return fmt.Errorf("broker %d does not run", to[i])
 		}
 		brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !slices.Contains(to, b.ID) })
@@ -120,7 +123,7 @@ func (p *placement) checkDown(ctx context.Context, s *session, factor int) error
 	}
 	slices.Sort(dropped)
 	for _, id := range slices.Compact(dropped) {
-		s.note("Broker %d is down, so its replicas are dropped first.", id)
+		s.note("Broker %d is %s, so its replicas are dropped first.", id, p.Absence(id))
 		if err := p.checkStopped(ctx, s, id); err != nil {
 			return err
 		}
@@ -297,14 +300,18 @@ func (p *placement) checkStopped(ctx context.Context, s *session, id int32) erro
 		return err
 	}
 	if state.ReportsErr != nil {
-		s.note("WARN: broker %d is down. Keep its disk: it may have the only copy of acknowledged records. "+
-			"The coordinators know that, and could not be asked: %v", id, state.ReportsErr)
+		s.note("WARN: broker %d is %s. Keep its disk: it may have the only copy of acknowledged records. "+
+			"The coordinators know that, and could not be asked: %v", id, p.Absence(id), state.ReportsErr)
 	}
 	deletions := ""
 	if topics := state.Deletions[id]; len(topics) > 0 {
 		deletions = fmt.Sprintf("the deletion of %s waits for the start of broker %d. %s", admin.Some(topics), id, admin.DeletionRemedy)
+		if p.Replaced(id) != nil {
+			deletions = fmt.Sprintf("the deletion of %s waits until broker %d answers. %s", admin.Some(topics), id, admin.DeletionRemedy)
+		}
 	}
 	switch hasReplicas := len(p.on([]int32{id})) > 0; {
+	case !hasReplicas && deletions == "" && p.Replaced(id) != nil: // it is closed to new replicas
 	case !hasReplicas && deletions == "":
 		return fmt.Errorf("there is no broker %d: none with this id runs or has replicas", id)
 	case !hasReplicas:
@@ -313,12 +320,12 @@ func (p *placement) checkStopped(ctx context.Context, s *session, id int32) erro
 		s.note("WARN: %s", deletions)
 	}
 	if lost := state.LostByElections(id); len(lost) > 0 {
-		s.note("WARN: broker %d is down, and may have the only copy of acknowledged records of %s, which an election has lost. "+
-			"Keep its disk.", id, admin.Some(lost))
+		s.note("WARN: broker %d is %s, and may have the only copy of acknowledged records of %s, which an election has lost. "+
+			"Keep its disk.", id, p.Absence(id), admin.Some(lost))
 	}
 	if missed := doctor.MissedElections(state, id); len(missed) > 0 {
-		s.note("WARN: broker %d is down, and has missed an election of %s. If the other replicas had lost power, "+
-			"it may have the only copy of acknowledged records. Keep its disk.", id, admin.Some(missed))
+		s.note("WARN: broker %d is %s, and has missed an election of %s. If the other replicas had lost power, "+
+			"it may have the only copy of acknowledged records. Keep its disk.", id, p.Absence(id), admin.Some(missed))
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ type shownBroker struct {
 	Address  string `json:"address,omitempty"`
 	Protocol string `json:"protocol,omitempty"` // inter.broker.protocol.version
 	Rack     string `json:"rack,omitempty"`
-	State    string `json:"state"` // running, controller or down
+	State    string `json:"state"` // running, controller, unresponsive or down
 	Leads    int    `json:"leads"` // partitions
 	Replicas int    `json:"replicas"`
 	Bytes    int64  `json:"bytes"`
@@ -73,6 +73,12 @@ func shownBrokers(s *admin.ClusterState) []*shownBroker {
 			shown.State = "controller"
 		}
 		brokers[b.NodeID] = shown
+	}
+	for _, found := range s.Unresponsive {
+		if id := int32(found.Broker); !found.Full {
+			brokers[id] = cmp.Or(brokers[id], &shownBroker{ID: id})
+			brokers[id].State = "unresponsive"
+		}
 	}
 	for _, topic := range s.Topics {
 		for _, p := range topic.Partitions {
@@ -96,13 +102,23 @@ func shownBrokers(s *admin.ClusterState) []*shownBroker {
 	return slices.SortedFunc(maps.Values(brokers), func(a, b *shownBroker) int { return int(a.ID - b.ID) })
 }
 
-// warnHidden says on stderr that the output is incomplete.
+// warnHidden says on stderr that the output is incomplete, and why.
 func (s *session) warnHidden(state *admin.ClusterState) {
 	if len(state.Hidden) > 0 {
 		fmt.Fprintf(s.err, "WARN: this user may not see %s\n", admin.Some(state.Hidden))
 	}
 	for _, gap := range state.Gaps() {
 		s.note("WARN: %s", gap)
+	}
+	s.warnOfUnresponsive(state)
+}
+
+// warnOfUnresponsive names the replaced brokers, and the cause.
+func (s *session) warnOfUnresponsive(state *admin.ClusterState) {
+	for _, found := range state.Unresponsive {
+		if !found.Full {
+			s.note("WARN: %s", found.String())
+		}
 	}
 }
 

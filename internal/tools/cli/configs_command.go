@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"understudy/internal/tools/admin"
@@ -85,8 +86,14 @@ func (s *session) describeSettings(ctx context.Context, of admin.Resource, all b
 	case of.Kind == "topic":
 		return nil, aboutTopic(of.Name, err)
 	}
-	if running, unread := brokerNames(ctx, s.Client); unread == nil && !slices.Contains(running, of.Name) {
-		return nil, fmt.Errorf("no broker with the id %s runs", of.Name)
+	if state, unread := admin.ReadTopicMetadata(ctx, s.Client); unread == nil {
+		id, wrong := strconv.ParseInt(of.Name, 10, 32)
+		if found := state.Replaced(int32(id)); wrong == nil && found != nil {
+			return nil, fmt.Errorf("broker %s does not tell its settings. %s", of.Name, found)
+		}
+		if wrong != nil || !state.Runs(int32(id)) {
+			return nil, fmt.Errorf("no broker with the id %s runs", of.Name)
+		}
 	}
 	return nil, fmt.Errorf("broker %s: %w", of.Name, err)
 }

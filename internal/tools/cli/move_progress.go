@@ -133,10 +133,14 @@ func (p *progress) noteStopped(ctx context.Context, moves []balance.Move) {
 		targets = append(append(targets, move.Added()...), relocating(&move)...)
 	}
 	slices.Sort(targets)
-	down := p.stopped(ctx, slices.Compact(targets))
+	down, unresponsive := p.stopped(ctx, slices.Compact(targets))
 	if len(down) > 0 && !slices.Equal(down, p.down) {
 		p.end()
-		p.note(`WARN: moves wait for the start of %s. "understudy partition cancel" takes them back.`, admin.BrokerList(down))
+		event := "the start"
+		if unresponsive {
+			event = "an answer"
+		}
+		p.note(`WARN: moves wait for %s of %s. "understudy partition cancel" takes them back.`, event, admin.BrokerList(down))
 	}
 	p.down = down
 }

@@ -223,14 +223,14 @@ func brokersOf(moves []balance.Move) (ids []int32) {
 	return slices.Compact(ids)
 }
 
-// stopped returns those of some brokers that are known to be down.
-func (s *session) stopped(ctx context.Context, ids []int32) []int32 {
-	brokers, err := s.Client.ListBrokers(ctx)
+// stopped returns those of some brokers that are known to be down or unresponsive, and whether one is the latter.
+func (s *session) stopped(ctx context.Context, ids []int32) (absent []int32, unresponsive bool) {
+	state, err := admin.ReadTopicMetadata(ctx, s.Client)
 	if err != nil {
-		return nil
+		return nil, false
 	}
-	running := brokers.NodeIDs()
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(running, id) })
+	state.DropReplaced()
+	return state.NotRunning(ids), slices.ContainsFunc(ids, func(id int32) bool { return state.Replaced(id) != nil })
 }
 
 // savePlan writes the file of --save, and reports whether it has. An empty plan replaces no other text: a command that is

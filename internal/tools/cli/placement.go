@@ -43,6 +43,7 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	if err != nil {
 		return nil, err
 	}
+	state.DropReplaced() // like a broker that is down, it can neither get a replica nor end a move
 	moves, err := admin.ListMoves(ctx, s.Client)
 	if err != nil {
 		return nil, err
@@ -186,7 +187,12 @@ func (p *placement) checkRunning(partitions []balance.Partition, except []int32)
 	for _, partition := range partitions {
 		for _, id := range partition.Replicas {
 			if !p.Runs(id) && !slices.Contains(except, id) {
-				return fmt.Errorf(`broker %d is down, and has a replica of %s: start it, or name it in "understudy broker retire"`, id, partition.TopicPartition)
+				remedy, cause := "start it", ""
+				if found := p.Replaced(id); found != nil {
+					remedy, cause = "make it answer again", ". "+found.String()
+				}
+				return fmt.Errorf(`broker %d is %s, and has a replica of %s: %s, or name it in "understudy broker retire"%s`,
+					id, p.Absence(id), partition.TopicPartition, remedy, cause)
 			}
 		}
 	}

@@ -105,6 +105,7 @@ type brokerRow struct {
 	Controller     bool
 	Running        bool
 	Unreachable    bool // it runs, but does not answer the console
+	Unresponsive   bool // it runs, but the others have replaced it
 }
 
 // brokerRows returns the running brokers, and those that have replicas but do not run.

@@ -86,6 +86,7 @@ func (c *cache) begin(ctx context.Context, parts ...part) (inFlight []partState)
 			if !state.at.IsZero() && now.Sub(state.asked) < staleAfter {
 				wait = staleWait
 			}
+			c.forgetLocked(p, now.Sub(state.asked))
 			state.reading, state.deadline = make(chan struct{}), now.Add(wait)
 			go c.renew(context.WithoutCancel(ctx), p, state.reading)
 		}
@@ -94,6 +95,20 @@ func (c *cache) begin(ctx context.Context, parts ...part) (inFlight []partState)
 		}
 	}
 	return inFlight
+}
+
+// forgetLocked drops a value that no page has needed for a while, if pages hardly wait for the next one. They would show
+// it next to the present state of the partitions.
+func (c *cache) forgetLocked(p part, unused time.Duration) {
+	switch {
+	case p == membersPart && unused >= staleAfter:
+		c.common.latest.members = nil
+	case p == healthPart && unused >= time.Minute:
+		c.latest.health = nil
+	default:
+		return
+	}
+	c.stateLocked(p).known = false
 }
 
 func (c *cache) renew(ctx context.Context, p part, done chan struct{}) {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"understudy/internal/tools/admin"
 )
 
 func TestSlowReadingKeepsOnlyTheFirstPageWaiting(t *testing.T) {
@@ -62,5 +64,24 @@ func TestPartsAreDueSoonAfterABrokerHasGone(t *testing.T) {
 		expect(time.Minute / speedup)
 		time.Sleep(2 * time.Minute)
 		expect(time.Minute)
+	})
+}
+
+func TestFirstPageAfterAPauseShowsNoOldStateOfTheCoordinators(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow time.Duration
+		c := &cache{common: &commonCache{}, read: func(context.Context, part) (func(*snapshot), error) {
+			time.Sleep(slow)
+			return func(s *snapshot) { s.members = []admin.MemberState{{Serving: true}} }, nil
+		}}
+		c.get(t.Context(), membersPart)
+		slow = admin.BrokerTimeout
+		for _, pause := range []time.Duration{staleAfter / 2, staleAfter} {
+			time.Sleep(pause)
+			if shown := c.get(t.Context(), membersPart).members != nil; shown != (pause < staleAfter) {
+				t.Errorf("after %v, the old state is shown: %v", pause, shown)
+			}
+		}
+		time.Sleep(slow)
 	})
 }

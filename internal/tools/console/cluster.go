@@ -104,7 +104,10 @@ func (c *clusterView) derive() {
 	c.urgent = slices.Concat(append(ranks[0][:], ranks[1][:]...)...)
 	c.findings, c.brokers = doctor.Diagnose(c.ClusterState), brokerRows(c.ClusterState)
 	for i := range c.brokers {
-		c.brokers[i].Unreachable = c.brokers[i].Running && c.unreachable[c.brokers[i].ID] != nil
+		b := &c.brokers[i]
+		b.Unresponsive = c.Replaced(b.ID) != nil
+		b.Running = b.Running || b.Unresponsive // metadata leave out one that is silent
+		b.Unreachable = b.Running && !b.Unresponsive && c.unreachable[b.ID] != nil
 	}
 }
 
@@ -161,7 +164,7 @@ func troubleOf(state *admin.ClusterState, topic *admin.Topic) (found trouble) {
 
 // stateOf returns the state of the cluster as the ensemble knows it, in the form that brokers answer.
 func stateOf(o *journal.Overview) *admin.ClusterState {
-	state := &admin.ClusterState{Controller: int32(o.Controller)}
+	state := &admin.ClusterState{Controller: int32(o.Controller), Unresponsive: o.Unresponsive}
 	state.Metadata.Controller = state.Controller
 	for _, b := range o.Brokers {
 		detail := kadm.BrokerDetail{NodeID: int32(b.ID)}

@@ -36,7 +36,7 @@ func (s *snapshot) headline() *headline {
 	// The notes are about the members that doctor was given.
 	more := slices.DeleteFunc(doctor.CheckEnsemble(s.members), func(f doctor.Finding) bool { return f.Severity == doctor.Note })
 	if past != nil {
-		more = slices.Concat(more, doctor.CheckUnresponsive(past.unresponsive), doctor.CheckConnections(past.unreachable), past.brokenLinks)
+		more = slices.Concat(more, doctor.CheckUnresponsive(past.unresponsive), doctor.CheckConnections(past.unreachable, past.unresponsive), past.brokenLinks)
 	}
 	lossy := past.events(s.sees(), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
 	for _, e := range lossy {
@@ -48,8 +48,8 @@ func (s *snapshot) headline() *headline {
 // headline takes the findings that are not from the brokers, and the journal's doubt that its elections have kept
 // all records.
 func (c *clusterView) headline(more doctor.Findings, doubt string) *headline {
-	isDown := func(f doctor.Finding) bool { return f.Kind == doctor.BrokerDown }
-	findings := slices.DeleteFunc(slices.Concat(more, c.findings).Sorted(), isDown)
+	told := func(f doctor.Finding) bool { return f.Kind == doctor.BrokerDown || slices.Contains(more, f) }
+	findings := slices.Concat(more, slices.DeleteFunc(slices.Clone(c.findings), told)).Sorted()
 	h := &headline{Class: "good", Text: c.summary(), Others: findings}
 	promote := func(class string, at int) {
 		h.Class, h.Finding, h.Others = class, findings[at], slices.Delete(slices.Clone(findings), at, at+1)

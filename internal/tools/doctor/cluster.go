@@ -44,9 +44,9 @@ func Diagnose(s *admin.ClusterState) Findings {
 	}
 	return slices.Concat(
 		CheckEnsemble(s.Members), checkController(s), checkTruncations(s), checkElections(s), CheckGroups(s, s.Readers),
-		checkSpace(s.Spaces, s.Unresponsive),
+		CheckUnresponsive(s.Unresponsive), checkSpace(s.Spaces, s.Unresponsive),
 		checkPartitions(s), checkDirectories(s), checkFolders(s), checkAddresses(s), checkOutdated(s), checkBrokers(s),
-		checkDeletions(s), checkLimits(s), checkTokens(s), CheckConnections(s.Unreachable), CheckUnresponsive(s.Unresponsive),
+		checkDeletions(s), checkLimits(s), checkTokens(s), CheckConnections(s.Unreachable, s.Unresponsive),
 		CheckLinks(s.Brokers, s.Unresponsive, s.Silences), CheckTransactions(s, open, s.At, transactionNoteAge), checkGaps(s),
 	).Sorted()
 }
@@ -118,6 +118,9 @@ func checkBrokers(s *admin.ClusterState) Findings {
 
 func checkOutdated(s *admin.ClusterState) (found Findings) {
 	for _, id := range s.Outdated {
+		if s.Replaced(id) != nil { // that finding has the cause
+			continue
+		}
 		found.add(Critical, fmt.Sprintf("Broker %d has outdated metadata, so clients that ask it miss topics or go to the wrong leaders.", id),
 			fmt.Sprintf("Check the network from the controller, broker %d, to it, and look into the logs of both.", s.Controller))
 	}
@@ -127,8 +130,12 @@ func checkOutdated(s *admin.ClusterState) (found Findings) {
 func checkDeletions(s *admin.ClusterState) Findings {
 	var found Findings
 	for _, id := range slices.Sorted(maps.Keys(s.Deletions)) {
-		found.add(Warning, fmt.Sprintf("The deletion of %s waits for broker %d, which is down.", admin.Some(s.Deletions[id]), id),
-			"Start it. "+admin.DeletionRemedy)
+		remedy := "Start it. "
+		if s.Replaced(id) != nil {
+			remedy = "Make it answer again. "
+		}
+		found.add(Warning, fmt.Sprintf("The deletion of %s waits for broker %d, which is %s.", admin.Some(s.Deletions[id]), id, s.Absence(id)),
+			remedy+admin.DeletionRemedy)
 	}
 	return found
 }

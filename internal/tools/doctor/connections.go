@@ -14,11 +14,13 @@ import (
 	"understudy/internal/tools/admin"
 )
 
-// CheckConnections finds running brokers that cannot connect to each other.
-func CheckConnections(unreachable []journal.Unreachable) Findings {
+// CheckConnections finds running brokers that cannot connect to each other, unless the verdict has the cause.
+func CheckConnections(unreachable []journal.Unreachable, verdict journal.Verdict) Findings {
 	var found Findings
 	for i := range unreachable {
-		found.add(Critical, unreachable[i].String(), journal.UnreachableRemedy).Kind = NoConnection
+		if !unreachable[i].ExplainedBy(verdict) {
+			found.add(Critical, unreachable[i].String(), journal.UnreachableRemedy).Kind = NoConnection
+		}
 	}
 	return found
 }
@@ -64,6 +66,7 @@ func checkAddresses(s *admin.ClusterState) Findings {
 	for i, address := range s.Addresses() {
 		id := s.Metadata.Brokers[i].NodeID
 		switch err := s.Unanswered[id]; {
+		case s.Replaced(id) != nil: // that finding has the cause
 		case errors.Is(err, kerr.InvalidRequest): // "Unexpected broker id"
 			mistaken = append(mistaken, id)
 		case admin.RefusesLogin(err):

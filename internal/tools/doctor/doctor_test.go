@@ -63,7 +63,8 @@ func TestDiagnoseCluster(t *testing.T) {
 		"a disk that hangs": {
 			func(s *admin.ClusterState, _ *admin.Partition) {
 				s.Unresponsive = journal.Verdict{{Broker: 2, Directory: "/data", Since: time.Unix(0, 0)}}
-			}, "critical: The disk of broker 2 (/data) has not answered since 1970-01-01 00:00:00 UTC.",
+			}, "critical: The disk of broker 2 (/data) has not answered since 1970-01-01 00:00:00 UTC.\n" +
+				"critical: Partitions that still have an unresponsive leader, which clients may be unable to use: t-1.",
 		},
 		"a silent broker, which metadata leaves out": {
 			func(s *admin.ClusterState, _ *admin.Partition) {

@@ -12,7 +12,7 @@ import (
 
 // partitionGroups are partitions that have the same problem.
 type partitionGroups struct {
-	undescribed, offline, waiting, refusing, lagging, single, fewerCopies, noSpare, moved []*admin.Partition
+	undescribed, offline, waiting, stranded, refusing, lagging, single, fewerCopies, noSpare, moved []*admin.Partition
 
 	laggards     []int32       // the brokers whose replicas are lagging
 	byDeadBroker map[int32]int // how many replicas it has
@@ -36,6 +36,9 @@ func group(s *admin.ClusterState) *partitionGroups {
 				continue
 			case !s.Runs(p.Leader):
 				g.offline = append(g.offline, p)
+				continue
+			case s.Replaced(p.Leader) != nil:
+				g.stranded = append(g.stranded, p)
 				continue
 			case topic.RefusesAcksAll(p):
 				g.refusing = append(g.refusing, p)
@@ -76,9 +79,7 @@ func bringBack(s *admin.ClusterState, ids []int32) string {
 
 // cannotCatchUp returns the brokers that are down, are silent, or have a disk that hangs. Metadata may still list them.
 func cannotCatchUp(s *admin.ClusterState, ids []int32) []int32 {
-	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool {
-		return s.Runs(id) && !slices.ContainsFunc(s.Unresponsive, func(u journal.UnresponsiveBroker) bool { return int32(u.Broker) == id && !u.Full })
-	})
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return s.Runs(id) && s.Replaced(id) == nil })
 }
 
 // lagRemedy says what to do about running brokers whose replicas are not in sync.
@@ -124,6 +125,9 @@ func checkPartitions(s *admin.ClusterState) Findings {
 				"Of __consumer_offsets, groups may continue from an earlier offset; of __transaction_state, producers have to "+
 				"start again. The log of the leader names the offsets.").Kind = RecordsLost
 	}
+	add(Critical, g.stranded, "Partitions that still have an unresponsive leader, which clients may be unable to use",
+		bringBack(s, brokersOf(g.stranded, func(p *admin.Partition) []int32 { return []int32{p.Leader} }))+
+			". Another replica leads only if it is in sync, and only under a controller of understudy.")
 	catchUp := "Wait until the replicas have caught up."
 	if down := brokersOf(g.refusing, func(p *admin.Partition) []int32 { return cannotCatchUp(s, p.Replicas) }); len(down) > 0 {
 		catchUp = bringBack(s, down) + ", and wait until the replicas have caught up."
@@ -268,7 +272,13 @@ func checkCoordinators(s *admin.ClusterState, down []int32) Findings {
 				needed = factor
 			}
 		}
+		// Metadata leave out a silent broker, but it gets replicas if the others are too few.
 		running := len(s.Brokers)
+		for _, found := range s.Unresponsive {
+			if !s.Runs(int32(found.Broker)) {
+				running++
+			}
+		}
 		if closed := s.Cordoned(); needed <= running && needed > running-len(closed) {
 			found.add(internal.absent, fmt.Sprintf("No %s can work: %s cannot be created, because %s is %d, and no new replicas go to %s.",
 				internal.client, internal.name, internal.factorKey, needed, admin.BrokerList(closed)),
