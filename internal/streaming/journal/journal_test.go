@@ -195,6 +195,9 @@ func TestExplainLast(t *testing.T) {
 			"Producers had no leader for 48 ms.",
 			proven + "Nothing to do: all replicas are in sync.",
 		}},
+		{"a silent broker loses its session", []Wave{
+			wave(1, 0, election("a", 0, 1, 2, Silent, InSync, 0)), wave(2, 6*time.Second, election("a", 1, 1, -1, Lost, NoRule, 0)),
+		}, nil, []string{"Broker 1 stopped answering at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "", ""}},
 		{"a broker does not return", []Wave{died}, func(o *Overview) {
 			o.Controller, o.Brokers = 2, o.Brokers[1:]
 			o.States[0].ISR = o.States[0].ISR[:2]

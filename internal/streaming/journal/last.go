@@ -84,8 +84,12 @@ func (o *Overview) happened(f *Failover) string {
 	if len(f.Victims) > 1 {
 		subject, verb = "Brokers "+and(f.Victims), " were"
 	}
-	what := ""
-	switch f.Changes[0].Cause {
+	what, cause, at := "", f.Changes[0].Cause, f.Wave.At
+	// The end of a silent broker's session only concerns the partitions that had stayed with it.
+	if cause == Lost && f.Changes[len(f.Changes)-1].Cause == Silent && at.Sub(f.began) < time.Minute {
+		cause, at = Silent, f.began
+	}
+	switch cause {
 	case Died:
 		what = subject + " died"
 	case Silent:
@@ -106,7 +110,7 @@ func (o *Overview) happened(f *Failover) string {
 	case DiskFailed:
 		what = "A disk of " + strings.ToLower(subject[:1]) + subject[1:] + " failed"
 	}
-	return fmt.Sprintf("%s at %s UTC, %s ago.", what, f.Wave.At.UTC().Format("2006-01-02 15:04:05"), round(o.At.Sub(f.Wave.At)))
+	return fmt.Sprintf("%s at %s UTC, %s ago.", what, at.UTC().Format("2006-01-02 15:04:05"), round(o.At.Sub(at)))
 }
 
 const namesMax = 4
