@@ -219,12 +219,13 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 			return err
 		}
 	}
-	running, err := client.ListBrokers(ctx)
+	state, err := ReadTopicMetadata(ctx, client)
 	if err != nil {
 		return err
 	}
+	state.DropReplaced()
 	for _, id := range brokers {
-		if !slices.Contains(running.NodeIDs(), id) { // only the broker itself can change its settings
+		if !state.Runs(id) { // only the broker itself can change its settings
 			continue
 		}
 		if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, balance.Rates(rate), nil); err != nil {
@@ -320,6 +321,7 @@ func EndIdleLimits(ctx context.Context, client *Client, to Connection, brokers [
 	if err != nil {
 		return kept, err
 	}
+	state.DropReplaced()
 	var names []string
 	stopped := slices.Clone(brokers)
 	for _, topic := range state.Topics {
