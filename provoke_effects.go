@@ -110,13 +110,19 @@ func (c *Cluster) provokePause(_ context.Context, fault *Fault) (string, error) 
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.killed[fault.Broker] || !c.faults.brokers[fault.Broker].Pause() {
+	if c.killed[fault.Broker] {
 		return "", fmt.Errorf("broker %d does not run", fault.Broker)
+	}
+	if !c.faults.brokers[fault.Broker].Pause() {
+		return "", fmt.Errorf("broker %d is paused already", fault.Broker)
 	}
 	return "paused " + name, nil
 }
 
 func (c *Cluster) provokeResume(_ context.Context, fault *Fault) (string, error) {
+	if fault.Broker == 0 {
+		return "", errors.New("give a broker")
+	}
 	name, err := c.target(fault)
 	if err != nil {
 		return "", err
@@ -157,8 +163,14 @@ func (c *Cluster) provokeMove(ctx context.Context, fault *Fault) (string, error)
 	if err = cmp.Or(err, c.needEnsemble()); err != nil {
 		return "", err
 	}
+	works := func(id int) bool {
+		return slices.ContainsFunc(c.running(), func(one *broker.Broker) bool { return int(one.ID()) == id })
+	}
+	if slices.Contains(state.ISR, cluster.BrokerID(fault.Broker)) && !works(fault.Broker) { // the ISR does not show that yet
+		return "", fmt.Errorf("broker %d is paused or does not run", fault.Broker)
+	}
 	for _, id := range state.ISR {
-		if fault.Broker == 0 && id != state.Leader {
+		if fault.Broker == 0 && id != state.Leader && works(int(id)) {
 			fault.Broker = int(id)
 		}
 	}

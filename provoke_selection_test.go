@@ -201,3 +201,32 @@ func TestOutageOfEnsemble(t *testing.T) {
 	}
 	provoke(t, cluster, Fault{Kind: StopEnsemble}) // the cluster can stop nevertheless
 }
+
+// All brokers have lost their sessions, and none knows that yet.
+func TestHealAfterAllBrokersWerePaused(t *testing.T) {
+	longtest.Slow(t)
+	cluster := start(t, Config{Data: t.TempDir(), Brokers: 3, Faults: true})
+	writer := orders(t, cluster, 3)
+	heal(t, cluster)
+	before := placement(t, cluster, writer)
+	for id := 1; id <= 3; id++ {
+		provoke(t, cluster, Fault{Kind: Pause, Broker: id})
+	}
+	if _, err := cluster.Provoke(t.Context(), Fault{Kind: Pause, Broker: 1}); err == nil || !strings.Contains(err.Error(), "paused already") {
+		t.Errorf("a second pause: %v", err)
+	}
+	var epochs []int64
+	for id := 1; id <= 3; id++ {
+		epochs = append(epochs, int64(cluster.brokers[id-1].Epoch()))
+		provoke(t, cluster, Fault{Kind: ExpireSession, Broker: id})
+	}
+	heal(t, cluster)
+	for i, one := range cluster.brokers {
+		if int64(one.Epoch()) == epochs[i] {
+			t.Errorf("broker %d has not registered again", i+1)
+		}
+	}
+	if after := placement(t, cluster, writer); !slices.Equal(after, before) {
+		t.Errorf("before: %q\nafter: %q", before, after)
+	}
+}

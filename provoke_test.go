@@ -145,6 +145,7 @@ func TestBadFaults(t *testing.T) {
 		{Fault{}, "expire-session"},
 		{Fault{Kind: "explode"}, `"explode"`},
 		{Fault{Kind: Kill}, "give a broker"},
+		{Fault{Kind: Resume}, "give a broker"},
 		{Fault{Kind: Kill, Broker: 2}, "1 to 1"},
 		{Fault{Kind: Kill, Broker: -1}, "1 to 1"},
 		{Fault{Kind: Kill, Broker: 1, Topic: "orders"}, "either"},

@@ -72,6 +72,9 @@ func demo(ctx context.Context, options demoOptions) error {
 	if options.output != "text" && options.output != "json" {
 		return fmt.Errorf("-o %s: give text or json", options.output)
 	}
+	if options.kills < 0 {
+		return fmt.Errorf("--kills %d: give 0 or more", options.kills)
+	}
 	ctx, stop := signal.NotifyContext(ctx, tools.StopSignals()...)
 	defer stop()
 	binary, err := os.Executable()

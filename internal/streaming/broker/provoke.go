@@ -13,6 +13,7 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/txn"
@@ -27,22 +28,38 @@ func (b *Broker) Partition(tp cluster.TopicPartition) (metadata.Partition, bool)
 }
 
 // AwaitReplicas waits until all replicas of all partitions are in sync, and the given number of
-// brokers is alive, according to this broker's metadata.
+// brokers is alive. The ensemble has to confirm this broker's metadata, which are outdated after a pause.
 func (b *Broker) AwaitReplicas(ctx context.Context, brokers int) error {
-	_, err := b.metadata.WaitFor(ctx, func(image *metadata.Image) bool {
-		if len(image.Brokers()) < brokers {
+	for retry := registry.Retry(); ; {
+		image, err := b.metadata.WaitFor(ctx, func(image *metadata.Image) bool { return isWhole(image, brokers) })
+		if err != nil {
+			return err
+		}
+		if stored, err := b.registry.Overview(ctx); err == nil && len(stored.Brokers) >= brokers && agrees(image, stored) {
+			return nil
+		}
+		if !background.Sleep(ctx, b.runner, retry.Next()) {
+			return ctx.Err()
+		}
+	}
+}
+
+func isWhole(image *metadata.Image, brokers int) bool {
+	for topic := range image.Topics() {
+		if slices.ContainsFunc(topic.Partitions, func(p *metadata.Partition) bool { return p != nil && len(p.ISR) < len(p.Replicas) }) {
 			return false
 		}
-		for topic := range image.Topics() {
-			for _, partition := range topic.Partitions {
-				if partition != nil && len(partition.ISR) < len(partition.Replicas) {
-					return false
-				}
-			}
-		}
-		return true
+	}
+	return len(image.Brokers()) >= brokers
+}
+
+// agrees reports whether an image has the stored states, and the controller has no reason to change them.
+func agrees(image *metadata.Image, stored *journal.Overview) bool {
+	return len(stored.Unresponsive) == 0 && !slices.ContainsFunc(stored.States, func(state journal.State) bool {
+		returned := func(b cluster.Broker) bool { return slices.Contains(state.ISR, b.ID) && state.Predates(b.Epoch) }
+		p, known := image.Partition(state.Partition)
+		return known && (p.LeaderEpoch != state.LeaderEpoch || len(p.ISR) != len(state.ISR) || slices.ContainsFunc(stored.Brokers, returned))
 	})
-	return err
 }
 
 // TimeOutTransaction ends the open transaction of an id, as its timeout does. It returns
