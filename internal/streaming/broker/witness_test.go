@@ -371,4 +371,17 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 			}
 		}
 	}
+
+	victim.replicas.SetStanding(cluster.Isolated, 0, others...)
+	for _, asks := range []bool{true, false} {
+		request := &kmsg.MetadataRequest{Version: 12}
+		if asks {
+			request.UnknownTags.Set(journal.TroubleTag, nil)
+		}
+		response, err := c.connect(address(victim.Endpoints()[0]), "test").Do(t.Context(), request)
+		must.NoError(t, err)
+		if text, _ := cluster.Tagged(&response.(*kmsg.MetadataResponse).UnknownTags, journal.TroubleTag); asks != (string(text) == `{"isolated":true}`) {
+			t.Errorf("a client that asks for trouble (%v) gets %q", asks, text)
+		}
+	}
 }

@@ -78,9 +78,15 @@ func (u *UnresponsiveBroker) Remedy() string {
 	return "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
 }
 
-// VerdictTag is a tagged field of Metadata. In a request it has no value, and asks for the Verdict. A user who may describe
-// the cluster gets that as JSON, unless it is empty. So tools know it without a connection to the ensemble.
-const VerdictTag = 10010
+// TroubleTag is a tagged field of Metadata. In a request it has no value, and asks for Trouble. A user who may describe
+// the cluster gets that as JSON, if there is any. So tools know it without a connection to the ensemble.
+const TroubleTag = 10010
+
+// Trouble is what a broker knows of silent faults.
+type Trouble struct {
+	Unresponsive Verdict `json:"unresponsive,omitempty"`
+	Isolated     bool    `json:"isolated,omitempty"` // the broker itself is, so its metadata are outdated
+}
 
 // Verdict has the unresponsive brokers, ordered by id. It is never changed.
 type Verdict []UnresponsiveBroker

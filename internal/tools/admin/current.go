@@ -33,7 +33,7 @@ type source struct {
 func metadataRequest(topics []kmsg.MetadataRequestTopic) *kmsg.MetadataRequest {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics, request.AllowAutoTopicCreation = topics, false
-	request.UnknownTags.Set(journal.VerdictTag, nil)
+	request.UnknownTags.Set(journal.TroubleTag, nil)
 	return request
 }
 

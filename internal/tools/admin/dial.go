@@ -50,34 +50,41 @@ func ping(requests *kgo.Client, seeds []string) ([]string, error) {
 	return seeds, requests.Ping(ctx)
 }
 
-// answering returns an error if no seed answers. A refused login comes first.
+// answering leaves out isolated brokers if others answer. If no seed does, it returns an error, and prefers a refused login.
 func answering(ctx context.Context, brokers []*kgo.Broker, seeds []string) (answered []string, failure error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	began, errs := time.Now(), make([]error, len(seeds))
+	began, errs, isolated := time.Now(), make([]error, len(seeds)), make([]bool, len(seeds))
 	var asking sync.WaitGroup
 	for i, broker := range brokers {
 		asking.Go(func() {
-			_, errs[i] = metadataRequest([]kmsg.MetadataRequestTopic{}).RequestWith(ctx, broker)
-			if errs[i] == nil {
+			response, err := metadataRequest([]kmsg.MetadataRequestTopic{}).RequestWith(ctx, broker)
+			if errs[i], isolated[i] = err, err == nil && troubleIn(response).Isolated; err == nil && !isolated[i] {
 				time.AfterFunc(seedGrace+time.Since(began), cancel)
-			} else if !isDialError(errs[i]) { // that server is there, but may be no broker
+			} else if !isDialError(err) { // that server is there, but of little use
 				time.AfterFunc(BrokerTimeout+time.Since(began), cancel)
 			}
 		})
 	}
 	asking.Wait()
+	var outdated []string
 	for i, err := range errs {
-		if err == nil {
+		switch {
+		case isolated[i]:
+			outdated = append(outdated, seeds[i])
+		case err == nil:
 			answered = append(answered, seeds[i])
-		} else if failure == nil || errors.Is(failure, context.Canceled) || RefusesLogin(err) {
+		case failure == nil || errors.Is(failure, context.Canceled) || RefusesLogin(err):
 			failure = err
 		}
 	}
-	if len(answered) > 0 {
-		return answered, nil
+	if len(answered) == 0 {
+		answered = outdated
 	}
-	return nil, failure
+	if len(answered) == 0 {
+		return nil, failure
+	}
+	return answered, nil
 }
 
 func isDialError(err error) bool {

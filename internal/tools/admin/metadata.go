@@ -53,9 +53,8 @@ func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataReq
 	}
 	slices.SortFunc(state.Metadata.Brokers, func(a, b kadm.BrokerDetail) int { return int(a.NodeID - b.NodeID) })
 	state.Brokers = state.Metadata.Brokers.NodeIDs()
-	if text, _ := cluster.Tagged(&response.UnknownTags, journal.VerdictTag); json.Unmarshal(text, &state.Unresponsive) != nil {
-		state.Unresponsive = nil // there is none, or another server uses the tag
-	}
+	trouble := troubleIn(response)
+	state.Unresponsive, state.Isolated = trouble.Unresponsive, trouble.Isolated
 	for i := range response.Topics {
 		if t := &response.Topics[i]; t.Topic != nil && kerr.ErrorForCode(t.ErrorCode) == nil { // an error: it is being deleted
 			state.Topics = append(state.Topics, topicOf(t))
@@ -63,6 +62,13 @@ func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataReq
 	}
 	slices.SortFunc(state.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
 	return state, nil
+}
+
+func troubleIn(response *kmsg.MetadataResponse) (trouble journal.Trouble) {
+	if text, _ := cluster.Tagged(&response.UnknownTags, journal.TroubleTag); json.Unmarshal(text, &trouble) != nil {
+		return journal.Trouble{} // there is none, or another server uses the tag
+	}
+	return trouble
 }
 
 func topicOf(t *kmsg.MetadataResponseTopic) Topic {
@@ -130,7 +136,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 func (s *ClusterState) Renewed(metadata *ClusterState) *ClusterState {
 	state := *s
 	state.Metadata, state.Brokers, state.Controller = metadata.Metadata, metadata.Brokers, metadata.Controller
-	state.Unresponsive = metadata.Unresponsive
+	state.Unresponsive, state.Isolated = metadata.Unresponsive, metadata.Isolated
 	state.Unanswered = maps.Clone(s.Unanswered) // a broker that did not answer then may have restarted
 	maps.DeleteFunc(state.Unanswered, func(_ int32, err error) bool { return !errors.Is(err, kerr.InvalidRequest) })
 	state.Topics = slices.Clone(metadata.Topics)

@@ -42,6 +42,7 @@ type ClusterState struct {
 	Hidden      []string              // what the user may not see
 	Sight       Sight                 // whether Topics has all topics
 	Outdated    []int32               // brokers whose metadata are behind
+	Isolated    bool                  // the metadata are from a broker that hears neither the ensemble nor the others
 	Unread      []string              // what brokers that run have failed to tell
 	ReportsErr  error                 // why the ensemble's reports of brokers and elections are missing
 
@@ -155,6 +156,11 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 	for _, stray := range strays {
 		stored = append(stored, stray.Partition.Topic)
 	}
+	if state.Isolated { // that broker leaves the next questions to the others
+		state.Sight.doubt = IsolatedBroker
+		state.Unread = append(state.Unread, "the groups, and the settings and reassignments of topics")
+		return state, nil
+	}
 	state.Sight = state.ReadSight(ctx, client, stored)
 	if withConsumers {
 		state.readConsumers(ctx, client)
@@ -165,6 +171,9 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 	}
 	return state, nil
 }
+
+// IsolatedBroker describes ClusterState.Isolated.
+const IsolatedBroker = "the broker that answers hears neither the coordinators nor the other brokers, so what it says can be outdated"
 
 // leadersWithout returns the leaders of the partitions of which an offset is not known.
 func (s *ClusterState) leadersWithout(offsets ...LogOffsets) (leaders []int32) {

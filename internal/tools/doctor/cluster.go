@@ -17,7 +17,7 @@ func checkGaps(s *admin.ClusterState) Findings {
 	var found Findings
 	if len(s.Sight.Hidden) > 0 {
 		found.add(Warning, "Not all partitions are checked, because "+s.Sight.Gap()+".", "Use "+admin.SightRemedy+".").Kind = Incomplete
-	} else if !s.Sight.Whole() {
+	} else if !s.Sight.Whole() && !s.Isolated {
 		found.add(Note, "The checks may be incomplete, because "+s.Sight.Gap()+".", "Use "+admin.SightRemedy+".").Kind = Incomplete
 	}
 	if len(s.Hidden) > 0 {
@@ -43,12 +43,20 @@ func Diagnose(s *admin.ClusterState) Findings {
 		open = s.Readers.Transactions
 	}
 	return slices.Concat(
-		CheckEnsemble(s.Members), checkController(s), checkTruncations(s), checkElections(s), CheckGroups(s, s.Readers),
+		checkIsolation(s), CheckEnsemble(s.Members), checkController(s), checkTruncations(s), checkElections(s), CheckGroups(s, s.Readers),
 		CheckUnresponsive(s.Unresponsive), checkSpace(s.Spaces, s.Unresponsive),
 		checkPartitions(s), checkDirectories(s), checkFolders(s), checkAddresses(s), checkOutdated(s), checkBrokers(s),
 		checkDeletions(s), checkLimits(s), checkTokens(s), CheckConnections(s.Unreachable, s.Unresponsive),
 		CheckLinks(s.Brokers, s.Unresponsive, s.Silences), CheckTransactions(s, open, s.At, transactionNoteAge), checkGaps(s),
 	).Sorted()
+}
+
+func checkIsolation(s *admin.ClusterState) (found Findings) {
+	if s.Isolated {
+		found.add(Critical, "Either most machines are down, or this one is cut off from them: "+admin.IsolatedBroker+".",
+			"Run doctor on another machine, with the address of another broker. If the others are down, start them.")
+	}
+	return found
 }
 
 func checkController(s *admin.ClusterState) Findings {

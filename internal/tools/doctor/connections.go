@@ -66,7 +66,7 @@ func checkAddresses(s *admin.ClusterState) Findings {
 	for i, address := range s.Addresses() {
 		id := s.Metadata.Brokers[i].NodeID
 		switch err := s.Unanswered[id]; {
-		case s.Replaced(id) != nil: // that finding has the cause
+		case s.Replaced(id) != nil, s.Isolated: // that finding has the cause
 		case errors.Is(err, kerr.InvalidRequest): // "Unexpected broker id"
 			mistaken = append(mistaken, id)
 		case admin.RefusesLogin(err):

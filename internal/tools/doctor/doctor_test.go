@@ -60,6 +60,11 @@ func TestDiagnoseCluster(t *testing.T) {
 				s.Unreachable = []journal.Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: time.Unix(0, 0)}}
 			}, "critical: Broker 2 (b:9092) cannot connect to broker 1 (localhost:9092), although both run, since 1970-01-01 00:00:00 UTC.",
 		},
+		"an isolated broker": {
+			func(s *admin.ClusterState, _ *admin.Partition) {
+				s.Isolated, s.Unanswered = true, map[int32]error{2: os.ErrDeadlineExceeded}
+			}, "critical: Either most machines are down, or this one is cut off from them: " + admin.IsolatedBroker + ".",
+		},
 		"a disk that hangs": {
 			func(s *admin.ClusterState, _ *admin.Partition) {
 				s.Unresponsive = journal.Verdict{{Broker: 2, Directory: "/data", Since: time.Unix(0, 0)}}
@@ -245,7 +250,14 @@ func TestDiagnoseEnsemble(t *testing.T) {
 			func(m []admin.MemberState) []admin.MemberState {
 				return []admin.MemberState{{Address: "a:2181", Reached: true}, {Address: "b:2181"}, {Address: "c:2181"}}
 			},
-			"critical: The coordinators have no quorum, so no partition can get a new leader. These do not serve: b:2181, c:2181, a:2181.",
+			"critical: The coordinators have no quorum, so no partition can get a new leader. These do not serve: b:2181, c:2181, a:2181. " +
+				"If those that do not answer run, this machine is cut off from them, and they can have a quorum.",
+		},
+		"one address": {
+			func([]admin.MemberState) []admin.MemberState {
+				return []admin.MemberState{{Address: "a:2181", Reached: true}}
+			},
+			"critical: The coordinator a:2181 does not serve. If it has others, it is not known whether they do.",
 		},
 		"TLS": {
 			func(m []admin.MemberState) []admin.MemberState {

@@ -46,12 +46,19 @@ func CheckEnsemble(members []admin.MemberState) Findings {
 	case len(missing) == 0:
 	case len(silent) == len(members):
 		found.add(Warning, "No coordinator answers on this machine's network: "+admin.Some(silent)+".", "Check whether they run. If they do, run doctor on the machine of a broker.")
+	case len(members) == 1:
+		found.add(Critical, "The coordinator "+missing[0]+" does not serve. If it has others, it is not known whether they do.",
+			"Its log says what it waits for. Name all members: HOST:PORT,HOST:PORT,HOST:PORT.")
 	case len(missing) == len(members):
-		found.add(Critical, "The coordinators have no quorum, so no partition can get a new leader. These do not serve: "+admin.Some(missing)+".",
+		unless := ""
+		if len(silent) >= len(idle) { // they may have one among themselves
+			unless = " If those that do not answer run, this machine is cut off from them, and they can have a quorum."
+		}
+		found.add(Critical, "The coordinators have no quorum, so no partition can get a new leader. These do not serve: "+admin.Some(missing)+"."+unless,
 			"Start those that are down. A majority must run and reach each other. The log of each one that runs says what it waits for.")
 	case len(idle) > 0:
 		found.add(Warning, "Coordinators that do not serve: "+admin.Some(missing)+".", "These run, and their log says what they wait for: "+
-			admin.Some(idle)+". They may be cut off, or have the data of another ensemble. Start any others.")
+			admin.Some(idle)+". They may be cut off, have a disk that hangs, or have the data of another ensemble. Start any others.")
 	default:
 		found.add(Warning, "Coordinators that do not serve: "+admin.Some(missing)+".", "Start them. Without a majority, no partition can get a new leader.")
 	}

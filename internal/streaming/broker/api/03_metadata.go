@@ -145,7 +145,7 @@ func (h *clusterHandlers) replyMetadata(request *wire.Request, image *metadata.I
 	listBrokers(request, image, response)
 	response.Brokers = slices.DeleteFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return h.unlisted(image, cluster.BrokerID(b.NodeID)) })
 	response.ClusterID = &h.clusterID
-	h.addVerdict(request, response)
+	h.addTrouble(request, response)
 	if body.IncludeClusterAuthorizedOperations {
 		response.AuthorizedOperations = h.clusterOperations(request)
 	}

@@ -98,6 +98,7 @@ type (
 		clusterID    string
 		leaders      *leaderCheck
 		witness      *witness.Witness
+		standing     func() cluster.Standing
 		network      peers.Network
 		groups       *group.Coordinator
 		transactions *txn.Coordinator
@@ -195,7 +196,8 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		},
 		cluster: &clusterHandlers{
 			node: n, clusterID: p.ClusterID, leaders: newLeaderCheck(n, p.Ping), witness: p.Witness, network: p.Network,
-			groups: p.Groups, transactions: p.Transactions, logs: p.Logs,
+			standing: p.Replicas.Standing,
+			groups:   p.Groups, transactions: p.Transactions, logs: p.Logs,
 		},
 	}
 	h.cluster.served = h.apis()

@@ -93,15 +93,15 @@ func (h *clusterHandlers) unlisted(image *metadata.Image, id cluster.BrokerID) b
 	return slices.ContainsFunc(h.witness.Verdict(), silent) && id != h.id && id != image.ControllerID() && !image.LeadsAny(id)
 }
 
-// addVerdict answers journal.VerdictTag.
-func (h *clusterHandlers) addVerdict(request *wire.Request, response *kmsg.MetadataResponse) {
-	verdict := h.witness.Verdict()
-	_, asked := cluster.Tagged(&request.Body.(*kmsg.MetadataRequest).UnknownTags, journal.VerdictTag)
-	if !asked || len(verdict) == 0 || h.may(request, access.Describe, access.Cluster) != nil {
+// addTrouble answers journal.TroubleTag.
+func (h *clusterHandlers) addTrouble(request *wire.Request, response *kmsg.MetadataResponse) {
+	trouble := journal.Trouble{Unresponsive: h.witness.Verdict(), Isolated: h.standing() == cluster.Isolated}
+	_, asked := cluster.Tagged(&request.Body.(*kmsg.MetadataRequest).UnknownTags, journal.TroubleTag)
+	if !asked || len(trouble.Unresponsive) == 0 && !trouble.Isolated || h.may(request, access.Describe, access.Cluster) != nil {
 		return
 	}
-	if text, err := json.Marshal(verdict); err == nil {
-		response.UnknownTags.Set(journal.VerdictTag, text)
+	if text, err := json.Marshal(trouble); err == nil {
+		response.UnknownTags.Set(journal.TroubleTag, text)
 	}
 }
 
