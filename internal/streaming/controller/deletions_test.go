@@ -42,6 +42,15 @@ func TestDeletionEndsAReassignment(t *testing.T) {
 	}
 }
 
+func TestElectionOfAllPartitionsLeavesOutADeletedTopic(t *testing.T) {
+	w, _ := threeBrokers(t)
+	w.create(registry.DeleteTopicPath("t"), nil)
+	w.step(deletionsAsked{})
+	if response := w.step(electLeaders{kmsg.NewPtrElectLeadersRequest()})[0].(*kmsg.ElectLeadersResponse); len(response.Topics) > 0 {
+		t.Errorf("%+v", response.Topics)
+	}
+}
+
 // The brokers get the deletions in parts, so that an election does not wait for all of them.
 func TestElectionsDoNotWaitForDeletions(t *testing.T) {
 	longtest.Slow(t)

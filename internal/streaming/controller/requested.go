@@ -46,7 +46,11 @@ func (r *requestedElections) onRequest(request *kmsg.ElectLeadersRequest) {
 	}
 	everything := request.Topics == nil
 	if everything {
-		r.eachPartition(func(p *partition) { consider(p.tp) })
+		r.eachPartition(func(p *partition) {
+			if p.topic.deletion == nil { // for clients, that topic is gone
+				consider(p.tp)
+			}
+		})
 	}
 	for _, t := range request.Topics {
 		for _, number := range t.Partitions {
