@@ -33,7 +33,7 @@ func oneIf(yes bool) int64 {
 func (b *Broker) Metrics() []metric.Metric {
 	list := slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
 		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics())
-	if b.controller.Active() {
+	if b.speaksForCluster() {
 		list = append(list, b.report.read()...)
 	}
 	return list
@@ -110,7 +110,7 @@ func (b *Broker) isrMetrics() []metric.Metric {
 // report zeros, so that the sum over all brokers is right.
 func (b *Broker) clusterMetrics() []metric.Metric {
 	var topics, partitions, offline, imbalance int64
-	active := b.controller.Active()
+	active := b.speaksForCluster()
 	if active {
 		for topic := range b.metadata.Image().Topics() {
 			topics++
@@ -131,6 +131,11 @@ func (b *Broker) clusterMetrics() []metric.Metric {
 		gauge("kafka_controller_kafkacontroller_offlinepartitionscount", offline),
 		gauge("kafka_controller_kafkacontroller_preferredreplicaimbalancecount", imbalance),
 	}
+}
+
+// speaksForCluster reports whether this broker is the controller. One that is cut off does not learn of its successor.
+func (b *Broker) speaksForCluster() bool {
+	return b.controller.Active() && b.replicas.Standing() < cluster.Isolated
 }
 
 // groupMetrics counts the consumer groups that this broker coordinates, by state.

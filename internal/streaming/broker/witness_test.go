@@ -334,7 +334,7 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 	c := newSilentCluster(t)
 	c.createTopic("single", 3, 1, nil)
 	c.awaitTopicOfCoordinators()
-	victim, _ := c.pick(false)
+	victim, _ := c.pick(true)
 	victim.witness.Stop()
 	others := slices.DeleteFunc([]cluster.BrokerID{1, 2, 3}, func(id cluster.BrokerID) bool { return id == victim.id })
 	ofTopics := func(names ...string) kmsg.Request {
@@ -366,8 +366,8 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 			if answers := standing <= test.upTo; answers != (err == nil) {
 				t.Errorf("asked for %s, a broker that is %v should answer: %v, and the error is %v", test.name, standing, answers, err)
 			}
-			if ready, reason := victim.Ready(); ready != (standing == cluster.Doubtful) {
-				t.Errorf("a broker that is %v: %s", standing, reason)
+			if ready, reason := victim.Ready(); ready != (standing == cluster.Doubtful) || ready != victim.speaksForCluster() {
+				t.Errorf("a controller that is %v: %s; it has the cluster's metrics: %v", standing, reason, victim.speaksForCluster())
 			}
 		}
 	}
