@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -18,8 +19,12 @@ func TestOnlyTheFirstQuestionWaitsForASilentPort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 10 * time.Second
 		delays := map[string]time.Duration{"near": time.Millisecond, "far": 2 * time.Second, "silent": time.Hour}
+		var healed atomic.Bool
 		dial := newImpatient(func(_ context.Context, _, address string) (net.Conn, error) {
 			delay := delays[address]
+			if address == "silent" && healed.Load() {
+				delay = time.Millisecond
+			}
 			if time.Sleep(min(delay, timeout)); delay > timeout {
 				return nil, context.DeadlineExceeded
 			}
@@ -43,7 +48,7 @@ func TestOnlyTheFirstQuestionWaitsForASilentPort(t *testing.T) {
 			expect("silent", false, 100*time.Millisecond)
 			time.Sleep(timeout)
 		}
-		delays["silent"] = time.Millisecond
+		healed.Store(true)
 		expect("silent", true, time.Millisecond)
 		expect("far", false, 2*time.Second)
 		time.Sleep(time.Second)

@@ -161,7 +161,7 @@ func (p *progress) noteFull(moves []balance.Move, storage *admin.Storage) {
 	p.full, p.measured = full, time.Now()
 }
 
-// noteOffline names the replicas of running brokers that cannot get in sync, and so keep moves from ending. It takes two
+// noteOffline names the replicas of responsive brokers that cannot get in sync, and so keep moves from ending. It takes two
 // looks: for a moment, the metadata list a broker that has just started, and its replicas as offline.
 func (p *progress) noteOffline(ctx context.Context, moves []balance.Move) {
 	state, err := p.Client.Metadata(ctx, partitionsOf(moves).Topics()...)
@@ -173,7 +173,7 @@ func (p *progress) noteOffline(ctx context.Context, moves []balance.Move) {
 	running := state.Brokers.NodeIDs()
 	for _, move := range moves {
 		for _, id := range state.Topics[move.Topic].Partitions[move.Partition].OfflineReplicas {
-			if slices.Contains(move.To, id) && slices.Contains(running, id) {
+			if slices.Contains(move.To, id) && slices.Contains(running, id) && !slices.Contains(p.down, id) {
 				offline = append(offline, fmt.Sprintf("%s on broker %d", move.Of(), id))
 			}
 		}

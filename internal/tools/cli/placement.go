@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -234,16 +235,24 @@ func (p *placement) onFewerRacks(plan []balance.Move) (names []string) {
 
 // movable returns the moves of partitions that have a leader to copy from, and an error for the others.
 func (p *placement) movable(plan []balance.Move) ([]balance.Move, error) {
-	var stuck []string
+	var leaderless, unresponsive []string
 	plan = slices.DeleteFunc(plan, func(move balance.Move) bool {
-		if p.Topic(move.Topic).Partitions[move.Partition].Leader >= 0 {
+		switch leader := p.Topic(move.Topic).Partitions[move.Partition].Leader; {
+		case leader < 0:
+			leaderless = append(leaderless, move.Of().String())
+		case p.Replaced(leader) != nil:
+			unresponsive = append(unresponsive, move.Of().String())
+		default:
 			return false
 		}
-		stuck = append(stuck, move.Of().String())
 		return true
 	})
-	if len(stuck) > 0 {
-		return plan, fmt.Errorf("partitions without a leader cannot move: %s; start a broker that has their records", admin.Some(stuck))
+	var stuck []error
+	if len(leaderless) > 0 {
+		stuck = append(stuck, fmt.Errorf("partitions without a leader cannot move: %s; start a broker that has their records", admin.Some(leaderless)))
 	}
-	return plan, nil
+	if len(unresponsive) > 0 {
+		stuck = append(stuck, fmt.Errorf("partitions with an unresponsive leader cannot move: %s; make it answer again", admin.Some(unresponsive)))
+	}
+	return plan, errors.Join(stuck...)
 }

@@ -237,6 +237,7 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 	if len(silent) > 0 {
 		s.note("WARN: there is no answer from %s", admin.BrokerList(slices.Collect(maps.Keys(silent))))
 	}
+	s.warnOfUnresponsive(running)
 	var rows [][]string
 	for _, topic := range topics {
 		offline, unanswered, behind, moving := 0, 0, 0, 0
@@ -247,7 +248,7 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 			switch {
 			case p.Leader < 0:
 				offline++
-			case silent[p.Leader] != nil:
+			case silent[p.Leader] != nil, running.Replaced(p.Leader) != nil:
 				unanswered++
 			case p.UnderReplicated():
 				behind++

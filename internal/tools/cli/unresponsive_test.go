@@ -7,6 +7,8 @@ import (
 
 	"understudy"
 	"understudy/internal/checks/longtest"
+	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/tools/admin"
 )
 
@@ -62,5 +64,16 @@ func TestRepeatedCreationIsNotTakenForAnotherUsersTopic(t *testing.T) {
 				t.Errorf("%s, repeated by the client: %v; the error is %v", request, repeated, err)
 			}
 		}
+	}
+}
+
+func TestPlanLeavesOutPartitionsOfAnUnresponsiveLeader(t *testing.T) {
+	now := placement{ClusterState: &admin.ClusterState{
+		Topics:       []admin.Topic{{Name: "a", Partitions: []admin.Partition{{Leader: 1}, {Leader: 2}, {Leader: 3}}}},
+		Unresponsive: journal.Verdict{{Broker: 2}, {Broker: 3, Full: true}},
+	}}
+	plan, err := now.movable([]balance.Move{{Topic: "a", Partition: 0}, {Topic: "a", Partition: 1}, {Topic: "a", Partition: 2}})
+	if len(plan) != 2 || err == nil || !strings.Contains(err.Error(), "unresponsive leader cannot move: a-1;") {
+		t.Errorf("%v, %v", plan, err)
 	}
 }

@@ -176,8 +176,13 @@ func checkLeaders(s *admin.ClusterState, g *partitionGroups) Findings {
 	var found Findings
 	add := func(partitions []*admin.Partition, remedy string) {
 		f := found.add(Critical, "Partitions without a leader, which clients can neither write nor read: "+namesOf(partitions)+".", remedy)
-		p := partitions[0]
 		f.Kind = NoLeader
+		at := slices.IndexFunc(partitions, func(p *admin.Partition) bool { return len(p.Replicas) > 1 || slices.ContainsFunc(p.Replicas, s.Runs) })
+		if at < 0 { // there is no replica to elect
+			f.Remedy += " If its disk is lost, so are these records: start a broker with the same broker.id and empty log.dirs, and run doctor again."
+			return
+		}
+		p := partitions[at]
 		f.LastResort = fmt.Sprintf("Only if these disks are lost: this elects a leader of %v that may lack acknowledged records.", p)
 		f.LastResortCommand = fmt.Sprintf("kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d",
 			bootstrap(s), p.Topic, p.Partition)
