@@ -55,7 +55,7 @@ var witnessBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a leader stays that its followers do not hear",
-		Edits:   when(inController+"links.go", "2*len(filter(p.assignment.Replicas, deaf)) > len(p.assignment.Replicas)", "deaf == nil"),
+		Edits:   when(inController+"links.go", "2*replicas > len(p.assignment.Replicas)", "replicas < 0"),
 		Test:    "internal/streaming/controller.TestLeaderThatItsFollowersDoNotHearIsReplaced",
 		Because: "in a cluster of four, two reports are no verdict",
 	},

@@ -76,7 +76,7 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 		return journal.DiskFull
 	case !slices.Contains(p.assignment.Target(), id):
 		return journal.Reassigned
-	case e.stranded(p, id):
+	case e.handicap(p, id) > unhindered:
 		return journal.Silent
 	}
 	return journal.Preferred

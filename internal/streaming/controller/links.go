@@ -28,26 +28,55 @@ func (m *model) hears(witness, other cluster.BrokerID) bool {
 	return !slices.ContainsFunc(m.links, func(link journal.Silence) bool { return link.Witness == witness && link.Broker == other })
 }
 
-// deserted reports whether most replicas of a partition do not hear one of them. One replica is never enough for that.
-func (m *model) deserted(p *partition, id cluster.BrokerID) bool {
-	deaf := func(other cluster.BrokerID) bool { return !m.hears(other, id) }
-	return len(m.links) > 0 && 2*len(filter(p.assignment.Replicas, deaf)) > len(p.assignment.Replicas)
+// handicap is how much broken links hinder a replica as the leader. A larger one is worse.
+type handicap int
+
+const (
+	unhindered handicap = iota
+	// partlyCut: it would coordinate transactions, and cannot end those with a leader beyond one of its links.
+	partlyCut
+	// unheard: several brokers do not hear it. Some of them may have to coordinate transactions with its partitions.
+	unheard
+	// deserted: most replicas of the partition do not hear it, which is never one alone.
+	deserted
+)
+
+func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
+	reports, replicas, atAnEnd := 0, 0, false
+	for _, link := range m.links {
+		atAnEnd = atAnEnd || link.Witness == id || link.Broker == id
+		if link.Broker == id {
+			if reports++; p.has(link.Witness) {
+				replicas++
+			}
+		}
+	}
+	switch {
+	case 2*replicas > len(p.assignment.Replicas):
+		return deserted
+	case reports > 1:
+		return unheard
+	case atAnEnd && p.tp.Topic == cluster.TransactionsTopic:
+		return partlyCut
+	}
+	return unhindered
 }
 
-// stranded reports whether broken links keep a replica from doing a leader's work. A coordinator of transactions needs
-// all its links: it cannot end a transaction without the leaders of its partitions.
-func (m *model) stranded(p *partition, id cluster.BrokerID) bool {
-	endsThere := func(link journal.Silence) bool { return link.Witness == id || link.Broker == id }
-	return m.deserted(p, id) || p.tp.Topic == cluster.TransactionsTopic && slices.ContainsFunc(m.links, endsThere)
-}
-
-// connected is eligible without the stranded replicas.
-func (m *model) connected(p *partition) func(cluster.BrokerID) bool {
+// eligibleUpTo is eligible without the replicas that have a worse handicap.
+func (m *model) eligibleUpTo(p *partition, worst handicap) func(cluster.BrokerID) bool {
 	eligible := m.eligible(p)
-	return func(id cluster.BrokerID) bool { return eligible(id) && !m.stranded(p, id) }
+	return func(id cluster.BrokerID) bool { return eligible(id) && m.handicap(p, id) <= worst }
 }
 
-// onLinksBroken replaces the stranded leaders.
+// noWorseThanLeader is for elections that nothing forces, and that onLinksBroken would take back.
+func (m *model) noWorseThanLeader(p *partition) func(cluster.BrokerID) bool {
+	if !m.leaderOnline(p) {
+		return m.eligible(p)
+	}
+	return m.eligibleUpTo(p, m.handicap(p, p.state.Leader))
+}
+
+// onLinksBroken replaces the leaders that have a handicap.
 func (e *elections) onLinksBroken(links []journal.Silence) {
 	e.links = links
 	var ends []cluster.BrokerID
@@ -65,24 +94,23 @@ func (e *elections) onLinksBroken(links []journal.Silence) {
 	}
 }
 
-// electConnected finds a successor for a stranded leader.
+// electConnected finds the in-sync replica with the least handicap, if that is less than the leader's.
 func (e *elections) electConnected(p *partition) (next cluster.PartitionState, ok bool) {
 	old := p.state.Leader
-	if !p.known || p.topic.deletion != nil || old < 0 || !e.stranded(p, old) {
+	if !p.known || p.topic.deletion != nil || old < 0 {
 		return p.state, false
 	}
-	next, ok = electReassign(p.assignment.Replicas, &p.state, e.connected(p))
-	if !e.deserted(p, old) {
-		return next, ok
-	}
-	if !e.hears(e.self, old) { // it would not learn of its successor, and continue to acknowledge records with acks=1
+	present := e.handicap(p, old)
+	if present >= unheard && !e.hears(e.self, old) { // it would not learn of its successor, and still acknowledge acks=1
 		return p.state, false
 	}
-	if eligible := e.eligible(p); !ok { // a coordinator that ends only some transactions is better than none
-		next, ok = electReassign(p.assignment.Replicas, &p.state, func(id cluster.BrokerID) bool { return eligible(id) && !e.deserted(p, id) })
+	for worst := unhindered; worst < present && !ok; worst++ {
+		next, ok = electReassign(p.assignment.Replicas, &p.state, e.eligibleUpTo(p, worst))
 	}
-	if ok {
-		next.ISR = filter(next.ISR, func(id cluster.BrokerID) bool { return id != old && e.hears(id, next.Leader) })
+	if ok && present >= unheard { // the new leader would wait long for a follower that has never come
+		next.ISR = filter(next.ISR, func(id cluster.BrokerID) bool {
+			return e.hears(id, next.Leader) && (id != old || e.hears(next.Leader, old))
+		})
 	}
 	return next, ok
 }

@@ -101,7 +101,7 @@ func (r *requestedElections) elect(parts []*partition, unclean bool, each func(o
 		return
 	}
 	r.elections.electWith(parts, "preferred leader", kerr.PreferredLeaderNotAvailable, func(p *partition) (cluster.PartitionState, bool) {
-		return electPreferred(p.assignment.Replicas, &p.state, r.connected(p))
+		return electPreferred(p.assignment.Replicas, &p.state, r.noWorseThanLeader(p))
 	}, assigned, each, done)
 }
 
@@ -165,7 +165,7 @@ func (r *requestedElections) rebalance() {
 			continue
 		}
 		for _, p := range misplaced[id] {
-			if _, ok := electPreferred(p.assignment.Replicas, &p.state, r.connected(p)); ok {
+			if _, ok := electPreferred(p.assignment.Replicas, &p.state, r.noWorseThanLeader(p)); ok {
 				parts = append(parts, p)
 			}
 		}
