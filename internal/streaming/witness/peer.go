@@ -47,6 +47,7 @@ type peer struct {
 		unlisted   bool             // the broker's list of brokers lacks this one
 		listedAt   time.Time        // when it was last asked for that list, and was not unlisted
 		isolated   bool             // the broker has said so in its last answer
+		wasSilent  bool             // at the last tick
 		closed     bool
 	}
 }
@@ -55,6 +56,7 @@ type peer struct {
 type observation struct {
 	silentSince time.Time // zero: it answers
 	heard       bool      // it has answered at some time
+	returned    bool      // it answers, and did not at the tick before
 	listedAt    time.Time
 	unlisted    bool
 	isolated    bool
@@ -73,6 +75,7 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 	if p.mu.silent {
 		seen.silentSince = p.mu.since
 	}
+	seen.returned, p.mu.wasSilent = p.mu.wasSilent && !p.mu.silent, p.mu.silent
 	p.mu.unlisted = p.mu.unlisted && askList
 	seen.heard, seen.listedAt, seen.unlisted, seen.isolated = p.mu.heard, p.mu.listedAt, p.mu.unlisted, p.mu.isolated
 	connection, maxWait, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)

@@ -108,6 +108,7 @@ type Witness struct {
 	standing  cluster.Standing
 	told      journal.Verdict // the last one for OnVerdict
 	namedAt   time.Time       // since when the verdict has named this broker; zero: it does not
+	returning int             // ticks for which this broker stays excluded, although the verdict names it no longer
 	peersMax  int             // the most peers that it has had
 }
 
@@ -255,7 +256,9 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 		}))
 		seen := p.tick(ctx, now, late, !w.evidence.connected)
 		if seen.silentSince.IsZero() && w.config.Stalled(p.broker.ID) {
-			seen.silentSince = now
+			if seen.silentSince = now; seen.returned { // the stall would last until TCP tries again, up to minutes
+				w.config.Reconnect(p.endpoint)
+			}
 		}
 		if !seen.silentSince.IsZero() {
 			w.silent = append(w.silent, p.broker.ID)
@@ -292,6 +295,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	if w.evidence.cutOffFor++; w.evidence.hasEnsemble() || !w.evidence.hearsFew() {
 		w.evidence.cutOffFor = 0
 	}
+	w.returning = max(w.returning-1, 0)
 	w.checkLinks(links)
 	w.checkSilences()
 }
@@ -366,7 +370,11 @@ func (w *Witness) tellVerdict(now time.Time) {
 func (w *Witness) conclude() {
 	v, epoch := w.seen, w.config.Epoch()
 	controller := v.broker(w.config.Controller())
-	standing := w.evidence.standing(v.verdict.Of(epoch) != nil || w.staysExcluded(), controller == nil || controller.Ours)
+	unresponsive := v.verdict.Of(epoch) != nil || w.staysExcluded()
+	if unresponsive { // the controller needs a moment to tell it what it leads no longer
+		w.returning = ticksPerTimeout
+	}
+	standing := w.evidence.standing(unresponsive || w.returning > 0, controller == nil || controller.Ours)
 	lease := w.config.Timeout
 	if len(w.peers) == 0 {
 		lease = 0

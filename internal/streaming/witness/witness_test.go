@@ -677,3 +677,37 @@ func TestControllerLearnsOfTheEndOfABrokenLink(t *testing.T) {
 		t.Errorf("it is told of %v links, want %v", told, want)
 	}
 }
+
+// The fetcher's connection was open during the cut, so TCP may wait for minutes before it sends again.
+func TestStalledFetcherReconnectsWhenPingsAreAnsweredAgain(t *testing.T) {
+	w := watching(t, 3, "", 2)
+	reconnects := 0
+	w.config.Stalled = func(id cluster.BrokerID) bool { return id == 2 }
+	w.config.Reconnect = func(cluster.Endpoint) { reconnects++ }
+	w.tick(t.Context(), time.Now(), false)
+	p := w.peers[slices.IndexFunc(w.peers, func(p *peer) bool { return p.broker.ID == 2 })]
+	p.mu.answered(time.Now(), time.Now())
+	p.mu.busy, p.mu.connection = false, &answering{}
+	for range 3 {
+		w.tick(t.Context(), time.Now(), false)
+	}
+	if reconnects != 1 {
+		t.Errorf("%d reconnects, want 1", reconnects)
+	}
+}
+
+// Until the controller's requests arrive, it would answer as the coordinator that it was before.
+func TestExclusionOutlastsTheVerdict(t *testing.T) {
+	w := watching(t, 3, "21 31")
+	w.config.FreeClients = func() {}
+	w.conclude()
+	w.seen = &view{brokers: w.seen.brokers}
+	ticks := 0
+	for w.conclude(); w.standing == cluster.Excluded && ticks < 100; ticks++ {
+		w.tick(t.Context(), time.Now(), false)
+		w.conclude()
+	}
+	if ticks != ticksPerTimeout {
+		t.Errorf("it stays excluded for %d ticks, want %d", ticks, ticksPerTimeout)
+	}
+}
