@@ -61,6 +61,17 @@ func (m *Manager) MayLead(tp cluster.TopicPartition) bool {
 	return h != nil && h.mayLead() == nil && !m.StandsAside(tp)
 }
 
+// Follows reports whether this broker hosts a partition, and is not its leader.
+func (m *Manager) Follows(tp cluster.TopicPartition) bool {
+	h := m.partitions.get(tp)
+	if h == nil {
+		return false
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return !h.replica.IsLeader()
+}
+
 // leadershipError does the checks of mayLead except that of the clock. A leader whose log has failed must not
 // acknowledge either: the high watermark counts the leader among the replicas that have the
 // records.

@@ -38,7 +38,8 @@ func (p *produce) beginVerification() (verify func()) {
 		case log == nil:
 			unhosted = append(unhosted, part)
 		case batch == nil || !batch.Transactional():
-		case p.h.replicas.StandsAside(part.TP): // a write that hangs may hold the log's lock
+		case p.h.replicas.StandsAside(part.TP), // a write that hangs may hold the log's lock
+			p.h.replicas.Follows(part.TP): // it may have been replaced because it does not reach the coordinator
 			p.refuse(part, kerr.NotLeaderForPartition)
 		default:
 			if err := p.h.replicas.CheckOrder(part, log); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/lifecycle"
@@ -23,9 +24,35 @@ type Verifier struct {
 	Transactions *txn.Coordinator
 }
 
+// A coordinator adds partitions one request at a time, and a producer writes to all its leaders together. Some clients
+// pause for seconds after an error, so the leader asks again, as Kafka 4's does (add.partitions.to.txn.retry.backoff.*).
+const (
+	addPause    = 2 * time.Millisecond
+	addPauseMax = 20 * time.Millisecond
+	addAttempts = 10
+)
+
 // Verify asks the coordinator whether a producer has an open transaction with these partitions,
 // which this broker leads (KIP-890). With add, the coordinator adds them to the transaction.
 func (v *Verifier) Verify(id string, p lifecycle.Producer, partitions []cluster.TopicPartition, add bool) []*kerr.Error {
+	if !add {
+		return v.verifyOnce(id, p, partitions, false)
+	}
+	return untilAdded(v.Runner, func() []*kerr.Error { return v.verifyOnce(id, p, partitions, true) })
+}
+
+func untilAdded(runner background.Runner, add func() []*kerr.Error) []*kerr.Error {
+	retry := background.Retry{First: addPause, Last: addPauseMax}
+	for attempt := 1; ; attempt++ {
+		errs := add()
+		if attempt == addAttempts || !slices.Contains(errs, kerr.ConcurrentTransactions) {
+			return errs
+		}
+		background.Sleep(context.Background(), runner, retry.Next())
+	}
+}
+
+func (v *Verifier) verifyOnce(id string, p lifecycle.Producer, partitions []cluster.TopicPartition, add bool) []*kerr.Error {
 	leader, err := v.coordinator(id)
 	switch {
 	case err == nil && leader == v.ID && add:
@@ -64,6 +91,12 @@ const BatchedAddPartitions = 4
 func (v *Verifier) ask(coordinator cluster.BrokerID, id string, p lifecycle.Producer, partitions []cluster.TopicPartition, add bool) ([]*kerr.Error, error) {
 	ctx, cancel := v.whileLeading(context.Background(), coordinator, []cluster.TopicPartition{{Topic: txn.Topic, Partition: v.Transactions.PartitionOf(id)}})
 	defer cancel()
+	// If the link to the coordinator is broken, the controller may move these partitions, and not the coordinator.
+	ctx, cancelToo := v.whileLeading(ctx, v.ID, slices.DeleteFunc(slices.Clone(partitions), func(tp cluster.TopicPartition) bool {
+		state, _ := v.Metadata.Image().Partition(tp)
+		return state.Leader != v.ID
+	}))
+	defer cancelToo()
 	asked := kmsg.AddPartitionsToTxnRequestTransaction{TransactionalID: id, ProducerID: p.ID, ProducerEpoch: p.Epoch, VerifyOnly: !add}
 	for _, tp := range partitions {
 		asked.Topics = append(asked.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: tp.Topic, Partitions: []int32{tp.Partition}})
