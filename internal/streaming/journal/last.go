@@ -22,6 +22,10 @@ func (c *Change) isFailover() bool {
 	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, Unrecorded}, c.Cause)
 }
 
+// failoverGap is the longest time between two waves of one failover. It is more than a session takes to end. A broker
+// can fail twice without becoming a leader in between.
+const failoverGap = time.Minute
+
 // LastFailover returns the latest failover, or nil if the journal has none. The partitions of one
 // broker may have been elected in several waves. The failover begins after the last wave in which
 // the broker became a leader.
@@ -42,7 +46,8 @@ func (o *Overview) LastFailover() *Failover {
 		if f == nil {
 			continue
 		}
-		if wave != f.Wave && slices.ContainsFunc(wave.Changes, func(c Change) bool { return slices.Contains(f.Victims, c.To) }) {
+		returned := slices.ContainsFunc(wave.Changes, func(c Change) bool { return slices.Contains(f.Victims, c.To) })
+		if wave != f.Wave && (returned || f.began.Sub(wave.At) > failoverGap) {
 			break
 		}
 		for _, change := range wave.Changes {
@@ -86,7 +91,7 @@ func (o *Overview) happened(f *Failover) string {
 	}
 	what, cause, at := "", f.Changes[0].Cause, f.Wave.At
 	// The end of a silent broker's session only concerns the partitions that had stayed with it.
-	if cause == Lost && f.Changes[len(f.Changes)-1].Cause == Silent && at.Sub(f.began) < time.Minute {
+	if cause == Lost && f.Changes[len(f.Changes)-1].Cause == Silent {
 		cause, at = Silent, f.began
 	}
 	switch cause {
