@@ -71,6 +71,22 @@ func troubleIn(response *kmsg.MetadataResponse) (trouble journal.Trouble) {
 	return trouble
 }
 
+// ReplacedBrokers describes the brokers that are silent, or whose disk hangs, as far as a broker tells that quickly.
+func ReplacedBrokers(ctx context.Context, requests *kgo.Client) (causes []string) {
+	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
+	defer cancel()
+	response, err := metadataRequest([]kmsg.MetadataRequestTopic{}).RequestWith(ctx, requests)
+	if err != nil {
+		return nil
+	}
+	for _, found := range troubleIn(response).Unresponsive {
+		if !found.Full {
+			causes = append(causes, found.String())
+		}
+	}
+	return causes
+}
+
 func topicOf(t *kmsg.MetadataResponseTopic) Topic {
 	topic := Topic{Name: *t.Topic, Internal: t.IsInternal, MinInSync: 1, Partitions: make([]Partition, 0, len(t.Partitions))}
 	if t.TopicID != [16]byte{} {

@@ -168,7 +168,7 @@ func (p *progress) noteOffline(ctx context.Context, moves []balance.Move) {
 	if err != nil {
 		return
 	}
-	p.noteLeaderless(moves, state.Topics)
+	p.noteLeaderless(ctx, moves, state.Topics)
 	var offline []string
 	running := state.Brokers.NodeIDs()
 	for _, move := range moves {
@@ -191,16 +191,20 @@ func (p *progress) noteOffline(ctx context.Context, moves []balance.Move) {
 }
 
 // noteLeaderless names the moving partitions from which nothing can be copied.
-func (p *progress) noteLeaderless(moves []balance.Move, topics kadm.TopicDetails) {
+func (p *progress) noteLeaderless(ctx context.Context, moves []balance.Move, topics kadm.TopicDetails) {
+	brokers, err := admin.ReadTopicMetadata(ctx, p.Client)
 	var names []string
 	for _, move := range moves {
-		if topics[move.Topic].Partitions[move.Partition].Leader < 0 {
+		if leader := topics[move.Topic].Partitions[move.Partition].Leader; leader < 0 || err == nil && brokers.Replaced(leader) != nil {
 			names = append(names, move.Of().String())
 		}
 	}
 	if len(names) > 0 && !slices.Equal(names, p.leaderless) {
 		p.end()
 		p.note(`WARN: moves wait for a leader of %s: see "understudy doctor".`, admin.Some(names))
+		if err == nil {
+			p.warnOfUnresponsive(brokers)
+		}
 	}
 	p.leaderless = names
 }
@@ -215,8 +219,9 @@ func partitionsOf(moves []balance.Move) (set kadm.TopicsSet) {
 // copiedOf returns how much a move has copied, and how much it has to copy in all. That grows as producers write.
 func copiedOf(move *balance.Move, storage *admin.Storage) (copied, bytes int64) {
 	size := storage.Size(move.Of())
-	if size == 0 { // no broker may have answered
-		return 0, move.Bytes
+	told := func(id int32) bool { _, found := storage.Replicas[move.Of()][id]; return found }
+	if size == 0 || !slices.ContainsFunc(move.From, told) { // only a broker that has the whole partition knows its size
+		return min(size, move.Bytes), move.Bytes
 	}
 	for i, id := range move.To {
 		stored, dir := storage.Replicas[move.Of()][id], balance.AnyDirectory

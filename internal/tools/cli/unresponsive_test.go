@@ -8,6 +8,7 @@ import (
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/tools/admin"
 )
@@ -75,5 +76,13 @@ func TestPlanLeavesOutPartitionsOfAnUnresponsiveLeader(t *testing.T) {
 	plan, err := now.movable([]balance.Move{{Topic: "a", Partition: 0}, {Topic: "a", Partition: 1}, {Topic: "a", Partition: 2}})
 	if len(plan) != 2 || err == nil || !strings.Contains(err.Error(), "unresponsive leader cannot move: a-1;") {
 		t.Errorf("%v, %v", plan, err)
+	}
+}
+
+func TestMoveWhoseSourceIsSilentKeepsItsSize(t *testing.T) {
+	move := balance.Move{Topic: "a", From: []int32{3}, To: []int32{1}, Bytes: 1000}
+	storage := &admin.Storage{Replicas: map[cluster.TopicPartition]map[int32]admin.Stored{move.Of(): {1: {Directory: "/logs", Bytes: 70}}}}
+	if copied, bytes := copiedOf(&move, storage); copied != 70 || bytes != 1000 {
+		t.Errorf("%d of %d", copied, bytes)
 	}
 }

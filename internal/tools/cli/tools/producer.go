@@ -7,6 +7,9 @@ import (
 	"maps"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"understudy/internal/tools/admin"
 
@@ -126,13 +129,30 @@ func producerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 // and fails at the end. Without an error, it returns the number of records.
 func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, client *kgo.Client, wait bool) (int, error) {
 	failed := 0
+	var ended atomic.Int64
+	var printing sync.Mutex
 	done := func(record *kgo.Record, err error) {
-		if err != nil {
+		if ended.Add(1); err != nil {
+			printing.Lock()
+			defer printing.Unlock()
 			failed++
 			fmt.Fprintf(terminal.Err, "Error when sending message to topic %s with key: %s, value: %s with error: %v\n",
 				record.Topic, sizeText(record.Key), sizeText(record.Value), admin.Outcome(err))
 		}
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	watching.Go(func() {
+		cancel(watchAnswers(ctx, client.BufferedProduceRecords, ended.Load, func(waiting int64) {
+			causes := admin.ReplacedBrokers(ctx, client)
+			printing.Lock()
+			defer printing.Unlock()
+			fmt.Fprintf(terminal.Err, "WARN: records that have waited for %v without an answer: %d. %s\n", answerLate, waiting,
+				cmp.Or(strings.Join(causes, " "), `See "understudy doctor".`))
+		}))
+	})
 	stopped := func() error {
 		for line, err := range readLines(ctx, terminal, func() string { return ">" }) {
 			if err != nil {
@@ -153,7 +173,7 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 	}()
 	if err := client.Flush(ctx); err != nil {
 		if client.BufferedProduceRecords() > 0 {
-			return 0, fmt.Errorf("%w; it is not known whether the last records were written", err)
+			return 0, fmt.Errorf("%w; it is not known whether the last records were written", cmp.Or(context.Cause(ctx), err))
 		}
 		return 0, err
 	}
@@ -161,6 +181,32 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 		return 0, ExitStatus(1)
 	}
 	return reader.lines, stopped
+}
+
+const (
+	answerLate = 10 * time.Second
+	// answerBound is the delivery.timeout.ms of Java's producer. kgo waits for ever for a record that may be written.
+	answerBound = 2 * time.Minute
+)
+
+// watchAnswers calls warn when records wait and none has ended for answerLate. It returns an error after answerBound, and
+// nil when ctx ends.
+func watchAnswers(ctx context.Context, waiting, ended func() int64, warn func(waiting int64)) error {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for quiet, before := time.Duration(0), ended(); quiet < answerBound; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+		if now := ended(); now != before || waiting() == 0 {
+			quiet, before = 0, now
+		} else if quiet += time.Second; quiet == answerLate {
+			warn(waiting())
+		}
+	}
+	return fmt.Errorf("no record has had an answer for %v", answerBound)
 }
 
 func sizeText(data []byte) string {
