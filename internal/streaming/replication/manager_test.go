@@ -360,6 +360,21 @@ func TestSilentFollowerLeavesTheISR(t *testing.T) {
 	}
 }
 
+// The link to the follower was broken before this leader started.
+func TestFollowerThatNeverFetchesLeavesTheISR(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 3, func(config *Config) {
+		config.FollowerSilenceMax, config.ReplicaLagTimeMax = 100*time.Millisecond, time.Hour
+	})
+	c.elect(t0, 1, ids(1, 2, 3), 1, 2)
+	if result := c.await(c.produce(1, t0, AcksAll, "a")); result.Err != nil {
+		t.Fatal(result.Err)
+	}
+	if isr := c.describe(1, t0).ISR; !slices.Equal(isr, ids(1, 2)) {
+		t.Errorf("ISR %v", isr)
+	}
+}
+
 // The high watermark waits for a follower that is about to join the ISR, but not forever: that follower
 // may end now.
 func TestFollowerEndsBeforeItJoins(t *testing.T) {

@@ -330,6 +330,11 @@ func (w *roleWork) makeLeader(t *transition) {
 		*t.code = refusal.Code(err)
 		return
 	}
+	for _, id := range t.assignment.ISR {
+		if id != m.config.Self { // the first fetch needs a new connection, and Apache's followers pause after a failed one
+			m.activity.expect(id, m.now()+partition.Instant(m.config.FollowerSilenceMax))
+		}
+	}
 	h.replica.Synced(h.log.SyncedOffset(), &env)
 	h.syncSoonLocked()
 	w.pendingBegins = h.appendPendingBeginLocked(w.pendingBegins)

@@ -31,6 +31,15 @@ func (p *fetchActivities) of(id cluster.BrokerID) *fetchActivity {
 	return known.(*fetchActivity)
 }
 
+// expect notes a follower that may never have fetched from this process. It then counts as if it did at a later time.
+func (p *fetchActivities) expect(id cluster.BrokerID, by partition.Instant) {
+	if _, found := p.byID.Load(id); !found {
+		follower := &fetchActivity{}
+		follower.last.Store(int64(by))
+		p.byID.LoadOrStore(id, follower)
+	}
+}
+
 func (p *fetchActivities) fetched(id cluster.BrokerID, now partition.Instant) {
 	follower := p.of(id)
 	follower.waiting.Add(1)
