@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -373,6 +374,11 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 	}
 
 	victim.replicas.SetStanding(cluster.Isolated, 0, others...)
+	create := &kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "new", NumPartitions: 1, ReplicationFactor: 1}}}
+	created, err := c.connect(address(victim.Endpoints()[0]), "test").Do(t.Context(), create)
+	if must.NoError(t, err); created.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode != kerr.NotController.Code {
+		t.Errorf("an isolated controller answers %+v", created)
+	}
 	for _, asks := range []bool{true, false} {
 		request := &kmsg.MetadataRequest{Version: 12}
 		if asks {

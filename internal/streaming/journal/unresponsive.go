@@ -78,8 +78,9 @@ func (u *UnresponsiveBroker) Remedy() string {
 	return "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
 }
 
-// TroubleTag is a tagged field of Metadata. In a request it has no value, and asks for Trouble. A user who may describe
-// the cluster gets that as JSON, if there is any. So tools know it without a connection to the ensemble.
+// TroubleTag is a tagged field of Metadata. In a request it has no value, and asks for Trouble. The response has that as
+// JSON, if there is any. So tools know it without a connection to the ensemble. Only a user who may describe the cluster
+// learns the directories.
 const TroubleTag = 10010
 
 // Trouble is what a broker knows of silent faults.

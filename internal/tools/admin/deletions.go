@@ -94,33 +94,24 @@ func (d *Deletion) Begin(ctx context.Context, client *Client) error {
 }
 
 // Await gives the running brokers some seconds to drop their replicas. It returns those that have not shown it: one
-// that hangs is still registered. A user who may not describe the cluster only learns that a broker answers.
+// that hangs is still registered. If a broker does not answer, or this user may not describe the cluster, the
+// controller is asked whether the name is free. A user who may not ask that either only learns that the brokers answer.
 func (d *Deletion) Await(ctx context.Context, client *Client) (unconfirmed []int32) {
 	if !d.waits {
 		return nil
 	}
-	asked := kmsg.DescribeLogDirsRequestTopic{Topic: d.Name}
-	for _, p := range d.Partitions {
-		asked.Partitions = append(asked.Partitions, p.Partition)
-	}
-	request := func() kmsg.Request {
-		return &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{asked}}
-	}
 	ctx, cancel := context.WithTimeout(ctx, 2*BrokerTimeout)
 	defer cancel()
 	for unconfirmed = replicasExcept(d.brokers(), slices.Concat(d.Down, d.replaced)); ; {
-		shards := askBrokers(ctx, client, unconfirmed, request)
-		unconfirmed = nil
-		for _, shard := range shards {
-			response, answered := shard.Resp.(*kmsg.DescribeLogDirsResponse)
-			if shard.Err != nil || !answered || !hasDropped(response) {
-				unconfirmed = append(unconfirmed, shard.Meta.NodeID)
-			}
-		}
-		if len(unconfirmed) == 0 {
+		holding, hidden := d.ask(ctx, client, unconfirmed)
+		if len(holding)+len(hidden) == 0 || len(holding) == 0 && len(d.Down)+len(d.replaced) > 0 {
 			return d.replaced
 		}
-		if d.createdAgain(ctx, client) {
+		if unconfirmed = holding; len(holding) == 0 {
+			unconfirmed = hidden
+		}
+		err := d.tryName(ctx, client)
+		if err == nil || len(holding) == 0 && errors.Is(err, kerr.TopicAuthorizationFailed) || d.createdAgain(ctx, client) {
 			return nil
 		}
 		select {
@@ -131,10 +122,27 @@ func (d *Deletion) Await(ctx context.Context, client *Client) (unconfirmed []int
 	}
 }
 
-func hasDropped(response *kmsg.DescribeLogDirsResponse) bool {
-	if response.ErrorCode != 0 {
-		return response.ErrorCode == kerr.ClusterAuthorizationFailed.Code
+// ask returns the brokers that still have a replica or do not answer, and those that do not tell this user.
+func (d *Deletion) ask(ctx context.Context, client *Client, brokers []int32) (holding, hidden []int32) {
+	asked := kmsg.DescribeLogDirsRequestTopic{Topic: d.Name}
+	for _, p := range d.Partitions {
+		asked.Partitions = append(asked.Partitions, p.Partition)
 	}
+	request := func() kmsg.Request {
+		return &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{asked}}
+	}
+	for _, shard := range askBrokers(ctx, client, brokers, request) {
+		switch response, answered := shard.Resp.(*kmsg.DescribeLogDirsResponse); {
+		case shard.Err == nil && answered && response.ErrorCode == kerr.ClusterAuthorizationFailed.Code:
+			hidden = append(hidden, shard.Meta.NodeID)
+		case shard.Err != nil || !answered || !hasDropped(response):
+			holding = append(holding, shard.Meta.NodeID)
+		}
+	}
+	return holding, hidden
+}
+
+func hasDropped(response *kmsg.DescribeLogDirsResponse) bool {
 	for _, dir := range response.Dirs {
 		for _, topic := range dir.Topics {
 			if len(topic.Partitions) > 0 { // a broker may list the other topics, without partitions
@@ -142,7 +150,18 @@ func hasDropped(response *kmsg.DescribeLogDirsResponse) bool {
 			}
 		}
 	}
-	return true
+	return response.ErrorCode == 0
+}
+
+// tryName returns nil if a topic of this name could be created, which changes nothing.
+func (d *Deletion) tryName(ctx context.Context, client *Client) error {
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.ValidateOnly, request.Topics = true, []kmsg.CreateTopicsRequestTopic{{Topic: d.Name, NumPartitions: 1, ReplicationFactor: 1}}
+	response, err := request.RequestWith(ctx, client.Requests)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(response.Topics[0].ErrorCode)
 }
 
 // createdAgain reports whether another topic has the name, which is free only after the deletion has ended.

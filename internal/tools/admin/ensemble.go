@@ -78,6 +78,9 @@ func (c Connection) Ensemble(ctx context.Context) (ensemble zkclient.Config, nam
 	if err != nil || c.Servers == "" {
 		return ensemble, true, err
 	}
+	if protocol := strings.ToUpper(c.Properties["security.protocol"]); protocol != "" && protocol != "PLAINTEXT" {
+		return ensemble, false, nil // only brokers have that, and a port with TLS would wait for more of the question
+	}
 	if named = isMember(ctx, ensemble, c.Servers); named {
 		ensemble.Servers = c.Servers
 	}

@@ -238,3 +238,20 @@ func TestRestrictedUser(t *testing.T) {
 		t.Errorf("a wrong user gets %s", got)
 	}
 }
+
+// "Deleted" means that the name is free, also for a user from whom the brokers hide their replicas.
+func TestDeletionByAUserWhoMayNotDescribeTheCluster(t *testing.T) {
+	longtest.Require(t)
+	cluster, as := startSecured(t, 2)
+	s := &stage{Cluster: cluster, t: t}
+	t.Setenv(clusterVariable, as("broker"))
+	s.client = s.connectBy(as("broker"))
+	s.topic("a", 1, []int32{1, 2})
+	rights := kadm.NewACLs().Topics("*").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:alice")
+	_, err := s.client.CreateACLs(t.Context(), rights.Operations(kadm.OpAll))
+	s.must(err)
+	t.Setenv(clusterVariable, as("alice"))
+	s.await("topic list", " a ")
+	s.expect("topic delete a", "^Deleted: a")
+	s.expect("topic create a", "^Created")
+}

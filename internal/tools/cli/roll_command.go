@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -210,7 +211,7 @@ func behind(topics []admin.Topic, id int32) []string {
 func (r *roller) roll(ctx context.Context, broker kadm.BrokerDetail, progress string) error {
 	err := r.await(ctx, func(topics []admin.Topic) string {
 		if waiting, _ := obstacles(topics, broker.NodeID); len(waiting) > 0 {
-			return "other replicas are not in sync: " + admin.Some(waiting)
+			return strings.Join(append([]string{"other replicas are not in sync: " + admin.Some(waiting)}, admin.ReplacedBrokers(ctx, r.Requests)...), ". ")
 		}
 		if r.downtime {
 			return ""

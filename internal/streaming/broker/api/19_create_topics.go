@@ -60,7 +60,7 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 	}
 	h.placing <- struct{}{}
 	defer func() { <-h.placing }()
-	if !h.controller.Active() {
+	if !h.controls() {
 		refuseAll(creations, errNotController)
 		return creations
 	}

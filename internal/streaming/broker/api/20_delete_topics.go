@@ -51,7 +51,7 @@ func (h *topicAdmin) parseDeletions(request *wire.Request, body *kmsg.DeleteTopi
 		answer := kmsg.DeleteTopicsResponseTopic{Topic: asked[i].Topic, TopicID: asked[i].TopicID}
 		names[i], answer.ErrorCode = resolveDeletion(image, &asked[i])
 		switch {
-		case !h.controller.Active(): // checked before the topics
+		case !h.controls(): // checked before the topics
 			names[i], answer.ErrorCode = "", kerr.NotController.Code
 		case twofold && h.config.DeleteTopics: // one topic with both a name and an id fails the whole request
 			names[i], answer.ErrorCode = "", kerr.InvalidRequest.Code

@@ -62,7 +62,7 @@ func (h *topicAdmin) handleCreatePartitions(request *wire.Request) {
 func (h *topicAdmin) growTopic(
 	ctx context.Context, request *wire.Request, body *kmsg.CreatePartitionsRequest, asked *kmsg.CreatePartitionsRequestTopic, quota *mutations,
 ) error {
-	if !h.controller.Active() {
+	if !h.controls() {
 		return kerr.NotController
 	}
 	h.placing <- struct{}{}

@@ -188,7 +188,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		control: &controlHandlers{node: n, replicas: p.Replicas, groups: p.Groups, controller: p.Controller, listTopics: p.ListTopics},
 		topics: &topicAdmin{
 			node: n, controller: p.Controller, unresponsive: p.Witness.Unresponsive, newID: p.NewTopicID,
-			placing: make(chan struct{}, placingMax),
+			placing: make(chan struct{}, placingMax), standing: p.Replicas.Standing,
 		},
 		transactions: &transactionHandlers{
 			node: n, transactions: p.Transactions, markers: p.Markers, verifier: p.Verifier,
@@ -196,8 +196,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		},
 		cluster: &clusterHandlers{
 			node: n, clusterID: p.ClusterID, leaders: newLeaderCheck(n, p.Ping), witness: p.Witness, network: p.Network,
-			standing: p.Replicas.Standing,
-			groups:   p.Groups, transactions: p.Transactions, logs: p.Logs,
+			groups: p.Groups, transactions: p.Transactions, logs: p.Logs, standing: p.Replicas.Standing,
 		},
 	}
 	h.cluster.served = h.apis()

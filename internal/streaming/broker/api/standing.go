@@ -97,8 +97,14 @@ func (h *clusterHandlers) unlisted(image *metadata.Image, id cluster.BrokerID) b
 func (h *clusterHandlers) addTrouble(request *wire.Request, response *kmsg.MetadataResponse) {
 	trouble := journal.Trouble{Unresponsive: h.witness.Verdict(), Isolated: h.standing() == cluster.Isolated}
 	_, asked := cluster.Tagged(&request.Body.(*kmsg.MetadataRequest).UnknownTags, journal.TroubleTag)
-	if !asked || len(trouble.Unresponsive) == 0 && !trouble.Isolated || h.may(request, access.Describe, access.Cluster) != nil {
+	if !asked || len(trouble.Unresponsive) == 0 && !trouble.Isolated {
 		return
+	}
+	if h.may(request, access.Describe, access.Cluster) != nil {
+		trouble.Unresponsive = slices.Clone(trouble.Unresponsive)
+		for i := range trouble.Unresponsive {
+			trouble.Unresponsive[i].Directory = "hidden from this user"
+		}
 	}
 	if text, err := json.Marshal(trouble); err == nil {
 		response.UnknownTags.Set(journal.TroubleTag, text)
