@@ -76,6 +76,10 @@ const (
 	// cutOffAfter is for how many ticks a broker that still hears a peer must be cut off to be isolated, and for
 	// how many the ensemble may leave a report unstored.
 	cutOffAfter = 3 * ticksPerTimeout
+	// returnAfter is for how many ticks a broker stays excluded after the verdict. In that time the controller tells it
+	// what it leads no longer. While a witness still reports it, that may take another controller: returnAfterMax.
+	returnAfter    = ticksPerTimeout
+	returnAfterMax = 3 * brokenAfter
 	// jvmFloor is the least limit for Apache's brokers, which pause to collect garbage.
 	jvmFloor = 2 * time.Second
 	// idleInterval is the time between ticks without a timeout, and the shortest one without other brokers.
@@ -371,8 +375,10 @@ func (w *Witness) conclude() {
 	v, epoch := w.seen, w.config.Epoch()
 	controller := v.broker(w.config.Controller())
 	unresponsive := v.verdict.Of(epoch) != nil || w.staysExcluded()
-	if unresponsive { // the controller needs a moment to tell it what it leads no longer
-		w.returning = ticksPerTimeout
+	if unresponsive {
+		w.returning = returnAfterMax
+	} else if !w.isReported() {
+		w.returning = min(w.returning, returnAfter)
 	}
 	standing := w.evidence.standing(unresponsive || w.returning > 0, controller == nil || controller.Ours)
 	lease := w.config.Timeout
@@ -419,7 +425,12 @@ func (w *Witness) staysExcluded() bool {
 	if len(w.seen.others(w.config.Self)) == 0 {
 		return w.disk.hung
 	}
-	return !w.evidence.answered && slices.ContainsFunc(w.seen.reports, func(r journal.Silence) bool {
+	return !w.evidence.answered && w.isReported()
+}
+
+// isReported reports whether another broker says that it does not hear this one.
+func (w *Witness) isReported() bool {
+	return slices.ContainsFunc(w.seen.reports, func(r journal.Silence) bool {
 		return r.BrokerEpoch == w.config.Epoch() && r.Witness != w.config.Self
 	})
 }

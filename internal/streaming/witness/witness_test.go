@@ -698,16 +698,18 @@ func TestStalledFetcherReconnectsWhenPingsAreAnsweredAgain(t *testing.T) {
 
 // Until the controller's requests arrive, it would answer as the coordinator that it was before.
 func TestExclusionOutlastsTheVerdict(t *testing.T) {
-	w := watching(t, 3, "21 31")
-	w.config.FreeClients = func() {}
-	w.conclude()
-	w.seen = &view{brokers: w.seen.brokers}
-	ticks := 0
-	for w.conclude(); w.standing == cluster.Excluded && ticks < 100; ticks++ {
-		w.tick(t.Context(), time.Now(), false)
+	for reportsLeft, want := range []int{returnAfter, returnAfterMax} {
+		w := watching(t, 3, "21 31")
+		w.config.OnBrokenLinks, w.config.ReplaceController = func([]journal.Silence) {}, func(cluster.BrokerEpoch) {}
 		w.conclude()
-	}
-	if ticks != ticksPerTimeout {
-		t.Errorf("it stays excluded for %d ticks, want %d", ticks, ticksPerTimeout)
+		w.seen = &view{brokers: w.seen.brokers, reports: w.seen.reports[:reportsLeft]}
+		ticks := 0
+		for w.conclude(); w.standing == cluster.Excluded && ticks < 100; ticks++ {
+			w.tick(t.Context(), time.Now(), false)
+			w.conclude()
+		}
+		if ticks != want {
+			t.Errorf("with %d reports left, it stays excluded for %d ticks, want %d", reportsLeft, ticks, want)
+		}
 	}
 }
