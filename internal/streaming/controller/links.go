@@ -107,7 +107,7 @@ func (e *elections) electConnected(p *partition) (next cluster.PartitionState, o
 	for worst := unhindered; worst < present && !ok; worst++ {
 		next, ok = electReassign(p.assignment.Replicas, &p.state, e.eligibleUpTo(p, worst))
 	}
-	if ok && present >= unheard { // the new leader would wait long for a follower that has never come
+	if ok && present >= unheard { // the new leader would first wait for the followers beyond its broken links
 		next.ISR = filter(next.ISR, func(id cluster.BrokerID) bool {
 			return e.hears(id, next.Leader) && (id != old || e.hears(next.Leader, old))
 		})
