@@ -356,7 +356,7 @@ func (b *Broker) startHandlers() {
 	b.kafka4.Begin(b.runner.Now().UnixMilli())
 	b.handlers = api.Serve(b.server, &api.Parts{
 		ID: b.id, ClusterID: b.ClusterID(), Config: b.config.Broker, Logger: b.logger, Runner: b.runner, Running: b.running,
-		Metadata: b.metadata, Logs: b.logs, DirFailed: b.failed.has, Replicas: b.replicas, Fetches: b.fetches, Controller: b.controller,
+		Metadata: b.metadata, Logs: b.logs, DirFailed: b.failed.has, Replicas: b.replicas, Fetches: b.fetches, Controller: b.controller, Controls: b.speaksForCluster,
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
 		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode,

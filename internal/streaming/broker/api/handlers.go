@@ -40,6 +40,9 @@ type Parts struct {
 	Controller *controller.Controller
 	Witness    *witness.Witness
 	Network    peers.Network
+	// Controls reports whether this broker is the controller, and not cut off. One that is would keep a client waiting
+	// for the ensemble.
+	Controls func() bool
 	// Ping returns nil if another broker answers.
 	Ping         func(context.Context, cluster.BrokerID) error
 	Groups       *group.Coordinator
@@ -188,7 +191,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		control: &controlHandlers{node: n, replicas: p.Replicas, groups: p.Groups, controller: p.Controller, listTopics: p.ListTopics},
 		topics: &topicAdmin{
 			node: n, controller: p.Controller, unresponsive: p.Witness.Unresponsive, newID: p.NewTopicID,
-			placing: make(chan struct{}, placingMax), standing: p.Replicas.Standing,
+			placing: make(chan struct{}, placingMax), controls: p.Controls,
 		},
 		transactions: &transactionHandlers{
 			node: n, transactions: p.Transactions, markers: p.Markers, verifier: p.Verifier,

@@ -27,15 +27,11 @@ const (
 type topicAdmin struct {
 	*node
 	controller   *controller.Controller
-	standing     func() cluster.Standing
+	controls     func() bool // see Parts.Controls
 	unresponsive func() []cluster.BrokerID
 	newID        func(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error)
 	placing      chan struct{} // held by requests that place partitions: placingMax
 }
-
-// controls reports whether this broker is the controller. One that is cut off does not learn of its successor, and would
-// keep the client waiting for the ensemble.
-func (h *topicAdmin) controls() bool { return h.controller.Active() && h.standing() < cluster.Isolated }
 
 // takenNames are the names of topics that are not free.
 type takenNames struct {
