@@ -100,6 +100,16 @@ func (v Verdict) Of(epoch cluster.BrokerEpoch) *UnresponsiveBroker {
 	return nil
 }
 
+// Describe returns a sentence for each broker that is silent, or whose disk hangs.
+func (v Verdict) Describe() (sentences []string) {
+	for i := range v {
+		if !v[i].Full {
+			sentences = append(sentences, v[i].String())
+		}
+	}
+	return sentences
+}
+
 // Full returns the replicas that the broker with a registration has in full directories, if it responds.
 func (v Verdict) Full(epoch cluster.BrokerEpoch) cluster.Replicas {
 	if at := slices.IndexFunc(v, func(u UnresponsiveBroker) bool { return u.Epoch == epoch }); at >= 0 {

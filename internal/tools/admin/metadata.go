@@ -72,19 +72,14 @@ func troubleIn(response *kmsg.MetadataResponse) (trouble journal.Trouble) {
 }
 
 // ReplacedBrokers describes the brokers that are silent, or whose disk hangs, as far as a broker tells that quickly.
-func ReplacedBrokers(ctx context.Context, requests *kgo.Client) (causes []string) {
+func ReplacedBrokers(ctx context.Context, requests *kgo.Client) []string {
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	response, err := metadataRequest([]kmsg.MetadataRequestTopic{}).RequestWith(ctx, requests)
 	if err != nil {
 		return nil
 	}
-	for _, found := range troubleIn(response).Unresponsive {
-		if !found.Full {
-			causes = append(causes, found.String())
-		}
-	}
-	return causes
+	return troubleIn(response).Unresponsive.Describe()
 }
 
 func topicOf(t *kmsg.MetadataResponseTopic) Topic {

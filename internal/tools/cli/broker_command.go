@@ -115,10 +115,8 @@ func (s *session) warnHidden(state *admin.ClusterState) {
 
 // warnOfUnresponsive names the replaced brokers, and the cause.
 func (s *session) warnOfUnresponsive(state *admin.ClusterState) {
-	for _, found := range state.Unresponsive {
-		if !found.Full {
-			s.note("WARN: %s", found.String())
-		}
+	for _, cause := range state.Unresponsive.Describe() {
+		s.note("WARN: %s", cause)
 	}
 }
 
