@@ -116,7 +116,8 @@ func TrimProperty(name, value string) string {
 type Client struct {
 	*kadm.Client
 	Requests *kgo.Client
-	warnings io.Writer // may be nil
+	warnings io.Writer  // may be nil
+	dials    *impatient // may be nil
 	source   atomic.Pointer[source]
 }
 
@@ -133,7 +134,7 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 		return nil, err
 	}
 	_ = socket.Await(context.Background(), addresses(c.Servers)) // ping reports a failure
-	requests, err := newRequests(dial, append(options, more...))
+	requests, dials, err := newRequests(dial, append(options, more...))
 	if err != nil {
 		return nil, err
 	}
@@ -145,8 +146,8 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 		}
 		return nil, fmt.Errorf("%w at %s: %w", ErrNoBroker, c.Servers, err)
 	}
-	client := &Client{Client: kadm.NewClient(requests), Requests: requests, warnings: warnings}
-	if err := client.checkAdvertised(context.Background(), seeds); err != nil {
+	client := &Client{Client: kadm.NewClient(requests), Requests: requests, warnings: warnings, dials: dials}
+	if err := client.meet(context.Background(), seeds); err != nil {
 		client.Close()
 		return nil, err
 	}

@@ -4,18 +4,22 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/journal"
 )
 
 type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // newRequests returns a client that connects with dial, within kgo.DialTimeout. kgo applies that option only to its own
 // dialer, which blames the name server whenever the time is up.
-func newRequests(dial dialer, options []kgo.Opt) (*kgo.Client, error) {
+func newRequests(dial dialer, options []kgo.Opt) (*kgo.Client, *impatient, error) {
 	created := make(chan struct{})
 	defer close(created)
 	var requests *kgo.Client
@@ -26,8 +30,9 @@ func newRequests(dial dialer, options []kgo.Opt) (*kgo.Client, error) {
 		defer cancel()
 		return dial(ctx, network, address)
 	}
-	requests, err = kgo.NewClient(append([]kgo.Opt{kgo.Dialer(newImpatient(limited).dial)}, options...)...)
-	return requests, err
+	dials := newImpatient(limited)
+	requests, err = kgo.NewClient(append([]kgo.Opt{kgo.Dialer(dials.dial)}, options...)...)
+	return requests, dials, err
 }
 
 // seedGrace is how long the other seeds get when one has answered, in addition to the time that this one took.
@@ -105,12 +110,15 @@ var errNoAnswer = errors.New("no answer in time")
 // impatient waits only once for a broker whose port drops packets. A command asks each broker many questions, and
 // would wait for every one. The limits grow with the time that the other brokers need, and there is none before
 // one has answered.
+//
+// The kernel accepts connections for a frozen process, too. So a suspect has to answer before it counts as connected.
 type impatient struct {
 	patient dialer
 	mu      struct {
 		sync.Mutex
 		took        map[string]time.Duration // the latest connection to each address
 		silentSince map[string]time.Time     // the first attempt since the last answer, which a refusal is, too
+		suspects    []string                 // the addresses of brokers that their witnesses do not hear
 	}
 }
 
@@ -131,7 +139,7 @@ func (i *impatient) dial(ctx context.Context, network, address string) (net.Conn
 	began := time.Now()
 	late := i.begin(address, began)
 	go func() {
-		conn, err := i.patient(context.WithoutCancel(ctx), network, address)
+		conn, err := i.connect(context.WithoutCancel(ctx), network, address)
 		i.end(address, began, err)
 		select {
 		case done <- result{conn, err}:
@@ -149,6 +157,55 @@ func (i *impatient) dial(ctx context.Context, network, address string) (net.Conn
 	case <-late:
 		return nil, &net.OpError{Op: "dial", Net: network, Addr: namedAddress(address), Err: errNoAnswer}
 	}
+}
+
+// suspectSilent replaces the suspects with the silent brokers of a response. Clients may still reach these.
+func (i *impatient) suspectSilent(response *kmsg.MetadataResponse) {
+	if i == nil {
+		return
+	}
+	var suspects []string
+	for _, found := range troubleIn(response).Unresponsive {
+		for _, b := range response.Brokers {
+			if b.NodeID == int32(found.Broker) && found.Cause() == journal.Silent {
+				suspects = append(suspects, addressOf(b))
+			}
+		}
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.mu.suspects = suspects
+}
+
+func addressOf(b kmsg.MetadataResponseBroker) string {
+	return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+}
+
+func (i *impatient) connect(ctx context.Context, network, address string) (net.Conn, error) {
+	i.mu.Lock()
+	suspect := slices.Contains(i.mu.suspects, address)
+	i.mu.Unlock()
+	if suspect {
+		if err := i.probe(ctx, network, address); err != nil {
+			return nil, err
+		}
+	}
+	return i.patient(ctx, network, address)
+}
+
+// probe waits for the beginning of an answer. It uses a connection of its own, because Apache's broker allows only one
+// ApiVersions before a login.
+func (i *impatient) probe(ctx context.Context, network, address string) error {
+	conn, err := i.patient(ctx, network, address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(RequestTimeout)) // if the connection has failed, so does the write
+	if _, err = conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)); err == nil {
+		_, err = conn.Read(make([]byte, 1<<12))
+	}
+	return err
 }
 
 // begin returns when to give up; nil: never.

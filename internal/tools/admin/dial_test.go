@@ -13,6 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/journal"
 )
 
 func TestOnlyTheFirstQuestionWaitsForASilentPort(t *testing.T) {
@@ -91,4 +94,36 @@ func TestOnlyAClosedOrRefusedConnectionLeadsToTheNextBroker(t *testing.T) {
 			t.Errorf("after %v: %d questions, want %d", test.first, asked, test.want)
 		}
 	}
+}
+
+// Both brokers are silent to their witnesses. One is frozen, and the other only cut off from them.
+func TestASuspectHasToAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dials := newImpatient(func(_ context.Context, _, address string) (net.Conn, error) {
+			conn, server := net.Pipe()
+			if address == "cut-off:1" {
+				go func() {
+					if _, err := server.Read(make([]byte, 100)); err == nil {
+						_, _ = server.Write([]byte{0})
+					}
+				}()
+			}
+			t.Cleanup(func() { _ = server.Close() })
+			return conn, nil
+		})
+		response := &kmsg.MetadataResponse{Brokers: []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "frozen", Port: 1}, {NodeID: 2, Host: "cut-off", Port: 1}}}
+		response.UnknownTags.Set(journal.TroubleTag, []byte(`{"unresponsive":[{"broker":1,"witnesses":[3,4]},{"broker":2,"witnesses":[3,4]}]}`))
+		dials.suspectSilent(response)
+		for _, address := range []string{"healthy:1", "cut-off:1"} {
+			if _, err := dials.dial(t.Context(), "tcp", address); err != nil {
+				t.Errorf("%s: %v", address, err)
+			}
+		}
+		for _, within := range []time.Duration{firstDialWait, laterDialWait} {
+			began := time.Now()
+			if _, err := dials.dial(t.Context(), "tcp", "frozen:1"); !errors.Is(err, errNoAnswer) || time.Since(began) > within {
+				t.Errorf("the frozen broker: %v after %v", err, time.Since(began))
+			}
+		}
+	})
 }

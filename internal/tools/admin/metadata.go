@@ -43,6 +43,7 @@ func readMetadata(ctx context.Context, client *Client, topics []kmsg.MetadataReq
 	if err != nil {
 		return nil, err
 	}
+	client.dials.suspectSilent(response)
 	state := &ClusterState{Controller: response.ControllerID}
 	state.Metadata.Controller = response.ControllerID
 	if response.ClusterID != nil {

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,21 +43,17 @@ func (e Ensemble) Connect(ctx context.Context) (*zkclient.Client, error) {
 	return session, nil
 }
 
-// checkAdvertised returns an error if the first broker that the user has named sends clients to another cluster on
-// this machine. It ignores brokers that do not answer: the command finds that out itself.
-func (c *Client) checkAdvertised(ctx context.Context, seeds []string) error {
+// meet learns from the first seed which brokers are silent. It returns an error if that seed sends clients to another
+// cluster on this machine. It ignores brokers that do not answer: the command finds that out itself.
+func (c *Client) meet(ctx context.Context, seeds []string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	request := func() *kmsg.MetadataRequest {
-		noTopics := kmsg.NewPtrMetadataRequest()
-		noTopics.Topics = []kmsg.MetadataRequestTopic{}
-		return noTopics
-	}
+	request := func() *kmsg.MetadataRequest { return metadataRequest([]kmsg.MetadataRequestTopic{}) }
 	named, err := request().RequestWith(ctx, c.Requests.SeedBrokers()[0])
 	if err != nil || named.ClusterID == nil || len(named.Brokers) == 0 {
 		return nil
 	}
-	addressOf := func(b kmsg.MetadataResponseBroker) string { return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))) }
+	c.dials.suspectSilent(named)
 	first := named.Brokers[0]
 	isSeed := func(b kmsg.MetadataResponseBroker) bool { return slices.Contains(seeds, addressOf(b)) }
 	if first.Host != "localhost" && !net.ParseIP(first.Host).IsLoopback() || slices.ContainsFunc(named.Brokers, isSeed) {
