@@ -290,7 +290,7 @@ func (s *ClusterState) readReports(ctx context.Context, brokers *Client, ensembl
 	s.Unreachable, connections = znodes.Unreachable(ctx)
 	verdict, silences := znodes.Unresponsive(ctx)
 	if silences == nil {
-		s.Unresponsive = verdict
+		s.renewVerdict(verdict)
 		s.Silences, silences = znodes.Silences(ctx, false)
 	}
 	kept, err := znodes.Journal(ctx)
@@ -345,6 +345,19 @@ func ReadServing(ctx context.Context, client *Client, ids []int32) (*ClusterStat
 	}
 	_, state.Unanswered, _ = brokerSettings(ctx, client, ids) // a broker that denies the access has answered
 	return state, nil
+}
+
+// renewVerdict takes a verdict that is newer than the metadata. It keeps the brokers that have not answered meanwhile:
+// their sessions may have ended, and they would seem to be well.
+func (s *ClusterState) renewVerdict(verdict journal.Verdict) {
+	earlier := s.Unresponsive
+	s.Unresponsive = verdict
+	for _, found := range earlier {
+		if id := int32(found.Broker); s.Unanswered[id] != nil && !s.IsUnresponsive(id) {
+			s.Unresponsive = append(s.Unresponsive, found)
+		}
+	}
+	slices.SortFunc(s.Unresponsive, func(a, b journal.UnresponsiveBroker) int { return cmp.Compare(a.Broker, b.Broker) })
 }
 
 // IsUnresponsive reports whether a broker runs, although metadata may leave it out.

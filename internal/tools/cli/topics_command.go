@@ -248,7 +248,7 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 			switch {
 			case p.Leader < 0:
 				offline++
-			case silent[p.Leader] != nil, running.Replaced(p.Leader) != nil:
+			case silent[p.Leader] != nil, running.Replaced(p.Leader) != nil, !running.Runs(p.Leader): // it may have gone since
 				unanswered++
 			case p.UnderReplicated():
 				behind++
