@@ -50,10 +50,10 @@ const probesMax = 64
 
 // cheapest returns the partition that can move and has the lowest cost, or vacant. A negative cost excludes it.
 // With sample, it looks at all only if the probes find none.
-func (p *planner) cheapest(from, to int, sample bool, cost func(bytes int64) int64) int {
+func (p *planner) cheapest(from, to int, sample bool, cost func(of *Partition) int64) int {
 	holds, best, lowest := p.brokers[from].holds, vacant, int64(0)
 	try := func(i int) {
-		if c := cost(p.partitions[i].Bytes); c >= 0 && (best == vacant || c < lowest) && p.mayMove(i, from, to) {
+		if c := cost(p.partitions[i].Partition); c >= 0 && (best == vacant || c < lowest) && p.mayMove(i, from, to) {
 			best, lowest = i, c
 		}
 	}
@@ -69,14 +69,23 @@ func (p *planner) cheapest(from, to int, sample bool, cost func(bytes int64) int
 	return best
 }
 
-// moveForCount moves a replica of the size that also evens out the bytes if all further moves have it.
+// lastResort is a cost above that of any size.
+const lastResort = 1 << 61
+
+// moveForCount moves a replica of the size that also evens out the bytes if all further moves have it. It prefers
+// the topics of which the target has fewer replicas: size alone would gather a topic's similar partitions there.
 func (p *planner) moveForCount(from, to int) bool {
 	surplus := p.count(from) - p.count(to)
 	if surplus < 2 {
 		return false
 	}
 	ideal := (p.size(from) - p.size(to)) / surplus
-	i := p.cheapest(from, to, true, func(bytes int64) int64 { return abs(bytes - ideal) })
+	i := p.cheapest(from, to, true, func(of *Partition) int64 {
+		if p.brokers[to].ofTopic[of.Topic] >= p.brokers[from].ofTopic[of.Topic] {
+			return lastResort + abs(of.Bytes-ideal)
+		}
+		return abs(of.Bytes - ideal)
+	})
 	if i != vacant {
 		p.move(i, from, to)
 	}
@@ -92,13 +101,13 @@ func (p *planner) exchangeForBytes(from, to int) bool {
 	}
 	small, back := vacant, int64(0)
 	if p.count(from) <= p.count(to) {
-		if small = p.cheapest(to, from, false, func(bytes int64) int64 { return bytes }); small == vacant {
+		if small = p.cheapest(to, from, false, func(of *Partition) int64 { return of.Bytes }); small == vacant {
 			return false
 		}
 		back = p.partitions[small].Bytes
 	}
-	large := p.cheapest(from, to, true, func(bytes int64) int64 {
-		if left := abs(gap - 2*(bytes-back)); gap-left > (bytes+back)/2 {
+	large := p.cheapest(from, to, true, func(of *Partition) int64 {
+		if left := abs(gap - 2*(of.Bytes-back)); gap-left > (of.Bytes+back)/2 {
 			return left
 		}
 		return -1

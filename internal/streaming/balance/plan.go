@@ -110,8 +110,9 @@ type broker struct {
 	rack        int
 	closed      bool
 	directories []Directory
-	left        []Directory // with the room that the first goal leaves
-	holds       []int       // partitions, in no order
+	left        []Directory    // with the room that the first goal leaves
+	holds       []int          // partitions, in no order
+	ofTopic     map[string]int // how many of these each topic has
 	bytes       int64
 }
 
@@ -147,7 +148,9 @@ func newPlanner(brokers []Broker, partitions []Partition) (*planner, error) {
 			racks[b.Rack] = len(racks)
 		}
 		index[b.ID] = len(p.brokers)
-		p.brokers = append(p.brokers, broker{id: b.ID, rack: racks[b.Rack], closed: b.Closed, directories: b.Directories, left: slices.Clone(b.Directories)})
+		p.brokers = append(p.brokers, broker{
+			id: b.ID, rack: racks[b.Rack], closed: b.Closed, directories: b.Directories, left: slices.Clone(b.Directories), ofTopic: map[string]int{},
+		})
 	}
 	if _, rackless := racks[""]; rackless && len(racks) > 1 {
 		return nil, ErrSomeRacks
@@ -187,10 +190,12 @@ func (p *planner) put(i, position, to int) {
 		last := len(b.holds) - 1
 		b.holds[slices.Index(b.holds, i)] = b.holds[last]
 		b.holds, b.bytes = b.holds[:last], b.bytes-of.Bytes
+		b.ofTopic[of.Topic]--
 	}
 	if of.on[position] = to; to != vacant {
 		b := &p.brokers[to]
 		b.holds, b.bytes = append(b.holds, i), b.bytes+of.Bytes
+		b.ofTopic[of.Topic]++
 	}
 }
 

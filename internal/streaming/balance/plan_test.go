@@ -183,6 +183,21 @@ func TestGrowth(t *testing.T) {
 	}
 }
 
+// Broker 2 was away while the second topic was created. The partitions of the first are the cheapest to move.
+func TestATopicIsNotGatheredOnOneBroker(t *testing.T) {
+	var partitions []Partition
+	for i := range int32(6) {
+		partitions = append(partitions,
+			Partition{TopicPartition: cluster.TopicPartition{Topic: "single", Partition: i}, Replicas: []int32{i % 3}},
+			Partition{TopicPartition: cluster.TopicPartition{Topic: "twice", Partition: i}, Replicas: []int32{i % 2, 1 - i%2}})
+	}
+	brokers := someBrokers(0, 3, 0)
+	moves, err := Even(brokers, partitions)
+	if err != nil || len(moves) == 0 || slices.ContainsFunc(moves, func(m Move) bool { return m.Topic == "single" }) {
+		t.Errorf("got %v, %v", moves, err)
+	}
+}
+
 // TestLargePartitions evens out brokers that have equally many replicas.
 func TestLargePartitions(t *testing.T) {
 	partitions := generate(rand.New(rand.NewPCG(1, 0)), 40, 1, func() int { return 1 })
