@@ -82,7 +82,8 @@ func openLog(options wal.Options, members *membership) (*wal.Log, *wal.Recovery,
 		return nil, nil, err
 	}
 	mark, err := wal.ReadRecovery(options.FS, options.Dir)
-	if err == nil && mark != nil && !members.provisional && members.isIrreplaceable() {
+	// During a change, another member may hold the entry that ends it (recovery.isIrreplaceable).
+	if err == nil && mark != nil && !members.provisional && !members.roster().Changing() && members.isIrreplaceable() {
 		err = fmt.Errorf("ensemble: %s was damaged and set aside (%s), and there are too few members to recover from: "+
 			"restore a backup, or put the damaged files back, or delete recovering.json to start with an empty tree",
 			options.Dir, mark.Cause)

@@ -486,6 +486,11 @@ func TestGrowFromOneWithALostDisk(t *testing.T) {
 		list := second.members.roster()
 		hasEnd := list.Votes(2) && (!list.Changing() || second.log.MembersEntry() > list.Index)
 		m := c.start(t, 1)
+		if steps = moment % 50 * 4; hasEnd { // a restart at some moment of the recovery
+			c.run(t, func() bool { steps--; return steps < 0 })
+			c.kill(1)
+			m = c.start(t, 1)
+		}
 		c.run(t, func() bool { return m.Ended() || c.leader() != nil && !m.Recovering() && c.haveVoters(1, 2)() })
 		if hasEnd && (c.leader() == nil || !hasSession(m, 1)) || !hasEnd && !errors.Is(m.failure, errIrreplaceable) {
 			t.Errorf("moment %d: member 1 is %s, with the list %v and the error %v", moment, m.loop.state(), m.members.roster(), m.failure)
