@@ -31,7 +31,8 @@ func command() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.AddCommand(startCommand(), coordinatorCommand(), brokerCommand(), demoCommand(), containerCommand(), explainCommand(), verifyCommand(), toolCommand())
+	root.AddCommand(startCommand(), coordinatorCommand(), brokerCommand(), containerCommand(), verifyCommand(), toolCommand())
+	root.AddCommand(cli.StrictFlags(demoCommand(), explainCommand())...)
 	root.AddCommand(cli.Commands()...)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()

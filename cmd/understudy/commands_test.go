@@ -74,3 +74,17 @@ func TestHelpHasAllCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagsThatAreRefusedBeforeAnyWork(t *testing.T) {
+	for want, args := range map[string][]string{
+		"it is empty":      {"demo", "--input", ""},
+		"give it once":     {"demo", "--kills", "1", "--kills", "2"},
+		"has no effect":    {"demo", "--plug", "--kills", "0"},
+		"--input: open":    {"demo", "--input", "no-such-file"},
+		`"-c, --cluster" `: {"explain", "--last", "-c", ""},
+	} {
+		if _, err := execute(t, args...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v", args, err)
+		}
+	}
+}

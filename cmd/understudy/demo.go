@@ -75,6 +75,14 @@ func demo(ctx context.Context, options demoOptions) error {
 	if options.kills < 0 {
 		return fmt.Errorf("--kills %d: give 0 or more", options.kills)
 	}
+	if options.plug && options.kills == 0 {
+		return errors.New("--plug has no effect with --kills 0; leave one of them out")
+	}
+	stage := &stage{options: options, began: time.Now(), out: os.Stdout}
+	next, every, err := stage.input()
+	if err != nil {
+		return err
+	}
 	ctx, stop := signal.NotifyContext(ctx, tools.StopSignals()...)
 	defer stop()
 	binary, err := os.Executable()
@@ -85,7 +93,6 @@ func demo(ctx context.Context, options demoOptions) error {
 	if err != nil {
 		return err
 	}
-	stage := &stage{options: options, began: time.Now(), out: os.Stdout}
 	if options.output == "json" {
 		stage.out = os.Stderr // only the report goes to stdout
 	}
@@ -99,7 +106,7 @@ func demo(ctx context.Context, options demoOptions) error {
 		return err
 	}
 	defer stage.KillAll() // servers that an error left running
-	report := stage.play(ctx)
+	report := stage.play(ctx, next, every)
 	if options.output == "json" {
 		encoder := json.NewEncoder(os.Stdout)
 		encoder.SetIndent("", "  ")
@@ -133,7 +140,7 @@ func (s *stage) say(format string, args ...any) {
 }
 
 // play runs the demo. After an error the report has the error and the measurements made before it.
-func (s *stage) play(ctx context.Context) (report demoReport) {
+func (s *stage) play(ctx context.Context, next func() ([]byte, error), every time.Duration) (report demoReport) {
 	fail := func(err error) demoReport {
 		report.Error = oneLine(err)
 		return report
@@ -148,10 +155,6 @@ func (s *stage) play(ctx context.Context) (report demoReport) {
 	}
 	defer func() { _ = page.Stop(context.WithoutCancel(ctx)) }() // requests that are still in flight end with the process
 	s.say("to watch them, open %s (--kills 100 takes longer)", page.URL())
-	next, every, err := s.input()
-	if err != nil {
-		return fail(err)
-	}
 	err = s.StartLoad(ctx, trial.LoadConfig{
 		Topic: demoTopic, Partitions: demoPartitions, Replicas: 3, MinInsync: 2,
 		Every: every, Next: next, Group: "audience",

@@ -35,7 +35,7 @@ func BrokerCommands() []*cobra.Command {
 	}
 	t.register(list)
 	t.register(show)
-	return strictFlags(list, show, retireCommand(&t))
+	return StrictFlags(list, show, retireCommand(&t))
 }
 
 func brokerNames(ctx context.Context, client *admin.Client) ([]string, error) {

@@ -22,7 +22,7 @@ import (
 
 // Commands returns understudy's own commands for clusters.
 func Commands() []*cobra.Command {
-	return strictFlags(
+	return StrictFlags(
 		clusterCommand(), topicCommand(), partitionCommand(), groupCommand(), configCommand(), znodeCommand(), produceCommand(),
 		consumeCommand(), doctorCommand(), rollCommand(), consoleCommand(),
 	)

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// strictFlags makes the commands, and those below them, refuse a flag that is empty or has two values. The empty
+// StrictFlags makes the commands, and those below them, refuse a flag that is empty or has two values. The empty
 // one comes from a variable that is not set, and would select the default: with --cluster, another cluster.
-func strictFlags(commands ...*cobra.Command) []*cobra.Command {
+func StrictFlags(commands ...*cobra.Command) []*cobra.Command {
 	wrap := func(flag *pflag.Flag) {
 		switch flag.Value.(type) {
 		case pflag.SliceValue, *singleValue:
@@ -23,7 +23,7 @@ func strictFlags(commands ...*cobra.Command) []*cobra.Command {
 	for _, cmd := range commands {
 		cmd.Flags().VisitAll(wrap)
 		cmd.PersistentFlags().VisitAll(wrap)
-		strictFlags(cmd.Commands()...)
+		StrictFlags(cmd.Commands()...)
 	}
 	return commands
 }
