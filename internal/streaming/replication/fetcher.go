@@ -16,7 +16,6 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
-	"understudy/internal/streaming/wire"
 )
 
 // Versions of a follower's requests at inter.broker.protocol.version 3.9. As in Kafka, brokers do
@@ -64,7 +63,7 @@ type fetcher struct {
 	m      *Manager
 	key    fetcherKey
 	logger *slog.Logger
-	wake   queue.Signal // partitions were added or removed
+	wake   queue.Signal // partitions were added or removed, or an attempt to connect has ended
 
 	mu        sync.Mutex
 	parts     map[cluster.TopicPartition]*fetchState
@@ -84,6 +83,7 @@ type fetcher struct {
 	// Used by the loop alone.
 
 	client       peers.Connection
+	next         nextConnection
 	sessionID    int32
 	sessionEpoch int32 // 0: the next request is a full one
 	version      int16
@@ -275,7 +275,6 @@ func (f *fetcher) run(ctx context.Context) {
 		response, err := f.exchange(ctx, f.buildSynced())
 		switch {
 		case errors.Is(err, errPreempted):
-			f.disconnect()
 		case err != nil:
 			if ctx.Err() == nil {
 				f.fail("fetch failed", err)
@@ -364,52 +363,10 @@ func (f *fetcher) fail(what string, err error) {
 	f.disconnect()
 }
 
-func (f *fetcher) connect(ctx context.Context) bool {
-	endpoint, err := f.leaderEndpoint()
-	if err != nil {
-		f.fail("leader not known", err)
-		return false
-	}
-	ctx, cancel := f.m.background.WithTimeout(ctx, f.m.config.SocketTimeout)
-	defer cancel()
-	client, err := f.m.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{
-		ClientID:    fmt.Sprintf("broker-%d-fetcher-%d", f.m.config.Self, f.key.number),
-		ReuseBuffer: true, PoisonBuffer: f.m.config.poisonBuffers, // see process
-	})
-	if err != nil {
-		f.fail("leader not reached", err)
-		return false
-	}
-	f.client = client
-	return true
-}
-
-func (f *fetcher) leaderEndpoint() (cluster.Endpoint, error) {
-	endpoint, err := f.m.config.Peers.Endpoint(f.key.leader)
-	if err == nil {
-		return endpoint, nil
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.endpoint.Host != "" {
-		return f.endpoint, nil
-	}
-	return endpoint, err
-}
-
-// disconnect keeps the session id: the next full fetch asks the leader to close that session.
-func (f *fetcher) disconnect() {
-	if f.client != nil {
-		f.client.Close()
-		f.client = nil
-	}
-	f.sessionEpoch = 0
-}
-
 var errPreempted = errors.New("the fetch was interrupted to add partitions")
 
 // exchange sends a request and waits for the answer. If the request does not name all partitions
-// that are ready, it waits only for the grace.
+// that are ready, it waits only for the grace, and then until another connection replaces this one.
 func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	var response kmsg.Response
 	var err error
@@ -420,7 +377,9 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 	})
 	runner := f.m.background
 	deadline := runner.Now().Add(f.m.config.SocketTimeout + f.m.config.FetchMaxWait)
-	var grace time.Time
+	var grace time.Time // when to dial
+	preempting := false
+	defer f.next.discard()
 	for check := runner.Now().Add(stallCheck); ; {
 		runner.Wait(ctx, earlier(earlier(deadline, grace), check), answered, f.wake.Ready())
 		select {
@@ -433,11 +392,18 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 		default:
 		}
 		now := runner.Now()
-		switch {
+		switch client, failed := f.next.take(); {
+		case client != nil:
+			f.disconnect()
+			f.client = client
+			return nil, errPreempted
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
+		case failed != nil:
+			grace = now.Add(stallCheck)
 		case !grace.IsZero() && !now.Before(grace):
-			return nil, errPreempted
+			f.dial(ctx, replacementTimeout)
+			grace = time.Time{}
 		case !now.Before(deadline):
 			return nil, fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.m.config.SocketTimeout)
 		case !now.Before(check):
@@ -448,8 +414,8 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 		if len(f.parts) == 0 {
 			f.stall.end()
 		}
-		if f.urgent && grace.IsZero() {
-			grace = now.Add(f.grace)
+		if f.urgent && !preempting {
+			grace, preempting = now.Add(f.grace), true
 		}
 		f.mu.Unlock()
 	}

@@ -100,3 +100,30 @@ func TestAppendsAfterAPause(t *testing.T) {
 		panic("an append and a change of the role wait for each other") // the test's cleanup would wait, too
 	}
 }
+
+func TestAFetcherKeepsItsConnectionWhileItGetsNoOther(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		c := newTestCluster(t, 2, func(config *Config) { config.FetchMaxWait = 50 * time.Millisecond })
+		c.elect(t0, 1, ids(1, 2))
+		c.mustProduce(1, t0, "a")
+		c.brokers[2].dialFails.Store(true)
+		c.brokers[2].dialHangs.Store(hangs)
+		c.elect(t1, 1, ids(1, 2))
+		for _, tp := range []cluster.TopicPartition{t1, t0} {
+			if c.mustProduce(1, tp, "b"); !slices.Contains(c.values(2, tp), "b") {
+				t.Errorf("hangs %v: the follower lacks the record of %s", hangs, tp)
+			}
+		}
+	}
+}
+
+func TestALeaderThatTakesNoConnectionStalls(t *testing.T) {
+	longtest.Slow(t)
+	c := newTestCluster(t, 2, nil)
+	follower := c.brokers[2]
+	follower.dialHangs.Store(true)
+	c.elect(t0, 1, ids(1, 2))
+	c.eventually("the stall", func() bool { return follower.manager.Stalled(1) })
+	c.elect(t0, 2, ids(2))
+	c.eventually("its end, without a partition to fetch", func() bool { return !follower.manager.Stalled(1) })
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -62,6 +63,18 @@ type testBroker struct {
 
 	connected    atomic.Int32 // full fetches, with which a follower begins a connection
 	askedForZero atomic.Int32 // fetches that name partition 0
+	dialHangs    atomic.Bool  // new connections of this broker get no answer
+	dialFails    atomic.Bool  // they are refused
+}
+
+func (b *testBroker) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if b.dialHangs.Load() {
+		<-ctx.Done()
+	}
+	if b.dialFails.Load() {
+		return nil, syscall.ECONNREFUSED
+	}
+	return (&net.Dialer{}).DialContext(ctx, network, address)
 }
 
 var testTopicID = cluster.TopicID{1, 2, 3, 4, 15: 7}
@@ -103,7 +116,7 @@ func (c *testCluster) start(b *testBroker) {
 	})
 	must.NoError(c.t, err)
 	b.logs, b.metadata, b.alive = logs, metadata.New(), true
-	b.peers = peers.New(peers.Config{Self: b.id, Listener: "PLAINTEXT", Metadata: b.metadata})
+	b.peers = peers.New(peers.Config{Self: b.id, Listener: "PLAINTEXT", Metadata: b.metadata, Dial: b.dial})
 	config := Config{
 		Self: b.id, Logs: logs, Metadata: b.metadata, Logger: c.logger.With("broker", b.id),
 		Settings:    Settings(keys.DefaultBroker().Replication),

@@ -7,8 +7,8 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// A leader can answer pings and yet send no records: the network drops large packets, or its disk hangs when it
-// is read. Its followers notice that no byte of a response arrives, and tell their broker's witness.
+// A leader can answer pings and yet send no records: the network drops large packets or new connections, or its disk
+// hangs when it is read. Its followers notice that no byte of a response arrives, and tell their broker's witness.
 
 const (
 	stallCheck = time.Second
@@ -25,7 +25,7 @@ type stall struct {
 	count    *atomic.Int32 // of the stalled fetchers of the same leader
 }
 
-// check is called while a response is awaited, with the bytes that the connection has received.
+// check is called while a connection or a response is awaited, with the bytes that the connection has received.
 func (s *stall) check(received int64, maxWait time.Duration) {
 	if s.quiet++; received != s.received {
 		s.received, s.quiet = received, 0

@@ -1,0 +1,134 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/wire"
+)
+
+// A fetcher dials in the background, and keeps the connection that it has until there is a new one. An open
+// connection outlasts much that stops a new one: a firewall's rule, a certificate that has expired, a changed password.
+
+// replacementTimeout limits an attempt to replace a connection. No other attempt can begin meanwhile.
+const replacementTimeout = 2 * time.Second
+
+// nextConnection is the one attempt of a fetcher to connect.
+type nextConnection struct {
+	mu     sync.Mutex
+	busy   bool
+	wanted bool             // otherwise the attempt closes its connection
+	client peers.Connection // this or err is the result
+	err    error
+}
+
+// take returns the result, or two nils if there is none yet.
+func (n *nextConnection) take() (peers.Connection, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	client, err := n.client, n.err
+	n.client, n.err = nil, nil
+	return client, err
+}
+
+// discard lets a handshake finish, because brokers log those that break off.
+func (n *nextConnection) discard() {
+	n.mu.Lock()
+	n.wanted = false
+	n.mu.Unlock()
+	if client, _ := n.take(); client != nil {
+		client.Close()
+	}
+}
+
+// dial begins an attempt, unless one is in progress. Its end wakes the fetcher. The caller calls discard later.
+func (f *fetcher) dial(ctx context.Context, timeout time.Duration) {
+	n := &f.next
+	n.mu.Lock()
+	busy := n.busy
+	n.busy, n.wanted = true, true
+	n.mu.Unlock()
+	if busy {
+		return
+	}
+	f.m.background.Do(func() {
+		client, err := f.dialOnce(ctx, timeout)
+		n.mu.Lock()
+		wanted := n.wanted
+		if n.busy = false; wanted {
+			n.client, n.err = client, err
+		}
+		n.mu.Unlock()
+		if wanted {
+			f.wake.Wake()
+		} else if err == nil {
+			client.Close()
+		}
+	})
+}
+
+func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration) (peers.Connection, error) {
+	endpoint, err := f.leaderEndpoint()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := f.m.background.WithTimeout(ctx, timeout)
+	defer cancel()
+	return f.m.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{
+		ClientID:    fmt.Sprintf("broker-%d-fetcher-%d", f.m.config.Self, f.key.number),
+		ReuseBuffer: true, PoisonBuffer: f.m.config.poisonBuffers, // see process
+	})
+}
+
+func (f *fetcher) leaderEndpoint() (cluster.Endpoint, error) {
+	endpoint, err := f.m.config.Peers.Endpoint(f.key.leader)
+	if err == nil {
+		return endpoint, nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.endpoint.Host != "" {
+		return f.endpoint, nil
+	}
+	return endpoint, err
+}
+
+// connect reports whether it has got a connection. The wait counts for a stall. A refusal does not: all brokers may
+// refuse logins for the same cause, and other leaders or another controller would then need still more connections.
+func (f *fetcher) connect(ctx context.Context) bool {
+	if _, err := f.leaderEndpoint(); err != nil {
+		f.fail("leader not known", err)
+		return false
+	}
+	f.dial(ctx, f.m.config.SocketTimeout)
+	defer f.next.discard()
+	runner := f.m.background
+	for check := runner.Now().Add(stallCheck); runner.Wait(ctx, check, f.wake.Ready()) && f.anyReady(); {
+		client, err := f.next.take()
+		switch now := runner.Now(); {
+		case err != nil:
+			f.fail("leader not reached", err)
+			return false
+		case client != nil:
+			f.client = client
+			return true
+		case !now.Before(check):
+			f.stall.check(f.stall.received, f.m.config.FetchMaxWait)
+			check = now.Add(stallCheck)
+		}
+	}
+	return false
+}
+
+// disconnect keeps the session id: the next full fetch asks the leader to close that session.
+func (f *fetcher) disconnect() {
+	if f.client != nil {
+		f.client.Close()
+		f.client = nil
+	}
+	f.sessionEpoch = 0
+}
