@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -65,7 +66,20 @@ var accepted = []acceptance{
 			})
 		})
 	}},
-	{"A cancelled reassignment deletes no replica while the partition has no leader", func(_ *sent, d difference) bool {
+	{"A cancelled reassignment deletes no replica while the partition has no leader", func(x *sent, d difference) bool {
+		switch response := x.outcomes[1].response.(type) {
+		case *kmsg.MetadataResponse:
+			isKept := func(topic kmsg.MetadataResponseTopic) bool {
+				return topic.Topic != nil && *topic.Topic == stuck && len(topic.Partitions) == 1 && fmt.Sprint(topic.Partitions[0].Replicas) == d.candidate
+			}
+			return d.place() == "Metadata.Topics.Partitions.Replicas" && slices.ContainsFunc(response.Topics, isKept) &&
+				slices.Contains([]string{"[3]|[3 1]", "null|[1]"}, d.reference+"|"+d.candidate)
+		case *kmsg.ListPartitionReassignmentsResponse:
+			return d.reference == "null" && len(response.Topics) == 1 && response.Topics[0].Topic == stuck
+		case *kmsg.AlterPartitionAssignmentsResponse: // cancelled a second time
+			return len(response.Topics) == 1 && response.Topics[0].Topic == stuck &&
+				(d.reference == fmt.Sprint(kerr.NoReassignmentInProgress.Code) && d.candidate == "0" || d.candidate == "null")
+		}
 		return d.place() == "DescribeLogDirs.Dirs.Topics" && strings.Contains(d.reference, "only here []") &&
 			strings.Contains(d.candidate, `only here [\"`+stuck+`\"]`)
 	}},
