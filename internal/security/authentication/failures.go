@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
 )
 
 // failures logs why this broker cannot log in to others: each reason once in an interval, because
@@ -27,11 +29,12 @@ func (f *failures) report(ctx context.Context, host string, err error) {
 	if err == nil || ctx.Err() != nil || errors.Is(err, context.Canceled) {
 		return
 	}
+	reason := strings.Join(strings.FieldsFunc(err.Error(), unicode.IsDigit), "") // times and ports differ at each attempt
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if last := f.last[host]; last.reason == err.Error() && time.Since(last.logged) < failureInterval {
+	if last := f.last[host]; last.reason == reason && time.Since(last.logged) < failureInterval {
 		return
 	}
-	f.last[host] = failure{err.Error(), time.Now()}
+	f.last[host] = failure{reason, time.Now()}
 	f.logger.Warn("this broker cannot log in to another one", "host", host, "error", err)
 }

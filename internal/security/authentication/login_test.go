@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -44,8 +45,9 @@ func TestRefusedLogin(t *testing.T) {
 			}
 		}
 		refused := kmsg.NewPtrSASLAuthenticateResponse()
-		refused.ErrorCode, refused.ErrorMessage = kerr.SaslAuthenticationFailed.Code, kmsg.StringPtr("Authentication failed: Invalid username or password")
-		for range 100 {
+		refused.ErrorCode = kerr.SaslAuthenticationFailed.Code
+		for attempt := range 100 {
+			refused.ErrorMessage = new(fmt.Sprint("Authentication failed: Invalid username or password at 10:00:", attempt))
 			login("b2", refused)
 			login("b3", nil)
 		}
