@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 )
@@ -238,8 +239,7 @@ func askAny[T any](ctx context.Context, ask func(ctx context.Context) (T, error)
 		}()
 		select {
 		case first := <-results:
-			ofOneBroker := errors.As(first.err, new(*net.DNSError)) || RefusesLogin(first.err) // kgo tries no other then
-			if attempt == attempts-1 || !ofOneBroker {
+			if attempt == attempts-1 || !isOfOneBroker(first.err) {
 				return first.value, first.err
 			}
 		case <-time.After(time.Second):
@@ -247,6 +247,11 @@ func askAny[T any](ctx context.Context, ask func(ctx context.Context) (T, error)
 	}
 	first := <-results
 	return first.value, first.err
+}
+
+// isOfOneBroker reports whether another broker may answer, although kgo tries none after this error.
+func isOfOneBroker(err error) bool {
+	return errors.As(err, new(*net.DNSError)) || RefusesLogin(err) || errors.Is(err, keystore.ErrHandshake)
 }
 
 func (s *ClusterState) NotRunning(ids []int32) (down []int32) {
