@@ -77,7 +77,7 @@ func (e *electionRecords) causeOf(p *partition, id cluster.BrokerID) journal.Cau
 	case !slices.Contains(p.assignment.Target(), id):
 		return journal.Reassigned
 	case e.handicap(p, id) > unhindered:
-		return journal.Silent
+		return journal.BrokenLink
 	}
 	return journal.Preferred
 }

@@ -41,7 +41,7 @@ func (c *Controller) Metrics() []metric.Metric {
 		f.detection.Metrics("understudy_failure_detection_ms", "cause", journal.Died, journal.Lost),
 		f.isrShrinks.Metrics("understudy_isr_shrinks_total", "cause",
 			journal.Died, journal.Lost, journal.Restarted, journal.Stopped, journal.DiskFailed, journal.Silent, journal.DiskHung,
-			journal.DiskFull, journal.Reassigned),
+			journal.DiskFull, journal.BrokenLink, journal.Reassigned),
 		f.elections.Metrics("understudy_elections_total", "cause", journal.Causes...),
 		f.leaderless.Metrics("understudy_leaderless_ms", "cause", journal.Causes...),
 		[]metric.Metric{

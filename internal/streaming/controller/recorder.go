@@ -223,7 +223,7 @@ func (r *recorder) measure(wave *recording) {
 			if first {
 				r.metrics.detection.Add(e.Cause, wave.began.Sub(since))
 			}
-		case journal.Silent, journal.DiskHung:
+		case journal.Silent, journal.DiskHung, journal.BrokenLink:
 			known = false // only the witnesses know when it began, by other clocks
 		case journal.Leaderless:
 			if since, known = r.leaderless[e.Partition]; !known {

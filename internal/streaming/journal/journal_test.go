@@ -198,6 +198,8 @@ func TestExplainLast(t *testing.T) {
 		{"a silent broker loses its session", []Wave{
 			wave(1, 0, election("a", 0, 1, 2, Silent, InSync, 0)), wave(2, 6*time.Second, election("a", 1, 1, -1, Lost, NoRule, 0)),
 		}, nil, []string{"Broker 1 stopped answering at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "", ""}},
+		{"a link breaks", []Wave{wave(1, 0, election("a", 0, 1, 2, BrokenLink, InSync, 0))}, nil,
+			[]string{"A link between broker 1 and another broker broke at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "", ""}},
 		{"a broker fails twice", []Wave{
 			wave(1, -time.Hour, election("a", 0, 1, 2, Silent, InSync, 0)), wave(2, 0, election("a", 1, 1, -1, Lost, NoRule, 0)),
 		}, nil, []string{"Broker 1 was lost at 2026-01-02 03:04:05 UTC, 60 s ago.", "1 partition needed a new leader: a-1.", "", "", ""}},

@@ -19,7 +19,7 @@ type Failover struct {
 }
 
 func (c *Change) isFailover() bool {
-	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, Unrecorded}, c.Cause)
+	return c.From >= 0 && slices.Contains([]Cause{Died, Lost, Restarted, Stopped, DiskFailed, Silent, DiskHung, DiskFull, BrokenLink, Unrecorded}, c.Cause)
 }
 
 // failoverGap is the longest time between two waves of one failover. It is more than a session takes to end. A broker
@@ -99,6 +99,8 @@ func (o *Overview) happened(f *Failover) string {
 		what = subject + " died"
 	case Silent:
 		what = subject + " stopped answering"
+	case BrokenLink:
+		what = "A link between " + strings.ToLower(subject[:1]) + subject[1:] + " and another broker broke"
 	case DiskFull:
 		what = "A disk of " + strings.ToLower(subject[:1]) + subject[1:] + " was full"
 	case DiskHung:

@@ -219,6 +219,8 @@ func (c *Change) ended() string {
 		return who + " died"
 	case Silent:
 		return who + " stopped answering"
+	case BrokenLink:
+		return "a link between " + who + " and another broker broke"
 	case DiskFull:
 		return "a disk of " + who + " was full"
 	case DiskHung:
