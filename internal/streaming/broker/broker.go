@@ -48,15 +48,16 @@ type Broker struct {
 	runner  background.Runner // the clock, and tasks that end with running
 	running context.Context   // ends when the broker stops
 
-	metadata   *metadata.Cache
-	logs       *commitlog.Manager
-	devices    map[string]vfs.Device // by log directory
-	session    *registration.Keeper
-	registry   *registry.Registry
-	server     *wire.Server
-	replicas   *replication.Manager
-	controller *controller.Controller
-	witness    *witness.Witness
+	metadata    *metadata.Cache
+	logs        *commitlog.Manager
+	devices     map[string]vfs.Device // by log directory
+	session     *registration.Keeper
+	registry    *registry.Registry
+	server      *wire.Server
+	replicas    *replication.Manager
+	controller  *controller.Controller
+	witness     *witness.Witness
+	failedDials *witness.FailedDials
 
 	zk           *zkmode.Broker
 	configs      *registry.Changes
@@ -399,6 +400,7 @@ func (b *Broker) startAuthenticator(ctx context.Context) (err error) {
 }
 
 func (b *Broker) startPeers() {
+	b.failedDials = witness.NewFailedDials()
 	config := peers.Config{Self: b.id, Listener: b.config.InterBrokerListener, Metadata: b.metadata}
 	if b.authenticator != nil {
 		config.Dial = b.authenticator.Dial(config.Listener)
@@ -412,9 +414,12 @@ func (b *Broker) startPeers() {
 	if b.config.Faults != nil {
 		config.Dial = b.config.Faults.Dial(config.Dial)
 	}
-	config.Ensemble = ensembleForPeers{b}
+	config.Ensemble, config.OnFailure = ensembleForPeers{b}, b.failedDials.Add
 	b.peers = peers.New(config)
-	b.outside.Network, b.outside.Ping, b.outside.Reconnect = b.peers, b.peers.Answers, b.peers.Reconnect
+	b.outside.Network, b.outside.Ping = b.peers, b.peers.Answers
+	b.outside.Reconnect = func(endpoint cluster.Endpoint) {
+		b.background.Go(func(ctx context.Context) { b.peers.Reconnect(ctx, endpoint) })
+	}
 	b.report = &clusterReport{Broker: b}
 }
 

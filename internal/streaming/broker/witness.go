@@ -16,7 +16,7 @@ import (
 func (b *Broker) newWitness() *witness.Witness {
 	return witness.New(witness.Config{
 		Self: b.id, Epoch: b.Epoch, Timeout: b.config.SilenceTimeout, Listener: b.config.InterBrokerListener,
-		Network: b.outside.Network, Registry: b.registry, Runner: b.outside.NewRunner(), Logger: b.logger,
+		Network: b.outside.Network, FailedDials: b.failedDials, Registry: b.registry, Runner: b.outside.NewRunner(), Logger: b.logger,
 		Connected:         b.hasEnsemble,
 		Controller:        func() cluster.BrokerID { return b.metadata.Image().ControllerID() },
 		LongestWrite:      b.replicas.LongestWrite,

@@ -45,7 +45,6 @@ type channelConfig struct {
 	logger      *slog.Logger
 	absences    *absences
 	post        func(Event)
-	unreachable *unreachable // reports that a broker refuses connections although it runs
 }
 
 // channel sends requests to one incarnation of a broker, over one connection, one at a time and in
@@ -169,7 +168,6 @@ func (ch *channel) ledAt() time.Time {
 }
 
 func (ch *channel) run() {
-	defer ch.unreachable.withdraw()
 	hangUps, redial := 0, newRedial()
 	for ch.ctx.Err() == nil {
 		client := ch.connect()
@@ -177,7 +175,6 @@ func (ch *channel) run() {
 			return
 		}
 		ch.absences.end(ch.broker)
-		ch.unreachable.withdraw()
 		since := ch.runner.Now()
 		err := ch.serve(client)
 		client.Close()
@@ -237,7 +234,6 @@ func (ch *channel) hasEnded() bool {
 		ch.logger.Debug("cannot tell whether a broker runs", "broker", ch.broker, "error", err)
 		return false
 	case presence == registry.Present:
-		ch.unreachable.report()
 		return false
 	}
 	return presence == registry.Absent || ch.reached

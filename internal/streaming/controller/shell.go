@@ -395,9 +395,6 @@ func (c *Controller) openChannel(broker *cluster.Broker, post func(Event)) *chan
 		presence: func(ctx context.Context) (registry.Presence, error) {
 			return c.config.Registry.Presence(ctx, id, epoch)
 		},
-		unreachable: &unreachable{
-			registry: c.config.Registry, runner: c.runner, logger: c.logger, listener: c.config.Listener, self: c.config.Self, other: *broker,
-		},
 	})
 	c.runner.Do(channel.run)
 	return channel

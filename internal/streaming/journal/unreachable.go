@@ -15,12 +15,17 @@ type Unreachable struct {
 	FromAddress string           `json:"from_address"`
 	ToAddress   string           `json:"to_address"`
 	Since       time.Time        `json:"since"`
+	Handshake   string           `json:"handshake,omitempty"` // the error of TLS or the login; "": the network is the cause
 }
 
 // String names both addresses.
 func (u *Unreachable) String() string {
-	return fmt.Sprintf("Broker %d (%s) cannot connect to broker %d (%s), although both run, since %s UTC.",
+	text := fmt.Sprintf("Broker %d (%s) cannot connect to broker %d (%s), although both run, since %s UTC.",
 		u.From, u.FromAddress, u.To, u.ToAddress, u.Since.UTC().Format(time.DateTime))
+	if u.Handshake != "" {
+		text += fmt.Sprintf(" The error is %q.", u.Handshake)
+	}
+	return text
 }
 
 // ExplainedBy reports whether the broker that refuses connections has a disk that hangs. It has then closed its ports
@@ -29,8 +34,14 @@ func (u *Unreachable) ExplainedBy(verdict Verdict) bool {
 	return slices.ContainsFunc(verdict, func(found UnresponsiveBroker) bool { return found.Broker == u.To && found.Cause() == DiskHung })
 }
 
-// UnreachableRemedy is what to do about it.
-const UnreachableRemedy = "Check advertised.listeners of both, and the firewalls between them."
+// Remedy says what to do.
+func (u *Unreachable) Remedy() string {
+	if u.Handshake != "" {
+		return "Check the certificates, trust stores and passwords of the listener between the brokers. " +
+			"Open connections still work, so repair that before you stop a broker."
+	}
+	return "Check advertised.listeners of both, and the firewalls between them."
+}
 
 // appendUnreachable adds a line for each report.
 func (o *Overview) appendUnreachable(text string) string {
@@ -39,7 +50,7 @@ func (o *Overview) appendUnreachable(text string) string {
 	}
 	for i := range o.Unreachable {
 		if !o.Unreachable[i].ExplainedBy(o.Unresponsive) {
-			text += o.Unreachable[i].String() + " " + UnreachableRemedy + "\n"
+			text += o.Unreachable[i].String() + " " + o.Unreachable[i].Remedy() + "\n"
 		}
 	}
 	return text

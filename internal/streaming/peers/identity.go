@@ -36,7 +36,7 @@ func (p *Pool) Identify(ctx context.Context, broker *cluster.Broker) Answer {
 	}
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
-	client, err := p.connect(ctx, endpoint, address(endpoint), wire.ClientOptions{})
+	client, err := p.connect(ctx, endpoint, Address(endpoint), wire.ClientOptions{})
 	if err != nil {
 		return Unknown
 	}

@@ -17,7 +17,7 @@
 //
 // Connect makes a connection that belongs to the caller, who closes it. These need one:
 //
-//   - A fetcher. Its requests wait at the leader for new records, and it interrupts one by closing
+//   - A fetcher. Its requests wait at the leader for new records, and it interrupts one by replacing
 //     the connection.
 //   - A repair of damaged batches. Its responses are large.
 //   - The controller's channel to a broker. The broker must execute the requests in the order in
@@ -88,6 +88,8 @@ type Config struct {
 	OwnAddress string
 	// Login authenticates this broker on a new connection to a host; nil: it need not.
 	Login func(ctx context.Context, host string, connection *wire.Client) error
+	// OnFailure is called when Connect fails. It must not wait, and may be nil.
+	OnFailure func(cluster.Endpoint)
 }
 
 // Pool is a broker's connections to other brokers. All methods may be called concurrently.
@@ -279,12 +281,16 @@ func (p *Pool) Endpoint(id cluster.BrokerID) (cluster.Endpoint, error) {
 // necessary. ctx limits only the dialling. The options' DialContext is ignored. An endpoint from
 // LeaderAndIsr has no listener name and no protocol: it belongs to the pool's listener.
 func (p *Pool) Connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
-	if p.config.OwnAddress == "" || address(endpoint) != address(p.config.Own) {
-		return p.connect(ctx, endpoint, address(endpoint), options)
+	if p.config.OwnAddress == "" || Address(endpoint) != Address(p.config.Own) {
+		client, err := p.connect(ctx, endpoint, Address(endpoint), options)
+		if err != nil && p.config.OnFailure != nil {
+			p.config.OnFailure(endpoint)
+		}
+		return client, err
 	}
 	trying, cancel := context.WithTimeout(ctx, ownTimeout)
 	defer cancel()
-	if client, err := p.connect(trying, endpoint, address(endpoint), options); err == nil {
+	if client, err := p.connect(trying, endpoint, Address(endpoint), options); err == nil {
 		return client, nil
 	}
 	return p.connect(ctx, endpoint, p.config.OwnAddress, options)
@@ -302,7 +308,8 @@ func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire
 // ownTimeout is how long a connection from this machine to itself may take.
 const ownTimeout = time.Second
 
-func address(endpoint cluster.Endpoint) string {
+// Address returns HOST:PORT.
+func Address(endpoint cluster.Endpoint) string {
 	return net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
 }
 
@@ -311,7 +318,7 @@ func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, to string
 		options.ClientID = strconv.Itoa(int(p.config.Self))
 	}
 	options.DialContext = p.config.Dial
-	return p.attempts.track(ctx, address(endpoint), func(ctx context.Context) (*wire.Client, error) {
+	return p.attempts.track(ctx, Address(endpoint), func(ctx context.Context) (*wire.Client, error) {
 		client, err := wire.Dial(ctx, to, options)
 		if err != nil || p.config.Login == nil {
 			return client, err

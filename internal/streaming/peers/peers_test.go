@@ -141,7 +141,7 @@ func TestConnectionToItself(t *testing.T) {
 	must.NoError(t, err)
 	advertised := listening
 	advertised.Port = 1
-	s.pool.config.Own, s.pool.config.OwnAddress = advertised, address(listening)
+	s.pool.config.Own, s.pool.config.OwnAddress = advertised, Address(listening)
 	client, err := s.pool.Connect(t.Context(), advertised, wire.ClientOptions{})
 	must.NoError(t, err)
 	client.Close()
@@ -214,5 +214,22 @@ func TestAnswersKeepsItsConnection(t *testing.T) {
 	}
 	if err := s.pool.Answers(t.Context(), 2); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a closed port: %v", err)
+	}
+}
+
+func TestReconnectKeepsWhatItCannotReplace(t *testing.T) {
+	s := newStage(t)
+	endpoint, err := s.pool.Endpoint(2)
+	must.NoError(t, err)
+	client, err := s.pool.Connect(t.Context(), endpoint, wire.ClientOptions{})
+	must.NoError(t, err)
+	defer client.Close()
+	s.pool.config.Login = func(context.Context, string, *wire.Client) error { return kerr.SaslAuthenticationFailed }
+	if s.pool.Reconnect(t.Context(), endpoint); client.Err() != nil {
+		t.Errorf("without a new connection: %v", client.Err())
+	}
+	s.pool.config.Login = nil
+	if s.pool.Reconnect(t.Context(), endpoint); client.Err() == nil {
+		t.Error("the connection is still open")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/wire"
@@ -40,17 +41,41 @@ func (a *attempts) track(ctx context.Context, address string, connect func(conte
 	return client, err
 }
 
-// Reconnect ends all connections to a broker, and the attempts to make one, so that their owners make new
-// ones. After a cut in the network, TCP waits for up to two minutes before it sends again. It does not wait.
-func (p *Pool) Reconnect(endpoint cluster.Endpoint) {
-	p.attempts.mu.Lock()
-	defer p.attempts.mu.Unlock()
-	for _, a := range p.attempts.all {
-		if a.address != address(endpoint) {
+// abort ends the attempts to connect to an address, and returns the open connections.
+func (a *attempts) abort(address string) (open []*wire.Client) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, one := range a.all {
+		if one.address != address {
 			continue
 		}
-		if a.abort(); a.client != nil {
-			go a.client.Close() // with TLS it writes
+		if one.abort(); one.client != nil {
+			open = append(open, one.client)
 		}
 	}
+	return open
+}
+
+// reconnectTimeout lets TCP send a lost first packet twice more.
+const reconnectTimeout = 5 * time.Second
+
+// Reconnect ends all connections to a broker, and the attempts to make one, so that their owners make new
+// ones. After a cut in the network, TCP waits for up to two minutes before it sends again. The connections stay
+// if no new one can be made, because they may be all that works.
+func (p *Pool) Reconnect(ctx context.Context, endpoint cluster.Endpoint) {
+	open := p.attempts.abort(Address(endpoint))
+	if len(open) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, reconnectTimeout)
+	defer cancel()
+	trial, err := p.greet(ctx, endpoint)
+	if err != nil {
+		return
+	}
+	var closing sync.WaitGroup
+	for _, client := range append(open, trial) {
+		closing.Go(client.Close) // with TLS it writes
+	}
+	closing.Wait()
 }

@@ -16,5 +16,5 @@
 // the same evidence as the old one.
 //
 // A broker also reports itself, if one write to a log directory lasts for three times the timeout, or if
-// a log directory is full.
+// a log directory is full. And it tells the operator of brokers that take no new connections (connections.go).
 package witness

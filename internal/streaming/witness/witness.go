@@ -22,12 +22,13 @@ type Config struct {
 	Epoch func() cluster.BrokerEpoch // of this broker's present registration
 	// Timeout is the shortest silence that is reported. With 0 nothing is, and the standing only follows
 	// the session and the reports of others.
-	Timeout  time.Duration
-	Listener string // that brokers use among themselves
-	Network  peers.Network
-	Registry *registry.Registry
-	Runner   background.Runner // Stop stops it
-	Logger   *slog.Logger
+	Timeout     time.Duration
+	Listener    string // that brokers use among themselves
+	Network     peers.Network
+	FailedDials *FailedDials // those of Network
+	Registry    *registry.Registry
+	Runner      background.Runner // Stop stops it
+	Logger      *slog.Logger
 
 	Connected  func() bool                 // reports whether the session has a connection
 	Stalled    func(cluster.BrokerID) bool // reports whether no records arrive from a leader that this broker follows
@@ -147,6 +148,7 @@ func (w *Witness) Start() {
 	w.changed.Wake()
 	w.config.Runner.Go(w.exchange)
 	w.config.Runner.Go(w.watch)
+	w.config.Runner.Loop((&trials{w, map[cluster.BrokerID]*failure{}}).run)
 }
 
 // Stop ends the loops, and waits for them. The reports end with the session.

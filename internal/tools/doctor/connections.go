@@ -19,7 +19,7 @@ func CheckConnections(unreachable []journal.Unreachable, verdict journal.Verdict
 	var found Findings
 	for i := range unreachable {
 		if !unreachable[i].ExplainedBy(verdict) {
-			found.add(Critical, unreachable[i].String(), journal.UnreachableRemedy).Kind = NoConnection
+			found.add(Critical, unreachable[i].String(), unreachable[i].Remedy()).Kind = NoConnection
 		}
 	}
 	return found

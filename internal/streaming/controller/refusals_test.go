@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -21,8 +20,9 @@ import (
 // links are the connections between the brokers of a stage. A firewall can refuse some.
 type links struct {
 	sync.Mutex
-	refused map[link]bool
-	open    map[link][]net.Conn
+	refused  map[link]bool
+	refusals map[link]int
+	open     map[link][]net.Conn
 }
 
 type link struct {
@@ -34,6 +34,9 @@ func (l *links) from(id cluster.BrokerID) func(context.Context, string, string) 
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		l.Lock()
 		refused := l.refused[link{id, address}]
+		if refused {
+			l.refusals[link{id, address}]++
+		}
 		l.Unlock()
 		if refused {
 			return nil, syscall.ECONNREFUSED
@@ -59,7 +62,7 @@ func (l *links) refuse(from cluster.BrokerID, to string) {
 	l.Lock()
 	defer l.Unlock()
 	if l.refused == nil {
-		l.refused = map[link]bool{}
+		l.refused, l.refusals = map[link]bool{}, map[link]int{}
 	}
 	l.refused[link{from, to}] = true
 	for _, conn := range l.open[link{from, to}] {
@@ -67,14 +70,8 @@ func (l *links) refuse(from cluster.BrokerID, to string) {
 	}
 }
 
-func (l *links) allow() {
-	l.Lock()
-	defer l.Unlock()
-	l.refused = nil
-}
-
 // A firewall begins to reject connections between the controller and another broker. Both run, so
-// neither the controller nor the leader is replaced. The reports name both addresses.
+// neither the controller nor the leader is replaced.
 func TestRunningBrokersCannotReachEachOther(t *testing.T) {
 	longtest.Slow(t)
 	s := newStageWithGrace(t, 3, time.Second)
@@ -87,25 +84,14 @@ func TestRunningBrokersCannotReachEachOther(t *testing.T) {
 	s.links.refuse(controller.id, addresses[1])
 	s.links.refuse(other.id, addresses[0])
 
-	await := func(count int) (text string) {
-		t.Helper()
-		for deadline := time.Now().Add(awaitLimit); ; time.Sleep(10 * time.Millisecond) {
-			reports, err := third.registry.Unreachable(t.Context())
-			if err != nil || time.Now().After(deadline) {
-				t.Fatalf("%d reports, want %d: %v", len(reports), count, err)
-			}
-			if len(reports) == count {
-				for i := range reports {
-					text += reports[i].String()
-				}
-				return text
-			}
-		}
-	}
-	text := await(2)
-	for _, address := range addresses {
-		if strings.Count(text, address) != 2 {
-			t.Errorf("%s is missing in %s", address, text)
+	const enough = 10 // the pauses between them grow to more than the grace
+	for deadline := time.Now().Add(awaitLimit); ; time.Sleep(10 * time.Millisecond) {
+		s.links.Lock()
+		refusals := min(s.links.refusals[link{controller.id, addresses[1]}], s.links.refusals[link{other.id, addresses[0]}])
+		if s.links.Unlock(); refusals >= enough {
+			break
+		} else if time.Now().After(deadline) {
+			t.Fatalf("only %d refusals", refusals)
 		}
 	}
 	if epoch := controller.controller.Epoch(); epoch != 1 || !controller.controller.Active() {
@@ -115,8 +101,6 @@ func TestRunningBrokersCannotReachEachOther(t *testing.T) {
 	if err != nil || states[0].Leader != other.id || states[0].LeaderEpoch != 0 {
 		t.Errorf("the leader was replaced: %+v, %v", states, err)
 	}
-	s.links.allow()
-	await(0)
 }
 
 // Two brokers refuse each other's connections, and the ensemble does not tell whether they run.

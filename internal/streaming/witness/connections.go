@@ -1,0 +1,195 @@
+package witness
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"understudy/internal/platform/queue"
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/wire"
+)
+
+// Pings use an open connection. That hides a firewall's new rule, a certificate that has expired, or a changed password,
+// until a failover needs new connections. So a broker also tries new ones, and reports to the operator if they fail.
+// No leader moves for such a report.
+
+const (
+	trialEvery   = 30 * time.Second // for the peers
+	trialPause   = time.Second      // after a failure; the ensemble may not know yet that the broker has died
+	trialTimeout = 4 * time.Second
+	errorTextMax = 300
+)
+
+// FailedDials are the addresses to which an attempt of this broker to connect has failed.
+type FailedDials struct {
+	added     queue.Signal
+	mu        sync.Mutex
+	addresses map[string]bool
+}
+
+// NewFailedDials returns an empty set.
+func NewFailedDials() *FailedDials {
+	return &FailedDials{added: queue.NewSignal(), addresses: map[string]bool{}}
+}
+
+// Add does not block.
+func (d *FailedDials) Add(endpoint cluster.Endpoint) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.addresses[peers.Address(endpoint)] = true
+	d.added.Wake()
+}
+
+func (d *FailedDials) take() map[string]bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	addresses := d.addresses
+	d.addresses = map[string]bool{}
+	return addresses
+}
+
+// trials finds the running brokers to which this one cannot connect. One loop uses it.
+type trials struct {
+	w       *Witness
+	failing map[cluster.BrokerID]*failure
+}
+
+// failure is a broker whose last trial has failed.
+type failure struct {
+	journal.Unreachable
+	storedIn cluster.BrokerEpoch // the registration of this broker whose session has the report; 0: none
+}
+
+func (t *trials) run(ctx context.Context) {
+	runner := t.w.config.Runner
+	for due := runner.Now().Add(trialEvery); len(t.failing) > 0 || runner.Wait(ctx, due, t.w.config.FailedDials.added.Ready()); {
+		if !background.Sleep(ctx, runner, trialPause) {
+			return
+		}
+		periodic := !runner.Now().Before(due)
+		if periodic {
+			due = runner.Now().Add(trialEvery)
+		}
+		t.round(ctx, periodic && t.w.config.Timeout > 0)
+	}
+}
+
+func (t *trials) round(ctx context.Context, withPeers bool) {
+	config, v := &t.w.config, t.w.view.Load()
+	addresses := config.FailedDials.take()
+	var watched []cluster.Broker
+	if withPeers {
+		watched = v.watchedBy(config.Self)
+	}
+	brokers := slices.DeleteFunc(slices.Clone(v.brokers), func(b cluster.Broker) bool {
+		isPeer := slices.ContainsFunc(watched, func(peer cluster.Broker) bool { return peer.ID == b.ID })
+		return b.ID == config.Self || !isPeer && t.failing[b.ID] == nil && !addresses[t.addressOf(&b)]
+	})
+	errs := make([]error, len(brokers))
+	config.Runner.Each(len(brokers), 2*journal.WitnessesMax, func(i int) { errs[i] = t.try(ctx, &brokers[i]) })
+	well := maps.Clone(t.failing)
+	for i := range brokers {
+		if errs[i] != nil && ctx.Err() == nil {
+			delete(well, brokers[i].ID)
+			t.note(ctx, v, &brokers[i], errs[i])
+		}
+	}
+	for id, f := range well {
+		if t.withdraw(ctx, f) {
+			delete(t.failing, id)
+		}
+	}
+}
+
+// try returns why there is no connection to a broker. It returns nil, too, if that broker has died or is reported as silent.
+func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
+	config := &t.w.config
+	endpoint, ok := b.Endpoint(config.Listener)
+	if !ok {
+		return nil
+	}
+	trying, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+	connection, err := config.Network.Dial(trying, endpoint, wire.ClientOptions{ClientID: ClientID})
+	if err == nil {
+		_, err = connection.Versions(trying) // with TLS 1.3, only this shows that the broker refuses a certificate
+		connection.Close()
+	}
+	silent := slices.ContainsFunc(t.w.view.Load().reports, func(r journal.Silence) bool { return r.BrokerEpoch == b.Epoch && r.Witness != b.ID })
+	refused := errors.Is(err, syscall.ECONNREFUSED)
+	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, wire.ErrClientClosed) || silent && !refused && !inHandshake(err) {
+		return nil
+	}
+	asking, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+	if presence, _ := config.Registry.Presence(asking, b.ID, b.Epoch); presence == registry.Absent || refused && presence != registry.Present {
+		return nil
+	}
+	return err
+}
+
+// inHandshake reports whether the other broker was reached, and one of the two has ended the handshake of TLS or the login.
+func inHandshake(err error) bool {
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+		return false
+	}
+	if failed, ok := errors.AsType[net.Error](err); ok && failed.Timeout() {
+		return false
+	}
+	return !errors.Is(err, syscall.ECONNREFUSED) && !errors.As(err, new(*net.DNSError))
+}
+
+// note reports the second failure in a row.
+func (t *trials) note(ctx context.Context, v *view, b *cluster.Broker, err error) {
+	config, f := &t.w.config, t.failing[b.ID]
+	report := journal.Unreachable{From: config.Self, To: b.ID, ToAddress: t.addressOf(b), Since: config.Runner.Now()}
+	if self := v.broker(config.Self); self != nil {
+		report.FromAddress = t.addressOf(self)
+	}
+	if text := err.Error(); inHandshake(err) {
+		report.Handshake = strings.ToValidUTF8(text[:min(len(text), errorTextMax)], "")
+	}
+	if f == nil || f.ToAddress != report.ToAddress || (f.Handshake == "") != (report.Handshake == "") {
+		if f == nil || t.withdraw(ctx, f) {
+			t.failing[b.ID] = &failure{Unreachable: report}
+		}
+		return
+	}
+	if f.storedIn == config.Epoch() {
+		return
+	}
+	if f.storedIn == 0 && f.Handshake == "" { // the authenticator logs the others
+		config.Logger.Warn("a running broker refuses connections from this one: check advertised.listeners of both, and the firewalls between them",
+			"broker", b.ID, "address", f.ToAddress, "ownAddress", f.FromAddress, "error", err)
+	}
+	ctx, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+	f.storedIn = config.Epoch()
+	if err := config.Registry.ReportUnreachable(ctx, &f.Unreachable); err != nil {
+		f.storedIn = cluster.UnknownBrokerEpoch // it may be stored all the same
+		config.Logger.Debug("explain and doctor do not know of it yet", "error", err)
+	}
+}
+
+// withdraw reports whether the ensemble is without the report.
+func (t *trials) withdraw(ctx context.Context, f *failure) bool {
+	ctx, cancel := t.w.config.Runner.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+	return f.storedIn == 0 || t.w.config.Registry.WithdrawUnreachable(ctx, &f.Unreachable) == nil
+}
+
+func (t *trials) addressOf(b *cluster.Broker) string {
+	endpoint, _ := b.Endpoint(t.w.config.Listener)
+	return peers.Address(endpoint)
+}
