@@ -18,6 +18,7 @@ var consumerBugs = []mutant.Bug{
 	{
 		Name:    "a consumer's assignment is answered before it is written",
 		Edits:   stmt(inGroup+"consumer/journal.go", "		j.waiting = append(j.waiting, answer{to, body, refuse})\n", "		out.Reply(to, body)\n"),
+		Test:    "internal/streaming/group.TestEmptyGroupsChangeTheirProtocol",
 		Caught:  []string{"double-owner", "member-expelled", "stale-commit"},
 		Because: "the next coordinator does not know the member",
 	},
