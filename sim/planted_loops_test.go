@@ -15,8 +15,8 @@ var loopBugs = []mutant.Bug{
 	},
 	{
 		Name: "a channel drops a request without an answer",
-		Edits: always(inController+"channel.go", "			return err\n		}\n		ch.dropHead()",
-			"			if planted(BUG) { ch.dropHead() }\n			return err\n		}\n		ch.dropHead()"),
+		Edits: always(inController+"channel.go", "			return err\n		}\n		if controlError(",
+			"			if planted(BUG) { ch.dropHead() }\n			return err\n		}\n		if controlError("),
 		Caught:  anything,
 		Because: "the broker never learns its role",
 	},

@@ -2,7 +2,12 @@
 
 package socket
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // Quiet changes nothing here.
 func Quiet(conn net.Conn) net.Conn { return conn }
+
+func limitUnconfirmed(*net.TCPConn, time.Duration) {}

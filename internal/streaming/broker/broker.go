@@ -402,6 +402,7 @@ func (b *Broker) startAuthenticator(ctx context.Context) (err error) {
 func (b *Broker) startPeers() {
 	b.failedDials = witness.NewFailedDials()
 	config := peers.Config{Self: b.id, Listener: b.config.InterBrokerListener, Metadata: b.metadata}
+	config.DeadAfter = witness.DeadAfter(b.config.SilenceTimeout)
 	if b.authenticator != nil {
 		config.Dial = b.authenticator.Dial(config.Listener)
 		config.Login = func(ctx context.Context, host string, connection *wire.Client) error {
@@ -470,6 +471,7 @@ func (b *Broker) startReplication() {
 		Metadata:       b.metadata,
 		TopicConfig:    b.dynamic.TopicLog,
 		Peers:          b.peers,
+		OnDenied:       b.tryConnection,
 		ConfirmSession: b.session.Confirm,
 		Settings:       replication.Settings(b.config.Replication),
 		Logger:         b.logger,

@@ -5,11 +5,13 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
+	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
@@ -61,4 +63,31 @@ func TestARunningBrokerThatRefusesConnectionsIsReported(t *testing.T) {
 	if report.FromAddress != c.seeds()[0] || report.ToAddress != address(endpoint) || !strings.Contains(report.Remedy(), "firewalls") {
 		t.Errorf("got %s %s", &report, report.Remedy())
 	}
+}
+
+// noClusterAction allows everything, but while it is set, not what brokers do among themselves.
+type noClusterAction struct {
+	access.Authorizer
+	set atomic.Bool
+}
+
+func (n *noClusterAction) Allows(_ *access.Origin, operation access.Operation, _ access.Resource) bool {
+	return operation != access.ClusterAction || !n.set.Load()
+}
+
+func TestALostRightIsReported(t *testing.T) {
+	longtest.Slow(t)
+	c, authorizer := newTestCluster(t, 0, nil), &noClusterAction{Authorizer: access.Everybody{}}
+	c.authorizer = authorizer
+	c.start(1)
+	c.start(2)
+	c.awaitAlive(2)
+	c.createTopic("t", 2, 2, nil)
+	authorizer.set.Store(true)
+	defer authorizer.set.Store(false)
+	if report := c.awaitUnreachable(1, 2)[0]; !strings.Contains(report.String(), "ClusterAction") {
+		t.Errorf("got %s", &report)
+	}
+	authorizer.set.Store(false)
+	c.awaitUnreachable(1)
 }

@@ -36,6 +36,13 @@ func (b *Broker) newWitness() *witness.Witness {
 	})
 }
 
+// tryConnection has the witness find out, and report, whether this broker can work with another one.
+func (b *Broker) tryConnection(id cluster.BrokerID) {
+	if endpoint, err := b.peers.Endpoint(id); err == nil {
+		b.failedDials.Add(endpoint)
+	}
+}
+
 // ensembleForPeers lets a broker whose disk hangs find the others. It still has to get producer ids and metadata.
 type ensembleForPeers struct{ b *Broker }
 

@@ -151,7 +151,7 @@ func (ch *channel) awaitWhileResponsive(ctx context.Context, reported func(clust
 func (ch *channel) ping(ctx context.Context) error {
 	ctx, cancel := ch.runner.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{})
+	client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker))})
 	if err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (ch *channel) connect() peers.Connection {
 	refusals, redial := 0, newRedial()
 	for ch.ctx.Err() == nil {
 		ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.SocketTimeout)
-		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{})
+		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker))})
 		cancel()
 		if err == nil {
 			ch.reached = true
@@ -241,7 +241,7 @@ func (ch *channel) hasEnded() bool {
 
 // serve sends queued requests until the connection ends.
 func (ch *channel) serve(client peers.Connection) error {
-	for {
+	for denied := newRedial(); ; {
 		request := ch.head()
 		if request == nil {
 			ch.runner.Wait(ch.ctx, time.Time{}, ch.wake.Ready(), client.Closed())
@@ -256,9 +256,25 @@ func (ch *channel) serve(client peers.Connection) error {
 		if err != nil {
 			return err
 		}
+		if controlError(response) == kerr.ClusterAuthorizationFailed.Code {
+			ch.awaitRight(client, request, &denied)
+			continue
+		}
+		denied.Succeeded()
 		ch.dropHead()
 		ch.answered(request, response)
 	}
+}
+
+// awaitRight pauses before a request is repeated for which the brokers' user lacks the right. Kafka drops the request, and
+// the broker then stays without its roles after the right is back.
+func (ch *channel) awaitRight(client peers.Connection, request kmsg.Request, denied *background.Retry) {
+	if !denied.Failing() {
+		ch.logger.Warn("broker refused a control request", "broker", ch.broker, "brokerEpoch", ch.brokerEpoch,
+			"request", kmsg.NameForKey(request.Key()), "error", kerr.ClusterAuthorizationFailed)
+	}
+	ch.confirm()
+	ch.runner.Wait(ch.ctx, ch.runner.Now().Add(denied.Next()), client.Closed())
 }
 
 // answered posts the events that follow from a response. A later incarnation answers
@@ -272,7 +288,13 @@ func (ch *channel) answered(request kmsg.Request, response kmsg.Response) {
 		ch.logger.Warn("broker refused a control request", "broker", ch.broker, "brokerEpoch", ch.brokerEpoch,
 			"request", kmsg.NameForKey(request.Key()), "error", kerr.ErrorForCode(code))
 	}
-	if !ch.confirmed && code != kerr.StaleBrokerEpoch.Code {
+	if code != kerr.StaleBrokerEpoch.Code {
+		ch.confirm()
+	}
+}
+
+func (ch *channel) confirm() {
+	if !ch.confirmed {
 		ch.confirmed = true
 		ch.post(brokerAnswered{ch.broker, ch.brokerEpoch})
 	}

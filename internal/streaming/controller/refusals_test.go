@@ -4,17 +4,22 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/wire"
 )
 
 // links are the connections between the brokers of a stage. A firewall can refuse some.
@@ -176,6 +181,46 @@ func TestDeathSoonAfterTheFirstConnection(t *testing.T) {
 		defer ch.close()
 		if took := (<-reported).Sub(died); took != redialFirst {
 			t.Errorf("reported after %v", took)
+		}
+	})
+}
+
+// deniesTwice is a broker that lacks the controller's right for a while.
+type deniesTwice struct {
+	peers.Network
+	peers.Connection
+	got []int32 // the controller epochs of the requests
+}
+
+func (d *deniesTwice) Dial(context.Context, cluster.Endpoint, wire.ClientOptions) (peers.Connection, error) {
+	return d, nil
+}
+
+func (d *deniesTwice) Do(_ context.Context, request kmsg.Request) (kmsg.Response, error) {
+	response := kmsg.NewPtrUpdateMetadataResponse()
+	if d.got = append(d.got, request.(*kmsg.UpdateMetadataRequest).ControllerEpoch); len(d.got) <= 2 {
+		response.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+	}
+	return response, nil
+}
+
+func (*deniesTwice) Closed() <-chan struct{} { return nil }
+func (*deniesTwice) Err() error              { return nil }
+func (*deniesTwice) Close()                  {}
+
+func TestADeniedRequestIsRepeatedBeforeTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broker := &deniesTwice{}
+		ch := newChannel(channelConfig{
+			runner: background.New(), logger: slog.New(slog.DiscardHandler), peers: broker,
+			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, post: func(Event) {},
+		})
+		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 1})
+		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 2})
+		go ch.run()
+		defer ch.close()
+		if ch.awaitAnswers(t.Context()); !slices.Equal(broker.got, []int32{1, 1, 1, 2}) {
+			t.Errorf("the broker got %v", broker.got)
 		}
 	})
 }

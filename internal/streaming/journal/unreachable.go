@@ -15,7 +15,7 @@ type Unreachable struct {
 	FromAddress string           `json:"from_address"`
 	ToAddress   string           `json:"to_address"`
 	Since       time.Time        `json:"since"`
-	Handshake   string           `json:"handshake,omitempty"` // the error of TLS or the login; "": the network is the cause
+	Handshake   string           `json:"handshake,omitempty"` // the error after a broker was reached; "": none was
 }
 
 // String names both addresses.
@@ -37,8 +37,8 @@ func (u *Unreachable) ExplainedBy(verdict Verdict) bool {
 // Remedy says what to do.
 func (u *Unreachable) Remedy() string {
 	if u.Handshake != "" {
-		return "Check the certificates, trust stores and passwords of the listener between the brokers. " +
-			"Open connections still work, so repair that before you stop a broker."
+		return "Check the names, certificates, trust stores, passwords and rights that the brokers use among themselves. " +
+			"Open connections may still work, so repair that before you stop a broker."
 	}
 	return "Check advertised.listeners of both, and the firewalls between them."
 }

@@ -42,6 +42,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/socket"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/wire"
@@ -88,7 +89,9 @@ type Config struct {
 	OwnAddress string
 	// Login authenticates this broker on a new connection to a host; nil: it need not.
 	Login func(ctx context.Context, host string, connection *wire.Client) error
-	// OnFailure is called when Connect fails. It must not wait, and may be nil.
+	// DeadAfter ends a connection whose packets are not confirmed for that long; 0: TCP's many minutes.
+	DeadAfter time.Duration
+	// OnFailure is called when Connect fails, or has reached another broker. It must not wait, and may be nil.
 	OnFailure func(cluster.Endpoint)
 }
 
@@ -127,6 +130,9 @@ type connection struct {
 
 // New returns a pool without connections.
 func New(config Config) *Pool {
+	if config.OnFailure == nil {
+		config.OnFailure = func(cluster.Endpoint) {}
+	}
 	p := &Pool{config: config}
 	p.mu.connections = map[sharedBy]*connection{}
 	return p
@@ -223,14 +229,14 @@ func (p *Pool) shared(ctx context.Context, by sharedBy) (*wire.Client, error) {
 	if known != nil {
 		known.close()
 	}
-	next.client, next.err = p.greet(ctx, endpoint)
+	next.client, next.err = p.greet(ctx, endpoint, wire.ClientOptions{Broker: new(int32(by.broker))})
 	close(next.ready)
 	return next.client, next.err
 }
 
 // greet connects to a broker and learns which versions it serves.
-func (p *Pool) greet(ctx context.Context, endpoint cluster.Endpoint) (*wire.Client, error) {
-	client, err := p.Connect(ctx, endpoint, wire.ClientOptions{})
+func (p *Pool) greet(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
+	client, err := p.Connect(ctx, endpoint, options)
 	if err != nil {
 		return nil, err
 	}
@@ -283,7 +289,7 @@ func (p *Pool) Endpoint(id cluster.BrokerID) (cluster.Endpoint, error) {
 func (p *Pool) Connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
 	if p.config.OwnAddress == "" || Address(endpoint) != Address(p.config.Own) {
 		client, err := p.connect(ctx, endpoint, Address(endpoint), options)
-		if err != nil && p.config.OnFailure != nil {
+		if err != nil {
 			p.config.OnFailure(endpoint)
 		}
 		return client, err
@@ -317,18 +323,36 @@ func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, to string
 	if options.ClientID == "" {
 		options.ClientID = strconv.Itoa(int(p.config.Self))
 	}
-	options.DialContext = p.config.Dial
+	options.DialContext = p.dial
 	return p.attempts.track(ctx, Address(endpoint), func(ctx context.Context) (*wire.Client, error) {
 		client, err := wire.Dial(ctx, to, options)
-		if err != nil || p.config.Login == nil {
-			return client, err
-		}
-		if err := p.config.Login(ctx, endpoint.Host, client); err != nil {
-			client.Close()
+		if err != nil {
 			return nil, err
+		}
+		if p.config.Login != nil {
+			if err := p.config.Login(ctx, endpoint.Host, client); err != nil {
+				client.Close()
+				return nil, err
+			}
+		}
+		if options.Broker != nil {
+			client.Expect(*options.Broker, func() { p.config.OnFailure(endpoint) })
 		}
 		return client, nil
 	})
+}
+
+// dial lets the kernel watch the connection. A firewall can forget a single one, and the witnesses only notice their own.
+func (p *Pool) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	dial := p.config.Dial
+	if dial == nil {
+		dial = socket.Dial
+	}
+	conn, err := dial(ctx, network, address)
+	if err == nil && p.config.DeadAfter > 0 {
+		socket.EndIfDead(conn, p.config.DeadAfter)
+	}
+	return conn, err
 }
 
 // Close ends the shared connections. Requests that wait for an answer, and later ones, fail.

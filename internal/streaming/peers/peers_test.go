@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -25,6 +27,7 @@ type stage struct {
 	dialled int // read it when no request is in flight
 	markers chan *wire.Request
 	server  *wire.Server
+	id      atomic.Int32 // that the broker tells; 0: none, as with Apache's
 }
 
 func newStage(t *testing.T) *stage {
@@ -34,6 +37,9 @@ func newStage(t *testing.T) *stage {
 	s.server.Handle(int16(kmsg.AlterPartition), 0, 2, func(request *wire.Request) { request.Reply(request.Body.ResponseKind()) })
 	s.server.Handle(int16(kmsg.ApiVersions), 0, 3, func(request *wire.Request) {
 		response := request.Body.ResponseKind().(*kmsg.ApiVersionsResponse)
+		if id := s.id.Load(); id != 0 {
+			wire.TellID(request.Body.(*kmsg.ApiVersionsRequest), response, id)
+		}
 		for _, api := range s.server.APIs() {
 			response.ApiKeys = append(response.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: api.Key, MinVersion: api.Min, MaxVersion: api.Max})
 		}
@@ -232,4 +238,17 @@ func TestReconnectKeepsWhatItCannotReplace(t *testing.T) {
 	if s.pool.Reconnect(t.Context(), endpoint); client.Err() == nil {
 		t.Error("the connection is still open")
 	}
+}
+
+func TestAConnectionToAnotherBrokerEnds(t *testing.T) {
+	s := newStage(t)
+	failures := make(chan cluster.Endpoint, 1)
+	s.pool.config.OnFailure = func(endpoint cluster.Endpoint) { failures <- endpoint }
+	s.id.Store(3)
+	if err := s.pool.Answers(t.Context(), 2); err == nil || !strings.Contains(err.Error(), "broker 3 answers at") {
+		t.Fatalf("got %v", err)
+	}
+	<-failures
+	s.id.Store(2)
+	must.NoError(t, s.pool.Answers(t.Context(), 2))
 }

@@ -69,7 +69,7 @@ func (p *Pool) Reconnect(ctx context.Context, endpoint cluster.Endpoint) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reconnectTimeout)
 	defer cancel()
-	trial, err := p.greet(ctx, endpoint)
+	trial, err := p.greet(ctx, endpoint, wire.ClientOptions{})
 	if err != nil {
 		return
 	}

@@ -38,6 +38,8 @@ type Config struct {
 	// request of a client waits for it.
 	TopicConfig func(topic string) (commitlog.LogConfig, error)
 	Peers       peers.Network
+	// OnDenied is called when a leader denies this broker's user a fetch. It must not wait, and may be nil.
+	OnDenied func(leader cluster.BrokerID)
 	// ConfirmSession asks the ensemble whether this broker's registration still exists. After a
 	// pause of the process, it is called until it returns nil. nil turns pause detection off.
 	ConfirmSession func(context.Context) error

@@ -80,6 +80,7 @@ func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration) (peers.Co
 	defer cancel()
 	return f.m.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{
 		ClientID:    fmt.Sprintf("broker-%d-fetcher-%d", f.m.config.Self, f.key.number),
+		Broker:      new(int32(f.key.leader)),
 		ReuseBuffer: true, PoisonBuffer: f.m.config.poisonBuffers, // see process
 	})
 }

@@ -126,8 +126,12 @@ func (f *fetcher) partFailedLocked(state *fetchState, err error) {
 	}
 	if !state.retry.Failing() {
 		level := slog.LevelDebug
-		if errors.Is(err, kerr.CorruptMessage) { // none of the records were appended
+		denied := errors.Is(err, kerr.TopicAuthorizationFailed)
+		if denied || errors.Is(err, kerr.CorruptMessage) { // with that, none of the records were appended
 			level = slog.LevelWarn
+		}
+		if denied && f.m.config.OnDenied != nil {
+			f.m.config.OnDenied(f.key.leader)
 		}
 		f.logger.Log(context.Background(), level, "fetching delayed", "topic", tp.Topic, "partition", tp.Partition, "leaderEpoch", state.epoch, "err", err)
 	}

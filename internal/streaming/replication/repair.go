@@ -225,7 +225,7 @@ func (r *repairer) dial(ctx context.Context, source cluster.BrokerID) (ask repai
 	}
 	dialling, cancel := context.WithTimeout(ctx, repairTimeout)
 	defer cancel()
-	client, err := m.config.Peers.Dial(dialling, endpoint, wire.ClientOptions{ClientID: fmt.Sprintf("broker-%d-repair", m.config.Self)})
+	client, err := m.config.Peers.Dial(dialling, endpoint, wire.ClientOptions{ClientID: fmt.Sprintf("broker-%d-repair", m.config.Self), Broker: new(int32(source))})
 	if err != nil {
 		return nil, nil, err
 	}

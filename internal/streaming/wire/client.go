@@ -31,6 +31,8 @@ const (
 // ClientOptions configure a Client. The zero value has the defaults.
 type ClientOptions struct {
 	ClientID string
+	// Broker is the id for Expect, which package peers calls after the login; nil: any.
+	Broker *int32
 	// DialContext opens the connection; nil means TCP. It resolves the address each time.
 	DialContext func(ctx context.Context, network, addr string) (net.Conn, error)
 	// MaxInFlight limits the requests without a response; 0 means 4096. Further ones get
@@ -208,10 +210,7 @@ func (c *Client) Versions(ctx context.Context) (map[int16]VersionRange, error) {
 	if c.versions.table != nil {
 		return c.versions.table, nil
 	}
-	request := kmsg.NewPtrApiVersionsRequest()
-	request.ClientSoftwareName, request.ClientSoftwareVersion = "understudy", "1"
-	request.SetVersion(3)
-	response, err := c.Do(ctx, request)
+	response, err := c.Do(ctx, versionsRequest())
 	if err != nil {
 		return nil, err
 	}
@@ -225,6 +224,10 @@ func (c *Client) Versions(ctx context.Context) (map[int16]VersionRange, error) {
 	}
 	c.versions.table = table
 	return table, nil
+}
+
+func versionsRequest() *kmsg.ApiVersionsRequest {
+	return &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "understudy", ClientSoftwareVersion: "1"}
 }
 
 // NegotiateMax returns the highest version of an API key that the broker serves, and that is not
@@ -308,6 +311,9 @@ func (c *Client) readLoop() {
 		frame, err := readFrame(reader, c.maxResponseBytes, reused.buffer, allocate)
 		if err == nil {
 			err = c.deliver(frame)
+		}
+		if err == nil {
+			err = c.Err() // after Expect has failed, the buffer can have more responses
 		}
 		if c.reuseBuffer {
 			reused.put(frame)

@@ -11,6 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
@@ -30,6 +33,15 @@ const (
 	trialTimeout = 4 * time.Second
 	errorTextMax = 300
 )
+
+// DeadAfter returns for how long a connection between brokers may be without a sign of life, or 0 for no limit. That is
+// the most that a witness waits, and enough for three of TCP's probes.
+func DeadAfter(timeout time.Duration) time.Duration {
+	if timeout == 0 {
+		return 0
+	}
+	return max(growthMax*min(timeout, time.Hour), 4*time.Second)
+}
 
 // FailedDials are the addresses to which an attempt of this broker to connect has failed.
 type FailedDials struct {
@@ -121,9 +133,9 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	}
 	trying, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
 	defer cancel()
-	connection, err := config.Network.Dial(trying, endpoint, wire.ClientOptions{ClientID: ClientID})
+	connection, err := config.Network.Dial(trying, endpoint, wire.ClientOptions{ClientID: ClientID, Broker: new(int32(b.ID))})
 	if err == nil {
-		_, err = connection.Versions(trying) // with TLS 1.3, only this shows that the broker refuses a certificate
+		err = askForRight(trying, connection) // with TLS 1.3, only an answer shows that the broker accepts a certificate
 		connection.Close()
 	}
 	silent := slices.ContainsFunc(t.w.view.Load().reports, func(r journal.Silence) bool { return r.BrokerEpoch == b.Epoch && r.Witness != b.ID })
@@ -139,7 +151,21 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	return err
 }
 
-// inHandshake reports whether the other broker was reached, and one of the two has ended the handshake of TLS or the login.
+// TrialName is the software name with which ApiVersions asks a broker of understudy whether the user has the right
+// ClusterAction.
+const TrialName = "understudy-trial"
+
+var errNoRight = errors.New("the brokers' user lacks the right ClusterAction on the cluster")
+
+func askForRight(ctx context.Context, connection peers.Connection) error {
+	response, err := connection.Do(ctx, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: TrialName, ClientSoftwareVersion: "1"})
+	if err == nil && response.(*kmsg.ApiVersionsResponse).ErrorCode == kerr.ClusterAuthorizationFailed.Code {
+		return errNoRight
+	}
+	return err
+}
+
+// inHandshake reports whether a broker was reached, and then TLS, the login, its id or the right was wrong.
 func inHandshake(err error) bool {
 	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
 		return false
@@ -169,7 +195,7 @@ func (t *trials) note(ctx context.Context, v *view, b *cluster.Broker, err error
 	if f.storedIn == config.Epoch() {
 		return
 	}
-	if f.storedIn == 0 && f.Handshake == "" { // the authenticator logs the others
+	if f.storedIn == 0 && f.Handshake == "" { // the users of the connections log the others
 		config.Logger.Warn("a running broker refuses connections from this one: check advertised.listeners of both, and the firewalls between them",
 			"broker", b.ID, "address", f.ToAddress, "ownAddress", f.FromAddress, "error", err)
 	}

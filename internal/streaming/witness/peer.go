@@ -105,7 +105,7 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 func (p *peer) dial(ctx context.Context, timeout time.Duration) {
 	ctx, cancel := p.w.config.Runner.WithTimeout(ctx, timeout)
 	defer cancel()
-	connection, err := p.w.config.Network.Dial(ctx, p.endpoint, wire.ClientOptions{ClientID: ClientID})
+	connection, err := p.w.config.Network.Dial(ctx, p.endpoint, wire.ClientOptions{ClientID: ClientID, Broker: new(int32(p.broker.ID))})
 	p.mu.Lock()
 	closed := p.mu.closed
 	if p.mu.connection = connection; err != nil {

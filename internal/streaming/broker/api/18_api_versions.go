@@ -6,12 +6,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/wire"
 	"understudy/internal/streaming/witness"
 )
 
 // ApiVersions (key 18), versions 0 to 4: the APIs that this broker serves. v3 the client's name and
 // version (KIP-511); v4 as v3. Package wire responds to newer versions.
+//
+// Other brokers of understudy also use it to ask whether this one answers, who it is, and whether their user has its right.
 
 func (h *clusterHandlers) apiVersionsAPI() api {
 	return api{key: 18, max: 4, handle: h.handleApiVersions, open: true}
@@ -35,6 +39,15 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 	response.FinalizedFeaturesEpoch = -1
 	if request.Version == 0 && request.ClientID == witness.ClientID {
 		request.Reply(h.witness.Pong(response))
+		return
+	}
+	if request.ClientID == witness.ClientID && body.ClientSoftwareName == witness.TrialName {
+		response.ErrorCode = refusal.Code(h.may(request, access.ClusterAction, access.Cluster))
+		request.Reply(response)
+		return
+	}
+	if wire.TellID(body, response, int32(h.id)) {
+		request.Reply(response)
 		return
 	}
 	if request.Version >= 3 && !(softwareName.MatchString(body.ClientSoftwareName) && softwareName.MatchString(body.ClientSoftwareVersion)) {
