@@ -394,6 +394,13 @@ func (p *spy) serve(conn net.Conn) {
 		if _, err := io.ReadFull(conn, frame); err != nil {
 			return
 		}
+		if request := kmsg.NewPtrApiVersionsRequest(); int16(binary.BigEndian.Uint16(frame)) == request.Key() {
+			request.Version = int16(binary.BigEndian.Uint16(frame[2:]))
+			if send(conn, request.ResponseKind().AppendTo(slices.Clone(frame[4:8]))) != nil { // its header has no tags
+				return
+			}
+			continue
+		}
 		request, err := readControl(frame)
 		if err != nil {
 			p.mu.Lock()
@@ -406,11 +413,15 @@ func (p *spy) serve(conn net.Conn) {
 		}
 		p.remember(request)
 		answer := append(slices.Clone(frame[4:8]), 0) // correlation id, no tags
-		answer = accept(request).AppendTo(answer)
-		if _, err := conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...)); err != nil {
+		if send(conn, accept(request).AppendTo(answer)) != nil {
 			return
 		}
 	}
+}
+
+func send(conn net.Conn, frame []byte) error {
+	_, err := conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame...))
+	return err
 }
 
 // readControl decodes a control request, and checks that encoding it again gives the same bytes. It
