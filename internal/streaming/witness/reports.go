@@ -78,9 +78,15 @@ func (v *view) brokenLinks() (links []journal.Silence) {
 
 // worseControllers returns the registrations of the brokers from which self should take the controller's role,
 // because they cannot reach a responsive broker and self can. brokenFor is for how many ticks a link has been
-// broken. A broker at the far end of such a link lets the others go first.
+// broken. A broker at the far end of such a link lets the others go first. If it is the only one that is not reached,
+// and Apache's brokers are in the cluster, it stays back: they report nothing, and its port may be closed to all.
 func (v *view) worseControllers(self cluster.BrokerID, brokenFor int) (worse []cluster.BrokerEpoch) {
-	for _, link := range v.brokenLinks() {
+	links := v.brokenLinks()
+	if slices.ContainsFunc(v.brokers, func(b cluster.Broker) bool { return !b.Ours }) &&
+		!slices.ContainsFunc(links, func(link journal.Silence) bool { return link.Broker != self }) {
+		return nil
+	}
+	for _, link := range links {
 		if link.Witness == self || brokenFor < brokenAfter || link.Broker == self && brokenFor < 2*brokenAfter {
 			return nil
 		}

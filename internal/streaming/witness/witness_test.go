@@ -190,6 +190,18 @@ func TestControllerThatDoesNotReachAllIsReplaced(t *testing.T) {
 	}
 }
 
+func TestABrokerWhosePortMayBeClosedDoesNotTakeOver(t *testing.T) {
+	v := &view{brokers: []cluster.Broker{{ID: 1, Epoch: 1, Ours: true}, {ID: 2, Epoch: 2, Ours: true}, {ID: 3, Epoch: 3}}}
+	v.reports = []journal.Silence{{Witness: 1, Broker: 2, BrokerEpoch: 2}}
+	if worse := v.worseControllers(2, 2*brokenAfter); worse != nil {
+		t.Errorf("it takes over from %v", worse)
+	}
+	v.reports = append(v.reports, journal.Silence{Witness: 1, Broker: 3, BrokerEpoch: 3})
+	if !slices.Contains(v.worseControllers(2, 2*brokenAfter), 1) {
+		t.Error("it does not take over from a controller that reaches no broker")
+	}
+}
+
 func TestReadersAreFreedOnceAndOnlyAfterALongSilence(t *testing.T) {
 	freed, own := 0, 0
 	w := New(Config{Self: 1, FreeReaders: func() { freed++ }, FreeClients: func() { own++ }})
