@@ -42,7 +42,7 @@ func (b *Broker) startBalancing() {
 		Metadata: b.metadata, Controller: b.controller, Registry: b.registry, Peers: b.outside.Network, Logger: b.logger,
 	}).Run)
 	b.background.Loop((&leftover.Sweeper{
-		Self: b.id, Logs: b.logs, Metadata: b.metadata, Peers: b.outside.Network, Delete: b.replicas.DeleteLeftover, Logger: b.logger,
+		Self: b.id, Logs: b.logs, Metadata: b.metadata, Peers: b.outside.Network, Delete: b.replicas.DeleteLeftover, Resign: b.replicas.ResignLeftover, Logger: b.logger,
 	}).Run)
 	if b.config.CruiseControl == nil {
 		return

@@ -1,5 +1,6 @@
 // Package leftover deletes the replicas that were moved off a broker while it was away, and so missed the controller's
 // request. They would take room forever. If the partition came back, they would have keys whose tombstones are gone.
+// If only a link was broken, such a replica may still lead, and has to resign first.
 //
 // The assignment alone proves nothing: after a restore of the ensemble or an unclean election, such a log can be the
 // only copy. So the leader must confirm that it has the records, as it does for a follower (KIP-101).
@@ -34,6 +35,7 @@ type Sweeper struct {
 	Metadata *metadata.Cache
 	Peers    peers.Network
 	Delete   func(l *commitlog.Log, epoch cluster.LeaderEpoch, shared cluster.Offset) error // see replication.Manager.DeleteLeftover
+	Resign   func(tp cluster.TopicPartition, epoch cluster.LeaderEpoch)                     // ends a leadership from before that epoch
 	Logger   *slog.Logger
 }
 
@@ -59,9 +61,14 @@ func (s *Sweeper) step(ctx context.Context, image *metadata.Image) (answered boo
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	answered = true
+	for _, l := range s.Logs.All() { // first, because a leader below may not answer
+		if p, found := image.Partition(l.TopicPartition()); found && s.hasMoved(l, &p, image) {
+			s.Resign(l.TopicPartition(), p.LeaderEpoch)
+		}
+	}
 	for _, l := range s.Logs.All() {
 		p, found := image.Partition(l.TopicPartition())
-		if !found || slices.Contains(p.Replicas, s.Self) || l.TopicID().IsZero() || l.TopicID() != image.TopicID(l.TopicPartition().Topic) {
+		if !found || !s.hasMoved(l, &p, image) {
 			l.SetOnlyCopy(false)
 			continue
 		}
@@ -85,6 +92,10 @@ func (s *Sweeper) step(ctx context.Context, image *metadata.Image) (answered boo
 		}
 	}
 	return answered
+}
+
+func (s *Sweeper) hasMoved(l *commitlog.Log, p *metadata.Partition, image *metadata.Image) bool {
+	return !slices.Contains(p.Replicas, s.Self) && !l.TopicID().IsZero() && l.TopicID() == image.TopicID(l.TopicPartition().Topic)
 }
 
 // shared returns the offset below which the leader has had the same records as a log, or NoOffset if that is not known.

@@ -120,6 +120,23 @@ func (m *Manager) DeleteLeftover(l *commitlog.Log, epoch cluster.LeaderEpoch, sh
 	return m.evict(h, epoch, remove)
 }
 
+// ResignLeftover ends this broker's leadership of a partition that does not have it as a replica in a later leader epoch.
+// The log stays. Such a leader has missed its StopReplica, and its clients would wait for followers that never come.
+func (m *Manager) ResignLeftover(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) {
+	m.control.Lock()
+	defer m.control.Unlock()
+	h := m.partitions.get(tp)
+	if h == nil {
+		return
+	}
+	h.mu.Lock()
+	replaced := h.replica.IsLeader() && h.replica.LeaderEpoch() < epoch
+	h.mu.Unlock()
+	if replaced {
+		_ = m.evict(h, epoch, func() error { return nil }) // the error is that of the function
+	}
+}
+
 // evict ends a replica whose StopReplica this broker has missed, and then calls remove for its log.
 func (m *Manager) evict(h *hosted, epoch cluster.LeaderEpoch, remove func() error) error {
 	m.fetchers.stop(h)

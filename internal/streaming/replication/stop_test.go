@@ -1,13 +1,18 @@
 package replication
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 )
 
 // The broker has not restarted, so it still hosts the partition. Its last record was acknowledged without the follower.
@@ -106,5 +111,23 @@ func TestStopReplicaSparesALogThatNoLeaderHasCompared(t *testing.T) {
 				t.Errorf("kept: %v; response: %+v", got, response)
 			}
 		})
+	}
+}
+
+func TestALeaderThatHasMissedItsRemovalResigns(t *testing.T) {
+	c := newTestCluster(t, 2, nil)
+	c.elect(t0, 1, ids(1, 2))
+	c.mustProduce(1, t0, "a")
+	m, epoch := c.brokers[1].manager, c.describe(1, t0).LeaderEpoch
+	m.ResignLeftover(t0, epoch)                      // the metadata are behind
+	c.brokers[2].manager.ResignLeftover(t0, epoch+1) // a follower holds no client up
+	c.mustProduce(1, t0, "b")
+	c.kill(2)
+	results := make(chan []AppendResult, 1)
+	request := AppendRequest{Parts: []AppendPart{{TP: t0, Records: batchOf("c")}}, Acks: AcksAll, Timeout: time.Minute, Origin: commitlog.Coordinator}
+	m.Append(request, func(got []AppendResult) { results <- slices.Clone(got) })
+	m.ResignLeftover(t0, epoch+1)
+	if err := (<-results)[0].Err; !errors.Is(err, kerr.NotLeaderForPartition) || c.brokers[1].logs.Get(t0).EndOffset() != 3 {
+		t.Errorf("the waiting append: %v; the log ends at %d", err, c.brokers[1].logs.Get(t0).EndOffset())
 	}
 }
