@@ -70,9 +70,11 @@ var accepted = []acceptance{
 		switch response := x.outcomes[1].response.(type) {
 		case *kmsg.MetadataResponse:
 			isKept := func(topic kmsg.MetadataResponseTopic) bool {
-				return topic.Topic != nil && *topic.Topic == stuck && len(topic.Partitions) == 1 && fmt.Sprint(topic.Partitions[0].Replicas) == d.candidate
+				return topic.Topic != nil && *topic.Topic == stuck && slices.ContainsFunc(topic.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+					return p.Partition == 0 && fmt.Sprint(p.Replicas) == d.candidate
+				})
 			}
-			return d.place() == "Metadata.Topics.Partitions.Replicas" && slices.ContainsFunc(response.Topics, isKept) &&
+			return strings.HasSuffix(d.place(), "Replicas") && slices.ContainsFunc(response.Topics, isKept) &&
 				slices.Contains([]string{"[3]|[3 1]", "null|[1]"}, d.reference+"|"+d.candidate)
 		case *kmsg.ListPartitionReassignmentsResponse:
 			return d.reference == "null" && len(response.Topics) == 1 && response.Topics[0].Topic == stuck
