@@ -85,6 +85,9 @@ var accepted = []acceptance{
 		return d.place() == "DescribeLogDirs.Dirs.Topics" && strings.Contains(d.reference, "only here []") &&
 			strings.Contains(d.candidate, `only here [\"`+stuck+`\"]`)
 	}},
+	{"A connection that stays idle after AddOffsetsToTxn is closed", func(x *sent, _ difference) bool {
+		return x.follows == kmsg.AddOffsetsToTxn.Int16() && x.outcomes[1].kind == closed
+	}},
 	{"Texts of error messages", func(_ *sent, d difference) bool {
 		return strings.HasSuffix(d.place(), ".ErrorMessage") && d.reference != "null" && d.candidate != "null"
 	}},

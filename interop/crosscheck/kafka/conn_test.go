@@ -23,6 +23,7 @@ const (
 type conn struct {
 	net.Conn
 	correlation int32
+	lastKey     int16
 }
 
 func dial(addr string) (*conn, error) {

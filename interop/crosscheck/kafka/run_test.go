@@ -104,6 +104,7 @@ func (r *run) bindController() {
 type sent struct {
 	step     step
 	number   int
+	follows  int16 // the key of the connection's request before this one
 	frames   [2][]byte
 	conns    [2]*conn
 	numbers  [2]int32
@@ -135,6 +136,7 @@ func (r *run) start(s step) *sent {
 		}
 		c.correlation++
 		x.conns[i], x.numbers[i] = c, c.correlation
+		x.follows, c.lastKey = c.lastKey, s.key
 		if i == 1 {
 			s.request = r.translated(s.request)
 		}
