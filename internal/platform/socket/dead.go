@@ -14,5 +14,5 @@ func EndIfDead(conn net.Conn, limit time.Duration) {
 	}
 	probes := net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: min(max(int(limit/time.Second)-1, 1), 100)}
 	_ = tcp.SetKeepAliveConfig(probes) // without that, the requests' own timeouts remain
-	limitUnconfirmed(tcp, limit)
+	BreakWhenSilent(tcp, limit)
 }

@@ -7,9 +7,6 @@ import (
 	"os"
 	"sync"
 	"syscall"
-	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // smallBytes is the size up to which a call is too short to keep other goroutines from their processor.
@@ -117,12 +114,4 @@ func (q *quiet) Offer(buffer []byte) (written int) {
 	}
 	q.writes.buffer = nil
 	return written
-}
-
-func limitUnconfirmed(tcp *net.TCPConn, limit time.Duration) {
-	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(func(descriptor uintptr) {
-			_ = unix.SetsockoptInt(int(descriptor), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(limit.Milliseconds()))
-		})
-	}
 }

@@ -2,12 +2,7 @@
 
 package socket
 
-import (
-	"net"
-	"time"
-)
+import "net"
 
 // Quiet changes nothing here.
 func Quiet(conn net.Conn) net.Conn { return conn }
-
-func limitUnconfirmed(*net.TCPConn, time.Duration) {}

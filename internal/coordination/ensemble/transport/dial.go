@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"understudy/internal/coordination/znode"
+	"understudy/internal/platform/socket"
 )
 
 // Dial opens a connection to the first address of a member that answers, and exchanges hellos. A refusal
@@ -50,7 +51,7 @@ func (t *Transport) dialAt(to znode.MemberID, addr string, why Purpose) (net.Con
 	if why == PurposeStream {
 		limit = streamSilenceMin + 4*time.Since(began)
 	}
-	breakWhenSilent(conn, limit)
+	socket.BreakWhenSilent(conn, limit)
 	return conn, answer, nil
 }
 

@@ -22,7 +22,7 @@ func TestSilenceIsLimitedBelowAllLayers(t *testing.T) {
 	conn, err := net.Dial("tcp", listener.Addr().String())
 	must.NoError(t, err)
 	defer func() { _ = conn.Close() }()
-	breakWhenSilent(tls.Client(tls.Client(socket.Quiet(conn), nil), nil), 7*time.Second)
+	socket.BreakWhenSilent(tls.Client(tls.Client(socket.Quiet(conn), nil), nil), 7*time.Second)
 	if limit := silenceLimit(t, conn); limit != 7*time.Second {
 		t.Errorf("the limit is %v", limit)
 	}

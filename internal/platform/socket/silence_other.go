@@ -1,0 +1,11 @@
+//go:build !linux
+
+package socket
+
+import (
+	"net"
+	"time"
+)
+
+// BreakWhenSilent leaves it to the system when a connection on a network that is down ends.
+func BreakWhenSilent(net.Conn, time.Duration) {}
