@@ -14,7 +14,7 @@ import (
 // A fetcher dials in the background, and keeps the connection that it has until there is a new one. An open
 // connection outlasts much that stops a new one: a firewall's rule, a certificate that has expired, a changed password.
 
-// replacementTimeout limits an attempt to replace a connection. No other attempt can begin meanwhile.
+// replacementTimeout limits an attempt to replace a connection. The fetcher makes one attempt at a time.
 const replacementTimeout = 2 * time.Second
 
 // nextConnection is the one attempt of a fetcher to connect.

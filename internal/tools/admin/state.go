@@ -347,7 +347,7 @@ func ReadServing(ctx context.Context, client *Client, ids []int32) (*ClusterStat
 	return state, nil
 }
 
-// renewVerdict takes a verdict that is newer than the metadata. It keeps the brokers that have not answered meanwhile:
+// renewVerdict takes a verdict that is newer than the metadata. It keeps the brokers that gave the command no answer:
 // their sessions may have ended, and they would seem to be well.
 func (s *ClusterState) renewVerdict(verdict journal.Verdict) {
 	earlier := s.Unresponsive
