@@ -31,6 +31,7 @@ type Origin struct {
 	Address   net.Addr // the client's; nil if it has none
 	Host      string   // HostOf(Address)
 	ByToken   bool     // the client has authenticated with a delegation token
+	Own       bool     // the client is this broker itself, which has all rights
 	// SessionEnd is when the client has to authenticate again; zero if it need not.
 	SessionEnd time.Time
 }

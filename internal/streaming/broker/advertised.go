@@ -38,18 +38,6 @@ func advertise(listeners, advertised []cluster.Endpoint, bound []net.Listener) (
 	return out, nil
 }
 
-// ownAddress returns the endpoint that this broker advertises to other brokers, and an address on this
-// machine that leads to the same listener.
-func (b *Broker) ownAddress() (advertised cluster.Endpoint, local string) {
-	for i, endpoint := range b.config.Listeners {
-		if endpoint.Listener == b.config.InterBrokerListener {
-			local = b.listeners[i].Addr().String() // if it has no host, the dialler takes this machine
-		}
-	}
-	advertised, _ = (&cluster.Broker{Endpoints: b.advertised}).Endpoint(b.config.InterBrokerListener)
-	return advertised, local
-}
-
 // checkAdvertised tells the operator if clients or other brokers may not find this broker. It cannot
 // be sure: they may resolve names that this machine does not know. So the broker runs anyway.
 func (b *Broker) checkAdvertised(ctx context.Context) {

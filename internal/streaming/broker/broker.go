@@ -401,16 +401,13 @@ func (b *Broker) startAuthenticator(ctx context.Context) (err error) {
 
 func (b *Broker) startPeers() {
 	b.failedDials = witness.NewFailedDials()
-	config := peers.Config{Self: b.id, Listener: b.config.InterBrokerListener, Metadata: b.metadata}
+	config := peers.Config{Self: b.id, Listener: b.config.InterBrokerListener, Metadata: b.metadata, ConnectOwn: b.server.ConnectOwn}
 	config.DeadAfter = witness.DeadAfter(b.config.SilenceTimeout)
 	if b.authenticator != nil {
 		config.Dial = b.authenticator.Dial(config.Listener)
 		config.Login = func(ctx context.Context, host string, connection *wire.Client) error {
 			return b.authenticator.Login(ctx, config.Listener, host, connection)
 		}
-	}
-	if config.Dial == nil {
-		config.Own, config.OwnAddress = b.ownAddress()
 	}
 	if b.config.Faults != nil {
 		config.Dial = b.config.Faults.Dial(config.Dial)

@@ -51,6 +51,17 @@ func TestAWrongPasswordIsReportedAsSuch(t *testing.T) {
 	c.crash(3)
 }
 
+func TestAControllerNeedsNeitherALoginNorARightAtItsOwnBroker(t *testing.T) {
+	c := newTestCluster(t, 1, map[string]string{
+		"listeners": "SASL_PLAINTEXT://127.0.0.1:0", "security.inter.broker.protocol": "SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",
+		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
+		"listener.name.sasl_plaintext.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule
+			required username="broker" user_broker="right" password="wrong";`,
+	})
+	c.until("the broker has heard its controller", func() bool { return c.brokers[1].metadata.Image().ControllerID() == 1 })
+}
+
 func TestARunningBrokerThatRefusesConnectionsIsReported(t *testing.T) {
 	longtest.Slow(t)
 	c := newTestCluster(t, 1, nil)

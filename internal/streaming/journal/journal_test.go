@@ -188,10 +188,6 @@ func TestExplainLast(t *testing.T) {
 			o.Unreachable = []Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: start}}
 		}, []string{"", "", "Broker 2 (b:9092) cannot connect to broker 1 (localhost:9092), although both run, since 2026-01-02 03:04:05 UTC. " +
 			"Check advertised.listeners of both, and the firewalls between them."}},
-		{"a broker cannot connect to itself", nil, func(o *Overview) {
-			o.Unreachable = []Unreachable{{From: 2, To: 2, FromAddress: "b:9092", ToAddress: "b:9092", Since: start}}
-		}, []string{"", "", "Broker 2 cannot connect to itself at b:9092 since 2026-01-02 03:04:05 UTC, and so cannot work as the controller. " +
-			"Check its advertised.listeners, and let its firewall admit the machine's own address."}},
 		{"a broker dies and returns", []Wave{died, wave(2, time.Second, election("a", 0, 2, 1, Preferred, InSync, 0))}, nil, []string{
 			"Broker 1 died at 2026-01-02 03:04:05 UTC, 60 s ago.",
 			"3 partitions needed a new leader: a-0, a-1 and __consumer_offsets-0.",

@@ -22,10 +22,6 @@ type Unreachable struct {
 func (u *Unreachable) String() string {
 	text := fmt.Sprintf("Broker %d (%s) cannot connect to broker %d (%s), although both run, since %s UTC.",
 		u.From, u.FromAddress, u.To, u.ToAddress, u.Since.UTC().Format(time.DateTime))
-	if u.From == u.To {
-		text = fmt.Sprintf("Broker %d cannot connect to itself at %s since %s UTC, and so cannot work as the controller.",
-			u.From, u.ToAddress, u.Since.UTC().Format(time.DateTime))
-	}
 	if u.Handshake != "" {
 		text += fmt.Sprintf(" The error is %q.", u.Handshake)
 	}
@@ -43,9 +39,6 @@ func (u *Unreachable) Remedy() string {
 	if u.Handshake != "" {
 		return "Check the names, certificates, trust stores, passwords and rights that the brokers use among themselves. " +
 			"Open connections may still work, so repair that before you stop a broker."
-	}
-	if u.From == u.To {
-		return "Check its advertised.listeners, and let its firewall admit the machine's own address."
 	}
 	return "Check advertised.listeners of both, and the firewalls between them."
 }

@@ -36,7 +36,7 @@ func (p *Pool) Identify(ctx context.Context, broker *cluster.Broker) Answer {
 	}
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
-	client, err := p.connect(ctx, endpoint, Address(endpoint), wire.ClientOptions{})
+	client, err := p.connect(ctx, endpoint, wire.ClientOptions{ClientID: p.clientID()})
 	if err != nil {
 		return Unknown
 	}

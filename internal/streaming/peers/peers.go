@@ -1,6 +1,6 @@
 // Package peers connects a broker to the other brokers of its cluster. No other package dials a
 // broker: which listener brokers use among themselves, and how such a connection is made, is
-// decided in Pool.Connect alone.
+// decided in Pool.Connect alone. A broker reaches itself in memory.
 //
 // # Shared connections
 //
@@ -32,6 +32,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,11 +83,8 @@ type Config struct {
 	Ensemble Ensemble        // knows them while Metadata is outdated; may be nil
 	// Dial opens a connection; nil: TCP. It resolves the address each time.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Own is this broker's advertised endpoint, and OwnAddress where it listens. Perhaps only clients
-	// can use the advertised one. Then the broker connects to itself at OwnAddress. It is empty with
-	// TLS, which needs the advertised name for the certificate.
-	Own        cluster.Endpoint
-	OwnAddress string
+	// ConnectOwn opens a connection to this broker that does not use the network; nil: it is dialled like the others.
+	ConnectOwn func(listener string) (net.Conn, error)
 	// Login authenticates this broker on a new connection to a host; nil: it need not.
 	Login func(ctx context.Context, host string, connection *wire.Client) error
 	// DeadAfter ends a connection whose packets are not confirmed for that long; 0: TCP's many minutes.
@@ -287,20 +285,22 @@ func (p *Pool) Endpoint(id cluster.BrokerID) (cluster.Endpoint, error) {
 // necessary. ctx limits only the dialling. The options' DialContext is ignored. An endpoint from
 // LeaderAndIsr has no listener name and no protocol: it belongs to the pool's listener.
 func (p *Pool) Connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
-	if p.config.OwnAddress == "" || Address(endpoint) != Address(p.config.Own) {
-		client, err := p.connect(ctx, endpoint, Address(endpoint), options)
+	options.ClientID = cmp.Or(options.ClientID, p.clientID())
+	if p.config.ConnectOwn != nil && options.Broker != nil && *options.Broker == int32(p.config.Self) {
+		conn, err := p.config.ConnectOwn(p.config.Listener)
 		if err != nil {
-			p.config.OnFailure(endpoint)
+			return nil, err
 		}
-		return client, err
+		return wire.NewClient(conn, options), nil
 	}
-	trying, cancel := context.WithTimeout(ctx, ownTimeout)
-	defer cancel()
-	if client, err := p.connect(trying, endpoint, Address(endpoint), options); err == nil {
-		return client, nil
+	client, err := p.connect(ctx, endpoint, options)
+	if err != nil {
+		p.config.OnFailure(endpoint)
 	}
-	return p.connect(ctx, endpoint, p.config.OwnAddress, options)
+	return client, err
 }
+
+func (p *Pool) clientID() string { return strconv.Itoa(int(p.config.Self)) }
 
 // Dial is Connect for users of a Network.
 func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (Connection, error) {
@@ -311,21 +311,15 @@ func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire
 	return client, nil
 }
 
-// ownTimeout is how long a connection from this machine to itself may take.
-const ownTimeout = time.Second
-
 // Address returns HOST:PORT.
 func Address(endpoint cluster.Endpoint) string {
 	return net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
 }
 
-func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, to string, options wire.ClientOptions) (*wire.Client, error) {
-	if options.ClientID == "" {
-		options.ClientID = strconv.Itoa(int(p.config.Self))
-	}
+func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
 	options.DialContext = p.dial
 	return p.attempts.track(ctx, Address(endpoint), func(ctx context.Context) (*wire.Client, error) {
-		client, err := wire.Dial(ctx, to, options)
+		client, err := wire.Dial(ctx, Address(endpoint), options)
 		if err != nil {
 			return nil, err
 		}

@@ -140,21 +140,18 @@ func TestConnectionsAreReplaced(t *testing.T) {
 	}
 }
 
-// A broker reaches itself, even if only clients can use its advertised address.
+// A broker reaches itself, whatever happens to its port.
 func TestConnectionToItself(t *testing.T) {
 	s := newStage(t)
-	listening, err := s.pool.Endpoint(2)
-	must.NoError(t, err)
-	advertised := listening
-	advertised.Port = 1
-	s.pool.config.Own, s.pool.config.OwnAddress = advertised, Address(listening)
-	client, err := s.pool.Connect(t.Context(), advertised, wire.ClientOptions{})
-	must.NoError(t, err)
-	client.Close()
-	elsewhere := advertised
-	elsewhere.Port = 2
-	if _, err := s.pool.Connect(t.Context(), elsewhere, wire.ClientOptions{}); err == nil {
-		t.Error("another broker's address leads here, too")
+	s.pool.config.Self, s.pool.config.ConnectOwn = 2, s.server.ConnectOwn
+	s.pool.config.Login = func(context.Context, string, *wire.Client) error { return errors.New("the password has changed") }
+	s.alter(t)
+	if s.dialled != 0 {
+		t.Errorf("it has dialled %d times", s.dialled)
+	}
+	s.server.StopAccepting()
+	if err := s.pool.Answers(t.Context(), 2); err == nil {
+		t.Error("a broker that stops takes a new connection")
 	}
 }
 

@@ -46,6 +46,7 @@ type conn struct {
 	listener  string
 	ip        string
 	number    uint64
+	own       bool           // see ConnectOwn
 	essential bool           // between brokers: it does not wait for memory, which clients may use up
 	origin    *access.Origin // of the next request; owned by the reader
 	alone     bool           // see Request.Alone; owned by the reader
@@ -71,8 +72,8 @@ type conn struct {
 	}
 }
 
-func newConn(server *Server, socket net.Conn, listener, ip string, number uint64) *conn {
-	c := &conn{server: server, socket: socket, listener: listener, ip: ip, number: number, wake: queue.NewSignal()}
+func newConn(server *Server, socket net.Conn, listener, ip string) *conn {
+	c := &conn{server: server, socket: socket, listener: listener, ip: ip, wake: queue.NewSignal()}
 	c.incoming.Conn = socket
 	c.mu.room.L = &c.mu
 	return c
@@ -219,11 +220,15 @@ func (c *conn) serve() error {
 	var idle idleDeadline
 	var clientID string
 	_ = c.socket.SetReadDeadline(time.Now().Add(min(loginBound, c.server.options.MaxIdle)))
-	principal, err := c.server.options.Authenticator.Authenticate(c.socket, c.listener)
+	authenticator := c.server.options.Authenticator
+	if c.own {
+		authenticator = anonymous{}
+	}
+	principal, err := authenticator.Authenticate(c.socket, c.listener)
 	if err != nil {
 		return err
 	}
-	c.origin = &access.Origin{Principal: principal, Listener: c.listener, Address: c.socket.RemoteAddr(), Host: access.HostOf(c.socket.RemoteAddr())}
+	c.origin = &access.Origin{Principal: principal, Listener: c.listener, Address: c.socket.RemoteAddr(), Host: access.HostOf(c.socket.RemoteAddr()), Own: c.own}
 	reader := bufio.NewReaderSize(&c.incoming, readBufferBytes)
 	for {
 		if !c.waitForRoom() {
@@ -669,7 +674,7 @@ func (c *conn) report(err error) {
 		c.server.logger.Debug("connection closed: a tool looks for ZooKeeper", "peer", c.socket.RemoteAddr().String(), "listener", c.listener)
 	case errors.As(err, &size), errors.As(err, &request):
 		c.server.peers.warn(c.ip, "connection closed: invalid request", "peer", c.socket.RemoteAddr().String(), "listener", c.listener, "error", err)
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrClosedPipe), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
 		errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE),
 		errors.Is(err, errHandlerClosed), errors.Is(err, errServerClosed), errors.Is(err, errIdle):
 		c.server.logger.Debug("connection closed", "peer", c.socket.RemoteAddr().String(), "listener", c.listener, "reason", err)

@@ -245,11 +245,16 @@ func (s *Server) adopt(accepted net.Conn, listenerName string) {
 		return
 	}
 	s.tune(accepted)
-	s.mu.accepted++
-	c := newConn(s, s.options.Authenticator.Wrap(socket.Quiet(accepted), listenerName), listenerName, ip, s.mu.accepted)
+	c := newConn(s, s.options.Authenticator.Wrap(socket.Quiet(accepted), listenerName), listenerName, ip)
 	c.essential = listenerName == limits.Protected
+	s.startLocked(c)
+}
+
+func (s *Server) startLocked(c *conn) {
+	s.mu.accepted++
+	c.number = s.mu.accepted
 	s.mu.conns[c] = struct{}{}
-	s.mu.perIP[ip]++
+	s.mu.perIP[c.ip]++
 	s.wait.Add(2)
 	go func() { defer s.wait.Done(); c.readLoop() }()
 	go func() { defer s.wait.Done(); c.writeLoop(); s.forget(c) }()

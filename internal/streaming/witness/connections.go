@@ -25,7 +25,7 @@ import (
 
 // Pings use an open connection. That hides a firewall's new rule, a certificate that has expired, or a changed password,
 // until a failover needs new connections. So a broker also tries new ones, and reports to the operator if they fail.
-// No leader moves for such a report. A broker with peers tries itself, too: a controller sends itself its requests.
+// No leader moves for such a report.
 
 const (
 	trialEvery   = 30 * time.Second // for the peers
@@ -105,8 +105,8 @@ func (t *trials) round(ctx context.Context, withPeers bool) {
 		watched = v.watchedBy(config.Self)
 	}
 	brokers := slices.DeleteFunc(slices.Clone(v.brokers), func(b cluster.Broker) bool {
-		isDue := slices.ContainsFunc(watched, func(peer cluster.Broker) bool { return peer.ID == b.ID || b.ID == config.Self })
-		return !isDue && t.failing[b.ID] == nil && !addresses[t.addressOf(&b)]
+		isPeer := slices.ContainsFunc(watched, func(peer cluster.Broker) bool { return peer.ID == b.ID })
+		return b.ID == config.Self || !isPeer && t.failing[b.ID] == nil && !addresses[t.addressOf(&b)]
 	})
 	errs := make([]error, len(brokers))
 	config.Runner.Each(len(brokers), 2*journal.WitnessesMax, func(i int) { errs[i] = t.try(ctx, &brokers[i]) })

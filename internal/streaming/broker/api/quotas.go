@@ -35,8 +35,8 @@ func NewQuotas(cfg *config.Broker) *Quotas {
 // Throttle implements wire.Quotas. Kafka's rules for each quota are in KafkaApis and
 // ClientRequestQuotaManager.
 func (q *Quotas) Throttle(request *wire.Request, recordBytes int) (pause time.Duration) {
-	if request.Principal == (access.Principal{}) {
-		return 0 // the client has not authenticated yet
+	if request.Principal == (access.Principal{}) || request.Own {
+		return 0 // the client has not authenticated yet, or is this broker
 	}
 	withoutResponse := false
 	switch body := request.Body.(type) {

@@ -89,10 +89,10 @@ func clientOf(origin *access.Origin) acl.Client {
 
 // Allows implements access.Authorizer.
 func (a *Authorizer) Allows(client *access.Origin, operation access.Operation, resource access.Resource) bool {
-	return a.table.Load().Allows(clientOf(client), operation, resource)
+	return client.Own || a.table.Load().Allows(clientOf(client), operation, resource)
 }
 
 // AllowsAny implements access.Authorizer.
 func (a *Authorizer) AllowsAny(client *access.Origin, operation access.Operation, kind access.Kind) bool {
-	return a.table.Load().AllowsAny(clientOf(client), operation, kind)
+	return client.Own || a.table.Load().AllowsAny(clientOf(client), operation, kind)
 }
