@@ -374,7 +374,7 @@ func (c *Cluster) Kafka() []string {
 func addressesOf(one *broker.Broker) []string {
 	var addrs []string
 	for _, endpoint := range one.Endpoints() {
-		addrs = append(addrs, net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))))
+		addrs = append(addrs, endpoint.Address())
 	}
 	return addrs
 }

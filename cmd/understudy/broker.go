@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -95,7 +93,7 @@ func keysOf(settings *config.Broker) *keystore.TLS {
 func addresses(endpoints []cluster.Endpoint) string {
 	texts := make([]string, len(endpoints))
 	for i, endpoint := range endpoints {
-		texts[i] = net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+		texts[i] = endpoint.Address()
 	}
 	return strings.Join(texts, ",")
 }

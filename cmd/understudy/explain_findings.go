@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -102,7 +100,7 @@ func brokersOf(server string, overview *journal.Overview) (admin.Connection, err
 	var plain []string
 	for _, broker := range overview.Brokers {
 		for _, endpoint := range broker.Endpoints {
-			address := net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+			address := endpoint.Address()
 			if slices.Contains(strings.Split(to.Servers, ","), address) {
 				return to, nil
 			}

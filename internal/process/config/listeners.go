@@ -1,7 +1,6 @@
 package config
 
 import (
-	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -53,7 +52,7 @@ func (s *settings) endpoints(key string, protocols map[string]string) []cluster.
 		}
 		endpoint.Protocol = protocol
 		names[endpoint.Listener] = true
-		address := net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+		address := endpoint.Address()
 		if key == "listeners" && endpoint.Port != 0 && ports[address] {
 			s.problems.add(key, item, "address "+address+" is used twice", "give each listener a port of its own")
 			continue
@@ -118,7 +117,7 @@ func (s *settings) listeners(b *Broker) {
 	}
 	for _, endpoint := range b.AdvertisedListeners {
 		if endpoint.Host == "0.0.0.0" || endpoint.Host == "::" {
-			s.problems.add(advertisedKey, endpoint.Listener+"://"+net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))),
+			s.problems.add(advertisedKey, endpoint.Listener+"://"+endpoint.Address(),
 				"nobody can connect to "+endpoint.Host, "set advertised.listeners to an address that clients and brokers reach")
 		}
 		if !hasListener(b.Listeners, endpoint.Listener) && advertisedKey == "advertised.listeners" && len(b.Listeners) > 0 {
@@ -139,7 +138,7 @@ func (s *settings) passwordsInPublic(b *Broker) {
 			return mechanism == authentication.Plain || mechanism == authentication.OAuthBearer
 		}
 		if endpoint.Protocol == "SASL_PLAINTEXT" && err == nil && address.IsGlobalUnicast() && !address.IsPrivate() && slices.ContainsFunc(b.SASL[endpoint.Listener].Enabled, readable) {
-			s.problems.add("listeners", endpoint.Listener+"://"+net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))),
+			s.problems.add("listeners", endpoint.Listener+"://"+endpoint.Address(),
 				"clients would send their passwords unencrypted over a public network", "use the protocol SASL_SSL, or only the mechanisms SCRAM-SHA-256 and SCRAM-SHA-512")
 			return
 		}

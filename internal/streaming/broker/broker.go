@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -369,7 +368,7 @@ func (b *Broker) startHandlers() {
 // brokers would wait for responses from it.
 func (b *Broker) checkPorts() error {
 	for _, endpoint := range b.config.Listeners {
-		if err := port.Check("listeners", net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))); err != nil {
+		if err := port.Check("listeners", endpoint.Address()); err != nil {
 			return err
 		}
 	}
@@ -439,7 +438,7 @@ func (b *Broker) newServer() {
 // bind opens the ports; connections wait until Enable.
 func (b *Broker) bind() error {
 	for _, endpoint := range b.config.Listeners {
-		address := net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+		address := endpoint.Address()
 		listener, err := port.Listen("listeners", address)
 		if err != nil {
 			return err

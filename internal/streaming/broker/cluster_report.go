@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -203,7 +202,7 @@ func brokerMetrics(image *metadata.Image, listener string) []metric.Metric {
 	for _, broker := range image.Brokers() {
 		endpoint, _ := image.Endpoint(broker.ID, listener)
 		list = append(list, gauge("kafka_broker_info", 1, metric.Label{Name: "id", Value: strconv.Itoa(int(broker.ID))},
-			metric.Label{Name: "address", Value: net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))}))
+			metric.Label{Name: "address", Value: endpoint.Address()}))
 	}
 	return list
 }

@@ -71,7 +71,7 @@ func TestARunningBrokerThatRefusesConnectionsIsReported(t *testing.T) {
 	_, err := c.brokers[1].registry.RegisterBroker(t.Context(), registry.Registration{Broker: cluster.Broker{ID: 2, Endpoints: []cluster.Endpoint{endpoint}}})
 	must.NoError(t, err)
 	report := c.awaitUnreachable(1, 2)[0]
-	if report.FromAddress != c.seeds()[0] || report.ToAddress != address(endpoint) || !strings.Contains(report.Remedy(), "firewalls") {
+	if report.FromAddress != c.seeds()[0] || report.ToAddress != endpoint.Address() || !strings.Contains(report.Remedy(), "firewalls") {
 		t.Errorf("got %s %s", &report, report.Remedy())
 	}
 }

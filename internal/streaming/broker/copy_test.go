@@ -35,7 +35,7 @@ func TestCopyOfARunningBroker(t *testing.T) {
 	if err == nil {
 		t.Fatal("two brokers have the same id")
 	}
-	if !strings.Contains(err.Error(), "running at "+address(original.Endpoints()[0])) || strings.Count(err.Error(), "127.0.0.1:") != 2 {
+	if !strings.Contains(err.Error(), "running at "+original.Endpoints()[0].Address()) || strings.Count(err.Error(), "127.0.0.1:") != 2 {
 		t.Errorf("the message does not name both addresses: %v", err)
 	}
 	if err := original.session.Confirm(t.Context()); err != nil || original.Epoch() != epoch {

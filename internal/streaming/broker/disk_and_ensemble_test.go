@@ -169,7 +169,7 @@ func TestRestoredEnsemble(t *testing.T) {
 	c := newPastCluster(t, 1)
 	c.createTopic("t", 1, 1, nil)
 	c.write("t", 3)
-	c.extra["listeners"] = "PLAINTEXT://" + address(c.brokers[1].Endpoints()[0])
+	c.extra["listeners"] = "PLAINTEXT://" + c.brokers[1].Endpoints()[0].Address()
 	running := c.reader("t")
 	c.stopAll()
 	backup := c.backup()

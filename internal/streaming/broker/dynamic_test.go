@@ -65,7 +65,7 @@ func TestDynamicSettingsTakeEffect(t *testing.T) {
 		running := b.dynamic.Layers().Running()
 		return !running.UncleanLeaderElection && running.LeaderThrottle == 1000 && running.MaxConnections == 1
 	})
-	conn, err := net.Dial("tcp", address(b.Endpoints()[0]))
+	conn, err := net.Dial("tcp", b.Endpoints()[0].Address())
 	must.NoError(t, err)
 	defer conn.Close()
 	_ = conn.SetReadDeadline(time.Now().Add(20 * time.Second))

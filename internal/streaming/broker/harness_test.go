@@ -152,13 +152,9 @@ func (c *testCluster) crash(id int) {
 func (c *testCluster) seeds() []string {
 	var addrs []string
 	for _, b := range c.brokers {
-		addrs = append(addrs, address(b.Endpoints()[0]))
+		addrs = append(addrs, b.Endpoints()[0].Address())
 	}
 	return addrs
-}
-
-func address(endpoint cluster.Endpoint) string {
-	return net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
 }
 
 func (c *testCluster) client(options ...kgo.Opt) *kgo.Client {

@@ -21,7 +21,7 @@ import (
 // the response.
 func (c *testCluster) stranger(id int) func(version int16, request kmsg.Request) []int64 {
 	c.t.Helper()
-	client := c.connect(address(c.brokers[id].Endpoints()[0]), "")
+	client := c.connect(c.brokers[id].Endpoints()[0].Address(), "")
 	return func(version int16, request kmsg.Request) []int64 {
 		c.t.Helper()
 		request.SetVersion(version)

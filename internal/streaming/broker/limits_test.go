@@ -204,7 +204,7 @@ func TestLimits(t *testing.T) {
 			if !strings.Contains(string(document), "| "+row.limit+" |") {
 				t.Errorf("docs/limits.md has no row %q", row.limit)
 			}
-			l := &limited{T: t, c: c, client: c.client(plain), addr: address(c.brokers[1].Endpoints()[0])}
+			l := &limited{T: t, c: c, client: c.client(plain), addr: c.brokers[1].Endpoints()[0].Address()}
 			if got := row.exceed(l); got != row.want {
 				t.Errorf("beyond the limit: %s, want %s", got, row.want)
 			}

@@ -112,7 +112,7 @@ func TestTwoListeners(t *testing.T) {
 		t.Fatalf("endpoints %v", endpoints)
 	}
 	for _, endpoint := range endpoints {
-		client := c.client(kgo.SeedBrokers(address(endpoint)), kgo.DefaultProduceTopic("two"))
+		client := c.client(kgo.SeedBrokers(endpoint.Address()), kgo.DefaultProduceTopic("two"))
 		if err := client.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
 			t.Fatalf("%v: %v", endpoint, err)
 		}

@@ -70,7 +70,7 @@ func TestOnlyALeaderWaitsForTheCoordinator(t *testing.T) {
 	c.cutOff(coordinator)
 	request := transactionalBatch(id, epoch)
 	request.Version = 11
-	conn, answers := c.connect(address(third.Endpoints()[0]), "test"), make(chan error, 2)
+	conn, answers := c.connect(third.Endpoints()[0].Address(), "test"), make(chan error, 2)
 	for range 2 {
 		conn.Start(request, func(response kmsg.Response, err error) {
 			if err == nil {

@@ -188,7 +188,7 @@ func TestBrokerWhoseDiskHangsResigns(t *testing.T) {
 
 	// A new client that asks the victim first learns of the new leaders, or gets an error after which it tries again.
 	c.awaitStanding(victim, cluster.Excluded)
-	asker, err := kgo.NewClient(kgo.SeedBrokers(address(victim.Endpoints()[0])))
+	asker, err := kgo.NewClient(kgo.SeedBrokers(victim.Endpoints()[0].Address()))
 	must.NoError(t, err)
 	defer asker.Close()
 	expectOtherLeaders(c, victim, asker.SeedBrokers()[0])
@@ -363,7 +363,7 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 	} {
 		for _, standing := range []cluster.Standing{cluster.Doubtful, cluster.Isolated, cluster.Excluded} {
 			victim.replicas.SetStanding(standing, 0, others...)
-			_, err := c.connect(address(victim.Endpoints()[0]), "test").Do(t.Context(), test.request)
+			_, err := c.connect(victim.Endpoints()[0].Address(), "test").Do(t.Context(), test.request)
 			if answers := standing <= test.upTo; answers != (err == nil) {
 				t.Errorf("asked for %s, a broker that is %v should answer: %v, and the error is %v", test.name, standing, answers, err)
 			}
@@ -375,7 +375,7 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 
 	victim.replicas.SetStanding(cluster.Isolated, 0, others...)
 	create := &kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "new", NumPartitions: 1, ReplicationFactor: 1}}}
-	created, err := c.connect(address(victim.Endpoints()[0]), "test").Do(t.Context(), create)
+	created, err := c.connect(victim.Endpoints()[0].Address(), "test").Do(t.Context(), create)
 	if must.NoError(t, err); created.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode != kerr.NotController.Code {
 		t.Errorf("an isolated controller answers %+v", created)
 	}
@@ -384,7 +384,7 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 		if asks {
 			request.UnknownTags.Set(journal.TroubleTag, nil)
 		}
-		response, err := c.connect(address(victim.Endpoints()[0]), "test").Do(t.Context(), request)
+		response, err := c.connect(victim.Endpoints()[0].Address(), "test").Do(t.Context(), request)
 		must.NoError(t, err)
 		if text, _ := cluster.Tagged(&response.(*kmsg.MetadataResponse).UnknownTags, journal.TroubleTag); asks != (string(text) == `{"isolated":true}`) {
 			t.Errorf("a client that asks for trouble (%v) gets %q", asks, text)

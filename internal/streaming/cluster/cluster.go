@@ -150,6 +150,14 @@ type Endpoint struct {
 	Port     int32
 }
 
+// Address returns HOST:PORT, with an IPv6 address in brackets.
+func (e Endpoint) Address() string {
+	if strings.Contains(e.Host, ":") {
+		return fmt.Sprintf("[%s]:%d", e.Host, e.Port)
+	}
+	return fmt.Sprintf("%s:%d", e.Host, e.Port)
+}
+
 // Broker is one registered broker.
 type Broker struct {
 	ID        BrokerID

@@ -37,3 +37,11 @@ func TestTopicID(t *testing.T) {
 		}
 	}
 }
+
+func TestEndpointAddress(t *testing.T) {
+	for host, want := range map[string]string{"a": "a:1", "": ":1", "10.0.0.1": "10.0.0.1:1", "fe80::1%eth0": "[fe80::1%eth0]:1"} {
+		if got := (Endpoint{Host: host, Port: 1}).Address(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

@@ -311,15 +311,10 @@ func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire
 	return client, nil
 }
 
-// Address returns HOST:PORT.
-func Address(endpoint cluster.Endpoint) string {
-	return net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
-}
-
 func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
 	options.DialContext = p.dial
-	return p.attempts.track(ctx, Address(endpoint), func(ctx context.Context) (*wire.Client, error) {
-		client, err := wire.Dial(ctx, Address(endpoint), options)
+	return p.attempts.track(ctx, endpoint.Address(), func(ctx context.Context) (*wire.Client, error) {
+		client, err := wire.Dial(ctx, endpoint.Address(), options)
 		if err != nil {
 			return nil, err
 		}

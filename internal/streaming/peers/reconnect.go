@@ -63,7 +63,7 @@ const reconnectTimeout = 5 * time.Second
 // ones. After a cut in the network, TCP waits for up to two minutes before it sends again. The connections stay
 // if no new one can be made, because they may be all that works.
 func (p *Pool) Reconnect(ctx context.Context, endpoint cluster.Endpoint) {
-	open := p.attempts.abort(Address(endpoint))
+	open := p.attempts.abort(endpoint.Address())
 	if len(open) == 0 {
 		return
 	}

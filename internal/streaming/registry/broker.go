@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -219,7 +218,7 @@ func takenError(broker *cluster.Broker, current *zkclient.Result) error {
 func addresses(broker *cluster.Broker) string {
 	list := make([]string, len(broker.Endpoints))
 	for i, endpoint := range broker.Endpoints {
-		list[i] = net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+		list[i] = endpoint.Address()
 	}
 	return strings.Join(list, ",")
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"sort"
 	"strconv"
 	"strings"
@@ -141,7 +140,7 @@ func parseTopicIDs(ids *[]cluster.TopicID, texts []string) error {
 }
 
 func formatEndpoint(endpoint cluster.Endpoint) string {
-	return endpoint.Listener + "://" + net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port)))
+	return endpoint.Listener + "://" + endpoint.Address()
 }
 
 // DecodeBroker decodes a broker's registration of any version since 1. The epoch is not in the

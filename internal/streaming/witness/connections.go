@@ -59,7 +59,7 @@ func NewFailedDials() *FailedDials {
 func (d *FailedDials) Add(endpoint cluster.Endpoint) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.addresses[peers.Address(endpoint)] = true
+	d.addresses[endpoint.Address()] = true
 	d.added.Wake()
 }
 
@@ -217,5 +217,5 @@ func (t *trials) withdraw(ctx context.Context, f *failure) bool {
 
 func (t *trials) addressOf(b *cluster.Broker) string {
 	endpoint, _ := b.Endpoint(t.w.config.Listener)
-	return peers.Address(endpoint)
+	return endpoint.Address()
 }

@@ -100,7 +100,7 @@ func (a *access) listeners(ctx context.Context, protocols ...string) (admin.Conn
 		for _, broker := range brokers {
 			for _, endpoint := range broker.Endpoints {
 				if endpoint.Protocol == protocol {
-					addresses = append(addresses, net.JoinHostPort(endpoint.Host, strconv.Itoa(int(endpoint.Port))))
+					addresses = append(addresses, endpoint.Address())
 					break
 				}
 			}
