@@ -48,6 +48,7 @@ func TestAWrongPasswordIsReportedAsSuch(t *testing.T) {
 	c.awaitUnreachable(1)
 	c.shutdown(2)
 	c.awaitUnreachable(3, 1)
+	c.until("the metric counts one broker", func() bool { return c.brokers[3].witness.Unreachable() == 1 })
 	c.crash(3)
 }
 

@@ -108,7 +108,9 @@ func (b *Broker) witnessMetrics() []metric.Metric {
 	for _, found := range b.witness.Verdict() {
 		counts[found.Cause()]++
 	}
-	list := []metric.Metric{gauge("understudy_broker_standing", int64(b.replicas.Standing()))}
+	list := []metric.Metric{
+		gauge("understudy_broker_standing", int64(b.replicas.Standing())), gauge("understudy_unreachable_brokers", int64(b.witness.Unreachable())),
+	}
 	for _, cause := range []journal.Cause{journal.Silent, journal.DiskHung} {
 		list = append(list, gauge("understudy_unresponsive_brokers", counts[cause], metric.Label{Name: "cause", Value: string(cause)}))
 	}

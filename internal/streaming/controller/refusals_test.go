@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
@@ -27,6 +28,7 @@ type links struct {
 	sync.Mutex
 	refused  map[link]bool
 	refusals map[link]int
+	counted  queue.Signal // refusals has changed
 	open     map[link][]net.Conn
 }
 
@@ -41,6 +43,7 @@ func (l *links) from(id cluster.BrokerID) func(context.Context, string, string) 
 		refused := l.refused[link{id, address}]
 		if refused {
 			l.refusals[link{id, address}]++
+			l.counted.Wake()
 		}
 		l.Unlock()
 		if refused {
@@ -67,7 +70,7 @@ func (l *links) refuse(from cluster.BrokerID, to string) {
 	l.Lock()
 	defer l.Unlock()
 	if l.refused == nil {
-		l.refused, l.refusals = map[link]bool{}, map[link]int{}
+		l.refused, l.refusals, l.counted = map[link]bool{}, map[link]int{}, queue.NewSignal()
 	}
 	l.refused[link{from, to}] = true
 	for _, conn := range l.open[link{from, to}] {
@@ -90,12 +93,15 @@ func TestRunningBrokersCannotReachEachOther(t *testing.T) {
 	s.links.refuse(other.id, addresses[0])
 
 	const enough = 10 // the pauses between them grow to more than the grace
-	for deadline := time.Now().Add(awaitLimit); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.After(awaitLimit); ; {
 		s.links.Lock()
 		refusals := min(s.links.refusals[link{controller.id, addresses[1]}], s.links.refusals[link{other.id, addresses[0]}])
 		if s.links.Unlock(); refusals >= enough {
 			break
-		} else if time.Now().After(deadline) {
+		}
+		select {
+		case <-s.links.counted.Ready():
+		case <-deadline:
 			t.Fatalf("only %d refusals", refusals)
 		}
 	}

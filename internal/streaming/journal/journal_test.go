@@ -187,7 +187,7 @@ func TestExplainLast(t *testing.T) {
 		{"brokers cannot connect", nil, func(o *Overview) {
 			o.Unreachable = []Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: start}}
 		}, []string{"", "", "Broker 2 (b:9092) cannot connect to broker 1 (localhost:9092), although both run, since 2026-01-02 03:04:05 UTC. " +
-			"Check advertised.listeners of both, and the firewalls between them."}},
+			"Check advertised.listeners of both, the firewalls between them, and their limits of open files."}},
 		{"a broker dies and returns", []Wave{died, wave(2, time.Second, election("a", 0, 2, 1, Preferred, InSync, 0))}, nil, []string{
 			"Broker 1 died at 2026-01-02 03:04:05 UTC, 60 s ago.",
 			"3 partitions needed a new leader: a-0, a-1 and __consumer_offsets-0.",
@@ -200,6 +200,8 @@ func TestExplainLast(t *testing.T) {
 		}, nil, []string{"Broker 1 stopped answering at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "", ""}},
 		{"a link breaks", []Wave{wave(1, 0, election("a", 0, 1, 2, BrokenLink, InSync, 0))}, nil,
 			[]string{"A link between broker 1 and another broker broke at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "", ""}},
+		{"a link takes partitions from both ends", []Wave{wave(1, 0, election("a", 0, 1, 3, BrokenLink, InSync, 0), election("a", 1, 2, 3, BrokenLink, InSync, 0))}, nil,
+			[]string{"Links of brokers 1 and 2 broke at 2026-01-02 03:04:05 UTC, 60 s ago.", "", "", "", ""}},
 		{"a broker fails twice", []Wave{
 			wave(1, -time.Hour, election("a", 0, 1, 2, Silent, InSync, 0)), wave(2, 0, election("a", 1, 1, -1, Lost, NoRule, 0)),
 		}, nil, []string{"Broker 1 was lost at 2026-01-02 03:04:05 UTC, 60 s ago.", "1 partition needed a new leader: a-1.", "", "", ""}},

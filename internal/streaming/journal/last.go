@@ -101,6 +101,9 @@ func (o *Overview) happened(f *Failover) string {
 		what = subject + " stopped answering"
 	case BrokenLink:
 		what = "A link between " + strings.ToLower(subject[:1]) + subject[1:] + " and another broker broke"
+		if len(f.Victims) > 1 {
+			what = "Links of brokers " + and(f.Victims) + " broke"
+		}
 	case DiskFull:
 		what = "A disk of " + strings.ToLower(subject[:1]) + subject[1:] + " was full"
 	case DiskHung:

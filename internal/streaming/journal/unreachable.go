@@ -40,7 +40,7 @@ func (u *Unreachable) Remedy() string {
 		return "Check the names, certificates, trust stores, passwords and rights that the brokers use among themselves. " +
 			"Open connections may still work, so repair that before you stop a broker."
 	}
-	return "Check advertised.listeners of both, and the firewalls between them."
+	return "Check advertised.listeners of both, the firewalls between them, and their limits of open files."
 }
 
 // appendUnreachable adds a line for each report.

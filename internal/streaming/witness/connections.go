@@ -122,7 +122,17 @@ func (t *trials) round(ctx context.Context, withPeers bool) {
 			delete(t.failing, id)
 		}
 	}
+	reported := int32(0)
+	for _, f := range t.failing {
+		if f.storedIn != 0 {
+			reported++
+		}
+	}
+	t.w.unreachable.Store(reported)
 }
+
+// Unreachable returns the number of running brokers to which this one has reported that it cannot connect.
+func (w *Witness) Unreachable() int { return int(w.unreachable.Load()) }
 
 // try returns why there is no connection to a broker. It returns nil, too, if that broker has died or is reported as silent.
 func (t *trials) try(ctx context.Context, b *cluster.Broker) error {

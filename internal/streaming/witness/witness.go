@@ -99,6 +99,7 @@ type Witness struct {
 	changed     queue.Signal                      // wanted, or something in the ensemble
 	brokersRead atomic.Bool                       // view has the present registrations
 	isolated    atomic.Bool                       // see Pong
+	unreachable atomic.Int32                      // see Unreachable
 	pinged      atomic.Bool                       // since the last tick
 
 	// Used by watch alone.
