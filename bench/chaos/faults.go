@@ -22,6 +22,7 @@ type fault struct {
 	warmUp      time.Duration // before the strike, if longer than the constant warmUp
 	hold        time.Duration // between strike and repair
 	lasts       bool          // the hold begins only when all clients get answers again
+	slowLinks   bool          // the prober gives up before any answer comes, so the ordinary producer is measured
 	// brokers and members are added to the servers' configuration.
 	brokers, members map[string]string
 	// before runs when the cluster has been under load for a while. The matrix waits until it has

@@ -227,8 +227,12 @@ func (m *matrix) act(ctx context.Context, s *stage, r *result) error {
 	for i := range partitions {
 		partitions[i] = int32(i)
 	}
+	strike := s.probe.Strike
+	if r.fault.slowLinks {
+		strike, partitions = s.Load.Strike, s.Load.Partitions()
+	}
 	var ended error
-	outcome, err := s.probe.Strike(ctx, r.fault.name, partitions, trial.Sudden(func() error {
+	outcome, err := strike(ctx, r.fault.name, partitions, trial.Sudden(func() error {
 		ended = m.episode(ctx, s, r)
 		return ended
 	}))

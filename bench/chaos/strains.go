@@ -31,7 +31,7 @@ var strains = []*fault{
 		strike: strain(func(ctx context.Context, s *stage) (func(), error) {
 			return s.network.Distance(ctx, s.Nodes(), 50*time.Millisecond, 0.01)
 		}),
-		repair:   endStrain(0),
+		repair: endStrain(0), slowLinks: true,
 		expected: "No leader moves.",
 	},
 	{
