@@ -44,7 +44,8 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		Surroundings: streaming.Surroundings{
 			NewRunner: func() background.Runner { return background.NewStepped(b.clock, loops) },
 			Network:   peersOf{b}, Ping: peersOf{b}.ping,
-			Reconnect: func(cluster.Endpoint) {}, // simulated connections time out by themselves
+			Reconnect: func(cluster.Endpoint) {},                    // simulated connections time out by themselves
+			Lacks:     func(cluster.BrokerID) bool { return false }, // and none is shared
 			UUID: func() (uuid [16]byte) {
 				w.uuids++
 				binary.BigEndian.PutUint64(uuid[:], w.uuids)

@@ -413,7 +413,7 @@ func (b *Broker) startPeers() {
 	}
 	config.Ensemble, config.OnFailure = ensembleForPeers{b}, b.failedDials.Add
 	b.peers = peers.New(config)
-	b.outside.Network, b.outside.Ping = b.peers, b.peers.Answers
+	b.outside.Network, b.outside.Ping, b.outside.Lacks = b.peers, b.peers.Answers, b.peers.Lacks
 	b.outside.Reconnect = func(endpoint cluster.Endpoint) {
 		b.background.Go(func(ctx context.Context) { b.peers.Reconnect(ctx, endpoint) })
 	}

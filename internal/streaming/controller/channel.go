@@ -44,6 +44,7 @@ type channelConfig struct {
 	settings    Settings
 	logger      *slog.Logger
 	absences    *absences
+	unconnected *unconnected
 	post        func(Event)
 }
 
@@ -169,10 +170,14 @@ func (ch *channel) ledAt() time.Time {
 
 func (ch *channel) run() {
 	hangUps, redial := 0, newRedial()
+	defer ch.unconnected.set(ch, false)
 	for ch.ctx.Err() == nil {
 		client := ch.connect()
 		if client == nil {
 			return
+		}
+		if hangUps <= hangUpsOfDeath || ch.answers(client) {
+			ch.unconnected.set(ch, false)
 		}
 		ch.absences.end(ch.broker)
 		since := ch.runner.Now()
@@ -192,11 +197,23 @@ func (ch *channel) run() {
 	}
 }
 
+// answers closes a connection that is of no use. With TLS 1.3, a broker refuses a certificate only after the handshake.
+func (ch *channel) answers(client peers.Connection) bool {
+	ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.RequestTimeout)
+	defer cancel()
+	_, err := client.Do(ctx, kmsg.NewPtrApiVersionsRequest())
+	if err != nil {
+		client.Close()
+	}
+	return err == nil
+}
+
 func newRedial() background.Retry { return background.Retry{First: redialFirst, Last: redialLast} }
 
 // connect dials until it succeeds or the channel is closed. Each time it finds that the broker's
 // process has ended, it reports that.
 func (ch *channel) connect() peers.Connection {
+	ch.unconnected.set(ch, true)
 	refusals, redial := 0, newRedial()
 	for ch.ctx.Err() == nil {
 		ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.SocketTimeout)

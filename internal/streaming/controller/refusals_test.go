@@ -145,7 +145,7 @@ func TestChannelToAProxyWithoutABroker(t *testing.T) {
 			runner: background.New(),
 			broker: 2, brokerEpoch: 1, logger: slog.New(slog.DiscardHandler), endpoint: cluster.Endpoint{Host: "proxy", Port: 9092},
 			settings: Settings{SocketTimeout: time.Second, RequestTimeout: time.Second},
-			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, post: func(Event) {},
+			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, unconnected: &unconnected{}, post: func(Event) {},
 			presence: func(context.Context) (registry.Presence, error) { return registry.Present, nil },
 			peers: peers.New(peers.Config{Dial: func(context.Context, string, string) (net.Conn, error) {
 				dials++
@@ -172,7 +172,7 @@ func TestDeathSoonAfterTheFirstConnection(t *testing.T) {
 			runner: background.New(),
 			broker: 2, brokerEpoch: 1, logger: slog.New(slog.DiscardHandler), endpoint: cluster.Endpoint{Host: "dying", Port: 9092},
 			settings: Settings{SocketTimeout: time.Second, RequestTimeout: time.Second},
-			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, post: func(Event) { reported <- time.Now() },
+			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, unconnected: &unconnected{}, post: func(Event) { reported <- time.Now() },
 			presence: func(context.Context) (registry.Presence, error) { return registry.Absent, nil },
 			peers: peers.New(peers.Config{Dial: func(context.Context, string, string) (net.Conn, error) {
 				if dials++; dials > hangUpsOfDeath {
@@ -219,7 +219,7 @@ func TestADeniedRequestIsRepeatedBeforeTheNext(t *testing.T) {
 		broker := &deniesTwice{}
 		ch := newChannel(channelConfig{
 			runner: background.New(), logger: slog.New(slog.DiscardHandler), peers: broker,
-			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, post: func(Event) {},
+			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, unconnected: &unconnected{}, post: func(Event) {},
 		})
 		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 1})
 		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 2})

@@ -48,8 +48,9 @@ type Controller struct {
 		stopped bool
 	}
 
-	absences absences
-	metrics  metrics
+	absences    absences
+	unconnected unconnected
+	metrics     metrics
 
 	// Used by run alone.
 	core      *Core // nil unless active
@@ -253,16 +254,26 @@ func (c *Controller) process(next item) {
 		c.rejoin()
 	case *answersAwaited:
 		c.awaitChannels(event)
-	default:
-		if c.core == nil || next.epoch != 0 && next.epoch != c.fence.Epoch {
-			next.answer(next.refuse)
-			return
+	case rebalanceTicked:
+		if c.core != nil && c.missesABroker() { // it would not learn of the new leaders
+			c.remind(event, rebalanceAfter)
+		} else {
+			c.step(next)
 		}
-		began := c.runner.Now()
-		c.perform(c.core.Step(next.event, began), &next)
-		next.answer(next.refuse) // does nothing unless the core resigned before it replied
-		c.record(began, false)
+	default:
+		c.step(next)
 	}
+}
+
+func (c *Controller) step(next item) {
+	if c.core == nil || next.epoch != 0 && next.epoch != c.fence.Epoch {
+		next.answer(next.refuse)
+		return
+	}
+	began := c.runner.Now()
+	c.perform(c.core.Step(next.event, began), &next)
+	next.answer(next.refuse) // does nothing unless the core resigned before it replied
+	c.record(began, false)
 }
 
 // AwaitAnswers returns when the brokers that respond have answered all requests that this controller has sent or
@@ -391,7 +402,7 @@ func (c *Controller) openChannel(broker *cluster.Broker, post func(Event)) *chan
 	id, epoch := broker.ID, broker.Epoch
 	channel := newChannel(channelConfig{
 		broker: id, brokerEpoch: epoch, endpoint: endpoint, peers: c.config.Peers, settings: c.config.Settings,
-		runner: c.runner, logger: c.logger, absences: &c.absences, post: post,
+		runner: c.runner, logger: c.logger, absences: &c.absences, unconnected: &c.unconnected, post: post,
 		presence: func(ctx context.Context) (registry.Presence, error) {
 			return c.config.Registry.Presence(ctx, id, epoch)
 		},

@@ -20,7 +20,7 @@ type Silence struct {
 	Since       time.Time           `json:"since"`
 	Directory   string              `json:"directory,omitempty"`
 	Full        cluster.Replicas    `json:"full,omitempty"` // those in full directories; "": the directory hangs
-	// Follower is set if the reporting broker is none of the other's witnesses, and only follows partitions there. Its report
+	// Follower is set if no pings are behind the report: the broker follows partitions there, or is the controller. The report
 	// shows a broken link, and does not count for the verdict: three brokers that are cut off would report all their leaders.
 	Follower bool `json:"follower,omitempty"`
 }

@@ -122,8 +122,9 @@ const (
 type connection struct {
 	endpoint cluster.Endpoint
 	ready    chan struct{}
-	client   *wire.Client // this and err are set before ready is closed
+	client   *wire.Client // this and the next two are set before ready is closed
 	err      error
+	readyAt  time.Time
 }
 
 // New returns a pool without connections.
@@ -228,8 +229,33 @@ func (p *Pool) shared(ctx context.Context, by sharedBy) (*wire.Client, error) {
 		known.close()
 	}
 	next.client, next.err = p.greet(ctx, endpoint, wire.ClientOptions{Broker: new(int32(by.broker))})
+	next.readyAt = time.Now()
 	close(next.ready)
 	return next.client, next.err
+}
+
+// retryPauseMax is the longest time until the user of a shared connection tries again.
+const retryPauseMax = 2 * time.Second
+
+// Lacks reports whether a shared connection to a broker is being made, or has just failed to be made.
+func (p *Pool) Lacks(id cluster.BrokerID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, purpose := range []purpose{ordinary, asController} {
+		if c := p.mu.connections[sharedBy{id, purpose}]; c != nil && c.lacking() {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *connection) lacking() bool {
+	select {
+	case <-c.ready:
+		return c.err != nil && time.Since(c.readyAt) < retryPauseMax
+	default:
+		return true
+	}
 }
 
 // greet connects to a broker and learns which versions it serves.

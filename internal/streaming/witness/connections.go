@@ -18,7 +18,6 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
-	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
 )
@@ -143,11 +142,7 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	}
 	trying, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
 	defer cancel()
-	connection, err := config.Network.Dial(trying, endpoint, wire.ClientOptions{ClientID: ClientID, Broker: new(int32(b.ID))})
-	if err == nil {
-		err = askForRight(trying, connection) // with TLS 1.3, only an answer shows that the broker accepts a certificate
-		connection.Close()
-	}
+	err := t.w.connectOnce(trying, endpoint, b.ID)
 	silent := slices.ContainsFunc(t.w.view.Load().reports, func(r journal.Silence) bool { return r.BrokerEpoch == b.Epoch && r.Witness != b.ID })
 	refused := errors.Is(err, syscall.ECONNREFUSED)
 	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, wire.ErrClientClosed) || silent && !refused && !inHandshake(err) {
@@ -167,7 +162,13 @@ const TrialName = "understudy-trial"
 
 var errNoRight = errors.New("the brokers' user lacks the right ClusterAction on the cluster")
 
-func askForRight(ctx context.Context, connection peers.Connection) error {
+// connectOnce returns why a new connection is of no use. With TLS 1.3, only an answer shows that a certificate is accepted.
+func (w *Witness) connectOnce(ctx context.Context, endpoint cluster.Endpoint, id cluster.BrokerID) error {
+	connection, err := w.config.Network.Dial(ctx, endpoint, wire.ClientOptions{ClientID: ClientID, Broker: new(int32(id))})
+	if err != nil {
+		return err
+	}
+	defer connection.Close()
 	response, err := connection.Do(ctx, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: TrialName, ClientSoftwareVersion: "1"})
 	if err == nil && response.(*kmsg.ApiVersionsResponse).ErrorCode == kerr.ClusterAuthorizationFailed.Code {
 		return errNoRight

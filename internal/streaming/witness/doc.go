@@ -17,4 +17,5 @@
 //
 // A broker also reports itself, if one write to a log directory lasts for three times the timeout, or if
 // a log directory is full. And it tells the operator of brokers that take no new connections (connections.go).
+// That moves leaders only when such a connection is needed (control.go).
 package witness

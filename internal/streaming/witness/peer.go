@@ -159,9 +159,22 @@ func lists(response *kmsg.MetadataResponse, id cluster.BrokerID) bool {
 	return slices.ContainsFunc(response.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == int32(id) })
 }
 
+func (p *peer) hasAnswered() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.heard
+}
+
 func (p *peer) close() {
 	p.mu.Lock()
 	p.mu.closed = true
+	p.mu.Unlock()
+	p.disconnect()
+}
+
+// disconnect lets the next ping fail, and the one after it dial.
+func (p *peer) disconnect() {
+	p.mu.Lock()
 	connection := p.mu.connection
 	p.mu.Unlock()
 	if connection != nil {

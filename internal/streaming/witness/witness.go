@@ -33,6 +33,10 @@ type Config struct {
 	Connected  func() bool                 // reports whether the session has a connection
 	Stalled    func(cluster.BrokerID) bool // reports whether no records arrive from a leader that this broker follows
 	Controller func() cluster.BrokerID     // according to this broker's metadata
+	Controls   func() bool                 // reports whether this broker is the controller
+	// Unconnected reports whether this broker waits for a connection to a registration, because one of the two is the controller.
+	Unconnected func(cluster.BrokerEpoch) bool
+	Lacks       func(cluster.BrokerID) bool // the same for other requests, such as the markers of transactions
 	// LongestWrite returns the log directory with the oldest write in progress, and for how many calls that has lasted.
 	LongestWrite func() (directory string, calls int)
 	// TakeLongestSync returns the time of the longest fsync that has ended since the last call.
@@ -103,19 +107,20 @@ type Witness struct {
 	pinged      atomic.Bool                       // since the last tick
 
 	// Used by watch alone.
-	seen      *view
-	peers     []*peer
-	evidence  evidence
-	silent    []cluster.BrokerID          // the peers that did not answer at the last tick
-	brokenFor int                         // ticks in a row at which a link was broken
-	oneWayFor int                         // ticks at which others reached this broker, since it has heard none of them
-	freeAfter map[cluster.BrokerEpoch]int // ticks until the clients of each silent broker are freed
-	disk      diskWatch
-	standing  cluster.Standing
-	told      journal.Verdict // the last one for OnVerdict
-	namedAt   time.Time       // since when the verdict has named this broker; zero: it does not
-	returning int             // ticks for which this broker stays excluded, although the verdict names it no longer
-	peersMax  int             // the most peers that it has had
+	seen           *view
+	peers          []*peer
+	evidence       evidence
+	silent         []cluster.BrokerID          // the peers that did not answer at the last tick
+	brokenFor      int                         // ticks in a row at which a link was broken
+	oneWayFor      int                         // ticks at which others reached this broker, since it has heard none of them
+	freeAfter      map[cluster.BrokerEpoch]int // ticks until the clients of each silent broker are freed
+	unconnectedFor map[cluster.BrokerEpoch]int // see control.go
+	disk           diskWatch
+	standing       cluster.Standing
+	told           journal.Verdict // the last one for OnVerdict
+	namedAt        time.Time       // since when the verdict has named this broker; zero: it does not
+	returning      int             // ticks for which this broker stays excluded, although the verdict names it no longer
+	peersMax       int             // the most peers that it has had
 }
 
 // evidence is what a broker knows of itself, apart from the verdict.
@@ -289,7 +294,8 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 			w.config.Reconnect(p.endpoint)
 		}
 	}
-	reports = slices.Concat(reports, w.stalledLeaders(now), w.checkDisks(now, before))
+	w.checkControl(ctx)
+	reports = slices.Concat(reports, w.linksWithoutPings(now), w.checkDisks(now, before))
 	if !slices.EqualFunc(before, reports, func(a, b journal.Silence) bool { return sameAs(a)(b) }) {
 		w.wanted.Store(&reports)
 		w.changed.Wake()
@@ -307,20 +313,29 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	w.checkSilences()
 }
 
-// stalledLeaders reports the leaders that this broker does not watch, and from which no records arrive.
-func (w *Witness) stalledLeaders(now time.Time) (reports []journal.Silence) {
+// linksWithoutPings reports the broken links that no ping shows: to leaders that this broker does not watch, and from
+// which no records arrive, and to brokers that it cannot control.
+func (w *Witness) linksWithoutPings(now time.Time) (reports []journal.Silence) {
 	for i := range w.seen.brokers {
 		b := &w.seen.brokers[i]
-		if w.config.Timeout > 0 && w.config.Stalled(b.ID) && !slices.ContainsFunc(w.peers, func(p *peer) bool { return p.broker.ID == b.ID }) {
+		if w.config.Timeout > 0 && w.config.Stalled(b.ID) && w.peer(b.ID) == nil || w.cannotControl(b) {
 			reports = append(reports, journal.Silence{Witness: w.config.Self, Broker: b.ID, BrokerEpoch: b.Epoch, Since: now, Follower: true})
 		}
 	}
 	return reports
 }
 
+// peer returns nil for a broker that this one does not watch.
+func (w *Witness) peer(id cluster.BrokerID) *peer {
+	if at := slices.IndexFunc(w.peers, func(p *peer) bool { return p.broker.ID == id }); at >= 0 {
+		return w.peers[at]
+	}
+	return nil
+}
+
 func (w *Witness) checkLinks(links []journal.Silence) {
 	if len(links) > 0 {
-		if w.brokenFor++; w.brokenFor%brokenAfter == 0 {
+		if w.brokenFor++; w.brokenFor%brokenAfter == 0 && w.hasItsConnections() {
 			w.config.OnBrokenLinks(links)
 		}
 		return
@@ -415,7 +430,9 @@ func (w *Witness) conclude() {
 	}
 	// Leaders remove the followers that they do not hear, but only through a controller that reaches them.
 	for _, worse := range v.worseControllers(w.config.Self, w.brokenFor) {
-		w.config.ReplaceController(worse)
+		if w.hasItsConnections() {
+			w.config.ReplaceController(worse)
+		}
 	}
 }
 

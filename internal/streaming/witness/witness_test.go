@@ -168,6 +168,7 @@ func TestControllerThatDoesNotReachAllIsReplaced(t *testing.T) {
 		{"one link", "12 21", brokenAfter, "3"},
 		{"too early to tell", "12 21", brokenAfter - 1, ""},
 		{"one direction", "12", brokenAfter, "3"},
+		{"the other direction", "21", 2 * brokenAfter, "3"},
 		{"it can call nobody", "12 13", 2 * brokenAfter, "23"},
 		{"the other broker is unresponsive", "12 32 21 23", 2 * brokenAfter, ""},
 		{"a link between the others", "23 32", 2 * brokenAfter, ""},
@@ -273,7 +274,8 @@ func connectedWitness(t *testing.T) *Witness {
 		Epoch: func() cluster.BrokerEpoch { return 10 }, Connected: func() bool { return true }, Reconnect: func(cluster.Endpoint) {},
 		Stalled: func(cluster.BrokerID) bool { return false }, LongestWrite: func() (string, int) { return "", 0 },
 		TakeLongestSync: func() time.Duration { return 0 }, DeviceWork: func(string) vfs.DeviceWork { return vfs.DeviceWork{} },
-		OnListed: func(time.Time) {},
+		OnListed: func(time.Time) {}, Unconnected: func(cluster.BrokerEpoch) bool { return false },
+		Lacks: func(cluster.BrokerID) bool { return false },
 	})
 	t.Cleanup(w.Stop)
 	return w
