@@ -18,6 +18,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/doctor"
@@ -263,6 +264,11 @@ func (r *roller) checkOthers(ctx context.Context, id int32) string {
 	silences, err := r.znodes().Silences(ctx, false)
 	if problem := firstProblem(doctor.CheckLinks(others, nil, silences), err); problem != "" {
 		return problem
+	}
+	unreachable, err := r.znodes().Unreachable(ctx)
+	unreachable = slices.DeleteFunc(unreachable, func(u journal.Unreachable) bool { return int32(u.From) == id || int32(u.To) == id })
+	if problem := firstProblem(doctor.CheckConnections(unreachable, nil), err); problem != "" {
+		return problem + " If the restarts are the repair, use --accept-downtime."
 	}
 	return firstProblem(doctor.CheckServing(ctx, r.Client, others))
 }

@@ -144,6 +144,13 @@ func TestRollNeedsServingBrokers(t *testing.T) {
 	permit(jute.PermAll)
 	s.must(reports.WithdrawSilence(t.Context(), silence))
 
+	closedPort := &journal.Unreachable{From: cluster.BrokerID(other), To: cluster.BrokerID(spoilt)}
+	s.must(reports.ReportUnreachable(t.Context(), closedPort))
+	if got := waitsFor("cannot connect to", state.Controller); len(got) > 0 {
+		t.Errorf("restarted %v while the others cannot connect to each other", got)
+	}
+	s.must(reports.WithdrawUnreachable(t.Context(), closedPort))
+
 	unusable := fmt.Sprintf("Broker %d does not answer this machine", spoilt)
 	if got := waitsFor(unusable, spoilt); len(got) != 1 {
 		t.Errorf("restarted %v", got)
