@@ -77,8 +77,8 @@ func (v *view) brokenLinks() (links []journal.Silence) {
 }
 
 // worseControllers returns the registrations of the brokers from which self should take the controller's role,
-// because they are at an end of a broken link. brokenFor is for how many ticks a link has been
-// broken. A broker at the far end of such a link lets the others go first, and only replaces a near end. If it is the only one that is not reached,
+// because they cannot reach a responsive broker and self can. brokenFor is for how many ticks a link has been
+// broken. A broker at the far end of such a link lets the others go first. If it is the only one that is not reached,
 // and Apache's brokers are in the cluster, it stays back: they report nothing, and its port may be closed to all.
 func (v *view) worseControllers(self cluster.BrokerID, brokenFor int) (worse []cluster.BrokerEpoch) {
 	links := v.brokenLinks()
@@ -86,14 +86,11 @@ func (v *view) worseControllers(self cluster.BrokerID, brokenFor int) (worse []c
 		!slices.ContainsFunc(links, func(link journal.Silence) bool { return link.Broker != self }) {
 		return nil
 	}
-	atFarEnd := slices.ContainsFunc(links, func(link journal.Silence) bool { return link.Broker == self })
 	for _, link := range links {
-		if link.Witness == self || brokenFor < brokenAfter || atFarEnd && brokenFor < 2*brokenAfter {
+		if link.Witness == self || brokenFor < brokenAfter || link.Broker == self && brokenFor < 2*brokenAfter {
 			return nil
 		}
-		if worse = append(worse, v.broker(link.Witness).Epoch); !atFarEnd {
-			worse = append(worse, link.BrokerEpoch)
-		}
+		worse = append(worse, v.broker(link.Witness).Epoch)
 	}
 	return worse
 }

@@ -168,7 +168,7 @@ func TestControllerThatDoesNotReachAllIsReplaced(t *testing.T) {
 		{"one link", "12 21", brokenAfter, "3"},
 		{"too early to tell", "12 21", brokenAfter - 1, ""},
 		{"one direction", "12", brokenAfter, "3"},
-		{"the other direction", "21", 2 * brokenAfter, "3"},
+		{"the word of one witness", "21", 2 * brokenAfter, ""},
 		{"it can call nobody", "12 13", 2 * brokenAfter, "23"},
 		{"the other broker is unresponsive", "12 32 21 23", 2 * brokenAfter, ""},
 		{"a link between the others", "23 32", 2 * brokenAfter, ""},
