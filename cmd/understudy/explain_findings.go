@@ -23,6 +23,7 @@ func explainLast(ctx context.Context, out io.Writer, options explainOptions, ove
 	found, err := brokerFindings(ctx, options.server, overview)
 	overview.Evidence = journal.Evidence{
 		Lost: found.ShowLoss(), Silent: errors.Is(err, admin.ErrNoBroker),
+		BrokenLink: slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Kind == doctor.BrokenLink }),
 		Troubled: err != nil || slices.ContainsFunc(found, func(f doctor.Finding) bool {
 			return f.Severity < doctor.Note || f.Kind == doctor.Incomplete
 		}),

@@ -109,7 +109,8 @@ func (c *Change) doubt() string {
 
 // Evidence is what the brokers have added to the journal's view. The zero value adds nothing.
 type Evidence struct {
-	Lost     bool // records that were acknowledged with acks=all are gone, or may be
-	Troubled bool // something else is left to do
-	Silent   bool // none of them answers
+	Lost       bool // records that were acknowledged with acks=all are gone, or may be
+	Troubled   bool // something else is left to do
+	BrokenLink bool // a responsive broker gets no answer from another
+	Silent     bool // none of them answers
 }

@@ -188,6 +188,9 @@ func TestExplainLast(t *testing.T) {
 			o.Unreachable = []Unreachable{{From: 2, To: 1, FromAddress: "b:9092", ToAddress: "localhost:9092", Since: start}}
 		}, []string{"", "", "Broker 2 (b:9092) cannot connect to broker 1 (localhost:9092), although both run, since 2026-01-02 03:04:05 UTC. " +
 			"Check advertised.listeners of both, the firewalls between them, and their limits of open files."}},
+		{"replicas cannot catch up", nil, func(o *Overview) {
+			o.Evidence.BrokenLink, o.States[0].ISR = true, []cluster.BrokerID{o.States[0].Leader}
+		}, []string{"", "No election has lost a record written with acks=all. Repair the connections between the brokers: 1 partition has fewer copies."}},
 		{"a broker dies and returns", []Wave{died, wave(2, time.Second, election("a", 0, 2, 1, Preferred, InSync, 0))}, nil, []string{
 			"Broker 1 died at 2026-01-02 03:04:05 UTC, 60 s ago.",
 			"3 partitions needed a new leader: a-0, a-1 and __consumer_offsets-0.",

@@ -256,6 +256,8 @@ func (o *Overview) outlook(f *Failover) string {
 		return fmt.Sprintf("%s%s again: until then, %s fewer copies.%s", lost, start, partitionsHave(len(lagging)), cutOff)
 	case len(lagging) > 0 && len(o.Unresponsive) > 0:
 		return fmt.Sprintf("%sUntil broker %d works again, %s fewer copies.", lost, o.Unresponsive[0].Broker, partitionsHave(len(lagging)))
+	case len(lagging) > 0 && (o.Evidence.BrokenLink || len(o.Unreachable) > 0):
+		return fmt.Sprintf("%sRepair the connections between the brokers: %s fewer copies.", lost, partitionsHave(len(lagging)))
 	case len(lagging) > 0:
 		return fmt.Sprintf("%sWait: %s replicas that are catching up.", lost, partitionsHave(len(lagging)))
 	}
