@@ -223,6 +223,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	}
 	b.server.Enable()
 	b.background.Loop(b.checkAdvertised)
+	b.background.Loop(b.followStatesWhileUntold)
 	b.startBalancing()
 	return nil
 }

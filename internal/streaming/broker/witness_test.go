@@ -15,11 +15,13 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/registry"
 )
 
 // silentCluster has three brokers, each the leader of one partition of the topic t. Their sessions and the
@@ -390,4 +392,25 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 			t.Errorf("a client that asks for trouble (%v) gets %q", asks, text)
 		}
 	}
+}
+
+// The state is written as an unclean election would. No controller can tell the old leader, and it needs no follower.
+func TestAnExcludedLeaderFindsOutThatItWasReplaced(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newSilentCluster(t)
+	c.createTopic("alone", 3, 1, nil)
+	victim, _ := c.pick(false)
+	tp := cluster.TopicPartition{Topic: "alone"}
+	for c.leader("alone", tp.Partition) != int(victim.id) {
+		tp.Partition++
+	}
+	c.cutOff(victim)
+	c.awaitStanding(victim, cluster.Excluded)
+	if !victim.replicas.MayLead(tp) {
+		t.Fatal("it does not serve its only replica")
+	}
+	state := fmt.Appendf(nil, `{"controller_epoch":1,"leader":%d,"version":1,"leader_epoch":9,"isr":[%[1]d]}`, victim.id%3+1)
+	must.NoError(t, victim.session.Client().Do(t.Context(), zkclient.SetData(registry.StatePath(tp), state, registry.AnyVersion)).Err)
+	c.until("the old leader stops", func() bool { return !victim.replicas.MayLead(tp) })
 }

@@ -38,11 +38,17 @@ func (c *Controller) observe(ctx context.Context, id cluster.BrokerID) {
 		return
 	}
 	c.stopObserving()
+	c.observed.Store(int32(fence.Epoch))
 	c.logger.Info("controller known", "controller", id, "controllerEpoch", fence.Epoch)
 	channel := c.openChannel(&broker, func(Event) { c.inbox.pushOnce(incumbentRefused{fence}) })
 	if channel != nil {
 		c.incumbent = &incumbent{broker, fence, channel}
 	}
+}
+
+// ObservedEpoch returns the epoch of the last other controller that this broker has seen in the ensemble, or 0.
+func (c *Controller) ObservedEpoch() cluster.ControllerEpoch {
+	return cluster.ControllerEpoch(c.observed.Load())
 }
 
 // stopObserving closes the channel to the controller.

@@ -30,10 +30,11 @@ const (
 // Controller is one broker's candidate for the role of the controller. At most one broker is
 // active.
 type Controller struct {
-	config Config
-	logger *slog.Logger
-	active atomic.Bool
-	epoch  atomic.Int32
+	config   Config
+	logger   *slog.Logger
+	active   atomic.Bool
+	epoch    atomic.Int32
+	observed atomic.Int32 // see ObservedEpoch
 	// unclean is the current value of Settings.UncleanLeaderElection.
 	unclean atomic.Bool
 	verdict atomic.Pointer[journal.Verdict] // for the next term

@@ -30,6 +30,9 @@ type hosted struct {
 	// confirmedLoss is the last lost session (leadershipRight.losses) after which the controller
 	// has named this broker the leader again.
 	confirmedLoss atomic.Uint64
+	// confirmedIn is the last leader epoch in which the controller has named this broker the leader. overtakenIn is
+	// one in which the ensemble has shown another leader.
+	confirmedIn, overtakenIn atomic.Int32
 	// confirmedDoubt is the last doubt (standing.doubts) after which the followers have taken an append.
 	confirmedDoubt atomic.Uint64
 

@@ -42,9 +42,11 @@ func (r *leadershipRight) granted(h *hosted) bool {
 	return r.pauses.Load() <= r.pausesOver.Load() && !r.lost(h) && !r.closed.Load()
 }
 
-// lost reports whether the session has ended in which h got its role. Then others may have led for a long time, and
-// a client would take an old high watermark for the end of the partition.
-func (r *leadershipRight) lost(h *hosted) bool { return r.losses.Load() > h.confirmedLoss.Load() }
+// lost reports whether the session has ended in which h got its role, or h was overtaken. Then others may have led
+// for a long time, and a client would take an old high watermark for the end of the partition.
+func (r *leadershipRight) lost(h *hosted) bool {
+	return r.losses.Load() > h.confirmedLoss.Load() || h.overtakenIn.Load() > h.confirmedIn.Load()
+}
 
 func (r *leadershipRight) close() { r.closed.Store(true) }
 
@@ -197,10 +199,34 @@ func (m *Manager) SuspendLeadership(reason string) {
 	m.failWaiting()
 }
 
-// failWaiting answers all waiting appends: the high watermark may reach them too late.
-func (m *Manager) failWaiting() {
-	effects := takeEffects()
+// Served returns the partitions for which this broker would acknowledge records.
+func (m *Manager) Served() (served []cluster.TopicPartition) {
 	for _, h := range m.partitions.all() {
+		if !m.Follows(h.tp) && m.MayLead(h.tp) {
+			served = append(served, h.tp)
+		}
+	}
+	return served
+}
+
+// Overtaken takes away the right to lead a partition that has another leader in a later epoch, and reports whether it is a
+// later one. It waits for no disk.
+func (m *Manager) Overtaken(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) bool {
+	h := m.partitions.get(tp)
+	if h == nil || int32(epoch) <= h.confirmedIn.Load() {
+		return false
+	}
+	h.overtakenIn.Store(int32(epoch))
+	failWaitingOf([]*hosted{h})
+	return true
+}
+
+// failWaiting answers all waiting appends: the high watermark may reach them too late.
+func (m *Manager) failWaiting() { failWaitingOf(m.partitions.all()) }
+
+func failWaitingOf(partitions []*hosted) {
+	effects := takeEffects()
+	for _, h := range partitions {
 		h.mu.Lock()
 		h.releaseAllLocked(errNotLeader, effects)
 		h.mu.Unlock()

@@ -131,3 +131,18 @@ func TestALeaderThatHasMissedItsRemovalResigns(t *testing.T) {
 		t.Errorf("the waiting append: %v; the log ends at %d", err, c.brokers[1].logs.Get(t0).EndOffset())
 	}
 }
+
+func TestAnOvertakenLeaderWaitsForItsNextElection(t *testing.T) {
+	c := newTestCluster(t, 1, nil)
+	c.elect(t0, 1, ids(1))
+	m, epoch := c.brokers[1].manager, c.describe(1, t0).LeaderEpoch
+	if m.Overtaken(t0, epoch) || len(m.Served()) != 1 {
+		t.Error("an old state has ended the leadership")
+	}
+	if !m.Overtaken(t0, epoch+1) || len(m.Served()) != 0 {
+		t.Error("a later state has not ended the leadership")
+	}
+	c.elect(t0, 1, ids(1))
+	c.elect(t0, 1, ids(1))
+	c.mustProduce(1, t0, "a")
+}

@@ -1,0 +1,54 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+)
+
+// A broker that the controller cannot reach still serves some partitions: as an excluded one, those of which it has the only
+// replica in sync. An unclean election can replace it there, and no follower's absence keeps it from acknowledging. So it
+// reads the states of those partitions itself.
+
+const (
+	untoldEvery = time.Second            // how often a broker checks whether it is told of elections
+	statesPause = 250 * time.Millisecond // the least time between two readings of the states
+)
+
+func (b *Broker) followStatesWhileUntold(ctx context.Context) {
+	// The first wait lets a new controller tell this broker, as it usually does.
+	for wasUntold := false; background.Sleep(ctx, b.runner, untoldEvery); wasUntold = b.untold() {
+		for wasUntold && b.untold() {
+			began := b.runner.Now()
+			b.yieldToNewLeaders(ctx)
+			if !background.Sleep(ctx, b.runner, max(statesPause, 9*b.runner.Now().Sub(began))) {
+				return
+			}
+		}
+	}
+}
+
+// untold reports whether this broker may miss the controller's requests, and can ask the ensemble.
+func (b *Broker) untold() bool {
+	return (b.replicas.Standing() == cluster.Excluded || b.controller.ObservedEpoch() > b.metadata.Image().ControllerEpoch()) && b.hasEnsemble()
+}
+
+func (b *Broker) yieldToNewLeaders(ctx context.Context) {
+	reading, cancel := b.runner.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	states, err := b.registry.States(reading, b.replicas.Served())
+	if err != nil {
+		b.logger.Debug("cannot check whether this broker was replaced", "error", err)
+	}
+	replaced := 0
+	for i := range states {
+		if s := &states[i]; s.Leader != b.id && s.Leader != cluster.NoBroker && b.replicas.Overtaken(s.Partition, s.LeaderEpoch) {
+			replaced++
+		}
+	}
+	if replaced > 0 {
+		b.logger.Warn("partitions have other leaders, and the controller has not told this broker: check the connections to it", "partitions", replaced)
+	}
+}
