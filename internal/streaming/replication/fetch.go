@@ -181,6 +181,9 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if !op.isFollower() && h.replica.IsLeader() && op.m.right.lost(h) {
 		return errNotLeader
 	}
+	if op.leavesReaderBehindLocked(h) {
+		return errNotLeader
+	}
 	if op.isFollower() {
 		if !h.replica.IsAssigned(op.request.Replica) {
 			if part.CurrentLeaderEpoch != cluster.NoLeaderEpoch {

@@ -29,3 +29,13 @@ func (op *fetchOp) nearReaderLocked(h *hosted, offset cluster.Offset) *cluster.B
 	}
 	return &id
 }
+
+// leavesReaderBehindLocked reports whether a consumer was sent to this follower, which is no longer in sync. Without an
+// error, the consumer would return to the leader only after minutes.
+func (op *fetchOp) leavesReaderBehindLocked(h *hosted) bool {
+	if op.request.NearRack == "" || h.replica.IsLeader() {
+		return false
+	}
+	state, known := op.m.config.Metadata.Image().Partition(h.tp)
+	return known && !slices.Contains(state.ISR, op.m.config.Self)
+}
