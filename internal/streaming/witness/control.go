@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 )
 
 // A new controller needs a new connection to each broker, and each broker one to it. Without them a leader does not learn
@@ -79,4 +80,20 @@ func (w *Witness) cannotControl(b *cluster.Broker) bool {
 	ticks := w.unconnectedFor[b.Epoch]
 	return (ticks >= unwatchedAfter || ticks >= uncontrolledAfter && w.peer(b.ID) != nil) && w.config.Controls() &&
 		w.config.Unconnected(b.Epoch)
+}
+
+// cannotBeCalledBy reports whether this broker is the controller, b has not heard it for a while, and a third broker has no
+// broken link. b can then neither change ISRs nor get producer ids. Its word deposes no controller, so this one gives way
+// by confirming the link.
+func (w *Witness) cannotBeCalledBy(b *cluster.Broker) bool {
+	if w.brokenFor < 2*brokenAfter || !w.hasItsConnections() || slices.Contains(w.silent, b.ID) {
+		return false
+	}
+	links := w.seen.brokenLinks()
+	unhindered := func(other cluster.Broker) bool {
+		return other.Ours && w.seen.verdict.Of(other.Epoch) == nil &&
+			!slices.ContainsFunc(links, func(link journal.Silence) bool { return link.Witness == other.ID || link.Broker == other.ID })
+	}
+	return slices.ContainsFunc(links, func(link journal.Silence) bool { return link.Witness == b.ID && link.Broker == w.config.Self }) &&
+		slices.ContainsFunc(w.seen.brokers, unhindered) && w.config.Controls()
 }

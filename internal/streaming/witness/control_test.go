@@ -133,6 +133,24 @@ func TestAReportedBrokerThatLacksAConnectionChangesNothing(t *testing.T) {
 	})
 }
 
+func TestAControllerConfirmsALinkOnWhichItCannotBeCalled(t *testing.T) {
+	for brokers, want := range map[int32]string{2: "[]", 3: "[2 link]"} {
+		synctest.Test(t, func(t *testing.T) {
+			w, network, v := connectedWitness(t), &firewall{}, viewOf(brokers)
+			network.refused.Store(new([]int32))
+			v.reports = []journal.Silence{{Witness: 2, Broker: 1, BrokerEpoch: 10}}
+			w.config.Network, w.config.Controls, w.config.OnBrokenLinks = network, func() bool { return true }, func([]journal.Silence) {}
+			w.config.ReplaceController = func(cluster.BrokerEpoch) {}
+			w.follow(t.Context(), v)
+			runFor(t, w, brokenAfter)
+			early := describe(*w.wanted.Load())
+			if runFor(t, w, 2*brokenAfter); early != "[]" || describe(*w.wanted.Load()) != want {
+				t.Errorf("of %d brokers it reports %s, and then %s", brokers, early, describe(*w.wanted.Load()))
+			}
+		})
+	}
+}
+
 func describe(reports []journal.Silence) string {
 	var words []any
 	for _, report := range reports {

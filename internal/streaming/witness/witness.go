@@ -318,7 +318,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 func (w *Witness) linksWithoutPings(now time.Time) (reports []journal.Silence) {
 	for i := range w.seen.brokers {
 		b := &w.seen.brokers[i]
-		if w.config.Timeout > 0 && w.config.Stalled(b.ID) && w.peer(b.ID) == nil || w.cannotControl(b) {
+		if w.config.Timeout > 0 && w.config.Stalled(b.ID) && w.peer(b.ID) == nil || w.cannotControl(b) || w.cannotBeCalledBy(b) {
 			reports = append(reports, journal.Silence{Witness: w.config.Self, Broker: b.ID, BrokerEpoch: b.Epoch, Since: now, Follower: true})
 		}
 	}

@@ -275,7 +275,7 @@ func connectedWitness(t *testing.T) *Witness {
 		Stalled: func(cluster.BrokerID) bool { return false }, LongestWrite: func() (string, int) { return "", 0 },
 		TakeLongestSync: func() time.Duration { return 0 }, DeviceWork: func(string) vfs.DeviceWork { return vfs.DeviceWork{} },
 		OnListed: func(time.Time) {}, Unconnected: func(cluster.BrokerEpoch) bool { return false },
-		Lacks: func(cluster.BrokerID) bool { return false },
+		Lacks: func(cluster.BrokerID) bool { return false }, Controls: func() bool { return false },
 	})
 	t.Cleanup(w.Stop)
 	return w
