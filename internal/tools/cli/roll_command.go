@@ -105,8 +105,9 @@ func (r *roller) run(ctx context.Context, only []int32) error {
 	brokers := slices.DeleteFunc(slices.Clone(metadata.Brokers), func(b kadm.BrokerDetail) bool {
 		return len(only) > 0 && !slices.Contains(only, b.NodeID)
 	})
-	if len(slices.Compact(slices.Sorted(slices.Values(only)))) > len(brokers) {
-		return fmt.Errorf("not all of %s run", admin.BrokerList(only))
+	listed := func(id int32) bool { return slices.Contains(metadata.Brokers.NodeIDs(), id) }
+	if absent := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(only))), listed); len(absent) > 0 {
+		return fmt.Errorf("unknown, down or unresponsive, so not restarted: %s", admin.BrokerList(absent))
 	}
 	isController := func(b kadm.BrokerDetail) int {
 		if b.NodeID == metadata.Controller {

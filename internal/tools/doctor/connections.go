@@ -43,7 +43,7 @@ func CheckLinks(running []int32, unresponsive journal.Verdict, silences []journa
 	for _, report := range silences {
 		if report.Witness != report.Broker && responsive(report.Witness) && responsive(report.Broker) {
 			found.add(Warning, fmt.Sprintf("Broker %d has got no answer from broker %d since %s.", report.Witness, report.Broker, admin.TimeText(report.Since)),
-				"Check the network and the firewalls between the two. Neither can copy the other's records.").Kind = BrokenLink
+				"Check the network and the firewalls between the two. Replication between them may have stopped.").Kind = BrokenLink
 		}
 	}
 	return found
