@@ -12,9 +12,9 @@ import (
 // that it was replaced, and no ISR changes. A transaction needs them, too. Pings on an older connection would hide that.
 //
 // So a witness that lacks such a connection ends the one for its pings. If it cannot make another, the broker is silent
-// like any other. But it first proves that it can connect to a third broker, and no witness may report it. Otherwise the cause may be one that all
-// share, like a password, and the open connections are all that works. Then only the controller reports, and only a broken
-// link: no leader moves, but a broker that does better takes the role.
+// like any other. But it first proves that it can connect to a third broker, and no witness may report it. Otherwise the
+// cause may be one that all share, like a password, and the open connections are all that works. Then only the controller
+// reports, and only a broken link: no leader moves, but a broker that does better takes the role.
 
 const (
 	// unconnectedAfter is for how many ticks the connection may be missing before the pings need a new one.
