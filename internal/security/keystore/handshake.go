@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"net"
 	"runtime"
+	"sync/atomic"
 
 	"understudy/internal/platform/processor"
 )
@@ -32,7 +33,7 @@ type handshaking struct {
 	net.Conn
 	ctx    context.Context // of the handshake; nil after it
 	store  *Store          // the same
-	placed bool
+	placed atomic.Bool     // a close from another goroutine writes, too
 }
 
 // NetConn returns the socket.
@@ -46,7 +47,7 @@ func (h *handshaking) Read(b []byte) (int, error) {
 	}
 	select {
 	case computing <- struct{}{}:
-		h.placed = true
+		h.placed.Store(true)
 		return n, nil
 	case <-h.ctx.Done():
 		return n, h.ctx.Err()
@@ -59,8 +60,7 @@ func (h *handshaking) Write(b []byte) (int, error) {
 }
 
 func (h *handshaking) rest() {
-	if h.placed {
-		h.placed = false
+	if h.placed.Load() && h.placed.Swap(false) {
 		processor.Yield()
 		<-computing
 	}
