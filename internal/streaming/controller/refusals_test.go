@@ -137,6 +137,23 @@ func TestTakeoversBecomeRare(t *testing.T) {
 	})
 }
 
+func TestAUselessControllerShortensThePauseBetweenTakeovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newController(Config{})
+		defer c.sessionContext(false)
+		for range 10 {
+			c.tookOver()
+		}
+		c.incumbent = &incumbent{broker: cluster.Broker{Epoch: 7}}
+		c.replace(controllerUnresponsive{epoch: 7})
+		c.replace(controllerUnresponsive{epoch: 8, useless: true})
+		before := time.Until(c.takeoverAt)
+		if c.replace(controllerUnresponsive{epoch: 7, useless: true}); before < time.Minute || time.Until(c.takeoverAt) != takeoverFirst {
+			t.Errorf("the pause is %v, and then %v", before, time.Until(c.takeoverAt))
+		}
+	})
+}
+
 // A proxy accepts connections while the broker after it is down, and closes them.
 func TestChannelToAProxyWithoutABroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -15,7 +15,10 @@ type (
 	// verdictChanged has the brokers that are unresponsive now.
 	verdictChanged struct{ verdict *journal.Verdict }
 	// controllerUnresponsive: the broker with this registration must not be the controller. Only the shell handles it.
-	controllerUnresponsive struct{ epoch cluster.BrokerEpoch }
+	controllerUnresponsive struct {
+		epoch   cluster.BrokerEpoch
+		useless bool
+	}
 )
 
 func (verdictChanged) event()         {}
@@ -34,11 +37,15 @@ func (c *Controller) reported(epoch cluster.BrokerEpoch) bool {
 }
 
 // Replace makes this broker the controller if the broker with this registration is it. It does not block.
-func (c *Controller) Replace(epoch cluster.BrokerEpoch) {
-	c.inbox.pushOnce(controllerUnresponsive{epoch})
+// A useless one cannot take the role back, so what is left of the pause between takeovers lasts at most takeoverFirst.
+func (c *Controller) Replace(epoch cluster.BrokerEpoch, useless bool) {
+	c.inbox.pushOnce(controllerUnresponsive{epoch, useless})
 }
 
 func (c *Controller) replace(event controllerUnresponsive) {
+	if soon := c.runner.Now().Add(takeoverFirst); event.useless && c.incumbent != nil && c.incumbent.broker.Epoch == event.epoch && soon.Before(c.takeoverAt) {
+		c.takeoverAt = soon
+	}
 	if c.mayDepose() && c.incumbent.broker.Epoch == event.epoch {
 		c.takeOverFrom("controller does not answer: taking over", 0)
 	}

@@ -12,7 +12,7 @@ import (
 // that it was replaced, and no ISR changes. A transaction needs them, too. Pings on an older connection would hide that.
 //
 // So a witness that lacks such a connection ends the one for its pings. If it cannot make another, the broker is silent
-// like any other. But it first proves that it can connect to a third broker, and no witness may report it. Otherwise the
+// like any other. But it first proves that it can connect to a third broker, and no third may report it. Otherwise the
 // cause may be one that all share, like a password, and the open connections are all that works. Then only the controller
 // reports, and only a broken link: no leader moves, but a broker that does better takes the role.
 
@@ -41,7 +41,7 @@ func (w *Witness) checkControl(ctx context.Context) {
 		if w.unconnectedFor == nil {
 			w.unconnectedFor = map[cluster.BrokerEpoch]int{}
 		}
-		if w.unconnectedFor[b.Epoch] = before[b.Epoch] + 1; p != nil && w.unconnectedFor[b.Epoch]%unconnectedAfter == 0 && !w.isReported() {
+		if w.unconnectedFor[b.Epoch] = before[b.Epoch] + 1; p != nil && w.unconnectedFor[b.Epoch]%unconnectedAfter == 0 && !w.isReported(b.ID) {
 			w.renewPings(ctx, p)
 		}
 	}

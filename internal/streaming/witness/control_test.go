@@ -126,11 +126,30 @@ func TestAReportedBrokerThatLacksAConnectionChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := unconnectedWitness(t, journal.Silence{Witness: 3, Broker: 1, BrokerEpoch: 10})
 		w.config.OnBrokenLinks = func([]journal.Silence) { t.Error("it moves leaders") }
-		w.config.ReplaceController = func(cluster.BrokerEpoch) { t.Error("it takes over") }
+		w.config.ReplaceController = func(cluster.BrokerEpoch, bool) { t.Error("it takes over") }
 		if runFor(t, w, 2*unwatchedAfter); len(*w.wanted.Load()) > 0 {
 			t.Errorf("it reports %s", describe(*w.wanted.Load()))
 		}
 	})
+}
+
+func TestAReportOfTheUnreachableBrokerIsNoSignOfASharedCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := unconnectedWitness(t, journal.Silence{Witness: 2, Broker: 1, BrokerEpoch: 10})
+		w.config.OnBrokenLinks, w.config.ReplaceController = func([]journal.Silence) {}, func(cluster.BrokerEpoch, bool) {}
+		if runFor(t, w, unwatchedAfter); describe(*w.wanted.Load()) != "[2 silent]" {
+			t.Errorf("it reports %s", describe(*w.wanted.Load()))
+		}
+	})
+}
+
+func TestAControllerIsUselessIfItReportsAllPeers(t *testing.T) {
+	v := viewOf(3)
+	v.reports = []journal.Silence{{Witness: 1, Broker: 2, BrokerEpoch: 20}}
+	one := v.reachesNoPeer(10)
+	if v.reports = append(v.reports, journal.Silence{Witness: 1, Broker: 3, BrokerEpoch: 30, Follower: true}); one || !v.reachesNoPeer(10) {
+		t.Errorf("with one report: %v, with two: %v", one, v.reachesNoPeer(10))
+	}
 }
 
 func TestAControllerConfirmsALinkOnWhichItCannotBeCalled(t *testing.T) {
@@ -140,7 +159,7 @@ func TestAControllerConfirmsALinkOnWhichItCannotBeCalled(t *testing.T) {
 			network.refused.Store(new([]int32))
 			v.reports = []journal.Silence{{Witness: 2, Broker: 1, BrokerEpoch: 10}}
 			w.config.Network, w.config.Controls, w.config.OnBrokenLinks = network, func() bool { return true }, func([]journal.Silence) {}
-			w.config.ReplaceController = func(cluster.BrokerEpoch) {}
+			w.config.ReplaceController = func(cluster.BrokerEpoch, bool) {}
 			w.follow(t.Context(), v)
 			runFor(t, w, brokenAfter)
 			early := describe(*w.wanted.Load())

@@ -95,6 +95,15 @@ func (v *view) worseControllers(self cluster.BrokerID, brokenFor int) (worse []c
 	return worse
 }
 
+// reachesNoPeer reports whether a registration has several peers, and reports them all.
+func (v *view) reachesNoPeer(epoch cluster.BrokerEpoch) bool {
+	id := v.brokers[slices.IndexFunc(v.brokers, func(b cluster.Broker) bool { return b.Epoch == epoch })].ID
+	peers := v.watchedBy(id)
+	return len(peers) > 1 && !slices.ContainsFunc(peers, func(peer cluster.Broker) bool {
+		return !slices.ContainsFunc(v.reports, func(r journal.Silence) bool { return r.Witness == id && r.BrokerEpoch == peer.Epoch })
+	})
+}
+
 // OnZkEvent handles a watch event of the broker's session, or an event without a path after a new session.
 // It does not block.
 func (w *Witness) OnZkEvent(event zkclient.Event) {

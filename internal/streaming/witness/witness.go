@@ -57,8 +57,9 @@ type Config struct {
 	// OnListed follows OnStanding while this broker has no ensemble, but the peers that it hears still list it. They
 	// were asked at that time or later.
 	OnListed func(asked time.Time)
-	// ReplaceController names a registration that must not be the controller, as long as that holds.
-	ReplaceController func(cluster.BrokerEpoch)
+	// ReplaceController names a registration that must not be the controller, as long as that holds. It is useless if it
+	// is unresponsive, or reaches none of several peers.
+	ReplaceController func(epoch cluster.BrokerEpoch, useless bool)
 	// OnBrokenLinks is called about once a second while links are broken, and with none when that is over.
 	OnBrokenLinks func([]journal.Silence)
 	// FreeReaders is called once when another broker has been silent for about a second. Its machine may be dead,
@@ -395,7 +396,7 @@ func (w *Witness) conclude() {
 	unresponsive := v.verdict.Of(epoch) != nil || w.staysExcluded()
 	if unresponsive {
 		w.returning = returnAfterMax
-	} else if !w.isReported() {
+	} else if !w.isReported(cluster.NoBroker) {
 		w.returning = min(w.returning, returnAfter)
 	}
 	standing := w.evidence.standing(unresponsive || w.returning > 0, controller == nil || controller.Ours)
@@ -425,13 +426,13 @@ func (w *Witness) conclude() {
 	}
 	for i := range v.verdict {
 		if !v.verdict[i].Full {
-			w.config.ReplaceController(v.verdict[i].Epoch)
+			w.config.ReplaceController(v.verdict[i].Epoch, true)
 		}
 	}
 	// Leaders remove the followers that they do not hear, but only through a controller that reaches them.
 	for _, worse := range v.worseControllers(w.config.Self, w.brokenFor) {
 		if w.hasItsConnections() {
-			w.config.ReplaceController(worse)
+			w.config.ReplaceController(worse, v.reachesNoPeer(worse))
 		}
 	}
 }
@@ -445,13 +446,13 @@ func (w *Witness) staysExcluded() bool {
 	if len(w.seen.others(w.config.Self)) == 0 {
 		return w.disk.hung
 	}
-	return !w.evidence.answered && w.isReported()
+	return !w.evidence.answered && w.isReported(cluster.NoBroker)
 }
 
-// isReported reports whether another broker says that it does not hear this one.
-func (w *Witness) isReported() bool {
+// isReported reports whether another broker than except says that it does not hear this one.
+func (w *Witness) isReported(except cluster.BrokerID) bool {
 	return slices.ContainsFunc(w.seen.reports, func(r journal.Silence) bool {
-		return r.BrokerEpoch == w.config.Epoch() && r.Witness != w.config.Self
+		return r.BrokerEpoch == w.config.Epoch() && r.Witness != w.config.Self && r.Witness != except
 	})
 }
 

@@ -387,7 +387,7 @@ func TestUnresponsivePeersKeepNoBrokerFromTheControllersRole(t *testing.T) {
 		{"it is unresponsive itself", 4, "12 32 42 21 31 41", []cluster.BrokerID{2}, false},
 	} {
 		w, replaces := watching(t, test.brokers, test.reports, test.silent...), false
-		w.config.ReplaceController = func(epoch cluster.BrokerEpoch) { replaces = replaces || epoch == 2 }
+		w.config.ReplaceController = func(epoch cluster.BrokerEpoch, _ bool) { replaces = replaces || epoch == 2 }
 		w.tick(t.Context(), time.Now(), false)
 		if w.conclude(); replaces != test.want {
 			t.Errorf("%s: it replaces broker 2: %v", test.name, replaces)
@@ -714,7 +714,7 @@ func TestStalledFetcherReconnectsWhenPingsAreAnsweredAgain(t *testing.T) {
 func TestExclusionOutlastsTheVerdict(t *testing.T) {
 	for reportsLeft, want := range []int{returnAfter, returnAfterMax} {
 		w := watching(t, 3, "21 31")
-		w.config.OnBrokenLinks, w.config.ReplaceController = func([]journal.Silence) {}, func(cluster.BrokerEpoch) {}
+		w.config.OnBrokenLinks, w.config.ReplaceController = func([]journal.Silence) {}, func(cluster.BrokerEpoch, bool) {}
 		w.conclude()
 		w.seen = &view{brokers: w.seen.brokers, reports: w.seen.reports[:reportsLeft]}
 		ticks := 0
