@@ -99,3 +99,10 @@ func (c *Controller) tookOver() {
 	}
 	c.takeoverAt = now.Add(c.takeovers.Next())
 }
+
+// shortenPause leaves at most takeoverFirst of the pause, if the broker with this registration is the controller.
+func (c *Controller) shortenPause(epoch cluster.BrokerEpoch) {
+	if soon := c.runner.Now().Add(takeoverFirst); c.incumbent != nil && c.incumbent.broker.Epoch == epoch && soon.Before(c.takeoverAt) {
+		c.takeoverAt = soon
+	}
+}

@@ -43,8 +43,8 @@ func (c *Controller) Replace(epoch cluster.BrokerEpoch, useless bool) {
 }
 
 func (c *Controller) replace(event controllerUnresponsive) {
-	if soon := c.runner.Now().Add(takeoverFirst); event.useless && c.incumbent != nil && c.incumbent.broker.Epoch == event.epoch && soon.Before(c.takeoverAt) {
-		c.takeoverAt = soon
+	if event.useless {
+		c.shortenPause(event.epoch)
 	}
 	if c.mayDepose() && c.incumbent.broker.Epoch == event.epoch {
 		c.takeOverFrom("controller does not answer: taking over", 0)
