@@ -237,7 +237,8 @@ func failWaitingOf(partitions []*hosted) {
 // confirmByController is called when the controller names this broker the leader of h, in a request
 // to its incarnation brokerEpoch. It gives the right back only if that incarnation is newer than
 // the one whose session was lost: an older request may have been sent before the loss.
-func (r *leadershipRight) confirmByController(h *hosted, brokerEpoch cluster.BrokerEpoch) {
+func (r *leadershipRight) confirmByController(h *hosted, brokerEpoch cluster.BrokerEpoch, leaderEpoch cluster.LeaderEpoch) {
+	h.confirmedIn.Store(int32(leaderEpoch))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if brokerEpoch > r.brokerEpoch {

@@ -165,8 +165,7 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 	}
 	if next.host != nil && next.assignment.Leader == m.config.Self && next.assignment.LeaderEpoch >= current &&
 		(err == nil || errors.Is(err, kerr.StaleControllerEpoch)) {
-		m.right.confirmByController(next.host, w.brokerEpoch)
-		next.host.confirmedIn.Store(int32(next.assignment.LeaderEpoch))
+		m.right.confirmByController(next.host, w.brokerEpoch, next.assignment.LeaderEpoch)
 	}
 	switch decision {
 	case partition.Refuse:
@@ -184,8 +183,7 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 		if next.host, err = w.hostNew(tp, id, createdJustNow(m.config.Self, state)); err != nil {
 			return err
 		}
-		m.right.confirmByController(next.host, w.brokerEpoch)
-		next.host.confirmedIn.Store(int32(next.assignment.LeaderEpoch))
+		m.right.confirmByController(next.host, w.brokerEpoch, next.assignment.LeaderEpoch)
 	} else if logID.IsZero() && !id.IsZero() {
 		if err := next.host.setTopicID(id); err != nil {
 			return err

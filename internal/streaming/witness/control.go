@@ -86,7 +86,7 @@ func (w *Witness) cannotControl(b *cluster.Broker) bool {
 // broken link. b can then neither change ISRs nor get producer ids. Its word deposes no controller, so this one gives way
 // by confirming the link.
 func (w *Witness) cannotBeCalledBy(b *cluster.Broker) bool {
-	if w.brokenFor < 2*brokenAfter || !w.hasItsConnections() || slices.Contains(w.silent, b.ID) {
+	if w.brokenFor < 2*brokenAfter || !w.config.Controls() || !w.hasItsConnections() || slices.Contains(w.silent, b.ID) {
 		return false
 	}
 	links := w.seen.brokenLinks()
@@ -95,5 +95,5 @@ func (w *Witness) cannotBeCalledBy(b *cluster.Broker) bool {
 			!slices.ContainsFunc(links, func(link journal.Silence) bool { return link.Witness == other.ID || link.Broker == other.ID })
 	}
 	return slices.ContainsFunc(links, func(link journal.Silence) bool { return link.Witness == b.ID && link.Broker == w.config.Self }) &&
-		slices.ContainsFunc(w.seen.brokers, unhindered) && w.config.Controls()
+		slices.ContainsFunc(w.seen.brokers, unhindered)
 }

@@ -315,7 +315,7 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 }
 
 // linksWithoutPings reports the broken links that no ping shows: to leaders that this broker does not watch, and from
-// which no records arrive, and to brokers that it cannot control.
+// which no records arrive, and to brokers that it cannot control, or that cannot call it as the controller.
 func (w *Witness) linksWithoutPings(now time.Time) (reports []journal.Silence) {
 	for i := range w.seen.brokers {
 		b := &w.seen.brokers[i]
@@ -429,11 +429,12 @@ func (w *Witness) conclude() {
 			w.config.ReplaceController(v.verdict[i].Epoch, true)
 		}
 	}
+	if !w.hasItsConnections() {
+		return
+	}
 	// Leaders remove the followers that they do not hear, but only through a controller that reaches them.
 	for _, worse := range v.worseControllers(w.config.Self, w.brokenFor) {
-		if w.hasItsConnections() {
-			w.config.ReplaceController(worse, v.reachesNoPeer(worse))
-		}
+		w.config.ReplaceController(worse, v.reachesNoPeer(worse))
 	}
 }
 
