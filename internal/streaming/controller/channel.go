@@ -277,6 +277,9 @@ func (ch *channel) serve(client peers.Connection) error {
 			ch.awaitRight(client, request, &denied)
 			continue
 		}
+		if denied.Failing() {
+			ch.unconnected.set(ch, false)
+		}
 		denied.Succeeded()
 		ch.dropHead()
 		ch.answered(request, response)
@@ -284,12 +287,13 @@ func (ch *channel) serve(client peers.Connection) error {
 }
 
 // awaitRight pauses before a request is repeated for which the brokers' user lacks the right. Kafka drops the request, and
-// the broker then stays without its roles after the right is back.
+// the broker then stays without its roles after the right is back. Until then the connection is as good as none.
 func (ch *channel) awaitRight(client peers.Connection, request kmsg.Request, denied *background.Retry) {
 	if !denied.Failing() {
 		ch.logger.Warn("broker refused a control request", "broker", ch.broker, "brokerEpoch", ch.brokerEpoch,
 			"request", kmsg.NameForKey(request.Key()), "error", kerr.ClusterAuthorizationFailed)
 	}
+	ch.unconnected.set(ch, true)
 	ch.confirm()
 	ch.runner.Wait(ch.ctx, ch.runner.Now().Add(denied.Next()), client.Closed())
 }

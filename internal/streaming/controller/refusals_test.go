@@ -242,8 +242,12 @@ func TestADeniedRequestIsRepeatedBeforeTheNext(t *testing.T) {
 		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 2})
 		go ch.run()
 		defer ch.close()
-		if ch.awaitAnswers(t.Context()); !slices.Equal(broker.got, []int32{1, 1, 1, 2}) {
-			t.Errorf("the broker got %v", broker.got)
+		unconnected := func() bool { return ch.unconnected.any(func(cluster.BrokerEpoch) bool { return true }) }
+		if synctest.Wait(); !unconnected() {
+			t.Error("the controller relies on a broker that it cannot tell")
+		}
+		if ch.awaitAnswers(t.Context()); !slices.Equal(broker.got, []int32{1, 1, 1, 2}) || unconnected() {
+			t.Errorf("the broker got %v, and is unconnected: %v", broker.got, unconnected())
 		}
 	})
 }

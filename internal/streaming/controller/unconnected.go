@@ -7,7 +7,7 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// unconnected are the channels that have no connection.
+// unconnected are the channels that have no connection, or whose requests are denied.
 type unconnected struct {
 	sync.Mutex
 	channels []*channel
