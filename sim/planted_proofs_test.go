@@ -123,6 +123,7 @@ var streamingProofs = map[string]string{
 	"epoch-cache":              "no epoch noted by a new leader",
 	"epoch-fence":              "fenced leader epochs are served",
 	"fenced-producer":          "a fenced producer still commits",
+	"futile-failover":          "a witness reports without a proof",
 	"generation-goes-back":     "loading ends before the end",
 	"hw-beyond-commit":         "no divergence check",
 	"hw-beyond-isr":            "a shrink counts before the controller has it",

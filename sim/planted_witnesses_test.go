@@ -76,6 +76,12 @@ var machineBugs = []mutant.Bug{
 		Because: "no leader moves",
 	},
 	{
+		Name:    "a witness reports without a proof",
+		Edits:   when(inWitness+"witness.go", "w.mayReport(ctx, &p.broker)", "true"),
+		Caught:  []string{"futile-failover"},
+		Because: "the next controller moves leaders that it cannot tell",
+	},
+	{
 		Name:    "a disk may hang for ever",
 		Edits:   when(inWitness+"disks.go", "writeFor >= max(limit, min(d.workedAt+limit/2, workingHungAfter))", "limit < 0"),
 		Caught:  []string{"no-convergence"},

@@ -46,6 +46,12 @@ func (w *world) outage() {
 		return
 	}
 	victim := w.brokers[w.Rand.IntN(len(w.brokers))]
+	if w.Seed%7 == 0 {
+		w.lockout(victim)
+		if w.Advance(w.Now()+20*time.Second, whole); !whole() {
+			return
+		}
+	}
 	o := outage{w: w, victim: victim, incarnation: victim.incarnation}
 	for _, b := range w.brokers {
 		if b != victim {
@@ -91,6 +97,23 @@ func (w *world) outage() {
 	victim.resume()
 	victim.endWrite()
 	w.Advance(w.Now()+20*time.Second, w.settled)
+}
+
+// lockout freezes a broker while no broker can log in to another. A failover could not be completed then.
+func (w *world) lockout(victim *broker) {
+	w.Trace("outage", "no broker can log in")
+	w.network.locked = true
+	w.Advance(w.Now()+4*w.config.silenceTimeout, nil) // the last proofs expire
+	if !w.hasReports() {
+		pause := 20 * w.config.silenceTimeout
+		victim.hang(pause)
+		if w.Advance(w.Now()+pause-time.Millisecond, w.hasReports); w.hasReports() {
+			w.Fail("futile-failover", "broker %d is reported while no broker can log in", victim.id)
+		}
+		w.Counts["lockouts"]++
+	}
+	w.network.locked = false
+	victim.resume()
 }
 
 type outage struct {

@@ -41,6 +41,8 @@ type network struct {
 	w     *world
 	cut   map[[2]node]bool
 	conns uint64
+	// locked fails the logins of brokers on new connections.
+	locked bool
 	// restarted is the last connection from before all clients restarted. Nothing reaches them on those.
 	restarted uint64
 }

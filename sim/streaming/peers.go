@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
@@ -105,7 +106,9 @@ func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, _ wire.Cli
 		w.After(n.delay(), func() {
 			var answer any
 			err := errRefused
-			if to.bound && !n.split(node(b.id), node(to.id)) {
+			if n.locked && to != b.broker {
+				err = kerr.SaslAuthenticationFailed
+			} else if to.bound && !n.split(node(b.id), node(to.id)) {
 				n.conns++
 				c := &connection{from: b.broker, to: to, closed: make(chan struct{})}
 				c.conn = &conn{n: n, id: n.conns, last: map[node]time.Duration{}, born: to.incarnation, lost: c.reset}

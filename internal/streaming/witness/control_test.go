@@ -22,18 +22,28 @@ import (
 type firewall struct {
 	peers.Network
 	refused atomic.Pointer[[]int32]
+	frozen  atomic.Int32 // the broker that answers nothing
+	dials   atomic.Int32
+}
+
+func newFirewall() *firewall {
+	f := &firewall{}
+	f.refused.Store(new([]int32))
+	return f
 }
 
 type openConnection struct {
 	peers.Connection
 	closed atomic.Bool
+	frozen func() bool
+	held   atomic.Pointer[func(kmsg.Response, error)]
 }
 
 func (f *firewall) Dial(_ context.Context, _ cluster.Endpoint, options wire.ClientOptions) (peers.Connection, error) {
-	if slices.Contains(*f.refused.Load(), *options.Broker) {
+	if f.dials.Add(1); slices.Contains(*f.refused.Load(), *options.Broker) {
 		return nil, syscall.ECONNREFUSED
 	}
-	return &openConnection{}, nil
+	return &openConnection{frozen: func() bool { return f.frozen.Load() == *options.Broker }}, nil
 }
 
 func (c *openConnection) Do(context.Context, kmsg.Request) (kmsg.Response, error) {
@@ -44,10 +54,24 @@ func (c *openConnection) Do(context.Context, kmsg.Request) (kmsg.Response, error
 }
 
 func (c *openConnection) Start(request kmsg.Request, done func(kmsg.Response, error)) {
+	if c.frozen() {
+		c.held.Store(&done)
+		return
+	}
 	done(c.Do(context.Background(), request))
 }
 
-func (c *openConnection) Close() { c.closed.Store(true) }
+func (c *openConnection) Close() {
+	c.closed.Store(true)
+	c.release()
+}
+
+// release answers the request that has arrived while the broker was frozen.
+func (c *openConnection) release() {
+	if done := c.held.Swap(nil); done != nil {
+		(*done)(c.Do(context.Background(), nil))
+	}
+}
 
 func viewOf(brokers int32) *view {
 	v := &view{}
@@ -72,7 +96,7 @@ func TestPingsDoNotHideAMissingConnectionOfTheController(t *testing.T) {
 		"one refuses that it does not watch": {9, 1, []int32{3}, "[3 link]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w, network, v := connectedWitness(t), &firewall{}, viewOf(test.brokers)
+			w, network, v := connectedWitness(t), newFirewall(), viewOf(test.brokers)
 			w.config.Network, w.config.Controls = network, func() bool { return test.controller == 1 }
 			w.config.Unconnected = func(epoch cluster.BrokerEpoch) bool {
 				id := int32(epoch / 10)
@@ -93,11 +117,10 @@ func TestPingsDoNotHideAMissingConnectionOfTheController(t *testing.T) {
 
 // unconnectedWitness is the controller of three brokers. It hears both others, and cannot connect to the second.
 func unconnectedWitness(t *testing.T, reports ...journal.Silence) *Witness {
-	w, network, v := connectedWitness(t), &firewall{}, viewOf(3)
+	w, network, v := connectedWitness(t), newFirewall(), viewOf(3)
 	v.reports = reports
 	w.config.Network, w.config.Controls = network, func() bool { return true }
 	w.config.Lacks = func(id cluster.BrokerID) bool { return id == 2 }
-	network.refused.Store(new([]int32))
 	w.follow(t.Context(), v)
 	synctest.Wait()
 	network.refused.Store(&[]int32{2})
@@ -108,7 +131,7 @@ func runFor(t *testing.T, w *Witness, ticks int) {
 	for range ticks {
 		time.Sleep(w.interval)
 		w.tick(t.Context(), time.Now(), false)
-		w.conclude()
+		w.conclude(t.Context())
 	}
 }
 
@@ -155,8 +178,7 @@ func TestAControllerIsUselessIfItReportsAllPeers(t *testing.T) {
 func TestAControllerConfirmsALinkOnWhichItCannotBeCalled(t *testing.T) {
 	for brokers, want := range map[int32]string{2: "[]", 3: "[2 link]"} {
 		synctest.Test(t, func(t *testing.T) {
-			w, network, v := connectedWitness(t), &firewall{}, viewOf(brokers)
-			network.refused.Store(new([]int32))
+			w, network, v := connectedWitness(t), newFirewall(), viewOf(brokers)
 			v.reports = []journal.Silence{{Witness: 2, Broker: 1, BrokerEpoch: 10}}
 			w.config.Network, w.config.Controls, w.config.OnBrokenLinks = network, func() bool { return true }, func([]journal.Silence) {}
 			w.config.ReplaceController = func(cluster.BrokerEpoch, bool) {}

@@ -53,6 +53,11 @@ func (d *detector) timeout() time.Duration {
 	return d.limit()
 }
 
+// suspect reports whether the broker is late, and at most two ticks from being silent.
+func (d *detector) suspect(interval time.Duration) bool {
+	return d.waited > 0 && d.waited+2*interval+interval/2 >= d.timeout()
+}
+
 func (d *detector) asked(now time.Time) {
 	if d.since.IsZero() {
 		d.since = now

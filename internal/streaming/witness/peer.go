@@ -38,6 +38,10 @@ type peer struct {
 	broker   cluster.Broker
 	endpoint cluster.Endpoint
 
+	// Used by the witness's watch alone.
+	reported    bool // by this witness, at the last tick
+	withheldFor int  // see failover.go
+
 	mu struct {
 		sync.Mutex
 		detector
@@ -49,6 +53,8 @@ type peer struct {
 		isolated   bool             // the broker has said so in its last answer
 		wasSilent  bool             // at the last tick
 		closed     bool
+		trying     bool      // a second connection, see failover.go
+		nextTrial  time.Time // the earliest
 	}
 }
 
@@ -57,6 +63,7 @@ type observation struct {
 	silentSince time.Time // zero: it answers
 	heard       bool      // it has answered at some time
 	returned    bool      // it answers, and did not at the tick before
+	suspect     bool      // it is nearly silent
 	listedAt    time.Time
 	unlisted    bool
 	isolated    bool
@@ -76,13 +83,14 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 		seen.silentSince = p.mu.since
 	}
 	seen.returned, p.mu.wasSilent = p.mu.wasSilent && !p.mu.silent, p.mu.silent
+	seen.suspect = p.mu.heard && !p.mu.silent && p.mu.suspect(p.w.interval)
 	p.mu.unlisted = p.mu.unlisted && askList
 	seen.heard, seen.listedAt, seen.unlisted, seen.isolated = p.mu.heard, p.mu.listedAt, p.mu.unlisted, p.mu.isolated
 	connection, maxWait, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)
 	if connection == nil || p.mu.connecting {
 		maxWait += p.mu.handshake
 	}
-	overdue := p.mu.busy && connection != nil && p.mu.silent && !late && waited > maxWait
+	overdue := p.mu.busy && connection != nil && p.mu.silent && p.withheldFor == 0 && !late && waited > maxWait
 	due := !p.mu.busy && (connection != nil || p.mu.heard && !p.mu.silent || waited >= redialPause)
 	if due {
 		p.mu.busy, p.mu.began = true, now

@@ -106,6 +106,7 @@ type Witness struct {
 	isolated    atomic.Bool                       // see Pong
 	unreachable atomic.Int32                      // see Unreachable
 	pinged      atomic.Bool                       // since the last tick
+	connectedAt atomic.Pointer[time.Time]         // see failover.go
 
 	// Used by watch alone.
 	seen           *view
@@ -202,7 +203,7 @@ func (w *Witness) watch(ctx context.Context) {
 				due = now.Add(max(w.interval, idleInterval))
 			}
 		}
-		w.conclude()
+		w.conclude(ctx)
 	}
 	for _, p := range w.peers {
 		p.close()
@@ -251,7 +252,6 @@ func (w *Witness) follow(ctx context.Context, next *view) {
 // tick pings the peers, and decides on this witness's reports.
 func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	self, before := w.config.Self, *w.wanted.Load()
-	var reports []journal.Silence
 	w.silent, w.peersMax = nil, max(w.peersMax, len(w.peers))
 	w.evidence = evidence{
 		connected: w.config.Connected(), peers: len(w.peers), peersLeft: len(w.peers) < w.peersMax,
@@ -261,8 +261,8 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	if w.evidence.unstoredFor++; !slices.ContainsFunc(before, unstored) {
 		w.evidence.unstoredFor = 0
 	}
-	links := w.seen.brokenLinks()
-	for _, p := range w.peers {
+	links, observed := w.seen.brokenLinks(), make([]observation, len(w.peers))
+	for i, p := range w.peers {
 		// A link that stays broken says nothing new of the broker, and must not undo the damping of other links.
 		p.setReportedByOther(w.brokenFor < 2*brokenAfter && slices.ContainsFunc(links, func(link journal.Silence) bool {
 			return link.Broker == p.broker.ID && link.Witness != self
@@ -283,20 +283,16 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 		}
 		w.evidence.answered = w.evidence.answered || seen.heard && seen.silentSince.IsZero()
 		w.evidence.unlisted = w.evidence.unlisted || seen.unlisted
-		report := journal.Silence{Witness: self, Broker: p.broker.ID, BrokerEpoch: p.broker.Epoch, Since: seen.silentSince}
-		switch reported := slices.ContainsFunc(before, sameAs(report)); {
-		case !seen.silentSince.IsZero():
-			if reports = append(reports, report); !reported {
-				w.log(slog.LevelWarn, "broker does not answer", "broker", p.broker.ID, "for", now.Sub(seen.silentSince).Round(time.Millisecond),
-					"isolated", seen.isolated)
-			}
-		case reported:
-			w.log(slog.LevelInfo, "broker answers again", "broker", p.broker.ID)
-			w.config.Reconnect(p.endpoint)
+		observed[i] = seen
+	}
+	var reports []journal.Silence
+	for i, p := range w.peers {
+		if w.decide(ctx, p, &observed[i], now) {
+			reports = append(reports, journal.Silence{Witness: self, Broker: p.broker.ID, BrokerEpoch: p.broker.Epoch, Since: observed[i].silentSince})
 		}
 	}
 	w.checkControl(ctx)
-	reports = slices.Concat(reports, w.linksWithoutPings(now), w.checkDisks(now, before))
+	reports = slices.Concat(reports, w.linksWithoutPings(ctx, now, before), w.checkDisks(now, before))
 	if !slices.EqualFunc(before, reports, func(a, b journal.Silence) bool { return sameAs(a)(b) }) {
 		w.wanted.Store(&reports)
 		w.changed.Wake()
@@ -314,13 +310,34 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 	w.checkSilences()
 }
 
+// decide returns whether this witness reports a peer.
+func (w *Witness) decide(ctx context.Context, p *peer, seen *observation, now time.Time) bool {
+	if seen.suspect {
+		w.connects(ctx)
+	}
+	silent, before := !seen.silentSince.IsZero(), p.reported
+	p.reported = silent && (before || !seen.heard || w.mayReport(ctx, &p.broker))
+	w.noteWithheld(p, silent && !p.reported)
+	switch {
+	case p.reported && !before:
+		w.log(slog.LevelWarn, "broker does not answer", "broker", p.broker.ID, "for", now.Sub(seen.silentSince).Round(time.Millisecond),
+			"isolated", seen.isolated)
+	case before && !p.reported:
+		w.log(slog.LevelInfo, "broker answers again", "broker", p.broker.ID)
+		w.config.Reconnect(p.endpoint)
+	}
+	return p.reported
+}
+
 // linksWithoutPings reports the broken links that no ping shows: to leaders that this broker does not watch, and from
 // which no records arrive, and to brokers that it cannot control, or that cannot call it as the controller.
-func (w *Witness) linksWithoutPings(now time.Time) (reports []journal.Silence) {
+func (w *Witness) linksWithoutPings(ctx context.Context, now time.Time, before []journal.Silence) (reports []journal.Silence) {
 	for i := range w.seen.brokers {
 		b := &w.seen.brokers[i]
-		if w.config.Timeout > 0 && w.config.Stalled(b.ID) && w.peer(b.ID) == nil || w.cannotControl(b) || w.cannotBeCalledBy(b) {
-			reports = append(reports, journal.Silence{Witness: w.config.Self, Broker: b.ID, BrokerEpoch: b.Epoch, Since: now, Follower: true})
+		report := journal.Silence{Witness: w.config.Self, Broker: b.ID, BrokerEpoch: b.Epoch, Since: now, Follower: true}
+		stalled := w.config.Timeout > 0 && w.config.Stalled(b.ID) && w.peer(b.ID) == nil
+		if stalled && (slices.ContainsFunc(before, sameAs(report)) || w.mayReport(ctx, b)) || w.cannotControl(b) || w.cannotBeCalledBy(b) {
+			reports = append(reports, report)
 		}
 	}
 	return reports
@@ -390,7 +407,7 @@ func (w *Witness) tellVerdict(now time.Time) {
 }
 
 // conclude tells the broker its standing, and which controller to replace.
-func (w *Witness) conclude() {
+func (w *Witness) conclude(ctx context.Context) {
 	v, epoch := w.seen, w.config.Epoch()
 	controller := v.broker(w.config.Controller())
 	unresponsive := v.verdict.Of(epoch) != nil || w.staysExcluded()
@@ -426,7 +443,7 @@ func (w *Witness) conclude() {
 	}
 	for i := range v.verdict {
 		if !v.verdict[i].Full {
-			w.config.ReplaceController(v.verdict[i].Epoch, true)
+			w.replaceController(ctx, v.verdict[i].Epoch, true)
 		}
 	}
 	if !w.hasItsConnections() {
@@ -434,7 +451,7 @@ func (w *Witness) conclude() {
 	}
 	// Leaders remove the followers that they do not hear, but only through a controller that reaches them.
 	for _, worse := range v.worseControllers(w.config.Self, w.brokenFor) {
-		w.config.ReplaceController(worse, v.reachesNoPeer(worse))
+		w.replaceController(ctx, worse, v.reachesNoPeer(worse))
 	}
 }
 

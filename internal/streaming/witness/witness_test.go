@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -270,7 +271,7 @@ func (*answering) Close() {}
 func connectedWitness(t *testing.T) *Witness {
 	w := New(Config{
 		Controller: func() cluster.BrokerID { return 1 }, OnStanding: func(cluster.Standing, time.Duration, []cluster.BrokerID) {},
-		Self: 1, Timeout: time.Second, Runner: background.New(), Logger: slog.New(slog.DiscardHandler),
+		Network: newFirewall(), Self: 1, Timeout: time.Second, Runner: background.New(), Logger: slog.New(slog.DiscardHandler),
 		Epoch: func() cluster.BrokerEpoch { return 10 }, Connected: func() bool { return true }, Reconnect: func(cluster.Endpoint) {},
 		Stalled: func(cluster.BrokerID) bool { return false }, LongestWrite: func() (string, int) { return "", 0 },
 		TakeLongestSync: func() time.Duration { return 0 }, DeviceWork: func(string) vfs.DeviceWork { return vfs.DeviceWork{} },
@@ -300,7 +301,7 @@ func TestAnExclusionOutlastsTheRestartOfOtherBrokers(t *testing.T) {
 		w := connectedWitness(t)
 		w.seen, w.disk.hung, w.standing = &test.view, test.hung, test.before
 		w.evidence = evidence{connected: true, answered: test.answered}
-		if w.conclude(); w.standing != test.want {
+		if w.conclude(t.Context()); w.standing != test.want {
 			t.Errorf("%s: %v, want %v", name, w.standing, test.want)
 		}
 	}
@@ -314,7 +315,7 @@ func TestBrokerThatIsReachedAndReachesNobodySaysSo(t *testing.T) {
 		p.mu.busy, p.mu.silent, p.mu.since = true, true, time.Now()
 		w.peers = append(w.peers, p)
 	}
-	tick := func() { w.tick(t.Context(), time.Now(), false); w.conclude() }
+	tick := func() { w.tick(t.Context(), time.Now(), false); w.conclude(t.Context()) }
 	says := func() bool { return w.Pong(kmsg.NewPtrApiVersionsResponse()).ErrorCode != 0 }
 	for range 100 { // the others may be frozen
 		tick()
@@ -335,18 +336,21 @@ func TestBrokerThatIsReachedAndReachesNobodySaysSo(t *testing.T) {
 }
 
 func TestIsolatedBrokerIsReportedAndStillCountsAsHeard(t *testing.T) {
-	w := connectedWitness(t)
-	other, p := &answering{}, &peer{w: w, broker: cluster.Broker{ID: 2, Epoch: 20}}
-	p.mu.connection, p.mu.floor, w.peers = other, time.Second, []*peer{p}
-	for _, isolated := range []bool{false, true, false} {
-		other.witness.isolated.Store(isolated)
-		for range 2 {
-			w.tick(t.Context(), time.Now(), false)
+	synctest.Test(t, func(t *testing.T) {
+		w := connectedWitness(t)
+		other, p := &answering{}, &peer{w: w, broker: cluster.Broker{ID: 2, Epoch: 20}}
+		p.mu.connection, p.mu.floor, w.peers = other, time.Second, []*peer{p}
+		for _, isolated := range []bool{false, true, false} {
+			other.witness.isolated.Store(isolated)
+			for range 3 {
+				w.tick(t.Context(), time.Now(), false)
+				synctest.Wait()
+			}
+			if reports := *w.wanted.Load(); len(reports) > 0 != isolated || w.evidence.silent > 0 {
+				t.Errorf("isolated: %v; reports %v, with %d silent", isolated, reports, w.evidence.silent)
+			}
 		}
-		if reports := *w.wanted.Load(); len(reports) > 0 != isolated || w.evidence.silent > 0 {
-			t.Errorf("isolated: %v; reports %v, with %d silent", isolated, reports, w.evidence.silent)
-		}
-	}
+	})
 }
 
 // watching returns the witness of broker 1, which has judged the reports (witness and broker). The silent brokers do not
@@ -389,7 +393,7 @@ func TestUnresponsivePeersKeepNoBrokerFromTheControllersRole(t *testing.T) {
 		w, replaces := watching(t, test.brokers, test.reports, test.silent...), false
 		w.config.ReplaceController = func(epoch cluster.BrokerEpoch, _ bool) { replaces = replaces || epoch == 2 }
 		w.tick(t.Context(), time.Now(), false)
-		if w.conclude(); replaces != test.want {
+		if w.conclude(t.Context()); replaces != test.want {
 			t.Errorf("%s: it replaces broker 2: %v", test.name, replaces)
 		}
 	}
@@ -415,7 +419,7 @@ func TestBrokerOfARackThatIsCutOffIsIsolated(t *testing.T) {
 		}
 		for range cutOffAfter {
 			w.tick(t.Context(), time.Now(), false)
-			w.conclude()
+			w.conclude(t.Context())
 		}
 		if standings[cutOffAfter-2] != test.first || standings[cutOffAfter-1] != test.last || !slices.Equal(silent, test.silent) {
 			t.Errorf("%s: %v, cut off from %v", test.name, standings, silent)
@@ -449,7 +453,7 @@ func TestWithoutEnsembleTheOldestAnswerOfAPeerCounts(t *testing.T) {
 			p.mu.listedAt, p.mu.unlisted = now.Add(-time.Duration(p.broker.ID)*time.Second), c.unlisted
 		}
 		w.tick(t.Context(), now, false)
-		if w.conclude(); age != c.wantAge {
+		if w.conclude(t.Context()); age != c.wantAge {
 			t.Errorf("%s: the answers are %v old", name, age)
 		}
 	}
@@ -465,7 +469,7 @@ func TestBrokerThatHearsNoPeerIsCutOffFromAll(t *testing.T) {
 		}
 	}
 	w.tick(t.Context(), time.Now(), false)
-	w.conclude()
+	w.conclude(t.Context())
 }
 
 // The link of this witness has been flapping, so its limits are as high as they can be.
@@ -482,17 +486,20 @@ func TestReportOfAnotherWitnessShortensARaisedLimit(t *testing.T) {
 		{"a report of another broker", "23", 0, 0, growthMax},
 		{"an old report", "32", 2 * brokenAfter, 0, growthMax},
 	} {
-		w := watching(t, 3, test.reports, 2)
-		w.brokenFor, w.config.OnBrokenLinks = test.brokenFor, func([]journal.Silence) {}
-		p := w.peers[slices.IndexFunc(w.peers, func(p *peer) bool { return p.broker.ID == 2 })]
-		p.mu.silent, p.mu.peak, p.mu.delay = false, time.Hour, test.latestDelay
-		ticks := 0
-		for ; len(*w.wanted.Load()) == 0; ticks++ {
-			w.tick(t.Context(), time.Now(), false)
-		}
-		if ticks != test.want*ticksPerTimeout {
-			t.Errorf("%s: reported after %d ticks, want %d", test.name, ticks, test.want*ticksPerTimeout)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			w := watching(t, 3, test.reports, 2)
+			w.brokenFor, w.config.OnBrokenLinks = test.brokenFor, func([]journal.Silence) {}
+			p := w.peers[slices.IndexFunc(w.peers, func(p *peer) bool { return p.broker.ID == 2 })]
+			p.mu.silent, p.mu.peak, p.mu.delay = false, time.Hour, test.latestDelay
+			ticks := 0
+			for ; len(*w.wanted.Load()) == 0; ticks++ {
+				w.tick(t.Context(), time.Now(), false)
+				synctest.Wait()
+			}
+			if ticks != test.want*ticksPerTimeout {
+				t.Errorf("%s: reported after %d ticks, want %d", test.name, ticks, test.want*ticksPerTimeout)
+			}
+		})
 	}
 }
 
@@ -505,7 +512,7 @@ func TestEnsembleThatStoresNoReportCountsAsLost(t *testing.T) {
 				t.Errorf("stored %q: %v after %d ticks", stored, w.standing, tick)
 			}
 			w.tick(t.Context(), time.Now(), false)
-			w.conclude()
+			w.conclude(t.Context())
 		}
 		if w.standing != want {
 			t.Errorf("stored %q: %v, want %v", stored, w.standing, want)
@@ -521,7 +528,7 @@ func TestBrokerThatLosesItsLastPeerIsIsolated(t *testing.T) {
 		w.follow(t.Context(), &view{brokers: w.seen.brokers[:2]})
 		w.config.Connected = func() bool { return false }
 		w.tick(t.Context(), time.Now(), false)
-		if w.conclude(); w.standing != want {
+		if w.conclude(t.Context()); w.standing != want {
 			t.Errorf("one of %d brokers: %v, want %v", brokers, w.standing, want)
 		}
 	}
@@ -715,12 +722,12 @@ func TestExclusionOutlastsTheVerdict(t *testing.T) {
 	for reportsLeft, want := range []int{returnAfter, returnAfterMax} {
 		w := watching(t, 3, "21 31")
 		w.config.OnBrokenLinks, w.config.ReplaceController = func([]journal.Silence) {}, func(cluster.BrokerEpoch, bool) {}
-		w.conclude()
+		w.conclude(t.Context())
 		w.seen = &view{brokers: w.seen.brokers, reports: w.seen.reports[:reportsLeft]}
 		ticks := 0
-		for w.conclude(); w.standing == cluster.Excluded && ticks < 100; ticks++ {
+		for w.conclude(t.Context()); w.standing == cluster.Excluded && ticks < 100; ticks++ {
 			w.tick(t.Context(), time.Now(), false)
-			w.conclude()
+			w.conclude(t.Context())
 		}
 		if ticks != want {
 			t.Errorf("with %d reports left, it stays excluded for %d ticks, want %d", reportsLeft, ticks, want)
