@@ -28,6 +28,7 @@ for version in versions:
             read[record.offset] = (record.key, record.value, record.timestamp if version >= (0, 10) else written[record.offset][2])
             if len(read) == limit:
                 break
+        assert len(read) == limit, f"{version} read {len(read)} of {limit} records, with the partitions {consumer.assignment()}"
         consumer.commit()
         consumer.close()
     assert read == written, f"{version} read something else than was written"
