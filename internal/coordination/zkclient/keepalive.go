@@ -13,6 +13,7 @@ const (
 	// A server that is only slow must not drive the client from one to the next. So each move doubles the
 	// silence that the client accepts, until it has not moved for movesForgottenAfter.
 	movesForgottenAfter = 30 * time.Second
+	trialLasts          = time.Second // see shutout.go
 )
 
 // silenceWatch finds a server that has stopped answering, or only answers that it is stalled. It counts its own
@@ -23,6 +24,10 @@ type silenceWatch struct {
 	link     *link
 	lastRecv int64 // of link, at the previous tick
 	missed   int   // ticks at which nothing had arrived
+
+	tryTLS  func() *tlsTrial
+	trial   *tlsTrial
+	triedAt int64
 }
 
 // limit returns the silence after which the client moves to another server; 0 if it does not.
@@ -46,20 +51,30 @@ func (w *silenceWatch) tick(l *link) bool {
 		w.link, w.lastRecv, w.missed = l, lastRecv, 0
 		return false
 	}
-	if w.missed++; l.stalled.Load() { // a server that says so is not merely slow
-		return w.missed >= pingsPerStall
+	stalled, leaveAt := l.stalled.Load(), pingsPerSilence
+	if stalled {
+		leaveAt = pingsPerStall
 	}
-	if w.missed != pingsPerSilence {
+	if w.missed++; w.missed >= leaveAt-1 && (w.trial == nil || time.Duration(monotonic()-w.triedAt) > trialLasts) {
+		shutOut := w.trial.shutsOut()
+		if w.trial, w.triedAt = w.tryTLS(), monotonic(); shutOut && w.missed >= leaveAt {
+			return false // until the next tick, when the new trial has results
+		}
+	}
+	if w.missed < leaveAt || w.trial.shutsOut() {
 		return false
 	}
-	w.moves, w.movedAt = w.moves+1, monotonic()
+	if !stalled { // a server that says so is not merely slow
+		w.moves, w.movedAt = w.moves+1, monotonic()
+	}
+	w.missed = 0
 	return true
 }
 
 // keepalive requests pings on an idle connection, and ends a silent one. The writer cannot do that,
 // because it may hang in a write, nor can the reader.
 func (c *Client) keepalive() {
-	var watch silenceWatch
+	watch := silenceWatch{tryTLS: c.tryTLS}
 	timer := time.NewTimer(time.Second)
 	defer timer.Stop()
 	for {

@@ -2,6 +2,7 @@ package zkclient
 
 import (
 	"context"
+	"crypto/x509"
 	"io"
 	"log/slog"
 	"net"
@@ -150,7 +151,7 @@ func TestEveryServerGetsAShareOfTheCallersTime(t *testing.T) {
 
 func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
 	config, session := &Config{SilenceTimeout: 300 * time.Millisecond}, Session{Timeout: 6 * time.Second, Grace: time.Second}
-	var watch silenceWatch
+	watch := silenceWatch{tryTLS: new(Client).tryTLS}
 	for _, want := range []int64{300, 600, 1200, 2400, 3000, 3000} {
 		l := &link{alternatives: true}
 		if got := watch.limit(config, l, session); got.Milliseconds() != want {
@@ -182,6 +183,37 @@ func TestLongerTimeoutIsReported(t *testing.T) {
 		<-c.ended
 		if warned := strings.Contains(log.String(), "requested=900ms granted=1s"); warned != want {
 			t.Errorf("for %v, the log is %s", asked, &log)
+		}
+	}
+}
+
+func TestASilentServerIsKeptWhileNoOtherTakesTLS(t *testing.T) {
+	s := startServer(t)
+	var expired atomic.Bool
+	c, err := newClient(Config{Servers: s.addr + "," + s.addr, Secure: func(_ context.Context, conn net.Conn, _ string) (net.Conn, error) {
+		if expired.Load() {
+			conn.Close()
+			return nil, x509.CertificateInvalidError{Reason: x509.Expired}
+		}
+		return conn, nil
+	}})
+	must.NoError(t, err)
+	defer c.cancel()
+	for _, shutOut := range []bool{false, true} {
+		expired.Store(shutOut)
+		watch, l, left := silenceWatch{}, &link{alternatives: true}, false
+		watch.tryTLS = func() *tlsTrial {
+			trial := c.tryTLS()
+			for !trial.failed.Load() && !trial.worked.Load() {
+				runtime.Gosched()
+			}
+			return trial
+		}
+		for range 3 * pingsPerSilence {
+			left = left || watch.tick(l)
+		}
+		if left == shutOut {
+			t.Errorf("expired: %v, left: %v", shutOut, left)
 		}
 	}
 }
