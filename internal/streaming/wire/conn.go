@@ -56,6 +56,7 @@ type conn struct {
 	muted     atomic.Int32   // pauses of the client that are not over
 	state     any            // see Request.State
 	use       atomic.Int32   // see noteUse
+	refusals  atomic.Int64   // see Request.CountRefusal
 	asked     atomic.Int64   // requests after the handshake and the login
 
 	lastTimer atomic.Pointer[time.Timer] // see Request.DisconnectIfLast

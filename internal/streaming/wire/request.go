@@ -20,7 +20,7 @@ type Request struct {
 	ClientID       string // "" if none was given
 	Body           kmsg.Request
 	*access.Origin        // the client's principal, address and listener
-	Connection     uint64 // the number of its connection, in the order of acceptance
+	Connection     uint64 // the number of its connection, in the order of acceptance; see also Client.Renew
 	Size           int    // bytes of the frame
 	// Exempt is set by the handler of a request to which no quota applies.
 	Exempt bool
@@ -174,6 +174,14 @@ func (r *Request) finish(a answer) {
 // DropResponse makes the connection close instead of sending the response. It must be called before
 // the request is answered.
 func (r *Request) DropResponse() { r.dropped = true }
+
+// CountRefusal returns how often it has been called for the requests of this connection.
+func (r *Request) CountRefusal() int64 {
+	if r.conn == nil { // a Carrier has no connections
+		return 1
+	}
+	return r.conn.refusals.Add(1)
+}
 
 // CloseConnection ends the request and its connection. Answers that have not been written yet are
 // lost.

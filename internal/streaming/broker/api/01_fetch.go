@@ -88,6 +88,7 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 	}
 	if h.config.RackAwareReads && request.Version >= 11 {
 		fetchRequest.NearRack, fetchRequest.Listener = body.Rack, request.Listener
+		f.near = body.Rack != "" && replica == replication.ConsumerReplica
 	}
 	cancel, err := h.fetches.Serve(h.replicas, body, fetchRequest, f)
 	if err != nil {
@@ -115,6 +116,7 @@ type fetch struct {
 
 	isolation int8
 	follower  bool
+	near      bool            // the client may be sent to other replicas
 	image     *metadata.Image // from the time when the request arrived
 }
 
@@ -167,6 +169,9 @@ func (f *fetch) Answer(answer replication.FetchAnswer) {
 	}
 	for i := range answer.Unchanged {
 		f.count(&answer.Unchanged[i])
+	}
+	if f.near {
+		f.redirectIfStuck(included)
 	}
 	if f.version >= 10 { // the client knows every format and codec
 		f.reply(answer.SessionID, included)
