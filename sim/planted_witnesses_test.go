@@ -79,7 +79,7 @@ var machineBugs = []mutant.Bug{
 		Name:    "a witness reports without a proof",
 		Edits:   when(inWitness+"witness.go", "w.mayReport(ctx, &p.broker)", "true"),
 		Caught:  []string{"futile-failover"},
-		Because: "the next controller moves leaders that it cannot tell",
+		Because: "a broker that was only paused cannot return",
 	},
 	{
 		Name:    "a disk may hang for ever",

@@ -126,7 +126,7 @@
 //	isr-by-controller      only the current controller writes partition states, and a leader's ISR is one
 //	                       that was written
 //	live-controller        a controller is deposed only if its process has died
-//	futile-failover        a frozen broker is not reported while no broker can log in to another
+//	futile-failover        a short pause is not reported while no broker can log in to another
 //	state-node             a partition state has its leader in the ISR, the ISR within the assignment, and
 //	                       an epoch that is not older than the one before
 //	reassignment-early     a reassignment ends only after all its replicas have been in the ISR, except kept

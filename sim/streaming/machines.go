@@ -99,13 +99,13 @@ func (w *world) outage() {
 	w.Advance(w.Now()+20*time.Second, w.settled)
 }
 
-// lockout freezes a broker while no broker can log in to another. A failover could not be completed then.
+// lockout freezes a broker while no broker can log in to another. It could not return from a failover.
 func (w *world) lockout(victim *broker) {
 	w.Trace("outage", "no broker can log in")
 	w.network.locked = true
 	w.Advance(w.Now()+4*w.config.silenceTimeout, nil) // the last proofs expire
 	if !w.hasReports() {
-		pause := 20 * w.config.silenceTimeout
+		pause := 8 * w.config.silenceTimeout
 		victim.hang(pause)
 		if w.Advance(w.Now()+pause-time.Millisecond, w.hasReports); w.hasReports() {
 			w.Fail("futile-failover", "broker %d is reported while no broker can log in", victim.id)

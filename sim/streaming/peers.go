@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -121,7 +122,7 @@ func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, _ wire.Cli
 		})
 	})
 	if err != nil {
-		return nil, err
+		return nil, &net.OpError{Op: "dial", Err: err}
 	}
 	return answer.(*connection), nil
 }

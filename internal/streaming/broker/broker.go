@@ -224,6 +224,9 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	b.server.Enable()
 	b.background.Loop(b.checkAdvertised)
 	b.background.Loop(b.followStatesWhileUntold)
+	if b.config.SilenceTimeout > 0 {
+		b.background.Loop(b.peers.KeepSpares)
+	}
 	b.startBalancing()
 	return nil
 }

@@ -85,7 +85,7 @@ func (b *Broker) discardProducerIDs() {
 	}
 }
 
-// setStanding closes all connections when the broker steps aside. Their clients would otherwise wait for
+// setStanding closes the clients' connections when the broker steps aside. Their clients would otherwise wait for
 // requests that cannot succeed, until their own timeouts.
 func (b *Broker) setStanding(standing cluster.Standing, lease time.Duration, silent []cluster.BrokerID) {
 	before := b.replicas.Standing()
@@ -99,7 +99,7 @@ func (b *Broker) setStanding(standing cluster.Standing, lease time.Duration, sil
 	}
 }
 
-// freeClients closes all connections again. Under Apache's controller this broker stays the leader, and that would not help.
+// freeClients closes their connections again. Under Apache's controller this broker stays the leader, and that would not help.
 func (b *Broker) freeClients() {
 	if b.replicas.Standing() == cluster.Excluded {
 		b.server.Disconnect()

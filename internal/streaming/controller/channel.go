@@ -217,7 +217,7 @@ func (ch *channel) connect() peers.Connection {
 	refusals, redial := 0, newRedial()
 	for ch.ctx.Err() == nil {
 		ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.SocketTimeout)
-		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker))})
+		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker)), Needed: true})
 		cancel()
 		if err == nil {
 			ch.reached = true

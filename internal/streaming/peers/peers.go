@@ -25,6 +25,8 @@
 //     process has died.
 //   - A witness. Nothing may delay its pings.
 //
+// If a new connection fails and the cluster cannot work without it, Connect returns a spare one (spares.go).
+//
 // # Whether a process is alive
 //
 // Answers keeps a third connection to each broker, on which nothing waits. An answer proves that the
@@ -89,7 +91,7 @@ type Config struct {
 	Login func(ctx context.Context, host string, connection *wire.Client) error
 	// DeadAfter ends a connection whose packets are not confirmed for that long; 0: TCP's many minutes.
 	DeadAfter time.Duration
-	// OnFailure is called when Connect fails, or has reached another broker. It must not wait, and may be nil.
+	// OnFailure is called when a new connection fails, or has reached another broker. It must not wait, and may be nil.
 	OnFailure func(cluster.Endpoint)
 }
 
@@ -101,6 +103,7 @@ type Pool struct {
 		sync.Mutex
 		closed      bool
 		connections map[sharedBy]*connection
+		spares      map[sparesTo]*spares
 	}
 }
 
@@ -133,7 +136,7 @@ func New(config Config) *Pool {
 		config.OnFailure = func(cluster.Endpoint) {}
 	}
 	p := &Pool{config: config}
-	p.mu.connections = map[sharedBy]*connection{}
+	p.mu.connections, p.mu.spares = map[sharedBy]*connection{}, map[sparesTo]*spares{}
 	return p
 }
 
@@ -228,7 +231,7 @@ func (p *Pool) shared(ctx context.Context, by sharedBy) (*wire.Client, error) {
 	if known != nil {
 		known.close()
 	}
-	next.client, next.err = p.greet(ctx, endpoint, wire.ClientOptions{Broker: new(int32(by.broker))})
+	next.client, next.err = p.greet(ctx, endpoint, wire.ClientOptions{Broker: new(int32(by.broker)), Needed: by.purpose != liveness})
 	next.readyAt = time.Now()
 	close(next.ready)
 	return next.client, next.err
@@ -319,11 +322,20 @@ func (p *Pool) Connect(ctx context.Context, endpoint cluster.Endpoint, options w
 		}
 		return wire.NewClient(conn, options), nil
 	}
-	client, err := p.connect(ctx, endpoint, options)
+	connect := p.connect
+	if options.Needed {
+		connect = p.connectOrSpare
+	}
+	client, err := connect(ctx, endpoint, options)
 	if err != nil {
 		p.config.OnFailure(endpoint)
+	} else if options.Broker != nil {
+		p.sparesOf(*options.Broker, endpoint).reached.Store(true)
 	}
-	return client, err
+	if client == nil {
+		return nil, err
+	}
+	return client, nil
 }
 
 func (p *Pool) clientID() string { return strconv.Itoa(int(p.config.Self)) }

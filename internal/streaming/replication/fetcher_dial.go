@@ -49,14 +49,14 @@ func (n *nextConnection) discard() {
 func (f *fetcher) dial(ctx context.Context, timeout time.Duration) {
 	n := &f.next
 	n.mu.Lock()
-	busy := n.busy
+	busy, needed := n.busy, f.client == nil
 	n.busy, n.wanted = true, true
 	n.mu.Unlock()
 	if busy {
 		return
 	}
 	f.m.background.Do(func() {
-		client, err := f.dialOnce(ctx, timeout)
+		client, err := f.dialOnce(ctx, timeout, needed)
 		n.mu.Lock()
 		wanted := n.wanted
 		if n.busy = false; wanted {
@@ -71,7 +71,7 @@ func (f *fetcher) dial(ctx context.Context, timeout time.Duration) {
 	})
 }
 
-func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration) (peers.Connection, error) {
+func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration, needed bool) (peers.Connection, error) {
 	endpoint, err := f.leaderEndpoint()
 	if err != nil {
 		return nil, err
@@ -81,6 +81,7 @@ func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration) (peers.Co
 	return f.m.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{
 		ClientID:    fmt.Sprintf("broker-%d-fetcher-%d", f.m.config.Self, f.key.number),
 		Broker:      new(int32(f.key.leader)),
+		Needed:      needed,
 		ReuseBuffer: true, PoisonBuffer: f.m.config.poisonBuffers, // see process
 	})
 }

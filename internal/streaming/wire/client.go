@@ -33,6 +33,8 @@ type ClientOptions struct {
 	ClientID string
 	// Broker is the id for Expect, which package peers calls after the login; nil: any.
 	Broker *int32
+	// Needed lets package peers return a spare connection to Broker, which has the default options.
+	Needed bool
 	// DialContext opens the connection; nil means TCP. It resolves the address each time.
 	DialContext func(ctx context.Context, network, addr string) (net.Conn, error)
 	// MaxInFlight limits the requests without a response; 0 means 4096. Further ones get

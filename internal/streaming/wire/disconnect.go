@@ -17,6 +17,7 @@ const (
 	usedForQuestions int32 = iota
 	usedForReading         // and at most for questions besides
 	usedOtherwise
+	usedByBroker // of understudy
 )
 
 func (c *conn) noteUse(request kmsg.Request) {
@@ -26,7 +27,15 @@ func (c *conn) noteUse(request kmsg.Request) {
 		if request.ReplicaID < 0 && request.ReplicaState.ID < 0 {
 			use = usedForReading
 		}
-	case *kmsg.ApiVersionsRequest, *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
+	case *kmsg.ApiVersionsRequest:
+		if hasTag(&request.UnknownTags, brokerIDTag) {
+			c.use.Store(usedByBroker)
+		}
+		if hasTag(&request.UnknownTags, renewTag) {
+			c.renew()
+		}
+		return
+	case *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
 		return
 	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.ListOffsetsRequest, *kmsg.OffsetForLeaderEpochRequest,
 		*kmsg.GetTelemetrySubscriptionsRequest, *kmsg.PushTelemetryRequest:
@@ -41,38 +50,37 @@ func (c *conn) noteUse(request kmsg.Request) {
 // DisconnectReaders resets the connections on which consumers only read. That makes them ask for metadata, and
 // can neither repeat nor reorder a record. It does not wait.
 func (s *Server) DisconnectReaders() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := range s.mu.conns {
+	s.eachClient(func(c *conn) {
 		if c.use.Load() == usedForReading {
-			s.wait.Go(c.reset)
+			c.reset()
 		}
-	}
+	})
 }
 
-// Disconnect resets all connections, also those whose handler hangs, and does not wait. The server continues
+// Disconnect resets the connections of all clients, also those whose handler hangs, and does not wait. The server continues
 // to accept new ones. An orderly close would not reach a client that cannot acknowledge the bytes before it.
-func (s *Server) Disconnect() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := range s.mu.conns {
-		s.wait.Go(c.reset)
-	}
-}
+func (s *Server) Disconnect() { s.eachClient((*conn).reset) }
 
 // DisconnectOrderly is Disconnect for a machine whose network may be down. A reset is sent once. If it is lost, a client
 // that has nothing to repeat waits for its response even when the network is back. The kernel repeats an orderly close.
 func (s *Server) DisconnectOrderly() {
+	s.eachClient(func(c *conn) {
+		if c.hasAnswered() {
+			c.disconnect()
+		} else {
+			c.reset() // see ResetConnection
+		}
+	})
+}
+
+// eachClient leaves out the brokers of understudy. They learn of new leaders in time, and may be unable to connect again.
+func (s *Server) eachClient(do func(*conn)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.conns {
-		s.wait.Go(func() {
-			if c.hasAnswered() {
-				c.disconnect()
-			} else {
-				c.reset() // see ResetConnection
-			}
-		})
+		if c.use.Load() != usedByBroker {
+			s.wait.Go(func() { do(c) })
+		}
 	}
 }
 

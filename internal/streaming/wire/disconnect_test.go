@@ -59,3 +59,30 @@ func TestAnOrderlyDisconnectionResetsOnlyConnectionsWithoutAResponse(t *testing.
 		}
 	}
 }
+
+func TestBrokersKeepTheirConnections(t *testing.T) {
+	var server *Server
+	addr := startServer(t, ServerOptions{}, func(s *Server) {
+		server = s
+		s.Handle(kmsg.ApiVersions.Int16(), 0, 3, func(r *Request) { r.Reply(r.Body.ResponseKind()) })
+	})
+	dial := func(asBroker bool) *Client {
+		c, err := Dial(t.Context(), addr, ClientOptions{})
+		must.NoError(t, err)
+		t.Cleanup(c.Close)
+		if asBroker {
+			c.Expect(1, func() {})
+		}
+		_, err = c.Versions(t.Context())
+		must.NoError(t, err)
+		return c
+	}
+	broker := dial(true)
+	for _, disconnect := range []func(){server.Disconnect, server.DisconnectOrderly} {
+		client := dial(false)
+		disconnect()
+		<-client.Closed()
+		_, err := broker.Do(t.Context(), versionsRequest())
+		must.NoError(t, err)
+	}
+}

@@ -178,13 +178,16 @@ func (w *Witness) connectOnce(ctx context.Context, endpoint cluster.Endpoint, id
 
 // inHandshake reports whether a broker was reached, and then TLS, the login, its id or the right was wrong.
 func inHandshake(err error) bool {
-	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
-		return false
-	}
-	if failed, ok := errors.AsType[net.Error](err); ok && failed.Timeout() {
+	if failed, ok := errors.AsType[net.Error](err); ok && failed.Timeout() || inDial(err) {
 		return false
 	}
 	return !errors.Is(err, syscall.ECONNREFUSED) && !errors.As(err, new(*net.DNSError))
+}
+
+// inDial reports whether not even TCP has connected.
+func inDial(err error) bool {
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial"
 }
 
 // note reports the second failure in a row.

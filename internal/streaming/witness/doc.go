@@ -7,7 +7,7 @@
 //
 //	ping        each broker asks a few others for their API versions, ten times a second    peer.go
 //	detector    an answer is overdue; the limit follows the delays of the link              detector.go
-//	proof       a new connection to another peer works, so a failover can succeed           failover.go
+//	proof       a new connection to another peer works; otherwise the report waits          failover.go
 //	report      the witness stores that in an ephemeral znode                               reports.go
 //	verdict     every broker reads all reports, and applies journal.Judge                   reports.go
 //	standing    the broker learns whether it may have been replaced itself                  witness.go

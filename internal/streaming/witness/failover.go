@@ -10,27 +10,24 @@ import (
 	"understudy/internal/streaming/journal"
 )
 
-// A failover needs new connections: the next controller's, and those of followers to their next leaders. If none can be
-// made, as after a change of the password, it stops the partitions until the repair, whereas a broker that was only paused
-// would have continued. So a witness first proves that it can connect to a peer. It begins shortly before a report is due.
+// If no new connections can be made, as after a change of the password, a failover has its price. It uses up spare
+// connections, and the replaced broker cannot return before the repair, although it may only have been paused. So a
+// witness first proves that it can connect to a peer. It begins shortly before a report is due.
 
-// proofLasts is for how many ticks a new connection counts as a proof.
-const proofLasts = 3 * ticksPerTimeout
+const (
+	// proofLasts is for how many ticks a new connection counts as a proof.
+	proofLasts = 3 * ticksPerTimeout
+	// withheldMax is for how many ticks a report waits for a proof. Then the open connections may have ended, too.
+	withheldMax = growthMax * ticksPerTimeout
+)
 
-// mayReport reports whether a failover away from a broker can succeed. The report of another witness is that one's proof.
+// mayReport reports whether there is a proof, or no peer left to try. Another witness's report counts as a proof.
 func (w *Witness) mayReport(ctx context.Context, b *cluster.Broker) bool {
 	return slices.ContainsFunc(w.seen.reports, func(r journal.Silence) bool { return r.BrokerEpoch == b.Epoch && r.Witness != b.ID && !r.Follower }) ||
-		w.connects(ctx)
+		w.connects(ctx) || !slices.ContainsFunc(w.peers, w.hears)
 }
 
-// replaceController takes the role from a registration, if that has it, and this broker could use it.
-func (w *Witness) replaceController(ctx context.Context, epoch cluster.BrokerEpoch, useless bool) {
-	if controller := w.seen.broker(w.config.Controller()); controller == nil || controller.Epoch != epoch || w.connects(ctx) {
-		w.config.ReplaceController(epoch, useless)
-	}
-}
-
-// connects reports whether a new connection has just worked, or no peer is left to try. Otherwise it starts attempts.
+// connects reports whether a new connection has just worked. Otherwise it starts attempts.
 func (w *Witness) connects(ctx context.Context) bool {
 	runner := w.config.Runner
 	if at := w.connectedAt.Load(); at != nil && runner.Now().Sub(*at) < proofLasts*w.interval {
@@ -41,7 +38,7 @@ func (w *Witness) connects(ctx context.Context) bool {
 			runner.Do(func() { w.prove(ctx, p) })
 		}
 	}
-	return !slices.ContainsFunc(w.peers, w.hears)
+	return false
 }
 
 func (w *Witness) prove(ctx context.Context, p *peer) {
@@ -55,7 +52,6 @@ func (w *Witness) prove(ctx context.Context, p *peer) {
 	}
 	w.connectedAt.Store(&now)
 	p.endTrial(now)
-	w.viewChanged.Wake()
 }
 
 // noteWithheld warns once of a silence that has lasted for a while, and is not reported.
@@ -63,7 +59,7 @@ func (w *Witness) noteWithheld(p *peer, withheld bool) {
 	if !withheld {
 		p.withheldFor = 0
 	} else if p.withheldFor++; p.withheldFor == proofLasts {
-		w.log(slog.LevelWarn, "broker does not answer, but keeps its leaders, because this one cannot connect to any other: run understudy doctor",
+		w.log(slog.LevelWarn, "the report of a silent broker waits, because this one cannot connect to any other: run understudy doctor",
 			"broker", p.broker.ID)
 	}
 }

@@ -51,7 +51,7 @@ func TestAReportNeedsANewConnection(t *testing.T) {
 func TestTheLastConnectionToAPausedBrokerIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, network := freezeSecond(t, viewOf(3), 2, 3)
-		runFor(t, w, 10*proofLasts)
+		runFor(t, w, withheldMax)
 		network.frozen.Store(0)
 		w.peer(2).mu.connection.(*openConnection).release()
 		if runFor(t, w, 1); len(w.silent) > 0 {
@@ -71,19 +71,30 @@ func TestAWithheldReportFollowsTheRepair(t *testing.T) {
 	})
 }
 
-func TestABrokerThatCannotConnectLeavesTheControllerItsRole(t *testing.T) {
+func TestAReportWaitsOnlyForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v, takes := viewOf(3), false
-		w, network := freezeSecond(t, v, 2, 3)
-		network.frozen.Store(0)
-		v.verdict = journal.Verdict{{Broker: 2, Epoch: 20, Directory: "/logs"}}
+		w, _ := freezeSecond(t, viewOf(3), 2, 3)
+		if runFor(t, w, 1+ticksPerTimeout+withheldMax); describe(*w.wanted.Load()) != "[2 silent]" {
+			t.Errorf("it reports %s", describe(*w.wanted.Load()))
+		}
+	})
+}
+
+// Broker 1 has a new session. It has had no time to find that it reaches nobody.
+func TestOnlyABrokerThatConnectsTakesOverForABrokenLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, network, v, takes := connectedWitness(t), newFirewall(), viewOf(3), false
+		v.reports = []journal.Silence{{Witness: 2, Broker: 3, BrokerEpoch: 30, Follower: true}}
+		w.config.Network, w.config.OnBrokenLinks = network, func([]journal.Silence) {}
 		w.config.Controller = func() cluster.BrokerID { return 2 }
 		w.config.ReplaceController = func(cluster.BrokerEpoch, bool) { takes = true }
-		if runFor(t, w, 2*proofLasts); takes {
+		network.refused.Store(&[]int32{2, 3})
+		w.follow(t.Context(), v)
+		if runFor(t, w, brokenAfter+1); takes {
 			t.Fatal("it takes the role")
 		}
 		network.refused.Store(new([]int32))
-		if runFor(t, w, proofLasts); !takes {
+		if runFor(t, w, brokenAfter); !takes {
 			t.Error("it does not take the role after the repair")
 		}
 	})

@@ -29,8 +29,10 @@ func (w *Witness) Pong(response *kmsg.ApiVersionsResponse) *kmsg.ApiVersionsResp
 	return response
 }
 
-// redialPause is the least time between two connections to a broker that is silent.
-const redialPause = time.Second
+const (
+	redialPause = time.Second      // the least time between two connections to a broker that is silent
+	patienceMax = 30 * time.Second // how much longer than the last one a handshake may take
+)
 
 // peer is one registration of a broker that this one watches, with one connection and one ping at a time.
 type peer struct {
@@ -53,8 +55,9 @@ type peer struct {
 		isolated   bool             // the broker has said so in its last answer
 		wasSilent  bool             // at the last tick
 		closed     bool
-		trying     bool      // a second connection, see failover.go
-		nextTrial  time.Time // the earliest
+		patience   time.Duration // added to the timeout of the next attempt to connect
+		trying     bool          // a second connection, see failover.go
+		nextTrial  time.Time     // the earliest
 	}
 }
 
@@ -111,11 +114,19 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 }
 
 func (p *peer) dial(ctx context.Context, timeout time.Duration) {
+	p.mu.Lock()
+	timeout += p.mu.patience
+	// A broker with a new session may still have the connections of its old one, and be unable to take others.
+	options := wire.ClientOptions{ClientID: ClientID, Broker: new(int32(p.broker.ID)), Needed: !p.mu.heard}
+	p.mu.Unlock()
 	ctx, cancel := p.w.config.Runner.WithTimeout(ctx, timeout)
 	defer cancel()
-	connection, err := p.w.config.Network.Dial(ctx, p.endpoint, wire.ClientOptions{ClientID: ClientID, Broker: new(int32(p.broker.ID))})
+	connection, err := p.w.config.Network.Dial(ctx, p.endpoint, options)
 	p.mu.Lock()
 	closed := p.mu.closed
+	if p.mu.patience = 0; err != nil && ctx.Err() != nil && !inDial(err) { // its handshakes may have become slow
+		p.mu.patience = min(2*timeout, patienceMax)
+	}
 	if p.mu.connection = connection; err != nil {
 		p.failedLocked(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"net"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -28,6 +29,8 @@ type farBroker struct {
 	cut   bool  // no packet arrives
 	fails error // ends each handshake at its last step
 	end   context.CancelCauseFunc
+	// loginTrips make the handshakes longer.
+	loginTrips int
 }
 
 type farConnection struct {
@@ -63,8 +66,12 @@ func (b *farBroker) Dial(ctx context.Context, _ cluster.Endpoint, _ wire.ClientO
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	defer context.AfterFunc(ctx, func() { c.end(ctx.Err()) })()
 	var fails error
-	b.change(func() { b.end, fails = c.end, b.fails })
-	if err := cmp.Or(b.travel(c.ctx, handshakeTrips), fails); err != nil {
+	var trips int
+	b.change(func() { b.end, fails, trips = c.end, b.fails, handshakeTrips-1+b.loginTrips })
+	if err := b.travel(c.ctx, 1); err != nil {
+		return nil, &net.OpError{Op: "dial", Err: err}
+	}
+	if err := cmp.Or(b.travel(c.ctx, trips), fails); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -142,6 +149,18 @@ func TestFarBrokerReturnsAfterALongOutage(t *testing.T) {
 		b.change(func() { b.cut = false })
 		if silentWithin(20 * time.Second); silentWithin(time.Minute) {
 			t.Error("it is still silent")
+		}
+	})
+}
+
+func TestABrokerReturnsAlthoughItsLoginsHaveBecomeSlow(t *testing.T) {
+	watchFarBroker(t, time.Millisecond, func(b *farBroker, silentWithin func(time.Duration) bool) {
+		b.change(func() {
+			b.loginTrips = 5000
+			b.end(wire.ErrClientClosed)
+		})
+		if !silentWithin(10*time.Second) || silentWithin(10*time.Second) {
+			t.Error("it was not silent, or still is")
 		}
 	})
 }

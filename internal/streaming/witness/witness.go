@@ -316,7 +316,7 @@ func (w *Witness) decide(ctx context.Context, p *peer, seen *observation, now ti
 		w.connects(ctx)
 	}
 	silent, before := !seen.silentSince.IsZero(), p.reported
-	p.reported = silent && (before || !seen.heard || w.mayReport(ctx, &p.broker))
+	p.reported = silent && (before || !seen.heard || p.withheldFor >= withheldMax || w.mayReport(ctx, &p.broker))
 	w.noteWithheld(p, silent && !p.reported)
 	switch {
 	case p.reported && !before:
@@ -443,7 +443,7 @@ func (w *Witness) conclude(ctx context.Context) {
 	}
 	for i := range v.verdict {
 		if !v.verdict[i].Full {
-			w.replaceController(ctx, v.verdict[i].Epoch, true)
+			w.config.ReplaceController(v.verdict[i].Epoch, true)
 		}
 	}
 	if !w.hasItsConnections() {
@@ -451,7 +451,9 @@ func (w *Witness) conclude(ctx context.Context) {
 	}
 	// Leaders remove the followers that they do not hear, but only through a controller that reaches them.
 	for _, worse := range v.worseControllers(w.config.Self, w.brokenFor) {
-		w.replaceController(ctx, worse, v.reachesNoPeer(worse))
+		if controller != nil && controller.Epoch != worse || w.connects(ctx) {
+			w.config.ReplaceController(worse, v.reachesNoPeer(worse))
+		}
 	}
 }
 

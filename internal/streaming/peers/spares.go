@@ -1,0 +1,217 @@
+package peers
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/wire"
+)
+
+// Open connections outlast a changed password, a certificate that has expired, or a firewall's new rule. But a failover
+// needs new ones. So a pool keeps a few to each broker that nobody uses.
+
+const (
+	// sparesEach is enough for one failover: the controller's channel, the two shared connections, and a fetcher.
+	sparesEach = 4
+	// sparesMax lowers sparesEach in a large cluster, but not below one.
+	sparesMax = 64
+	// spareAfter is how long a new connection may take before a spare replaces it.
+	spareAfter = 500 * time.Millisecond
+
+	refillEvery   = 2 * time.Second
+	refillTimeout = 10 * time.Second
+	// refreshEvery keeps a broker from closing spares as idle. It is also the longest pause after a failure.
+	refreshEvery = 30 * time.Second
+)
+
+// spares are the unused connections to one broker.
+type spares struct {
+	mu      sync.Mutex
+	clients []*wire.Client
+	reached atomic.Bool // another new connection has worked since the last refill
+
+	// Used by KeepSpares alone.
+	retry             background.Retry
+	refillAt, askedAt time.Time
+}
+
+// sparesTo identifies a broker at an address.
+type sparesTo struct {
+	broker  int32
+	address string
+}
+
+// open returns the spares that have not ended.
+func (s *spares) open() []*wire.Client {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clients = slices.DeleteFunc(s.clients, func(c *wire.Client) bool { return c.Err() != nil })
+	return slices.Clone(s.clients)
+}
+
+func (s *spares) add(client *wire.Client) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clients = append(s.clients, client)
+}
+
+func (s *spares) pop() (client *wire.Client) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if last := len(s.clients) - 1; last >= 0 {
+		client, s.clients = s.clients[last], s.clients[:last]
+	}
+	return client
+}
+
+// take returns a spare on which the broker has just answered, or nil. A silent broker uses none up.
+func (s *spares) take(ctx context.Context) *wire.Client {
+	for client := s.pop(); client != nil; client = s.pop() {
+		if client.Renew(ctx) == nil {
+			return client
+		}
+		if ctx.Err() != nil {
+			s.add(client)
+			break
+		}
+		client.Close()
+	}
+	return nil
+}
+
+func (p *Pool) sparesOf(broker int32, endpoint cluster.Endpoint) *spares {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	to := sparesTo{broker, endpoint.Address()}
+	if p.mu.spares[to] == nil {
+		p.mu.spares[to] = &spares{retry: background.Retry{First: refillEvery, Last: refreshEvery}}
+	}
+	return p.mu.spares[to]
+}
+
+// connectOrSpare also returns the error of the new connection if it has a spare for it.
+func (p *Pool) connectOrSpare(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
+	s := p.sparesOf(*options.Broker, endpoint)
+	racing, finish := context.WithCancel(ctx)
+	defer finish()
+	taken := make(chan *wire.Client, 1)
+	late := time.AfterFunc(spareAfter, func() {
+		spare := s.take(racing)
+		if taken <- spare; spare != nil {
+			finish()
+		}
+	})
+	client, err := p.connect(racing, endpoint, options)
+	if late.Stop() {
+		taken <- nil
+	}
+	finish()
+	spare := <-taken
+	switch {
+	case err == nil && spare != nil:
+		s.add(spare)
+	case err != nil && spare != nil:
+		client = spare
+	case err != nil:
+		bounded, cancel := context.WithTimeout(ctx, spareAfter)
+		defer cancel()
+		client = s.take(bounded)
+	}
+	return client, err
+}
+
+// KeepSpares makes spare connections to the brokers in the metadata, and keeps them open until ctx ends.
+func (p *Pool) KeepSpares(ctx context.Context) {
+	ticker := time.NewTicker(refillEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case now := <-ticker.C:
+			p.refill(ctx, now)
+		case <-ctx.Done():
+			for _, s := range p.forgetSpares(func(*spares) bool { return true }) {
+				for _, client := range s.open() {
+					client.Close()
+				}
+			}
+			return
+		}
+	}
+}
+
+// forgetSpares removes entries, and returns them.
+func (p *Pool) forgetSpares(matches func(*spares) bool) (forgotten []*spares) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for to, s := range p.mu.spares {
+		if matches(s) {
+			forgotten = append(forgotten, s)
+			delete(p.mu.spares, to)
+		}
+	}
+	return forgotten
+}
+
+// refill leaves the spares to a broker that is no longer listed. It may only have lost its session.
+func (p *Pool) refill(ctx context.Context, now time.Time) {
+	brokers := p.config.Metadata.Image().Brokers()
+	wanted := max(1, min(sparesEach, sparesMax/max(1, len(brokers)-1)))
+	listed := map[*spares]bool{}
+	var dialling sync.WaitGroup
+	for i := range brokers {
+		endpoint, found := brokers[i].Endpoint(p.config.Listener)
+		if !found || brokers[i].ID == p.config.Self {
+			continue
+		}
+		id := int32(brokers[i].ID)
+		s := p.sparesOf(id, endpoint)
+		listed[s] = true
+		s.refresh(now)
+		if due := s.reached.Swap(false) || !now.Before(s.refillAt); due && len(s.open()) < wanted {
+			dialling.Go(func() {
+				if p.fill(ctx, s, wanted, endpoint, id) {
+					s.retry.Succeeded()
+				} else {
+					s.refillAt = now.Add(s.retry.Next())
+				}
+			})
+		}
+	}
+	dialling.Wait()
+	p.forgetSpares(func(s *spares) bool { return !listed[s] && len(s.open()) == 0 })
+}
+
+func (s *spares) refresh(now time.Time) {
+	if now.Sub(s.askedAt) < refreshEvery {
+		return
+	}
+	s.askedAt = now
+	for _, client := range s.open() {
+		client.Start(kmsg.NewPtrApiVersionsRequest(), func(kmsg.Response, error) {})
+	}
+}
+
+// fill reports whether it has made all connections.
+func (p *Pool) fill(ctx context.Context, s *spares, wanted int, endpoint cluster.Endpoint, broker int32) bool {
+	ctx, cancel := context.WithTimeout(ctx, refillTimeout)
+	defer cancel()
+	for range wanted - len(s.open()) {
+		client, err := p.connect(ctx, endpoint, wire.ClientOptions{ClientID: p.clientID(), Broker: &broker})
+		if err != nil {
+			return false
+		}
+		if _, err := client.Versions(ctx); err != nil {
+			client.Close()
+			return false
+		}
+		s.add(client)
+	}
+	return true
+}
