@@ -119,3 +119,11 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 	}
 	return []journal.Silence{report}
 }
+
+// resignsUntold reports whether this broker must assume that its report of its disk has become a verdict. Its only
+// coordinator may be on that disk, and pass the report on, but show no change. As in journal.Judge, at least half of the
+// brokers must work.
+func (w *Witness) resignsUntold() bool {
+	e := &w.evidence
+	return w.disk.hung && e.connected && e.unstoredFor >= cutOffAfter && 2*e.working > e.peers
+}

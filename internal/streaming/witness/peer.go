@@ -20,11 +20,13 @@ const ClientID = "understudy-witness"
 
 // Pong completes the answer to a ping. A broker that reaches no other can neither follow nor lead transactions, and its
 // own word does not count. So it asks the witnesses that still reach it to report it. Silence would do that, too. But then
-// brokers that are all isolated would never hear each other again.
+// brokers that are all isolated would never hear each other again. It also says if its disk hangs, see resignsUntold.
 func (w *Witness) Pong(response *kmsg.ApiVersionsResponse) *kmsg.ApiVersionsResponse {
 	w.pinged.Store(true)
 	if w.isolated.Load() {
 		response.ErrorCode = kerr.BrokerNotAvailable.Code
+	} else if w.diskHung.Load() {
+		response.ErrorCode = kerr.KafkaStorageError.Code
 	}
 	return response
 }
@@ -53,6 +55,7 @@ type peer struct {
 		unlisted   bool             // the broker's list of brokers lacks this one
 		listedAt   time.Time        // when it was last asked for that list, and was not unlisted
 		isolated   bool             // the broker has said so in its last answer
+		diskHung   bool             // the same
 		wasSilent  bool             // at the last tick
 		closed     bool
 		patience   time.Duration // added to the timeout of the next attempt to connect
@@ -70,6 +73,7 @@ type observation struct {
 	listedAt    time.Time
 	unlisted    bool
 	isolated    bool
+	diskHung    bool
 }
 
 func (p *peer) setReportedByOther(reportedByOther bool) {
@@ -89,6 +93,7 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 	seen.suspect = p.mu.heard && !p.mu.silent && p.mu.suspect(p.w.interval)
 	p.mu.unlisted = p.mu.unlisted && askList
 	seen.heard, seen.listedAt, seen.unlisted, seen.isolated = p.mu.heard, p.mu.listedAt, p.mu.unlisted, p.mu.isolated
+	seen.diskHung = p.mu.diskHung
 	connection, maxWait, waited := p.mu.connection, outageAfter*p.mu.limit(), now.Sub(p.mu.began)
 	if connection == nil || p.mu.connecting {
 		maxWait += p.mu.handshake
@@ -166,6 +171,7 @@ func (p *peer) ping(connection peers.Connection, askList bool) {
 		p.mu.answered(p.mu.began, p.w.config.Runner.Now())
 		pong, _ := response.(*kmsg.ApiVersionsResponse)
 		p.mu.isolated = pong != nil && pong.ErrorCode == kerr.BrokerNotAvailable.Code
+		p.mu.diskHung = pong != nil && pong.ErrorCode == kerr.KafkaStorageError.Code
 		if list, ok := response.(*kmsg.MetadataResponse); ok { // a broker that has just started lists none
 			if p.mu.unlisted = lists(list, p.broker.ID) && !lists(list, p.w.config.Self); !p.mu.unlisted {
 				p.mu.listedAt = p.mu.began

@@ -104,6 +104,7 @@ type Witness struct {
 	changed     queue.Signal                      // wanted, or something in the ensemble
 	brokersRead atomic.Bool                       // view has the present registrations
 	isolated    atomic.Bool                       // see Pong
+	diskHung    atomic.Bool                       // the same
 	unreachable atomic.Int32                      // see Unreachable
 	pinged      atomic.Bool                       // since the last tick
 	connectedAt atomic.Pointer[time.Time]         // see failover.go
@@ -130,6 +131,7 @@ type evidence struct {
 	connected     bool
 	peers, silent int
 	reported      int  // of the silent peers, those that are unresponsive
+	working       int  // peers that answer, and whose disks do
 	answered      bool // by any peer; one that is new may be neither heard nor silent
 	peersLeft     bool // it has had more peers, whose sessions have ended
 	unstoredFor   int  // ticks in a row at which the ensemble lacked a report of this witness
@@ -282,6 +284,9 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 			seen.silentSince = now
 		}
 		w.evidence.answered = w.evidence.answered || seen.heard && seen.silentSince.IsZero()
+		if seen.heard && seen.silentSince.IsZero() && !seen.diskHung {
+			w.evidence.working++
+		}
 		w.evidence.unlisted = w.evidence.unlisted || seen.unlisted
 		observed[i] = seen
 	}
@@ -410,7 +415,7 @@ func (w *Witness) tellVerdict(now time.Time) {
 func (w *Witness) conclude(ctx context.Context) {
 	v, epoch := w.seen, w.config.Epoch()
 	controller := v.broker(w.config.Controller())
-	unresponsive := v.verdict.Of(epoch) != nil || w.staysExcluded()
+	unresponsive := v.verdict.Of(epoch) != nil || w.staysExcluded() || w.resignsUntold()
 	if unresponsive {
 		w.returning = returnAfterMax
 	} else if !w.isReported(cluster.NoBroker) {
@@ -432,6 +437,7 @@ func (w *Witness) conclude(ctx context.Context) {
 	}
 	// Peers that have just woken answer sooner, and must not report a broker whose ensemble was frozen with them.
 	w.isolated.Store(alone && !w.evidence.connected || w.oneWayFor >= ticksPerTimeout)
+	w.diskHung.Store(w.disk.hung)
 	if before := w.standing; standing != before {
 		w.standing = standing
 		if max(before, standing) >= cluster.Isolated {

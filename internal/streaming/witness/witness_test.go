@@ -734,3 +734,20 @@ func TestExclusionOutlastsTheVerdict(t *testing.T) {
 		}
 	}
 }
+
+func TestABrokerResignsIfItsCoordinatorHangsWithItsDisk(t *testing.T) {
+	for hungPeers, want := range []cluster.Standing{cluster.Excluded, cluster.Trusted} {
+		w, writeFor := watching(t, 3, ""), 0
+		w.config.LongestWrite = func() (string, int) { writeFor++; return "/logs", writeFor }
+		w.peers[0].mu.connection.(*answering).witness.diskHung.Store(hungPeers > 0)
+		var standings []cluster.Standing
+		for range hungAfter + cutOffAfter {
+			w.tick(t.Context(), time.Now(), false)
+			w.conclude(t.Context())
+			standings = append(standings, w.standing)
+		}
+		if standings[len(standings)-2] != cluster.Trusted || w.standing != want {
+			t.Errorf("with %d peers whose disks hang, too: %v", hungPeers, standings)
+		}
+	}
+}
