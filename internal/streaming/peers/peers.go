@@ -351,7 +351,7 @@ func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire
 
 func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
 	options.DialContext = p.dial
-	return p.attempts.track(ctx, endpoint.Address(), func(ctx context.Context) (*wire.Client, error) {
+	return p.attempts.track(ctx, endpoint.Address(), options.ReuseBuffer, func(ctx context.Context) (*wire.Client, error) {
 		client, err := wire.Dial(ctx, endpoint.Address(), options)
 		if err != nil {
 			return nil, err

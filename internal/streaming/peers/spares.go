@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/wire"
@@ -27,7 +25,8 @@ const (
 
 	refillEvery   = 2 * time.Second
 	refillTimeout = 10 * time.Second
-	// refreshEvery keeps a broker from closing spares as idle. It is also the longest pause after a failure.
+	// refreshEvery keeps brokers from closing idle connections, whose replacement would use up the spares. It is also the
+	// longest pause after a failure.
 	refreshEvery = 30 * time.Second
 )
 
@@ -38,8 +37,8 @@ type spares struct {
 	reached atomic.Bool // another new connection has worked since the last refill
 
 	// Used by KeepSpares alone.
-	retry             background.Retry
-	refillAt, askedAt time.Time
+	retry    background.Retry
+	refillAt time.Time
 }
 
 // sparesTo identifies a broker at an address.
@@ -127,14 +126,18 @@ func (p *Pool) connectOrSpare(ctx context.Context, endpoint cluster.Endpoint, op
 	return client, err
 }
 
-// KeepSpares makes spare connections to the brokers in the metadata, and keeps them open until ctx ends.
+// KeepSpares makes spare connections to the brokers in the metadata, and keeps all connections open, until ctx ends.
 func (p *Pool) KeepSpares(ctx context.Context) {
 	ticker := time.NewTicker(refillEvery)
 	defer ticker.Stop()
+	refresh := time.NewTicker(refreshEvery)
+	defer refresh.Stop()
 	for {
 		select {
 		case now := <-ticker.C:
 			p.refill(ctx, now)
+		case <-refresh.C:
+			p.attempts.refresh()
 		case <-ctx.Done():
 			for _, s := range p.forgetSpares(func(*spares) bool { return true }) {
 				for _, client := range s.open() {
@@ -173,7 +176,6 @@ func (p *Pool) refill(ctx context.Context, now time.Time) {
 		id := int32(brokers[i].ID)
 		s := p.sparesOf(id, endpoint)
 		listed[s] = true
-		s.refresh(now)
 		if due := s.reached.Swap(false) || !now.Before(s.refillAt); due && len(s.open()) < wanted {
 			dialling.Go(func() {
 				if p.fill(ctx, s, wanted, endpoint, id) {
@@ -186,16 +188,6 @@ func (p *Pool) refill(ctx context.Context, now time.Time) {
 	}
 	dialling.Wait()
 	p.forgetSpares(func(s *spares) bool { return !listed[s] && len(s.open()) == 0 })
-}
-
-func (s *spares) refresh(now time.Time) {
-	if now.Sub(s.askedAt) < refreshEvery {
-		return
-	}
-	s.askedAt = now
-	for _, client := range s.open() {
-		client.Start(kmsg.NewPtrApiVersionsRequest(), func(kmsg.Response, error) {})
-	}
 }
 
 // fill reports whether it has made all connections.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
@@ -98,5 +99,28 @@ func TestASpareCountsAsTheNewestConnection(t *testing.T) {
 	}
 	if numbers[1] <= numbers[0] {
 		t.Errorf("the connections have the numbers %v", numbers)
+	}
+}
+
+func TestIdleConnectionsAreRefreshed(t *testing.T) {
+	s := newStage(t)
+	endpoint, err := s.pool.Endpoint(2)
+	must.NoError(t, err)
+	for reuse, want := range map[bool]int64{false: 2, true: 1} {
+		client, err := s.pool.Connect(t.Context(), endpoint, wire.ClientOptions{ReuseBuffer: reuse})
+		must.NoError(t, err)
+		ask := func() int64 {
+			before := client.Received()
+			if before > 0 {
+				s.pool.attempts.refresh()
+			}
+			_, err := client.Do(t.Context(), kmsg.NewPtrApiVersionsRequest())
+			must.NoError(t, err)
+			return client.Received() - before
+		}
+		if one, got := ask(), ask(); got != want*one {
+			t.Errorf("with ReuseBuffer %v: %d responses, want %d", reuse, got/one, want)
+		}
+		client.Close()
 	}
 }
