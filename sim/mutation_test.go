@@ -33,7 +33,8 @@ const (
 func TestMutations(t *testing.T) {
 	mutant.Catch(t, "..", "testdata/caught.txt",
 		mutant.List{World: "streaming", Proofs: streamingProofs, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs,
-			storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs, bluntStreamingBugs)},
+			storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs, bluntStreamingBugs),
+			Variants: map[string]string{"futile-failover": "machines"}},
 		mutant.List{World: "machines", Bugs: machineBugs},
 		mutant.List{World: "disks", Bugs: diskBugs},
 		mutant.List{World: "coordination", Proofs: coordinationProofs, Bugs: slices.Concat(coordinationBugs, moreCoordinationBugs,

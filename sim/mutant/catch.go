@@ -1,6 +1,7 @@
 package mutant
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,8 @@ type List struct {
 	// Proofs shows that each invariant of the world can fail. It has the name of a bug that breaks the
 	// invariant if all others are muted, or "" if none is known.
 	Proofs map[string]string
+	// Variants names the world for each invariant that only a variant of this one checks.
+	Variants map[string]string
 }
 
 const (
@@ -145,7 +148,8 @@ func (c *catcher) proofs(t *testing.T, list List) (hunts []hunt) {
 		case name == "":
 			t.Logf("%s: no bug is known that breaks the invariant %s", list.World, invariant)
 		default:
-			hunts = append(hunts, hunt{"invariant " + invariant + " of " + list.World, list.World, c.find(name), invariant})
+			world := cmp.Or(list.Variants[invariant], list.World)
+			hunts = append(hunts, hunt{"invariant " + invariant + " of " + world, world, c.find(name), invariant})
 		}
 	}
 	return hunts
