@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"slices"
@@ -26,6 +27,9 @@ type MemberState struct {
 	Number  uint64
 	Version string
 	Refused bool // it serves, and has refused the session's requests
+
+	// TLSError is why the handshake has failed, if one side has refused the other. The member is then not Reached.
+	TLSError string
 
 	Full        bool   // its disk; only our members tell
 	SecondsLeft *int64 // until then; nil: unknown, or the free space does not shrink
@@ -82,6 +86,9 @@ func (c *MemberState) glance(ctx context.Context, client zkclient.Config) {
 	var broken *net.OpError
 	reset := errors.As(err, &broken) && broken.Op == "read" && !errors.Is(err, net.ErrClosed) // and not the end of ctx
 	c.Reached = err == nil || reset
+	if broken != nil && broken.Op == "remote error" || errors.As(err, new(*tls.CertificateVerificationError)) {
+		c.TLSError = err.Error()
+	}
 	if c.Foreign = c.Reached && !isZooKeeper(answer); !c.Reached || c.Foreign {
 		return
 	}

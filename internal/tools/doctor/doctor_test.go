@@ -294,6 +294,12 @@ func TestDiagnoseEnsemble(t *testing.T) {
 			func([]admin.MemberState) []admin.MemberState { return []admin.MemberState{{Address: "all:2181"}} },
 			"warning: No coordinator answers on this machine's network: all:2181.",
 		},
+		"an expired certificate": {
+			func([]admin.MemberState) []admin.MemberState {
+				return []admin.MemberState{{Address: "a:2281", TLSError: "expired"}}
+			},
+			`critical: These coordinators run, but TLS with them fails: a:2281. The last error is "expired".`,
+		},
 		"one of several": {
 			func(m []admin.MemberState) []admin.MemberState { return m[:1] }, "note: a:2181 belongs to an ensemble, and the other members were not checked.",
 		},

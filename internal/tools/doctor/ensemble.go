@@ -18,11 +18,14 @@ func CheckEnsemble(members []admin.MemberState) Findings {
 		}
 	}
 	found := checkEnsembleSpace(distinct)
-	var silent, idle, foreign, leaders, alone []string
+	var reason string
+	var refusing, silent, idle, foreign, leaders, alone []string
 	versions := map[string][]string{}
 	voters := 0
 	for _, member := range distinct {
 		switch {
+		case member.TLSError != "":
+			refusing, reason = append(refusing, member.Address), member.TLSError
 		case !member.Reached:
 			silent = append(silent, member.Address)
 		case member.Foreign:
@@ -61,6 +64,10 @@ func CheckEnsemble(members []admin.MemberState) Findings {
 			admin.Some(idle)+". They may be cut off, have a disk that hangs, or have the data of another ensemble. Start any others.")
 	default:
 		found.add(Warning, "Coordinators that do not serve: "+admin.Some(missing)+".", "Start them. Without a majority, no partition can get a new leader.")
+	}
+	if len(refusing) > 0 {
+		found.add(Critical, fmt.Sprintf("These coordinators run, but TLS with them fails: %s. The last error is %q.", admin.Some(refusing), reason),
+			"Repair the certificates or the profile. If brokers have that error too, restart no server before: only their open connections work.")
 	}
 	if len(foreign) > 0 {
 		found.add(Note, "These coordinators were not checked, because they do not answer without TLS: "+admin.Some(foreign)+".", "Use a profile with zookeeper.client.secure=true.")
