@@ -57,8 +57,8 @@ func (w *silenceWatch) tick(l *link) bool {
 	}
 	if w.missed++; w.missed >= leaveAt-1 && (w.trial == nil || time.Duration(monotonic()-w.triedAt) > trialLasts) {
 		shutOut := w.trial.shutsOut()
-		if w.trial, w.triedAt = w.tryTLS(), monotonic(); shutOut && w.missed >= leaveAt {
-			return false // until the next tick, when the new trial has results
+		if w.trial, w.triedAt = w.tryTLS(), monotonic(); shutOut {
+			w.trial.failed.Store(true) // until a handshake works
 		}
 	}
 	if w.missed < leaveAt || w.trial.shutsOut() {
@@ -101,7 +101,7 @@ func (c *Client) keepalive() {
 		case limit > 0 && watch.tick(l):
 			l.leave()
 			c.log.Warn("zookeeper server does not answer; moving to another one", "server", c.ServerAddr(), "for", silent, "stalled", l.stalled.Load())
-		case silent > session.Timeout*2/3:
+		case silent > session.Timeout*2/3 && !watch.trial.shutsOut(), silent > session.Timeout:
 			l.leave()
 			c.log.Warn("zookeeper server does not answer; reconnecting", "server", c.ServerAddr(), "for", silent)
 		case limit > 0 || time.Duration(now-l.lastSend.Load()) >= min(session.Timeout/4, 10*time.Second):
