@@ -444,7 +444,7 @@ func (w *Witness) conclude(ctx context.Context) {
 			w.log(slog.LevelWarn, "standing in the cluster changed", "from", before, "to", standing)
 		}
 	}
-	if v.verdict.Of(epoch) != nil || !w.evidence.fitToControl() {
+	if v.verdict.Of(epoch) != nil || standing >= cluster.Isolated || !w.evidence.fitToControl() {
 		return
 	}
 	for i := range v.verdict {

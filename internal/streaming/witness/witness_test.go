@@ -751,3 +751,14 @@ func TestABrokerResignsIfItsCoordinatorHangsWithItsDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestAnExcludedBrokerReturnsBeforeItTakesOver(t *testing.T) {
+	w, takes := watching(t, 3, "12 32", 2), false
+	w.returning, w.config.ReplaceController = returnAfter, func(cluster.BrokerEpoch, bool) { takes = true }
+	for tick := 1; tick <= returnAfter; tick++ {
+		w.tick(t.Context(), time.Now(), false)
+		if w.conclude(t.Context()); takes != (tick == returnAfter) {
+			t.Errorf("at tick %d, as %v: it takes over: %v", tick, w.standing, takes)
+		}
+	}
+}
