@@ -124,3 +124,19 @@ func TestIdleConnectionsAreRefreshed(t *testing.T) {
 		client.Close()
 	}
 }
+
+// A broker knows the pings of witnesses by their client id.
+func TestASpareTakesTheClientIDOfItsUser(t *testing.T) {
+	s := newStage(t)
+	s.pool.refill(t.Context(), time.Now())
+	s.pool.config.Login = refuseLogin
+	endpoint, err := s.pool.Endpoint(2)
+	must.NoError(t, err)
+	client, err := s.pool.Connect(t.Context(), endpoint, wire.ClientOptions{ClientID: "user", Broker: new(int32(2)), Needed: true})
+	must.NoError(t, err)
+	defer client.Close()
+	client.Start(markers(), func(kmsg.Response, error) {})
+	if id := (<-s.markers).ClientID; id != "user" {
+		t.Errorf("the client id is %q", id)
+	}
+}

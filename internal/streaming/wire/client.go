@@ -33,7 +33,7 @@ type ClientOptions struct {
 	ClientID string
 	// Broker is the id for Expect, which package peers calls after the login; nil: any.
 	Broker *int32
-	// Needed lets package peers return a spare connection to Broker, which has the default options.
+	// Needed lets package peers return a spare connection to Broker, which has the defaults for the options below.
 	Needed bool
 	// DialContext opens the connection; nil means TCP. It resolves the address each time.
 	DialContext func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -85,7 +85,6 @@ func (r *reusedBuffer) poison() {
 // Client is one connection to a broker. All methods may be called concurrently.
 type Client struct {
 	conn             net.Conn
-	clientID         string
 	maxInFlight      int
 	maxResponseBytes int32
 	reuseBuffer      bool
@@ -96,6 +95,7 @@ type Client struct {
 
 	mu struct {
 		sync.Mutex
+		clientID      string
 		correlationID int32
 		out           []byte    // frames to write, in order
 		pending       []pending // requests without a response, in order, from head on
@@ -135,7 +135,6 @@ func Dial(ctx context.Context, addr string, options ClientOptions) (*Client, err
 func NewClient(conn net.Conn, options ClientOptions) *Client {
 	c := &Client{
 		conn:             conn,
-		clientID:         options.ClientID,
 		maxInFlight:      cmp.Or(options.MaxInFlight, defaultMaxInFlight),
 		maxResponseBytes: cmp.Or(options.MaxResponseBytes, defaultMaxResponseBytes),
 		reuseBuffer:      options.ReuseBuffer,
@@ -143,9 +142,17 @@ func NewClient(conn net.Conn, options ClientOptions) *Client {
 		closed:           make(chan struct{}),
 		wake:             queue.NewSignal(),
 	}
+	c.mu.clientID = options.ClientID
 	go c.writeLoop()
 	go c.readLoop()
 	return c
+}
+
+// SetClientID changes ClientOptions.ClientID for later requests.
+func (c *Client) SetClientID(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.clientID = id
 }
 
 // Do sends a request in its version, and waits for the response. If ctx ends first, the connection
@@ -188,7 +195,7 @@ func (c *Client) Start(request kmsg.Request, done func(kmsg.Response, error)) {
 	}
 	c.mu.correlationID++
 	entry.correlationID = c.mu.correlationID
-	c.mu.out = appendRequest(c.mu.out, request, entry.correlationID, c.clientID)
+	c.mu.out = appendRequest(c.mu.out, request, entry.correlationID, c.mu.clientID)
 	if entry.response != nil {
 		if c.mu.head > 0 && len(c.mu.pending) == cap(c.mu.pending) {
 			kept := copy(c.mu.pending, c.mu.pending[c.mu.head:])
