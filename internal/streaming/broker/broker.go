@@ -225,7 +225,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	b.background.Loop(b.checkAdvertised)
 	b.background.Loop(b.followStatesWhileUntold)
 	if b.config.SilenceTimeout > 0 {
-		b.background.Loop(b.peers.KeepSpares)
+		b.background.Loop(func(ctx context.Context) { b.peers.KeepSpares(ctx, b.config.ConnectionsMaxIdle) })
 	}
 	b.startBalancing()
 	return nil

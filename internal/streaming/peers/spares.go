@@ -23,11 +23,10 @@ const (
 	// spareAfter is how long a new connection may take before a spare replaces it.
 	spareAfter = 500 * time.Millisecond
 
-	refillEvery   = 2 * time.Second
-	refillTimeout = 10 * time.Second
-	// refreshEvery keeps brokers from closing idle connections, whose replacement would use up the spares. It is also the
-	// longest pause after a failure.
-	refreshEvery = 30 * time.Second
+	refillEvery    = 2 * time.Second
+	refillTimeout  = 10 * time.Second
+	refreshMax     = 30 * time.Second // other brokers may have a lower limit for idle connections
+	refillPauseMax = 30 * time.Second // after failures
 )
 
 // spares are the unused connections to one broker.
@@ -90,7 +89,7 @@ func (p *Pool) sparesOf(broker int32, endpoint cluster.Endpoint) *spares {
 	defer p.mu.Unlock()
 	to := sparesTo{broker, endpoint.Address()}
 	if p.mu.spares[to] == nil {
-		p.mu.spares[to] = &spares{retry: background.Retry{First: refillEvery, Last: refreshEvery}}
+		p.mu.spares[to] = &spares{retry: background.Retry{First: refillEvery, Last: refillPauseMax}}
 	}
 	return p.mu.spares[to]
 }
@@ -126,11 +125,16 @@ func (p *Pool) connectOrSpare(ctx context.Context, endpoint cluster.Endpoint, op
 	return client, err
 }
 
-// KeepSpares makes spare connections to the brokers in the metadata, and keeps all connections open, until ctx ends.
-func (p *Pool) KeepSpares(ctx context.Context) {
+// KeepSpares makes spare connections to the brokers in the metadata, until ctx ends. It also uses all connections
+// several times within maxIdle, after which brokers would close them. Their replacement would use up the spares.
+func (p *Pool) KeepSpares(ctx context.Context, maxIdle time.Duration) {
 	ticker := time.NewTicker(refillEvery)
 	defer ticker.Stop()
-	refresh := time.NewTicker(refreshEvery)
+	every := refreshMax
+	if maxIdle > 0 {
+		every = min(max(maxIdle/3, time.Second), refreshMax)
+	}
+	refresh := time.NewTicker(every)
 	defer refresh.Stop()
 	for {
 		select {
