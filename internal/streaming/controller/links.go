@@ -68,12 +68,14 @@ func (m *model) eligibleUpTo(p *partition, worst handicap) func(cluster.BrokerID
 	return func(id cluster.BrokerID) bool { return eligible(id) && m.handicap(p, id) <= worst }
 }
 
-// noWorseThanLeader is for elections that nothing forces, and that onLinksBroken would take back.
+// noWorseThanLeader is for elections that nothing forces, and that onLinksBroken would take back. A replica that the
+// leader does not hear may have a closed port, and too few witnesses.
 func (m *model) noWorseThanLeader(p *partition) func(cluster.BrokerID) bool {
 	if !m.leaderOnline(p) {
 		return m.eligible(p)
 	}
-	return m.eligibleUpTo(p, m.handicap(p, p.state.Leader))
+	noWorse := m.eligibleUpTo(p, m.handicap(p, p.state.Leader))
+	return func(id cluster.BrokerID) bool { return noWorse(id) && m.hears(p.state.Leader, id) }
 }
 
 // onLinksBroken replaces the leaders that have a handicap.

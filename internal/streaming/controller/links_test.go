@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 )
@@ -84,6 +85,21 @@ func TestPreferredLeaderReturnsWhenItsLinksAreWhole(t *testing.T) {
 		w.step(rebalanceTicked{})
 		if got := w.state(cluster.TransactionsTopic, 0); got.Leader != step.leader {
 			t.Errorf("with the broken links %q: %+v, want leader %d", step.links, got, step.leader)
+		}
+	}
+}
+
+func TestPreferredLeaderWaitsUntilTheLeaderHearsIt(t *testing.T) {
+	w := fiveBrokers(t, "t")
+	w.step(broken("21 31"))
+	must.NoError(t, w.askForISR(2, 3, 1))
+	for _, step := range []struct {
+		links  string
+		leader cluster.BrokerID
+	}{{"21", 2}, {"41", 1}} {
+		w.step(broken(step.links))
+		if w.step(rebalanceTicked{}); w.state("t", 0).Leader != step.leader {
+			t.Errorf("with the broken links %q: %+v, want leader %d", step.links, w.state("t", 0), step.leader)
 		}
 	}
 }

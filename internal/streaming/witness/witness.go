@@ -472,7 +472,21 @@ func (w *Witness) staysExcluded() bool {
 	if len(w.seen.others(w.config.Self)) == 0 {
 		return w.disk.hung
 	}
-	return !w.evidence.answered && w.isReported(cluster.NoBroker)
+	return !w.evidence.answered && w.isReported(cluster.NoBroker) || w.isReportedByAll()
+}
+
+// isReportedByAll reports whether this broker has witnesses, and none of them hears it.
+func (w *Witness) isReportedByAll() (reported bool) {
+	for i := range w.seen.brokers {
+		b := &w.seen.brokers[i]
+		if !b.Ours || b.ID == w.config.Self {
+			continue
+		}
+		if reported = slices.ContainsFunc(w.seen.reports, sameAs(journal.Silence{Witness: b.ID, BrokerEpoch: w.config.Epoch()})); !reported {
+			break
+		}
+	}
+	return reported
 }
 
 // isReported reports whether another broker than except says that it does not hear this one.

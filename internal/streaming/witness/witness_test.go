@@ -284,6 +284,7 @@ func connectedWitness(t *testing.T) *Witness {
 
 func TestAnExclusionOutlastsTheRestartOfOtherBrokers(t *testing.T) {
 	alone, two := []cluster.Broker{{ID: 1, Epoch: 10, Ours: true}}, []cluster.Broker{{ID: 1, Epoch: 10, Ours: true}, {ID: 2, Epoch: 20, Ours: true}}
+	three := append(slices.Clone(two), cluster.Broker{ID: 3, Epoch: 30, Ours: true})
 	report := []journal.Silence{{Witness: 2, Broker: 1, BrokerEpoch: 10}}
 	for name, test := range map[string]struct {
 		view
@@ -291,7 +292,8 @@ func TestAnExclusionOutlastsTheRestartOfOtherBrokers(t *testing.T) {
 		before, want   cluster.Standing
 	}{
 		"still cut off":               {view{brokers: two, reports: report}, false, false, cluster.Excluded, cluster.Excluded},
-		"a peer answers":              {view{brokers: two, reports: report}, false, true, cluster.Excluded, cluster.Trusted},
+		"its port is still closed":    {view{brokers: two, reports: report}, false, true, cluster.Excluded, cluster.Excluded},
+		"one of two peers hears it":   {view{brokers: three, reports: report}, false, true, cluster.Excluded, cluster.Trusted},
 		"no report is left":           {view{brokers: two}, false, false, cluster.Excluded, cluster.Trusted},
 		"one witness alone":           {view{brokers: two, reports: report}, false, false, cluster.Trusted, cluster.Trusted},
 		"the disk still hangs":        {view{brokers: alone}, true, false, cluster.Excluded, cluster.Excluded},
