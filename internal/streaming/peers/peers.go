@@ -335,7 +335,6 @@ func (p *Pool) Connect(ctx context.Context, endpoint cluster.Endpoint, options w
 	if client == nil {
 		return nil, err
 	}
-	client.SetClientID(options.ClientID) // of a spare
 	return client, nil
 }
 

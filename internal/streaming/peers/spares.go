@@ -16,8 +16,10 @@ import (
 // needs new ones. So a pool keeps a few to each broker that nobody uses.
 
 const (
-	// sparesEach is enough for one failover: the controller's channel, the two shared connections, and a fetcher.
-	sparesEach = 4
+	// sparesEach replaces all connections once: the controller's channel, the two shared ones, a fetcher's and a witness's.
+	sparesEach = 5
+	// spareDeadAfter replaces Config.DeadAfter, so that spares outlast an outage that ends the other connections.
+	spareDeadAfter = 100 * time.Second
 	// sparesMax lowers sparesEach in a large cluster, but not below one.
 	sparesMax = 64
 	// spareAfter is how long a new connection may take before a spare replaces it.
@@ -122,6 +124,12 @@ func (p *Pool) connectOrSpare(ctx context.Context, endpoint cluster.Endpoint, op
 		defer cancel()
 		client = s.take(bounded)
 	}
+	if err != nil && client != nil {
+		client.SetClientID(options.ClientID)
+		if p.config.DeadAfter > 0 {
+			client.EndIfDead(p.config.DeadAfter)
+		}
+	}
 	return client, err
 }
 
@@ -207,6 +215,7 @@ func (p *Pool) fill(ctx context.Context, s *spares, wanted int, endpoint cluster
 			client.Close()
 			return false
 		}
+		client.EndIfDead(spareDeadAfter)
 		s.add(client)
 	}
 	return true

@@ -10,6 +10,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -154,6 +155,9 @@ func (c *Client) SetClientID(id string) {
 	defer c.mu.Unlock()
 	c.mu.clientID = id
 }
+
+// EndIfDead is socket.EndIfDead. It replaces an earlier limit.
+func (c *Client) EndIfDead(after time.Duration) { socket.EndIfDead(c.conn, after) }
 
 // Do sends a request in its version, and waits for the response. If ctx ends first, the connection
 // stays open, and the response is dropped when it arrives.

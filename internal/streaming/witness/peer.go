@@ -121,12 +121,10 @@ func (p *peer) tick(ctx context.Context, now time.Time, late, askList bool) (see
 func (p *peer) dial(ctx context.Context, timeout time.Duration) {
 	p.mu.Lock()
 	timeout += p.mu.patience
-	// A broker with a new session may still have the connections of its old one, and be unable to take others.
-	options := wire.ClientOptions{ClientID: ClientID, Broker: new(int32(p.broker.ID)), Needed: !p.mu.heard}
 	p.mu.Unlock()
 	ctx, cancel := p.w.config.Runner.WithTimeout(ctx, timeout)
 	defer cancel()
-	connection, err := p.w.config.Network.Dial(ctx, p.endpoint, options)
+	connection, err := p.w.config.Network.Dial(ctx, p.endpoint, wire.ClientOptions{ClientID: ClientID, Broker: new(int32(p.broker.ID)), Needed: true})
 	p.mu.Lock()
 	closed := p.mu.closed
 	if p.mu.patience = 0; err != nil && ctx.Err() != nil && !inDial(err) { // its handshakes may have become slow
