@@ -50,11 +50,13 @@ func (c *conn) noteUse(request kmsg.Request) {
 // DisconnectReaders resets the connections on which consumers only read. That makes them ask for metadata, and
 // can neither repeat nor reorder a record. It does not wait.
 func (s *Server) DisconnectReaders() {
-	s.eachClient(func(c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.mu.conns {
 		if c.use.Load() == usedForReading {
-			c.reset()
+			s.wait.Go(c.reset)
 		}
-	})
+	}
 }
 
 // Disconnect resets the connections of all clients, also those whose handler hangs, and does not wait. The server continues

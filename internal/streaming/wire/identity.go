@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
 )
 
 // A name can lead to another broker for a moment, as when pods exchange their addresses. A connection from that moment
@@ -25,12 +27,11 @@ func (c *Client) Expect(broker int32, wrong func()) {
 		if err != nil {
 			return
 		}
-		response.(*kmsg.ApiVersionsResponse).UnknownTags.Each(func(tag uint32, value []byte) {
-			if tag == brokerIDTag && len(value) == 4 && int32(binary.BigEndian.Uint32(value)) != broker {
-				c.fail(fmt.Errorf("broker %d answers at %s, not broker %d", int32(binary.BigEndian.Uint32(value)), c.conn.RemoteAddr(), broker))
-				wrong()
-			}
-		})
+		value, _ := cluster.Tagged(&response.(*kmsg.ApiVersionsResponse).UnknownTags, brokerIDTag)
+		if len(value) == 4 && int32(binary.BigEndian.Uint32(value)) != broker {
+			c.fail(fmt.Errorf("broker %d answers at %s, not broker %d", int32(binary.BigEndian.Uint32(value)), c.conn.RemoteAddr(), broker))
+			wrong()
+		}
 	})
 }
 
@@ -56,8 +57,7 @@ func (c *Client) Renew(ctx context.Context) error {
 func (c *conn) renew() {
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
-	c.server.mu.accepted++
-	c.number = c.server.mu.accepted
+	c.server.numberLocked(c)
 }
 
 // TellID completes the response if the request is from Expect or Renew, and reports whether it is.
@@ -71,7 +71,7 @@ func TellID(request *kmsg.ApiVersionsRequest, response *kmsg.ApiVersionsResponse
 	return asked
 }
 
-func hasTag(tags *kmsg.Tags, wanted uint32) (has bool) {
-	tags.Each(func(tag uint32, _ []byte) { has = has || tag == wanted })
+func hasTag(tags *kmsg.Tags, wanted uint32) bool {
+	_, has := cluster.Tagged(tags, wanted)
 	return has
 }

@@ -28,8 +28,11 @@ func (f *fetch) redirectIfStuck(included []fetched) {
 func (f *fetch) redirect(included []fetched) {
 	for i := range included {
 		p := &included[i]
+		if !refusedAsNotLeader(*p) {
+			continue
+		}
 		state, known := f.image.Partition(cluster.TopicPartition{Topic: f.topic(p.partition), Partition: p.partition.Part.TP.Partition})
-		if !known || !refusedAsNotLeader(*p) {
+		if !known {
 			continue
 		}
 		for _, id := range append([]cluster.BrokerID{state.Leader}, state.ISR...) {
