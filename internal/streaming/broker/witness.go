@@ -85,7 +85,7 @@ func (b *Broker) discardProducerIDs() {
 	}
 }
 
-// setStanding closes the clients' connections when the broker steps aside. Their clients would otherwise wait for
+// setStanding closes the clients' connections when the broker steps aside. The clients would otherwise wait for
 // requests that cannot succeed, until their own timeouts.
 func (b *Broker) setStanding(standing cluster.Standing, lease time.Duration, silent []cluster.BrokerID) {
 	before := b.replicas.Standing()

@@ -13,7 +13,7 @@ import (
 )
 
 // Open connections outlast a changed password, a certificate that has expired, or a firewall's new rule. But a failover
-// needs new ones. So a pool keeps a few to each broker that nobody uses.
+// needs new ones. So a pool keeps a few idle connections to each broker.
 
 const (
 	// sparesEach replaces all connections once: the controller's channel, the two shared ones, a fetcher's and a witness's.

@@ -10,9 +10,9 @@ import (
 	"understudy/internal/streaming/journal"
 )
 
-// If no new connections can be made, as after a change of the password, a failover has its price. It uses up spare
-// connections, and the replaced broker cannot return before the repair, although it may only have been paused. So a
-// witness first proves that it can connect to a peer. It begins shortly before a report is due.
+// If no new connections can be made, as after a change of the password, a failover uses up spare connections,
+// although the broker may only have been paused. Without spares it cannot return before the repair. So a witness first
+// proves that it can connect to a peer. It begins shortly before a report is due.
 
 const (
 	// proofLasts is for how many ticks a new connection counts as a proof.

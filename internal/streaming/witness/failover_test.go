@@ -80,7 +80,7 @@ func TestAReportWaitsOnlyForAWhile(t *testing.T) {
 	})
 }
 
-// Broker 1 has a new session. It has had no time to find that it reaches nobody.
+// Broker 1 has a new session. Its witness has not yet detected that its peers are unreachable.
 func TestOnlyABrokerThatConnectsTakesOverForABrokenLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, network, v, takes := connectedWitness(t), newFirewall(), viewOf(3), false
