@@ -223,6 +223,13 @@ func (q *inquiry) preferred(a, b cluster.BrokerID) int {
 	return cmp.Or(falseFirst(one.behind, other.behind), further, falseFirst(one.lost, other.lost), falseFirst(one.undeleted, other.undeleted))
 }
 
+// equal reports whether two replicas that have answered have the same records. The epoch of a log that has never had
+// one says only whether its process has led.
+func (q *inquiry) equal(a, b cluster.BrokerID) bool {
+	one, other := q.ends[a], q.ends[b]
+	return q.preferred(a, b) == 0 || one.offset == 0 && other.offset == 0 && one.lost == other.lost && one.behind == other.behind
+}
+
 func falseFirst(a, b bool) int {
 	switch {
 	case a == b:
@@ -430,7 +437,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	slices.SortStableFunc(candidates, p.inquiry.preferred)
 	candidates = p.withoutUnrepairable(candidates)
 	furthestInSync := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool {
-		return slices.Contains(p.state.ISR, id) && p.inquiry.preferred(id, candidates[0]) == 0
+		return slices.Contains(p.state.ISR, id) && p.inquiry.equal(id, candidates[0])
 	})
 	wait := q.wait
 	if silent || memberMayRun || !furthestInSync || q.epochFloor() > 0 {
@@ -639,7 +646,7 @@ func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool
 	next.Leader = candidates[0]
 	next.LeaderEpoch = p.nextEpoch()
 	next.Recovery = cluster.Recovered
-	next.ISR = filter(candidates, func(id cluster.BrokerID) bool { return p.inquiry.preferred(id, next.Leader) == 0 })
+	next.ISR = filter(candidates, func(id cluster.BrokerID) bool { return p.inquiry.equal(id, next.Leader) })
 	return next, true
 }
 
