@@ -223,7 +223,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	}
 	b.server.Enable()
 	b.background.Loop(b.checkAdvertised)
-	b.background.Loop(b.followStatesWhileUntold)
+	b.background.Go(b.followStatesWhileUntold)
 	if b.config.SilenceTimeout > 0 {
 		b.background.Loop(func(ctx context.Context) { b.peers.KeepSpares(ctx, b.config.ConnectionsMaxIdle) })
 	}

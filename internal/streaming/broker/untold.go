@@ -10,7 +10,7 @@ import (
 
 // A broker that the controller cannot reach still serves some partitions: as an excluded one, those of which it has the only
 // replica in sync. An unclean election can replace it there, and no follower's absence keeps it from acknowledging. So it
-// reads the states of those partitions itself.
+// reads the states of those partitions itself. They also show the outcome of its last ISR changes.
 
 const (
 	untoldEvery = time.Second            // how often a broker checks whether it is told of elections
@@ -22,7 +22,7 @@ func (b *Broker) followStatesWhileUntold(ctx context.Context) {
 	for wasUntold := false; background.Sleep(ctx, b.runner, untoldEvery); wasUntold = b.untold() {
 		for wasUntold && b.untold() {
 			began := b.runner.Now()
-			b.yieldToNewLeaders(ctx)
+			b.followStates(ctx)
 			if !background.Sleep(ctx, b.runner, max(statesPause, 9*b.runner.Now().Sub(began))) {
 				return
 			}
@@ -35,7 +35,7 @@ func (b *Broker) untold() bool {
 	return (b.replicas.Standing() == cluster.Excluded || b.controller.ObservedEpoch() > b.metadata.Image().ControllerEpoch()) && b.hasEnsemble()
 }
 
-func (b *Broker) yieldToNewLeaders(ctx context.Context) {
+func (b *Broker) followStates(ctx context.Context) {
 	reading, cancel := b.runner.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	states, err := b.registry.States(reading, b.replicas.Served())
@@ -44,7 +44,9 @@ func (b *Broker) yieldToNewLeaders(ctx context.Context) {
 	}
 	replaced := 0
 	for i := range states {
-		if s := &states[i]; s.Leader != b.id && s.Leader != cluster.NoBroker && b.replicas.Overtaken(s.Partition, s.LeaderEpoch) {
+		if s := &states[i]; s.Leader == b.id {
+			b.replicas.SettleChange(s.Partition, &s.PartitionState)
+		} else if s.Leader != cluster.NoBroker && b.replicas.Overtaken(s.Partition, s.LeaderEpoch) {
 			replaced++
 		}
 	}

@@ -208,6 +208,24 @@ func (c *alterPartitionChannel) deliver(items []*isrChange, response *kmsg.Alter
 	return answered
 }
 
+// SettleChange takes a state from the ensemble for the answer to a pending ISR change, if it is newer. The controller's
+// answer may have been lost. It waits for no disk.
+func (m *Manager) SettleChange(tp cluster.TopicPartition, stored *cluster.PartitionState) {
+	c := m.isrChanges
+	c.mu.Lock()
+	item := c.pending[tp]
+	c.mu.Unlock()
+	if item == nil || stored.LeaderEpoch != item.LeaderEpoch || stored.PartitionEpoch <= item.PartitionEpoch {
+		return
+	}
+	c.forget(item)
+	m.background.Do(func() {
+		effects := takeEffects()
+		defer effects.run()
+		item.host.changeDone(item.Change, stored, nil, effects)
+	})
+}
+
 func (c *alterPartitionChannel) count(change *partition.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

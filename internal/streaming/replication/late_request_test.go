@@ -44,3 +44,38 @@ func TestUnansweredExpansionIsFenced(t *testing.T) {
 		t.Error("the first request would still add a replica that lacks an acknowledged record")
 	}
 }
+
+// A leader that cannot reach the controller learns from the ensemble what became of its request.
+func TestStoredStateSettlesAnUnansweredChange(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, nil)
+	c.elect(t0, 1, ids(1, 2))
+	asked := make(chan struct{}, 1)
+	c.mu.Lock()
+	c.intercept = func(request *wire.Request) bool {
+		select {
+		case asked <- struct{}{}:
+		default:
+		}
+		request.CloseConnection()
+		return true
+	}
+	c.mu.Unlock()
+	c.elect(t0, 1, ids(1))
+	<-asked
+	c.kill(2)
+	c.mu.Lock()
+	stored := *c.states[t0]
+	c.mu.Unlock()
+	leader := c.brokers[1].manager
+	later := stored
+	later.LeaderEpoch, later.PartitionEpoch = stored.LeaderEpoch+1, stored.PartitionEpoch+1
+	leader.SettleChange(t0, &stored)
+	leader.SettleChange(t0, &later)
+	if len(leader.isrChanges.takePending()) != 1 {
+		t.Fatal("an old state, or one of another leader epoch, has settled the change")
+	}
+	stored.PartitionEpoch++
+	leader.SettleChange(t0, &stored)
+	c.mustProduce(1, t0, "a")
+}
