@@ -25,6 +25,17 @@ type Silence struct {
 	Follower bool `json:"follower,omitempty"`
 }
 
+// Confirmation is a broker's report that no ping has reached it since it was found silent. It has the form of a
+// broken link from the broker to itself, which older versions ignore.
+func Confirmation(id cluster.BrokerID, epoch cluster.BrokerEpoch) Silence {
+	return Silence{Witness: id, Broker: id, BrokerEpoch: epoch, Follower: true}
+}
+
+// Confirmed reports whether a registration's Confirmation is among the reports.
+func Confirmed(reports []Silence, epoch cluster.BrokerEpoch) bool {
+	return slices.ContainsFunc(reports, func(r Silence) bool { return r.BrokerEpoch == epoch && r.Witness == r.Broker && r.Follower })
+}
+
 // UnresponsiveBroker is a registered broker that must not lead, although its session lives. If its disk is full,
 // it answers after all, and still leads where no other replica can.
 type UnresponsiveBroker struct {
@@ -122,8 +133,11 @@ func (v Verdict) Full(epoch cluster.BrokerEpoch) cluster.Replicas {
 // the same reports, so they agree.
 //
 // A broker and its witnesses are a group, and a majority of the group must report it. So one witness is never
-// enough, and a broker that is cut off cannot depose the others. A broker's report of its own disk counts
-// alone. At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
+// enough, and a broker that is cut off cannot depose the others. The broker's own Confirmation counts next to a
+// witness's report, so a verdict outlasts the restart of other witnesses. A broker's report of its own disk counts
+// alone.
+//
+// At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
 // leaders would only add to it. Disks that hang are the first to be left out for that. Full disks do not count:
 // the controller judges them for each partition.
 func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
@@ -147,12 +161,15 @@ func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
 				found.Witnesses, times = append(found.Witnesses, brokers[j].ID), append(times, reports[at].Since)
 			}
 		}
-		group := min(witnesses, WitnessesMax) + 1
+		group, votes := min(witnesses, WitnessesMax)+1, len(found.Witnesses)
+		if votes > 0 && Confirmed(reports, b.Epoch) {
+			votes++
+		}
 		switch {
-		case 2*len(found.Witnesses) > group:
+		case 2*votes > group:
 			// The first report may be from a witness that was cut off itself. This one completed the majority.
 			slices.SortFunc(times, time.Time.Compare)
-			found.Since = times[group/2]
+			found.Since = times[min(group/2, len(times)-1)]
 			silent, failed = append(silent, found), append(failed, found)
 		case disk != nil:
 			found = UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Replicas: disk.Full}

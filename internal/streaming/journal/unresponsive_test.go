@@ -13,7 +13,7 @@ func TestJudge(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		brokers string // a letter for each, from broker 1 on: ours or Apache's
-		reports string // witness and broker
+		reports string // witness and broker; "!" in place of the witness is the broker's confirmation
 		want    []cluster.BrokerID
 	}{
 		{"both witnesses agree", "ooo", "13 23", []cluster.BrokerID{3}},
@@ -28,6 +28,11 @@ func TestJudge(t *testing.T) {
 		{"two of five are cut off together", "ooooo", "14 15 24 25 34 35 41 42 43 51 52 53", []cluster.BrokerID{4, 5}},
 		{"three of four witnesses in a large cluster", "ooooooooo", "19 29 39", []cluster.BrokerID{9}},
 		{"a witness that has left", "ooo", "13 43", nil},
+		{"the broker confirms its last witness", "oo", "12 !2", []cluster.BrokerID{2}},
+		{"the other witness has just restarted", "ooo", "13 !3", []cluster.BrokerID{3}},
+		{"a confirmation alone", "oo", "!2", nil},
+		{"nor without any witness", "oa", "!1", nil},
+		{"both confirm", "oo", "12 21 !1 !2", nil},
 		{"a disk hangs", "oo", "22", []cluster.BrokerID{2}},
 		{"the only broker's disk hangs", "o", "11", nil},
 		{"a shared disk hangs", "ooo", "11 22 33", nil},
@@ -40,7 +45,11 @@ func TestJudge(t *testing.T) {
 		var reports []Silence
 		for pair := range strings.FieldsSeq(test.reports) {
 			broker := cluster.BrokerID(pair[1] - '0')
-			reports = append(reports, Silence{Witness: cluster.BrokerID(pair[0] - '0'), Broker: broker, BrokerEpoch: cluster.BrokerEpoch(broker + 100)})
+			report := Confirmation(broker, cluster.BrokerEpoch(broker+100))
+			if pair[0] != '!' {
+				report.Witness, report.Follower = cluster.BrokerID(pair[0]-'0'), false
+			}
+			reports = append(reports, report)
 		}
 		var got []cluster.BrokerID
 		for _, found := range Judge(brokers, reports) {

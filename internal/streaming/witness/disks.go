@@ -104,7 +104,7 @@ func (w *Witness) checkDisks(now time.Time, before []journal.Silence) []journal.
 		report.Since = now
 		report.Directory, report.Full = w.config.FullDirectory()
 	}
-	at := slices.IndexFunc(before, func(r journal.Silence) bool { return r.Broker == self })
+	at := slices.IndexFunc(before, func(r journal.Silence) bool { return r.Broker == self && !r.Follower })
 	switch hungBefore := at >= 0 && before[at].Full == ""; {
 	case hungBefore && !hung:
 		lasted := now.Sub(before[at].Since)

@@ -116,6 +116,8 @@ type Witness struct {
 	silent         []cluster.BrokerID          // the peers that did not answer at the last tick
 	brokenFor      int                         // ticks in a row at which a link was broken
 	oneWayFor      int                         // ticks at which others reached this broker, since it has heard none of them
+	unpingedFor    int                         // ticks in a row without a ping from another broker
+	confirms       bool                        // see confirmation
 	freeAfter      map[cluster.BrokerEpoch]int // ticks until the clients of each silent broker are freed
 	unconnectedFor map[cluster.BrokerEpoch]int // see control.go
 	disk           diskWatch
@@ -270,6 +272,9 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 			return link.Broker == p.broker.ID && link.Witness != self
 		}))
 		seen := p.tick(ctx, now, late, !w.evidence.connected)
+		if seen.silentSince.IsZero() && !seen.heard && journal.Confirmed(w.seen.reports, p.broker.Epoch) {
+			seen.silentSince = now // it is not just starting
+		}
 		if seen.silentSince.IsZero() && w.config.Stalled(p.broker.ID) {
 			if seen.silentSince = now; seen.returned { // the stall would last until TCP tries again, up to minutes
 				w.config.Reconnect(p.endpoint)
@@ -297,12 +302,13 @@ func (w *Witness) tick(ctx context.Context, now time.Time, late bool) {
 		}
 	}
 	w.checkControl(ctx)
-	reports = slices.Concat(reports, w.linksWithoutPings(ctx, now, before), w.checkDisks(now, before))
+	pinged := w.pinged.Swap(false)
+	reports = slices.Concat(reports, w.linksWithoutPings(ctx, now, before), w.checkDisks(now, before), w.confirmation(now, pinged))
 	if !slices.EqualFunc(before, reports, func(a, b journal.Silence) bool { return sameAs(a)(b) }) {
 		w.wanted.Store(&reports)
 		w.changed.Wake()
 	}
-	if pinged := w.pinged.Swap(false); !w.evidence.hearsNobody() {
+	if !w.evidence.hearsNobody() {
 		w.oneWayFor = 0
 	} else if pinged {
 		w.oneWayFor++
@@ -346,6 +352,23 @@ func (w *Witness) linksWithoutPings(ctx context.Context, now time.Time, before [
 		}
 	}
 	return reports
+}
+
+// confirmation returns this broker's report that it is still out of reach, from a verdict until the next ping. Without it
+// the verdict would end when a witness stops. If this broker can still dial out, it could then take the controller's role,
+// join the ISRs, and be left as their only member.
+func (w *Witness) confirmation(now time.Time, pinged bool) []journal.Silence {
+	if w.unpingedFor++; pinged {
+		w.unpingedFor = 0
+	}
+	found := w.seen.verdict.Of(w.config.Epoch())
+	w.confirms = w.config.Timeout > 0 && w.unpingedFor >= ticksPerTimeout && (w.confirms || found != nil && found.Cause() == journal.Silent)
+	if !w.confirms {
+		return nil
+	}
+	report := journal.Confirmation(w.config.Self, w.config.Epoch())
+	report.Since = now
+	return []journal.Silence{report}
 }
 
 // peer returns nil for a broker that this one does not watch.
@@ -472,21 +495,7 @@ func (w *Witness) staysExcluded() bool {
 	if len(w.seen.others(w.config.Self)) == 0 {
 		return w.disk.hung
 	}
-	return !w.evidence.answered && w.isReported(cluster.NoBroker) || w.isReportedByAll()
-}
-
-// isReportedByAll reports whether this broker has witnesses, and none of them hears it.
-func (w *Witness) isReportedByAll() (reported bool) {
-	for i := range w.seen.brokers {
-		b := &w.seen.brokers[i]
-		if !b.Ours || b.ID == w.config.Self {
-			continue
-		}
-		if reported = slices.ContainsFunc(w.seen.reports, sameAs(journal.Silence{Witness: b.ID, BrokerEpoch: w.config.Epoch()})); !reported {
-			break
-		}
-	}
-	return reported
+	return (w.confirms || !w.evidence.answered) && w.isReported(cluster.NoBroker)
 }
 
 // isReported reports whether another broker than except says that it does not hear this one.

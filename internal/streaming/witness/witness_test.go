@@ -288,23 +288,59 @@ func TestAnExclusionOutlastsTheRestartOfOtherBrokers(t *testing.T) {
 	report := []journal.Silence{{Witness: 2, Broker: 1, BrokerEpoch: 10}}
 	for name, test := range map[string]struct {
 		view
-		hung, answered bool
-		before, want   cluster.Standing
+		hung, answered, confirms bool
+		before, want             cluster.Standing
 	}{
-		"still cut off":               {view{brokers: two, reports: report}, false, false, cluster.Excluded, cluster.Excluded},
-		"its port is still closed":    {view{brokers: two, reports: report}, false, true, cluster.Excluded, cluster.Excluded},
-		"one of two peers hears it":   {view{brokers: three, reports: report}, false, true, cluster.Excluded, cluster.Trusted},
-		"no report is left":           {view{brokers: two}, false, false, cluster.Excluded, cluster.Trusted},
-		"one witness alone":           {view{brokers: two, reports: report}, false, false, cluster.Trusted, cluster.Trusted},
-		"the disk still hangs":        {view{brokers: alone}, true, false, cluster.Excluded, cluster.Excluded},
-		"the disk answers":            {view{brokers: alone}, false, false, cluster.Excluded, cluster.Trusted},
-		"the disk of a single broker": {view{brokers: alone}, true, false, cluster.Trusted, cluster.Trusted},
+		"still cut off":               {view{brokers: two, reports: report}, false, false, false, cluster.Excluded, cluster.Excluded},
+		"its port is still closed":    {view{brokers: two, reports: report}, false, true, true, cluster.Excluded, cluster.Excluded},
+		"one of two peers hears it":   {view{brokers: three, reports: report}, false, true, false, cluster.Excluded, cluster.Trusted},
+		"no report is left":           {view{brokers: two}, false, false, false, cluster.Excluded, cluster.Trusted},
+		"one witness alone":           {view{brokers: two, reports: report}, false, false, false, cluster.Trusted, cluster.Trusted},
+		"the disk still hangs":        {view{brokers: alone}, true, false, false, cluster.Excluded, cluster.Excluded},
+		"the disk answers":            {view{brokers: alone}, false, false, false, cluster.Excluded, cluster.Trusted},
+		"the disk of a single broker": {view{brokers: alone}, true, false, false, cluster.Trusted, cluster.Trusted},
 	} {
 		w := connectedWitness(t)
-		w.seen, w.disk.hung, w.standing = &test.view, test.hung, test.before
+		w.seen, w.disk.hung, w.standing, w.confirms = &test.view, test.hung, test.before, test.confirms
 		w.evidence = evidence{connected: true, answered: test.answered}
 		if w.conclude(t.Context()); w.standing != test.want {
 			t.Errorf("%s: %v, want %v", name, w.standing, test.want)
+		}
+	}
+}
+
+func TestABrokerConfirmsItsVerdictUntilAPingReachesIt(t *testing.T) {
+	confirmsAfter := func(w *Witness, ticks int) bool {
+		for range ticks {
+			w.tick(t.Context(), time.Now(), false)
+		}
+		return journal.Confirmed(*w.wanted.Load(), 1)
+	}
+	if confirmsAfter(watching(t, 3, "21"), ticksPerTimeout) {
+		t.Error("it confirms the word of one witness")
+	}
+	if confirmsAfter(watching(t, 3, "11"), ticksPerTimeout) {
+		t.Error("it confirms a report of its disk")
+	}
+	w := watching(t, 3, "21 31")
+	if confirmsAfter(w, ticksPerTimeout-1) || !confirmsAfter(w, 1) {
+		t.Error("it does not confirm after one timeout without a ping")
+	}
+	if w.seen = (&view{brokers: w.seen.brokers[:1]}); !confirmsAfter(w, 1) {
+		t.Error("it forgets the verdict when its witnesses stop")
+	}
+	if w.Pong(kmsg.NewPtrApiVersionsResponse()); confirmsAfter(w, 1) || confirmsAfter(w, 2*ticksPerTimeout) {
+		t.Error("it still confirms after a ping")
+	}
+}
+
+func TestANewWitnessBelievesAConfirmation(t *testing.T) {
+	w := watching(t, 2, "")
+	w.seen.reports = []journal.Silence{journal.Confirmation(2, 2)}
+	for _, heard := range []bool{false, true} {
+		w.peers[0].mu.heard, w.peers[0].mu.busy = heard, true
+		if w.tick(t.Context(), time.Now(), false); (len(*w.wanted.Load()) == 0) != heard {
+			t.Errorf("it has heard the broker: %v; reports %v", heard, *w.wanted.Load())
 		}
 	}
 }
