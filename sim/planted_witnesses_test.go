@@ -13,7 +13,7 @@ const (
 var witnessBugs = []mutant.Bug{
 	{
 		Name:    "one witness is enough",
-		Edits:   when(inJournal+"unresponsive.go", "2*len(found.Witnesses) > group", "len(found.Witnesses) > 0"),
+		Edits:   when(inJournal+"unresponsive.go", "2*votes > group", "votes > 0"),
 		Test:    "internal/streaming/journal.TestJudge",
 		Because: "a broker that is cut off takes the leaders from the others",
 	},
@@ -80,6 +80,12 @@ var machineBugs = []mutant.Bug{
 		Edits:   when(inWitness+"witness.go", "w.mayReport(ctx, &p.broker)", "true"),
 		Caught:  []string{"futile-failover"},
 		Because: "a broker that was only paused cannot return",
+	},
+	{
+		Name:    "a verdict ends when a witness stops",
+		Edits:   when(inWitness+"witness.go", "!w.confirms", "true"),
+		Caught:  []string{"no-convergence"},
+		Because: "a broker with a closed port becomes the only replica in sync",
 	},
 	{
 		Name:    "a disk may hang for ever",

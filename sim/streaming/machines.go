@@ -62,8 +62,11 @@ func (w *world) outage() {
 	if kind == "link" && len(w.brokers) > 3 && w.config.factor == 3 && w.Seed%2 == 0 {
 		kind = "two links"
 	}
+	if kind == "peers" && w.Seed%2 == 1 {
+		kind = "port"
+	}
 	w.Trace("outage", "of broker %d: %s", victim.id, kind)
-	o.peers = kind == "peers" || kind == "two links"
+	o.peers = kind == "peers" || kind == "two links" || kind == "port"
 	switch kind {
 	case "frozen": // and its session lives
 		victim.hang(outageBound)
@@ -81,6 +84,9 @@ func (w *world) outage() {
 		o.cutLinks()
 	case "peers":
 		o.cutLinks()
+	case "port":
+		w.network.closedPort = victim
+		o.restartOthers()
 	}
 	over := w.Now() + outageBound
 	for producer := range w.config.producers() {
@@ -94,6 +100,7 @@ func (w *world) outage() {
 	}
 	w.Counts["outages"]++
 	clear(w.network.cut)
+	w.network.closedPort = nil
 	victim.resume()
 	victim.endWrite()
 	w.Advance(w.Now()+20*time.Second, w.settled)
@@ -130,6 +137,29 @@ func (o *outage) cutLinks() {
 	for _, id := range o.cutFrom {
 		o.w.cut([][2]node{{node(o.victim.id), node(id)}, {node(id), node(o.victim.id)}}, outageBound)
 	}
+}
+
+// restartOthers kills the healthy brokers soon after each other, once the victim has left the ISRs. It can still
+// dial out, and must not return to an ISR in their absence.
+func (o *outage) restartOthers() {
+	w := o.w
+	replaced := func() bool {
+		return !slices.ContainsFunc(w.check.parts, func(p *partitionTruth) bool {
+			return !p.gone && p.state() != nil && slices.Contains(p.state().ISR, o.victim.id)
+		})
+	}
+	if w.Advance(w.Now()+5*time.Second, replaced); !replaced() {
+		return
+	}
+	w.Advance(w.Now()+time.Second, nil)
+	o.peers = false // so an ISR of the victim alone has no excuse
+	for _, at := range w.Rand.Perm(len(o.cutFrom)) {
+		if !w.check.fragile() {
+			w.brokers[o.cutFrom[at]-1].kill(false)
+		}
+		w.Advance(w.Now()+w.Between(0, time.Second), nil)
+	}
+	w.Counts["restarts next to a closed port"]++
 }
 
 // stalls reports whether a partition that the other replicas could serve does not commit what it is given.

@@ -21,6 +21,16 @@ func (n *network) isolated(who node) bool {
 // split reports whether two nodes are cut off from each other, in one direction at least.
 func (n *network) split(a, b node) bool { return n.cut[[2]node{a, b}] || n.cut[[2]node{b, a}] }
 
+// blocks reports whether a client's attempt to connect gets no answer.
+func (n *network) blocks(client, server node) bool {
+	return n.split(client, server) || n.drops(client, server)
+}
+
+// drops reports whether a connection leads to the port that is closed.
+func (n *network) drops(client, server node) bool {
+	return n.closedPort != nil && server == node(n.closedPort.id) && client != server
+}
+
 // node is who messages come from and go to.
 type node int
 
@@ -43,6 +53,8 @@ type network struct {
 	conns uint64
 	// locked fails the logins of brokers on new connections.
 	locked bool
+	// closedPort is a broker that no other node can call. Its own calls work.
+	closedPort *broker
 	// restarted is the last connection from before all clients restarted. Nothing reaches them on those.
 	restarted uint64
 }
@@ -51,12 +63,13 @@ func newNetwork(w *world) *network { return &network{w: w, cut: map[[2]node]bool
 
 // conn is one connection: messages arrive in order, until it breaks.
 type conn struct {
-	n      *network
-	id     uint64
-	broken bool
-	last   map[node]time.Duration // arrival of the last message, by receiver
-	born   int                    // incarnation of the serving broker
-	lost   func()                 // is called when the connection breaks although the nodes can reach each other; may be nil
+	n              *network
+	id             uint64
+	client, server node
+	broken         bool
+	last           map[node]time.Duration // arrival of the last message, by receiver
+	born           int                    // incarnation of the serving broker
+	lost           func()                 // is called when the connection breaks although the nodes can reach each other; may be nil
 }
 
 // link is a client's way to a server: its present connection.
@@ -105,7 +118,7 @@ func (c *conn) carry(from, to node, arrive func()) {
 			c.broken = true
 			return
 		}
-		if lost || n.cut[[2]node{from, to}] {
+		if lost || n.cut[[2]node{from, to}] || n.drops(c.client, c.server) {
 			// What was sent later on this connection does not arrive either.
 			c.broken = true
 			if lost && c.lost != nil {
@@ -146,7 +159,7 @@ func (l *link) call(timeout time.Duration, serve func(reply func(any)), done fun
 	}
 	if l.lost() {
 		if server != nil && !server.listening() {
-			if n.split(l.from, l.to) {
+			if n.blocks(l.from, l.to) {
 				w.inProcess(caller, timeout, func() { finish(nil, errTimeout) })
 			} else {
 				w.inProcess(caller, n.delay(), func() { finish(nil, errRefused) })
@@ -154,7 +167,7 @@ func (l *link) call(timeout time.Duration, serve func(reply func(any)), done fun
 			return
 		}
 		n.conns++
-		l.conn = &conn{n: n, id: n.conns, last: map[node]time.Duration{}}
+		l.conn = &conn{n: n, id: n.conns, client: l.from, server: l.to, last: map[node]time.Duration{}}
 		if server != nil {
 			l.conn.born = server.incarnation
 		}

@@ -95,36 +95,48 @@ type exchange struct{ done func(kmsg.Response, error) }
 
 var errReset = errors.New("connection reset by peer")
 
-// Dial connects to a broker. The kernel accepts connections for a process that is paused.
+// Dial connects to a broker. As TCP does, it repeats an attempt that gets no answer after a second, and doubles that.
 func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, _ wire.ClientOptions) (peers.Connection, error) {
 	w, n := b.w, b.w.network
 	at := slices.IndexFunc(w.brokers, func(other *broker) bool { return hostOf(other.id) == endpoint.Host })
 	if at < 0 {
 		return nil, fmt.Errorf("no such host: %s", endpoint.Host)
 	}
-	to := w.brokers[at]
+	to, incarnation := w.brokers[at], b.incarnation
 	answer, err := b.await(ctx, func(done func(any, error)) {
-		w.After(n.delay(), func() {
-			var answer any
-			err := errRefused
-			if n.locked && to != b.broker {
-				err = kerr.SaslAuthenticationFailed
-			} else if to.bound && !n.split(node(b.id), node(to.id)) {
-				n.conns++
-				c := &connection{from: b.broker, to: to, closed: make(chan struct{})}
-				c.conn = &conn{n: n, id: n.conns, last: map[node]time.Duration{}, born: to.incarnation, lost: c.reset}
-				to.accepted = append(slices.DeleteFunc(to.accepted, func(old *connection) bool { return old.err != nil }), c)
-				answer, err = c, nil
-			}
-			if w.config.rejects || !n.split(node(b.id), node(to.id)) {
+		var attempt func(pause time.Duration)
+		attempt = func(pause time.Duration) {
+			switch {
+			case ctx.Err() != nil || b.incarnation != incarnation:
+			case !w.config.rejects && n.blocks(node(b.id), node(to.id)):
+				w.After(pause, func() { attempt(2 * pause) })
+			default:
+				answer, err := to.accept(b.broker)
 				w.inProcess(b.broker, n.delay(), func() { done(answer, err) })
 			}
-		})
+		}
+		w.After(n.delay(), func() { attempt(time.Second) })
 	})
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Err: err}
 	}
 	return answer.(*connection), nil
+}
+
+// accept makes a connection. The kernel does that for a process that is paused, too.
+func (b *broker) accept(from *broker) (*connection, error) {
+	n, client, server := b.w.network, node(from.id), node(b.id)
+	if n.locked && from != b {
+		return nil, kerr.SaslAuthenticationFailed
+	}
+	if !b.bound || n.blocks(client, server) {
+		return nil, errRefused
+	}
+	n.conns++
+	c := &connection{from: from, to: b, closed: make(chan struct{})}
+	c.conn = &conn{n: n, id: n.conns, client: client, server: server, last: map[node]time.Duration{}, born: b.incarnation, lost: c.reset}
+	b.accepted = append(slices.DeleteFunc(b.accepted, func(old *connection) bool { return old.err != nil }), c)
+	return c, nil
 }
 
 func (c *connection) Start(request kmsg.Request, done func(kmsg.Response, error)) {
@@ -134,8 +146,7 @@ func (c *connection) Start(request kmsg.Request, done func(kmsg.Response, error)
 	}
 	carried, mine := requestOnWire(request), &exchange{done}
 	c.pending = append(c.pending, mine)
-	client, server := node(c.from.id), node(c.to.id)
-	c.carry(client, server, func() {
+	c.carry(c.client, c.server, func() {
 		if c.to.incarnation != c.born || !c.to.up {
 			c.reset()
 			return
@@ -143,7 +154,7 @@ func (c *connection) Start(request kmsg.Request, done func(kmsg.Response, error)
 		c.n.w.inProcess(c.to, 0, func() {
 			c.to.serveBroker(carried, c.from.id, c.id, func(response kmsg.Response, err error) {
 				if !c.to.dying {
-					c.carry(server, client, func() { c.n.w.inProcess(c.from, 0, func() { c.answered(mine, response, err) }) })
+					c.carry(c.server, c.client, func() { c.n.w.inProcess(c.from, 0, func() { c.answered(mine, response, err) }) })
 				}
 			})
 		})
@@ -188,7 +199,7 @@ func (c *connection) reset() {
 	c.broken = true
 	w := c.n.w
 	w.inProcess(c.from, c.n.delay(), func() {
-		if c.err == nil && !w.config.rejects && c.n.split(node(c.from.id), node(c.to.id)) {
+		if c.err == nil && !w.config.rejects && c.n.blocks(c.client, c.server) {
 			w.After(20*time.Millisecond, c.reset)
 			return
 		}
