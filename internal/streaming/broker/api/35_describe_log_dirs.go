@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -39,11 +38,7 @@ func (h *partitionHandlers) handleDescribeLogDirs(request *wire.Request) {
 		response := respond[*kmsg.DescribeLogDirsResponse](request)
 		replicas := h.describeReplicas(wanted)
 		for _, dir := range h.config.LogDirs {
-			answer := h.describeLogDir(dir, replicas[filepath.Clean(dir)], withSpace)
-			if withStrays && answer.ErrorCode == 0 {
-				h.addStrays(&answer)
-			}
-			response.Dirs = append(response.Dirs, answer)
+			response.Dirs = append(response.Dirs, h.describeLogDir(dir, replicas[filepath.Clean(dir)], withSpace, withStrays))
 		}
 		request.Reply(response)
 	}()
@@ -97,7 +92,7 @@ func (h *partitionHandlers) describeReplica(log *commitlog.Log) kmsg.DescribeLog
 	return partition
 }
 
-func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLogDirsResponseDirTopic, withSpace bool) kmsg.DescribeLogDirsResponseDir {
+func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLogDirsResponseDirTopic, withSpace, withStrays bool) kmsg.DescribeLogDirsResponseDir {
 	answer := kmsg.NewDescribeLogDirsResponseDir()
 	answer.Dir = dir
 	if absolute, err := filepath.Abs(dir); err == nil {
@@ -108,9 +103,13 @@ func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLog
 		return answer
 	}
 	answer.Topics = topics
-	answer.TotalBytes, answer.UsableBytes = vfs.VolumeSize(dir)
+	volume, answered := h.volumes.describe(dir, readVolume)
+	answer.TotalBytes, answer.UsableBytes = volume.totalBytes, volume.usableBytes
+	if withStrays && answered {
+		h.addStrays(&answer)
+	}
 	if space, known := h.logs.Directories().Space(answer.Dir); known && withSpace {
-		space.Volume = vfs.VolumeID(dir)
+		space.Volume = volume.id
 		data, _ := json.Marshal(space) // numbers and strings cannot fail
 		answer.UnknownTags.Set(cluster.DiskSpaceTag, data)
 	}

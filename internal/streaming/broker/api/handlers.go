@@ -93,6 +93,7 @@ type (
 		dirFailed func(dir string) bool
 		fetches   *replication.FetchSessions
 		verifier  *leaders.Verifier
+		volumes   volumes
 	}
 
 	// clusterHandlers tell clients where brokers, leaders and coordinators are.
