@@ -1,6 +1,9 @@
 package replication
 
 import (
+	"context"
+	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -52,6 +55,7 @@ type hosted struct {
 	stopped bool          // deleted, and no longer in hostedPartitions
 
 	comparedIn cluster.LeaderEpoch // of the last fetch in which the leader found no divergence
+	ineligible bool                // the controller has refused the last ISR change because of a member
 }
 
 // hostedPartitions are all partitions with a replica on this broker.
@@ -185,9 +189,14 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	h.flushIfAloneLocked()
 	effects.submit(h, again)
 	h.waiters.wakeSessions(effects)
+	level, ineligible := slog.LevelInfo, errors.Is(err, kerr.IneligibleReplica)
+	if ineligible && h.ineligible { // each fetch of that follower repeats the request
+		level = slog.LevelDebug
+	}
+	h.ineligible = ineligible
 	h.mu.Unlock()
 	if err != nil {
-		h.m.logger.Info("isr change refused", "topic", h.tp.Topic, "partition", h.tp.Partition,
+		h.m.logger.Log(context.Background(), level, "isr change refused", "topic", h.tp.Topic, "partition", h.tp.Partition,
 			"leaderEpoch", change.LeaderEpoch, "isr", change.ISR, "again", again != nil, "err", err)
 	} else {
 		h.m.logger.Info("isr changed", "topic", h.tp.Topic, "partition", h.tp.Partition,
