@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -166,5 +167,30 @@ func TestStrangersAreNoCoordinators(t *testing.T) {
 	}
 	if read := consume(t, c.client(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted())), 2); len(read) != 2 {
 		t.Errorf("%d committed records", len(read))
+	}
+}
+
+// Apache's coordinator reads only one entry for each producer.
+func TestMarkersOfOneProducerHaveOneAnswer(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	c.createTopic("t", 2, 1, nil)
+	request := &kmsg.WriteTxnMarkersRequest{Version: 1}
+	for partition, producer := range []int64{7, 8, 7} {
+		request.Markers = append(request.Markers, kmsg.WriteTxnMarkersRequestMarker{
+			ProducerID: producer, Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{int32(partition)}}},
+		})
+	}
+	response, err := c.connect(c.brokers[1].Endpoints()[0].Address(), "").Do(t.Context(), request)
+	must.NoError(t, err)
+	got := map[int64][]int16{}
+	for _, entry := range response.(*kmsg.WriteTxnMarkersResponse).Markers {
+		got[entry.ProducerID] = nil
+		for _, topic := range entry.Topics {
+			got[entry.ProducerID] = append(got[entry.ProducerID], topic.Partitions[0].ErrorCode)
+		}
+	}
+	if !slices.Equal(got[7], []int16{0, kerr.UnknownTopicOrPartition.Code}) || !slices.Equal(got[8], []int16{0}) {
+		t.Errorf("error codes by producer: %v", got)
 	}
 }

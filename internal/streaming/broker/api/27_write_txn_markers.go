@@ -98,12 +98,19 @@ func refuseMarkers(request *wire.Request, err error) {
 	replyMarkers(request, errs)
 }
 
-// replyMarkers answers with an error for each partition of each marker, in their order.
+// replyMarkers answers with an error for each partition of each marker, in their order. After a change of leaders, Apache's
+// coordinator can send several markers of one producer. It reads only one entry for each producer
+// (WriteTxnMarkersResponse.errorsByProducerId), and would wait for the others for ever.
 func replyMarkers(request *wire.Request, errs [][]*kerr.Error) {
 	body := request.Body.(*kmsg.WriteTxnMarkersRequest)
 	response := respond[*kmsg.WriteTxnMarkersResponse](request)
+	entries := map[int64]int{}
 	for i, m := range body.Markers {
-		marker := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
+		if _, found := entries[m.ProducerID]; !found {
+			entries[m.ProducerID] = len(response.Markers)
+			response.Markers = append(response.Markers, kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID})
+		}
+		entry := &response.Markers[entries[m.ProducerID]]
 		for _, topic := range m.Topics {
 			answer := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: topic.Topic}
 			for _, partition := range topic.Partitions {
@@ -111,9 +118,8 @@ func replyMarkers(request *wire.Request, errs [][]*kerr.Error) {
 					kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: partition, ErrorCode: refusal.Code(errs[i][0])})
 				errs[i] = errs[i][1:]
 			}
-			marker.Topics = append(marker.Topics, answer)
+			entry.Topics = append(entry.Topics, answer)
 		}
-		response.Markers = append(response.Markers, marker)
 	}
 	request.Reply(response)
 }
