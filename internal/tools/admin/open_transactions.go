@@ -20,6 +20,9 @@ type OpenTransaction struct {
 	ID       string
 	Began    time.Time // without an ID, the time of its last record; zero: not known
 	Deadline time.Time // when the coordinator aborts it; zero: not known
+	// Decided is set if its coordinator has committed or aborted it, and has not written all markers.
+	Decided     bool
+	Coordinator int32 // only with an ID
 }
 
 // ReadTransactions returns the open transactions of some topics, by partition. ends has high watermarks that were
@@ -88,6 +91,7 @@ func nameTransactions(ctx context.Context, client *Client, open []OpenTransactio
 		if known, found := byProducer[open[i].ProducerID]; found {
 			open[i].ID, open[i].Began = known.TxnID, time.UnixMilli(known.StartTimestamp)
 			open[i].Deadline = open[i].Began.Add(time.Duration(known.TimeoutMillis) * time.Millisecond)
+			open[i].Decided, open[i].Coordinator = known.State == "PrepareCommit" || known.State == "PrepareAbort", known.Coordinator
 		}
 	}
 }

@@ -82,6 +82,10 @@ func CheckTransactions(s *admin.ClusterState, open []admin.OpenTransaction, now 
 			remedy = "Let its producer commit it. Otherwise the coordinator aborts it at " + admin.TimeText(one.Deadline) + ". This shows it:"
 			command = tool + " describe --transactional-id " + shellWord(one.ID)
 		}
+		if one.Decided {
+			remedy = fmt.Sprintf("It is decided, but its markers are missing. They need a leader and enough replicas in sync. "+
+				"If that holds, restart its coordinator, broker %d. This shows it:", one.Coordinator)
+		}
 		found.add(severity, subject+" keeps consumers with read_committed from reading "+admin.Some(places[one.ProducerID])+".",
 			remedy, command).Kind = ReadersHindered
 	}
