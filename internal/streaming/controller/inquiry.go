@@ -64,8 +64,8 @@ import (
 //     the missing replica may never return. The wait begins again with each replica that returns.
 //   - It waits longer (longWait) for a replica that is registered and has not answered: a broker
 //     answers only after it has opened its partitions. It also waits longer if the ISR seems outdated,
-//     because a log outside it goes further or a broker knows later epochs than the ensemble. And it waits
-//     longer while fewer than min.insync.replicas have answered: they could not take acks=all anyway.
+//     because a log outside it goes further (see vouchesFor) or a broker knows later epochs than the ensemble. And it
+//     waits longer while fewer than min.insync.replicas have answered: they could not take acks=all anyway.
 //     The unfinished copies of a move do not count.
 //   - If every ISR member that has answered knows that its log lacks committed records (commitlog's
 //     LostTail; the answer is OFFSET_NOT_AVAILABLE), it waits for all replicas, without a limit. Even
@@ -147,6 +147,23 @@ func (e logEnd) contradicts(other logEnd, otherInSync bool) bool {
 	}
 	there := other.tail.EpochAt(e.tail.Committed - 1)
 	return short || other.tail.Committed <= e.tail.Committed && there != cluster.NoLeaderEpoch && there != epoch
+}
+
+// passedOver reports whether this log has led a later epoch than another one has, and began it without the rest of that log.
+// A leader that stops with records in flight leaves such a rest.
+func (e logEnd) passedOver(other logEnd) bool {
+	return other.tail.Committed <= e.offset &&
+		slices.ContainsFunc(e.tail.Epochs, func(led cluster.EpochStart) bool { return led.Epoch > other.epoch && led.Start <= e.offset })
+}
+
+// vouchesFor reports whether a replica is in the ISR, and its log has all that can be committed of the furthest one.
+func (p *partition) vouchesFor(id, furthest cluster.BrokerID) bool {
+	q := p.inquiry
+	end, further := q.ends[id], q.ends[furthest]
+	if q.equal(id, furthest) {
+		return slices.Contains(p.state.ISR, id)
+	}
+	return p.wholeMember(id) && end.passedOver(further) && q.effectiveEpoch(end) == q.effectiveEpoch(further)
 }
 
 // deletedBelow returns an offset that no acknowledged DeleteRecords has exceeded. Every member of the ISR has saved
@@ -436,9 +453,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	p.markBehind(candidates)
 	slices.SortStableFunc(candidates, p.inquiry.preferred)
 	candidates = p.withoutUnrepairable(candidates)
-	furthestInSync := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool {
-		return slices.Contains(p.state.ISR, id) && p.inquiry.equal(id, candidates[0])
-	})
+	furthestInSync := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.vouchesFor(id, candidates[0]) })
 	wait := q.wait
 	if silent || memberMayRun || !furthestInSync || q.epochFloor() > 0 {
 		wait *= longWait
