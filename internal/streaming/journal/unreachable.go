@@ -37,7 +37,7 @@ func (u *Unreachable) ExplainedBy(verdict Verdict) bool {
 // Remedy says what to do.
 func (u *Unreachable) Remedy() string {
 	if u.Handshake != "" {
-		return "Check the names, certificates, trust stores, passwords and rights that the brokers use among themselves. " +
+		return "Check the names, certificates, trust stores, passwords and rights that the brokers use among themselves, and max.connections.per.ip. " +
 			"Open connections may still work, so repair that before you stop a broker."
 	}
 	return "Check advertised.listeners of both, the firewalls between them, and their limits of open files."

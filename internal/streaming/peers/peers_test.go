@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,6 +36,9 @@ func newStage(t *testing.T) *stage {
 	s := &stage{markers: make(chan *wire.Request, 10), server: wire.NewServer(wire.ServerOptions{})}
 	s.server.Handle(int16(kmsg.WriteTxnMarkers), 0, 1, func(request *wire.Request) { s.markers <- request })
 	s.server.Handle(int16(kmsg.AlterPartition), 0, 2, func(request *wire.Request) { request.Reply(request.Body.ResponseKind()) })
+	s.server.Handle(int16(kmsg.SASLAuthenticate), 0, 2, func(request *wire.Request) {
+		request.Reply(&kmsg.SASLAuthenticateResponse{Version: 2, SessionLifetimeMillis: time.Hour.Milliseconds()})
+	})
 	s.server.Handle(int16(kmsg.ApiVersions), 0, 3, func(request *wire.Request) {
 		response := request.Body.ResponseKind().(*kmsg.ApiVersionsResponse)
 		if id := s.id.Load(); id != 0 {

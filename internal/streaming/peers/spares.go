@@ -56,6 +56,25 @@ func (s *spares) open() []*wire.Client {
 	return slices.Clone(s.clients)
 }
 
+// fresh counts the spares whose login has at least half of its time left.
+func (s *spares) fresh(now time.Time) int {
+	return len(slices.DeleteFunc(s.open(), func(c *wire.Client) bool {
+		session := c.Session()
+		return session != nil && session.Ends.Sub(now) < now.Sub(session.Began)
+	}))
+}
+
+// keep closes the oldest spares.
+func (s *spares) keep(count int) {
+	s.mu.Lock()
+	old := s.clients[:max(0, len(s.clients)-count)]
+	s.clients = s.clients[len(old):]
+	s.mu.Unlock()
+	for _, client := range old {
+		client.Close()
+	}
+}
+
 func (s *spares) add(client *wire.Client) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,9 +207,9 @@ func (p *Pool) refill(ctx context.Context, now time.Time) {
 		id := int32(brokers[i].ID)
 		s := p.sparesOf(id, endpoint)
 		listed[s] = true
-		if due := s.reached.Swap(false) || !now.Before(s.refillAt); due && len(s.open()) < wanted {
+		if due := s.reached.Swap(false) || !now.Before(s.refillAt); due && s.fresh(now) < wanted {
 			dialling.Go(func() {
-				if p.fill(ctx, s, wanted, endpoint, id) {
+				if p.fill(ctx, s, wanted-s.fresh(now), wanted, endpoint, id) {
 					s.retry.Succeeded()
 				} else {
 					s.refillAt = now.Add(s.retry.Next())
@@ -202,11 +221,11 @@ func (p *Pool) refill(ctx context.Context, now time.Time) {
 	p.forgetSpares(func(s *spares) bool { return !listed[s] && len(s.open()) == 0 })
 }
 
-// fill reports whether it has made all connections.
-func (p *Pool) fill(ctx context.Context, s *spares, wanted int, endpoint cluster.Endpoint, broker int32) bool {
+// fill reports whether it has made all missing connections. They replace the oldest ones.
+func (p *Pool) fill(ctx context.Context, s *spares, missing, wanted int, endpoint cluster.Endpoint, broker int32) bool {
 	ctx, cancel := context.WithTimeout(ctx, refillTimeout)
 	defer cancel()
-	for range wanted - len(s.open()) {
+	for range missing {
 		client, err := p.connect(ctx, endpoint, wire.ClientOptions{ClientID: p.clientID(), Broker: &broker})
 		if err != nil {
 			return false
@@ -217,6 +236,7 @@ func (p *Pool) fill(ctx context.Context, s *spares, wanted int, endpoint cluster
 		}
 		client.EndIfDead(spareDeadAfter)
 		s.add(client)
+		s.keep(wanted)
 	}
 	return true
 }

@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -76,6 +77,30 @@ func TestSparesAreMadeSoonAfterARepair(t *testing.T) {
 		if s.pool.refill(t.Context(), now); s.dialled != 2+sparesEach {
 			t.Errorf("%d spares", s.dialled-2)
 		}
+	}
+}
+
+func TestSparesAreReplacedBeforeTheirLoginEnds(t *testing.T) {
+	s, now := newStage(t), time.Now()
+	s.pool.config.Login = func(ctx context.Context, _ string, client *wire.Client) error {
+		_, err := client.Do(ctx, &kmsg.SASLAuthenticateRequest{Version: 2}) // for an hour
+		return err
+	}
+	endpoint, err := s.pool.Endpoint(2)
+	must.NoError(t, err)
+	s.pool.refill(t.Context(), now)
+	first := s.pool.sparesOf(2, endpoint).open()
+	if s.pool.refill(t.Context(), now.Add(29*time.Minute)); s.dialled != sparesEach {
+		t.Errorf("%d connections in the first half", s.dialled)
+	}
+	s.pool.refill(t.Context(), now.Add(45*time.Minute))
+	second := s.pool.sparesOf(2, endpoint).open()
+	if len(second) != sparesEach || slices.ContainsFunc(first, func(old *wire.Client) bool { return old.Err() == nil }) {
+		t.Errorf("%d spares in the second half, or an old one is open", len(second))
+	}
+	s.pool.config.Login = refuseLogin
+	if s.pool.refill(t.Context(), now.Add(45*time.Minute)); len(s.pool.sparesOf(2, endpoint).open()) != sparesEach {
+		t.Error("a spare was closed without a replacement")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -93,6 +94,7 @@ type Client struct {
 	closed           chan struct{} // closed when the connection has ended
 	wake             queue.Signal  // there are frames to write
 	received         atomic.Int64  // bytes
+	session          atomic.Pointer[Session]
 
 	mu struct {
 		sync.Mutex
@@ -108,6 +110,12 @@ type Client struct {
 		table map[int16]VersionRange
 	}
 }
+
+// Session is the time for which a login holds. After it, the broker answers a request by closing the connection.
+type Session struct{ Began, Ends time.Time }
+
+// Session returns nil unless the broker has limited the login (KIP-368).
+func (c *Client) Session() *Session { return c.session.Load() }
 
 // VersionRange is the range of versions that a broker serves for one API key.
 type VersionRange struct{ Min, Max int16 }
@@ -170,6 +178,11 @@ func (c *Client) Do(ctx context.Context, request kmsg.Request) (kmsg.Response, e
 	c.Start(request, func(response kmsg.Response, err error) { answered <- outcome{response, err} })
 	select {
 	case o := <-answered:
+		if login, ok := o.response.(*kmsg.SASLAuthenticateResponse); ok && login.SessionLifetimeMillis > 0 {
+			const longest = int64(math.MaxInt64 / time.Millisecond)
+			now := time.Now()
+			c.session.Store(&Session{now, now.Add(time.Duration(min(login.SessionLifetimeMillis, longest)) * time.Millisecond)})
+		}
 		return o.response, o.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("waiting for %s to answer %s: %w", c.conn.RemoteAddr(), kmsg.NameForKey(request.Key()), context.Cause(ctx))
