@@ -83,7 +83,7 @@ var machineBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a verdict ends when a witness stops",
-		Edits:   when(inWitness+"witness.go", "!w.confirms", "true"),
+		Edits:   when(inWitness+"unreached.go", "u.unpingedFor < ticksPerTimeout", "true"),
 		Caught:  []string{"no-convergence"},
 		Because: "a broker with a closed port becomes the only replica in sync",
 	},

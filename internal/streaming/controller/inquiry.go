@@ -21,7 +21,8 @@ import (
 // a leader has been elected. If only suspects could lead, the controller asks every replica where its log
 // ends, and elects the furthest log, in a leader epoch well above all answers. That log has every
 // committed record that any of the asked logs has, so its replica need not be in the ISR. The new ISR is
-// the replicas whose logs end in the same place. The others rejoin it by copying.
+// the replicas whose logs end in the same place, and the members that lack only uncommitted records. The others
+// rejoin it by copying.
 //
 // # The furthest log
 //
@@ -152,18 +153,19 @@ func (e logEnd) contradicts(other logEnd, otherInSync bool) bool {
 // passedOver reports whether this log has led a later epoch than another one has, and began it without the rest of that log.
 // A leader that stops with records in flight leaves such a rest.
 func (e logEnd) passedOver(other logEnd) bool {
-	return other.tail.Committed <= e.offset &&
+	return other.tail.Committed <= e.offset && e.offset < other.offset &&
 		slices.ContainsFunc(e.tail.Epochs, func(led cluster.EpochStart) bool { return led.Epoch > other.epoch && led.Start <= e.offset })
 }
 
-// vouchesFor reports whether a replica is in the ISR, and its log has all that can be committed of the furthest one.
+// vouchesFor reports whether a replica is in the ISR, and its log is the furthest one, or that without an uncommitted rest.
 func (p *partition) vouchesFor(id, furthest cluster.BrokerID) bool {
 	q := p.inquiry
 	end, further := q.ends[id], q.ends[furthest]
 	if q.equal(id, furthest) {
 		return slices.Contains(p.state.ISR, id)
 	}
-	return p.wholeMember(id) && end.passedOver(further) && q.effectiveEpoch(end) == q.effectiveEpoch(further)
+	return p.wholeMember(id) && !end.behind && end.epoch == further.epoch && end.passedOver(further) &&
+		q.effectiveEpoch(end) == q.effectiveEpoch(further)
 }
 
 // deletedBelow returns an offset that no acknowledged DeleteRecords has exceeded. Every member of the ISR has saved
@@ -647,7 +649,7 @@ func (q *inquiries) expectsAnswer(p *partition) bool {
 	})
 }
 
-// furthest returns the state in which the furthest log leads, and the equal logs are in sync.
+// furthest returns the state in which the furthest log leads. The equal logs are in sync, and the members that vouch for it.
 func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool) {
 	candidates, _ := q.assess(p)
 	if len(candidates) == 0 {
@@ -661,7 +663,9 @@ func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool
 	next.Leader = candidates[0]
 	next.LeaderEpoch = p.nextEpoch()
 	next.Recovery = cluster.Recovered
-	next.ISR = filter(candidates, func(id cluster.BrokerID) bool { return p.inquiry.equal(id, next.Leader) })
+	next.ISR = filter(candidates, func(id cluster.BrokerID) bool {
+		return p.inquiry.equal(id, next.Leader) || p.vouchesFor(id, next.Leader)
+	})
 	return next, true
 }
 

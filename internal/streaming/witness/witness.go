@@ -113,11 +113,10 @@ type Witness struct {
 	seen           *view
 	peers          []*peer
 	evidence       evidence
-	silent         []cluster.BrokerID          // the peers that did not answer at the last tick
-	brokenFor      int                         // ticks in a row at which a link was broken
-	oneWayFor      int                         // ticks at which others reached this broker, since it has heard none of them
-	unpingedFor    int                         // ticks in a row without a ping from another broker
-	confirms       bool                        // see confirmation
+	silent         []cluster.BrokerID // the peers that did not answer at the last tick
+	brokenFor      int                // ticks in a row at which a link was broken
+	oneWayFor      int                // ticks at which others reached this broker, since it has heard none of them
+	unreached      unreached
 	freeAfter      map[cluster.BrokerEpoch]int // ticks until the clients of each silent broker are freed
 	unconnectedFor map[cluster.BrokerEpoch]int // see control.go
 	disk           diskWatch
@@ -354,23 +353,6 @@ func (w *Witness) linksWithoutPings(ctx context.Context, now time.Time, before [
 	return reports
 }
 
-// confirmation returns this broker's report that it is still out of reach, from a verdict until the next ping. Without it
-// the verdict would end when a witness stops. If this broker can still dial out, it could then take the controller's role,
-// join the ISRs, and be left as their only member.
-func (w *Witness) confirmation(now time.Time, pinged bool) []journal.Silence {
-	if w.unpingedFor++; pinged {
-		w.unpingedFor = 0
-	}
-	found := w.seen.verdict.Of(w.config.Epoch())
-	w.confirms = w.config.Timeout > 0 && w.unpingedFor >= ticksPerTimeout && (w.confirms || found != nil && found.Cause() == journal.Silent)
-	if !w.confirms {
-		return nil
-	}
-	report := journal.Confirmation(w.config.Self, w.config.Epoch())
-	report.Since = now
-	return []journal.Silence{report}
-}
-
 // peer returns nil for a broker that this one does not watch.
 func (w *Witness) peer(id cluster.BrokerID) *peer {
 	if at := slices.IndexFunc(w.peers, func(p *peer) bool { return p.broker.ID == id }); at >= 0 {
@@ -420,8 +402,8 @@ func (w *Witness) checkSilences() {
 // takes the controller's role. A controller that is deposed just after it has moved its own leaders cannot
 // write that to the journal, and nothing then proves that these elections have lost no record.
 func (w *Witness) tellVerdict(now time.Time) {
-	verdict := w.seen.verdict
-	if verdict.Of(w.config.Epoch()) == nil {
+	verdict := w.ownVerdict()
+	if verdict.Of(w.config.Epoch()) == nil && w.unreached.found == nil {
 		w.namedAt = time.Time{}
 	} else if w.namedAt.IsZero() {
 		w.namedAt = now
@@ -495,7 +477,7 @@ func (w *Witness) staysExcluded() bool {
 	if len(w.seen.others(w.config.Self)) == 0 {
 		return w.disk.hung
 	}
-	return (w.confirms || !w.evidence.answered) && w.isReported(cluster.NoBroker)
+	return (w.unreached.found != nil || !w.evidence.answered) && w.isReported(cluster.NoBroker)
 }
 
 // isReported reports whether another broker than except says that it does not hear this one.

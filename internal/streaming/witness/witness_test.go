@@ -301,7 +301,10 @@ func TestAnExclusionOutlastsTheRestartOfOtherBrokers(t *testing.T) {
 		"the disk of a single broker": {view{brokers: alone}, true, false, false, cluster.Trusted, cluster.Trusted},
 	} {
 		w := connectedWitness(t)
-		w.seen, w.disk.hung, w.standing, w.confirms = &test.view, test.hung, test.before, test.confirms
+		w.seen, w.disk.hung, w.standing = &test.view, test.hung, test.before
+		if test.confirms {
+			w.unreached.found = &journal.UnresponsiveBroker{}
+		}
 		w.evidence = evidence{connected: true, answered: test.answered}
 		if w.conclude(t.Context()); w.standing != test.want {
 			t.Errorf("%s: %v, want %v", name, w.standing, test.want)
@@ -331,6 +334,34 @@ func TestABrokerConfirmsItsVerdictUntilAPingReachesIt(t *testing.T) {
 	}
 	if w.Pong(kmsg.NewPtrApiVersionsResponse()); confirmsAfter(w, 1) || confirmsAfter(w, 2*ticksPerTimeout) {
 		t.Error("it still confirms after a ping")
+	}
+}
+
+func TestABrokerThatConfirmsIsUnresponsiveForItsOwnController(t *testing.T) {
+	w, now := watching(t, 3, "21 31"), time.Now()
+	var told journal.Verdict
+	w.config.OnVerdict = func(verdict journal.Verdict) { told = verdict }
+	namedAfter := func(ticks int) bool {
+		for range ticks {
+			now = now.Add(w.interval)
+			w.tick(t.Context(), now, false)
+			w.tellVerdict(now)
+		}
+		w.tellVerdict(now)
+		return told.Of(1) != nil
+	}
+	if !namedAfter(2 * ticksPerTimeout) {
+		t.Fatal("there is no verdict")
+	}
+	brokers, others := w.seen.brokers, w.peers
+	if w.seen, w.peers = (&view{brokers: brokers[:1]}), nil; namedAfter(2 * unreportedMax) {
+		t.Error("it may not lead although it is alone")
+	}
+	if w.seen, w.peers = (&view{brokers: brokers}), others; !namedAfter(0) {
+		t.Error("it may lead before the brokers that have returned can report it")
+	}
+	if namedAfter(unreportedMax) {
+		t.Error("it waits for ever for brokers that send no pings")
 	}
 }
 
