@@ -82,7 +82,9 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 			c.log(slog.LevelDebug, "isr changed", "topic", o.p.tp.Topic, "partition", o.p.tp.Partition,
 				"isr", o.p.state.ISR, "partitionEpoch", o.p.state.PartitionEpoch)
 		}
-		c.tellAllBrokers(o.p)
+		if !errors.Is(o.err, kerr.IneligibleReplica) && !errors.Is(o.err, kerr.OperationNotAttempted) {
+			c.tellAllBrokers(o.p) // those two repeat, and would fill the queue of a broker that is silent
+		}
 	}, func() {
 		c.reply(response)
 		c.reassignments.announceWithout(sortedPartitions(cancelled), cancelled, func() {
@@ -183,7 +185,7 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 	for i, id := range r.next.ISR {
 		stale := r.epochs != nil && r.epochs[i] != cluster.UnknownBrokerEpoch && c.registered(id) && r.epochs[i] != c.brokers[id].Epoch
 		joinsFull := c.spared(r.p, id) && !slices.Contains(cached.ISR, id)
-		if stale || joinsFull || !c.live(id) || c.joinsFromFailedDirectory(r.p, id) {
+		if stale || joinsFull || !c.live(id) && !c.keepsLeading(r.p, id) || c.joinsFromFailedDirectory(r.p, id) {
 			if version < 2 {
 				return kerr.OperationNotAttempted
 			}

@@ -99,10 +99,19 @@ func (m *model) restarted(p *partition, b *broker) bool {
 }
 
 // eligible returns a function that reports whether a replica can be elected: it is online, not
-// suspect, and not spared.
+// suspect, and not spared. A leader that has to stay counts, too.
 func (m *model) eligible(p *partition) func(cluster.BrokerID) bool {
 	online := m.online(p.tp)
-	return func(id cluster.BrokerID) bool { return online(id) && !m.suspect(p, id) && !m.spared(p, id) }
+	return func(id cluster.BrokerID) bool {
+		return online(id) && !m.suspect(p, id) && !m.spared(p, id) || m.keepsLeading(p, id)
+	}
+}
+
+// keepsLeading reports whether a replica leads, is only unresponsive, and must not be replaced for that.
+func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
+	b := m.brokers[id]
+	return id == p.state.Leader && b != nil && b.unresponsive != nil && b.unresponsive.KeepsLeaders &&
+		!b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp)
 }
 
 // full reports whether a replica is in a log directory without room.

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"testing"
 
 	"understudy/internal/streaming/cluster"
@@ -39,5 +40,34 @@ func TestARestartedLeaderThatIsUnresponsiveDoesNotKeepItsEpoch(t *testing.T) {
 	w.step(verdictChanged{&journal.Verdict{}})
 	if asked := w.tellLogEnds(nil, nil); len(asked) != 1 || w.state("t", 0).Leader >= 0 {
 		t.Errorf("when it responds, %v are asked, and the state is %+v", asked, w.state("t", 0))
+	}
+}
+
+func TestApachesBrokerKeepsLeadingUntilItsSessionEnds(t *testing.T) {
+	w := newWorld(t)
+	for id := cluster.BrokerID(1); id <= 3; id++ {
+		w.register(id)
+	}
+	w.addTopic("t", ids(3, 1, 2), ids(1, 2, 3))
+	w.electedCore(1)
+	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsLeaders: true}}})
+	wantState(t, w, 3, 0, 3, 1, 2)
+	if followed := w.state("t", 1); !slices.Equal(followed.ISR, ids(1, 2)) {
+		t.Errorf("the ISR of a partition that it follows is %v", followed.ISR)
+	}
+	w.unregister(3)
+	w.step(brokersChanged{})
+	wantState(t, w, 1, 1, 1, 2)
+}
+
+// A broker with a closed port still fetches, so its leaders ask again and again.
+func TestARefusedFollowerFillsNoQueue(t *testing.T) {
+	w, _ := threeBrokers(t)
+	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3)}}})
+	state := w.state("t", 0)
+	w.sends = nil
+	w.step(alterRequest(w, state.Leader, state.LeaderEpoch, state.PartitionEpoch, append(state.ISR, 3)...))
+	if len(w.sends) > 0 || slices.Contains(w.state("t", 0).ISR, 3) {
+		t.Errorf("%d requests to brokers, and the state is %+v", len(w.sends), w.state("t", 0))
 	}
 }

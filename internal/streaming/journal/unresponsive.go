@@ -46,6 +46,9 @@ type UnresponsiveBroker struct {
 	Directory string              `json:"directory,omitempty"`
 	Full      bool                `json:"full,omitempty"`
 	Replicas  cluster.Replicas    `json:"-"` // those in full directories
+	// KeepsLeaders is set for Apache's broker. It could not learn that it was replaced. The clients that still reach it would
+	// lose records with acks=1, and read outdated offsets of their groups. So it only gives up the partitions that it follows.
+	KeepsLeaders bool `json:"keeps_leaders,omitempty"`
 }
 
 // Cause returns why the broker's leaderships end.
@@ -86,7 +89,11 @@ func (u *UnresponsiveBroker) Remedy() string {
 	if u.Cause() == DiskHung {
 		return "Check that disk. The broker returns by itself when the write ends, unless it was told to stop."
 	}
-	return "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
+	remedy := "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
+	if u.KeepsLeaders {
+		remedy += " As Apache's broker, it keeps the partitions that it leads until its session ends: stop it to move them."
+	}
+	return remedy
 }
 
 // TroubleTag is a tagged field of Metadata. In a request it has no value, and asks for Trouble. The response has that as
@@ -144,7 +151,7 @@ func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
 	var silent, failed, full Verdict
 	for i := range brokers {
 		b := &brokers[i]
-		found := UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch}
+		found := UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, KeepsLeaders: !b.Ours}
 		var disk *Silence
 		var times []time.Time
 		witnesses := 0

@@ -53,7 +53,9 @@ func TestJudge(t *testing.T) {
 		}
 		var got []cluster.BrokerID
 		for _, found := range Judge(brokers, reports) {
-			got = append(got, found.Broker)
+			if got = append(got, found.Broker); found.KeepsLeaders != (test.brokers[found.Broker-1] == 'a') {
+				t.Errorf("%s: broker %d keeps its leaders: %v", test.name, found.Broker, found.KeepsLeaders)
+			}
 		}
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: %v, want %v", test.name, got, test.want)

@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -102,11 +103,18 @@ func (r *Replica) currentChange() *Change {
 	return change
 }
 
+// refusalPause is how long a follower that the controller has refused is not proposed again. Under load, each of its
+// fetches would otherwise cause a request.
+const refusalPause = 100 * time.Millisecond
+
 // maybeExpand proposes to add a follower whose log reaches the high watermark and the start of the
 // current epoch. The high watermark can still be below that start: without the second condition, a
 // follower could join whose log diverges in between.
 func (r *Replica) maybeExpand(follower *remote, env *Environment) *Change {
 	if r.isr.pending != noChange || slices.Contains(r.isr.committed, follower.id) {
+		return nil
+	}
+	if follower.ineligible && env.Now-follower.refusedAt < Instant(refusalPause) {
 		return nil
 	}
 	if follower.logEnd < r.highWatermark || follower.logEnd < r.epochStartOffset || !env.Alive(follower.id) {
@@ -190,6 +198,7 @@ func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState,
 		if errors.Is(err, kerr.IneligibleReplica) {
 			for i := range r.remotes {
 				r.remotes[i].ineligible = slices.Contains(r.isr.proposed, r.remotes[i].id) && !slices.Contains(r.isr.committed, r.remotes[i].id)
+				r.remotes[i].refusedAt = env.Now
 			}
 		}
 		if r.isr.withdrawn {

@@ -100,6 +100,7 @@ type remote struct {
 	// ineligible: the controller has refused to add it to the ISR, for example because it is
 	// shutting down. The high watermark does not wait for it to join. Cleared when it has joined.
 	ineligible bool
+	refusedAt  Instant // the last time, if ineligible
 
 	lastCaughtUp     Instant
 	lastFetch        Instant

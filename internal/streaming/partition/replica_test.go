@@ -263,6 +263,18 @@ func TestRefusedChangeIsNotTheLast(t *testing.T) {
 	}
 }
 
+func TestARefusedFollowerIsProposedAgainAfterAPause(t *testing.T) {
+	r := leaderOf(t, 10, 1)
+	_, change := fetched(r, 2, 10, second)
+	r.ChangeDone(change.Sequence, nil, kerr.IneligibleReplica, at(second))
+	if _, change = fetched(r, 2, 10, second+Instant(refusalPause)-1); change != nil {
+		t.Fatal("each fetch causes a request")
+	}
+	if _, change = fetched(r, 2, 10, second+Instant(refusalPause)); change == nil {
+		t.Error("it is not proposed again")
+	}
+}
+
 // The first request for an expansion is late, and the second one is refused. The first may still be accepted.
 func TestExpansionInDoubtIsWithdrawn(t *testing.T) {
 	for name, doubt := range map[string]func(r *Replica, sequence uint64){

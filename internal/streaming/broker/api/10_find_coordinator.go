@@ -153,7 +153,10 @@ func awaitsNextLeader(partition metadata.Partition, verdict journal.Verdict) boo
 			return found.Broker == id && found.Cause() == journal.Silent
 		})
 	}
-	return !answers(partition.Leader) && slices.ContainsFunc(partition.ISR, answers)
+	stays := func(found journal.UnresponsiveBroker) bool {
+		return found.Broker == partition.Leader && found.KeepsLeaders
+	}
+	return !answers(partition.Leader) && !slices.ContainsFunc(verdict, stays) && slices.ContainsFunc(partition.ISR, answers)
 }
 
 func coordinatorError(key string, code *kerr.Error) kmsg.FindCoordinatorResponseCoordinator {
