@@ -138,7 +138,7 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 	kept, _ := filepath.Glob(filepath.Join(escapeGlob(dir), "*-stray", "truncated-*"))
 	for _, path := range kept {
 		found.add(Note, path+" has records that their partition has lost. Its replica has moved away.",
-			"Send again what you need, then delete the folder.")
+			sendAgain+", then delete the folder.")
 	}
 	return found.limited()
 }

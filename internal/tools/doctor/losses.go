@@ -117,7 +117,7 @@ func checkTruncations(s *admin.ClusterState) Findings {
 				}
 				lost(fmt.Sprintf("Acknowledged records of %s %s lost: broker %d removed %s at %s, because the leader lacks them.",
 					name, are, f.Broker, offsetsText(t), admin.TimeText(at)),
-					"The broker has kept them in "+path+until+". Send again what you need, then delete that folder. "+
+					"The broker has kept them in "+path+until+". "+sendAgain+", then delete that folder. "+
 						"If the replica moves away, the folder goes into one that ends with -stray. "+
 						"On that broker, Apache's tool shows them:",
 					dumpCommand(path))
@@ -149,6 +149,9 @@ func checkTruncations(s *admin.ClusterState) Findings {
 	return found
 }
 
+// sendAgain begins the advice for records that a leader lacked. Most were never acknowledged.
+const sendAgain = "Producers may have repeated them, so send again only those that the partition lacks"
+
 func checkStrays(s *admin.ClusterState) (found Findings) {
 	for _, kept := range s.Strays {
 		if s.MayHide(kept.Partition.Topic) {
@@ -156,7 +159,7 @@ func checkStrays(s *admin.ClusterState) (found Findings) {
 		}
 		one := found.add(Warning, fmt.Sprintf("Acknowledged records of %s are or may be lost: the leader lacked them, and the replica "+
 			"of broker %d has moved away since.", kept.Partition, kept.Broker),
-			"The broker has kept them in "+kept.Path+". Send again what you need, then delete that folder. "+
+			"The broker has kept them in "+kept.Path+". "+sendAgain+", then delete that folder. "+
 				"On that broker, Apache's tool shows them:", dumpCommand(kept.Path))
 		one.Kind, one.Topic = RecordsLost, kept.Partition.Topic
 	}
@@ -230,7 +233,7 @@ func checkFolders(s *admin.ClusterState) Findings {
 		case f.OnlyCopy, f.OtherID == "" && f.Size > 0 && (lostByElection(s, &f, s.At) || electedWithout(s, &f)):
 			one := found.add(Warning, fmt.Sprintf("Broker %d may have the only copy of acknowledged records of %s, in %s: an election "+
 				"may have lost some, and the partition is no longer assigned to that broker.", f.Broker, name, f.Path),
-				"Send again what you need before you move the folder away. On that broker, Apache's tool shows the records:",
+				sendAgain+" before you move the folder away. On that broker, Apache's tool shows the records:",
 				dumpCommand(f.Path))
 			one.Kind, one.Topic = RecordsLost, f.Topic
 		default:
