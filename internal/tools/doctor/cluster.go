@@ -108,7 +108,7 @@ func checkBrokers(s *admin.ClusterState) Findings {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		values := map[string][]int32{}
 		for _, id := range slices.Sorted(maps.Keys(s.Settings)) {
-			if setting, known := s.Settings[id][name]; known {
+			if setting, known := s.Settings[id][name]; known && !setting.Sensitive { // Apache hides all that its table lacks
 				values[setting.MaybeValue()] = append(values[setting.MaybeValue()], id)
 			}
 		}

@@ -127,6 +127,13 @@ func TestDiagnoseCluster(t *testing.T) {
 			func(s *admin.ClusterState, p *admin.Partition) { s.Settings[3] = setting("7") },
 			"note: Brokers have different values of message.max.bytes: 5 (brokers 1, 2), 7 (broker 3).",
 		},
+		"a setting that one broker hides": {
+			func(s *admin.ClusterState, p *admin.Partition) {
+				s.Settings[2] = setting("7")
+				s.Settings[3] = map[string]kadm.Config{"message.max.bytes": {Sensitive: true}}
+			},
+			"note: Brokers have different values of message.max.bytes: 5 (broker 1), 7 (broker 2).",
+		},
 		"damaged records": {
 			func(s *admin.ClusterState, p *admin.Partition) { s.Ends = &admin.Ends{Damaged: []string{"t-1"}} },
 			"critical: Partitions with damaged records, which consumers do not get: t-1.",
