@@ -268,3 +268,34 @@ func TestStuckProducerIsFreedAfterItAddsPartitions(t *testing.T) {
 		t.Errorf("the broker did not close the connection: %v", err)
 	}
 }
+
+// The commit of an earlier transaction arrives after a cut in the network, on a connection that its producer has closed.
+func TestALateCommitDoesNotEndTheNextTransaction(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, transactions(1))
+	c.createTopic("t", 1, 1, nil)
+	givenUp, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", c.brokers[1].Endpoints()[0].Address())
+	must.NoError(t, err)
+	defer givenUp.Close()
+	pooled := c.stranger(1)
+	pooled(0, kmsg.NewPtrApiVersionsRequest()) // now both connections have their numbers
+
+	producer := c.client(kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
+	must.NoError(t, producer.BeginTransaction())
+	record, err := producer.ProduceSync(t.Context(), kgo.StringRecord("half")).First()
+	must.NoError(t, err)
+	c.stranger(1)(3, &kmsg.AddPartitionsToTxnRequest{ // as producers before Kafka 4 do
+		TransactionalID: "tx", ProducerID: record.ProducerID, ProducerEpoch: record.ProducerEpoch,
+		Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}},
+	})
+	end := &kmsg.EndTxnRequest{Version: 3, TransactionalID: "tx", ProducerID: record.ProducerID, ProducerEpoch: record.ProducerEpoch, Commit: true}
+	_, err = givenUp.Write(kmsg.NewRequestFormatter().AppendRequest(nil, end, 1))
+	must.NoError(t, err)
+	must.NoError(t, givenUp.(*net.TCPConn).CloseWrite())
+	_, _ = io.Copy(io.Discard, givenUp) // until the broker has closed it, too
+
+	end.Commit = false
+	if codes := pooled(3, end); len(codes) > 0 {
+		t.Errorf("an abort on an older connection that is open: error codes %v", codes)
+	}
+}

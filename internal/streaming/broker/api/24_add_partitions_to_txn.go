@@ -43,6 +43,7 @@ func (h *transactionHandlers) handleAddPartitionsToTxn(request *wire.Request) {
 		}
 	}
 	producer := lifecycle.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}
+	h.connections.note(producer.ID, request.Connection)
 	h.addPartitions(request, body.TransactionalID, producer, partitions, false, func(errs []*kerr.Error) {
 		h.stuck.watch(request, producer.ID) // librdkafka adds partitions in the background, also while it is stuck
 		response := respond[*kmsg.AddPartitionsToTxnResponse](request)

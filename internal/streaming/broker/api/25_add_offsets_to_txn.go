@@ -38,6 +38,7 @@ func (h *transactionHandlers) addOffsets(request *wire.Request) {
 	body := request.Body.(*kmsg.AddOffsetsToTxnRequest)
 	partition := cluster.TopicPartition{Topic: group.Topic, Partition: h.groups.PartitionOf(body.Group)}
 	producer := lifecycle.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}
+	h.connections.note(producer.ID, request.Connection)
 	h.stuck.begin(producer.ID, partition.Partition, func() (metadata.Partition, bool) { return h.metadata.Image().Partition(partition) })
 	reply := func(code *kerr.Error) {
 		h.stuck.watch(request, producer.ID)

@@ -18,6 +18,10 @@ func (h *transactionHandlers) endTxnAPI() api {
 }
 
 func (h *transactionHandlers) handleEndTxn(request *wire.Request) {
+	h.unlessLate(request, request.Body.(*kmsg.EndTxnRequest).ProducerID, h.endTxn)
+}
+
+func (h *transactionHandlers) endTxn(request *wire.Request) {
 	body := request.Body.(*kmsg.EndTxnRequest)
 	producer, renew := lifecycle.Producer{ID: body.ProducerID, Epoch: body.ProducerEpoch}, request.Version >= 5
 	h.stuck.end(producer.ID, body.Commit)

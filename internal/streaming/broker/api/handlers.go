@@ -136,6 +136,7 @@ type (
 		logs          *commitlog.Manager
 		newProducerID func(done func(int64, error))
 		stuck         stuckProducers
+		connections   producerConnections
 	}
 
 	// controlHandlers serve the controller's requests to brokers, and those that the controller
