@@ -91,7 +91,8 @@ func (u *UnresponsiveBroker) Remedy() string {
 	}
 	remedy := "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
 	if u.KeepsLeaders {
-		remedy += " As Apache's broker, it keeps the partitions that it leads until its session ends: stop it to move them."
+		remedy += " As Apache's broker, it keeps the partitions that it leads until its session ends. " +
+			"Do not stop it while it is the only in-sync replica of one: that partition would have no leader until the repair."
 	}
 	return remedy
 }
