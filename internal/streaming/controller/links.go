@@ -74,8 +74,8 @@ func (m *model) noWorseThanLeader(p *partition) func(cluster.BrokerID) bool {
 	if !m.leaderOnline(p) {
 		return m.eligible(p)
 	}
-	noWorse := m.eligibleUpTo(p, m.handicap(p, p.state.Leader))
-	return func(id cluster.BrokerID) bool { return noWorse(id) && m.hears(p.state.Leader, id) }
+	noWorse, stays := m.eligibleUpTo(p, m.handicap(p, p.state.Leader)), m.keepsLeading(p, p.state.Leader)
+	return func(id cluster.BrokerID) bool { return !stays && noWorse(id) && m.hears(p.state.Leader, id) }
 }
 
 // onLinksBroken replaces the leaders that have a handicap.

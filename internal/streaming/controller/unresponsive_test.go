@@ -71,3 +71,20 @@ func TestARefusedFollowerFillsNoQueue(t *testing.T) {
 		t.Errorf("%d requests to brokers, and the state is %+v", len(w.sends), w.state("t", 0))
 	}
 }
+
+func TestNoPreferredLeaderReplacesApachesUnresponsiveBroker(t *testing.T) {
+	w := newWorld(t)
+	w.register(3)
+	w.addTopic("t", ids(1, 3))
+	w.electedCore(3)
+	w.register(1)
+	w.step(brokersChanged{})
+	w.step(alterRequest(w, 3, 0, 0, 3, 1))
+	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsLeaders: true}}})
+	w.step(rebalanceTicked{})
+	w.step(alwaysPreferred())
+	wantState(t, w, 3, 0, 3, 1)
+	w.step(verdictChanged{&journal.Verdict{}})
+	w.step(alwaysPreferred())
+	wantState(t, w, 1, 1, 3, 1)
+}
