@@ -43,21 +43,29 @@ func TestARestartedLeaderThatIsUnresponsiveDoesNotKeepItsEpoch(t *testing.T) {
 	}
 }
 
-func TestApachesBrokerKeepsLeadingUntilItsSessionEnds(t *testing.T) {
+func TestApachesBrokerKeepsItsGroupsUntilItsSessionEnds(t *testing.T) {
+	const offsets = "__consumer_offsets"
 	w := newWorld(t)
-	for id := cluster.BrokerID(1); id <= 3; id++ {
-		w.register(id)
-	}
-	w.addTopic("t", ids(3, 1, 2), ids(1, 2, 3))
+	w.register(1)
+	w.register(3)
+	w.addTopic("t", ids(3, 1))
+	w.addTopic(offsets, ids(3, 1), ids(1, 3))
 	w.electedCore(1)
-	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsLeaders: true}}})
-	wantState(t, w, 3, 0, 3, 1, 2)
-	if followed := w.state("t", 1); !slices.Equal(followed.ISR, ids(1, 2)) {
-		t.Errorf("the ISR of a partition that it follows is %v", followed.ISR)
+	// Broker 3 now leads the second partition without being preferred.
+	second := w.core.topics[offsets].partition(1)
+	second.state.Leader = 3
+	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsGroups: true}}})
+	wantState(t, w, 1, 1, 1)
+	w.step(rebalanceTicked{})
+	w.step(alwaysPreferred())
+	if first := w.state(offsets, 0); first.Leader != 3 || second.state.Leader != 3 {
+		t.Fatalf("its groups have moved: %+v, %+v", first, second.state)
 	}
 	w.unregister(3)
 	w.step(brokersChanged{})
-	wantState(t, w, 1, 1, 1, 2)
+	if first := w.state(offsets, 0); first.Leader != 1 {
+		t.Errorf("after its session: %+v", first)
+	}
 }
 
 // A broker with a closed port still fetches, so its leaders ask again and again.
@@ -70,21 +78,4 @@ func TestARefusedFollowerFillsNoQueue(t *testing.T) {
 	if len(w.sends) > 0 || slices.Contains(w.state("t", 0).ISR, 3) {
 		t.Errorf("%d requests to brokers, and the state is %+v", len(w.sends), w.state("t", 0))
 	}
-}
-
-func TestNoPreferredLeaderReplacesApachesUnresponsiveBroker(t *testing.T) {
-	w := newWorld(t)
-	w.register(3)
-	w.addTopic("t", ids(1, 3))
-	w.electedCore(3)
-	w.register(1)
-	w.step(brokersChanged{})
-	w.step(alterRequest(w, 3, 0, 0, 3, 1))
-	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsLeaders: true}}})
-	w.step(rebalanceTicked{})
-	w.step(alwaysPreferred())
-	wantState(t, w, 3, 0, 3, 1)
-	w.step(verdictChanged{&journal.Verdict{}})
-	w.step(alwaysPreferred())
-	wantState(t, w, 1, 1, 3, 1)
 }
