@@ -41,9 +41,9 @@
 // after messages on the next connection. A request without an answer is sent again on a new
 // connection, so a broker can execute it twice, and late. The ensemble does not, because a session
 // moves with its connection. Links are cut for a while, in one direction or both; in a quarter of the
-// runs, by firewalls that refuse connections. In Machines a port can be closed, too. Messages are not forged or altered. In a third of the
-// runs, many of the ensemble's responses are lost after it has executed a write, and the registry
-// repeats the write.
+// runs, by firewalls that refuse connections. In Machines a port can be closed, too. Messages are not
+// forged or altered. In a third of the runs, many of the ensemble's responses are lost after it has
+// executed a write, and the registry repeats the write.
 //
 // Restarts. All brokers stop soon after each other, killed or properly, or the ensemble cannot be reached
 // for a while, or both. Administrators do not wait for it. A process can end soon after its start, whatever

@@ -110,8 +110,8 @@ func (m *model) eligible(p *partition) func(cluster.BrokerID) bool {
 // keepsLeading reports whether a replica leads, is only unresponsive, and must not be replaced for that.
 func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	return id == p.state.Leader && b != nil && b.unresponsive != nil && b.unresponsive.KeepsGroups &&
-		p.tp.Topic == "__consumer_offsets" && !b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp)
+	return id == p.state.Leader && b != nil && b.unresponsive != nil && b.unresponsive.Keeps(p.tp.Topic) &&
+		!b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp)
 }
 
 // full reports whether a replica is in a log directory without room.

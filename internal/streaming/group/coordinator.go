@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group/classic"
 	"understudy/internal/streaming/group/consumer"
 	"understudy/internal/streaming/record"
@@ -13,7 +14,7 @@ import (
 )
 
 // Topic is the internal topic that holds groups and offsets.
-const Topic = "__consumer_offsets"
+const Topic = cluster.OffsetsTopic
 
 // Config configures a Coordinator. All settings must be set.
 type Config struct {

@@ -51,6 +51,11 @@ type UnresponsiveBroker struct {
 	KeepsGroups bool `json:"keeps_groups,omitempty"`
 }
 
+// Keeps reports whether the broker continues to lead its partitions of a topic.
+func (u *UnresponsiveBroker) Keeps(topic string) bool {
+	return u.KeepsGroups && topic == cluster.OffsetsTopic
+}
+
 // Cause returns why the broker's leaderships end.
 func (u *UnresponsiveBroker) Cause() Cause {
 	if u.Full {

@@ -207,9 +207,10 @@ func (p *Pool) refill(ctx context.Context, now time.Time) {
 		id := int32(brokers[i].ID)
 		s := p.sparesOf(id, endpoint)
 		listed[s] = true
-		if due := s.reached.Swap(false) || !now.Before(s.refillAt); due && s.fresh(now) < wanted {
+		due := s.reached.Swap(false) || !now.Before(s.refillAt)
+		if missing := wanted - s.fresh(now); due && missing > 0 {
 			dialling.Go(func() {
-				if p.fill(ctx, s, wanted-s.fresh(now), wanted, endpoint, id) {
+				if p.fill(ctx, s, missing, wanted, endpoint, id) {
 					s.retry.Succeeded()
 				} else {
 					s.refillAt = now.Add(s.retry.Next())

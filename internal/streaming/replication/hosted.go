@@ -190,7 +190,7 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	effects.submit(h, again)
 	h.waiters.wakeSessions(effects)
 	level, ineligible := slog.LevelInfo, errors.Is(err, kerr.IneligibleReplica)
-	if ineligible && h.ineligible { // each fetch of that follower repeats the request
+	if ineligible && h.ineligible { // the request repeats while that follower fetches
 		level = slog.LevelDebug
 	}
 	h.ineligible = ineligible

@@ -154,7 +154,7 @@ func awaitsNextLeader(tp cluster.TopicPartition, partition metadata.Partition, v
 		})
 	}
 	stays := func(found journal.UnresponsiveBroker) bool {
-		return found.Broker == partition.Leader && found.KeepsGroups && tp.Topic == group.Topic
+		return found.Broker == partition.Leader && found.Keeps(tp.Topic)
 	}
 	return !answers(partition.Leader) && !slices.ContainsFunc(verdict, stays) && slices.ContainsFunc(partition.ISR, answers)
 }
