@@ -171,7 +171,7 @@ func (h *location) syncSegments(segments []*segment, indexes bool) error {
 
 func (h *location) purposeOf(origin Origin) logdir.Purpose {
 	switch {
-	case origin == Coordinator || h.tp.Topic == "__consumer_offsets" || h.tp.Topic == "__transaction_state":
+	case origin == Coordinator || h.tp.Topic == cluster.OffsetsTopic || h.tp.Topic == cluster.TransactionsTopic:
 		return logdir.ForCoordinators
 	case origin == Replication:
 		return logdir.ForReplicas

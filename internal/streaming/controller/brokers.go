@@ -203,6 +203,7 @@ func (m *membership) onControlledShutdown(request *kmsg.ControlledShutdownReques
 // the partitions that it follows, and tells it to stop following.
 func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partition)) {
 	since := m.now
+	m.doubtApache()
 	var led, followed []*partition
 	for _, p := range m.partitionsOn(id) {
 		switch {
@@ -217,7 +218,9 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 	moved := 0
 	rule := func(p *partition) (cluster.PartitionState, bool) {
 		present := func(b cluster.BrokerID) bool { return m.registered(b) && !m.logFailed(b, p.tp) }
-		return electShutdown(p.assignment.Replicas, &p.state, present, leaving)
+		next, ok := electShutdown(p.assignment.Replicas, &p.state, present, leaving)
+		next, _ = m.holdISR(p, next)
+		return next, ok
 	}
 	m.elections.electWith(led, "controlled shutdown", kerr.LeaderNotAvailable, rule, assigned, func(o outcome) {
 		if o.err == nil {
@@ -227,7 +230,8 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 		m.flush() // first the new leaders
 		remove := func(p *partition) (cluster.PartitionState, bool, error) {
 			next, changed := removeFromISR(&p.state, func(b cluster.BrokerID) bool { return b == id })
-			return next, changed, nil
+			_, held := m.holdISR(p, next)
+			return next, changed && !held, nil
 		}
 		m.states.change(followed, remove, func(o outcome) {
 			m.tellStop(id, o.p, false) // after the change of the ISR, so that no acknowledgement waits for the stopped replica
@@ -285,8 +289,8 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 		if !first {
 			return
 		}
-		kept := filterPartitions(m.partitionsOn(event.id), func(p *partition) bool { // see mayAllBeDead
-			return m.leaderOnline(p) && slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return m.bounced(p, id) || !m.online(p.tp)(id) })
+		kept := filterPartitions(m.partitionsOn(event.id), func(p *partition) bool { // see mayAllBeDead and holdISR
+			return m.leaderOnline(p) && m.hasMemberToDrop(p)
 		})
 		if len(kept) > 0 {
 			m.elections.adjust(kept, "broker restarted", func(map[cluster.BrokerID]int) {})
@@ -322,6 +326,7 @@ func (m *membership) readLogDirEvents() {
 // then: it logs them again only if they still led partitions.
 func (m *membership) electAway(ids, reported []cluster.BrokerID, reason string, done func()) {
 	since := m.now
+	m.doubtApache()
 	for _, id := range ids {
 		m.deletions.failOn(id)
 	}

@@ -71,7 +71,7 @@ func (e *elections) electionsFirst(parts []*partition) []*partition {
 // decide returns the next state of a partition, and whether it has to be written.
 func (e *elections) decide(p *partition, unclean bool) (cluster.PartitionState, bool, error) {
 	next, write, err := e.decideLeader(p, unclean)
-	if write && e.mayAllHaveDiedBefore(p, &next) { // the others stay until onLeaderAndISR
+	if _, held := e.holdISR(p, next); write && (held || e.mayAllHaveDiedBefore(p, &next)) { // the others stay until onLeaderAndISR
 		next.ISR, write = p.state.ISR, next.Leader != p.state.Leader
 	}
 	if err != nil || !e.isBehind(p) {
@@ -153,6 +153,7 @@ func (e *elections) adjusted(o outcome, reason string) {
 	}
 	if !o.written {
 		e.tellAllBrokers(p) // its offline replicas have changed
+		e.askHeldLeader(p)
 		return
 	}
 	if o.before.Leader != p.state.Leader {

@@ -48,19 +48,26 @@ func (m *model) certainlyGone(p *partition, id cluster.BrokerID) bool {
 
 // needsAdjusting reports whether a partition needs a leader, or has ISR members that must leave.
 func (m *model) needsAdjusting(p *partition) bool {
-	return !p.known || !m.leaderOnline(p) || m.isBehind(p) ||
-		slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool {
-			return !m.online(p.tp)(id) || m.bounced(p, id) || m.spared(p, id)
-		})
+	return !p.known || !m.leaderOnline(p) || m.isBehind(p) || m.hasMemberToDrop(p)
+}
+
+func (m *model) hasMemberToDrop(p *partition) bool {
+	return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool {
+		return !m.online(p.tp)(id) || m.bounced(p, id) || m.spared(p, id)
+	})
 }
 
 // suspect reports whether an ISR member may not be the process that was in sync. Then nothing is known
-// about its log. Apache's brokers cannot be asked about theirs, and a single replica has no rival
+// about its log. Apache's broker is suspect only next to a suspect of understudy. A single replica has no rival
 // unless it lacks records, or a restore has left a log on another broker.
 func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	if b == nil || !b.Ours || !slices.Contains(p.state.ISR, id) {
+	if b == nil || !slices.Contains(p.state.ISR, id) {
 		return false
+	}
+	if !b.Ours {
+		return m.bounced(p, id) &&
+			slices.ContainsFunc(p.state.ISR, func(other cluster.BrokerID) bool { return m.canBeAsked(p, other) && m.suspect(p, other) })
 	}
 	unknown := p.state.Leader < 0 // it was registered when the partition lost its leader, and could not lead
 	if m.bounced(p, id) {
@@ -107,13 +114,6 @@ func (m *model) eligible(p *partition) func(cluster.BrokerID) bool {
 	}
 }
 
-// keepsLeading reports whether a replica leads, is only unresponsive, and must not be replaced for that.
-func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
-	b := m.brokers[id]
-	return id == p.state.Leader && b != nil && b.unresponsive != nil && b.unresponsive.Keeps(p.tp.Topic) &&
-		!b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp)
-}
-
 // full reports whether a replica is in a log directory without room.
 func (m *model) full(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
@@ -131,7 +131,7 @@ func (m *model) spared(p *partition, id cluster.BrokerID) bool {
 	rest := filter(p.state.ISR, func(other cluster.BrokerID) bool {
 		return m.online(p.tp)(other) && !full(other) && p.has(other) && !m.bounced(p, other) && !m.suspect(p, other)
 	})
-	if p.tp.Topic == "__consumer_offsets" || p.tp.Topic == cluster.TransactionsTopic { // a full disk does not stop their writers
+	if p.tp.Topic == cluster.OffsetsTopic || p.tp.Topic == cluster.TransactionsTopic { // a full disk does not stop their writers
 		return 2*len(rest) >= len(replicas)
 	}
 	return len(rest) > 0

@@ -79,8 +79,8 @@ import (
 // While the whole ISR is away, the other replicas are asked too, so that an unclean election takes the
 // furthest log among them.
 //
-// The idea is from KIP-966. Its eligible leader replicas have no place in Kafka's znodes. Apache's
-// brokers cannot say where their logs end. They are elected as in Kafka, and are not asked.
+// The idea is from KIP-966. Its eligible leader replicas have no place in Kafka's znodes. apache.go
+// has the rule for Apache's brokers, which can only say how long their logs are.
 
 // inquiries asks where logs end if only suspects could lead a partition, and elects the furthest
 // log.
@@ -97,6 +97,7 @@ type inquiry struct {
 	since    time.Time          // when the inquiry began, or when returned last grew
 	returned []cluster.BrokerID // the replicas that have been asked
 	ends     map[cluster.BrokerID]logEnd
+	lengths  map[cluster.BrokerID]logLength // of Apache's members of the ISR
 	// begins has the replicas' notes: where an epoch began that the replica led. A note stays true,
 	// but each incarnation is asked, because an earlier one may not have made it yet.
 	begins map[cluster.BrokerID]epochBegin
@@ -282,11 +283,11 @@ func (q *inquiries) ask() {
 		if p.inquiry == nil {
 			p.inquiry = &inquiry{
 				since: q.now, ends: map[cluster.BrokerID]logEnd{}, begins: map[cluster.BrokerID]epochBegin{},
-				asked: map[cluster.BrokerID]cluster.BrokerEpoch{},
+				asked: map[cluster.BrokerID]cluster.BrokerEpoch{}, lengths: map[cluster.BrokerID]logLength{},
 			}
 		}
 		for _, id := range p.assignment.Replicas {
-			if b := q.brokers[id]; q.canBeAsked(p, id) && !p.inquiry.knows(b) && p.inquiry.asked[id] != b.Epoch {
+			if b := q.brokers[id]; q.isAsked(p, id) && !p.inquiry.knows(b) && p.inquiry.asked[id] != b.Epoch {
 				p.inquiry.asked[id] = b.Epoch
 				questions[id] = append(questions[id], p)
 				if !slices.Contains(p.inquiry.returned, id) {
@@ -300,10 +301,13 @@ func (q *inquiries) ask() {
 	}
 	q.flush()
 	for _, id := range q.brokerIDs() {
-		if len(questions[id]) > 0 {
-			q.send(id, askLogs(questions[id], cluster.EpochBeginTimestamp))
-			q.send(id, askLogs(questions[id], latestTimestamp))
+		if len(questions[id]) == 0 {
+			continue
 		}
+		if q.brokers[id].Ours {
+			q.send(id, askLogs(questions[id], cluster.EpochBeginTimestamp))
+		}
+		q.send(id, askLogs(questions[id], latestTimestamp))
 	}
 	q.effects.WakeAfter = inquiryInterval
 }
@@ -318,7 +322,15 @@ const longWait = 6
 // Their wait may have ended, and brokers may have an answer by now.
 const inquiryInterval = 500 * time.Millisecond
 
+// isAsked reports whether a replica runs, and is understudy's or in the ISR.
+func (q *inquiries) isAsked(p *partition, id cluster.BrokerID) bool {
+	return q.canBeAsked(p, id) || q.online(p.tp)(id) && slices.Contains(p.state.ISR, id)
+}
+
 func (q *inquiry) knows(b *broker) bool {
+	if !b.Ours {
+		return q.lengths[b.ID].broker == b.Epoch
+	}
 	end, ended := q.ends[b.ID]
 	begin, begun := q.begins[b.ID]
 	return ended && begun && end.broker == b.Epoch && begin.broker == b.Epoch
@@ -372,6 +384,9 @@ func (q *inquiries) onEpochBegins(event epochBeginsAnswered) {
 // disk has failed.
 func (q *inquiries) onLogEnds(event logEndsAnswered) {
 	q.takeAnswers(event.id, event.epoch, event.response, func(p *partition, answer *kmsg.ListOffsetsResponseTopicPartition) (taken bool) {
+		if q.isApaches(event.id) {
+			return p.inquiry.takeLength(event, answer)
+		}
 		lost := answer.ErrorCode == kerr.OffsetNotAvailable.Code
 		if answer.ErrorCode != 0 && !lost {
 			return false
@@ -432,6 +447,11 @@ const (
 // assess decides whether the partition's furthest log can be elected. candidates are the replicas
 // that have answered, the furthest log first. Equal logs are in the order of the assignment.
 func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdict) {
+	if leader, pending := q.apacheLeader(p); pending {
+		return nil, waitOn
+	} else if leader >= 0 {
+		return []cluster.BrokerID{leader}, elect
+	}
 	var whole, absent, silent, memberMayRun, emptied bool
 	for _, id := range p.assignment.Replicas {
 		member := slices.Contains(p.state.ISR, id)
@@ -440,7 +460,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 			absent = true
 		case !b.live(): // its process may still run, with every record
 			absent, memberMayRun = true, memberMayRun || member
-		case !b.Ours: // Apache's broker, outside the ISR: it is not asked
+		case !b.Ours: // Apache's broker is outside the ISR, or has a shorter log
 		case !p.inquiry.knows(b): // no answer yet, or none possible: the broker does not host the replica
 			absent, silent = true, true
 		default:
@@ -579,7 +599,9 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 		}
 		q.states.change(ready, decide, func(o outcome) {
 			if o.written {
-				q.logFurthest(o)
+				if !q.isApaches(o.p.state.Leader) {
+					q.logFurthest(o)
+				}
 				o.p.inquiry = nil
 			}
 			q.elections.adjusted(o, "furthest log")
@@ -644,7 +666,7 @@ func (q *inquiries) mayBeElsewhere(p *partition) bool {
 // expectsAnswer reports whether a running replica has not answered, and has not had the time for it.
 func (q *inquiries) expectsAnswer(p *partition) bool {
 	return slices.ContainsFunc(p.assignment.Replicas, func(id cluster.BrokerID) bool {
-		return q.canBeAsked(p, id) && !p.inquiry.knows(q.brokers[id]) &&
+		return q.isAsked(p, id) && !p.inquiry.knows(q.brokers[id]) &&
 			(!slices.Contains(p.inquiry.returned, id) || q.now.Sub(p.inquiry.since) < q.wait)
 	})
 }
@@ -664,7 +686,7 @@ func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool
 	next.LeaderEpoch = p.nextEpoch()
 	next.Recovery = cluster.Recovered
 	next.ISR = filter(candidates, func(id cluster.BrokerID) bool {
-		return p.inquiry.equal(id, next.Leader) || p.vouchesFor(id, next.Leader)
+		return id == next.Leader || p.inquiry.equal(id, next.Leader) || p.vouchesFor(id, next.Leader)
 	})
 	return next, true
 }
@@ -712,7 +734,8 @@ func (m *model) unheard(p *partition, isr []cluster.BrokerID) []cluster.BrokerID
 	return filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
 		end, answered := p.inquiry.ends[id]
 		if slices.Contains(isr, id) {
-			return !answered || end.lost && end.damagedTo <= 0
+			_, measured := p.inquiry.lengths[id]
+			return !answered && !measured || end.lost && end.damagedTo <= 0
 		}
 		return !answered && m.epochFloor() > 0
 	})

@@ -74,7 +74,7 @@ func (m *model) noWorseThanLeader(p *partition) func(cluster.BrokerID) bool {
 	if !m.leaderOnline(p) {
 		return m.eligible(p)
 	}
-	noWorse, stays := m.eligibleUpTo(p, m.handicap(p, p.state.Leader)), m.keepsLeading(p, p.state.Leader)
+	noWorse, stays := m.eligibleUpTo(p, m.handicap(p, p.state.Leader)), m.mayMissElection(p)
 	return func(id cluster.BrokerID) bool { return !stays && noWorse(id) && m.hears(p.state.Leader, id) }
 }
 

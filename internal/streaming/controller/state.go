@@ -72,7 +72,7 @@ type broker struct {
 	shuttingDown bool
 	suspected    bool
 	unresponsive *journal.UnresponsiveBroker
-	answered     bool                                // this controller has had a response to LeaderAndIsr from it
+	answered     bool                                // this controller has had a response to LeaderAndIsr from it; see doubtApache
 	full         func(cluster.TopicPartition) bool   // whether a replica's log directory has no room: see spared
 	offline      map[cluster.TopicPartition]struct{} // replicas that the broker cannot serve: see onLeaderAndISR
 }
@@ -89,6 +89,7 @@ type model struct {
 	byTopicID map[cluster.TopicID]*topic
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
+	ranApache  map[cluster.BrokerID]bool // according to the last registration that this controller has seen
 	verdict    journal.Verdict
 	links      []journal.Silence // that are broken
 }
@@ -99,6 +100,7 @@ func newModel() *model {
 		topics:     map[string]*topic{},
 		byTopicID:  map[cluster.TopicID]*topic{},
 		unreadable: map[string]bool{},
+		ranApache:  map[cluster.BrokerID]bool{},
 	}
 }
 
@@ -128,7 +130,7 @@ func (m *model) addBroker(info cluster.Broker) {
 	m.brokers[info.ID] = &broker{
 		Broker: info, unresponsive: m.verdict.Of(info.Epoch), full: m.verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
 	}
-	m.ids = nil
+	m.ids, m.ranApache[info.ID] = nil, !info.Ours
 }
 
 func (m *model) removeBroker(id cluster.BrokerID) {

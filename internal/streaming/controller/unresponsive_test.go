@@ -43,31 +43,6 @@ func TestARestartedLeaderThatIsUnresponsiveDoesNotKeepItsEpoch(t *testing.T) {
 	}
 }
 
-func TestApachesBrokerKeepsItsGroupsUntilItsSessionEnds(t *testing.T) {
-	const offsets = "__consumer_offsets"
-	w := newWorld(t)
-	w.register(1)
-	w.register(3)
-	w.addTopic("t", ids(3, 1))
-	w.addTopic(offsets, ids(3, 1), ids(1, 3))
-	w.electedCore(1)
-	// Broker 3 now leads the second partition without being preferred.
-	second := w.core.topics[offsets].partition(1)
-	second.state.Leader = 3
-	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsGroups: true}}})
-	wantState(t, w, 1, 1, 1)
-	w.step(rebalanceTicked{})
-	w.step(alwaysPreferred())
-	if first := w.state(offsets, 0); first.Leader != 3 || second.state.Leader != 3 {
-		t.Fatalf("its groups have moved: %+v, %+v", first, second.state)
-	}
-	w.unregister(3)
-	w.step(brokersChanged{})
-	if first := w.state(offsets, 0); first.Leader != 1 {
-		t.Errorf("after its session: %+v", first)
-	}
-}
-
 // A broker with a closed port still fetches, so its leaders ask again and again.
 func TestARefusedFollowerFillsNoQueue(t *testing.T) {
 	w, _ := threeBrokers(t)

@@ -46,14 +46,9 @@ type UnresponsiveBroker struct {
 	Directory string              `json:"directory,omitempty"`
 	Full      bool                `json:"full,omitempty"`
 	Replicas  cluster.Replicas    `json:"-"` // those in full directories
-	// KeepsGroups is set for Apache's broker. It cannot learn that it was replaced, and would give outdated offsets to the
-	// consumers that still reach it. Its other partitions move: it may have lost power, and their followers may restart.
-	KeepsGroups bool `json:"keeps_groups,omitempty"`
-}
-
-// Keeps reports whether the broker continues to lead its partitions of a topic.
-func (u *UnresponsiveBroker) Keeps(topic string) bool {
-	return u.KeepsGroups && topic == cluster.OffsetsTopic
+	// KeepsLeaders is set for Apache's broker, which could not learn that it was replaced. It only leaves the ISRs that it
+	// follows, and keeps its groups and other partitions.
+	KeepsLeaders bool `json:"keeps_groups,omitempty"`
 }
 
 // Cause returns why the broker's leaderships end.
@@ -95,9 +90,9 @@ func (u *UnresponsiveBroker) Remedy() string {
 		return "Check that disk. The broker returns by itself when the write ends, unless it was told to stop."
 	}
 	remedy := "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
-	if u.KeepsGroups {
-		remedy += " As Apache's broker, it coordinates its groups until its session ends, and producers with acks=1 that still " +
-			"reach it lose their records."
+	if u.KeepsLeaders {
+		remedy += " As Apache's broker, it keeps the partitions that it leads until its session ends. Stopping it moves those " +
+			"with another replica in sync. The others then have no leader until the repair."
 	}
 	return remedy
 }
@@ -157,7 +152,7 @@ func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
 	var silent, failed, full Verdict
 	for i := range brokers {
 		b := &brokers[i]
-		found := UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, KeepsGroups: !b.Ours}
+		found := UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, KeepsLeaders: !b.Ours}
 		var disk *Silence
 		var times []time.Time
 		witnesses := 0

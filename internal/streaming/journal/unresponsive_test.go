@@ -53,8 +53,8 @@ func TestJudge(t *testing.T) {
 		}
 		var got []cluster.BrokerID
 		for _, found := range Judge(brokers, reports) {
-			if got = append(got, found.Broker); found.KeepsGroups != (test.brokers[found.Broker-1] == 'a') {
-				t.Errorf("%s: broker %d keeps its groups: %v", test.name, found.Broker, found.KeepsGroups)
+			if got = append(got, found.Broker); found.KeepsLeaders != (test.brokers[found.Broker-1] == 'a') {
+				t.Errorf("%s: broker %d keeps its leaders: %v", test.name, found.Broker, found.KeepsLeaders)
 			}
 		}
 		if !slices.Equal(got, test.want) {

@@ -189,7 +189,7 @@ func (p *produce) check(image *metadata.Image, tp cluster.TopicPartition, record
 
 // isInternalTopic reports whether a topic belongs to the coordinators.
 func isInternalTopic(topic string) bool {
-	return topic == "__consumer_offsets" || topic == "__transaction_state"
+	return topic == cluster.OffsetsTopic || topic == cluster.TransactionsTopic
 }
 
 // answer sends the response. results has the outcome of each of the parts.

@@ -134,7 +134,7 @@ func coordinatorOf(
 	request *wire.Request, image *metadata.Image, verdict journal.Verdict, key string, tp cluster.TopicPartition,
 ) kmsg.FindCoordinatorResponseCoordinator {
 	partition, found := image.Partition(tp)
-	if !found || awaitsNextLeader(tp, partition, verdict) {
+	if !found || awaitsNextLeader(partition, verdict) {
 		return coordinatorError(key, kerr.CoordinatorNotAvailable)
 	}
 	id := partition.Leader
@@ -147,14 +147,14 @@ func coordinatorOf(
 
 // awaitsNextLeader reports whether a partition's leader is silent, and another replica can replace it. A client that
 // is sent to that leader dials it until a timeout, 30 s in librdkafka. After an error it asks again.
-func awaitsNextLeader(tp cluster.TopicPartition, partition metadata.Partition, verdict journal.Verdict) bool {
+func awaitsNextLeader(partition metadata.Partition, verdict journal.Verdict) bool {
 	answers := func(id cluster.BrokerID) bool {
 		return !slices.ContainsFunc(verdict, func(found journal.UnresponsiveBroker) bool {
 			return found.Broker == id && found.Cause() == journal.Silent
 		})
 	}
 	stays := func(found journal.UnresponsiveBroker) bool {
-		return found.Broker == partition.Leader && found.Keeps(tp.Topic)
+		return found.Broker == partition.Leader && found.KeepsLeaders
 	}
 	return !answers(partition.Leader) && !slices.ContainsFunc(verdict, stays) && slices.ContainsFunc(partition.ISR, answers)
 }

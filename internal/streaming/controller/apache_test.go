@@ -1,0 +1,127 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+)
+
+// mixedWorld has a partition on Apache's broker 3 and understudy's broker 1. Both have answered the controller, broker 2.
+func mixedWorld(t *testing.T, replicas ...cluster.BrokerID) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.returned(1)
+	w.returned(2)
+	w.register(3)
+	w.addTopic("t", replicas)
+	w.electedCore(2)
+	w.confirmRoles(1)
+	w.confirmRoles(3)
+	return w
+}
+
+// confirmRoles answers a LeaderAndIsr that a broker must have been sent.
+func (w *world) confirmRoles(id cluster.BrokerID) {
+	w.t.Helper()
+	isAsked := func(send Send) bool { return send.To == id && send.Request.Key() == kmsg.LeaderAndISR.Int16() }
+	if !slices.ContainsFunc(w.sends, isAsked) {
+		w.t.Fatalf("broker %d has not been asked", id)
+	}
+	w.sends = slices.DeleteFunc(w.sends, isAsked)
+	w.step(leaderAndISRAnswered{id, w.epochOf(id), &kmsg.LeaderAndISRResponse{}})
+}
+
+func (w *world) reportApache() {
+	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsLeaders: true}}})
+}
+
+func TestApachesBrokerLeadsUntilItsSessionEnds(t *testing.T) {
+	w := mixedWorld(t, 3, 1)
+	w.addTopic("followed", ids(1, 3))
+	w.step(topicsChanged{})
+	w.reportApache()
+	wantState(t, w, 3, 0, 3, 1)
+	if followed := w.state("followed", 0); !slices.Equal(followed.ISR, ids(1)) {
+		t.Errorf("the ISR of a partition that it follows is %v", followed.ISR)
+	}
+	w.unregister(3)
+	w.step(brokersChanged{})
+	wantState(t, w, 1, 1, 1)
+}
+
+func TestNoPreferredLeaderReplacesApachesSilentBroker(t *testing.T) {
+	for name, silence := range map[string]func(*world){
+		"unresponsive": (*world).reportApache,
+		"one witness":  func(w *world) { w.step(linksBroken{&[]journal.Silence{{Witness: 2, Broker: 3}}}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := mixedWorld(t, 3, 1)
+			w.core.topics["t"].partition(0).assignment.Replicas = ids(1, 3)
+			silence(w)
+			w.step(rebalanceTicked{})
+			w.step(alwaysPreferred())
+			wantState(t, w, 3, 0, 3, 1)
+			w.step(verdictChanged{&journal.Verdict{}})
+			w.step(linksBroken{new([]journal.Silence)})
+			w.step(alwaysPreferred())
+			wantState(t, w, 1, 1, 3, 1)
+		})
+	}
+}
+
+func TestTheISRShrinksToApachesBrokerAfterItHasAnswered(t *testing.T) {
+	for name, leave := range map[string]func(*world){
+		"stop": func(w *world) {
+			w.step(controlledShutdown{&kmsg.ControlledShutdownRequest{BrokerID: 1, BrokerEpoch: int64(w.epochOf(1))}})
+		},
+		"death":          func(w *world) { w.step(brokerRefused{1, w.epochOf(1)}) },
+		"end of session": func(w *world) { w.unregister(1); w.step(brokersChanged{}) },
+		"new controller": func(w *world) { w.unregister(1); w.electedCore(2) },
+	} {
+		for _, replicas := range [][]cluster.BrokerID{ids(3, 1), ids(1, 3)} {
+			t.Run(name, func(t *testing.T) {
+				w := mixedWorld(t, replicas...)
+				leave(w)
+				elections := cluster.LeaderEpoch(slices.Index(replicas, 3))
+				wantState(t, w, 3, elections, replicas...)
+				w.confirmRoles(3)
+				wantState(t, w, 3, elections+1, 3)
+			})
+		}
+	}
+}
+
+// Apache's leader loses power, and its follower restarts before that session ends.
+func TestAFollowerOutlastsApachesLeader(t *testing.T) {
+	w := mixedWorld(t, 3, 1)
+	w.reportApache()
+	w.unregister(1)
+	w.step(brokersChanged{})
+	w.step(verdictChanged{&journal.Verdict{}})
+	w.returned(1)
+	w.step(brokersChanged{})
+	w.unregister(3)
+	w.register(3)
+	w.step(brokersChanged{})
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 90}, 3: {offset: 80}}, nil)
+	if got := w.state("t", 0); got.Leader != 1 || !slices.Equal(got.ISR, ids(1)) {
+		t.Errorf("the state is %+v", got)
+	}
+}
+
+func TestApachesBrokerThatMayNotAnswerLeadsAsInKafka(t *testing.T) {
+	w := newStoppedWorld(t, ids(1, 3))
+	w.returned(1)
+	w.register(3)
+	w.electedCore(9)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 90}}, nil)
+	w.step(logEndsAnswered{3, w.epochOf(3), &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{
+		{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}}},
+	}}})
+	wantState(t, w, 3, 6, 3)
+}
