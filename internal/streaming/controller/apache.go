@@ -48,7 +48,7 @@ func (m *model) awaitsApache(p *partition, smaller []cluster.BrokerID) bool {
 	return p.state.Leader >= 0 && slices.ContainsFunc(p.state.ISR, oursLeaves) && !slices.ContainsFunc(smaller, vouches)
 }
 
-// holdISR returns the next state with the present ISR if the smaller one has to wait. onLeaderAndISR ends the wait.
+// holdISR returns the next state with the present ISR if the smaller one has to wait. onSignOfLife ends the wait.
 func (m *model) holdISR(p *partition, next cluster.PartitionState) (_ cluster.PartitionState, held bool) {
 	if held = slices.Contains(p.state.ISR, next.Leader) && m.awaitsApache(p, next.ISR); held {
 		next.ISR = p.state.ISR
@@ -65,6 +65,15 @@ func (o *outbox) askHeldLeader(p *partition) {
 	if o.awaitsApache(p, filter(p.state.ISR, stays)) {
 		o.tellLeader([]cluster.BrokerID{p.state.Leader}, p, false)
 	}
+}
+
+// hasRival reports whether Apache's restarted member must not simply lead, as it would in Kafka. The leader has kept
+// running, or a restarted member of understudy may have a longer log.
+func (m *model) hasRival(p *partition) bool {
+	if leader := m.brokers[p.state.Leader]; leader != nil && !leader.suspected && !m.bounced(p, leader.ID) {
+		return true
+	}
+	return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return m.canBeAsked(p, id) && m.suspect(p, id) })
 }
 
 // logLength is where the log of Apache's broker ends, according to one of its incarnations. It cannot tell the epoch of

@@ -114,6 +114,32 @@ func TestAFollowerOutlastsApachesLeader(t *testing.T) {
 	}
 }
 
+// The follower may have lost power. The leader's request shows that it still has all records.
+func TestApachesSilentLeaderStopsAloneInSync(t *testing.T) {
+	w := mixedWorld(t, 3, 1)
+	w.reportApache()
+	w.unregister(1)
+	w.returned(1)
+	w.step(brokersChanged{})
+	wantState(t, w, 3, 0, 3, 1)
+	w.step(controlledShutdown{&kmsg.ControlledShutdownRequest{BrokerID: 3, BrokerEpoch: int64(w.epochOf(3))}})
+	wantState(t, w, 3, 1, 3)
+}
+
+func TestNoRestartedMemberReplacesALeaderThatRuns(t *testing.T) {
+	for name, restart := range map[string]func(*world, cluster.BrokerID){"ours": (*world).returned, "Apache's": (*world).register} {
+		t.Run(name, func(t *testing.T) {
+			w := mixedWorld(t, 1, 3)
+			w.step(verdictChanged{&journal.Verdict{{Broker: 1, Epoch: w.epochOf(1)}, {Broker: 3, Epoch: w.epochOf(3)}}})
+			w.unregister(3)
+			restart(w, 3)
+			w.step(brokersChanged{})
+			w.step(controlledShutdown{&kmsg.ControlledShutdownRequest{BrokerID: 1, BrokerEpoch: int64(w.epochOf(1))}})
+			wantState(t, w, 1, 0, 1, 3)
+		})
+	}
+}
+
 func TestApachesBrokerThatMayNotAnswerLeadsAsInKafka(t *testing.T) {
 	w := newStoppedWorld(t, ids(1, 3))
 	w.returned(1)

@@ -186,17 +186,35 @@ func (m *membership) onControlledShutdown(request *kmsg.ControlledShutdownReques
 		m.reply(response)
 		return
 	}
-	if !b.shuttingDown {
-		b.shuttingDown = true
-		m.logLost(b, "shutdown")
-	}
-	m.shutDown(id, func(remaining []*partition) {
+	answer := func(remaining []*partition) {
 		for _, p := range remaining {
 			response.PartitionsRemaining = append(response.PartitionsRemaining,
 				kmsg.ControlledShutdownResponsePartitionsRemaining{Topic: p.tp.Topic, Partition: p.tp.Partition})
 		}
 		m.reply(response)
-	})
+	}
+	leave := func() {
+		if !b.shuttingDown {
+			b.shuttingDown = true
+			m.logLost(b, "shutdown")
+		}
+		m.shutDown(id, answer)
+	}
+	if b.Ours {
+		leave()
+		return
+	}
+	m.onSignOfLife(b, leave) // it has all its records, and the members that were held may not
+}
+
+// onSignOfLife removes the ISR members that have waited for an answer of a broker: see mayAllBeDead and holdISR.
+func (m *membership) onSignOfLife(b *broker, done func()) {
+	var kept []*partition
+	if !b.answered {
+		b.answered = true
+		kept = filterPartitions(m.partitionsOn(b.ID), func(p *partition) bool { return m.leaderOnline(p) && m.hasMemberToDrop(p) })
+	}
+	m.elections.adjust(kept, "broker restarted", func(map[cluster.BrokerID]int) { done() })
 }
 
 // shutDown first moves the leaders away from a broker. Then it removes the broker from the ISRs of
@@ -217,7 +235,7 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 	leaving := func(b cluster.BrokerID) bool { return m.registered(b) && !m.live(b) }
 	moved := 0
 	rule := func(p *partition) (cluster.PartitionState, bool) {
-		present := func(b cluster.BrokerID) bool { return m.registered(b) && !m.logFailed(b, p.tp) }
+		present := func(b cluster.BrokerID) bool { return m.registered(b) && !m.logFailed(b, p.tp) && !m.suspect(p, b) }
 		next, ok := electShutdown(p.assignment.Replicas, &p.state, present, leaving)
 		next, _ = m.holdISR(p, next)
 		return next, ok
@@ -283,26 +301,13 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 			}
 		}
 	}
-	first := !b.answered
-	b.answered = true
-	dropBounced := func(map[cluster.BrokerID]int) {
-		if !first {
-			return
-		}
-		kept := filterPartitions(m.partitionsOn(event.id), func(p *partition) bool { // see mayAllBeDead and holdISR
-			return m.leaderOnline(p) && m.hasMemberToDrop(p)
-		})
-		if len(kept) > 0 {
-			m.elections.adjust(kept, "broker restarted", func(map[cluster.BrokerID]int) {})
-		}
-	}
 	if len(failed) == 0 {
-		dropBounced(nil)
+		m.onSignOfLife(b, nothing)
 		return
 	}
 	m.log(slog.LevelWarn, "replicas on a failed log directory, or with the folder of another topic", "broker", event.id, "partitions", len(failed))
 	slices.SortFunc(failed, comparePartitions)
-	m.elections.adjust(failed, "log directory failed", dropBounced)
+	m.elections.adjust(failed, "log directory failed", func(map[cluster.BrokerID]int) { m.onSignOfLife(b, nothing) })
 }
 
 // readLogDirEvents finds out which replicas are on failed log directories. It sends the brokers

@@ -58,7 +58,7 @@ func (m *model) hasMemberToDrop(p *partition) bool {
 }
 
 // suspect reports whether an ISR member may not be the process that was in sync. Then nothing is known
-// about its log. Apache's broker is suspect only next to a suspect of understudy. A single replica has no rival
+// about its log. Apache's broker is suspect only if it has a rival. A single replica has none,
 // unless it lacks records, or a restore has left a log on another broker.
 func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
@@ -66,8 +66,7 @@ func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 		return false
 	}
 	if !b.Ours {
-		return m.bounced(p, id) &&
-			slices.ContainsFunc(p.state.ISR, func(other cluster.BrokerID) bool { return m.canBeAsked(p, other) && m.suspect(p, other) })
+		return m.bounced(p, id) && m.hasRival(p)
 	}
 	unknown := p.state.Leader < 0 // it was registered when the partition lost its leader, and could not lead
 	if m.bounced(p, id) {
