@@ -13,6 +13,10 @@ import (
 	"understudy/internal/tools/admin"
 )
 
+// keptRecords says what a broker does with the records that its leader lacks.
+const keptRecords = "understudy keeps them when it starts, and doctor then names their folder. " +
+	"Apache Kafka deletes them, so copy its folders first."
+
 // CheckElection describes an election that has or may have lost records.
 func CheckElection(s *admin.ClusterState, at time.Time, change journal.Change) Finding {
 	subject := "--last" // the names did not fit into the journal
@@ -22,9 +26,8 @@ func CheckElection(s *admin.ClusterState, at time.Time, change journal.Change) F
 	return Finding{
 		Severity: Warning, Kind: RecordsLost,
 		Problem: fmt.Sprintf("The election at %s may have lost acknowledged records of %s.", admin.TimeText(at), journal.Names([]journal.Change{change})),
-		Remedy: "A broker that was in sync before may still have them. understudy keeps them when it starts, and doctor then " +
-			"names their folder. Apache Kafka deletes them, so copy its folders first. Otherwise let the producers send again what " +
-			"they wrote before that time. This tells what happened:",
+		Remedy: "A broker that was in sync before may still have them. " + keptRecords +
+			" Otherwise let the producers send again what they wrote before that time. This tells what happened:",
 		Command: "understudy explain --cluster " + bootstrap(s) + " " + subject,
 	}
 }
@@ -39,8 +42,7 @@ func checkElections(s *admin.ClusterState) Findings {
 			if names := stillMissing(s, &election.Change, replica); len(names) > 0 {
 				found.add(Warning, fmt.Sprintf("The election at %s took place without broker %d. If the other replicas had lost power, "+
 					"it may have the only copy of acknowledged records of %s.", admin.TimeText(election.Wave.At), replica.Broker, admin.Some(names)),
-					"Start it with its own disk, unless it has been in sync since. It keeps the records that the leader lacks, and "+
-						"doctor then names their folder.").Kind = RecordsLost
+					"Start it with its own disk, unless it has been in sync since. "+keptRecords).Kind = RecordsLost
 			}
 		}
 	}

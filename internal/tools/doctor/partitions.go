@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/tools/admin"
 )
@@ -183,7 +184,7 @@ func checkLeaders(s *admin.ClusterState, g *partitionGroups) Findings {
 			return
 		}
 		p := partitions[at]
-		f.LastResort = fmt.Sprintf("Only if these disks are lost: this elects a leader of %v that may lack acknowledged records.", p)
+		f.LastResort = fmt.Sprintf("Only if these disks are lost, or have lost records in a power failure: this elects a leader of %v that may lack acknowledged records.", p)
 		f.LastResortCommand = fmt.Sprintf("kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d",
 			bootstrap(s), p.Topic, p.Partition)
 	}
@@ -239,8 +240,8 @@ var coordinatorTopics = []struct {
 	name, factorKey, client string
 	absent                  Severity // many clusters never have a transaction
 }{
-	{"__consumer_offsets", "offsets.topic.replication.factor", "consumer group", Critical},
-	{"__transaction_state", "transaction.state.log.replication.factor", "transactional producer", Note},
+	{cluster.OffsetsTopic, "offsets.topic.replication.factor", "consumer group", Critical},
+	{cluster.TransactionsTopic, "transaction.state.log.replication.factor", "transactional producer", Note},
 }
 
 // checkCoordinators finds out whether groups and transactions can work. down are the brokers that have replicas and do
