@@ -70,7 +70,7 @@ func (o *outbox) askHeldLeader(p *partition) {
 // hasRival reports whether Apache's restarted member must not simply lead, as it would in Kafka. The leader has kept
 // running, or a restarted member of understudy may have a longer log.
 func (m *model) hasRival(p *partition) bool {
-	if leader := m.brokers[p.state.Leader]; leader != nil && !leader.suspected && !m.bounced(p, leader.ID) {
+	if leader := p.state.Leader; !m.certainlyGone(p, leader) && !m.brokers[leader].suspected && !m.bounced(p, leader) {
 		return true
 	}
 	return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return m.canBeAsked(p, id) && m.suspect(p, id) })
