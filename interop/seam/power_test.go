@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/tools/fleet"
 	"understudy/interop/harness"
 )
 
@@ -18,21 +19,52 @@ func TestAFollowerOutlastsApachesLeader(t *testing.T) {
 	}})
 	s.open(t, 1)
 	follower, leader := s.broker(2), s.broker(3)
-	s.create(t, "/brokers/topics/"+topic, assignment(`"0":[3,2]`))
+	s.keepsRecords(t, `"0":[3,2]`, func() {
+		must.NoError(t, leader.Process().Pause())
+		harness.Stop(t, follower)
+		harness.Start(t, follower)
+		losePower(t, leader)
+		s.restart(t, leader)
+	})
+}
+
+// Our leader loses power, and returns while Apache's controller cannot notice that.
+func TestABrokerReturnsAfterApachesControllerHasMissedIt(t *testing.T) {
+	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, apache}, properties: map[string]string{
+		"zookeeper.session.timeout.ms": "18000",
+	}})
+	s.open(t, 2)
+	leader, controller := s.broker(1), s.broker(2)
+	s.keepsRecords(t, `"0":[1,2]`, func() {
+		must.NoError(t, controller.Process().Pause())
+		losePower(t, leader)
+		started, ctx := make(chan error, 1), harness.Limited(t)
+		go func() { started <- leader.Start(ctx) }()
+		awaitLine(t, leader, "waiting until a controller has noticed")
+		s.awaitNode(t, "/brokers/ids/1", false)
+		must.NoError(t, controller.Process().Resume())
+		must.NoError(t, <-started)
+	})
+}
+
+// keepsRecords checks that the records of a partition with two replicas outlast a fault.
+func (s *stage) keepsRecords(t *testing.T, replicas string, fault func()) {
+	t.Helper()
+	s.create(t, "/brokers/topics/"+topic, assignment(replicas))
 	producer := harness.Client(t, kgo.SeedBrokers(s.Bootstrap()...), kgo.DefaultProduceTopic(topic), kgo.UnknownTopicRetries(-1))
 	harness.Produce(t, producer, kgo.StringRecord("one"), kgo.StringRecord("two"))
-
-	must.NoError(t, leader.Process().Pause())
-	harness.Stop(t, follower)
-	harness.Start(t, follower)
-	leader.Kill()
-	must.NoError(t, os.Truncate(filepath.Join(leader.DataDir(), topic+"-0", "00000000000000000000.log"), 0))
-	s.restart(t, leader)
-
+	fault()
 	next := kgo.StringRecord("three")
 	harness.Produce(t, producer, next)
 	if next.Offset != 2 {
 		t.Errorf("the third record has the offset %d", next.Offset)
 	}
 	awaitInSync(t, s.admin, 2, topic)
+}
+
+// losePower kills a broker, and takes the records that it has not flushed: all.
+func losePower(t *testing.T, node *fleet.Node) {
+	t.Helper()
+	node.Kill()
+	must.NoError(t, os.Truncate(filepath.Join(node.DataDir(), topic+"-0", "00000000000000000000.log"), 0))
 }

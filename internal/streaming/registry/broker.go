@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -121,6 +122,9 @@ type Registration struct {
 	// Runs asks the registered address whether a broker with this id runs there. It may be nil. After
 	// the answer yes, RegisterBroker does not wait.
 	Runs func(ctx context.Context, registered *cluster.Broker) bool
+	// WhileAbsent is called once if another registered broker is Apache's, when the broker's old registration is gone. It may
+	// be nil.
+	WhileAbsent func(ctx context.Context) error
 }
 
 // RegisterBroker creates the broker's ephemeral znode, and returns its czxid, which is the broker
@@ -128,9 +132,12 @@ type Registration struct {
 // owns the znode after WaitForExpiry.
 func (r *Registry) RegisterBroker(ctx context.Context, registration Registration) (cluster.BrokerEpoch, error) {
 	broker := &registration.Broker
-	if err := r.checkEndpoints(ctx, broker); err != nil {
+	others, err := r.Brokers(ctx, false)
+	others = slices.DeleteFunc(others, func(other cluster.Broker) bool { return other.ID == broker.ID })
+	if err := cmp.Or(err, checkEndpoints(broker, others)); err != nil {
 		return cluster.UnknownBrokerEpoch, err
 	}
+	mayCreate := registration.WhileAbsent == nil || !slices.ContainsFunc(others, func(other cluster.Broker) bool { return !other.Ours })
 	path := BrokerPath(broker.ID)
 	data := EncodeBroker(broker, registration.NowMs)
 	deadline := r.Runner.Now().Add(registration.WaitForExpiry)
@@ -138,15 +145,23 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 	defer stop()
 	var other <-chan struct{} // closed when another broker with this id has answered; nil: not asked yet
 	for {
-		result := r.do(ctx, zkclient.Multi(zkclient.CreateEphemeral(path, nil), zkclient.SetData(path, data, 0)))
-		if result.Err == nil {
-			return cluster.BrokerEpoch(result.Results[1].Stat.Czxid), nil
-		}
-		if !errors.Is(result.Err, ErrNodeExists) {
-			return cluster.UnknownBrokerEpoch, fmt.Errorf("register broker %d: %w", broker.ID, result.Err)
+		if mayCreate {
+			result := r.do(ctx, zkclient.Multi(zkclient.CreateEphemeral(path, nil), zkclient.SetData(path, data, 0)))
+			if result.Err == nil {
+				return cluster.BrokerEpoch(result.Results[1].Stat.Czxid), nil
+			}
+			if !errors.Is(result.Err, ErrNodeExists) {
+				return cluster.UnknownBrokerEpoch, fmt.Errorf("register broker %d: %w", broker.ID, result.Err)
+			}
 		}
 		current := r.do(ctx, zkclient.GetData(path, false))
 		if errors.Is(current.Err, ErrNoNode) {
+			if !mayCreate {
+				if err := registration.WhileAbsent(ctx); err != nil {
+					return cluster.UnknownBrokerEpoch, fmt.Errorf("register broker %d: %w", broker.ID, err)
+				}
+			}
+			mayCreate = true
 			continue
 		}
 		if current.Err != nil {
@@ -234,15 +249,8 @@ func (r *Registry) pause(ctx context.Context, d time.Duration) error {
 
 // checkEndpoints refuses an address that another broker advertises, as Kafka does
 // (KafkaServer.checkAdvertised…).
-func (r *Registry) checkEndpoints(ctx context.Context, broker *cluster.Broker) error {
-	others, err := r.Brokers(ctx, false)
-	if err != nil {
-		return err
-	}
+func checkEndpoints(broker *cluster.Broker, others []cluster.Broker) error {
 	for i := range others {
-		if others[i].ID == broker.ID {
-			continue
-		}
 		for _, theirs := range others[i].Endpoints {
 			for _, ours := range broker.Endpoints {
 				if ours.Host == theirs.Host && ours.Port == theirs.Port {

@@ -133,13 +133,17 @@ func (k *Keeper) Self() cluster.Broker {
 func (k *Keeper) Register(ctx context.Context, endpoints []cluster.Endpoint, note func(cluster.BrokerID, cluster.BrokerEpoch)) error {
 	self := k.Self()
 	self.Endpoints = endpoints
-	epoch, err := k.registry.RegisterBroker(ctx, registry.Registration{
+	registration := registry.Registration{
 		Broker:        self,
 		NowMs:         k.runner.Now().UnixMilli(),
 		Previous:      k.previous(),
 		WaitForExpiry: waitForExpiry(k.config.ZooKeeperSessionTimeout),
 		Runs:          k.config.Runs,
-	})
+	}
+	if k.firstEpoch == 0 {
+		registration.WhileAbsent = k.awaitAbsenceNoticed
+	}
+	epoch, err := k.registry.RegisterBroker(ctx, registration)
 	if err != nil {
 		return err
 	}
