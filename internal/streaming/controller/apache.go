@@ -14,7 +14,7 @@ import (
 // can, it would acknowledge records with acks=1 that are lost, and give old offsets to its groups. So a silent one leads
 // until its session ends. It may also have lost power, and the end of its log. Two rules keep that from losing records:
 //
-//   - The last member of understudy leaves an ISR only after one of Apache's has answered (awaitsApache).
+//   - An ISR shrinks to Apache's brokers sooner than in Kafka only after one has answered (awaitsApache).
 //   - When such a broker returns, a restarted member of understudy with a longer log leads (apacheLeader).
 
 // keepsLeading reports whether a replica leads, is only unresponsive, and must not be replaced for that.
@@ -40,12 +40,18 @@ func (m *model) doubtApache() {
 	}
 }
 
-// awaitsApache reports whether a smaller ISR would lose a member that may be understudy's, and have only Apache's brokers
-// without a recent sign of life.
+// leavesAsInKafka reports whether a broker is Apache's, and this controller knows no more of it than Apache's would.
+func (m *model) leavesAsInKafka(id cluster.BrokerID) bool {
+	b := m.brokers[id]
+	return m.asInKafka[id] && (b == nil || !b.suspected && b.unresponsive == nil)
+}
+
+// awaitsApache reports whether a smaller ISR would have only Apache's brokers without a recent sign of life, and lose a
+// member whose failure Kafka may notice later.
 func (m *model) awaitsApache(p *partition, smaller []cluster.BrokerID) bool {
-	oursLeaves := func(id cluster.BrokerID) bool { return !m.ranApache[id] && !slices.Contains(smaller, id) }
+	leavesEarly := func(id cluster.BrokerID) bool { return !slices.Contains(smaller, id) && !m.leavesAsInKafka(id) }
 	vouches := func(id cluster.BrokerID) bool { return !m.isApaches(id) || m.brokers[id].answered || m.bounced(p, id) }
-	return p.state.Leader >= 0 && slices.ContainsFunc(p.state.ISR, oursLeaves) && !slices.ContainsFunc(smaller, vouches)
+	return p.state.Leader >= 0 && slices.ContainsFunc(p.state.ISR, leavesEarly) && !slices.ContainsFunc(smaller, vouches)
 }
 
 // holdISR returns the next state with the present ISR if the smaller one has to wait. onSignOfLife ends the wait.

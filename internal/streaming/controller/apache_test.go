@@ -114,6 +114,29 @@ func TestAFollowerOutlastsApachesLeader(t *testing.T) {
 	}
 }
 
+// Apache's broker 3 has lost power, and broker 4 is killed. Their sessions can end in either order.
+func TestAKilledBrokerOfApacheOutlastsASilentOne(t *testing.T) {
+	for _, replicas := range [][]cluster.BrokerID{ids(3, 4), ids(4, 3)} {
+		w := newWorld(t)
+		w.returned(1)
+		w.register(3)
+		w.register(4)
+		w.addTopic("t", replicas)
+		w.electedCore(1)
+		w.confirmRoles(3)
+		w.step(brokerRefused{4, w.epochOf(4)})
+		for _, id := range replicas {
+			w.unregister(id)
+			w.step(brokersChanged{})
+		}
+		w.register(4)
+		w.step(brokersChanged{})
+		if got := w.state("t", 0); got.Leader != 4 {
+			t.Errorf("the state is %+v", got)
+		}
+	}
+}
+
 // The follower may have lost power. The leader's request shows that it still has all records.
 func TestApachesSilentLeaderStopsAloneInSync(t *testing.T) {
 	w := mixedWorld(t, 3, 1)

@@ -106,6 +106,9 @@ func TestElectionsAreExplained(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w, _ := threeBrokers(t)
+			if test.shrunk == journal.Died { // an ISR of Apache's brokers would shrink in a second step: see holdISR
+				w, _ = threeOf(t, (*world).returned)
+			}
 			test.do(w)
 			var got []string
 			for _, e := range w.core.Elections() {

@@ -16,10 +16,13 @@ import (
 
 // threeBrokers returns a world with the brokers 1 to 3, the controller on 1, and the topic t. Its
 // only partition has the replicas 2, 3, 1.
-func threeBrokers(t *testing.T) (*world, cluster.TopicID) {
+func threeBrokers(t *testing.T) (*world, cluster.TopicID) { return threeOf(t, (*world).register) }
+
+// threeOf is threeBrokers with one kind of broker.
+func threeOf(t *testing.T, register func(*world, cluster.BrokerID)) (*world, cluster.TopicID) {
 	w := newWorld(t)
 	for id := cluster.BrokerID(1); id <= 3; id++ {
-		w.register(id)
+		register(w, id)
 	}
 	w.electedCore(1)
 	id := w.addTopic("t", ids(2, 3, 1))
@@ -146,7 +149,7 @@ func TestUncleanElectionWhereTheTopicAllowsIt(t *testing.T) {
 }
 
 func TestEvidenceIsActedOnAndUndone(t *testing.T) {
-	w, _ := threeBrokers(t)
+	w, _ := threeOf(t, (*world).returned)
 	w.step(brokerRefused{2, w.epochOf(2) - 1}) // from an earlier incarnation
 	wantState(t, w, 2, 0, 2, 3, 1)
 	w.step(brokerRefused{2, w.epochOf(2)})
@@ -177,7 +180,7 @@ func TestEvidenceIsActedOnAndUndone(t *testing.T) {
 // The registration of a controller exists until its session ends, even if its process has died. The
 // broker that deposed it must never tell other brokers that it leads a partition.
 func TestDeposedControllerIsTreatedAsDead(t *testing.T) {
-	w, _ := threeBrokers(t)
+	w, _ := threeOf(t, (*world).returned)
 	w.sends = nil
 	w.core = w.newCore(1)
 	w.step(elected{w.epochOf(2)})

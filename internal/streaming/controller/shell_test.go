@@ -112,7 +112,7 @@ func (s *stage) start(id cluster.BrokerID) *scriptedBroker {
 	}
 	address := listener.Addr().(*net.TCPAddr)
 	b.epoch, err = b.registry.RegisterBroker(s.t.Context(), registry.Registration{Broker: cluster.Broker{
-		ID: id, Endpoints: []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: int32(address.Port)}},
+		ID: id, Ours: true, Endpoints: []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: "127.0.0.1", Port: int32(address.Port)}},
 	}})
 	if err != nil {
 		s.t.Fatal(err)

@@ -89,9 +89,10 @@ type model struct {
 	byTopicID map[cluster.TopicID]*topic
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
-	ranApache  map[cluster.BrokerID]bool // according to the last registration that this controller has seen
-	verdict    journal.Verdict
-	links      []journal.Silence // that are broken
+	// asInKafka is set for Apache's brokers, until one is found to have failed before its session ends: see awaitsApache.
+	asInKafka map[cluster.BrokerID]bool
+	verdict   journal.Verdict
+	links     []journal.Silence // that are broken
 }
 
 func newModel() *model {
@@ -100,7 +101,7 @@ func newModel() *model {
 		topics:     map[string]*topic{},
 		byTopicID:  map[cluster.TopicID]*topic{},
 		unreadable: map[string]bool{},
-		ranApache:  map[cluster.BrokerID]bool{},
+		asInKafka:  map[cluster.BrokerID]bool{},
 	}
 }
 
@@ -130,10 +131,14 @@ func (m *model) addBroker(info cluster.Broker) {
 	m.brokers[info.ID] = &broker{
 		Broker: info, unresponsive: m.verdict.Of(info.Epoch), full: m.verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
 	}
-	m.ids, m.ranApache[info.ID] = nil, !info.Ours
+	if _, seen := m.asInKafka[info.ID]; !seen || info.Ours {
+		m.asInKafka[info.ID] = !info.Ours
+	}
+	m.ids = nil
 }
 
 func (m *model) removeBroker(id cluster.BrokerID) {
+	m.asInKafka[id] = m.leavesAsInKafka(id)
 	delete(m.brokers, id)
 	m.ids = nil
 }

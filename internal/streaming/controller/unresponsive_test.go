@@ -45,7 +45,7 @@ func TestARestartedLeaderThatIsUnresponsiveDoesNotKeepItsEpoch(t *testing.T) {
 
 // A broker with a closed port still fetches, so its leaders ask again and again.
 func TestARefusedFollowerFillsNoQueue(t *testing.T) {
-	w, _ := threeBrokers(t)
+	w, _ := threeOf(t, (*world).returned)
 	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3)}}})
 	state := w.state("t", 0)
 	w.sends = nil
