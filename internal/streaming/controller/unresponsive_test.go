@@ -11,7 +11,7 @@ import (
 func TestADeadFollowerLeavesTheISRWhenItsLeaderRespondsAgain(t *testing.T) {
 	w := newWorld(t)
 	for id := cluster.BrokerID(1); id <= 3; id++ {
-		w.register(id)
+		w.returned(id)
 	}
 	w.addTopic("t", ids(2, 3))
 	w.electedCore(1)
