@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -54,12 +55,9 @@ func (m *model) awaitsApache(p *partition, smaller []cluster.BrokerID) bool {
 	return p.state.Leader >= 0 && slices.ContainsFunc(p.state.ISR, leavesEarly) && !slices.ContainsFunc(smaller, vouches)
 }
 
-// holdISR returns the next state with the present ISR if the smaller one has to wait. onSignOfLife ends the wait.
-func (m *model) holdISR(p *partition, next cluster.PartitionState) (_ cluster.PartitionState, held bool) {
-	if held = slices.Contains(p.state.ISR, next.Leader) && m.awaitsApache(p, next.ISR); held {
-		next.ISR = p.state.ISR
-	}
-	return next, held
+// holdsISR reports whether the smaller ISR of the next state has to wait. onSignOfLife ends the wait.
+func (m *model) holdsISR(p *partition, next *cluster.PartitionState) bool {
+	return slices.Contains(p.state.ISR, next.Leader) && m.awaitsApache(p, next.ISR)
 }
 
 // askHeldLeader sends an unchanged state to a leader whose answer lets the ISR shrink.
@@ -89,7 +87,7 @@ type logLength struct {
 	offset cluster.Offset // unknownLength: the brokers' user may not describe the topic
 }
 
-const unknownLength = cluster.Offset(1<<63 - 1)
+const unknownLength = cluster.Offset(math.MaxInt64)
 
 // takeLength stores the answer of Apache's broker. After other errors it is asked again.
 func (q *inquiry) takeLength(event logEndsAnswered, answer *kmsg.ListOffsetsResponseTopicPartition) (taken bool) {

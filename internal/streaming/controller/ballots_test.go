@@ -106,7 +106,7 @@ func TestElectionsAreExplained(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w, _ := threeBrokers(t)
-			if test.shrunk == journal.Died { // an ISR of Apache's brokers would shrink in a second step: see holdISR
+			if test.shrunk == journal.Died { // an ISR of Apache's brokers would shrink in a second step: see holdsISR
 				w, _ = threeOf(t, (*world).returned)
 			}
 			test.do(w)

@@ -207,13 +207,14 @@ func (m *membership) onControlledShutdown(request *kmsg.ControlledShutdownReques
 	m.onSignOfLife(b, leave) // it has all its records, and the members that were held may not
 }
 
-// onSignOfLife removes the ISR members that have waited for an answer of a broker: see mayAllBeDead and holdISR.
+// onSignOfLife removes the ISR members that have waited for an answer of a broker: see mayAllBeDead and holdsISR.
 func (m *membership) onSignOfLife(b *broker, done func()) {
-	var kept []*partition
-	if !b.answered {
-		b.answered = true
-		kept = filterPartitions(m.partitionsOn(b.ID), func(p *partition) bool { return m.leaderOnline(p) && m.hasMemberToDrop(p) })
+	if b.answered {
+		done()
+		return
 	}
+	b.answered = true
+	kept := filterPartitions(m.partitionsOn(b.ID), func(p *partition) bool { return m.leaderOnline(p) && m.hasMemberToDrop(p) })
 	m.elections.adjust(kept, "broker restarted", func(map[cluster.BrokerID]int) { done() })
 }
 
@@ -237,7 +238,9 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 	rule := func(p *partition) (cluster.PartitionState, bool) {
 		present := func(b cluster.BrokerID) bool { return m.registered(b) && !m.logFailed(b, p.tp) && !m.suspect(p, b) }
 		next, ok := electShutdown(p.assignment.Replicas, &p.state, present, leaving)
-		next, _ = m.holdISR(p, next)
+		if m.holdsISR(p, &next) {
+			next.ISR = p.state.ISR
+		}
 		return next, ok
 	}
 	m.elections.electWith(led, "controlled shutdown", kerr.LeaderNotAvailable, rule, assigned, func(o outcome) {
@@ -248,8 +251,7 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 		m.flush() // first the new leaders
 		remove := func(p *partition) (cluster.PartitionState, bool, error) {
 			next, changed := removeFromISR(&p.state, func(b cluster.BrokerID) bool { return b == id })
-			_, held := m.holdISR(p, next)
-			return next, changed && !held, nil
+			return next, changed && !m.holdsISR(p, &next), nil
 		}
 		m.states.change(followed, remove, func(o outcome) {
 			m.tellStop(id, o.p, false) // after the change of the ISR, so that no acknowledgement waits for the stopped replica

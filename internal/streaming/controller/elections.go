@@ -71,7 +71,7 @@ func (e *elections) electionsFirst(parts []*partition) []*partition {
 // decide returns the next state of a partition, and whether it has to be written.
 func (e *elections) decide(p *partition, unclean bool) (cluster.PartitionState, bool, error) {
 	next, write, err := e.decideLeader(p, unclean)
-	if _, held := e.holdISR(p, next); write && (held || e.mayAllHaveDiedBefore(p, &next)) { // the others stay until onLeaderAndISR
+	if write && (e.holdsISR(p, &next) || e.mayAllHaveDiedBefore(p, &next)) { // the others stay until onSignOfLife
 		next.ISR, write = p.state.ISR, next.Leader != p.state.Leader
 	}
 	if err != nil || !e.isBehind(p) {
@@ -97,7 +97,7 @@ func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionS
 	bounced := func(id cluster.BrokerID) bool { return e.bounced(p, id) }
 	if slices.ContainsFunc(p.state.ISR, bounced) {
 		if next, ok := electBounced(p.assignment.Replicas, &p.state, eligible, bounced); ok {
-			if e.mayAllBeDead(p, &next) { // the others stay until onLeaderAndISR: they may have the only copies
+			if e.mayAllBeDead(p, &next) { // the others stay until onSignOfLife: they may have the only copies
 				next.ISR = filter(p.state.ISR, func(id cluster.BrokerID) bool { return slices.Contains(next.ISR, id) || e.online(p.tp)(id) })
 			}
 			return next, next.Leader != p.state.Leader || bounced(next.Leader) || len(next.ISR) < len(p.state.ISR), nil

@@ -91,9 +91,9 @@ func (u *UnresponsiveBroker) Remedy() string {
 	}
 	remedy := "Check its machine, and the network and firewalls between the brokers. It returns by itself when it answers."
 	if u.KeepsLeaders {
-		remedy += " As Apache's broker, it keeps the partitions that it leads until its session ends. Stopping it moves those " +
-			"with another replica in sync that has not restarted meanwhile. The others then lack a leader, or can lose records, " +
-			"so repair it first if you can."
+		remedy += " As Apache's broker, it keeps the partitions that it leads until its session ends. If you stop it, a partition moves " +
+			"only to an in-sync replica that has not restarted since the fault began. Its other partitions then have no leader, " +
+			"or can lose records, so repair the broker first if you can."
 	}
 	return remedy
 }

@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -133,8 +132,11 @@ type Registration struct {
 func (r *Registry) RegisterBroker(ctx context.Context, registration Registration) (cluster.BrokerEpoch, error) {
 	broker := &registration.Broker
 	others, err := r.Brokers(ctx, false)
+	if err != nil {
+		return cluster.UnknownBrokerEpoch, err
+	}
 	others = slices.DeleteFunc(others, func(other cluster.Broker) bool { return other.ID == broker.ID })
-	if err := cmp.Or(err, checkEndpoints(broker, others)); err != nil {
+	if err := checkEndpoints(broker, others); err != nil {
 		return cluster.UnknownBrokerEpoch, err
 	}
 	mayCreate := registration.WhileAbsent == nil || !slices.ContainsFunc(others, func(other cluster.Broker) bool { return !other.Ours })
