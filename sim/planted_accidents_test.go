@@ -36,8 +36,8 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name: "a state without a leader vouches for newer processes",
-		Edits: always(inController+"eligible.go", "return next.Leader < 0 || p.state.Leader >= 0",
-			"return next.Leader < 0 && !planted(BUG) || next.Leader >= 0 && p.state.Leader >= 0"),
+		Edits: always(inController+"eligible.go", "return next.Leader < 0 || continues",
+			"return next.Leader < 0 && !planted(BUG) || continues"),
 		Test:    "internal/streaming/controller.TestNewSessionIsNoRestart",
 		Because: "a restarted broker passes for the old process after its second session",
 	},

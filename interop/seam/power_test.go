@@ -28,6 +28,23 @@ func TestAFollowerOutlastsApachesLeader(t *testing.T) {
 	})
 }
 
+// Our leader loses power, and Apache's follower is killed before that session ends.
+func TestApachesFollowerOutlastsOurLeader(t *testing.T) {
+	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, ours, apache}, properties: map[string]string{
+		"understudy.election.replica.wait.ms": "300000",
+	}})
+	s.open(t, 1)
+	leader, follower := s.broker(2), s.broker(3)
+	s.keepsRecords(t, `"0":[2,3]`, func() {
+		must.NoError(t, leader.Process().Pause())
+		follower.Kill()
+		awaitLine(t, s.broker(1), `"evidence":"refused"`)
+		losePower(t, leader)
+		s.restart(t, follower)
+		harness.Start(t, leader)
+	})
+}
+
 // Our leader loses power, and returns while Apache's controller cannot notice that.
 func TestABrokerReturnsAfterApachesControllerHasMissedIt(t *testing.T) {
 	s := setUp(t, cast{ensemble: ours, members: 1, brokers: []kind{ours, apache}, properties: map[string]string{

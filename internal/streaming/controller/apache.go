@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -13,16 +14,14 @@ import (
 
 // Apache's broker learns only from the controller that it was replaced. If other brokers cannot reach it and clients
 // can, it would acknowledge records with acks=1 that are lost, and give old offsets to its groups. So a silent one leads
-// until its session ends. It may also have lost power, and the end of its log. Two rules keep that from losing records:
-//
-//   - An ISR shrinks to Apache's brokers sooner than in Kafka only after one has answered (awaitsApache).
-//   - When such a broker returns, a restarted member of understudy with a longer log leads (apacheLeader).
+// until its session ends. It may also have lost power, and the end of its log. So no ISR shrinks to it before it
+// has answered (shrink.go), and after its restart the member with the longest log leads (longestMembers).
 
 // keepsLeading reports whether a replica leads, is only unresponsive, and must not be replaced for that.
 func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
 	return id == p.state.Leader && b != nil && b.unresponsive != nil && b.unresponsive.KeepsLeaders &&
-		!b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp)
+		!b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp) && !m.bounced(p, id)
 }
 
 // mayMissElection reports whether the leader is Apache's, and a witness does not hear it.
@@ -34,100 +33,60 @@ func (m *model) mayMissElection(p *partition) bool {
 
 func (m *model) isApaches(id cluster.BrokerID) bool { return m.registered(id) && !m.brokers[id].Ours }
 
-// doubtApache follows the loss of a broker. The verdict cannot show that Apache's are alive: it needs two witnesses.
-func (m *model) doubtApache() {
-	for _, b := range m.brokers {
-		b.answered = b.answered && b.Ours
-	}
-}
-
-// leavesAsInKafka reports whether a broker is Apache's, and this controller knows no more of it than Apache's would.
-func (m *model) leavesAsInKafka(id cluster.BrokerID) bool {
-	b := m.brokers[id]
-	return m.asInKafka[id] && (b == nil || !b.suspected && b.unresponsive == nil)
-}
-
-// awaitsApache reports whether a smaller ISR would have only Apache's brokers without a recent sign of life, and lose a
-// member whose failure Kafka may notice later.
-func (m *model) awaitsApache(p *partition, smaller []cluster.BrokerID) bool {
-	leavesEarly := func(id cluster.BrokerID) bool { return !slices.Contains(smaller, id) && !m.leavesAsInKafka(id) }
-	vouches := func(id cluster.BrokerID) bool { return !m.isApaches(id) || m.brokers[id].answered || m.bounced(p, id) }
-	return p.state.Leader >= 0 && slices.ContainsFunc(p.state.ISR, leavesEarly) && !slices.ContainsFunc(smaller, vouches)
-}
-
-// holdsISR reports whether the smaller ISR of the next state has to wait. onSignOfLife ends the wait.
-func (m *model) holdsISR(p *partition, next *cluster.PartitionState) bool {
-	return slices.Contains(p.state.ISR, next.Leader) && m.awaitsApache(p, next.ISR)
-}
-
-// askHeldLeader sends an unchanged state to a leader whose answer lets the ISR shrink.
-func (o *outbox) askHeldLeader(p *partition) {
-	if !o.leaderOnline(p) {
-		return
-	}
-	stays := func(id cluster.BrokerID) bool { return o.eligible(p)(id) && !o.bounced(p, id) }
-	if o.awaitsApache(p, filter(p.state.ISR, stays)) {
-		o.tellLeader([]cluster.BrokerID{p.state.Leader}, p, false)
-	}
-}
-
-// hasRival reports whether Apache's restarted member must not simply lead, as it would in Kafka. The leader has kept
-// running, or a restarted member of understudy may have a longer log.
-func (m *model) hasRival(p *partition) bool {
-	if leader := p.state.Leader; !m.certainlyGone(p, leader) && !m.brokers[leader].suspected && !m.bounced(p, leader) {
-		return true
-	}
-	return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return m.canBeAsked(p, id) && m.suspect(p, id) })
-}
-
-// logLength is where the log of Apache's broker ends, according to one of its incarnations. It cannot tell the epoch of
-// its last record.
-type logLength struct {
-	broker cluster.BrokerEpoch
-	offset cluster.Offset // unknownLength: the brokers' user may not describe the topic
-}
-
+// unknownLength is the end of a log whose broker has not answered, or may not describe the topic to the controller.
 const unknownLength = cluster.Offset(math.MaxInt64)
 
-// takeLength stores the answer of Apache's broker. After other errors it is asked again.
+// takeLength stores the answer of Apache's broker, which cannot tell the epoch of its last record. After other errors it
+// is asked again.
 func (q *inquiry) takeLength(event logEndsAnswered, answer *kmsg.ListOffsetsResponseTopicPartition) (taken bool) {
-	switch answer.ErrorCode {
-	case 0:
-		q.lengths[event.id] = logLength{event.epoch, cluster.Offset(answer.Offset)}
-	case kerr.TopicAuthorizationFailed.Code:
-		q.lengths[event.id] = logLength{event.epoch, unknownLength}
-	default:
+	end := logEnd{broker: event.epoch, epoch: cluster.NoLeaderEpoch, offset: cluster.Offset(answer.Offset)}
+	if answer.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+		end.offset = unknownLength
+	} else if answer.ErrorCode != 0 {
 		return false
 	}
+	q.ends[event.id] = end
 	return true
 }
 
-// apacheLeader returns Apache's member of the ISR with the longest log. It returns NoBroker if there is none, or a whole
-// member of understudy has a longer log. pending is set while answers are missing. Without one, Apache's broker leads,
-// as in Kafka.
+// longestMembers returns the members of the ISR with the longest log, if one is Apache's. That one comes first, and
+// leads. Otherwise it returns none, and the furthest log of understudy's replicas leads.
 //
 // Offsets are enough here. Each member had all committed records, and an accident only shortens a log. So if any of
-// them still has those records, the longest one has.
-func (q *inquiries) apacheLeader(p *partition) (leader cluster.BrokerID, pending bool) {
-	leader = cluster.NoBroker
-	theirs, ours := cluster.Offset(-1), cluster.Offset(-1)
-	for _, id := range p.assignment.Replicas {
-		if !slices.Contains(p.state.ISR, id) || !q.online(p.tp)(id) {
-			continue
+// them still has those records, the longest ones have.
+func (q *inquiries) longestMembers(p *partition) []cluster.BrokerID {
+	length := func(id cluster.BrokerID) cluster.Offset {
+		switch known := p.inquiry.knows(q.brokers[id]); {
+		case known && p.wholeMember(id):
+			return p.inquiry.ends[id].offset
+		case !known && q.isApaches(id):
+			return unknownLength
 		}
-		known, length := p.inquiry.knows(q.brokers[id]), unknownLength
-		if pending = pending || !known; known {
-			length = p.inquiry.lengths[id].offset
-		}
-		switch {
-		case q.isApaches(id) && length > theirs:
-			leader, theirs = id, length
-		case !q.isApaches(id) && known && p.wholeMember(id):
-			ours = max(ours, p.inquiry.ends[id].offset)
-		}
+		return -1
 	}
-	if leader < 0 || ours > theirs {
-		return cluster.NoBroker, false
+	members := filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
+		return slices.Contains(p.state.ISR, id) && q.online(p.tp)(id)
+	})
+	slices.SortStableFunc(members, func(a, b cluster.BrokerID) int {
+		return cmp.Or(cmp.Compare(length(b), length(a)), falseFirst(q.brokers[a].Ours, q.brokers[b].Ours))
+	})
+	if len(members) == 0 || !q.isApaches(members[0]) {
+		return nil
 	}
-	return leader, pending && q.now.Sub(p.inquiry.since) < longWait*q.wait
+	if length(members[0]) == unknownLength {
+		return members[:1]
+	}
+	return filter(members, func(id cluster.BrokerID) bool { return length(id) == length(members[0]) })
+}
+
+// awaitsMember reports whether the election of Apache's broker waits for a member of the ISR: longer for one that is
+// registered, because it may run.
+func (q *inquiries) awaitsMember(p *partition) bool {
+	waited := q.now.Sub(p.inquiry.since)
+	return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool {
+		if q.certainlyGone(p, id) || !p.has(id) {
+			return waited < q.wait
+		}
+		return waited < longWait*q.wait && (!q.live(id) || !p.inquiry.knows(q.brokers[id]))
+	})
 }

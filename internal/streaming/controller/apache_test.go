@@ -25,17 +25,6 @@ func mixedWorld(t *testing.T, replicas ...cluster.BrokerID) *world {
 	return w
 }
 
-// confirmRoles answers a LeaderAndIsr that a broker must have been sent.
-func (w *world) confirmRoles(id cluster.BrokerID) {
-	w.t.Helper()
-	isAsked := func(send Send) bool { return send.To == id && send.Request.Key() == kmsg.LeaderAndISR.Int16() }
-	if !slices.ContainsFunc(w.sends, isAsked) {
-		w.t.Fatalf("broker %d has not been asked", id)
-	}
-	w.sends = slices.DeleteFunc(w.sends, isAsked)
-	w.step(leaderAndISRAnswered{id, w.epochOf(id), &kmsg.LeaderAndISRResponse{}})
-}
-
 func (w *world) reportApache() {
 	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsLeaders: true}}})
 }
@@ -45,13 +34,15 @@ func TestApachesBrokerLeadsUntilItsSessionEnds(t *testing.T) {
 	w.addTopic("followed", ids(1, 3))
 	w.step(topicsChanged{})
 	w.reportApache()
+	w.confirmRoles(1)
 	wantState(t, w, 3, 0, 3, 1)
 	if followed := w.state("followed", 0); !slices.Equal(followed.ISR, ids(1)) {
 		t.Errorf("the ISR of a partition that it follows is %v", followed.ISR)
 	}
 	w.unregister(3)
 	w.step(brokersChanged{})
-	wantState(t, w, 1, 1, 1)
+	w.confirmRoles(1)
+	wantState(t, w, 1, 2, 1)
 }
 
 func TestNoPreferredLeaderReplacesApachesSilentBroker(t *testing.T) {
@@ -114,26 +105,19 @@ func TestAFollowerOutlastsApachesLeader(t *testing.T) {
 	}
 }
 
-// Apache's broker 3 has lost power, and broker 4 is killed. Their sessions can end in either order.
-func TestAKilledBrokerOfApacheOutlastsASilentOne(t *testing.T) {
-	for _, replicas := range [][]cluster.BrokerID{ids(3, 4), ids(4, 3)} {
-		w := newWorld(t)
-		w.returned(1)
-		w.register(3)
-		w.register(4)
-		w.addTopic("t", replicas)
-		w.electedCore(1)
-		w.confirmRoles(3)
-		w.step(brokerRefused{4, w.epochOf(4)})
-		for _, id := range replicas {
-			w.unregister(id)
-			w.step(brokersChanged{})
-		}
-		w.register(4)
-		w.step(brokersChanged{})
-		if got := w.state("t", 0); got.Leader != 4 {
-			t.Errorf("the state is %+v", got)
-		}
+// A restarted member of Apache may have lost power, so the controller waits for the other member.
+func TestApachesRestartedMemberWaitsForTheOthers(t *testing.T) {
+	w := newStoppedWorld(t, ids(1, 3))
+	w.register(3)
+	w.electedCore(9)
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{3: {offset: 80}}, nil)
+	w.waitForAnswers(defaultReplicaWait / 2)
+	wantState(t, w, cluster.NoBroker, 5, 1, 3)
+	w.now = w.now.Add(defaultReplicaWait / 2)
+	w.step(inquiryTicked{})
+	wantState(t, w, 3, 6, 3)
+	if elections := w.core.Elections(); len(elections) != 1 || elections[0].Rule != journal.Partial {
+		t.Errorf("the journal does not warn of the missing member: %+v", elections)
 	}
 }
 

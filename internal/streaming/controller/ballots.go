@@ -87,7 +87,7 @@ func (e *electionRecords) ruleOf(p *partition, next *cluster.PartitionState) jou
 	switch {
 	case next.Leader < 0:
 		return journal.NoRule
-	case p.inquiry != nil && e.onlySuspects(p) && !e.isApaches(next.Leader):
+	case p.inquiry != nil && e.onlySuspects(p):
 		if e.incomplete(p, next.Leader, p.state.ISR) {
 			return journal.Incomplete
 		}

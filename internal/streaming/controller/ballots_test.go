@@ -46,7 +46,7 @@ func TestElectionsAreExplained(t *testing.T) {
 			w.unregister(2)
 			w.register(2)
 			w.electedCore(1)
-		}, "2 > 1 restarted in-sync 2:ready 3:gone 1:ready", journal.Restarted},
+		}, "2 > 1 restarted in-sync 2:suspect 3:gone 1:ready", ""}, // the ISR waits for an answer
 		{"controlled shutdown", func(w *world) {
 			request := kmsg.NewPtrControlledShutdownRequest()
 			request.Version, request.BrokerID, request.BrokerEpoch = 3, 2, int64(w.epochOf(2))
@@ -77,7 +77,9 @@ func TestElectionsAreExplained(t *testing.T) {
 		{"nobody is left", func(w *world) { lose(w, 3, 1, 2) },
 			"2 > -1 lost  2:gone 3:gone 1:gone", ""},
 		{"a replica in sync returns", func(w *world) {
-			lose(w, 3, 1, 2)
+			lose(w, 3, 1)
+			w.confirmRoles(2)
+			lose(w, 2)
 			w.register(3)
 			w.step(brokersChanged{})
 			if got := w.core.Elections(); len(got) != 0 {
@@ -106,7 +108,7 @@ func TestElectionsAreExplained(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w, _ := threeBrokers(t)
-			if test.shrunk == journal.Died { // an ISR of Apache's brokers would shrink in a second step: see holdsISR
+			if test.shrunk == journal.Died { // an ISR of Apache's brokers would shrink in a second step: see vouches
 				w, _ = threeOf(t, (*world).returned)
 			}
 			test.do(w)

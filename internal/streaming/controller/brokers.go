@@ -193,36 +193,19 @@ func (m *membership) onControlledShutdown(request *kmsg.ControlledShutdownReques
 		}
 		m.reply(response)
 	}
-	leave := func() {
+	m.release(id, m.partitionsOn(id), func() { // it has all its records, and the members that were held may not
 		if !b.shuttingDown {
 			b.shuttingDown = true
 			m.logLost(b, "shutdown")
 		}
 		m.shutDown(id, answer)
-	}
-	if b.Ours {
-		leave()
-		return
-	}
-	m.onSignOfLife(b, leave) // it has all its records, and the members that were held may not
-}
-
-// onSignOfLife removes the ISR members that have waited for an answer of a broker: see mayAllBeDead and holdsISR.
-func (m *membership) onSignOfLife(b *broker, done func()) {
-	if b.answered {
-		done()
-		return
-	}
-	b.answered = true
-	kept := filterPartitions(m.partitionsOn(b.ID), func(p *partition) bool { return m.leaderOnline(p) && m.hasMemberToDrop(p) })
-	m.elections.adjust(kept, "broker restarted", func(map[cluster.BrokerID]int) { done() })
+	})
 }
 
 // shutDown first moves the leaders away from a broker. Then it removes the broker from the ISRs of
 // the partitions that it follows, and tells it to stop following.
 func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partition)) {
 	since := m.now
-	m.doubtApache()
 	var led, followed []*partition
 	for _, p := range m.partitionsOn(id) {
 		switch {
@@ -238,10 +221,7 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 	rule := func(p *partition) (cluster.PartitionState, bool) {
 		present := func(b cluster.BrokerID) bool { return m.registered(b) && !m.logFailed(b, p.tp) && !m.suspect(p, b) }
 		next, ok := electShutdown(p.assignment.Replicas, &p.state, present, leaving)
-		if m.holdsISR(p, &next) {
-			next.ISR = p.state.ISR
-		}
-		return next, ok
+		return next, ok && m.elections.hold(p, &next)
 	}
 	m.elections.electWith(led, "controlled shutdown", kerr.LeaderNotAvailable, rule, assigned, func(o outcome) {
 		if o.err == nil {
@@ -251,7 +231,7 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 		m.flush() // first the new leaders
 		remove := func(p *partition) (cluster.PartitionState, bool, error) {
 			next, changed := removeFromISR(&p.state, func(b cluster.BrokerID) bool { return b == id })
-			return next, changed && !m.holdsISR(p, &next), nil
+			return next, changed && m.elections.hold(p, &next), nil
 		}
 		m.states.change(followed, remove, func(o outcome) {
 			m.tellStop(id, o.p, false) // after the change of the ISR, so that no acknowledgement waits for the stopped replica
@@ -282,7 +262,8 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 	if b == nil || b.Epoch != event.epoch || event.response.ErrorCode != 0 {
 		return
 	}
-	var failed []*partition
+	b.answered = true
+	var failed, served []*partition
 	for _, answered := range event.response.Topics {
 		t := m.byTopicID[answered.TopicID]
 		if t == nil {
@@ -300,16 +281,17 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 				failed = append(failed, p)
 			case answer.ErrorCode == 0 || answer.ErrorCode == kerr.StaleControllerEpoch.Code: // it had the role already
 				delete(b.offline, p.tp)
+				served = append(served, p)
 			}
 		}
 	}
 	if len(failed) == 0 {
-		m.onSignOfLife(b, nothing)
+		m.release(b.ID, served, nothing)
 		return
 	}
 	m.log(slog.LevelWarn, "replicas on a failed log directory, or with the folder of another topic", "broker", event.id, "partitions", len(failed))
 	slices.SortFunc(failed, comparePartitions)
-	m.elections.adjust(failed, "log directory failed", func(map[cluster.BrokerID]int) { m.onSignOfLife(b, nothing) })
+	m.elections.adjust(failed, "log directory failed", func(map[cluster.BrokerID]int) { m.release(b.ID, served, nothing) })
 }
 
 // readLogDirEvents finds out which replicas are on failed log directories. It sends the brokers
@@ -333,7 +315,6 @@ func (m *membership) readLogDirEvents() {
 // then: it logs them again only if they still led partitions.
 func (m *membership) electAway(ids, reported []cluster.BrokerID, reason string, done func()) {
 	since := m.now
-	m.doubtApache()
 	for _, id := range ids {
 		m.deletions.failOn(id)
 	}

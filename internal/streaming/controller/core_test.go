@@ -136,6 +136,7 @@ func TestUncleanElectionWhereTheTopicAllowsIt(t *testing.T) {
 		w.unregister(id)
 		w.step(brokersChanged{})
 	}
+	w.confirmRoles(2)
 	wantState(t, w, 2, 2, 2)
 	w.register(3)
 	w.step(brokersChanged{})
@@ -277,6 +278,7 @@ func TestFailedReplicaJoinsTheISR(t *testing.T) {
 		return kerr.ErrorForCode(replies[0].(*kmsg.AlterPartitionResponse).Topics[0].Partitions[0].ErrorCode)
 	}
 	answer(kerr.KafkaStorageError.Code)
+	w.confirmRoles(2)
 	if err := join(); !errors.Is(err, kerr.IneligibleReplica) {
 		t.Fatalf("the failed replica joins: %v", err)
 	}
@@ -529,6 +531,7 @@ func TestUncleanElectionIsTurnedOnAndOff(t *testing.T) {
 		w.unregister(id)
 		w.step(brokersChanged{})
 	}
+	w.confirmRoles(2)
 	wantState(t, w, 2, 2, 2)
 	w.step(uncleanDefault{true})
 	w.step(uncleanDefault{false})
@@ -648,23 +651,27 @@ func TestFailoverNoticesWhoHasBounced(t *testing.T) {
 	t.Run("leader", func(t *testing.T) {
 		w, _ := threeBrokers(t)
 		bounce(w, 2)
-		wantState(t, w, 3, 1, 3, 1)
+		w.confirmRoles(3)
+		wantState(t, w, 3, 2, 3, 1)
 	})
 	t.Run("follower", func(t *testing.T) {
 		w, _ := threeBrokers(t)
 		bounce(w, 1)
+		w.confirmRoles(2)
 		wantState(t, w, 2, 1, 2, 3)
 	})
 	t.Run("follower, and another one is no longer assigned", func(t *testing.T) {
 		w, _ := threeBrokers(t)
 		assign(t, w, 2, 3)
 		bounce(w, 3)
-		wantState(t, w, 2, 1, 2)
+		w.confirmRoles(2)
+		wantState(t, w, 2, 2, 2)
 	})
 	t.Run("all brokers", func(t *testing.T) {
 		w, _ := threeBrokers(t)
 		bounce(w, 1, 2, 3)
-		wantState(t, w, 2, 1, 2, 3, 1)
+		w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 7}, 2: {offset: 7}, 3: {offset: 7}}, nil)
+		wantState(t, w, 2, 2, 2, 3, 1)
 	})
 	t.Run("no broker", func(t *testing.T) {
 		w, _ := threeBrokers(t)

@@ -70,45 +70,30 @@ func (e *elections) electionsFirst(parts []*partition) []*partition {
 
 // decide returns the next state of a partition, and whether it has to be written.
 func (e *elections) decide(p *partition, unclean bool) (cluster.PartitionState, bool, error) {
-	next, write, err := e.decideLeader(p, unclean)
-	if write && (e.holdsISR(p, &next) || e.mayAllHaveDiedBefore(p, &next)) { // the others stay until onSignOfLife
-		next.ISR, write = p.state.ISR, next.Leader != p.state.Leader
-	}
-	if err != nil || !e.isBehind(p) {
-		return next, write, err
+	next, write := e.decideLeader(p, unclean)
+	write = write && e.hold(p, &next)
+	if !e.isBehind(p) {
+		return next, write, nil
 	}
 	next.LeaderEpoch = max(next.LeaderEpoch, p.state.LeaderEpoch+1) // which raises it
 	return next, true, nil
 }
 
-// mayAllHaveDiedBefore reports whether an ISR would shrink to brokers that may have died before this one started,
-// as when all machines have lost power. If such a broker became the only member, the partition would wait for it.
-func (e *elections) mayAllHaveDiedBefore(p *partition, next *cluster.PartitionState) bool {
-	self := e.brokers[e.self]
-	older := func(id cluster.BrokerID) bool {
-		return slices.Contains(p.state.ISR, id) && e.registered(id) && e.brokers[id].Epoch < self.Epoch
-	}
-	return self != nil && next.Leader >= 0 && len(filter(next.ISR, older)) == len(next.ISR) && e.mayAllBeDead(p, next)
-}
-
-func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionState, bool, error) {
+func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionState, bool) {
 	mayLead := e.eligible(p)
 	eligible := func(id cluster.BrokerID) bool { return mayLead(id) && p.has(id) } // the ISR may have one that is no longer assigned
 	bounced := func(id cluster.BrokerID) bool { return e.bounced(p, id) }
 	if slices.ContainsFunc(p.state.ISR, bounced) {
 		if next, ok := electBounced(p.assignment.Replicas, &p.state, eligible, bounced); ok {
-			if e.mayAllBeDead(p, &next) { // the others stay until onSignOfLife: they may have the only copies
-				next.ISR = filter(p.state.ISR, func(id cluster.BrokerID) bool { return slices.Contains(next.ISR, id) || e.online(p.tp)(id) })
-			}
-			return next, next.Leader != p.state.Leader || bounced(next.Leader) || len(next.ISR) < len(p.state.ISR), nil
+			return next, next.Leader != p.state.Leader || bounced(next.Leader) || len(next.ISR) < len(p.state.ISR)
 		}
 	}
 	if e.onlySuspects(p) { // the partition has no leader until the inquiry is over
-		return withoutLeader(p.state), p.state.Leader >= 0, nil
+		return withoutLeader(p.state), p.state.Leader >= 0
 	}
 	if e.leaderOnline(p) {
 		next, changed := removeFromISR(&p.state, func(id cluster.BrokerID) bool { return !eligible(id) })
-		return next, changed, nil
+		return next, changed
 	}
 	// If no other replica can lead, a leader that is suspected or shutting down stays: it may be
 	// alive.
@@ -116,16 +101,16 @@ func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionS
 	established := func(id cluster.BrokerID) bool { return eligible(id) && p.established(id) }
 	next, _, ok := electOffline(p.assignment.Replicas, &p.state, established, unclean && !mayServe && !e.needsUncleanInquiry(p))
 	if ok {
-		return next, true, nil
+		return next, true
 	}
 	if mayServe && e.restarted(p, e.brokers[p.state.Leader]) { // the new process must not continue in the old one's epoch
-		return withoutLeader(p.state), true, nil
+		return withoutLeader(p.state), true
 	}
 	if mayServe {
-		return p.state, false, nil
+		return p.state, false
 	}
 	next, changed := removeFromISR(&p.state, func(id cluster.BrokerID) bool { return e.certainlyGone(p, id) })
-	return next, changed, nil
+	return next, changed
 }
 
 // established reports whether a replica is more than the unfinished copy of a move. The setting for unclean elections
@@ -153,7 +138,7 @@ func (e *elections) adjusted(o outcome, reason string) {
 	}
 	if !o.written {
 		e.tellAllBrokers(p) // its offline replicas have changed
-		e.askHeldLeader(p)
+		e.askIfHeld(p)
 		return
 	}
 	if o.before.Leader != p.state.Leader {

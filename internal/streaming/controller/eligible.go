@@ -58,15 +58,15 @@ func (m *model) hasMemberToDrop(p *partition) bool {
 }
 
 // suspect reports whether an ISR member may not be the process that was in sync. Then nothing is known
-// about its log. Apache's broker is suspect only if it has a rival. A single replica has none,
-// unless it lacks records, or a restore has left a log on another broker.
+// about its log. That matters only if it has a rival. Apache's broker has none as the only member. A single
+// replica has none, unless it lacks records, or a restore has left a log on another broker.
 func (m *model) suspect(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
 	if b == nil || !slices.Contains(p.state.ISR, id) {
 		return false
 	}
 	if !b.Ours {
-		return m.bounced(p, id) && m.hasRival(p)
+		return m.bounced(p, id) && len(p.state.ISR) > 1
 	}
 	unknown := p.state.Leader < 0 // it was registered when the partition lost its leader, and could not lead
 	if m.bounced(p, id) {
@@ -161,14 +161,6 @@ func (m *model) needsUncleanInquiry(p *partition) bool {
 // needsInquiry reports whether the next leader of a partition depends on where the logs end.
 func (m *model) needsInquiry(p *partition) bool { return m.onlySuspects(p) || m.needsUncleanInquiry(p) }
 
-// mayAllBeDead reports whether only registrations show that the ISR of the next state is alive. When an ensemble
-// returns from an outage, it has the registrations of dead machines for a whole session timeout.
-func (m *model) mayAllBeDead(p *partition, next *cluster.PartitionState) bool {
-	return !slices.ContainsFunc(next.ISR, func(id cluster.BrokerID) bool {
-		return m.bounced(p, id) || m.brokers[id].answered || !m.brokers[id].Ours
-	})
-}
-
 // bounced reports whether an ISR member has registered again since the partition's state was decided: its
 // registration is newer than the newest one that the controller knew then (AsOf).
 //
@@ -183,11 +175,12 @@ func (m *model) bounced(p *partition, id cluster.BrokerID) bool {
 }
 
 // keepsAsOf reports whether the next state has ISR members whose present process is not known to be in
-// sync: it has no leader, or it has had one all the time and keeps a follower that has bounced or is gone. Then its
-// AsOf must stay the same, or a restarted member would pass for the process that was in sync.
+// sync: it has no leader, or one that has been in sync all the time keeps a follower that is suspect or gone. Then
+// its AsOf must stay the same, or a restarted member would pass for the process that was in sync.
 func (m *model) keepsAsOf(p *partition, next *cluster.PartitionState) bool {
-	unknown := func(id cluster.BrokerID) bool { return !m.registered(id) || m.bounced(p, id) }
-	return next.Leader < 0 || p.state.Leader >= 0 && !m.bounced(p, next.Leader) && slices.ContainsFunc(next.ISR, unknown)
+	unknown := func(id cluster.BrokerID) bool { return !m.registered(id) || m.suspect(p, id) }
+	continues := slices.Contains(p.state.ISR, next.Leader) && !m.suspect(p, next.Leader)
+	return next.Leader < 0 || continues && slices.ContainsFunc(next.ISR, unknown)
 }
 
 // newestRegistration returns the AsOf of states that are decided now.

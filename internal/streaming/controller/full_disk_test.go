@@ -136,8 +136,8 @@ func TestAMoveEndsWithoutFullReplicas(t *testing.T) {
 
 // Broker 1 is full, and is in sync until the added replica lets the others do without it.
 func TestAMoveEndsWhenItsFullReplicaGivesWay(t *testing.T) {
-	w, _ := threeBrokers(t)
-	w.register(4)
+	w, _ := threeOf(t, (*world).returned)
+	w.returned(4)
 	w.step(brokersChanged{})
 	err := w.askForISR(2, 1)
 	w.fill(1, 3)

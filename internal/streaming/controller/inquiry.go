@@ -97,7 +97,6 @@ type inquiry struct {
 	since    time.Time          // when the inquiry began, or when returned last grew
 	returned []cluster.BrokerID // the replicas that have been asked
 	ends     map[cluster.BrokerID]logEnd
-	lengths  map[cluster.BrokerID]logLength // of Apache's members of the ISR
 	// begins has the replicas' notes: where an epoch began that the replica led. A note stays true,
 	// but each incarnation is asked, because an earlier one may not have made it yet.
 	begins map[cluster.BrokerID]epochBegin
@@ -117,7 +116,7 @@ func (m *model) incomplete(p *partition, leader cluster.BrokerID, isr []cluster.
 		end, answered := p.inquiry.ends[id]
 		return answered && end.offset >= elected.tail.Committed
 	}
-	allMembersLost := m.epochFloor() == 0 && !slices.ContainsFunc(isr, kept)
+	allMembersLost := m.epochFloor() == 0 && !m.isApaches(leader) && !slices.ContainsFunc(isr, kept)
 	return !p.inquiry.complete || elected.lost || allMembersLost
 }
 
@@ -283,7 +282,7 @@ func (q *inquiries) ask() {
 		if p.inquiry == nil {
 			p.inquiry = &inquiry{
 				since: q.now, ends: map[cluster.BrokerID]logEnd{}, begins: map[cluster.BrokerID]epochBegin{},
-				asked: map[cluster.BrokerID]cluster.BrokerEpoch{}, lengths: map[cluster.BrokerID]logLength{},
+				asked: map[cluster.BrokerID]cluster.BrokerEpoch{},
 			}
 		}
 		for _, id := range p.assignment.Replicas {
@@ -328,12 +327,9 @@ func (q *inquiries) isAsked(p *partition, id cluster.BrokerID) bool {
 }
 
 func (q *inquiry) knows(b *broker) bool {
-	if !b.Ours {
-		return q.lengths[b.ID].broker == b.Epoch
-	}
 	end, ended := q.ends[b.ID]
 	begin, begun := q.begins[b.ID]
-	return ended && begun && end.broker == b.Epoch && begin.broker == b.Epoch
+	return ended && end.broker == b.Epoch && (!b.Ours || begun && begin.broker == b.Epoch)
 }
 
 // askLogs returns the request for one of the two questions: latestTimestamp or
@@ -447,10 +443,11 @@ const (
 // assess decides whether the partition's furthest log can be elected. candidates are the replicas
 // that have answered, the furthest log first. Equal logs are in the order of the assignment.
 func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdict) {
-	if leader, pending := q.apacheLeader(p); pending {
-		return nil, waitOn
-	} else if leader >= 0 {
-		return []cluster.BrokerID{leader}, elect
+	if longest := q.longestMembers(p); len(longest) > 0 {
+		if q.awaitsMember(p) {
+			return longest, waitOn
+		}
+		return longest, elect
 	}
 	var whole, absent, silent, memberMayRun, emptied bool
 	for _, id := range p.assignment.Replicas {
@@ -599,9 +596,7 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 		}
 		q.states.change(ready, decide, func(o outcome) {
 			if o.written {
-				if !q.isApaches(o.p.state.Leader) {
-					q.logFurthest(o)
-				}
+				q.logFurthest(o)
 				o.p.inquiry = nil
 			}
 			q.elections.adjusted(o, "furthest log")
@@ -672,6 +667,7 @@ func (q *inquiries) expectsAnswer(p *partition) bool {
 }
 
 // furthest returns the state in which the furthest log leads. The equal logs are in sync, and the members that vouch for it.
+// Next to Apache's leader, all candidates are equal.
 func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool) {
 	candidates, _ := q.assess(p)
 	if len(candidates) == 0 {
@@ -686,7 +682,7 @@ func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool
 	next.LeaderEpoch = p.nextEpoch()
 	next.Recovery = cluster.Recovered
 	next.ISR = filter(candidates, func(id cluster.BrokerID) bool {
-		return id == next.Leader || p.inquiry.equal(id, next.Leader) || p.vouchesFor(id, next.Leader)
+		return id == next.Leader || q.isApaches(next.Leader) || p.inquiry.equal(id, next.Leader) || p.vouchesFor(id, next.Leader)
 	})
 	return next, true
 }
@@ -734,8 +730,7 @@ func (m *model) unheard(p *partition, isr []cluster.BrokerID) []cluster.BrokerID
 	return filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
 		end, answered := p.inquiry.ends[id]
 		if slices.Contains(isr, id) {
-			_, measured := p.inquiry.lengths[id]
-			return !answered && !measured || end.lost && end.damagedTo <= 0
+			return !answered || end.lost && end.damagedTo <= 0
 		}
 		return !answered && m.epochFloor() > 0
 	})

@@ -41,29 +41,33 @@ func (w *world) tellLogEnds(ends map[cluster.BrokerID]logEnd, begins map[cluster
 		if !known {
 			continue
 		}
-		response := request.ResponseKind().(*kmsg.ListOffsetsResponse)
-		topic := kmsg.NewListOffsetsResponseTopic()
-		topic.Topic = "t"
-		answer := kmsg.NewListOffsetsResponseTopicPartition()
-		switch begin, noted := begins[send.To]; {
-		case !asksEpochBegins(request):
-			answer.LeaderEpoch, answer.Offset, answer.Timestamp = int32(end.epoch), int64(end.offset), int64(end.damagedTo)
-			answer.UnknownTags.Set(cluster.LogTailTag, end.tail.Encode())
-			answer.UnknownTags.Set(cluster.LogStartTag, cluster.EncodeLogStart(end.start))
-			if end.lost {
-				answer.ErrorCode = kerr.OffsetNotAvailable.Code
-			}
-		case noted:
-			answer.LeaderEpoch, answer.Offset, answer.Timestamp = int32(begin.epoch), int64(begin.start), int64(begin.before)
-		case send.To == 2: // this version does not know the question
-			answer.ErrorCode = kerr.UnsupportedVersion.Code
-		}
-		topic.Partitions = append(topic.Partitions, answer)
-		response.Topics = append(response.Topics, topic)
-		w.step(answerEvent(send.To, w.epochOf(send.To), request, response))
+		w.step(answerEvent(send.To, w.epochOf(send.To), request, logAnswer(send.To, request, end, begins)))
 	}
 	slices.Sort(asked)
 	return asked
+}
+
+func logAnswer(id cluster.BrokerID, request *kmsg.ListOffsetsRequest, end logEnd, begins map[cluster.BrokerID]epochBegin) kmsg.Response {
+	response := request.ResponseKind().(*kmsg.ListOffsetsResponse)
+	topic := kmsg.NewListOffsetsResponseTopic()
+	topic.Topic = "t"
+	answer := kmsg.NewListOffsetsResponseTopicPartition()
+	switch begin, noted := begins[id]; {
+	case !asksEpochBegins(request):
+		answer.LeaderEpoch, answer.Offset, answer.Timestamp = int32(end.epoch), int64(end.offset), int64(end.damagedTo)
+		answer.UnknownTags.Set(cluster.LogTailTag, end.tail.Encode())
+		answer.UnknownTags.Set(cluster.LogStartTag, cluster.EncodeLogStart(end.start))
+		if end.lost {
+			answer.ErrorCode = kerr.OffsetNotAvailable.Code
+		}
+	case noted:
+		answer.LeaderEpoch, answer.Offset, answer.Timestamp = int32(begin.epoch), int64(begin.start), int64(begin.before)
+	case id == 2: // this version does not know the question
+		answer.ErrorCode = kerr.UnsupportedVersion.Code
+	}
+	topic.Partitions = append(topic.Partitions, answer)
+	response.Topics = append(response.Topics, topic)
+	return response
 }
 
 // waitForAnswers lets time pass in which no broker answers.
@@ -180,8 +184,8 @@ func TestRestarts(t *testing.T) {
 			ends: ends{1: at(4, 60), 2: at(4, 80), 3: at(4, 70)}, leader: 2, later: 2, isrThen: ids(2)},
 		{name: "all lost power, one is missing", isr: ids(1, 2, 3), back: ids(1, 2),
 			ends: ends{1: at(4, 80), 2: at(4, 80)}, leader: none, later: 1, isrThen: ids(1, 2)},
-		{name: "one of two is Apache's", isr: ids(1, 2), back: ids(1), apache: ids(2),
-			ends: ends{1: at(4, 80), 2: at(4, 80)}, leader: 2, later: 2, isrThen: ids(2)},
+		{name: "one of two is Apache's", isr: ids(2, 1), back: ids(2), apache: ids(1),
+			ends: ends{1: at(4, 80), 2: at(4, 80)}, leader: 1, later: 1, isrThen: ids(1, 2)},
 		{name: "Apache's log is shorter", isr: ids(2, 1), back: ids(1, 3), apache: ids(2),
 			ends: ends{1: at(4, 80), 2: at(4, 70), 3: at(4, 60)}, leader: 1, later: 1, isrThen: ids(1)},
 		{name: "Apache's log is shorter than one outside the ISR", isr: ids(2, 1), back: ids(1, 3), apache: ids(2),
@@ -529,7 +533,7 @@ func TestSurvivorStaysInTheISR(t *testing.T) {
 					t.Fatalf("before any answer: %+v", got)
 				}
 				if !dead {
-					w.step(leaderAndISRAnswered{3, w.epochOf(3), &kmsg.LeaderAndISRResponse{}})
+					w.confirmRoles(3)
 					if got := w.state("t", 0); got.Leader != 2 || !slices.Equal(got.ISR, ids(2, 3)) {
 						t.Errorf("after an answer: %+v", got)
 					}
@@ -624,7 +628,7 @@ func TestISRDoesNotShrinkToADeadBroker(t *testing.T) {
 			w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 20}, 2: {offset: 20}}, nil)
 			w.waitForAnswers(defaultReplicaWait)
 		} else {
-			w.step(leaderAndISRAnswered{3, w.epochOf(3), &kmsg.LeaderAndISRResponse{}})
+			w.confirmRoles(3)
 		}
 		if got := w.state("t", 0); got.Leader != want[0] || !slices.Equal(got.ISR, want) {
 			t.Errorf("dead: %v: %+v", dead, got)

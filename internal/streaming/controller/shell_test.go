@@ -136,12 +136,14 @@ func (b *scriptedBroker) serve(listener net.Listener) {
 			b.s.received <- received{b.id, request.Body}
 			b.busy.Lock()
 			defer b.busy.Unlock()
+			response := request.Body.ResponseKind()
 			if body, ok := request.Body.(*kmsg.LeaderAndISRRequest); ok {
 				for _, states := range body.TopicStates {
 					b.answered.Store(states.Topic, true)
 				}
+				response = acceptRoles(body)
 			}
-			request.Reply(request.Body.ResponseKind())
+			request.Reply(response)
 		})
 	}
 	b.server.Handle(kmsg.ApiVersions.Int16(), 0, 3, func(request *wire.Request) {

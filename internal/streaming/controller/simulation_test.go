@@ -243,6 +243,8 @@ func (s *simulation) recover() {
 	s.step(brokersChanged{})
 	for len(s.sends) > 0 {
 		s.answer(func(cluster.BrokerID) bool { return true })
+		s.now = s.now.Add(longWait * defaultReplicaWait) // no broker tells where its logs end
+		s.step(inquiryTicked{})
 	}
 	if s.resign != nil {
 		s.t.Fatal("resigned: ", s.resign)

@@ -72,7 +72,7 @@ type broker struct {
 	shuttingDown bool
 	suspected    bool
 	unresponsive *journal.UnresponsiveBroker
-	answered     bool                                // this controller has had a response to LeaderAndIsr from it; see doubtApache
+	answered     bool                                // this controller has had a response to LeaderAndIsr from it; see vouches
 	full         func(cluster.TopicPartition) bool   // whether a replica's log directory has no room: see spared
 	offline      map[cluster.TopicPartition]struct{} // replicas that the broker cannot serve: see onLeaderAndISR
 }
@@ -89,10 +89,10 @@ type model struct {
 	byTopicID map[cluster.TopicID]*topic
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
-	// asInKafka is set for Apache's brokers, until one is found to have failed before its session ends: see awaitsApache.
-	asInKafka map[cluster.BrokerID]bool
-	verdict   journal.Verdict
-	links     []journal.Silence // that are broken
+	// ours has the brokers whose last registration that this controller has seen was understudy's.
+	ours    map[cluster.BrokerID]bool
+	verdict journal.Verdict
+	links   []journal.Silence // that are broken
 }
 
 func newModel() *model {
@@ -101,7 +101,7 @@ func newModel() *model {
 		topics:     map[string]*topic{},
 		byTopicID:  map[cluster.TopicID]*topic{},
 		unreadable: map[string]bool{},
-		asInKafka:  map[cluster.BrokerID]bool{},
+		ours:       map[cluster.BrokerID]bool{},
 	}
 }
 
@@ -131,14 +131,11 @@ func (m *model) addBroker(info cluster.Broker) {
 	m.brokers[info.ID] = &broker{
 		Broker: info, unresponsive: m.verdict.Of(info.Epoch), full: m.verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
 	}
-	if _, seen := m.asInKafka[info.ID]; !seen || info.Ours {
-		m.asInKafka[info.ID] = !info.Ours
-	}
+	m.ours[info.ID] = info.Ours
 	m.ids = nil
 }
 
 func (m *model) removeBroker(id cluster.BrokerID) {
-	m.asInKafka[id] = m.leavesAsInKafka(id)
 	delete(m.brokers, id)
 	m.ids = nil
 }

@@ -288,4 +288,32 @@ func (w *world) answer(alive func(cluster.BrokerID) bool) {
 	}
 }
 
+// acceptRoles is the answer of a broker that serves all its replicas.
+func acceptRoles(request *kmsg.LeaderAndISRRequest) *kmsg.LeaderAndISRResponse {
+	response := request.ResponseKind().(*kmsg.LeaderAndISRResponse)
+	for _, states := range request.TopicStates {
+		answer := kmsg.LeaderAndISRResponseTopic{TopicID: states.TopicID}
+		for i := range states.PartitionStates {
+			answer.Partitions = append(answer.Partitions, kmsg.LeaderAndISRResponseTopicPartition{Partition: states.PartitionStates[i].Partition})
+		}
+		response.Topics = append(response.Topics, answer)
+	}
+	return response
+}
+
+// confirmRoles answers the LeaderAndIsr requests to a broker. There must be one.
+func (w *world) confirmRoles(id cluster.BrokerID) {
+	w.t.Helper()
+	isAsked := func(send Send) bool { return send.To == id && send.Request.Key() == kmsg.LeaderAndISR.Int16() }
+	sends := w.sends
+	if w.sends = slices.DeleteFunc(slices.Clone(sends), isAsked); len(w.sends) == len(sends) {
+		w.t.Fatalf("broker %d has not been asked", id)
+	}
+	for _, send := range sends {
+		if isAsked(send) {
+			w.step(leaderAndISRAnswered{id, w.epochOf(id), acceptRoles(send.Request.(*kmsg.LeaderAndISRRequest))})
+		}
+	}
+}
+
 func ids(list ...cluster.BrokerID) []cluster.BrokerID { return list }

@@ -1,0 +1,73 @@
+package controller
+
+import (
+	"slices"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// A registration does not show that a broker is alive. It may have lost power, and the end of its log. If the ISR shrank
+// to such a broker, the partition would wait for it, and then forget what the other members had. So the controller
+// removes members only if one that stays vouches for the smaller ISR. Otherwise it holds the ISR, tells the leader its
+// role, and shrinks the ISR when a member answers.
+//
+// Among understudy's brokers, one answer to this controller is enough: an inquiry also asks the replicas outside the ISR.
+// It cannot compare their logs with Apache's. So an ISR with Apache's broker needs a new answer each time.
+
+// vouches reports whether a member of the ISR is known to have been alive recently enough.
+func (e *elections) vouches(p *partition, id cluster.BrokerID) bool {
+	if id != e.self && slices.ContainsFunc(p.state.ISR, func(member cluster.BrokerID) bool { return !e.ours[member] }) {
+		return false
+	}
+	b, self := e.brokers[id], e.brokers[e.self]
+	if b == nil || b.answered {
+		return b != nil
+	}
+	// An ensemble that returns from an outage has the registrations of dead machines for a whole session timeout.
+	// They are older than that of a member that has restarted, or than the controller's.
+	if slices.ContainsFunc(p.state.ISR, func(member cluster.BrokerID) bool { return e.bounced(p, member) }) {
+		return e.bounced(p, id)
+	}
+	return self == nil || b.Epoch >= self.Epoch
+}
+
+// hold gives the next state the present ISR, unless a member vouches for its own. It reports whether that leaves
+// anything to write.
+func (e *elections) hold(p *partition, next *cluster.PartitionState) (write bool) {
+	if len(next.ISR) == len(p.state.ISR) || !slices.Contains(p.state.ISR, next.Leader) ||
+		slices.ContainsFunc(next.ISR, func(id cluster.BrokerID) bool { return e.vouches(p, id) }) {
+		return true
+	}
+	next.ISR = p.state.ISR
+	return next.Leader != p.state.Leader
+}
+
+// withoutHold returns the state that a partition with a leader would have if its ISR were not held.
+func (e *elections) withoutHold(p *partition) (next cluster.PartitionState, held bool) {
+	if !p.known || p.topic.deletion != nil || !e.hasMemberToDrop(p) || !e.leaderOnline(p) {
+		return p.state, false
+	}
+	return e.decideLeader(p, false)
+}
+
+// askIfHeld sends an unchanged state to a leader whose answer lets the ISR shrink.
+func (e *elections) askIfHeld(p *partition) {
+	if next, held := e.withoutHold(p); held {
+		e.tellLeader([]cluster.BrokerID{next.Leader}, p, false)
+	}
+}
+
+// release shrinks the held ISRs in which a broker stays that has just shown that it is alive.
+func (m *membership) release(id cluster.BrokerID, parts []*partition, done func()) {
+	decide := func(p *partition) (cluster.PartitionState, bool, error) {
+		next, held := m.elections.withoutHold(p)
+		return next, held && slices.Contains(next.ISR, id), nil
+	}
+	parts = filterPartitions(parts, func(p *partition) bool {
+		_, write, _ := decide(p)
+		return write
+	})
+	m.states.change(parts, decide, func(o outcome) { m.elections.adjusted(o, "broker answered") }, func() {
+		m.reassignments.complete(parts, done) // one may have waited for a full replica to leave
+	})
+}
