@@ -223,6 +223,19 @@ func TestElectionWithoutAnInSyncReplica(t *testing.T) {
 	}
 }
 
+func TestOneWarningForAWaveWithoutABroker(t *testing.T) {
+	s, wave := &admin.ClusterState{}, &journal.Wave{At: time.Unix(1, 0)}
+	for _, topic := range []string{"a", "b"} {
+		s.Topics = append(s.Topics, admin.Topic{Name: topic, Partitions: []admin.Partition{{Topic: topic, Replicas: []int32{1, 2}}}})
+		change := journal.Change{Partitions: map[string]journal.Spans{topic: {{}}}}
+		change.Replicas = []journal.Replica{{Broker: 2, Standing: journal.Gone}}
+		s.PartialElections = append(s.PartialElections, journal.Event{Wave: wave, Change: change})
+	}
+	if found := checkElections(s); len(found) != 1 || !strings.Contains(found[0].Problem, "a-0") || !strings.Contains(found[0].Problem, "b-0") {
+		t.Error(texts(found))
+	}
+}
+
 func TestInternalTopicIsOnlyOnDisk(t *testing.T) {
 	s := &admin.ClusterState{Brokers: []int32{1}, Folders: []admin.Folder{{Broker: 1, Topic: "__consumer_offsets"}}}
 	if got := texts(checkCoordinators(s, nil)); !strings.HasPrefix(got, "warning: __consumer_offsets does not exist") {

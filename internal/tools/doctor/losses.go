@@ -37,14 +37,25 @@ func checkElections(s *admin.ClusterState) Findings {
 	for _, loss := range s.LossyElections {
 		found = append(found, CheckElection(s, loss.Wave.At, loss.Change))
 	}
+	type absence struct {
+		wave   *journal.Wave
+		broker cluster.BrokerID
+	}
+	var absences []absence
+	missed := map[absence][]string{} // a wave has one election for each order of replicas
 	for _, election := range s.PartialElections {
 		for _, replica := range election.Change.Replicas {
-			if names := stillMissing(s, &election.Change, replica); len(names) > 0 {
-				found.add(Warning, fmt.Sprintf("The election at %s took place without broker %d. If the other replicas had lost power, "+
-					"it may have the only copy of acknowledged records of %s.", admin.TimeText(election.Wave.At), replica.Broker, admin.Some(names)),
-					"Start it with its own disk, unless it has been in sync since. "+keptRecords).Kind = RecordsLost
+			a, names := absence{election.Wave, replica.Broker}, stillMissing(s, &election.Change, replica)
+			if len(names) > 0 && len(missed[a]) == 0 {
+				absences = append(absences, a)
 			}
+			missed[a] = append(missed[a], names...)
 		}
+	}
+	for _, a := range absences {
+		found.add(Warning, fmt.Sprintf("The election at %s took place without broker %d. If the other replicas had lost power, "+
+			"it may have the only copy of acknowledged records of %s.", admin.TimeText(a.wave.At), a.broker, admin.Some(missed[a])),
+			"Start it with its own disk, unless it has been in sync since. "+keptRecords).Kind = RecordsLost
 	}
 	return found.limited()
 }
