@@ -441,7 +441,10 @@ func (w *Witness) conclude(ctx context.Context) {
 		w.config.OnListed(w.evidence.listedAt)
 	}
 	// Peers that have just woken answer sooner, and must not report a broker whose ensemble was frozen with them.
-	w.isolated.Store(alone && !w.evidence.connected || w.oneWayFor >= ticksPerTimeout)
+	// After a cut, their pings can arrive a second before its own do. Its verdict must not end in between.
+	found := v.verdict.Of(epoch)
+	cut := found != nil && found.Cause() == journal.Silent && w.evidence.hearsNobody()
+	w.isolated.Store(alone && !w.evidence.connected || w.oneWayFor >= ticksPerTimeout || cut)
 	w.diskHung.Store(w.disk.hung)
 	if before := w.standing; standing != before {
 		w.standing = standing
@@ -449,7 +452,7 @@ func (w *Witness) conclude(ctx context.Context) {
 			w.log(slog.LevelWarn, "standing in the cluster changed", "from", before, "to", standing)
 		}
 	}
-	if v.verdict.Of(epoch) != nil || standing >= cluster.Isolated || !w.evidence.fitToControl() {
+	if found != nil || standing >= cluster.Isolated || !w.evidence.fitToControl() {
 		return
 	}
 	for i := range v.verdict {

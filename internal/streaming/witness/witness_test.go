@@ -376,6 +376,18 @@ func TestANewWitnessBelievesAConfirmation(t *testing.T) {
 	}
 }
 
+func TestBrokerThatWasCutOffReturnsWhenItHearsAPeer(t *testing.T) {
+	w := connectedWitness(t)
+	w.seen = &view{verdict: journal.Verdict{{Broker: 1, Epoch: 10, Witnesses: []cluster.BrokerID{2, 3}}}}
+	for silent, want := range []bool{false, false, true} {
+		w.evidence = evidence{connected: true, peers: 2, silent: silent}
+		w.conclude(t.Context())
+		if asks := w.Pong(kmsg.NewPtrApiVersionsResponse()).ErrorCode != 0; asks != want {
+			t.Errorf("with %d silent peers, it asks to be reported: %v", silent, asks)
+		}
+	}
+}
+
 // A firewall can let connections in, and none out.
 func TestBrokerThatIsReachedAndReachesNobodySaysSo(t *testing.T) {
 	w := connectedWitness(t)
