@@ -334,12 +334,13 @@ func (b *broker) controls() bool { return b.registered && b.serving.Controller.A
 
 // serve carries out a request as the broker's handlers do. done runs once, when it is answered.
 func (b *broker) serve(request kmsg.Request, client node, done func(kmsg.Response, error)) {
-	b.serveOn(0, request, client, done)
+	b.serveOn(0, request, clientIDOf(client), done)
 }
 
+func clientIDOf(client node) string { return fmt.Sprintf("client-%d", client) }
+
 // serveOn is serve for a request that comes on a connection whose number matters.
-func (b *broker) serveOn(connection uint64, request kmsg.Request, client node, done func(kmsg.Response, error)) {
-	clientID := fmt.Sprintf("client-%d", client)
+func (b *broker) serveOn(connection uint64, request kmsg.Request, clientID string, done func(kmsg.Response, error)) {
 	handledAtOnce := b.meta.Image().Complete() && !b.serving.Holds(clientID, connection)
 	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.TransactionID == nil && handledAtOnce {
 		b.producing = append(b.producing, produce)
@@ -415,18 +416,18 @@ func responseOf[R kmsg.Response](answer any, err error) (response R, _ error) {
 }
 
 // serveBroker carries out a request of another broker.
-func (b *broker) serveBroker(request kmsg.Request, from cluster.BrokerID, connection uint64, reply func(kmsg.Response, error)) {
+func (b *broker) serveBroker(request kmsg.Request, clientID string, connection uint64, reply func(kmsg.Response, error)) {
 	if !b.registered {
-		b.early = append(b.early, func() { b.serveBroker(request, from, connection, reply) })
+		b.early = append(b.early, func() { b.serveBroker(request, clientID, connection, reply) })
 		return
 	}
 	named, ok := request.(*kmsg.LeaderAndISRRequest)
 	if !ok {
-		b.serveOn(connection, request, node(from), reply)
+		b.serveOn(connection, request, clientID, reply)
 		return
 	}
 	b.disturbRoles()
-	b.serveOn(connection, request, node(from), func(response kmsg.Response, err error) {
+	b.serveOn(connection, request, clientID, func(response kmsg.Response, err error) {
 		if err == nil && response.(*kmsg.LeaderAndISRResponse).ErrorCode == 0 {
 			b.noteNamed(named)
 		}

@@ -46,7 +46,7 @@ func (b peersOf) ask(ctx context.Context, l *link, timeout time.Duration, reques
 	to, carried := b.w.processOf(l.to), requestOnWire(request)
 	response, err := responseOf[kmsg.Response](b.await(ctx, func(done func(any, error)) {
 		l.call(timeout, func(reply func(any)) {
-			to.serveOn(l.serving, carried, l.from, func(response kmsg.Response, err error) { reply(served{response, err}) })
+			to.serveOn(l.serving, carried, clientIDOf(l.from), func(response kmsg.Response, err error) { reply(served{response, err}) })
 		}, done)
 	}))
 	if err != nil {
@@ -86,6 +86,7 @@ func (b peersOf) Endpoint(id cluster.BrokerID) (cluster.Endpoint, error) {
 type connection struct {
 	*conn
 	from, to *broker
+	clientID string // by which a broker knows the pings of its witnesses
 	closed   chan struct{}
 	err      error
 	pending  []*exchange
@@ -96,7 +97,7 @@ type exchange struct{ done func(kmsg.Response, error) }
 var errReset = errors.New("connection reset by peer")
 
 // Dial connects to a broker. As TCP does, it repeats an attempt that gets no answer after a second, and doubles that.
-func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, _ wire.ClientOptions) (peers.Connection, error) {
+func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (peers.Connection, error) {
 	w, n := b.w, b.w.network
 	at := slices.IndexFunc(w.brokers, func(other *broker) bool { return hostOf(other.id) == endpoint.Host })
 	if at < 0 {
@@ -111,7 +112,7 @@ func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, _ wire.Cli
 			case !w.config.rejects && n.blocks(node(b.id), node(to.id)):
 				w.After(pause, func() { attempt(2 * pause) })
 			default:
-				answer, err := to.accept(b.broker)
+				answer, err := to.accept(b.broker, cmp.Or(options.ClientID, clientIDOf(node(b.id))))
 				w.inProcess(b.broker, n.delay(), func() { done(answer, err) })
 			}
 		}
@@ -124,7 +125,7 @@ func (b peersOf) Dial(ctx context.Context, endpoint cluster.Endpoint, _ wire.Cli
 }
 
 // accept makes a connection. The kernel does that for a process that is paused, too.
-func (b *broker) accept(from *broker) (*connection, error) {
+func (b *broker) accept(from *broker, clientID string) (*connection, error) {
 	n, client, server := b.w.network, node(from.id), node(b.id)
 	if n.locked && from != b {
 		return nil, kerr.SaslAuthenticationFailed
@@ -133,7 +134,7 @@ func (b *broker) accept(from *broker) (*connection, error) {
 		return nil, errRefused
 	}
 	n.conns++
-	c := &connection{from: from, to: b, closed: make(chan struct{})}
+	c := &connection{from: from, to: b, clientID: clientID, closed: make(chan struct{})}
 	c.conn = &conn{n: n, id: n.conns, client: client, server: server, last: map[node]time.Duration{}, born: b.incarnation, lost: c.reset}
 	b.accepted = append(slices.DeleteFunc(b.accepted, func(old *connection) bool { return old.err != nil }), c)
 	return c, nil
@@ -152,7 +153,7 @@ func (c *connection) Start(request kmsg.Request, done func(kmsg.Response, error)
 			return
 		}
 		c.n.w.inProcess(c.to, 0, func() {
-			c.to.serveBroker(carried, c.from.id, c.id, func(response kmsg.Response, err error) {
+			c.to.serveBroker(carried, c.clientID, c.id, func(response kmsg.Response, err error) {
 				if !c.to.dying {
 					c.carry(c.server, c.client, func() { c.n.w.inProcess(c.from, 0, func() { c.answered(mine, response, err) }) })
 				}
