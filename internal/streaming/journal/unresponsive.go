@@ -147,8 +147,8 @@ func (v Verdict) Full(epoch cluster.BrokerEpoch) cluster.Replicas {
 // alone.
 //
 // At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
-// leaders would only add to it. Disks that hang are the first to be left out for that. Full disks do not count:
-// the controller judges them for each partition.
+// leaders would only add to it. Disks that hang are the first to be left out for that. Brokers that confirm are the
+// last: they failed before the others. Full disks do not count: the controller judges them for each partition.
 func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
 	var silent, failed, full Verdict
 	for i := range brokers {
@@ -189,7 +189,8 @@ func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
 			}
 		}
 	}
-	for _, verdict := range []Verdict{failed, silent} {
+	confirming := slices.DeleteFunc(slices.Clone(silent), func(u UnresponsiveBroker) bool { return !Confirmed(reports, u.Epoch) })
+	for _, verdict := range []Verdict{failed, silent, confirming} {
 		if 2*len(verdict) <= len(brokers) {
 			return slices.SortedFunc(slices.Values(slices.Concat(verdict, full)), func(a, b UnresponsiveBroker) int { return int(a.Broker - b.Broker) })
 		}

@@ -33,6 +33,7 @@ func TestJudge(t *testing.T) {
 		{"a confirmation alone", "oo", "!2", nil},
 		{"nor without any witness", "oa", "!1", nil},
 		{"both confirm", "oo", "12 21 !1 !2", nil},
+		{"a witness dies next to a closed port", "ooo", "13 23 !3 12 32", []cluster.BrokerID{3}},
 		{"a disk hangs", "oo", "22", []cluster.BrokerID{2}},
 		{"the only broker's disk hangs", "o", "11", nil},
 		{"a shared disk hangs", "ooo", "11 22 33", nil},
