@@ -9,6 +9,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/witness"
 	"understudy/sim/engine"
 )
 
@@ -108,6 +109,7 @@ func (w *world) outage() {
 
 // lockout freezes a broker while no broker can log in to another. It could not return from a failover.
 func (w *world) lockout(victim *broker) {
+	w.Advance(w.Now()+witness.DeadAfter(w.config.silenceTimeout), nil) // slow attempts to connect end
 	w.Trace("outage", "no broker can log in")
 	w.network.locked = true
 	w.Advance(w.Now()+4*w.config.silenceTimeout, nil) // the last proofs expire
