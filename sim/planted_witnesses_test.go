@@ -48,6 +48,18 @@ var witnessBugs = []mutant.Bug{
 		Because: "three brokers that are cut off report all their leaders, and then no verdict holds",
 	},
 	{
+		Name:    "a dead witness ends a confirmed verdict",
+		Edits:   when(inJournal+"unresponsive.go", "!Confirmed(reports, u.Epoch)", "true"),
+		Test:    "internal/streaming/journal.TestJudge",
+		Because: "a broker with a closed port joins the ISRs again",
+	},
+	{
+		Name:    "an old answer vouches for an ISR with a broker of Apache",
+		Edits:   when(inController+"shrink.go", "!e.ours[member]", "false"),
+		Test:    "internal/streaming/controller.TestTheISRShrinksToApachesBrokerAfterItHasAnswered",
+		Because: "a broker that has lost power is left as the only member",
+	},
+	{
 		Name:    "a leader is replaced that cannot be told",
 		Edits:   when(inController+"links.go", "!e.hears(e.self, old)", "false"),
 		Test:    "internal/streaming/controller.TestLeaderThatItsFollowersDoNotHearIsReplaced",
