@@ -71,7 +71,8 @@ import (
 //   - If every ISR member that has answered knows that its log lacks committed records (commitlog's
 //     LostTail; the answer is OFFSET_NOT_AVAILABLE), it waits for all replicas, without a limit. Even
 //     then, one outside the ISR is only elected if it should have all committed records (survives), and
-//     that is reported as a possible loss. Otherwise an operator has to accept the loss with an unclean election.
+//     that is reported as a possible loss. So is the election after a power failure of several members (lostPower).
+//     Otherwise an operator has to accept the loss with an unclean election.
 //   - After a restore, the furthest log may be on a broker that is no replica (movedAway). Then the partition
 //     waits for a reassignment to that broker, or for an operator's election. If an ISR member has no log, as
 //     after a move, such brokers get Settings.ReplicaWait to register.
@@ -628,7 +629,7 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 		if p.mayBeTooNew() && !q.mayBeElsewhere(p) {
 			return q.now.Sub(p.inquiry.since) >= q.wait
 		}
-		if !p.mayBeTooNew() && len(p.state.ISR) == len(p.assignment.Replicas) { // none is left for an operator to wait for
+		if !p.mayBeTooNew() && (len(p.state.ISR) == len(p.assignment.Replicas) || p.lostPower()) { // an operator has nothing to wait for
 			return true
 		}
 	}
@@ -636,6 +637,12 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 		q.logStuck(p)
 	}
 	return false
+}
+
+// lostPower reports whether the ISR has several members, and each still has a part of its log. Then no disk was replaced
+// that an operator could return. A single member could have been restored from an older copy of its folder.
+func (p *partition) lostPower() bool {
+	return len(p.state.ISR) > 1 && !slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return p.inquiry.ends[id].offset <= 0 })
 }
 
 // mayBeTooNew reports whether no replica had a log, as if the brokers were killed while the partition was created.
