@@ -30,6 +30,7 @@ func provoke(t *testing.T, cluster *Cluster, fault Fault) ProvokedFault {
 
 func producer(t *testing.T, cluster *Cluster, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
+	options = append(options, kgo.AlwaysRetryEOF()) // a broker that fails can close a connection before its first answer
 	return client(t, append(options, kgo.SeedBrokers(cluster.Kafka()...), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("orders"), kgo.MetadataMinAge(10*time.Millisecond))...)
 }
 

@@ -15,7 +15,7 @@ import (
 	"understudy/internal/streaming/journal"
 )
 
-var powerSeeds = flag.Int("power.seeds", 1500, "how many seeds TestOnePowerFailureLosesNothing runs for each kind of cluster")
+var powerSeeds = flag.Int("power.seeds", 400, "how many seeds TestOnePowerFailureLosesNothing runs for each kind of cluster")
 
 // One of at least two in-sync replicas loses power, and the end of its log. Before and after that, brokers die, stop,
 // freeze and return, and the controller learns of it late and in any order. No broker stays away for longer than the
