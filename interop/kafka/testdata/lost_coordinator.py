@@ -2,7 +2,7 @@
 import sys
 import time
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 bootstrap, group = sys.argv[1:]
 member = Consumer({"bootstrap.servers": bootstrap, "group.id": group}).consumer_group_metadata()
@@ -20,10 +20,17 @@ def commit(offset: int | None) -> None:
     producer.commit_transaction()
 
 
+def lists_all_brokers() -> bool:
+    try:
+        return len(producer.list_topics(timeout=1).brokers) == 3
+    except KafkaException:  # librdkafka repeats the request at the same broker, which may be the dead one
+        return True
+
+
 commit(1)
 print("committed", flush=True)
 sys.stdin.read()  # until the coordinator is dead
-while len(producer.list_topics().brokers) == 3:
+while lists_all_brokers():
     time.sleep(0.05)
 commit(None)  # after this, all connections are open, and none changes any more
 commit(2)
