@@ -257,16 +257,11 @@ func (s *site) answerAll() {
 
 // answerRequests answers what the controller has sent to the machine.
 func (s *site) answerRequests(m *machine) bool {
-	isFor := func(send Send) bool { return send.To == m.id }
-	if m.process != running || s.deposed || !slices.ContainsFunc(s.sends, isFor) {
+	if m.process != running || s.deposed {
 		return false
 	}
-	sends := s.sends
-	s.sends = slices.DeleteFunc(slices.Clone(sends), isFor)
+	sends := s.takeSends(func(send Send) bool { return send.To == m.id })
 	for _, send := range sends {
-		if !isFor(send) {
-			continue
-		}
 		switch request := send.Request.(type) {
 		case *kmsg.LeaderAndISRRequest:
 			if request.BrokerEpoch == int64(s.epochOf(m.id)) {
@@ -277,7 +272,7 @@ func (s *site) answerRequests(m *machine) bool {
 			s.step(answerEvent(m.id, s.epochOf(m.id), request, logAnswer(m.id, request, logEnd{offset: m.end}, nil)))
 		}
 	}
-	return true
+	return len(sends) > 0
 }
 
 func (s *site) takeRole(m *machine, state *kmsg.LeaderAndISRRequestTopicPartition) {

@@ -20,8 +20,11 @@ func (e *elections) vouches(p *partition, id cluster.BrokerID) bool {
 		return false
 	}
 	b, self := e.brokers[id], e.brokers[e.self]
-	if b == nil || b.answered {
-		return b != nil
+	if b == nil {
+		return false
+	}
+	if b.answered {
+		return true
 	}
 	// An ensemble that returns from an outage has the registrations of dead machines for a whole session timeout.
 	// They are older than that of a member that has restarted, or than the controller's.

@@ -301,18 +301,29 @@ func acceptRoles(request *kmsg.LeaderAndISRRequest) *kmsg.LeaderAndISRResponse {
 	return response
 }
 
+// takeSends removes some of the requests that wait for an answer, and returns them.
+func (w *world) takeSends(which func(Send) bool) (taken []Send) {
+	var rest []Send
+	for _, send := range w.sends {
+		if which(send) {
+			taken = append(taken, send)
+		} else {
+			rest = append(rest, send)
+		}
+	}
+	w.sends = rest
+	return taken
+}
+
 // confirmRoles answers the LeaderAndIsr requests to a broker. There must be one.
 func (w *world) confirmRoles(id cluster.BrokerID) {
 	w.t.Helper()
-	isAsked := func(send Send) bool { return send.To == id && send.Request.Key() == kmsg.LeaderAndISR.Int16() }
-	sends := w.sends
-	if w.sends = slices.DeleteFunc(slices.Clone(sends), isAsked); len(w.sends) == len(sends) {
+	sends := w.takeSends(func(send Send) bool { return send.To == id && send.Request.Key() == kmsg.LeaderAndISR.Int16() })
+	if len(sends) == 0 {
 		w.t.Fatalf("broker %d has not been asked", id)
 	}
 	for _, send := range sends {
-		if isAsked(send) {
-			w.step(leaderAndISRAnswered{id, w.epochOf(id), acceptRoles(send.Request.(*kmsg.LeaderAndISRRequest))})
-		}
+		w.step(leaderAndISRAnswered{id, w.epochOf(id), acceptRoles(send.Request.(*kmsg.LeaderAndISRRequest))})
 	}
 }
 
