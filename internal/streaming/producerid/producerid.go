@@ -84,8 +84,7 @@ func (m *Manager) Next(ctx context.Context) (int64, error) {
 	}
 }
 
-// take returns an id, or a channel that is closed when the next block arrives. It requests the next
-// block when nine tenths of the current one are used.
+// take returns an id, or a channel that is closed when the next block arrives.
 func (m *Manager) take() (id int64, arrived <-chan struct{}, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,11 +96,16 @@ func (m *Manager) take() (id int64, arrived <-chan struct{}, ok bool) {
 		id, ok = m.mu.next, true
 		m.mu.next++
 	}
+	m.restockLocked()
+	return id, m.mu.arrived, ok
+}
+
+// restockLocked requests the next block when nine tenths of the current one are used.
+func (m *Manager) restockLocked() {
 	if left := m.mu.end - m.mu.next; left <= int64(m.mu.size)/10 && m.mu.ahead == nil && !m.mu.fetching && m.ctx.Err() == nil {
 		m.mu.fetching = true
 		m.wait.Go(m.fetch)
 	}
-	return id, m.mu.arrived, ok
 }
 
 // fetch requests a block until it gets one.
@@ -143,7 +147,9 @@ func (m *Manager) accept(block Block) error {
 func (m *Manager) Discard() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.mu.next, m.mu.ahead = m.mu.end, nil
+	if m.mu.next, m.mu.ahead = m.mu.end, nil; m.mu.size > 0 {
+		m.restockLocked() // the ensemble may be away when the next producer asks
+	}
 }
 
 // Close stops requesting blocks, and waits until the last request has ended. Available ids are

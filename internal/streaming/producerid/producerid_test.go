@@ -131,3 +131,15 @@ func TestDiscardedIDsAreNotAssigned(t *testing.T) {
 		m.Discard()
 	}
 }
+
+func TestDiscardedIDsAreReplacedBeforeAProducerAsks(t *testing.T) {
+	start := int64(0)
+	m := New(func(context.Context) (Block, error) { start += 1000; return Block{Start: start, Count: 1000}, nil }, nil)
+	defer m.Close()
+	m.Next(t.Context())
+	m.Discard()
+	m.wait.Wait()
+	if id, ok := m.TryNext(); id != 2000 || !ok {
+		t.Errorf("id %d, in stock: %v", id, ok)
+	}
+}
