@@ -73,6 +73,7 @@ type Broker struct {
 	ControllerSocketTimeout       time.Duration
 	SilenceTimeout                time.Duration // 0: silent brokers are not reported
 	ElectionReplicaWait           time.Duration
+	ElectionWaitsForAll           bool
 	Replication                   Replication
 	RackAwareReads                bool // replica.selector.class is Kafka's RackAwareReplicaSelector
 	QuotaSamples                  int  // of clients
@@ -275,9 +276,12 @@ func (s *settings) zookeeper(b *Broker) {
 	b.NewClusterID = s.str("understudy.cluster.id")
 	b.ZooKeeperConnectionTimeout = s.ms("zookeeper.connection.timeout.ms")
 	if _, given := s.text("zookeeper.connection.timeout.ms"); !given {
-		b.ZooKeeperConnectionTimeout = b.ZooKeeperSessionTimeout
+		b.ZooKeeperConnectionTimeout = max(b.ZooKeeperSessionTimeout, startPatience)
 	}
 }
+
+// startPatience is how long Apache's broker outlasts a late ensemble: 18 s, after the start of its JVM.
+const startPatience = 30 * time.Second
 
 // connectString returns what is wrong with a zookeeper.connect, or "".
 func connectString(text string) string {
@@ -344,6 +348,7 @@ func (s *settings) topics(b *Broker) {
 func (s *settings) replication(b *Broker) {
 	b.ControllerSocketTimeout = s.ms("controller.socket.timeout.ms")
 	b.SilenceTimeout = s.ms("understudy.silence.timeout.ms")
+	b.ElectionWaitsForAll = s.bool("understudy.election.wait.for.all")
 	b.ElectionReplicaWait = s.ms("understudy.election.replica.wait.ms")
 	b.Replication.ReplicaLagTimeMax = s.ms("replica.lag.time.max.ms")
 	b.Replication.FetchMaxBytes = s.int32("replica.fetch.max.bytes")

@@ -499,6 +499,7 @@ func (b *Broker) controllerConfig() controller.Config {
 			MinISR:                  func() int { return int(b.dynamic.TopicDefaults().MinInsyncReplicas) },
 			Chunk:                   b.config.electionChunk,
 			ReplicaWait:             b.config.ElectionReplicaWait,
+			WaitForAll:              b.config.ElectionWaitsForAll,
 			SocketTimeout:           b.config.ControllerSocketTimeout,
 			RequestTimeout:          b.config.RequestTimeout,
 		},

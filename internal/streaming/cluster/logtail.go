@@ -9,6 +9,9 @@ const LogTailTag = 10003
 // LogStartTag is another tagged field of the answer to the controller: the log start offset in 64 bits, unless it is 0.
 const LogStartTag = 10004
 
+// OwnFolderTag is another, without a value. The log has lost its end, but not its folder.
+const OwnFolderTag = 10013
+
 // EpochHistoryTag is a tagged field of an OffsetForLeaderEpoch request, without a value. The leader then also answers
 // for epochs that ended before its log start. Without it, all of these seem to end at the log start, as in Kafka.
 const EpochHistoryTag = 10008

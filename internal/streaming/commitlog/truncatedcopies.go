@@ -231,6 +231,11 @@ func (w *writer) predatesStart(offset cluster.Offset) bool {
 	return offset < w.inheritedEnd
 }
 
+// LostFolder reports whether a log with a lost tail was created for a partition that was not new.
+func (l *Log) LostFolder() bool {
+	return cluster.Offset(l.writer.startHighWatermark.Load()) == recreated
+}
+
 // NoteLostTail reports whether the log ends before records that were committed, and adds these to
 // Truncations. If the whole log was lost, their end is unknown, and the largest offset.
 func (l *Log) NoteLostTail() bool {

@@ -26,6 +26,8 @@ type Settings struct {
 	// ReplicaWait is how long a partition waits for missing replicas after its whole ISR has restarted;
 	// 0 means 10 s. See inquiry.go.
 	ReplicaWait time.Duration
+	// WaitForAll removes that limit while a missing replica may have records that the others have lost.
+	WaitForAll bool
 	// Chunk is how many conditional writes are in flight together; 0 means 1000. The brokers learn the
 	// result after each chunk. So after the loss of a broker with ten thousand partitions, the first
 	// clients wait for one chunk and not for all writes.

@@ -68,7 +68,8 @@ func NewCore(config CoreConfig) *Core {
 	c.elections = &elections{shared: s, states: c.states, uncleanDefault: settings.UncleanLeaderElection, minISR: settings.MinISR}
 	c.reassignments = &reassignments{shared: s, states: c.states}
 	c.inquiries = &inquiries{
-		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments, wait: settings.ReplicaWait,
+		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments,
+		wait: settings.ReplicaWait, waitForAll: settings.WaitForAll,
 	}
 	c.reassignments.ask = c.inquiries.ask
 	c.requested = &requestedElections{shared: s, elections: c.elections, inquiries: c.inquiries, imbalancePercent: settings.LeaderImbalancePercent}

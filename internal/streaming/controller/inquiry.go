@@ -69,10 +69,9 @@ import (
 //     waits longer while fewer than min.insync.replicas have answered: they could not take acks=all anyway.
 //     The unfinished copies of a move do not count.
 //   - If every ISR member that has answered knows that its log lacks committed records (commitlog's
-//     LostTail; the answer is OFFSET_NOT_AVAILABLE), it waits for all replicas, without a limit. Even
-//     then, one outside the ISR is only elected if it should have all committed records (survives), and
-//     that is reported as a possible loss. So is the election after a power failure of several members (lostPower).
-//     Otherwise an operator has to accept the loss with an unclean election.
+//     LostTail; the answer is OFFSET_NOT_AVAILABLE), the election is reported as a possible loss. Kafka would
+//     elect, too. An operator decides only if all those members have lost their folders: the disks may return.
+//   - With Settings.WaitForAll, no election leaves out a replica that may have the only copy of a record.
 //   - After a restore, the furthest log may be on a broker that is no replica (movedAway). Then the partition
 //     waits for a reassignment to that broker, or for an operator's election. If an ISR member has no log, as
 //     after a move, such brokers get Settings.ReplicaWait to register.
@@ -91,6 +90,7 @@ type inquiries struct {
 	elections     *elections
 	reassignments *reassignments
 	wait          time.Duration // Settings.ReplicaWait
+	waitForAll    bool
 }
 
 // inquiry has the controller's knowledge about the logs of a partition without a leader.
@@ -123,10 +123,11 @@ func (m *model) incomplete(p *partition, leader cluster.BrokerID, isr []cluster.
 
 // logEnd is where a replica's log ends, according to one incarnation of its broker.
 type logEnd struct {
-	broker cluster.BrokerEpoch
-	epoch  cluster.LeaderEpoch // of the last record
-	offset cluster.Offset
-	lost   bool // committed records are missing
+	broker    cluster.BrokerEpoch
+	epoch     cluster.LeaderEpoch // of the last record
+	offset    cluster.Offset
+	lost      bool // committed records are missing
+	ownFolder bool // see cluster.OwnFolderTag
 	// damagedTo is the offset after the last damaged batches of the log. It is not positive if
 	// there are none.
 	damagedTo cluster.Offset
@@ -135,6 +136,9 @@ type logEnd struct {
 	behind    bool // an ISR member contradicts it; set by assess
 	undeleted bool // it has records that the ISR has deleted; set by assess
 }
+
+// lostFolder reports whether the replica has come back without its log, as with another disk.
+func (e logEnd) lostFolder() bool { return e.lost && e.offset <= 0 && !e.ownFolder }
 
 // contradicts reports whether another log lacks a record that this one, of an ISR member, knows to be committed.
 // After an unclean election the records of two logs can both have been committed. Then the later epoch counts,
@@ -327,6 +331,11 @@ func (q *inquiries) isAsked(p *partition, id cluster.BrokerID) bool {
 	return q.canBeAsked(p, id) || q.online(p.tp)(id) && slices.Contains(p.state.ISR, id)
 }
 
+func (q *inquiry) lacksAnswer(id cluster.BrokerID) bool {
+	_, answered := q.ends[id]
+	return !answered
+}
+
 func (q *inquiry) knows(b *broker) bool {
 	end, ended := q.ends[b.ID]
 	begin, begun := q.begins[b.ID]
@@ -393,6 +402,7 @@ func (q *inquiries) onLogEnds(event logEndsAnswered) {
 			lost: lost, damagedTo: cluster.Offset(answer.Timestamp), tail: cluster.LogTailIn(&answer.UnknownTags),
 			start: cluster.LogStartIn(&answer.UnknownTags),
 		}
+		_, end.ownFolder = cluster.Tagged(&answer.UnknownTags, cluster.OwnFolderTag)
 		p.inquiry.ends[event.id] = end
 		return true
 	})
@@ -464,7 +474,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		default:
 			candidates = append(candidates, id)
 			whole = whole || member && !p.inquiry.ends[id].lost
-			emptied = emptied || member && p.inquiry.ends[id].lost && p.inquiry.ends[id].offset <= 0
+			emptied = emptied || member && p.inquiry.ends[id].lostFolder()
 		}
 	}
 	if len(candidates) == 0 {
@@ -487,9 +497,11 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		return candidates, ifUnclean
 	case absent && q.now.Sub(p.inquiry.since) < wait:
 		return candidates, waitOn
-	case whole && absent && q.now.Sub(p.inquiry.since) < longWait*q.wait:
+	case absent && q.waitForAll && (!whole || slices.ContainsFunc(p.state.ISR, p.inquiry.lacksAnswer)):
+		return candidates, ifUnclean
+	case (whole || q.lostOnlyPower(p)) && absent && q.now.Sub(p.inquiry.since) < longWait*q.wait:
 		return candidates, ifEnough
-	case whole:
+	case whole, absent && q.lostOnlyPower(p):
 		return candidates, elect
 	case absent:
 		return candidates, ifUnclean
@@ -572,8 +584,8 @@ func (q *inquiries) electFurthest(parts []*partition, done func()) {
 		if p.inquiry == nil || !q.needsInquiry(p) {
 			continue
 		}
-		_, v := q.assess(p)
-		verdicts[p], p.inquiry.complete = v, v == elect
+		candidates, v := q.assess(p)
+		verdicts[p], p.inquiry.complete = v, v >= ifEnough && slices.ContainsFunc(candidates, p.wholeMember)
 		if v == elect {
 			ready = append(ready, p)
 		} else if v != waitOn {
@@ -616,7 +628,6 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 	}
 	candidates, _ := q.assess(p)
 	if v == ifEnough {
-		p.inquiry.complete = true
 		return len(filter(candidates, p.established)) >= min(rules.minISR, len(p.assignment.Replicas))
 	}
 	survives := v == ifSurvives && p.survives(rules)
@@ -629,7 +640,7 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 		if p.mayBeTooNew() && !q.mayBeElsewhere(p) {
 			return q.now.Sub(p.inquiry.since) >= q.wait
 		}
-		if !p.mayBeTooNew() && (len(p.state.ISR) == len(p.assignment.Replicas) || p.lostPower()) { // an operator has nothing to wait for
+		if !p.mayBeTooNew() && (len(p.state.ISR) == len(p.assignment.Replicas) || q.lostOnlyPower(p)) { // an operator has nothing to wait for
 			return true
 		}
 	}
@@ -639,18 +650,20 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 	return false
 }
 
-// lostPower reports whether the ISR has several members, and each still has a part of its log. Then no disk was replaced
-// that an operator could return. A single member could have been restored from an older copy of its folder.
-func (p *partition) lostPower() bool {
-	return len(p.state.ISR) > 1 && !slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return p.inquiry.ends[id].offset <= 0 })
+// lostOnlyPower reports whether a power failure explains what the members of the ISR lack. One of them still has its
+// folder. Or several have answered and no replica has one, as in a partition's first seconds.
+func (q *inquiries) lostOnlyPower(p *partition) bool {
+	hasFolder := func(id cluster.BrokerID) bool { return !p.inquiry.lacksAnswer(id) && !p.inquiry.ends[id].lostFolder() }
+	answered := len(p.state.ISR) - len(filter(p.state.ISR, p.inquiry.lacksAnswer))
+	return slices.ContainsFunc(p.state.ISR, hasFolder) ||
+		answered > 1 && !slices.ContainsFunc(p.assignment.Replicas, hasFolder) && !q.mayBeElsewhere(p)
 }
 
 // mayBeTooNew reports whether no replica had a log, as if the brokers were killed while the partition was created.
 // The ISR may have shrunk even so: they need not have died in the same moment.
 func (p *partition) mayBeTooNew() bool {
 	return !slices.ContainsFunc(p.assignment.Replicas, func(id cluster.BrokerID) bool {
-		end := p.inquiry.ends[id]
-		return !end.lost || end.offset > 0
+		return !p.inquiry.ends[id].lostFolder()
 	})
 }
 
@@ -711,6 +724,11 @@ func (q *inquiries) logStuck(p *partition) {
 		return
 	}
 	p.inquiry.logged = true
+	if slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return !p.inquiry.lacksAnswer(id) && p.wholeMember(id) }) {
+		q.log(slog.LevelWarn, "no leader: understudy.election.wait.for.all is set; start the absent in-sync replicas",
+			"topic", p.tp.Topic, "partition", p.tp.Partition, "absent", filter(p.state.ISR, p.inquiry.lacksAnswer))
+		return
+	}
 	q.log(slog.LevelError, "no leader: committed records are missing from every in-sync replica that is back; "+
 		"return its disk, start the absent brokers, reassign it to brokers that have its folder, or accept the loss "+
 		"with unclean.leader.election.enable or kafka-leader-election --election-type unclean",

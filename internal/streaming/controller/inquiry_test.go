@@ -57,6 +57,9 @@ func logAnswer(id cluster.BrokerID, request *kmsg.ListOffsetsRequest, end logEnd
 		answer.LeaderEpoch, answer.Offset, answer.Timestamp = int32(end.epoch), int64(end.offset), int64(end.damagedTo)
 		answer.UnknownTags.Set(cluster.LogTailTag, end.tail.Encode())
 		answer.UnknownTags.Set(cluster.LogStartTag, cluster.EncodeLogStart(end.start))
+		if end.ownFolder {
+			answer.UnknownTags.Set(cluster.OwnFolderTag, nil)
+		}
 		if end.lost {
 			answer.ErrorCode = kerr.OffsetNotAvailable.Code
 		}
@@ -143,7 +146,7 @@ func TestRestarts(t *testing.T) {
 		{name: "it is alone, and not known to lack anything", isr: ids(1), back: ids(1),
 			ends: ends{1: at(4, 90)}, leader: none, later: 1, isrThen: ids(1)},
 		{name: "it is alone, and has lost records", isr: ids(1), back: ids(1),
-			ends: ends{1: short(4, 60)}, leader: none, later: none, stuck: true},
+			ends: ends{1: short(4, 60)}, leader: none, later: 1, isrThen: ids(1)},
 		{name: "it is alone, has lost records, and that is accepted", isr: ids(1), back: ids(1),
 			ends: ends{1: short(4, 60)}, leader: none, later: 1, isrThen: ids(1), unclean: true},
 		{name: "it has lost records that it may have committed alone", isr: ids(1), back: ids(1, 2, 3),
@@ -157,15 +160,15 @@ func TestRestarts(t *testing.T) {
 		{name: "it left with more than the others have kept", isr: ids(2, 3), back: ids(1, 2, 3), minISR: "2",
 			ends: ends{1: at(4, 70), 2: short(4, 60), 3: short(4, 55)}, leader: 1, later: 1, isrThen: ids(1)},
 		{name: "it is still away", isr: ids(2, 3), back: ids(2, 3), minISR: "2",
-			ends: ends{2: short(4, 60), 3: short(4, 55)}, leader: none, later: none, stuck: true},
+			ends: ends{2: short(4, 60), 3: short(4, 55)}, leader: none, later: 2, isrThen: ids(2)},
 		{name: "one member has lost power, and the other its disk", isr: ids(2, 3), back: ids(1, 2, 3), minISR: "2",
-			ends: ends{1: at(4, 40), 2: short(4, 60), 3: short(-1, 0)}, leader: none, later: none, stuck: true},
+			ends: ends{1: at(4, 40), 2: short(4, 60), 3: short(-1, 0)}, leader: none, later: 2, isrThen: ids(2)},
 		{name: "all are in sync, and have lost records", isr: ids(1, 2, 3), back: ids(1, 2, 3),
 			ends: ends{1: short(4, 50), 2: short(4, 60), 3: short(4, 55)}, leader: 2, later: 2, isrThen: ids(2)},
 		{name: "it is damaged, and the others have copies", isr: ids(1), back: ids(1, 2, 3),
 			ends: ends{1: damaged(4, 80, 60), 2: at(4, 70), 3: at(4, 70)}, leader: 1, later: 1, isrThen: ids(1)},
 		{name: "it has lost records, and one of two others is there", isr: ids(1), back: ids(1, 2),
-			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: none, stuck: true},
+			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: 2, isrThen: ids(2), long: true},
 		{name: "it has lost records that two had, and all are there", isr: ids(1), back: ids(1, 2, 3), minISR: "2",
 			ends: ends{1: short(4, 60), 2: at(4, 80), 3: at(4, 80)}, leader: 2, later: 2, isrThen: ids(2, 3)},
 		{name: "one outside the isr goes further, and the third may go further still", isr: ids(1), back: ids(1, 2),
@@ -209,7 +212,7 @@ func TestRestarts(t *testing.T) {
 		{name: "one outside the isr does not answer", isr: ids(1), back: ids(1, 2),
 			ends: ends{1: at(4, 80)}, leader: none, later: 1, isrThen: ids(1), long: true},
 		{name: "it has lost records, and one does not answer", isr: ids(1), back: ids(1, 2, 3),
-			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: none, stuck: true},
+			ends: ends{1: short(4, 60), 2: at(4, 80)}, leader: none, later: 2, isrThen: ids(2), long: true},
 		{name: "it is alone, and could not take acks=all", isr: ids(1, 2, 3), back: ids(1), minISR: "2",
 			ends: ends{1: at(4, 90)}, leader: none, later: 1, isrThen: ids(1), long: true},
 		{name: "two are enough for acks=all", isr: ids(1, 2, 3), back: ids(1, 2), minISR: "2",
@@ -222,6 +225,16 @@ func TestRestarts(t *testing.T) {
 			ends: ends{1: short(-1, 0), 2: short(-1, 0), 3: short(-1, 0)}, leader: none, later: 1, isrThen: ids(1, 2, 3)},
 		{name: "only the one outside has its folder", isr: ids(2, 3), back: ids(1, 2, 3),
 			ends: ends{1: at(-1, 0), 2: short(-1, 0), 3: short(-1, 0)}, leader: none, later: none, stuck: true},
+
+		// After a power failure, one machine does not boot.
+		{name: "both others know of a loss", isr: ids(1, 2, 3), back: ids(1, 2), minISR: "2",
+			ends: ends{1: short(4, 50), 2: short(4, 60)}, leader: none, later: 2, isrThen: ids(2)},
+		{name: "the other has nothing but its folder", isr: ids(1, 2), back: ids(1),
+			ends: ends{1: {epoch: -1, lost: true, ownFolder: true}}, leader: none, later: 1, isrThen: ids(1)},
+		{name: "the other has a new disk", isr: ids(1, 2), back: ids(1),
+			ends: ends{1: short(-1, 0)}, leader: none, later: none, stuck: true},
+		{name: "no folder had reached its disk", isr: ids(1, 2, 3), back: ids(1, 2),
+			ends: ends{1: short(-1, 0), 2: short(-1, 0)}, leader: none, later: 1, isrThen: ids(1, 2)},
 
 		// Records were deleted.
 		{name: "one outside has missed a deletion", isr: ids(2), back: ids(1, 2, 3),
@@ -348,7 +361,7 @@ func TestRestarts(t *testing.T) {
 func TestRestartsWithLateReturns(t *testing.T) {
 	w := newStoppedWorld(t, ids(1, 2, 3))
 	w.electedCore(9)
-	ends := map[cluster.BrokerID]logEnd{1: {epoch: 4, offset: 60, lost: true}, 2: {epoch: 4, offset: 70}, 3: {epoch: 4, offset: 80}}
+	ends := map[cluster.BrokerID]logEnd{1: {epoch: -1, lost: true}, 2: {epoch: 4, offset: 70}, 3: {epoch: 4, offset: 80}}
 	for i, wait := range []time.Duration{time.Hour, defaultReplicaWait / 2, 0} {
 		w.returned(cluster.BrokerID(i + 1))
 		w.step(brokersChanged{})
@@ -781,5 +794,26 @@ func TestUncleanElectionLeavesAGap(t *testing.T) {
 	w.electedCore(9)
 	if got := w.state("t", 0); got.Leader != 2 || !got.LeaderEpoch.FollowsGap(4) {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestAKeyWaitsForTheMachineThatDoesNotBoot(t *testing.T) {
+	for _, knowsOfLoss := range []bool{false, true} {
+		w := newStoppedWorld(t, ids(1, 2, 3))
+		w.returned(1)
+		w.returned(2)
+		w.electedCore(9)
+		w.core.inquiries.waitForAll = true
+		short := logEnd{epoch: 4, offset: 60, lost: knowsOfLoss}
+		ends := map[cluster.BrokerID]logEnd{1: short, 2: short, 3: {epoch: 4, offset: 80}}
+		w.tellLogEnds(ends, nil)
+		if w.waitForAnswers(time.Hour); w.state("t", 0).Leader >= 0 {
+			t.Fatalf("it has not waited: %+v", w.state("t", 0))
+		}
+		w.returned(3)
+		w.step(brokersChanged{})
+		if w.tellLogEnds(ends, nil); w.state("t", 0).Leader != 3 {
+			t.Errorf("after the return: %+v", w.state("t", 0))
+		}
 	}
 }

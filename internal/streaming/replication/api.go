@@ -196,6 +196,7 @@ type ListOffsetsResult struct {
 	LeaderEpoch cluster.LeaderEpoch
 	Tail        *cluster.LogTail // for the controller; with the earliest offset, the log's history for a follower
 	LogStart    cluster.Offset   // for the controller
+	OwnFolder   bool             // the same
 }
 
 // EndOffsetPart asks for the end offset of an epoch in the leader's log.

@@ -76,7 +76,7 @@ func (m *Manager) logEnd(tp cluster.TopicPartition) ListOffsetsResult {
 		}
 	}
 	if h.log.LostTail() {
-		result.Err = kerr.OffsetNotAvailable
+		result.Err, result.OwnFolder = kerr.OffsetNotAvailable, !h.log.LostFolder()
 		h.log.ScheduleCheckpoint() // so that the next process gives the same answer
 	}
 	result.Timestamp = h.damagedUpTo()

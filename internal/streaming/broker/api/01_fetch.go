@@ -61,6 +61,7 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 	body.Topics = mergeFetched(body.Topics)
 	request.Exempt = follower && !unverified
 	f := &fetch{h: h, request: request, replica: replica, version: request.Version, isolation: body.IsolationLevel, image: h.metadata.Image()}
+	f.repairs = debug && h.isFromBroker(request, replication.DebugReplica)
 	if f.follower = follower; follower {
 		request.CountAs("FetchFollower")
 	} else {
@@ -116,6 +117,7 @@ type fetch struct {
 
 	isolation int8
 	follower  bool
+	repairs   bool            // a broker reads as a consumer does
 	near      bool            // the client may be sent to other replicas
 	image     *metadata.Image // from the time when the request arrived
 }
@@ -135,7 +137,7 @@ func (f *fetch) Admit(part *replication.FetchPart) error {
 			return err
 		}
 	}
-	if f.replica == replication.ConsumerReplica {
+	if f.replica == replication.ConsumerReplica && !f.repairs {
 		return f.h.may(f.request, access.Read, access.Topic(part.TP.Topic))
 	}
 	if f.h.may(f.request, access.ClusterAction, access.Cluster) != nil {

@@ -44,6 +44,9 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 	}
 	for i := range body.Topics {
 		denied := h.may(request, access.Describe, access.Topic(body.Topics[i].Topic))
+		if denied != nil && h.isFromBroker(request, cluster.BrokerID(body.ReplicaID)) {
+			denied = nil
+		}
 		for _, partition := range body.Topics[i].Partitions {
 			part := replication.ListOffsetsPart{
 				TP:                 cluster.TopicPartition{Topic: body.Topics[i].Topic, Partition: partition.Partition},
@@ -68,6 +71,11 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 	h.replicas.ListOffsets(cluster.BrokerID(body.ReplicaID), body.IsolationLevel, parts, func(results []replication.ListOffsetsResult) {
 		h.answerListOffsets(request, results, refused)
 	})
+}
+
+// isFromBroker reports whether the controller, a follower or a repair asks. Their user need not have rights on topics.
+func (h *partitionHandlers) isFromBroker(request *wire.Request, replica cluster.BrokerID) bool {
+	return replica != replication.ConsumerReplica && h.may(request, access.ClusterAction, access.Cluster) == nil
 }
 
 func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []replication.ListOffsetsResult, refused map[int]error) {
@@ -101,6 +109,9 @@ func (h *partitionHandlers) listedOffset(
 	}
 	if result.LogStart > 0 {
 		answer.UnknownTags.Set(cluster.LogStartTag, cluster.EncodeLogStart(result.LogStart))
+	}
+	if result.OwnFolder {
+		answer.UnknownTags.Set(cluster.OwnFolderTag, nil)
 	}
 	if result.Err != nil {
 		if errors.Is(result.Err, kerr.OffsetNotAvailable) && version < 5 {
