@@ -45,7 +45,7 @@ var librdkafkaScript []byte
 //go:embed clients.js
 var kafkajsScript []byte
 
-// The short timeouts of docs/silent-failures.md. Those of the Go clients are in clients_go.go.
+// The short timeouts of docs/clients.md. Those of the Go clients are in clients_go.go.
 const (
 	javaShort       = "request.timeout.ms=1500\nsocket.connection.setup.timeout.ms=1000\n"
 	librdkafkaShort = `{"socket.timeout.ms": 1600, "request.timeout.ms": 1500, "socket.connection.setup.timeout.ms": 1000}`

@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -75,6 +76,21 @@ func TestLogMessages(t *testing.T) {
 		for _, match := range quoted.FindAllStringSubmatch(cell, -1) {
 			if !strings.Contains(program, match[1]) {
 				t.Errorf("log-messages.md explains %q, which the program does not log; correct the page", match[1])
+			}
+		}
+	}
+}
+
+func TestPrivateTagsAndZnodesAreListed(t *testing.T) {
+	page := files(t, ".md")[filepath.Join("..", "docs", "internals", "private-protocol.md")]
+	private := regexp.MustCompile(`(\w+Tag) += (1\d{3,4})\b|= "(/understudy/[\w/]+)"`)
+	for path, text := range files(t, ".go") {
+		if !strings.HasPrefix(path, filepath.Join("..", "internal", "streaming")) || strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		for _, match := range private.FindAllStringSubmatch(text, -1) {
+			if !strings.Contains(page, cmp.Or(match[3], match[2]+" | `"+match[1])+"`") {
+				t.Errorf("private-protocol.md lacks %s of %s", match[0], path)
 			}
 		}
 	}

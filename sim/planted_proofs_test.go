@@ -123,6 +123,8 @@ var streamingProofs = map[string]string{
 	"epoch-cache":              "no epoch noted by a new leader",
 	"epoch-fence":              "fenced leader epochs are served",
 	"fenced-producer":          "a fenced producer still commits",
+	"writes-pause":             "witnesses are four times slower",
+	"acks-1-lost":              "a broker has no standing",
 	"futile-failover":          "a witness reports without a proof",
 	"generation-goes-back":     "loading ends before the end",
 	"hw-beyond-commit":         "no divergence check",

@@ -138,8 +138,8 @@ var moreStreamingBugs = []mutant.Bug{
 	// The controller.
 	{
 		Name: "a reassignment moves the leadership out of the ISR",
-		Edits: always(inController+"elect.go", "	for _, id := range target {\n		if online(id) && slices.Contains(state.ISR, id) {\n",
-			"	for _, id := range target {\n		if online(id) && (planted(BUG) || slices.Contains(state.ISR, id)) {\n"),
+		Edits: call(inController+"elect.go", "cluster.BrokerID", "m.best(p, filter(replicas, able))",
+			"map[bool]cluster.BrokerID{false: m.best(p, filter(replicas, able)), true: append(filter(replicas, able), -1)[0]}[why >= preferred]"),
 		Caught:  anything,
 		Because: "it lacks committed records",
 	},
@@ -158,10 +158,8 @@ var moreStreamingBugs = []mutant.Bug{
 		Because: "the others count as assigned and old ones are deleted",
 	},
 	{
-		Name: "a controller's removal from the ISR keeps the epoch",
-		Edits: stmt(inController+"elect.go",
-			"	if next.Leader == state.Leader && len(next.ISR) == len(state.ISR) {\n		return *state, false\n	}\n	next.LeaderEpoch++\n",
-			"	if next.Leader == state.Leader && len(next.ISR) == len(state.ISR) {\n		return *state, false\n	}\n"),
+		Name:    "a controller's removal from the ISR keeps the epoch",
+		Edits:   stmt(inController+"elect.go", "next = ledBy(p.state, leader)", "if next = p.state; leader != next.Leader { next = ledBy(next, leader) }"),
 		Caught:  anything,
 		Because: "the leader does not learn of it",
 	},

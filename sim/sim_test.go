@@ -14,6 +14,7 @@ var seeds = map[string]struct{ usual, long int }{
 	"streaming":    {usual: 8, long: 120},
 	"machines":     {usual: 4, long: 60},
 	"disks":        {usual: 4, long: 30},
+	"guarantees":   {usual: 16, long: 120},
 	"coordination": {usual: 30, long: 500},
 }
 
@@ -22,6 +23,7 @@ var does = map[string]map[string]int{
 	"streaming":    {"records committed": 100, "acknowledged batches": 50},
 	"machines":     {"records committed": 100, "acknowledged batches": 50},
 	"disks":        {"records committed": 100, "logs moved": 2, "moments on a full disk": 5},
+	"guarantees":   {"records committed": 100, "mishaps": 1},
 	"coordination": {"entries": 30, "answers": 50},
 }
 

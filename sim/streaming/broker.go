@@ -40,6 +40,7 @@ func tpOf(partition int) cluster.TopicPartition {
 type broker struct {
 	w           *world
 	id          cluster.BrokerID
+	rack        string
 	disk        *vfs.Mem
 	clockOffset time.Duration
 	clockRate   float64
@@ -65,7 +66,8 @@ type broker struct {
 	boots       int    // of the machine
 	onStart     func() // of the next process; may be nil
 
-	endLastingWrite func() // see hangOneWrite; may be nil
+	endLastingWrite func()   // see blockWrites; may be nil
+	blocked         []func() // behind that write; nil: there is none
 
 	corrupted   bool          // its files have been damaged, and are not whole again
 	healed      bool          // they were, and are whole again
@@ -210,7 +212,7 @@ func (b *broker) finishDeath() {
 	b.disk = b.deathDisk
 	b.deathDisk = nil
 	b.up, b.dying, b.paused, b.registered = false, false, false, false
-	b.bound, b.deferred, b.early = false, nil, nil
+	b.bound, b.deferred, b.early, b.blocked = false, nil, nil, nil
 	b.incarnation++
 	b.rep, b.logs, b.serving, b.groups = nil, nil, nil, nil
 	b.loops.Abandon()
@@ -341,6 +343,9 @@ func clientIDOf(client node) string { return fmt.Sprintf("client-%d", client) }
 
 // serveOn is serve for a request that comes on a connection whose number matters.
 func (b *broker) serveOn(connection uint64, request kmsg.Request, clientID string, done func(kmsg.Response, error)) {
+	if b.waitsForDisk(request, func() { b.serveOn(connection, request, clientID, done) }) {
+		return
+	}
 	handledAtOnce := b.meta.Image().Complete() && !b.serving.Holds(clientID, connection)
 	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.TransactionID == nil && handledAtOnce {
 		b.producing = append(b.producing, produce)

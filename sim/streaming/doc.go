@@ -126,6 +126,9 @@
 //	isr-by-controller      only the current controller writes partition states, and a leader's ISR is one
 //	                       that was written
 //	live-controller        a controller is deposed only if its process has died
+//	writes-pause           a partition with enough in-sync replicas in a healthy majority takes writes within the
+//	                       times of docs/guarantees.md
+//	acks-1-lost            a replaced leader loses only moments of what it acknowledged alone, and keeps a copy
 //	futile-failover        a short pause is not reported while no broker can log in to another
 //	state-node             a partition state has its leader in the ISR, the ISR within the assignment, and
 //	                       an epoch that is not older than the one before

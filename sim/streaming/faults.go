@@ -132,7 +132,7 @@ var faults = engine.Faults[*world]{
 	// The disks of broker Who hang for a while. With Flag and witnesses, only one write does.
 	{Kind: actHang, Do: func(w *world, a engine.Action) {
 		if a.Flag && w.config.silenceTimeout > 0 {
-			w.broker(a).hangOneWrite(a.For)
+			w.broker(a).blockWrites(a.For)
 		} else {
 			w.broker(a).hang(a.For)
 		}

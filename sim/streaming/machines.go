@@ -2,14 +2,18 @@ package streaming
 
 import (
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
-	"understudy/internal/streaming/witness"
 	"understudy/sim/engine"
 )
 
@@ -27,7 +31,8 @@ var Machines = engine.World{
 	EarlyEnds: earlyEnds,
 }
 
-// outageBound is generous: a broker that has just deposed several controllers pauses before the next one.
+// outageBound is generous: a broker that has just deposed several controllers pauses before the next one. Guarantees
+// has the real bounds.
 const outageBound = 40 * time.Second
 
 // outage silences one broker, and checks that the others continue while that lasts.
@@ -72,7 +77,7 @@ func (w *world) outage() {
 	case "frozen": // and its session lives
 		victim.hang(outageBound)
 	case "disk":
-		victim.hangOneWrite(outageBound)
+		victim.blockWrites(outageBound)
 	case "plug": // no packet comes or goes, neither of clients nor of the ensemble
 		victim.pause(outageBound)
 	case "link":
@@ -109,12 +114,12 @@ func (w *world) outage() {
 
 // lockout freezes a broker while no broker can log in to another. It could not return from a failover.
 func (w *world) lockout(victim *broker) {
-	w.Advance(w.Now()+witness.DeadAfter(w.config.silenceTimeout), nil) // slow attempts to connect end
+	w.Advance(w.Now()+4*time.Second, nil) // slow attempts to connect end
 	w.Trace("outage", "no broker can log in")
 	w.network.locked = true
 	w.Advance(w.Now()+4*w.config.silenceTimeout, nil) // the last proofs expire
 	if !w.hasReports() {
-		pause := 8 * w.config.silenceTimeout
+		pause := 20 * w.config.silenceTimeout
 		victim.hang(pause)
 		if w.Advance(w.Now()+pause-time.Millisecond, w.hasReports); w.hasReports() {
 			w.Fail("futile-failover", "broker %d is reported while no broker can log in", victim.id)
@@ -194,15 +199,36 @@ func (o *outage) stalls(p *partitionTruth) bool {
 	})
 }
 
-// hangOneWrite lets a write last while the rest of the process works.
-func (b *broker) hangOneWrite(d time.Duration) {
+// blockWrites lets a write last while the rest of the process works. Whatever would write waits behind it.
+func (b *broker) blockWrites(d time.Duration) {
 	if !b.listening() {
 		return
 	}
 	b.w.Trace("disk", "a write of broker %d lasts for %v", b.id, d)
 	b.endWrite()
-	b.endLastingWrite = sync.OnceFunc(b.rep.BeginWrite(b.w.config.logDirs()[0]))
+	end := b.rep.BeginWrite(b.w.config.logDirs()[0])
+	b.blocked = []func(){}
+	b.endLastingWrite = sync.OnceFunc(func() {
+		end()
+		waiting := b.blocked
+		b.blocked = nil
+		for _, do := range waiting {
+			b.w.inProcess(b, 0, do)
+		}
+	})
 	b.w.After(d, b.endLastingWrite)
+}
+
+// waitsForDisk takes the handling of a message that writes, while writes are blocked. Real code cannot wait here: it holds locks.
+func (b *broker) waitsForDisk(message any, handle func()) bool {
+	switch message.(type) {
+	case *kmsg.ProduceRequest, *kmsg.LeaderAndISRRequest, *kmsg.StopReplicaRequest, *kmsg.WriteTxnMarkersRequest, *kmsg.FetchResponse:
+		if b.blocked != nil {
+			b.blocked = append(b.blocked, handle)
+			return true
+		}
+	}
+	return false
 }
 
 func (b *broker) endWrite() {
@@ -232,25 +258,22 @@ func (w *world) hasReports() bool {
 	return stat.NumChildren > 0
 }
 
-// noteReports remembers which witnesses have reported which brokers.
+// noteReports remembers until when a broker may know of each report.
 func (w *world) noteReports(ops []zkclient.Op) {
 	for _, op := range ops {
-		var pair [2]cluster.BrokerID
-		if _, err := fmt.Sscanf(op.Path, registry.PathSilences+"/%d-%d-", &pair[0], &pair[1]); err == nil && !slices.Contains(w.reports, pair) {
-			w.reports = append(w.reports, pair)
+		if _, known := w.reports[op.Path]; op.Code == jute.OpDelete && known {
+			w.reports[op.Path] = w.Now() + 10*time.Second // brokers are paused and cut off, and messages are slow
+		} else if len(op.Data) > 0 && strings.HasPrefix(op.Path, registry.PathSilences+"/") {
+			w.reports[op.Path] = math.MaxInt64
 		}
 	}
 }
 
-// reportedSilent reports whether two witnesses have reported a broker, or it has said itself that it does not
-// reach another.
+// reportedSilent reports whether a broker is at one end of a recent report.
 func (w *world) reportedSilent(id cluster.BrokerID) bool {
-	witnesses := 0
-	for _, pair := range w.reports {
-		if pair[1] == id {
-			witnesses++
-		}
-		if witnesses == 2 || pair[0] == id {
+	for path, until := range w.reports {
+		var witness, broker cluster.BrokerID
+		if _, err := fmt.Sscanf(path, registry.PathSilences+"/%d-%d-", &witness, &broker); err == nil && w.Now() < until && (id == witness || id == broker) {
 			return true
 		}
 	}

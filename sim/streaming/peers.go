@@ -167,6 +167,9 @@ func (c *connection) answered(x *exchange, response kmsg.Response, err error) {
 		c.end(err)
 		return
 	}
+	if c.from.waitsForDisk(response, func() { c.answered(x, response, nil) }) {
+		return
+	}
 	if i := slices.Index(c.pending, x); i >= 0 {
 		c.pending = slices.Delete(c.pending, i, i+1)
 		x.done(response, nil)
@@ -190,7 +193,9 @@ func (c *connection) Versions(ctx context.Context) (map[int16]wire.VersionRange,
 	return nil, err
 }
 
-func (c *connection) Received() int64         { return 0 } // responses arrive whole
+// Received stands still, because responses arrive whole. A fetcher that waits for its disk would not ask.
+func (c *connection) Received() int64 { return 1 + int64(len(c.from.blocked)) }
+
 func (c *connection) Closed() <-chan struct{} { return c.closed }
 func (c *connection) Err() error              { return c.err }
 func (c *connection) Close()                  { c.end(wire.ErrClientClosed) }

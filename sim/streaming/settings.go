@@ -24,7 +24,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 	w, loops := b.w, b.loops
 	return streaming.SteppedConfig{
 		Broker: &keys.Broker{
-			ID: b.id, NewClusterID: "sim", InterBrokerListener: "PLAINTEXT",
+			ID: b.id, Rack: b.rack, NewClusterID: "sim", InterBrokerListener: "PLAINTEXT",
 			Values:                  map[string]string{"min.insync.replicas": strconv.Itoa(w.config.minISR)},
 			AdvertisedListeners:     []cluster.Endpoint{{Listener: "PLAINTEXT", Protocol: "PLAINTEXT", Host: hostOf(b.id), Port: 9092}},
 			ZooKeeperSessionTimeout: w.config.sessionTimeout, ZooKeeperConnectionTimeout: 5 * time.Second, ZooKeeperRequestMaxBytes: jute.DefaultMaxBuffer,
@@ -44,8 +44,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 		Surroundings: streaming.Surroundings{
 			NewRunner: func() background.Runner { return background.NewStepped(b.clock, loops) },
 			Network:   peersOf{b}, Ping: peersOf{b}.ping,
-			Reconnect: func(cluster.Endpoint) {},                    // simulated connections time out by themselves
-			Lacks:     func(cluster.BrokerID) bool { return false }, // and none is shared
+			Reconnect: func(cluster.Endpoint) {}, // simulated connections time out by themselves
 			UUID: func() (uuid [16]byte) {
 				w.uuids++
 				binary.BigEndian.PutUint64(uuid[:], w.uuids)
@@ -74,7 +73,7 @@ func (b *broker) replicationConfig() replication.Config {
 		Logs:           b.logs,
 		TopicConfig:    b.readTopicConfig,
 		ConfirmSession: b.confirmSession,
-		Settings:       settings, FollowerSilenceMax: b.w.config.lagTime / 3, PauseLimit: pauseLimit, Logger: b.logger(),
+		Settings:       settings, FollowerSilenceMax: min(b.w.config.lagTime/3, time.Second), PauseLimit: pauseLimit, Logger: b.logger(),
 	}
 }
 

@@ -36,7 +36,7 @@ type world struct {
 	network          *network
 	check            *checker
 	admin            jute.SessionID
-	reports          [][2]cluster.BrokerID           // of silences so far: witness and broker
+	reports          map[string]time.Duration        // see noteReports
 	topics           int                             // created
 	served           map[cluster.TopicPartition]bool // partitions that have clients
 	uuids            uint64                          // of members
@@ -159,7 +159,7 @@ func (c *config) drawParts(rng *rand.Rand) {
 }
 
 func newWorld(r *engine.Run) *world {
-	w := &world{Run: r, served: map[cluster.TopicPartition]bool{}}
+	w := &world{Run: r, reports: map[string]time.Duration{}, served: map[cluster.TopicPartition]bool{}}
 	w.config, _ = draw(r.Seed, r.Scale)
 	w.Trace("config", "%+v", w.config)
 	w.check = newChecker(w)

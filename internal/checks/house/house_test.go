@@ -67,7 +67,7 @@ const (
 // global randomness. They may not import the packages in impure.
 var deterministic = []string{
 	coordination + "jute", coordination + "znode", coordination + "session", coordination + "watch",
-	streaming + "cluster", streaming + "record", streaming + "messageset", streaming + "partition", streaming + "journal", streaming + "compaction", streaming + "acl", streaming + "statemachine", streaming + "txn/lifecycle",
+	streaming + "cluster", streaming + "record", streaming + "messageset", streaming + "partition", streaming + "journal", streaming + "health", streaming + "compaction", streaming + "acl", streaming + "statemachine", streaming + "txn/lifecycle",
 	streaming + "group/classic", streaming + "group/consumer", streaming + "group/offsets", streaming + "group/records",
 	streaming + "group/kafka4", streaming + "balance", streaming + "commitlog/producers",
 }

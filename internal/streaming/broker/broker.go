@@ -224,9 +224,6 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	b.server.Enable()
 	b.background.Loop(b.checkAdvertised)
 	b.background.Go(b.followStatesWhileUntold)
-	if b.config.SilenceTimeout > 0 {
-		b.background.Loop(func(ctx context.Context) { b.peers.KeepSpares(ctx, b.config.ConnectionsMaxIdle) })
-	}
 	b.startBalancing()
 	return nil
 }
@@ -405,7 +402,9 @@ func (b *Broker) startAuthenticator(ctx context.Context) (err error) {
 func (b *Broker) startPeers() {
 	b.failedDials = witness.NewFailedDials()
 	config := peers.Config{Self: b.id, Listener: b.config.InterBrokerListener, Metadata: b.metadata, ConnectOwn: b.server.ConnectOwn}
-	config.DeadAfter = witness.DeadAfter(b.config.SilenceTimeout)
+	if b.config.SilenceTimeout > 0 { // a cut that the session outlasts must not cost connections: there may be no new ones
+		config.DeadAfter = min(max(b.config.ZooKeeperSessionTimeout, 20*b.config.SilenceTimeout, 4*time.Second), time.Hour)
+	}
 	if b.authenticator != nil {
 		config.Dial = b.authenticator.Dial(config.Listener)
 		config.Login = func(ctx context.Context, host string, connection *wire.Client) error {
@@ -417,7 +416,7 @@ func (b *Broker) startPeers() {
 	}
 	config.Ensemble, config.OnFailure = ensembleForPeers{b}, b.failedDials.Add
 	b.peers = peers.New(config)
-	b.outside.Network, b.outside.Ping, b.outside.Lacks = b.peers, b.peers.Answers, b.peers.Lacks
+	b.outside.Network, b.outside.Ping = b.peers, b.peers.Answers
 	b.outside.Reconnect = func(endpoint cluster.Endpoint) {
 		b.background.Go(func(ctx context.Context) { b.peers.Reconnect(ctx, endpoint) })
 	}

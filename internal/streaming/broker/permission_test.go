@@ -123,7 +123,8 @@ func permissionTests(name string) []permissionTest {
 		},
 		{
 			7, &kmsg.ListOffsetsRequest{
-				Topics: []kmsg.ListOffsetsRequestTopic{{Topic: name, Partitions: make([]kmsg.ListOffsetsRequestTopicPartition, 1)}},
+				ReplicaID: -1,
+				Topics:    []kmsg.ListOffsetsRequestTopic{{Topic: name, Partitions: make([]kmsg.ListOffsetsRequestTopicPartition, 1)}},
 			}, "describe topic", topic,
 		},
 		{12, &kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}}, "describe topic", topic},

@@ -19,12 +19,11 @@ type Surroundings struct {
 	// Ping returns nil if another broker answers. Reconnect closes the connections to one that does not.
 	Ping      func(context.Context, cluster.BrokerID) error
 	Reconnect func(cluster.Endpoint)
-	Lacks     func(cluster.BrokerID) bool // peers.Pool.Lacks
-	UUID      func() [16]byte             // group.Config.UUID
+	UUID      func() [16]byte // group.Config.UUID
 	registration.Surroundings
 }
 
-// serverSurroundings lack Network, Ping, Reconnect and Lacks until startPeers has run.
+// serverSurroundings lack Network, Ping and Reconnect until startPeers has run.
 func (b *Broker) serverSurroundings() Surroundings {
 	return Surroundings{NewRunner: background.New, Surroundings: registration.Surroundings{
 		AwaitNames: func(ctx context.Context, config zkclient.Config) error { return config.AwaitNames(ctx) },

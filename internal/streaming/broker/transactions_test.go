@@ -253,6 +253,7 @@ func TestStuckProducerIsFreedAfterItAddsPartitions(t *testing.T) {
 	defer func() { _ = conn.Close() }()
 	must.NoError(t, conn.SetDeadline(time.Now().Add(30*time.Second)))
 	for _, request := range []kmsg.Request{
+		&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "librdkafka", ClientSoftwareVersion: "2.16.0"},
 		&kmsg.AddOffsetsToTxnRequest{TransactionalID: "tx", ProducerID: id, ProducerEpoch: epoch, Group: "g"},
 		&kmsg.AddPartitionsToTxnRequest{TransactionalID: "tx", ProducerID: id, ProducerEpoch: epoch,
 			Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}}},

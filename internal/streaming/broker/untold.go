@@ -8,14 +8,11 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// A broker that the controller cannot reach still serves some partitions: as an excluded one, those of which it has the only
-// replica in sync. An unclean election can replace it there, and no follower's absence keeps it from acknowledging. So it
-// reads the states of those partitions itself. They also show the outcome of its last ISR changes.
+// A broker that the controller cannot reach still serves some partitions, and can be replaced there: because of its links,
+// or by an unclean election. So it reads their states itself. They also show the outcome of its last ISR changes.
 
-const (
-	untoldEvery = time.Second            // how often a broker checks whether it is told of elections
-	statesPause = 250 * time.Millisecond // the least time between two readings of the states
-)
+// untoldEvery is how often a broker checks whether it is told of elections.
+const untoldEvery = 500 * time.Millisecond
 
 func (b *Broker) followStatesWhileUntold(ctx context.Context) {
 	// The first wait lets a new controller tell this broker, as it usually does.
@@ -23,7 +20,7 @@ func (b *Broker) followStatesWhileUntold(ctx context.Context) {
 		for wasUntold && b.untold() {
 			began := b.runner.Now()
 			b.followStates(ctx)
-			if !background.Sleep(ctx, b.runner, max(statesPause, 9*b.runner.Now().Sub(began))) {
+			if !background.Sleep(ctx, b.runner, max(untoldEvery, 9*b.runner.Now().Sub(began))) {
 				return
 			}
 		}
@@ -32,7 +29,12 @@ func (b *Broker) followStatesWhileUntold(ctx context.Context) {
 
 // untold reports whether this broker may miss the controller's requests, and can ask the ensemble.
 func (b *Broker) untold() bool {
-	return (b.replicas.Standing() == cluster.Excluded || b.controller.ObservedEpoch() > b.metadata.Image().ControllerEpoch()) && b.hasEnsemble()
+	return (b.replicas.Standing() != cluster.Trusted || b.missesController()) && b.hasEnsemble()
+}
+
+// missesController reports whether the ensemble has a newer controller than the metadata.
+func (b *Broker) missesController() bool {
+	return b.controller.ObservedEpoch() > b.metadata.Image().ControllerEpoch()
 }
 
 func (b *Broker) followStates(ctx context.Context) {

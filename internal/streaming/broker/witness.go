@@ -3,40 +3,69 @@ package broker
 import (
 	"context"
 	"path/filepath"
-	"time"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/metric"
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/witness"
 )
 
 func (b *Broker) newWitness() *witness.Witness {
 	return witness.New(witness.Config{
-		Self: b.id, Epoch: b.Epoch, Timeout: b.config.SilenceTimeout, Listener: b.config.InterBrokerListener,
+		Self: b.id, Broker: witnessed{b}, Timeout: b.config.SilenceTimeout, Listener: b.config.InterBrokerListener,
 		Network: b.outside.Network, FailedDials: b.failedDials, Registry: b.registry, Runner: b.outside.NewRunner(), Logger: b.logger,
-		Connected:         b.hasEnsemble,
-		Controller:        func() cluster.BrokerID { return b.metadata.Image().ControllerID() },
-		LongestWrite:      b.replicas.LongestWrite,
-		TakeLongestSync:   b.logs.TakeLongestSync,
-		DeviceWork:        b.deviceWork,
-		FullDirectory:     b.logs.Full,
-		OnVerdict:         b.setVerdict,
-		Stalled:           b.replicas.Stalled,
-		Unconnected:       b.controller.Unconnected,
-		Lacks:             b.outside.Lacks,
-		Controls:          b.controller.Active,
-		OnBrokerStart:     b.discardProducerIDs,
-		OnStanding:        b.setStanding,
-		OnListed:          b.replicas.ConfirmByPeers,
-		ReplaceController: b.controller.Replace,
-		OnBrokenLinks:     b.controller.SetBrokenLinks,
-		FreeReaders:       func() { b.server.DisconnectReaders() },
-		FreeClients:       b.freeClients,
-		Reconnect:         b.outside.Reconnect,
 	})
+}
+
+// witnessed is a witness.Broker.
+type witnessed struct{ *Broker }
+
+func (b witnessed) Local() health.Local {
+	return health.Local{Epoch: b.Epoch(), Controller: b.metadata.Image().ControllerID(), Untold: b.missesController(), Connected: b.hasEnsemble()}
+}
+
+func (b witnessed) Observe() health.Tick {
+	disk := health.Disk{LongestSync: b.logs.TakeLongestSync()}
+	if disk.Directory, disk.WriteFor = b.replicas.LongestWrite(); disk.WriteFor > 0 {
+		disk.Work = health.DeviceWork(b.deviceWork(disk.Directory))
+	}
+	disk.FullDirectory, disk.Full = b.logs.Full()
+	return health.Tick{Stalled: b.replicas.Stalled, Disk: disk}
+}
+
+func (b witnessed) Apply(d *health.Decision) {
+	for _, endpoint := range d.Reconnect {
+		b.outside.Reconnect(endpoint)
+	}
+	if d.Summary != nil {
+		b.controller.SetHealth(*d.Summary)
+		b.setFullReplicas(d.Summary.Verdict)
+	}
+	steppedAside := b.replicas.Standing() >= cluster.Isolated
+	b.replicas.SetStatus(d.Status)
+	switch standing := d.Status.Standing; { // clients would wait for requests that cannot succeed, until their own timeouts
+	case standing == cluster.Isolated && !steppedAside:
+		b.server.DisconnectOrderly(b.replicas.Irreplaceable)
+	case standing == cluster.Excluded && (!steppedAside || d.FreeClients):
+		b.server.Disconnect(b.replicas.Irreplaceable)
+	case d.FreeReaders:
+		b.server.DisconnectReaders()
+	}
+	for _, epoch := range d.Useless {
+		b.controller.Replace(epoch, true)
+	}
+	for _, epoch := range d.Worse {
+		b.controller.Replace(epoch, false)
+	}
+}
+
+func (b witnessed) BrokerStarted() {
+	if b.producerIDs != nil { // the simulator has its own
+		b.producerIDs.Discard()
+	}
 }
 
 // tryConnection has the witness find out, and report, whether this broker can work with another one.
@@ -61,8 +90,7 @@ func (e ensembleForPeers) Controller(ctx context.Context) (cluster.BrokerID, err
 
 func (b *Broker) hasEnsemble() bool { return b.session.Client().State() == zkclient.Connected }
 
-func (b *Broker) setVerdict(verdict journal.Verdict) {
-	b.controller.SetVerdict(verdict)
+func (b *Broker) setFullReplicas(verdict journal.Verdict) {
 	full := map[cluster.BrokerID]func(cluster.TopicPartition) bool{}
 	for _, found := range verdict {
 		if found.Full {
@@ -77,33 +105,6 @@ func (b *Broker) setVerdict(verdict journal.Verdict) {
 	b.replicas.SetFullReplicas(func(id cluster.BrokerID, tp cluster.TopicPartition) bool {
 		return full[id] != nil && full[id](tp) && b.hasEnsemble()
 	})
-}
-
-func (b *Broker) discardProducerIDs() {
-	if b.producerIDs != nil { // the simulator has its own
-		b.producerIDs.Discard()
-	}
-}
-
-// setStanding closes the clients' connections when the broker steps aside. The clients would otherwise wait for
-// requests that cannot succeed, until their own timeouts.
-func (b *Broker) setStanding(standing cluster.Standing, lease time.Duration, silent []cluster.BrokerID) {
-	before := b.replicas.Standing()
-	b.replicas.SetStanding(standing, lease, silent...)
-	switch {
-	case before >= cluster.Isolated:
-	case standing == cluster.Isolated:
-		b.server.DisconnectOrderly()
-	case standing == cluster.Excluded:
-		b.server.Disconnect()
-	}
-}
-
-// freeClients closes their connections again. Under Apache's controller this broker stays the leader, and that would not help.
-func (b *Broker) freeClients() {
-	if b.replicas.Standing() == cluster.Excluded {
-		b.server.Disconnect()
-	}
 }
 
 func (b *Broker) witnessMetrics() []metric.Metric {

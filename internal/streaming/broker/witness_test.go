@@ -19,6 +19,7 @@ import (
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
@@ -364,7 +365,7 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 		{"its own settings", settings(kmsg.ConfigResourceTypeBroker, fmt.Sprint(victim.id)), cluster.Excluded},
 	} {
 		for _, standing := range []cluster.Standing{cluster.Doubtful, cluster.Isolated, cluster.Excluded} {
-			victim.replicas.SetStanding(standing, 0, others...)
+			victim.replicas.SetStatus(health.Status{Standing: standing, Silent: others})
 			_, err := c.connect(victim.Endpoints()[0].Address(), "test").Do(t.Context(), test.request)
 			if answers := standing <= test.upTo; answers != (err == nil) {
 				t.Errorf("asked for %s, a broker that is %v should answer: %v, and the error is %v", test.name, standing, answers, err)
@@ -375,7 +376,7 @@ func TestReplacedBrokerSendsClientsToTheOthers(t *testing.T) {
 		}
 	}
 
-	victim.replicas.SetStanding(cluster.Isolated, 0, others...)
+	victim.replicas.SetStatus(health.Status{Standing: cluster.Isolated, Silent: others})
 	create := &kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "new", NumPartitions: 1, ReplicationFactor: 1}}}
 	created, err := c.connect(victim.Endpoints()[0].Address(), "test").Do(t.Context(), create)
 	if must.NoError(t, err); created.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode != kerr.NotController.Code {

@@ -25,7 +25,8 @@ import (
 // without indexes. Apache's brokers ignore it. It stays until an operator deletes it, or the topic is
 // deleted. A replica learns late what is committed, so the same holds for all records if a leader has been
 // elected since that may have lacked some (Unproven). Other records from before the start are copied, too, because
-// Apache's controller does not mark such elections. Their folder is deleted after a week. The name has the fields:
+// Apache's controller does not mark such elections, and so are those with acks=1 or 0. Their folder is deleted after a
+// week. The name has the fields:
 //
 //	truncated-<TimeMs>-<From>-<Committed>-<End>[-unproven]
 type Truncation struct {
@@ -63,7 +64,14 @@ type truncations struct {
 	blocked Truncation    // the latest one, if it has an Obstacle
 	wait    time.Duration // from its TimeMs until its copy is tried again
 
-	onlyCopy atomic.Bool // see Log.OnlyCopy
+	onlyCopy atomic.Bool  // see Log.OnlyCopy
+	aloneTo  atomic.Int64 // see Log.AcknowledgedAlone
+}
+
+// AcknowledgedAlone notes that producers with acks=1 or 0 will not repeat the records below an offset. The caller makes one
+// call at a time.
+func (l *Log) AcknowledgedAlone(end cluster.Offset) {
+	l.removed.aloneTo.Store(max(l.removed.aloneTo.Load(), int64(end)))
 }
 
 // OnlyCopy reports whether this is a former replica with records that the partition's leader may lack.
@@ -154,7 +162,7 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 		}
 		l.location.dir().Logger.Error("records that may have been committed are truncated; they are kept in a folder",
 			"topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "from", t.From, "logEnd", t.End, "folder", t.Path)
-	} else if l.writer.predatesStart(t.From) {
+	} else if inherited := l.writer.predatesStart(t.From); inherited || int64(t.From) < l.removed.aloneTo.Load() {
 		t.Path = path
 		err := l.examiner.retryAfterScan(func() error { return l.saveBeforeTruncation(&t) })
 		if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) {
@@ -166,8 +174,13 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 		if err != nil {
 			t.Path = ""
 		}
-		l.location.dir().Logger.Warn("records from before the start are truncated", "topic", l.location.tp.Topic,
-			"partition", l.location.tp.Partition, "from", t.From, "logEnd", t.End, "folder", t.Path, "error", err)
+		logger := l.location.dir().Logger.With("topic", l.location.tp.Topic, "partition", l.location.tp.Partition,
+			"from", t.From, "logEnd", t.End, "folder", t.Path, "error", err)
+		if inherited {
+			logger.Warn("records from before the start are truncated")
+		} else {
+			logger.Warn("records of producers with acks=1 or 0 are truncated")
+		}
 	}
 	l.removed.add(t)
 	return nil

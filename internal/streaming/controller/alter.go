@@ -88,18 +88,18 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 	}, func() {
 		c.reply(response)
 		c.reassignments.announceWithout(sortedPartitions(cancelled), cancelled, func() {
-			c.reassignments.complete(parts, func() { c.relieveFullBrokers(parts) })
+			c.reassignments.complete(parts, func() { c.relieve(parts) })
 		})
 	})
 }
 
-// relieveFullBrokers adjusts the partitions in which a replica with room has joined others without.
-func (c *isrChanges) relieveFullBrokers(parts []*partition) {
+// relieve adjusts the partitions in which a replica with room or with better links has joined the ISR.
+func (c *isrChanges) relieve(parts []*partition) {
 	parts = filterPartitions(parts, func(p *partition) bool {
-		return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return c.spared(p, id) })
+		return c.hasBetterLinkedMember(p) || slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return c.spared(p, id) })
 	})
 	if len(parts) > 0 {
-		c.elections.adjust(parts, "disk is full", func(map[cluster.BrokerID]int) { c.reassignments.complete(parts, nothing) })
+		c.elections.adjust(parts, "a better replica is in sync", func(map[cluster.BrokerID]int) { c.reassignments.complete(parts, nothing) })
 	}
 }
 

@@ -28,7 +28,7 @@ func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
 func (m *model) mayMissElection(p *partition) bool {
 	leader := p.state.Leader
 	return m.keepsLeading(p, leader) || m.isApaches(leader) &&
-		slices.ContainsFunc(m.links, func(link journal.Silence) bool { return link.Broker == leader })
+		slices.ContainsFunc(m.health.Links, func(link journal.Silence) bool { return link.Broker == leader })
 }
 
 func (m *model) isApaches(id cluster.BrokerID) bool { return m.registered(id) && !m.brokers[id].Ours }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 )
 
@@ -26,7 +27,7 @@ func mixedWorld(t *testing.T, replicas ...cluster.BrokerID) *world {
 }
 
 func (w *world) reportApache() {
-	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsLeaders: true}}})
+	w.step(judged(journal.Verdict{{Broker: 3, Epoch: w.epochOf(3), KeepsLeaders: true}}))
 }
 
 func TestApachesBrokerLeadsUntilItsSessionEnds(t *testing.T) {
@@ -48,7 +49,7 @@ func TestApachesBrokerLeadsUntilItsSessionEnds(t *testing.T) {
 func TestNoPreferredLeaderReplacesApachesSilentBroker(t *testing.T) {
 	for name, silence := range map[string]func(*world){
 		"unresponsive": (*world).reportApache,
-		"one witness":  func(w *world) { w.step(linksBroken{&[]journal.Silence{{Witness: 2, Broker: 3}}}) },
+		"one witness":  func(w *world) { w.step(healthChanged{&health.Summary{Links: health.Links{{Witness: 2, Broker: 3}}}}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := mixedWorld(t, 3, 1)
@@ -57,8 +58,8 @@ func TestNoPreferredLeaderReplacesApachesSilentBroker(t *testing.T) {
 			w.step(rebalanceTicked{})
 			w.step(alwaysPreferred())
 			wantState(t, w, 3, 0, 3, 1)
-			w.step(verdictChanged{&journal.Verdict{}})
-			w.step(linksBroken{new([]journal.Silence)})
+			w.step(judged(journal.Verdict{}))
+			w.step(broken(""))
 			w.step(alwaysPreferred())
 			wantState(t, w, 1, 1, 3, 1)
 		})
@@ -93,7 +94,7 @@ func TestAFollowerOutlastsApachesLeader(t *testing.T) {
 	w.reportApache()
 	w.unregister(1)
 	w.step(brokersChanged{})
-	w.step(verdictChanged{&journal.Verdict{}})
+	w.step(judged(journal.Verdict{}))
 	w.returned(1)
 	w.step(brokersChanged{})
 	w.unregister(3)
@@ -137,7 +138,7 @@ func TestNoRestartedMemberReplacesALeaderThatRuns(t *testing.T) {
 	for name, restart := range map[string]func(*world, cluster.BrokerID){"ours": (*world).returned, "Apache's": (*world).register} {
 		t.Run(name, func(t *testing.T) {
 			w := mixedWorld(t, 1, 3)
-			w.step(verdictChanged{&journal.Verdict{{Broker: 1, Epoch: w.epochOf(1)}, {Broker: 3, Epoch: w.epochOf(3)}}})
+			w.step(judged(journal.Verdict{{Broker: 1, Epoch: w.epochOf(1)}, {Broker: 3, Epoch: w.epochOf(3)}}))
 			w.unregister(3)
 			restart(w, 3)
 			w.step(brokersChanged{})

@@ -46,7 +46,7 @@ func TestFullBacklogIsNoEvidence(t *testing.T) {
 
 	dialled, events := make(chan error), make(chan Event, 100)
 	ch := newChannel(channelConfig{
-		runner: background.New(), unconnected: &unconnected{},
+		runner: background.New(),
 		broker: 2, brokerEpoch: 7, endpoint: cluster.Endpoint{Host: "127.0.0.1", Port: int32(address.Port)}, logger: slog.New(slog.DiscardHandler),
 		settings: Settings{SocketTimeout: 5 * time.Millisecond}, post: func(event Event) { events <- event },
 		presence: func(context.Context) (registry.Presence, error) { return registry.Absent, nil },

@@ -22,7 +22,6 @@ type membership struct {
 	reassignments *reassignments
 	inquiries     *inquiries
 	deletions     *deletions
-	self          cluster.BrokerID
 }
 
 // readAll lists the registered brokers, and reacts to changes. Reading them also renews the
@@ -118,12 +117,7 @@ func (m *membership) startup(started []cluster.BrokerID) {
 	for _, p := range m.partitionsOn(started...) {
 		m.tellLeader(filter(p.assignment.Replicas, func(id cluster.BrokerID) bool { return slices.Contains(started, id) }), p, false)
 	}
-	unsettled := func(p *partition) bool {
-		// An ISR keeps its lost members while its leader is suspected, too. The leader could add no other next to them.
-		lost := func(id cluster.BrokerID) bool { return !m.online(p.tp)(id) }
-		return p.status != statusOnline || m.isBehind(p) || slices.Contains(started, p.state.Leader) && slices.ContainsFunc(p.state.ISR, lost)
-	}
-	m.elections.retry("broker started", unsettled, func() {
+	m.elections.settleAll("broker started", func() {
 		m.inquiries.ask()
 		m.reassignments.resume(started, func() {
 			m.deletions.resume(started)
@@ -206,32 +200,13 @@ func (m *membership) onControlledShutdown(request *kmsg.ControlledShutdownReques
 // the partitions that it follows, and tells it to stop following.
 func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partition)) {
 	since := m.now
-	var led, followed []*partition
-	for _, p := range m.partitionsOn(id) {
-		switch {
-		case len(p.assignment.Replicas) < 2 || !p.known:
-		case p.state.Leader == id:
-			led = append(led, p)
-		default:
-			followed = append(followed, p)
-		}
-	}
-	leaving := func(b cluster.BrokerID) bool { return m.registered(b) && !m.live(b) }
-	moved := 0
-	rule := func(p *partition) (cluster.PartitionState, bool) {
-		present := func(b cluster.BrokerID) bool { return m.registered(b) && !m.logFailed(b, p.tp) && !m.suspect(p, b) }
-		next, ok := electShutdown(p.assignment.Replicas, &p.state, present, leaving)
-		return next, ok && m.elections.hold(p, &next)
-	}
-	m.elections.electWith(led, "controlled shutdown", kerr.LeaderNotAvailable, rule, assigned, func(o outcome) {
-		if o.err == nil {
-			moved++
-		}
-	}, func() {
-		m.flush() // first the new leaders
+	parts := filterPartitions(m.partitionsOn(id), func(p *partition) bool { return len(p.assignment.Replicas) > 1 && p.known })
+	leads := func(p *partition) bool { return p.state.Leader == id }
+	led, followed := filterPartitions(parts, leads), slices.DeleteFunc(parts, leads)
+	m.elections.adjust(led, "controlled shutdown", func(electedFrom map[cluster.BrokerID]int) {
 		remove := func(p *partition) (cluster.PartitionState, bool, error) {
-			next, changed := removeFromISR(&p.state, func(b cluster.BrokerID) bool { return b == id })
-			return next, changed && m.elections.hold(p, &next), nil
+			next, write := m.place(p, usual)
+			return next, write, nil
 		}
 		m.states.change(followed, remove, func(o outcome) {
 			m.tellStop(id, o.p, false) // after the change of the ISR, so that no acknowledgement waits for the stopped replica
@@ -239,14 +214,8 @@ func (m *membership) shutDown(id cluster.BrokerID, done func(remaining []*partit
 				m.tellLeader(without(o.p.assignment.Replicas, id), o.p, false)
 			}
 		}, func() {
-			m.log(slog.LevelInfo, "partitions elected", "broker", id, "partitions", moved, "took", m.now.Sub(since))
-			var remaining []*partition
-			for _, p := range m.partitionsOn(id) {
-				if len(p.assignment.Replicas) > 1 && p.known && p.state.Leader == id {
-					remaining = append(remaining, p)
-				}
-			}
-			done(remaining)
+			m.log(slog.LevelInfo, "partitions elected", "broker", id, "partitions", electedFrom[id], "took", m.now.Sub(since))
+			done(filterPartitions(led, leads))
 		})
 	})
 }

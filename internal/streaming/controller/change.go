@@ -218,3 +218,10 @@ func decodeState(tp cluster.TopicPartition, result *registry.OpResult) (cluster.
 func noLeader(p *partition, code *kerr.Error) error {
 	return refusal.New(code, "No replica of %v that could lead is alive and in sync (assigned %v, in sync %v).", p.tp, p.assignment.Replicas, p.state.ISR)
 }
+
+// sameState compares the contents of two state znodes. It ignores the partition epoch, which is the
+// znode's version.
+func sameState(a, b *cluster.PartitionState) bool {
+	return a.Leader == b.Leader && a.LeaderEpoch == b.LeaderEpoch && a.Recovery == b.Recovery &&
+		a.ControllerEpoch == b.ControllerEpoch && slices.Equal(a.ISR, b.ISR)
+}

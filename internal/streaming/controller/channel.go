@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -44,7 +45,6 @@ type channelConfig struct {
 	settings    Settings
 	logger      *slog.Logger
 	absences    *absences
-	unconnected *unconnected
 	post        func(Event)
 }
 
@@ -57,6 +57,7 @@ type channel struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wake   queue.Signal
+	works  atomic.Bool // there is a connection, and the broker does not deny the requests
 	mu     struct {
 		sync.Mutex
 		queue    []kmsg.Request
@@ -170,15 +171,12 @@ func (ch *channel) ledAt() time.Time {
 
 func (ch *channel) run() {
 	hangUps, redial := 0, newRedial()
-	defer ch.unconnected.set(ch, false)
 	for ch.ctx.Err() == nil {
 		client := ch.connect()
 		if client == nil {
 			return
 		}
-		if hangUps <= hangUpsOfDeath || ch.answers(client) {
-			ch.unconnected.set(ch, false)
-		}
+		ch.works.Store(hangUps <= hangUpsOfDeath || ch.answers(client))
 		ch.absences.end(ch.broker)
 		since := ch.runner.Now()
 		err := ch.serve(client)
@@ -213,11 +211,11 @@ func newRedial() background.Retry { return background.Retry{First: redialFirst, 
 // connect dials until it succeeds or the channel is closed. Each time it finds that the broker's
 // process has ended, it reports that.
 func (ch *channel) connect() peers.Connection {
-	ch.unconnected.set(ch, true)
+	ch.works.Store(false)
 	refusals, redial := 0, newRedial()
 	for ch.ctx.Err() == nil {
 		ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.SocketTimeout)
-		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker)), Needed: true})
+		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker))})
 		cancel()
 		if err == nil {
 			ch.reached = true
@@ -277,9 +275,7 @@ func (ch *channel) serve(client peers.Connection) error {
 			ch.awaitRight(client, request, &denied)
 			continue
 		}
-		if denied.Failing() {
-			ch.unconnected.set(ch, false)
-		}
+		ch.works.Store(true)
 		denied.Succeeded()
 		ch.dropHead()
 		ch.answered(request, response)
@@ -293,7 +289,7 @@ func (ch *channel) awaitRight(client peers.Connection, request kmsg.Request, den
 		ch.logger.Warn("broker refused a control request", "broker", ch.broker, "brokerEpoch", ch.brokerEpoch,
 			"request", kmsg.NameForKey(request.Key()), "error", kerr.ClusterAuthorizationFailed)
 	}
-	ch.unconnected.set(ch, true)
+	ch.works.Store(false)
 	ch.confirm()
 	ch.runner.Wait(ch.ctx, ch.runner.Now().Add(denied.Next()), client.Closed())
 }

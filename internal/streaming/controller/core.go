@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
@@ -15,7 +16,7 @@ type CoreConfig struct {
 	Epoch    cluster.ControllerEpoch
 	Listener string
 	Settings Settings
-	Verdict  journal.Verdict
+	Health   health.Summary
 	// TopicID returns the id for a topic whose znode has none: the one that the brokers know, or a new
 	// one.
 	TopicID func(topic string) cluster.TopicID
@@ -61,8 +62,8 @@ func NewCore(config CoreConfig) *Core {
 		settings.Chunk = defaultChunk
 	}
 	s := shared{model: newModel(), engine: &engine{}}
-	s.verdict = config.Verdict
-	s.outbox = &outbox{model: s.model, engine: s.engine, self: config.Self, epoch: config.Epoch, listener: config.Listener}
+	s.self, s.health = config.Self, config.Health
+	s.outbox = &outbox{model: s.model, engine: s.engine, epoch: config.Epoch, listener: config.Listener}
 	c := &Core{shared: s}
 	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk}
 	c.elections = &elections{shared: s, states: c.states, uncleanDefault: settings.UncleanLeaderElection, minISR: settings.MinISR}
@@ -80,7 +81,7 @@ func NewCore(config CoreConfig) *Core {
 	}
 	c.membership = &membership{
 		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments,
-		inquiries: c.inquiries, deletions: c.deletions, self: config.Self,
+		inquiries: c.inquiries, deletions: c.deletions,
 	}
 	c.isrChanges = &isrChanges{shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments}
 	c.producerIDs = &producerIDs{shared: s}
@@ -160,11 +161,13 @@ func (c *Core) handle(event Event) {
 	case reassignAsked:
 		c.reassignments.onPlanChanged()
 	case uncleanEnabled:
-		c.elections.retryLeaderless("unclean election enabled", func(p *partition) bool { return p.tp.Topic == event.topic }, nothing)
+		if t := c.topics[event.topic]; t != nil {
+			c.elections.settle(t.partitions, "unclean election enabled", nothing)
+		}
 	case uncleanDefault:
 		c.elections.uncleanDefault = event.enabled
 		if event.enabled {
-			c.elections.retryLeaderless("unclean election enabled", nil, nothing)
+			c.elections.settleAll("unclean election enabled", nothing)
 		}
 	case rebalanceTicked:
 		c.requested.rebalance()
@@ -172,10 +175,8 @@ func (c *Core) handle(event Event) {
 		c.membership.onRefused(event.id, event.epoch)
 	case brokerAnswered:
 		c.membership.onAnswered(event.id, event.epoch)
-	case linksBroken:
-		c.elections.onLinksBroken(*event.links)
-	case verdictChanged:
-		c.membership.onVerdict(*event.verdict)
+	case healthChanged:
+		c.membership.onHealth(*event.Summary)
 	case inquiryTicked:
 		c.inquiries.onTick()
 	case logEndsAnswered:

@@ -1,111 +1,115 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 
 	"understudy/internal/streaming/cluster"
 )
 
-// The election rules (Kafka: Election.scala, PartitionLeaderElectionAlgorithms). Each returns the
-// state to write, with the next leader epoch. Replicas are tried in the order of the assignment.
-// The ISR keeps the order in which its members joined.
+// intent is what an election is for, besides a leader that works.
+type intent uint8
 
-// electOffline finds a leader for a partition that has lost its own: the first assigned replica
-// that is online and in sync. If there is none and unclean is set, it takes the first that is
-// online. That replica is then the whole ISR, and recovers (KIP-704).
-func electOffline(
-	assigned []cluster.BrokerID, state *cluster.PartitionState, online func(cluster.BrokerID) bool, unclean bool,
-) (next cluster.PartitionState, wasUnclean, ok bool) {
-	next = *state
-	next.LeaderEpoch++
-	for _, id := range assigned {
-		if online(id) && slices.Contains(state.ISR, id) {
-			next.Leader = id
-			next.ISR = filter(state.ISR, online)
-			return next, false, true
+const (
+	usual     intent = iota // the leader stays unless another replica is better
+	unclean                 // the same, and a replica outside the ISR may follow a leader that is gone
+	forced                  // an operator's unclean election: any running replica may replace a leader that is not live
+	preferred               // the first assigned replica leads, if it is no worse than the leader
+	moved                   // a reassignment ends: only its target remains
+)
+
+// place returns the state that a partition should have, and whether that has to be written. Apart from it, only a leader
+// (alter.go) and an inquiry choose an ISR. Kafka's rules are in Election.scala.
+func (m *model) place(p *partition, why intent) (next cluster.PartitionState, write bool) {
+	next, write = m.choose(p, why)
+	if why != forced && why != moved { // these must leave the other members behind
+		write = write && m.hold(p, &next)
+	}
+	if why <= unclean && m.isBehind(p) {
+		next.LeaderEpoch, write = p.state.LeaderEpoch+1, true // stateWriter raises it further
+	}
+	return next, write
+}
+
+// choose is place for a controller that may shrink the ISR at once. The ISR keeps the order in which its members joined.
+func (m *model) choose(p *partition, why intent) (next cluster.PartitionState, differs bool) {
+	able, replicas := m.eligible(p), p.assignment.Replicas
+	switch why {
+	case forced:
+		able = m.online(p.tp)
+	case preferred:
+		able, replicas = m.noWorseThanLeader(p), replicas[:min(1, len(replicas))]
+	case moved:
+		replicas = p.assignment.Target()
+	}
+	leader := m.best(p, filter(replicas, able))
+	if leader == cluster.NoBroker {
+		return m.withoutMember(p, why, filter(replicas, able))
+	}
+	next = ledBy(p.state, leader)
+	next.ISR = filter(p.state.ISR, func(id cluster.BrokerID) bool {
+		switch why {
+		case preferred:
+			return true
+		case moved:
+			return slices.Contains(replicas, id)
 		}
-	}
-	if unclean {
-		for _, id := range assigned {
-			if online(id) {
-				next.Leader, next.ISR, next.Recovery = id, []cluster.BrokerID{id}, cluster.Recovering
-				return next, true, true
-			}
-		}
-	}
-	return *state, false, false
+		return able(id) && p.has(id) && (!m.bounced(p, id) || m.bounced(p, leader)) && m.canFollow(p, id, leader)
+	})
+	// A leader that has registered again must not continue in its old epoch.
+	return next, why > unclean || leader != p.state.Leader || m.bounced(p, leader) || len(next.ISR) < len(p.state.ISR)
 }
 
-// electBounced is for a partition with ISR members that have restarted since its state was decided.
-// The others continue without them. If there are no others, the first member that is online leads,
-// in a new leader epoch even if it led before.
-func electBounced(assigned []cluster.BrokerID, state *cluster.PartitionState, online, bounced func(cluster.BrokerID) bool) (cluster.PartitionState, bool) {
-	stayed := func(id cluster.BrokerID) bool { return online(id) && !bounced(id) }
-	if state.Leader >= 0 && stayed(state.Leader) {
-		return removeFromISR(state, func(id cluster.BrokerID) bool { return !stayed(id) })
+// best returns the candidate in the ISR that should lead, or NoBroker. Members that have kept their registration come
+// first, then those with better links, then the leader, and then the order of the candidates decides.
+func (m *model) best(p *partition, candidates []cluster.BrokerID) cluster.BrokerID {
+	members := filter(candidates, func(id cluster.BrokerID) bool { return slices.Contains(p.state.ISR, id) })
+	if len(members) == 0 {
+		return cluster.NoBroker
 	}
-	if next, _, ok := electOffline(assigned, state, stayed, false); ok {
-		return next, true
-	}
-	next, _, ok := electOffline(assigned, state, online, false)
-	return next, ok
+	replaces := func(id cluster.BrokerID) bool { return id != p.state.Leader || m.bounced(p, id) }
+	return slices.MinFunc(members, func(a, b cluster.BrokerID) int {
+		return cmp.Or(falseFirst(m.bounced(p, a), m.bounced(p, b)), cmp.Compare(m.handicap(p, a), m.handicap(p, b)),
+			falseFirst(replaces(a), replaces(b)))
+	})
 }
 
-// electReassign finds a leader among the target replicas of a reassignment.
-func electReassign(target []cluster.BrokerID, state *cluster.PartitionState, online func(cluster.BrokerID) bool) (cluster.PartitionState, bool) {
-	for _, id := range target {
-		if online(id) && slices.Contains(state.ISR, id) {
-			next := *state
-			next.Leader = id
-			next.LeaderEpoch++
-			return next, true
-		}
+// withoutMember is choose if no member of the ISR can be elected. The ISR then stays as it is: nothing more is committed, so
+// a member that is gone has as much as the others, or more. (Kafka removes them one at a time, and keeps the last.)
+func (m *model) withoutMember(p *partition, why intent, others []cluster.BrokerID) (next cluster.PartitionState, differs bool) {
+	mayServe := p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader)
+	established := filter(others, p.established)
+	switch {
+	case why == forced && len(others) > 0:
+		return ledUncleanlyBy(p.state, others[0]), true
+	case why > unclean:
+		return p.state, false
+	case m.needsInquiry(p): // the partition has no leader until that is over
+	case mayServe && !m.restarted(p, m.brokers[p.state.Leader]): // it is suspected, silent or stopping, and may be alive
+		return p.state, false
+	case !mayServe && why == unclean && len(established) > 0:
+		return ledUncleanlyBy(p.state, established[0]), true
 	}
-	return *state, false
+	return ledBy(p.state, cluster.NoBroker), p.state.Leader >= 0
 }
 
-// electPreferred elects the first assigned replica if it is online and in sync.
-func electPreferred(assigned []cluster.BrokerID, state *cluster.PartitionState, online func(cluster.BrokerID) bool) (cluster.PartitionState, bool) {
-	if len(assigned) == 0 {
-		return *state, false
-	}
-	return electReassign(assigned[:1], state, online)
+// established reports whether a replica is more than the unfinished copy of a move. The setting for unclean elections
+// needs such a replica. Otherwise a restart that loses nothing without the move would lose all that is not copied yet.
+func (p *partition) established(id cluster.BrokerID) bool {
+	return !slices.Contains(p.assignment.Adding, id) || slices.Contains(p.state.ISR, id)
 }
 
-// electShutdown finds a leader that is not shutting down: the first such assigned replica that is
-// in sync and has its log online. The brokers that are shutting down leave the ISR.
-func electShutdown(
-	assigned []cluster.BrokerID, state *cluster.PartitionState, onlineOrLeaving, leaving func(cluster.BrokerID) bool,
-) (cluster.PartitionState, bool) {
-	for _, id := range assigned {
-		if slices.Contains(state.ISR, id) && onlineOrLeaving(id) && !leaving(id) {
-			next := *state
-			next.Leader = id
-			next.LeaderEpoch++
-			next.ISR = filter(state.ISR, func(member cluster.BrokerID) bool { return !leaving(member) })
-			return next, true
-		}
-	}
-	return *state, false
+// ledBy returns the state of the next leader epoch.
+func ledBy(state cluster.PartitionState, leader cluster.BrokerID) cluster.PartitionState {
+	state.Leader = leader
+	state.LeaderEpoch++
+	return state
 }
 
-// removeFromISR removes replicas from the ISR, or the leader if it is one of them. Without a leader,
-// the ISR stays as it is: nothing more is committed, so a member that is gone has as much as the others,
-// or more if they lose the ends of their logs. (Kafka removes them one at a time, and keeps the last.)
-// changed is false if there is nothing to write.
-func removeFromISR(state *cluster.PartitionState, gone func(cluster.BrokerID) bool) (next cluster.PartitionState, changed bool) {
-	next = *state
-	if state.Leader >= 0 && gone(state.Leader) {
-		next.Leader = cluster.NoBroker
-	}
-	if next.Leader >= 0 {
-		next.ISR = filter(state.ISR, func(id cluster.BrokerID) bool { return !gone(id) })
-	}
-	if next.Leader == state.Leader && len(next.ISR) == len(state.ISR) {
-		return *state, false
-	}
-	next.LeaderEpoch++
-	return next, true
+// ledUncleanlyBy makes a replica the whole ISR. It recovers first (KIP-704).
+func ledUncleanlyBy(state cluster.PartitionState, leader cluster.BrokerID) cluster.PartitionState {
+	state.ISR, state.Recovery = []cluster.BrokerID{leader}, cluster.Recovering
+	return ledBy(state, leader)
 }
 
 func filter(list []cluster.BrokerID, keep func(cluster.BrokerID) bool) []cluster.BrokerID {
@@ -116,11 +120,4 @@ func filter(list []cluster.BrokerID, keep func(cluster.BrokerID) bool) []cluster
 		}
 	}
 	return out
-}
-
-// sameState compares the contents of two state znodes. It ignores the partition epoch, which is the
-// znode's version.
-func sameState(a, b *cluster.PartitionState) bool {
-	return a.Leader == b.Leader && a.LeaderEpoch == b.LeaderEpoch && a.Recovery == b.Recovery &&
-		a.ControllerEpoch == b.ControllerEpoch && slices.Equal(a.ISR, b.ISR)
 }

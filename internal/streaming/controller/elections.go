@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )
@@ -41,8 +39,15 @@ func (e *elections) adjust(parts []*partition, reason string, done func(electedF
 		}
 	}
 	electedFrom := map[cluster.BrokerID]int{}
-	e.readUncleanIfNeeded(known, func(rules map[*topic]topicRules) {
-		decide := func(p *partition) (cluster.PartitionState, bool, error) { return e.decide(p, rules[p.topic].unclean) }
+	e.readRules(topicsOf(filterPartitions(known, e.needsUnclean)), func(rules map[*topic]topicRules) {
+		decide := func(p *partition) (cluster.PartitionState, bool, error) {
+			why := usual
+			if rules[p.topic].unclean {
+				why = unclean
+			}
+			next, write := e.place(p, why)
+			return next, write, nil
+		}
 		e.states.change(e.electionsFirst(known), decide, func(o outcome) {
 			e.adjusted(o, reason)
 			if o.written && o.p.state.Leader >= 0 && o.before.Leader != o.p.state.Leader {
@@ -68,73 +73,11 @@ func (e *elections) electionsFirst(parts []*partition) []*partition {
 	return append(out, rest...)
 }
 
-// decide returns the next state of a partition, and whether it has to be written.
-func (e *elections) decide(p *partition, unclean bool) (cluster.PartitionState, bool, error) {
-	next, write := e.decideLeader(p, unclean)
-	write = write && e.hold(p, &next)
-	if !e.isBehind(p) {
-		return next, write, nil
-	}
-	next.LeaderEpoch = max(next.LeaderEpoch, p.state.LeaderEpoch+1) // which raises it
-	return next, true, nil
-}
-
-func (e *elections) decideLeader(p *partition, unclean bool) (cluster.PartitionState, bool) {
-	mayLead := e.eligible(p)
-	eligible := func(id cluster.BrokerID) bool { return mayLead(id) && p.has(id) } // the ISR may have one that is no longer assigned
-	bounced := func(id cluster.BrokerID) bool { return e.bounced(p, id) }
-	if slices.ContainsFunc(p.state.ISR, bounced) {
-		if next, ok := electBounced(p.assignment.Replicas, &p.state, eligible, bounced); ok {
-			return next, next.Leader != p.state.Leader || bounced(next.Leader) || len(next.ISR) < len(p.state.ISR)
-		}
-	}
-	if e.onlySuspects(p) { // the partition has no leader until the inquiry is over
-		return withoutLeader(p.state), p.state.Leader >= 0
-	}
-	if e.leaderOnline(p) {
-		next, changed := removeFromISR(&p.state, func(id cluster.BrokerID) bool { return !eligible(id) })
-		return next, changed
-	}
-	// If no other replica can lead, a leader that is suspected or shutting down stays: it may be
-	// alive.
-	mayServe := p.state.Leader >= 0 && !e.certainlyGone(p, p.state.Leader)
-	established := func(id cluster.BrokerID) bool { return eligible(id) && p.established(id) }
-	next, _, ok := electOffline(p.assignment.Replicas, &p.state, established, unclean && !mayServe && !e.needsUncleanInquiry(p))
-	if ok {
-		return next, true
-	}
-	if mayServe && e.restarted(p, e.brokers[p.state.Leader]) { // the new process must not continue in the old one's epoch
-		return withoutLeader(p.state), true
-	}
-	if mayServe {
-		return p.state, false
-	}
-	next, changed := removeFromISR(&p.state, func(id cluster.BrokerID) bool { return e.certainlyGone(p, id) })
-	return next, changed
-}
-
-// established reports whether a replica is more than the unfinished copy of a move. The setting for unclean elections
-// needs such a replica. Otherwise a restart that loses nothing without the move would lose all that is not copied yet.
-func (p *partition) established(id cluster.BrokerID) bool {
-	return !slices.Contains(p.assignment.Adding, id) || slices.Contains(p.state.ISR, id)
-}
-
-func withoutLeader(state cluster.PartitionState) cluster.PartitionState {
-	state.Leader = cluster.NoBroker
-	state.LeaderEpoch++
-	return state
-}
-
 func (e *elections) adjusted(o outcome, reason string) {
 	p := o.p
 	if o.err != nil {
 		e.log(slog.LevelWarn, "cannot change a partition", "topic", p.tp.Topic, "partition", p.tp.Partition, "reason", reason, "error", o.err)
 		return
-	}
-	if p.state.Leader >= 0 && e.registered(p.state.Leader) {
-		p.status = statusOnline
-	} else {
-		p.status = statusOffline
 	}
 	if !o.written {
 		e.tellAllBrokers(p) // its offline replicas have changed
@@ -147,22 +90,13 @@ func (e *elections) adjusted(o outcome, reason string) {
 	e.tellLeader(p.assignment.Replicas, p, false)
 }
 
-// readUncleanIfNeeded reads the configuration of topics that have a partition which only an unclean
-// election can give a leader.
-func (e *elections) readUncleanIfNeeded(parts []*partition, then func(map[*topic]topicRules)) {
-	e.readRules(topicsOf(filterPartitions(parts, e.needsUnclean)), then)
-}
-
+// needsUnclean reports whether a partition's next state depends on unclean.leader.election.enable.
 func (e *elections) needsUnclean(p *partition) bool {
-	if p.state.Leader >= 0 && !e.certainlyGone(p, p.state.Leader) || e.needsUncleanInquiry(p) {
+	if e.leaderOnline(p) {
 		return false
 	}
-	eligible := e.eligible(p)
-	if _, _, clean := electOffline(p.assignment.Replicas, &p.state, eligible, false); clean {
-		return false
-	}
-	_, _, possible := electOffline(p.assignment.Replicas, &p.state, eligible, true)
-	return possible
+	next, _ := e.choose(p, unclean)
+	return next.Leader >= 0 && !slices.Contains(p.state.ISR, next.Leader)
 }
 
 // initialise gives partitions without a state znode their first leader: the first replica that is
@@ -244,55 +178,20 @@ func (e *elections) initialiseChunk(parts []*partition, done func()) {
 }
 
 func (e *elections) initialised(p *partition) {
-	p.known, p.status = true, statusOnline
+	p.known = true
 	e.states.records.newcomers = true
-	if !e.leaderOnline(p) {
-		p.status = statusOffline
-	}
 	e.logElection(p, "new partition")
 	e.tellLeader(p.assignment.Replicas, p, true)
 }
 
-// retryLeaderless elects leaders for the partitions without a live one. A nil only selects all of
-// them.
-func (e *elections) retryLeaderless(reason string, only func(*partition) bool, done func()) {
-	e.retry(reason, func(p *partition) bool { return p.status != statusOnline && (only == nil || only(p)) }, done)
+// settle adjusts those of the partitions that need it.
+func (e *elections) settle(parts []*partition, reason string, done func()) {
+	e.adjust(filterPartitions(parts, e.needsAdjusting), reason, func(map[cluster.BrokerID]int) { done() })
 }
 
-func (e *elections) retry(reason string, which func(*partition) bool, done func()) {
-	var parts []*partition
-	e.eachPartition(func(p *partition) {
-		if p.topic.deletion == nil && which(p) {
-			parts = append(parts, p)
-		}
-	})
-	e.adjust(parts, reason, func(map[cluster.BrokerID]int) { done() })
+func (e *elections) settleAll(reason string, done func()) {
+	e.settle(e.partitionsOn(e.brokerIDs()...), reason, done)
 }
-
-// electWith applies one election rule to partitions. each gets every outcome. Where the rule finds
-// no leader, that is an error with the given code.
-func (e *elections) electWith(parts []*partition, reason string, code *kerr.Error,
-	rule func(*partition) (cluster.PartitionState, bool), recipients func(*partition) []cluster.BrokerID,
-	each func(outcome), done func(),
-) {
-	decide := func(p *partition) (cluster.PartitionState, bool, error) {
-		next, ok := rule(p)
-		if !ok {
-			return p.state, false, noLeader(p, code)
-		}
-		return next, true, nil
-	}
-	e.states.change(parts, decide, func(o outcome) {
-		if o.err == nil {
-			o.p.status = statusOnline
-			e.logElection(o.p, reason)
-			e.tellLeader(recipients(o.p), o.p, false)
-		}
-		each(o)
-	}, done)
-}
-
-func assigned(p *partition) []cluster.BrokerID { return p.assignment.Replicas }
 
 func isExists(err error) bool { return errors.Is(err, registry.ErrNodeExists) }
 

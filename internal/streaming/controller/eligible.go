@@ -46,9 +46,9 @@ func (m *model) certainlyGone(p *partition, id cluster.BrokerID) bool {
 	return !m.registered(id) || m.logFailed(id, p.tp)
 }
 
-// needsAdjusting reports whether a partition needs a leader, or has ISR members that must leave.
+// needsAdjusting reports whether a partition needs another leader, or has ISR members that must leave.
 func (m *model) needsAdjusting(p *partition) bool {
-	return !p.known || !m.leaderOnline(p) || m.isBehind(p) || m.hasMemberToDrop(p)
+	return !p.known || !m.leaderOnline(p) || m.isBehind(p) || m.hasMemberToDrop(p) || m.hasBetterLinkedMember(p)
 }
 
 func (m *model) hasMemberToDrop(p *partition) bool {

@@ -127,10 +127,6 @@ func (t *takeover) readStates(next func()) {
 				continue
 			}
 			p.state, p.known = state, true
-			p.status = statusOffline
-			if t.leaderOnline(p) {
-				p.status = statusOnline
-			}
 		}
 		next()
 	})

@@ -16,7 +16,7 @@ func (w *world) fill(full ...cluster.BrokerID) {
 	for _, id := range full {
 		verdict = append(verdict, journal.UnresponsiveBroker{Broker: id, Epoch: w.epochOf(id), Full: true, Replicas: cluster.AllReplicas})
 	}
-	w.step(verdictChanged{&verdict})
+	w.step(judged(verdict))
 }
 
 func (w *world) askForISR(isr ...cluster.BrokerID) error {
@@ -69,7 +69,7 @@ func TestAFullBrokerLeadsNoNewPartition(t *testing.T) {
 func TestAFullDirectoryConcernsOnlyItsReplicas(t *testing.T) {
 	w, _ := threeBrokers(t)
 	fill := func(replicas cluster.Replicas) {
-		w.step(verdictChanged{&journal.Verdict{{Broker: 2, Epoch: w.epochOf(2), Full: true, Replicas: replicas}}})
+		w.step(judged(journal.Verdict{{Broker: 2, Epoch: w.epochOf(2), Full: true, Replicas: replicas}}))
 	}
 	fill("other 0,t 1")
 	wantState(t, w, 2, 0, 2, 3, 1)

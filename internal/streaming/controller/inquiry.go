@@ -694,8 +694,7 @@ func (q *inquiries) furthest(p *partition) (next cluster.PartitionState, ok bool
 		return p.state, false
 	}
 	if q.needsUncleanInquiry(p) {
-		next, _, ok = electOffline(candidates, &p.state, q.online(p.tp), true)
-		return next, ok
+		return ledUncleanlyBy(p.state, candidates[0]), true
 	}
 	next = p.state
 	next.Leader = candidates[0]

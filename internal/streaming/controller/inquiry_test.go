@@ -362,7 +362,7 @@ func TestRestartsWithLateReturns(t *testing.T) {
 	w := newStoppedWorld(t, ids(1, 2, 3))
 	w.electedCore(9)
 	ends := map[cluster.BrokerID]logEnd{1: {epoch: -1, lost: true}, 2: {epoch: 4, offset: 70}, 3: {epoch: 4, offset: 80}}
-	for i, wait := range []time.Duration{time.Hour, defaultReplicaWait / 2, 0} {
+	for i, wait := range []time.Duration{time.Hour, defaultReplicaWait / 2, defaultReplicaWait} {
 		w.returned(cluster.BrokerID(i + 1))
 		w.step(brokersChanged{})
 		w.tellLogEnds(ends, nil)
@@ -381,7 +381,7 @@ func TestRestartWaitsLongerForAnUnresponsiveMember(t *testing.T) {
 	}
 	w.addTopic("t", ids(1, 2))
 	w.electedCore(9)
-	w.step(verdictChanged{&journal.Verdict{{Broker: 1, Epoch: w.epochOf(1)}, {Broker: 2, Epoch: w.epochOf(2)}}})
+	w.step(judged(journal.Verdict{{Broker: 1, Epoch: w.epochOf(1)}, {Broker: 2, Epoch: w.epochOf(2)}}))
 	w.unregister(1)
 	w.step(brokersChanged{})
 	w.returned(1)

@@ -7,16 +7,21 @@ import (
 
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 )
 
 // broken makes the event from pairs of digits: the first broker does not hear the second.
-func broken(pairs string) linksBroken {
+func broken(pairs string) healthChanged {
 	var links []journal.Silence
 	for pair := range strings.FieldsSeq(pairs) {
 		links = append(links, journal.Silence{Witness: cluster.BrokerID(pair[0] - '0'), Broker: cluster.BrokerID(pair[1] - '0')})
 	}
-	return linksBroken{&links}
+	return healthChanged{&health.Summary{Links: links}}
+}
+
+func judged(verdict journal.Verdict) healthChanged {
+	return healthChanged{&health.Summary{Verdict: verdict}}
 }
 
 func TestOnlyTransactionCoordinatorsLeaveABrokenLink(t *testing.T) {
@@ -64,9 +69,16 @@ func TestLeaderThatItsFollowersDoNotHearIsReplaced(t *testing.T) {
 		{"the leader says it alone", "t", "12 13", 1, ids(1, 2, 3)},
 		{"the first successor is cut off, too", "t", "21 31 12 32", 3, ids(2, 3)},
 		{"no replica hears another", "t", "21 31 12 13 23 32", 1, ids(1, 2, 3)},
-		{"the controller could not tell the leader", "t", "21 31 51", 1, ids(1, 2, 3)},
+		{"the controller could not tell Apache's leader", "t", "21 31 51", 1, ids(1, 2, 3)},
+		{"the leader cannot ask to remove a follower", "t", "12 21 15 51", 2, ids(2, 3)},
+		{"it reaches all but the controller", "t", "15 51", 1, ids(1, 2, 3)},
+		{"the controller could not tell the first successor", "t", "21 31 52", 3, ids(3)},
 	} {
 		w := fiveBrokers(t, test.topic)
+		for id := range w.core.brokers {
+			w.core.ours[id], w.core.brokers[id].answered = true, true // so that no ISR is held
+		}
+		w.core.brokers[1].Ours = !strings.Contains(test.name, "Apache's")
 		w.step(broken(test.links))
 		w.step(broken(test.links))
 		if got := w.state(test.topic, 0); got.Leader != test.leader || !slices.Equal(got.ISR, test.isr) || got.LeaderEpoch > 1 {

@@ -32,7 +32,6 @@ type Send struct {
 type outbox struct {
 	*model
 	*engine
-	self     cluster.BrokerID
 	epoch    cluster.ControllerEpoch
 	listener string // the listener whose addresses LeaderAndIsr has
 	out      pendingUpdates

@@ -22,7 +22,7 @@ var powerSeeds = flag.Int("power.seeds", 400, "how many seeds TestOnePowerFailur
 // controller waits. Then every leader has all committed records, whichever brokers are Apache's.
 func TestOnePowerFailureLosesNothing(t *testing.T) {
 	longtest.Slow(t)
-	for _, kinds := range []string{"uu", "ua", "au", "aa", "uua", "aua", "aaa"} { // understudy's or Apache's, by replica
+	for _, kinds := range []string{"uu", "ua", "au", "aa", "uuu", "uua", "aua", "aaa"} { // understudy's or Apache's, by replica
 		t.Run(kinds, func(t *testing.T) {
 			var shortest *site
 			for seed := range *powerSeeds {
@@ -60,6 +60,8 @@ type machine struct {
 	first   cluster.BrokerEpoch // the first registration of its process
 	end     cluster.Offset
 	leads   cluster.LeaderEpoch // as far as its process knows
+
+	knowsOfLoss bool // its log ends before the high watermark that it had saved
 }
 
 type processState uint8
@@ -94,6 +96,11 @@ type happening struct {
 
 var happenings = []happening{
 	{"loses power", (*site).losePower},
+	{"loses power, and will know it", func(s *site, m *machine) bool {
+		struck := m.ours && s.losePower(m)
+		m.knowsOfLoss = m.knowsOfLoss || struck
+		return struck
+	}},
 	{"is killed", func(s *site, m *machine) bool { return s.halt(m, dead) }},
 	{"freezes", func(s *site, m *machine) bool { return s.halt(m, frozen) }},
 	{"stops", (*site).stop},
@@ -118,7 +125,7 @@ func (s *site) run(random *rand.Rand) {
 		return
 	}
 	s.newVerdict = nil
-	s.notify(verdictChanged{&journal.Verdict{}})
+	s.notify(judged(journal.Verdict{}))
 	for _, i := range random.Perm(len(s.machines)) {
 		if m := s.machines[i]; m.process != frozen {
 			s.expire(m)
@@ -182,7 +189,7 @@ func (s *site) report(m *machine) bool {
 		return false
 	}
 	s.newVerdict = append(slices.Clone(s.newVerdict), journal.UnresponsiveBroker{Broker: m.id, Epoch: epoch, KeepsLeaders: !m.ours})
-	s.notify(verdictChanged{&s.newVerdict})
+	s.notify(judged(s.newVerdict))
 	return true
 }
 
@@ -192,7 +199,7 @@ func (s *site) retract(m *machine) bool {
 		return false
 	}
 	s.newVerdict = slices.DeleteFunc(slices.Clone(s.newVerdict), func(b journal.UnresponsiveBroker) bool { return b.Broker == m.id })
-	s.notify(verdictChanged{&s.newVerdict})
+	s.notify(judged(s.newVerdict))
 	return true
 }
 
@@ -269,7 +276,7 @@ func (s *site) answerRequests(m *machine) bool {
 				s.step(leaderAndISRAnswered{m.id, s.epochOf(m.id), acceptRoles(request)})
 			}
 		case *kmsg.ListOffsetsRequest:
-			s.step(answerEvent(m.id, s.epochOf(m.id), request, logAnswer(m.id, request, logEnd{offset: m.end}, nil)))
+			s.step(answerEvent(m.id, s.epochOf(m.id), request, logAnswer(m.id, request, logEnd{offset: m.end, lost: m.knowsOfLoss}, nil)))
 		}
 	}
 	return len(sends) > 0
@@ -295,7 +302,7 @@ func (s *site) write(leader *machine) bool {
 	var isr []cluster.BrokerID
 	for _, m := range s.machines {
 		if m.process == running {
-			m.end, isr = s.committed, append(isr, m.id)
+			m.end, m.knowsOfLoss, isr = s.committed, false, append(isr, m.id)
 		}
 	}
 	if len(isr) > len(state.ISR) {

@@ -199,9 +199,6 @@ func (r *reassignments) announce(parts []*partition, done func()) {
 	bump := func(p *partition) (cluster.PartitionState, bool, error) { return r.keepAssigned(p), p.known, nil }
 	r.states.change(parts, bump, func(o outcome) {
 		if o.err == nil && o.written {
-			if o.p.state.Leader < 0 {
-				o.p.status = statusOffline
-			}
 			r.tellLeader(o.p.assignment.Origin(), o.p, false)
 			for _, id := range o.p.assignment.Adding {
 				r.tellLeader([]cluster.BrokerID{id}, o.p, !slices.Contains(o.p.state.ISR, id))
@@ -220,10 +217,7 @@ func (r *reassignments) keepAssigned(p *partition) cluster.PartitionState {
 		next.ISR = isr
 	}
 	if next.Leader >= 0 && !slices.Contains(next.ISR, next.Leader) {
-		next.Leader = cluster.NoBroker
-		if elected, ok := electReassign(p.assignment.Replicas, &next, r.eligible(p)); ok {
-			next.Leader = elected.Leader
-		}
+		next.Leader = r.best(p, filter(p.assignment.Replicas, r.eligible(p)))
 	}
 	return next
 }
@@ -238,17 +232,10 @@ func (r *reassignments) complete(parts []*partition, done func()) {
 		if !r.mayEnd(p) { // the state was read again after a conflict
 			return p.state, false, errMoveWaits
 		}
-		target := p.assignment.Target()
-		next := p.state
-		if !slices.Contains(target, next.Leader) || !r.leaderOnline(p) {
-			var ok bool
-			if next, ok = electReassign(target, &p.state, r.eligible(p)); !ok {
-				return p.state, false, noLeader(p, kerr.LeaderNotAvailable)
-			}
-		} else {
-			next.LeaderEpoch++
+		next, ok := r.place(p, moved)
+		if !ok {
+			return p.state, false, noLeader(p, kerr.LeaderNotAvailable)
 		}
-		next.ISR = filter(next.ISR, func(id cluster.BrokerID) bool { return slices.Contains(target, id) })
 		return next, true, nil
 	}
 	topics := map[*topic]bool{}

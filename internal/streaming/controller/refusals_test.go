@@ -162,7 +162,7 @@ func TestChannelToAProxyWithoutABroker(t *testing.T) {
 			runner: background.New(),
 			broker: 2, brokerEpoch: 1, logger: slog.New(slog.DiscardHandler), endpoint: cluster.Endpoint{Host: "proxy", Port: 9092},
 			settings: Settings{SocketTimeout: time.Second, RequestTimeout: time.Second},
-			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, unconnected: &unconnected{}, post: func(Event) {},
+			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, post: func(Event) {},
 			presence: func(context.Context) (registry.Presence, error) { return registry.Present, nil },
 			peers: peers.New(peers.Config{Dial: func(context.Context, string, string) (net.Conn, error) {
 				dials++
@@ -189,7 +189,7 @@ func TestDeathSoonAfterTheFirstConnection(t *testing.T) {
 			runner: background.New(),
 			broker: 2, brokerEpoch: 1, logger: slog.New(slog.DiscardHandler), endpoint: cluster.Endpoint{Host: "dying", Port: 9092},
 			settings: Settings{SocketTimeout: time.Second, RequestTimeout: time.Second},
-			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, unconnected: &unconnected{}, post: func(Event) { reported <- time.Now() },
+			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, post: func(Event) { reported <- time.Now() },
 			presence: func(context.Context) (registry.Presence, error) { return registry.Absent, nil },
 			peers: peers.New(peers.Config{Dial: func(context.Context, string, string) (net.Conn, error) {
 				if dials++; dials > hangUpsOfDeath {
@@ -236,13 +236,13 @@ func TestADeniedRequestIsRepeatedBeforeTheNext(t *testing.T) {
 		broker := &deniesTwice{}
 		ch := newChannel(channelConfig{
 			runner: background.New(), logger: slog.New(slog.DiscardHandler), peers: broker,
-			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, unconnected: &unconnected{}, post: func(Event) {},
+			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, post: func(Event) {},
 		})
 		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 1})
 		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 2})
 		go ch.run()
 		defer ch.close()
-		unconnected := func() bool { return ch.unconnected.any(func(cluster.BrokerEpoch) bool { return true }) }
+		unconnected := func() bool { return !ch.works.Load() }
 		if synctest.Wait(); !unconnected() {
 			t.Error("the controller relies on a broker that it cannot tell")
 		}

@@ -88,21 +88,28 @@ func (r *requestedElections) check(p *partition, unclean bool) error {
 }
 
 func (r *requestedElections) elect(parts []*partition, unclean bool, each func(outcome), done func()) {
+	why, reason, code, then := preferred, "preferred leader", kerr.PreferredLeaderNotAvailable, done
 	if unclean {
-		r.elections.electWith(parts, "unclean election requested", kerr.EligibleLeadersNotAvailable, func(p *partition) (cluster.PartitionState, bool) {
-			if p.inquiry != nil {
-				if next, ok := r.inquiries.furthest(p); ok {
-					return next, true
-				}
-			}
-			next, _, ok := electOffline(p.assignment.Replicas, &p.state, r.online(p.tp), true)
-			return next, ok
-		}, assigned, each, func() { r.inquiries.reassignments.complete(parts, done) }) // as in electFurthest
-		return
+		why, reason, code = forced, "unclean election requested", kerr.EligibleLeadersNotAvailable
+		then = func() { r.inquiries.reassignments.complete(parts, done) } // as in electFurthest
 	}
-	r.elections.electWith(parts, "preferred leader", kerr.PreferredLeaderNotAvailable, func(p *partition) (cluster.PartitionState, bool) {
-		return electPreferred(p.assignment.Replicas, &p.state, r.noWorseThanLeader(p))
-	}, assigned, each, done)
+	decide := func(p *partition) (next cluster.PartitionState, ok bool, err error) {
+		if unclean && p.inquiry != nil {
+			if next, ok = r.inquiries.furthest(p); ok {
+				return next, true, nil
+			}
+		}
+		if next, ok = r.place(p, why); !ok {
+			err = noLeader(p, code)
+		}
+		return next, ok, err
+	}
+	r.elections.states.change(parts, decide, func(o outcome) {
+		if o.err == nil {
+			r.elections.adjusted(o, reason)
+		}
+		each(o)
+	}, then)
 }
 
 func addElectionResult(response *kmsg.ElectLeadersResponse, tp cluster.TopicPartition, err error) {
@@ -165,7 +172,7 @@ func (r *requestedElections) rebalance() {
 			continue
 		}
 		for _, p := range misplaced[id] {
-			if _, ok := electPreferred(p.assignment.Replicas, &p.state, r.noWorseThanLeader(p)); ok {
+			if _, ok := r.place(p, preferred); ok {
 				parts = append(parts, p)
 			}
 		}

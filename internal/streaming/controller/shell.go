@@ -15,7 +15,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/registry"
 )
 
@@ -37,7 +37,7 @@ type Controller struct {
 	observed atomic.Int32 // see ObservedEpoch
 	// unclean is the current value of Settings.UncleanLeaderElection.
 	unclean atomic.Bool
-	verdict atomic.Pointer[journal.Verdict] // for the next term
+	health  atomic.Pointer[health.Summary] // for the next term
 	inbox   *inbox
 	runner  background.Runner
 	done    chan struct{} // closed when run has returned
@@ -49,9 +49,8 @@ type Controller struct {
 		stopped bool
 	}
 
-	absences    absences
-	unconnected unconnected
-	metrics     metrics
+	absences absences
+	metrics  metrics
 
 	// Used by run alone.
 	core      *Core // nil unless active
@@ -108,7 +107,7 @@ func newController(config Config) *Controller {
 	if c.runner == nil {
 		c.runner = background.New()
 	}
-	c.verdict.Store(new(journal.Verdict))
+	c.health.Store(new(health.Summary))
 	c.absences.byID = map[cluster.BrokerID]*absence{}
 	c.unclean.Store(config.Settings.UncleanLeaderElection)
 	c.session.ctx, c.session.cancel = context.WithCancel(context.Background())
@@ -403,7 +402,7 @@ func (c *Controller) openChannel(broker *cluster.Broker, post func(Event)) *chan
 	id, epoch := broker.ID, broker.Epoch
 	channel := newChannel(channelConfig{
 		broker: id, brokerEpoch: epoch, endpoint: endpoint, peers: c.config.Peers, settings: c.config.Settings,
-		runner: c.runner, logger: c.logger, absences: &c.absences, unconnected: &c.unconnected, post: post,
+		runner: c.runner, logger: c.logger, absences: &c.absences, post: post,
 		presence: func(ctx context.Context) (registry.Presence, error) {
 			return c.config.Registry.Presence(ctx, id, epoch)
 		},

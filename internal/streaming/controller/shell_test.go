@@ -21,6 +21,7 @@ import (
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
@@ -422,7 +423,7 @@ func TestAwaitAnswersGivesUpOnABrokerThatDoesNotRespond(t *testing.T) {
 		"dead":   func(_, other *scriptedBroker) { _ = other.listener.Close() },
 		"frozen": func(controller, other *scriptedBroker) { other.frozen.Store(true) },
 		"reported": func(controller, other *scriptedBroker) {
-			controller.controller.SetVerdict(journal.Verdict{{Broker: other.id, Epoch: other.epoch, Directory: "hangs"}})
+			controller.controller.SetHealth(health.Summary{Verdict: journal.Verdict{{Broker: other.id, Epoch: other.epoch, Directory: "hangs"}}})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

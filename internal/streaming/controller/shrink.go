@@ -15,11 +15,11 @@ import (
 // It cannot compare their logs with Apache's. So an ISR with Apache's broker needs a new answer each time.
 
 // vouches reports whether a member of the ISR is known to have been alive recently enough.
-func (e *elections) vouches(p *partition, id cluster.BrokerID) bool {
-	if id != e.self && slices.ContainsFunc(p.state.ISR, func(member cluster.BrokerID) bool { return !e.ours[member] }) {
+func (m *model) vouches(p *partition, id cluster.BrokerID) bool {
+	if id != m.self && slices.ContainsFunc(p.state.ISR, func(member cluster.BrokerID) bool { return !m.ours[member] }) {
 		return false
 	}
-	b, self := e.brokers[id], e.brokers[e.self]
+	b, self := m.brokers[id], m.brokers[m.self]
 	if b == nil {
 		return false
 	}
@@ -28,17 +28,17 @@ func (e *elections) vouches(p *partition, id cluster.BrokerID) bool {
 	}
 	// An ensemble that returns from an outage has the registrations of dead machines for a whole session timeout.
 	// They are older than that of a member that has restarted, or than the controller's.
-	if slices.ContainsFunc(p.state.ISR, func(member cluster.BrokerID) bool { return e.bounced(p, member) }) {
-		return e.bounced(p, id)
+	if slices.ContainsFunc(p.state.ISR, func(member cluster.BrokerID) bool { return m.bounced(p, member) }) {
+		return m.bounced(p, id)
 	}
 	return self == nil || b.Epoch >= self.Epoch
 }
 
 // hold gives the next state the present ISR, unless a member vouches for its own. It reports whether that leaves
 // anything to write.
-func (e *elections) hold(p *partition, next *cluster.PartitionState) (write bool) {
+func (m *model) hold(p *partition, next *cluster.PartitionState) (write bool) {
 	if len(next.ISR) == len(p.state.ISR) || !slices.Contains(p.state.ISR, next.Leader) ||
-		slices.ContainsFunc(next.ISR, func(id cluster.BrokerID) bool { return e.vouches(p, id) }) {
+		slices.ContainsFunc(next.ISR, func(id cluster.BrokerID) bool { return m.vouches(p, id) }) {
 		return true
 	}
 	next.ISR = p.state.ISR
@@ -50,7 +50,7 @@ func (e *elections) withoutHold(p *partition) (next cluster.PartitionState, held
 	if !p.known || p.topic.deletion != nil || !e.hasMemberToDrop(p) || !e.leaderOnline(p) {
 		return p.state, false
 	}
-	return e.decideLeader(p, false)
+	return e.choose(p, usual)
 }
 
 // askIfHeld sends an unchanged state to a leader whose answer lets the ISR shrink.

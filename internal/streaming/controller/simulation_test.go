@@ -260,8 +260,5 @@ func (s *simulation) recover() {
 		if !p.known || node.Leader < 0 || !s.core.live(node.Leader) || !sameState(&node, &p.state) || node.PartitionEpoch != p.state.PartitionEpoch {
 			s.t.Errorf("%v has no leader, or not the one that the core knows: node %+v, core %+v", p.tp, node, p.state)
 		}
-		if p.status != statusOnline {
-			s.t.Errorf("%v has status %d", p.tp, p.status)
-		}
 	})
 }

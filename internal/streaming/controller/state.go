@@ -5,17 +5,9 @@ import (
 	"sort"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
-)
-
-// status is a partition's state in Kafka's partition state machine.
-type status uint8
-
-const (
-	statusNew     status = iota // has no state znode yet, because no replica was online
-	statusOnline                // has a leader, which was alive when it was elected
-	statusOffline               // has a state znode, but no live leader
 )
 
 // partition is the controller's knowledge of one partition. state has the content and the version
@@ -27,7 +19,6 @@ type partition struct {
 	state      cluster.PartitionState
 	known      bool
 	inquiry    *inquiry // set while all replicas that could lead are suspect; see inquiry.go
-	status     status
 }
 
 func (p *partition) has(id cluster.BrokerID) bool {
@@ -82,6 +73,7 @@ func (b *broker) live() bool { return !b.shuttingDown && !b.suspected && b.unres
 // model is the cluster as the controller knows it. Its methods change nothing outside it. Loops
 // that have effects use the sorted keys, so that map order never shows.
 type model struct {
+	self      cluster.BrokerID
 	brokers   map[cluster.BrokerID]*broker
 	topics    map[string]*topic
 	names     []string           // sorted; nil if it must be rebuilt
@@ -90,9 +82,8 @@ type model struct {
 	// unreadable are topics that exist, but whose znode does not parse. They are not in topics.
 	unreadable map[string]bool
 	// ours has the brokers whose last registration that this controller has seen was understudy's.
-	ours    map[cluster.BrokerID]bool
-	verdict journal.Verdict
-	links   []journal.Silence // that are broken
+	ours   map[cluster.BrokerID]bool
+	health health.Summary
 }
 
 func newModel() *model {
@@ -129,7 +120,7 @@ func (m *model) topicNames() []string {
 
 func (m *model) addBroker(info cluster.Broker) {
 	m.brokers[info.ID] = &broker{
-		Broker: info, unresponsive: m.verdict.Of(info.Epoch), full: m.verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
+		Broker: info, unresponsive: m.health.Verdict.Of(info.Epoch), full: m.health.Verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
 	}
 	m.ours[info.ID] = info.Ours
 	m.ids = nil

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/health"
 )
 
 // Witnesses find the brokers that stop working without closing a socket (package witness). The controller
@@ -12,8 +12,7 @@ import (
 // stays live, and only its replicas on that disk give way to others.
 
 type (
-	// verdictChanged has the brokers that are unresponsive now.
-	verdictChanged struct{ verdict *journal.Verdict }
+	healthChanged struct{ *health.Summary }
 	// controllerUnresponsive: the broker with this registration must not be the controller. Only the shell handles it.
 	controllerUnresponsive struct {
 		epoch   cluster.BrokerEpoch
@@ -21,19 +20,18 @@ type (
 	}
 )
 
-func (verdictChanged) event()         {}
+func (healthChanged) event()          {}
 func (controllerUnresponsive) event() {}
 
-// SetVerdict says which brokers are unresponsive. It does not block.
-func (c *Controller) SetVerdict(verdict journal.Verdict) {
-	c.verdict.Store(&verdict)
-	c.inbox.push(item{event: verdictChanged{&verdict}})
+// SetHealth says which brokers are unresponsive, and which links are broken. It does not block.
+func (c *Controller) SetHealth(summary health.Summary) {
+	c.health.Store(&summary)
+	c.inbox.push(item{event: healthChanged{&summary}})
 }
 
 // reported reports whether the broker with a registration is unresponsive.
 func (c *Controller) reported(epoch cluster.BrokerEpoch) bool {
-	verdict := c.verdict.Load()
-	return verdict != nil && verdict.Of(epoch) != nil
+	return c.health.Load().Verdict.Of(epoch) != nil
 }
 
 // Replace makes this broker the controller if the broker with this registration is it. It does not block.
@@ -51,11 +49,11 @@ func (c *Controller) replace(event controllerUnresponsive) {
 	}
 }
 
-// onVerdict uses the brokers again that have recovered, and moves the leaders away from the others.
-func (m *membership) onVerdict(verdict journal.Verdict) {
-	before := m.verdict
-	m.verdict = verdict
-	var lost, recovered, full []cluster.BrokerID
+// onHealth uses the brokers again that have recovered, and moves the leaders away from the others.
+func (m *membership) onHealth(summary health.Summary) {
+	before, verdict := m.health.Verdict, summary.Verdict
+	m.health = summary
+	var lost, recovered, hindered []cluster.BrokerID
 	for _, id := range m.brokerIDs() {
 		b := m.brokers[id]
 		was := b.live()
@@ -64,8 +62,8 @@ func (m *membership) onVerdict(verdict journal.Verdict) {
 		if b.full = replicas.Set(); (replicas == "") != (before.Full(b.Epoch) == "") {
 			m.log(slog.LevelInfo, "room on a broker's disk changed", "broker", id, "handsOver", replicas != "")
 		}
-		if replicas != "" { // also if it was before: another broker may have room again
-			full = append(full, id)
+		if replicas != "" || summary.Links.Count(id) > 0 { // also if it was before: another broker may have recovered
+			hindered = append(hindered, id)
 		}
 		switch {
 		case was && !b.live():
@@ -77,10 +75,13 @@ func (m *membership) onVerdict(verdict journal.Verdict) {
 		}
 	}
 	rest := func() { m.startup(recovered) }
-	if len(full) > 0 {
+	if len(hindered) > 0 {
 		rest = func() {
-			parts := m.partitionsOn(full...)
-			m.elections.adjust(filterPartitions(parts, m.needsAdjusting), "disk is full", func(map[cluster.BrokerID]int) {
+			parts := m.partitionsOn(hindered...)
+			if moving := filterPartitions(parts, m.hasBetterLinkedMember); len(moving) > 0 {
+				m.log(slog.LevelWarn, "moving leaders away from broken links", "brokers", hindered, "partitions", len(moving))
+			}
+			m.elections.settle(parts, "full disk or broken link", func() {
 				m.reassignments.complete(parts, func() { m.startup(recovered) })
 			})
 		}
@@ -90,4 +91,14 @@ func (m *membership) onVerdict(verdict journal.Verdict) {
 		return
 	}
 	m.electAway(lost, lost, "broker is unresponsive", rest)
+}
+
+// missesABroker reports whether the controller cannot tell a broker that counts as responsive.
+func (c *Controller) missesABroker() bool {
+	for _, ch := range c.channels {
+		if !ch.works.Load() && !c.reported(ch.brokerEpoch) {
+			return true
+		}
+	}
+	return false
 }

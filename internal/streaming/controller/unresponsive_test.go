@@ -15,11 +15,11 @@ func TestADeadFollowerLeavesTheISRWhenItsLeaderRespondsAgain(t *testing.T) {
 	}
 	w.addTopic("t", ids(2, 3))
 	w.electedCore(1)
-	w.step(verdictChanged{&journal.Verdict{{Broker: 2, Epoch: w.epochOf(2)}, {Broker: 3, Epoch: w.epochOf(3)}}})
+	w.step(judged(journal.Verdict{{Broker: 2, Epoch: w.epochOf(2)}, {Broker: 3, Epoch: w.epochOf(3)}}))
 	w.unregister(3)
 	w.step(brokersChanged{})
 	wantState(t, w, 2, 0, 2, 3)
-	w.step(verdictChanged{&journal.Verdict{}})
+	w.step(judged(journal.Verdict{}))
 	wantState(t, w, 2, 1, 2)
 }
 
@@ -37,7 +37,7 @@ func TestARestartedLeaderThatIsUnresponsiveDoesNotKeepItsEpoch(t *testing.T) {
 	w.newVerdict = journal.Verdict{{Broker: 2, Epoch: w.epochOf(2)}}
 	w.electedCore(1)
 	wantState(t, w, cluster.NoBroker, 1, 2, 3)
-	w.step(verdictChanged{&journal.Verdict{}})
+	w.step(judged(journal.Verdict{}))
 	if asked := w.tellLogEnds(nil, nil); len(asked) != 1 || w.state("t", 0).Leader >= 0 {
 		t.Errorf("when it responds, %v are asked, and the state is %+v", asked, w.state("t", 0))
 	}
@@ -46,7 +46,7 @@ func TestARestartedLeaderThatIsUnresponsiveDoesNotKeepItsEpoch(t *testing.T) {
 // A broker with a closed port still fetches, so its leaders ask again and again.
 func TestARefusedFollowerFillsNoQueue(t *testing.T) {
 	w, _ := threeOf(t, (*world).returned)
-	w.step(verdictChanged{&journal.Verdict{{Broker: 3, Epoch: w.epochOf(3)}}})
+	w.step(judged(journal.Verdict{{Broker: 3, Epoch: w.epochOf(3)}}))
 	state := w.state("t", 0)
 	w.sends = nil
 	w.step(alterRequest(w, state.Leader, state.LeaderEpoch, state.PartitionEpoch, append(state.ISR, 3)...))

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 	"understudy/internal/streaming/registry"
 )
@@ -73,7 +74,7 @@ func (w *world) startCore(self cluster.BrokerID, event elected) {
 
 func (w *world) newCore(self cluster.BrokerID) *Core {
 	return NewCore(CoreConfig{
-		Self: self, Epoch: w.fence.Epoch, Listener: "PLAINTEXT", Verdict: w.newVerdict,
+		Self: self, Epoch: w.fence.Epoch, Listener: "PLAINTEXT", Health: health.Summary{Verdict: w.newVerdict},
 		Settings: Settings{LeaderImbalancePercent: 10, DeleteTopics: true},
 		TopicID: func(string) cluster.TopicID {
 			if !w.known.IsZero() {

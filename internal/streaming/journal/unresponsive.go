@@ -8,9 +8,6 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// WitnessesMax is how many other brokers watch each broker.
-const WitnessesMax = 4
-
 // Silence is a witness's report that a broker does not answer. A broker reports itself if one of its log
 // directories does not answer, or is full.
 type Silence struct {
@@ -20,9 +17,14 @@ type Silence struct {
 	Since       time.Time           `json:"since"`
 	Directory   string              `json:"directory,omitempty"`
 	Full        cluster.Replicas    `json:"full,omitempty"` // those in full directories; "": the directory hangs
-	// Follower is set if no pings are behind the report: the broker follows partitions there, or is the controller. The report
-	// shows a broken link, and does not count for the verdict: three brokers that are cut off would report all their leaders.
+	// Follower is set if the report only shows a broken link, and does not count for the verdict: it is not from one of the
+	// broker's witnesses, or from one that is cut off itself.
 	Follower bool `json:"follower,omitempty"`
+}
+
+// Same reports whether two reports are the same znode.
+func (s Silence) Same(other Silence) bool {
+	return s.Witness == other.Witness && s.BrokerEpoch == other.BrokerEpoch && s.Full == other.Full && s.Follower == other.Follower
 }
 
 // Confirmation is a broker's report that no ping has reached it since it was found silent. It has the form of a
@@ -136,64 +138,4 @@ func (v Verdict) Full(epoch cluster.BrokerEpoch) cluster.Replicas {
 		return v[at].Replicas
 	}
 	return ""
-}
-
-// Judge decides which of the registered brokers, ordered by id, are unresponsive. All brokers and tools read
-// the same reports, so they agree.
-//
-// A broker and its witnesses are a group, and a majority of the group must report it. So one witness is never
-// enough, and a broker that is cut off cannot depose the others. The broker's own Confirmation counts next to a
-// witness's report, so a verdict outlasts the restart of other witnesses. A broker's report of its own disk counts
-// alone.
-//
-// At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
-// leaders would only add to it. Disks that hang are the first to be left out for that. Brokers that confirm are the
-// last: they failed before the others. Full disks do not count: the controller judges them for each partition.
-func Judge(brokers []cluster.Broker, reports []Silence) Verdict {
-	var silent, failed, full Verdict
-	for i := range brokers {
-		b := &brokers[i]
-		found := UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, KeepsLeaders: !b.Ours}
-		var disk *Silence
-		var times []time.Time
-		witnesses := 0
-		for j := range brokers {
-			if j != i && brokers[j].Ours { // Apache's brokers watch nobody
-				witnesses++
-			}
-			at := slices.IndexFunc(reports, func(r Silence) bool { return r.Witness == brokers[j].ID && r.BrokerEpoch == b.Epoch && !r.Follower })
-			switch {
-			case at < 0:
-			case j == i:
-				disk = &reports[at]
-			default:
-				found.Witnesses, times = append(found.Witnesses, brokers[j].ID), append(times, reports[at].Since)
-			}
-		}
-		group, votes := min(witnesses, WitnessesMax)+1, len(found.Witnesses)
-		if votes > 0 && Confirmed(reports, b.Epoch) {
-			votes++
-		}
-		switch {
-		case 2*votes > group:
-			// The first report may be from a witness that was cut off itself. This one completed the majority.
-			slices.SortFunc(times, time.Time.Compare)
-			found.Since = times[min(group/2, len(times)-1)]
-			silent, failed = append(silent, found), append(failed, found)
-		case disk != nil:
-			found = UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Replicas: disk.Full}
-			if found.Full = disk.Full != ""; found.Full {
-				full = append(full, found)
-			} else {
-				failed = append(failed, found)
-			}
-		}
-	}
-	confirming := slices.DeleteFunc(slices.Clone(silent), func(u UnresponsiveBroker) bool { return !Confirmed(reports, u.Epoch) })
-	for _, verdict := range []Verdict{failed, silent, confirming} {
-		if 2*len(verdict) <= len(brokers) {
-			return slices.SortedFunc(slices.Values(slices.Concat(verdict, full)), func(a, b UnresponsiveBroker) int { return int(a.Broker - b.Broker) })
-		}
-	}
-	return full
 }

@@ -25,8 +25,6 @@
 //     process has died.
 //   - A witness. Nothing may delay its pings.
 //
-// If a new connection fails and the cluster cannot work without it, Connect returns a spare one (spares.go).
-//
 // # Whether a process is alive
 //
 // Answers keeps a third connection to each broker, on which nothing waits. An answer proves that the
@@ -103,7 +101,6 @@ type Pool struct {
 		sync.Mutex
 		closed      bool
 		connections map[sharedBy]*connection
-		spares      map[sparesTo]*spares
 	}
 }
 
@@ -125,9 +122,8 @@ const (
 type connection struct {
 	endpoint cluster.Endpoint
 	ready    chan struct{}
-	client   *wire.Client // this and the next two are set before ready is closed
+	client   *wire.Client // this and err are set before ready is closed
 	err      error
-	readyAt  time.Time
 }
 
 // New returns a pool without connections.
@@ -136,7 +132,7 @@ func New(config Config) *Pool {
 		config.OnFailure = func(cluster.Endpoint) {}
 	}
 	p := &Pool{config: config}
-	p.mu.connections, p.mu.spares = map[sharedBy]*connection{}, map[sparesTo]*spares{}
+	p.mu.connections = map[sharedBy]*connection{}
 	return p
 }
 
@@ -231,34 +227,9 @@ func (p *Pool) shared(ctx context.Context, by sharedBy) (*wire.Client, error) {
 	if known != nil {
 		known.close()
 	}
-	next.client, next.err = p.greet(ctx, endpoint, wire.ClientOptions{Broker: new(int32(by.broker)), Needed: by.purpose != liveness})
-	next.readyAt = time.Now()
+	next.client, next.err = p.greet(ctx, endpoint, wire.ClientOptions{Broker: new(int32(by.broker))})
 	close(next.ready)
 	return next.client, next.err
-}
-
-// retryPauseMax is the longest time until the user of a shared connection tries again.
-const retryPauseMax = 2 * time.Second
-
-// Lacks reports whether a shared connection to a broker is being made, or has just failed to be made.
-func (p *Pool) Lacks(id cluster.BrokerID) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, purpose := range []purpose{ordinary, asController} {
-		if c := p.mu.connections[sharedBy{id, purpose}]; c != nil && c.lacking() {
-			return true
-		}
-	}
-	return false
-}
-
-func (c *connection) lacking() bool {
-	select {
-	case <-c.ready:
-		return c.err != nil && time.Since(c.readyAt) < retryPauseMax
-	default:
-		return true
-	}
 }
 
 // greet connects to a broker and learns which versions it serves.
@@ -322,20 +293,11 @@ func (p *Pool) Connect(ctx context.Context, endpoint cluster.Endpoint, options w
 		}
 		return wire.NewClient(conn, options), nil
 	}
-	connect := p.connect
-	if options.Needed {
-		connect = p.connectOrSpare
-	}
-	client, err := connect(ctx, endpoint, options)
+	client, err := p.connect(ctx, endpoint, options)
 	if err != nil {
 		p.config.OnFailure(endpoint)
-	} else if options.Broker != nil {
-		p.sparesOf(*options.Broker, endpoint).reached.Store(true)
 	}
-	if client == nil {
-		return nil, err
-	}
-	return client, nil
+	return client, err
 }
 
 func (p *Pool) clientID() string { return strconv.Itoa(int(p.config.Self)) }
@@ -351,7 +313,7 @@ func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire
 
 func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
 	options.DialContext = p.dial
-	return p.attempts.track(ctx, endpoint.Address(), options.ReuseBuffer, func(ctx context.Context) (*wire.Client, error) {
+	return p.attempts.track(ctx, endpoint.Address(), func(ctx context.Context) (*wire.Client, error) {
 		client, err := wire.Dial(ctx, endpoint.Address(), options)
 		if err != nil {
 			return nil, err

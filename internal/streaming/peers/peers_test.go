@@ -159,19 +159,6 @@ func TestConnectionToItself(t *testing.T) {
 	}
 }
 
-func TestAConnectionIsLackingUntilItIsMade(t *testing.T) {
-	s := newStage(t)
-	s.pool.config.Login = func(context.Context, string, *wire.Client) error { return errors.New("the password has changed") }
-	before := s.pool.Lacks(2)
-	_, _ = s.pool.Ask(t.Context(), 2, kmsg.NewPtrApiVersionsRequest())
-	during := s.pool.Lacks(2)
-	s.pool.config.Login = nil
-	_, err := s.pool.Ask(t.Context(), 2, kmsg.NewPtrApiVersionsRequest())
-	if after := s.pool.Lacks(2); err != nil || before || !during || after {
-		t.Errorf("lacking: %v, %v, %v; %v", before, during, after, err)
-	}
-}
-
 func TestIdentify(t *testing.T) {
 	s := newStage(t)
 	s.server.Handle(int16(kmsg.DescribeConfigs), 0, 4, func(request *wire.Request) {

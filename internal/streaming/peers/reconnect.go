@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/wire"
 )
@@ -17,7 +15,6 @@ type attempt struct {
 	address string
 	abort   context.CancelFunc
 	client  *wire.Client // nil while it is being made
-	lone    bool         // it takes one request at a time
 }
 
 // attempts are all connections of a pool, whoever owns them.
@@ -27,10 +24,10 @@ type attempts struct {
 }
 
 // track runs connect, and remembers the connection.
-func (a *attempts) track(ctx context.Context, address string, lone bool, connect func(context.Context) (*wire.Client, error)) (*wire.Client, error) {
+func (a *attempts) track(ctx context.Context, address string, connect func(context.Context) (*wire.Client, error)) (*wire.Client, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	mine := &attempt{address: address, abort: cancel, lone: lone}
+	mine := &attempt{address: address, abort: cancel}
 	a.mu.Lock()
 	a.all = append(a.all, mine)
 	a.mu.Unlock()
@@ -57,17 +54,6 @@ func (a *attempts) abort(address string) (open []*wire.Client) {
 		}
 	}
 	return open
-}
-
-// refresh sends a request on the open connections, and does not wait for the answers.
-func (a *attempts) refresh() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, one := range a.all {
-		if one.client != nil && !one.lone {
-			one.client.Start(kmsg.NewPtrApiVersionsRequest(), func(kmsg.Response, error) {})
-		}
-	}
 }
 
 // reconnectTimeout lets TCP send a lost first packet twice more.

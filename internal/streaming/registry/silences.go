@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 )
 
@@ -77,5 +78,5 @@ func (r *Registry) Unresponsive(ctx context.Context) (journal.Verdict, error) {
 		return nil, err
 	}
 	brokers, err := r.Brokers(ctx, false)
-	return journal.Judge(brokers, reports), err
+	return health.Judge(brokers, reports).Verdict, err
 }

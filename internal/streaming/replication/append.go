@@ -1,10 +1,12 @@
 package replication
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -29,7 +31,7 @@ type appendOp struct {
 	tokens  []appendToken
 	done    func([]AppendResult)
 	entry   wheelEntry
-	doubt   doubt
+	hold    time.Duration // with acks=1, until the gate is asked again
 
 	// open counts the parts whose outcome is not known, and the loop over the parts.
 	open     atomic.Int32
@@ -49,6 +51,7 @@ type appendToken struct {
 	op        *appendOp
 	part      int
 	completed bool
+	doubt     doubt
 }
 
 // Append appends records of producers and coordinators. done runs exactly once, possibly before
@@ -72,9 +75,6 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 	}
 	op.open.Store(1)
 	m.right.detectPause()
-	if request.Acks == AcksLeader {
-		op.doubt, request.Timeout = m.doubt(), max(request.Timeout, doubtTimeout)
-	}
 	effects := takeEffects()
 	now := m.background.Now().UnixMilli()
 	for i := range request.Parts {
@@ -84,8 +84,8 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 			op.refuse(i, m.notHosted(request.Parts[i].TP))
 			continue
 		}
-		if m.StandsAside(h.tp) {
-			op.refuse(i, errNotLeader)
+		if err := h.admit(request.Origin); err != nil {
+			op.refuse(i, err)
 			continue
 		}
 		if err := m.CheckOrder(&request.Parts[i], h.log); err != nil {
@@ -96,7 +96,7 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 	}
 	effects.run()
 	if op.open.Load() > 1 {
-		m.wheel.add(&op.entry, op, request.Timeout)
+		m.wheel.add(&op.entry, op, cmp.Or(op.hold, request.Timeout))
 	}
 	op.close()
 }
@@ -123,15 +123,12 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	h.role.RLock()
 	defer h.role.RUnlock()
 
-	notLeading := h.leadershipError()
 	h.mu.Lock()
 	err := h.usableLocked()
 	switch {
 	case err != nil:
 	case !h.replica.IsLeader():
 		err = errNotLeader
-	case notLeading != nil:
-		err = notLeading
 	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR):
 		err = kerr.NotEnoughReplicas
 	}
@@ -178,10 +175,17 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 		h.syncSoonLocked()
 		h.waiters.wakeFollowers(info.Last+1, effects)
 	}
-	// With too few replicas the high watermark stands still, so a doubt could never be settled.
-	if op.request.Acks == AcksAll || op.doubt.concerns(h) && h.replica.EnoughReplicas(h.minISR) {
+	token, hold := appendToken{op: op, part: part}, time.Duration(0)
+	if op.request.Acks != AcksAll {
+		h.log.AcknowledgedAlone(info.Last + 1)
+	}
+	if op.request.Acks == AcksLeader {
+		token.doubt = op.m.doubt()
+		hold = h.holdLocked(token.doubt)
+	}
+	if op.request.Acks == AcksAll || hold > 0 {
 		op.open.Add(1)
-		op.tokens[part] = appendToken{op: op, part: part}
+		op.tokens[part], op.hold = token, max(op.hold, hold)
 		h.replica.Await(info.Last+1, &op.tokens[part])
 		h.takeReleasedLocked(effects)
 	}
@@ -208,7 +212,7 @@ func (t *appendToken) complete(err error) {
 	t.completed = true
 	if op.request.Acks == AcksLeader && (err == nil || errors.Is(err, kerr.NotEnoughReplicasAfterAppend)) {
 		err = nil
-		op.doubt.settle(op.hosts[t.part])
+		t.doubt.settle(op.hosts[t.part])
 	}
 	op.results[t.part].Err = err
 	op.mu.Unlock()
@@ -222,28 +226,49 @@ func (op *appendOp) close() {
 	}
 }
 
-// expire ends the parts that still wait with REQUEST_TIMED_OUT.
+// expire ends the parts that still wait with REQUEST_TIMED_OUT. With acks=1 it comes earlier, and asks the gate again.
 func (op *appendOp) expire() {
+	op.request.Timeout -= op.hold
+	op.hold = 0
 	for i := range op.tokens {
 		token := &op.tokens[i]
 		if token.op == nil {
 			continue
 		}
-		h := op.hosts[i]
+		h, err, hold := op.hosts[i], error(kerr.RequestTimedOut), time.Duration(0)
 		h.mu.Lock()
-		h.replica.Forget(token)
+		if op.request.Acks == AcksLeader && h.replica.IsLeader() {
+			if hold = h.holdLocked(op.m.doubt()); hold == 0 {
+				err = nil
+			}
+		}
+		if hold = min(hold, op.request.Timeout); hold <= 0 {
+			h.replica.Forget(token)
+		}
 		h.mu.Unlock()
-		token.complete(kerr.RequestTimedOut)
+		if op.hold = max(op.hold, hold); hold <= 0 {
+			token.complete(err)
+		}
+	}
+	if op.hold > 0 && !op.finished.Load() {
+		op.m.wheel.add(&op.entry, op, op.hold)
 	}
 }
 
-// finish answers the request. It checks the right to lead at this time: a broker that may have been
-// replaced acknowledges nothing, even if the records are committed.
 func (op *appendOp) finish() {
 	if op.finished.Swap(true) {
 		return
 	}
 	op.m.wheel.remove(&op.entry)
+	r := &op.m.right
+	if r.detectPause(); !r.unconfirmed() || !r.afterPause(op.request.Origin, op.answer) {
+		op.answer()
+	}
+}
+
+// answer checks the right to lead at this time: a broker that may have been replaced acknowledges nothing, even if the
+// records are committed.
+func (op *appendOp) answer() {
 	for i := range op.results {
 		result := &op.results[i]
 		h := op.hosts[i]

@@ -49,14 +49,14 @@ func (n *nextConnection) discard() {
 func (f *fetcher) dial(ctx context.Context, timeout time.Duration) {
 	n := &f.next
 	n.mu.Lock()
-	busy, needed := n.busy, f.client == nil
+	busy := n.busy
 	n.busy, n.wanted = true, true
 	n.mu.Unlock()
 	if busy {
 		return
 	}
 	f.m.background.Do(func() {
-		client, err := f.dialOnce(ctx, timeout, needed)
+		client, err := f.dialOnce(ctx, timeout)
 		n.mu.Lock()
 		wanted := n.wanted
 		if n.busy = false; wanted {
@@ -71,7 +71,7 @@ func (f *fetcher) dial(ctx context.Context, timeout time.Duration) {
 	})
 }
 
-func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration, needed bool) (peers.Connection, error) {
+func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration) (peers.Connection, error) {
 	endpoint, err := f.leaderEndpoint()
 	if err != nil {
 		return nil, err
@@ -81,7 +81,6 @@ func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration, needed bo
 	return f.m.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{
 		ClientID:    fmt.Sprintf("broker-%d-fetcher-%d", f.m.config.Self, f.key.number),
 		Broker:      new(int32(f.key.leader)),
-		Needed:      needed,
 		ReuseBuffer: true, PoisonBuffer: f.m.config.poisonBuffers, // see process
 	})
 }
@@ -99,8 +98,7 @@ func (f *fetcher) leaderEndpoint() (cluster.Endpoint, error) {
 	return endpoint, err
 }
 
-// connect reports whether it has got a connection. The wait counts for a stall. A refusal does not: all brokers may
-// refuse logins for the same cause, and other leaders or another controller would then need still more connections.
+// connect reports whether it has got a connection.
 func (f *fetcher) connect(ctx context.Context) bool {
 	if _, err := f.leaderEndpoint(); err != nil {
 		f.fail("leader not known", err)
@@ -108,19 +106,14 @@ func (f *fetcher) connect(ctx context.Context) bool {
 	}
 	f.dial(ctx, f.m.config.SocketTimeout)
 	defer f.next.discard()
-	runner := f.m.background
-	for check := runner.Now().Add(stallCheck); runner.Wait(ctx, check, f.wake.Ready()) && f.anyReady(); {
-		client, err := f.next.take()
-		switch now := runner.Now(); {
+	for f.m.background.Wait(ctx, time.Time{}, f.wake.Ready()) && f.anyReady() {
+		switch client, err := f.next.take(); {
 		case err != nil:
 			f.fail("leader not reached", err)
 			return false
 		case client != nil:
 			f.client = client
 			return true
-		case !now.Before(check):
-			f.stall.check(f.stall.received, f.m.config.FetchMaxWait)
-			check = now.Add(stallCheck)
 		}
 	}
 	return false

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"runtime"
 	"slices"
@@ -71,8 +72,9 @@ func TestOffsetOutOfRangeNextToRecords(t *testing.T) {
 // After a pause of the process, the appends that wait are refused. What they call back may append
 // to the same partition, while a change of its role waits, too.
 func TestAppendsAfterAPause(t *testing.T) {
+	longtest.Slow(t)
 	c := newTestCluster(t, 2, func(config *Config) {
-		config.ConfirmSession = func(context.Context) error { return nil }
+		config.ConfirmSession = func(context.Context) error { return errors.New("no ensemble") }
 	})
 	c.elect(t0, 1, ids(1, 2))
 	c.mustProduce(1, t0, "a")
@@ -117,13 +119,14 @@ func TestAFetcherKeepsItsConnectionWhileItGetsNoOther(t *testing.T) {
 	}
 }
 
-func TestALeaderThatTakesNoConnectionStalls(t *testing.T) {
-	longtest.Slow(t)
-	c := newTestCluster(t, 2, nil)
-	follower := c.brokers[2]
-	follower.dialHangs.Store(true)
-	c.elect(t0, 1, ids(1, 2))
-	c.eventually("the stall", func() bool { return follower.manager.Stalled(1) })
-	c.elect(t0, 2, ids(2))
-	c.eventually("its end, without a partition to fetch", func() bool { return !follower.manager.Stalled(1) })
+func TestAConnectionThatQueuesWithTheClientsIsNoStall(t *testing.T) {
+	for received, want := range []bool{false, true} {
+		s := stall{count: new(atomic.Int32)}
+		for range 2 * stallAfter {
+			s.check(int64(received), 0)
+		}
+		if s.stalled != want {
+			t.Errorf("after %d bytes it has stalled: %v", received, s.stalled)
+		}
+	}
 }

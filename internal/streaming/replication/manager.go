@@ -11,6 +11,7 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/partition"
 )
 
@@ -65,6 +66,7 @@ func newManager(config Config, runner background.Runner) *Manager {
 	m.configs.m = m
 	m.right.m = m
 	m.standing.trustedUntil.Store(math.MaxInt64)
+	m.standing.status.Store(&health.Status{})
 	m.right.lastTick.Store(int64(m.now()))
 	m.repairer = repairer{m: m, found: queue.NewSignal()}
 	m.repairer.connect = m.repairer.dial
@@ -184,6 +186,7 @@ func (m *Manager) Close() {
 		h.mu.Unlock()
 	}
 	effects.run()
+	m.right.release()
 	m.unhosted.wake()
 	m.background.Join()
 }

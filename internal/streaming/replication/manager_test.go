@@ -18,6 +18,7 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/health"
 )
 
 func ids(ids ...cluster.BrokerID) []cluster.BrokerID { return ids }
@@ -547,6 +548,7 @@ func TestLostSessionSuspendsLeadership(t *testing.T) {
 }
 
 func TestPausedLeaderDoesNotAcknowledge(t *testing.T) {
+	longtest.Slow(t)
 	var confirm atomic.Bool
 	c := newTestCluster(t, 1, func(config *Config) {
 		config.ConfirmSession = func(context.Context) error {
@@ -563,6 +565,9 @@ func TestPausedLeaderDoesNotAcknowledge(t *testing.T) {
 	if result := c.await(c.produce(1, t0, AcksLeader, "b")); !errors.Is(result.Err, kerr.NotLeaderForPartition) {
 		t.Errorf("acknowledged after a pause: %+v", result)
 	}
+	if result := c.await(c.produce(1, t0, AcksLeader, "retry")); result.Err == nil {
+		t.Error("a retry is acknowledged")
+	}
 	if m.MayLead(t0) {
 		t.Error("a coordinator would answer after a pause")
 	}
@@ -571,7 +576,7 @@ func TestPausedLeaderDoesNotAcknowledge(t *testing.T) {
 	if result := c.await(c.produce(1, t0, AcksAll, "c")); result.Err != nil {
 		t.Error(result.Err)
 	}
-	if got := c.values(1, t0); strings.Join(got, "") != "ac" {
+	if got := c.values(1, t0); strings.Join(got, "") != "abc" {
 		t.Errorf("log %q", got)
 	}
 }
@@ -589,7 +594,7 @@ func TestPeersEndAPauseWithoutTheEnsemble(t *testing.T) {
 	if m.right.confirmByPeers(time.Now().Add(m.config.PauseLimit / 2)); m.MayLead(t0) {
 		t.Fatal("the ensemble had no time to answer")
 	}
-	m.ConfirmByPeers(time.Now().Add(time.Hour))
+	m.SetStatus(health.Status{ListedAt: time.Now().Add(time.Hour)})
 	c.eventually("leadership is resumed", func() bool { return m.MayLead(t0) })
 }
 

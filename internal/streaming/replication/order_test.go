@@ -12,6 +12,7 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/record"
 )
@@ -79,7 +80,7 @@ func TestLeaderThatMayBeReplacedReportsNoGap(t *testing.T) {
 		{cluster.Doubtful, 3, kerr.OutOfOrderSequenceNumber},
 		{cluster.Doubtful, 2, errNotLeader},
 	} {
-		m.SetStanding(test.standing, 0, test.silent)
+		m.SetStatus(health.Status{Standing: test.standing, Silent: ids(test.silent)})
 		if err := m.gapError(&AppendPart{TP: t0}, kerr.OutOfOrderSequenceNumber); !errors.Is(err, test.want) {
 			t.Errorf("%v, and broker %d is silent: %v instead of %v", test.standing, test.silent, err, test.want)
 		}

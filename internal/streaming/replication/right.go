@@ -10,6 +10,7 @@ import (
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/partition"
 )
 
@@ -28,6 +29,7 @@ type leadershipRight struct {
 
 	pauses, pausesOver atomic.Uint64
 	paused             atomic.Int64 // the sum of all pauses
+	holdUntil          atomic.Int64 // Manager.now; see holds
 	losses             atomic.Uint64
 	lastTick           atomic.Int64 // when the ticker last ran (Manager.now)
 	closed             atomic.Bool  // shut down: nothing is acknowledged
@@ -35,11 +37,41 @@ type leadershipRight struct {
 	mu          sync.Mutex
 	brokerEpoch cluster.BrokerEpoch // the highest known at the last loss
 	pauseEnd    time.Time           // of the last pause
+	held        []func()            // see afterPause
 }
 
 // granted reports whether h has the right, without checking the clock.
 func (r *leadershipRight) granted(h *hosted) bool {
-	return r.pauses.Load() <= r.pausesOver.Load() && !r.lost(h) && !r.closed.Load()
+	return !r.unconfirmed() && !r.lost(h) && !r.closed.Load()
+}
+
+func (r *leadershipRight) unconfirmed() bool { return r.pauses.Load() > r.pausesOver.Load() }
+
+// holds reports whether the answer to an append may still wait for the confirmation after a pause. That usually takes one
+// round trip. A refusal would cost records with acks=0, and double those that are already in the log.
+func (r *leadershipRight) holds(origin commitlog.Origin) bool {
+	return origin == commitlog.Client && int64(r.m.now()) < r.holdUntil.Load() && !r.closed.Load()
+}
+
+// afterPause takes an answer that has to wait, and calls it later. Otherwise it returns false.
+func (r *leadershipRight) afterPause(origin commitlog.Origin, answer func()) (taken bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if taken = r.unconfirmed() && r.holds(origin); taken {
+		r.held = append(r.held, answer)
+	}
+	return taken
+}
+
+// release sends the answers that have waited.
+func (r *leadershipRight) release() {
+	r.mu.Lock()
+	held := r.held
+	r.held = nil
+	r.mu.Unlock()
+	for _, answer := range held {
+		answer()
+	}
 }
 
 // lost reports whether the session has ended in which h got its role, or h was overtaken. Then others may have led
@@ -90,7 +122,6 @@ func (h *hosted) leadershipError() error {
 
 const (
 	tickInterval = 100 * time.Millisecond
-	confirmRetry = 50 * time.Millisecond
 	// beatEvery is how many partitions the ticker visits between two beats. Its own work must not look
 	// like a pause.
 	beatEvery = 100
@@ -116,14 +147,19 @@ func (r *leadershipRight) detectPause() {
 	if gap < m.config.PauseLimit {
 		return // another goroutine has counted it
 	}
+	hold := 2 * m.config.PauseLimit // see confirmByPeers
+	r.holdUntil.Store(int64(m.now()) + int64(hold))
 	pause := r.pauses.Add(1)
 	r.pauseEnd = m.background.Now()
 	r.paused.Add(int64(gap))
 	r.lastTick.Store(int64(m.now())) // last: a goroutine that sees no gap must see the pause
 	m.logger.Warn("leadership suspended", "reason", "the process was paused", "gap", gap)
 	m.background.Go(func(ctx context.Context) { r.confirmSession(ctx, pause) })
-	// Not here: it calls back those who wait, and they may append again, while the caller holds locks.
-	m.background.Do(m.failWaiting)
+	m.background.Go(func(ctx context.Context) {
+		if background.Sleep(ctx, m.background, hold) && r.unconfirmed() && r.pauses.Load() == pause {
+			m.failWaiting()
+		}
+	})
 }
 
 // Paused returns for how long the process has been paused in all. It does not wait.
@@ -142,7 +178,7 @@ func (r *leadershipRight) beat() (now partition.Instant, gap time.Duration) {
 // confirmSession retries until the ensemble confirms the broker's registration.
 func (r *leadershipRight) confirmSession(ctx context.Context, pause uint64) {
 	runner := r.m.background
-	retry := background.Retry{First: confirmRetry, Last: 10 * confirmRetry}
+	retry := background.Retry{First: tickInterval / 2, Last: 5 * tickInterval}
 	for ctx.Err() == nil && r.pausesOver.Load() < pause {
 		attempt, cancel := runner.WithTimeout(ctx, 10*time.Second)
 		err := r.m.config.ConfirmSession(attempt)
@@ -156,15 +192,8 @@ func (r *leadershipRight) confirmSession(ctx context.Context, pause uint64) {
 	}
 }
 
-// ConfirmByPeers is called while this broker has no ensemble, and its standing follows from answers to questions of a
-// certain time or later. If that time is after the last pause, the broker knows as much as one that was never paused,
-// and the standing sets the limits. The ensemble knows better, so it first gets PauseLimit to answer. It does not wait.
-func (m *Manager) ConfirmByPeers(asked time.Time) {
-	if r := &m.right; r.pausesOver.Load() < r.pauses.Load() {
-		m.background.Do(func() { r.confirmByPeers(asked) })
-	}
-}
-
+// confirmByPeers takes health.Status.ListedAt. If that is after the last pause, the broker knows as much as one that was
+// never paused, and the standing sets the limits. The ensemble knows better, so it first gets PauseLimit to answer.
 func (r *leadershipRight) confirmByPeers(asked time.Time) {
 	r.mu.Lock()
 	pause, end := r.pauses.Load(), r.pauseEnd
@@ -183,6 +212,7 @@ func (r *leadershipRight) pauseConfirmed(pause uint64, reason string) {
 		}
 		if r.pausesOver.CompareAndSwap(over, pause) {
 			r.m.logger.Info("leadership resumed", "reason", reason)
+			r.release()
 			return
 		}
 	}
@@ -222,7 +252,11 @@ func (m *Manager) Overtaken(tp cluster.TopicPartition, epoch cluster.LeaderEpoch
 }
 
 // failWaiting answers all waiting appends: the high watermark may reach them too late.
-func (m *Manager) failWaiting() { failWaitingOf(m.partitions.all()) }
+func (m *Manager) failWaiting() {
+	m.right.holdUntil.Store(0)
+	m.right.release()
+	failWaitingOf(m.partitions.all())
+}
 
 func failWaitingOf(partitions []*hosted) {
 	effects := takeEffects()

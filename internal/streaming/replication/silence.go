@@ -18,6 +18,7 @@ import (
 type fetchActivity struct {
 	waiting atomic.Int32 // fetches without a response
 	last    atomic.Int64 // partition.Instant of the last fetch or response
+	owed    atomic.Int64 // the same of the first response since the last fetch; 0: there is none
 }
 
 // fetchActivities has an entry for each follower.
@@ -43,13 +44,25 @@ func (p *fetchActivities) expect(id cluster.BrokerID, by partition.Instant) {
 func (p *fetchActivities) fetched(id cluster.BrokerID, now partition.Instant) {
 	follower := p.of(id)
 	follower.waiting.Add(1)
+	follower.owed.Store(0)
 	follower.last.Store(int64(now))
 }
 
 func (p *fetchActivities) answered(id cluster.BrokerID, now partition.Instant) {
 	follower := p.of(id)
 	follower.last.Store(int64(now))
+	follower.owed.CompareAndSwap(0, int64(now))
 	follower.waiting.Add(-1)
+}
+
+// unconfirmedFor returns for how long a response to a follower has had no fetch after it.
+func (p *fetchActivities) unconfirmedFor(id cluster.BrokerID, now partition.Instant) time.Duration {
+	if known, found := p.byID.Load(id); found {
+		if since := known.(*fetchActivity).owed.Load(); since != 0 {
+			return time.Duration(int64(now) - since)
+		}
+	}
+	return 0
 }
 
 // silent reports whether a follower has sent no fetch since its last response, which was more than

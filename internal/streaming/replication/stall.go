@@ -7,7 +7,7 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// A leader can answer pings and yet send no records: the network drops large packets or new connections, or its disk
+// A leader can answer pings and yet send no records: the network drops large packets, or its disk
 // hangs when it is read. Its followers notice that no byte of a response arrives, and tell their broker's witness.
 
 const (
@@ -25,9 +25,10 @@ type stall struct {
 	count    *atomic.Int32 // of the stalled fetchers of the same leader
 }
 
-// check is called while a connection or a response is awaited, with the bytes that the connection has received.
+// check is called while a response is awaited, with the bytes that the connection has received. One that has had none
+// may queue with the clients of a healthy leader.
 func (s *stall) check(received int64, maxWait time.Duration) {
-	if s.quiet++; received != s.received {
+	if s.quiet++; received != s.received || received == 0 {
 		s.received, s.quiet = received, 0
 	}
 	if !s.stalled && s.quiet >= stallAfter+int(maxWait/stallCheck) {

@@ -6,55 +6,103 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/metadata"
 )
 
-// standing is how sure this broker is that it has not been replaced while its session lives.
+// The gate for acknowledgements has two halves: this file for a session that lives, and right.go for one that may have
+// ended. An append passes admit before it is written, holdLocked after that, and mayLead when its answer leaves.
 //
-// A replaced leader cannot commit a record, because its followers have left. So acks=all needs none of this.
-// In doubt, acks=1 waits for the followers, too. That stops no partition whose replicas hear each other. After
-// the doubt, each partition waits once more: the controller may have acted on it, and be late to say so.
+// A replaced leader cannot commit a record, because its followers have left. So acks=all needs no standing. In doubt,
+// acks=1 waits for the followers, too. After the doubt, each partition waits once more: the controller may have acted on
+// it, and be late to say so.
 type standing struct {
-	level        atomic.Int32                       // cluster.Standing
-	trustedUntil atomic.Int64                       // Manager.now; 0 unless the level is Trusted
-	doubts       atomic.Uint64                      // counts the times that the broker was not trusted
-	silent       atomic.Pointer[[]cluster.BrokerID] // stored before the level
+	status       atomic.Pointer[health.Status]
+	trustedUntil atomic.Int64  // Manager.now; 0 in doubt
+	doubts       atomic.Uint64 // counts the times that the broker was in doubt
 }
 
-// doubtTimeout is the least time that an append with acks=1 waits. Clients that never expect to wait send 0.
-const doubtTimeout = time.Second
+// unconfirmedMax is for how long, besides some round trips, acks=1 continues without any follower. A leader that is cut
+// off loses the records of that time.
+const unconfirmedMax = 25 * time.Millisecond
 
-// SetStanding is called by one goroutine. With a lease, the broker is in doubt if that passes before the next call.
-// An isolated broker is cut off from the silent ones. The manager keeps that slice.
-func (m *Manager) SetStanding(level cluster.Standing, lease time.Duration, silent ...cluster.BrokerID) {
+// SetStatus is called by one goroutine. It does not wait.
+func (m *Manager) SetStatus(status health.Status) {
 	s, now := &m.standing, int64(m.now())
-	if level != cluster.Trusted || now > s.trustedUntil.Load() {
+	inDoubt := status.Standing != cluster.Trusted && !status.Supported
+	if inDoubt || now > s.trustedUntil.Load() {
 		s.doubts.Add(1)
 	}
 	switch {
-	case level != cluster.Trusted:
+	case inDoubt:
 		s.trustedUntil.Store(0)
-	case lease == 0:
+	case status.Lease == 0:
 		s.trustedUntil.Store(math.MaxInt64)
 	default:
-		s.trustedUntil.Store(now + int64(lease))
+		s.trustedUntil.Store(now + int64(status.Lease))
 	}
-	s.silent.Store(&silent)
-	s.level.Store(int32(level))
+	s.status.Store(&status)
+	if r := &m.right; !status.ListedAt.IsZero() && r.unconfirmed() {
+		m.background.Do(func() { r.confirmByPeers(status.ListedAt) })
+	}
 }
 
-// Standing returns the level of the last SetStanding.
-func (m *Manager) Standing() cluster.Standing { return cluster.Standing(m.standing.level.Load()) }
+// Standing returns that of the last SetStatus.
+func (m *Manager) Standing() cluster.Standing { return m.standing.status.Load().Standing }
 
-// doubt is the broker's standing at the beginning of an append.
+// admit returns why a partition takes no append, whatever its role. It takes no lock of the partition.
+func (h *hosted) admit(origin commitlog.Origin) error {
+	switch r := &h.m.right; {
+	case h.log.Failed() != nil:
+		return kerr.KafkaStorageError
+	case h.m.StandsAside(h.tp), r.lost(h), r.closed.Load(), r.unconfirmed() && !r.holds(origin):
+		return errNotLeader
+	}
+	return nil
+}
+
+// holdLocked returns how long an append with acks=1 waits for the followers before it asks again; 0: not at all.
+//
+// If no follower confirms, either they have failed or this broker is cut off. After FollowerSilenceMax the standing tells.
+func (h *hosted) holdLocked(d doubt) time.Duration {
+	m := h.m
+	if !h.replica.EnoughReplicas(h.minISR) { // the high watermark stands still
+		return 0
+	}
+	status, wait := m.standing.status.Load(), m.config.FollowerSilenceMax
+	if d.concerns(h) {
+		return wait
+	}
+	if status.Lease == 0 || len(h.replica.ISR()) < 2 {
+		return 0
+	}
+	now, unconfirmed := m.now(), time.Duration(math.MaxInt64)
+	for _, id := range h.replica.ISR() {
+		if id != m.config.Self {
+			unconfirmed = min(unconfirmed, m.activity.unconfirmedFor(id, now))
+		}
+	}
+	switch {
+	case unconfirmed <= unconfirmedMax+3*status.RoundTrip:
+		return 0
+	case status.Standing != cluster.Trusted:
+		return wait
+	}
+	return max(wait-unconfirmed, 0)
+}
+
+// doubt is the broker's standing when an append has been written.
 type doubt struct {
 	lasts bool
 	count uint64
 }
 
 func (m *Manager) doubt() doubt {
-	lasts := int64(m.now()) > m.standing.trustedUntil.Load() // first: SetStanding counts before it trusts again
+	lasts := int64(m.now()) > m.standing.trustedUntil.Load() // first: SetStatus counts before it trusts again
 	return doubt{lasts, m.standing.doubts.Load()}
 }
 
@@ -75,23 +123,29 @@ func (m *Manager) StandsAside(tp cluster.TopicPartition) bool {
 	if standing < cluster.Isolated {
 		return false
 	}
-	state, known := m.config.Metadata.Image().Partition(tp)
-	if standing == cluster.Isolated {
-		return !known || !m.withinReach(&state)
+	if standing == cluster.Excluded {
+		return !m.Irreplaceable(tp)
 	}
-	return !known || state.Leader != m.config.Self || len(state.ISR) > 1
+	state, known := m.config.Metadata.Image().Partition(tp)
+	return !known || !m.withinReach(&state)
+}
+
+// Irreplaceable reports whether this broker leads a partition that no other replica could lead. It takes no lock.
+func (m *Manager) Irreplaceable(tp cluster.TopicPartition) bool {
+	state, known := m.config.Metadata.Image().Partition(tp)
+	return known && state.Leader == m.config.Self && len(state.ISR) <= 1
 }
 
 // mayBeReplaced reports whether a broker that this one does not hear could lead a partition. The standing does not
 // tell: a replaced broker can be trusted again while one of its witnesses restarts.
 func (m *Manager) mayBeReplaced(tp cluster.TopicPartition) bool {
 	state, known := m.config.Metadata.Image().Partition(tp)
-	return known && m.standing.silent.Load() != nil && !m.withinReach(&state)
+	return known && !m.withinReach(&state)
 }
 
 // withinReach reports whether this broker hears the whole ISR of a partition. Then no silent broker can have
 // taken it over.
 func (m *Manager) withinReach(p *metadata.Partition) bool {
-	silent := *m.standing.silent.Load()
+	silent := m.standing.status.Load().Silent
 	return p.Leader != cluster.NoBroker && !slices.ContainsFunc(p.ISR, func(id cluster.BrokerID) bool { return slices.Contains(silent, id) })
 }

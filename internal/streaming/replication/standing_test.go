@@ -1,24 +1,28 @@
 package replication
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
+	"understudy/internal/streaming/partition"
 )
 
 // The followers have gone to another leader, and the old one has not been told.
 func TestLeaderInDoubtAcknowledgesOnlyWhatIsReplicated(t *testing.T) {
 	for name, doubt := range map[string]func(*Manager){
-		"in doubt": func(m *Manager) { m.SetStanding(cluster.Doubtful, 0) },
+		"in doubt": func(m *Manager) { m.SetStatus(health.Status{Standing: cluster.Doubtful}) },
 		"after a doubt": func(m *Manager) {
-			m.SetStanding(cluster.Doubtful, 0)
-			m.SetStanding(cluster.Trusted, 0)
+			m.SetStatus(health.Status{Standing: cluster.Doubtful})
+			m.SetStatus(health.Status{Standing: cluster.Trusted})
 		},
-		"paused": func(m *Manager) { m.SetStanding(cluster.Trusted, time.Nanosecond) },
+		"paused": func(m *Manager) { m.SetStatus(health.Status{Standing: cluster.Trusted, Lease: time.Nanosecond}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			tp, all := cluster.TopicPartition{Topic: "t"}, []cluster.BrokerID{1, 2, 3}
@@ -76,7 +80,7 @@ func TestDoubtDoesNotStopAPartitionWithTooFewReplicas(t *testing.T) {
 	h.mu.Lock()
 	h.minISR = 2
 	h.mu.Unlock()
-	leader.SetStanding(cluster.Doubtful, 0)
+	leader.SetStatus(health.Status{Standing: cluster.Doubtful})
 	if result := c.await(c.produce(1, tp, AcksLeader, "alone")); result.Err != nil {
 		t.Error(result.Err)
 	}
@@ -88,7 +92,7 @@ func TestExcludedBrokerRefusesConsumersWithoutThePartitionsLock(t *testing.T) {
 	c := newTestCluster(t, 3, nil)
 	c.elect(tp, 1, all, all...)
 	old := c.brokers[1].manager
-	old.SetStanding(cluster.Excluded, 0)
+	old.SetStatus(health.Status{Standing: cluster.Excluded})
 	h := old.partitions.get(tp)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -116,11 +120,61 @@ func TestIsolatedBrokerServesOnlyWhereItHearsTheISR(t *testing.T) {
 		m.config.Metadata.ApplyUpdateMetadata(&kmsg.UpdateMetadataRequest{Version: 8, TopicStates: []kmsg.UpdateMetadataRequestTopicState{{
 			Topic: t0.Topic, PartitionStates: []kmsg.UpdateMetadataRequestTopicPartition{{Leader: test.isr[0], ISR: test.isr}},
 		}}})
-		if m.SetStanding(cluster.Isolated, 0, 3); m.StandsAside(t0) == test.serves {
+		if m.SetStatus(health.Status{Standing: cluster.Isolated, Silent: ids(3)}); m.StandsAside(t0) == test.serves {
 			t.Errorf("%s: stands aside: %v", test.name, test.serves)
 		}
-		if m.SetStanding(cluster.Doubtful, 0, 3); m.StandsAside(t0) {
+		if m.SetStatus(health.Status{Standing: cluster.Doubtful, Silent: ids(3)}); m.StandsAside(t0) {
 			t.Errorf("%s: it stands aside for a mere doubt", test.name)
+		}
+	}
+}
+
+func TestAPauseOnlyDelaysProducers(t *testing.T) {
+	confirmed := make(chan struct{})
+	c := newTestCluster(t, 1, func(config *Config) {
+		config.PauseLimit = time.Minute
+		config.ConfirmSession = func(context.Context) error { <-confirmed; return nil }
+	})
+	c.elect(t0, 1, ids(1))
+	m := c.brokers[1].manager
+	for m.MayLead(t0) {
+		m.right.lastTick.Add(-int64(2 * time.Minute))
+	}
+	unseen, awaited := c.produce(1, t0, AcksNone, "a"), c.produce(1, t0, AcksAll, "b")
+	if len(awaited) > 0 {
+		t.Error("it answers before the ensemble does")
+	}
+	close(confirmed)
+	if err := errors.Join(c.await(unseen).Err, c.await(awaited).Err); err != nil || !slices.Equal(c.values(1, t0), []string{"a", "b"}) {
+		t.Errorf("%v, and the log has %q", err, c.values(1, t0))
+	}
+}
+
+func TestAcks1WaitsOnlyWhileTheLeaderMayBeCutOff(t *testing.T) {
+	trusted, supported := health.Status{Lease: time.Hour}, health.Status{Lease: time.Hour, Standing: cluster.Doubtful, Supported: true}
+	for name, test := range map[string]struct {
+		status        health.Status
+		second, third time.Duration // without a confirmation
+		holds         bool
+	}{
+		"one follower confirms":                 {trusted, 0, time.Second, false},
+		"none does":                             {trusted, time.Second, time.Second, true},
+		"they are far away":                     {health.Status{Lease: time.Hour, RoundTrip: time.Minute}, time.Second, time.Second, false},
+		"they have failed, not the leader":      {trusted, 20 * time.Minute, 20 * time.Minute, false},
+		"the ensemble is away, too":             {supported, 20 * time.Minute, 20 * time.Minute, true},
+		"it is away, and one follower confirms": {supported, 0, 20 * time.Minute, false},
+	} {
+		c := newTestCluster(t, 3, func(config *Config) { config.FollowerSilenceMax = 10 * time.Minute })
+		c.elect(t0, 1, ids(1, 2, 3), 1)
+		m := c.brokers[1].manager
+		m.SetStatus(test.status)
+		for id, ago := range map[cluster.BrokerID]time.Duration{2: test.second, 3: test.third} {
+			if ago > 0 {
+				m.activity.answered(id, m.now()-partition.Instant(ago))
+			}
+		}
+		if holds := len(c.produce(1, t0, AcksLeader, "a")) == 0; holds != test.holds {
+			t.Errorf("%s: it holds the answer: %v", name, holds)
 		}
 	}
 }

@@ -35,8 +35,6 @@ type ClientOptions struct {
 	ClientID string
 	// Broker is the id for Expect, which package peers calls after the login; nil: any.
 	Broker *int32
-	// Needed lets package peers return a spare connection to Broker, which has the defaults for the options below.
-	Needed bool
 	// DialContext opens the connection; nil means TCP. It resolves the address each time.
 	DialContext func(ctx context.Context, network, addr string) (net.Conn, error)
 	// MaxInFlight limits the requests without a response; 0 means 4096. Further ones get
@@ -156,16 +154,6 @@ func NewClient(conn net.Conn, options ClientOptions) *Client {
 	go c.readLoop()
 	return c
 }
-
-// SetClientID changes ClientOptions.ClientID for later requests.
-func (c *Client) SetClientID(id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.mu.clientID = id
-}
-
-// EndIfDead is socket.EndIfDead. It replaces an earlier limit.
-func (c *Client) EndIfDead(after time.Duration) { socket.EndIfDead(c.conn, after) }
 
 // Do sends a request in its version, and waits for the response. If ctx ends first, the connection
 // stays open, and the response is dropped when it arrives.

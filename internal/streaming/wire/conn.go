@@ -22,6 +22,7 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/platform/socket"
 	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
 )
 
 var (
@@ -59,7 +60,9 @@ type conn struct {
 	refusals  atomic.Int64   // see Request.CountRefusal
 	asked     atomic.Int64   // requests after the handshake and the login
 
-	lastTimer atomic.Pointer[time.Timer] // see Request.DisconnectIfLast
+	lastTimer  atomic.Pointer[time.Timer]             // see Request.DisconnectIfLast
+	tied       atomic.Pointer[cluster.TopicPartition] // see Request.Tie
+	librdkafka atomic.Bool
 
 	mu struct {
 		sync.Mutex

@@ -3,11 +3,13 @@ package wire
 import (
 	"crypto/tls"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/platform/socket"
+	"understudy/internal/streaming/cluster"
 )
 
 var errDisconnected = errors.New("closed so that the client looks for new leaders")
@@ -31,8 +33,8 @@ func (c *conn) noteUse(request kmsg.Request) {
 		if hasTag(&request.UnknownTags, brokerIDTag) {
 			c.use.Store(usedByBroker)
 		}
-		if hasTag(&request.UnknownTags, renewTag) {
-			c.renew()
+		if request.Version >= 3 {
+			c.librdkafka.Store(isLibrdkafka(request))
 		}
 		return
 	case *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
@@ -45,6 +47,32 @@ func (c *conn) noteUse(request kmsg.Request) {
 	if use > c.use.Load() {
 		c.use.Store(use)
 	}
+}
+
+// isLibrdkafka also knows the bindings, which give their own name, and mostly the library's in their version.
+func isLibrdkafka(request *kmsg.ApiVersionsRequest) bool {
+	software := strings.ToLower(request.ClientSoftwareName + request.ClientSoftwareVersion)
+	return strings.Contains(software, "rdkafka") || strings.HasPrefix(software, "confluent-kafka")
+}
+
+// FromLibrdkafka reports whether the client has named that library on this connection.
+func (r *Request) FromLibrdkafka() bool { return r.conn != nil && r.conn.librdkafka.Load() }
+
+// Tie notes that the client uses a partition. A connection remembers one that stays at this broker.
+func (r *Request) Tie(tp cluster.TopicPartition, stays func(cluster.TopicPartition) bool) {
+	if r.conn != nil && !r.Tied(stays) && stays(tp) {
+		r.conn.tied.Store(&cluster.TopicPartition{Topic: strings.Clone(tp.Topic), Partition: tp.Partition})
+	}
+}
+
+// Tied reports whether the client uses a partition that stays at this broker.
+func (r *Request) Tied(stays func(cluster.TopicPartition) bool) bool {
+	return r.conn != nil && r.conn.isTied(stays)
+}
+
+func (c *conn) isTied(stays func(cluster.TopicPartition) bool) bool {
+	tp := c.tied.Load()
+	return tp != nil && stays(*tp)
 }
 
 // DisconnectReaders resets the connections on which consumers only read. That makes them ask for metadata, and
@@ -61,12 +89,14 @@ func (s *Server) DisconnectReaders() {
 
 // Disconnect resets the connections of all clients, also those whose handler hangs, and does not wait. The server continues
 // to accept new ones. An orderly close would not reach a client that cannot acknowledge the bytes before it.
-func (s *Server) Disconnect() { s.eachClient((*conn).reset) }
+func (s *Server) Disconnect(stays func(cluster.TopicPartition) bool) {
+	s.eachClient(stays, (*conn).reset)
+}
 
 // DisconnectOrderly is Disconnect for a machine whose network may be down. A reset is sent once. If it is lost, a client
 // that has nothing to repeat waits for its response even when the network is back. The kernel repeats an orderly close.
-func (s *Server) DisconnectOrderly() {
-	s.eachClient(func(c *conn) {
+func (s *Server) DisconnectOrderly(stays func(cluster.TopicPartition) bool) {
+	s.eachClient(stays, func(c *conn) {
 		if c.hasAnswered() {
 			c.disconnect()
 		} else {
@@ -76,11 +106,12 @@ func (s *Server) DisconnectOrderly() {
 }
 
 // eachClient leaves out the brokers of understudy. They learn of new leaders in time, and may be unable to connect again.
-func (s *Server) eachClient(do func(*conn)) {
+// It also leaves out the clients that are tied to a partition that stays here: they would only repeat or lose records.
+func (s *Server) eachClient(stays func(cluster.TopicPartition) bool, do func(*conn)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.conns {
-		if c.use.Load() != usedByBroker {
+		if c.use.Load() != usedByBroker && !c.isTied(stays) {
 			s.wait.Go(func() { do(c) })
 		}
 	}

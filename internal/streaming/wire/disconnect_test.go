@@ -4,11 +4,13 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/streaming/cluster"
 )
 
 func TestOnlyConsumersThatOnlyReadAreReaders(t *testing.T) {
@@ -53,7 +55,7 @@ func TestAnOrderlyDisconnectionResetsOnlyConnectionsWithoutAResponse(t *testing.
 		}
 		_, _ = conn.Write(encodedRequest(kmsg.NewPtrJoinGroupRequest()))
 		<-waits
-		server.DisconnectOrderly()
+		server.DisconnectOrderly(nil)
 		if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, io.EOF) != answered {
 			t.Errorf("answered: %v; the connection ends with %v", answered, err)
 		}
@@ -78,11 +80,24 @@ func TestBrokersKeepTheirConnections(t *testing.T) {
 		return c
 	}
 	broker := dial(true)
-	for _, disconnect := range []func(){server.Disconnect, server.DisconnectOrderly} {
+	for _, disconnect := range []func(func(cluster.TopicPartition) bool){server.Disconnect, server.DisconnectOrderly} {
 		client := dial(false)
-		disconnect()
+		disconnect(nil)
 		<-client.Closed()
 		_, err := broker.Do(t.Context(), versionsRequest())
 		must.NoError(t, err)
+	}
+}
+
+func TestLibrdkafkaIsKnownByItsBindings(t *testing.T) {
+	for software, want := range map[string]bool{
+		"librdkafka 2.0.2": true, "confluent-kafka-go 2.6.1": true, "waterdrop v2.8.0-librdkafka-v2.5.3": true,
+		"apache-kafka-java 3.9.2": false, "kgo 1.18.0": false,
+	} {
+		r := Request{conn: &conn{}}
+		name, version, _ := strings.Cut(software, " ")
+		if r.conn.noteUse(&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: name, ClientSoftwareVersion: version}); r.FromLibrdkafka() != want {
+			t.Errorf("%s: %v", software, !want)
+		}
 	}
 }

@@ -1,9 +1,7 @@
 package wire
 
 import (
-	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,38 +33,10 @@ func (c *Client) Expect(broker int32, wrong func()) {
 	})
 }
 
-// renewTag is another one, without a value. It gives the connection the next Request.Connection, and the response repeats it.
-const renewTag = 10012
-
-// Renew lets a connection that was not used count as the newest. A broker drops the controller's requests and the markers
-// that come on an older one than the last.
-func (c *Client) Renew(ctx context.Context) error {
-	request := versionsRequest()
-	request.UnknownTags.Set(brokerIDTag, nil)
-	request.UnknownTags.Set(renewTag, nil)
-	response, err := c.Do(ctx, request)
-	if err != nil {
-		return err
-	}
-	if tags := &response.(*kmsg.ApiVersionsResponse).UnknownTags; hasTag(tags, brokerIDTag) && !hasTag(tags, renewTag) {
-		return errors.New("the broker is of an earlier version, which cannot renew a connection")
-	}
-	return nil
-}
-
-func (c *conn) renew() {
-	c.server.mu.Lock()
-	defer c.server.mu.Unlock()
-	c.server.numberLocked(c)
-}
-
-// TellID completes the response if the request is from Expect or Renew, and reports whether it is.
+// TellID completes the response if the request is from Expect, and reports whether it is.
 func TellID(request *kmsg.ApiVersionsRequest, response *kmsg.ApiVersionsResponse, broker int32) (asked bool) {
 	if asked = hasTag(&request.UnknownTags, brokerIDTag); asked {
 		response.UnknownTags.Set(brokerIDTag, binary.BigEndian.AppendUint32(nil, uint32(broker)))
-	}
-	if asked && hasTag(&request.UnknownTags, renewTag) {
-		response.UnknownTags.Set(renewTag, nil)
 	}
 	return asked
 }

@@ -17,7 +17,9 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
 )
@@ -32,15 +34,6 @@ const (
 	trialTimeout = 4 * time.Second
 	errorTextMax = 300
 )
-
-// DeadAfter returns for how long a connection between brokers may be without a sign of life, or 0 for no limit. That is
-// the most that a witness waits, and enough for three of TCP's probes.
-func DeadAfter(timeout time.Duration) time.Duration {
-	if timeout == 0 {
-		return 0
-	}
-	return max(growthMax*min(timeout, time.Hour), 4*time.Second)
-}
 
 // FailedDials are the addresses to which an attempt of this broker to connect has failed.
 type FailedDials struct {
@@ -101,14 +94,15 @@ func (t *trials) round(ctx context.Context, withPeers bool) {
 	addresses := config.FailedDials.take()
 	var watched []cluster.Broker
 	if withPeers {
-		watched = v.watchedBy(config.Self)
+		watched = v.Ring(config.Self)
+		watched = watched[:min(len(watched), health.WitnessesMax)]
 	}
-	brokers := slices.DeleteFunc(slices.Clone(v.brokers), func(b cluster.Broker) bool {
+	brokers := slices.DeleteFunc(slices.Clone(v.Brokers), func(b cluster.Broker) bool {
 		isPeer := slices.ContainsFunc(watched, func(peer cluster.Broker) bool { return peer.ID == b.ID })
 		return b.ID == config.Self || !isPeer && t.failing[b.ID] == nil && !addresses[t.addressOf(&b)]
 	})
 	errs := make([]error, len(brokers))
-	config.Runner.Each(len(brokers), 2*journal.WitnessesMax, func(i int) { errs[i] = t.try(ctx, &brokers[i]) })
+	config.Runner.Each(len(brokers), 2*health.WitnessesMax, func(i int) { errs[i] = t.try(ctx, &brokers[i]) })
 	well := maps.Clone(t.failing)
 	for i := range brokers {
 		if errs[i] != nil && ctx.Err() == nil {
@@ -142,10 +136,13 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	}
 	trying, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
 	defer cancel()
-	err := t.w.connectOnce(trying, endpoint, b.ID)
-	silent := slices.ContainsFunc(t.w.view.Load().reports, func(r journal.Silence) bool { return r.BrokerEpoch == b.Epoch && r.Witness != b.ID })
+	connection, err := t.w.connect(trying, endpoint, b.ID)
+	if connection != nil {
+		connection.Close()
+	}
+	silent := t.w.view.Load().Reported(b.Epoch)
 	refused := errors.Is(err, syscall.ECONNREFUSED)
-	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, wire.ErrClientClosed) || silent && !refused && !inHandshake(err) {
+	if err == nil || closedHere(err) || silent && !refused && !inHandshake(err) {
 		return nil
 	}
 	asking, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
@@ -162,18 +159,22 @@ const TrialName = "understudy-trial"
 
 var errNoRight = errors.New("the brokers' user lacks the right ClusterAction on the cluster")
 
-// connectOnce returns why a new connection is of no use. With TLS 1.3, only an answer shows that a certificate is accepted.
-func (w *Witness) connectOnce(ctx context.Context, endpoint cluster.Endpoint, id cluster.BrokerID) error {
+// connect returns a connection that has had an answer: with TLS 1.3, only that shows that a certificate is accepted. It
+// also returns one with errNoRight.
+func (w *Witness) connect(ctx context.Context, endpoint cluster.Endpoint, id cluster.BrokerID) (peers.Connection, error) {
 	connection, err := w.config.Network.Dial(ctx, endpoint, wire.ClientOptions{ClientID: ClientID, Broker: new(int32(id))})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer connection.Close()
 	response, err := connection.Do(ctx, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: TrialName, ClientSoftwareVersion: "1"})
-	if err == nil && response.(*kmsg.ApiVersionsResponse).ErrorCode == kerr.ClusterAuthorizationFailed.Code {
-		return errNoRight
+	if err != nil {
+		connection.Close()
+		return nil, err
 	}
-	return err
+	if response.(*kmsg.ApiVersionsResponse).ErrorCode == kerr.ClusterAuthorizationFailed.Code {
+		err = errNoRight
+	}
+	return connection, err
 }
 
 // inHandshake reports whether a broker was reached, and then TLS, the login, its id or the right was wrong.
@@ -191,10 +192,10 @@ func inDial(err error) bool {
 }
 
 // note reports the second failure in a row.
-func (t *trials) note(ctx context.Context, v *view, b *cluster.Broker, err error) {
+func (t *trials) note(ctx context.Context, v *health.View, b *cluster.Broker, err error) {
 	config, f := &t.w.config, t.failing[b.ID]
 	report := journal.Unreachable{From: config.Self, To: b.ID, ToAddress: t.addressOf(b), Since: config.Runner.Now()}
-	if self := v.broker(config.Self); self != nil {
+	if self := v.Broker(config.Self); self != nil {
 		report.FromAddress = t.addressOf(self)
 	}
 	if text := err.Error(); inHandshake(err) {
@@ -206,7 +207,7 @@ func (t *trials) note(ctx context.Context, v *view, b *cluster.Broker, err error
 		}
 		return
 	}
-	if f.storedIn == config.Epoch() {
+	if f.storedIn == config.Broker.Local().Epoch {
 		return
 	}
 	if f.storedIn == 0 && f.Handshake == "" { // the users of the connections log the others
@@ -215,7 +216,7 @@ func (t *trials) note(ctx context.Context, v *view, b *cluster.Broker, err error
 	}
 	ctx, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
 	defer cancel()
-	f.storedIn = config.Epoch()
+	f.storedIn = config.Broker.Local().Epoch
 	if err := config.Registry.ReportUnreachable(ctx, &f.Unreachable); err != nil {
 		f.storedIn = cluster.UnknownBrokerEpoch // it may be stored all the same
 		config.Logger.Debug("explain and doctor do not know of it yet", "error", err)

@@ -68,6 +68,7 @@ func (h *partitionHandlers) handleProduce(request *wire.Request) {
 				p.refuse(&part, err)
 				continue
 			}
+			request.Tie(tp, h.replicas.Irreplaceable)
 			idempotent = idempotent || part.Sequenced != nil
 			p.parts = append(p.parts, part)
 		}

@@ -138,6 +138,7 @@ func (f *fetch) Admit(part *replication.FetchPart) error {
 		}
 	}
 	if f.replica == replication.ConsumerReplica && !f.repairs {
+		f.request.Tie(part.TP, f.h.replicas.Irreplaceable)
 		return f.h.may(f.request, access.Read, access.Topic(part.TP.Topic))
 	}
 	if f.h.may(f.request, access.ClusterAction, access.Cluster) != nil {

@@ -23,7 +23,7 @@ func (h *Handlers) unlessReplaced(key int16, handle func(*wire.Request)) func(*w
 	}
 	return func(request *wire.Request) {
 		standing := h.partitions.replicas.Standing()
-		if standing >= cluster.Isolated && !h.cluster.witness.DiskHangs() && !h.canAnswer(request.Body, standing) {
+		if standing >= cluster.Isolated && !h.cluster.witness.DiskHangs() && !h.canAnswer(request, standing) {
 			request.ResetConnection()
 			return
 		}
@@ -38,12 +38,13 @@ var forAnyBroker = []kmsg.Key{
 }
 
 // canAnswer reports whether a broker that is isolated or excluded answers a request after all. It does so about its own
-// settings. One that is isolated may be the last that runs, so it also leads clients to what it still serves.
-func (h *Handlers) canAnswer(body kmsg.Request, standing cluster.Standing) bool {
+// settings. One that is isolated may be the last that runs, so it also leads clients to what it still serves. A client
+// that is tied to it keeps its connection.
+func (h *Handlers) canAnswer(request *wire.Request, standing cluster.Standing) bool {
 	isolated := standing == cluster.Isolated
-	switch body := body.(type) {
+	switch body := request.Body.(type) {
 	case *kmsg.MetadataRequest:
-		return isolated && h.servesSomeOf(body.Topics)
+		return (isolated || request.Tied(h.partitions.replicas.Irreplaceable)) && h.servesSomeOf(body.Topics)
 	case *kmsg.FindCoordinatorRequest:
 		return isolated && !slices.ContainsFunc(coordinatorKeys(body), func(key string) bool {
 			tp, known := h.cluster.coordinatorPartition(body.CoordinatorType, key)

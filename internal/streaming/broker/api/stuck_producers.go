@@ -10,7 +10,7 @@ import (
 
 // After AddOffsetsToTxn, librdkafka 2.16 sends the offsets to the group's coordinator that it remembers. If that broker has
 // left the metadata, it waits until any of its connections changes (its issue 5511), and then looks again if a second
-// has passed. So the connection is closed if nothing follows for stuckProducerWait. Other producers just connect again.
+// has passed. So the connection is closed if nothing follows for stuckProducerWait. Other clients are left alone.
 const stuckProducerWait = 1500 * time.Millisecond
 
 // librdkafka doubles its delay before each new connection, up to 10 s (reconnect.backoff.max.ms). So a producer that is
@@ -44,6 +44,7 @@ type addedOffsets struct {
 // idleCloser is a wire.Request.
 type idleCloser interface {
 	DisconnectIfLast(after time.Duration, condition func() bool)
+	FromLibrdkafka() bool
 }
 
 type offsetsSender struct {
@@ -84,7 +85,7 @@ func (s *stuckProducers) end(producerID int64, commit bool) {
 
 // watch closes a request's connection if the producer has offsets to send, and seems stuck after the request.
 func (s *stuckProducers) watch(request idleCloser, producerID int64) {
-	if added := s.added(producerID); added != nil {
+	if added := s.added(producerID); added != nil && request.FromLibrdkafka() {
 		s.checkLater(request, added, stuckProducerWait)
 	}
 }

@@ -56,8 +56,9 @@ func TestSlowProducerGetsMoreTimeUntilTheNextFailover(t *testing.T) {
 
 // silentConnection has a timer that the test fires.
 type silentConnection struct {
-	after     time.Duration
-	condition func() bool
+	after        time.Duration
+	condition    func() bool
+	otherLibrary bool
 }
 
 func (c *silentConnection) DisconnectIfLast(after time.Duration, condition func() bool) {
@@ -108,4 +109,16 @@ func TestProducerIsWatchedUntilItsTransactionEnds(t *testing.T) {
 	expect("in a pause of the next transaction", 3*stuckProducerWait, false)
 	state.Leader, state.LeaderEpoch = 3, 2
 	expect("after a failover in that pause", stuckProducerWait, true)
+}
+
+func (c *silentConnection) FromLibrdkafka() bool { return !c.otherLibrary }
+
+// kafka-go fails an EndTxn on a connection that was closed.
+func TestOtherLibrariesAreNotWatched(t *testing.T) {
+	var stuck stuckProducers
+	conn := silentConnection{otherLibrary: true}
+	stuck.begin(7, 0, func() (metadata.Partition, bool) { return metadata.Partition{Replicas: []cluster.BrokerID{1}}, true })
+	if stuck.watch(&conn, 7); conn.closesWithin(time.Hour) {
+		t.Error("the connection is closed")
+	}
 }

@@ -1,4 +1,4 @@
-package journal
+package health
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
 )
 
 func TestJudge(t *testing.T) {
@@ -43,17 +44,17 @@ func TestJudge(t *testing.T) {
 		for i, kind := range test.brokers {
 			brokers = append(brokers, cluster.Broker{ID: cluster.BrokerID(i + 1), Epoch: cluster.BrokerEpoch(i + 101), Ours: kind == 'o'})
 		}
-		var reports []Silence
+		var reports []journal.Silence
 		for pair := range strings.FieldsSeq(test.reports) {
 			broker := cluster.BrokerID(pair[1] - '0')
-			report := Confirmation(broker, cluster.BrokerEpoch(broker+100))
+			report := journal.Confirmation(broker, cluster.BrokerEpoch(broker+100))
 			if pair[0] != '!' {
 				report.Witness, report.Follower = cluster.BrokerID(pair[0]-'0'), false
 			}
 			reports = append(reports, report)
 		}
 		var got []cluster.BrokerID
-		for _, found := range Judge(brokers, reports) {
+		for _, found := range verdictOn(brokers, reports) {
 			if got = append(got, found.Broker); found.KeepsLeaders != (test.brokers[found.Broker-1] == 'a') {
 				t.Errorf("%s: broker %d keeps its leaders: %v", test.name, found.Broker, found.KeepsLeaders)
 			}
@@ -64,7 +65,7 @@ func TestJudge(t *testing.T) {
 		for i := range brokers {
 			brokers[i].Epoch += 100
 		}
-		if verdict := Judge(brokers, reports); len(verdict) > 0 {
+		if verdict := verdictOn(brokers, reports); len(verdict) > 0 {
 			t.Errorf("%s: %v, from reports of earlier registrations", test.name, verdict)
 		}
 	}
@@ -72,29 +73,29 @@ func TestJudge(t *testing.T) {
 
 func TestJudgeFullDisks(t *testing.T) {
 	brokers := []cluster.Broker{{ID: 1, Epoch: 101, Ours: true}, {ID: 2, Epoch: 102, Ours: true}, {ID: 3, Epoch: 103, Ours: true}}
-	disk := func(id cluster.BrokerID, full bool) Silence {
-		return Silence{Witness: id, Broker: id, BrokerEpoch: cluster.BrokerEpoch(id + 100), Directory: "/data", Full: map[bool]cluster.Replicas{true: "t 0"}[full]}
+	disk := func(id cluster.BrokerID, full bool) journal.Silence {
+		return journal.Silence{Witness: id, Broker: id, BrokerEpoch: cluster.BrokerEpoch(id + 100), Directory: "/data", Full: map[bool]cluster.Replicas{true: "t 0"}[full]}
 	}
-	if verdict := Judge(brokers, []Silence{disk(2, true)}); verdict.Full(102) != "t 0" || verdict.Of(102) != nil || verdict[0].Cause() != DiskFull {
+	if verdict := verdictOn(brokers, []journal.Silence{disk(2, true)}); verdict.Full(102) != "t 0" || verdict.Of(102) != nil || verdict[0].Cause() != journal.DiskFull {
 		t.Errorf("one is full: %v", verdict)
 	}
-	if verdict := Judge(brokers, []Silence{disk(1, true), disk(2, true)}); len(verdict) != 2 {
+	if verdict := verdictOn(brokers, []journal.Silence{disk(1, true), disk(2, true)}); len(verdict) != 2 {
 		t.Errorf("most are full: %v", verdict)
 	}
-	if verdict := Judge(brokers, []Silence{disk(1, false), disk(2, true)}); verdict.Of(102) != nil || verdict.Of(101) == nil {
+	if verdict := verdictOn(brokers, []journal.Silence{disk(1, false), disk(2, true)}); verdict.Of(102) != nil || verdict.Of(101) == nil {
 		t.Errorf("a full disk brings back one that hangs: %v", verdict)
 	}
 }
 
 func TestSilenceBeginsWithTheReportThatCompletesTheMajority(t *testing.T) {
 	var brokers []cluster.Broker
-	var reports []Silence
+	var reports []journal.Silence
 	for i, second := range []int64{52, 54, 49, 53} {
 		id := cluster.BrokerID(i + 1)
 		brokers = append(brokers, cluster.Broker{ID: id, Epoch: cluster.BrokerEpoch(id), Ours: true})
-		reports = append(reports, Silence{Witness: id, Broker: 5, BrokerEpoch: 5, Since: time.Unix(second, 0)})
+		reports = append(reports, journal.Silence{Witness: id, Broker: 5, BrokerEpoch: 5, Since: time.Unix(second, 0)})
 	}
-	verdict := Judge(append(brokers, cluster.Broker{ID: 5, Epoch: 5, Ours: true}), reports)
+	verdict := verdictOn(append(brokers, cluster.Broker{ID: 5, Epoch: 5, Ours: true}), reports)
 	if len(verdict) != 1 || verdict[0].Since.Unix() != 53 {
 		t.Errorf("verdict %v", verdict)
 	}

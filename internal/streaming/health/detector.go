@@ -1,10 +1,8 @@
-package witness
+package health
 
 import "time"
 
 const (
-	// ticksPerTimeout is how many pings a witness sends within the shortest limit.
-	ticksPerTimeout = 3
 	// growthMax is how many times its floor a limit can become.
 	growthMax = 10
 	// growthConfirmed is the same after another witness has reported the broker.
@@ -24,6 +22,7 @@ type detector struct {
 	floor  time.Duration // the limit on a link without delay
 	peak   time.Duration // the longest recent delay
 	delay  time.Duration // the latest one
+	usual  time.Duration // the shortest recent one
 	heard  bool          // the broker has answered once
 	since  time.Time     // of the oldest question without an answer; zero: there is none
 	waited time.Duration // the ticks since then
@@ -53,8 +52,8 @@ func (d *detector) timeout() time.Duration {
 	return d.limit()
 }
 
-// suspect reports whether the broker is late, and at most two ticks from being silent.
-func (d *detector) suspect(interval time.Duration) bool {
+// nearlyOverdue reports whether the broker is late, and at most two ticks from being silent.
+func (d *detector) nearlyOverdue(interval time.Duration) bool {
 	return d.waited > 0 && d.waited+2*interval+interval/2 >= d.timeout()
 }
 
@@ -81,6 +80,7 @@ func (d *detector) answered(began, now time.Time) {
 		d.handshake = now.Sub(began)
 	} else if delay := now.Sub(d.since); d.heard && delay < outageAfter*d.limit() {
 		d.peak, d.delay = max(d.peak, delay), delay
+		d.usual = min(delay, d.usual+delay/16)
 	}
 	d.heard, d.since, d.waited, d.silent, d.connecting, d.grace = true, time.Time{}, 0, false, false, 0
 }

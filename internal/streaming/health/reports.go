@@ -1,0 +1,113 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+)
+
+// report decides which reports the ensemble should have of this broker.
+func (m *Monitor) report(now time.Time, disk *Disk) {
+	if m.timeout == 0 {
+		return
+	}
+	reports := slices.Concat(m.reportPeers(now), m.reportDisk(now, disk), m.confirmation(now))
+	if !slices.EqualFunc(m.reports, reports, journal.Silence.Same) {
+		m.reports, m.out.Reports = reports, new(reports)
+	}
+}
+
+// reportPeers votes against the near peers that are down. Of a far one it only reports the link, if no verdict explains it.
+// In a large cluster, a zone that is cut off has enough witnesses for a verdict. So a minority has no votes there.
+func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
+	votes := len(m.peers) <= WitnessesMax || 2*m.evidence.prompt >= len(m.peers)
+	for i, p := range m.peers {
+		unexplained := (p.stalled || p.downFor >= ticksPerTimeout) && m.view.Verdict.Of(p.Epoch) == nil
+		concerned := p.downFor > 0 && (i < WitnessesMax || p.reported && p.near || votes && (p.near || unexplained))
+		report := journal.Silence{Witness: m.self, Broker: p.ID, BrokerEpoch: p.Epoch, Since: now}
+		if p.silent {
+			report.Since = p.since
+		}
+		report.Follower = !p.near || !votes && !slices.ContainsFunc(m.reports, report.Same)
+		before := p.reported
+		if p.reported = concerned && (before || !p.heard || m.mayReport(now, p.Epoch)); p.reported {
+			reports = append(reports, report)
+		}
+		switch {
+		case p.reported && !before:
+			m.note(warning, "broker does not answer", "broker", p.ID, "for", now.Sub(report.Since).Round(time.Millisecond),
+				"isolated", p.answer.Isolated)
+		case before && p.downFor == 0:
+			m.note(news, "broker answers again", "broker", p.ID)
+			m.out.Reconnect = append(m.out.Reconnect, p.Address)
+		case concerned && !p.reported && p.downFor == settled:
+			m.note(warning, "the report of a silent broker waits, because this one cannot connect to any other: run understudy doctor",
+				"broker", p.ID)
+		}
+	}
+	return reports
+}
+
+// mayReport reports whether a failover would get its connections, or no peer is left to try. Another witness's report
+// counts as a proof.
+func (m *Monitor) mayReport(now time.Time, epoch cluster.BrokerEpoch) bool {
+	return m.view.Reported(epoch) || m.connects(now) || !slices.ContainsFunc(m.peers, func(p *Peer) bool { return p.heard && !p.unheard })
+}
+
+// reportDisk returns this broker's report of a log directory that hangs or is full.
+func (m *Monitor) reportDisk(now time.Time, disk *Disk) []journal.Silence {
+	at := slices.IndexFunc(m.reports, func(r journal.Silence) bool { return r.Broker == m.self && !r.Follower })
+	hungBefore := at >= 0 && m.reports[at].Full == ""
+	mayFailOver := hungBefore || disk.WriteFor >= settled-2 && m.mayReport(now, m.local.Epoch)
+	hung := m.disk.hangs(disk, m.interval) && mayFailOver
+	report := journal.Silence{Witness: m.self, Broker: m.self, BrokerEpoch: m.local.Epoch, Since: now, Directory: disk.FullDirectory, Full: disk.Full}
+	if hung {
+		report.Since, report.Directory, report.Full = now.Add(-time.Duration(disk.WriteFor)*m.interval), disk.Directory, ""
+	}
+	switch {
+	case hungBefore && !hung:
+		m.note(news, "disk answers again", "directory", m.reports[at].Directory, "after", now.Sub(m.reports[at].Since).Round(time.Millisecond))
+	case hung && !hungBefore:
+		m.note(failure, "disk does not answer", "directory", report.Directory)
+	case at >= 0:
+		report.Since = m.reports[at].Since
+	}
+	if report.Directory == "" {
+		return nil
+	}
+	return []journal.Silence{report}
+}
+
+// confirmation returns this broker's report that no ping has reached it since it was found silent. A verdict would otherwise
+// end when a witness stops. A broker with a closed port could then join the ISRs, because it can still dial out, and be left
+// as their only member. Peers that do not report it for long send no pings.
+func (m *Monitor) confirmation(now time.Time) []journal.Silence {
+	if m.unreportedFor++; len(m.peers) == 0 || m.view.Reported(m.local.Epoch) {
+		m.unreportedFor = 0
+	}
+	if found := m.view.Verdict.Of(m.local.Epoch); found != nil && found.Cause() == journal.Silent {
+		m.confirms = found
+	}
+	if m.unpingedFor <= ticksPerTimeout || m.unreportedFor >= longest {
+		m.confirms = nil
+	}
+	if m.confirms == nil {
+		return nil
+	}
+	report := journal.Confirmation(m.self, m.local.Epoch)
+	report.Since = now
+	return []journal.Silence{report}
+}
+
+// ownVerdict is the verdict for this broker's controller. If the others have all been away, this broker has that role
+// when they return, and would elect itself before they can report it.
+func (m *Monitor) ownVerdict() journal.Verdict {
+	if m.confirms == nil || len(m.peers) == 0 || m.view.Verdict.Of(m.local.Epoch) != nil {
+		return m.view.Verdict
+	}
+	own := *m.confirms
+	own.Epoch = m.local.Epoch
+	return append(slices.Clone(m.view.Verdict), own)
+}

@@ -1,0 +1,176 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+)
+
+// Status is how sure a broker is that it has not been replaced while its session lives.
+type Status struct {
+	Standing cluster.Standing
+	// Supported is set for a doubtful broker that lacks only the ensemble, and hears a majority.
+	Supported bool
+	// Lease is 0 without peers. If it passes before the next Status, this process was paused, and may have been reported.
+	Lease     time.Duration
+	Silent    []cluster.BrokerID
+	RoundTrip time.Duration // the usual one to the farthest peer
+	// ListedAt is set while the broker has no ensemble, but its peers still list it. They were asked then, or later.
+	ListedAt time.Time
+}
+
+// position is what a broker knows of itself.
+type position struct {
+	evidence evidence
+	standing cluster.Standing
+	pong     Answer
+	confirms *journal.UnresponsiveBroker // see confirmation
+	peersMax int                         // the most that it has had
+
+	unpingedFor, unreportedFor int // ticks in a row
+	oneWayFor                  int // ticks at which others reached it, since it has heard none of them
+	// returning is for how many ticks it stays excluded after the verdict. In that time the controller tells it what it
+	// leads no longer. While a witness still reports it, that may take another controller.
+	returning int
+}
+
+// evidence is what the last tick has shown, apart from the verdict.
+type evidence struct {
+	connected     bool
+	peers, silent int
+	reported      int  // of the silent peers, those that are unresponsive
+	prompt        int  // peers whose answers are on time; one that is new is neither prompt nor silent
+	working       int  // of those, the ones that are not isolated, and whose disks answer
+	peersLeft     bool // it has had more peers, whose sessions have ended
+	unstoredFor   int  // ticks in a row at which the ensemble lacked a report of this witness
+	cutOffFor     int  // ticks in a row without the ensemble and most peers
+	unlisted      bool // another broker's metadata lacks this one, so its session has ended
+
+	listedAt time.Time // the oldest of the near peers that answer; the time of the tick without any
+}
+
+// Pinged notes another broker's ping, and returns the answer.
+func (m *Monitor) Pinged() Answer {
+	m.unpingedFor = 0
+	return m.pong
+}
+
+// weigh lets a tick pass for the position.
+func (m *Monitor) weigh(now time.Time) {
+	m.peersMax = max(m.peersMax, len(m.peers))
+	e := evidence{connected: m.local.Connected, peers: len(m.peers), peersLeft: len(m.peers) < m.peersMax, listedAt: now}
+	for _, p := range m.peers {
+		if p.unheard {
+			if e.silent++; m.view.Verdict.Of(p.Epoch) != nil {
+				e.reported++
+			}
+		} else if p.near && p.listedAt.Before(e.listedAt) {
+			e.listedAt = p.listedAt
+		}
+		if m.hears(p) {
+			if e.prompt++; !p.answer.Isolated && !p.answer.DiskHung {
+				e.working++
+			}
+		}
+		e.unlisted = e.unlisted || p.answer.Unlisted
+	}
+	if slices.ContainsFunc(m.reports, func(r journal.Silence) bool { return !slices.ContainsFunc(m.view.Reports, r.Same) }) {
+		e.unstoredFor = m.evidence.unstoredFor + 1
+	}
+	if !e.hasEnsemble() && e.hearsFew() {
+		e.cutOffFor = m.evidence.cutOffFor + 1
+	}
+	if !e.hearsNobody() {
+		m.oneWayFor = 0
+	} else if m.unpingedFor == 0 {
+		m.oneWayFor++
+	}
+	m.unpingedFor++
+	m.evidence, m.returning = e, max(m.returning-1, 0)
+}
+
+// conclude decides the status, and the answer to pings.
+func (m *Monitor) conclude() {
+	v, e := m.view, &m.evidence
+	found, controller := v.Verdict.Of(m.local.Epoch), v.Broker(m.local.Controller)
+	if found != nil || m.staysExcluded() || m.resignsUntold() {
+		m.returning = longest
+	} else if !v.Reported(m.local.Epoch) {
+		m.returning = min(m.returning, ticksPerTimeout)
+	}
+	status := Status{Standing: e.standing(m.returning > 0, controller == nil || controller.Ours)}
+	untold := e.peers > 1 && (m.local.Untold || !v.Links.Hears(m.local.Controller, m.self)) // it could be replaced unawares
+	if untold {
+		status.Standing = max(status.Standing, cluster.Doubtful)
+	}
+	if status.Standing == cluster.Doubtful {
+		status.Supported = m.returning == 0 && !untold && e.peers > 0 && 2*e.silent <= e.peers
+		if m.timeout > 0 && !e.connected && (e.peers == 0 || e.silent < e.peers) {
+			status.ListedAt = e.listedAt
+		}
+	}
+	for _, p := range m.peers {
+		if status.Lease, status.RoundTrip = m.timeout, max(status.RoundTrip, p.usual); p.unheard {
+			status.Silent = append(status.Silent, p.ID)
+		}
+	}
+	// Peers that have just woken answer sooner, and must not report a broker whose ensemble was frozen with them.
+	// After a cut, their pings can arrive a second before its own do. Its verdict must not end in between.
+	cut := status.Standing == cluster.Isolated && !e.connected || found != nil && found.Cause() == journal.Silent
+	m.pong = Answer{Isolated: cut && e.hearsNobody() || m.oneWayFor >= ticksPerTimeout, DiskHung: m.disk.hung}
+	if status.Standing != m.standing && max(status.Standing, m.standing) >= cluster.Isolated {
+		m.note(warning, "standing in the cluster changed", "from", m.standing, "to", status.Standing)
+	}
+	m.standing, m.out.Status = status.Standing, status
+}
+
+// staysExcluded reports whether the cause of this broker's exclusion lasts. The verdict also ends when too few other
+// brokers run, as during their restarts. This one would then serve logs and metadata that are outdated.
+func (m *Monitor) staysExcluded() bool {
+	if m.standing != cluster.Excluded {
+		return false
+	}
+	if len(m.view.Ring(m.self)) == 0 {
+		return m.disk.hung
+	}
+	return (m.confirms != nil || m.evidence.prompt == 0) && m.view.Reported(m.local.Epoch)
+}
+
+// resignsUntold reports whether this broker must assume that its report of its disk has become a verdict. Its only
+// coordinator may be on that disk, and pass the report on, but show no change. As in Judge, half of the brokers must work.
+func (m *Monitor) resignsUntold() bool {
+	e := &m.evidence
+	return m.disk.hung && e.connected && !e.hasEnsemble() && 2*e.working > e.peers
+}
+
+// hasEnsemble does not rely on the connection alone. A member that is cut off with this broker keeps it for seconds.
+func (e *evidence) hasEnsemble() bool { return e.connected && e.unstoredFor < settled }
+
+// lostLastPeer reports whether the one peer that is left is silent. The others may have returned since, and then
+// they have replaced this broker.
+func (e *evidence) lostLastPeer() bool { return e.peersLeft && e.peers == 1 && e.silent == 1 }
+
+func (e *evidence) hearsNobody() bool { return e.peers > 1 && e.silent == e.peers }
+
+func (e *evidence) hearsFew() bool { return e.peers > 1 && 2*e.silent > e.peers }
+
+// fitToControl reports whether this broker may take the controller's role. Unresponsive peers do not count against it:
+// if they are half of the cluster, no broker hears most of its peers.
+func (e *evidence) fitToControl() bool {
+	return e.connected && (e.peers <= 1 || 2*(e.silent-e.reported) <= e.peers-e.reported)
+}
+
+// standing decides whether this broker may have been replaced. Apache's controllers do not heed a verdict.
+func (e *evidence) standing(unresponsive, heeded bool) cluster.Standing {
+	switch {
+	case unresponsive && heeded, e.unlisted:
+		return cluster.Excluded
+	case !e.hasEnsemble() && (e.hearsNobody() || e.lostLastPeer()), e.cutOffFor >= settled:
+		return cluster.Isolated
+	case unresponsive, !e.connected, e.unstoredFor >= ticksPerTimeout, e.hearsFew():
+		return cluster.Doubtful
+	}
+	return cluster.Trusted
+}

@@ -1,0 +1,151 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/journal"
+)
+
+// WitnessesMax is how many brokers that run report on each other broker.
+const WitnessesMax = 4
+
+// View is the health of the cluster according to the ensemble. It is never changed.
+type View struct {
+	Brokers []cluster.Broker // ordered by id
+	Reports []journal.Silence
+	Summary
+}
+
+// Summary is what the controller needs of a View.
+type Summary struct {
+	Verdict journal.Verdict
+	Links   Links
+}
+
+// Judge makes a view of the registrations and the reports.
+func Judge(brokers []cluster.Broker, reports []journal.Silence) *View {
+	v := &View{Brokers: brokers, Reports: reports, Summary: Summary{Verdict: verdictOn(brokers, reports)}}
+	responsive := func(b *cluster.Broker) bool { return b != nil && v.Verdict.Of(b.Epoch) == nil }
+	for _, report := range reports {
+		other := v.Broker(report.Broker)
+		if report.Witness != report.Broker && responsive(v.Broker(report.Witness)) && responsive(other) && other.Epoch == report.BrokerEpoch {
+			v.Links = append(v.Links, report)
+		}
+	}
+	return v
+}
+
+// verdictOn decides which of the registered brokers, ordered by id, are unresponsive. All brokers and tools read
+// the same reports, so they agree.
+//
+// A broker and its witnesses are a group, and a majority of the group must report it. So one witness is never
+// enough, and a broker that is cut off cannot depose the others. The broker's own Confirmation counts next to a
+// witness's report, so a verdict outlasts the restart of other witnesses. A broker's report of its own disk counts
+// alone.
+//
+// At most half of the brokers are unresponsive: with more, the cause is one that they share, and moving
+// leaders would only add to it. Disks that hang are the first to be left out for that. Brokers that confirm are the
+// last: they failed before the others. Full disks do not count: the controller judges them for each partition.
+func verdictOn(brokers []cluster.Broker, reports []journal.Silence) journal.Verdict {
+	var silent, failed, full journal.Verdict
+	for i := range brokers {
+		b := &brokers[i]
+		found := journal.UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, KeepsLeaders: !b.Ours}
+		var disk *journal.Silence
+		var times []time.Time
+		witnesses := 0
+		for j := range brokers {
+			if j != i && brokers[j].Ours { // Apache's brokers watch nobody
+				witnesses++
+			}
+			at := slices.IndexFunc(reports, func(r journal.Silence) bool {
+				return r.Witness == brokers[j].ID && r.BrokerEpoch == b.Epoch && !r.Follower
+			})
+			switch {
+			case at < 0:
+			case j == i:
+				disk = &reports[at]
+			default:
+				found.Witnesses, times = append(found.Witnesses, brokers[j].ID), append(times, reports[at].Since)
+			}
+		}
+		group, votes := min(witnesses, WitnessesMax)+1, len(found.Witnesses)
+		if votes > 0 && journal.Confirmed(reports, b.Epoch) {
+			votes++
+		}
+		switch {
+		case 2*votes > group:
+			// The first report may be from a witness that was cut off itself. This one completed the majority.
+			slices.SortFunc(times, time.Time.Compare)
+			found.Since = times[min(group/2, len(times)-1)]
+			silent, failed = append(silent, found), append(failed, found)
+		case disk != nil:
+			found = journal.UnresponsiveBroker{Broker: b.ID, Epoch: b.Epoch, Since: disk.Since, Directory: disk.Directory, Replicas: disk.Full}
+			if found.Full = disk.Full != ""; found.Full {
+				full = append(full, found)
+			} else {
+				failed = append(failed, found)
+			}
+		}
+	}
+	confirming := slices.DeleteFunc(slices.Clone(silent), func(u journal.UnresponsiveBroker) bool { return !journal.Confirmed(reports, u.Epoch) })
+	for _, verdict := range []journal.Verdict{failed, silent, confirming} {
+		if 2*len(verdict) <= len(brokers) {
+			return slices.SortedFunc(slices.Values(slices.Concat(verdict, full)), func(a, b journal.UnresponsiveBroker) int { return int(a.Broker - b.Broker) })
+		}
+	}
+	return full
+}
+
+// Broker returns a registration, or nil.
+func (v *View) Broker(id cluster.BrokerID) *cluster.Broker {
+	if at := slices.IndexFunc(v.Brokers, func(b cluster.Broker) bool { return b.ID == id }); at >= 0 {
+		return &v.Brokers[at]
+	}
+	return nil
+}
+
+// Ring returns the other brokers, the nearest first. That is not the order of the ids, because neighbours often share a rack.
+func (v *View) Ring(self cluster.BrokerID) []cluster.Broker {
+	distance := func(b cluster.Broker) uint32 { return uint32(self-b.ID) * 0x9E3779B1 }
+	others := slices.DeleteFunc(slices.Clone(v.Brokers), func(b cluster.Broker) bool { return b.ID == self })
+	slices.SortFunc(others, func(a, b cluster.Broker) int { return cmp.Compare(distance(a), distance(b)) })
+	return others
+}
+
+// Reported reports whether another broker says that it does not hear a registration.
+func (v *View) Reported(epoch cluster.BrokerEpoch) bool {
+	return slices.ContainsFunc(v.Reports, func(r journal.Silence) bool { return r.BrokerEpoch == epoch && r.Witness != r.Broker })
+}
+
+// bestController reports whether no responsive broker of understudy has fewer broken links than this one.
+func (v *View) bestController(id cluster.BrokerID) bool {
+	own := v.Links.Count(id)
+	return own == 0 || !slices.ContainsFunc(v.Brokers, func(b cluster.Broker) bool {
+		return b.Ours && v.Verdict.Of(b.Epoch) == nil && v.Links.Count(b.ID) < own
+	})
+}
+
+// Links are the reports in which one responsive broker does not hear another.
+type Links []journal.Silence
+
+// Hears reports whether a broker gets answers from another.
+func (l Links) Hears(witness, other cluster.BrokerID) bool {
+	return !slices.ContainsFunc(l, func(link journal.Silence) bool { return link.Witness == witness && link.Broker == other })
+}
+
+// Cut reports whether one of two brokers does not hear the other.
+func (l Links) Cut(a, b cluster.BrokerID) bool { return !l.Hears(a, b) || !l.Hears(b, a) }
+
+// Count returns the number of links with a broker at one end.
+func (l Links) Count(id cluster.BrokerID) (count int) {
+	for i := range l {
+		if l[i].Witness == id || l[i].Broker == id {
+			count++
+		}
+	}
+	return count
+}
