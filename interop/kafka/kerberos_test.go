@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/IBM/sarama"
 	"github.com/jcmturner/gokrb5/v8/client"
 	"github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/keytab"
@@ -56,6 +57,18 @@ func TestKerberos(t *testing.T) {
 	pipe(t, kcat("alice", alice, "-P", "-p", "1"), []byte("from kcat\n"))
 	if text := harness.Output(t, kcat("alice", alice, "-C", "-p", "1", "-o", "-1", "-e", "-q")); text != "from kcat\n" {
 		t.Errorf("%q", text)
+	}
+
+	// sarama sends bare tokens, without a handshake.
+	bare := sarama.NewConfig()
+	bare.Net.SASL.Enable, bare.Net.SASL.Mechanism, bare.Net.SASL.Version = true, sarama.SASLTypeGSSAPI, sarama.SASLHandshakeV0
+	bare.ApiVersionsRequest, bare.Net.SASL.GSSAPI = false, sarama.GSSAPIConfig{
+		AuthType: sarama.KRB5_KEYTAB_AUTH, KeyTabPath: alice, KerberosConfigPath: realm.Config, ServiceName: "kafka", Username: "alice", Realm: "EXAMPLE.COM",
+	}
+	if client, err := sarama.NewClient(f.Bootstrap(), bare); err != nil {
+		t.Errorf("sarama: %v", err)
+	} else {
+		client.Close()
 	}
 
 	as := func(user, path string) *kgo.Client {

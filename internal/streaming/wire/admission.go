@@ -60,7 +60,7 @@ func (r *Request) Authenticated(principal access.Principal, sessionEnd time.Time
 	if r.conn != nil {
 		next := *r.Origin
 		next.Principal, next.SessionEnd, next.ByToken = principal, sessionEnd, byToken
-		r.conn.origin = &next // handlers run on the goroutine that reads it
+		r.conn.origin, r.conn.bare = &next, false // handlers run on the goroutine that reads them
 	}
 }
 

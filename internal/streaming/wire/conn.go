@@ -51,6 +51,7 @@ type conn struct {
 	essential bool           // between brokers: it does not wait for memory, which clients may use up
 	origin    *access.Origin // of the next request; owned by the reader
 	alone     bool           // see Request.Alone; owned by the reader
+	bare      bool           // see bare.go; owned by the reader
 	incoming  incoming       // the socket as the reader uses it
 	outgoing  transfer       // the writer's current transfer
 	wake      queue.Signal   // the head of the queue has its answer, or the state changed
@@ -327,6 +328,10 @@ func (c *conn) readRequest(reader *bufio.Reader, clientID string) (*Request, err
 		return nil, err
 	}
 	request.Size = len(frame)
+	if c.decodeBare(request, frame) {
+		request.ClientID = clientID
+		return request, nil
+	}
 	if err := c.decode(request, frame, clientID); err != nil {
 		return nil, &requestError{key: request.Key, version: request.Version, err: err}
 	}

@@ -22,6 +22,7 @@ type Request struct {
 	*access.Origin        // the client's principal, address and listener
 	Connection     uint64 // the number of its connection, in the order of acceptance; see also Client.Renew
 	Size           int    // bytes of the frame
+	Bare           bool   // the frame was only a token of a login, see bare.go
 	// Exempt is set by the handler of a request to which no quota applies.
 	Exempt bool
 	// PausedUntil is set by a handler that has its own reason to let the client pause.
@@ -107,6 +108,10 @@ func (a answer) memory() int {
 func (r *Request) Reply(response kmsg.Response) {
 	if r.Amend != nil {
 		r.Amend(response)
+	}
+	if r.Bare {
+		r.replyBare(response.(*kmsg.SASLAuthenticateResponse))
+		return
 	}
 	response.SetVersion(r.Version)
 	r.replyAs(r.throttled(response))

@@ -16,9 +16,8 @@ import (
 
 // SaslHandshake (key 17), versions 0 and 1, and SaslAuthenticate (key 36), versions 0 to 2. On a
 // SASL listener, a client first chooses a mechanism with SaslHandshake. Then it sends its tokens
-// with SaslAuthenticate. After version 0 of SaslHandshake, clients would send the tokens without a
-// Kafka request around them, which is not supported. A client that has already authenticated, or
-// need not, gets ILLEGAL_SASL_STATE.
+// with SaslAuthenticate, or after version 0 without a request around them (wire/bare.go). A client
+// that has already authenticated, or need not, gets ILLEGAL_SASL_STATE.
 
 // saslHandlers authenticate clients. authenticator is nil if no listener uses SASL.
 type saslHandlers struct {
@@ -67,20 +66,30 @@ func (h *saslHandlers) handleHandshake(request *wire.Request) {
 		return
 	}
 	response.SupportedMechanisms = h.authenticator.Enabled(request.Listener)
-	conversation, err := h.authenticator.Begin(request.Listener, mechanism)
-	switch {
-	case request.Version == 0:
-		request.Warn("a client uses a form of SASL from before Kafka 1.0, which is not supported: update it", "client", request.Address)
-		response.ErrorCode = kerr.UnsupportedVersion.Code
-	case err != nil:
+	if err := h.begin(request, mechanism); err != nil {
 		response.ErrorCode = kerr.UnsupportedSaslMechanism.Code
-	default:
-		*request.State() = &login{conversation, mechanism, time.Now()}
+	} else if request.Version == 0 {
+		request.ExpectBareTokens()
 	}
 	request.Reply(response)
 }
 
+func (h *saslHandlers) begin(request *wire.Request, mechanism string) error {
+	conversation, err := h.authenticator.Begin(request.Listener, mechanism)
+	if err != nil {
+		request.Warn("a client asks for a mechanism that its listener does not offer", "client", request.Address, "listener", request.Listener,
+			"mechanism", fmt.Sprintf("%.20s", mechanism))
+		return err
+	}
+	*request.State() = &login{conversation, mechanism, time.Now()}
+	return nil
+}
+
 func (h *saslHandlers) handleAuthenticate(request *wire.Request) {
+	if request.Bare && *request.State() == nil && h.begin(request, authentication.GSSAPI) != nil { // there was no handshake
+		request.CloseConnection()
+		return
+	}
 	response := respond[*kmsg.SASLAuthenticateResponse](request)
 	response.SASLAuthBytes = []byte{}
 	var state *login // nil if the client need not authenticate

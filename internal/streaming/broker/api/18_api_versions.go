@@ -37,7 +37,7 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 	body := request.Body.(*kmsg.ApiVersionsRequest)
 	response := respond[*kmsg.ApiVersionsResponse](request)
 	response.FinalizedFeaturesEpoch = -1
-	if request.Version == 0 && request.ClientID == witness.ClientID {
+	if request.Version == 0 && h.isPing(request) {
 		request.Reply(h.witness.Pong(response))
 		return
 	}

@@ -18,9 +18,9 @@ import (
 // the handler calls may for each resource.
 
 // may returns nil if a request's client may perform an operation on a resource. Otherwise it
-// returns Kafka's error for that kind of resource.
+// returns Kafka's error for that kind of resource. Before its login, a client may do nothing.
 func (n *node) may(request *wire.Request, operation access.Operation, resource access.Resource) error {
-	if n.authorizer.Allows(request.Origin, operation, resource) {
+	if request.Principal != (access.Principal{}) && n.authorizer.Allows(request.Origin, operation, resource) {
 		return nil
 	}
 	return denied(resource.Kind)
