@@ -92,7 +92,7 @@ func (t *transactionTruth) fatesOf(tp cluster.TopicPartition) *fates {
 //	record PRODUCER TRANSACTION NUMBER KEY, commit PRODUCER, abort PRODUCER
 func describeTransactional(batch record.Batch, r *record.Record) string {
 	if !batch.Control() {
-		return fmt.Sprintf("record %d %s %s", batch.ProducerID(), r.Headers[0].Value, r.Key)
+		return fmt.Sprintf("record %d %s %s", batch.ProducerID(), r.Headers.Get(""), r.Key)
 	}
 	return describeMarker(batch)
 }

@@ -42,7 +42,7 @@ func describe(t testing.TB, b record.Batch) (out string) {
 	t.Helper()
 	for r, err := range b.Records(limit) {
 		must.NoError(t, err)
-		out += fmt.Sprintf("%d at %d: %q %v = %.12q %v, %d headers\n", r.Offset, r.TimestampMs, r.Key, r.Key == nil, r.Value, r.Value == nil, len(r.Headers))
+		out += fmt.Sprintf("%d at %d: %q %v = %.12q %v, %d headers\n", r.Offset, r.TimestampMs, r.Key, r.Key == nil, r.Value, r.Value == nil, r.Headers.Len())
 	}
 	return out
 }

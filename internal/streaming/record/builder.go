@@ -1,8 +1,11 @@
 package record
 
 import (
+	"bufio"
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"io"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -39,6 +42,7 @@ const uncompressedMax = 4 << 20
 type Builder struct {
 	options       BuilderOptions
 	payload       []byte
+	headers       []byte      // room to encode those of one record
 	compressor    *Compressor // of the payload before, if the batch is large
 	count         int32
 	lastDelta     int32
@@ -70,37 +74,48 @@ func (b *Builder) Append(timestampMs int64, key, value []byte, headers ...Header
 // AppendAt adds a record at an offset delta that must be greater than the last one's. It allows
 // gaps, such as compaction leaves.
 func (b *Builder) AppendAt(offsetDelta int32, timestampMs int64, key, value []byte, headers ...Header) {
+	b.headers = b.headers[:0]
+	for _, header := range headers {
+		b.headers = append(binary.AppendVarint(b.headers, int64(len(header.Key))), header.Key...)
+		b.headers = append(appendLength(b.headers, header.Value), header.Value...)
+	}
+	b.add(offsetDelta, &Record{TimestampMs: timestampMs, Key: key, Value: value, Headers: Headers{len(headers), b.headers}})
+}
+
+func (b *Builder) add(offsetDelta int32, r *Record) {
 	if offsetDelta <= b.lastDelta {
 		panic(fmt.Sprintf("record: offset delta %d follows %d", offsetDelta, b.lastDelta))
 	}
 	if b.count == 0 && !b.hasDeleteHorizon {
-		b.baseTimestamp = timestampMs
+		b.baseTimestamp = r.TimestampMs
 	}
-	b.maxTimestamp = max(b.maxTimestamp, timestampMs)
+	b.maxTimestamp = max(b.maxTimestamp, r.TimestampMs)
 	b.count++
 	b.lastDelta = offsetDelta
 
-	timestampDelta := timestampMs - b.baseTimestamp
+	timestampDelta := r.TimestampMs - b.baseTimestamp
 	length := 1 + varintSize(timestampDelta) + varintSize(int64(offsetDelta)) +
-		bytesSize(key) + bytesSize(value) + varintSize(int64(len(headers)))
-	for _, header := range headers {
-		length += varintSize(int64(len(header.Key))) + len(header.Key) + bytesSize(header.Value)
-	}
+		bytesSize(r.Key) + bytesSize(r.Value) + varintSize(int64(r.Headers.count)) + len(r.Headers.encoded)
 	b.payload = binary.AppendVarint(b.payload, int64(length))
 	b.payload = append(b.payload, 0)
 	b.payload = binary.AppendVarint(b.payload, timestampDelta)
 	b.payload = binary.AppendVarint(b.payload, int64(offsetDelta))
-	b.payload = appendBytes(b.payload, key)
-	b.payload = appendBytes(b.payload, value)
-	b.payload = binary.AppendVarint(b.payload, int64(len(headers)))
-	for _, header := range headers {
-		b.payload = binary.AppendVarint(b.payload, int64(len(header.Key)))
-		b.payload = append(b.payload, header.Key...)
-		b.payload = appendBytes(b.payload, header.Value)
-	}
-	if len(b.payload) > uncompressedMax && b.options.Codec != None {
+	b.payload = appendLength(b.payload, r.Key)
+	b.write(r.Key)
+	b.payload = appendLength(b.payload, r.Value)
+	b.write(r.Value)
+	b.payload = binary.AppendVarint(b.payload, int64(r.Headers.count))
+	b.write(r.Headers.encoded)
+}
+
+// write appends to the payload. A huge field is compressed in pieces, so that it is not in memory twice.
+func (b *Builder) write(data []byte) {
+	for b.options.Codec != None && len(b.payload)+len(data) > uncompressedMax {
+		room := max(uncompressedMax-len(b.payload), 0)
+		b.payload, data = append(b.payload, data[:room]...), data[room:]
 		b.compress()
 	}
+	b.payload = append(b.payload, data...)
 }
 
 // compress makes room in memory for more records.
@@ -203,15 +218,16 @@ func assemble(options BuilderOptions, fields header, data []byte) (Batch, error)
 // Recompress returns the batch with its records compressed by another codec, for topics that set
 // compression.type. Everything else stays the same. It decompresses at most limit bytes.
 func (b Batch) Recompress(codec Codec, level, limit int) (Batch, error) {
-	payload, done, err := b.Codec().Inflate(b.Payload(), limit)
-	defer done()
-	if err != nil {
+	data := append(make([]byte, 0, len(b)), b[:HeaderSize]...)
+	var failed error
+	err := b.Codec().Read(b.Payload(), limit,
+		func(payload []byte) { data, failed = codec.Compress(data, payload, level) },
+		func(pieces *bufio.Reader) (err error) {
+			data, err = codec.compressPieces(data, pieces, level, limit)
+			return err
+		})
+	if err = cmp.Or(err, failed); err != nil {
 		return nil, err
-	}
-	data := make([]byte, HeaderSize, HeaderSize+len(payload)/2)
-	copy(data, b[:HeaderSize])
-	if data, err = codec.Compress(data, payload, level); err != nil {
-		return nil, fmt.Errorf("record: recompress a batch: %w", err)
 	}
 	binary.BigEndian.PutUint32(data[batchLengthAt:], uint32(len(data)-LengthOverhead))
 	binary.BigEndian.PutUint16(data[attributesAt:], uint16(b.Attributes()&^codecMask|int16(codec)))
@@ -220,12 +236,26 @@ func (b Batch) Recompress(codec Codec, level, limit int) (Batch, error) {
 	return batch, nil
 }
 
-func appendBytes(dst, value []byte) []byte {
+// compressPieces is Compress for at most limit bytes of a reader.
+func (c Codec) compressPieces(dst []byte, pieces io.Reader, level, limit int) ([]byte, error) {
+	if c == None {
+		return readBounded(dst, pieces, limit)
+	}
+	compressor, err := c.NewCompressor(dst, level)
+	if err != nil {
+		return nil, err
+	}
+	if copied, err := io.Copy(compressor, io.LimitReader(pieces, int64(limit)+1)); err != nil || copied > int64(limit) {
+		return nil, cmp.Or(err, tooLarge(limit))
+	}
+	return compressor.Finish()
+}
+
+func appendLength(dst, value []byte) []byte {
 	if value == nil {
 		return binary.AppendVarint(dst, -1)
 	}
-	dst = binary.AppendVarint(dst, int64(len(value)))
-	return append(dst, value...)
+	return binary.AppendVarint(dst, int64(len(value)))
 }
 
 func bytesSize(value []byte) int {

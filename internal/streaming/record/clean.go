@@ -49,9 +49,7 @@ func (b Batch) Clean(limit int, keep func(Record) bool, horizonMs int64) (Batch,
 	case b.HasDeleteHorizon():
 		builder.setDeleteHorizon(b.BaseTimestamp())
 	}
-	add := func(record Record) {
-		builder.AppendAt(int32(record.Offset-b.BaseOffset()), record.TimestampMs, record.Key, record.Value, record.Headers...)
-	}
+	add := func(record Record) { builder.add(int32(record.Offset-b.BaseOffset()), &record) }
 	if len(kept) == count {
 		for _, record := range kept {
 			add(record)
@@ -72,11 +70,7 @@ func (b Batch) Clean(limit int, keep func(Record) bool, horizonMs int64) (Batch,
 
 // bytes is the memory of a record, about.
 func (r *Record) bytes() int {
-	bytes := 100 + len(r.Key) + len(r.Value)
-	for _, header := range r.Headers {
-		bytes += 50 + len(header.Key) + len(header.Value)
-	}
-	return bytes
+	return 120 + len(r.Key) + len(r.Value) + len(r.Headers.encoded)
 }
 
 // DeleteHorizon returns the time from which the cleaner may remove the batch's tombstones or its

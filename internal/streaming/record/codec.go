@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"runtime/debug"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -113,15 +114,7 @@ var (
 	contentBuffers = sync.Pool{New: func() any { return new([]byte) }}
 )
 
-// Inflate decompresses a batch's records. The caller calls done when it no longer uses them, nor
-// anything of a similar size that it made of them. A batch of 1 MB can expand to 256 MiB, and each
-// connection can send one. So the number of batches that are decompressed at the same time is
-// limited to the number of processors, plus one batch of more than inflatedUsual. A caller that has
-// one open must not open another.
-func (c Codec) Inflate(src []byte, limit int) (records []byte, done func(), err error) {
-	return decompressor{Codec: c}.inflate(src, limit)
-}
-
+// inflate decompresses at most inflatedUsual bytes. The caller calls done when it no longer uses them.
 func (c decompressor) inflate(src []byte, limit int) (records []byte, done func(), err error) {
 	if c.Codec == None {
 		return src, func() {}, nil
@@ -133,32 +126,28 @@ func (c decompressor) inflate(src []byte, limit int) (records []byte, done func(
 		records = (*buffer)[:0]
 	}
 	records, err = c.decompress(records, src, min(limit, inflatedUsual))
-	usual := records
-	done = func() {
+	grown := records
+	return records, func() {
 		if buffer != nil {
-			*buffer = usual
+			*buffer = grown
 			contentBuffers.Put(buffer)
 		}
 		<-inflating
-	}
-	if limit <= inflatedUsual || !errors.Is(err, kerr.InvalidRecord) {
-		return records, done, err
-	}
-	done()
-	inflatingMuch.Lock()
-	records, err = c.decompress(nil, src, limit)
-	return records, inflatingMuch.Unlock, err
+	}, err
 }
 
 // Read decompresses src for whole. If the content has more than inflatedUsual bytes, it is for pieces
 // instead, which reads it without having all of it in memory. Only one caller at a time does that.
 // pieces has to count the bytes itself: the limit is only for each allocation of the codec.
+//
+// A batch of 1 MB can expand to 256 MiB, and each connection can send one. So only as many callers as there are
+// processors are in whole at the same time. Calls must not be nested.
 func (c Codec) Read(src []byte, limit int, whole func([]byte), pieces func(*bufio.Reader) error) error {
 	return decompressor{Codec: c}.read(src, limit, whole, pieces)
 }
 
 func (c decompressor) read(src []byte, limit int, whole func([]byte), pieces func(*bufio.Reader) error) error {
-	content, done, err := c.inflate(src, min(limit, inflatedUsual))
+	content, done, err := c.inflate(src, limit)
 	if limit <= inflatedUsual || !errors.Is(err, kerr.InvalidRecord) {
 		defer done()
 		if err == nil {
@@ -344,11 +333,15 @@ const (
 	zstdWindowMax   = 128 << 20 // that of the highest level
 )
 
-// readBounded appends the reader's data to dst, and allocates only for data that has arrived.
+// readBounded appends the reader's data to dst. Up to inflatedUsual, it allocates only for data that has arrived.
+// Then it takes room for the limit: growing in steps would leave five times as much garbage.
 func readBounded(dst []byte, reader io.Reader, limit int) ([]byte, error) {
 	start := len(dst)
 	for {
-		if len(dst) == cap(dst) {
+		if len(dst) == cap(dst) && len(dst)-start > inflatedUsual {
+			debug.FreeOSMemory() // the collector would let the last such buffer stay next to this one
+			dst = append(make([]byte, 0, start+limit+1), dst...)
+		} else if len(dst) == cap(dst) {
 			dst = append(dst, 0)[:len(dst)]
 		}
 		n, err := reader.Read(dst[len(dst):cap(dst)])

@@ -17,7 +17,7 @@ type Summary struct {
 }
 
 // Inspect reads all records of a batch as Kafka's Java consumer does, and returns an error where
-// that consumer would stop. It decompresses at most limit bytes, within the bounds of Inflate.
+// that consumer would stop. It decompresses at most limit bytes, within the bounds of Codec.Read.
 //
 // The error is INVALID_RECORD, and never CORRUPT_MESSAGE, after which producers send the same
 // bytes again.
@@ -143,7 +143,7 @@ func (b Batch) Renumber(limit int) (Batch, error) {
 		if err != nil {
 			return nil, err
 		}
-		builder.Append(record.TimestampMs, record.Key, record.Value, record.Headers...)
+		builder.add(builder.count, &record)
 	}
 	return builder.Build()
 }

@@ -64,7 +64,7 @@ func TestInspectReadsTheRecordsOfEveryCodec(t *testing.T) {
 		}
 		var read []string
 		for r, err := range batch.Records(1 << 20) {
-			read = append(read, fmt.Sprintf("%d@%d %s=%s %d %v", r.Offset, r.TimestampMs, r.Key, r.Value, len(r.Headers), err))
+			read = append(read, fmt.Sprintf("%d@%d %s=%s %d %v", r.Offset, r.TimestampMs, r.Key, r.Value, r.Headers.Len(), err))
 		}
 		want := []string{"0@1000 k=v 0 <nil>", "1@1070 = 1 <nil>", "2@-1 k=v 0 <nil>", "3@995 k=v 0 <nil>"}
 		if !slices.Equal(read, want) || batch.Codec() != codec {

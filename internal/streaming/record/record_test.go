@@ -63,13 +63,15 @@ func TestRoundTrip(t *testing.T) {
 				must.NoError(t, err)
 				want := samples[i]
 				if r.Offset != 100+cluster.Offset(want.delta) || r.TimestampMs != want.timestamp ||
-					!sameBytes(r.Key, want.key) || !sameBytes(r.Value, want.value) || len(r.Headers) != len(want.headers) {
+					!sameBytes(r.Key, want.key) || !sameBytes(r.Value, want.value) || r.Headers.Len() != len(want.headers) {
 					t.Fatalf("record %d is %+v", i, r)
 				}
-				for j, header := range want.headers {
-					if r.Headers[j].Key != header.Key || !sameBytes(r.Headers[j].Value, header.Value) {
-						t.Fatalf("header %d is %+v", j, r.Headers[j])
+				j := 0
+				for key, value := range r.Headers.All() {
+					if string(key) != want.headers[j].Key || !sameBytes(value, want.headers[j].Value) {
+						t.Fatalf("header %d is %q=%q", j, key, value)
 					}
+					j++
 				}
 				i++
 			}

@@ -10,12 +10,6 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// Header is one header of a record.
-type Header struct {
-	Key   string
-	Value []byte // nil is null
-}
-
 // Record is one record of a batch. Its slices refer to the batch, or to the buffer with its
 // decompressed records.
 type Record struct {
@@ -23,11 +17,11 @@ type Record struct {
 	TimestampMs int64
 	Key         []byte // nil is null
 	Value       []byte // nil is null, a tombstone in a compacted topic
-	Headers     []Header
+	Headers     Headers
 }
 
 // Records yields the batch's records, and decompresses at most limit bytes. It stops after the
-// first error. The records stay valid after the loop. Loops must not be nested; see Inflate.
+// first error. The records stay valid after the loop. Loops must not be nested; see Codec.Read.
 //
 // Of a batch that grows to more than inflatedUsual, it has only one record in memory, and those
 // that the caller keeps.
@@ -123,24 +117,10 @@ func (b Batch) decodeRecord(body []byte) (Record, error) {
 		TimestampMs: b.BaseTimestamp() + timestampDelta,
 		Key:         reader.bytes(),
 		Value:       reader.bytes(),
+		Headers:     reader.headers(),
 	}
 	if b.TimestampType() == LogAppendTime {
 		record.TimestampMs = b.MaxTimestamp()
-	}
-	headers := reader.varint()
-	// Each header takes two bytes at least, so this bounds the allocation.
-	if headers < 0 || headers > int64(len(reader.data)/2) {
-		reader.failed = true
-	}
-	if headers > 0 && !reader.failed {
-		record.Headers = make([]Header, 0, headers)
-		for range headers {
-			key := reader.bytes()
-			record.Headers = append(record.Headers, Header{Key: string(key), Value: reader.bytes()})
-			if key == nil {
-				reader.failed = true // a header's key is never null
-			}
-		}
 	}
 	switch {
 	case reader.failed || len(reader.data) != 0:

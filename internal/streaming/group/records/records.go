@@ -40,11 +40,9 @@ func (o *Offset) Headers() []record.Header {
 }
 
 // TopicIDOf returns the topic id in the headers of an offset's record, or the zero id.
-func TopicIDOf(headers []record.Header) (id cluster.TopicID) {
-	for _, header := range headers {
-		if header.Key == topicIDHeader && len(header.Value) == len(id) {
-			return cluster.TopicID(header.Value)
-		}
+func TopicIDOf(headers record.Headers) (id cluster.TopicID) {
+	if value := headers.Get(topicIDHeader); len(value) == len(id) {
+		return cluster.TopicID(value)
 	}
 	return id
 }
