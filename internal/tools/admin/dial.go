@@ -31,7 +31,7 @@ func newRequests(dial dialer, options []kgo.Opt) (*kgo.Client, *impatient, error
 		return dial(ctx, network, address)
 	}
 	dials := newImpatient(limited)
-	requests, err = kgo.NewClient(append([]kgo.Opt{kgo.Dialer(dials.dial)}, options...)...)
+	requests, err = kgo.NewClient(slices.Concat([]kgo.Opt{kgo.Dialer(dials.dial)}, boundedInflation(commandBatchBytesMax), options)...)
 	return requests, dials, err
 }
 

@@ -13,13 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"understudy/internal/streaming/record"
 )
 
 const (
-	fetchBytesMax      = 1 << 20  // of a partition, in one response
-	inflatedBytesMax   = 32 << 20 // of the batches in it
+	fetchBytesMax      = 1 << 20 // of a partition, in one response
 	fetchWait          = 100 * time.Millisecond
 	partitionsTogether = 20 // in one request, to bound the memory for its response
 )
@@ -125,12 +122,11 @@ func (s *scanner) giveUp(partition int32, why error) {
 func (s *scanner) take(p *kmsg.FetchResponseTopicPartition, hadRoom bool) error {
 	left := s.spans[p.Partition]
 	options := kgo.ProcessFetchPartitionOpts{Offset: left.from, Topic: s.topic.Name, Partition: p.Partition, KeepControlRecords: true}
-	fetched, next := kgo.ProcessFetchPartition(options, p, &inflater{inflatedBytesMax}, nil)
+	fetched, next := kgo.ProcessFetchPartition(options, p, &inflater{batchMax: consoleBatchBytesMax}, nil)
 	var large *kgo.ErrDecompressTooLarge
 	switch {
-	case errors.As(fetched.Err, &large) && len(fetched.Records) > 0: // the next fetch has the whole allowance for it
-		next = large.Offset
-	case large != nil:
+	case errors.Is(fetched.Err, errNoRoom):
+	case errors.As(fetched.Err, &large):
 		next = large.NextOffset
 		s.skipped = append(s.skipped, fmt.Sprintf("Partition %d: the records from offset %d to %d are too large when decompressed.",
 			p.Partition, large.Offset, next-1))
@@ -186,23 +182,4 @@ func (s *scanner) visibility(one *kgo.Record, aborted bool) Visibility {
 		return Open
 	}
 	return HeldBack
-}
-
-// inflater decompresses the batches of a response until it has given out its allowance. A few bytes can expand
-// to any size.
-type inflater struct{ left int }
-
-func (i *inflater) Decompress(data []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	if codec == kgo.CodecNone {
-		return data, nil
-	}
-	inflated, err := record.Codec(codec).Decompress(nil, data, i.left)
-	if err != nil {
-		if errors.Is(err, kerr.InvalidRecord) { // too large; others are corrupt
-			return nil, kgo.ErrMaxDecompress
-		}
-		return nil, err
-	}
-	i.left -= len(inflated)
-	return inflated, nil
 }

@@ -326,6 +326,9 @@ func (r *recordReading) merged() []Record {
 
 // decodeKey returns the key as JSON if it has a schema, and otherwise as it is.
 func (r *recordReading) decodeKey(ctx context.Context, one *kgo.Record) ([]byte, Schema) {
+	if r.Registry != nil && len(one.Key) > decodedBytesMax {
+		return one.Key, Schema{Err: errTooLargeToDecode}
+	}
 	decoded, err := r.Registry.Key(ctx, one)
 	if errors.Is(err, schemaregistry.ErrNoFit) { // such as a binary number
 		return one.Key, Schema{}
@@ -334,6 +337,9 @@ func (r *recordReading) decodeKey(ctx context.Context, one *kgo.Record) ([]byte,
 }
 
 func (r *recordReading) decodeValue(ctx context.Context, one *kgo.Record) ([]byte, Schema) {
+	if r.Registry != nil && len(one.Value) > decodedBytesMax {
+		return one.Value, Schema{Err: errTooLargeToDecode}
+	}
 	decoded, err := r.Registry.Value(ctx, one)
 	return r.decodedOr(one.Value, decoded, err)
 }

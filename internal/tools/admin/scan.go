@@ -37,7 +37,7 @@ const (
 
 // Run returns nil only if Each has got every record of the ranges.
 func (s Scan) Run(ctx context.Context, client *Client) error {
-	r := &scanning{Scan: s, client: client, decompressor: kgo.DefaultDecompressor(), advanced: time.Now()}
+	r := &scanning{Scan: s, client: client, advanced: time.Now()}
 	r.Ranges = maps.Clone(s.Ranges)
 	maps.DeleteFunc(r.Ranges, func(_ int32, left Extent) bool { return left.First >= left.End })
 	for len(r.Ranges) > 0 {
@@ -61,10 +61,9 @@ func (s Scan) Run(ctx context.Context, client *Client) error {
 // scanning is a Scan at work. Ranges has what is left, with the latest error of each partition.
 type scanning struct {
 	Scan
-	client       *Client
-	decompressor kgo.Decompressor
-	advanced     time.Time
-	missed       []error
+	client   *Client
+	advanced time.Time
+	missed   []error
 }
 
 // round reads from each leader for as long as it has records. It returns only the error of Each.
@@ -150,7 +149,7 @@ func (r *scanning) take(p *kmsg.FetchResponseTopicPartition, empty bool) (bool, 
 		return false, nil
 	}
 	options := kgo.ProcessFetchPartitionOpts{Offset: left.First, Topic: r.Topic, Partition: p.Partition}
-	fetched, next := kgo.ProcessFetchPartition(options, p, r.decompressor, nil)
+	fetched, next := kgo.ProcessFetchPartition(options, p, &inflater{batchMax: commandBatchBytesMax}, nil)
 	for _, record := range fetched.Records {
 		if record.Offset < left.End {
 			if err := r.Each(record); err != nil {
