@@ -22,14 +22,19 @@ var ErrScarce = errors.New("the last free file descriptors are for files: raise 
 
 // Accept accepts a connection. If the connection's descriptor is in the last quarter of the limit,
 // Accept has idle files closed. If that is not enough, it closes the connection and returns ErrScarce.
-func Accept(listener net.Listener) (net.Conn, error) {
+func Accept(listener net.Listener) (net.Conn, error) { return accept(listener, 4) }
+
+// AcceptPeer is Accept for a port between servers, which must work when clients have taken their part. It leaves a sixteenth.
+func AcceptPeer(listener net.Listener) (net.Conn, error) { return accept(listener, 16) }
+
+func accept(listener net.Listener, parts int64) (net.Conn, error) {
 	connection, err := listener.Accept()
 	if err != nil {
 		return nil, err
 	}
 	limit := Limit()
 	if socket, ok := connection.(syscall.Conn); ok && limit >= 0 {
-		if excess := numberOf(socket) - (limit - limit/4); excess >= 0 && closeIdle() <= excess {
+		if excess := numberOf(socket) - (limit - limit/parts); excess >= 0 && closeIdle() <= excess {
 			_ = connection.Close()
 			return nil, ErrScarce
 		}

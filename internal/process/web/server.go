@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"understudy/internal/platform/descriptors"
 	"understudy/internal/platform/port"
 	"understudy/internal/security/keystore"
 )
@@ -47,6 +48,7 @@ func Start(config Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	listener = descriptors.Share(listener)
 	s := &Server{listener: listener, done: make(chan struct{})}
 	address := listener.Addr().(*net.TCPAddr)
 	if config.TLS != nil {

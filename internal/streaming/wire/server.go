@@ -206,7 +206,7 @@ func (s *Server) acceptLoop(listener net.Listener, listenerName string) {
 	for {
 		accept := descriptors.Accept
 		if s.protected(listenerName) {
-			accept = net.Listener.Accept // also the last descriptors are for replication
+			accept = descriptors.AcceptPeer
 		}
 		accepted, err := accept(listener)
 		if err != nil {
