@@ -25,14 +25,18 @@ func notifySystemd(lines ...string) error {
 	if socket == "" {
 		return nil
 	}
-	connection, err := net.Dial("unixgram", socket)
+	connection, err := notifySocket()
+	if err == nil {
+		_, err = connection.WriteTo([]byte(strings.Join(lines, "\n")), &net.UnixAddr{Name: socket, Net: "unixgram"})
+	}
 	if err != nil {
 		return fmt.Errorf("cannot reach systemd: %w", err)
 	}
-	defer connection.Close()
-	_, err = connection.Write([]byte(strings.Join(lines, "\n")))
-	return err
+	return nil
 }
+
+// notifySocket stays open, so that a sign of life needs no free descriptor.
+var notifySocket = sync.OnceValues(func() (net.PacketConn, error) { return net.ListenPacket("unixgram", "") })
 
 // showStatus sets the line that `systemctl status` shows.
 func showStatus(status string) {
