@@ -69,6 +69,7 @@ type Replica struct {
 	leaderEpoch    cluster.LeaderEpoch // NoLeaderEpoch before the first role; never decreases
 	partitionEpoch cluster.PartitionEpoch
 	replicas       []cluster.BrokerID
+	adding         []cluster.BrokerID
 	recovery       cluster.LeaderRecoveryState
 
 	highWatermark cluster.Offset
@@ -128,6 +129,7 @@ func (r *Replica) PartitionEpoch() cluster.PartitionEpoch { return r.partitionEp
 func (r *Replica) HighWatermark() cluster.Offset          { return r.highWatermark }
 func (r *Replica) EpochStartOffset() cluster.Offset       { return r.epochStartOffset }
 func (r *Replica) Replicas() []cluster.BrokerID           { return r.replicas }
+func (r *Replica) Adding() []cluster.BrokerID             { return r.adding }
 func (r *Replica) ISR() []cluster.BrokerID                { return r.isr.committed }
 func (r *Replica) MaximalISR() []cluster.BrokerID         { return r.isr.maximal() }
 func (r *Replica) ChangePending() bool                    { return r.isr.pending != noChange }
@@ -202,6 +204,7 @@ func (r *Replica) adopt(assignment *Assignment) {
 	r.leaderEpoch = assignment.LeaderEpoch
 	r.partitionEpoch = assignment.PartitionEpoch
 	r.replicas = slices.Clone(assignment.Replicas)
+	r.adding = slices.Clone(assignment.Adding)
 }
 
 // resetRemotes begins an epoch. Members of the ISR count as caught up now, so they have the full

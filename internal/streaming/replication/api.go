@@ -223,6 +223,7 @@ type PartitionDescription struct {
 	LeaderEpoch    cluster.LeaderEpoch
 	PartitionEpoch cluster.PartitionEpoch
 	Replicas       []cluster.BrokerID
+	Adding         []cluster.BrokerID
 	ISR            []cluster.BrokerID // leaders only
 	HighWatermark  cluster.Offset
 	LogStart       cluster.Offset

@@ -210,7 +210,7 @@ func (h *hosted) describe() PartitionDescription {
 	return PartitionDescription{
 		TP: h.tp, TopicID: h.topicID, IsLeader: h.replica.IsLeader(),
 		Leader: h.replica.Leader(), LeaderEpoch: h.replica.LeaderEpoch(), PartitionEpoch: h.replica.PartitionEpoch(),
-		Replicas: slices.Clone(h.replica.Replicas()), ISR: slices.Clone(h.replica.ISR()),
+		Replicas: slices.Clone(h.replica.Replicas()), Adding: slices.Clone(h.replica.Adding()), ISR: slices.Clone(h.replica.ISR()),
 		HighWatermark: h.replica.Readable(), LogStart: h.log.StartOffset(), LogEnd: h.log.EndOffset(),
 		Offline: h.log.Failed() != nil,
 	}
