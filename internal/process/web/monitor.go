@@ -40,17 +40,31 @@ func Monitoring(kafka, zookeeper Monitored) map[string]http.Handler {
 		"GET /health/live": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = io.WriteString(w, "alive\n")
 		}),
-		"GET /health/ready": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			for _, s := range servers {
-				if s.server == nil {
-					continue
-				}
-				if ready, reason := s.server.Ready(); !ready {
-					http.Error(w, "not ready: "+reason, http.StatusServiceUnavailable)
-					return
-				}
+		"GET /health/serving": health("serving", serving, kafka, zookeeper),
+		"GET /health/ready":   health("ready", Monitored.Ready, kafka, zookeeper),
+	}
+}
+
+// serving reports whether a server takes clients. Only brokers do that without being ready.
+func serving(server Monitored) (ok bool, reason string) {
+	if broker, is := server.(interface{ Serving() (bool, string) }); is {
+		return broker.Serving()
+	}
+	return server.Ready()
+}
+
+// health answers with the name of a state if all servers are in it.
+func health(state string, check func(Monitored) (bool, string), servers ...Monitored) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		for _, server := range servers {
+			if server == nil {
+				continue
 			}
-			_, _ = fmt.Fprintln(w, "ready")
-		}),
+			if ok, reason := check(server); !ok {
+				http.Error(w, "not "+state+": "+reason, http.StatusServiceUnavailable)
+				return
+			}
+		}
+		_, _ = fmt.Fprintln(w, state)
 	}
 }

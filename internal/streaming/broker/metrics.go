@@ -153,13 +153,8 @@ func (b *Broker) groupMetrics() []metric.Metric {
 	return list
 }
 
-// Ready reports whether clients should use this broker. In a rolling restart, the next broker may
-// be restarted when this one is ready. reason says why the broker is not ready.
-//
-// A broker is not ready while one of its replicas is out of sync and needed: if the partition lost
-// one more broker, it would have fewer in-sync replicas than min.insync.replicas. A broker that was
-// replaced cannot tell that, because its metadata are outdated.
-func (b *Broker) Ready() (ready bool, reason string) {
+// Serving reports whether clients should use this broker, or why not.
+func (b *Broker) Serving() (serving bool, reason string) {
 	image, unresponsive := b.metadata.Image(), b.witness.Verdict().Of(b.Epoch())
 	switch {
 	case b.stopping.Load():
@@ -171,15 +166,35 @@ func (b *Broker) Ready() (ready bool, reason string) {
 	case !image.Alive(b.id):
 		return false, "the controller has not listed this broker as alive yet"
 	}
+	return true, "serving"
+}
+
+// Ready reports whether this broker is serving, and the next one may be restarted, or why not.
+//
+// A broker is not ready while one of its replicas is out of sync and needed: if the partition lost
+// one more broker, it would have fewer in-sync replicas than min.insync.replicas.
+func (b *Broker) Ready() (ready bool, reason string) {
+	if serving, reason := b.Serving(); !serving {
+		return false, reason
+	}
+	image := b.metadata.Image()
 	for _, log := range b.logs.All() {
 		p, known := image.Partition(log.TopicPartition())
 		if !known || slices.Contains(p.ISR, b.id) || !slices.Contains(p.Replicas, b.id) {
 			continue
 		}
-		if minimum := int(log.Config().MinInsyncReplicas); len(p.ISR)-1 < minimum {
+		if minimum := int(log.Config().MinInsyncReplicas); len(p.ISR)-1 < minimum && !b.onlyGrows(log.TopicPartition(), p.ISR) {
 			return false, "this broker's replica of " + log.TopicPartition().String() + " is not in sync, and the partition needs it: " +
 				strconv.Itoa(len(p.ISR)) + " replicas are in sync, and min.insync.replicas is " + strconv.Itoa(minimum)
 		}
 	}
 	return true, "ready"
+}
+
+// onlyGrows reports whether all replicas outside an ISR are being added. Then a restart is as safe as before the move.
+func (b *Broker) onlyGrows(tp cluster.TopicPartition, isr []cluster.BrokerID) bool {
+	p, hosted := b.replicas.Describe(tp)
+	return hosted && !slices.ContainsFunc(p.Replicas, func(id cluster.BrokerID) bool {
+		return !slices.Contains(isr, id) && !slices.Contains(p.Adding, id)
+	})
 }

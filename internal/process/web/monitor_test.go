@@ -1,0 +1,53 @@
+package web
+
+import (
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"testing"
+
+	"understudy/internal/checks/must"
+)
+
+type lagging struct{ Monitored }
+
+func (lagging) Ready() (bool, string)   { return false, "behind" }
+func (lagging) Serving() (bool, string) { return true, "" }
+
+func monitor(t *testing.T) *Server {
+	server, err := Start(Config{Address: "127.0.0.1:0", Routes: Monitoring(lagging{}, nil), Logger: slog.New(slog.DiscardHandler)})
+	must.NoError(t, err)
+	t.Cleanup(func() { _ = server.Stop(t.Context()) })
+	return server
+}
+
+func TestServingIsNotReady(t *testing.T) {
+	server := monitor(t)
+	for path, want := range map[string]int{"serving": http.StatusOK, "ready": http.StatusServiceUnavailable} {
+		if status, body := get(t, server.URL()+"health/"+path, "localhost"); status != want {
+			t.Errorf("%s: %d %s", path, status, body)
+		}
+	}
+}
+
+func TestIdleConnectionsMakeRoom(t *testing.T) {
+	server := monitor(t)
+	idle := make([]net.Conn, 300)
+	ask := func(c net.Conn) error {
+		_, _ = io.WriteString(c, "GET /health/live HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		_, err := c.Read(make([]byte, 1000))
+		return err
+	}
+	for i := range idle {
+		var err error
+		idle[i], err = net.Dial("tcp", server.listener.Addr().String())
+		must.NoError(t, err)
+		defer idle[i].Close()
+		must.NoError(t, ask(idle[i]))
+		must.NoError(t, ask(idle[0])) // the oldest one is in use
+	}
+	if ask(idle[1]) == nil {
+		t.Error("the quietest connection is still open")
+	}
+}
