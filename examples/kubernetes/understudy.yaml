@@ -162,8 +162,8 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: http, containerPort: 9404}
-          readinessProbe: # false while a restart of another broker would stop producers
-            httpGet: {path: /health/ready, port: http}
+          readinessProbe: # for the Service
+            httpGet: {path: /health/serving, port: http}
             periodSeconds: 5
           livenessProbe:
             httpGet: {path: /health/live, port: http}
@@ -171,7 +171,7 @@ spec:
             timeoutSeconds: 2
             terminationGracePeriodSeconds: 1 # a frozen process does not react to SIGTERM
           startupProbe: # without a limit in practice: a recovery that is ended begins again
-            httpGet: {path: /health/live, port: http}
+            httpGet: {path: /health/ready, port: http} # the next restart waits until this broker has caught up
             periodSeconds: 5
             failureThreshold: 1000000
           resources:

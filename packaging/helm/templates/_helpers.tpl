@@ -181,8 +181,8 @@ resources: {{- toYaml .values.resources | nindent 2 }}
 {{- define "understudy.server" -}}
 name: {{ .role }}
 {{ include "understudy.container" . }}
-readinessProbe: # false while a restart of another server would stop clients
-  httpGet: {path: /health/ready, port: http}
+readinessProbe: # for the Services
+  httpGet: {path: /health/serving, port: http}
   periodSeconds: 5
   timeoutSeconds: 5
 livenessProbe:
@@ -192,7 +192,8 @@ livenessProbe:
   failureThreshold: 3
   terminationGracePeriodSeconds: 1 # a frozen process does not react to SIGTERM
 startupProbe: # without a limit in practice: a recovery that is ended begins again
-  httpGet: {path: /health/live, port: http}
+  {{- /* A broker's pod is not ready before it has caught up, so updates and evictions wait for that. */}}
+  httpGet: {path: /health/{{ eq .role "broker" | ternary "ready" "live" }}, port: http}
   periodSeconds: 2
   timeoutSeconds: 2
   failureThreshold: 1000000
