@@ -192,6 +192,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	if err := b.zk.StoreInitialUsers(ctx); err != nil {
 		return err
 	}
+	b.zk.FollowSecurityMigration(ctx)
 	b.senders = zkmode.NewSenderCheck(b.zk)
 	if err := b.dynamic.Load(ctx); err != nil {
 		return err
