@@ -153,7 +153,7 @@ func (w *stateWriter) varyingGap() cluster.LeaderEpoch {
 // topic has partitions that may have been restored: those have had a gap, or have no leader yet. Then a broker that
 // is away may have the new partition already, under the same topic id, with other records in epoch 0.
 func (w *stateWriter) firstEpoch(t *topic) cluster.LeaderEpoch {
-	var first cluster.LeaderEpoch
+	first := w.deletedEpochs.Next(t.name) // not 0 if a deleted topic of this name has had a gap
 	for _, p := range t.partitions {
 		if epoch := p.state.LeaderEpoch; p.known && epoch.Plausible() && (epoch.FollowsGap(0) || p.state.Leader < 0) {
 			first = max(first, epoch+w.varyingGap())

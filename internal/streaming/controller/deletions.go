@@ -174,7 +174,7 @@ func (d *deletions) finish(topics []*topic) {
 			registry.Op{Kind: registry.OpDeleteTree, Path: registry.TopicPath(t.name)},
 			registry.Op{Kind: registry.OpDeleteTree, Path: registry.TopicConfigPath(t.name)})
 	}
-	d.execute(trees, func(results []registry.OpResult) {
+	d.execute(append(trees, d.keepEpochs(topics)...), func(results []registry.OpResult) {
 		var marks []registry.Op
 		for i, t := range topics {
 			if err := errors.Join(results[2*i].Err, results[2*i+1].Err); err != nil {
@@ -188,6 +188,20 @@ func (d *deletions) finish(topics []*topic) {
 		}
 		d.executeIgnoring(marks, nothing)
 	})
+}
+
+// keepEpochs returns the writes that save the leader epochs of topics. Trees are deleted after the rest of their batch.
+func (d *deletions) keepEpochs(topics []*topic) []registry.Op {
+	changed := false
+	for _, t := range topics {
+		for _, p := range t.partitions {
+			changed = d.deletedEpochs.Note(t.name, p.state.LeaderEpoch) || changed
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return d.deletedEpochs.Writes()
 }
 
 func (d *deletions) onAnswer(event stopReplicaAnswered) {

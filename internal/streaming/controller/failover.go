@@ -60,7 +60,9 @@ func (t *takeover) listZnodes(next func()) {
 		{Kind: registry.OpChildren, Path: registry.PathISRChanges, Watch: true},
 		{Kind: registry.OpExists, Path: registry.PathPreferredElection, Watch: true},
 		{Kind: registry.OpExists, Path: registry.PathReassignPartitions, Watch: true},
+		{Kind: registry.OpGet, Path: registry.PathDeletedEpochs},
 	}, func(results []registry.OpResult) {
+		t.deletedEpochs = registry.DecodeDeletedEpochs(results[7].Data)
 		t.brokerNodes, t.topicNodeNames, t.deleted = results[0].Children, results[1].Children, results[2].Children
 		t.notifications = append(children(registry.PathLogDirEvents, results[3]), children(registry.PathISRChanges, results[4])...)
 		next()

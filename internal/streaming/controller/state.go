@@ -84,6 +84,8 @@ type model struct {
 	// ours has the brokers whose last registration that this controller has seen was understudy's.
 	ours   map[cluster.BrokerID]bool
 	health health.Summary
+
+	deletedEpochs registry.DeletedEpochs
 }
 
 func newModel() *model {
