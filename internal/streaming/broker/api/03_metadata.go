@@ -47,7 +47,8 @@ func (h *clusterHandlers) handleMetadata(request *wire.Request) {
 		h.leaders.await(body, func() { h.replyMetadata(request, h.metadata.Image(), errs) })
 		return
 	}
-	h.autoCreate(missing, func(failed map[string]error) {
+	created := func(topic string) { h.audit(request, nil, "create topic automatically", "topic", topic) }
+	h.autoCreate(missing, created, func(failed map[string]error) {
 		maps.Copy(errs, failed)
 		h.replyMetadata(request, h.metadata.Image(), errs)
 	})

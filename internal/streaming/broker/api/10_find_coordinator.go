@@ -75,7 +75,7 @@ func (h *clusterHandlers) handleFindCoordinator(request *wire.Request) {
 		h.replyFindCoordinator(request, h.metadata.Image())
 		return
 	}
-	h.autoCreate([]string{topic}, func(errs map[string]error) {
+	h.autoCreate([]string{topic}, nil, func(errs map[string]error) {
 		if err := errs[topic]; err != nil && h.complaint.allow(h.runner.Now().Unix()) {
 			h.logger.Warn("cannot create an internal topic", "topic", topic, "error", err)
 		}

@@ -96,7 +96,7 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 		}
 	}
 	if !body.ValidateOnly {
-		h.writeTopics(ctx, creations)
+		h.writeTopics(ctx, request, creations)
 	}
 	for _, creation := range creations {
 		creation.topic.Assignment.Partitions = nil
@@ -197,7 +197,7 @@ func givenAssignment(given []kmsg.CreateTopicsRequestTopicReplicaAssignment, cor
 	return out, nil
 }
 
-func (h *topicAdmin) writeTopics(ctx context.Context, creations []*topicCreation) {
+func (h *topicAdmin) writeTopics(ctx context.Context, request *wire.Request, creations []*topicCreation) {
 	var topics []cluster.NewTopic
 	var writing []*topicCreation
 	for _, creation := range creations {
@@ -206,6 +206,8 @@ func (h *topicAdmin) writeTopics(ctx context.Context, creations []*topicCreation
 		}
 	}
 	for i, err := range h.store.CreateTopics(ctx, topics) {
+		h.audit(request, err, "create topic", "topic", topics[i].Name, "partitions", len(topics[i].Assignment.Partitions),
+			"settings", changedSettings(kmsg.ConfigResourceTypeTopic, nil, topics[i].Config))
 		if writing[i].err = err; err == nil {
 			h.logger.Info("topic created", "topic", topics[i].Name, "partitions", len(topics[i].Assignment.Partitions),
 				"replicationFactor", writing[i].factor, "topicId", topics[i].Assignment.ID.String())

@@ -30,7 +30,7 @@ func (h *topicAdmin) handleDeleteTopics(request *wire.Request) {
 		timeout := time.Duration(body.TimeoutMillis) * time.Millisecond
 		ctx, cancel := context.WithTimeout(context.Background(), max(timeout, h.config.RequestTimeout))
 		defer cancel()
-		h.deleteTopics(ctx, timeout, response, messages)
+		h.deleteTopics(ctx, request, timeout, response, messages)
 		request.Reply(response)
 	}()
 }
@@ -119,7 +119,7 @@ func (h *topicAdmin) failDeletion(answer *kmsg.DeleteTopicsResponseTopic, err er
 	answer.ErrorCode = h.code(err) // the message stays null in Apache's answer, too
 }
 
-func (h *topicAdmin) deleteTopics(ctx context.Context, timeout time.Duration, response *kmsg.DeleteTopicsResponse, names []string) {
+func (h *topicAdmin) deleteTopics(ctx context.Context, request *wire.Request, timeout time.Duration, response *kmsg.DeleteTopicsResponse, names []string) {
 	var marking []string
 	var at []int
 	for i, name := range names {
@@ -128,6 +128,7 @@ func (h *topicAdmin) deleteTopics(ctx context.Context, timeout time.Duration, re
 		}
 	}
 	for i, err := range h.store.MarkTopicsDeleted(ctx, marking) {
+		h.audit(request, err, "delete topic", "topic", marking[i])
 		if err != nil {
 			h.failDeletion(&response.Topics[at[i]], err)
 			names[at[i]] = ""

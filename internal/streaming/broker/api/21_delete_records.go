@@ -57,6 +57,7 @@ func (h *partitionHandlers) handleDeleteRecords(request *wire.Request) {
 	timeout := time.Duration(max(body.TimeoutMillis, 0)) * time.Millisecond
 	h.replicas.DeleteRecords(parts, timeout, func(results []replication.DeleteRecordsResult) {
 		for i := range results {
+			h.audit(request, results[i].Err, "delete records", "topic", parts[i].TP.Topic, "partition", parts[i].TP.Partition, "before", parts[i].Before)
 			answers[i].ErrorCode, answers[i].LowWatermark = h.code(results[i].Err), int64(results[i].LowWatermark)
 		}
 		request.Reply(response)

@@ -28,7 +28,7 @@ func mayAddOffsets(n *node, request *wire.Request) error {
 
 func (h *transactionHandlers) handleAddOffsetsToTxn(request *wire.Request) {
 	if h.metadata.Image().Topic(group.Topic) == nil { // nobody has looked for a group's coordinator yet
-		h.autoCreate([]string{group.Topic}, func(map[string]error) { h.addOffsets(request) })
+		h.autoCreate([]string{group.Topic}, nil, func(map[string]error) { h.addOffsets(request) })
 		return
 	}
 	h.addOffsets(request)

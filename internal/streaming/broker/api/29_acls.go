@@ -128,7 +128,7 @@ func (h *aclHandlers) handleCreateACLs(request *wire.Request) {
 		response := respond[*kmsg.CreateACLsResponse](request)
 		for i := range body.Creations {
 			result := kmsg.NewCreateACLsResponseResult()
-			if err := h.create(&body.Creations[i]); err != nil {
+			if err := h.create(request, &body.Creations[i]); err != nil {
 				result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
 			}
 			response.Results = append(response.Results, result)
@@ -141,7 +141,7 @@ func (h *aclHandlers) handleCreateACLs(request *wire.Request) {
 	}()
 }
 
-func (h *aclHandlers) create(c *kmsg.CreateACLsRequestCreation) error {
+func (h *aclHandlers) create(request *wire.Request, c *kmsg.CreateACLsRequestCreation) error {
 	operation := access.Operation(c.Operation)
 	allowsOrDenies := c.PermissionType == kmsg.ACLPermissionTypeAllow || c.PermissionType == kmsg.ACLPermissionTypeDeny
 	switch {
@@ -158,7 +158,7 @@ func (h *aclHandlers) create(c *kmsg.CreateACLsRequestCreation) error {
 	}
 	entry := acl.Entry{Principal: c.Principal, Host: c.Host, Operation: operation, Deny: c.PermissionType == kmsg.ACLPermissionTypeDeny}
 	pattern := acl.Pattern{Type: acl.PatternType(c.ResourcePatternType), Kind: access.Kind(c.ResourceType), Name: c.ResourceName}
-	return h.change(pattern, func(entries []acl.Entry) []acl.Entry {
+	return h.change(request, "create ACL", acl.Binding{Pattern: pattern, Entry: entry}, func(entries []acl.Entry) []acl.Entry {
 		if slices.Contains(entries, entry) {
 			return entries
 		}
@@ -167,10 +167,13 @@ func (h *aclHandlers) create(c *kmsg.CreateACLsRequestCreation) error {
 }
 
 // change changes the entries of a pattern.
-func (h *aclHandlers) change(pattern acl.Pattern, change func([]acl.Entry) []acl.Entry) error {
+func (h *aclHandlers) change(request *wire.Request, action string, b acl.Binding, change func([]acl.Entry) []acl.Entry) error {
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
-	return h.acls.ChangeACL(ctx, pattern, change)
+	err := h.acls.ChangeACL(ctx, b.Pattern, change)
+	h.audit(request, err, action, "resource", kmsg.ACLResourceType(b.Kind), "pattern", kmsg.ACLResourcePatternType(b.Type), "name", b.Name,
+		"principal", b.Principal, "host", b.Host, "operation", kmsg.ACLOperation(b.Operation), "permission", permissionOf(b.Deny))
+	return err
 }
 
 // useChanged makes this broker use the new ACLs before the client gets the response.
@@ -189,7 +192,7 @@ func (h *aclHandlers) handleDeleteACLs(request *wire.Request) {
 	go func() {
 		response := respond[*kmsg.DeleteACLsResponse](request)
 		for i := range body.Filters {
-			response.Results = append(response.Results, h.remove(&body.Filters[i]))
+			response.Results = append(response.Results, h.remove(request, &body.Filters[i]))
 		}
 		if err := h.useChanged(); err != nil {
 			refuseDeleteACLs(request, err)
@@ -199,7 +202,7 @@ func (h *aclHandlers) handleDeleteACLs(request *wire.Request) {
 	}()
 }
 
-func (h *aclHandlers) remove(f *kmsg.DeleteACLsRequestFilter) kmsg.DeleteACLsResponseResult {
+func (h *aclHandlers) remove(request *wire.Request, f *kmsg.DeleteACLsRequestFilter) kmsg.DeleteACLsResponseResult {
 	result := kmsg.NewDeleteACLsResponseResult()
 	filter, err := filterOf(f.ResourceType, f.ResourceName, f.ResourcePatternType, f.Principal, f.Host, f.Operation, f.PermissionType)
 	var bindings []acl.Binding
@@ -215,7 +218,7 @@ func (h *aclHandlers) remove(f *kmsg.DeleteACLsRequestFilter) kmsg.DeleteACLsRes
 		matching.ResourceType, matching.ResourceName, matching.ResourcePatternType = kmsg.ACLResourceType(b.Kind), b.Name, kmsg.ACLResourcePatternType(b.Type)
 		matching.Principal, matching.Host, matching.Operation, matching.PermissionType = b.Principal,
 			b.Host, kmsg.ACLOperation(b.Operation), permissionOf(b.Deny)
-		err := h.change(b.Pattern, func(entries []acl.Entry) []acl.Entry {
+		err := h.change(request, "delete ACL", b, func(entries []acl.Entry) []acl.Entry {
 			return slices.DeleteFunc(entries, func(e acl.Entry) bool { return e == b.Entry })
 		})
 		if err != nil {

@@ -48,7 +48,7 @@ func (h *configHandlers) handleAlterConfigs(request *wire.Request) {
 				err = h.may(request, access.AlterConfigs, configured(asked.ResourceType, asked.ResourceName))
 			}
 			if err == nil {
-				err = h.alterResource(asked.ResourceType, asked.ResourceName, body.ValidateOnly,
+				err = h.alterResource(request, asked.ResourceType, asked.ResourceName, body.ValidateOnly,
 					func(map[string]string) (map[string]string, error) { return overrides, nil })
 			}
 			answer := kmsg.NewAlterConfigsResponseResource()
@@ -73,16 +73,24 @@ func distinctKeys(count int, name func(int) string) error {
 }
 
 // alterResource calls edit with a resource's overrides, checks the result and writes it.
-func (h *configHandlers) alterResource(kind kmsg.ConfigResourceType, name string, validateOnly bool, edit ConfigEdit) error {
+func (h *configHandlers) alterResource(request *wire.Request, kind kmsg.ConfigResourceType, name string, validateOnly bool, edit ConfigEdit) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
+	var changes string
+	noting := noteChanges(kind, edit, &changes)
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
-		return h.alterTopicConfig(ctx, name, validateOnly, edit)
+		err = h.alterTopicConfig(ctx, name, validateOnly, noting)
 	case kmsg.ConfigResourceTypeBroker:
-		return h.alterBrokerConfig(ctx, name, validateOnly, edit)
+		named, _ := edit(nil) // if this fails, so does the edit of the present settings
+		err = h.alterBrokerConfig(ctx, name, validateOnly, noting, named)
+	default:
+		return refusal.New(kerr.InvalidRequest, "AlterConfigs is only supported for topics and brokers, but resource type is %v", kind)
 	}
-	return refusal.New(kerr.InvalidRequest, "AlterConfigs is only supported for topics and brokers, but resource type is %v", kind)
+	if !validateOnly {
+		h.audit(request, err, "change settings", "resource", kind, "name", name, "settings", changes)
+	}
+	return err
 }
 
 func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, validateOnly bool, edit ConfigEdit) error {
@@ -109,7 +117,7 @@ func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, val
 	})
 }
 
-func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, validateOnly bool, edit ConfigEdit) error {
+func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, validateOnly bool, edit ConfigEdit, named map[string]string) error {
 	id := cluster.NoBroker // the cluster-wide default
 	if name != "" {
 		number, err := strconv.ParseInt(name, 10, 32)
@@ -138,7 +146,6 @@ func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, val
 		if name == "" {
 			return next, nil
 		}
-		named, _ := edit(nil) // it has succeeded with the present settings
 		return h.checkKeystores(layers, next, named)
 	})
 }

@@ -55,6 +55,7 @@ func (h *partitionHandlers) handleAlterReplicaLogDirs(request *wire.Request) {
 
 func (h *partitionHandlers) move(request *wire.Request, tp cluster.TopicPartition, dir string) error {
 	err := h.replicas.MoveLog(tp, dir)
+	h.audit(request, err, "move replica", "topic", tp.Topic, "partition", tp.Partition, "directory", dir)
 	if _, exists := h.metadata.Image().Partition(tp); !exists && errors.Is(err, kerr.ReplicaNotAvailable) {
 		return kerr.UnknownTopicOrPartition
 	}

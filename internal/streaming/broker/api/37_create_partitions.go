@@ -108,7 +108,9 @@ func (h *topicAdmin) growTopic(
 	if err := quota.spend(len(added)); err != nil {
 		return err
 	}
-	return h.store.SetTopicAssignment(ctx, asked.Topic, &assignment)
+	err = h.store.SetTopicAssignment(ctx, asked.Topic, &assignment)
+	h.audit(request, err, "add partitions", "topic", asked.Topic, "partitions", asked.Count)
+	return err
 }
 
 func (h *topicAdmin) addedPartitions(

@@ -90,7 +90,9 @@ func (h *tokenHandlers) create(request *wire.Request, token access.Token) (acces
 	token.ExpiryMs = token.IssueMs + min(lifetime, h.config.DelegationTokens.Expiry.Milliseconds())
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
-	return token, h.tokens.Create(ctx, &token)
+	err := h.tokens.Create(ctx, &token)
+	h.audit(request, err, "create token", "token", token.ID, "owner", token.Owner.String())
+	return token, err
 }
 
 func (h *tokenHandlers) handleRenew(request *wire.Request) {
@@ -139,7 +141,9 @@ func (h *tokenHandlers) setExpiry(request *wire.Request, password []byte, period
 	default:
 		token.ExpiryMs = now + min(period, token.MaxMs-now)
 	}
-	if err := change(ctx, &token); err != nil {
+	err = change(ctx, &token)
+	h.audit(request, err, "set expiry of token", "token", token.ID, "owner", token.Owner.String(), "expiry", time.UnixMilli(token.ExpiryMs))
+	if err != nil {
 		return -1, err
 	}
 	return token.ExpiryMs, nil

@@ -36,6 +36,7 @@ func (h *groupHandlers) handleDeleteGroups(request *wire.Request) {
 			continue
 		}
 		h.groups.Delete(id, func(err *kerr.Error) {
+			h.audit(request, kerr.ErrorForCode(refusal.Code(err)), "delete group", "group", clipped(id))
 			response.Groups[i].ErrorCode = refusal.Code(err)
 			left.one()
 		})

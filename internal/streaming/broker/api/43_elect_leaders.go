@@ -44,6 +44,12 @@ func (h *controlHandlers) handleElectLeaders(request *wire.Request) {
 			return
 		}
 		go func() {
+			for _, topic := range response.Topics {
+				for _, p := range topic.Partitions {
+					h.audit(request, kerr.ErrorForCode(p.ErrorCode), "elect leader", "topic", topic.Topic, "partition", p.Partition,
+						"unclean", body.ElectionType == electionTypeUnclean)
+				}
+			}
 			h.awaitElections(body, response)
 			request.Reply(response)
 		}()

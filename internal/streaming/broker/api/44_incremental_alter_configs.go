@@ -32,7 +32,7 @@ func (h *configHandlers) handleIncrementalAlterConfigs(request *wire.Request) {
 				err = h.may(request, access.AlterConfigs, configured(asked.ResourceType, asked.ResourceName))
 			}
 			if err == nil {
-				err = h.alterResource(asked.ResourceType, asked.ResourceName, body.ValidateOnly,
+				err = h.alterResource(request, asked.ResourceType, asked.ResourceName, body.ValidateOnly,
 					func(current map[string]string) (map[string]string, error) { return h.editConfig(asked, current) })
 			}
 			answer := kmsg.NewIncrementalAlterConfigsResponseResource()

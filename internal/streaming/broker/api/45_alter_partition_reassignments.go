@@ -1,9 +1,11 @@
 package api
 
 import (
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/wire"
 )
 
@@ -23,6 +25,26 @@ func (h *controlHandlers) handleAlterPartitionReassignments(request *wire.Reques
 	h.controller.AlterPartitionReassignments(body,
 		func(response *kmsg.AlterPartitionAssignmentsResponse) {
 			response.ErrorMessage = saidOfReassignments(response.ErrorCode, response.ErrorMessage)
+			h.auditReassignments(request, body, response)
 			request.Reply(response)
 		})
+}
+
+// auditReassignments logs the accepted targets. An empty one cancels a move.
+func (h *controlHandlers) auditReassignments(request *wire.Request, body *kmsg.AlterPartitionAssignmentsRequest, response *kmsg.AlterPartitionAssignmentsResponse) {
+	if response.ErrorCode != 0 {
+		return
+	}
+	targets := map[cluster.TopicPartition][]int32{}
+	for _, topic := range body.Topics {
+		for _, p := range topic.Partitions {
+			targets[cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = p.Replicas
+		}
+	}
+	for _, topic := range response.Topics {
+		for _, p := range topic.Partitions {
+			h.audit(request, kerr.ErrorForCode(p.ErrorCode), "reassign", "topic", topic.Topic, "partition", p.Partition,
+				"replicas", targets[cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}])
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -58,6 +59,9 @@ func (h *quotaHandlers) handleAlterQuotas(request *wire.Request) {
 		for i := range body.Entries {
 			entity := askedEntity(&body.Entries[i])
 			err := h.alterQuota(entity, body.Entries[i].Ops, body.ValidateOnly)
+			if !body.ValidateOnly {
+				h.auditQuota(request, err, &body.Entries[i])
+			}
 			h.code(err) // logs it if it is unexpected
 			answer := alteredQuota(entity, err)
 			if at, again := answered[entityKey(entity)]; again {
@@ -69,6 +73,21 @@ func (h *quotaHandlers) handleAlterQuotas(request *wire.Request) {
 		}
 		request.Reply(response)
 	}()
+}
+
+func (h *quotaHandlers) auditQuota(request *wire.Request, err error, entry *kmsg.AlterClientQuotasRequestEntry) {
+	var names, changes []string
+	for _, part := range entry.Entity {
+		names = append(names, part.Type+"="+cmp.Or(textOrEmpty(part.Name), "<default>"))
+	}
+	for _, op := range entry.Ops {
+		if op.Remove {
+			changes = append(changes, "-"+clipped(op.Key))
+		} else {
+			changes = append(changes, op.Key+"="+strconv.FormatFloat(op.Value, 'f', -1, 64))
+		}
+	}
+	h.audit(request, err, "change quotas", "entity", strings.Join(names, " "), "settings", strings.Join(changes, " "))
 }
 
 // entityKey is different for different entities.

@@ -149,13 +149,28 @@ func (h *userHandlers) handleAlterUsers(request *wire.Request) {
 	go func() {
 		for _, name := range usersOf(body) {
 			result := kmsg.AlterUserSCRAMCredentialsResponseResult{User: name, ErrorMessage: new(string)}
-			if err := h.alter(name, body); err != nil {
+			err := h.alter(name, body)
+			h.auditUser(request, err, name, body)
+			if err != nil {
 				result.ErrorCode, result.ErrorMessage = h.code(err), refusal.Message(err)
 			}
 			response.Results = append(response.Results, result)
 		}
 		request.Reply(response)
 	}()
+}
+
+func (h *userHandlers) auditUser(request *wire.Request, err error, name string, body *kmsg.AlterUserSCRAMCredentialsRequest) {
+	for _, d := range body.Deletions {
+		if d.Name == name {
+			h.audit(request, err, "delete password", "name", name, "mechanism", mechanisms[d.Mechanism])
+		}
+	}
+	for i := range body.Upsertions {
+		if u := &body.Upsertions[i]; u.Name == name {
+			h.audit(request, err, "set password", "name", name, "mechanism", mechanisms[u.Mechanism])
+		}
+	}
 }
 
 // alter carries out all alterations of a user, or none.

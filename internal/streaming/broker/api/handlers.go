@@ -76,7 +76,7 @@ type node struct {
 	authorizer access.Authorizer
 	store      Store
 	layers     func() config.BrokerLayers
-	autoCreate func(topics []string, answer func(errs map[string]error))
+	autoCreate func(topics []string, created func(topic string), answer func(errs map[string]error))
 	senders    Senders
 	mixed      MixedCluster
 	sizes      TopicSizes

@@ -26,7 +26,8 @@ type Mode struct {
 	// Layers returns the sources that the broker's settings have now.
 	Layers func() config.BrokerLayers
 	// AutoCreate creates topics with the broker's defaults. It calls answer once, with those that cannot be created.
-	AutoCreate func(topics []string, answer func(errs map[string]error))
+	// Before, it calls created, unless that is nil, for each topic that this call has written.
+	AutoCreate func(topics []string, created func(topic string), answer func(errs map[string]error))
 	// NewTopicID returns the id for a topic that is about to be created.
 	NewTopicID func(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error)
 	// ListTopics begins to find out which topics exist, if the controller does not say it.

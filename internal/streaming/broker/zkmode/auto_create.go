@@ -61,7 +61,7 @@ func NewAutoCreator(b *Broker, sizes TopicSizes, logs *OrphanedLogs, unresponsiv
 // Create creates topics with the broker's defaults, and internal topics with theirs. It calls
 // answer once, on another goroutine, when this broker knows the leaders or has waited long enough.
 // errs has the topics that cannot be created.
-func (a *AutoCreator) Create(topics []string, answer func(errs map[string]error)) {
+func (a *AutoCreator) Create(topics []string, created func(topic string), answer func(errs map[string]error)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.mu.waiting >= autoCreateMax {
@@ -70,7 +70,7 @@ func (a *AutoCreator) Create(topics []string, answer func(errs map[string]error)
 	}
 	a.mu.waiting++
 	a.Runner.Do(func() {
-		errs := a.createAndWait(topics)
+		errs := a.createAndWait(topics, created)
 		a.mu.Lock()
 		a.mu.waiting--
 		a.mu.Unlock()
@@ -78,7 +78,7 @@ func (a *AutoCreator) Create(topics []string, answer func(errs map[string]error)
 	})
 }
 
-func (a *AutoCreator) createAndWait(topics []string) map[string]error {
+func (a *AutoCreator) createAndWait(topics []string, created func(string)) map[string]error {
 	wait := autoCreateWait
 	if len(topics) == 1 && (topics[0] == group.Topic || topics[0] == txn.Topic) {
 		wait = internalWait
@@ -87,7 +87,7 @@ func (a *AutoCreator) createAndWait(topics []string) map[string]error {
 	defer cancel()
 	errs := map[string]error{}
 	for _, topic := range topics {
-		switch err := a.createOne(ctx, topic); {
+		switch err := a.createOne(ctx, topic, created); {
 		case err == nil:
 		case errors.Is(err, context.DeadlineExceeded):
 			errs[topic] = kerr.LeaderNotAvailable
@@ -116,7 +116,7 @@ func (a *AutoCreator) createAndWait(topics []string) map[string]error {
 }
 
 // createOne writes a topic, or waits for the request that is writing it.
-func (a *AutoCreator) createOne(ctx context.Context, topic string) error {
+func (a *AutoCreator) createOne(ctx context.Context, topic string, created func(string)) error {
 	a.mu.Lock()
 	running := a.mu.inFlight[topic]
 	first := running == nil
@@ -126,7 +126,7 @@ func (a *AutoCreator) createOne(ctx context.Context, topic string) error {
 	}
 	a.mu.Unlock()
 	if first {
-		running.err = a.write(ctx, topic)
+		running.err = a.write(ctx, topic, created)
 		a.mu.Lock()
 		delete(a.mu.inFlight, topic)
 		a.mu.Unlock()
@@ -139,7 +139,7 @@ func (a *AutoCreator) createOne(ctx context.Context, topic string) error {
 }
 
 // write adds the topic to the registry. It succeeds if the topic exists.
-func (a *AutoCreator) write(ctx context.Context, topic string) error {
+func (a *AutoCreator) write(ctx context.Context, topic string, created func(string)) error {
 	partitions, factor, config := a.Config.NumPartitions, a.Config.DefaultReplicationFactor, map[string]string(nil)
 	switch topic {
 	case group.Topic:
@@ -183,6 +183,9 @@ func (a *AutoCreator) write(ctx context.Context, topic string) error {
 	}
 	if err == nil {
 		a.Logger.Info("topic created automatically", "topic", topic, "partitions", partitions, "replicationFactor", factor)
+		if created != nil {
+			created(topic)
+		}
 	}
 	return err
 }
