@@ -98,8 +98,12 @@ func (k *key) applied() bool {
 	return k.dynamic == inTopics || k.dynamic == inBroker || k.dynamic == inOneBroker || k.dynamic == automatic
 }
 
-// Ignored returns the names of dynamic settings without effect. Only another program can have
-// written them, because CheckDynamic refuses them.
+// onlyTunes reports whether clients notice nothing if a new value is ignored. Scripts set such keys together with others.
+func (k *key) onlyTunes() bool {
+	return k.dynamic == fixedHere && (k.support == noEffect || k.name == "num.recovery.threads.per.data.dir")
+}
+
+// Ignored returns the names of dynamic settings without effect.
 func (b BrokerLayers) Ignored() []string {
 	var names []string
 	for i, layer := range []map[string]string{b.DynamicDefault, b.Dynamic} {
@@ -169,7 +173,7 @@ type kafkaTextError string
 func (e kafkaTextError) Error() string { return string(e) }
 
 // CheckDynamic checks next, the new settings of the layer Dynamic, or of DynamicDefault if
-// everyBroker is set. It refuses every setting that would not take effect. Unchanged settings pass,
+// everyBroker is set. It refuses every setting that would not take effect, unless it only tunes. Unchanged settings pass,
 // because another program may have written them. Errors that tools know from Kafka have Kafka's
 // text.
 func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) error {
@@ -202,7 +206,7 @@ func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) err
 		default:
 			if reason, remedy := k.examine(value); reason != "" {
 				problems.add(name, k.show(value), reason, remedy)
-			} else if !k.applied() && !k.holds(before, value) {
+			} else if !k.applied() && !k.onlyTunes() && !k.holds(before, value) {
 				problems.add(name, k.show(value), "cannot be changed while the broker runs"+k.unsupported(), k.instead())
 			}
 		}

@@ -47,7 +47,7 @@ func TestEveryDynamicKeyTakesEffectOrIsRefused(t *testing.T) {
 		effect := !reflect.DeepEqual(before.Running(), after.Running()) || !reflect.DeepEqual(logsBefore, logsAfter)
 		err := before.CheckDynamic(next, true)
 		switch {
-		case k.dynamic == automatic:
+		case k.dynamic == automatic, k.onlyTunes():
 			if err != nil {
 				t.Errorf("%v: refused, though nothing has to be done: %v", next, err)
 			}
@@ -82,7 +82,7 @@ func TestCheckDynamic(t *testing.T) {
 		{"listeners", "PLAINTEXT://h:1", true, "Cannot update these configs at default cluster level, broker id must be specified: Set(listeners)"},
 		{"listeners", "PLAINTEXT://h:1", false, "configuration: listeners=PLAINTEXT://h:1: cannot be changed while the broker runs; set it in server.properties and restart the broker"},
 		{"log.cleaner.threads", "2", true, ""},
-		{"log.cleaner.io.buffer.size", "1000", true, "configuration: log.cleaner.io.buffer.size=1000: cannot be changed while the broker runs, nor at its start: it sizes the cleaner"},
+		{"log.cleaner.io.buffer.size", "1000", true, ""},
 		{"log.cleaner.io.buffer.size", "524288", true, ""}, // unchanged
 		{"num.io.threads", "16", true, ""},
 		{"num.io.threads", "17", true, "Dynamic thread count update validation failed for num.io.threads=17, value should not be greater than double the current value 8"},

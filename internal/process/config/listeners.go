@@ -129,6 +129,9 @@ func (s *settings) listeners(b *Broker) {
 	s.listenerKeys(b, protocols)
 }
 
+// sharedAddresses are not routed in the Internet (RFC 6598). Pods and VPNs use them.
+var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
+
 // passwordsInPublic refuses listeners on which clients would send passwords or tokens unencrypted
 // over the Internet.
 func (s *settings) passwordsInPublic(b *Broker) {
@@ -137,7 +140,8 @@ func (s *settings) passwordsInPublic(b *Broker) {
 		readable := func(mechanism string) bool {
 			return mechanism == authentication.Plain || mechanism == authentication.OAuthBearer
 		}
-		if endpoint.Protocol == "SASL_PLAINTEXT" && err == nil && address.IsGlobalUnicast() && !address.IsPrivate() && slices.ContainsFunc(b.SASL[endpoint.Listener].Enabled, readable) {
+		public := err == nil && address.IsGlobalUnicast() && !address.IsPrivate() && !sharedAddresses.Contains(address)
+		if endpoint.Protocol == "SASL_PLAINTEXT" && public && slices.ContainsFunc(b.SASL[endpoint.Listener].Enabled, readable) {
 			s.problems.add("listeners", endpoint.Listener+"://"+endpoint.Address(),
 				"clients would send their passwords unencrypted over a public network", "use the protocol SASL_SSL, or only the mechanisms SCRAM-SHA-256 and SCRAM-SHA-512")
 			return
@@ -154,6 +158,8 @@ func (s *settings) listenerKeys(b *Broker, protocols map[string]string) {
 		_, declared := protocols[strings.ToUpper(name)]
 		switch {
 		case !found || name == strings.ToLower(name) && hasListener(b.Listeners, strings.ToUpper(name)):
+		case s.isSafeToIgnore(suffix):
+			s.warnings = append(s.warnings, Warning{key, "", "no effect: " + name + " is not the name of a listener in lower case"})
 		case name != strings.ToLower(name):
 			s.problems.add(key, "[hidden]", "has a name with capital letters, so that Kafka ignores it", "write listener.name."+strings.ToLower(name)+"."+suffix)
 		case declared:
@@ -162,6 +168,11 @@ func (s *settings) listenerKeys(b *Broker, protocols map[string]string) {
 			s.problems.add(key, "[hidden]", "there is no listener "+strings.ToUpper(name), "correct the name, or remove the line")
 		}
 	}
+}
+
+// isSafeToIgnore reports whether a listener without its value of a key lets in no more clients than with it.
+func (s *settings) isSafeToIgnore(key string) bool {
+	return strings.HasPrefix(key, "ssl.keystore.") || key == "ssl.key.password" || strings.HasSuffix(key, jaasSuffix) && !s.hasLogins()
 }
 
 func (s *settings) interBroker(b *Broker, protocols map[string]string) {

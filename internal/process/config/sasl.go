@@ -27,10 +27,15 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 		config.Enabled = list(value)
 	}
 	config.SessionMax = map[string]time.Duration{}
-	for _, mechanism := range config.Enabled {
+	var unusable Problems
+	for _, mechanism := range slices.Clone(config.Enabled) {
+		leaveOut := func(key, value, reason, remedy string) {
+			unusable.add(key, value, reason, remedy)
+			config.Enabled = slices.DeleteFunc(config.Enabled, func(name string) bool { return name == mechanism })
+		}
 		key := prefix + strings.ToLower(mechanism) + "." + jaasSuffix
 		if !slices.Contains(authentication.Mechanisms, mechanism) {
-			s.problems.add("sasl.enabled.mechanisms", mechanism, "is not supported", "use "+strings.Join(authentication.Mechanisms, ", "))
+			leaveOut("sasl.enabled.mechanisms", mechanism, "is not supported", "use "+strings.Join(authentication.Mechanisms, ", "))
 			continue
 		}
 		config.SessionMax[mechanism] = s.sessionMax(listener, mechanism)
@@ -40,7 +45,7 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 		}
 		if options == nil {
 			if (mechanism == authentication.Plain || mechanism == authentication.GSSAPI) && !s.loginsUnreadable() {
-				s.problems.add(key, "", "is not set, so that nobody can log in",
+				leaveOut(key, "", "is not set, so that nobody can log in",
 					"set it as in docs/security.md, add "+brokerModules[mechanism]+" to the section KafkaServer of a JAAS file, or take "+mechanism+" out of sasl.enabled.mechanisms")
 			}
 			continue
@@ -61,7 +66,33 @@ func (s *settings) saslOf(listener string) authentication.SASL {
 			config.Passwords = s.usersOf(key, options)
 		}
 	}
+	if len(config.Enabled) == 0 {
+		s.problems = append(s.problems, unusable...)
+		return config
+	}
+	for _, p := range unusable { // many lists have mechanisms that no client uses, and the others are as safe without them
+		s.warnings = append(s.warnings, Warning{p.Key, p.Value, p.Reason + "; listener " + listener + " offers only " + strings.Join(config.Enabled, ", ")})
+	}
+	if _, own := s.values[prefix+strings.ToLower(config.Mechanism)+"."+jaasSuffix]; !own && config.User == "" {
+		config.User, config.Password = s.sharedPassword(listener, config.Mechanism)
+	}
 	return config
+}
+
+// sharedPassword returns the first login with a password in the JAAS section of a listener. Java's client takes it for
+// PLAIN and SCRAM alike, whichever module has it.
+func (s *settings) sharedPassword(listener, mechanism string) (user, password string) {
+	section := strings.ToLower(listener) + ".KafkaServer"
+	if s.logins[section] == nil {
+		section = "KafkaServer"
+	}
+	for _, login := range s.logins[section] {
+		usable := slices.Contains(passwordModules, brokerModules[mechanism]) && slices.Contains(passwordModules, login.Name())
+		if usable && login.Options["username"] != "" && login.Unresolved == nil {
+			return login.Options["username"], login.Options["password"]
+		}
+	}
+	return "", ""
 }
 
 // sessionMax returns how long clients may stay before they authenticate again.
