@@ -59,17 +59,20 @@ func Downgrade(set []byte, batch record.Batch, magic int8, from cluster.Offset, 
 		if codec != record.None && magic > 0 {
 			m.offset -= first
 		}
-		before := len(inner)
-		inner = m.appendTo(inner)
-		if sum += len(inner) - before; sum > limit {
+		if sum += m.size(); sum > limit {
 			return set, refuse(kerr.InvalidRecord, "the batch at offset %d has more than %d bytes in format %d", batch.BaseOffset(), limit, magic)
 		}
-		if compressor != nil && len(inner) > uncompressedBytes {
-			if _, err := compressor.Write(inner); err != nil {
-				return set, err
-			}
-			inner = inner[:0]
+		if compressor == nil || len(inner)+m.size() <= uncompressedBytes {
+			inner = m.appendTo(inner)
+			continue
 		}
+		if _, err := compressor.Write(inner); err != nil {
+			return set, err
+		}
+		if err := m.writeTo(compressor); err != nil {
+			return set, err
+		}
+		inner = inner[:0]
 	}
 	switch {
 	case compressor == nil:

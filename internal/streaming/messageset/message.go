@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -132,20 +133,45 @@ func (m *message) appendTo(set []byte) []byte {
 	if m.magic > 0 {
 		set = binary.BigEndian.AppendUint64(set, uint64(m.timestamp))
 	}
-	set = appendNullable(set, m.key)
-	set = appendNullable(set, m.value)
+	set = append(appendLength(set, m.key), m.key...)
+	set = append(appendLength(set, m.value), m.value...)
 	data := set[start:]
 	binary.BigEndian.PutUint32(data[sizeAt:], uint32(len(data)-overhead))
 	binary.BigEndian.PutUint32(data[crcAt:], crc32.ChecksumIEEE(data[magicAt:]))
 	return set
 }
 
-func appendNullable(set, field []byte) []byte {
+// size returns the bytes of the message in a set.
+func (m *message) size() int {
+	return magicAt + 2 + 8*int(m.magic) + 4 + len(m.key) + 4 + len(m.value)
+}
+
+// writeTo is appendTo for a huge message, whose key and value it does not copy.
+func (m *message) writeTo(out io.Writer) error {
+	empty := *m
+	empty.key, empty.value = nil, nil
+	head := empty.appendTo(nil)
+	head = head[:len(head)-8]
+	fields := [][]byte{appendLength(nil, m.key), m.key, appendLength(nil, m.value), m.value}
+	sum := crc32.ChecksumIEEE(head[magicAt:])
+	for _, field := range fields {
+		sum = crc32.Update(sum, crc32.IEEETable, field)
+	}
+	binary.BigEndian.PutUint32(head[sizeAt:], uint32(m.size()-overhead))
+	binary.BigEndian.PutUint32(head[crcAt:], sum)
+	for _, piece := range append([][]byte{head}, fields...) {
+		if _, err := out.Write(piece); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func appendLength(set, field []byte) []byte {
 	if field == nil {
 		return append(set, 0xff, 0xff, 0xff, 0xff)
 	}
-	set = binary.BigEndian.AppendUint32(set, uint32(len(field)))
-	return append(set, field...)
+	return binary.BigEndian.AppendUint32(set, uint32(len(field)))
 }
 
 func refuse(code *kerr.Error, format string, args ...any) error {
