@@ -80,6 +80,8 @@ var testsOfLimits = map[string]string{
 	"broker: length of a topic's name":                           "streaming/broker.TestLimits",
 	"broker: events in the [election journal](explain.md)":       "streaming/journal.TestWavesAreBounded",
 	"broker: repeated entries of a request":                      "streaming/broker.TestLimits",
+	"broker: connections to an HTTP port":                        "process/web.TestIdleConnectionsMakeRoom",
+	"broker: a decoded batch in the console":                     "tools/admin.TestCrowdedBatches",
 	"broker: connections, by file descriptors":                   "platform/descriptors.TestConnectionsLeaveRoomForFiles",
 }
 

@@ -11,7 +11,7 @@ import (
 
 // acceptance is an intended difference.
 type acceptance struct {
-	row   string // of docs/compatibility.md, section Kafka
+	row   string // of docs/compatibility.md or docs/internals/protocol.md
 	match func(x *sent, d difference) bool
 }
 

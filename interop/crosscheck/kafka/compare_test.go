@@ -138,7 +138,7 @@ type comparison struct {
 	places   *[2]*strings.Replacer
 	found    []difference
 	internal bool // the current topic is the coordinator's, whose size is not compared
-	// loose are topics whose leader epochs are not the same on both sides (docs/compatibility.md,
+	// loose are topics whose leader epochs are not the same on both sides (docs/internals/protocol.md,
 	// "leader epochs"); inLoose means that the current part is about one of them.
 	loose   map[string]bool
 	inLoose bool

@@ -91,7 +91,7 @@ func (r *run) ask(request kmsg.Request) {
 	if r.gen.asController {
 		r.gen.asController = false
 		r.pair.controllers++
-		s.session = 1000 + r.pair.controllers // a controller has one connection, the newest: docs/compatibility.md
+		s.session = 1000 + r.pair.controllers // a controller has one connection, the newest: docs/internals/protocol.md
 	}
 	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.Acks == 0 {
 		s.oneWay = true
