@@ -25,18 +25,28 @@ func notifySystemd(lines ...string) error {
 	if socket == "" {
 		return nil
 	}
-	connection, err := notifySocket()
-	if err == nil {
-		_, err = connection.WriteTo([]byte(strings.Join(lines, "\n")), &net.UnixAddr{Name: socket, Net: "unixgram"})
+	message := []byte(strings.Join(lines, "\n"))
+	toSystemd.Lock()
+	defer toSystemd.Unlock()
+	if kept := toSystemd.connection; kept != nil {
+		if _, err := kept.Write(message); err == nil {
+			return nil
+		}
+		kept.Close() // systemd may have a new socket
 	}
-	if err != nil {
+	var err error
+	if toSystemd.connection, err = net.Dial("unixgram", socket); err != nil {
 		return fmt.Errorf("cannot reach systemd: %w", err)
 	}
-	return nil
+	_, err = toSystemd.connection.Write(message)
+	return err
 }
 
-// notifySocket stays open, so that a sign of life needs no free descriptor.
-var notifySocket = sync.OnceValues(func() (net.PacketConn, error) { return net.ListenPacket("unixgram", "") })
+// toSystemd stays open, so that a sign of life needs no free descriptor.
+var toSystemd struct {
+	sync.Mutex
+	connection net.Conn
+}
 
 // showStatus sets the line that `systemctl status` shows.
 func showStatus(status string) {
@@ -52,7 +62,7 @@ func reportStarted(status string) {
 }
 
 // startWatchdog tells systemd until the end of the process that it is not frozen. The goroutine takes no
-// lock and writes no log: a server whose disk hangs resigns by itself, and a restart would not help it.
+// lock of a server and writes no log: a server whose disk hangs resigns by itself, and a restart would not help it.
 var startWatchdog = sync.OnceFunc(func() {
 	if interval := watchdogInterval(os.Getenv, os.Getpid()); interval > 0 {
 		go func() {
