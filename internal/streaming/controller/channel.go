@@ -16,6 +16,7 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
@@ -131,10 +132,7 @@ func (ch *channel) awaitAnswers(ctx context.Context) {
 
 // Brokers usually answer within milliseconds. A JVM under load can need seconds for many partitions, and meanwhile
 // answers a ping, unless it pauses to collect garbage.
-const (
-	answerWaitMax = time.Second
-	pingTimeout   = 2 * time.Second
-)
+const answerWaitMax = time.Second
 
 // awaitWhileResponsive is awaitAnswers for a broker that may be dead or frozen. It also returns when the witnesses
 // have reported the broker, or when the broker is late and does not answer a ping either.
@@ -151,7 +149,7 @@ func (ch *channel) awaitWhileResponsive(ctx context.Context, reported func(clust
 
 // ping uses a connection of its own: a broker answers the requests of one connection in order.
 func (ch *channel) ping(ctx context.Context) error {
-	ctx, cancel := ch.runner.WithTimeout(ctx, pingTimeout)
+	ctx, cancel := ch.runner.WithTimeout(ctx, health.JVMPause)
 	defer cancel()
 	client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker))})
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 // it, and no rack has to be known. A witness pings its near peers at each tick, and the far ones every few seconds.
 // When an answer is late, it pings all, because far ones may be about to become near.
 
-// jvmFloor is the least limit for Apache's brokers, which pause to collect garbage.
-const jvmFloor = 2 * time.Second
+// JVMPause is the least limit for Apache's brokers, which pause to collect garbage.
+const JVMPause = 2 * time.Second
 
 // Peer is one registration of another broker, with one connection and one ping at a time. The exported fields never change.
 type Peer struct {
@@ -53,7 +53,7 @@ type Dial struct {
 
 func newPeer(b cluster.Broker, address cluster.Endpoint, floor time.Duration) *Peer {
 	if !b.Ours {
-		floor = max(floor, jvmFloor)
+		floor = max(floor, JVMPause)
 	}
 	return &Peer{Broker: b, Address: address, detector: detector{floor: floor}}
 }

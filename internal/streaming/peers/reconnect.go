@@ -56,8 +56,8 @@ func (a *attempts) abort(address string) (open []*wire.Client) {
 	return open
 }
 
-// reconnectTimeout lets TCP send a lost first packet twice more.
-const reconnectTimeout = 5 * time.Second
+// TrialTimeout limits the test whether a new connection works. It lets TCP send a lost first packet twice more.
+const TrialTimeout = 5 * time.Second
 
 // Reconnect ends all connections to a broker, and the attempts to make one, so that their owners make new
 // ones. After a cut in the network, TCP waits for up to two minutes before it sends again. The connections stay
@@ -67,7 +67,7 @@ func (p *Pool) Reconnect(ctx context.Context, endpoint cluster.Endpoint) {
 	if len(open) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, reconnectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, TrialTimeout)
 	defer cancel()
 	trial, err := p.greet(ctx, endpoint, wire.ClientOptions{})
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // PathDeletedEpochs has DeletedEpochs, as JSON. Only the controller writes it.
-const PathDeletedEpochs = pathOwn + "/deleted_epochs"
+const PathDeletedEpochs = "/understudy/deleted_epochs"
 
 // deletedEpochsMax keeps the znode below 300 kB.
 const deletedEpochsMax = 1000

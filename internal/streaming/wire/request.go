@@ -20,7 +20,7 @@ type Request struct {
 	ClientID       string // "" if none was given
 	Body           kmsg.Request
 	*access.Origin        // the client's principal, address and listener
-	Connection     uint64 // the number of its connection, in the order of acceptance; see also Client.Renew
+	Connection     uint64 // the number of its connection, in the order of acceptance
 	Size           int    // bytes of the frame
 	Bare           bool   // the frame was only a token of a login, see bare.go
 	// Exempt is set by the handler of a request to which no quota applies.

@@ -250,14 +250,9 @@ func (s *Server) adopt(accepted net.Conn, listenerName string) {
 	s.startLocked(c)
 }
 
-// numberLocked makes a connection the newest, see Request.Connection.
-func (s *Server) numberLocked(c *conn) {
+func (s *Server) startLocked(c *conn) {
 	s.mu.accepted++
 	c.number = s.mu.accepted
-}
-
-func (s *Server) startLocked(c *conn) {
-	s.numberLocked(c)
 	s.mu.conns[c] = struct{}{}
 	s.mu.perIP[c.ip]++
 	s.wait.Add(2)

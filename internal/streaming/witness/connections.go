@@ -31,7 +31,6 @@ import (
 const (
 	trialEvery   = 30 * time.Second // for the peers
 	trialPause   = time.Second      // after a failure; the ensemble may not know yet that the broker has died
-	trialTimeout = 4 * time.Second
 	errorTextMax = 300
 )
 
@@ -134,7 +133,7 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	if !ok {
 		return nil
 	}
-	trying, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
+	trying, cancel := config.Runner.WithTimeout(ctx, peers.TrialTimeout)
 	defer cancel()
 	connection, err := t.w.connect(trying, endpoint, b.ID)
 	if connection != nil {
@@ -145,7 +144,7 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	if err == nil || closedHere(err) || silent && !refused && !inHandshake(err) {
 		return nil
 	}
-	asking, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
+	asking, cancel := config.Runner.WithTimeout(ctx, peers.TrialTimeout)
 	defer cancel()
 	if presence, _ := config.Registry.Presence(asking, b.ID, b.Epoch); presence == registry.Absent || refused && presence != registry.Present {
 		return nil
@@ -214,7 +213,7 @@ func (t *trials) note(ctx context.Context, v *health.View, b *cluster.Broker, er
 		config.Logger.Warn("a running broker refuses connections from this one: check advertised.listeners of both, and the firewalls between them",
 			"broker", b.ID, "address", f.ToAddress, "ownAddress", f.FromAddress, "error", err)
 	}
-	ctx, cancel := config.Runner.WithTimeout(ctx, trialTimeout)
+	ctx, cancel := config.Runner.WithTimeout(ctx, peers.TrialTimeout)
 	defer cancel()
 	f.storedIn = config.Broker.Local().Epoch
 	if err := config.Registry.ReportUnreachable(ctx, &f.Unreachable); err != nil {
@@ -225,7 +224,7 @@ func (t *trials) note(ctx context.Context, v *health.View, b *cluster.Broker, er
 
 // withdraw reports whether the ensemble is without the report.
 func (t *trials) withdraw(ctx context.Context, f *failure) bool {
-	ctx, cancel := t.w.config.Runner.WithTimeout(ctx, trialTimeout)
+	ctx, cancel := t.w.config.Runner.WithTimeout(ctx, peers.TrialTimeout)
 	defer cancel()
 	return f.storedIn == 0 || t.w.config.Registry.WithdrawUnreachable(ctx, &f.Unreachable) == nil
 }
