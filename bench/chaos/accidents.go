@@ -77,7 +77,7 @@ func startAll(ctx context.Context, s *stage) error {
 	if err := s.Start(ctx); err != nil {
 		return err
 	}
-	s.writers.reconnect()
+	s.writers.Reconnect()
 	return nil
 }
 

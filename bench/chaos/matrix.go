@@ -222,7 +222,7 @@ func (m *matrix) act(ctx context.Context, s *stage, r *result) error {
 	}
 	s.markLogs()
 	s.commits.Gap.Begin()
-	s.writers.gap.Begin()
+	s.writers.Gap.Begin()
 	partitions := make([]int32, probed)
 	for i := range partitions {
 		partitions[i] = int32(i)
@@ -236,7 +236,7 @@ func (m *matrix) act(ctx context.Context, s *stage, r *result) error {
 		ended = m.episode(ctx, s, r)
 		return ended
 	}))
-	r.produce, r.commit, r.write = outcome.Gap, s.commits.Gap.Longest(), s.writers.gap.Longest()
+	r.produce, r.commit, r.write = outcome.Gap, s.commits.Gap.Longest(), s.writers.Gap.Longest()
 	if errors.Is(ended, errAllRefuse) {
 		return nil // no data can be read, so none is wrong
 	}
@@ -271,7 +271,7 @@ func (m *matrix) episode(ctx context.Context, s *stage, r *result) error {
 		}
 	}
 	if r.role.kind == both && r.fault.losesZnodes != "" { // no server takes a client that has seen later writes
-		s.writers.reconnect()
+		s.writers.Reconnect()
 	}
 	if err := s.settled(ctx, true); err != nil {
 		return err
@@ -329,7 +329,7 @@ func (m *matrix) account(ctx context.Context, s *stage, r *result) error {
 	excusable := all && r.fault.losesZnodes != ""
 	bounded, cancel := context.WithTimeout(ctx, finishBound)
 	defer cancel()
-	writes, findings, err := s.writers.finish(bounded, s.Members)
+	writes, findings, err := s.writers.Finish(bounded, s.Members)
 	if err != nil && excusable {
 		findings = append(findings, err.Error())
 	} else if err != nil {

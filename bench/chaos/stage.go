@@ -40,7 +40,7 @@ type stage struct {
 	*trial.Cluster
 	probe   *trial.Probe
 	commits *trial.Commits
-	writers *writers
+	writers *trial.Writers
 	random  *rand.Rand
 	network *rig.Network // nil on loopback
 	dir     string
@@ -108,7 +108,7 @@ func (s *stage) open(ctx context.Context, options fleet.Options, groupCoordinato
 	if s.commits, err = trial.StartCommits(s.Bootstrap(), []int32{leader, follower, controller}, loadTopic, groups[1], coordinator); err != nil {
 		return err
 	}
-	if s.writers, err = startWriters(ctx, s.Members); err != nil {
+	if s.writers, err = trial.StartWriters(ctx, s.Members, loadEvery); err != nil {
 		return err
 	}
 	if err := s.settled(ctx, false); err != nil {
@@ -217,7 +217,7 @@ func (s *stage) unanswered(began time.Time) error {
 		return errors.New("not every partition acknowledges")
 	case !s.commits.Gap.Since(began):
 		return errors.New("no offset is committed")
-	case !s.writers.gap.Since(began):
+	case !s.writers.Gap.Since(began):
 		return errors.New("no znode is written")
 	}
 	return nil
@@ -283,7 +283,7 @@ func (s *stage) close() {
 		s.commits.Stop()
 	}
 	if s.writers != nil {
-		s.writers.stop()
+		s.writers.Stop()
 	}
 	if s.Cluster != nil {
 		s.KillAll()

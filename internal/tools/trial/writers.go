@@ -1,4 +1,4 @@
-package main
+package trial
 
 import (
 	"context"
@@ -14,22 +14,21 @@ import (
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/tools/fleet"
-	"understudy/internal/tools/trial"
 )
 
 const (
-	writeEvery     = 10 * time.Millisecond
+	writeBound     = 45 * time.Second
 	writersRoot    = "/chaos"
 	sessionTimeout = 3 * time.Second
 )
 
-// writers create znodes, each with its own session and parent, one request at a time, and note
+// Writers create znodes, each with its own session and parent, one request at a time, and note
 // which were acknowledged. Package verify/zookeeper cannot replace them: it measures no outage,
 // accepts a member that stays down, and does not compare the members' Stat values.
-type writers struct {
+type Writers struct {
 	each []*writer
-	gap  trial.Gap // of all together: any writer's success
-	stop context.CancelFunc
+	Gap  Gap // of all together: any writer's success
+	Stop context.CancelFunc
 	done sync.WaitGroup
 }
 
@@ -38,15 +37,17 @@ type writers struct {
 type writer struct {
 	parent       string
 	servers      string
-	gap          *trial.Gap
+	every        time.Duration
+	gap          *Gap
 	sent         int
 	acknowledged []int
-	client       atomic.Pointer[zkclient.Client] // for reconnect
+	client       atomic.Pointer[zkclient.Client] // for Reconnect
 	findings     []string
 }
 
-func startWriters(ctx context.Context, nodes fleet.Nodes) (*writers, error) {
-	w := &writers{}
+// StartWriters starts a writer for each member. It pauses for every after each write.
+func StartWriters(ctx context.Context, nodes fleet.Nodes, every time.Duration) (*Writers, error) {
+	w := &Writers{}
 	addresses := nodes.Addrs()
 	first, err := zkclient.Connect(ctx, zkclient.Config{Servers: strings.Join(addresses, ","), SessionTimeout: sessionTimeout})
 	if err != nil {
@@ -57,9 +58,9 @@ func startWriters(ctx context.Context, nodes fleet.Nodes) (*writers, error) {
 		return nil, fmt.Errorf("create %s: %w", writersRoot, result.Err)
 	}
 	running, cancel := context.WithCancel(context.Background())
-	w.stop = cancel
+	w.Stop = cancel
 	for i := range nodes {
-		each := &writer{parent: fmt.Sprintf("%s/w%d", writersRoot, i), gap: &w.gap,
+		each := &writer{parent: fmt.Sprintf("%s/w%d", writersRoot, i), gap: &w.Gap, every: every,
 			servers: strings.Join(slices.Concat(addresses[i:], addresses[:i]), ",")}
 		if result := first.Do(ctx, zkclient.Create(each.parent, nil, zkclient.Persistent)); result.Err != nil {
 			cancel()
@@ -71,9 +72,9 @@ func startWriters(ctx context.Context, nodes fleet.Nodes) (*writers, error) {
 	return w, nil
 }
 
-// reconnect gives each writer a new client. A client never connects to a server whose state is older
+// Reconnect gives each writer a new client. A client never connects to a server whose state is older
 // than what it has seen, so it has to be replaced when the ensemble returns to a copy.
-func (w *writers) reconnect() {
+func (w *Writers) Reconnect() {
 	for _, each := range w.each {
 		if client := each.client.Load(); client != nil {
 			client.Abandon()
@@ -110,7 +111,7 @@ func (w *writer) write(ctx context.Context, client *zkclient.Client) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(writeEvery):
+		case <-time.After(w.every):
 		}
 	}
 }
@@ -118,17 +119,17 @@ func (w *writer) write(ctx context.Context, client *zkclient.Client) {
 // create creates one znode. It waits for the answer even when the writers are stopped, so that no
 // write happens while the znodes are read back.
 func (w *writer) create(ctx context.Context, client *zkclient.Client, number int) zkclient.Result {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleBound)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeBound)
 	defer cancel()
 	return client.Do(ctx, zkclient.Create(nodeName(w.parent, number), []byte(strconv.Itoa(number)), zkclient.Persistent))
 }
 
 func nodeName(parent string, number int) string { return fmt.Sprintf("%s/n%08d", parent, number) }
 
-// finish stops the writers and reads everything back from each member. It returns how many
+// Finish stops the writers and reads everything back from each member. It returns how many
 // writes were acknowledged, and the violations that it found.
-func (w *writers) finish(ctx context.Context, nodes []*fleet.Node) (acknowledged int, findings []string, err error) {
-	w.stop()
+func (w *Writers) Finish(ctx context.Context, nodes []*fleet.Node) (acknowledged int, findings []string, err error) {
+	w.Stop()
 	w.done.Wait()
 	for _, each := range w.each {
 		acknowledged += len(each.acknowledged)
@@ -158,7 +159,7 @@ type tree struct {
 	stat map[string]jute.Stat
 }
 
-func (w *writers) read(ctx context.Context, node *fleet.Node) (*tree, error) {
+func (w *Writers) read(ctx context.Context, node *fleet.Node) (*tree, error) {
 	client, err := zkclient.Connect(ctx, zkclient.Config{Servers: node.Addr, SessionTimeout: 10 * time.Second})
 	if err != nil {
 		return nil, err
