@@ -22,8 +22,11 @@ const terminatedJVM = 143
 // it answers by its own protocol.
 func Apache(t testing.TB) *fleet.Program {
 	t.Helper()
-	kafka, zookeeper := jars(t, Kafka39), jars(t, ZooKeeper39)
-	logging := harness.WriteFile(t, t.TempDir(), "log4j.properties", serverLogging)
+	return ApacheFrom(jars(t, Kafka39), jars(t, ZooKeeper39), harness.WriteFile(t, t.TempDir(), "log4j.properties", serverLogging))
+}
+
+// ApacheFrom is Apache for programs that are not tests. It takes two folders of Jars, and the brokers' log4j.properties.
+func ApacheFrom(kafka, zookeeper, logging string) *fleet.Program {
 	common := []string{
 		"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xms64m",
 		"-Dlog4j.configuration=file:" + logging,
