@@ -172,7 +172,7 @@ type testbed struct {
 
 // rig gives each server a network namespace, and a disk.
 func (t *testbed) rig(ctx context.Context, options *fleet.Options) (err error) {
-	if t.network, err = rig.OpenNetwork(ctx); err != nil {
+	if t.network, err = rig.OpenNetwork(ctx, 3, 3); err != nil {
 		return err
 	}
 	t.network.Place(options)

@@ -68,7 +68,7 @@ func (m *matrix) run(ctx context.Context, cells []cell) (failed int, err error) 
 		m.dir = m.keep
 	}
 	if missing := m.missing(namespaces); missing == "" && slices.ContainsFunc(cells, func(c cell) bool { return c.fault.needs&namespaces != 0 }) {
-		if m.network, err = rig.OpenNetwork(ctx); err != nil {
+		if m.network, err = rig.OpenNetwork(ctx, 3, 3); err != nil {
 			return 0, err
 		}
 		defer m.network.Close()

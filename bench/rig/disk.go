@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 // Disk is a file system of its own, in a file next to the directory where it is mounted.
@@ -15,13 +16,36 @@ func MountDisk(ctx context.Context, dir string) (Disk, error) {
 		return "", err
 	}
 	d := Disk(dir)
-	if err := commands(ctx, "truncate -s 2G "+d.image(), "mkfs.ext4 -q "+d.image(), "mount -o loop "+d.image()+" "+dir); err != nil {
+	if err := commands(ctx, "truncate -s 2G "+d.image(), "mkfs.ext4 -q -E lazy_journal_init=1 "+d.image(), d.mount()); err != nil {
 		return "", err
 	}
 	return d, os.Remove(filepath.Join(dir, "lost+found")) // Apache's broker would take it for a partition
 }
 
 func (d Disk) image() string { return string(d) + ".img" }
+
+func (d Disk) mount() string { return "mount -o loop,noinit_itable " + d.image() + " " + string(d) }
+
+// Flush writes the page cache to the disk, as the kernel does from time to time.
+func (d Disk) Flush(ctx context.Context) error { return Command(ctx, "sync -f "+string(d)) }
+
+// LosePower drops the writes that have not reached the device. The disk's users must have been killed.
+func (d Disk) LosePower(ctx context.Context) error {
+	copied := d.image() + ".copy"
+	for changed := (time.Time{}); ; { // a copy is of one moment only if the kernel wrote nothing meanwhile
+		info, err := os.Stat(d.image())
+		if err != nil {
+			return err
+		}
+		if info.ModTime().Equal(changed) {
+			return commands(ctx, "umount -l "+string(d), "mv "+copied+" "+d.image(), d.mount())
+		}
+		changed = info.ModTime()
+		if err := Command(ctx, "cp --sparse=always "+d.image()+" "+copied); err != nil {
+			return err
+		}
+	}
+}
 
 // Hang makes every write wait in the kernel. Not even kill -9 ends a process that waits there.
 func (d Disk) Hang(ctx context.Context) error { return Command(ctx, "fsfreeze -f "+string(d)) }

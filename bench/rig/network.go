@@ -1,5 +1,5 @@
 // Package rig gives the servers of a fleet what machines have: a network whose cables can be cut, and disks
-// that can hang. It needs Linux and root.
+// that can hang or lose power. It needs Linux and root.
 package rig
 
 import (
@@ -69,7 +69,7 @@ func commands(ctx context.Context, lines ...string) error {
 
 // OpenNetwork builds the bridge. Names and addresses come from the process id, so that two runs do
 // not meet.
-func OpenNetwork(ctx context.Context) (*Network, error) {
+func OpenNetwork(ctx context.Context, members, brokers int) (*Network, error) {
 	pid := os.Getpid()
 	n := &Network{bridge: fmt.Sprintf("uschaos%x", pid), subnet: fmt.Sprintf("10.%d.%d", 128+pid>>8&0x7f, pid&0xff), ports: map[string]string{}}
 	err := commands(ctx, "ip link add "+n.bridge+" type bridge", "ip addr add "+n.clientHost()+"/24 dev "+n.bridge, "ip link set "+n.bridge+" up")
@@ -77,8 +77,8 @@ func OpenNetwork(ctx context.Context) (*Network, error) {
 		n.Close()
 		return nil, err
 	}
-	for id := 1; id <= 3; id++ {
-		for _, role := range []string{"coordinator", "broker"} {
+	for role, count := range map[string]int{"coordinator": members, "broker": brokers} {
+		for id := 1; id <= count; id++ {
 			if err := n.attach(ctx, role, id); err != nil {
 				n.Close()
 				return nil, err
@@ -165,20 +165,23 @@ func (n *Network) Join(ctx context.Context, node *fleet.Node, others fleet.Nodes
 }
 
 func (n *Network) neighbours(ctx context.Context, change string, node *fleet.Node, others fleet.Nodes, clients bool) error {
-	in := func(space, host string) string {
-		return "ip -n " + space + " neigh " + fmt.Sprintf(change, host) + " dev eth0"
-	}
+	line := func(host, device string) string { return "neigh " + fmt.Sprintf(change, host) + " dev " + device }
 	space, host := n.place(node)
-	var lines []string
+	var own, theirs []string
 	for _, other := range others {
 		if otherSpace, otherHost := n.place(other); other != node {
-			lines = append(lines, in(space, otherHost), in(otherSpace, host))
+			own, theirs = append(own, line(otherHost, "eth0")), append(theirs, "ip -n "+otherSpace+" "+line(host, "eth0"))
 		}
 	}
 	if clients {
-		lines = append(lines, in(space, n.clientHost()), "ip neigh "+fmt.Sprintf(change, host)+" dev "+n.bridge)
+		own, theirs = append(own, line(n.clientHost(), "eth0")), append(theirs, "ip "+line(host, n.bridge))
 	}
-	return commands(ctx, lines...)
+	batch := exec.CommandContext(ctx, "ip", "-n", space, "-batch", "-") // so that all links fail at the same time
+	batch.Stdin = strings.NewReader(strings.Join(own, "\n") + "\n")
+	if output, err := batch.CombinedOutput(); err != nil {
+		return fmt.Errorf("change the neighbours of %s: %w: %s", node.Name, err, output)
+	}
+	return commands(ctx, theirs...)
 }
 
 // each calls do with the hooks at the host's end of the cable. There, the server's packets are
