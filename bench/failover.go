@@ -33,6 +33,7 @@ type fault struct {
 	wanted  choice  // the victims; nil: --clients does not measure the fault
 	silence silence // in place of round
 	rigged  bool    // it needs a network and disks of package rig
+	zoned   bool    // it needs the brokers of --zones
 }
 
 // cast is a combination of an ensemble and brokers to be measured.
@@ -64,6 +65,7 @@ var faults = []fault{
 		wanted: notController, silence: frozen(followingMember)},
 	{name: "machine-leading", what: "the same, and they are the controller and the coordinators' leader", target: "median < 1000",
 		wanted: isController, silence: frozen(leadingMember)},
+	{name: "zone", what: "SIGSTOP of one zone of three, with its brokers and its coordinator", target: "p99 < 1000", zoned: true, round: loseZone},
 	{name: "disk", what: "a leader's disk hangs (60000: it never ended)", target: "median < 1500", rigged: true,
 		wanted: notController, silence: hangingDisk(noMember)},
 	{name: "disk-leading", what: "so does that of the coordinators' leader; the broker is the controller", target: "median < 1500", rigged: true,
@@ -87,6 +89,8 @@ func failoverCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&options.only, "only", nil, "the faults to measure: "+strings.Join(names, ", ")+"; all without it")
 	cmd.Flags().BoolVar(&options.clients, "clients", false, "measure what five projects' clients notice (needs java, mvn, python3 and npm)")
 	cmd.Flags().StringSliceVar(&options.short, "short-timeouts", nil, "with --clients: who gets short timeouts in place of the defaults: producer, consumer")
+	cmd.Flags().StringVar(&options.zones.layout, "zones", "abcabcabc", "for the fault zone: a letter for each broker, in the order of their ids")
+	cmd.Flags().BoolVar(&options.zones.noRacks, "no-racks", false, "for the fault zone: do not set broker.rack")
 	cmd.Flags().StringVar(&options.keep, "dir", "", "keep configuration, data and logs here")
 	cmd.Flags().BoolVar(&options.peer, "peer", false, "measure Apache's servers, too, and both mixtures (needs java and mvn)")
 	cmd.Flags().IntVar(&options.peerCount, "peer-count", 5, "how often each fault is measured with Apache's brokers")
@@ -100,6 +104,7 @@ type failoverOptions struct {
 	only, casts, short []string
 	keep               string
 	clients            bool
+	zones              zones
 }
 
 // theCasts lists the combinations of servers. Those that others are compared with come first.
@@ -168,6 +173,8 @@ type testbed struct {
 	sessionTimeout int
 	network        *rig.Network // nil unless the fault is rigged
 	disks          []rig.Disk
+	zones          zones
+	zonesLost      int
 }
 
 // rig gives each server a network namespace, and a disk.
@@ -199,6 +206,9 @@ func (t *testbed) close() {
 }
 
 func (o *failoverOptions) run(ctx context.Context, r *run) error {
+	if err := o.zones.check(); err != nil {
+		return err
+	}
 	if o.keep != "" {
 		r.dir = o.keep
 		if err := os.MkdirAll(r.dir, 0o755); err != nil {
@@ -219,6 +229,11 @@ func (o *failoverOptions) run(ctx context.Context, r *run) error {
 			fmt.Println("  not measured:", why)
 			continue
 		}
+		var z zones
+		if f.zoned {
+			z = o.zones
+			fmt.Printf("  %d brokers in the zones %s; broker.rack is set: %t\n", len(z.layout), z.layout, !z.noRacks)
+		}
 		var original time.Duration // Apache's median
 		for _, c := range o.theCasts(r) {
 			if o.clients {
@@ -227,7 +242,7 @@ func (o *failoverOptions) run(ctx context.Context, r *run) error {
 				}
 				continue
 			}
-			median, err := measure(ctx, r, f, c, original)
+			median, err := measure(ctx, r, f, c, z, original)
 			if err != nil {
 				failed = append(failed, fmt.Errorf("%s, %s: %w", f.name, c.name, err))
 			}
@@ -240,15 +255,19 @@ func (o *failoverOptions) run(ctx context.Context, r *run) error {
 }
 
 // stage starts a fresh fleet.
-func (c cast) stage(ctx context.Context, dir string, rigged bool) (_ *testbed, err error) {
-	t := &testbed{}
+func (c cast) stage(ctx context.Context, dir string, rigged bool) (*testbed, error) {
+	return c.stageIn(ctx, dir, rigged, zones{})
+}
+
+func (c cast) stageIn(ctx context.Context, dir string, rigged bool, z zones) (_ *testbed, err error) {
+	t := &testbed{zones: z}
 	defer func() {
 		if err != nil {
 			t.close()
 		}
 	}()
 	options := fleet.Options{
-		Dir: dir, StartTimeout: recoveryBound, ManualTimes: c.members.IsUnderstudy(),
+		Dir: dir, Brokers: len(z.layout), StartTimeout: recoveryBound, ManualTimes: c.members.IsUnderstudy(),
 		MemberProgram: func(int) *fleet.Program { return c.members }, BrokerProgram: func(int) *fleet.Program { return c.brokers },
 		BrokerProperties: map[string]string{"inter.broker.protocol.version": "3.9"},
 	}
@@ -260,6 +279,9 @@ func (c cast) stage(ctx context.Context, dir string, rigged bool) (_ *testbed, e
 	if t.Cluster, err = trial.NewCluster(options); err != nil {
 		return nil, err
 	}
+	if err := z.setRacks(t.Brokers); err != nil {
+		return nil, err
+	}
 	if err := t.Start(ctx); err != nil {
 		return nil, err
 	}
@@ -268,16 +290,21 @@ func (c cast) stage(ctx context.Context, dir string, rigged bool) (_ *testbed, e
 }
 
 // measure runs one fault's rounds on a fresh fleet, prints its row and returns its median.
-func measure(ctx context.Context, r *run, f fault, c cast, original time.Duration) (time.Duration, error) {
+func measure(ctx context.Context, r *run, f fault, c cast, z zones, original time.Duration) (time.Duration, error) {
 	dir, err := r.folder(f.name)
 	if err != nil {
 		return 0, err
 	}
-	t, err := c.stage(ctx, dir, f.rigged)
+	t, err := c.stageIn(ctx, dir, f.rigged, z)
 	if err != nil {
 		return 0, err
 	}
 	defer t.close()
+	if f.zoned {
+		if err := t.spreadTopics(ctx); err != nil {
+			return 0, err
+		}
+	}
 	err = t.StartLoad(ctx, trial.LoadConfig{
 		Topic: failoverTopic, Partitions: failoverPartitions, Replicas: 3, MinInsync: 2, Every: failoverEvery,
 	})

@@ -11,6 +11,7 @@ import (
 )
 
 const (
+	probeTopic = "probe"
 	// silenceLength is how long a silence lasts at least: longer than the session of one of our brokers.
 	silenceLength = 8 * time.Second
 	// silenceBound is how long it lasts at most. Apache's brokers never get over some kinds.
@@ -63,14 +64,16 @@ func separated(fromClients bool) silence {
 	}
 }
 
-// silenceLeader measures with a probe: franz-go waits for a silent server longer than the partitions are
-// without a leader. The load continues, to account for its records. The silence ends only after the
-// partitions take writes again, or after silenceBound, which is then the result.
-func (f *fault) silenceLeader(ctx context.Context, t *testbed) (outcome trial.Outcome, err error) {
+func (t *testbed) startProbe(ctx context.Context) (err error) {
 	if t.probe == nil {
-		if t.probe, err = trial.StartProbe(context.WithoutCancel(ctx), t.Bootstrap(), "probe", failoverPartitions); err != nil {
-			return outcome, err
-		}
+		t.probe, err = trial.StartProbe(context.WithoutCancel(ctx), t.Bootstrap(), probeTopic, failoverPartitions)
+	}
+	return err
+}
+
+func (f *fault) silenceLeader(ctx context.Context, t *testbed) (outcome trial.Outcome, err error) {
+	if err := t.startProbe(ctx); err != nil {
+		return outcome, err
 	}
 	node, _, err := t.victim(ctx, f.wanted)
 	if err != nil {
@@ -84,12 +87,22 @@ func (f *fault) silenceLeader(ctx context.Context, t *testbed) (outcome trial.Ou
 	if err != nil {
 		return outcome, err
 	}
+	return t.probeSilence(ctx, node, partitions, begin, end)
+}
+
+// probeSilence measures with a probe: franz-go waits for a silent server longer than the partitions are
+// without a leader. The load continues, to account for its records. The silence ends only after the
+// partitions take writes again, or after silenceBound, which is then the result. The outcome has the
+// phases of a broker's failover, unless broker is nil.
+func (t *testbed) probeSilence(ctx context.Context, broker *fleet.Node, partitions []int32, begin, end func() error) (outcome trial.Outcome, err error) {
 	bounded, cancel := context.WithTimeout(ctx, silenceBound)
 	defer cancel()
 	outcome, err = t.probe.Strike(bounded, "silence", partitions, trial.Sudden(begin))
 	switch {
 	case err == nil:
-		t.Explain(&outcome, "probe", node)
+		if broker != nil {
+			t.Explain(&outcome, probeTopic, broker)
+		}
 		<-time.After(time.Until(outcome.Struck.Add(silenceLength)))
 	case !outcome.Struck.IsZero() && ctx.Err() == nil:
 		outcome.Gap, err = silenceBound, nil

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -144,11 +143,11 @@ func (s *stage) cast(ctx context.Context, client *kgo.Client) (leader, follower,
 	leader, follower = others[0], others[1]
 	byLeader, byController := []int32{leader, follower, controller}, []int32{controller, leader, follower}
 	load := slices.Repeat([][]int32{byLeader}, loadPartitions-1)
-	err = createTopic(ctx, client, loadTopic, append(load, byController), map[string]string{
+	err = trial.CreateTopic(ctx, client, loadTopic, append(load, byController), map[string]string{
 		"min.insync.replicas": "2", "segment.bytes": "32768", "index.interval.bytes": "1024",
 	})
 	if err == nil {
-		err = createTopic(ctx, client, probeTopic, [][]int32{byLeader, byController}, map[string]string{"min.insync.replicas": "2"})
+		err = trial.CreateTopic(ctx, client, probeTopic, [][]int32{byLeader, byController}, map[string]string{"min.insync.replicas": "2"})
 	}
 	return leader, follower, controller, err
 }
@@ -164,27 +163,6 @@ func awaitController(ctx context.Context, client *kgo.Client) (int32, error) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-}
-
-func createTopic(ctx context.Context, client *kgo.Client, name string, replicas [][]int32, configs map[string]string) error {
-	topic := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
-	for partition, brokers := range replicas {
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(partition), Replicas: brokers})
-	}
-	for key, value := range configs {
-		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
-	}
-	request := kmsg.CreateTopicsRequest{TimeoutMillis: 10_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}
-	answer, err := request.RequestWith(ctx, client)
-	if err != nil {
-		return fmt.Errorf("create topic %s: %w", name, err)
-	}
-	for _, created := range answer.Topics {
-		if err := kerr.ErrorForCode(created.ErrorCode); err != nil {
-			return fmt.Errorf("create topic %s: %w", name, err)
-		}
-	}
-	return nil
 }
 
 // settled waits until every member serves, every partition of every topic has all its replicas
