@@ -17,7 +17,7 @@ func CreateTopic(ctx context.Context, client kmsg.Requestor, name string, replic
 	for key, value := range configs {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}
-	request := kmsg.CreateTopicsRequest{TimeoutMillis: 10_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}
+	request := kmsg.CreateTopicsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{topic}}
 	answer, err := request.RequestWith(ctx, client)
 	if err != nil {
 		return fmt.Errorf("create topic %s: %w", name, err)

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+)
+
+var errWorse = errors.New("understudy is worse than Apache's servers")
+
+// comparison runs schedules on both sides, and prints the verdicts.
+type comparison struct {
+	job                      job // what all jobs share
+	lazy                     bool
+	parallel, parallelApache int
+	graded                   [worse + 1][]string // the names of the schedules
+}
+
+// run begins with all our clusters, because JVMs next to them would be a mishap of its own.
+func (c *comparison) run(ctx context.Context, schedules []*schedule) error {
+	fmt.Printf("ours is %s\nb is a broker, z a member of the ensemble; a record to each partition every %v; figures of the worst partition\n", c.job.Program, sendEvery)
+	ours := map[*schedule]*outcome{}
+	var open []*schedule
+	c.each(ctx, schedules, "understudy", c.job.Program, c.parallel, func(s *schedule, o *outcome) {
+		if o.Error != "" || c.lazy && judge(s, o, nil).grade != worse {
+			c.report(s, o, nil)
+			return
+		}
+		fmt.Printf("%s: waits for Apache's side; ours %s\n", s.name, o.describe(s))
+		ours[s], open = o, append(open, s)
+	})
+	c.each(ctx, open, "apache", "", c.parallelApache, func(s *schedule, o *outcome) { c.report(s, ours[s], o) })
+	fmt.Printf("\n%d schedules, %d of them also on Apache's servers\n", len(schedules), len(open))
+	for g, names := range c.graded {
+		fmt.Printf("%-10v %3d %v\n", grade(g), len(names), names)
+	}
+	switch {
+	case len(c.graded[worse]) > 0:
+		return errWorse
+	case len(c.graded[undecided]) > 0:
+		return errors.New("some schedules have no verdict")
+	}
+	return ctx.Err()
+}
+
+// each plays schedules on one side. The calls of done do not overlap.
+func (c *comparison) each(ctx context.Context, schedules []*schedule, side, program string, parallel int, done func(*schedule, *outcome)) {
+	var jobs errgroup.Group
+	var mu sync.Mutex
+	jobs.SetLimit(parallel)
+	for _, s := range schedules {
+		j := c.job
+		j.Schedule, j.Program, j.Dir = s.name, program, filepath.Join(j.Dir, s.name, side)
+		jobs.Go(func() error {
+			if o := j.run(ctx); ctx.Err() == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				done(s, o)
+			}
+			return nil
+		})
+	}
+	_ = jobs.Wait() // errors are part of the outcomes
+}
+
+func (c *comparison) report(s *schedule, ours, apache *outcome) {
+	v := judge(s, ours, apache)
+	c.graded[v.grade] = append(c.graded[v.grade], s.name)
+	fmt.Printf("%s: %v\n    %v\n    ours:   %s\n", s.name, v.grade, s, ours.describe(s))
+	if apache != nil {
+		fmt.Println("    Apache:", apache.describe(s))
+	}
+	for _, reason := range v.reasons {
+		fmt.Println("   ", reason)
+	}
+}

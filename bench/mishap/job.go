@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"understudy/bench/rig"
+	"understudy/internal/tools/fleet"
+	"understudy/interop/foreign"
+)
+
+const (
+	jobVariable = "UNDERSTUDY_MISHAP_JOB"
+	jobBound    = 15 * time.Minute
+)
+
+// job is a play in a child process with namespaces of its own. It reaches no network but its own, and the
+// kernel removes its servers, clients, cables and disks when it ends.
+type job struct {
+	Schedule         string
+	Dir              string // for the logs
+	Python           string
+	Program          string // ours; "" for Apache's
+	Kafka, ZooKeeper string // the folders of Apache's jars
+}
+
+func (j job) run(ctx context.Context) *outcome {
+	var o outcome
+	output, err := j.spawn(ctx)
+	if err == nil {
+		err = json.Unmarshal(output, &o)
+	}
+	if err != nil {
+		o.Error = err.Error()
+	}
+	return &o
+}
+
+func (j job) spawn(ctx context.Context) ([]byte, error) {
+	self, selfErr := os.Executable()
+	text, textErr := json.Marshal(j)
+	if err := errors.Join(selfErr, textErr, os.MkdirAll(j.Dir, 0o755)); err != nil {
+		return nil, err
+	}
+	steps, err := os.Create(filepath.Join(j.Dir, "steps.log"))
+	if err != nil {
+		return nil, err
+	}
+	defer steps.Close()
+	ctx, cancel := context.WithTimeout(ctx, jobBound)
+	defer cancel()
+	child := exec.CommandContext(ctx, "unshare", "--net", "--pid", "--mount-proc", "--kill-child", self)
+	// The JVMs of different jobs have the same process ids, by which they would name files. They start
+	// sooner if they do not verify their classes.
+	child.Env = append(os.Environ(), jobVariable+"="+string(text), "JAVA_TOOL_OPTIONS=-XX:-UsePerfData -Xverify:none")
+	input, err := child.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	child.Stderr, child.Cancel, child.WaitDelay = steps, input.Close, time.Minute // it must thaw its disks
+	return child.Output()
+}
+
+// serveJob is the child's main function. It prints the outcome, and gives up when its input ends.
+func serveJob(ctx context.Context, text string) error {
+	var j job
+	if err := json.Unmarshal([]byte(text), &j); err != nil {
+		return err
+	}
+	log.SetFlags(log.Lmicroseconds)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		cancel()
+	}()
+	o, err := j.play(ctx)
+	if err != nil {
+		o = &outcome{Error: err.Error()}
+	}
+	return json.NewEncoder(os.Stdout).Encode(o)
+}
+
+func (j job) play(ctx context.Context) (_ *outcome, err error) {
+	p := &play{}
+	if p.schedule, err = find(j.Schedule); err != nil {
+		return nil, err
+	}
+	memory := filepath.Join(j.Dir, "memory") // on a shared disk, the fsyncs of one job would delay the others
+	for _, line := range []string{"ip link set lo up", "mount --mkdir -t tmpfs none /run/netns", "mount --mkdir -t tmpfs none " + memory} {
+		if err := rig.Command(ctx, line); err != nil {
+			return nil, err
+		}
+	}
+	program := fleet.Understudy(j.Program, "")
+	if j.Program == "" {
+		program = foreign.ApacheFrom(j.Kafka, j.ZooKeeper, filepath.Join(j.Kafka, "log4j.properties"))
+	}
+	if p.machines, err = newMachines(ctx, p.schedule.options(memory), *program); err != nil {
+		return nil, err
+	}
+	defer p.thaw()
+	for _, node := range p.Nodes() {
+		kept := filepath.Join(j.Dir, filepath.Base(node.Dir())+".log")
+		if err := errors.Join(os.WriteFile(kept, nil, 0o644), os.Symlink(kept, node.LogFile())); err != nil {
+			return nil, err
+		}
+	}
+	log.Println("set up")
+	if err := p.setUp(ctx, j.Python); err != nil {
+		return nil, fmt.Errorf("set up: %w", err)
+	}
+	return p.run(ctx)
+}
