@@ -300,13 +300,15 @@ func measure(ctx context.Context, r *run, f fault, c cast, z zones, original tim
 		return 0, err
 	}
 	defer t.close()
+	every := failoverEvery
 	if f.zoned {
+		every *= 20 // many brokers need the processors, and it is the probe that measures
 		if err := t.spreadTopics(ctx); err != nil {
 			return 0, err
 		}
 	}
 	err = t.StartLoad(ctx, trial.LoadConfig{
-		Topic: failoverTopic, Partitions: failoverPartitions, Replicas: 3, MinInsync: 2, Every: failoverEvery,
+		Topic: failoverTopic, Partitions: failoverPartitions, Replicas: 3, MinInsync: 2, Every: every,
 	})
 	if err != nil {
 		return 0, err

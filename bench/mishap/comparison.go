@@ -39,12 +39,14 @@ func (c *comparison) run(ctx context.Context, schedules []*schedule) error {
 		fmt.Printf("%-10v %3d %v\n", grade(g), len(names), names)
 	}
 	switch {
+	case ctx.Err() != nil:
+		return errors.New("interrupted; the schedules that are not listed have no verdict")
 	case len(c.graded[worse]) > 0:
 		return errWorse
 	case len(c.graded[undecided]) > 0:
 		return errors.New("some schedules have no verdict")
 	}
-	return ctx.Err()
+	return nil
 }
 
 // each plays schedules on one side. The calls of done do not overlap.

@@ -16,8 +16,8 @@ import (
 	"understudy/internal/tools/trial"
 )
 
-// sendEvery is the time between two records of a client to a partition.
-const sendEvery = 20 * time.Millisecond
+// sendEvery is the time between two records of a client to a partition. Cold JVMs fall behind a faster pace.
+const sendEvery = 40 * time.Millisecond
 
 // load is a running client. Its records are numbered, and go to the partitions in turn.
 type load struct {
