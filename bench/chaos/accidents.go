@@ -16,10 +16,6 @@ import (
 // accidents are the faults of people, not of machines: files that are copied, restored, or gone.
 var accidents = []*fault{
 	{
-		name: "restart", title: "SIGTERM, restart after 1.5 s", scope: both, hold: killHold, strike: stop, repair: start,
-		expected: "A broker hands over its partitions before it ends, and a raft leader its role. When all servers are stopped, the outage ends soon after they have restarted.",
-	},
-	{
 		name: "clone", title: "a copy of the running server starts at another address", scope: both, strike: clone,
 		notTogether: "a copy of a whole cluster that reaches the original is several of these accidents",
 		expected:    "The copy refuses to start or ends, and says why. The original keeps its role.",
@@ -52,8 +48,6 @@ const (
 	onlyMembers = "it is about the data of coordinators"
 	cloneHold   = 8 * time.Second // longer than a session timeout
 )
-
-func stop(ctx context.Context, s *stage) error { return stopNodes(ctx, s.victims) }
 
 // stopNodes stops brokers before members, which they need for a clean end.
 func stopNodes(ctx context.Context, nodes fleet.Nodes) error {

@@ -208,14 +208,8 @@ var diskFaults = []*fault{
 		expected: "The error is EIO. A failed fsync is final: the server acknowledges nothing more and exits. Brokers run with log.flush.interval.messages=1, because otherwise they hardly ever fsync.",
 	},
 	{
-		name: "power", title: "power loss: killed, and unsynced data is lost", scope: both, needs: unsyncedHook, hold: killHold, strike: kill, repair: start,
-		expected: "One server: as kill -9. It copies what its disk lost from the others, and is not elected over a broker that has it. Coordinators never lose anything. When all brokers lose power at the same time, " +
-			"with Kafka's defaults, records that none of them had flushed are lost. The next row has the setting against that.",
-		losesRecords: "With Kafka's default durability, brokers acknowledge records in the page cache of every in-sync replica. Records that none of them had synced are lost when all lose power at the same time",
-	},
-	{
 		name: "power-flushed", title: "power loss, with log.flush.interval.messages=1", scope: both, needs: unsyncedHook, hold: killHold, brokers: flushEach, strike: kill, repair: start,
-		expected: "As above, and nothing acknowledged is lost when all brokers lose power at the same time.",
+		expected: "Nothing acknowledged is lost, even when all brokers lose power at the same time.",
 	},
 }
 

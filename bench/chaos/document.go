@@ -8,12 +8,29 @@ import (
 	"unicode/utf8"
 )
 
-const introduction = `# Reliability: the fault matrix
+const introduction = `# Reliability: faults of real processes
 
-    go run ./bench/chaos
+The command bench/chaos writes this file; do not edit it.
 
-writes this file; do not edit it. The command injects faults into real processes and accounts for
-every record. CONTRIBUTING.md says how to run a part of it.
+## The same mishap on both
+
+    go run ./bench/mishap -seeds 100 -lazy
+
+plays seeded schedules on our cluster and on Apache's: restarts in any order, late starts, power
+cuts that drop the page cache, short freezes and cuts. Sizes, replicas, permissions and producers
+(librdkafka, franz-go, sarama) vary. A server that exits is started again. Ours is *worse* if,
+beyond the [exceptions](../guarantees.md):
+
+- it does not return within 100 s, or its servers exit more often;
+- it loses or doubles over a quarter more records, apart from 50 ms in flight when a broker ends;
+- writes pause longer than the fault requires and than at Apache's, by 2 s plus the client's
+  backoff;
+- it loses a znode, or its replicas differ.
+
+With -lazy, Apache's side runs only if ours is worse than a perfect cluster. A schedule that
+cannot be set up has *no verdict*, and fails the run.
+
+## The fault matrix
 
 Each cell of the matrix is a fresh cluster of three coordinators and three brokers. They have
 default settings, except where the row says otherwise. Topics have three replicas and
@@ -110,7 +127,7 @@ func (m *matrix) columns() (columns []*role) {
 }
 
 func (m *matrix) writeTable(text *strings.Builder) {
-	text.WriteString("\n## The matrix\n\nA dash marks a combination that makes no sense; the reasons are at the end.\n\n| fault |")
+	text.WriteString("\n## Its results\n\nA dash marks a combination that makes no sense; the reasons are at the end.\n\n| fault |")
 	columns := m.columns()
 	for _, r := range columns {
 		fmt.Fprintf(text, " %s |", r.title)

@@ -106,9 +106,9 @@ func restore(which rig.Direction) func(context.Context, *stage) error {
 
 const (
 	killHold = 1500 * time.Millisecond
-	// pauseHold is longer than the session timeout of 3 s that brokers ask for, so that the victim
+	// cutHold is longer than the session timeout of 3 s that brokers ask for, so that the victim
 	// is replaced before it returns.
-	pauseHold = 4500 * time.Millisecond
+	cutHold = 4500 * time.Millisecond
 )
 
 var faults = slices.Concat(processFaults, networkFaults, silences, strains, clockFaults, diskFaults, damageFaults(), accidents)
@@ -118,23 +118,15 @@ var processFaults = []*fault{
 		name: "kill", title: "kill -9, restart after 1.5 s", scope: both, hold: killHold, strike: kill, repair: start,
 		expected: "Closed sockets show it, and the server is replaced at once.",
 	},
-	{
-		name: "pause", title: "SIGSTOP for 4.5 s, then SIGCONT", scope: both, hold: pauseHold, strike: pause, repair: resume,
-		expected: "Only silence shows it. A server that continues acknowledges nothing in its old role.",
-	},
 }
 
 var networkFaults = []*fault{
 	{
-		name: "cut", title: "cut off from all others for 4.5 s", scope: both, needs: namespaces, hold: pauseHold, strike: cut(rig.Wholly), repair: restore(rig.Wholly),
-		expected: "As SIGSTOP, but the victim keeps running. It must stop acknowledging by itself when it no longer knows whether its session is alive.",
+		name: "cut-out", title: "one-way cut for 4.5 s: the victim receives but cannot send", scope: both, needs: namespaces, hold: cutHold, strike: cut(rig.Outbound), repair: restore(rig.Outbound),
+		expected: "Requests reach the victim, but its responses are lost. A repeated request must not be executed twice.",
 	},
 	{
-		name: "cut-out", title: "one-way cut for 4.5 s: the victim receives but cannot send", scope: both, needs: namespaces, hold: pauseHold, strike: cut(rig.Outbound), repair: restore(rig.Outbound),
-		expected: "As cut off. Requests reach the victim, but its responses are lost. A repeated request must not be executed twice.",
-	},
-	{
-		name: "cut-in", title: "one-way cut for 4.5 s: the victim sends but cannot receive", scope: both, needs: namespaces, hold: pauseHold, strike: cut(rig.Inbound), repair: restore(rig.Inbound),
-		expected: "As cut off. The victim must not keep its role only because others receive its messages.",
+		name: "cut-in", title: "one-way cut for 4.5 s: the victim sends but cannot receive", scope: both, needs: namespaces, hold: cutHold, strike: cut(rig.Inbound), repair: restore(rig.Inbound),
+		expected: "The victim must not keep its role only because others receive its messages.",
 	},
 }

@@ -2,10 +2,9 @@
 // each in every role that a server can have, and reports what the clients noticed:
 //
 //	go run ./bench/chaos                                    everything; writes docs/internals/reliability.md
-//	go run ./bench/chaos -faults kill,pause -roles leader   some cells; writes nothing
+//	go run ./bench/chaos -faults kill,clone -roles leader   some cells; writes nothing
 //	go run ./bench/chaos -faults flood -hold 10m            lets a fault last longer
 //	go run ./bench/chaos -cells                             lists the cells
-//	go run ./bench/chaos -soak 5m                           strikes one cluster repeatedly, at random
 //
 // Every cell has its own cluster of three members and three brokers, each a process. The load
 // is a producer with acks=all and idempotence and a consumer group (trial.Load), a probe that
@@ -52,7 +51,6 @@ func run(ctx context.Context) error {
 	keep := flag.String("dir", "", "keep configuration, data and logs here")
 	doc := flag.String("doc", "", "write the table into this file; a run of everything writes docs/internals/reliability.md without it")
 	hold := flag.Duration("hold", 0, "how long each fault lasts, in place of its usual time")
-	soak := flag.Duration("soak", 0, "strike one cluster for this long instead, with signals alone, often before it has recovered")
 	flag.Parse()
 	cells, err := choose(split(*only), split(*onlyRoles))
 	if err != nil {
@@ -64,13 +62,10 @@ func run(ctx context.Context) error {
 		}
 		return nil
 	}
-	if *doc == "" && *only == "" && *onlyRoles == "" && *soak == 0 {
+	if *doc == "" && *only == "" && *onlyRoles == "" {
 		*doc = "docs/internals/reliability.md"
 	}
 	m := &matrix{seed: *seed, keep: *keep, hold: *hold}
-	if *soak > 0 {
-		cells = []cell{{soaking(*soak), roles[len(roles)-1]}}
-	}
 	failed, err := m.run(ctx, cells)
 	if err != nil {
 		return err
