@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,6 +24,8 @@ const sendEvery = 40 * time.Millisecond
 type load struct {
 	topic string
 	gaps  []trial.Gap // by partition
+	// Until warm is set, a round waits for the one before. A cold JVM would need long to work off a queue.
+	warm atomic.Bool
 
 	mu      sync.Mutex
 	records []fate
@@ -40,6 +43,9 @@ func numberOf(value string) (int, error) { return strconv.Atoi(strings.Trim(valu
 
 func (l *load) produce(ctx context.Context, send sender) {
 	for tick := time.Tick(sendEvery); ctx.Err() == nil; <-tick {
+		if !l.warm.Load() && slices.ContainsFunc(l.fates(), func(f fate) bool { return !f.answered }) {
+			continue
+		}
 		for partition := range l.gaps {
 			l.mu.Lock()
 			number := len(l.records)

@@ -88,6 +88,12 @@ func (p *play) setUp(ctx context.Context, python string) (err error) {
 func (p *play) awaitCalm(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, returnBound)
 	defer cancel()
+	for _, l := range p.loads {
+		l.warm.Store(true)
+	}
+	if err := fleet.Sleep(ctx, time.Second); err != nil {
+		return err
+	}
 	err := fleet.Poll(ctx, lookEvery, func() (err error) {
 		for _, l := range p.loads {
 			err = errors.Join(err, l.behind(time.Now().Add(-lookEvery)))
