@@ -43,7 +43,7 @@ func (g *greeter) Hello(to znode.MemberID, why transport.Purpose, status transpo
 func (g *greeter) Check(h transport.Hello) transport.HelloStatus {
 	mine := g.m.log.Ensemble()
 	switch {
-	case h.Version != transport.HelloVersion || h.Purpose < transport.PurposeStream || h.Purpose > transport.PurposeWho:
+	case h.Version != transport.HelloVersion || h.Purpose < transport.PurposeStream || h.Purpose > transport.PurposeFetch:
 		return transport.HelloVersionWrong
 	case h.Status < transport.HelloMembers && g.roster().Index > 0:
 		return transport.HelloVersionWrong // it does not know that the members can change

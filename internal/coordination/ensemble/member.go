@@ -215,7 +215,8 @@ func (m *Member) start(listener net.Listener) {
 	quit, announced := make(chan struct{}), make(chan struct{})
 	go func() { defer close(announced); m.announcer.run(quit) }()
 	if !awaitsName {
-		m.transport.Start(eachListener(listener))
+		m.transport.ServeAt(eachListener(listener)...)
+		m.transport.Start()
 	}
 	m.transport.Go(func(context.Context) { m.connect(awaitsName) })
 	go m.finish(quit, announced)

@@ -20,15 +20,15 @@ func IsLate(address string, err error) bool {
 		(errors.As(err, new(*net.DNSError)) || errors.Is(err, syscall.EADDRNOTAVAIL))
 }
 
-// connect opens the ports that come after the start. A member whose name is not known yet first waits for it,
-// and only then starts the transport: it must not dial the others before, because it may be a clone on another machine.
+// connect opens the ports that come after the start.
 func (m *Member) connect(awaitsName bool) {
 	if awaitsName {
 		listener := m.awaitListener()
 		if listener == nil {
 			return
 		}
-		m.transport.Start(eachListener(listener))
+		m.transport.ServeAt(eachListener(listener)...)
+		m.transport.Start()
 		m.events.Put(func(l *loop) { m.awaitsName, l.recovery.since = false, l.now })
 	}
 	if !m.members.alone() && !m.config.OnAllInterfaces && m.config.Listener == nil {
@@ -37,12 +37,16 @@ func (m *Member) connect(awaitsName bool) {
 	m.followQuorumPorts()
 }
 
-// awaitListener returns nil if the member stops.
+// awaitListener returns nil if the member stops. While its name does not exist, the member dials the others. It must not
+// while the name leads to another machine, because it may be a clone of that.
 func (m *Member) awaitListener() net.Listener {
 	for attempt := 0; m.pause(portRetry); attempt++ {
 		listener, err := m.listenAtAll()
 		if err == nil {
 			return listener
+		}
+		if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsNotFound {
+			m.transport.Start()
 		}
 		if attempt%10 == 0 {
 			m.logger.Warn("this member cannot listen on its own name yet", "error", err,

@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"sync"
 	"syscall"
 	"time"
 
-	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/socket"
 )
 
@@ -67,9 +68,7 @@ func (t *Transport) serve(conn net.Conn) error {
 		answer = min(h.Status, HelloMembers)
 	}
 	_ = conn.SetDeadline(time.Now().Add(helloTimeout))
-	reply := t.members.Hello(h.From, h.Purpose, answer)
-	reply.Entries = znode.BatchVersion
-	if _, err := conn.Write(reply.Append(nil)); err != nil {
+	if _, err := conn.Write(t.hello(h.From, h.Purpose, answer)); err != nil {
 		return err
 	}
 	if status != HelloWelcome {
@@ -82,32 +81,50 @@ func (t *Transport) serve(conn net.Conn) error {
 		return nil
 	case PurposeSnapshot:
 		return t.serveSnapshot(conn, h.From)
+	case PurposeFetch:
+		return t.serveFetch(conn, h.From)
 	}
+	return t.serveStream(conn, h)
+}
+
+// isProtected reports whether an accepted connection proves as much of its other end as a dialled one does. Only then may
+// this member send data on it.
+func (t *Transport) isProtected(conn net.Conn) bool {
+	return t.encryption.isMutual(conn) && t.login.isMutual()
+}
+
+func (t *Transport) serveStream(conn net.Conn, h Hello) error {
 	// If the sender gives the stream up during a cut, its end never arrives. It would hide that member's death.
 	if tcp, ok := socket.Innermost(conn).(interface {
 		SetKeepAliveConfig(net.KeepAliveConfig) error
 	}); ok {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: streamSilenceMin, Interval: time.Second})
 	}
+	in := &accepted{
+		conn: conn, hello: h, ended: make(chan struct{}), lends: h.Entries != 0 && t.isProtected(conn),
+		begin: sync.OnceValue(func() error { return t.beginBorrowed(conn, h.From) }),
+	}
 	t.mu.Lock()
-	t.mu.streams[conn] = h
+	t.mu.streams = append(t.mu.streams, in)
 	t.mu.hosts[h.From], _, _ = net.SplitHostPort(conn.RemoteAddr().String())
 	t.mu.Unlock()
 	defer func() {
 		t.mu.Lock()
-		delete(t.mu.streams, conn)
+		t.mu.streams = slices.DeleteFunc(t.mu.streams, func(other *accepted) bool { return other == in })
 		t.mu.Unlock()
+		close(in.ended)
 	}()
-	return t.serveStream(conn, h)
-}
-
-func (t *Transport) serveStream(conn net.Conn, h Hello) error {
 	if p := t.peer(h.From); p != nil {
 		select {
 		case p.kick <- struct{}{}: // the member is up: connect without waiting
 		default:
 		}
 	}
+	return t.readStream(conn, h)
+}
+
+// readStream passes the frames of a member to the handler. It returns nil if the connection was closed.
+func (t *Transport) readStream(conn io.Reader, h Hello) error {
 	t.handler.LinkChanged(LinkEvent{Peer: h.From, Change: LinkInUp, Incarnation: h.Incarnation})
 	defer t.handler.LinkChanged(LinkEvent{Peer: h.From, Change: LinkInDown})
 	in := bufio.NewReaderSize(conn, 64<<10)
@@ -119,7 +136,9 @@ func (t *Transport) serveStream(conn net.Conn, h Hello) error {
 			}
 			return err
 		}
-		if err := t.handler.Frame(h.From, kind, payload); err != nil {
+		if kind == frameFetch {
+			t.wg.Go(func() { t.fetchSnapshot(h.From) })
+		} else if err := t.handler.Frame(h.From, kind, payload); err != nil {
 			return fmt.Errorf("frame of type %d from member %d: %w", kind, h.From, err)
 		}
 	}

@@ -55,12 +55,19 @@ func (t *Transport) dialAt(to znode.MemberID, addr string, why Purpose) (net.Con
 	return conn, answer, nil
 }
 
+// hello is this member's encoded hello.
+func (t *Transport) hello(to znode.MemberID, why Purpose, status HelloStatus) []byte {
+	h := t.members.Hello(to, why, status)
+	h.Entries = znode.BatchVersion
+	return h.Append(nil)
+}
+
 func (t *Transport) greet(conn net.Conn, to znode.MemberID, addr string, why Purpose) (Hello, error) {
 	_ = conn.SetDeadline(time.Now().Add(helloTimeout))
 	if err := t.login.prove(conn, HostOf(addr)); err != nil {
 		return Hello{}, err
 	}
-	if _, err := conn.Write(t.members.Hello(to, why, HelloMembers).Append(nil)); err != nil {
+	if _, err := conn.Write(t.hello(to, why, HelloMembers)); err != nil {
 		return Hello{}, err
 	}
 	answer, err := ReadHello(conn)

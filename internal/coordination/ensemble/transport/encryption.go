@@ -70,3 +70,9 @@ func (e *encryption) permits(conn net.Conn, addresses ...string) bool {
 		return keystore.VerifyHost(certificates[0], HostOf(addr)) == nil
 	})
 }
+
+// isMutual reports whether an accepted connection has TLS and a certificate, if this member dials with TLS.
+func (e *encryption) isMutual(conn net.Conn) bool {
+	secured, ok := conn.(*tls.Conn)
+	return e == nil || e.DialPlain || ok && len(secured.ConnectionState().PeerCertificates) > 0
+}

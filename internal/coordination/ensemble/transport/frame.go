@@ -20,9 +20,12 @@ import (
 //
 // The member that dials sends a hello first, and the other one answers with its own. Its status is
 // 0, or the reason why it closes the connection. If both send status 129, or both 128, the stream begins
-// with a frame of type 8. With 129, there are also frames of types 9 and 10. The high byte of the version in an
-// answer is the highest version of log entries that the member can apply; 0 means 1. crc is CRC-32C (of a frame: over type and
+// with a frame of type 8. With 129, there are also frames of types 9 and 10. The high byte of the version is the
+// highest version of log entries that the member can apply; 0 means 1. crc is CRC-32C (of a frame: over type and
 // payload). Any invalid input closes the connection.
+//
+// If that byte is not 0 in the hello of the member that dials, it knows frames of type 11, and the other member may write
+// its own stream on the same connection: a second hello, which is not answered, and then frames.
 //
 // The files in parentheses are those of package ensemble.
 //
@@ -39,6 +42,7 @@ import (
 //	type 8 starts    count × (incarnation u64)   of the sender's directory, the present one last
 //	type 9 members   JSON: what the sender says of itself and of the members (introduction, changes.go)
 //	type 10 order    JSON: a reconfig for the leader, or its refusal (orders.go)
+//	type 11 fetch    empty: the receiver is to dial with purpose 4, and then gets a frame of type 5
 //
 // members is a hash of the members' numbers and roles, and ensemble the id that the ensemble got at its first
 // start (0: not yet known). Members of another ensemble are refused. Addresses are not part of the
@@ -67,6 +71,7 @@ const (
 	FrameStarts     FrameType = 8
 	FrameMembers    FrameType = 9
 	FrameOrder      FrameType = 10
+	frameFetch      FrameType = 11
 )
 
 // BeginFrame appends the header of a frame. The payload follows, and then EndFrame.

@@ -18,6 +18,7 @@ const (
 	PurposeStream   Purpose = 1
 	PurposeSnapshot Purpose = 2
 	PurposeWho      Purpose = 3 // only to learn which process answers
+	PurposeFetch    Purpose = 4 // to receive a snapshot
 )
 
 // HelloStatus says whether a member accepts a hello, or why not.
@@ -72,7 +73,7 @@ type Hello struct {
 	Ensemble    uint64
 	Members     uint64
 	Incarnation uint64
-	Entries     byte // in an answer: the highest version of log entries that the member can apply
+	Entries     byte // the highest version of log entries that the member can apply
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -49,6 +49,9 @@ func (l *Login) start() (started *login, err error) {
 	return started, err
 }
 
+// isMutual reports whether accepted connections have a login, if this member dials with one.
+func (l *login) isMutual() bool { return l == nil || l.Required || l.proves == nil && l.User == "" }
+
 // A login precedes the hello, so members without one need not know of it. Each token follows its length,
 // in two bytes:
 //

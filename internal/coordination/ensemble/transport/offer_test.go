@@ -40,7 +40,7 @@ func TestNoFrameOvertakesTheRestOfAnother(t *testing.T) {
 	for room := range len(want) + 1 {
 		conn := &tightSocket{room: room}
 		p := &peer{t: &Transport{}, queue: queue.NewMailbox[Frame]()}
-		p.setConn(conn, 1)
+		p.setRoute(route{conn: conn})
 		for _, frame := range frames {
 			p.send(frame)
 		}

@@ -18,21 +18,28 @@ import (
 
 // peer is our stream to one other member.
 type peer struct {
-	t       *Transport
-	id      znode.MemberID
-	ctx     context.Context // ends when the member is not to be reached any longer
-	cancel  context.CancelFunc
-	queue   *queue.Mailbox[Frame]
-	kick    chan struct{} // dial now
-	streams uint64
-	mu      struct {
+	t        *Transport
+	id       znode.MemberID
+	ctx      context.Context // ends when the member is not to be reached any longer
+	cancel   context.CancelFunc
+	queue    *queue.Mailbox[Frame]
+	kick     chan struct{} // dial now
+	fetchers chan fetcher  // to a snapshot that waits for its receiver
+	streams  uint64
+	mu       struct {
 		sync.Mutex
-		addr        string
-		foundAt     string   // replaces addr; see search
-		conn        net.Conn // nil: there is none
-		incarnation uint64   // of the process that it reaches
-		bytes       int      // queued
+		addr    string
+		foundAt string // replaces addr; see search
+		route
+		bytes int // queued
 	}
+}
+
+// route is the connection that carries our stream.
+type route struct {
+	conn        net.Conn // nil: there is none
+	incarnation uint64   // of the process that it reaches
+	borrowed    bool     // that process has dialled it
 }
 
 func (p *peer) send(body Frame) bool {
@@ -78,16 +85,29 @@ func (p *peer) offerLocked(body Frame) bool {
 	return true
 }
 
-// run keeps a stream to the peer: it connects, writes until the connection breaks, and starts
-// again. Each attempt resolves the host's name.
+// run keeps a stream to the peer: it dials, writes until the connection breaks, and starts again.
 func (p *peer) run() {
+	for p.ctx.Err() == nil {
+		unreached, reached := context.WithCancel(p.ctx)
+		var borrowing sync.WaitGroup
+		borrowing.Go(func() { p.borrow(unreached) })
+		conn, answer := p.connect()
+		reached()
+		borrowing.Wait()
+		if conn != nil {
+			p.streamOnDialled(conn, answer)
+		}
+	}
+}
+
+// connect dials until the peer answers; nil if it is not to be reached any longer. Each attempt resolves the host's name.
+func (p *peer) connect() (net.Conn, Hello) {
 	wait := time.Duration(0)
 	for p.ctx.Err() == nil {
-		conn, answer, err := p.connect()
+		conn, answer, err := p.t.Dial(p.id, p.address(), PurposeStream)
 		if err == nil {
-			p.stream(conn, answer)
-			wait = 0
-			continue
+			p.t.dropImpostors(p.id, answer.Incarnation)
+			return conn, answer
 		}
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			p.t.handler.LinkChanged(LinkEvent{Peer: p.id, Change: LinkRefused})
@@ -99,6 +119,7 @@ func (p *peer) run() {
 		}
 		wait = min(max(2*wait, 5*time.Millisecond), RedialMax)
 	}
+	return nil, Hello{}
 }
 
 func (p *peer) pause(wait time.Duration) {
@@ -111,48 +132,57 @@ func (p *peer) pause(wait time.Duration) {
 	}
 }
 
-func (p *peer) connect() (net.Conn, Hello, error) {
-	return p.t.Dial(p.id, p.address(), PurposeStream)
-}
-
 func (p *peer) address() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return cmp.Or(p.mu.foundAt, p.mu.addr)
 }
 
-// stream writes queued frames until the connection breaks.
-func (p *peer) stream(conn net.Conn, answer Hello) {
-	stop := context.AfterFunc(p.ctx, func() { _ = conn.Close() })
-	defer stop()
-	p.streams++
-	p.setConn(conn, answer.Incarnation)
-	p.t.dropImpostors(p.id, answer.Incarnation)
-	p.t.handler.LinkChanged(LinkEvent{
-		Peer: p.id, Change: LinkOutUp, Incarnation: answer.Incarnation, Stream: p.streams,
-		Introduces: answer.Status == HelloMembers, Entries: max(int(answer.Entries), 1),
-	})
-	closed := make(chan struct{})
+func (p *peer) streamOnDialled(conn net.Conn, answer Hello) {
+	defer context.AfterFunc(p.ctx, func() { _ = conn.Close() })()
+	ended := make(chan struct{})
 	p.t.wg.Go(func() {
-		// The peer never writes on this stream, so a read returns only when the connection ends.
-		defer close(closed)
-		var one [1]byte
-		_, _ = conn.Read(one[:])
-		_ = conn.Close()
+		defer close(ended)
+		defer conn.Close()
+		if err := p.t.lend(conn, answer); err != nil {
+			p.t.closed(conn.RemoteAddr(), err)
+		}
 	})
-	p.write(conn, closed)
-	p.setConn(nil, 0)
+	p.stream(p.ctx, route{conn: conn, incarnation: answer.Incarnation}, answer, ended)
 	_ = conn.Close()
-	<-closed
+	<-ended
+}
+
+// stream writes queued frames until the connection or ctx ends. After ctx, the connection stays open, at the end of
+// a frame. If a member closed a borrowed one, two distant members would take turns at breaking each other's stream.
+func (p *peer) stream(ctx context.Context, via route, other Hello, ended <-chan struct{}) {
+	p.streams++
+	p.dequeued(p.queue.Take()) // frames for a broken stream are dropped
+	p.setRoute(via)
+	p.t.dropImpostors(p.id, via.incarnation)
+	p.t.handler.LinkChanged(LinkEvent{
+		Peer: p.id, Change: LinkOutUp, Incarnation: via.incarnation, Stream: p.streams,
+		Introduces: other.Status == HelloMembers, Entries: max(int(other.Entries), 1),
+	})
+	if p.write(ctx, via.conn, ended) != nil {
+		_ = via.conn.Close()
+	}
+	p.setRoute(route{})
+	p.dequeued(p.queue.Take())
 	p.t.handler.LinkChanged(LinkEvent{Peer: p.id, Change: LinkOutDown})
 }
 
-// setConn opens or closes the queue. Frames for a broken stream are dropped.
-func (p *peer) setConn(conn net.Conn, incarnation uint64) {
+// setRoute opens or closes the queue.
+func (p *peer) setRoute(via route) {
 	p.mu.Lock()
-	p.mu.conn, p.mu.incarnation = conn, incarnation
-	p.mu.Unlock()
-	p.dequeued(p.queue.Take())
+	defer p.mu.Unlock()
+	p.mu.route = via
+}
+
+func (p *peer) currentRoute() route {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.route
 }
 
 // disconnect ends our stream to the peer.
@@ -177,12 +207,15 @@ func (p *peer) dequeued(bodies []Frame) {
 	p.mu.Unlock()
 }
 
-func (p *peer) write(conn net.Conn, closed <-chan struct{}) {
+func (p *peer) write(ctx context.Context, conn net.Conn, ended <-chan struct{}) error {
 	var buffer []byte
-	for {
+	for last := false; !last; {
 		select {
-		case <-closed:
-			return
+		case <-ended:
+			return net.ErrClosed
+		case <-ctx.Done():
+			p.setRoute(route{})
+			last = true // the queue may have the rest of a frame
 		case <-p.queue.Ready():
 		}
 		bodies := p.queue.Take()
@@ -192,7 +225,7 @@ func (p *peer) write(conn net.Conn, closed <-chan struct{}) {
 			for n < len(bodies) && (n == 0 || len(buffer) < 1<<20) {
 				var err error
 				if buffer, err = bodies[n].Append(buffer); err != nil {
-					return
+					return err
 				}
 				n++
 			}
@@ -202,13 +235,14 @@ func (p *peer) write(conn net.Conn, closed <-chan struct{}) {
 			bodies = bodies[n:]
 			if err != nil {
 				p.dequeued(bodies)
-				return
+				return err
 			}
 		}
 		if cap(buffer) > 2<<20 {
 			buffer = nil
 		}
 	}
+	return nil
 }
 
 // search looks for a member that dials this one, and does not answer at the address at which it is dialled. The
@@ -251,46 +285,39 @@ func (p *peer) search() bool {
 func (t *Transport) hasStreamFrom(id znode.MemberID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, h := range t.mu.streams {
-		if h.From == id {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.mu.streams, func(in *accepted) bool { return in.hello.From == id })
 }
 
 // confirm reports whether the process that sent a hello is really the member. If our stream reaches
 // another process with that number, one of the two is an impostor, or the one that we reach has
-// died unnoticed. The member's address decides: the process that answers there is the member.
+// died unnoticed. The member's address decides: the process that answers there is the member. If neither has
+// ever answered there, the first one stays; its connection ends within seconds of its death.
 func (p *peer) confirm(incarnation uint64) bool {
 	if p == nil {
 		return true // it wants to join, and comes from the address that it says
 	}
-	p.mu.Lock()
-	conn, other := p.mu.conn, p.mu.conn != nil && p.mu.incarnation != incarnation
-	p.mu.Unlock()
-	if !other {
+	via := p.currentRoute()
+	if via.conn == nil || via.incarnation == incarnation {
 		return true
 	}
 	probe, answer, err := p.t.Dial(p.id, p.address(), PurposeWho)
 	if err == nil {
 		_ = probe.Close()
-		if answer.Incarnation != incarnation {
-			return false
-		}
 	}
-	_ = conn.Close() // it leads to a dead process
+	if err == nil && answer.Incarnation != incarnation || err != nil && via.borrowed {
+		return false
+	}
+	_ = via.conn.Close() // it leads to a dead process
 	return true
 }
 
-// dropImpostors ends the streams of other processes with the number of a member that was reached
-// at its address.
+// dropImpostors ends the streams of other processes with the number of a member that was reached.
 func (t *Transport) dropImpostors(member znode.MemberID, incarnation uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for conn, h := range t.mu.streams {
-		if h.From == member && h.Incarnation != incarnation {
-			_ = conn.Close()
+	for _, in := range t.mu.streams {
+		if in.hello.From == member && in.hello.Incarnation != incarnation {
+			_ = in.conn.Close()
 		}
 	}
 }

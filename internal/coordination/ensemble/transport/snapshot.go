@@ -60,7 +60,7 @@ func (t *Transport) streamSnapshot(to znode.MemberID, frame []byte, body io.Read
 	if p == nil {
 		return errors.New("it has left the ensemble")
 	}
-	conn, _, err := t.Dial(to, p.address(), PurposeSnapshot)
+	conn, err := p.connectForSnapshot()
 	if err != nil {
 		return err
 	}
@@ -80,4 +80,65 @@ func (t *Transport) streamSnapshot(to znode.MemberID, frame []byte, body io.Read
 		return fmt.Errorf("the receiver did not confirm the snapshot: %w", err)
 	}
 	return nil
+}
+
+// connectForSnapshot dials the peer, or has the peer dial.
+func (p *peer) connectForSnapshot() (net.Conn, error) {
+	if !p.currentRoute().borrowed {
+		if conn, _, err := p.t.Dial(p.id, p.address(), PurposeSnapshot); err == nil || p.t.lentBy(p.id) == nil {
+			return conn, err
+		}
+	}
+	if p.send(EncodedFrame(EndFrame(BeginFrame(nil, frameFetch), 0))) {
+		select {
+		case conn := <-p.fetchers:
+			return conn, nil
+		case <-time.After(p.t.stallAfter + DialTimeout):
+		case <-p.ctx.Done():
+		}
+	}
+	return nil, errors.New("it cannot be dialled, and has not fetched the snapshot")
+}
+
+// fetchSnapshot receives a snapshot from a member that cannot dial this one.
+func (t *Transport) fetchSnapshot(from znode.MemberID) {
+	p := t.peer(from)
+	if p == nil {
+		return
+	}
+	conn, _, err := t.Dial(from, p.address(), PurposeFetch)
+	if err == nil {
+		defer conn.Close()
+		defer context.AfterFunc(t.ctx, func() { _ = conn.Close() })()
+		err = t.serveSnapshot(conn, from)
+	}
+	if err != nil {
+		t.refused("ensemble connection closed", p.address(), err)
+	}
+}
+
+// fetcher is an accepted connection in the hands of a snapshot's sender. Close gives it back.
+type fetcher struct {
+	net.Conn
+	release context.CancelFunc
+}
+
+func (f fetcher) Close() error {
+	f.release()
+	return nil
+}
+
+// serveFetch gives a connection to the snapshot that waits for it, and returns when that is sent.
+func (t *Transport) serveFetch(conn net.Conn, from znode.MemberID) error {
+	inUse, release := context.WithCancel(t.ctx)
+	defer release()
+	if p := t.peer(from); p != nil && t.isProtected(conn) {
+		select {
+		case p.fetchers <- fetcher{conn, release}:
+			<-inUse.Done()
+			return nil
+		case <-time.After(helloTimeout):
+		}
+	}
+	return fmt.Errorf("no snapshot waits for member %d", from)
 }

@@ -2,11 +2,13 @@
 // its own for each snapshot. It dials, accepts, encrypts, logs in, exchanges hellos, and checks frames (frame.go has
 // the protocol). Package ensemble decides whom to accept, and what the frames mean.
 //
-// Each other member has a goroutine that dials it and writes our stream; each accepted connection has one that reads.
+// Each other member has a goroutine that dials it and writes our stream; each connection has one that reads. If only
+// one of two members can dial, both streams share its connection (borrow.go).
 // Frames can be lost when a stream ends, and never overtake each other within one.
 package transport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -91,7 +93,7 @@ type Transport struct {
 	mu     struct {
 		sync.Mutex
 		addr        string                    // of the first listener
-		streams     map[net.Conn]Hello        // of other members to this one
+		streams     []*accepted               // the oldest first
 		hosts       map[znode.MemberID]string // from which they came last
 		started     bool
 		lastRefusal map[string]time.Time
@@ -144,7 +146,6 @@ func New(o Options) (t *Transport, err error) {
 		return nil, fmt.Errorf("logins between members: %w", err)
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.mu.streams = make(map[net.Conn]Hello)
 	t.gate = gate.New(gate.Config{
 		CannotAccept: "cannot accept an ensemble member; retrying", Total: AcceptedMax, Displace: true, Essential: true, Logger: o.Logger,
 		HandshakeFailed: t.closed,
@@ -170,7 +171,7 @@ func (t *Transport) Reach(addresses map[znode.MemberID]string) {
 		}
 		p := before[id]
 		if p == nil {
-			p = &peer{t: t, id: id, queue: queue.NewMailbox[Frame](), kick: make(chan struct{}, 1)}
+			p = &peer{t: t, id: id, queue: queue.NewMailbox[Frame](), kick: make(chan struct{}, 1), fetchers: make(chan fetcher)}
 			p.ctx, p.cancel = context.WithCancel(t.ctx)
 			if t.mu.started {
 				t.wg.Go(p.run)
@@ -195,16 +196,14 @@ func (t *Transport) Reach(addresses map[znode.MemberID]string) {
 // peer is the member with a number, nil if there is none.
 func (t *Transport) peer(id znode.MemberID) *peer { return (*t.peers.Load())[id] }
 
-// Start accepts the other members, and dials them.
-func (t *Transport) Start(listeners []net.Listener) {
-	for _, l := range listeners {
-		t.ServeAt(l)
-	}
+// Start dials the other members. A second call has no effect.
+func (t *Transport) Start() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.mu.started = true; len(listeners) > 0 {
-		t.mu.addr = listeners[0].Addr().String()
+	if t.mu.started {
+		return
 	}
+	t.mu.started = true
 	for _, p := range *t.peers.Load() {
 		t.wg.Go(p.run)
 	}
@@ -223,9 +222,14 @@ func (t *Transport) Go(work func(context.Context)) { t.wg.Go(func() { work(t.ctx
 // Disconnect ends this member's stream to another one, which is then dialled again.
 func (t *Transport) Disconnect(id znode.MemberID) { t.peer(id).disconnect() }
 
-// ServeAt accepts members on one more listener, which Stop closes.
-func (t *Transport) ServeAt(listener net.Listener) {
-	t.wg.Go(func() { t.gate.Serve(listener, t.encryption.accepting(), t.accept) })
+// ServeAt accepts members on more listeners, which Stop closes.
+func (t *Transport) ServeAt(listeners ...net.Listener) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, listener := range listeners {
+		t.mu.addr = cmp.Or(t.mu.addr, listener.Addr().String())
+		t.wg.Go(func() { t.gate.Serve(listener, t.encryption.accepting(), t.accept) })
+	}
 }
 
 // Stop closes all connections and waits for the goroutines.
