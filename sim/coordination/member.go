@@ -151,7 +151,7 @@ func (m *member) open() error {
 	logger := w.Logger(m.name, slog.LevelInfo)
 	stepped, err := ensemble.NewStepped(ensemble.Config{
 		ID: m.id, Peers: list.Peers, Observers: list.Observers, Seats: list.Seats, Joinable: list.Joinable,
-		Notes: [][]byte{m.note}, FirstStart: config.firstStart && !m.disk.replaced,
+		Notes: [][]byte{m.note}, AwaitAll: true, FirstStart: config.firstStart && !m.disk.replaced,
 		Dir: dataDir, FS: &lifeFS{m.disk, life, m.disk.mem}, TickTime: config.tick, InitLimit: initLimit,
 		SnapshotEntries: config.snapshotEntries, SnapshotBytes: 20_000, KeepEntries: config.keepEntries,
 		CacheBytes: config.cacheBytes, ContainerCheckInterval: time.Second, Logger: logger,

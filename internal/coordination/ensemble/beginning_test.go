@@ -266,6 +266,8 @@ func TestSingleServerLosesItsVote(t *testing.T) {
 // TestObserverHasTheLastCopy: the only voter has a new disk while its observer is down.
 func TestObserverHasTheLastCopy(t *testing.T) {
 	c := newMachines()
+	c.config.AwaitAll = true
+	c.config.AwaitAll = true
 	c.config.Observers = ids{2}
 	c.startWith(t, ids{1, 2}, 1, 2)
 	c.write(t, c.awaitLeader(t), 1)
@@ -276,10 +278,9 @@ func TestObserverHasTheLastCopy(t *testing.T) {
 	}
 }
 
-// TestFirstStartWithoutAnObserver needs the operator's word.
 func TestFirstStartWithoutAnObserver(t *testing.T) {
 	c := newMachines()
-	c.config.Observers, c.config.FirstStart = ids{3}, true
+	c.config.Observers = ids{3}
 	c.startWith(t, ids{1, 2, 3}, 1, 2)
 	c.awaitLeader(t)
 }

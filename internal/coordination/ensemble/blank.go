@@ -54,7 +54,7 @@ func (r *recovery) leaveBlank() {
 	}
 }
 
-// beginEnsemble takes part in a new ensemble, if there is evidence that no other exists.
+// beginEnsemble takes part in a new ensemble, if nothing shows that another one exists.
 func (r *recovery) beginEnsemble() {
 	if r.beginsWithout() || r.own != nil && !r.members.votes(r.members.self) {
 		return // until it has an id
@@ -71,7 +71,7 @@ func (r *recovery) beginEnsemble() {
 	switch {
 	case len(missing) == 0:
 		r.m.logger.Info("every member answers that it is empty; a new ensemble begins")
-	case waited > r.m.config.initTimeout() && r.vouchedFor() && r.members.majority(r.answered) && r.memberWithOtherList() == 0:
+	case waited > r.silenceWait() && r.vouchedFor() && r.members.majority(r.answered) && r.memberWithOtherList() == 0:
 		r.m.logger.Warn("a new ensemble begins without the members that do not answer", "missing", missing)
 	default:
 		return
@@ -90,14 +90,13 @@ func (r *recovery) reliesOnSilence() bool {
 	return r.m.config.Joinable && r.members.decidesAlone() && r.own == nil && !r.m.config.FirstStart
 }
 
-// vouchedFor reports whether a majority may begin without the rest. Without a state to begin with, that needs the
-// operator's word on this member. With one, each of the majority must have a state, or have been told to copy the one
-// that the operator has chosen. A member that is merely empty does not count: it may have lost its disk after this
-// very ensemble had begun.
+// vouchedFor reports whether a majority may begin without the rest. With a state to begin with, each of the majority
+// must have a state, or have been told to copy the one that the operator has chosen. A member that is merely empty does
+// not count: it may have lost its disk after this very ensemble had begun.
 func (r *recovery) vouchedFor() bool {
 	_, best := r.bestOffer()
 	if best.checksum == 0 {
-		return r.m.config.FirstStart
+		return r.m.config.FirstStart || r.silenceMeansEmpty()
 	}
 	return r.members.roster().Majority(func(id znode.MemberID) bool {
 		if id == r.members.self {
@@ -158,13 +157,18 @@ func (r *recovery) logWaiting() {
 	var missing []string
 	for _, id := range r.silentMembers() {
 		what := "does not answer"
-		if r.members.link(id).refuses(r.now) {
+		if r.hasData[id] {
+			what = "answers only at its client port, and may have data"
+		} else if r.members.link(id).refuses(r.now) {
 			what = "refuses connections"
 		}
 		missing = append(missing, fmt.Sprintf("server.%d at %s %s", roster.NumberOf(id), r.members.address(id), what))
 	}
 	hint := "start them; a single server that is to grow needs a restart with the new server.N lines. " +
 		"For a first start without them, see: understudy coordinator new-ensemble --help"
+	if _, best := r.bestOffer(); best.checksum == 0 && !r.m.copiesFirst && r.silenceMeansEmpty() {
+		hint = fmt.Sprintf("start them, or an empty ensemble begins without them, %v after the start (initLimit)", r.silenceWait())
+	}
 	if len(missing) == 0 {
 		hint = "start the member that has the ensemble's state; if new-ensemble copy was run on it, too, see new-ensemble --help"
 	}

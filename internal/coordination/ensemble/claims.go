@@ -28,21 +28,20 @@ func (c *claims) contested() bool {
 	return c.olderCopy || c.changes.desired.Contested && !c.m.config.FirstStart
 }
 
-// hasRival reports whether a server that waits for a longer list is dialled by another ensemble. It serves no clients in
-// any case, so this only names the likely cause.
+// hasRival reports whether a member that waits for others is dialled by another ensemble: they may have begun without it.
+// It has no majority in any case, so this names the likely cause, and ends read-only mode.
 func (c *claims) hasRival() bool {
-	return c.now.Sub(c.dialledAt) < c.m.config.initTimeout() && c.changes.awaitsOthers()
+	leaderless := c.leader == 0 && c.now.Sub(c.leaderlessSince) > leaderlessServingMax && c.members.votes(c.members.self)
+	return c.now.Sub(c.dialledAt) < soleVoterWait && (leaderless || c.changes.awaitsOthers())
 }
 
 func (c *claims) tick() {
 	stranger := c.m.greeter.stranger.Swap(nil)
-	if !c.members.decidesAlone() || c.members.roster().Listed != 0 {
-		stranger = nil
-	}
-	if stranger != nil {
+	claimed := stranger != nil && stranger.Members != noClaim
+	if claimed || stranger != nil && c.changes.awaitsOthers() {
 		c.dialledAt = c.now
 	}
-	claimed := stranger != nil && stranger.Members != noClaim
+	claimed = claimed && c.members.decidesAlone() && c.members.roster().Listed == 0
 	if claimed && !c.m.config.Chosen && !c.m.config.FirstStart {
 		c.remember()
 	}
@@ -93,7 +92,7 @@ func (c *claims) logWayOn(stranger *transport.Hello) {
 		hint = "its disk may have been empty, or an older copy. To join that ensemble, stop this server, write all server.N lines into zoo.cfg, " +
 			"and run understudy coordinator new-ensemble copy. To stay alone, stop that ensemble, and run new-ensemble keep here, " +
 			"or new-ensemble empty if this server has no data"
-	case !c.changes.awaitsOthers():
+	case !c.hasRival():
 		c.m.logger.Error("a member of an earlier ensemble still runs; with a majority, that ensemble serves clients, too",
 			append(attributes, "hint", "stop its members, and run understudy coordinator new-ensemble copy on each")...)
 		return

@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,9 +39,12 @@ type Config struct {
 	Joinable bool
 	// Notes are results of Member.Note from earlier starts, as far as they have outlived the member's data.
 	Notes [][]byte
-	// FirstStart is the operator's word that no listed member has data. An empty majority then begins an
-	// ensemble after InitLimit. Otherwise all members must answer.
+	// FirstStart is the operator's word that no listed member has data. It overrules AwaitAll and HasData.
 	FirstStart bool
+	// AwaitAll: an empty ensemble begins only when all members have answered. Otherwise a majority begins after InitLimit.
+	AwaitAll bool
+	// HasData, if not nil, asks the server of one of the Lines as a client. One with data prevents an empty ensemble.
+	HasData func(ctx context.Context, line string) bool
 	// Chosen: the operator has chosen the state that this member began with. No other ensemble contests that.
 	Chosen bool
 	// Dir is the data directory; it is created if missing, and locked.
@@ -174,6 +178,7 @@ type Status struct {
 	Proposals uint64              // requests that this member proposed as the leader
 	Proposed  metric.Sizes        // sizes of the entries with them
 
+	Contested  bool // another ensemble counts this member as its own
 	Damaged    bool // this member has started without all of its state
 	Recovering bool // it copies that of the others, and does not vote; also while a new ensemble starts
 }

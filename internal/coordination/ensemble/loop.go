@@ -443,7 +443,7 @@ func (l *loop) status() (s Status) {
 		}
 	}
 	s.Elections, s.Proposals, s.Proposed = l.elections, l.proposer.count, l.proposer.sizes
-	s.Damaged, s.Recovering = l.recovery.damaged, l.recovery.active
+	s.Damaged, s.Recovering, s.Contested = l.recovery.damaged, l.recovery.active, l.state() == stateContested
 	if !l.leads() {
 		return s
 	}

@@ -207,7 +207,7 @@ func (m *Member) recover() (err error) {
 }
 
 func (m *Member) start(listener net.Listener) {
-	awaitsName := m.awaitsName
+	awaitsName, listed := m.awaitsName, m.members.roster().Peers
 	m.wg.Go(func() { m.loop.run(m.stopping) })
 	m.wg.Go(func() { m.writer.run(m.stopping) })
 	m.wg.Go(func() { m.applier.run(m.stopping) })
@@ -219,6 +219,11 @@ func (m *Member) start(listener net.Listener) {
 		m.transport.Start()
 	}
 	m.transport.Go(func(context.Context) { m.connect(awaitsName) })
+	for _, p := range listed {
+		if p.ID != m.config.ID && m.config.HasData != nil {
+			m.transport.Go(func(ctx context.Context) { m.askClientPort(ctx, p) })
+		}
+	}
 	go m.finish(quit, announced)
 }
 
@@ -319,7 +324,7 @@ func (m *Member) askLoop(s *Status) {
 		s.CommittedIndex, s.Followers, s.Peers = a.CommittedIndex, a.Followers, a.Peers
 		s.SyncedFollowers, s.SyncedObservers, s.SyncedGuests = a.SyncedFollowers, a.SyncedObservers, a.SyncedGuests
 		s.Leading, s.Elections, s.Proposals, s.Proposed = a.Leading, a.Elections, a.Proposals, a.Proposed
-		s.Damaged, s.Recovering = a.Damaged, a.Recovering
+		s.Damaged, s.Recovering, s.Contested = a.Damaged, a.Recovering, a.Contested
 	case <-m.stopping:
 	}
 }

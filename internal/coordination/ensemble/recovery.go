@@ -28,6 +28,7 @@ import (
 type recovery struct {
 	*consensus
 	beginning
+	silence
 	m        *Member
 	election *election
 
@@ -107,6 +108,7 @@ func (r *recovery) begin(mark *wal.Recovery) {
 		r.own, r.offer, r.m.imported = r.m.imported, r.m.config.offerOf(r.m.imported), nil
 	}
 	r.answers, r.held = make(map[znode.MemberID]termAnswer), make(map[znode.MemberID]*heldAnswer)
+	r.hasData = make(map[znode.MemberID]bool)
 	r.since, r.askedAt, r.loggedAt = r.now, r.now, r.now
 	if r.blank {
 		r.loggedAt = r.now.Add(firstWaitingLog - waitingLogInterval)
@@ -175,6 +177,7 @@ func (r *recovery) tick() {
 	if !r.active {
 		return
 	}
+	r.noteMajority()
 	if r.blank && r.now.Sub(r.loggedAt) >= waitingLogInterval {
 		r.loggedAt = r.now
 		r.logWaiting()

@@ -104,11 +104,12 @@ func TestTwoReplacedDisksNeedAHand(t *testing.T) {
 	}
 }
 
-// An ensemble begins without a member that does not answer, but only on the operator's word. A third
+// The operator's word lets an ensemble that awaits all members begin without one. A third
 // member that starts later looks like one with a replaced disk, so it recovers.
 func TestFirstStartWithoutAMember(t *testing.T) {
 	c := newSteppedCluster(t)
 	c.config.InitLimit, c.config.TickTime, c.config.FirstStart = 5, time.Second, true
+	c.config.AwaitAll = true
 	for id := range znode.MemberID(3) {
 		c.replaceDisk(id + 1)
 	}

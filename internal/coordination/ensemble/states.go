@@ -18,7 +18,7 @@ const (
 	stateVoting    state = "participant"
 	stateGrowing   state = "growing"   // it was alone, and waits for the others of a longer list
 	stateJoining   state = "joining"   // it is one of those others
-	stateContested state = "contested" // it is alone, and another ensemble counts it as a member
+	stateContested state = "contested" // it is alone or has no leader, and another ensemble counts it as a member
 )
 
 // stateRules is what a member does in a state. In every state but stateAlone it connects to the others, and
@@ -33,7 +33,7 @@ type stateRules struct {
 var rulesByState = map[state]stateRules{
 	stateAlone:     {serves: true, votes: true, mode: ModeStandalone},
 	stateEmpty:     {unready: "this member has no data, and waits for the other members"},
-	stateCopying:   {serves: true, mode: ModeObserver, unready: "this member copies the others' state, and does not vote yet"},
+	stateCopying:   {serves: true, mode: ModeFollower, unready: "this member copies the others' state, and does not vote yet"},
 	stateGuest:     {serves: true, mode: ModeObserver},
 	stateObserving: {serves: true, mode: ModeObserver},
 	stateVoting:    {serves: true, votes: true, mode: ModeFollower},
@@ -111,6 +111,8 @@ func (m *Member) mode() Mode {
 		return ModeLeader
 	case m.members.roster().Weightless(m.config.ID):
 		return ModeFollower
+	case c.mode == ModeFollower && !m.members.votes(m.config.ID): // it copies
+		return ModeObserver
 	default:
 		return c.mode
 	}

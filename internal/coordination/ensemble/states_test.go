@@ -128,10 +128,10 @@ func TestStates(t *testing.T) {
 	}{
 		{"single", nil, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{3}, 3) }, stateAlone, ModeStandalone, true,
 			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3, 1, 2) }},
-		{"first start", nil, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 2, 3) }, stateEmpty, ModeLooking, false,
+		{"first start", nil, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateEmpty, ModeLooking, false,
 			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 1) }},
 		{"new disk", ids{1, 2, 3, 4, 5}, func(t *testing.T, c *steppedCluster) { c.kill(5); c.replaceDisk(3); c.start(t, 3) },
-			stateCopying, ModeObserver, false, func(t *testing.T, c *steppedCluster) { c.start(t, 5) }},
+			stateCopying, ModeFollower, false, func(t *testing.T, c *steppedCluster) { c.start(t, 5) }},
 		{"not added", ids{1, 2}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateGuest, ModeObserver, true, add},
 		{"removed", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) { c.change(t, peersOf(1, 2)) }, stateGuest, ModeObserver, true, add},
 		{"observer", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) {
@@ -212,9 +212,10 @@ func TestSessionIsOutlastedBeforeServingEnds(t *testing.T) {
 	}
 }
 
-// TestNoEnsembleBeginsNextToASingleServer grows it with the new members first.
+// TestNoEnsembleBeginsNextToASingleServer grows it with the new members first, while it is down.
 func TestNoEnsembleBeginsNextToASingleServer(t *testing.T) {
 	c := newMachines()
+	c.config.AwaitAll = true
 	c.startWith(t, ids{1}, 1)
 	c.write(t, c.awaitLeader(t), 1)
 	c.kill(1)

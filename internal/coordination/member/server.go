@@ -34,6 +34,8 @@ type Config struct {
 	// MemberLines are what clients read of the Members in /zookeeper/config.
 	MemberLines map[znode.MemberID]string
 	Reconfig    zkserver.Reconfig
+	// AwaitAll keeps an empty majority from beginning an ensemble without the other Members.
+	AwaitAll bool
 	// QuorumOnAllInterfaces opens the raft port on all interfaces, not only on this member's address.
 	QuorumOnAllInterfaces bool
 	// MemberSecurity encrypts the connections between the members; nil does not.
@@ -128,7 +130,7 @@ func (c *Config) ofEnsemble() ensemble.Config {
 	return ensemble.Config{
 		ID: c.ID, Peers: c.Members, Observers: c.Observers, Seats: c.Seats, Lines: c.MemberLines,
 		Joinable: len(c.Members) > 0 && c.Reconfig.Enabled, Notes: c.readNotes(),
-		FirstStart: noted[firstStart] != "", Chosen: noted[importFolder] != "",
+		FirstStart: noted[firstStart] != "", Chosen: noted[importFolder] != "", AwaitAll: c.AwaitAll, HasData: c.listedHasData,
 		OnAllInterfaces: c.QuorumOnAllInterfaces, Security: c.MemberSecurity, Login: c.MemberLogin,
 		Dir: c.DataDir, FS: c.FS, Import: c.firstState, Found: c.found, CheckImport: c.checkSources,
 		TickTime: c.TickTime, InitLimit: c.InitLimit, SyncLimit: c.SyncLimit,

@@ -216,10 +216,17 @@ func printDIRS(r reporter, b *strings.Builder) {
 }
 
 func printDISK(r reporter, b *strings.Builder) {
-	room := r.server.member.Status().Room
+	status := r.server.member.Status()
+	room := status.Room
 	fmt.Fprintf(b, "Full: %t\n", room.Full)
 	if room.Lasts >= 0 {
 		fmt.Fprintf(b, "Seconds left: %d\n", room.Lasts/time.Second)
+	}
+	switch {
+	case status.Recovering && status.Damaged:
+		b.WriteString("Data: copying\n")
+	case status.Recovering:
+		b.WriteString("Data: none\n")
 	}
 }
 

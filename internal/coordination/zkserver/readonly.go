@@ -17,7 +17,7 @@ const modeReadOnly ensemble.Mode = "read-only"
 func (s *Server) status() ensemble.Status {
 	status := s.member.Status()
 	whole := !status.Recovering && status.AppliedZxid != 0 && status.AppliedIndex >= status.CommittedIndex
-	if s.config.ReadOnlyMode && whole && !s.member.Serving() && !s.member.HasLeader() {
+	if s.config.ReadOnlyMode && whole && !status.Contested && !s.member.Serving() && !s.member.HasLeader() {
 		status.Mode = modeReadOnly
 	}
 	return status

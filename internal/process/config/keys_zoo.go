@@ -144,6 +144,7 @@ var zooKeys = index(sorted(zooTLSKeys("ssl.", "clients"), zooTLSKeys("ssl.quorum
 	{"throttled_op_wait_time", Int, "0", nil, readOnly, noEffect, "says when a request counts as throttled"},
 	{"tickTime", Int, "3000", atLeast(1), readOnly, supported, "The unit of the times in ticks, in milliseconds."},
 	{"txnLogSizeLimitInKb", Long, "-1", nil, readOnly, noEffect, "rolls the log by size; ours rolls by itself"},
+	{"understudy.first.start.awaits.all", Bool, "false", nil, readOnly, supported, "Whether an empty ensemble begins only when every listed member has answered. Otherwise a majority begins after initLimit, even if a member with data is down. Not a ZooKeeper key."},
 	{"understudy.http.address", String, unset, nil, readOnly, supported, "Where the member serves metrics and the console, for example 127.0.0.1:9091. At other than loopback addresses, the console asks for a login. Not a ZooKeeper key."},
 	{"watchManagerName", String, "", nil, readOnly, noEffect, "names the Java class that keeps watches"},
 	{"znode.container.checkIntervalMs", Int, "60000", atLeast(1), readOnly, supported, "How often empty containers and znodes that have outlived their time are deleted, in milliseconds. ZooKeeper reads it as a JVM property only."},

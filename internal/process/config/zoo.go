@@ -48,6 +48,7 @@ type Zoo struct {
 	MaxFrameBytes          int // jute.maxbuffer
 
 	QuorumOnAllInterfaces bool
+	AwaitAll              bool // a first start needs every member
 	Reconfig              bool // clients can change the members
 	ReconfigByAnyone      bool // whatever the ACL of /zookeeper/config says
 	SeveralAddresses      bool // a member can have them
@@ -136,6 +137,7 @@ func ParseZoo(values map[string]string, strict bool) (*Zoo, []Warning, error) {
 	c.FourLetterWhitelist = s.list("4lw.commands.whitelist")
 	c.SnapshotCount = s.int("snapCount")
 	c.QuorumOnAllInterfaces = s.bool("quorumListenOnAllIPs")
+	c.AwaitAll = s.bool("understudy.first.start.awaits.all")
 	c.ContainerCheck = time.Duration(s.int("znode.container.checkIntervalMs")) * time.Millisecond
 	c.ExtendedTypes, c.EnforceQuota = s.bool("extendedTypesEnabled"), s.bool("enforceQuota")
 	c.Reconfig, c.ReconfigByAnyone, c.Standalone = s.bool("reconfigEnabled"), s.str("skipACL") == "yes", s.bool("standaloneEnabled")

@@ -4,6 +4,8 @@
 {{- $config := dict "quorumListenOnAllIPs" true "understudy.http.address" ":9404" "maxSessionTimeout" 60000 }}
 {{- /* With these two, the number of coordinators can change. */}}
 {{- $_ := merge $config (dict "standaloneEnabled" "false" "reconfigEnabled" true) }}
+{{- /* New pods must not begin an empty ensemble while those with the data are down. */}}
+{{- $_ = set $config "understudy.first.start.awaits.all" true }}
 {{- /* It lets every client reconfig. Without Secrets, the port of the members is as open to the same pods. */}}
 {{- if and $values.private (not $values.secrets) }}
 {{- $_ = set $config "skipACL" "yes" }}
