@@ -64,7 +64,7 @@ spec:
             - {name: ZOO_INIT_LIMIT, value: "60"}
             - {name: ZOO_SYNC_LIMIT, value: "10"}
             - {name: ZOO_DATA_LOG_DIR, value: /data}
-            - {name: ZOO_CFG_EXTRA, value: "quorumListenOnAllIPs=true maxSessionTimeout=60000 understudy.http.address=:9404"}
+            - {name: ZOO_CFG_EXTRA, value: "quorumListenOnAllIPs=true maxSessionTimeout=60000 understudy.http.address=:9404 understudy.first.start.awaits.all=true"}
           ports:
             - {name: client, containerPort: 2181}
             - {name: quorum, containerPort: 2888}

@@ -34,7 +34,7 @@ func Member(settings *config.Zoo, logger *slog.Logger) member.Config {
 		AdminAddr: settings.AdminAddress, Admin: zkserver.Admin{CommandURL: settings.AdminURL, Snapshots: settings.AdminSnapshots, Settings: settings.Shown()},
 		AdminTLS: settings.AdminTLS, AdminUnified: settings.AdminUnified,
 		ReadOnlyMode: settings.ReadOnlyMode, TrustEmpty: settings.TrustEmpty,
-		QuorumOnAllInterfaces: settings.QuorumOnAllInterfaces, Logger: logger,
+		QuorumOnAllInterfaces: settings.QuorumOnAllInterfaces, AwaitAll: settings.AwaitAll, Logger: logger,
 	}
 	if settings.ExtendedTypes {
 		converted.Options |= znode.ExtendedTypes
