@@ -136,6 +136,10 @@ func (c *MemberState) askForSpace(ctx context.Context, client zkclient.Config) {
 		switch key, value, _ := strings.Cut(strings.TrimSpace(line), ": "); key {
 		case "Full":
 			c.Full = value == "true"
+		case "Data":
+			if value == "copying" && c.Mode == "follower" { // it says so for probes, and does not vote yet
+				c.Mode = "observer"
+			}
 		case "Seconds left":
 			if seconds, err := strconv.ParseInt(value, 10, 64); err == nil {
 				c.SecondsLeft = &seconds
