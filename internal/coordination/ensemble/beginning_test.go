@@ -251,7 +251,7 @@ func TestSingleServerLosesItsVote(t *testing.T) {
 		c.startWith(t, ids{1}, 1)
 		c.write(t, c.awaitLeader(t), 1)
 		c.kill(1)
-		c.config.Observers, c.config.Seats = ids{1}, seats
+		c.config.Observers, c.config.Seats, c.config.AwaitAll = ids{1}, seats, true
 		c.startWith(t, ids{1, 2, 3}, 2, 3)
 		if c.run(t, c.anyServes) {
 			t.Fatal("an ensemble begins without its answer")
@@ -266,7 +266,6 @@ func TestSingleServerLosesItsVote(t *testing.T) {
 // TestObserverHasTheLastCopy: the only voter has a new disk while its observer is down.
 func TestObserverHasTheLastCopy(t *testing.T) {
 	c := newMachines()
-	c.config.AwaitAll = true
 	c.config.AwaitAll = true
 	c.config.Observers = ids{2}
 	c.startWith(t, ids{1, 2}, 1, 2)
