@@ -219,12 +219,6 @@ var coordinationBugs = []mutant.Bug{
 		Because: "they are to live exactly as long",
 	},
 	{
-		Name:    "stamps follow the wall clock back",
-		Edits:   expr(inEnsemble+"proposer.go", "max(p.lastStamp, p.wall(p.now).UnixMilli())", "p.wall(p.now).UnixMilli()"),
-		Caught:  []string{"stamp-backwards"},
-		Because: "times in Stat go back",
-	},
-	{
 		Name: "sync without asking the leader",
 		Edits: stmt(inEnsemble+"barriers.go", "	b.first = b.context + 1\n	b.ask()\n",
 			"	b.first = b.context + 1\n	b.applier.put(applyItem{barriers: b.asked})\n	b.asked = nil\n"),

@@ -199,7 +199,6 @@ var coordinationProofs = map[string]string{
 	"session-stolen":        "session given to anybody",
 	"snapshot-again":        "the log is compacted while a snapshot is sent",
 	"snapshot-state":        "snapshot that misses the last entry",
-	"stamp-backwards":       "stamps follow the wall clock back",
 	"start-refused":         "torn tail cut one frame too early",
 	"stopped-by-itself":     "an overwritten log keeps an entry too many",
 	"sync-read":             "sync without asking the leader",

@@ -29,10 +29,7 @@ type checker struct {
 	settled uint64 // last, as it was some time before the end
 	machine *znode.Machine
 	model   *treeModel
-	stamps  struct {
-		term uint64
-		time int64
-	}
+	term    uint64 // of the last batch
 
 	writes   map[writeKey]*outcome
 	sessions map[jute.SessionID]*sessionTruth
@@ -249,15 +246,12 @@ func (c *checker) apply(m *member, entry *pb.Entry) *canonical {
 	if c.w.OneIn(24) {
 		c.majorityHas(index, term)
 	}
-	if term == c.stamps.term && batch.TimeMs < c.stamps.time {
-		c.w.Fail("stamp-backwards", "entry %d of term %d has the time %d, an earlier one %d", index, term, batch.TimeMs, c.stamps.time)
-	}
 	before := c.machine.LastZxid()
 	epoch := before >> 32
-	if term > c.stamps.term {
+	if term > c.term {
 		epoch++ // as with ZooKeeper's NEWLEADER
 	}
-	c.stamps.term, c.stamps.time = term, batch.TimeMs
+	c.term = term
 	k := &canonical{term: term, data: bytes.Clone(data)}
 	next := c.machine.NextSequence(batch.Origin, batch.Incarnation)
 	c.machine.Apply(term, &batch, func(i int, r *znode.Result) {
@@ -358,7 +352,7 @@ func (c *checker) applied(m *member, index uint64, req *znode.Request, r *znode.
 	case znode.KindExpire:
 		if r.ClosedSession {
 			c.w.Counts["expiries"]++
-			c.expiredInTime(s, req, c.stamps.term)
+			c.expiredInTime(s, req, c.term)
 			c.expired(s, req)
 		}
 	}
@@ -461,7 +455,7 @@ func (c *checker) expired(s *sessionTruth, req *znode.Request) {
 		return
 	}
 	k := client.c.conn
-	leader := c.leaders[c.stamps.term]
+	leader := c.leaders[c.term]
 	if k.attachedAt == 0 || leader == nil || w.Now() < client.c.muteTo {
 		return
 	}

@@ -118,7 +118,6 @@
 //	ended-session-acts        a session does nothing after its end
 //	ended-session-served      a client is not served long after its session ended
 //	connection-lost-stale     the loss of a connection does not count against the session's next one
-//	stamp-backwards           a leader's timestamps do not go back
 //	hung-leader               a leader whose disk hangs is replaced, if all others are well
 //	member-refused            a member accepts the other members of its ensemble
 //	ensembles-mix             ... and none of another ensemble

@@ -19,9 +19,8 @@ type proposer struct {
 	carrier  carrier
 	wall     func(now time.Time) time.Time
 
-	proposed  map[znode.MemberID]proposedUpTo // in this term, by origin
-	lastStamp int64                           // in milliseconds; stamps never go back
-	namedIn   uint64                          // the term in which this leader proposed the ensemble's id
+	proposed map[znode.MemberID]proposedUpTo // in this term, by origin
+	namedIn  uint64                          // the term in which this leader proposed the ensemble's id
 
 	count uint64 // of requests that were proposed
 	sizes metric.Sizes
@@ -32,11 +31,8 @@ type proposer struct {
 // again.
 type proposedUpTo struct{ incarnation, last uint64 }
 
-// stamp returns the time of the next entry.
-func (p *proposer) stamp() int64 {
-	p.lastStamp = max(p.lastStamp, p.wall(p.now).UnixMilli())
-	return p.lastStamp
-}
+// stamp returns the time of the next entry. It follows the clock back, so that a wrong time ends with its correction.
+func (p *proposer) stamp() int64 { return p.wall(p.now).UnixMilli() }
 
 // propose stamps the leader's time into an encoded batch and proposes it.
 func (p *proposer) propose(encoded []byte, requests []znode.Request) bool {
