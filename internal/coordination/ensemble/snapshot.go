@@ -34,6 +34,9 @@ type snapshots struct {
 	// For tick: the bytes of log after the last snapshot when a calm began, and the ticks since then.
 	calmFrom int64
 	calmFor  int
+	// For relieveDisk: the log's size at the last tick, and the ticks for which it has been crowded.
+	logBytes   int64
+	crowdedFor int
 }
 
 // LastSnapshot describes the snapshot that a member has written or read last. It is zero if there is none.
@@ -51,6 +54,11 @@ func (s *snapshots) note(zxid jute.Zxid) {
 func (s *snapshots) save(id wal.SnapshotID, frozen *znode.Snapshot) {
 	m := s.m
 	begin := m.config.now()
+	if !s.fits(frozen) {
+		frozen.Close()
+		m.logger.Warn("no room for a snapshot; the log keeps growing")
+		return
+	}
 	var size int64
 	err := m.log.SaveSnapshot(id, func(w io.Writer) (err error) {
 		size, err = frozen.WriteTo(w)
@@ -77,6 +85,31 @@ func (s *snapshots) save(id wal.SnapshotID, frozen *znode.Snapshot) {
 	m.logger.Info("snapshot saved", "index", id.Index, "term", id.Term, "took", took.Round(time.Millisecond))
 }
 
+// fits measures a snapshot for a crowded volume first: one that fails halfway takes the room of the log's writes.
+func (s *snapshots) fits(frozen *znode.Snapshot) bool {
+	if !s.m.log.Crowded() {
+		return true
+	}
+	size, _ := frozen.WriteTo(io.Discard)
+	return s.m.log.MakeRoom(size)
+}
+
+// relieveDisk has a snapshot replace a log that crowds its volume: after each segment, and from time to time.
+func (s *snapshots) relieveDisk() {
+	if !s.m.log.Crowded() || s.m.applier.applied.Load() == 0 {
+		s.crowdedFor = 0
+		return
+	}
+	if s.saving.Load() {
+		return
+	}
+	bytes := s.m.log.Bytes()
+	if bytes != s.logBytes || s.crowdedFor%calmTicks == 0 {
+		s.m.applier.put(applyItem{forceSnapshot: true})
+	}
+	s.logBytes, s.crowdedFor = bytes, s.crowdedFor+1
+}
+
 // A member is calm if its log grows by less than a 64th of SnapshotBytes in calmTicks.
 const calmTicks = int(5 * time.Second / raftTick)
 
@@ -84,6 +117,7 @@ const calmTicks = int(5 * time.Second / raftTick)
 // disturbs few clients now, and the next start need not apply those writes, which takes several times as
 // long as reading their result.
 func (s *snapshots) tick() {
+	s.relieveDisk()
 	since, limit := s.m.applier.sinceBytes.Load(), s.m.config.SnapshotBytes
 	if since < s.calmFrom || since > s.calmFrom+limit/64 {
 		s.calmFrom, s.calmFor = since, 0
@@ -104,6 +138,12 @@ const heldLogFactor = 4
 func (s *snapshots) compactTo(id wal.SnapshotID, size int64) uint64 {
 	if s.m.members.alone() { // no other member needs a tail, and each start would read it
 		return id.Index
+	}
+	if s.m.log.Room().Full {
+		return id.Index
+	}
+	if s.m.log.Crowded() {
+		return min(id.Index, s.followersHave.Load())
 	}
 	index := id.Index - min(id.Index, s.m.config.KeepEntries)
 	if s.m.log.Bytes() > heldLogFactor*s.m.config.SnapshotBytes+size {

@@ -38,6 +38,7 @@ func Open(o Options) (*Log, error) {
 		return nil, err
 	}
 	if !o.Stepped {
+		l.segmentBytes = room.fitSegment(l.segmentBytes)
 		room.start()
 	}
 	return l, nil

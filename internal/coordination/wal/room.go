@@ -37,6 +37,8 @@ const (
 	restBallastBytes = 256 << 10
 	// A ballast is at most this part of its volume.
 	ballastShare = 10
+	// So is a segment, because the active one is never removed.
+	segmentShare = 16
 	roomPoll     = 50 * time.Millisecond
 	measureEvery = time.Second
 )
@@ -53,6 +55,14 @@ func newRoom(o *Options) *room {
 		o.FS = vfs.WithBallast(o.FS, r.ofLog, r.ofRest)
 	}
 	return r
+}
+
+// fitSegment returns the size of segments on this volume.
+func (r *room) fitSegment(bytes int64) int64 {
+	if total, _ := vfs.Space(r.fs, r.logDir); total > 0 {
+		return min(bytes, total/segmentShare)
+	}
+	return bytes
 }
 
 // start measures the volume until close, if its size is known.
@@ -129,6 +139,27 @@ func (l *Log) SurvivesFullDisk(err error) bool { return vfs.IsFull(err) && l.roo
 func (l *Log) NearlyStuck() bool {
 	r := l.room
 	return r.full.Load() && r.ofLog.Held()+r.usable.Load() < r.wanted.Load()/2
+}
+
+// Crowded reports whether the volume needs the space of the log's older segments. That begins long before it is full,
+// while a snapshot still fits.
+func (l *Log) Crowded() bool {
+	usable, older := l.room.usable.Load(), l.Bytes()
+	return usable >= 0 && older > 0 && (l.room.full.Load() || older > usable/3)
+}
+
+// MakeRoom reports whether a snapshot of this size fits. It takes the space from the log's ballast, if the segments that
+// the snapshot replaces give it back.
+func (l *Log) MakeRoom(bytes int64) bool {
+	const slack = 16 << 10 // the file's frame, and whole blocks
+	r := l.room
+	_, usable := vfs.Space(r.fs, l.dir)
+	missing := bytes + slack - usable
+	if usable < 0 || missing <= 0 {
+		return true
+	}
+	held := r.ofLog.Held()
+	return missing <= min(held, l.Bytes()/2) && r.ofLog.Resize(held-missing) == nil
 }
 
 // Room describes the log's volume.
