@@ -6,17 +6,19 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"understudy/internal/coordination/gate"
+	"understudy/internal/platform/descriptors"
 	"understudy/internal/platform/port"
 	"understudy/internal/security/keystore"
 )
 
 const (
-	adminConnectionsMax = 256
-	adminTimeout        = 30 * time.Second
+	adminConnectionsMax  = 256
+	adminDescriptorShare = 16 // they take at most this part of the process's file descriptors
+	adminTimeout         = 30 * time.Second
 )
 
 // serveAdmin opens the admin server. Clients do not need it, so a port that is taken, or a key that
@@ -31,24 +33,18 @@ func (c *Server) serveAdmin(config Config) {
 	if at, ok := listener.Addr().(*net.TCPAddr); ok && at.IP.IsLoopback() {
 		handler = onlyLocalNames(handler)
 	}
-	var open atomic.Int32
 	c.admin = &http.Server{
 		Addr: listener.Addr().String(), Handler: handler, MaxHeaderBytes: 16 << 10,
 		ReadHeaderTimeout: adminTimeout, ReadTimeout: adminTimeout, WriteTimeout: adminTimeout,
-		ErrorLog: slog.NewLogLogger(config.Logger.Handler(), slog.LevelDebug),
-		ConnState: func(conn net.Conn, state http.ConnState) {
-			if state == http.StateClosed {
-				open.Add(-1)
-			} else if state == http.StateNew && open.Add(1) > adminConnectionsMax {
-				conn.Close()
-			}
-		},
+		ErrorLog:  slog.NewLogLogger(config.Logger.Handler(), slog.LevelDebug),
+		ConnState: listener.follow,
 	}
+	c.admin.SetKeepAlivesEnabled(false) // an idle connection would keep its place
 	config.Logger.Info("admin server started", "address", c.admin.Addr)
 	c.serving.Go(func() { _ = c.admin.Serve(listener) }) // until Stop
 }
 
-func (c *Server) listenAdmin(config Config) (net.Listener, error) {
+func (c *Server) listenAdmin(config Config) (*gatedListener, error) {
 	var security *gate.Security
 	if config.AdminTLS != nil {
 		endpoint, err := keystore.NewEndpoint(*config.AdminTLS, config.Logger)
@@ -62,29 +58,46 @@ func (c *Server) listenAdmin(config Config) (net.Listener, error) {
 		}
 	}
 	listener, err := port.Listen("admin.serverPort", config.AdminAddr)
-	if err != nil || security == nil {
-		return listener, err
+	if err != nil {
+		return nil, err
 	}
-	secured := &securedListener{Listener: listener, conns: make(chan net.Conn), gate: gate.New(gate.Config{
-		CannotAccept: "cannot accept a client of the admin server; retrying", Total: adminConnectionsMax, Logger: config.Logger,
+	total := int64(adminConnectionsMax)
+	if limit := descriptors.Limit(); limit >= 0 {
+		total = min(total, limit/adminDescriptorShare)
+	}
+	gated := &gatedListener{Listener: listener, conns: make(chan net.Conn), gate: gate.New(gate.Config{
+		CannotAccept: "cannot accept a client of the admin server; retrying", Total: int(total), Displace: true, Essential: true, Logger: config.Logger,
 	})}
-	secured.open, secured.end = context.WithCancel(context.Background())
-	c.serving.Go(func() { secured.gate.Serve(listener, security, secured.pass) })
-	return secured, nil
+	gated.open, gated.end = context.WithCancel(context.Background())
+	c.serving.Go(func() { gated.gate.Serve(listener, security, gated.pass) })
+	return gated, nil
 }
 
-// securedListener gives the HTTP server the connections of a gate after their handshakes. The gate limits
-// the handshakes, and the HTTP server the connections after them.
-type securedListener struct {
+// gatedListener gives the HTTP server the connections of a gate. Those without a request make room for new ones, so that
+// they keep no probe out.
+type gatedListener struct {
 	net.Listener
-	gate  *gate.Gate
-	conns chan net.Conn
-	open  context.Context
-	end   context.CancelFunc
+	gate   *gate.Gate
+	conns  chan net.Conn
+	leaves sync.Map // by connection: the function that tells the gate of its end
+	open   context.Context
+	end    context.CancelFunc
 }
 
-func (l *securedListener) pass(conn net.Conn, leave func()) {
-	defer leave()
+func (l *gatedListener) follow(conn net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateActive:
+		l.gate.Settle(conn)
+	case http.StateClosed:
+		stored, _ := l.leaves.LoadAndDelete(conn)
+		if leave, ok := stored.(func()); ok {
+			leave()
+		}
+	}
+}
+
+func (l *gatedListener) pass(conn net.Conn, leave func()) {
+	l.leaves.Store(conn, leave)
 	select {
 	case l.conns <- conn:
 	case <-l.open.Done():
@@ -92,7 +105,7 @@ func (l *securedListener) pass(conn net.Conn, leave func()) {
 	}
 }
 
-func (l *securedListener) Accept() (net.Conn, error) {
+func (l *gatedListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-l.conns:
 		return conn, nil
@@ -101,7 +114,7 @@ func (l *securedListener) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *securedListener) Close() error {
+func (l *gatedListener) Close() error {
 	l.end()
 	l.gate.Close()
 	return nil

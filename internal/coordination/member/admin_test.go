@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -134,4 +135,24 @@ func TestAdminServerWithTLS(t *testing.T) {
 		t.Fatalf("without its key, the admin server must stay closed: %v", err)
 	}
 	stop(t, c)
+}
+
+func TestIdleConnectionsKeepNoProbeOut(t *testing.T) {
+	c, err := Start(t.Context(), Config{DataDir: t.TempDir(), AdminAddr: "127.0.0.1:0"})
+	must.NoError(t, err)
+	defer stop(t, c)
+	for _, request := range []string{"", "GET /ruok HTTP/1.1\r\nHost: localhost\r\n\r\n"} {
+		for i := range adminConnectionsMax + 1 {
+			conn, err := net.Dial("tcp", c.admin.Addr)
+			must.NoError(t, err)
+			defer conn.Close()
+			if request == "" {
+				continue
+			}
+			io.WriteString(conn, request)
+			if answer, err := io.ReadAll(conn); !strings.HasPrefix(string(answer), "HTTP/1.1 200") {
+				t.Fatalf("request %d: %q, %v", i, answer, err)
+			}
+		}
+	}
 }
