@@ -80,7 +80,7 @@ type desiredList struct {
 	Since uint64        `json:"since"` // Listed of the roster at that time
 	// New: the configuration has changed, and the member has not caught up with the ensemble since then.
 	New bool `json:"new,omitempty"`
-	// Order is the last reconfig whose list this member was started with. A reconfig rewrites no file, so
+	// Order is the last reconfig whose list this member was started with. A reconfig leaves zoo.cfg alone, so
 	// nothing else shows that a file is not older than the reconfig.
 	Order uint64 `json:"order,omitempty"`
 	// Contested: the member began alone, and another ensemble has claimed it since (claims.go).

@@ -27,6 +27,8 @@ type Members struct {
 	Peers    []roster.Peer // ascending; nil for a single server without a line
 	Changing bool          // the list before still counts, too
 	Leaving  []roster.Peer // its voters that are not among the Peers
+	// Reconfig identifies the finished reconfig that has made the list; 0 if none has, or if an earlier process knew of it.
+	Reconfig uint64
 	// ACLVersion is for Reconfigure: the version of the ACL of /zookeeper/config that has permitted the change.
 	// nil: the ACL does not count.
 	ACLVersion *int32
@@ -66,5 +68,9 @@ func (m *Member) Members() Members {
 			leaving = append(leaving, roster.Peer{ID: id, Address: known.Address, Line: known.Line, Role: roster.Voter, Seat: r.SeatsBefore[id]})
 		}
 	}
-	return Members{Peers: peers, Changing: r.Changing(), Leaving: leaving, listed: r.Listed}
+	members := Members{Peers: peers, Changing: r.Changing(), Leaving: leaving, listed: r.Listed}
+	if r.Reconfigured() && !r.Changing() && (r.Order != m.startedWith.Order || m.startedWith.Changing()) {
+		members.Reconfig = r.Order
+	}
+	return members
 }

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"understudy/internal/coordination/ensemble/roster"
 	"understudy/internal/coordination/ensemble/transport"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/wal"
@@ -35,8 +36,9 @@ type Member struct {
 	stalled     atomic.Bool    // see Stalled
 	keeps       atomic.Uint64  // above the Index of the latest roster that is durable
 
-	awaitsName bool // it does not listen yet; the raft loop's, once that runs
-	started    time.Time
+	awaitsName  bool // it does not listen yet; the raft loop's, once that runs
+	started     time.Time
+	startedWith *roster.Roster
 
 	// The parts. Each runs on its own goroutine, except for forward and snapshots.
 	loop      *loop
@@ -160,6 +162,7 @@ func (m *Member) recover() (err error) {
 	if err != nil {
 		return err
 	}
+	m.startedWith = m.members.roster()
 	m.log.UseMembers(m.members.confState())
 	if mark == nil {
 		if err := m.readImport(); err != nil {
@@ -207,7 +210,7 @@ func (m *Member) recover() (err error) {
 }
 
 func (m *Member) start(listener net.Listener) {
-	awaitsName, listed := m.awaitsName, m.members.roster().Peers
+	awaitsName := m.awaitsName
 	m.wg.Go(func() { m.loop.run(m.stopping) })
 	m.wg.Go(func() { m.writer.run(m.stopping) })
 	m.wg.Go(func() { m.applier.run(m.stopping) })
@@ -219,7 +222,7 @@ func (m *Member) start(listener net.Listener) {
 		m.transport.Start()
 	}
 	m.transport.Go(func(context.Context) { m.connect(awaitsName) })
-	for _, p := range listed {
+	for _, p := range m.startedWith.Peers {
 		if p.ID != m.config.ID && m.config.HasData != nil {
 			m.transport.Go(func(ctx context.Context) { m.askClientPort(ctx, p) })
 		}

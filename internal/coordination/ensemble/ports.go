@@ -14,7 +14,7 @@ import (
 	"understudy/internal/coordination/memberlist"
 )
 
-// A reconfig can give a member other ports than its configuration has. No file is rewritten, so the
+// A reconfig can give a member other ports than its configuration has. zoo.cfg is not rewritten, so the
 // roster names what has ended (retire). A configured port that is among those gives way to the one in
 // the list, also after a restart. Any other configured port is the operator's later choice, and counts.
 

@@ -45,6 +45,8 @@ type Config struct {
 
 	// File is the zoo.cfg, next to which the member notes the list of a reconfig; "" if there is none.
 	File string
+	// DynamicFile gets the list of each reconfig; "" if there is none.
+	DynamicFile string
 
 	DataDir string
 	LogDir  string // dataLogDir; "" is DataDir. It is not used with an FS
@@ -179,6 +181,9 @@ func (c *Server) start(ctx context.Context, config Config) error {
 	_ = move() // before the caller asks for Addr; FollowList reports a failure
 	c.serving.Go(func() { member.FollowList(move) })
 	c.serving.Go(func() { config.keepNotes(member) })
+	if config.DynamicFile != "" {
+		c.serving.Go(func() { config.keepDynamicFile(member) })
+	}
 	return nil
 }
 
