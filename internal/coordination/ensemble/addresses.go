@@ -22,12 +22,31 @@ func (m *membership) Addresses(id znode.MemberID, first string) []string {
 	return append([]string{first}, line.QuorumAddresses()[1:]...)
 }
 
-// SpareAddresses returns where else a member may be, if a reconfig and the configuration disagree about it. Either can
-// be the later one.
-func (m *membership) SpareAddresses(id znode.MemberID, first string) (addresses []string) {
+// secondAddresses have the second port of a member's line, if another line has the same first port and another second
+// one. The two may be on one machine, whatever their hosts are called: of Apache's servers only the leader opens the first
+// port. Here the member that starts first gets it, and the others listen on their second.
+func (m *membership) secondAddresses(id znode.MemberID) (addresses []string) {
 	r := m.roster()
-	if r.Order == 0 {
+	line, _ := memberlist.ParseMember(m.describe(r, id).Line)
+	shares := slices.ContainsFunc(slices.Concat(m.configured, r.Peers), func(p roster.Peer) bool {
+		other, _ := memberlist.ParseMember(p.Line)
+		return p.ID != id && other.QuorumPort == line.QuorumPort && other.ElectionPort != line.ElectionPort
+	})
+	if !shares || line.ElectionPort == 0 {
 		return nil
+	}
+	for _, one := range line.Addresses() {
+		addresses = append(addresses, one.ElectionAddress())
+	}
+	return addresses
+}
+
+// SpareAddresses returns where else a member may be: at its second port, or where a reconfig and the configuration disagree
+// about it. Either can be the later one.
+func (m *membership) SpareAddresses(id znode.MemberID, first string) []string {
+	r, addresses := m.roster(), m.secondAddresses(id)
+	if r.Order == 0 {
+		return addresses
 	}
 	for _, p := range slices.Concat(m.configured, r.Members()) {
 		if p.ID == id && p.Address != first && transport.Reachable(p.Address) && !r.Ended(id, p.Address) {
@@ -91,13 +110,23 @@ func eachListener(listener net.Listener) []net.Listener {
 	return []net.Listener{listener}
 }
 
-// listenAtAll opens this member's addresses. One is enough, because the network of another may be down. A
-// port that is taken is an error all the same: another process would answer for this member.
+// listenAtAll opens this member's port for the others.
 func (m *Member) listenAtAll() (net.Listener, error) {
+	listener, err := m.listenAt(m.members.Addresses(m.config.ID, m.config.Peers[m.config.ID]))
+	if second := m.members.secondAddresses(m.config.ID); errors.Is(err, syscall.EADDRINUSE) && second != nil {
+		m.logger.Info("the first port of this member's line is taken; using the second", "address", second[0])
+		return m.listenAt(second)
+	}
+	return listener, err
+}
+
+// listenAt opens addresses. One is enough, because the network of another may be down. A
+// port that is taken is an error all the same: another process would answer for this member.
+func (m *Member) listenAt(addresses []string) (net.Listener, error) {
 	var tried []string
 	var open listeners
 	var failed error
-	for _, addr := range m.members.Addresses(m.config.ID, m.config.Peers[m.config.ID]) {
+	for _, addr := range addresses {
 		if m.config.OnAllInterfaces {
 			addr = ":" + portOf(addr)
 		}

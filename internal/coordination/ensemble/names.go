@@ -79,7 +79,7 @@ func (m *Member) listenBeyondLoopback(ctx context.Context) {
 		routes, err = BeyondLoopback(ctx, own, others)
 	}
 	for _, host := range routes {
-		address := net.JoinHostPort(host, portOf(own))
+		address := net.JoinHostPort(host, portOf(m.Addr()))
 		listener, err := net.Listen("tcp", address)
 		if err == nil {
 			m.transport.ServeAt(listener)

@@ -132,13 +132,13 @@ func (l List) check(votersMin int) error {
 	for _, number := range l.Numbers() {
 		member := l[number]
 		for _, one := range member.Addresses() {
-			if other, twice := taken[one.QuorumAddress()]; twice {
+			if other, twice := taken[one.BothPorts()]; twice {
 				return fmt.Errorf("server.%d has the address of server.%d", number, other)
 			}
 			if one.QuorumPort == one.ElectionPort {
 				return fmt.Errorf("server.%d has the same port twice", number)
 			}
-			taken[one.QuorumAddress()] = number
+			taken[one.BothPorts()] = number
 		}
 		if !member.Observer {
 			voters++

@@ -15,7 +15,7 @@ import (
 type Member struct {
 	Host         string
 	QuorumPort   int    // raft uses it
-	ElectionPort int    // not used
+	ElectionPort int    // raft uses it if another member has taken QuorumPort
 	More         string // further addresses, each as host:quorumPort:electionPort, with bars between them
 	Observer     bool
 	ClientHost   string
@@ -38,6 +38,9 @@ func (m Member) QuorumAddress() string { return net.JoinHostPort(m.Host, strconv
 func (m Member) ElectionAddress() string {
 	return net.JoinHostPort(m.Host, strconv.Itoa(m.ElectionPort))
 }
+
+// BothPorts is host:quorumPort:electionPort. No two members can have the same.
+func (m Member) BothPorts() string { return fmt.Sprintf("%s:%d", m.QuorumAddress(), m.ElectionPort) }
 
 // ClientAddress is "" if the line has none.
 func (m Member) ClientAddress() string {
@@ -71,7 +74,7 @@ func (m Member) QuorumAddresses() (all []string) {
 
 // addresses is the part of the line before the role.
 func (m Member) addresses() string {
-	return strings.TrimSuffix(fmt.Sprintf("%s:%d|%s", m.QuorumAddress(), m.ElectionPort, m.More), "|")
+	return strings.TrimSuffix(m.BothPorts()+"|"+m.More, "|")
 }
 
 // String returns the line as /zookeeper/config has it, after "server.N=".

@@ -68,8 +68,12 @@ func (t *Transport) serve(conn net.Conn) error {
 		answer = min(h.Status, HelloMembers)
 	}
 	_ = conn.SetDeadline(time.Now().Add(helloTimeout))
-	if _, err := conn.Write(t.hello(h.From, h.Purpose, answer)); err != nil {
+	reply := t.hello(h.From, h.Purpose, answer)
+	if _, err := conn.Write(reply.Append(nil)); err != nil {
 		return err
+	}
+	if h.To != reply.From { // members can share a port; the sender logs it if it has no other address
+		return nil
 	}
 	if status != HelloWelcome {
 		return fmt.Errorf("hello of member %d refused: %s", h.From, status)

@@ -65,7 +65,7 @@ func (p *peer) borrow(ctx context.Context) {
 func (t *Transport) beginBorrowed(conn net.Conn, to znode.MemberID) error {
 	socket.BreakWhenSilent(conn, streamSilenceMin+helloTimeout)
 	_ = conn.SetWriteDeadline(time.Now().Add(t.stallAfter))
-	_, err := conn.Write(append(t.hello(to, PurposeStream, HelloMembers), t.members.StartsFrame()...))
+	_, err := conn.Write(append(t.hello(to, PurposeStream, HelloMembers).Append(nil), t.members.StartsFrame()...))
 	return err
 }
 

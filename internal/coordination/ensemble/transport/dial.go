@@ -13,6 +13,8 @@ import (
 	"understudy/internal/platform/socket"
 )
 
+var errOtherMember = errors.New(HelloNotMe.String())
+
 // Dial opens a connection to the first address of a member that answers, and exchanges hellos. A refusal
 // is evidence that the process is dead, so dial reports one only if all addresses refuse.
 func (t *Transport) Dial(to znode.MemberID, first string, why Purpose) (conn net.Conn, answer Hello, failed error) {
@@ -26,8 +28,12 @@ func (t *Transport) Dial(to znode.MemberID, first string, why Purpose) (conn net
 		}
 	}
 	for _, addr := range t.members.SpareAddresses(to, first) {
-		if conn, answer, err := t.dialAt(to, addr, why); err == nil {
+		conn, answer, err := t.dialAt(to, addr, why)
+		if err == nil {
 			return conn, answer, nil
+		}
+		if errors.Is(failed, errOtherMember) { // that says nothing about this member
+			failed = err
 		}
 	}
 	return nil, Hello{}, failed
@@ -55,11 +61,11 @@ func (t *Transport) dialAt(to znode.MemberID, addr string, why Purpose) (net.Con
 	return conn, answer, nil
 }
 
-// hello is this member's encoded hello.
-func (t *Transport) hello(to znode.MemberID, why Purpose, status HelloStatus) []byte {
+// hello is this member's hello.
+func (t *Transport) hello(to znode.MemberID, why Purpose, status HelloStatus) Hello {
 	h := t.members.Hello(to, why, status)
 	h.Entries = znode.BatchVersion
-	return h.Append(nil)
+	return h
 }
 
 func (t *Transport) greet(conn net.Conn, to znode.MemberID, addr string, why Purpose) (Hello, error) {
@@ -67,19 +73,19 @@ func (t *Transport) greet(conn net.Conn, to znode.MemberID, addr string, why Pur
 	if err := t.login.prove(conn, HostOf(addr)); err != nil {
 		return Hello{}, err
 	}
-	if _, err := conn.Write(t.hello(to, why, HelloMembers)); err != nil {
+	if _, err := conn.Write(t.hello(to, why, HelloMembers).Append(nil)); err != nil {
 		return Hello{}, err
 	}
 	answer, err := ReadHello(conn)
 	switch {
 	case err != nil:
 		return Hello{}, err
+	case answer.From != to:
+		return Hello{}, errOtherMember
 	case answer.Status != HelloWelcome && answer.Status < helloStarts:
 		return Hello{}, errors.New(answer.Status.String())
 	case t.members.IsCopy(answer.Incarnation):
 		return Hello{}, ErrCopiedDirectory
-	case answer.From != to:
-		return Hello{}, fmt.Errorf("member %d answers at the address of member %d", answer.From, to)
 	}
 	if why == PurposeStream && answer.Status >= helloStarts {
 		if _, err := conn.Write(t.members.StartsFrame()); err != nil {
