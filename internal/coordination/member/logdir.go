@@ -20,7 +20,7 @@ func placeLog(dataDir, logDir string, logger *slog.Logger) error {
 		return fmt.Errorf("dataLogDir: the log of %s was in %s, which is gone. Mount that disk. If it is lost: a member of an ensemble "+
 			"copies the others' state after understudy coordinator new-ensemble copy, and a single server needs understudy coordinator restore", dataDir, at)
 	}
-	if logDir == "" || filepath.Clean(logDir) == filepath.Clean(dataDir) {
+	if logDir == "" || filepath.Clean(logDir) == filepath.Clean(dataDir) || filepath.Clean(logDir) == place {
 		return nil
 	}
 	target, err := filepath.Abs(filepath.Join(logDir, "log"))

@@ -103,6 +103,9 @@ func (s *settings) members(c *Zoo, myid string) {
 		"write the lines of all members, or remove standaloneEnabled")
 	c.SeveralAddresses = s.bool("multiAddress.enabled")
 	s.require(c.SeveralAddresses || !c.Members.HasSeveralAddresses(), "multiAddress.enabled", "is false, and a member has several addresses", "set it to true, or give each member one")
+	if _, err := os.Stat(filepath.Join(c.DataDir, "myid")); (err == nil || myid != "") && c.InitLimit > 0 && c.SyncLimit > 0 {
+		c.DynamicFile = strings.TrimSpace(s.str("dynamicConfigFile")) // without these, a longer list would stop the next start
+	}
 	if len(c.Members) <= 1 {
 		c.MyID = 1
 		for id := range c.Members {
@@ -128,7 +131,8 @@ func (s *settings) members(c *Zoo, myid string) {
 			s.problems.add("myid", source, "cannot be read, and an ensemble's members need it", "write this member's number N of server.N into it")
 			return
 		}
-		myid = strings.TrimSpace(string(data))
+		myid, _, _ = strings.Cut(strings.TrimSpace(string(data)), "\n") // some scripts append the number at each start
+		myid = strings.TrimSpace(myid)
 	}
 	id, err := strconv.ParseUint(myid, 10, 31)
 	if _, member := c.Members[id]; err != nil || !member {
@@ -168,7 +172,8 @@ func (s *settings) uniqueMembers(c *Zoo) {
 	for _, id := range slices.Sorted(maps.Keys(c.Members)) {
 		member := c.Members[id]
 		name := "server." + strconv.FormatUint(id, 10)
-		for _, address := range member.QuorumAddresses() {
+		for _, one := range member.Addresses() {
+			address := one.BothPorts()
 			if other, double := seen[address]; double {
 				s.problems.add(name, address, "has the address of server."+strconv.FormatUint(other, 10), "give each member an address of its own")
 			}
@@ -182,15 +187,18 @@ func (s *settings) uniqueMembers(c *Zoo) {
 }
 
 // adoptClientPort takes the client address from this member's own server line. If clientPort is
-// set, too, both must agree.
+// set, too, both must agree, unless a reconfig can have written the line.
 func (s *settings) adoptClientPort(c *Zoo) {
 	member, found := c.Members[c.MyID]
 	if !found || member.ClientPort < 0 {
 		return
 	}
 	if c.ClientPort >= 0 && c.ClientPort != member.ClientPort {
-		s.problems.add("clientPort", s.str("clientPort"), "differs from this member's server line", "remove one of them")
-		return
+		if c.DynamicFile == "" {
+			s.problems.add("clientPort", s.str("clientPort"), "differs from this member's server line", "remove one of them")
+			return
+		}
+		s.warnings = append(s.warnings, Warning{"clientPort", s.str("clientPort"), "differs from this member's line in dynamicConfigFile, which counts"})
 	}
 	c.ClientPort = member.ClientPort
 	if member.ClientHost != "" {

@@ -54,9 +54,10 @@ type Zoo struct {
 	SeveralAddresses      bool // a member can have them
 	Standalone            bool // a single member is no ensemble
 
-	File    string          // that the keys were read from; "" if there is none
-	MyID    uint64          // 1 when standalone without a server line
-	Members memberlist.List // empty or one: standalone
+	File        string          // that the keys were read from; "" if there is none
+	DynamicFile string          // that a reconfig rewrites; "" if there is none
+	MyID        uint64          // 1 when standalone without a server line
+	Members     memberlist.List // empty or one: standalone
 
 	MemberTLS        *keystore.TLS // between members; nil: none
 	MembersDialPlain bool          // this member connects to others without TLS

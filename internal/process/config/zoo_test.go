@@ -66,7 +66,6 @@ func TestDynamicConfigFile(t *testing.T) {
 		{three + "clientPort=2181\n", "", "clientPort: does not belong into " + path},
 		{strings.ReplaceAll(strings.ReplaceAll(three, ":participant", ":observer"), "3888;", "3888:observer;"), "", "are all observers"},
 		{three, "dynamicConfigFile=" + path + ".next", "dynamicConfigFile=" + path + ".next: cannot be read"},
-		{three, "clientPort=2181", "clientPort=2181: differs from this member's server line"},
 	} {
 		if _, err := parse(bad.list, strings.Fields(bad.extra)...); err == nil || !strings.Contains(err.Error(), bad.want) {
 			t.Errorf("%q %s\n got  %v\n want %s", bad.list, bad.extra, err, bad.want)
@@ -115,7 +114,7 @@ func TestBadZooValues(t *testing.T) {
 		{three + "group.1=1 weight.1=1", ""},
 		{"standaloneEnabled=false", "standaloneEnabled=false: is false, and there is no server.N line; write the lines of all members, or remove standaloneEnabled"},
 		{three + "myid=4", "myid=4: there is no server.4 (from --override myid); write the N of this member's server.N line; a member that leaves keeps its line until it is stopped"},
-		{three + "server.3=a:1:9", "server.3=a:1: has the address of server.1; give each member an address of its own"},
+		{three + "server.3=a:1:2", "server.3=a:1:2: has the address of server.1; give each member an address of its own"},
 		{"server.1=a:1:2:observer server.2=b:1:2:observer initLimit=5 syncLimit=5 myid=1", "server.N: are all observers, and none could elect a leader; make at least one of them a participant"},
 		{"server.1=a:1:2 server.2=b:1:2 myid=1", "initLimit: is not set, and an ensemble needs it; set it, for example initLimit=10"},
 		{"secureClientPort=2281 ssl.clientAuth=none", "ssl.keyStore.location: is not set, and secureClientPort needs a certificate; name a file with a key and a certificate (JKS, PKCS#12 or PEM)"},
