@@ -19,7 +19,7 @@ import (
 // Member converts a checked zoo.cfg into the configuration of a member.
 func Member(settings *config.Zoo, logger *slog.Logger) member.Config {
 	converted := member.Config{
-		ID: roster.IDOf(settings.MyID), File: settings.File, DataDir: settings.DataDir, LogDir: settings.DataLogDir,
+		ID: roster.IDOf(settings.MyID), File: settings.File, DynamicFile: settings.DynamicFile, DataDir: settings.DataDir, LogDir: settings.DataLogDir,
 		TickTime: settings.TickTime, InitLimit: settings.InitLimit, SyncLimit: settings.SyncLimit,
 		MinSessionTimeout: settings.MinSessionTimeout, MaxSessionTimeout: settings.MaxSessionTimeout,
 		MaxClientConnections: settings.MaxClientConnections, MaxConnections: settings.MaxConnections,
