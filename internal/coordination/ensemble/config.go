@@ -144,6 +144,8 @@ type Status struct {
 	Term    uint64
 	Members int // observers included
 	Voters  int
+	// LacksVote: this member still copies the state, or is not on the list, whatever its Mode is.
+	LacksVote bool
 	// Followers are the other members with a live stream. SyncedFollowers and SyncedObservers are
 	// those that replicate without a gap. Known on the leader only.
 	Followers, SyncedFollowers, SyncedObservers int

@@ -310,7 +310,8 @@ func (m *Member) Status() Status {
 	_, s.Pending = m.forward.oldest()
 	m.View(func(machine *znode.Machine) { s.AppliedZxid = machine.LastZxid() })
 	m.askLoop(&s)
-	s.Mode = m.mode()
+	now := m.state.Load()
+	s.Mode, s.LacksVote = m.mode(), now == stateCopying || now == stateGuest
 	return s
 }
 

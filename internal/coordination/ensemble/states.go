@@ -3,6 +3,8 @@ package ensemble
 import (
 	"fmt"
 	"time"
+
+	"understudy/internal/coordination/ensemble/roster"
 )
 
 // state is what a member is to its ensemble. It is never stored: it follows from the list of members and
@@ -34,7 +36,7 @@ var rulesByState = map[state]stateRules{
 	stateAlone:     {serves: true, votes: true, mode: ModeStandalone},
 	stateEmpty:     {unready: "this member has no data, and waits for the other members"},
 	stateCopying:   {serves: true, mode: ModeFollower, unready: "this member copies the others' state, and does not vote yet"},
-	stateGuest:     {serves: true, mode: ModeObserver},
+	stateGuest:     {serves: true, mode: ModeFollower},
 	stateObserving: {serves: true, mode: ModeObserver},
 	stateVoting:    {serves: true, votes: true, mode: ModeFollower},
 	stateGrowing:   {votes: true, unready: "this server was alone, and waits for the other members of its new list"},
@@ -111,11 +113,21 @@ func (m *Member) mode() Mode {
 		return ModeLeader
 	case m.members.roster().Weightless(m.config.ID):
 		return ModeFollower
-	case c.mode == ModeFollower && !m.members.votes(m.config.ID): // it copies
+	case c.mode == ModeFollower && m.isToObserve():
 		return ModeObserver
 	default:
 		return c.mode
 	}
+}
+
+// isToObserve reports whether the list makes this member an observer, or else its own line. Any other member without a vote
+// reports that it follows, as in ZooKeeper: its vote may need pods that are only started when this one is ready.
+func (m *Member) isToObserve() bool {
+	r := m.members.roster()
+	if !r.Votes(m.config.ID) && !r.Observes(m.config.ID) {
+		r = &roster.Roster{Peers: m.members.configured}
+	}
+	return r.Observes(m.config.ID) && !r.Weightless(m.config.ID)
 }
 
 // Ready reports whether clients should use this member, and the next one may be restarted.

@@ -132,8 +132,8 @@ func TestStates(t *testing.T) {
 			func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 1) }},
 		{"new disk", ids{1, 2, 3, 4, 5}, func(t *testing.T, c *steppedCluster) { c.kill(5); c.replaceDisk(3); c.start(t, 3) },
 			stateCopying, ModeFollower, false, func(t *testing.T, c *steppedCluster) { c.start(t, 5) }},
-		{"not added", ids{1, 2}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateGuest, ModeObserver, true, add},
-		{"removed", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) { c.change(t, peersOf(1, 2)) }, stateGuest, ModeObserver, true, add},
+		{"not added", ids{1, 2}, func(t *testing.T, c *steppedCluster) { c.startWith(t, ids{1, 2, 3}, 3) }, stateGuest, ModeFollower, true, add},
+		{"removed", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) { c.change(t, peersOf(1, 2)) }, stateGuest, ModeFollower, true, add},
 		{"observer", ids{1, 2, 3}, func(t *testing.T, c *steppedCluster) {
 			c.change(t, append(peersOf(1, 2), roster.Peer{ID: 3, Role: roster.Observer}))
 		},
@@ -167,6 +167,9 @@ func TestStates(t *testing.T) {
 			mode := m.Status().Mode
 			if ready, why := m.Ready(); ready != test.ready || why == "" || mode != test.mode && (mode != ModeLeader || test.state != stateVoting) {
 				t.Errorf("mode %s, ready: %v, %q", mode, ready, why)
+			}
+			if lacks := m.Status().LacksVote; lacks != (test.state == stateGuest || test.state == stateCopying) {
+				t.Errorf("it lacks its vote: %v", lacks)
 			}
 			if len(m.members.otherVoters()) > 0 {
 				checkWithoutLeader(t, c, m)

@@ -223,9 +223,9 @@ func printDISK(r reporter, b *strings.Builder) {
 		fmt.Fprintf(b, "Seconds left: %d\n", room.Lasts/time.Second)
 	}
 	switch {
-	case status.Recovering && status.Damaged:
-		b.WriteString("Data: copying\n")
-	case status.Recovering:
+	case status.LacksVote:
+		b.WriteString("Votes: false\n")
+	case status.Recovering && !status.Damaged:
 		b.WriteString("Data: none\n")
 	}
 }
