@@ -136,8 +136,8 @@ func (c *MemberState) askForSpace(ctx context.Context, client zkclient.Config) {
 		switch key, value, _ := strings.Cut(strings.TrimSpace(line), ": "); key {
 		case "Full":
 			c.Full = value == "true"
-		case "Data":
-			if value == "copying" && c.Mode == "follower" { // it says so for probes, and does not vote yet
+		case "Votes":
+			if value == "false" && c.Mode == "follower" { // it says so for probes
 				c.Mode = "observer"
 			}
 		case "Seconds left":
