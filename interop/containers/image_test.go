@@ -52,6 +52,12 @@ func testCommands(t *testing.T, e *engine) {
 			echo conf >&3
 			grep -x dataDir=/data/version-2 <&3
 			grep -x 2 /data/myid`,
+		"the commands of Kubernetes' tutorial": `
+			if zookeeper-ready 2182 || start-zookeeper --misspelt=1; then exit 1; fi
+			start-zookeeper --servers=1 --client_port=2182 --data_dir=/data --data_log_dir=/data/log --heap=1G &
+			cub zk-ready localhost:2182 120
+			zookeeper-ready 2182
+			ls /data/log/*.wal`,
 		"a key that is appended for cp-zookeeper": `
 			echo clientPort=2182 >>/etc/kafka/zookeeper.properties
 			ZOOKEEPER_CLIENT_PORT=2181 /etc/confluent/docker/launch &
@@ -75,7 +81,7 @@ func testCommands(t *testing.T, e *engine) {
 			if cub kr-ready 127.0.0.1 8081 1; then exit 1; fi`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.CombinedOutput(t, e.inside(t, exec.CommandContext(harness.Limited(t), "podman", "run", "--rm", "--network=none", image, "bash", "-c", "set -ex"+script)))
+			harness.CombinedOutput(t, e.inside(t, exec.CommandContext(harness.Limited(t), "podman", "run", "--rm", "--network=none", "--hostname=zk-0", image, "bash", "-c", "set -ex"+script)))
 		})
 	}
 }
