@@ -57,7 +57,7 @@ var zooKeys = index(sorted(zooTLSKeys("ssl.", "clients"), zooTLSKeys("ssl.quorum
 	{"forceSync", String, "yes", nil, readOnly, noEffect, "allows acknowledging before the disk has the change; the disk always has it first"},
 	{"fsync.warningthresholdms", Long, "1000", nil, readOnly, noEffect, "sets when a slow disk is reported"},
 	{"globalOutstandingLimit", Int, "0", atLeast(0), readOnly, supported, "While this many requests of all clients are unfinished, each connection may have one; 0 for no limit. (ZooKeeper: 1000.)"},
-	{"initLimit", Int, unset, atLeast(1), readOnly, supported, "Ticks that a member may take to confirm a snapshot, and that a new ensemble waits for missing members."},
+	{"initLimit", Int, unset, atLeast(1), readOnly, supported, "Ticks that a member may take to confirm a snapshot, and that a new ensemble waits for missing members. A member with most of the weight waits 20 s at most."},
 	{"java.security.auth.login.config", String, "", nil, readOnly, supported, "The JAAS file that says how clients log in by SASL. ZooKeeper reads it as a JVM property only."},
 	{"java.security.krb5.conf", String, "/etc/krb5.conf", nil, readOnly, supported, "The file with the realms of Kerberos and their servers. ZooKeeper reads it as a JVM property only."},
 	{"java.security.krb5.kdc", String, "", nil, readOnly, supported, "The hosts of the default realm's servers, between colons. ZooKeeper reads it as a JVM property only."},

@@ -114,6 +114,7 @@ func TestBadZooValues(t *testing.T) {
 		{three + "group.1=1 weight.1=1", ""},
 		{"standaloneEnabled=false", "standaloneEnabled=false: is false, and there is no server.N line; write the lines of all members, or remove standaloneEnabled"},
 		{three + "myid=4", "myid=4: there is no server.4 (from --override myid); write the N of this member's server.N line; a member that leaves keeps its line until it is stopped"},
+		{three + "server.1=a:1:2;3 clientPort=4", "clientPort=4: differs from this member's server line; remove one of them"},
 		{three + "server.3=a:1:2", "server.3=a:1:2: has the address of server.1; give each member an address of its own"},
 		{"server.1=a:1:2:observer server.2=b:1:2:observer initLimit=5 syncLimit=5 myid=1", "server.N: are all observers, and none could elect a leader; make at least one of them a participant"},
 		{"server.1=a:1:2 server.2=b:1:2 myid=1", "initLimit: is not set, and an ensemble needs it; set it, for example initLimit=10"},
@@ -316,5 +317,14 @@ func TestAdminAddress(t *testing.T) {
 		if err != nil || c.AdminAddress != want {
 			t.Errorf("%s: %+v, %v", lines, c, err)
 		}
+	}
+}
+
+func TestOnlyTheFirstLineOfMyidCounts(t *testing.T) {
+	dir := t.TempDir()
+	must.NoError(t, os.WriteFile(filepath.Join(dir, "myid"), []byte("2\r\n2\r\n"), 0o644))
+	c, _, err := ParseZoo(map[string]string{"dataDir": dir, "initLimit": "5", "syncLimit": "2", "server.1": "a:1:2", "server.2": "b:1:2"}, false)
+	if err != nil || c.MyID != 2 {
+		t.Errorf("member %d, %v", c.MyID, err)
 	}
 }
