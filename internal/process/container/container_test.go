@@ -117,7 +117,7 @@ var plans = map[string]struct {
 	},
 	"Bitnami's ZooKeeper": {
 		environment: variant + "ALLOW_ANONYMOUS_LOGIN=yes",
-		member:      bitnamiAlone,
+		member:      strings.Replace(bitnamiAlone, " ", " admin.enableServer=true ", 1),
 	},
 	"a volume of Bitnami's ZooKeeper": {
 		role:   ZooKeeper,

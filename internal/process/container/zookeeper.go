@@ -97,6 +97,9 @@ func readZooKeeper(environment map[string]string, files fs.FS) (plan Plan, err e
 		}
 		plan.ClientFiles, err = bitnamiZooClient(environment, files)
 	}
+	if environment["UNDERSTUDY_IMAGE"] != "" {
+		openAdminServer(values)
+	}
 	if err == nil && guessed {
 		err = checkUnreadVariables(&plan, environment, files)
 	}
