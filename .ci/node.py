@@ -102,7 +102,7 @@ class Node:
         for name, value in KERNEL_SETTINGS.items():
             if os.path.exists(f"/proc/sys/{name}"):
                 run("mount", "--bind", self.file(f"kernel/{name}", f"{value}\n"), f"/proc/sys/{name}")
-        resolver = f"nameserver {ADDRESS}\nsearch default.svc.cluster.local cluster.local\noptions ndots:5\n"
+        resolver = f"nameserver {ADDRESS}\nsearch default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n"
         run("mount", "--bind", self.file("resolv.conf", resolver), "/etc/resolv.conf")
         run("sh", "-ec", f"""
             for folder in /run /var/lib /var/log; do mount -t tmpfs node $folder; done
