@@ -21,6 +21,7 @@ var testsOfLimits = map[string]string{
 	"coordinator: connections from one address":                                     "coordination/zkserver.TestLimits",
 	"coordinator: connections in total":                                             "coordination/zkserver.TestLimits",
 	"coordinator: connections between coordinators that have not said who they are": "coordination/ensemble.TestSilentConnectionsMakeRoom",
+	"coordinator: connections to the admin server":                                  "coordination/member.TestIdleConnectionsKeepNoProbeOut",
 	"coordinator: time without a session":                                           "coordination/zkserver.TestConnectionWithoutASessionIsClosed",
 	"coordinator: handshake without a leader":                                       "coordination/zkserver.TestHandshakeWithoutALeader",
 	"coordinator: length of a session":                                              "coordination/zkserver.TestHandshakeClampsTheTimeout",
