@@ -1,5 +1,5 @@
 // Package leftover deletes the replicas that were moved off a broker while it was away, and so missed the controller's
-// request. They would take room forever. If the partition came back, they would have keys whose tombstones are gone.
+// request. They would take room forever.
 // If only a link was broken, such a replica may still lead, and has to resign first.
 //
 // The assignment alone proves nothing: after a restore of the ensemble or an unclean election, such a log can be the
@@ -19,6 +19,8 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/replication"
 )
 
 const (
@@ -122,8 +124,55 @@ func (s *Sweeper) shared(ctx context.Context, l *commitlog.Log, p *metadata.Part
 	}
 	for _, topic := range response.(*kmsg.OffsetForLeaderEpochResponse).Topics {
 		for _, answer := range topic.Partitions {
-			if err = kerr.ErrorForCode(answer.ErrorCode); err == nil && answer.LeaderEpoch == int32(epoch) {
-				return cluster.Offset(answer.EndOffset), nil
+			if err = kerr.ErrorForCode(answer.ErrorCode); err == nil {
+				return s.compare(ctx, l, p, epoch, answer)
+			}
+		}
+	}
+	return cluster.NoOffset, err
+}
+
+// compare is shared for the leader's answer about the epoch of a log's last record.
+//
+// A replica learns epochs from batches. If the leader has copied a compacted log, its epochs end too early, or are
+// missing. It then has no batch at all where the logs seem to differ. After a gap in the epochs that proves nothing:
+// compaction may have removed other records there.
+func (s *Sweeper) compare(ctx context.Context, l *commitlog.Log, p *metadata.Partition, last cluster.LeaderEpoch,
+	answer kmsg.OffsetForLeaderEpochResponseTopicPartition) (cluster.Offset, error) {
+	epoch, agreed := cluster.LeaderEpoch(answer.LeaderEpoch), cluster.Offset(answer.EndOffset)
+	shared := agreed
+	if epoch != last {
+		_, own := l.EndOffsetForEpoch(epoch)
+		shared, agreed = cluster.NoOffset, min(agreed, own)
+	}
+	if agreed < 0 || shared >= l.EndOffset() || p.LeaderEpoch.FollowsGap(last) {
+		return shared, nil
+	}
+	next, err := s.nextBatch(ctx, l.TopicPartition(), p, agreed)
+	if next > agreed {
+		shared = next
+	}
+	return shared, err
+}
+
+// nextBatch returns where the leader's first batch from an offset on begins, or NoOffset if it has none.
+func (s *Sweeper) nextBatch(ctx context.Context, tp cluster.TopicPartition, p *metadata.Partition, from cluster.Offset) (cluster.Offset, error) {
+	response, err := s.Peers.Ask(ctx, p.Leader, &kmsg.FetchRequest{
+		Version: 11, ReplicaID: int32(replication.DebugReplica), MaxBytes: 1, SessionEpoch: -1,
+		Topics: []kmsg.FetchRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.FetchRequestTopicPartition{{
+			Partition: tp.Partition, CurrentLeaderEpoch: int32(p.LeaderEpoch), FetchOffset: int64(from), LogStartOffset: -1, PartitionMaxBytes: 1,
+		}}}},
+	})
+	if err != nil {
+		return cluster.NoOffset, err
+	}
+	for _, topic := range response.(*kmsg.FetchResponse).Topics {
+		for _, answer := range topic.Partitions {
+			if len(answer.RecordBatches) >= record.HeaderSize {
+				return record.Batch(answer.RecordBatches).BaseOffset(), nil
+			}
+			if refused := kerr.ErrorForCode(answer.ErrorCode); kerr.IsRetriable(refused) {
+				err = refused
 			}
 		}
 	}
