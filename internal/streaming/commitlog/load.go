@@ -129,6 +129,7 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 	}
 	l.foundNothing = len(entries) == 0
 	l.log.removed.load(entries)
+	l.log.joining.load(entries, joiningName)
 	l.checker.gaps.load(entries, offsetGapsName)
 	l.checker.lowerEpochs.load(entries, lowerEpochsName)
 	if segments, err = l.findSegments(entries); err != nil {

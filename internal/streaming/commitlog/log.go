@@ -27,6 +27,7 @@ type Log struct {
 	begin   epochBegin
 	removed truncations
 	topicID topicID
+	joining markerFile // see joining.go
 
 	// moving is held during each step of a move to another log directory. It is taken first.
 	moving sync.Mutex

@@ -25,7 +25,8 @@ const (
 	epochBeginName        = "leader-epoch-begin"   // ours: see EpochBegin
 	offsetGapsName        = "offset-gaps"          // ours: see markerFile
 	lowerEpochsName       = "leader-epochs-decrease"
-	moveSourceName        = "move-source" // ours: see future.takeOver
+	joiningName           = "replica-joining" // ours: see joining.go
+	moveSourceName        = "move-source"     // ours: see future.takeOver
 	moveTargetName        = "move-target"
 	partitionMetadataName = "partition.metadata"
 	stagedMetadataName    = partitionMetadataName + ".tmp"

@@ -1,0 +1,57 @@
+package commitlog
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
+)
+
+// A reassignment that adds this broker may find a folder of the partition. Either the reassignment has begun that copy
+// itself, before a restart, or the folder is left over from a former replica. That one can have keys whose tombstones
+// are gone, or the only copy of some records, so it must not be continued. The empty file replica-joining tells them apart.
+
+// IsLeftover reports whether the log has records that are not from a reassignment in progress.
+func (l *Log) IsLeftover() bool { return !l.joining.exists.Load() && l.EndOffset() > l.StartOffset() }
+
+// SetJoining notes whether a reassignment is adding this replica. The calls must not overlap.
+func (l *Log) SetJoining(joining bool) {
+	if l.joining.exists.Load() == joining {
+		return
+	}
+	l.writer.Lock()
+	defer l.writer.Unlock()
+	files, path := l.location.files, l.location.filePath(joiningName)
+	// Errors are ignored: the file only matters after a restart, and no record is lost by its absence or presence.
+	if joining {
+		_ = l.writer.markBeforeAppend(&l.joining, func() error { return l.joining.create(files, path) })
+	} else {
+		_ = files.fs.Remove(path)
+	}
+	l.joining.exists.Store(joining)
+}
+
+// SetLeftoverAside is SetAside for a former replica of a partition that returns in a leader epoch. If the leader may
+// lack its records, the folder is named like a copy of truncated ones, so that Strays lists it.
+func (m *Manager) SetLeftoverAside(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) error {
+	return m.delete(tp, func(l *Log) error {
+		d := l.location.dir()
+		if err := l.keepTruncatedAsStray(); err != nil {
+			return d.Fail(err)
+		}
+		kept := filepath.Join(d.Path, logdir.UniqueName(tp, logdir.StraySuffix))
+		if last, end := l.LastEpoch(); l.OnlyCopy() || epoch.FollowsGap(last) {
+			if err := cmp.Or(d.FS.MkdirAll(kept), d.FS.SyncDir(d.Path)); err != nil {
+				return d.Fail(err)
+			}
+			kept = filepath.Join(kept, fmt.Sprintf(truncationFormat, m.nowMs(), l.StartOffset(), l.HighWatermark(), end)+unprovenSuffix)
+		}
+		if err := cmp.Or(d.FS.Rename(l.Path(), kept), d.FS.SyncDir(filepath.Dir(kept)), d.FS.SyncDir(d.Path)); err != nil {
+			return d.Fail(err)
+		}
+		m.logger.Warn("the folder of a former replica is set aside", "folder", kept)
+		return nil
+	})
+}
