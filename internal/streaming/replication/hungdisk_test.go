@@ -34,7 +34,7 @@ func TestDiskThatHangsWithoutAppendsIsFound(t *testing.T) {
 	}{
 		"deletion":                 {vfs.OpRename, "t-0", remove, false, false},
 		"fsync of a deletion":      {vfs.OpSyncDir, "", remove, false, false},
-		"other topic's folder":     {vfs.OpRename, "t-0", func(b *testBroker) { _ = b.manager.setAside(t0, 1) }, false, false},
+		"other topic's folder":     {vfs.OpRename, "t-0", func(b *testBroker) { _ = b.manager.setAside(t0, 1, func() error { return b.logs.SetAside(t0) }) }, false, false},
 		"move":                     {vfs.OpMkdir, "-future", func(b *testBroker) { _ = b.manager.MoveLog(t0, b.second) }, false, false},
 		"election after retention": {vfs.OpOpen, "1.log", retain, true, false},
 		"retention":                {vfs.OpOpen, "1.log", retain, false, true},

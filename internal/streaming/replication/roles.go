@@ -158,7 +158,7 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 		if next.host != nil && next.host.since >= w.brokerEpoch || !startsCopy(m.config.Self, &next.assignment) {
 			return m.otherTopic(tp, id, logID)
 		}
-		if err := m.setAside(tp, current); err != nil {
+		if err := m.setAside(tp, current, func() error { return m.config.Logs.SetAside(tp) }); err != nil {
 			return err
 		}
 		return w.decidePartition(topic, id, state, code)
@@ -176,10 +176,16 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 		m.fetchers.rename(next.host, cluster.TopicID{})
 		return nil
 	}
-	if next.host == nil {
-		if m.knowsLaterEpoch(tp, id, next.assignment.LeaderEpoch) {
-			return kerr.StaleControllerEpoch
+	if next.host == nil && m.knowsLaterEpoch(tp, id, next.assignment.LeaderEpoch) {
+		return kerr.StaleControllerEpoch
+	}
+	if log := m.config.Logs.Get(tp); log != nil && startsCopy(m.config.Self, &next.assignment) && log.IsLeftover() {
+		if err := m.setAside(tp, current, func() error { return m.config.Logs.SetLeftoverAside(tp, next.assignment.LeaderEpoch) }); err != nil {
+			return err
 		}
+		next.host = nil
+	}
+	if next.host == nil {
 		if next.host, err = w.hostNew(tp, id, createdJustNow(m.config.Self, state)); err != nil {
 			return err
 		}
@@ -189,6 +195,7 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 			return err
 		}
 	}
+	next.host.setJoining(slices.Contains(next.assignment.Adding, m.config.Self))
 	if decision == partition.BecomeLeader {
 		w.leaders = append(w.leaders, next)
 	} else {
@@ -203,10 +210,14 @@ func startsCopy(self cluster.BrokerID, a *partition.Assignment) bool {
 	return a.Leader >= 0 && slices.Contains(a.Adding, self) && !slices.Contains(a.ISR, self)
 }
 
-// setAside keeps the log of another topic as a stray folder. A broker that was paused or cut off may still host it.
-func (m *Manager) setAside(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) error {
+func (h *hosted) setJoining(joining bool) {
+	defer h.beginWrite().Add(-1)
+	h.log.SetJoining(joining)
+}
+
+// setAside has rename keep a log as a stray folder. A broker that was paused or cut off may still host it.
+func (m *Manager) setAside(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, rename func() error) error {
 	defer m.beginRemoval(tp).Add(-1)
-	rename := func() error { return m.config.Logs.SetAside(tp) }
 	if h := m.partitions.get(tp); h != nil {
 		return m.evict(h, epoch, rename)
 	}

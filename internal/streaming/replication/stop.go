@@ -121,18 +121,27 @@ func (m *Manager) DeleteLeftover(l *commitlog.Log, epoch cluster.LeaderEpoch, sh
 }
 
 // ResignLeftover ends this broker's leadership of a partition that does not have it as a replica in a later leader epoch.
-// The log stays. Such a leader has missed its StopReplica, and its clients would wait for followers that never come.
+// The log stays, but no later move continues it.
+// Such a leader has missed its StopReplica, and its clients would wait for followers that never come.
 func (m *Manager) ResignLeftover(tp cluster.TopicPartition, epoch cluster.LeaderEpoch) {
 	m.control.Lock()
 	defer m.control.Unlock()
 	h := m.partitions.get(tp)
 	if h == nil {
+		if l := m.config.Logs.Get(tp); l != nil {
+			defer m.beginRemoval(tp).Add(-1)
+			l.SetJoining(false)
+		}
 		return
 	}
 	h.mu.Lock()
-	replaced := h.replica.IsLeader() && h.replica.LeaderEpoch() < epoch
+	current, leads := h.replica.LeaderEpoch(), h.replica.IsLeader()
 	h.mu.Unlock()
-	if replaced {
+	if current == cluster.NoLeaderEpoch || current >= epoch { // the metadata may be behind
+		return
+	}
+	h.setJoining(false)
+	if leads {
 		_ = m.evict(h, epoch, func() error { return nil }) // the error is that of the function
 	}
 }
