@@ -263,9 +263,7 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 	if size%writebackBytes < int64(len(data)) {
 		w.location.background(taskWriteback)
 	}
-	if w.unflushed == 0 {
-		w.unflushedMs = nowMs
-	}
+	w.location.appended(int64(len(data)), last+1-record.Batch(data).BaseOffset())
 	w.unflushed += int64(len(data))
 	if w.unflushed >= w.flushBytes && !w.flushAsked {
 		w.flushAsked = true

@@ -67,8 +67,9 @@ func TestADirectoryThatHangsStopsNoWorkInAnother(t *testing.T) {
 				time.Sleep(stalledAfter)
 
 				d, tp := m.dirs.Find("/b"), flushed.TopicPartition()
-				if point, committed := d.RecoveryPoints.OnDisk(tp), d.HighWatermarks.OnDisk(tp); point != 100 || committed != 100 {
-					t.Errorf("recovery point %d, high watermark %d", point, committed)
+				if point, committed := d.RecoveryPoints.OnDisk(tp), d.HighWatermarks.OnDisk(tp); flushed.SyncedOffset() != 100 ||
+					point < flushed.published.view().active().base || committed != 100 {
+					t.Errorf("synced to %d, recovery point %d, high watermark %d", flushed.SyncedOffset(), point, committed)
 				}
 				files := filesIn(t, mem, retained)
 				if retained.StartOffset() != 100 || slices.ContainsFunc(files, func(name string) bool { return strings.HasSuffix(name, droppedSuffix) }) {

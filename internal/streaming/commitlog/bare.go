@@ -10,11 +10,11 @@ package commitlog
 const newLogsPerTick = 100
 
 // createsFilesNow reports whether the next new log gets its files immediately.
-func (k *keeper) createsFilesNow() bool {
-	k.work.Lock()
-	defer k.work.Unlock()
-	k.work.newLogs++
-	return k.work.newLogs <= newLogsPerTick && !k.m.config.Bare
+func (f *flusher) createsFilesNow() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.newLogs++
+	return f.mu.newLogs <= newLogsPerTick && !f.m.config.Bare
 }
 
 // bareSegment returns the only segment of a bare log.

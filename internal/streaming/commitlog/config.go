@@ -30,6 +30,9 @@ type Config struct {
 	FlushBytes      int64 // appended bytes after which a log is flushed in the background; 64 MiB
 	OpenFilesMax    int   // files kept open; 1000
 
+	// SyncAfter is how long records wait for their fsync, if the disk has time; 0.7 s.
+	SyncAfter time.Duration
+
 	// ScrubBytesPerSecond is how fast the background reads inactive segments to find damage
 	// (understudy.log.scrub.bytes.per.second); 0: not at all.
 	ScrubBytesPerSecond int64
@@ -99,12 +102,6 @@ type LogConfig struct {
 	UncleanLeaderElection bool // unclean.leader.election.enable; carried for the controller
 }
 
-// flushesByItself reports whether flush.ms or flush.messages is set.
-func (c *LogConfig) flushesByItself() bool {
-	unset := DefaultLogConfig()
-	return c.FlushMs != unset.FlushMs || c.FlushMessages != unset.FlushMessages
-}
-
 // DefaultLogConfig returns Kafka's defaults.
 func DefaultLogConfig() LogConfig {
 	return LogConfig{
@@ -130,5 +127,6 @@ func DefaultLogConfig() LogConfig {
 
 const (
 	defaultFlushBytes   = 64 << 20
+	defaultSyncAfter    = 700 * time.Millisecond // leaves the rest of a second for the fsync
 	defaultOpenFilesMax = 1000
 )

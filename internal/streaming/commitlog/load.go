@@ -224,6 +224,9 @@ func (l *loader) prepareWriter(clean bool, recoveryPoint, highWatermark cluster.
 		s.dataSynced = !unwritten && (clean || segments[i+1].base < w.recoveryPoint)
 	}
 	w.synced.offset, w.proven = w.recoveryPoint, w.recoveryPoint
+	if end > w.recoveryPoint { // after a kill, they may only be in the page cache
+		l.location.appended(0, 0)
+	}
 }
 
 // finishSwaps completes or undoes a replacement of segments, by this broker or by Apache's: files

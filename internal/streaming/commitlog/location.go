@@ -26,6 +26,8 @@ type location struct {
 	// background asks the manager to look after the log: to write its small files, or to
 	// flush it. It does not block.
 	background func(task)
+	appended   func(bytes int64, records cluster.Offset) // the same, to fsync records
+	flusher    func() *flusher                           // of its present directory
 
 	config     atomic.Pointer[LogConfig]
 	configured atomic.Bool // a topic's configuration was set; until then retention is off
@@ -64,9 +66,6 @@ func (l *Log) Config() LogConfig { return *l.location.config.Load() }
 func (l *Log) SetConfig(config LogConfig) {
 	l.location.config.Store(&config)
 	l.location.configured.Store(true)
-	if config.flushesByItself() {
-		l.location.some.flushed.Store(true)
-	}
 }
 
 // Failed returns the error for which the log refuses everything, or nil.

@@ -60,7 +60,6 @@ type Manager struct {
 // someLogs records what is true of at least one log. Periodic work visits the logs only then.
 type someLogs struct {
 	damaged atomic.Bool // now or earlier
-	flushed atomic.Bool // by flush.ms or flush.messages, now or earlier
 }
 
 // Open locks the directories, checks their identity and loads their logs. After an unclean stop, it
@@ -115,6 +114,7 @@ func setDefaults(config *Config) {
 	}
 	config.RecoveryThreads = cmp.Or(config.RecoveryThreads, runtime.GOMAXPROCS(0))
 	config.FlushBytes = cmp.Or(config.FlushBytes, defaultFlushBytes)
+	config.SyncAfter = cmp.Or(config.SyncAfter, defaultSyncAfter)
 	config.OpenFilesMax = cmp.Or(config.OpenFilesMax, defaultOpenFilesMax)
 }
 
@@ -204,7 +204,9 @@ func (m *Manager) newLog(d *logdir.Directory, tp cluster.TopicPartition) *Log {
 	at := &location{tp: tp, files: m.files, metrics: &m.metrics, some: &m.some, now: m.config.Now}
 	at.setDir(d)
 	l := newLog(at, m.config.FlushBytes)
-	at.background = func(what task) { m.keepers[at.dir()].enqueue(l, what) }
+	at.flusher = func() *flusher { return m.keepers[at.dir()].flusher }
+	at.background = func(what task) { at.flusher().enqueue(l, what) }
+	at.appended = func(bytes int64, records cluster.Offset) { at.flusher().appended(l, bytes, records) }
 	return l
 }
 
@@ -280,7 +282,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 		return nil, best.Fail(err)
 	}
 	loader := newLoader(l)
-	if err = loader.create(); err == nil && !best.IsFull() && m.keepers[best].createsFilesNow() {
+	if err = loader.create(); err == nil && !best.IsFull() && m.keepers[best].flusher.createsFilesNow() {
 		err = loader.createFiles()
 	}
 	if err != nil {

@@ -51,7 +51,14 @@ func (m *Manager) Metrics() []metric.Metric {
 	for _, l := range m.All() {
 		unrepaired += len(l.Damages())
 	}
+	var ages []metric.Metric
+	for k := range m.usableKeepers {
+		ages = append(ages, metric.Metric{
+			Name: "understudy_log_dir_unflushed_seconds", Value: k.flusher.age().Seconds(), Labels: []metric.Label{{Name: "dir", Value: k.dir.Path}},
+		})
+	}
 	return slices.Concat(
+		ages,
 		m.metrics.found.Metrics("understudy_damage_found_total", "kind", kinds...),
 		m.metrics.repaired.Metrics("understudy_damage_repaired_total", "kind", kinds...),
 		m.dirs.SpaceMetrics(),

@@ -24,8 +24,7 @@ type writer struct {
 	recoveryPoint cluster.Offset // records below it survive a power loss
 	unflushed     int64          // bytes appended since the last flush began
 	flushAsked    bool
-	unflushedMs   int64 // when the first of them was appended
-	namesSynced   bool  // the partition directory's own name
+	namesSynced   bool // the partition directory's own name
 	// startHighWatermark is the checkpointed high watermark at start, if the log may end below it;
 	// see LostTail. Checkpoints read it without the lock.
 	startHighWatermark atomic.Int64

@@ -1,0 +1,180 @@
+package commitlog
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+)
+
+const (
+	// syncsTogether is how many logs are fsynced at the same time. They share the commit of the file system's
+	// journal, and the flush of the disk's cache. More would only lengthen the queue that other writes wait in.
+	syncsTogether = 32
+
+	// An fsync of so many bytes counts like that of another log.
+	bytesLikeALog = 128 << 10
+	// costMemory is about how many fsyncs the estimate of their cost remembers.
+	costMemory = 256
+	// restMax is the longest interval between rounds, in durations of a round.
+	restMax = 4
+
+	// bulkMin is the least limit for the bulk of a backlog.
+	bulkMin = 128 << 20
+	// rateMemory is about how long the estimate of the disk's rate remembers an fsync.
+	rateMemory = 2 * time.Second
+)
+
+// backlog has the logs of a directory with records that are not fsynced, and decides when they are. It uses neither
+// clock nor disk, and has no lock.
+//
+//   - Age: when the oldest record has waited for syncAfter, a round fsyncs all logs. If rounds would take more than
+//     half of the disk's time, they become rarer. Each costs the disk operations that producers need.
+//   - Amount: the bulk is what logs have beyond writebackBytes each. Its limit is what the disk writes in half a second.
+//     At half of that, these logs are fsynced. Above it, writers pause.
+//   - Deadlines: flush.ms, flush.messages and a lost replica let a log go before the round.
+type backlog struct {
+	syncAfter time.Duration
+
+	waiting []*unsynced // oldest first
+	byLog   map[*Log]*unsynced
+	syncing []*unsynced
+	bulk    int64 // of waiting and syncing
+
+	cost   time.Duration // of a small fsync, when many run together
+	rate   float64       // bytes fsynced per second
+	wakeAt time.Time     // when take has more; zero: never
+	ended  time.Time     // the last fsync
+}
+
+// unsynced is what a log has appended since its last fsync began.
+type unsynced struct {
+	log      *Log
+	since    time.Time
+	deadline time.Time // zero: none
+	inRound  bool
+	bytes    int64
+	records  cluster.Offset
+}
+
+func (u *unsynced) bulk() int64 { return max(u.bytes-writebackBytes, 0) }
+
+// add notes an append. It reports whether take has work earlier than it has said.
+func (b *backlog) add(l *Log, bytes int64, records cluster.Offset, config *LogConfig, now func() time.Time) (wake bool) {
+	u := b.byLog[l]
+	if u == nil {
+		u = &unsynced{log: l, since: now()}
+		b.byLog[l], b.waiting = u, append(b.waiting, u)
+		wake = b.wakeAt.IsZero()
+		if config.FlushMs < time.Hour.Milliseconds() { // a round comes before a later one
+			u.deadline = u.since.Add(time.Duration(config.FlushMs) * time.Millisecond)
+			wake = wake || u.deadline.Before(b.wakeAt)
+		}
+	}
+	b.bulk -= u.bulk()
+	u.bytes, u.records = u.bytes+bytes, u.records+records
+	b.bulk += u.bulk()
+	if int64(u.records) >= config.FlushMessages {
+		return b.hurry(l)
+	}
+	return wake || b.presses(u)
+}
+
+// hurry makes a log due, and reports whether it has anything to fsync.
+func (b *backlog) hurry(l *Log) bool {
+	u := b.byLog[l]
+	if u != nil {
+		u.deadline = u.since
+	}
+	return u != nil
+}
+
+func (b *backlog) beginRound() {
+	for _, u := range b.waiting {
+		u.inRound = true
+	}
+}
+
+// interval returns how long the oldest record waits for its round.
+func (b *backlog) interval() time.Duration {
+	round := float64(b.cost) * float64(len(b.waiting))
+	share := round / float64(b.syncAfter) // of the disk's time; from a half to one, the factor rises to restMax
+	return max(b.syncAfter, time.Duration(round*restMax*min(share, 1)))
+}
+
+func (b *backlog) bulkLimit() float64 { return max(b.rate/2, bulkMin) }
+
+func (b *backlog) presses(u *unsynced) bool {
+	return u.bulk() > 0 && float64(b.bulk) >= b.bulkLimit()/2
+}
+
+// take returns the logs to fsync now. The caller calls synced for each, and then measured. If there are none,
+// wakeAt says when to ask again.
+func (b *backlog) take(now time.Time) []*unsynced {
+	if b.wakeAt = (time.Time{}); len(b.waiting) == 0 {
+		return nil
+	}
+	oldest := b.waiting[0]
+	if b.wakeAt = oldest.since.Add(b.interval()); !oldest.inRound && !now.Before(b.wakeAt) {
+		b.beginRound()
+	}
+	urgent, regular := 0, 0 // neither kind can starve the other
+	b.waiting = slices.DeleteFunc(b.waiting, func(u *unsynced) bool {
+		timed := !u.deadline.IsZero()
+		switch {
+		case u.inRound && regular < syncsTogether:
+			regular++
+		case urgent < syncsTogether && (timed && !now.Before(u.deadline) || b.presses(u)):
+			urgent++
+		default:
+			if timed && u.deadline.Before(b.wakeAt) {
+				b.wakeAt = u.deadline
+			}
+			return false
+		}
+		delete(b.byLog, u.log)
+		b.syncing = append(b.syncing, u)
+		return true
+	})
+	return slices.Clone(b.syncing)
+}
+
+// synced notes the end of one log's fsync.
+func (b *backlog) synced(u *unsynced, now time.Time) {
+	b.syncing = slices.DeleteFunc(b.syncing, func(other *unsynced) bool { return other == u })
+	b.bulk -= u.bulk()
+	faded := math.Exp(-max(now.Sub(b.ended), 0).Seconds() / rateMemory.Seconds())
+	b.rate, b.ended = b.rate*faded+float64(u.bytes)/rateMemory.Seconds(), now
+}
+
+// measured notes how long the fsyncs of one take have lasted. A single stall changes the estimate little.
+func (b *backlog) measured(taken []*unsynced, took time.Duration) {
+	var logs, bytes int64
+	for _, u := range taken {
+		if bytes += u.bytes; u.inRound { // the others are mostly alone, which costs more
+			logs++
+		}
+	}
+	cost := min(took/time.Duration(int64(len(taken))+bytes/bytesLikeALog), 2*b.cost+time.Millisecond)
+	b.cost += (cost - b.cost) * time.Duration(logs) / costMemory
+}
+
+// age returns for how long the oldest record has not been fsynced.
+func (b *backlog) age(now time.Time) (age time.Duration) {
+	for _, list := range [][]*unsynced{b.waiting, b.syncing} {
+		if len(list) > 0 {
+			age = max(age, now.Sub(list[0].since))
+		}
+	}
+	return age
+}
+
+// pause returns how long a writer of so many bytes waits. It is in proportion to the bytes, so a small producer hardly
+// notices a large one. It grows from zero with the bulk, until all writers together are as fast as the disk.
+func (b *backlog) pause(bytes int) time.Duration {
+	const steepness = 4
+	limit := b.bulkLimit()
+	over := max(float64(b.bulk)/limit, 1)
+	return time.Duration(float64(time.Second) * float64(bytes) / limit * steepness * (over*over - 1))
+}

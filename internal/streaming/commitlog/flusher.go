@@ -1,0 +1,248 @@
+package commitlog
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"understudy/internal/platform/queue"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
+)
+
+// A flusher schedules what the logs of one directory write to the disk in the background.
+//
+// Records are fsynced when the backlog says so. That is all that a power loss needs: a recovery rebuilds the rest.
+// Tasks write that rest, which takes several fsyncs for each log. They have a goroutine of their own, so records never
+// wait for them. Logs with flush.messages=1 are not in the backlog: their callers wait in Log.SyncTo.
+type flusher struct {
+	m                        *Manager
+	dir                      *logdir.Directory
+	checkpointHighWatermarks func() error
+
+	hasRecords, hasTasks queue.Signal
+
+	mu struct { // never held during I/O
+		sync.Mutex
+		backlog   backlog
+		tasks     map[*Log]task
+		newEpochs int // since the last tick
+		newLogs   int // the same
+	}
+}
+
+func newFlusher(m *Manager, d *logdir.Directory, checkpoint func() error) *flusher {
+	f := &flusher{m: m, dir: d, checkpointHighWatermarks: checkpoint, hasRecords: queue.NewSignal(), hasTasks: queue.NewSignal()}
+	f.mu.backlog = backlog{syncAfter: m.config.SyncAfter, byLog: make(map[*Log]*unsynced)}
+	f.mu.tasks = make(map[*Log]task)
+	return f
+}
+
+func (f *flusher) start() {
+	f.m.stopped.Go(func() {
+		for f.await(f.hasRecords, f.syncDue()) {
+		}
+	})
+	f.m.stopped.Go(func() {
+		for f.await(f.hasTasks, time.Time{}) {
+			f.runTasks()
+		}
+	})
+}
+
+// step does the work of both goroutines.
+func (f *flusher) step() {
+	f.runTasks()
+	f.syncDue()
+}
+
+// await waits for a signal, or until a time that is not zero. It returns false when the manager stops.
+func (f *flusher) await(signal queue.Signal, until time.Time) bool {
+	var alarm <-chan time.Time
+	if !until.IsZero() {
+		alarm = time.After(until.Sub(f.m.config.Now()))
+	}
+	select {
+	case <-f.m.stop:
+		return false
+	case <-signal.Ready():
+	case <-alarm:
+	}
+	return true
+}
+
+// tick renews the allowances for new epochs and new logs.
+func (f *flusher) tick() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.newEpochs, f.mu.newLogs = 0, 0
+}
+
+// appended adds records to the backlog. They are published already, so an fsync that begins later covers them.
+func (f *flusher) appended(l *Log, bytes int64, records cluster.Offset) {
+	config := l.location.config.Load()
+	if config.FlushMessages == 1 {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.mu.backlog.add(l, bytes, records, config, f.m.config.Now) {
+		f.hasRecords.Wake()
+	}
+}
+
+// SyncSoon has the records of all logs fsynced now, in the background. It does not block. It is for signs that
+// machines are failing: this one may be next.
+func (m *Manager) SyncSoon() {
+	for k := range m.usableKeepers {
+		k.flusher.mu.Lock()
+		k.flusher.mu.backlog.beginRound()
+		k.flusher.mu.Unlock()
+		k.flusher.hasRecords.Wake()
+	}
+}
+
+// SyncSoon is Manager.SyncSoon for one log.
+func (l *Log) SyncSoon() {
+	f := l.location.flusher()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.mu.backlog.hurry(l) {
+		f.hasRecords.Wake()
+	}
+}
+
+// Backpressure returns how long a writer of so many bytes should pause, without a lock, because the disk is behind.
+func (l *Log) Backpressure(bytes int) time.Duration {
+	f := l.location.flusher()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.backlog.pause(bytes)
+}
+
+func (f *flusher) age() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.mu.backlog.age(f.m.config.Now())
+}
+
+// syncDue fsyncs the logs that are due. It returns when the next one is, or zero.
+func (f *flusher) syncDue() time.Time {
+	for !f.m.stopping() {
+		began := f.m.config.Now()
+		f.mu.Lock()
+		taken := f.mu.backlog.take(began)
+		next := f.mu.backlog.wakeAt
+		f.mu.Unlock()
+		if len(taken) == 0 {
+			return next
+		}
+		f.together(len(taken), func(i int) { f.sync(taken[i]) })
+		f.mu.Lock()
+		f.mu.backlog.measured(taken, f.m.config.Now().Sub(began))
+		f.mu.Unlock()
+	}
+	return time.Time{}
+}
+
+func (f *flusher) sync(u *unsynced) {
+	defer f.dir.Background.Begin().Add(-1)
+	// A move to another directory has fsynced the log. An error without a failure means that it was truncated meanwhile.
+	if l := u.log; l.location.dir() == f.dir && l.SyncTo(l.EndOffset()) != nil && l.Failed() == nil {
+		f.appended(l, 0, 0)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.backlog.synced(u, f.m.config.Now())
+}
+
+// together runs calls that fsync, syncsTogether at a time.
+func (f *flusher) together(count int, do func(i int)) {
+	var group errgroup.Group
+	group.SetLimit(syncsTogether)
+	for i := 0; i < count && !f.m.stopping(); i++ { // a clean close does the rest
+		if f.m.config.Stepped || count == 1 {
+			do(i)
+			continue
+		}
+		group.Go(func() error { do(i); return nil })
+	}
+	_ = group.Wait()
+}
+
+// newEpochsPerTick limits the epoch checkpoints that are written because an epoch has begun. After
+// a failover of thousands of partitions, their fsyncs would keep the disk from the records. The
+// other checkpoints wait for their logs' next flush. That is early enough: only a flush moves the
+// recovery point, and both this broker and Apache's read later epochs from the batches.
+const newEpochsPerTick = 100
+
+// enqueue adds a task for a log to the background work. The number of logs bounds the queue.
+func (f *flusher) enqueue(l *Log, what task) {
+	if l.location.bare.Load() && what != taskCheckpoint {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if what == taskNewEpoch {
+		if f.mu.newEpochs++; f.mu.newEpochs > newEpochsPerTick {
+			return
+		}
+		what = taskFiles
+	}
+	f.mu.tasks[l] |= what
+	f.hasTasks.Wake()
+}
+
+// runTasks writes small files and flushes logs. It flushes one log at a time, because all use the
+// same disk.
+func (f *flusher) runTasks() {
+	f.mu.Lock()
+	tasks := f.mu.tasks
+	f.mu.tasks = make(map[*Log]task)
+	f.mu.Unlock()
+	logs := slices.SortedFunc(maps.Keys(tasks), func(a, b *Log) int { return a.location.tp.Compare(b.location.tp) })
+	for _, l := range logs {
+		if tasks[l]&taskWriteback != 0 {
+			l.startWriteback()
+		}
+	}
+	const files = taskFiles | taskTopicID // first, because they are quick
+	pending := slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool { return tasks[l]&files == 0 })
+	f.together(len(pending), func(i int) { pending[i].writePending(tasks[pending[i]] & files) })
+	for _, l := range logs {
+		if f.m.stopping() {
+			return
+		}
+		if l.Failed() == nil && tasks[l]&(taskFlush|taskCheckpoint) != 0 {
+			writes := l.location.dir().Background.Begin()
+			_ = l.Flush() // the failure is recorded and reported
+			writes.Add(-1)
+		}
+	}
+	for _, l := range logs {
+		if tasks[l]&taskCheckpoint != 0 {
+			_ = f.checkpointHighWatermarks()
+			return
+		}
+	}
+}
+
+// writePending writes the small files. A deletion of the log waits for it.
+func (l *Log) writePending(what task) {
+	defer l.location.dir().Background.Begin().Add(-1)
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	if l.Failed() != nil {
+		return
+	}
+	write := l.writeSmallFiles
+	if what == taskTopicID {
+		write = l.writeTopicID
+	}
+	if err := write(false); err != nil {
+		_ = l.location.failUnlessFull(err) // the next flush writes them
+	}
+}
