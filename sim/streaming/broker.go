@@ -276,6 +276,7 @@ func (b *broker) start() {
 		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), ClusterID: "sim", BrokerID: b.id,
 		RecoveryThreads: 1, FlushBytes: w.config.flushBytes, Stepped: true, Now: b.clock, Logger: b.logger(),
 		Periods: logPeriods(), OnDirFailure: b.dirFailed, Bare: w.config.chunk > 0,
+		SyncAfter: time.Duration(w.config.flushBytes%3) * time.Minute, // mostly a slow disk, which loses more with its power
 	})
 	b.opening = false
 	if err != nil {
