@@ -73,6 +73,7 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 		done(op.results)
 		return
 	}
+	m.slowProducer(&request)
 	op.open.Store(1)
 	m.right.detectPause()
 	effects := takeEffects()

@@ -31,6 +31,7 @@ func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) err
 		f.sessionID, f.sessionEpoch = response.SessionID, f.sessionEpoch+1
 	}
 	var outOfRange []*fetchState
+	var pause time.Duration
 	for i := range response.Topics {
 		topic := &response.Topics[i]
 		for p := range topic.Partitions {
@@ -43,6 +44,7 @@ func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) err
 			default:
 				next, err := f.processPart(state, part)
 				f.continueFrom(state, next, part.HighWatermark, err)
+				pause += state.host.log.Backpressure(len(part.RecordBatches))
 			}
 		}
 	}
@@ -50,6 +52,7 @@ func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) err
 		next, err := f.resolveOutOfRange(ctx, state)
 		f.continueFrom(state, next, 0, err)
 	}
+	f.m.pauseForDisk(ctx, pause)
 	return nil
 }
 

@@ -145,8 +145,11 @@ func (h *hosted) highWatermarkMovedLocked(effects *effects) {
 	h.waiters.wakeConsumers(h.replica.Readable(), effects)
 }
 
-// flushIfAloneLocked writes the log to disk if this replica is now the only one in sync.
-func (h *hosted) flushIfAloneLocked() {
+// flushIfExposedLocked has the records fsynced if a replica is out of sync. The last one in sync also checkpoints them.
+func (h *hosted) flushIfExposedLocked() {
+	if len(h.replica.ISR()) < len(h.replica.Replicas()) {
+		h.log.SyncSoon()
+	}
 	if len(h.replica.ISR()) == 1 && len(h.replica.Replicas()) > 1 {
 		h.log.ScheduleCheckpoint()
 	}
@@ -186,7 +189,7 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	if moved {
 		h.highWatermarkMovedLocked(effects)
 	}
-	h.flushIfAloneLocked()
+	h.flushIfExposedLocked()
 	effects.submit(h, again)
 	h.waiters.wakeSessions(effects)
 	level, ineligible := slog.LevelInfo, errors.Is(err, kerr.IneligibleReplica)

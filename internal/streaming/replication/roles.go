@@ -350,7 +350,7 @@ func (w *roleWork) makeLeader(t *transition) {
 	h.syncSoonLocked()
 	w.pendingBegins = h.appendPendingBeginLocked(w.pendingBegins)
 	h.highWatermarkMovedLocked(w.effects)
-	h.flushIfAloneLocked()
+	h.flushIfExposedLocked()
 	h.wakeAllLocked(w.effects)
 	w.notify(h, t.assignment.LeaderEpoch, true)
 	m.logger.Debug("became leader", "topic", h.tp.Topic, "partition", h.tp.Partition, "leaderEpoch", t.assignment.LeaderEpoch,
@@ -409,6 +409,9 @@ func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
 	h.mu.Unlock()
 	if !accepted {
 		return followOrder{}, false
+	}
+	if len(t.assignment.ISR) < len(t.assignment.Replicas) {
+		h.log.SyncSoon()
 	}
 	// Usually the leader compares epochs, and answers with the offset to truncate to. A log without epochs
 	// keeps the records that are known to be committed.
