@@ -7,6 +7,9 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
+// NoHorizon makes Clean set no delete horizon.
+const NoHorizon int64 = math.MinInt64
+
 // Clean returns the batch with the records that keep accepts, for log compaction. Offsets, sequence
 // numbers and the range of offsets in the header stay the same. So the batch may have gaps, or no
 // records at all.
@@ -31,7 +34,7 @@ func (b Batch) Clean(limit int, keep func(Record) bool, horizonMs int64) (Batch,
 			kept = append(kept, record)
 		}
 	}
-	setHorizon := temporary && !b.HasDeleteHorizon()
+	setHorizon := temporary && !b.HasDeleteHorizon() && horizonMs != NoHorizon
 	if count == int(b.Count()) && !setHorizon {
 		return b, nil
 	}
