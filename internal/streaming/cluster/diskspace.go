@@ -8,6 +8,7 @@ const DiskSpaceTag = 10003
 type DiskSpace struct {
 	Full         bool   `json:"full,omitempty"` // producers are refused
 	Cordoned     bool   `json:"cordoned,omitempty"`
+	FewInodes    bool   `json:"few_inodes,omitempty"`
 	Volume       string `json:"volume,omitempty"` // the same for a broker's directories on one volume
 	ReserveBytes int64  `json:"reserve_bytes"`
 	RoomBytes    int64  `json:"room_bytes"` // what producers can still write

@@ -77,7 +77,8 @@ func (u *UnresponsiveBroker) String() string {
 
 // RemedyForFullDisk says how to make room.
 const RemedyForFullDisk = "Lower retention.ms or retention.bytes of large topics, delete topics, move replicas, or enlarge the disk. " +
-	"retention.bytes frees only whole segments (segment.bytes). Commits of offsets continue only while the reserve lasts. " +
+	"retention.bytes frees only whole segments (segment.bytes), and nothing in compacted topics. " +
+	"Commits of offsets continue only while the reserve lasts. " +
 	"Delete only the files of other programs by hand. No restart is needed."
 
 // RemedyForCutOff follows the advice to start a broker. One that is cut off loses its registration, too.

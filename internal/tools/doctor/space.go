@@ -20,6 +20,10 @@ func checkSpace(spaces []admin.DirSpace, verdict journal.Verdict) Findings {
 		named := func(u journal.UnresponsiveBroker) bool { // its path can be relative
 			return u.Full && int32(u.Broker) == s.Broker && strings.HasSuffix(s.Dir, u.Directory)
 		}
+		if s.FewInodes {
+			found.add(Warning, disk+" has few free inodes. Without them it is full, whatever bytes are free.",
+				"Delete topics or the files of other programs, lower retention.ms, or raise segment.bytes and segment.ms.")
+		}
 		switch {
 		case slices.ContainsFunc(verdict, named):
 		case s.Full:
