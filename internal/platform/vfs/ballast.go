@@ -153,7 +153,7 @@ func (f *ballastFS) Lock(path string) (lock io.Closer, err error) {
 	return lock, err
 }
 
-func (f *ballastFS) space(dir string) (total, usable int64) { return Space(f.FS, dir) }
+func (f *ballastFS) volume(dir string) Volume { return VolumeOf(f.FS, dir) }
 
 // final hides from IsFull that an fsync has failed for lack of space.
 func final(err error) error {

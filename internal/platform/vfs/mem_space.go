@@ -38,10 +38,11 @@ func (m *Mem) Fill(dir string, leave int64) {
 	m.capacities[volume] = size
 }
 
-func (m *Mem) space(dir string) (total, usable int64) {
+func (m *Mem) volume(dir string) (v Volume) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.spaceLocked(dir)
+	v.Total, v.Usable = m.spaceLocked(dir)
+	return v
 }
 
 func (m *Mem) spaceLocked(path string) (total, usable int64) {
