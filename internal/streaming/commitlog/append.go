@@ -233,6 +233,11 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 	if err := w.location.failure(); err != nil { // it may have failed while this append waited
 		return err
 	}
+	if w.location.bare.Load() {
+		if err := w.claimFiles(); err != nil {
+			return err
+		}
+	}
 	if _, err := w.topicID.stage(w.location, false); vfs.IsFull(err) {
 		return w.location.dir().NoteFull(err)
 	} else if err != nil {
@@ -275,7 +280,7 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 func (w *writer) writeBytes(active *segment, data []byte) error {
 	file, err := w.location.files.acquire(&active.log)
 	if err != nil {
-		return w.location.fail(err)
+		return w.location.failUnlessFull(err)
 	}
 	defer w.location.files.release(&active.log)
 	n, err := file.WriteAt(data, active.size.Load())

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
@@ -27,6 +29,7 @@ type keeper struct {
 func newKeeper(m *Manager, d *logdir.Directory) *keeper {
 	k := &keeper{m: m, dir: d, schedule: schedule{}}
 	k.flusher = newFlusher(m, d, k.checkpointHighWatermarks)
+	d.Speculative = k.speculativeBytes
 	return k
 }
 
@@ -51,6 +54,23 @@ func (k *keeper) logs(yield func(*Log) bool) {
 			return
 		}
 	}
+}
+
+// speculativeBytes looks at the segments that have grown recently: XFS frees the blocks of the others by itself.
+func (k *keeper) speculativeBytes() (total int64) {
+	recently := k.m.config.Now().Add(-10 * time.Minute) // twice fs.xfs.speculative_prealloc_lifetime
+	for l := range k.logs {
+		for _, s := range slices.Backward(l.published.view().segments) {
+			info, err := k.dir.FS.Stat(s.log.path())
+			if err != nil {
+				break
+			}
+			if total += vfs.BytesAfterEnd(info); info.ModTime().Before(recently) {
+				break
+			}
+		}
+	}
+	return total
 }
 
 // Background does the work that is due now, for a manager without goroutines (Config.Stepped).

@@ -46,7 +46,7 @@ func (l *Log) flush(closing bool) error {
 		return l.smallFiles()
 	}
 	if err := l.location.syncSegments(plan.segments, true); err != nil {
-		return l.location.fail(err)
+		return l.location.failUnlessFull(err) // the creation of an index; a failed fsync never counts as full
 	}
 	if plan.snapshot != nil {
 		path := l.location.filePath(offsetName(plan.target, snapshotSuffix))

@@ -278,12 +278,17 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if err := best.DropStaleCheckpoints(tp); err != nil {
 		return nil, best.Fail(err)
 	}
-	if err := m.config.FS.MkdirAll(l.location.path()); err != nil {
+	if err = best.ClaimFiles(l.location.purposeOf(Replication)); err == nil {
+		err = m.config.FS.MkdirAll(l.location.path())
+	}
+	if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) { // only this replica is offline
+		return nil, fmt.Errorf("commitlog: create %s: %s has no room for a folder: %w", tp, best.Path, kerr.KafkaStorageError)
+	} else if err != nil {
 		return nil, best.Fail(err)
 	}
 	loader := newLoader(l)
 	if err = loader.create(); err == nil && !best.IsFull() && m.keepers[best].flusher.createsFilesNow() {
-		err = loader.createFiles()
+		err = unlessFull(loader.createFiles()) // otherwise their first use creates them
 	}
 	if err != nil {
 		return nil, best.Fail(err)

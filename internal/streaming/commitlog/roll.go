@@ -2,9 +2,11 @@ package commitlog
 
 import (
 	"errors"
+	"io/fs"
 	"math"
 	"slices"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
@@ -20,12 +22,19 @@ func (w *writer) maybeRoll(incoming int64, first, last cluster.Offset, maxTimest
 	if !due {
 		return active, nil
 	}
+	if err := w.claimFiles(); err != nil {
+		return nil, err
+	}
 	if last-w.published.end > math.MaxInt32 {
 		// Recovery accepts the gap if the bases are so far apart (follows).
 		base := min(first, max(last-math.MaxInt32, active.base+math.MaxInt32+1))
 		return w.rollPastGap(base, nowMs)
 	}
 	return w.roll(w.published.end, nowMs)
+}
+
+func (w *writer) claimFiles() error {
+	return w.location.dir().ClaimFiles(w.location.purposeOf(Replication))
 }
 
 // rollPastGap rolls if a gap is too large for one segment. The new segment cannot begin where the
@@ -111,7 +120,7 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 	fresh := newSegment(w.location, base)
 	fresh.createdMs = nowMs
 	if err := fresh.createFiles(); err != nil {
-		return nil, w.location.fail(err)
+		return nil, w.undoRoll(fresh, err)
 	}
 	p := w.published
 	p.Lock()
@@ -124,4 +133,22 @@ func (w *writer) roll(base cluster.Offset, nowMs int64) (*segment, error) {
 	}
 	w.location.dir().Logger.Debug("segment rolled", "topic", w.location.tp.Topic, "partition", w.location.tp.Partition, "base", base)
 	return fresh, nil
+}
+
+// undoRoll removes a segment whose files had no room. A start would take it for the end of the log.
+func (w *writer) undoRoll(fresh *segment, cause error) error {
+	if !vfs.IsFull(cause) {
+		return w.location.fail(cause)
+	}
+	fresh.markDeleted()
+	fsys := w.location.files.fs
+	for _, suffix := range segmentSuffixes {
+		if err := fsys.Remove(w.location.filePath(offsetName(fresh.base, suffix))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return w.location.fail(err)
+		}
+	}
+	if err := fsys.SyncDir(w.location.path()); err != nil {
+		return w.location.fail(err)
+	}
+	return w.location.dir().NoteFull(cause)
 }

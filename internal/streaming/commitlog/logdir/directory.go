@@ -41,6 +41,9 @@ type Directory struct {
 	Background     Writes // flushes, retention and checkpoints
 	space          space
 
+	// Speculative adds up vfs.BytesAfterEnd for the logs. It is set before the reserve, and is called under a log's locks.
+	Speculative func() int64
+
 	// HighWatermarkMoved is set if that of any log has, since the last periodic checkpoint.
 	HighWatermarkMoved atomic.Bool
 

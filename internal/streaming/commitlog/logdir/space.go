@@ -17,12 +17,13 @@ import (
 // A log directory keeps a reserve on its volume. Writes stop one after the other as that is used up:
 //
 //	producers, moves            when less than the reserve is free; the directory is then full
-//	followers, the cleaner      at half of the reserve; followers thus get what their leader has accepted
+//	followers                   at half of the reserve; followers thus get what their leader has accepted
+//	the cleaner                 at a quarter, so that it can make room after them
 //	coordinators                when nothing is free, and half of the ballast is used
 //	checkpoints, indexes        when the ballast is used
 //
 // Reads, retention and deletions continue. The directory stops being full with one and a half times the reserve,
-// so that leaders do not move back and forth.
+// so that leaders do not move back and forth. Inodes have a reserve, too: see ClaimFiles.
 
 // ErrFull refuses a write for lack of room. Nothing was written. For clients it is NOT_ENOUGH_REPLICAS: all of them
 // retry that, which older ones do not after KAFKA_STORAGE_ERROR.
@@ -35,6 +36,7 @@ func (fullError) Unwrap() error { return kerr.NotEnoughReplicas }
 
 const (
 	ballastBytesMax = 8 << 20
+	inodeReserveMax = 1000
 	// The reserve is at most this part of a volume.
 	reserveShare = 10
 	// The volume is measured again after this part of the reserve has been claimed.
@@ -47,6 +49,7 @@ type Purpose int8
 const (
 	ForProducers Purpose = iota
 	ForReplicas
+	ForCleaner
 	ForCoordinators // consumers need their commits, and the markers that end transactions
 )
 
@@ -60,9 +63,11 @@ type space struct {
 	usable     atomic.Int64 // as last measured; negative: unknown
 	unmeasured atomic.Int64 // claimed since the last measurement
 	full       atomic.Bool
+	fewInodes  atomic.Bool // less than twice their reserve
 
-	measuring sync.Mutex
-	trend     vfs.Trend
+	measuring             sync.Mutex
+	reported, speculative int64 // the file system's free bytes, and the result of Directory.Speculative for them
+	trend                 vfs.Trend
 }
 
 func (s *space) start(ballast *vfs.Ballast, now func() time.Time) {
@@ -91,6 +96,8 @@ func (s *space) allows(bytes int64, p Purpose) bool {
 		return left >= reserve && !s.full.Load()
 	case ForReplicas:
 		return left >= reserve/2
+	case ForCleaner:
+		return left >= reserve/4
 	}
 	return left+s.ballast.Held() >= s.ballastBytes()/2
 }
@@ -152,9 +159,9 @@ func (d *Directory) MeasureSpace() {
 	s := &d.space
 	s.measuring.Lock()
 	defer s.measuring.Unlock()
-	s.unmeasured.Store(0)
-	total, usable := vfs.Space(d.FS, d.Path)
 	setting := s.setting.Load()
+	volume := d.readVolume(setting, s.unmeasured.Swap(0) > 0)
+	total, usable := volume.Total, volume.Usable
 	if total < 0 || setting < 0 {
 		s.reserve.Store(0)
 		s.usable.Store(usable)
@@ -174,10 +181,53 @@ func (d *Directory) MeasureSpace() {
 	}
 	s.usable.Store(usable)
 	s.trend.Note(s.now(), usable)
+	inodes := inodeReserve(volume)
+	s.fewInodes.Store(volume.FreeInodes < 2*inodes)
 	if s.full.Load() {
-		reserve += reserve / 2
+		reserve, inodes = reserve+reserve/2, inodes+inodes/2
 	}
-	d.setFull(short || usable < max(reserve, 1))
+	d.setFull(short || volume.FreeInodes < inodes || usable < max(reserve, 1))
+}
+
+// readVolume counts the blocks that XFS takes back as free. That needs a look at each log, so it is only done near the
+// reserve, and after a change.
+func (d *Directory) readVolume(reserve int64, written bool) vfs.Volume {
+	s, volume := &d.space, vfs.VolumeOf(d.FS, d.Path)
+	if !volume.Speculates || volume.Usable > 2*reserve || d.Speculative == nil {
+		return volume
+	}
+	if written || volume.Usable != s.reported {
+		s.speculative = d.Speculative()
+		s.reported = volume.Usable
+		volume = vfs.VolumeOf(d.FS, d.Path) // XFS may have taken some back meanwhile
+	}
+	volume.Usable += s.speculative
+	volume.Inodes = 0 // XFS derives them from its free blocks
+	return volume
+}
+
+func inodeReserve(v vfs.Volume) int64 { return min(v.Inodes/reserveShare, inodeReserveMax) }
+
+// ClaimFiles is called before a new segment or log. The directory is full when less than the reserve of inodes is free.
+// At half of it the result is ErrFull: the rest is for coordinators, checkpoints, retention and compaction.
+func (d *Directory) ClaimFiles(p Purpose) error {
+	if d.space.reserve.Load() == 0 {
+		return nil
+	}
+	volume := vfs.VolumeOf(d.FS, d.Path)
+	if volume.FreeInodes >= inodeReserve(volume) {
+		return nil
+	}
+	if d.MeasureSpace(); p != ForCoordinators && d.space.fewInodes.Load() && volume.FreeInodes < inodeReserve(volume)/2 {
+		return d.FullError()
+	}
+	return nil
+}
+
+// Fits reports whether there is room for so many bytes now.
+func (d *Directory) Fits(bytes int64, p Purpose) bool {
+	d.MeasureSpace()
+	return d.space.allows(bytes, p)
 }
 
 func (d *Directory) setFull(full bool) {
@@ -185,7 +235,8 @@ func (d *Directory) setFull(full bool) {
 	switch {
 	case s.full.Swap(full) == full:
 	case full:
-		d.Logger.Error("disk is full; producers are refused until there is room", "free", s.usable.Load(), "reserve", s.reserve.Load())
+		d.Logger.Error("disk is full; producers are refused until there is room", "free", s.usable.Load(), "reserve", s.reserve.Load(),
+			"fewInodes", s.fewInodes.Load())
 	default:
 		d.Logger.Info("disk has room again", "free", s.usable.Load())
 	}
@@ -220,7 +271,7 @@ func (ds *Directories) Space(path string) (found cluster.DiskSpace, ok bool) {
 
 func (d *Directory) describeSpace() (found cluster.DiskSpace, ok bool) {
 	s := &d.space
-	found = cluster.DiskSpace{Full: s.full.Load(), Cordoned: d.cordoned.Load(), ReserveBytes: s.reserve.Load()}
+	found = cluster.DiskSpace{Full: s.full.Load(), Cordoned: d.cordoned.Load(), ReserveBytes: s.reserve.Load(), FewInodes: s.fewInodes.Load()}
 	if s.usable.Load() < 0 {
 		return found, found.Full
 	}
