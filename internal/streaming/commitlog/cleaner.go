@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"understudy/internal/platform/processor"
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/compaction"
@@ -164,6 +165,7 @@ func (c *cleaner) due(logs iter.Seq[*Log]) []*cleaning {
 		if l.future.Load() != nil { // the move would have to copy the new segments
 			continue
 		}
+		rollIfFull(l)
 		cleaning, err := planCleaning(l, now.UnixMilli())
 		switch {
 		case err != nil:
@@ -189,11 +191,11 @@ func (c *cleaner) isPostponed(l *Log, now time.Time) bool {
 }
 
 func (c *cleaner) postpone(l *Log, err error) {
-	if errors.Is(err, ErrSegmentsChanged) || errors.Is(err, errCleanerStopped) || isSegmentDeleted(err) || l.Failed() != nil {
+	if errors.Is(err, errMadeRoom) || errors.Is(err, ErrSegmentsChanged) || errors.Is(err, errCleanerStopped) || isSegmentDeleted(err) || l.Failed() != nil {
 		return
 	}
 	pause := uncleanablePause
-	if errors.Is(err, logdir.ErrFull) {
+	if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) {
 		pause = fullPause
 	}
 	c.mu.Lock()
@@ -260,6 +262,7 @@ type cleaning struct {
 	stall     *time.Timer // gives its thread away; nil if it has none
 
 	before, after int64 // bytes of the segments that were replaced
+	skipped       bool  // a segment had no room for its copy
 }
 
 func planCleaning(l *Log, nowMs int64) (*cleaning, error) {
@@ -267,7 +270,7 @@ func planCleaning(l *Log, nowMs int64) (*cleaning, error) {
 	if err != nil {
 		return nil, err
 	}
-	policy := l.location.config.Load().Compaction
+	policy := policyForRoom(l)
 	described := make([]compaction.Segment, len(segments))
 	for i, s := range segments {
 		described[i] = compaction.Segment{Base: s.Base, Next: s.Next, Bytes: s.Size, LargestTimestampMs: s.LargestTimestampMs, FirstTimestampMs: record.NoTimestamp}
@@ -372,10 +375,24 @@ func (c *cleaning) rewrite(reading *compaction.Reading) error {
 	filter.FollowTransactions(aborted)
 	for len(c.segments) > 0 && c.segments[0].Base < reading.End {
 		size := compaction.GroupSize(c.described, reading.End, config.SegmentBytes)
-		if err := c.replace(c.segments[:size], filter); err != nil {
+		if !c.skipped && c.hasRoomFor(c.segments[:size]) {
+			err = c.replace(c.segments[:size], filter)
+		} else {
+			size, err = 1, c.replaceIfItFits(c.segments[0], filter)
+		}
+		if err != nil {
 			return err
 		}
 		c.segments, c.described = c.segments[size:], c.described[size:]
+	}
+	if isShortOfRoom(c.log) {
+		c.removeReplaced()
+	}
+	switch {
+	case c.skipped && c.after < c.before:
+		return errMadeRoom
+	case c.skipped:
+		return c.log.location.dir().FullError()
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func (c *cleaner) cleanAll(l *Log) error {
 			return err
 		}
 		cleaning.cleaner, cleaning.keyMapBytes = c, keyMapBytes
-		if err := cleaning.run(); err != nil {
+		if err := cleaning.run(); err != nil && !errors.Is(err, errMadeRoom) {
 			return err
 		}
 	}

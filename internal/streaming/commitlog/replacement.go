@@ -315,7 +315,7 @@ func (r *Replacement) writeAt(data []byte, position int64) error {
 	if err := l.Failed(); err != nil {
 		return err
 	}
-	if err := l.location.dir().ClaimSpace(len(data), logdir.ForReplicas); err != nil {
+	if err := l.location.dir().ClaimSpace(len(data), logdir.ForCleaner); err != nil {
 		return err
 	}
 	file, err := l.location.files.acquire(&r.segment.log)

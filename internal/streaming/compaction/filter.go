@@ -1,6 +1,8 @@
 package compaction
 
 import (
+	"math"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
@@ -37,6 +39,20 @@ type LastBatch struct {
 func (f *Filter) FollowTransactions(aborted []AbortedTransaction) {
 	f.transactions = newTransactions(aborted)
 }
+
+// Clone returns a filter that continues from the same batch.
+func (f *Filter) Clone() *Filter {
+	clone := *f
+	clone.transactions = &transactions{aborted: f.transactions.aborted, open: map[int64]*openTransaction{}}
+	for producer, of := range f.transactions.open {
+		clone.transactions.open[producer] = new(*of)
+	}
+	return &clone
+}
+
+// KeepTombstones is called when records stay in the log that the filter has removed. From then on, tombstones
+// and markers neither expire nor begin to age: those records may need them.
+func (f *Filter) KeepTombstones() { f.NowMs, f.HorizonMs = math.MinInt64, record.NoHorizon }
 
 // Apply returns the next batch with its remaining records, or nil if the batch can be removed.
 func (f *Filter) Apply(batch record.Batch) (record.Batch, error) {
