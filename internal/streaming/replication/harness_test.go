@@ -38,6 +38,8 @@ type testCluster struct {
 	topic   commitlog.LogConfig
 	fs      vfs.FS // of brokers that start from now on; nil: the system's
 
+	syncAfter time.Duration // of the same brokers
+
 	mu       sync.Mutex
 	states   map[cluster.TopicPartition]*cluster.PartitionState
 	replicas map[cluster.TopicPartition][]cluster.BrokerID
@@ -112,6 +114,7 @@ func (c *testCluster) start(b *testBroker) {
 	}
 	logs, err := commitlog.Open(commitlog.Config{
 		Dirs: dirs, FS: c.fs, ClusterID: "test", BrokerID: b.id, Periods: keys.DefaultBroker().LogPeriods, Logger: c.logger,
+		SyncAfter:    c.syncAfter,
 		OnDirFailure: func(dir string, _ error) { go b.manager.LogDirFailed(dir) },
 	})
 	must.NoError(c.t, err)
