@@ -44,7 +44,7 @@ func (f *Filter) FollowTransactions(aborted []AbortedTransaction) {
 func (f *Filter) Clone() *Filter {
 	clone := *f
 	clone.transactions = &transactions{aborted: f.transactions.aborted, open: map[int64]*openTransaction{}}
-	for producer, of := range f.transactions.open {
+	for producer, of := range f.transactions.open { // any order: into a map
 		clone.transactions.open[producer] = new(*of)
 	}
 	return &clone
