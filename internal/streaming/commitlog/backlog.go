@@ -17,8 +17,8 @@ const (
 	bytesLikeALog = 128 << 10
 	// costMemory is about how many fsyncs the estimate of their cost remembers.
 	costMemory = 256
-	// restMax is the longest interval between rounds, in durations of a round.
-	restMax = 4
+	// restMax is the longest rest within a round, in durations of the fsyncs before it.
+	restMax = 3
 
 	// bulkMin is the least limit for the bulk of a backlog.
 	bulkMin = 128 << 20
@@ -30,7 +30,7 @@ const (
 // clock nor disk, and has no lock.
 //
 //   - Age: when the oldest record has waited for syncAfter, a round fsyncs all logs. If rounds would take more than
-//     half of the disk's time, they become rarer. Each costs the disk operations that producers need.
+//     half of the disk's time, they rest between their fsyncs, and the age grows: producers need the disk, too.
 //   - Amount: the bulk is what logs have beyond writebackBytes each. Its limit is what the disk writes in half a second.
 //     At half of that, these logs are fsynced. Above it, writers pause.
 //   - Deadlines: flush.ms, flush.messages and a lost replica let a log go before the round.
@@ -41,6 +41,9 @@ type backlog struct {
 	byLog   map[*Log]*unsynced
 	syncing []*unsynced
 	bulk    int64 // of waiting and syncing
+
+	roundLogs int // at the start of the round; 0 if it must not rest
+	restUntil time.Time
 
 	cost   time.Duration // of a small fsync, when many run together
 	rate   float64       // bytes fsynced per second
@@ -90,17 +93,17 @@ func (b *backlog) hurry(l *Log) bool {
 	return u != nil
 }
 
+// hurryAll begins a round without rests.
+func (b *backlog) hurryAll() {
+	b.beginRound()
+	b.roundLogs, b.restUntil = 0, time.Time{}
+}
+
 func (b *backlog) beginRound() {
+	b.roundLogs = len(b.waiting)
 	for _, u := range b.waiting {
 		u.inRound = true
 	}
-}
-
-// interval returns how long the oldest record waits for its round.
-func (b *backlog) interval() time.Duration {
-	round := float64(b.cost) * float64(len(b.waiting))
-	share := round / float64(b.syncAfter) // of the disk's time; from a half to one, the factor rises to restMax
-	return max(b.syncAfter, time.Duration(round*restMax*min(share, 1)))
 }
 
 func (b *backlog) bulkLimit() float64 { return max(b.rate/2, bulkMin) }
@@ -116,14 +119,18 @@ func (b *backlog) take(now time.Time) []*unsynced {
 		return nil
 	}
 	oldest := b.waiting[0]
-	if b.wakeAt = oldest.since.Add(b.interval()); !oldest.inRound && !now.Before(b.wakeAt) {
+	if b.wakeAt = oldest.since.Add(b.syncAfter); !oldest.inRound && !now.Before(b.wakeAt) {
 		b.beginRound()
 	}
+	if oldest.inRound {
+		b.wakeAt = b.restUntil
+	}
+	rests := now.Before(b.restUntil)
 	urgent, regular := 0, 0 // neither kind can starve the other
 	b.waiting = slices.DeleteFunc(b.waiting, func(u *unsynced) bool {
 		timed := !u.deadline.IsZero()
 		switch {
-		case u.inRound && regular < syncsTogether:
+		case u.inRound && !rests && regular < syncsTogether:
 			regular++
 		case urgent < syncsTogether && (timed && !now.Before(u.deadline) || b.presses(u)):
 			urgent++
@@ -149,15 +156,19 @@ func (b *backlog) synced(u *unsynced, now time.Time) {
 }
 
 // measured notes how long the fsyncs of one take have lasted. A single stall changes the estimate little.
-func (b *backlog) measured(taken []*unsynced, took time.Duration) {
+func (b *backlog) measured(taken []*unsynced, began, now time.Time) {
 	var logs, bytes int64
 	for _, u := range taken {
 		if bytes += u.bytes; u.inRound { // the others are mostly alone, which costs more
 			logs++
 		}
 	}
-	cost := min(took/time.Duration(int64(len(taken))+bytes/bytesLikeALog), 2*b.cost+time.Millisecond)
+	cost := min(now.Sub(began)/time.Duration(int64(len(taken))+bytes/bytesLikeALog), 2*b.cost+time.Millisecond)
 	b.cost += (cost - b.cost) * time.Duration(logs) / costMemory
+	if logs > 0 && !began.Before(b.restUntil) {
+		share := float64(b.cost) * float64(b.roundLogs) / float64(b.syncAfter) // of the disk's time, without rests
+		b.restUntil = now.Add(time.Duration(float64(cost) * float64(logs) * restMax * min(max(2*share-1, 0), 1)))
+	}
 }
 
 // age returns for how long the oldest record has not been fsynced.

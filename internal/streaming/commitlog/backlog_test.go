@@ -36,7 +36,7 @@ func (d diskModel) run() (age, pause time.Duration, busy float64) {
 			for _, u := range taken {
 				b.synced(u, now)
 			}
-			b.measured(taken, now.Sub(began))
+			b.measured(taken, began, now)
 			taken, woken = nil, true
 		}
 		if len(taken) == 0 && (woken || !now.Before(b.wakeAt)) {
@@ -63,7 +63,7 @@ func TestBacklogSuitsTheDisk(t *testing.T) {
 		"few logs, few operations":  {diskModel{6, 1, 1000, slow, 8 * ms}, time.Second, 0, 0, 0.1},
 		"many logs":                 {diskModel{600, 2, 1000, fast, ms}, time.Second, 0, 0, 0.25},
 		"many logs, many bytes":     {diskModel{600, 2, 200_000, fast, ms}, time.Second, 0, 0, 0.6},
-		"many logs, few operations": {diskModel{600, 2, 1000, slow, 8 * ms}, 20 * time.Second, 0, 0, 0.4},
+		"many logs, few operations": {diskModel{600, 2, 1000, slow, 8 * ms}, 20 * time.Second, 0, 0, 0.33},
 		"10,000 logs":               {diskModel{10_000, 5, 1000, fast, ms}, 12 * time.Second, 0, 0, 0.33},
 		"almost the disk's rate":    {diskModel{6, 1, 900_000, fast, ms}, time.Second, 0, 0, 0.9},
 		"a flood":                   {diskModel{6, 4, 1 << 20, fast, ms}, 2 * time.Second, 20 * ms, 0.99, 1.01},

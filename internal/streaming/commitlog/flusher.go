@@ -99,7 +99,7 @@ func (f *flusher) appended(l *Log, bytes int64, records cluster.Offset) {
 func (m *Manager) SyncSoon() {
 	for k := range m.usableKeepers {
 		k.flusher.mu.Lock()
-		k.flusher.mu.backlog.beginRound()
+		k.flusher.mu.backlog.hurryAll()
 		k.flusher.mu.Unlock()
 		k.flusher.hasRecords.Wake()
 	}
@@ -142,7 +142,7 @@ func (f *flusher) syncDue() time.Time {
 		}
 		f.together(len(taken), func(i int) { f.sync(taken[i]) })
 		f.mu.Lock()
-		f.mu.backlog.measured(taken, f.m.config.Now().Sub(began))
+		f.mu.backlog.measured(taken, began, f.m.config.Now())
 		f.mu.Unlock()
 	}
 	return time.Time{}
