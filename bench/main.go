@@ -24,7 +24,7 @@ func main() {
 	defer stop()
 	root := &cobra.Command{Use: "bench", Short: "Measure understudy", SilenceUsage: true}
 	root.AddCommand(failoverCommand(), startCommand(), toolsCommand(), produceCommand(), consumeCommand(), tailCommand(), diskCommand(),
-		coordinatorCommand(), partitionsCommand(), transactionsCommand(), compactionCommand(), groupsCommand(), takeoverCommand(),
+		flushCommand(), coordinatorCommand(), partitionsCommand(), transactionsCommand(), compactionCommand(), groupsCommand(), takeoverCommand(),
 		hostileCommand(), floorCommand(), attackCommand(), consoleCommand())
 	if err := root.ExecuteContext(ctx); err != nil {
 		os.Exit(1)

@@ -13,6 +13,10 @@ import (
 // work.
 func settleMachine(bytes int64) error {
 	unix.Sync()
+	return touchMemory(bytes)
+}
+
+func touchMemory(bytes int64) error {
 	const slack = 768 << 20 // clients take some of it
 	memory, err := unix.Mmap(-1, 0, int(bytes+slack), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {

@@ -7,3 +7,5 @@ package main
 func settleMachine(int64) error { return nil }
 
 func syncDisks() {}
+
+func touchMemory(int64) error { return nil }

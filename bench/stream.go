@@ -223,12 +223,14 @@ func (o *streamOptions) fleet(dir string, program *fleet.Program, replicas int) 
 
 // streamRow is one measurement of each program.
 type streamRow struct {
-	options   *streamOptions
-	what      string
-	size      int
-	codecName string
-	replicas  int
-	client    string // the client that produces
+	options    *streamOptions
+	what       string
+	size       int
+	codecName  string
+	replicas   int
+	client     string             // the client that produces
+	partitions int                // 0: streamPartitions
+	configs    map[string]*string // of the topic
 }
 
 func (r *streamRow) String() string {
@@ -391,10 +393,11 @@ func (s *topicStream) createTopic(ctx context.Context) error {
 	}
 	admin := kadm.NewClient(s.admin)
 	configs := map[string]*string{}
+	maps.Copy(configs, s.configs)
 	if s.unsynced != nil {
 		configs["flush.messages"] = kadm.StringPtr("1")
 	}
-	created, err := admin.CreateTopic(ctx, streamPartitions, int16(s.replicas), configs, s.topic)
+	created, err := admin.CreateTopic(ctx, int32(cmp.Or(s.partitions, streamPartitions)), int16(s.replicas), configs, s.topic)
 	if err = errors.Join(err, created.Err); err != nil {
 		return err
 	}
@@ -418,7 +421,7 @@ func (s *topicStream) awaitInSync(ctx context.Context, replicas int) error {
 				ready++
 			}
 		}
-		if ready < streamPartitions {
+		if ready < cmp.Or(s.partitions, streamPartitions) {
 			return fmt.Errorf("topic %s is not ready", s.topic)
 		}
 		// The controller has chosen the leaders, but they may not know it yet.
