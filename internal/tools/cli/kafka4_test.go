@@ -38,7 +38,7 @@ func TestDoctorForKafka4(t *testing.T) {
 		return made
 	}
 	limit := "1000000"
-	if _, err := kadm.NewClient(client()).CreateTopic(t.Context(), 1, 1, map[string]*string{"message.timestamp.difference.max.ms": &limit}, "songs"); err != nil {
+	if _, err := kadm.NewClient(client()).CreateTopic(t.Context(), 1, 1, map[string]*string{"message.timestamp.difference.max.ms": &limit, "segment.bytes": &limit}, "songs"); err != nil {
 		t.Fatal(err)
 	}
 	old := client(kgo.ClientID("ancient"), kgo.MaxVersions(kversion.V0_10_2()), kgo.DisableIdempotentWrite())
@@ -95,7 +95,8 @@ func TestDoctorForKafka4(t *testing.T) {
 	}
 	run(await([]string{
 		`The client "ancient" at 127.0.0.1`, "Produce v2", `migration: "payer" at`, "delegation.token.master.key, which is set on broker 1",
-		"message.timestamp.difference.max.ms, which these topics have: songs", "end of the migration: choir", "/migration shows",
+		"message.timestamp.difference.max.ms, which these topics have: songs", "end of the migration: choir",
+		"segment.bytes, which these topics have: songs", "/migration shows",
 	}, []string{`"modern"`, "not checked", "cannot load"}))
 	run(await([]string{"a later controller epoch in their state: songs-0"}, []string{"/migration"}))
 	await([]string{"Old clients are known only"}, []string{"controller epoch", "No broker is the controller"})

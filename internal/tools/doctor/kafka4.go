@@ -28,11 +28,11 @@ func CheckKafka4(ctx context.Context, s *admin.ClusterState, client *admin.Clien
 		}
 		reports[id] = report
 	}
-	removed, err := checkRemovedSettings(ctx, s, client)
+	settings, err := checkKafka4Settings(ctx, s, client)
 	if err != nil {
 		return nil, err
 	}
-	found := slices.Concat(checkOldClients(reports), checkNewTransactions(reports), checkOffsetsReplicas(reports), removed)
+	found := slices.Concat(checkOldClients(reports), checkNewTransactions(reports), checkOffsetsReplicas(reports), settings)
 	for _, cause := range slices.Sorted(maps.Keys(failures)) {
 		found.add(Warning, "Old clients and __consumer_offsets are not checked on "+admin.BrokerList(failures[cause])+": "+cause+".",
 			"Check before the first broker is replaced by Apache's, as a user who may describe the cluster.")
@@ -144,57 +144,4 @@ func checkGroupProtocols(groups []admin.ListedGroup) Findings {
 			"Restart their members with group.protocol=classic, one at a time. The groups keep their offsets.")
 	}
 	return found
-}
-
-// removedSettings are keys of brokers and topics that Kafka 3.9.2 has and 4.2.0 has not, with what to do. Those that
-// only ZooKeeper mode needs are left out: they go with it.
-var removedSettings = map[string]string{
-	"auto.include.jmx.reporter":               "Name JmxReporter in metric.reporters, or leave it out there.",
-	"control.plane.listener.name":             "Remove it. KRaft has controller.listener.names.",
-	"controlled.shutdown.max.retries":         "Remove it.",
-	"controlled.shutdown.retry.backoff.ms":    "Remove it.",
-	"delegation.token.master.key":             "Rename it to delegation.token.secret.key, or all delegation tokens stop working.",
-	"leader.imbalance.per.broker.percentage":  "Remove it.",
-	"log.message.downconversion.enable":       "Remove it.",
-	"log.message.format.version":              "Remove it.",
-	"log.message.timestamp.difference.max.ms": "Set log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms instead.",
-	"message.downconversion.enable":           "Remove it.",
-	"message.format.version":                  "Remove it.",
-	"message.timestamp.difference.max.ms":     "Set message.timestamp.before.max.ms and message.timestamp.after.max.ms instead.",
-	"offsets.commit.required.acks":            "Remove it.",
-}
-
-func checkRemovedSettings(ctx context.Context, s *admin.ClusterState, client *admin.Client) (found Findings, err error) {
-	keys, names, having := slices.Sorted(maps.Keys(removedSettings)), make([]string, len(s.Topics)), map[string][]string{}
-	for i := range s.Topics {
-		names[i] = s.Topics[i].Name
-	}
-	if len(names) > 0 {
-		described, err := admin.TopicSettings(ctx, client, names, keys...)
-		if err != nil {
-			return nil, err
-		}
-		for _, topic := range names { // checkRights names those that the user may not see
-			for _, setting := range described[topic].Configs {
-				if setting.Source == kmsg.ConfigSourceDynamicTopicConfig {
-					having[setting.Name] = append(having[setting.Name], topic)
-				}
-			}
-		}
-	}
-	for _, name := range keys {
-		var brokers []int32
-		for _, id := range slices.Sorted(maps.Keys(s.Settings)) {
-			if setting, known := s.Settings[id][name]; known && setting.Source != kmsg.ConfigSourceDefaultConfig {
-				brokers = append(brokers, id)
-			}
-		}
-		if len(brokers) > 0 {
-			found.add(Warning, "Kafka 4 has no setting "+name+", which is set on "+admin.BrokerList(brokers)+".", removedSettings[name])
-		}
-		if topics := having[name]; len(topics) > 0 {
-			found.add(Warning, "Kafka 4 has no setting "+name+", which these topics have: "+admin.Some(topics)+".", removedSettings[name])
-		}
-	}
-	return found, nil
 }
