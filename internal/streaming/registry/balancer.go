@@ -16,7 +16,8 @@ type Limit struct {
 	Kind   string `json:"kind"` // topics or brokers
 	Entity string `json:"entity"`
 	Key    string `json:"key"`
-	Value  string `json:"value"`
+	Value  string `json:"value"`            // of a list of replicas, the entries that the balancer has added
+	Former string `json:"former,omitempty"` // an operator's higher rate, which returns
 }
 
 type balancerDocument struct {
