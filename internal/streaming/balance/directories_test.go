@@ -24,7 +24,7 @@ func TestDirectories(t *testing.T) {
 		p := &partitions[i]
 		p.Directories = map[int32]string{p.Replicas[0]: "0", p.Replicas[1]: "0"}
 	}
-	moves, err := Even(brokers, partitions)
+	moves, err := even(brokers, partitions)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestDirectories(t *testing.T) {
 		t.Errorf("a closed directory has %.0f bytes, and a full one %.0f", bytes["1/1"], bytes["2/1"])
 	}
 	brokers[2].Directories[1].Room -= int64(bytes["2/1"])
-	if again, err := Even(brokers, after); err != nil || len(again) > 0 {
+	if again, err := even(brokers, after); err != nil || len(again) > 0 {
 		t.Errorf("a second plan has %v, %v", again, err)
 	}
 }
@@ -70,15 +70,15 @@ func TestClosedBrokers(t *testing.T) {
 		closed := &brokers[random.IntN(len(brokers))]
 		closed.Closed = true
 		partitions := generate(random, random.IntN(80), 3+random.IntN(3), func() int { return 1 + random.IntN(3) })
-		moves, err := Even(brokers, partitions)
+		moves, err := even(brokers, partitions)
 		if err != nil || slices.ContainsFunc(moves, func(move Move) bool { return slices.Contains(move.Added(), closed.ID) }) {
 			t.Fatalf("round %d, %v: %v, %v", round, brokers, moves, err)
 		}
-		if again, err := Even(brokers, apply(partitions, moves)); err != nil || len(again) > 0 {
+		if again, err := even(brokers, apply(partitions, moves)); err != nil || len(again) > 0 && !relievesTheRest(brokers, apply(partitions, moves)) {
 			t.Fatalf("round %d, %v: a second plan has %v, %v", round, brokers, again, err)
 		}
 	}
-	if moves, err := Evacuate([]Broker{{ID: 1}, {ID: 2, Closed: true}}, []Partition{{Replicas: []int32{0, 1}}}); err == nil {
+	if moves, err := evacuate([]Broker{{ID: 1}, {ID: 2, Closed: true}}, []Partition{{Replicas: []int32{0, 1}}}); err == nil {
 		t.Errorf("without an open broker: %v", moves)
 	}
 }

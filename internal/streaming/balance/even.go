@@ -2,19 +2,72 @@ package balance
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
+// improve works on the fourth and fifth goal.
+func (p *planner) improve() {
+	all := indexes(len(p.partitions))
+	before, needed := p.rate(), slices.ContainsFunc(all, p.getsOtherBrokers)
+	p.settle()
+	p.escape()
+	if !needed && !p.rate().clearlyBetter(before) {
+		for _, i := range all {
+			p.restore(i)
+		}
+	}
+}
+
+// settle takes steps until none is left. Each lowers one cost, and raises no earlier one. So this ends.
+func (p *planner) settle() {
+	for again := true; again; again = p.evenOut(&p.led, p.tradeForLed) {
+		for p.evenOut(&p.replicas, p.moveForCount) || p.evenOut(&p.stored, p.tradeForStored) {
+		}
+		p.evenLeaders()
+	}
+}
+
+// rating is how uneven a whole placement is.
+type rating struct {
+	stored, led float64    // distances from the shares, as parts of the mean
+	busy        bool       // a broker has more than promised
+	numbers     [3]float64 // sums of squares: replicas, and the two of leaderCost
+}
+
+func (p *planner) rate() rating {
+	r := rating{stored: math.Sqrt(p.stored.total() / costUnit), led: math.Sqrt(p.led.total() / costUnit)}
+	for b, leads := range p.leads.amounts {
+		r.busy = r.busy || p.isBusy(b)
+		r.numbers[0] += p.replicas.level(b) * float64(p.replicas.amounts[b])
+		r.numbers[1] += float64(leads * leads)
+		r.numbers[2] += float64(leads * leads)
+	}
+	for _, of := range p.partitions {
+		if of.on[0] != vacant {
+			r.numbers[1] += float64(of.topic.leads[of.on[0]])
+		}
+	}
+	return r
+}
+
+func (p *planner) isBusy(b int) bool {
+	return p.stored.exceeds(b, 0, promised) || p.led.exceeds(b, 0, promised)
+}
+
+// clearlyBetter reports whether a gain is worth a plan. Sizes change all the time, and replicas must not follow them.
+func (r rating) clearlyBetter(before rating) bool {
+	return max(before.stored-r.stored, before.led-r.led) > tolerated || before.busy && !r.busy ||
+		slices.Compare(r.numbers[:], before.numbers[:]) < 0
+}
+
 // evenOut takes steps from brokers with a higher load to brokers with a lower one, the most unequal first, until
 // each pair has failed once. It reports whether there was a step.
-//
-// Whether a step is possible must depend on the placement alone, not on the way there. Otherwise a second plan
-// would find more.
-func (p *planner) evenOut(load func(broker int) int64, step func(from, to int) bool) (changed bool) {
+func (p *planner) evenOut(load *scale, step func(from, to int) bool) (changed bool) {
 	n := len(p.brokers)
 	order, failed := indexes(n), make([]bool, n*n)
 	next := func() bool {
-		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(load(b), load(a)) })
+		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(load.level(b), load.level(a)) })
 		for i, from := range order {
 			for _, to := range slices.Backward(order[i+1:]) {
 				if !failed[from*n+to] && step(from, to) {
@@ -31,166 +84,129 @@ func (p *planner) evenOut(load func(broker int) int64, step func(from, to int) b
 	return changed
 }
 
-func indexes(n int) []int {
-	all := make([]int, n)
-	for i := range all {
-		all[i] = i
-	}
-	return all
-}
-
-// mayMove reports whether a replica can move without harm to the spread over racks.
+// mayMove reports whether a replica can move without harm to the first three goals. A replica that a lower factor has
+// dropped because it lags does not return.
 func (p *planner) mayMove(i, from, to int) bool {
-	return p.takes(to, i) && (p.brokers[from].rack == p.brokers[to].rack || p.inRack(i, to) < p.inRack(i, from))
+	return p.gives(from, i) && (p.brokers[from].rack == p.brokers[to].rack || p.inRack(i, to) < p.inRack(i, from)) &&
+		!p.lags(to, i) && p.takes(to, i)
 }
 
-// probesMax is the number of replicas among which a step looks first. They are spread over the topics, and the
-// time for a step does not grow with the cluster.
-const probesMax = 64
-
-// cheapest returns the partition that can move and has the lowest cost, or vacant. A negative cost excludes it.
-// With sample, it looks at all only if the probes find none.
-func (p *planner) cheapest(from, to int, sample bool, cost func(of *Partition) int64) int {
-	holds, best, lowest := p.brokers[from].holds, vacant, int64(0)
-	try := func(i int) {
-		if c := cost(p.partitions[i].Partition); c >= 0 && (best == vacant || c < lowest) && p.mayMove(i, from, to) {
-			best, lowest = i, c
-		}
-	}
-	for probe := 0; sample && len(holds) > 0 && probe < probesMax; probe++ {
-		p.probes = p.probes*6364136223846793005 + 1442695040888963407 // Knuth's generator
-		try(holds[(p.probes>>33)%uint64(len(holds))])
-	}
-	if best == vacant || len(holds) <= probesMax {
-		for _, i := range holds {
-			try(i)
-		}
-	}
-	return best
+// crowds reports whether a move takes a replica to a broker that has no less of its topic.
+func (p *planner) crowds(i, from, to int) bool {
+	replicas, weights := p.partitions[i].topic.replicas, p.replicas.weights
+	return float64(replicas[to])/weights[to] >= float64(replicas[from])/weights[from]
 }
 
-// lastResort is a cost above that of any size.
-const lastResort = 1 << 61
+// spreads reports whether a move takes both brokers towards their shares of a topic.
+func (p *planner) spreads(i, from, to int) bool {
+	of, weights := p.partitions[i].topic, p.replicas.weights
+	return float64(of.replicas[from])-0.5 > of.mean*weights[from] && float64(of.replicas[to])+0.5 < of.mean*weights[to]
+}
 
-// moveForCount moves a replica of the size that also evens out the bytes if all further moves have it. It prefers
-// the topics of which the target has fewer replicas: size alone would gather a topic's similar partitions there.
+// moveForCount moves a replica of the size that also evens out the bytes if all further moves have it. Size alone
+// would gather a topic's similar partitions on the target.
 func (p *planner) moveForCount(from, to int) bool {
-	surplus := p.count(from) - p.count(to)
-	if surplus < 2 {
+	surplus := p.replicas.surplus(from, to)
+	if surplus < 0.75 { // from 0.5 on it is a gain, but disks of nearly the same size are to count as equal
 		return false
 	}
-	ideal := (p.size(from) - p.size(to)) / surplus
-	i := p.cheapest(from, to, true, func(of *Partition) int64 {
-		if p.brokers[to].ofTopic[of.Topic] >= p.brokers[from].ofTopic[of.Topic] {
-			return lastResort + abs(of.Bytes-ideal)
-		}
-		return abs(of.Bytes - ideal)
-	})
-	if i != vacant {
-		p.move(i, from, to)
-	}
-	return i != vacant
-}
-
-// exchangeForBytes moves a large replica, and the smallest one back unless the counts are as even without that.
-// The gap must shrink by at least half of what is copied.
-func (p *planner) exchangeForBytes(from, to int) bool {
-	gap := p.size(from) - p.size(to)
-	if gap <= p.tolerance {
+	found := p.sample(from, func(i int) bool { return !p.crowds(i, from, to) && p.mayMove(i, from, to) })
+	found = slices.DeleteFunc(found, func(i int) bool { return p.stored.harm(from, to, p.partitions[i].load) > 0 })
+	if len(found) == 0 {
 		return false
 	}
-	small, back := vacant, int64(0)
-	if p.count(from) <= p.count(to) {
-		if small = p.cheapest(to, from, false, func(of *Partition) int64 { return of.Bytes }); small == vacant {
-			return false
-		}
-		back = p.partitions[small].Bytes
+	if better := slices.DeleteFunc(slices.Clone(found), func(i int) bool { return !p.spreads(i, from, to) }); len(better) > 0 {
+		found = better
 	}
-	large := p.cheapest(from, to, true, func(of *Partition) int64 {
-		if left := abs(gap - 2*(of.Bytes-back)); gap-left > (of.Bytes+back)/2 {
-			return left
-		}
-		return -1
-	})
-	if large == vacant {
-		return false
-	}
-	p.move(large, from, to)
-	if small != vacant {
-		p.move(small, to, from)
-	}
+	ideal := p.stored.surplus(from, to) / surplus
+	miss := func(i int) float64 { return math.Floor(math.Abs(float64(p.partitions[i].load)-ideal) / slackMin) }
+	gathered := func(i int) float64 { return float64(p.partitions[i].topic.replicas[from]) / p.partitions[i].topic.mean }
+	p.move(slices.MinFunc(found, func(i, j int) int {
+		return cmp.Or(cmp.Compare(miss(i), miss(j)), cmp.Compare(gathered(j), gathered(i)))
+	}), from, to)
 	return true
 }
 
-func abs(n int64) int64 { return max(n, -n) }
+// offer is a replica that could move from one broker to another.
+type offer struct {
+	partition   int // or vacant
+	stored, led int64
+	copied      int64 // what it adds to the plan
+}
 
-// evenLeaders reorders replicas. It passes a leadership along a chain of brokers, because the broker with the most
-// may share no partition with the one with the fewest.
-func (p *planner) evenLeaders() {
-	n := len(p.brokers)
-	l := &leaders{planner: p, leads: make([]int, n), shared: make([][]int, n*n)}
-	for i := range p.partitions {
-		l.add(i)
-	}
-	for order := indexes(n); ; {
-		slices.SortStableFunc(order, func(a, b int) int { return l.leads[b] - l.leads[a] })
-		if !slices.ContainsFunc(order, func(from int) bool { return l.passOn(from, l.leads[order[n-1]]) }) {
-			return
+func (p *planner) offers(from, to int) (offers []offer) {
+	for _, i := range p.sample(from, func(i int) bool { return p.mayMove(i, from, to) }) {
+		o := offer{partition: i, stored: p.partitions[i].load}
+		if p.partitions[i].on[0] == from {
+			o.led = o.stored
 		}
-	}
-}
-
-type leaders struct {
-	*planner
-	leads []int // by broker
-	// shared has, for each leader and follower, their partitions. It also has those whose leader has changed since.
-	shared [][]int
-}
-
-func (l *leaders) add(i int) {
-	on := l.partitions[i].on
-	l.leads[on[0]]++
-	for _, follower := range on[1:] {
-		pair := on[0]*len(l.brokers) + follower
-		l.shared[pair] = append(l.shared[pair], i)
-	}
-}
-
-// between returns a partition that one broker leads and another follows, or vacant.
-func (l *leaders) between(leader, follower int) int {
-	list := &l.shared[leader*len(l.brokers)+follower]
-	for ; len(*list) > 0; *list = (*list)[:len(*list)-1] {
-		if i := (*list)[len(*list)-1]; l.partitions[i].on[0] == leader {
-			return i
+		if p.had(from, i) {
+			o.copied = o.stored
 		}
+		offers = append(offers, o)
 	}
-	return vacant
+	return offers
 }
 
-// passOn takes one leadership from a broker, and gives one to the broker with the fewest that a chain reaches.
-// fewest is the lowest number of all.
-func (l *leaders) passOn(from, fewest int) bool {
-	before := slices.Repeat([]int{vacant}, len(l.brokers)) // in the chain
-	before[from] = from
-	to := from
-	for queue := []int{from}; len(queue) > 0 && l.leads[to] > fewest; queue = queue[1:] {
-		for b := range l.brokers {
-			if before[b] == vacant && l.between(queue[0], b) != vacant {
-				if before[b], queue = queue[0], append(queue, b); l.leads[b] < l.leads[to] {
-					to = b
-				}
+// trade makes the exchange with the highest value, if one is above 0.
+func (p *planner) trade(from, to int, outs, backs []offer, value func(out, back offer) float64) bool {
+	var best [2]offer
+	highest := 0.0
+	for _, out := range outs {
+		for _, back := range backs {
+			if v := value(out, back); v > highest {
+				best, highest = [2]offer{out, back}, v
 			}
 		}
 	}
-	if l.leads[from]-l.leads[to] < 2 {
+	if highest == 0 {
 		return false
 	}
-	for ; to != from; to = before[to] {
-		i := l.between(before[to], to)
-		on := l.partitions[i].on
-		l.leads[on[0]]--
-		on[slices.Index(on, to)], on[0] = on[0], to
-		l.add(i)
+	if p.move(best[0].partition, from, to); best[1].partition != vacant {
+		p.move(best[1].partition, to, from)
 	}
 	return true
+}
+
+// worth returns the gain if one broker gives some bytes to another, or 0 if that does not justify the copies.
+func (s *scale) worth(from, to int, bytes, copied int64) float64 {
+	closer, needed := min(float64(bytes), 2*s.surplus(from, to)-float64(bytes)), float64(copied)/4
+	if s.exceeds(from, 0, urgent) {
+		if needed /= 8; !s.exceeds(from, -bytes, urgent) && !s.exceeds(to, bytes, urgent) {
+			needed = 0
+		}
+	}
+	if closer <= needed {
+		return 0
+	}
+	return -float64(s.harm(from, to, bytes))
+}
+
+// tradeForStored moves a replica, or else exchanges two.
+func (p *planner) tradeForStored(from, to int) bool {
+	if p.stored.level(from)-p.stored.level(to) <= 2*tolerated*p.stored.mean {
+		return false
+	}
+	value := func(out, back offer) float64 {
+		copied := out.copied + back.copied
+		gain := p.stored.worth(from, to, out.stored-back.stored, copied)
+		if gain > 0 && p.crowds(out.partition, from, to) {
+			gain /= 2
+		}
+		return gain / (p.stored.surplus(from, to) + float64(copied))
+	}
+	outs := p.offers(from, to)
+	return len(outs) > 0 && (p.trade(from, to, outs, []offer{{partition: vacant}}, value) || p.trade(from, to, outs, p.offers(to, from), value))
+}
+
+// tradeForLed exchanges two replicas, for a broker that other leaders alone have not relieved.
+func (p *planner) tradeForLed(from, to int) bool {
+	return p.led.exceeds(from, 0, urgent) && p.trade(from, to, p.offers(from, to), p.offers(to, from), func(out, back offer) float64 {
+		copied := out.copied + back.copied
+		gain := p.led.worth(from, to, out.led-back.led, copied)
+		if gain <= 0 || p.stored.harm(from, to, out.stored-back.stored) > 0 {
+			return 0
+		}
+		return gain / (p.led.surplus(from, to) + float64(copied))
+	})
 }

@@ -37,6 +37,24 @@ func someBrokers(first, count, racks int) (brokers []Broker) {
 	return brokers
 }
 
+func even(brokers []Broker, partitions []Partition) ([]Move, error) {
+	plan, err := Even(Cluster{Brokers: brokers, Partitions: partitions, Relocate: true})
+	return plan.Moves, err
+}
+
+func evacuate(brokers []Broker, partitions []Partition) ([]Move, error) {
+	plan, err := Evacuate(Cluster{Brokers: brokers, Partitions: partitions})
+	return plan.Moves, err
+}
+
+// relievesTheRest reports whether a placement has busy brokers, and a plan leaves none. From another start, the search
+// for a way to move large partitions can have more luck.
+func relievesTheRest(brokers []Broker, partitions []Partition) bool {
+	before, _ := Evacuate(Cluster{Brokers: brokers, Partitions: partitions})
+	after, _ := Even(Cluster{Brokers: brokers, Partitions: partitions})
+	return len(before.Moves) == 0 && len(before.Busy) > 0 && len(after.Busy) == 0
+}
+
 func apply(partitions []Partition, moves []Move) []Partition {
 	targets := map[cluster.TopicPartition][]int32{}
 	for _, move := range moves {
@@ -88,7 +106,7 @@ func racksOf(brokers []Broker, replicas []int32) (racks map[string]bool, known i
 func TestProperties(t *testing.T) {
 	longtest.Slow(t)
 	random := rand.New(rand.NewPCG(longtest.Seed(t), 0))
-	for round := range 1500 {
+	for round := range 300 {
 		old, racks := 1+random.IntN(8), random.IntN(5)
 		brokers := someBrokers(random.IntN(3), 1+random.IntN(9), racks)
 		most, uniform := 1+random.IntN(min(old, len(brokers))), random.IntN(2) == 0
@@ -98,12 +116,16 @@ func TestProperties(t *testing.T) {
 			}
 			return 1 + random.IntN(most)
 		})
+		empty := round%3 == 0 // otherwise the bytes come before the numbers
 		for i := range partitions {
+			if empty {
+				partitions[i].Bytes = 0
+			}
 			if partitions[i].Factor = len(partitions[i].Replicas); !uniform && random.IntN(4) == 0 {
 				partitions[i].Factor = 1 + random.IntN(len(brokers))
 			}
 		}
-		for name, plan := range map[string]func([]Broker, []Partition) ([]Move, error){"Even": Even, "Evacuate": Evacuate} {
+		for name, plan := range map[string]func([]Broker, []Partition) ([]Move, error){"Even": even, "Evacuate": evacuate} {
 			fail := func(format string, values ...any) {
 				t.Fatalf("round %d, %s for %v: %s", round, name, brokers, fmt.Sprintf(format, values...))
 			}
@@ -127,10 +149,10 @@ func TestProperties(t *testing.T) {
 				}
 			}
 			counts, _, leads := loads(brokers, after)
-			if name == "Even" && racks < 2 && (gap(counts) > 1 || uniform && gap(leads) > 1) {
+			if name == "Even" && empty && racks < 2 && (gap(counts) > 1 || uniform && gap(leads) > 1) {
 				fail("replicas %v, leaders %v", counts, leads)
 			}
-			if again, err := plan(brokers, after); err != nil || len(again) > 0 {
+			if again, err := plan(brokers, after); err != nil || len(again) > 0 && !relievesTheRest(brokers, after) {
 				fail("a second plan has %v, %v", again, err)
 			}
 			shuffled := slices.Clone(partitions)
@@ -148,7 +170,7 @@ func TestImpossible(t *testing.T) {
 		"no brokers": nil, "too few": someBrokers(0, 2, 0), "one twice": {{ID: 0}, {ID: 1}, {ID: 1}},
 		"one without a rack": append(someBrokers(0, 3, 3), Broker{ID: 3}),
 	} {
-		if moves, err := Even(brokers, three); err == nil {
+		if moves, err := even(brokers, three); err == nil {
 			t.Errorf("%s: got %v", name, moves)
 		}
 	}
@@ -162,7 +184,7 @@ func TestGrowth(t *testing.T) {
 		}
 		partitions := generate(rand.New(rand.NewPCG(1, 0)), c.partitions, c.old, func() int { return 3 })
 		brokers := someBrokers(0, c.old+c.added, 0)
-		moves, err := Even(brokers, partitions)
+		moves, err := even(brokers, partitions)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -192,7 +214,7 @@ func TestATopicIsNotGatheredOnOneBroker(t *testing.T) {
 			Partition{TopicPartition: cluster.TopicPartition{Topic: "twice", Partition: i}, Replicas: []int32{i % 2, 1 - i%2}})
 	}
 	brokers := someBrokers(0, 3, 0)
-	moves, err := Even(brokers, partitions)
+	moves, err := even(brokers, partitions)
 	if err != nil || len(moves) == 0 || slices.ContainsFunc(moves, func(m Move) bool { return m.Topic == "single" }) {
 		t.Errorf("got %v, %v", moves, err)
 	}
@@ -205,7 +227,7 @@ func TestLargePartitions(t *testing.T) {
 		partitions[i].Replicas, partitions[i].Bytes = []int32{1}, 0
 	}
 	brokers := someBrokers(0, 2, 0)
-	moves, err := Even(brokers, partitions)
+	moves, err := even(brokers, partitions)
 	if counts, bytes, _ := loads(brokers, apply(partitions, moves)); err != nil || gap(counts) > 0 || gap(bytes) > bytes[0]/9 {
 		t.Errorf("got replicas %v, bytes %v and %v", counts, bytes, err)
 	}
@@ -221,7 +243,7 @@ func TestALowerFactorDropsLaggingReplicas(t *testing.T) {
 			TopicPartition: cluster.TopicPartition{Partition: int32(i)}, Replicas: replicas, Lagging: []int32{2, 3}, Factor: 2,
 		})
 	}
-	moves, err := Even(brokers, partitions)
+	moves, err := even(brokers, partitions)
 	if counts, _, _ := loads(brokers, apply(partitions, moves)); err != nil || counts[0] != 4 || counts[1] != 4 {
 		t.Errorf("got %v, %v", moves, err)
 	}

@@ -51,3 +51,32 @@ func Throttled(moves []Move) (topics map[string]map[string]string, brokers []int
 	slices.Sort(brokers)
 	return topics, slices.Compact(brokers)
 }
+
+// LimitRule says when moves get closer to their end. Kafka's leaders charge all followers of a listed partition to the rate.
+const LimitRule = "must be above what producers write to the moving partitions, times their followers, old and new"
+
+// AtMost reports whether a setting is a rate that is not above another.
+func AtMost(setting string, rate int64) bool {
+	value, err := strconv.ParseInt(strings.TrimSpace(setting), 10, 64)
+	return err == nil && value <= rate
+}
+
+// AllReplicas is the list of replicas that has every entry.
+const AllReplicas = "*"
+
+// Entries splits a list of replicas.
+func Entries(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+
+// ListWithout returns a list of replicas without the entries of another.
+func ListWithout(list, other string) string {
+	has := map[string]bool{}
+	for _, entry := range Entries(other) {
+		has[entry] = true
+	}
+	return strings.Join(slices.DeleteFunc(Entries(list), func(entry string) bool { return has[entry] || has[AllReplicas] }), ",")
+}
+
+// ListWith returns a list of replicas with the entries of another.
+func ListWith(list, other string) string {
+	return strings.Join(Entries(list+","+ListWithout(other, list)), ",")
+}

@@ -1,5 +1,6 @@
 // Package balancer moves replicas by itself, on the broker that is the controller, while
-// understudy.auto.balance.enable is set. It replaces the replicas of brokers that stay down, and evens out the rest.
+// understudy.auto.balance.enable is set. It replaces the replicas that stay offline, and evens out the rest. Its
+// Placer applies the same measures to new partitions.
 //
 // It is a client of the controller, as "cluster balance" is: package balance plans, and the moves are ordinary
 // reassignments. A new controller begins with a new plan, and counts the time of a broker that is down from its start.
@@ -50,13 +51,19 @@ type Balancer struct {
 type term struct {
 	epoch     cluster.ControllerEpoch
 	running   []cluster.BrokerID
-	downSince map[cluster.BrokerID]time.Time // of the brokers with replicas
+	downSince map[cluster.BrokerID]time.Time // of the brokers with offline replicas
 	due       time.Time                      // of the next plan
 	plan      plan                           // what has not begun yet
 	cordoned  []cluster.BrokerID             // when the plan was made
 	begun     []balance.Move                 // the moves that have not ended yet
 	rate      int64                          // of the limits that were set last; -1: none yet
 	unlimited bool                           // no limit of the balancer is left
+
+	awaited      string    // what the balancer has last said that it waits for
+	laggingSince time.Time // zero: no replica catches up
+	watched      time.Time
+	left         map[cluster.TopicPartition]int64 // see progress
+	blocked      map[cluster.TopicPartition]string
 }
 
 // Run works until ctx ends.
@@ -98,39 +105,38 @@ func (b *Balancer) step(ctx context.Context, now time.Time) error {
 	if err := b.follow(ctx, settings.BytesPerSecond); err != nil || !settings.Enabled {
 		return err
 	}
-	if len(b.plan.moves)+len(b.begun) == 0 && !now.Before(b.due) && b.allLost(now, settings.DeadAfter) {
-		if err := b.makePlan(ctx, image, now); err != nil {
-			return err
-		}
+	if err := b.watch(ctx, image, now, settings.BytesPerSecond); err != nil {
+		return err
+	}
+	if len(b.plan.moves)+len(b.begun) == 0 && !now.Before(b.due) {
+		return b.makePlan(ctx, image, now, settings.DeadAfter) // in a large cluster, this can use up the time of a step
 	}
 	return b.startMoves(ctx, image, settings.BytesPerSecond)
 }
 
-// noteBrokers drops the plan when a broker has come or gone. The moves that run may then never end, so nothing waits for them.
+// noteBrokers drops the plan when a broker has come or gone, or has lost a disk. The moves that run may then never end,
+// so nothing waits for them.
 func (b *Balancer) noteBrokers(image *metadata.Image, now time.Time) {
 	var running []cluster.BrokerID
 	for _, broker := range image.Brokers() {
 		running = append(running, broker.ID)
 	}
-	if !slices.Equal(running, b.running) {
-		b.running, b.plan, b.begun, b.due = running, plan{}, nil, now.Add(min(calm, b.Interval))
-	} else if now.Before(b.due) {
-		return
-	}
-	down := map[cluster.BrokerID]time.Time{}
-	for topic := range image.Topics() {
-		for _, p := range topic.Partitions {
-			for i := 0; p != nil && i < len(p.Replicas); i++ {
-				if id := p.Replicas[i]; !image.Alive(id) {
-					down[id] = now
-					if since, known := b.downSince[id]; known {
-						down[id] = since
-					}
+	changed, down := !slices.Equal(running, b.running), map[cluster.BrokerID]time.Time{}
+	for _, p := range partitionsOf(image) {
+		for _, id := range p.Replicas {
+			if !image.Alive(id) || slices.Contains(p.Offline, id) {
+				since, known := b.downSince[id]
+				// A broker that has long had a failed disk may still only restart.
+				if !known || !image.Alive(id) && slices.Contains(b.running, id) {
+					since, changed = now, true
 				}
+				down[id] = since
 			}
 		}
 	}
-	b.downSince = down
+	if b.running, b.downSince = running, down; changed {
+		b.plan, b.begun, b.due, b.laggingSince = plan{}, nil, now.Add(min(calm, b.Interval)), time.Time{}
+	}
 }
 
 // allLost reports whether no broker is down that may only be restarting.
@@ -138,26 +144,50 @@ func (b *Balancer) allLost(now time.Time, after time.Duration) bool {
 	return !slices.ContainsFunc(slices.Collect(maps.Values(b.downSince)), func(since time.Time) bool { return now.Sub(since) < after })
 }
 
-func (b *Balancer) makePlan(ctx context.Context, image *metadata.Image, now time.Time) error {
+// makePlan waits with some patience for replicas that are offline or lag.
+func (b *Balancer) makePlan(ctx context.Context, image *metadata.Image, now time.Time, patience time.Duration) error {
+	down := slices.Sorted(maps.Keys(b.downSince))
+	if !b.allLost(now, patience) {
+		b.await(fmt.Sprintf("the offline replicas of the brokers %v, at most %s", down, patience))
+		return nil
+	}
 	seen, err := b.look(ctx, image)
 	if err != nil {
 		return err
 	}
+	switch {
+	case !slices.ContainsFunc(seen.partitions, func(p partition) bool { return p.catchesUp }):
+		b.laggingSince = time.Time{}
+	case b.laggingSince.IsZero():
+		b.laggingSince = now
+	default:
+		seen.impatient = now.Sub(b.laggingSince) >= patience
+	}
 	if b.plan, err = seen.choose(); err != nil {
 		return err
 	}
+	b.await(b.plan.awaited)
 	switch b.cordoned = seen.cordoned; {
 	case len(b.plan.moves) > 0:
-		b.Logger.Info("balancing the cluster", "partitions", len(b.plan.moves), "down", slices.Sorted(maps.Keys(b.downSince)))
-	case b.plan.unsettled:
+		b.Logger.Info("balancing the cluster", "partitions", len(b.plan.moves), "down", down)
+		fallthrough
+	case b.plan.awaited != "" || seen.unmeasured != nil:
 		b.due = now.Add(min(calm, b.Interval))
 	default:
 		b.due = now.Add(b.Interval)
 	}
-	if b.plan.obstacle != nil {
-		b.Logger.Warn("some replicas cannot move", "why", b.plan.obstacle)
+	for _, why := range b.plan.obstacles {
+		b.Logger.Warn("some replicas cannot move", "why", why)
 	}
 	return nil
+}
+
+// await logs once what the balancer waits for, if anything.
+func (b *Balancer) await(what string) {
+	if what != "" && what != b.awaited {
+		b.Logger.Info("balancing waits", "for", what)
+	}
+	b.awaited = what
 }
 
 // startMoves begins the next moves of the plan, as others end. It drops a plan that an operator has outdated.
@@ -179,6 +209,7 @@ func (b *Balancer) startMoves(ctx context.Context, image *metadata.Image, rate i
 		return !found || !slices.Equal(move.From, targetOf(move.Of(), &p, moving))
 	})
 	others := maps.Clone(moving)
+	maps.DeleteFunc(others, func(tp cluster.TopicPartition, _ balance.Move) bool { return b.blocked[tp] != "" })
 	for _, move := range b.begun {
 		delete(others, move.Of())
 	}

@@ -11,7 +11,8 @@ import (
 )
 
 func TestChoose(t *testing.T) {
-	// A broker with * is closed. A partition with ! has no leader, and one with ~ is catching up. Each has 10 bytes.
+	// A broker with * is closed. A partition with ! has no leader, and one with ~ is catching up. With ?, its last
+	// replica is offline. Each has 10 MiB.
 	for name, c := range map[string]struct {
 		brokers, partitions string
 		room                map[int32]int64
@@ -20,28 +21,34 @@ func TestChoose(t *testing.T) {
 		"even":                            {"1 2", "12 21", nil, ""},
 		"a new broker":                    {"1 2", "1 1", nil, "[1]>[2]"},
 		"a cordoned one":                  {"1 2*", "1 1", nil, ""},
-		"a replica catches up":            {"1 2", "1 1~", nil, "unsettled"},
-		"a lost broker comes first":       {"1 2 4", "13 1 1 1~", nil, "[1 3]>[1 2] repairs"},
+		"a replica catches up":            {"1 2", "1 1~", nil, "the lagging replicas of t-1"},
+		"it never does":                   {"1 2", "1 1~", nil, "[1]>[2] replicas of t-1 do not get in sync"},
+		"a disk has failed":               {"1 2 3", "12?", nil, "[1 2]>[1 3] repairs"},
+		"and no broker is left":           {"1 2", "12? 1", nil, "[1]>[2] too few brokers can take a replica of t-0"},
+		"a lost broker comes first":       {"1 2 4", "13 1 1 1~", nil, "[1 3]>[2 1] repairs"},
 		"no broker to spare":              {"1 2", "123 1 1", nil, "[1]>[2] too few brokers can take a replica of t-0: add one"},
-		"the last replica is lost":        {"1 2", "3! 31", nil, "[3 1]>[2 1] repairs partition t-0 has no leader to copy from"},
+		"the last replica is lost":        {"1 2", "3! 31", nil, "[3 1]>[2 1] repairs there is no leader to copy t-0 from"},
 		"half are down":                   {"1 2", "13 14", nil, `half of the brokers or more are down: start them, or use "understudy broker retire"`},
-		"room for one of two lost":        {"1 2", "13 13", map[int32]int64{2: 15}, "[1 3]>[1 2] repairs broker 2 has no room for a replica of t-1"},
-		"a small broker stops no other":   {"1 2 3", "1 1 1", map[int32]int64{2: 5}, "[1]>[3] broker 2 has no room"},
-		"no room to even out altogether ": {"1 2", "1 1 1 1", map[int32]int64{2: 15}, "broker 2 has no room"},
+		"room for one of two lost":        {"1 2", "13 13", map[int32]int64{2: 15}, "[1 3]>[2 1] repairs no disk has room for a lost replica of t-1"},
+		"a small broker stops no other":   {"1 2 3", "1 1 1", map[int32]int64{2: 5}, "[1]>[3] the brokers [2] have no room"},
+		"no room to even out altogether ": {"1 2", "1 1 1 1", map[int32]int64{2: 15}, "[1]>[2] the brokers [2] have no room"},
 	} {
-		v := &view{}
+		v := &view{impatient: name == "it never does"}
 		for word := range strings.FieldsSeq(c.brokers) {
 			broker := balance.Broker{ID: int32(word[0] - '0'), Closed: strings.HasSuffix(word, "*")}
 			if room, known := c.room[broker.ID]; known {
-				broker.Directories = []balance.Directory{{Room: room}}
+				broker.Directories = []balance.Directory{{Room: room << 20}}
 			}
 			v.brokers = append(v.brokers, broker)
 		}
 		for i, word := range strings.Fields(c.partitions) {
-			p := partition{led: !strings.HasSuffix(word, "!"), settled: !strings.HasSuffix(word, "~")}
-			p.TopicPartition, p.Bytes = cluster.TopicPartition{Topic: "t", Partition: int32(i)}, 10
-			for _, digit := range strings.TrimRight(word, "!~") {
+			p := partition{led: !strings.HasSuffix(word, "!"), catchesUp: strings.HasSuffix(word, "~")}
+			p.TopicPartition, p.Bytes = cluster.TopicPartition{Topic: "t", Partition: int32(i)}, 10<<20
+			for _, digit := range strings.TrimRight(word, "!~?") {
 				p.Replicas = append(p.Replicas, digit-'0')
+			}
+			if strings.HasSuffix(word, "?") {
+				p.Offline = p.Replicas[len(p.Replicas)-1:]
 			}
 			v.partitions = append(v.partitions, p)
 		}
@@ -52,12 +59,10 @@ func TestChoose(t *testing.T) {
 		}
 		if p.repairs {
 			words = append(words, "repairs")
-		} else if p.unsettled {
-			words = append(words, "unsettled")
+		} else if p.awaited != "" {
+			words = append(words, p.awaited)
 		}
-		if p.obstacle != nil {
-			words = append(words, p.obstacle.Error())
-		}
+		words = append(words, p.obstacles...)
 		if got := strings.Join(words, " "); err != nil || !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: %s, %v; want %s", name, got, err, c.want)
 		}

@@ -1,45 +1,61 @@
 package balancer
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 
 	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
 )
 
-// The balancer limits its moves with Kafka's settings. It sets only those that an operator has not set, and removes only
-// those that still have its value. They are listed in the ensemble first, so that none is forgotten.
+// The balancer limits its moves with Kafka's settings. It adds to an operator's lists of replicas, and leaves a rate
+// that is lower than its own. Its changes are listed in the ensemble first, so that any controller can take them back.
+
+// entity is a topic or a broker.
+type entity struct{ kind, name string }
+
+const topicKind, brokerKind = "topics", "brokers"
 
 // limit replaces the balancer's limits by those for some moves. A move that stays is limited all the time.
 func (b *Balancer) limit(ctx context.Context, moves []balance.Move, rate int64) error {
-	former, err := b.Registry.BalancerLimits(ctx)
+	listed, err := b.Registry.BalancerLimits(ctx)
 	if err != nil {
 		return err
 	}
-	wanted, missing, err := b.limitsFor(ctx, moves, rate, former)
+	settings, err := b.settingsFor(ctx, moves, rate)
 	if err != nil {
 		return err
 	}
-	outdated := slices.DeleteFunc(slices.Clone(former), func(limit registry.Limit) bool { return slices.Contains(wanted, limit) })
-	if changes := slices.Concat(outdated, missing); len(changes) > 0 {
-		b.unlimited = false
-		if err := b.Registry.SetBalancerLimits(ctx, slices.Concat(outdated, wanted)); err != nil {
+	former := map[entity][]registry.Limit{}
+	for _, limit := range listed {
+		of := entity{limit.Kind, limit.Entity}
+		if former[of] = append(former[of], limit); settings.own[of] == nil {
+			settings.own[of] = map[string]string{}
+		}
+	}
+	var wanted []registry.Limit
+	edits := map[entity]func(map[string]string){}
+	for of := range settings.own {
+		present, err := b.Registry.EntityConfig(ctx, of.kind, of.name)
+		if err != nil {
 			return err
 		}
-		err := b.change(ctx, changes, func(config map[string]string, limit registry.Limit) {
-			switch value, taken := config[limit.Key]; {
-			case !taken && slices.Contains(missing, limit):
-				config[limit.Key] = limit.Value
-			case value == limit.Value && slices.Contains(outdated, limit):
-				delete(config, limit.Key)
-			}
-		})
-		if err == nil {
-			err = b.Registry.SetBalancerLimits(ctx, wanted)
+		config := map[string]string{}
+		maps.Copy(config, present)
+		unset(config, former[of])
+		limits := settings.missingIn(of, config)
+		if set(config, limits); !maps.Equal(config, present) {
+			edits[of] = func(config map[string]string) { unset(config, former[of]); set(config, limits) }
 		}
-		if err != nil {
+		wanted = append(wanted, limits...)
+	}
+	if len(edits) > 0 || len(listed) != len(wanted) {
+		b.unlimited = false
+		if err := b.change(ctx, edits, listed, wanted); err != nil {
 			return err
 		}
 	}
@@ -47,56 +63,79 @@ func (b *Balancer) limit(ctx context.Context, moves []balance.Move, rate int64) 
 	return nil
 }
 
-// limitsFor returns the limits of some moves whose keys are free or the balancer's own, and those of them that are not set.
-func (b *Balancer) limitsFor(ctx context.Context, moves []balance.Move, rate int64, own []registry.Limit) (wanted, missing []registry.Limit, _ error) {
-	if rate == 0 {
-		return nil, nil, nil
-	}
-	want := func(kind, entity string, settings map[string]string) error {
-		present, err := b.Registry.EntityConfig(ctx, kind, entity)
-		for key, value := range settings {
-			is, taken := present[key]
-			if value == "" || taken && !slices.Contains(own, registry.Limit{Kind: kind, Entity: entity, Key: key, Value: is}) {
-				continue
-			}
-			limit := registry.Limit{Kind: kind, Entity: entity, Key: key, Value: value}
-			if wanted = append(wanted, limit); is != value {
-				missing = append(missing, limit)
-			}
-		}
+// change keeps both the old and the new limits listed while it makes the edits.
+func (b *Balancer) change(ctx context.Context, edits map[entity]func(map[string]string), listed, wanted []registry.Limit) error {
+	listed = slices.DeleteFunc(listed, func(limit registry.Limit) bool { return slices.Contains(wanted, limit) })
+	if err := b.Registry.SetBalancerLimits(ctx, slices.Concat(listed, wanted)); err != nil {
 		return err
 	}
-	slices.SortFunc(moves, func(a, b balance.Move) int { return a.Of().Compare(b.Of()) })
-	topics, brokers := balance.Throttled(moves)
-	for topic, settings := range topics {
-		if err := want("topics", topic, settings); err != nil {
-			return nil, nil, err
-		}
-	}
-	for _, id := range brokers {
-		if err := want("brokers", strconv.Itoa(int(id)), balance.Rates(rate)); err != nil {
-			return nil, nil, err
-		}
-	}
-	return wanted, missing, nil
-}
-
-// change edits the configuration of each topic and broker once, for all its limits.
-func (b *Balancer) change(ctx context.Context, limits []registry.Limit, edit func(map[string]string, registry.Limit)) error {
-	byEntity := map[[2]string][]registry.Limit{}
-	for _, limit := range limits {
-		entity := [2]string{limit.Kind, limit.Entity}
-		byEntity[entity] = append(byEntity[entity], limit)
-	}
-	for entity, own := range byEntity {
-		err := b.Registry.UpdateEntityConfig(ctx, entity[0], entity[1], func(config map[string]string) {
-			for _, limit := range own {
-				edit(config, limit)
-			}
-		})
-		if err != nil {
+	for of, edit := range edits {
+		if err := b.Registry.UpdateEntityConfig(ctx, of.kind, of.name, edit); err != nil {
 			return err
 		}
 	}
-	return nil
+	return b.Registry.SetBalancerLimits(ctx, wanted)
+}
+
+// limitSettings are the settings that limit some moves to a rate.
+type limitSettings struct {
+	rate     int64
+	own      map[entity]map[string]string
+	defaults map[string]string // of all brokers
+}
+
+func (b *Balancer) settingsFor(ctx context.Context, moves []balance.Move, rate int64) (s limitSettings, err error) {
+	s = limitSettings{rate: rate, own: map[entity]map[string]string{}}
+	if rate == 0 || len(moves) == 0 {
+		return s, nil
+	}
+	topics, brokers := balance.Throttled(moves)
+	for topic, lists := range topics {
+		s.own[entity{topicKind, topic}] = lists
+	}
+	for _, id := range brokers {
+		s.own[entity{brokerKind, strconv.Itoa(int(id))}] = balance.Rates(rate)
+	}
+	s.defaults, err = b.Registry.BrokerConfig(ctx, cluster.NoBroker)
+	return s, err
+}
+
+// missingIn returns what the balancer has to add to an operator's configuration.
+func (s *limitSettings) missingIn(of entity, config map[string]string) (limits []registry.Limit) {
+	for key, value := range s.own[of] {
+		limit := registry.Limit{Kind: of.kind, Entity: of.name, Key: key}
+		if of.kind == topicKind {
+			limit.Value = balance.ListWithout(value, config[key])
+		} else if !balance.AtMost(cmp.Or(config[key], s.defaults[key]), s.rate) {
+			limit.Value, limit.Former = value, config[key]
+		}
+		if limit.Value != "" {
+			limits = append(limits, limit)
+		}
+	}
+	return limits
+}
+
+func set(config map[string]string, limits []registry.Limit) {
+	for _, limit := range limits {
+		if limit.Kind == topicKind {
+			config[limit.Key] = balance.ListWith(config[limit.Key], limit.Value)
+		} else if config[limit.Key] == limit.Former {
+			config[limit.Key] = limit.Value
+		}
+	}
+}
+
+// unset leaves what an operator has changed since.
+func unset(config map[string]string, limits []registry.Limit) {
+	for _, limit := range limits {
+		if limit.Kind == topicKind {
+			config[limit.Key] = balance.ListWithout(config[limit.Key], limit.Value)
+		} else if config[limit.Key] == limit.Value {
+			config[limit.Key] = limit.Former
+		}
+		if config[limit.Key] == "" {
+			delete(config, limit.Key)
+		}
+	}
 }

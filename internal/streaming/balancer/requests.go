@@ -2,7 +2,6 @@ package balancer
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,7 +12,6 @@ import (
 
 	"understudy/internal/streaming/balance"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/metadata"
 )
 
 // ask waits for the controller's response to a request.
@@ -45,121 +43,6 @@ func (b *Balancer) moving(ctx context.Context) (map[cluster.TopicPartition]balan
 		}
 	}
 	return moves, kerr.ErrorForCode(response.ErrorCode)
-}
-
-// targetOf returns the replicas that a partition has when its move has ended.
-func targetOf(tp cluster.TopicPartition, p *metadata.Partition, moving map[cluster.TopicPartition]balance.Move) (ids []int32) {
-	if move, runs := moving[tp]; runs {
-		return move.To
-	}
-	for _, id := range p.Replicas {
-		ids = append(ids, int32(id))
-	}
-	return ids
-}
-
-func (b *Balancer) look(ctx context.Context, image *metadata.Image) (*view, error) {
-	moving, err := b.moving(ctx)
-	if err != nil {
-		return nil, err
-	}
-	v := &view{}
-	if v.cordoned, err = b.Registry.Cordoned(ctx); err != nil {
-		return nil, err
-	}
-	disks, err := b.measure(ctx, image)
-	if err != nil { // lost replicas must not wait for this
-		b.Logger.Warn("balancing without the sizes of partitions", "error", err)
-	}
-	disks.claimForMoves(moving)
-	for _, broker := range image.Brokers() {
-		own := disks.dirs[int32(broker.ID)]
-		closed := slices.Contains(v.cordoned, broker.ID) || len(own) > 0 && !slices.ContainsFunc(own, func(dir balance.Directory) bool { return !dir.Closed })
-		v.brokers = append(v.brokers, balance.Broker{ID: int32(broker.ID), Rack: broker.Rack, Closed: closed, Directories: own})
-	}
-	for topic := range image.Topics() {
-		for number, p := range topic.Partitions {
-			if tp := (cluster.TopicPartition{Topic: topic.Name, Partition: int32(number)}); p != nil {
-				v.partitions = append(v.partitions, partition{
-					Partition: balance.Partition{TopicPartition: tp, Replicas: targetOf(tp, p, moving), Bytes: disks.sizes[tp]},
-					led:       image.Alive(p.Leader), settled: moving[tp].To == nil && len(p.ISR) == len(p.Replicas),
-				})
-			}
-		}
-	}
-	return v, nil
-}
-
-// storage is what the brokers have on their disks.
-type storage struct {
-	sizes    map[cluster.TopicPartition]int64 // of the largest replica
-	dirs     map[int32][]balance.Directory    // those that work, by broker
-	replicas map[replica]stored
-}
-
-type replica struct {
-	cluster.TopicPartition
-	broker int32
-	future bool // the copy of a move between log directories
-}
-
-type stored struct {
-	dir   string
-	bytes int64
-}
-
-// claimForMoves takes the room that the copies under way still need. The repair of lost replicas does not wait for them.
-func (s *storage) claimForMoves(moving map[cluster.TopicPartition]balance.Move) {
-	claim := func(r replica) {
-		balance.Claim(s.dirs[r.broker], s.replicas[r].dir, s.sizes[r.TopicPartition]-s.replicas[r].bytes)
-	}
-	for r := range s.replicas {
-		if r.future {
-			claim(r)
-		}
-	}
-	for _, tp := range slices.SortedFunc(maps.Keys(moving), cluster.TopicPartition.Compare) {
-		move := moving[tp]
-		for _, id := range move.Added() {
-			claim(replica{TopicPartition: tp, broker: id})
-		}
-	}
-}
-
-// measure asks all brokers that run. With an error, the storage is empty.
-func (b *Balancer) measure(ctx context.Context, image *metadata.Image) (storage, error) {
-	s := storage{map[cluster.TopicPartition]int64{}, map[int32][]balance.Directory{}, map[replica]stored{}}
-	for _, broker := range image.Brokers() {
-		request := kmsg.NewPtrDescribeLogDirsRequest()
-		request.SetVersion(request.MaxVersion())
-		request.UnknownTags.Set(cluster.DiskSpaceTag, nil)
-		response, err := b.Peers.Ask(ctx, broker.ID, request)
-		if err == nil {
-			err = kerr.ErrorForCode(response.(*kmsg.DescribeLogDirsResponse).ErrorCode)
-		}
-		if err != nil {
-			return storage{}, fmt.Errorf("describe the log directories of broker %d: %w", broker.ID, err)
-		}
-		id := int32(broker.ID)
-		for _, dir := range response.(*kmsg.DescribeLogDirsResponse).Dirs {
-			var space *cluster.DiskSpace
-			dir.UnknownTags.Each(func(tag uint32, value []byte) {
-				if tag == cluster.DiskSpaceTag && json.Unmarshal(value, &space) != nil {
-					space = nil
-				}
-			})
-			if dir.ErrorCode == 0 {
-				s.dirs[id] = append(s.dirs[id], balance.NewDirectory(dir.Dir, dir.TotalBytes, dir.UsableBytes, space))
-			}
-			for _, topic := range dir.Topics {
-				for _, p := range topic.Partitions {
-					tp := cluster.TopicPartition{Topic: topic.Topic, Partition: p.Partition}
-					s.sizes[tp], s.replicas[replica{tp, id, p.IsFuture}] = max(s.sizes[tp], p.Size), stored{dir.Dir, p.Size}
-				}
-			}
-		}
-	}
-	return s, nil
 }
 
 // announce tells the brokers in which log directories to create the replicas of some moves. Lost replicas must not wait

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/balance"
 	"understudy/internal/streaming/cluster"
@@ -36,25 +37,27 @@ type Stored struct {
 type Storage struct {
 	Replicas    map[cluster.TopicPartition]map[int32]Stored // by broker
 	Directories map[int32][]balance.Directory               // those that work
+	Failed      []int32                                     // the brokers that have others, too
 }
 
 // ReadStorage describes some partitions, or all for nil. With an error, some brokers are missing.
 func ReadStorage(ctx context.Context, client *Client, partitions kadm.TopicsSet) (*Storage, error) {
 	described, err := client.DescribeAllLogDirs(ctx, partitions)
-	s := &Storage{map[cluster.TopicPartition]map[int32]Stored{}, map[int32][]balance.Directory{}}
+	s := &Storage{Replicas: map[cluster.TopicPartition]map[int32]Stored{}, Directories: map[int32][]balance.Directory{}}
 	var spaces []DirSpace
 	if partitions == nil { // only plans need it
 		spaces = readSpace(ctx, client)
 	}
 	for _, dir := range described.Sorted() {
 		if dir.Err != nil {
+			s.Failed = append(s.Failed, dir.Broker)
 			continue
 		}
 		var space *cluster.DiskSpace
 		if at := slices.IndexFunc(spaces, func(of DirSpace) bool { return of.Broker == dir.Broker && of.Dir == dir.Dir }); at >= 0 {
 			space = &spaces[at].DiskSpace
 		}
-		s.Directories[dir.Broker] = append(s.Directories[dir.Broker], balance.NewDirectory(dir.Dir, dir.TotalBytes, dir.UsableBytes, space))
+		s.Directories[dir.Broker] = balance.AppendDirectory(s.Directories[dir.Broker], dir.Dir, dir.TotalBytes, dir.UsableBytes, dir.Size(), space)
 		dir.Topics.Each(func(replica kadm.DescribedLogDirPartition) {
 			p := cluster.TopicPartition{Topic: replica.Topic, Partition: replica.Partition}
 			if s.Replicas[p] == nil {
@@ -104,22 +107,18 @@ func (s *Storage) ClaimForMoves(moves map[cluster.TopicPartition]Partition) {
 // FullDisks returns the brokers on whose full disks a move makes room, and those for whose full disks it may wait: a move
 // usually ends only when all replicas of its target are in sync.
 func (s *Storage) FullDisks(move *balance.Move) (relieved, awaited []int32) {
-	full := func(id int32, path string) bool { // a replica without a directory can get any
-		dirs := s.Directories[id]
-		return len(dirs) > 0 && !slices.ContainsFunc(dirs, func(dir balance.Directory) bool { return !dir.Full && (path == "" || dir.Path == path) })
-	}
 	stored := s.Replicas[move.Of()]
 	for i, id := range move.To {
 		path := stored[id].Directory
 		if move.Directories != nil && move.Directories[i] != balance.AnyDirectory {
 			path = move.Directories[i]
 		}
-		if full(id, path) {
+		if balance.IsFull(s.Directories[id], path) {
 			awaited = append(awaited, id)
 		}
 	}
 	for _, id := range move.From {
-		if full(id, stored[id].Directory) && !slices.Contains(awaited, id) {
+		if balance.IsFull(s.Directories[id], stored[id].Directory) && !slices.Contains(awaited, id) {
 			relieved = append(relieved, id)
 		}
 	}
@@ -127,8 +126,8 @@ func (s *Storage) FullDisks(move *balance.Move) (relieved, awaited []int32) {
 }
 
 // MoveDirectories begins the moves between log directories of a plan, or takes them back. A broker that has no replica yet
-// notes the directory for it. With a rate, it first limits these moves.
-func MoveDirectories(ctx context.Context, client *Client, moves []balance.Move, rate int64) error {
+// notes the directory for it.
+func MoveDirectories(ctx context.Context, client *Client, moves []balance.Move) error {
 	requests := map[int32]kadm.AlterReplicaLogDirsReq{}
 	for _, move := range moves {
 		for i, dir := range move.Directories {
@@ -139,11 +138,6 @@ func MoveDirectories(ctx context.Context, client *Client, moves []balance.Move, 
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(requests)) {
-		if rate > 0 {
-			if err := LimitDirectoryMoves(ctx, client, id, rate); err != nil {
-				return err
-			}
-		}
 		responses, err := client.AlterBrokerReplicaLogDirs(ctx, id, requests[id])
 		for _, r := range responses.Sorted() {
 			if r.Err != nil && !errors.Is(r.Err, kerr.ReplicaNotAvailable) {
@@ -159,25 +153,28 @@ func MoveDirectories(ctx context.Context, client *Client, moves []balance.Move, 
 
 // LimitDirectoryMoves limits the bytes per second that a broker copies between its log directories.
 func LimitDirectoryMoves(ctx context.Context, client *Client, broker int32, rate int64) error {
-	return applySetting(ctx, client, broker, directoryRate, strconv.FormatInt(rate, 10))
+	return applySettings(ctx, client, broker, map[string]string{directoryRate: strconv.FormatInt(rate, 10)})
 }
 
 // Cordon closes a broker that runs to new replicas.
 func Cordon(ctx context.Context, client *Client, broker int32) error {
-	return applySetting(ctx, client, broker, CordonedLogDirs, "*")
+	return applySettings(ctx, client, broker, map[string]string{CordonedLogDirs: "*"})
 }
 
-// applySetting changes a setting, and gives the broker the time to apply it: it learns of the change through the
-// ensemble. The wait ends early if the broker does not show the setting.
-func applySetting(ctx context.Context, client *Client, broker int32, key, value string) error {
-	if err := AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(broker))}, map[string]string{key: value}, nil); err != nil {
+// applySettings is changeSettings, and gives the broker the time to apply the changes: it learns of them through the
+// ensemble. The wait ends early if the broker does not show the settings.
+func applySettings(ctx context.Context, client *Client, broker int32, changes map[string]string) error {
+	if err := changeSettings(ctx, client, Resource{"broker", strconv.Itoa(int(broker))}, changes); err != nil || len(changes) == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()
 	for {
 		settings, _, _ := brokerSettings(ctx, client, []int32{broker})
-		if own, answered := settings[broker]; !answered || own[key].Sensitive || own[key].Value != nil && *own[key].Value == value {
+		own, answered := settings[broker]
+		if !answered || !slices.ContainsFunc(slices.Collect(maps.Keys(changes)), func(key string) bool {
+			return !own[key].Sensitive && written(own[key], kmsg.ConfigSourceDynamicBrokerConfig) != changes[key]
+		}) {
 			return nil
 		}
 		select {

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -187,9 +186,9 @@ func Spread(current Assignment, brokers kadm.BrokerDetails, ids []int32, byRack 
 	return proposed, nil
 }
 
-// LimitMoves limits the traffic of reassignments to a rate in bytes per second. With keepAll, a topic whose replicas
-// are all limited (*) stays so. Apache's tool replaces that.
-func LimitMoves(ctx context.Context, client *Client, current, target Assignment, moves map[cluster.TopicPartition]Partition, rate int64, keepAll bool) error {
+// LimitMoves limits the traffic of reassignments to a rate in bytes per second. As Apache's tool does, it replaces
+// all other limits. Our own commands use a Limiter.
+func LimitMoves(ctx context.Context, client *Client, current, target Assignment, moves map[cluster.TopicPartition]Partition, rate int64) error {
 	var all []balance.Move
 	for p, move := range moves {
 		if target[p] == nil {
@@ -204,16 +203,6 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 		all = append(all, balance.Move{Topic: p.Topic, Partition: p.Partition, From: from, To: replicas})
 	}
 	topics, brokers := balance.Throttled(all)
-	if keepAll {
-		settings, _ := TopicSettings(ctx, client, slices.Collect(maps.Keys(topics)), ReplicaLists...) // as far as the user may see them
-		for topic, lists := range topics {
-			for _, setting := range settings[topic].Configs {
-				if limitsAll(setting) {
-					lists[setting.Name] = "*"
-				}
-			}
-		}
-	}
 	for topic, lists := range topics {
 		if err := AlterSettings(ctx, client, Resource{"topic", topic}, lists, nil); err != nil {
 			return err
@@ -235,53 +224,6 @@ func LimitMoves(ctx context.Context, client *Client, current, target Assignment,
 	return nil
 }
 
-// rates are the settings of a broker that limit moves, and replicaLists those of a topic.
-var (
-	rates        = []string{balance.LeaderRate, balance.FollowerRate, directoryRate}
-	ReplicaLists = []string{balance.LeaderReplicas, balance.FollowerReplicas}
-)
-
-func limitsAll(list kmsg.DescribeConfigsResponseResourceConfig) bool {
-	return list.Value != nil && *list.Value == "*"
-}
-
-// Rates has the limits that are set for single brokers, by broker and key. A broker that is missing has not told them.
-type Rates map[int32]map[string]string
-
-// ReadRates asks some brokers.
-func ReadRates(ctx context.Context, client *Client, brokers []int32) Rates {
-	settings, _, _ := brokerSettings(ctx, client, brokers)
-	found := Rates{}
-	for id, own := range settings {
-		found[id] = map[string]string{}
-		for _, key := range rates {
-			if setting := own[key]; setting.Source == kmsg.ConfigSourceDynamicBrokerConfig && setting.Value != nil {
-				found[id][key] = *setting.Value
-			}
-		}
-	}
-	return found
-}
-
-// String lists the limits, and is empty if there are none.
-func (r Rates) String() string {
-	brokers := map[string][]int32{} // by their settings
-	for _, id := range slices.Sorted(maps.Keys(r)) {
-		var settings []string
-		for _, key := range slices.Sorted(maps.Keys(r[id])) {
-			settings = append(settings, key+"="+r[id][key])
-		}
-		if text := strings.Join(settings, " "); text != "" {
-			brokers[text] = append(brokers[text], id)
-		}
-	}
-	var parts []string
-	for _, text := range slices.Sorted(maps.Keys(brokers)) {
-		parts = append(parts, BrokerList(brokers[text])+" ("+text+")")
-	}
-	return strings.Join(parts, ", ")
-}
-
 // EndLimits removes the limits of reassignments from brokers and topics.
 func EndLimits(ctx context.Context, client *Client, brokers []int32, topics []string) error {
 	var first error // which does not keep the other limits
@@ -292,85 +234,4 @@ func EndLimits(ctx context.Context, client *Client, brokers []int32, topics []st
 		first = cmp.Or(first, AlterSettings(ctx, client, Resource{"topic", topic}, nil, ReplicaLists))
 	}
 	return first
-}
-
-// KeptLimits says which limits EndIdleLimits has left.
-type KeptLimits struct {
-	Moving  bool    // all, because partitions still move
-	Stopped []int32 // those of brokers that are down, because the ensemble cannot be written
-	Why     error
-	Topics  []string // whose replicas are all limited
-	Rates   Rates    // that stay for these topics
-}
-
-// EndIdleLimits removes the limits of all reassignments, unless one still runs. A topic whose replicas are all limited
-// (*) was meant to be so: it keeps that, and the brokers get their former rates back, or keep theirs if former is nil. Of
-// the brokers that are down, it knows those with replicas, and the given ones.
-func EndIdleLimits(ctx context.Context, client *Client, to Connection, brokers []int32, former Rates) (kept KeptLimits, err error) {
-	moves, err := ListMoves(ctx, client)
-	if err != nil || len(moves) > 0 {
-		return KeptLimits{Moving: len(moves) > 0}, err
-	}
-	storage, _ := ReadStorage(ctx, client, nil) // a broker that does not answer cannot keep the limits of the others
-	for p := range storage.Replicas {
-		if storage.Moves(p) {
-			return KeptLimits{Moving: true}, nil
-		}
-	}
-	state, err := ReadMetadata(ctx, client)
-	if err != nil {
-		return kept, err
-	}
-	state.DropReplaced()
-	var names []string
-	stopped := slices.Clone(brokers)
-	for _, topic := range state.Topics {
-		names = append(names, topic.Name)
-		for _, p := range topic.Partitions {
-			stopped = append(stopped, p.Replicas...)
-		}
-	}
-	slices.Sort(stopped)
-	stopped = slices.DeleteFunc(slices.Compact(stopped), state.Runs)
-	settings, err := TopicSettings(ctx, client, names, ReplicaLists...)
-	if err != nil {
-		return kept, err
-	}
-	for _, name := range names {
-		var lists []string
-		for _, list := range settings[name].Configs {
-			if limitsAll(list) {
-				kept.Topics = slices.Compact(append(kept.Topics, name))
-			} else if list.Source == kmsg.ConfigSourceDynamicTopicConfig {
-				lists = append(lists, list.Name)
-			}
-		}
-		if len(lists) > 0 { // an error does not keep the other limits
-			err = cmp.Or(err, AlterSettings(ctx, client, Resource{"topic", name}, nil, lists))
-		}
-	}
-	running := state.Brokers
-	if len(kept.Topics) > 0 {
-		if kept.Rates = former; former == nil {
-			kept.Rates = ReadRates(ctx, client, running)
-		}
-		unknown := func(id int32) bool { return former[id] == nil }
-		running, stopped = slices.DeleteFunc(running, unknown), slices.DeleteFunc(stopped, unknown)
-	}
-	for _, id := range running {
-		removed := slices.DeleteFunc(slices.Clone(rates), func(key string) bool { return kept.Rates[id][key] != "" })
-		err = cmp.Or(err, AlterSettings(ctx, client, Resource{"broker", strconv.Itoa(int(id))}, kept.Rates[id], removed))
-	}
-	ctx, cancel := context.WithTimeout(ctx, BrokerTimeout) // many users cannot reach the ensemble
-	defer cancel()
-	for i, id := range stopped {
-		if kept.Why = alterStopped(ctx, to, id, func(settings map[string]string) {
-			maps.DeleteFunc(settings, func(key, _ string) bool { return slices.Contains(rates, key) })
-			maps.Copy(settings, kept.Rates[id])
-		}); kept.Why != nil {
-			kept.Stopped = stopped[i:]
-			break
-		}
-	}
-	return kept, err
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,8 +26,8 @@ func balanceCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "balance [TOPIC…]", Short: "Even out replicas, bytes and leaders over the brokers", ValidArgsFunction: t.complete(topicNames),
 		Long: `Spreads each partition over the racks, and evens out the replicas, bytes and leaders of the topics over the brokers and
-their log directories, with few moves. Without a topic, it takes all. It shows the plan, and waits until the partitions
-have moved. After an interruption, the same command continues.`,
+their log directories, with few moves. Without a topic, it takes all; other topics count as load. It also replaces the
+replicas of failed disks. It shows the plan, and waits for the moves. After an interruption, the same command continues.`,
 	}
 	cmd.RunE = t.do(func(ctx context.Context, s *session, topics []string) error {
 		if cmd.Flags().Changed("replicas") && (factor < 1 || len(topics) == 0) {
@@ -41,6 +42,9 @@ have moved. After an interruption, the same command continues.`,
 
 // spread evens out topics, or all, over brokers, or all. A factor of 0 keeps the numbers of replicas.
 func (m *mover) spread(ctx context.Context, s *session, topics []string, to []int32, factor int) error {
+	if err := m.checkFlags(); err != nil {
+		return err
+	}
 	now, err := readPlacement(ctx, s, topics)
 	if err != nil {
 		return err
@@ -58,7 +62,8 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 		}
 		brokers = slices.DeleteFunc(slices.Clone(brokers), func(b balance.Broker) bool { return !slices.Contains(to, b.ID) })
 		for i := range brokers {
-			if brokers[i].Directories = nil; brokers[i].Closed {
+			// The operator wants the topics on all of these, whatever else they have.
+			if brokers[i].Other.StoredBytes, brokers[i].Other.LedBytes = 0, 0; brokers[i].Closed {
 				now.noteClosed(s, []int32{brokers[i].ID})
 			}
 		}
@@ -75,14 +80,14 @@ func (m *mover) spread(ctx context.Context, s *session, topics []string, to []in
 	for i := range now.partitions {
 		now.partitions[i].Factor = factor
 	}
-	plan, err := balance.Even(brokers, now.partitions)
-	if err == nil {
-		plan, err = now.fit(plan)
+	even, err := balance.Even(balance.Cluster{Brokers: brokers, Partitions: now.partitions, FillPercent: m.fill, Relocate: len(to) == 0})
+	unplaced := checkPlaced(even.Unplaced, m.fill)
+	if err != nil || unplaced != nil && (len(to) > 0 || factor > 0) { // offline replicas alone hold up no other move
+		return cmp.Or(err, unplaced)
 	}
-	if err != nil {
-		return err
-	}
-	plan, stuck := now.movable(plan)
+	noteUneven(s, even, m.fill, "The sizes of these partitions, the racks or the disks stand in the way.")
+	plan, stuck := now.movable(even.Moves)
+	stuck = errors.Join(stuck, unplaced)
 	if err := m.run(ctx, s, now, plan); err != nil || len(to) > 0 {
 		return errors.Join(err, stuck)
 	}
@@ -117,7 +122,7 @@ func (p *placement) checkDown(ctx context.Context, s *session, factor int) error
 		down := slices.DeleteFunc(slices.Clone(partition.Replicas), p.Runs)
 		if factor > 0 && len(partition.Replicas)-len(down) >= factor {
 			dropped = append(dropped, down...)
-		} else if err := p.checkRunning([]balance.Partition{partition}, nil); err != nil {
+		} else if err := p.checkRunning(partition, nil); err != nil {
 			return err
 		}
 	}
@@ -179,6 +184,9 @@ closed: name all that are to leave, also those that are retired already and stil
 }
 
 func (m *mover) retire(ctx context.Context, s *session, names []string) error {
+	if err := m.checkFlags(); err != nil {
+		return err
+	}
 	now, err := readWholePlacement(ctx, s)
 	if err != nil {
 		return err
@@ -196,12 +204,12 @@ func (m *mover) retire(ctx context.Context, s *session, names []string) error {
 		}
 		ids = append(ids, int32(id))
 	}
-	if _, _, err := now.evacuate(ids); err != nil { // a retirement that is refused closes no broker
+	if _, _, err := now.evacuate(ids, m.fill); err != nil { // a retirement that is refused closes no broker
 		now.noteClosed(s, now.closedExcept(ids))
 		return err
 	}
 	var open []int32
-	if !m.dry && m.rate >= 0 {
+	if !m.dry {
 		// The plan is made after this. So of two commands that begin together, at least one sees the other's cordon.
 		open = now.cordon(ctx, s, ids)
 	}
@@ -244,12 +252,13 @@ func (m *mover) empty(ctx context.Context, s *session, ids, earlier []int32) (fi
 		return nil, err
 	}
 	now.noteClosed(s, now.closedExcept(ids))
-	plan, moving, err := now.evacuate(ids)
+	whole, moving, err := now.evacuate(ids, m.fill)
 	if err != nil {
 		return nil, err
 	}
 	now.moving = moving
-	plan, stuck := now.movable(plan)
+	noteUneven(s, whole, m.fill, `"understudy cluster balance" also moves the other replicas.`)
+	plan, stuck := now.movable(whole.Moves)
 	// A new broker looks like one that was retired before.
 	filled = slices.DeleteFunc(slices.Clone(now.Brokers), func(id int32) bool {
 		return len(now.on([]int32{id})) > 0 || !slices.ContainsFunc(plan, func(move balance.Move) bool { return slices.Contains(move.To, id) })
@@ -266,7 +275,7 @@ func (m *mover) empty(ctx context.Context, s *session, ids, earlier []int32) (fi
 	}
 	if left := now.on(ids); len(left) > 0 {
 		err = fmt.Errorf("%s still has replicas, which are new or not deleted yet: %s; repeat the command", admin.BrokerList(ids), admin.Some(left))
-		if plan, moving, _ = now.evacuate(ids); len(plan)+len(moving) > 0 {
+		if whole, moving, _ = now.evacuate(ids, m.fill); len(whole.Moves)+len(moving) > 0 {
 			err = outdatedError{err}
 		}
 		return filled, err
@@ -275,22 +284,24 @@ func (m *mover) empty(ctx context.Context, s *session, ids, earlier []int32) (fi
 }
 
 // evacuate returns the moves that take all replicas off some brokers: those that are to begin, and those that run.
-func (p *placement) evacuate(ids []int32) (plan, moving []balance.Move, err error) {
+func (p *placement) evacuate(ids []int32, fill int) (plan balance.Plan, moving []balance.Move, err error) {
 	retiring := func(id int32) bool { return slices.Contains(ids, id) }
-	affected := slices.DeleteFunc(slices.Clone(p.partitions), func(p balance.Partition) bool { return !slices.ContainsFunc(p.Replicas, retiring) })
-	if err := p.checkRunning(affected, ids); err != nil {
-		return nil, nil, err
+	c := balance.Cluster{Partitions: slices.Clone(p.partitions), FillPercent: fill}
+	c.Brokers = slices.DeleteFunc(slices.Clone(p.brokers), func(b balance.Broker) bool { return retiring(b.ID) })
+	for i, partition := range c.Partitions {
+		if !slices.ContainsFunc(partition.Replicas, retiring) {
+			c.Partitions[i].Fixed = true
+		} else if err := p.checkRunning(partition, ids); err != nil {
+			return plan, nil, err
+		}
 	}
-	plan, err = balance.Evacuate(slices.DeleteFunc(slices.Clone(p.brokers), func(b balance.Broker) bool { return retiring(b.ID) }), p.partitions)
-	if errors.Is(err, balance.ErrSomeRacks) {
-		return nil, nil, err
+	if plan, err = balance.Evacuate(c); errors.Is(err, balance.ErrSomeRacks) {
+		return plan, nil, err
 	} else if err != nil {
-		return nil, nil, fmt.Errorf(`%w; "understudy cluster balance TOPIC --replicas" changes the number of replicas`, err)
+		return plan, nil, fmt.Errorf(`%w; "understudy cluster balance TOPIC --replicas" changes the number of replicas`, err)
 	}
-	// The others have replicas on other brokers that are down, or move for another reason.
-	other := func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) }
-	plan, err = p.fit(slices.DeleteFunc(plan, other))
-	return plan, slices.DeleteFunc(slices.Clone(p.moving), other), err
+	moving = slices.DeleteFunc(slices.Clone(p.moving), func(move balance.Move) bool { return !slices.ContainsFunc(move.From, retiring) })
+	return plan, moving, checkPlaced(plan.Unplaced, fill)
 }
 
 // checkStopped says what the retirement of a broker that is down leaves on its disk. It is an error if there is nothing to move.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"understudy/internal/streaming/balance"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli/tools"
 
@@ -65,7 +66,11 @@ func (p *progress) awaitAllBut(ctx context.Context, moves []balance.Move, left i
 		interval = time.Second
 	}
 	for moves = slices.Clone(moves); ; {
-		running, err := admin.ListMoves(ctx, p.Client)
+		var running map[cluster.TopicPartition]admin.Partition
+		err := p.outlast(ctx, func() (err error) {
+			running, err = admin.ListMoves(ctx, p.Client)
+			return err
+		})
 		storage := &admin.Storage{}
 		if err == nil && slices.ContainsFunc(moves, func(move balance.Move) bool { return move.Directories != nil }) {
 			storage, _ = admin.ReadStorage(ctx, p.Client, partitionsOf(moves)) // a broker that does not answer is waited for
@@ -105,7 +110,7 @@ func (p *progress) awaitAllBut(ctx context.Context, moves []balance.Move, left i
 // mayRelocate reports whether a replica for which a move names a log directory has not said where it is. A broker that is no
 // replica any more is not asked: the move was cancelled or replaced, or its topic was deleted.
 func (p *progress) mayRelocate(ctx context.Context, move *balance.Move, storage *admin.Storage) bool {
-	silent := slices.DeleteFunc(relocating(move), func(id int32) bool { return storage.Directories[id] != nil })
+	silent := slices.DeleteFunc(move.Relocating(), func(id int32) bool { return storage.Directories[id] != nil })
 	if len(silent) == 0 {
 		return false
 	}
@@ -116,21 +121,11 @@ func (p *progress) mayRelocate(ctx context.Context, move *balance.Move, storage 
 	return slices.ContainsFunc(silent, func(id int32) bool { return slices.Contains(current[move.Of()], id) })
 }
 
-// relocating returns the brokers for which a move names a log directory. After a restart, they continue with it.
-func relocating(move *balance.Move) (ids []int32) {
-	for i, dir := range move.Directories {
-		if dir != balance.AnyDirectory {
-			ids = append(ids, move.To[i])
-		}
-	}
-	return ids
-}
-
 // noteStopped says why moves do not end.
 func (p *progress) noteStopped(ctx context.Context, moves []balance.Move) {
 	var targets []int32
 	for _, move := range moves {
-		targets = append(append(targets, move.Added()...), relocating(&move)...)
+		targets = append(targets, move.Copying()...)
 	}
 	slices.Sort(targets)
 	down, unresponsive := p.stopped(ctx, slices.Compact(targets))
@@ -255,8 +250,8 @@ func (p *progress) timeLeft(now sample) string {
 	case elapsed >= paceWindow && !p.stalled:
 		p.stalled = true
 		p.end()
-		p.note(`WARN: the moves have got no closer to their end for a minute. The limit must be above what producers write to ` +
-			`these partitions: repeat the command with a higher --limit. Otherwise see "understudy doctor".`)
+		p.note(`WARN: the moves have got no closer to their end for a minute. The limit %s: `+
+			`repeat the command with a higher --limit. Otherwise see "understudy doctor".`, balance.LimitRule)
 	}
 	return "unknown"
 }

@@ -23,28 +23,38 @@ import (
 
 // mover carries out plans. It has the flags that all commands for moves share.
 type mover struct {
-	rate     int64
+	limiter  admin.Limiter
+	fill     int // percent of a disk
 	dry      bool
 	save     string
 	together uint // how many partitions move at a time
 	cmd      *cobra.Command
-	former   admin.Rates // from before the command set its limit; nil: it has not
+	measured time.Time // when the room for the next moves was last checked
+	absent   []int32   // the brokers for which the rest of the plan is known to wait
 }
 
 func (m *mover) register(cmd *cobra.Command, rate int64) {
 	m.cmd = cmd
-	cmd.Flags().Int64Var(&m.rate, "limit", rate, "the traffic for this of each broker, in bytes per second; 0: no limit")
+	cmd.Flags().Int64Var(&m.limiter.Rate, "limit", rate, "the traffic for this of each broker, in bytes per second; 0: no limit")
+	cmd.Flags().IntVar(&m.fill, "fill", balance.DefaultFillPercent, "how far moves may fill a disk, in percent")
 	cmd.Flags().BoolVar(&m.dry, "dry-run", false, "only show what would move")
 	cmd.Flags().StringVar(&m.save, "save", "", "also write the plan to this file; with --dry-run, kafka-reassign-partitions can carry it out")
 	cmd.Flags().UintVar(&m.together, "together", balance.MovesTogether, "for tests")
 	_ = cmd.Flags().MarkHidden("together") // it exists
 }
 
+func (m *mover) checkFlags() error {
+	if m.limiter.Rate < 0 {
+		return fmt.Errorf("--limit %d: give a number of bytes per second, or 0", m.limiter.Rate)
+	}
+	if m.fill < 1 || m.fill > 100 {
+		return fmt.Errorf("--fill %d: give a percentage from 1 to 100", m.fill)
+	}
+	return nil
+}
+
 // run shows a plan, carries it out, and waits for it. It also waits for the partitions of the placement that move already.
 func (m *mover) run(ctx context.Context, s *session, from *placement, plan []balance.Move) error {
-	if m.rate < 0 {
-		return fmt.Errorf("--limit %d: give a number of bytes per second, or 0", m.rate)
-	}
 	if err := from.checkKeptCopies(ctx, s, plan); err != nil {
 		return err
 	}
@@ -67,14 +77,9 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	if saved {
 		s.note("The plan is in %s, and is carried out now. With --dry-run, it is only saved.", m.save)
 	}
-	if m.rate > 0 && len(plan)+len(from.moving) > 0 && m.former == nil {
-		if err := m.readFormerRates(ctx, s, from); err != nil {
-			return err
-		}
-	}
-	if m.rate == 0 && m.cmd.Flags().Changed("limit") && len(from.moving) > 0 {
-		s.note("Removing the limits of replication, also for other moves.")
-		if err := admin.EndLimits(ctx, s.Client, from.Brokers, nil); err != nil {
+	if m.limiter.Rate == 0 && m.cmd.Flags().Changed("limit") && len(from.moving) > 0 {
+		s.note("Removing the limits of replication that commands have set, also for other moves.")
+		if err := m.limiter.Lift(ctx, s.Client, from.Brokers); err != nil {
 			return err
 		}
 	}
@@ -83,31 +88,15 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 		return slices.ContainsFunc(plan, func(other balance.Move) bool { return other.Of() == move.Of() })
 	}), plan)
 	sortForRoom(all, from.storage)
-	err = m.carryOut(ctx, s, from, all)
+	err = m.carryOut(ctx, s, from, slices.Clone(all))
 	if ctx.Err() != nil {
-		return errors.New(`interrupted; moves that have begun continue: repeat the command, or use "understudy partition cancel"`)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), admin.BrokerTimeout)
+		defer cancel()
+		return errors.Join(errors.New(`interrupted; moves that have begun continue: repeat the command, or use "understudy partition cancel"`),
+			m.limiter.PutBack(ctx, s.Client))
 	}
-	if m.rate > 0 || len(from.moving) > 0 {
-		err = errors.Join(err, endLimits(ctx, s, brokersOf(all), m.former))
-	}
-	return err
-}
-
-// readFormerRates names the limits that the command replaces, because it forgets them if it is interrupted.
-func (m *mover) readFormerRates(ctx context.Context, s *session, from *placement) error {
-	m.former = admin.ReadRates(ctx, s.Client, from.Brokers)
-	if limits := m.former.String(); limits != "" {
-		s.note("WARN: this replaces the limits of replication that are set for %s. "+
-			"They are removed at the end, unless they serve a topic whose replicas are all limited.", limits)
-	}
-	// The rates of brokers with moves were set for these moves. The placement can lack those of other topics.
-	running, err := admin.ListMoves(ctx, s.Client)
-	busy := brokersOf(from.moving)
-	for _, move := range running {
-		busy = append(busy, move.Replicas...)
-	}
-	for _, id := range busy {
-		clear(m.former[id])
+	if m.limiter.Rate > 0 || len(from.moving) > 0 {
+		err = errors.Join(err, endLimits(ctx, s, &m.limiter, all, nil))
 	}
 	return err
 }
@@ -134,35 +123,100 @@ func (m *mover) carryOut(ctx context.Context, s *session, from *placement, pendi
 	}
 	var running []balance.Move
 	origins := admin.Assignment{}
-	for len(pending)+len(running) > 0 {
-		if next := pending[:min(len(pending), max(int(m.together), 1)-len(running))]; len(next) > 0 {
-			found, err := from.checkUnchanged(ctx, s, next) // the plan may be hours old, or another command has just begun
-			if err == nil {
-				err = m.start(ctx, s, next, running)
-			}
-			if err != nil {
-				fail(err)
-				continue
-			}
-			for _, move := range next {
-				origins[move.Of()] = found[move.Of()]
-			}
-			running, pending = append(running, next...), pending[len(next):]
+	for m.measured = time.Now(); len(pending)+len(running) > 0; {
+		var begun []balance.Move
+		err := s.outlast(ctx, func() (err error) {
+			begun, err = m.beginNext(ctx, s, from, pending, running, origins)
+			return err
+		})
+		if err != nil {
+			fail(err)
+			continue
 		}
+		_, started := assignments(begun)
+		running = append(running, begun...)
+		pending = slices.DeleteFunc(pending, func(move balance.Move) bool { return started[move.Of()] != nil })
 		left := 0
 		if len(pending) > 0 {
-			left = len(running) - 1
+			left = m.places() - 1
 		}
 		ended, rest, err := shown.awaitAllBut(ctx, running, left)
+		if err == nil && len(ended) == 0 { // the rest of the plan waits for a broker
+			err = untilNextPoll(ctx)
+		}
 		if err != nil {
 			return err
 		}
-		if err := finish(ctx, s, ended, origins); err != nil {
+		if err := s.outlast(ctx, func() error { return finish(ctx, s, ended, origins) }); err != nil {
 			fail(err)
 		}
 		running = rest
 	}
 	return failure
+}
+
+func (m *mover) places() int { return max(int(m.together), 1) }
+
+// beginNext fills the free places with the first pending moves whose brokers run, and adds their origins.
+func (m *mover) beginNext(ctx context.Context, s *session, from *placement, pending, running []balance.Move, origins admin.Assignment) ([]balance.Move, error) {
+	if len(pending) == 0 {
+		return nil, nil
+	}
+	free, ready := m.places()-len(running), m.ready(ctx, s, pending)
+	if len(ready) == 0 { // an operator may give the broker up, and move these partitions elsewhere
+		_, err := from.checkUnchanged(ctx, s, pending[:min(len(pending), free)])
+		return nil, err
+	}
+	next := ready[:min(len(ready), free)]
+	found, err := from.checkUnchanged(ctx, s, next) // the plan may be hours old, or another command has just begun
+	if err == nil {
+		err = m.checkRoom(ctx, s, next)
+	}
+	if err == nil {
+		err = m.start(ctx, s, next, running, found)
+	}
+	if errors.Is(err, kerr.InvalidReplicaAssignment) && untilNextPoll(ctx) == nil && len(m.ready(ctx, s, next)) < len(next) {
+		return nil, nil // the controller was the first to know that a broker has stopped
+	}
+	for _, move := range next {
+		origins[move.Of()] = found[move.Of()]
+	}
+	return next, err
+}
+
+// ready returns the moves whose targets all run, and names the brokers for which the others wait.
+func (m *mover) ready(ctx context.Context, s *session, moves []balance.Move) []balance.Move {
+	targets := map[int32]bool{}
+	for _, move := range moves {
+		for _, id := range move.To {
+			targets[id] = true
+		}
+	}
+	absent, _ := s.stopped(ctx, slices.Sorted(maps.Keys(targets)))
+	if len(absent) > 0 && !slices.Equal(absent, m.absent) {
+		s.note("WARN: further moves wait for the start of %s. For a plan without it, interrupt and repeat the command.", admin.BrokerList(absent))
+	}
+	m.absent = absent
+	return slices.DeleteFunc(slices.Clone(moves), func(move balance.Move) bool {
+		return slices.ContainsFunc(move.To, func(id int32) bool { return slices.Contains(absent, id) })
+	})
+}
+
+// checkRoom returns an error if producers have taken the room of some moves since they were planned.
+func (m *mover) checkRoom(ctx context.Context, s *session, moves []balance.Move) error {
+	if time.Since(m.measured) < measureInterval {
+		return nil
+	}
+	running, err := admin.ListMoves(ctx, s.Client)
+	storage, _ := admin.ReadStorage(ctx, s.Client, nil) // as far as the brokers answer
+	storage.ClaimForMoves(running)
+	moves = slices.DeleteFunc(slices.Clone(moves), func(move balance.Move) bool {
+		return running[move.Of()].Replicas != nil || storage.Moves(move.Of())
+	})
+	if m.measured = time.Now(); err == nil && !balance.Fits(storage.Directories, moves, m.fill) {
+		return outdated(fmt.Errorf("a disk has failed, or would get over %d %% full", m.fill))
+	}
+	return err
 }
 
 // outdatedError says that another command or operator has changed what a plan relies on. Nothing was cancelled.
@@ -179,7 +233,8 @@ func outdated(why error) error {
 // would take the partitions back.
 func (p *placement) checkUnchanged(ctx context.Context, s *session, moves []balance.Move) (origins admin.Assignment, err error) {
 	planned, _ := assignments(moves)
-	cordons := admin.ReadCordons(ctx, s.Client, slices.DeleteFunc(brokersOf(moves), func(id int32) bool { return !p.Runs(id) }))
+	absent, _ := s.stopped(ctx, brokersOf(moves))
+	cordons := admin.ReadCordons(ctx, s.Client, slices.DeleteFunc(brokersOf(moves), func(id int32) bool { return !p.Runs(id) || slices.Contains(absent, id) }))
 	running, err := admin.ListMoves(ctx, s.Client)
 	if err != nil {
 		return nil, err
@@ -296,35 +351,23 @@ func assignments(moves []balance.Move) (current, target admin.Assignment) {
 	return current, target
 }
 
-// start begins moves. The earlier ones of this command have their limits already.
-func (m *mover) start(ctx context.Context, s *session, moves, earlier []balance.Move) error {
-	if err := admin.MoveDirectories(ctx, s.Client, moves, m.rate); err != nil {
+// start begins moves. It can be repeated. The earlier ones of this command have their limits already.
+func (m *mover) start(ctx context.Context, s *session, moves, earlier []balance.Move, origins admin.Assignment) error {
+	copies := slices.Clone(moves)
+	for i := range copies { // a move that replaces another one copies from that one's origin
+		copies[i].From = origins[copies[i].Of()]
+	}
+	if err := m.limit(ctx, s, copies); err != nil {
 		return err
 	}
-	current, target := assignments(betweenBrokers(moves))
-	if m.rate == 0 || len(target) == 0 {
-		return alterMoves(ctx, s, target)
+	if err := admin.MoveDirectories(ctx, s.Client, moves); err != nil {
+		return err
 	}
-	running, err := admin.ListMoves(ctx, s.Client) // which keep their places in the lists of limited replicas
-	if err == nil {
-		topics := target.Topics()
-		maps.DeleteFunc(running, func(p cluster.TopicPartition, _ admin.Partition) bool { return !slices.Contains(topics, p.Topic) })
-		err = admin.LimitMoves(ctx, s.Client, current, target, running, m.rate, true)
+	_, target := assignments(betweenBrokers(moves))
+	if err := alterMoves(ctx, s, target); err != nil || m.limiter.Rate == 0 {
+		return err
 	}
-	if err == nil {
-		err = alterMoves(ctx, s, target)
-	}
-	// Another command may have written its lists meanwhile, without these moves. The last one to start sees all moves.
-	if err == nil {
-		running, err = admin.ListMoves(ctx, s.Client)
-	}
-	_, own := assignments(slices.Concat(earlier, moves))
-	for p, move := range running {
-		if err == nil && !slices.Equal(move.Target(), own[p]) {
-			return admin.LimitMoves(ctx, s.Client, nil, nil, running, m.rate, true)
-		}
-	}
-	return err
+	return m.limitAgain(ctx, s, moves, earlier)
 }
 
 // betweenBrokers returns the moves that change more than log directories.
@@ -370,20 +413,20 @@ func checkDirectories(ctx context.Context, s *session, moves []balance.Move) err
 	if moves = slices.DeleteFunc(slices.Clone(moves), func(move balance.Move) bool { return move.Directories == nil }); len(moves) == 0 {
 		return nil
 	}
-	storage, err := admin.ReadStorage(ctx, s.Client, partitionsOf(moves))
+	storage, _ := admin.ReadStorage(ctx, s.Client, partitionsOf(moves)) // a broker may have stopped since its move ended
 	var astray []string
 	for _, move := range moves {
 		for i, dir := range move.Directories {
-			if is := storage.Replicas[move.Of()][move.To[i]].Directory; dir != balance.AnyDirectory && is != dir {
+			if is := storage.Replicas[move.Of()][move.To[i]].Directory; dir != balance.AnyDirectory && is != dir && storage.Directories[move.To[i]] != nil {
 				astray = append(astray, fmt.Sprintf("%s is in %q on broker %d instead of %s", move.Of(), is, move.To[i], dir))
 			}
 		}
 	}
-	if err != nil || len(astray) == 0 {
-		return err
+	if len(astray) == 0 {
+		return nil
 	}
-	return fmt.Errorf("a move was cancelled or has failed: %s. A broker gives up when the new disk fills or fails, and logs that; "+
-		"repeat the command for a new plan", admin.Some(astray))
+	return astrayError{fmt.Errorf("a move was cancelled or has failed: %s. A broker gives up when the new disk fills or fails, and logs that; "+
+		"repeat the command for a new plan", admin.Some(astray))}
 }
 
 // learning is how long a broker may take to learn from the controller that a move has ended.
@@ -412,7 +455,7 @@ func awaitReplicas(ctx context.Context, s *session, target, origins admin.Assign
 		}
 		if time.Since(began) > learning {
 			if err = errors.New("a move was cancelled or replaced: " + admin.Some(others)); cancelled {
-				return err
+				return astrayError{err}
 			}
 			return outdatedError{err}
 		}
@@ -431,21 +474,6 @@ func untilNextPoll(ctx context.Context) error {
 	}
 }
 
-// endLimits is called when moves have ended that may have set limits on some brokers.
-func endLimits(ctx context.Context, s *session, limited []int32, former admin.Rates) error {
-	kept, err := admin.EndIdleLimits(ctx, s.Client, s.to, limited, former)
-	if limits := kept.Rates.String(); limits != "" {
-		s.note(`All replicas of topic %s are limited, so these limits stay: %s. "understudy config unset" removes them.`, admin.Some(kept.Topics), limits)
-	}
-	if kept.Moving {
-		s.note(`Partitions still move, so the limits stay. "understudy partition wait" removes them.`)
-	} else if kept.Why != nil {
-		s.note(`WARN: a broker that is down keeps its limits, if it has any. When %s runs again, "understudy partition wait" removes them. `+
-			"The coordinators cannot do it now: %v", admin.BrokerList(kept.Stopped), kept.Why)
-	}
-	return err
-}
-
 func awaitAllMoves(ctx context.Context, s *session) error {
 	now, err := readPlacement(ctx, s, nil)
 	if err == nil {
@@ -461,8 +489,8 @@ func awaitAllMoves(ctx context.Context, s *session) error {
 		return err
 	}
 	origins, target := assignments(now.moving)
-	return errors.Join(awaitReplicas(ctx, s, target, origins), checkDirectories(ctx, s, now.moving), endLimits(ctx, s, brokersOf(now.moving), nil),
-		now.checkUnseenMoves())
+	return errors.Join(s.outlast(ctx, func() error { return awaitReplicas(ctx, s, target, origins) }), checkDirectories(ctx, s, now.moving),
+		endLimits(ctx, s, &admin.Limiter{}, now.moving, func(string) bool { return true }), now.checkUnseenMoves())
 }
 
 // cancelMoves looks again after it has taken moves back. Reading a placement takes a while, and a command or the controller
@@ -524,7 +552,7 @@ func (p *placement) takeBack(ctx context.Context, s *session) (back []balance.Mo
 			cancelled[move.Of()] = nil
 		}
 	}
-	if err := errors.Join(alterMoves(ctx, s, cancelled), admin.MoveDirectories(ctx, s.Client, back, 0)); err != nil {
+	if err := errors.Join(alterMoves(ctx, s, cancelled), admin.MoveDirectories(ctx, s.Client, back)); err != nil {
 		return back, needed, err
 	}
 	return back, needed, alterMoves(ctx, s, reordered)
@@ -544,7 +572,8 @@ func awaitCancelled(ctx context.Context, s *session, back []balance.Move, needed
 		err = fmt.Errorf("%s would refuse records without the new replicas, so these moves continue: bring the old replicas in sync "+
 			"first, or use kafka-reassign-partitions --cancel", admin.Some(needed))
 	}
-	return errors.Join(err, endLimits(ctx, s, brokersOf(back), nil))
+	topics := partitionsOf(back)
+	return errors.Join(err, endLimits(ctx, s, &admin.Limiter{}, back, func(topic string) bool { return topics[topic] != nil }))
 }
 
 // neededMoves returns the partitions that have min.insync.replicas only with the replicas that their moves add.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -268,13 +267,13 @@ func TestCancelKeepsThePreferredLeader(t *testing.T) {
 }
 
 func TestARetirementNeedsRoom(t *testing.T) {
-	for room, want := range map[int64]string{500: "broker 2 has no room for a replica of -0 (1000 B)", 1000: "<nil>", 1 << 62: "<nil>"} {
+	for room, want := range map[int64]string{500: "there is no room for a replica of -0 (1000 B)", 1000: "<nil>", 1 << 62: "<nil>"} {
 		now := &placement{
 			ClusterState: &admin.ClusterState{Brokers: []int32{1, 2}},
 			brokers:      []balance.Broker{{ID: 1}, {ID: 2, Directories: []balance.Directory{{Room: room}, {Room: room}, {Room: 1000, Closed: true}}}},
 			partitions:   []balance.Partition{{Replicas: []int32{1}, Bytes: 1000}},
 		}
-		if _, _, err := now.evacuate([]int32{1}); !strings.HasPrefix(fmt.Sprint(err), want) {
+		if _, _, err := now.evacuate([]int32{1}, 80); !strings.HasPrefix(fmt.Sprint(err), want) {
 			t.Errorf("with two disks of %d bytes: %v", room, err)
 		}
 	}
@@ -320,7 +319,7 @@ func movesWithAFullDisk() ([]balance.Move, *admin.Storage) {
 	full := cluster.DiskSpace{Full: true}
 	storage := &admin.Storage{
 		Replicas:    map[cluster.TopicPartition]map[int32]admin.Stored{},
-		Directories: map[int32][]balance.Directory{1: {balance.NewDirectory("/a", 100, 1, &full), {Path: "/b"}}},
+		Directories: map[int32][]balance.Directory{1: balance.AppendDirectory([]balance.Directory{{Path: "/b"}}, "/a", 100, 1, 0, &full)},
 	}
 	for _, move := range moves {
 		if slices.Contains(move.From, 1) {
@@ -477,8 +476,29 @@ func TestMovesOfOtherTopicsKeepTheirRoom(t *testing.T) {
 		},
 	}
 	now.fill([]string{"b"}, map[cluster.TopicPartition]admin.Partition{a: {Replicas: []int32{1, 2}, Adding: []int32{2}}})
-	if _, err := now.fit([]balance.Move{{Topic: "b", From: []int32{1}, To: []int32{1, 2}}}); !errors.As(err, new(*balance.NoRoomError)) {
+	if _, _, err := now.evacuate([]int32{1}, 80); !strings.Contains(fmt.Sprint(err), "no room for a replica of b-0") {
 		t.Errorf("the plan for b: %v", err)
+	}
+}
+
+// Only b is planned. Broker 2 has lost its replica with a disk, and broker 3 only lags.
+func TestAPlacementKnowsOtherTopicsAndFailedDisks(t *testing.T) {
+	now := &placement{
+		ClusterState: &admin.ClusterState{
+			Metadata: kadm.Metadata{Brokers: kadm.BrokerDetails{{NodeID: 1}}},
+			Topics: []admin.Topic{
+				{Name: "a", Partitions: []admin.Partition{{Topic: "a", Replicas: []int32{1}}}},
+				{Name: "b", Partitions: []admin.Partition{{Topic: "b", Replicas: []int32{1, 2, 3}, InSync: []int32{1}}}},
+			},
+		},
+		storage: &admin.Storage{
+			Replicas: map[cluster.TopicPartition]map[int32]admin.Stored{{Topic: "a"}: {1: {Bytes: 100}}, {Topic: "b"}: {3: {Directory: "/d"}}},
+			Failed:   []int32{2, 3},
+		},
+	}
+	now.fill([]string{"b"}, nil)
+	if got := fmt.Sprint(now.brokers[0].Other, len(now.partitions), now.partitions[0].Offline); got != "{1 1 100 100} 1 [2]" {
+		t.Error(got)
 	}
 }
 

@@ -65,22 +65,21 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	return now, ctx.Err()
 }
 
-// fill adds the brokers, and the partitions of some topics, or of all. The moves of other topics need their room, too.
+// fill adds the brokers, and the partitions of some topics, or of all. Other topics count as load, and their moves
+// need room.
 func (p *placement) fill(topics []string, moves map[cluster.TopicPartition]admin.Partition) {
 	p.storage.ClaimForMoves(moves)
 	for _, b := range p.Metadata.Brokers {
 		p.brokers = append(p.brokers, p.broker(b))
 	}
 	for _, topic := range p.Topics {
-		if len(topics) > 0 && !slices.Contains(topics, topic.Name) {
-			continue
-		}
+		planned := len(topics) == 0 || slices.Contains(topics, topic.Name)
 		for _, partition := range topic.Partitions {
 			if move, runs := moves[cluster.TopicPartition{Topic: partition.Topic, Partition: partition.Partition}]; runs {
 				partition.Replicas, partition.Adding, partition.Removing = move.Replicas, move.Adding, move.Removing
 			}
 			if !partition.Undescribed() {
-				p.add(&partition)
+				p.add(&partition, planned)
 			}
 		}
 	}
@@ -124,7 +123,7 @@ func (p *placement) broker(b kadm.BrokerDetail) balance.Broker {
 }
 
 // add adds a partition as it will be, and its move if one runs.
-func (p *placement) add(partition *admin.Partition) {
+func (p *placement) add(partition *admin.Partition, inPlan bool) {
 	move := balance.Move{Topic: partition.Topic, Partition: partition.Partition, From: partition.Origin(), To: partition.Target()}
 	planned := balance.Partition{TopicPartition: move.Of(), Replicas: move.To, Directories: map[int32]string{}}
 	planned.Lagging = slices.DeleteFunc(slices.Clone(move.To), func(id int32) bool { return slices.Contains(partition.InSync, id) })
@@ -136,6 +135,13 @@ func (p *placement) add(partition *admin.Partition) {
 			copies++
 		}
 	}
+	if !inPlan {
+		balance.AddOther(p.brokers, &planned)
+		return
+	}
+	planned.Offline = slices.DeleteFunc(slices.Clone(planned.Lagging), func(id int32) bool {
+		return planned.Directories[id] != "" || !slices.Contains(p.storage.Failed, id)
+	})
 	if move.Bytes = planned.Bytes * int64(copies); partition.Moves() || move.Directories != nil {
 		p.moving = append(p.moving, move)
 	}
@@ -182,33 +188,46 @@ func (p *placement) on(ids []int32) (names []string) {
 	return names
 }
 
-// checkRunning returns an error if the partitions have replicas on brokers that are down, except on some. Such a
+// checkRunning returns an error if a partition has replicas on brokers that are down, except on some. Such a
 // broker may return, and a move that keeps it would not end before.
-func (p *placement) checkRunning(partitions []balance.Partition, except []int32) error {
-	for _, partition := range partitions {
-		for _, id := range partition.Replicas {
-			if !p.Runs(id) && !slices.Contains(except, id) {
-				remedy, cause := "start it", ""
-				if found := p.Replaced(id); found != nil {
-					remedy, cause = "make it answer again", ". "+found.String()
-				}
-				return fmt.Errorf(`broker %d is %s, and has a replica of %s: %s, or name it in "understudy broker retire"%s`,
-					id, p.Absence(id), partition.TopicPartition, remedy, cause)
+func (p *placement) checkRunning(partition balance.Partition, except []int32) error {
+	for _, id := range partition.Replicas {
+		if !p.Runs(id) && !slices.Contains(except, id) {
+			remedy, cause := "start it", ""
+			if found := p.Replaced(id); found != nil {
+				remedy, cause = "make it answer again", ". "+found.String()
 			}
+			return fmt.Errorf(`broker %d is %s, and has a replica of %s: %s, or name it in "understudy broker retire"%s`,
+				id, p.Absence(id), partition.TopicPartition, remedy, cause)
 		}
 	}
 	return nil
 }
 
-// fit returns a plan with log directories for its new replicas, or an error if one of them lacks the room. Its disk would
-// refuse producers, and the move would never end.
-func (p *placement) fit(plan []balance.Move) ([]balance.Move, error) {
-	plan, lack := balance.Fit(p.brokers, p.partitions, plan)
-	if lack != nil {
-		return nil, fmt.Errorf(`%w (%s) on any of its disks, with the rest of the plan: make room, add a broker, or leave it out with `+
-			`"understudy config set broker/%d '%s=*'"`, lack, bytesText(lack.Bytes), lack.Broker, admin.CordonedLogDirs)
+// checkPlaced returns an error if a plan leaves partitions without the replicas that they are to have.
+func checkPlaced(unplaced []balance.Partition, fill int) error {
+	var names []string
+	for _, partition := range unplaced {
+		names = append(names, fmt.Sprintf("%s (%s)", partition.TopicPartition, bytesText(partition.Bytes)))
 	}
-	return plan, nil
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("there is no room for a replica of %s on another broker, with the rest of the plan and disks at most %d %% full: "+
+		"make room, add a broker, or raise --fill", admin.Some(names), fill)
+}
+
+// noteUneven says what a plan leaves undone. why is about the brokers that stay busy.
+func noteUneven(s *session, plan balance.Plan, fill int, why string) {
+	if len(plan.Cramped) > 0 {
+		s.note("WARN: there is no room for an even share on %s, with disks at most %d %% full (--fill).", admin.BrokerList(plan.Cramped), fill)
+	}
+	if len(plan.Overfull) > 0 {
+		s.note("WARN: disks stay over %d %% full on %s.", fill, admin.BrokerList(plan.Overfull))
+	}
+	if len(plan.Busy) > 0 {
+		s.note("The bytes stored or led stay above 1.1 times an even share on %s. %s", admin.BrokerList(plan.Busy), why)
+	}
 }
 
 // onFewerRacks returns the partitions that a plan takes off a rack although they keep their number of replicas.

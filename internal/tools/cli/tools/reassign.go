@@ -265,7 +265,7 @@ func toolStartsMoves(ctx context.Context, terminal Terminal, args *arguments, cl
 		fmt.Fprintln(terminal.Out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
 	}
 	if rate >= 0 {
-		if err := admin.LimitMoves(ctx, client, before, target, moves, rate, false); err != nil {
+		if err := admin.LimitMoves(ctx, client, before, target, moves, rate); err != nil {
 			return err
 		}
 		fmt.Fprintf(terminal.Out, "The inter-broker throttle limit was set to %d B/s\n", rate)
