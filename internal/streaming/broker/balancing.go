@@ -34,6 +34,10 @@ func (b *Broker) announceCordon(ctx context.Context, newSession bool) error {
 	return nil
 }
 
+func (b *Broker) newPlacer() *balancer.Placer {
+	return &balancer.Placer{Metadata: b.metadata, Peers: b.outside.Network, Runner: b.background, Unresponsive: b.witness.Unresponsive}
+}
+
 // startBalancing starts the controller's balancer, the deletion of leftovers, and the reports for Cruise Control.
 func (b *Broker) startBalancing() {
 	b.background.Loop((&balancer.Balancer{

@@ -77,6 +77,26 @@ func TestCordonedBrokerGetsNoReplicas(t *testing.T) {
 	c.createTopic("b", 1, 2, nil)
 }
 
+func TestNewTopicsGoToTheEmptyBroker(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	c.createTopic("old", 20, 1, nil)
+	c.start(2)
+	c.awaitAlive(2)
+	inARow, created := 0, 0 // the first ones need not wait for a slow survey
+	for ; inARow < 8 && created < 20; created++ {
+		name := fmt.Sprint("new", created)
+		c.createTopic(name, 1, 1, nil)
+		if inARow++; c.leader(name, 0) != 2 {
+			inARow = 0
+		}
+	}
+	if inARow < 8 {
+		t.Error("the busy broker keeps getting topics")
+	}
+}
+
 // A new broker fills, and the replicas of a dead one are made again. A limit of the operator stays, and those that an
 // earlier controller has listed go.
 func TestAutomaticBalance(t *testing.T) {
@@ -213,13 +233,6 @@ func TestASlowAutomaticMoveHoldsUpNoOther(t *testing.T) {
 	producer := c.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	must.NoError(t, producer.ProduceSync(t.Context(), records...).FirstErr())
 	admin := kadm.NewClient(c.client())
-	free := []kadm.AlterConfig{ // the balancer leaves these lists, so only the other topic is slow
-		{Name: "leader.replication.throttled.replicas", Value: kadm.StringPtr("0:9")},
-		{Name: "follower.replication.throttled.replicas", Value: kadm.StringPtr("0:9")},
-	}
-	if _, err := admin.AlterTopicConfigs(t.Context(), free, "b"); err != nil {
-		t.Fatal(err)
-	}
 	c.start(2)
 	c.awaitReplicas("b", map[cluster.BrokerID]int{1: balance.MovesTogether + 10, 2: balance.MovesTogether + 10})
 	c.awaitReplicas("a", map[cluster.BrokerID]int{1: 2, 2: 1})

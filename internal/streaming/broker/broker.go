@@ -345,11 +345,12 @@ func (b *Broker) startTokens(ctx context.Context) error {
 // startHandlers connects the handlers of requests with the other parts.
 func (b *Broker) startHandlers() {
 	orphaned := &zkmode.OrphanedLogs{Broker: b.zk, Network: b.outside.Network, Brokers: func() []cluster.Broker { return b.witness.Brokers() }}
+	placer := b.newPlacer()
 	mode := api.Mode{
 		Store: zkmode.Store{Registry: b.registry}, Tokens: b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
 		Mixed:      zkmode.NewMixedCluster(b.zk),
-		AutoCreate: zkmode.NewAutoCreator(b.zk, b.sizes, orphaned, b.witness.Unresponsive).Create,
-		NewTopicID: orphaned.NewTopicID,
+		AutoCreate: zkmode.NewAutoCreator(b.zk, b.sizes, orphaned, b.witness.Unresponsive, placer.Improve).Create,
+		NewTopicID: orphaned.NewTopicID, ImprovePlacement: placer.Improve,
 		ListTopics: (&zkmode.TopicListing{Broker: b.zk, Groups: b.groups}).Begin,
 	}
 	if b.authorizer != nil {

@@ -24,7 +24,13 @@ type Placement struct {
 	// shift are random.
 	FixedStart int
 	Random     *rand.Rand // used when FixedStart is negative
+
+	Improve  Improver             // may be nil
+	Existing [][]cluster.BrokerID // the replicas of the partitions before First, for Improve
 }
+
+// Improver changes the replica lists of a topic's new partitions by the load and room of some brokers.
+type Improver func(among []cluster.BrokerID, existing, lists [][]cluster.BrokerID)
 
 // Place returns the replica lists of the partitions First, First+1, …. If any broker has a rack,
 // all must have one, and the replicas are spread over the racks.
@@ -55,7 +61,12 @@ func (p *Placement) Place() ([][]cluster.BrokerID, error) {
 	if len(racks) != 0 && len(racks) < len(ids) {
 		return nil, refusal.New(kerr.InvalidReplicationFactor, "Not all brokers have rack information for replica rack aware assignment.")
 	}
-	return p.spread(alternate(p.responsive(ids, racks), racks), racks), nil
+	ids = p.responsive(ids, racks)
+	lists := p.spread(alternate(ids, racks), racks)
+	if p.Improve != nil {
+		p.Improve(ids, p.Existing, lists)
+	}
+	return lists, nil
 }
 
 // responsive leaves out the unresponsive brokers, if that costs a partition neither a replica nor a rack. With
@@ -144,9 +155,9 @@ func countRacks(ids []cluster.BrokerID, racks map[cluster.BrokerID]string) map[s
 }
 
 // AtRandom assigns the replicas of a new topic to live brokers that are not cordoned.
-func AtRandom(brokers []cluster.Broker, cordoned, unresponsive []cluster.BrokerID, partitions int32, factor int16) (map[int32]cluster.Assignment, error) {
+func AtRandom(brokers []cluster.Broker, cordoned, unresponsive []cluster.BrokerID, partitions int32, factor int16, improve Improver) (map[int32]cluster.Assignment, error) {
 	placement := Placement{
-		Brokers: brokers, Cordoned: cordoned, Unresponsive: unresponsive, Partitions: partitions, Factor: factor,
+		Brokers: brokers, Cordoned: cordoned, Unresponsive: unresponsive, Partitions: partitions, Factor: factor, Improve: improve,
 		FixedStart: -1, Random: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 	}
 	lists, err := placement.Place()

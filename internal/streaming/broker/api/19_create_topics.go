@@ -167,7 +167,7 @@ func (h *topicAdmin) assignTopic(asked *kmsg.CreateTopicsRequestTopic, cordoned 
 	if factor == -1 {
 		factor = h.config.DefaultReplicationFactor
 	}
-	return topics.AtRandom(h.metadata.Image().Brokers(), cordoned, h.unresponsive(), partitions, factor)
+	return topics.AtRandom(h.metadata.Image().Brokers(), cordoned, h.unresponsive(), partitions, factor, h.improve)
 }
 
 // givenAssignment checks replica lists as AdminZkClient.validateTopicCreate does. As in Kafka, it

@@ -145,8 +145,11 @@ func (h *topicAdmin) addedPartitions(
 	}
 	start := slices.IndexFunc(live, func(broker cluster.Broker) bool { return len(first) > 0 && broker.ID == first[0] })
 	placement := topics.Placement{
-		Brokers: live, Cordoned: cordoned, Unresponsive: h.unresponsive(),
+		Brokers: live, Cordoned: cordoned, Unresponsive: h.unresponsive(), Improve: h.improve,
 		Partitions: asked.Count - old, Factor: int16(len(first)), First: old, FixedStart: max(start, 0),
+	}
+	for number := range old {
+		placement.Existing = append(placement.Existing, assignment.Partitions[number].Replicas)
 	}
 	lists, err := placement.Place()
 	if err != nil {

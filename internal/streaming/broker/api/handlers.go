@@ -192,7 +192,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		quotas:  &quotaHandlers{node: n},
 		control: &controlHandlers{node: n, replicas: p.Replicas, groups: p.Groups, controller: p.Controller, listTopics: p.ListTopics},
 		topics: &topicAdmin{
-			node: n, controller: p.Controller, unresponsive: p.Witness.Unresponsive, newID: p.NewTopicID,
+			node: n, controller: p.Controller, unresponsive: p.Witness.Unresponsive, newID: p.NewTopicID, improve: p.ImprovePlacement,
 			placing: make(chan struct{}, placingMax), controls: p.Controls,
 		},
 		transactions: &transactionHandlers{

@@ -30,6 +30,8 @@ type Mode struct {
 	AutoCreate func(topics []string, created func(topic string), answer func(errs map[string]error))
 	// NewTopicID returns the id for a topic that is about to be created.
 	NewTopicID func(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error)
+	// ImprovePlacement is a topics.Improver.
+	ImprovePlacement func(among []cluster.BrokerID, existing, lists [][]cluster.BrokerID)
 	// ListTopics begins to find out which topics exist, if the controller does not say it.
 	ListTopics func()
 }

@@ -29,6 +29,7 @@ type topicAdmin struct {
 	controller   *controller.Controller
 	controls     func() bool // see Parts.Controls
 	unresponsive func() []cluster.BrokerID
+	improve      topics.Improver
 	newID        func(ctx context.Context, topic string, partitions int32) (cluster.TopicID, error)
 	placing      chan struct{} // held by requests that place partitions: placingMax
 }

@@ -37,6 +37,7 @@ type AutoCreator struct {
 	sizes        TopicSizes
 	logs         *OrphanedLogs
 	unresponsive func() []cluster.BrokerID
+	improve      topics.Improver
 	refused      sync.Map // the names of topics with forgotten logs
 	mu           struct {
 		sync.Mutex
@@ -52,8 +53,8 @@ type creation struct {
 }
 
 // NewAutoCreator returns an AutoCreator.
-func NewAutoCreator(b *Broker, sizes TopicSizes, logs *OrphanedLogs, unresponsive func() []cluster.BrokerID) *AutoCreator {
-	a := &AutoCreator{Broker: b, sizes: sizes, logs: logs, unresponsive: unresponsive}
+func NewAutoCreator(b *Broker, sizes TopicSizes, logs *OrphanedLogs, unresponsive func() []cluster.BrokerID, improve topics.Improver) *AutoCreator {
+	a := &AutoCreator{Broker: b, sizes: sizes, logs: logs, unresponsive: unresponsive, improve: improve}
 	a.mu.inFlight = map[string]*creation{}
 	return a
 }
@@ -157,7 +158,7 @@ func (a *AutoCreator) write(ctx context.Context, topic string, created func(stri
 	if err != nil {
 		return err
 	}
-	placed, err := topics.AtRandom(a.Metadata.Image().Brokers(), cordoned, a.unresponsive(), partitions, factor)
+	placed, err := topics.AtRandom(a.Metadata.Image().Brokers(), cordoned, a.unresponsive(), partitions, factor, a.improve)
 	if err != nil {
 		return err
 	}
