@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli/tools"
@@ -162,30 +161,4 @@ func table(out io.Writer, heading []string, rows [][]string) {
 	var text strings.Builder
 	tools.Columns(&text, append([][]string{heading}, rows...), widths, "  ")
 	fmt.Fprint(out, Highlight(out, text.String()))
-}
-
-// completionBound is how long the user waits for names after pressing Tab.
-const completionBound = 2 * time.Second
-
-// complete makes the shell complete names of the cluster.
-func (t *target) complete(list func(ctx context.Context, client *admin.Client) ([]string, error)) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		s, err := t.connect(cmd)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveError
-		}
-		defer s.Close()
-		ctx, cancel := context.WithTimeout(cmd.Context(), completionBound)
-		defer cancel()
-		names, err := list(ctx, s.Client)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveError
-		}
-		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) || slices.Contains(args, name) })
-		return names, cobra.ShellCompDirectiveNoFileComp
-	}
-}
-
-func topicNames(ctx context.Context, client *admin.Client) ([]string, error) {
-	return admin.ListTopics(ctx, client, true)
 }

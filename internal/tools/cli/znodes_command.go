@@ -34,7 +34,7 @@ its name: understudy znode ls -R /brokers. The cluster's brokers say where the c
 			if err != nil {
 				return nil, cobra.ShellCompDirectiveError
 			}
-			return paths, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+			return inert(paths), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cmp.Or(t.check(), misplaced(args)); err != nil {
