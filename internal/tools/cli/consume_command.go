@@ -95,11 +95,16 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 const joinWait = time.Minute
 
 // run reads a topic.
-func (r *reading) run(ctx context.Context, s *session, topic string) error {
+func (r *reading) run(ctx context.Context, s *session, topic string) (err error) {
 	printer, err := r.printer(s)
 	if err != nil {
 		return err
 	}
+	defer func() {
+		if err == nil && printer.Undecoded > 0 {
+			err = fmt.Errorf("keys or values that were printed without being decoded: %d", printer.Undecoded)
+		}
+	}()
 	from, err := parsePosition("from", r.from)
 	if err != nil {
 		return err

@@ -195,9 +195,13 @@ func TestSchemaRegistry(t *testing.T) {
 	}
 	consume := "consume a --schema-registry " + registry.URL
 	s.expect(consume+" -n 1 -o json", `"key":"AAAAAAH/","keyEncoding":"base64","value":{"id":100},"valueEncoding":"avro"} ok$`)
-	s.expect(consume+" --to-end", `^{"id":100} text error: partition a-0, offset 2: `)
-	s.expect(consume+" -g g", `^{"id":100} text error: partition a-0, offset 2: `)
-	s.expect("group show g", "READER a 0 2 3 1 ")
+	s.expect("produce a", "ok")
+	const all = `^{"id":100} text \x00+\+\x00 line WARN: partition a-0, offset 2: .* error: .* without being decoded: 1$`
+	s.expect(consume+" --to-end", all)
+	s.expect(consume+" -g g -n 4", all)
+	s.expect("group show g", "READER a 0 4 4 0 ")
+	registry.Close()
+	s.expect(consume+" -g later", "^error: partition a-0, offset 0: .* does not answer")
 }
 
 func TestReadingDoesNotContinueInANewTopic(t *testing.T) {

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -53,7 +54,7 @@ func (r *request) exportTo(file *download) error {
 		return err
 	}
 	defer client.Close()
-	printer, err := tools.NewRecordPrinter(tools.Terminal{Out: file}, nil)
+	printer, err := tools.NewRecordPrinter(tools.Terminal{Out: file, Err: io.Discard}, nil)
 	if err != nil {
 		return err
 	}

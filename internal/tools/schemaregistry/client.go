@@ -99,8 +99,8 @@ func New(address string, properties map[string]string) (*Client, error) {
 	return c, nil
 }
 
-// errOutage marks failures that are not about one schema.
-var errOutage = errors.New("the schema registry")
+// ErrOutage marks failures that are not about one schema.
+var ErrOutage = errors.New("the schema registry")
 
 // schema returns a schema from the cache, or reads it. The schema of an id never changes.
 func (c *Client) schema(ctx context.Context, id schemaID) (*schema, error) {
@@ -122,7 +122,7 @@ func (c *Client) schema(ctx context.Context, id schemaID) (*schema, error) {
 	if len(c.mu.schemas) >= cachedMax {
 		clear(c.mu.schemas)
 	}
-	if c.mu.schemas[id] = (cachedSchema{read, err, time.Now()}); errors.Is(err, errOutage) {
+	if c.mu.schemas[id] = (cachedSchema{read, err, time.Now()}); errors.Is(err, ErrOutage) {
 		c.mu.outage = c.mu.schemas[id]
 	}
 	return read, err
@@ -130,7 +130,8 @@ func (c *Client) schema(ctx context.Context, id schemaID) (*schema, error) {
 
 // source is a schema as the registry has it.
 type source struct {
-	Name       string `json:"-"` // by which another schema refers to it
+	Name       string `json:"-"`       // by which another schema refers to it
+	Subject    string `json:"subject"` // :.CONTEXT:NAME outside the default context
 	Type       string `json:"schemaType"`
 	Text       string `json:"schema"`
 	References []struct {
@@ -141,6 +142,10 @@ type source struct {
 
 func (c *Client) readSchema(ctx context.Context, id schemaID) (*schema, error) {
 	root, err := c.get(ctx, id.path())
+	if err != nil && !errors.Is(err, ErrOutage) && id.subject != "" { // subjects can also be named after the types of records
+		id.subject = ""
+		root, err = c.get(ctx, id.path())
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -164,6 +169,9 @@ func (c *Client) readSchema(ctx context.Context, id schemaID) (*schema, error) {
 func (c *Client) withReferences(ctx context.Context, root source, seen map[string]bool) ([]source, error) {
 	var sources []source
 	for _, reference := range root.References {
+		if parts := strings.SplitN(root.Subject, ":", 3); len(parts) == 3 && parts[0] == "" && !strings.HasPrefix(reference.Subject, ":.") {
+			reference.Subject = ":" + parts[1] + ":" + reference.Subject
+		}
 		// A reference stays valid after a soft deletion of its version.
 		path := fmt.Sprintf("/subjects/%s/versions/%d?deleted=true", url.PathEscape(reference.Subject), reference.Version)
 		if seen[reference.Name] {
@@ -176,7 +184,7 @@ func (c *Client) withReferences(ctx context.Context, root source, seen map[strin
 		if err != nil {
 			return nil, fmt.Errorf("its reference %s: %w", reference.Name, err)
 		}
-		referred.Name = reference.Name
+		referred.Name, referred.Subject = reference.Name, cmp.Or(referred.Subject, reference.Subject)
 		more, err := c.withReferences(ctx, referred, seen)
 		if err != nil {
 			return nil, err
@@ -189,7 +197,7 @@ func (c *Client) withReferences(ctx context.Context, root source, seen map[strin
 // get asks one server after the other until one answers.
 func (c *Client) get(ctx context.Context, path string) (found source, err error) {
 	for _, server := range c.servers {
-		if found, err = c.getFrom(ctx, server, path); !errors.Is(err, errOutage) {
+		if found, err = c.getFrom(ctx, server, path); !errors.Is(err, ErrOutage) {
 			break
 		}
 	}
@@ -208,7 +216,7 @@ func (c *Client) getFrom(ctx context.Context, server *url.URL, path string) (sou
 	}
 	response, err := c.http.Do(request)
 	if err != nil {
-		return found, fmt.Errorf("%w at %s does not answer: %w", errOutage, server.Host, errors.Unwrap(err))
+		return found, fmt.Errorf("%w at %s does not answer: %w", ErrOutage, server.Host, errors.Unwrap(err))
 	}
 	defer func() { _ = response.Body.Close() }() // it was only read
 	switch response.StatusCode {
@@ -216,14 +224,14 @@ func (c *Client) getFrom(ctx context.Context, server *url.URL, path string) (sou
 	case http.StatusNotFound:
 		return found, fmt.Errorf("%w: the schema registry at %s does not know it", ErrNoFit, server.Host)
 	case http.StatusUnauthorized:
-		return found, fmt.Errorf("%w at %s refuses the login: set basic.auth.user.info or bearer.auth.token", errOutage, server.Host)
+		return found, fmt.Errorf("%w at %s refuses the login: set basic.auth.user.info or bearer.auth.token", ErrOutage, server.Host)
 	case http.StatusForbidden:
 		return found, fmt.Errorf("the schema registry at %s does not let this user read it", server.Host)
 	default:
-		return found, fmt.Errorf("%w at %s answers with status %d", errOutage, server.Host, response.StatusCode)
+		return found, fmt.Errorf("%w at %s answers with status %d", ErrOutage, server.Host, response.StatusCode)
 	}
 	if json.NewDecoder(io.LimitReader(response.Body, responseBytesMax)).Decode(&found) != nil || found.Text == "" {
-		return found, fmt.Errorf("%w at %s answers with something that is no schema", errOutage, server.Host)
+		return found, fmt.Errorf("%w at %s answers with something that is no schema", ErrOutage, server.Host)
 	}
 	return found, nil
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"unicode/utf8"
@@ -31,6 +32,8 @@ type schema struct {
 type schemaID struct {
 	number int32
 	guid   [16]byte
+	// subject selects the context of a number: each context of a registry counts its own.
+	subject string
 }
 
 func (id schemaID) String() string {
@@ -42,6 +45,9 @@ func (id schemaID) String() string {
 }
 
 func (id schemaID) path() string {
+	if id.subject != "" {
+		return "/schemas/ids/" + id.String() + "?subject=" + url.QueryEscape(id.subject)
+	}
 	if id.number != 0 {
 		return "/schemas/ids/" + id.String()
 	}
@@ -62,27 +68,30 @@ func cutID(data []byte) (id schemaID, rest []byte, ok bool) {
 
 // Key decodes the key of a record. It returns nil if the key names no schema.
 func (c *Client) Key(ctx context.Context, record *kgo.Record) (*Decoded, error) {
-	return c.decode(ctx, record.Key, record.Headers, "__key_schema_id")
+	return c.decode(ctx, record, record.Key, "key")
 }
 
 // Value is like Key for the value.
 func (c *Client) Value(ctx context.Context, record *kgo.Record) (*Decoded, error) {
-	return c.decode(ctx, record.Value, record.Headers, "__value_schema_id")
+	return c.decode(ctx, record, record.Value, "value")
 }
 
-func (c *Client) decode(ctx context.Context, data []byte, headers []kgo.RecordHeader, headerName string) (*Decoded, error) {
+func (c *Client) decode(ctx context.Context, record *kgo.Record, data []byte, part string) (*Decoded, error) {
 	if c == nil || data == nil {
 		return nil, nil
 	}
 	id, payload, named := cutID(data)
-	for _, header := range headers { // the last one counts
-		if header.Key == headerName {
+	for _, header := range record.Headers { // the last one counts
+		if header.Key == "__"+part+"_schema_id" {
 			id, payload, named = cutID(header.Value)
 			payload = slices.Concat(payload, data) // the header has the message indexes, too
 		}
 	}
 	if !named {
 		return nil, nil
+	}
+	if id.number != 0 && record.Topic != "" {
+		id.subject = record.Topic + "-" + part
 	}
 	found, err := c.schema(ctx, id)
 	if err != nil {

@@ -121,7 +121,7 @@ var records = []struct{ name, value, header, want string }{
 	{"Avro that is cut off", "00000000068280", "", "no fit"},
 	{"Avro with a rest", "000000000c0000", "", "no fit"},
 	{"an endless array", "000000000cfeffffffffffffff7f", "", "no fit"},
-	{"an unknown field", "0000000002004801", "", "no fit"},
+	{"an unknown field", "0000000002004801", "", `Protobuf {"up":false,"@unknown":"SAE="}`},
 	{"an unknown message", "00000000020208", "", "no fit"},
 	{"no indexes", "0000000002", "", "no fit"},
 	{"no JSON", "00000000087b", "", "no fit"},

@@ -11,35 +11,13 @@ import (
 
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
-	"google.golang.org/protobuf/reflect/protopath"
-	"google.golang.org/protobuf/reflect/protorange"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
-
-	// Schemas import these without a reference.
-	_ "google.golang.org/protobuf/types/known/anypb"
-	_ "google.golang.org/protobuf/types/known/durationpb"
-	_ "google.golang.org/protobuf/types/known/emptypb"
-	_ "google.golang.org/protobuf/types/known/fieldmaskpb"
-	_ "google.golang.org/protobuf/types/known/structpb"
-	_ "google.golang.org/protobuf/types/known/timestamppb"
-	_ "google.golang.org/protobuf/types/known/wrapperspb"
 )
-
-// builtIn has further files that Confluent's registry knows without a reference. Kafka Connect uses them.
-var builtIn = map[string]string{
-	"confluent/type/decimal.proto": "package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
-	"google/type/date.proto":       "package google.type; message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
-	"google/type/latlng.proto":     "package google.type; message LatLng { double latitude = 1; double longitude = 2; }",
-	"google/type/money.proto":      "package google.type; message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
-	"google/type/timeofday.proto": "package google.type; " +
-		"message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
-}
 
 // parseProtobuf parses the last of some files, which may import those before it.
 //
@@ -82,6 +60,7 @@ func addFile(files *protoregistry.Files, name, text string) (protoreflect.FileDe
 		}
 		parsed.Dependency = append(parsed.Dependency, imported)
 	}
+	relax(parsed)
 	file, err := protodesc.NewFile(parsed, files)
 	if err != nil {
 		return nil, err
@@ -98,8 +77,8 @@ func importFile(files *protoregistry.Files, name string, withBuiltIn bool) proto
 		_ = files.RegisterFile(file) // after a conflict of names, the file that imports it fails
 		return file
 	}
-	if text, found := builtIn[name]; found && withBuiltIn {
-		file, _ := addFile(files, name, `syntax = "proto3"; `+text) // likewise
+	if text, found := builtIn(name); found && withBuiltIn {
+		file, _ := addFile(files, name, text) // likewise
 		return file
 	}
 	return nil
@@ -135,23 +114,10 @@ func decodeProtobuf(file protoreflect.FileDescriptor, countMaps bool, types *dyn
 	}
 	const depthMax = 100 // as in Java
 	message := dynamicpb.NewMessage(descriptor)
-	if err := (proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax}).Unmarshal(data, message); err != nil {
+	if err := (proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax, AllowPartial: true}).Unmarshal(data, message); err != nil {
 		return nil, err
 	}
-	// JSON would leave unknown fields out, without a trace.
-	if err := (protorange.Options{Resolver: types}).Range(message, func(values protopath.Values) error {
-		if nested, ok := values.Index(-1).Value.Interface().(protoreflect.Message); ok && len(nested.GetUnknown()) > 0 {
-			return fmt.Errorf("they have fields that %s lacks", nested.Descriptor().FullName())
-		}
-		return nil
-	}, nil); err != nil {
-		return nil, err
-	}
-	asJSON, err := protojson.MarshalOptions{Resolver: types, UseProtoNames: true, EmitDefaultValues: true}.Marshal(message)
-	if err != nil {
-		return nil, err
-	}
-	return decodeJSON(asJSON) // protojson adds spaces at random
+	return protoWriter{types}.message(nil, message), nil
 }
 
 func cutIndexes(data []byte) (indexes []int, rest []byte, err error) {

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"strconv"
 	"strings"
@@ -113,6 +114,8 @@ type RecordPrinter struct {
 	AsJSON                                   bool                   // one object in each line, with all fields
 	Layout                                   *kgo.RecordFormatter   // replaces the fields; nil: none
 	Registry                                 *schemaregistry.Client // decodes keys and values; nil: none
+	Undecoded                                int                    // how many keys and values were printed as they are stored, although they name a schema
+	warnings                                 io.Writer
 }
 
 // NewRecordPrinter takes the properties of the formatter.
@@ -128,7 +131,7 @@ func NewRecordPrinter(terminal Terminal, format map[string]string) (*RecordPrint
 	}
 	maps.Copy(known, format)
 	p := &RecordPrinter{
-		out: bufio.NewWriter(terminal.Out), fields: map[string]bool{},
+		warnings: terminal.Err, out: bufio.NewWriter(terminal.Out), fields: map[string]bool{},
 		separator: known["key.separator"], end: known["line.separator"], headersSeparator: known["headers.separator"], absent: known["null.literal"],
 	}
 	for name, value := range known {
@@ -193,13 +196,27 @@ func (p *RecordPrinter) Print(ctx context.Context, record *kgo.Record) error {
 	return err
 }
 
-// decode returns nil for a key or value that has no schema.
+// decode returns nil for a key or value that has no schema, or cannot be decoded. It only fails without a registry,
+// because then another attempt can do better.
 func (p *RecordPrinter) decode(ctx context.Context, record *kgo.Record) (key, value *schemaregistry.Decoded, err error) {
-	// A key that is a binary number looks as if it named a schema.
-	if key, err = p.Registry.Key(ctx, record); err == nil || errors.Is(err, schemaregistry.ErrNoFit) {
-		value, err = p.Registry.Value(ctx, record)
+	const warningsMax = 10
+	key, keyErr := p.Registry.Key(ctx, record)
+	if errors.Is(keyErr, schemaregistry.ErrNoFit) { // a binary number looks as if it named a schema
+		keyErr = nil
 	}
-	return key, value, err
+	value, valueErr := p.Registry.Value(ctx, record)
+	for _, err := range []error{keyErr, valueErr} {
+		if err == nil {
+			continue
+		}
+		if errors.Is(err, schemaregistry.ErrOutage) || ctx.Err() != nil {
+			return nil, nil, err
+		}
+		if p.Undecoded++; p.Undecoded <= warningsMax {
+			fmt.Fprintf(p.warnings, "WARN: partition %s-%d, offset %d: %s\n", record.Topic, record.Partition, record.Offset, Printable(err.Error()))
+		}
+	}
+	return key, value, nil
 }
 
 func (p *RecordPrinter) appendFields(line []byte, record *kgo.Record) []byte {

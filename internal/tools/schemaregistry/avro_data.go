@@ -1,0 +1,161 @@
+package schemaregistry
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+)
+
+// avroReader turns Avro's binary encoding into JSON. After its first error it reads nothing more.
+type avroReader struct {
+	data, out []byte
+	outMax    int // an array of nulls takes no bytes, however long it is
+	err       error
+}
+
+var errCutOff = errors.New("they end too early")
+
+func (t *avroType) decode(data []byte) ([]byte, error) {
+	r := &avroReader{data: data, outMax: min(1<<20+len(data)<<8, 256<<20)}
+	if t.kind == "bytes" { // Confluent's serializers write these without their length
+		return t.appendBytes(nil, data), nil
+	}
+	if r.value(t, 0); r.err == nil && len(r.data) > 0 {
+		return nil, fmt.Errorf("%d bytes are left over", len(r.data))
+	}
+	return r.out, r.err
+}
+
+func (r *avroReader) value(t *avroType, depth int) {
+	const depthMax = 2000
+	if depth > depthMax || len(r.out) > r.outMax {
+		r.fail(errors.New("they are too large or too deep"))
+	}
+	if r.err != nil {
+		return
+	}
+	switch t.kind {
+	case "null":
+		r.out = append(r.out, "null"...)
+	case "boolean":
+		r.out = strconv.AppendBool(r.out, r.littleEndian(1) == 1)
+	case "int", "long":
+		r.out = strconv.AppendInt(r.out, r.long(), 10)
+	case "float":
+		r.out = appendAvroFloat(r.out, float64(math.Float32frombits(uint32(r.littleEndian(4)))), 32)
+	case "double":
+		r.out = appendAvroFloat(r.out, math.Float64frombits(r.littleEndian(8)), 64)
+	case "string":
+		r.out = appendString(r.out, string(r.take(r.long())))
+	case "bytes":
+		r.out = t.appendBytes(r.out, r.take(r.long()))
+	case "fixed":
+		r.out = t.appendBytes(r.out, r.take(t.size))
+	case "enum":
+		if i := r.index(len(t.names)); r.err == nil {
+			r.out = appendString(r.out, t.names[i])
+		}
+	case "union":
+		if i := r.index(len(t.parts)); r.err == nil {
+			r.value(t.parts[i], depth+1)
+		}
+	case "array":
+		r.blocks("[]", func() { r.value(t.parts[0], depth+1) })
+	case "map":
+		r.blocks("{}", func() {
+			r.out = appendName(r.out, string(r.take(r.long())))
+			r.value(t.parts[0], depth+1)
+		})
+	default:
+		r.out = append(r.out, '{')
+		for i := 0; i < len(t.parts) && r.err == nil; i++ {
+			r.out = appendName(appendComma(r.out), t.names[i])
+			r.value(t.parts[i], depth+1)
+		}
+		r.out = append(r.out, '}')
+	}
+}
+
+// blocks reads the items of an array or a map.
+func (r *avroReader) blocks(brackets string, item func()) {
+	r.out = append(r.out, brackets[0])
+	for count := r.long(); count != 0; count = r.long() {
+		if count < 0 {
+			count = -count
+			r.long() // the size of the block
+		}
+		for ; count > 0 && r.err == nil; count-- {
+			r.out = appendComma(r.out)
+			item()
+		}
+	}
+	r.out = append(r.out, brackets[1])
+}
+
+func (r *avroReader) fail(err error) { r.data, r.err = nil, cmp.Or(r.err, err) }
+
+func (r *avroReader) long() int64 {
+	value, size := binary.Varint(r.data)
+	if size <= 0 {
+		r.fail(errCutOff)
+		return 0
+	}
+	r.data = r.data[size:]
+	return value
+}
+
+func (r *avroReader) index(count int) int64 {
+	i := r.long()
+	if i < 0 || i >= int64(count) {
+		r.fail(fmt.Errorf("they choose number %d of %d symbols or types", i, count))
+	}
+	return i
+}
+
+func (r *avroReader) take(size int64) (taken []byte) {
+	if size < 0 || size > int64(len(r.data)) {
+		r.fail(errCutOff)
+		return nil
+	}
+	taken, r.data = r.data[:size], r.data[size:]
+	return taken
+}
+
+func (r *avroReader) littleEndian(size int64) uint64 {
+	var padded [8]byte
+	copy(padded[:], r.take(size))
+	return binary.LittleEndian.Uint64(padded[:])
+}
+
+// appendBytes writes a decimal as a number, and other bytes as Avro's JSON does: as the characters 0 to 255.
+func (t *avroType) appendBytes(out, data []byte) []byte {
+	switch {
+	case len(data) > decimalBytesMax:
+	case t.logical == "decimal":
+		return appendDecimal(out, data, t.scale)
+	case t.logical == "big-decimal":
+		inner := avroReader{data: data}
+		if unscaled, scale := inner.take(inner.long()), inner.long(); inner.err == nil {
+			return appendDecimal(out, unscaled, scale)
+		}
+	}
+	out = append(out, '"')
+	for _, b := range data {
+		if b < 0x7f {
+			out = appendRune(out, rune(b))
+		} else {
+			out = fmt.Appendf(out, `\u%04x`, b)
+		}
+	}
+	return append(out, '"')
+}
+
+func appendAvroFloat(out []byte, value float64, bits int) []byte {
+	if math.IsNaN(value) || math.IsInf(value, 0) {
+		return appendFloat(out, value)
+	}
+	return strconv.AppendFloat(out, value, 'g', -1, bits)
+}
