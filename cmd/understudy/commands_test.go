@@ -77,9 +77,7 @@ func TestHelpHasAllCommands(t *testing.T) {
 
 func TestFlagsThatAreRefusedBeforeAnyWork(t *testing.T) {
 	for want, args := range map[string][]string{
-		"it is empty":      {"demo", "--input", ""},
-		"give it once":     {"demo", "--kills", "1", "--kills", "2"},
-		"has no effect":    {"demo", "--plug", "--kills", "0"},
+		"--kills -1":       {"demo", "--input", "", "--kills", "1", "--kills", "-1"},
 		"--input: open":    {"demo", "--input", "no-such-file"},
 		`"-c, --cluster" `: {"explain", "--last", "-c", ""},
 	} {

@@ -75,9 +75,6 @@ func demo(ctx context.Context, options demoOptions) error {
 	if options.kills < 0 {
 		return fmt.Errorf("--kills %d: give 0 or more", options.kills)
 	}
-	if options.plug && options.kills == 0 {
-		return errors.New("--plug has no effect with --kills 0; leave one of them out")
-	}
 	stage := &stage{options: options, began: time.Now(), out: os.Stdout}
 	next, every, err := stage.input()
 	if err != nil {

@@ -157,8 +157,6 @@ $ topic delete lines --cluster=
 error: invalid argument "" for "-c, --cluster" flag: it is empty; give a value, or leave the flag out
 $ group reset readers --to earliest --to latest
 error: invalid argument "latest" for "--to" flag: the flag has the value "earliest" already; give it once
-$ consume lines --last 0
-error: --last 0: give a number of records, at least 1
 $ topic delete lines
 Topic lines, partitions: 1, records to delete: up to 2
 Deleted: lines.

@@ -46,7 +46,7 @@ func configCommand() *cobra.Command {
 	set := &cobra.Command{
 		Use: "set RESOURCE KEY=VALUE…", Short: "Change settings", Args: cobra.MinimumNArgs(2), ValidArgsFunction: complete,
 		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
-			values, err := parsePairs(args[1:])
+			values, err := parsePairs(args[1:], false) // the wrong one could delete records
 			if err != nil {
 				return err
 			}

@@ -46,12 +46,6 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 		Example: `  understudy consume orders --last 10 -v
   understudy consume orders --from 15m --to-end --partition 0 --format '%o %k: %v'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("last") && r.last < 1 {
-				return fmt.Errorf("--last %d: give a number of records, at least 1", r.last)
-			}
-			if r.limit < -1 {
-				return fmt.Errorf("--number %d: give a number of records", r.limit)
-			}
 			return t.with(cmd, nil, func(ctx context.Context, s *session) error {
 				ctx, stop := tools.UntilStopped(ctx)
 				defer stop()

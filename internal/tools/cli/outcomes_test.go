@@ -108,7 +108,6 @@ func TestWaitThatEndsBeforeTheRecords(t *testing.T) {
 	s.await("consume a --wait 300ms -f %k", "^0 1 ok$")
 	s.expect("consume a --wait 1ns --from latest", "ok$")
 	s.await("consume a --wait 1ns", "error: records were not read in time, such as offset 0 of partition 0")
-	s.expect("consume a -n -5", "^error: --number")
 }
 
 func TestFailuresNameWhatHasChanged(t *testing.T) {

@@ -1,8 +1,8 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,42 +10,83 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// StrictFlags makes the commands, and those below them, refuse a flag that is empty or has two values. The empty
-// one comes from a variable that is not set, and would select the default: with --cluster, another cluster.
+// StrictFlags makes the commands, and those below them, refuse the slips of scripts that could do harm. Otherwise a flag
+// may be empty, and its last value counts: scripts that were written for earlier versions rely on both.
 func StrictFlags(commands ...*cobra.Command) []*cobra.Command {
 	wrap := func(flag *pflag.Flag) {
 		switch flag.Value.(type) {
-		case pflag.SliceValue, *singleValue:
+		case pflag.SliceValue, *givenValues:
 		default:
-			flag.Value = &singleValue{Value: flag.Value, isFile: flag.Name == "save"}
+			flag.Value = &givenValues{Value: flag.Value}
 		}
 	}
 	for _, cmd := range commands {
 		cmd.Flags().VisitAll(wrap)
 		cmd.PersistentFlags().VisitAll(wrap)
+		if run := cmd.RunE; run != nil {
+			cmd.RunE = func(cmd *cobra.Command, args []string) error {
+				if err := checkFlags(cmd, args); err != nil {
+					return err
+				}
+				return run(cmd, args)
+			}
+		}
 		StrictFlags(cmd.Commands()...)
 	}
 	return commands
 }
 
-type singleValue struct {
-	pflag.Value
-	given  string
-	isFile bool
+func checkFlags(cmd *cobra.Command, args []string) (err error) {
+	cmd.Flags().Visit(func(flag *pflag.Flag) {
+		values, wrapped := flag.Value.(*givenValues)
+		if !wrapped {
+			return
+		}
+		if why := danger(cmd, args, flag.Name, values.all); why != "" {
+			name := strings.TrimPrefix("-"+flag.Shorthand+", --"+flag.Name, "-, ")
+			err = fmt.Errorf("invalid argument %q for %q flag: %s", flag.Value, name, why)
+		}
+	})
+	return err
 }
 
-func (v *singleValue) Set(text string) error {
+// danger returns why the values of a flag are refused, or "".
+func danger(cmd *cobra.Command, args []string, name string, values []string) string {
+	first, last := values[0], values[len(values)-1]
+	is := func(names ...string) bool { return slices.Contains(names, name) }
 	switch {
-	case text == "":
-		return errors.New("it is empty; give a value, or leave the flag out")
-	case strings.HasPrefix(text, "--") && v.isFile: // the name is missing, and the next flag would lose its effect
-		return errors.New("it looks like a flag; give the name of a file")
-	case v.given != "" && v.given != text:
-		return fmt.Errorf("the flag has the value %q already; give it once", v.given)
+	case last == "" && is("zookeeper") && cmd.Flag("cluster").Value.String() != "": // those of the cluster that is named
+	case last == "" && is("cluster", "zookeeper", "server", "listen", "run", "stop", "start", "undo"):
+		// An unset variable would select other servers, open a port to all, or leave out a step of a restart.
+		return "it is empty; give a value, or leave the flag out"
+	case is("save") && strings.HasPrefix(last, "--"): // the name is missing, and the next flag would lose its effect
+		return "it looks like a flag; give the name of a file"
+	case first != last && is("cluster", "zookeeper", "to", "dry-run") && destroys(cmd, args):
+		return fmt.Sprintf("the flag has the value %q already; give it once", first)
 	}
-	v.given = text
+	return ""
+}
+
+// destroys reports whether a call deletes or replaces something. The commands that can do so have --dry-run.
+func destroys(cmd *cobra.Command, args []string) bool {
+	if cmd.Name() == "znode" && !strings.HasPrefix(args[0], "set") && !strings.HasPrefix(args[0], "del") {
+		return false
+	}
+	dry := cmd.Flag("dry-run")
+	return dry != nil && dry.Value.String() == "false"
+}
+
+// givenValues remembers each value of a flag.
+type givenValues struct {
+	pflag.Value
+	all []string
+}
+
+func (v *givenValues) Set(text string) error {
 	if number, err := strconv.ParseInt(text, 10, 64); err == nil && strings.Contains(v.Type(), "int") {
 		text = strconv.FormatInt(number, 10) // pflag would take 010 for octal
 	}
-	return v.Value.Set(text)
+	err := v.Value.Set(text)
+	v.all = append(v.all, v.String())
+	return err
 }

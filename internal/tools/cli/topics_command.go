@@ -40,7 +40,7 @@ func topicCommand() *cobra.Command {
 		Use: "create TOPIC", Short: "Create a topic", Args: cobra.ExactArgs(1),
 		RunE: t.do(func(ctx context.Context, s *session, args []string) error {
 			var err error
-			if spec.Settings, err = parsePairs(settings); err != nil {
+			if spec.Settings, err = parsePairs(settings, true); err != nil {
 				return err
 			}
 			if spec.Partitions < -1 || spec.Factor < -1 { // -1 is the protocol's default
@@ -200,15 +200,15 @@ func aboutTopic(name string, err error) error {
 	return fmt.Errorf("topic %s: %w", name, err)
 }
 
-// parsePairs reads KEY=VALUE.
-func parsePairs(pairs []string) (map[string]string, error) {
+// parsePairs reads KEY=VALUE. Two values for a key are an error, unless the last one counts.
+func parsePairs(pairs []string, lastCounts bool) (map[string]string, error) {
 	values := map[string]string{}
 	for _, pair := range pairs {
 		name, value, found := strings.Cut(pair, "=")
 		if !found || name == "" {
 			return nil, fmt.Errorf("%s: write KEY=VALUE", pair)
 		}
-		if earlier, repeated := values[name]; repeated && earlier != value {
+		if earlier, repeated := values[name]; repeated && earlier != value && !lastCounts {
 			return nil, fmt.Errorf("%s has two values; give it once", name)
 		}
 		values[name] = value

@@ -18,7 +18,7 @@ var refusals = map[string]string{
 	"a `--property` that they do not know":                                   `does not support --property`,
 	"`--remove` with an operation or a host":                                 `removes the whole lists`,
 	"a line of `--from-file` that lacks a number":                            `, line \d+: `,
-	"an empty `--group` or `--isolation-level`":                              `--(group|isolation-level) is empty`,
+	"an empty `--isolation-level`":                                           `--(group|isolation-level) is empty`,
 	"a duration that is negative":                                            `is not a duration`,
 	"an empty topic for the producer":                                        `name of the topic is empty`,
 	"more entity names than types":                                           `More entity names`,
@@ -32,6 +32,7 @@ var refusals = map[string]string{
 
 // others are the other calls that differ, by the words of the manual.
 var others = map[string]string{
+	"an empty `--group` of the consumer":                      `console-consumer .*--group ''`,
 	"a partition that is named twice":                         `consumer-groups .*--topic a:0,0`,
 	"a time without milliseconds":                             `--to-datetime 2020-01-01T00:00:03 `,
 	"an operation with an underscore":                         `--operation describe_configs`,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,6 +45,7 @@ func consumerTool() *Tool {
 }
 
 func checkConsumer(args *arguments) error {
+	args.given = slices.DeleteFunc(args.given, func(g given) bool { return g == given{name: "group"} }) // an empty one is none
 	if args.has("topic") == (args.has("include") || args.has("whitelist")) {
 		return usageError("Exactly one of --include/--topic is required.")
 	}

@@ -155,10 +155,6 @@ func (o *option) check(value string) error {
 		if value != "" && value != "true" { // Apache's tools take --execute=false for --execute
 			return usageError(fmt.Sprintf("Option %s takes no argument: give it alone, or leave it out", o.name))
 		}
-	case fileValue:
-		if value == "" {
-			return usageError(fmt.Sprintf("Option %s requires the name of a file, but its argument is empty", o.name))
-		}
 	case intValue, numberValue:
 		if _, err := strconv.ParseInt(value, 10, map[valueKind]int{intValue: 32, numberValue: 64}[o.value]); err != nil {
 			return usageError(fmt.Sprintf("Cannot parse argument '%s' of option %s", value, o.name))
@@ -167,10 +163,16 @@ func (o *option) check(value string) error {
 	return nil
 }
 
-// checkRepeated returns an error if an option that takes one value has several.
-func (a *arguments) checkRepeated(options []option) error {
+// check returns an error if an option that takes one value has different ones, or a file has no name. A call that
+// only looks at a cluster may have both in the options for its connection, as wrappers with defaults make them.
+func (a *arguments) check(options []option, lastCounts bool) error {
+	looks := a.has("list") || a.has("describe")
 	for _, option := range options {
-		if !slices.Contains([]valueKind{noValue, manyValues, someValues}, option.value) && len(a.all(option.name)) > 1 {
+		switch values := slices.Compact(a.all(option.name)); {
+		case looks && (option.name == "bootstrap-server" || option.name == "command-config"):
+		case option.value == fileValue && slices.Contains(values, ""):
+			return usageError(fmt.Sprintf("Option %s requires the name of a file, but its argument is empty", option.name))
+		case len(values) > 1 && !lastCounts && !slices.Contains([]valueKind{noValue, manyValues, someValues}, option.value):
 			return usageError(fmt.Sprintf("Found multiple arguments for option %s, but you asked for only one", option.name))
 		}
 	}

@@ -93,8 +93,8 @@ func (t *Tool) Run(ctx context.Context, args []string, terminal Terminal) int {
 
 func (t *Tool) status(ctx context.Context, args []string, terminal Terminal) int {
 	parsed, err := parse(t.options, t.takesCommand, args)
-	if err == nil && !t.takesCommand && !t.lastCounts {
-		err = parsed.checkRepeated(t.options)
+	if err == nil {
+		err = parsed.check(t.options, t.takesCommand || t.lastCounts)
 	}
 	if err == nil {
 		switch {
