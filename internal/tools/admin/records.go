@@ -78,7 +78,7 @@ const (
 type recordReading struct {
 	RecordQuery
 	scanner
-	lowerText []byte
+	key, text *sought
 	kept      map[int32][]Record
 	bytes     int
 	searched  int
@@ -144,7 +144,7 @@ func (r *recordReading) awaitTransactions(ctx context.Context) {
 
 // locateRecords finds where to begin and where to stop.
 func locateRecords(ctx context.Context, client *Client, query RecordQuery) *recordReading {
-	r := &recordReading{RecordQuery: query, lowerText: bytes.ToLower([]byte(query.Text)), kept: map[int32][]Record{}}
+	r := &recordReading{RecordQuery: query, key: newSought(string(query.Key)), text: newSought(query.Text), kept: map[int32][]Record{}}
 	topics := []Topic{*query.Topic}
 	ranges := ReadRanges(ctx, client, topics...)
 	r.scanner = scanner{client: client, topic: query.Topic, open: ReadTransactions(ctx, client, topics, ranges.End), spans: map[int32]span{}}
@@ -363,17 +363,17 @@ func (r *recordReading) matches(ctx context.Context, one *kgo.Record) bool {
 		return true
 	}
 	key, keySchema := r.decodeKey(ctx, one)
-	if r.Key != nil && !bytes.Equal(one.Key, r.Key) && !bytes.Equal(key, r.Key) && !isString(key, keySchema, r.Key) {
+	if r.Key != nil && !r.key.is(one.Key) && !r.key.is(key) && !isString(key, keySchema, r.Key) {
 		r.noteUndecoded(keySchema)
 		return false
 	}
-	if r.hasText(key) || slices.ContainsFunc(one.Headers, func(h kgo.RecordHeader) bool { return r.hasText([]byte(h.Key)) || r.hasText(h.Value) }) {
+	if r.text.isIn(key) || slices.ContainsFunc(one.Headers, func(h kgo.RecordHeader) bool { return r.text.isIn([]byte(h.Key)) || r.text.isIn(h.Value) }) {
 		return true
 	}
 	value, valueSchema := r.decodeValue(ctx, one)
 	r.noteUndecoded(keySchema)
 	r.noteUndecoded(valueSchema)
-	return r.hasText(value)
+	return r.text.isIn(value)
 }
 
 // noteUndecoded remembers that a search could not look into data, which may therefore match unnoticed.
@@ -387,21 +387,6 @@ func (r *recordReading) noteUndecoded(schema Schema) {
 func isString(data []byte, schema Schema, text []byte) bool {
 	var unquoted string
 	return schema.Format != "" && bytes.HasPrefix(data, []byte(`"`)) && json.Unmarshal(data, &unquoted) == nil && unquoted == string(text)
-}
-
-// hasText reports whether data contain the text, also if JSON has escaped some of its characters.
-func (r *recordReading) hasText(data []byte) bool {
-	has := func(data []byte) bool { return bytes.Contains(bytes.ToLower(data), r.lowerText) }
-	if found := has(data); found || bytes.IndexByte(data, '\\') < 0 {
-		return found
-	}
-	tokens := json.NewDecoder(bytes.NewReader(data))
-	for token, err := tokens.Token(); err == nil; token, err = tokens.Token() {
-		if text, ok := token.(string); ok && has([]byte(text)) {
-			return true
-		}
-	}
-	return false
 }
 
 // clipped copies what is shown of a record, so that the rest of its batch can be freed.

@@ -25,7 +25,8 @@ type aclRow struct {
 type aclList struct {
 	pager
 	Rows     []aclRow
-	Disabled bool // the cluster has no authorizer
+	Disabled bool   // the cluster has no authorizer
+	Open     string // whether a resource without entries is open to all: true, false, or "" if that is not known
 }
 
 func showACLs(ctx context.Context, r *request) (*page, error) {
@@ -38,22 +39,36 @@ func showACLs(ctx context.Context, r *request) (*page, error) {
 	if err != nil && !list.Disabled {
 		return nil, err
 	}
-	query := strings.TrimSpace(r.URL.Query().Get("q"))
-	rows, matches := aclRows(lists), search(query)
-	all := len(rows)
-	rows = slices.DeleteFunc(rows, func(row aclRow) bool {
-		return !row.covers(query) && !matches(strings.Join(append([]string{row.Principal, row.Host, row.Kind, row.Name}, row.Operations...), " "))
-	})
-	list.Rows, list.pager = paged(r, rows, all)
+	rows := aclRows(lists)
+	list.Rows, list.pager = paged(r, findACLs(rows, strings.TrimSpace(r.URL.Query().Get("q"))), len(rows))
+	list.Open = r.health.commonSetting("allow.everyone.if.no.acl.found")
 	return &page{Title: "ACLs", Section: "acls", Body: list}, nil
 }
 
-// covers reports whether the row applies to a resource or a principal without having its name.
-func (row *aclRow) covers(name string) bool {
-	if strings.HasPrefix(name, "User:") {
-		return row.Principal == "User:*"
+// findACLs returns the rows that can apply to a query, which may name a user or a resource. A permission never
+// comes without the denials that limit it.
+func findACLs(rows []aclRow, query string) []aclRow {
+	matches := search(query)
+	found := func(row aclRow) bool {
+		return row.Principal == everyUser || row.covers(query) && !strings.HasPrefix(query, "User:") ||
+			matches(strings.Join(append([]string{row.Principal, row.Host, row.Kind, row.Name}, row.Operations...), " "))
 	}
-	return row.Prefixed && strings.HasPrefix(name, row.Name) || !row.Prefixed && row.Name == "*"
+	allowed := slices.DeleteFunc(slices.Clone(rows), func(row aclRow) bool { return row.Denied || !found(row) })
+	return slices.DeleteFunc(slices.Clone(rows), func(row aclRow) bool {
+		return !found(row) && (!row.Denied || !slices.ContainsFunc(allowed, row.overlaps))
+	})
+}
+
+const everyUser = "User:*"
+
+// covers reports whether the row applies to a resource.
+func (row *aclRow) covers(name string) bool {
+	return row.Name == name || row.Prefixed && strings.HasPrefix(name, row.Name) || !row.Prefixed && row.Name == "*"
+}
+
+func (row *aclRow) overlaps(other aclRow) bool {
+	return (row.Principal == other.Principal || other.Principal == everyUser) && row.Kind == other.Kind &&
+		(row.covers(other.Name) || other.covers(row.Name))
 }
 
 // aclRows sorts by principal. Denials come first, because they win.

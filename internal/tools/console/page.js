@@ -6,6 +6,12 @@ const connection = document.getElementById("connection");
 const live = document.body.hasAttribute("data-live");
 let lastSeen = new Date();
 
+// What identifies a node among its siblings, or "". The property id of a form is its field with that name, if it has one.
+function keyOf(node) {
+  if (node.nodeType !== Node.ELEMENT_NODE) return "";
+  return node.getAttribute("id") ?? (node.nodeName === "FORM" ? `form ${node.getAttribute("action")}` : "");
+}
+
 function adapt(now, next) {
   if (now.isEqualNode(next) || (now.nodeName === "FORM" && next.nodeName === "FORM")) return;
   if (now.nodeType !== next.nodeType || now.nodeName !== next.nodeName) return now.replaceWith(next.cloneNode(true));
@@ -16,18 +22,18 @@ function adapt(now, next) {
   for (const { name } of [...now.attributes]) if (!next.hasAttribute(name) && !(name === "open" && now.nodeName === "DETAILS")) now.removeAttribute(name);
   for (const { name, value } of next.attributes) if (now.getAttribute(name) !== value) now.setAttribute(name, value);
   // Moving a node would take its focus, so those that have gone are removed first.
-  const wanted = new Set([...next.children].map((child) => child.id));
-  for (const child of [...now.children]) if (child.id && !wanted.has(child.id)) child.remove();
-  const known = new Map([...now.children].map((child) => [child.id, child]));
+  const wanted = new Set([...next.children].map(keyOf));
+  for (const child of [...now.children]) if (keyOf(child) && !wanted.has(keyOf(child))) child.remove();
+  const known = new Map([...now.children].map((child) => [keyOf(child), child]));
   let at = now.firstChild;
   for (const child of next.childNodes) {
-    const same = child.id ? known.get(child.id) : null;
-    while (same && !at.id) {
+    const same = keyOf(child) ? known.get(keyOf(child)) : null;
+    while (same && !keyOf(at)) {
       at = at.nextSibling;
       at.previousSibling.remove();
     }
     if (same && same !== at) at = now.insertBefore(same, at);
-    if (!same && (!at || at.id || child.id)) {
+    if (!same && (!at || keyOf(at) || keyOf(child))) {
       now.insertBefore(child.cloneNode(true), at);
       continue;
     }

@@ -42,7 +42,6 @@ type recordsPage struct {
 	Next          string // address; "": everything is read
 	FollowURL     string
 	StopURL       string
-	ExportURL     string
 	Decodes       bool // there is a schema registry
 }
 
@@ -210,7 +209,6 @@ func (p *recordsPage) link(at *url.URL, next map[int32]int64) {
 	}
 	p.FollowURL = without("from", "next", "passed", "at", "key", "text", "single", "follow") + "&follow=1"
 	p.StopURL = without("follow")
-	p.ExportURL = topicURL(p.Topic) + "/export" + strings.TrimPrefix(without("next", "passed", "follow"), at.Path)
 	if len(next) > 0 && !p.Single {
 		var pairs []string
 		for number, offset := range next {

@@ -5,6 +5,7 @@ import (
 	"html"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -141,5 +142,49 @@ func TestACLs(t *testing.T) {
 	r := s.reader(Config{})
 	r.Sees("/acls", "User:alice allowed read, write every topic that begins with pay", "User:bob from 10.0.0.7 denied read group billing")
 	r.Sees("/acls?q=payments", "every topic that begins with pay").Lacks("User:bob")
+	r.Sees("/acls?q=salaries", "allow.everyone.if.no.acl.found is")
 	newStage(t, 1, nil).reader(Config{}).Sees("/acls", "The brokers have no authorizer")
+}
+
+func TestSearchForACLsKeepsTheDenials(t *testing.T) {
+	rows := []aclRow{
+		{Principal: "User:*", Denied: true, Kind: "topic", Name: "orders", Operations: []string{"write"}},
+		{Principal: "User:alice", Denied: true, Kind: "topic", Name: "or", Prefixed: true, Operations: []string{"all"}},
+		{Principal: "User:alice", Host: "10.0.0.7", Kind: "topic", Name: "orders", Operations: []string{"write"}},
+		{Principal: "User:bob", Denied: true, Kind: "topic", Name: "pay", Operations: []string{"read"}},
+	}
+	for _, query := range []string{"alice", "User:alice", "orders", "ders", "write", "10.0.0.7"} {
+		if got := findACLs(rows, query); fmt.Sprint(got) != fmt.Sprint(rows[:3]) {
+			t.Errorf("%s: %v", query, got)
+		}
+	}
+}
+
+func TestSearchFindsWhatThePageShows(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, 1, nil)
+	s.topic("t", []int32{1})
+	r := s.reader(Config{})
+	finds := func(field, text string, offset int) bool {
+		return strings.Contains(r.Sees("/topics/t/records?"+field+"="+url.QueryEscape(text)).HTML, fmt.Sprintf(`id="r-0-%d"`, offset))
+	}
+	for offset, data := range []string{`{"id":7,"to":["a b",{}]}`, "[1 ,\t2]", "left\u202eright", "two\n\n  lines", "\x00\xfe\x07"} {
+		s.write(&kgo.Record{Topic: "t", Key: []byte(data)})
+		shown := newContent([]byte(data), len(data))
+		brief := shown.Brief()
+		if shown.Kind == "binary" {
+			shown.Text, brief = "00 fe 07", "fe 07"
+		}
+		if !finds("key", shown.Text, offset) || !finds("text", brief, offset) {
+			t.Errorf("%q is not found as %q", data, brief)
+		}
+		for line := range strings.SplitSeq(shown.Text, "\n") {
+			if !finds("text", line, offset) {
+				t.Errorf("%q is not found by its line %q", data, line)
+			}
+		}
+	}
+	if finds("text", `"ab"`, 0) || finds("key", `{"id": 7}`, 0) {
+		t.Error("another text matches")
+	}
 }

@@ -1,0 +1,115 @@
+package admin
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// sought is a text that a person searches for. It is often copied from a page, which lays JSON out, folds white space,
+// escapes invisible characters, and shows binary data as hexadecimal numbers.
+type sought struct {
+	exact   [][]byte // the data that a page can show as this text
+	folded  [][]byte // in lower case, and without layout
+	binary  []byte
+	compact []byte // if the text is an object or array
+	spaced  bool   // the layout matters for whether data contain it
+}
+
+const jsonPunctuation = `{}[]:,"`
+
+func newSought(text string) *sought {
+	s := &sought{exact: [][]byte{[]byte(text)}, compact: compactJSON([]byte(text))}
+	unescaped := regexp.MustCompile(`\\u[0-9a-f]{4}`).ReplaceAllStringFunc(text, func(escape string) string {
+		character, _ := strconv.Unquote(`"` + escape + `"`) // "" for half of a pair
+		if character == "" {
+			return escape
+		}
+		return character
+	})
+	if unescaped != text {
+		s.exact = append(s.exact, []byte(unescaped))
+	}
+	punctuated := strings.ContainsAny(text, jsonPunctuation)
+	s.spaced = punctuated || strings.ContainsFunc(text, unicode.IsSpace)
+	for _, one := range s.exact {
+		if punctuated || strings.HasPrefix(text, "  ") { // a line of JSON, with its indentation
+			one = bytes.TrimSpace(one)
+		}
+		s.folded = append(s.folded, s.fold(one))
+	}
+	if regexp.MustCompile(`^ *[[:xdigit:]]{2}( +[[:xdigit:]]{2})+ *$`).MatchString(text) {
+		s.binary, _ = hex.DecodeString(strings.ReplaceAll(text, " ", "")) // the pattern has checked it
+		s.exact = append(s.exact, s.binary)
+	}
+	return s
+}
+
+// compactJSON returns an object or array without its layout, and nil for other data.
+func compactJSON(data []byte) []byte {
+	var compact bytes.Buffer
+	if json.Compact(&compact, data) != nil || !bytes.ContainsAny(compact.Bytes()[:1], "{[") {
+		return nil
+	}
+	return compact.Bytes()
+}
+
+// fold returns data in lower case. White space becomes one space, or none next to the punctuation of JSON.
+func (s *sought) fold(data []byte) []byte {
+	if data = bytes.ToLower(data); !s.spaced {
+		return data
+	}
+	out, space, joins := make([]byte, 0, len(data)), false, false
+	for _, r := range string(data) {
+		if unicode.IsSpace(r) {
+			space = !joins
+			continue
+		}
+		if joins = strings.ContainsRune(jsonPunctuation, r); space && !joins {
+			out = append(out, ' ')
+		}
+		out, space = append(out, string(r)...), false
+	}
+	if space {
+		out = append(out, ' ')
+	}
+	return out
+}
+
+// is reports whether the text shows all of these data.
+func (s *sought) is(data []byte) bool {
+	for _, one := range s.exact {
+		if bytes.Equal(data, one) {
+			return true
+		}
+	}
+	return s.compact != nil && bytes.Equal(compactJSON(data), s.compact)
+}
+
+// isIn reports whether data contain the text, also if JSON has escaped some of its characters.
+func (s *sought) isIn(data []byte) bool {
+	if found := s.isInText(data) || s.binary != nil && bytes.Contains(data, s.binary); found || bytes.IndexByte(data, '\\') < 0 {
+		return found
+	}
+	tokens := json.NewDecoder(bytes.NewReader(data))
+	for token, err := tokens.Token(); err == nil; token, err = tokens.Token() {
+		if text, ok := token.(string); ok && s.isInText([]byte(text)) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *sought) isInText(data []byte) bool {
+	folded := s.fold(data)
+	for _, one := range s.folded {
+		if bytes.Contains(folded, one) {
+			return true
+		}
+	}
+	return s.spaced && bytes.Contains(data, s.exact[0]) // a space at its end may be next to punctuation
+}
