@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,7 +20,7 @@ import (
 const (
 	fetchBytesMax      = 1 << 20 // of a partition, in one response
 	fetchWait          = 100 * time.Millisecond
-	partitionsTogether = 20 // in one request, to bound the memory for its response
+	partitionsTogether = 20 // in one step, to bound the memory for its responses
 )
 
 // Visibility says why consumers with read_committed do not get a record. It is empty if they do.
@@ -41,9 +43,11 @@ type scanner struct {
 	open   []OpenTransaction
 	spans  map[int32]span // none is empty
 	// visit gets the records of each partition in order. If it returns false, the record stays in its span.
-	visit   func(*kgo.Record, Visibility) bool
-	skipped []string // why records are missing
-	failed  []int32  // partitions whose spans were given up
+	visit     func(*kgo.Record, Visibility) bool
+	skipped   []string        // why records are missing
+	failed    []int32         // partitions whose spans were given up
+	reach     map[int32]int64 // how many offsets of a partition fit into one fetch, judged by the last one
+	throttled bool            // a quota has held a response back
 }
 
 // stable returns where the oldest open transaction of a partition begins.
@@ -57,16 +61,54 @@ func (s *scanner) stable(partition int32) int64 {
 	return stable
 }
 
-// step fetches once from the leader of the first partition, also for the others that it leads.
-//
-// Only a fetch with read_committed lists the aborted transactions, and only one without it gets the records from
-// the last stable offset on.
+// step fetches once for the first partitions, from all their leaders at the same time.
 func (s *scanner) step(ctx context.Context, numbers []int32) error {
-	leader := s.topic.Partitions[numbers[0]].Leader
-	isStable := func(number int32) bool { return s.spans[number].from < s.stable(number) }
+	if s.throttled { // a broker refuses a whole response that exceeds the quota
+		numbers = numbers[:1]
+	}
+	type fetch struct {
+		leader  int32
+		stable  bool
+		numbers []int32
+		answer  kmsg.Response
+		err     error
+	}
+	var fetches []*fetch
+	for _, number := range numbers[:min(len(numbers), partitionsTogether)] {
+		leader, stable := s.topic.Partitions[number].Leader, s.spans[number].from < s.stable(number)
+		at := slices.IndexFunc(fetches, func(f *fetch) bool { return f.leader == leader && f.stable == stable })
+		if at < 0 {
+			at, fetches = len(fetches), append(fetches, &fetch{leader: leader, stable: stable})
+		}
+		fetches[at].numbers = append(fetches[at].numbers, number)
+	}
+	var asking sync.WaitGroup
+	for _, f := range fetches {
+		asking.Go(func() {
+			f.answer, f.err = s.client.Requests.Broker(int(f.leader)).RetriableRequest(ctx, s.request(f.numbers, f.stable))
+		})
+	}
+	asking.Wait()
+	for _, f := range fetches {
+		if f.err == nil {
+			if err := s.takeAll(f.answer.(*kmsg.FetchResponse)); err != nil {
+				return err
+			}
+		} else if ctx.Err() == nil {
+			for _, number := range f.numbers {
+				s.giveUp(number, fmt.Errorf("broker %d does not answer", f.leader))
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// request asks for the beginnings of some spans. Only a fetch with read_committed lists the aborted transactions, and
+// only one without it gets the records from the last stable offset on.
+func (s *scanner) request(numbers []int32, stable bool) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
 	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = int32(fetchWait.Milliseconds()), 1, partitionsTogether*fetchBytesMax
-	if isStable(numbers[0]) {
+	if stable {
 		request.IsolationLevel = 1
 	}
 	asked := kmsg.NewFetchRequestTopic()
@@ -75,24 +117,16 @@ func (s *scanner) step(ctx context.Context, numbers []int32) error {
 		copy(asked.TopicID[:], id)
 	}
 	for _, number := range numbers {
-		if s.topic.Partitions[number].Leader == leader && isStable(number) == isStable(numbers[0]) && len(asked.Partitions) < partitionsTogether {
-			one := kmsg.NewFetchRequestTopicPartition()
-			one.Partition, one.FetchOffset, one.PartitionMaxBytes = number, s.spans[number].from, fetchBytesMax
-			asked.Partitions = append(asked.Partitions, one)
-		}
+		one := kmsg.NewFetchRequestTopicPartition()
+		one.Partition, one.FetchOffset, one.PartitionMaxBytes = number, s.spans[number].from, fetchBytesMax
+		asked.Partitions = append(asked.Partitions, one)
 	}
 	request.Topics = append(request.Topics, asked)
-	answer, err := s.client.Requests.Broker(int(leader)).RetriableRequest(ctx, request)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if err != nil {
-		for _, p := range asked.Partitions {
-			s.giveUp(p.Partition, fmt.Errorf("broker %d does not answer", leader))
-		}
-		return nil
-	}
-	response := answer.(*kmsg.FetchResponse)
+	return request
+}
+
+func (s *scanner) takeAll(response *kmsg.FetchResponse) error {
+	s.throttled = s.throttled || response.ThrottleMillis > 0
 	if err := RefusedCode(response.ErrorCode, nil); err != nil {
 		return err
 	}
@@ -137,6 +171,10 @@ func (s *scanner) take(p *kmsg.FetchResponseTopicPartition, hadRoom bool) error 
 	case fetched.Err != nil:
 		s.giveUp(p.Partition, errors.New(strings.TrimSuffix(Refused(fetched.Err, "").Error(), ".")))
 		return nil //nolint:nilerr // giveUp reports it, and the other partitions continue
+	}
+	if size := len(p.RecordBatches); size >= record.HeaderSize && next > left.from {
+		covered := min(next-min(left.from, int64(record.Batch(p.RecordBatches).BaseOffset())), math.MaxInt32)
+		s.reach[p.Partition] = max(covered, covered*fetchBytesMax/int64(size))
 	}
 	aborted := slices.Clone(p.AbortedTransactions)
 	for _, one := range fetched.Records {

@@ -44,22 +44,24 @@ type RecordQuery struct {
 	Partitions []int32 // nil: all
 	// From is where to begin: earliest, offset or time. With "last", the reading goes back from the end.
 	From Position
-	// Next continues an earlier reading with the same From.
-	Next     map[int32]int64
-	Key      []byte // as it is stored, or decoded; nil: records with any key
-	Text     string // that the key, the value or a header contains, in any case
-	Registry *schemaregistry.Client
-	Max      int // number of records
-	Clip     int // how much to keep of a key, of a value, and of all headers together
+	// Next and Windows continue an earlier reading with the same From.
+	Next, Windows map[int32]int64
+	Key           []byte // as it is stored, or decoded; nil: records with any key
+	Text          string // that the key, the value or a header contains, in any case
+	Registry      *schemaregistry.Client
+	Max           int // number of records
+	Clip          int // how much to keep of a key, of a value, and of all headers together
 }
 
 // FoundRecords is the answer to a RecordQuery.
 type FoundRecords struct {
 	Records []Record        // by time
 	Next    map[int32]int64 // where to continue; nil: everything is read
+	Windows map[int32]int64 // how many offsets of each partition to read at once, going back
 	// Passed and Left count the offsets that this reading has covered, and those that Next covers.
 	Passed, Left int64
 	Paused       bool     // the reading has reached a limit before it had Max records of each partition
+	Slow         bool     // a quota or a slow broker has held it up
 	Skipped      []string // why records are missing
 }
 
@@ -69,9 +71,8 @@ const (
 	readingTimeMax = 2 * time.Second
 	searchedMax    = 250_000 // records
 	headersMax     = 100
-	// A reading that goes back reads windows of offsets, each before the last one.
-	searchWindowMin = 1 << 10
-	windowMax       = 1 << 16
+	// answerTime is the part of its deadline that a reading leaves to its caller.
+	answerTime = 2 * time.Second
 )
 
 // recordReading is a reading at work.
@@ -84,6 +85,7 @@ type recordReading struct {
 	searched  int
 	undecoded error // why a search could not look into a key or value
 	until     time.Time
+	late      bool // a fetch was given up, so that the caller gets what there is
 }
 
 // ReadRecords reads records without joining a group. It does not wait for new ones. It reads the partitions that
@@ -99,7 +101,7 @@ func ReadRecords(ctx context.Context, client *Client, query RecordQuery) (*Found
 	if err := read(ctx, found); err != nil {
 		return nil, err
 	}
-	found.Left, found.Skipped = r.left(), r.skipped
+	found.Left, found.Skipped, found.Slow = r.left(), r.skipped, r.throttled || r.late
 	found.Passed -= found.Left
 	if r.undecoded != nil {
 		found.Skipped = append(found.Skipped, "Some keys or values were searched without being decoded: "+r.undecoded.Error()+".")
@@ -147,7 +149,7 @@ func locateRecords(ctx context.Context, client *Client, query RecordQuery) *reco
 	r := &recordReading{RecordQuery: query, key: newSought(string(query.Key)), text: newSought(query.Text), kept: map[int32][]Record{}}
 	topics := []Topic{*query.Topic}
 	ranges := ReadRanges(ctx, client, topics...)
-	r.scanner = scanner{client: client, topic: query.Topic, open: ReadTransactions(ctx, client, topics, ranges.End), spans: map[int32]span{}}
+	r.scanner = scanner{client: client, topic: query.Topic, open: ReadTransactions(ctx, client, topics, ranges.End), spans: map[int32]span{}, reach: map[int32]int64{}}
 	since := ranges.First
 	if query.From.Name == "time" && query.Next == nil {
 		since = ReadOffsets(ctx, client, topics, OffsetsSince(time.UnixMilli(query.From.Number)))
@@ -188,8 +190,23 @@ func (r *recordReading) left() (offsets int64) {
 	return offsets
 }
 
+// stepInTime is a step that does not wait until the deadline of the reading.
+func (r *recordReading) stepInTime(ctx context.Context, numbers []int32) error {
+	deadline, has := ctx.Deadline()
+	if !has {
+		return r.step(ctx, numbers)
+	}
+	fetching, cancel := context.WithDeadline(ctx, deadline.Add(-answerTime))
+	defer cancel()
+	err := r.step(fetching, numbers)
+	if r.late = errors.Is(err, context.DeadlineExceeded); r.late {
+		return ctx.Err()
+	}
+	return err
+}
+
 func (r *recordReading) mayContinue() bool {
-	return r.bytes < keptBytesMax && r.searched < searchedMax && time.Now().Before(r.until)
+	return !r.late && r.bytes < keptBytesMax && r.searched < searchedMax && time.Now().Before(r.until)
 }
 
 // wanting returns the partitions that have more to read, and have not given enough records.
@@ -209,8 +226,8 @@ func (r *recordReading) forwards(ctx context.Context, found *FoundRecords) error
 		}
 		return true
 	}
-	for len(r.wanting()) > 0 && r.mayContinue() {
-		if err := r.step(ctx, r.wanting()); err != nil {
+	for all := r.left(); len(r.wanting()) > 0 && (r.mayContinue() || r.left() == all && !r.late); {
+		if err := r.stepInTime(ctx, r.wanting()); err != nil {
 			return err
 		}
 	}
@@ -220,77 +237,6 @@ func (r *recordReading) forwards(ctx context.Context, found *FoundRecords) error
 		r.spans[surplus.Partition] = span{surplus.Offset, whole[surplus.Partition].end}
 	}
 	found.Next = r.next(func(left span) int64 { return left.from })
-	return nil
-}
-
-// backwards reads the newest records. Logs can only be read forwards, so a window counts when it is read to its end.
-func (r *recordReading) backwards(ctx context.Context, found *FoundRecords) error {
-	whole, size := maps.Clone(r.spans), int64(r.Max)
-	if r.Key != nil || r.Text != "" {
-		size = max(size, searchWindowMin)
-	}
-	for len(r.wanting()) > 0 && r.mayContinue() {
-		began := time.Now()
-		if err := r.readWindows(ctx, size); err != nil {
-			return err
-		}
-		if time.Since(began) < readingTimeMax/8 {
-			size = min(2*size, windowMax)
-		}
-	}
-	all := r.merged()
-	surplus := max(0, len(all)-r.Max)
-	found.Records, found.Paused = all[surplus:], len(r.wanting()) > 0
-	for _, older := range all[:surplus] {
-		r.spans[older.Partition] = span{whole[older.Partition].from, older.Offset + 1}
-	}
-	found.Next = r.next(func(left span) int64 { return left.end })
-	return nil
-}
-
-// readWindows reads the last offsets of the spans of the wanting partitions. It completes at least one window, so that
-// every reading makes progress.
-func (r *recordReading) readWindows(ctx context.Context, size int64) error {
-	numbers, rest := r.wanting(), r.spans
-	r.spans = map[int32]span{}
-	defer func() { r.spans = rest }()
-	for _, number := range numbers {
-		r.spans[number] = span{max(rest[number].from, rest[number].end-size), rest[number].end}
-	}
-	windows, newest := maps.Clone(r.spans), map[int32][]Record{}
-	dropped := map[int32]bool{} // the window had more records than are wanted
-	r.visit = func(one *kgo.Record, visibility Visibility) bool {
-		if r.matches(ctx, one) {
-			records := append(newest[one.Partition], r.clipped(ctx, one, visibility))
-			if len(records) > r.Max {
-				r.bytes -= len(records[0].Key) + len(records[0].Value)
-				records, dropped[one.Partition] = records[1:], true
-			}
-			newest[one.Partition] = records
-		}
-		return true
-	}
-	for len(r.spans) > 0 && (r.mayContinue() || len(r.spans) == len(windows)) {
-		reading := slices.Sorted(maps.Keys(r.spans))
-		if !r.mayContinue() {
-			reading = reading[:1]
-		}
-		if err := r.step(ctx, reading); err != nil {
-			return err
-		}
-	}
-	for number, window := range windows {
-		if _, incomplete := r.spans[number]; incomplete {
-			continue
-		}
-		if dropped[number] {
-			window.from = newest[number][0].Offset
-		}
-		r.kept[number] = append(newest[number], r.kept[number]...)
-		if rest[number] = (span{rest[number].from, window.from}); window.from <= rest[number].from || slices.Contains(r.failed, number) {
-			delete(rest, number)
-		}
-	}
 	return nil
 }
 

@@ -4,13 +4,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/admin"
 )
@@ -99,5 +103,54 @@ func TestReadRecords(t *testing.T) {
 	_, found := read(admin.RecordQuery{From: admin.Position{Name: "last"}, Max: 1})
 	if last := found.Records[0]; last.ValueSize != 19 || string(last.Value) != "vvvvv" || string(last.Key) != "k1" || last.Headers[0].Value[0] != 19 {
 		t.Errorf("got %+v", last)
+	}
+}
+
+// fetchCount counts the fetches of a client.
+type fetchCount struct{ atomic.Int64 }
+
+func (c *fetchCount) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.Fetch.Int16() {
+		c.Add(1)
+	}
+}
+
+// Round trips decide how long a search takes at a distance, and bytes under a quota.
+func TestSearchFromTheNewestNeedsFewFetches(t *testing.T) {
+	longtest.Slow(t)
+	client, fetches := connect(t), &fetchCount{}
+	counted, err := kgo.NewClient(append(client.Requests.Opts(), kgo.WithHooks(fetches), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	must.NoError(t, err)
+	defer counted.Close()
+	client = &admin.Client{Client: client.Client, Requests: counted}
+	for name, sizes := range map[string][]int{
+		"small": slices.Repeat([]int{10}, 100_000), "large": slices.Repeat([]int{20_000}, 500),
+		"mixed": append(slices.Repeat([]int{400_000}, 30), slices.Repeat([]int{10}, 1000)...),
+	} {
+		must.NoError(t, admin.CreateTopic(t.Context(), client, admin.TopicSpec{Name: name}))
+		var records []*kgo.Record
+		for i, size := range sizes {
+			records = append(records, &kgo.Record{Topic: name, Key: fmt.Append(nil, (len(sizes)-1-i)%(len(sizes)/10)), Value: make([]byte, size)})
+		}
+		must.NoError(t, counted.ProduceSync(t.Context(), records...).FirstErr())
+		state, err := admin.ReadMetadata(t.Context(), client)
+		must.NoError(t, err)
+		search := func(from string, most int) (used int64) {
+			query := admin.RecordQuery{Topic: state.Topic(name), From: admin.Position{Name: from}, Key: []byte("0"), Max: most}
+			for matches := 0; ; {
+				found, err := admin.ReadRecords(t.Context(), client, query)
+				must.NoError(t, err)
+				query.Next, query.Windows, matches = found.Next, found.Windows, matches+len(found.Records)
+				if found.Next == nil || matches == most {
+					if matches != min(most, 10) {
+						t.Errorf("%s from %s: %d matches", name, from, matches)
+					}
+					return fetches.Swap(0)
+				}
+			}
+		}
+		if forwards, back, newest := search("earliest", 50), search("last", 50), search("last", 1); back > 3*forwards+2 || newest > 1 {
+			t.Errorf("%s: %d fetches forwards, %d back, and %d for the newest record", name, forwards, back, newest)
+		}
 	}
 }

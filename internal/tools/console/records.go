@@ -37,8 +37,9 @@ type recordsPage struct {
 
 	Rows          []shownRecord
 	Skipped       []string
-	Passed, Total int64  // offsets, including those of the pages before
-	Paused        bool   // the search has not found enough, and can continue
+	Passed, Total int64 // offsets, including those of the pages before
+	Paused        bool  // the search has not found enough, and can continue
+	Slow          bool
 	Next          string // address; "": everything is read
 	FollowURL     string
 	StopURL       string
@@ -80,6 +81,9 @@ func showRecords(ctx context.Context, r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
+	if found.Slow && found.Paused && len(found.Records) == 0 && !p.Searching {
+		return nil, context.DeadlineExceeded
+	}
 	if p.Single && (len(found.Records) == 0 || found.Records[0].Offset != wanted.From.Number) {
 		found.Records = nil // the next one is not the one that the address names
 	}
@@ -95,7 +99,8 @@ func showRecords(ctx context.Context, r *request) (*page, error) {
 	if found.Paused && !p.Searching && !p.Single {
 		p.Skipped = append(p.Skipped, "There was too much to read, so some partitions follow on the next page.")
 	}
-	p.link(r.URL, found.Next)
+	p.Slow = found.Slow && found.Paused
+	p.link(r.URL, found.Next, found.Windows)
 	return &page{Title: "Records of " + p.Topic, Section: "topics", Live: p.Follow, Body: p}, nil
 }
 
@@ -175,25 +180,25 @@ func (p *recordsPage) position() (from admin.Position, err error) {
 	return from, err
 }
 
-// readNext reads PARTITION-OFFSET,PARTITION-OFFSET from an address.
+// readNext reads a list of PARTITION-OFFSET-WINDOW from an address. The window may be missing.
 func readNext(text string, q *admin.RecordQuery) error {
 	if text == "" {
 		return nil
 	}
-	q.Next = map[int32]int64{}
+	q.Next, q.Windows = map[int32]int64{}, map[int32]int64{}
 	for pair := range strings.SplitSeq(text, ",") {
 		var number int32
-		var offset int64
-		if _, err := fmt.Sscanf(pair, "%d-%d", &number, &offset); err != nil {
+		var offset, window int64
+		if read, _ := fmt.Sscanf(pair, "%d-%d-%d", &number, &offset, &window); read < 2 {
 			return badRequest("The address is not complete.")
 		}
-		q.Next[number] = offset
+		q.Next[number], q.Windows[number] = offset, window
 	}
 	return nil
 }
 
 // link makes the addresses of the pages that continue this one.
-func (p *recordsPage) link(at *url.URL, next map[int32]int64) {
+func (p *recordsPage) link(at *url.URL, next, windows map[int32]int64) {
 	address := func(change func(url.Values)) string {
 		query := at.Query()
 		query.Del("done")
@@ -212,7 +217,7 @@ func (p *recordsPage) link(at *url.URL, next map[int32]int64) {
 	if len(next) > 0 && !p.Single {
 		var pairs []string
 		for number, offset := range next {
-			pairs = append(pairs, fmt.Sprintf("%d-%d", number, offset))
+			pairs = append(pairs, fmt.Sprintf("%d-%d-%d", number, offset, windows[number]))
 		}
 		slices.Sort(pairs)
 		p.Next = address(func(q url.Values) {

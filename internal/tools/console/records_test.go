@@ -9,10 +9,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy"
+	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/console/consoletest"
 	"understudy/internal/tools/schemaregistry"
 )
@@ -187,4 +190,15 @@ func TestSearchFindsWhatThePageShows(t *testing.T) {
 	if finds("text", `"ab"`, 0) || finds("key", `{"id": 7}`, 0) {
 		t.Error("another text matches")
 	}
+}
+
+func TestSearchShowsItsProgressWhileFetchesAreHeld(t *testing.T) {
+	longtest.Require(t)
+	t.Parallel()
+	s := newStage(t, 1, nil)
+	s.topic("t", []int32{1})
+	s.states("t", 10)
+	_, err := s.Provoke(t.Context(), understudy.Fault{Kind: understudy.Delay, Request: "Fetch", Delay: time.Minute, Count: 100})
+	must(t, err)
+	s.reader(Config{}).Sees("/topics/t/records?text=state", "Searched 0 of 10 records. A quota or a slow broker", "Search further")
 }
