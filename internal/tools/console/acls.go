@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -41,8 +43,23 @@ func showACLs(ctx context.Context, r *request) (*page, error) {
 	}
 	rows := aclRows(lists)
 	list.Rows, list.pager = paged(r, findACLs(rows, strings.TrimSpace(r.URL.Query().Get("q"))), len(rows))
-	list.Open = r.health.commonSetting("allow.everyone.if.no.acl.found")
+	if r.brokers != nil {
+		list.Open = openWithoutACLs(ctx, client, r.brokers.Controller)
+	}
 	return &page{Title: "ACLs", Section: "acls", Body: list}, nil
+}
+
+// openWithoutACLs returns "" if the broker does not tell: Apache's hide the settings of authorizers.
+func openWithoutACLs(ctx context.Context, client *admin.Client, broker int32) string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	settings, _ := admin.DescribeSettings(ctx, client, admin.Resource{Kind: "broker", Name: fmt.Sprint(broker)}, true)
+	for _, setting := range settings {
+		if setting.Key == "allow.everyone.if.no.acl.found" {
+			return strings.ToLower(setting.MaybeValue())
+		}
+	}
+	return ""
 }
 
 // findACLs returns the rows that can apply to a query, which may name a user or a resource. A permission never

@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"maps"
-	"strings"
 	"time"
 
 	"understudy/internal/tools/admin"
@@ -82,20 +81,4 @@ func (h *health) logBytes(topic string, partition int32) int64 {
 		}
 	}
 	return -1
-}
-
-// commonSetting returns the value on which the brokers agree, in lower case, or "". h may be nil.
-func (h *health) commonSetting(key string) (value string) {
-	if h == nil {
-		return ""
-	}
-	for _, settings := range h.Settings {
-		setting := settings[key]
-		own := strings.ToLower(setting.MaybeValue())
-		if own == "" || value != "" && own != value {
-			return ""
-		}
-		value = own
-	}
-	return value
 }
