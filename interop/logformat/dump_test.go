@@ -12,6 +12,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/tools/cli/tools"
 	"understudy/interop/foreign"
 	"understudy/interop/harness"
 )
@@ -104,10 +105,12 @@ func TestKafkaDumpLog(t *testing.T) {
 	dir, batches := writeLog(t)
 	dump := func(t *testing.T, pattern string, flags ...string) string {
 		t.Helper()
-		return dumpFiles(t, foreign.Kafka39, dir, pattern, flags...)
+		output := dumpFiles(t, foreign.Kafka39, dir, pattern, flags...)
+		compareOurs(t, output, filepath.Join(dir, pattern), flags)
+		return output
 	}
 	t.Run("log", func(t *testing.T) {
-		output := dump(t, "*.log", "--deep-iteration")
+		output := dump(t, "*.log", "--print-data-log")
 		if found := strings.Count(output, "baseOffset: "); found != batches {
 			t.Errorf("%d batches of %d", found, batches)
 		}
@@ -126,4 +129,18 @@ func TestKafkaDumpLog(t *testing.T) {
 			t.Errorf("the producers are missing:\n%s", output)
 		}
 	})
+}
+
+// compareOurs requires that our kafka-dump-log prints what Apache's has printed.
+func compareOurs(t *testing.T, want, pattern string, flags []string) {
+	t.Helper()
+	files, _ := filepath.Glob(pattern)
+	var out strings.Builder
+	tools.Find("kafka-dump-log").Run(t.Context(), append(flags, "--files", strings.Join(files, ",")), tools.Terminal{Out: &out, Err: &out})
+	ours, theirs := strings.Split(out.String()+"end", "\n"), strings.Split(want+"end", "\n")
+	for i := range min(len(ours), len(theirs)) {
+		if ours[i] != theirs[i] {
+			t.Fatalf("line %d\nours:     %q\nApache's: %q", i+1, ours[i], theirs[i])
+		}
+	}
 }

@@ -17,6 +17,7 @@ import (
 func produceCommand() *cobra.Command {
 	var t target
 	var separator string
+	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "produce TOPIC", Short: "Write each line of stdin as a record", Args: cobra.ExactArgs(1), ValidArgsFunction: t.complete(topicNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -31,6 +32,9 @@ func produceCommand() *cobra.Command {
 			options, err := tools.ProducerDefaults()
 			if err != nil {
 				return err
+			}
+			if reader.AsJSON = asJSON; asJSON {
+				options = append(options, kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(namedPartition)))
 			}
 			batchBytes := int32(defaultBatchBytes) // kgo asks for it again after the first record
 			options = append(options, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes }))
@@ -51,7 +55,20 @@ func produceCommand() *cobra.Command {
 	}
 	t.register(cmd)
 	cmd.Flags().StringVarP(&separator, "key", "k", "", "the text between key and value, for example : ; default: records have no key")
+	cmd.Flags().BoolVar(&asJSON, "json", false, `each line is a record as "consume -o json" prints it, with its partition, time, key and headers`)
+	cmd.MarkFlagsMutuallyExclusive("key", "json")
 	return cmd
+}
+
+// namedPartition keeps the partition that a record names, and otherwise chooses one by the key.
+func namedPartition(topic string) func(*kgo.Record, int) int {
+	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
+	return func(record *kgo.Record, partitions int) int {
+		if record.Partition >= 0 {
+			return int(record.Partition)
+		}
+		return byKey.Partition(record, partitions)
+	}
 }
 
 const defaultBatchBytes = 1_000_012 // kgo's

@@ -218,6 +218,7 @@ func sizeText(data []byte) string {
 
 // LineReader makes a record of a line: HEADERS, KEY and VALUE with separators between them.
 type LineReader struct {
+	AsJSON               bool // each line is an object, as RecordPrinter writes it
 	topic                string
 	withKey, withHeaders bool
 	lenient              bool // a line without a separator is a value
@@ -263,6 +264,14 @@ func NewLineReader(topic string, format map[string]string) (*LineReader, error) 
 // record returns the record of the next line.
 func (r *LineReader) record(line string) (*kgo.Record, error) {
 	r.lines++
+	if r.AsJSON {
+		record, err := parseRecord(line)
+		if err != nil {
+			return nil, fmt.Errorf("line %d, and those after it, were not sent: %w", r.lines, err)
+		}
+		record.Topic = r.topic
+		return record, nil
+	}
 	record := &kgo.Record{Topic: r.topic}
 	rest := line
 	if r.withHeaders {

@@ -3,6 +3,10 @@ package tools
 import (
 	"encoding/base64"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -76,4 +80,55 @@ func showRecord(record *kgo.Record, key, value *schemaregistry.Decoded) *shownRe
 		shown.HeaderList = nil
 	}
 	return shown
+}
+
+// parseRecord is the inverse of showRecord. Without a partition in the line, that of the record is -1.
+func parseRecord(line string) (*kgo.Record, error) {
+	const absent = false // no value is a boolean; null would be a tombstone
+	shown := shownRecord{Partition: -1, shownPair: shownPair{Value: absent}}
+	if err := json.Unmarshal([]byte(line), &shown); err != nil {
+		return nil, err
+	}
+	key, value, err := shown.stored()
+	if err != nil {
+		return nil, err
+	}
+	record := &kgo.Record{Partition: shown.Partition, Key: key, Value: value}
+	if shown.HeaderList == nil {
+		for _, name := range slices.Sorted(maps.Keys(shown.Headers)) {
+			shown.HeaderList = append(shown.HeaderList, shownPair{Key: name, Value: shown.Headers[name]})
+		}
+	}
+	for _, header := range shown.HeaderList {
+		if key, value, err = header.stored(); err != nil {
+			return nil, err
+		}
+		record.Headers = append(record.Headers, kgo.RecordHeader{Key: string(key), Value: value})
+	}
+	if shown.Time != "" {
+		record.Timestamp, err = time.Parse(time.RFC3339Nano, shown.Time)
+	}
+	return record, err
+}
+
+func (p shownPair) stored() (key, value []byte, err error) {
+	if key, err = storedBytes(p.Key, p.KeyEncoding); err == nil {
+		value, err = storedBytes(p.Value, p.ValueEncoding)
+	}
+	return key, value, err
+}
+
+func storedBytes(shown any, encoding string) ([]byte, error) {
+	text, isText := shown.(string)
+	switch {
+	case encoding != "" && encoding != "base64":
+		return nil, fmt.Errorf("it was decoded from %q: print the records as they are stored", encoding)
+	case shown == nil:
+		return nil, nil
+	case !isText:
+		return nil, errors.New(`it needs a "value", and keys and values must be strings or null`)
+	case encoding == "base64":
+		return base64.StdEncoding.DecodeString(text)
+	}
+	return []byte(text), nil
 }

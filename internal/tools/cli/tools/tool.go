@@ -48,7 +48,7 @@ func All() []*Tool {
 	return []*Tool{
 		topicsTool(), producerTool(), consumerTool(), groupsTool(), configsTool(), aclsTool(), tokensTool(), electionTool(), reassignTool(),
 		offsetsTool(), apiVersionsTool(), deleteRecordsTool(), logDirsTool(), clusterTool(), transactionsTool(),
-		producerPerformanceTool(), consumerPerformanceTool(),
+		producerPerformanceTool(), consumerPerformanceTool(), dumpLogTool(),
 		zkCliTool(), zookeeperShellTool(), securityMigrationTool(),
 	}
 }

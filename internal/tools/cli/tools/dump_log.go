@@ -1,0 +1,213 @@
+package tools
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/platform/javatext"
+	"understudy/internal/streaming/record"
+)
+
+func dumpLogTool() *Tool {
+	const indexes, java = "brokers check and rebuild their indexes; understudy doctor DIRECTORY checks the records", "use Apache's tool"
+	return &Tool{
+		Name: "kafka-dump-log", About: "Print the files of a partition: segments, indexes and producer snapshots.",
+		options: []option{
+			{"files", fileValue, "The files, with commas. A folder means its segments.", ""},
+			{"deep-iteration", noValue, "Print each record, not only the batches.", ""},
+			{"print-data-log", noValue, "Also print keys and values.", ""},
+			{"skip-record-metadata", noValue, "Leave out the offsets, times and sizes of records.", ""},
+			{"max-bytes", intValue, "Read only this much of each segment.", ""},
+			{"max-message-size", intValue, "Has no effect: batches of any size are read.", ""},
+			{"json", noValue, `Print only the committed records, as "understudy produce --json" reads them.`, ""},
+			{"verify-index-only", noValue, "", indexes}, {"index-sanity-check", noValue, "", indexes},
+			{"offsets-decoder", noValue, "", "use kafka-consumer-groups --describe, or Apache's tool"},
+			{"transaction-log-decoder", noValue, "", "use kafka-transactions, or Apache's tool"},
+			{"cluster-metadata-decoder", noValue, "", java}, {"remote-log-metadata-decoder", noValue, "", java},
+			{"key-decoder-class", maybeValue, "", java}, {"value-decoder-class", maybeValue, "", java},
+		},
+		run: runDumpLog,
+	}
+}
+
+func runDumpLog(ctx context.Context, terminal Terminal, args *arguments) error {
+	if err := cmp.Or(args.require("files"), args.exclude("json", "max-bytes")); err != nil {
+		return err
+	}
+	files, err := filesToDump(args.text("files"))
+	if err != nil {
+		return err
+	}
+	out := bufio.NewWriter(terminal.Out)
+	defer func() { _ = out.Flush() }() // Run reports output that was not written
+	if terminal.Out = out; args.has("json") {
+		return dumpCommitted(ctx, terminal, files)
+	}
+	for _, path := range files {
+		fmt.Fprintln(out, "Dumping", path)
+		if filepath.Ext(path) == ".log" {
+			err = dumpSegment(ctx, out, path, args)
+		} else {
+			err = dumpIndex(terminal, path)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+// filesToDump replaces each folder by its segments.
+func filesToDump(list string) (files []string, err error) {
+	for path := range strings.SplitSeq(strings.TrimRight(list, ","), ",") {
+		if info, err := os.Stat(path); err != nil {
+			return nil, err
+		} else if !info.IsDir() {
+			files = append(files, path)
+			continue
+		}
+		entries, err := os.ReadDir(path)
+		before := len(files)
+		for _, entry := range entries {
+			if filepath.Ext(entry.Name()) == ".log" {
+				files = append(files, filepath.Join(path, entry.Name()))
+			}
+		}
+		if err != nil || len(files) == before {
+			return nil, cmp.Or(err, fmt.Errorf("%s has no segments (*.log)", path))
+		}
+	}
+	return files, nil
+}
+
+// baseOffsetOf returns the offset in the name of a file, or 0.
+func baseOffsetOf(path string) int64 {
+	name, _, _ := strings.Cut(filepath.Base(path), ".")
+	offset, _ := strconv.ParseInt(name, 10, 64)
+	return offset
+}
+
+func dumpSegment(ctx context.Context, out io.Writer, path string, args *arguments) error {
+	fmt.Fprintln(out, "Log starting offset:", baseOffsetOf(path))
+	rest, err := eachBatch(ctx, path, args.number("max-bytes", math.MaxInt64), func(b record.Batch, position int64) error {
+		horizon := "OptionalLong.empty"
+		if at, has := b.DeleteHorizon(); has {
+			horizon = fmt.Sprintf("OptionalLong[%d]", at)
+		}
+		fmt.Fprintf(out, "baseOffset: %d lastOffset: %d count: %d baseSequence: %d lastSequence: %d producerId: %d producerEpoch: %d "+
+			"partitionLeaderEpoch: %d isTransactional: %t isControl: %t deleteHorizonMs: %s ", b.BaseOffset(), b.LastOffset(), b.Count(),
+			b.BaseSequence(), b.LastSequence(), b.ProducerID(), b.ProducerEpoch(), b.LeaderEpoch(), b.Transactional(), b.Control(), horizon)
+		valid := b.Check() == nil
+		fmt.Fprintf(out, "position: %d %v: %d size: %d magic: %d compresscodec: %v crc: %d isvalid: %t\n",
+			position, b.TimestampType(), b.MaxTimestamp(), len(b), b.Magic(), b.Codec(), b.CRC(), valid)
+		if !valid || !args.has("deep-iteration") && !args.has("print-data-log") {
+			return nil
+		}
+		records, err := recordsOf(b)
+		for _, one := range records {
+			dumpRecord(out, b, one, args)
+		}
+		return err
+	})
+	if rest > 0 && !args.has("max-bytes") {
+		fmt.Fprintf(out, "Found %d invalid bytes at the end of %s\n", rest, filepath.Base(path))
+	}
+	return err
+}
+
+func dumpRecord(out io.Writer, b record.Batch, one *kgo.Record, args *arguments) {
+	size := func(data []byte) int {
+		if data == nil {
+			return -1
+		}
+		return len(data)
+	}
+	var parts, names []string
+	if !args.has("skip-record-metadata") {
+		sequence := b.BaseSequence()
+		if sequence != record.NoSequence {
+			sequence = record.AddSequence(sequence, int32(one.Offset-int64(b.BaseOffset())))
+		}
+		for _, header := range one.Headers {
+			names = append(names, header.Key)
+		}
+		parts = append(parts, fmt.Sprintf("offset: %d %v: %d keySize: %d valueSize: %d sequence: %d headerKeys: [%s]",
+			one.Offset, b.TimestampType(), one.Timestamp.UnixMilli(), size(one.Key), size(one.Value), sequence, strings.Join(names, ",")))
+		if marker, is, _ := b.Marker(); is { // other control records have no details
+			end := map[record.ControlType]string{record.Abort: "ABORT", record.Commit: "COMMIT"}[marker.Type]
+			parts = append(parts, fmt.Sprintf("endTxnMarker: %s coordinatorEpoch: %d", end, marker.CoordinatorEpoch))
+		}
+	}
+	if args.has("print-data-log") && !b.Control() {
+		if one.Key != nil {
+			parts = append(parts, "key: "+javatext.Decode(one.Key))
+		}
+		if one.Value != nil {
+			parts = append(parts, "payload: "+javatext.Decode(one.Value))
+		}
+	}
+	if len(parts) > 0 {
+		fmt.Fprint(out, "| ")
+	}
+	fmt.Fprintln(out, strings.Join(parts, " "))
+}
+
+// eachBatch visits the batches in the first bytes of a segment. It returns how many bytes follow the last whole one.
+func eachBatch(ctx context.Context, path string, limit int64, visit func(b record.Batch, position int64) error) (rest int64, err error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return 0, err
+	}
+	in, end := bufio.NewReaderSize(file, 64<<10), min(info.Size(), limit)
+	for rest = end; rest > magicAt; {
+		header, err := in.Peek(magicAt + 1)
+		if err != nil {
+			return 0, err
+		}
+		size := record.LengthOverhead + int64(binary.BigEndian.Uint32(header[8:]))
+		if size > magicAt && size <= rest && header[magicAt] < record.CurrentMagic {
+			return 0, fmt.Errorf("position %d is damaged, or has a format from before Kafka 0.11, which needs Apache's tool", end-rest)
+		}
+		if size < record.HeaderSize || size > rest {
+			break
+		}
+		batch := make(record.Batch, size)
+		if _, err := io.ReadFull(in, batch); err != nil {
+			return 0, err
+		}
+		if err := cmp.Or(visit(batch, end-rest), ctx.Err()); err != nil {
+			return 0, err
+		}
+		rest -= size
+	}
+	return rest, nil
+}
+
+// magicAt is where every format has its number.
+const magicAt = 16
+
+func recordsOf(b record.Batch) ([]*kgo.Record, error) {
+	read, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true},
+		&kmsg.FetchResponseTopicPartition{RecordBatches: b}, decompressor(), nil)
+	return read.Records, read.Err
+}
+
+var decompressor = sync.OnceValue(func() kgo.Decompressor { return kgo.DefaultDecompressor() })

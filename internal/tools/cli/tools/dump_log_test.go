@@ -1,0 +1,75 @@
+package tools
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/record"
+)
+
+func TestDumpOfKeptRecords(t *testing.T) {
+	batch := func(value string, producer int64) record.Batch {
+		options := record.DefaultOptions()
+		options.Codec, options.ProducerID, options.Transactional = record.Zstd, producer, producer >= 0
+		builder := record.NewBuilder(options)
+		builder.Append(5, nil, []byte(value))
+		built, err := builder.Build()
+		must.NoError(t, err)
+		return built
+	}
+	end := func(kind record.ControlType) record.Batch {
+		return record.BuildMarker(record.Marker{Type: kind}, 1, 0, 0, 5)
+	}
+	damaged := batch("damaged", -1)
+	damaged[len(damaged)-1]++
+	var segment []byte
+	for i, b := range []record.Batch{
+		batch("aborted", 1), batch("open", 2), end(record.Abort), batch("committed", 1), end(record.Commit), damaged, batch("plain", -1),
+	} {
+		b.SetBaseOffset(cluster.Offset(i))
+		segment = append(segment, b...)
+	}
+	folder := filepath.Join(t.TempDir(), "a-1-7.0f-stray", "truncated-1700000000000-0-3-7")
+	must.NoError(t, os.MkdirAll(folder, 0o700))
+	must.NoError(t, os.WriteFile(filepath.Join(folder, "00000000000000000000.log"), append(segment, segment[:30]...), 0o600))
+	for flag, want := range map[string]string{
+		"--json":           `^{"topic":"a-1","partition":7,"offset":3,.*"committed"}\n.*"plain"}\nWARN.*files: 1.*\n.*is left out.*\n.*last 30 bytes.*\n$`,
+		"--print-data-log": `(?s)payload: open\n.*endTxnMarker: ABORT.*isvalid: false\n.*\| offset: 6 CreateTime: 5 .*plain\nFound 30 invalid bytes`,
+	} {
+		var out, warnings strings.Builder
+		status := dumpLogTool().Run(t.Context(), []string{flag, "--files", folder}, Terminal{Out: &out, Err: &warnings})
+		if got := out.String() + warnings.String(); !regexp.MustCompile(want).MatchString(got) || (status != 0) != (flag == "--json") {
+			t.Errorf("%s: status %d\n%s", flag, status, got)
+		}
+	}
+}
+
+func TestRecordsReturnFromJSON(t *testing.T) {
+	for _, want := range []*kgo.Record{
+		{Partition: 3, Key: []byte{0xff}},
+		{Key: []byte{}, Value: []byte("a\n"), Headers: []kgo.RecordHeader{{Key: "a", Value: []byte{}}, {Key: "b", Value: []byte("c")}}},
+		{Value: []byte{}, Headers: []kgo.RecordHeader{{Key: "a"}, {Key: "a", Value: []byte{0xfe}}}},
+	} {
+		want.Timestamp = time.UnixMilli(1234).UTC()
+		line, err := json.Marshal(showRecord(want, nil, nil))
+		must.NoError(t, err)
+		if got, err := parseRecord(string(line)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, %v", line, got, err)
+		}
+	}
+	for _, line := range []string{"", "null", `{"key":"k"}`, `{"value":{}}`, `{"value":null,"valueEncoding":"avro"}`, `{"value":"","time":"now"}`} {
+		if _, err := parseRecord(line); err == nil {
+			t.Errorf("%q is taken for a record", line)
+		}
+	}
+}
