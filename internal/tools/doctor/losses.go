@@ -28,7 +28,7 @@ func CheckElection(s *admin.ClusterState, at time.Time, change journal.Change) F
 		Problem: fmt.Sprintf("The election at %s may have lost acknowledged records of %s.", admin.TimeText(at), journal.Names([]journal.Change{change})),
 		Remedy: "A broker that was in sync before may still have them. " + keptRecords +
 			" Otherwise let the producers send again what they wrote before that time. This tells what happened:",
-		Command: "understudy explain --cluster " + bootstrap(s) + " " + subject,
+		Command: "understudy explain --cluster " + bootstrap(s) + " " + shellWord(subject),
 	}
 }
 
@@ -132,7 +132,7 @@ func checkTruncations(s *admin.ClusterState) Findings {
 					name, are, f.Broker, offsetsText(t), admin.TimeText(at)),
 					"The broker has kept them in "+path+until+". "+sendAgain+", then delete that folder. "+
 						"If the replica moves away, the folder goes into one that ends with -stray. "+
-						"On that broker, Apache's tool shows them:",
+						dumpRemedy,
 					dumpCommand(path))
 			case s.At.Sub(at) > journal.Recent:
 			case t.From < t.Committed:
@@ -173,7 +173,7 @@ func checkStrays(s *admin.ClusterState) (found Findings) {
 		one := found.add(Warning, fmt.Sprintf("Acknowledged records of %s are or may be lost: the leader lacked them, and the replica "+
 			"of broker %d has moved away since.", kept.Partition, kept.Broker),
 			"The broker has kept them in "+kept.Path+". "+sendAgain+", then delete that folder. "+
-				"On that broker, Apache's tool shows them:", dumpCommand(kept.Path))
+				dumpRemedy, dumpCommand(kept.Path))
 		one.Kind, one.Topic = RecordsLost, kept.Partition.Topic
 	}
 	return found
@@ -194,8 +194,10 @@ func electedWithout(s *admin.ClusterState, f *admin.Folder) bool {
 	})
 }
 
+const dumpRemedy = `On that broker, this prints them as lines for "understudy produce TOPIC --json":`
+
 func dumpCommand(folder string) string {
-	return "kafka-dump-log --print-data-log --files \"$(ls " + shellWord(folder) + "/*.log | paste -sd, -)\""
+	return "understudy tool kafka-dump-log --json --files " + shellWord(folder)
 }
 
 func offsetsText(t cluster.Truncation) string {
@@ -246,7 +248,7 @@ func checkFolders(s *admin.ClusterState) Findings {
 		case f.OnlyCopy, f.OtherID == "" && f.Size > 0 && (lostByElection(s, &f, s.At) || electedWithout(s, &f)):
 			one := found.add(Warning, fmt.Sprintf("Broker %d may have the only copy of acknowledged records of %s, in %s: an election "+
 				"may have lost some, and the partition is no longer assigned to that broker.", f.Broker, name, f.Path),
-				sendAgain+" before you move the folder away. On that broker, Apache's tool shows the records:",
+				sendAgain+" before you move the folder away. "+dumpRemedy,
 				dumpCommand(f.Path))
 			one.Kind, one.Topic = RecordsLost, f.Topic
 		default:
