@@ -17,7 +17,7 @@ var groups = []struct {
 	title string
 	names []string
 }{
-	{serverGroup, []string{"start", "broker", "coordinator", "container", "demo"}},
+	{serverGroup, []string{"start", "stop", "broker", "coordinator", "container", "demo"}},
 	{"See how a cluster is:", []string{"console", "cluster", "doctor", "explain", "verify"}},
 	{"Work with a cluster:", []string{"topic", "partition", "group", "config", "produce", "consume", "znode", "roll"}},
 	{"Other commands:", []string{"tool", "completion", "help"}},
@@ -31,7 +31,7 @@ func command() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.AddCommand(startCommand(), coordinatorCommand(), brokerCommand(), containerCommand(), verifyCommand(), toolCommand())
+	root.AddCommand(startCommand(), stopCommand(), coordinatorCommand(), brokerCommand(), containerCommand(), verifyCommand(), toolCommand())
 	root.AddCommand(cli.StrictFlags(demoCommand(), explainCommand())...)
 	root.AddCommand(cli.Commands()...)
 	root.InitDefaultHelpCmd()

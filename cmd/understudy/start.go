@@ -6,16 +6,20 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"understudy"
 )
 
+const defaultData = "understudy-data"
+
 func startCommand() *cobra.Command {
 	var log logging
 	var options understudy.Config
-	var page bool
+	var page, background bool
+	var timeout time.Duration
 	var overrides []string
 	cmd := &cobra.Command{
 		Use:   "start",
@@ -25,17 +29,22 @@ func startCommand() *cobra.Command {
 			if options.Properties, err = properties(overrides); err != nil {
 				return err
 			}
+			if background {
+				return startInBackground(cmd.Context(), cmd.OutOrStdout(), options.Data, timeout)
+			}
 			return withUnitRemedy(runStart(cmd.Context(), options, log, page))
 		},
 	}
 	log.register(cmd)
 	cmd.Flags().StringVar(&options.Kafka, "kafka", "127.0.0.1:9092", "address of the first broker; brokers 2..N take the next ports; port 0 takes free ones")
 	cmd.Flags().StringVar(&options.ZooKeeper, "zookeeper", "127.0.0.1:2181", "address of the coordinator; port 0 takes a free one")
-	cmd.Flags().StringVar(&options.Data, "data", "understudy-data", "data directory")
+	cmd.Flags().StringVar(&options.Data, "data", defaultData, "data directory")
 	cmd.Flags().IntVar(&options.Brokers, "brokers", 1, "number of brokers")
 	cmd.Flags().BoolVar(&page, "page", true, "serve a page that shows the cluster, on this machine only")
 	cmd.Flags().StringArrayVar(&overrides, "override", nil, "key=value, a setting of all brokers, with Kafka's key; can be repeated")
 	cmd.Flags().BoolVar(&options.Faults, "faults", false, "let programs on this machine kill brokers and provoke other failures, for tests; see docs/faults.md")
+	cmd.Flags().BoolVar(&background, "background", false, `return when the cluster serves, and leave it running until "understudy stop"`)
+	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Minute, "with --background: give up if the cluster does not serve by then")
 	return cmd
 }
 

@@ -7,6 +7,10 @@ go() { if [ "$1" = get ]; then outside go "$@"; else command go "$@"; fi; }
 # A server in the foreground has a terminal of its own: the next command is typed when it is ready.
 understudy() {
   case "$1 ${2:-}" in
+  'start --background')
+    command understudy "$@"
+    return
+    ;;
   'start '* | 'broker --'* | 'coordinator --'*) ;;
   *)
     command understudy "$@"

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"understudy/internal/tools/cli/tools"
+)
+
+// startInBackground runs this command line again as a process of its own, and passes its ready line on. That process
+// inherits no terminal and no pipe: a CI system would wait for them to close.
+func startInBackground(ctx context.Context, out io.Writer, data string, timeout time.Duration) error {
+	program, err := os.Executable()
+	if err = errors.Join(err, os.MkdirAll(data, 0o755)); err != nil {
+		return err
+	}
+	log, err := os.OpenFile(filepath.Join(data, "understudy.log"), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	earlier, err := log.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	args := slices.DeleteFunc(slices.Clone(os.Args[1:]), func(arg string) bool { return arg == "--" })
+	server := exec.Command(program, append(args, "--background=false")...)
+	server.Stderr, server.SysProcAttr = log, detached()
+	line, err := awaitReady(ctx, server, timeout)
+	if err == nil {
+		_, err = io.WriteString(out, line)
+		return err
+	}
+	written, _ := io.ReadAll(io.NewSectionReader(log, earlier, 16<<20)) // without it, the error still names the log
+	if _, cause, found := strings.Cut("\n"+string(written), "\nunderstudy: "); found {
+		cause, _, _ = strings.Cut(cause, "\n")
+		err = errors.New(cause)
+	}
+	return fmt.Errorf("the start has failed: %w (its log is %s)", err, log.Name())
+}
+
+// awaitReady starts a server, and returns its first line. After an error, the server has ended.
+func awaitReady(ctx context.Context, server *exec.Cmd, timeout time.Duration) (string, error) {
+	ctx, stop := tools.UntilStopped(ctx)
+	defer stop()
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("the cluster did not serve within %v", timeout))
+	defer cancel()
+	stdout, err := server.StdoutPipe()
+	if err != nil {
+		return "", err
+	}
+	if err := server.Start(); err != nil {
+		return "", err
+	}
+	spare := context.AfterFunc(ctx, func() { _ = server.Process.Kill() }) // it may have ended by itself
+	line, err := bufio.NewReader(stdout).ReadString('\n')
+	if spare() && err == nil {
+		return line, nil
+	}
+	return "", cmp.Or(context.Cause(ctx), server.Wait(), errors.New("the server was stopped"))
+}
+
+func stopCommand() *cobra.Command {
+	var data string
+	cmd := &cobra.Command{
+		Use: "stop", Short: `Stop the cluster of "understudy start", and wait for its end`, Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return stopCluster(cmd.OutOrStdout(), data) },
+	}
+	cmd.Flags().StringVar(&data, "data", defaultData, "the data directory of the cluster")
+	return cmd
+}
+
+// stopCluster ends the process that has locked a data directory. Unlike a file with its id, a lock is never stale.
+func stopCluster(out io.Writer, data string) error {
+	if _, err := os.Stat(filepath.Join(data, "meta.properties")); err == nil { // a log directory has such a lock, too
+		return fmt.Errorf(`%s belongs to a single broker: give the --data of "understudy start"`, data)
+	}
+	if _, err := os.Stat(data); err != nil {
+		return fmt.Errorf(`%w: give the --data of "understudy start"`, err)
+	}
+	lock := filepath.Join(data, ".lock")
+	id, err := lockHolder(lock)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && id == 0 {
+		_, err = fmt.Fprintf(out, "No cluster runs in %s.\n", data)
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	server, err := os.FindProcess(id)
+	if err == nil {
+		err = server.Signal(syscall.SIGTERM)
+	}
+	if err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return fmt.Errorf("cannot stop process %d: %w", id, err)
+	}
+	for began := time.Now(); time.Since(began) < shutdownBound+2*stopGrace; time.Sleep(10 * time.Millisecond) { // only a parent gets an event
+		if holder, err := lockHolder(lock); err != nil || holder != id {
+			return err
+		}
+	}
+	return fmt.Errorf("process %d has not ended within %v: look at its log, or kill it", id, shutdownBound)
+}

@@ -1,0 +1,45 @@
+//go:build unix
+
+package main
+
+import (
+	"io"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"understudy/internal/checks/longtest"
+)
+
+func TestBackgroundStartAndStop(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	sh := newShell(t, "")
+	t.Cleanup(func() {
+		for _, data := range []string{defaultData, "other"} {
+			_ = stopCluster(io.Discard, filepath.Join(sh.dir, data))
+		}
+	})
+	const start = "understudy start --background --page=false --zookeeper 127.0.0.1:0 --kafka "
+	broker := strings.TrimPrefix(regexp.MustCompile(`kafka=\S+`).FindString(sh.run(start+"127.0.0.1:0")), "kafka=")
+	if t.Failed() {
+		return
+	}
+	for _, step := range [][2]string{
+		{"understudy topic create kept -c " + broker, "Created"},
+		{"! " + start + "127.0.0.1:0", "in use by another understudy"},
+		{"! " + start + broker + " --data other", broker},
+		{"! " + start + "127.0.0.1:0 --data other --override num.partitions=many", "num.partitions"},
+		{"! " + start + "127.0.0.1:0 --data other --timeout 1ns", "did not serve within"},
+		{"understudy stop --data other", "No cluster runs"},
+		{"! understudy stop --data mistyped", "give the --data"},
+		{"! understudy stop --data understudy-data/broker-1/log", "single broker"},
+		{"understudy stop && understudy stop", "No cluster runs"},
+		{"ls -a understudy-data/broker-1/log", ".kafka_cleanshutdown"},
+	} {
+		if got := sh.run(step[0] + " 2>&1"); !strings.Contains(got, step[1]) {
+			t.Errorf("%s\ngot %q, want %q", step[0], got, step[1])
+		}
+	}
+}
