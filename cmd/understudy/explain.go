@@ -32,10 +32,11 @@ const (
 )
 
 type explainOptions struct {
-	server string
-	asJSON bool
-	last   bool
-	since  time.Duration
+	program string // as the user has called it
+	server  string
+	asJSON  bool
+	last    bool
+	since   time.Duration
 }
 
 func explainCommand() *cobra.Command {
@@ -56,7 +57,7 @@ happened, who took over, how long producers had no leader, and what is left to d
 			if *format != "text" && *format != "json" {
 				return fmt.Errorf("--output %s: use text or json", *format)
 			}
-			options.asJSON = *format == "json"
+			options.asJSON, options.program = *format == "json", cli.Program(cmd)
 			if !cmd.Flags().Changed("server") && *cluster != "" {
 				options.server = *cluster
 			}
@@ -99,7 +100,7 @@ func explain(ctx context.Context, out io.Writer, options explainOptions, subject
 	if options.asJSON {
 		return printJSON(out, elections(overview, states, since), overview)
 	}
-	found, err := brokerFindings(ctx, options.server, overview)
+	found, err := brokerFindings(ctx, options, overview)
 	overview.Evidence.Silent = errors.Is(err, admin.ErrNoBroker)
 	if _, err := io.WriteString(out, overview.Explain(states, since)+unasked(overview, err)); err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 
 // explainLast tells the latest failover, and then the findings of doctor that the story would hide.
 func explainLast(ctx context.Context, out io.Writer, options explainOptions, overview *journal.Overview) error {
-	found, err := brokerFindings(ctx, options.server, overview)
+	found, err := brokerFindings(ctx, options, overview)
 	overview.Evidence = journal.Evidence{
 		Lost: found.ShowLoss(), Silent: errors.Is(err, admin.ErrNoBroker),
 		BrokenLink: slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Kind == doctor.BrokenLink }),
@@ -65,10 +65,10 @@ func printAfter(out io.Writer, found doctor.Findings) error {
 
 // brokerFindings returns the findings of doctor about lost records, and about clients that cannot work. It leaves
 // out those that the overview tells itself.
-func brokerFindings(ctx context.Context, server string, overview *journal.Overview) (doctor.Findings, error) {
+func brokerFindings(ctx context.Context, options explainOptions, overview *journal.Overview) (doctor.Findings, error) {
 	ctx, cancel := context.WithTimeout(ctx, examineBound)
 	defer cancel()
-	to, err := brokersOf(server, overview)
+	to, err := brokersOf(options.server, overview)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func brokerFindings(ctx context.Context, server string, overview *journal.Overvi
 	if state.Metadata.Cluster != overview.ClusterID {
 		return nil, fmt.Errorf("on this machine, %s is %w", to.Servers, admin.ErrOtherCluster)
 	}
-	return slices.DeleteFunc(doctor.Diagnose(state), func(f doctor.Finding) bool {
+	return slices.DeleteFunc(doctor.Diagnose(state).CalledAs(options.program), func(f doctor.Finding) bool {
 		matters := f.Kind == doctor.RecordsLost || f.Kind == doctor.Incomplete || f.Kind == doctor.BrokenLink ||
 			f.Severity == doctor.Critical || f.Kind == doctor.ReadersHindered && f.Severity < doctor.Note
 		return !matters || f.Kind == doctor.NoConnection

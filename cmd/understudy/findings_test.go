@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,7 @@ type accident struct {
 	*understudy.Cluster
 	t       *testing.T
 	dir     string
+	profile string // "": the brokers need no login
 	client  *admin.Client
 	console *consoletest.Reader
 }
@@ -70,7 +72,11 @@ func (a *accident) must(err error) {
 	}
 }
 
-func (a *accident) connection() admin.Connection { return admin.Connection{Servers: a.Kafka()[0]} }
+func (a *accident) connection() admin.Connection {
+	to, err := admin.ConnectionTo(cmp.Or(a.profile, a.Kafka()[0]))
+	a.must(err)
+	return to
+}
 
 func (a *accident) connect(options ...kgo.Opt) *admin.Client {
 	a.t.Helper()
@@ -283,12 +289,18 @@ func TestRecordsDeletedUnreadAreTold(t *testing.T) {
 	a.must(err)
 	a.must(deleted.Error())
 	const told = "The brokers have deleted up to 900 records that group billing had not read: offsets 10 to 909 of orders-0."
-	if said := a.allSay(told); strings.Contains(said, "group audit") || strings.Contains(said, "Nothing to do") {
+	if said := a.doctorSays("NOTE "+told, "group delete"); strings.Contains(said, "group audit") || strings.Contains(said, "WARNING") {
 		t.Error(said)
 	}
+	a.console.Sees("/", "Also worth a look "+told)
 	a.console.Sees("/group?id=billing", told, "90 records behind", "900 deleted unread 910 10 1,000 90")
 	a.console.Sees("/groups", "billing 900 deleted unread Empty 90")
 	a.console.Sees("/topics/orders", "90 records", "910 1,000 90")
+
+	a.connect(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+	if said := a.allSay(told, "Raise the retention"); strings.Contains(said, "Nothing to do") {
+		t.Error(said)
+	}
 }
 
 func TestOpenTransactionIsTold(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 func main() {
 	root := command()
+	root.Annotations = map[string]string{cli.ProgramAnnotation: os.Args[0]}
 	if tool := tools.Find(os.Args[0]); tool != nil {
 		root.SetArgs(append([]string{"tool", tool.Name}, os.Args[1:]...))
 	}

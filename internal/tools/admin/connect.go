@@ -38,6 +38,7 @@ type Connection struct {
 	Servers    string
 	Properties map[string]string
 	ZooKeeper  map[string]string // the properties for the connections to its ensemble
+	Profile    string            // the absolute path of the file that has all this, or ""
 }
 
 // ConnectionTo returns how to reach a cluster. It is given by addresses, or by a file with client
@@ -67,7 +68,11 @@ func ConnectionTo(cluster string) (Connection, error) {
 	if err != nil {
 		return Connection{}, err
 	}
-	to := Connection{properties["bootstrap.servers"], properties, map[string]string{}}
+	profile, err := filepath.Abs(path)
+	if err != nil {
+		return Connection{}, err
+	}
+	to := Connection{properties["bootstrap.servers"], properties, map[string]string{}, profile}
 	delete(properties, "bootstrap.servers")
 	for name, value := range properties {
 		if config.IsZooKeeperClientKey(name) {

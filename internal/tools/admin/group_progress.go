@@ -37,6 +37,7 @@ func (p Progress) Beyond() bool { return p.End >= 0 && p.Committed > p.End }
 type Readers struct {
 	Ranges
 	Groups       map[string][]Progress // by topic and partition; only the partitions with a committed offset
+	Idle         map[string]bool       // the groups without members, as far as the caller has noted them
 	Transactions []OpenTransaction
 	stable       LogOffsets       // where one is not known, Transactions can lack some
 	failedGroups map[string]error // why their offsets could not be read
@@ -46,7 +47,7 @@ type Readers struct {
 //
 // Offsets only grow, so this order avoids false alarms: first offsets, committed offsets, ends.
 func ReadReaders(ctx context.Context, client *Client, topics []Topic, groups ...string) *Readers {
-	r := &Readers{Groups: map[string][]Progress{}, failedGroups: map[string]error{}}
+	r := &Readers{Groups: map[string][]Progress{}, Idle: map[string]bool{}, failedGroups: map[string]error{}}
 	r.First = ReadOffsets(ctx, client, topics, FirstOffsets)
 	asking, cancel := context.WithTimeout(ctx, BrokerTimeout)
 	defer cancel()

@@ -25,6 +25,7 @@ import (
 // ClusterState is what the tools know of a cluster.
 type ClusterState struct {
 	Servers     string // as the user gave them, for remedies
+	Profile     string // likewise: see Connection
 	Metadata    kadm.Metadata
 	Brokers     []int32
 	Controller  int32 // negative: none
@@ -75,6 +76,9 @@ func (s *ClusterState) readConsumers(ctx context.Context, client *Client) {
 		names[i] = group.Name
 	}
 	s.Readers = ReadReaders(ctx, client, WithoutLeaders(s.Topics, s.Unanswered), names...)
+	for _, group := range groups {
+		s.Readers.Idle[group.Name] = group.State == "Empty"
+	}
 	s.noteUnread("some offsets", s.leadersWithout(s.Readers.First, s.Readers.End, s.Readers.stable, s.Ends.Offsets))
 	var failed []string
 	for _, name := range slices.Sorted(maps.Keys(s.Readers.failedGroups)) {
@@ -108,7 +112,7 @@ func readCluster(ctx context.Context, client *Client, to Connection, withConsume
 	if err != nil {
 		return nil, err
 	}
-	state.Servers = to.Servers
+	state.Servers, state.Profile = to.Servers, to.Profile
 	ensemble, err := ZooKeeperClient(to.ZooKeeper)
 	if err != nil {
 		return nil, err

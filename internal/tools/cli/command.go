@@ -162,3 +162,9 @@ func table(out io.Writer, heading []string, rows [][]string) {
 	tools.Columns(&text, append([][]string{heading}, rows...), widths, "  ")
 	fmt.Fprint(out, Highlight(out, text.String()))
 }
+
+// ProgramAnnotation is the annotation of the root command that says how the user has called the program.
+const ProgramAnnotation = "program"
+
+// Program returns it, or "".
+func Program(cmd *cobra.Command) string { return cmd.Root().Annotations[ProgramAnnotation] }

@@ -40,6 +40,7 @@ the remedy. It changes nothing. The exit status is 1 if there is more than notes
 			if err != nil {
 				return err
 			}
+			found = found.CalledAs(Program(cmd))
 			if t.format == "json" {
 				err = PrintJSON(cmd.OutOrStdout(), append(doctor.Findings{}, found...))
 			} else {
@@ -126,7 +127,7 @@ func PrintFindings(out io.Writer, found doctor.Findings, healthy string) error {
 		return err
 	}
 	var text strings.Builder
-	for _, one := range found {
+	for _, one := range folded(found) {
 		fmt.Fprintf(&text, "%-9s %s\n%9s %s\n", strings.ToUpper(one.Severity.String()), wrapped(printable(one.Problem)), "", wrapped("→ "+one.Remedy))
 		if one.Command != "" {
 			fmt.Fprintf(&text, "%9s %s\n", "", printable(one.Command))
@@ -138,6 +139,27 @@ func PrintFindings(out io.Writer, found doctor.Findings, healthy string) error {
 	}
 	_, err := fmt.Fprint(out, Highlight(out, strings.TrimSuffix(text.String(), "\n")))
 	return err
+}
+
+// folded counts the findings of one kind in the first of them. Each loss of records stays, with its own remedy.
+func folded(found doctor.Findings) (left doctor.Findings) {
+	stays := func(one doctor.Finding) bool {
+		return one.Severity == doctor.Critical || one.Kind == doctor.RecordsLost || one.Kind == doctor.BrokerDown
+	}
+	more := map[doctor.Finding]int{}
+	for _, group := range found.Grouped() {
+		more[group.Finding] = group.More
+	}
+	for _, one := range found {
+		count, first := more[one]
+		if count > 0 && !stays(one) {
+			one.Problem += fmt.Sprintf(" And %d more like this, which doctor -o json lists.", count)
+		}
+		if first || stays(one) {
+			left = append(left, one)
+		}
+	}
+	return left
 }
 
 // printable replaces control characters, which a client can put into the name of a group or a transaction.
@@ -166,7 +188,7 @@ func wrapped(text string) string {
 			lines.WriteByte(' ')
 			column++
 		}
-		lines.WriteString(word)
+		lines.WriteString(printable(word))
 		column += length
 	}
 	return lines.String()

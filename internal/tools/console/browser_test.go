@@ -290,6 +290,9 @@ func TestSearchAndFormsInABrowser(t *testing.T) {
 	b.inspect("reset")
 	submit("form.confirm", nil, "598,901 records behind")
 
+	for i := range 30 {
+		s.commit(fmt.Sprint("abandoned-", i), "orders", 1100)
+	}
 	var first kadm.Offsets
 	first.AddOffset("orders", 0, 2000, -1)
 	_, err = s.admin.DeleteRecords(t.Context(), first)
@@ -300,6 +303,10 @@ func TestSearchAndFormsInABrowser(t *testing.T) {
 	} {
 		b.visit(server.URL()+page[0], page[1])
 		b.inspect(name)
+	}
+	b.visit(server.URL(), "+30 alike")
+	if b.eval(`document.querySelector("#servers tbody").getBoundingClientRect().bottom < 700`) != "true" {
+		t.Error("the findings push the brokers off the first screen")
 	}
 
 	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": 360, "height": 800, "deviceScaleFactor": 1, "mobile": true})

@@ -69,6 +69,7 @@ func (v *viewer) readCluster(ctx context.Context) (*clusterView, error) {
 		c.unreachable = s.silentBrokers()
 		c.NoteSilent(c.unreachable)
 	}
+	c.Profile = v.ensemble.profile
 	c.derive()
 	if s.cluster != nil && c.trouble.Leaderless < s.cluster.trouble.Leaderless {
 		v.expire(historyPart) // the headline must know whether these elections have lost records

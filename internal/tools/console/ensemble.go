@@ -19,10 +19,11 @@ import (
 
 // ensemble is the connection of all viewers to the ensemble. It has a session only while a page is in use.
 type ensemble struct {
-	locate func(ctx context.Context) (admin.Ensemble, error)
-	cache  commonCache
-	alive  context.Context
-	end    context.CancelFunc
+	profile string // of the console's program, for the commands in remedies
+	locate  func(ctx context.Context) (admin.Ensemble, error)
+	cache   commonCache
+	alive   context.Context
+	end     context.CancelFunc
 
 	mu struct {
 		sync.Mutex
@@ -38,7 +39,7 @@ var errNoEnsemble = notFound("The brokers name no coordinators. If the cluster h
 var errSilentEnsemble = &pageError{http.StatusServiceUnavailable, "The coordinators do not answer: check that a majority of them runs."}
 
 func newEnsemble(config *Config) *ensemble {
-	e := &ensemble{locate: config.Cluster.LocateEnsemble}
+	e := &ensemble{locate: config.Cluster.LocateEnsemble, profile: config.Cluster.Profile}
 	if config.Ensemble.Servers != "" {
 		e.locate = func(context.Context) (admin.Ensemble, error) { return admin.Ensemble{Config: config.Ensemble}, nil }
 	}

@@ -124,6 +124,7 @@ func (g *groupPage) readOffsets(ctx context.Context, r *request, client *admin.C
 			rows = append(rows, offsetRow{readers.Progress(p.Topic, p.Partition, *cmp.Or(committed[p], new(int64(-1)))), clients[p]})
 		}
 	}
+	readers.Idle[g.Name] = len(g.Members) == 0
 	g.Findings = append(doctor.CheckGroups(state, readers), doctor.CheckTransactions(state, readers.Transactions, time.Now(), transactionShown)...)
 	return rows, nil
 }

@@ -3,6 +3,8 @@ package console
 import (
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"understudy"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/admin"
@@ -14,6 +16,7 @@ func TestOverviewShowsMoves(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 3, nil)
 	s.topic("plays", []int32{1, 3})
+	s.write(&kgo.Record{Topic: "plays"})
 	_, err := s.Provoke(t.Context(), understudy.Fault{Kind: understudy.Kill, Broker: 3})
 	must(t, err)
 	r := s.reader(Config{})
@@ -22,5 +25,5 @@ func TestOverviewShowsMoves(t *testing.T) {
 	if err != nil || len(failed) > 0 {
 		t.Fatal(err, failed)
 	}
-	r.Sees("/", "Moving: 1 partition", "plays-0 3 1 2 3")
+	r.Sees("/", "Moving: 1 partition", "plays-0 3 1 2 3 "+bytesText(68)+" of "+bytesText(68))
 }

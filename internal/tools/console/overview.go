@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 
 	"understudy/internal/tools/admin"
 )
@@ -16,9 +17,29 @@ type overview struct {
 	Slowest  []slowGroup
 	Summary  string
 	Topics   []mappedTopic
-	Moving   []*admin.Partition // the first ones
+	Moving   []move // the first ones
 	Moves    int
 	Partial  bool
+}
+
+// move is a partition that moves, with the bytes that its new replicas have and need.
+type move struct {
+	*admin.Partition
+	Copied, Total int64
+}
+
+// move leaves Total at 0 if the size is not known. h may be nil.
+func (h *health) move(p *admin.Partition) move {
+	m := move{Partition: p}
+	if size := h.logBytes(p.Topic, p.Partition); size > 0 {
+		m.Total = size * int64(len(p.Adding))
+		for _, dir := range h.Directories {
+			if replica := dir.Topics[p.Topic][p.Partition]; slices.Contains(p.Adding, dir.Broker) && !replica.IsFuture {
+				m.Copied += replica.Size
+			}
+		}
+	}
+	return m
 }
 
 type busyTopic struct {
@@ -62,7 +83,7 @@ func showOverview(_ context.Context, r *request) (*page, error) {
 		for j := range r.cluster.Topics[i].Partitions {
 			if p := &r.cluster.Topics[i].Partitions[j]; p.Moves() {
 				if o.Moves++; o.Moves <= mappedMax {
-					o.Moving = append(o.Moving, p)
+					o.Moving = append(o.Moving, r.health.move(p))
 				}
 			}
 		}

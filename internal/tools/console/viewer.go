@@ -134,5 +134,9 @@ func (v *viewer) topics(ctx context.Context, names ...string) (*admin.ClusterSta
 	if err != nil {
 		return nil, err
 	}
-	return admin.ReadTopicMetadata(ctx, client, names...)
+	state, err := admin.ReadTopicMetadata(ctx, client, names...)
+	if err == nil {
+		state.Profile = v.ensemble.profile
+	}
+	return state, err
 }

@@ -147,8 +147,3 @@ func checkDeletions(s *admin.ClusterState) Findings {
 	}
 	return found
 }
-
-// bootstrap returns the address for the commands in remedies.
-func bootstrap(s *admin.ClusterState) string {
-	return cmp.Or(s.Servers, cmp.Or(s.Addresses()...), "HOST:PORT")
-}

@@ -80,11 +80,3 @@ func (f Findings) limited() Findings {
 	f.Sorted()[most-1].Problem += fmt.Sprintf(" Findings like this one that are not listed: %d.", len(f)-most)
 	return f[:most]
 }
-
-// shellWord quotes a name that a client has chosen, for the command of a remedy.
-func shellWord(name string) string {
-	if name != "" && strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789._-") == "" {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-}

@@ -21,9 +21,9 @@ type kraftLeftovers struct {
 	ahead          []string                // partitions whose state has a later epoch than /controller_epoch
 }
 
-// CheckKRaft names what a migration to KRaft that was rolled back has left in the ensemble. Of the partitions' states,
+// readKRaft names what a migration to KRaft that was rolled back has left in the ensemble. Of the partitions' states,
 // it reads those given. It finds nothing if the ensemble cannot be read, and returns why.
-func CheckKRaft(ctx context.Context, ensemble zkclient.Config, partitions []cluster.TopicPartition) (Findings, error) {
+func readKRaft(ctx context.Context, ensemble zkclient.Config, profile string, partitions []cluster.TopicPartition) (Findings, error) {
 	connecting, cancel := context.WithTimeout(ctx, admin.BrokerTimeout)
 	defer cancel()
 	client, err := zkclient.Connect(connecting, ensemble)
@@ -37,7 +37,11 @@ func CheckKRaft(ctx context.Context, ensemble zkclient.Config, partitions []clus
 	if err != nil {
 		return nil, err
 	}
-	return left.check("understudy znode --zookeeper " + ensemble.Servers), nil
+	znode := "understudy znode --zookeeper " + shellWord(ensemble.Servers)
+	if profile != "" {
+		znode += " --cluster " + shellWord(profile)
+	}
+	return left.check(znode), nil
 }
 
 func readKRaftLeftovers(ctx context.Context, r *registry.Registry, partitions []cluster.TopicPartition) (left kraftLeftovers, err error) {
@@ -73,7 +77,7 @@ func (k *kraftLeftovers) check(znode string) Findings {
 	return found
 }
 
-// CheckLeaderless is CheckKRaft for the partitions without a leader. Other findings name an ensemble that does not answer.
+// CheckLeaderless is readKRaft for the partitions without a leader. Other findings name an ensemble that does not answer.
 func CheckLeaderless(ctx context.Context, s *admin.ClusterState, to admin.Connection) (found Findings) {
 	if partitions := partitionsWhere(s, func(p *admin.Partition) bool { return !slices.Contains(s.Brokers, p.Leader) }); len(partitions) > 0 {
 		found, _ = checkKRaft(ctx, s, to, partitions)
@@ -90,7 +94,7 @@ func checkKRaft(ctx context.Context, s *admin.ClusterState, to admin.Connection,
 		return nil, err
 	}
 	ensemble.Servers = cmp.Or(ensemble.Servers, admin.ZooKeeperConnect(s.Settings))
-	return CheckKRaft(ctx, ensemble, partitions)
+	return readKRaft(ctx, ensemble, to.Profile, partitions)
 }
 
 // partitionsWhere returns those partitions of the cluster that meet a condition.

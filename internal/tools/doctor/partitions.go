@@ -154,23 +154,25 @@ func checkPartitions(s *admin.ClusterState) Findings {
 	}
 	add(Warning, g.lagging, "Partitions with replicas that are not in sync, although their brokers run", makeRoom+lagRemedy(s, g.laggards))
 	add(Warning, g.fewerCopies, "Partitions that acknowledge records with fewer copies than min.insync.replicas, "+
-		"because they do not have so many replicas", "Add replicas with kafka-reassign-partitions.")
+		"because they do not have so many replicas", addReplicas)
 	if len(g.noSpare) > 0 {
 		p := g.noSpare[0]
 		add(Warning, g.noSpare, "Partitions that refuse writes with acks=all when one broker stops, "+
 			"because min.insync.replicas is their number of replicas",
-			"Add a replica with kafka-reassign-partitions. Or lower the minimum of each topic, so that fewer copies are enough:",
-			fmt.Sprintf("kafka-configs --bootstrap-server %s --alter --topic %s --add-config min.insync.replicas=%d",
-				bootstrap(s), p.Topic, p.Factor()-1))
+			addReplicas+" Or lower the minimum of each topic, so that fewer copies are enough:",
+			fmt.Sprintf("%s --alter --topic %s --add-config min.insync.replicas=%d",
+				tool(s, "kafka-configs"), shellWord(p.Topic), p.Factor()-1))
 	}
 	if len(s.Brokers) > 1 {
 		add(Warning, g.single, "Partitions with one replica, whose records are lost with the disk of one broker",
-			"Add replicas with kafka-reassign-partitions. For new topics, set default.replication.factor=3 in server.properties.")
+			addReplicas+" For new topics, set default.replication.factor=3 in server.properties.")
 	}
 	add(Note, g.moved, "Partitions that their preferred broker does not lead, which may load brokers unevenly", "Elect the preferred leaders:",
-		"kafka-leader-election --bootstrap-server "+bootstrap(s)+" --election-type preferred --all-topic-partitions")
+		tool(s, "kafka-leader-election")+" --election-type preferred --all-topic-partitions")
 	return append(found, checkCoordinators(s, slices.Collect(maps.Keys(g.byDeadBroker)))...)
 }
+
+const addReplicas = `Add replicas with "understudy cluster balance TOPIC --replicas N".`
 
 // checkLeaders finds the partitions without a leader.
 func checkLeaders(s *admin.ClusterState, g *partitionGroups) Findings {
@@ -185,13 +187,13 @@ func checkLeaders(s *admin.ClusterState, g *partitionGroups) Findings {
 		}
 		p := partitions[at]
 		f.LastResort = fmt.Sprintf("Only if these disks are lost, or have lost records in a power failure: this elects a leader of %v that may lack acknowledged records.", p)
-		f.LastResortCommand = fmt.Sprintf("kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d",
-			bootstrap(s), p.Topic, p.Partition)
+		f.LastResortCommand = fmt.Sprintf("%s --election-type unclean --topic %s --partition %d",
+			tool(s, "kafka-leader-election"), shellWord(p.Topic), p.Partition)
 	}
 	if len(g.undescribed) > 0 {
 		found.add(Critical, "Partitions that have never had a leader, so that clients do not see them: "+namesOf(g.undescribed)+".",
 			"Start their brokers. This names them:",
-			fmt.Sprintf("understudy znode --cluster %s get /brokers/topics/%s", bootstrap(s), g.undescribed[0].Topic)).Kind = NoLeader
+			fmt.Sprintf("understudy znode --cluster %s get /brokers/topics/%s", bootstrap(s), shellWord(g.undescribed[0].Topic))).Kind = NoLeader
 	}
 	if len(g.offline) > 0 {
 		latest := brokersOf(g.offline, func(p *admin.Partition) []int32 { return p.InSync })
@@ -320,7 +322,7 @@ func checkLimits(s *admin.ClusterState) (found Findings) {
 	}
 	if len(limited) > 0 {
 		found.add(Note, "No partition moves, but these topics still have the limits of moves, which slow down replicas that catch up: "+admin.Some(limited)+".",
-			"Remove the limits:\nunderstudy partition wait --cluster "+bootstrap(s))
+			"Remove the limits:", "understudy partition wait --cluster "+bootstrap(s))
 	}
 	return found
 }

@@ -28,24 +28,28 @@ func CheckGroups(s *admin.ClusterState, r *admin.Readers) Findings {
 			}
 		}
 		if len(deleted) > 0 {
-			severity := Warning
-			if count == int64(len(deleted)) { // one offset in each: the marker that ends a transaction, most likely
-				severity = Note
-			}
-			found.add(severity, fmt.Sprintf("The brokers have deleted up to %d record%s that group %s had not read: %s.",
+			one := found.add(Warning, fmt.Sprintf("The brokers have deleted up to %d record%s that group %s had not read: %s.",
 				count, admin.Plural(int(count)), name, admin.Some(deleted)),
 				"Raise the retention of the topics, so that no more are deleted. Let the group continue with auto.offset.reset=earliest: "+
-					"with latest, it also skips the records that are left.").Kind = ReadersHindered
+					"with latest, it also skips the records that are left.")
+			if one.Kind = ReadersHindered; count == int64(len(deleted)) { // one offset in each: the marker that ends a transaction, most likely
+				one.Severity = Note
+			}
+			if r.Idle[name] {
+				one.Severity = Note
+				one.Remedy = "The group has no members. If it is still needed, let it continue with auto.offset.reset=earliest. Otherwise delete it:"
+				one.Command = "understudy group delete --cluster " + bootstrap(s) + " -- " + shellWord(name)
+			}
 		}
 		if len(beyond) > 0 {
 			found.add(Warning, fmt.Sprintf("Group %s has committed offsets that the logs do not reach: %s. Unless these offsets were set "+
 				"by hand, records that it has read are lost.", name, admin.Some(beyond)),
 				"The group can miss new records up to these offsets. Stop it, and reset it to the offsets at which the logs ended "+
-					"after the loss. This shows its offsets:",
-				"kafka-consumer-groups --bootstrap-server "+bootstrap(s)+" --describe --group "+shellWord(name)).Kind = RecordsLost
+					"after the loss, or delete it if it is no longer used. This shows its offsets:",
+				tool(s, "kafka-consumer-groups")+" --describe --group "+shellWord(name)).Kind = RecordsLost
 		}
 	}
-	return found.limited()
+	return found
 }
 
 // Transactions are open all the time where producers use them. Only old ones are findings.
@@ -75,12 +79,12 @@ func CheckTransactions(s *admin.ClusterState, open []admin.OpenTransaction, now 
 			severity = Warning
 		}
 		subject, remedy := "An open transaction", "If it does not end, this finds out whether it hangs:"
-		tool := "kafka-transactions --bootstrap-server " + bootstrap(s)
-		command := fmt.Sprintf("%s find-hanging --topic %s --partition %d", tool, one.Topic, one.Partition)
+		call := tool(s, "kafka-transactions")
+		command := fmt.Sprintf("%s find-hanging --topic %s --partition %d", call, shellWord(one.Topic), one.Partition)
 		if one.ID != "" {
 			subject = fmt.Sprintf("The transaction of %s, open since %s,", one.ID, admin.TimeText(one.Began))
 			remedy = "Let its producer commit it. Otherwise the coordinator aborts it at " + admin.TimeText(one.Deadline) + ". This shows it:"
-			command = tool + " describe --transactional-id " + shellWord(one.ID)
+			command = call + " describe --transactional-id " + shellWord(one.ID)
 		}
 		if one.Decided {
 			remedy = fmt.Sprintf("It is decided, but its markers are missing. They need a leader and enough replicas in sync. "+
@@ -89,5 +93,5 @@ func CheckTransactions(s *admin.ClusterState, open []admin.OpenTransaction, now 
 		found.add(severity, subject+" keeps consumers with read_committed from reading "+admin.Some(places[one.ProducerID])+".",
 			remedy, command).Kind = ReadersHindered
 	}
-	return found.limited()
+	return found
 }
