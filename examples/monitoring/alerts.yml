@@ -35,7 +35,44 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A replica leads that may lack acknowledged records"
-          action: "understudy explain --since 1h names the partitions."
+          action: "understudy doctor names the partitions."
+      - alert: DiskFull
+        expr: understudy_log_dir_full == 1 or understudy_coordinator_disk_full == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} is full"
+          action: "Enlarge the disk, shorten a retention, or move partitions away. understudy doctor names it."
+      - alert: DiskFillsUp
+        expr: >-
+          0 < understudy_log_dir_seconds_until_full < 6 * 3600 or
+          0 < understudy_coordinator_seconds_until_full < 6 * 3600
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} will be full within six hours"
+          action: "Enlarge the disk, shorten a retention, or move partitions away."
+      - alert: BrokerUnresponsive
+        expr: max by (cause) (understudy_unresponsive_brokers) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A registered broker does not work: {{ $labels.cause }}"
+          action: "Others have taken over. understudy doctor names it: check its machine, network and disks."
+      - alert: BrokerCutOff
+        expr: understudy_broker_standing > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} runs, but may have been replaced"
+          action: "Check its disks, and its network to the other brokers and the coordinators."
+      - alert: ConnectionsFail
+        expr: understudy_unreachable_brokers > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot make new connections to a running broker"
+          action: "Restart no broker. understudy doctor names it: check firewalls, DNS and certificates."
       - alert: LogDirectoryFailed
         expr: kafka_log_logmanager_offlinelogdirectorycount > 0
         labels: {severity: ticket}

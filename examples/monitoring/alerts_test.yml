@@ -69,3 +69,58 @@ tests:
             exp_annotations:
               summary: "Requests to a wait for a processor"
               action: "Move partitions to other brokers, or add processors."
+  - interval: 15s
+    input_series:
+      - {series: 'understudy_log_dir_full{instance="a",dir="/d"}', values: '1x80'}
+      - {series: 'understudy_log_dir_full{instance="b",dir="/d"}', values: '0x80'}
+      - {series: 'understudy_coordinator_disk_full{instance="c"}', values: '1x80'}
+      - {series: 'understudy_log_dir_seconds_until_full{instance="a"}', values: '0x80'}
+      - {series: 'understudy_log_dir_seconds_until_full{instance="b"}', values: '3600x80'}
+      - {series: 'understudy_coordinator_seconds_until_full{instance="c"}', values: '90000x80'}
+      - {series: 'understudy_unresponsive_brokers{instance="a",cause="disk-hung"}', values: '1x80'}
+      - {series: 'understudy_unresponsive_brokers{instance="b",cause="disk-hung"}', values: '1x80'}
+      - {series: 'understudy_unresponsive_brokers{instance="a",cause="silent"}', values: '0x80'}
+      - {series: 'understudy_broker_standing{instance="a"}', values: '2x80'}
+      - {series: 'understudy_broker_standing{instance="b"}', values: '0x80'}
+      - {series: 'understudy_unreachable_brokers{instance="a"}', values: '1x80'}
+      - {series: 'understudy_unreachable_brokers{instance="b"}', values: '0x68 1x12'}
+    alert_rule_test:
+      - eval_time: 18m
+        alertname: DiskFull
+        exp_alerts:
+          - exp_labels: {severity: page, instance: a, dir: /d}
+            exp_annotations:
+              summary: "A disk of a is full"
+              action: "Enlarge the disk, shorten a retention, or move partitions away. understudy doctor names it."
+          - exp_labels: {severity: page, instance: c}
+            exp_annotations:
+              summary: "A disk of c is full"
+              action: "Enlarge the disk, shorten a retention, or move partitions away. understudy doctor names it."
+      - eval_time: 18m
+        alertname: DiskFillsUp
+        exp_alerts:
+          - exp_labels: {severity: page, instance: b}
+            exp_annotations:
+              summary: "A disk of b will be full within six hours"
+              action: "Enlarge the disk, shorten a retention, or move partitions away."
+      - eval_time: 18m
+        alertname: BrokerUnresponsive
+        exp_alerts:
+          - exp_labels: {severity: ticket, cause: disk-hung}
+            exp_annotations:
+              summary: "A registered broker does not work: disk-hung"
+              action: "Others have taken over. understudy doctor names it: check its machine, network and disks."
+      - eval_time: 18m
+        alertname: BrokerCutOff
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: a}
+            exp_annotations:
+              summary: "a runs, but may have been replaced"
+              action: "Check its disks, and its network to the other brokers and the coordinators."
+      - eval_time: 18m
+        alertname: ConnectionsFail
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: a}
+            exp_annotations:
+              summary: "a cannot make new connections to a running broker"
+              action: "Restart no broker. understudy doctor names it: check firewalls, DNS and certificates."
