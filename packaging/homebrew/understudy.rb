@@ -33,7 +33,7 @@ class Understudy < Formula
     bash_completion.install "completions/understudy.bash" => "understudy"
     fish_completion.install "completions/understudy.fish"
     zsh_completion.install "completions/_understudy"
-    pkgshare.install "examples"
+    pkgshare.install "examples", "docs", *Dir["*.md"]
   end
 
   service do

@@ -17,6 +17,8 @@ contents:
   - {src: linux/zoo.cfg, dst: /etc/understudy/zoo.cfg, type: config|noreplace, file_info: {group: understudy, mode: 0640}}
   - {src: units, dst: /usr/lib/systemd/system}
   - {src: examples, dst: /usr/share/doc/understudy/examples}
+  - {src: docs, dst: /usr/share/doc/understudy/docs}
+  - {src: "./*.md", dst: /usr/share/doc/understudy/}
   - {src: LICENSE, dst: /usr/share/doc/understudy/copyright}
   - {src: LICENSES-OF-MODULES, dst: /usr/share/doc/understudy/LICENSES-OF-MODULES}
   - {src: completions/understudy.bash, dst: /usr/share/bash-completion/completions/understudy}
