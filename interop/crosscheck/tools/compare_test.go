@@ -70,7 +70,7 @@ func TestTools(t *testing.T) {
 			changes, before = changes+1, nil
 		}
 	}
-	t.Logf("%d calls, of which %d changed a cluster; %d differences that the manual lists", len(calls), changes, allowed)
+	t.Logf("%d calls, of which %d changed a cluster; %d intended differences", len(calls), changes, allowed)
 }
 
 // settle returns the states when they are equal, or when the time is over.
