@@ -23,3 +23,11 @@ func TestCompletionOffersNoCode(t *testing.T) {
 		t.Errorf("offered: %q", left)
 	}
 }
+
+func TestRollPassesOnlyHosts(t *testing.T) {
+	for host, valid := range map[string]bool{"kafka_1.example": true, "fe80::1%eth0": true, "-oProxyCommand=id": false, "a;id": false} {
+		if err := checkVariables([]string{"BROKER_ID=1", "BROKER_HOST=" + host}); (err == nil) != valid {
+			t.Errorf("%s: %v", host, err)
+		}
+	}
+}

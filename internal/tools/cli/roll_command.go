@@ -45,6 +45,9 @@ host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r.progress = cmd.ErrOrStderr()
 			run := func(ctx context.Context, variables ...string) error {
+				if err := checkVariables(variables); err != nil {
+					return err
+				}
 				restarting := exec.CommandContext(ctx, "sh", "-c", command)
 				restarting.Env = append(os.Environ(), variables...)
 				restarting.Stdout, restarting.Stderr = cmd.ErrOrStderr(), cmd.ErrOrStderr()
@@ -340,4 +343,16 @@ func (p pace) poll(ctx context.Context, settle time.Duration, check func() (prob
 			return ctx.Err()
 		}
 	}
+}
+
+// checkVariables refuses a host that ssh would take for an option, or a remote shell for code. Hosts come from znodes,
+// which clients may be able to write.
+func checkVariables(variables []string) error {
+	for _, variable := range variables {
+		name, value, _ := strings.Cut(variable, "=")
+		if value != "" && len(inert([]string{strings.ReplaceAll(value, "%", "")})) == 0 { // IPv6 has it before a zone
+			return fmt.Errorf("%s would be %q, which is no host: check the addresses that the servers advertise", name, value)
+		}
+	}
+	return nil
 }
