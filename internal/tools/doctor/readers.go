@@ -14,7 +14,7 @@ func CheckGroups(s *admin.ClusterState, r *admin.Readers) Findings {
 	if r == nil {
 		return nil
 	}
-	var found Findings
+	var found, lost Findings
 	for _, name := range slices.Sorted(maps.Keys(r.Groups)) {
 		var deleted, beyond []string
 		var count int64
@@ -42,14 +42,14 @@ func CheckGroups(s *admin.ClusterState, r *admin.Readers) Findings {
 			}
 		}
 		if len(beyond) > 0 {
-			found.add(Warning, fmt.Sprintf("Group %s has committed offsets that the logs do not reach: %s. Unless these offsets were set "+
+			lost.add(Warning, fmt.Sprintf("Group %s has committed offsets that the logs do not reach: %s. Unless these offsets were set "+
 				"by hand, records that it has read are lost.", name, admin.Some(beyond)),
 				"The group can miss new records up to these offsets. Stop it, and reset it to the offsets at which the logs ended "+
 					"after the loss, or delete it if it is no longer used. This shows its offsets:",
 				tool(s, "kafka-consumer-groups")+" --describe --group "+shellWord(name)).Kind = RecordsLost
 		}
 	}
-	return found
+	return append(found, lost.limited()...)
 }
 
 // Transactions are open all the time where producers use them. Only old ones are findings.
