@@ -40,6 +40,9 @@ func (b witnessed) Apply(d *health.Decision) {
 	for _, endpoint := range d.Reconnect {
 		b.outside.Reconnect(endpoint)
 	}
+	if d.Flush {
+		b.logs.SyncSoon()
+	}
 	if d.Summary != nil {
 		b.controller.SetHealth(*d.Summary)
 		b.setFullReplicas(d.Summary.Verdict)

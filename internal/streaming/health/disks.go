@@ -7,8 +7,9 @@ import (
 )
 
 // A write hangs after a second. Brokers whose disks are only busy would then resign in turns, which costs more than the
-// stalls. So a disk that was slow within the last minute gets three. While the device works hard on other writes, one
-// may wait for a minute, and for a quarter of that the device may finish nothing, as it does to flush its cache.
+// stalls. So a disk that was slow within the last minute gets nearly the two seconds that are promised, and three if its
+// device shows that it is in use. While the device works hard on other writes, one may wait for a minute, and for a quarter
+// of that the device may finish nothing, as it does to flush its cache.
 
 // workingRate is the least number of bytes that a device writes in a second if it works hard. One that fails writes less.
 const workingRate = 4 << 20
@@ -63,7 +64,11 @@ func (d *diskWatch) hangs(seen *Disk, interval time.Duration) bool {
 	}
 	d.noteWork(seen.Work, interval)
 	limit := settled
-	if d.slowFor > 0 && writeFor-d.usedAt < settled { // a write does not wait for a device that is idle
+	switch {
+	case d.slowFor == 0:
+	case seen.Work.Bytes == 0:
+		limit = 2*settled - 1
+	case writeFor-d.usedAt < settled: // a write does not wait for a device that is idle
 		limit = longest
 	}
 	d.hung = writeFor >= max(limit, min(d.workedAt+limit/2, minute))

@@ -21,7 +21,7 @@ func (d *diskWatch) stall(ticks int, eachTick DeviceWork, until int) (hangsAt in
 
 func TestDiskThatStallsAgainAndAgainIsReportedOnce(t *testing.T) {
 	var d diskWatch
-	stall := func(ticks int) int { return d.stall(ticks, DeviceWork{}, 0) }
+	stall := func(ticks int) int { return d.stall(ticks, DeviceWork{Bytes: 4096}, ticks) }
 	got := []int{stall(2 * longest), stall(2 * settled), stall(2 * settled), stall(2 * longest)}
 	for range minute {
 		stall(0)
@@ -58,6 +58,7 @@ func TestAWriteMayWaitWhileItsDeviceWorks(t *testing.T) {
 		"failing":                {diskWatch{}, little, 1000, settled},
 		"serves others easily":   {diskWatch{}, DeviceWork{Bytes: 10 << 20, Busy: interval / 10}, 1000, settled},
 		"slow, and then idle":    {diskWatch{slowFor: minute}, little, 5, 5 + settled},
+		"slow, without figures":  {diskWatch{slowFor: minute}, DeviceWork{}, 0, 2*settled - 1},
 		"slow, and in use":       {diskWatch{slowFor: minute}, little, 1000, longest},
 	} {
 		if got := c.stall(1000, c.eachTick, c.until); got != c.want {

@@ -37,7 +37,7 @@ type node struct {
 	inFlight             []func() (over bool)
 
 	status                         Status
-	reconnects                     int
+	reconnects, flushes            int
 	freedReadersAt, freedClientsAt []time.Time
 }
 
@@ -115,6 +115,9 @@ func (f *fleet) apply(n *node, d Decision) {
 	n.status, n.reconnects = d.Status, n.reconnects+len(d.Reconnect)
 	if slices.Contains(append(d.Useless, d.Worse...), f.at(f.controller).registration.Epoch) {
 		f.controller = n.self
+	}
+	if d.Flush {
+		n.flushes++
 	}
 	if d.FreeReaders {
 		n.freedReadersAt = append(n.freedReadersAt, f.now)

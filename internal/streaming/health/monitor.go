@@ -72,6 +72,8 @@ type Decision struct {
 	Summary *Summary // for the controller; nil: as before
 	// Useless and Worse are the registrations from which this broker takes the controller's role, if they have it.
 	Useless, Worse []cluster.BrokerEpoch
+	// Flush follows a peer's silence, which may be the beginning of a power cut.
+	Flush bool
 	// FreeReaders follows another broker's silence. Nothing else tells a dead machine's consumers of the new leaders.
 	FreeReaders bool
 	// FreeClients follows this broker's exclusion. Clients that returned before there were new leaders may hang again.

@@ -330,3 +330,11 @@ func TestStanding(t *testing.T) {
 		}
 	}
 }
+
+func TestASilentPeerCausesOneFlush(t *testing.T) {
+	f := newFleet(t, 3)
+	f.at(3).frozen = true
+	if f.run(longest); f.at(1).flushes != 1 || f.at(2).flushes != 1 {
+		t.Errorf("%d and %d flushes", f.at(1).flushes, f.at(2).flushes)
+	}
+}

@@ -37,6 +37,7 @@ func (m *Monitor) reportPeers(now time.Time) (reports []journal.Silence) {
 		}
 		switch {
 		case p.reported && !before:
+			m.out.Flush = true
 			m.note(warning, "broker does not answer", "broker", p.ID, "for", now.Sub(report.Since).Round(time.Millisecond),
 				"isolated", p.answer.Isolated)
 		case before && p.downFor == 0:
