@@ -22,7 +22,7 @@ import (
 // consumer group that has read them, and a znode.
 func TestOldDataOpens(t *testing.T) {
 	longtest.Slow(t)
-	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a"} {
+	for _, commit := range []string{"ad0ddc0", "3930dbd", "4055ab9a", "8dcbe748", "9ca84c3e"} {
 		t.Run(commit, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, commit, "start", dir)
@@ -66,6 +66,20 @@ func TestOldEmptyFoldersOpen(t *testing.T) {
 	producer := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if record, err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "many", Partition: 199}).First(); err != nil || record.Offset != 0 {
 		t.Errorf("the first record is at %d, %v", record.Offset, err)
+	}
+}
+
+// TestOldDeletedEpochsOpen creates a topic again that was deleted in leader epoch 6483.
+func TestOldDeletedEpochsOpen(t *testing.T) {
+	dir := t.TempDir()
+	unpack(t, "9ca84c3e", "start", dir)
+	user := client(t, kgo.SeedBrokers(start(t, Config{Data: dir}).Kafka()...), kgo.AllowAutoTopicCreation())
+	if err := user.ProduceSync(t.Context(), &kgo.Record{Topic: "gone"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	topics, err := kadm.NewClient(user).ListTopics(t.Context(), "gone")
+	if epoch := topics["gone"].Partitions[0].LeaderEpoch; err != nil || epoch != 6484 {
+		t.Errorf("the leader epoch is %d, %v", epoch, err)
 	}
 }
 

@@ -82,7 +82,7 @@
 //   - One of two log directories fails, until an operator repairs the disk and restarts the
 //     broker. That happens soon, or only if a partition cannot do without it after the last fault.
 //     The rest of the broker keeps working.
-//   - All disks of a broker hang for a while, but its session continues.
+//   - All disks of a broker hang for a while, but its session continues. Or only its writes block.
 //   - Damage to the files of one broker, while others in its ISRs have everything: a flipped bit,
 //     or up to 60 bytes that belong elsewhere (a misdirected write). It hits logs, indexes,
 //     snapshots and checkpoints. Damaged data must not be served or replicated, and must be found
