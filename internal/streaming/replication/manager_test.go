@@ -576,7 +576,7 @@ func TestPausedLeaderDoesNotAcknowledge(t *testing.T) {
 	if result := c.await(c.produce(1, t0, AcksAll, "c")); result.Err != nil {
 		t.Error(result.Err)
 	}
-	if got := c.values(1, t0); strings.Join(got, "") != "abc" {
+	if got := c.values(1, t0); strings.Join(got, "") != "ac" {
 		t.Errorf("log %q", got)
 	}
 }

@@ -31,6 +31,8 @@ type leadershipRight struct {
 	paused             atomic.Int64 // the sum of all pauses
 	holdUntil          atomic.Int64 // Manager.now; see holds
 	losses             atomic.Uint64
+	awaitUntil         atomic.Int64 // Manager.now; see await
+	cannotWait         bool         // in the simulator
 	lastTick           atomic.Int64 // when the ticker last ran (Manager.now)
 	closed             atomic.Bool  // shut down: nothing is acknowledged
 
@@ -48,9 +50,24 @@ func (r *leadershipRight) granted(h *hosted) bool {
 func (r *leadershipRight) unconfirmed() bool { return r.pauses.Load() > r.pausesOver.Load() }
 
 // holds reports whether the answer to an append may still wait for the confirmation after a pause. That usually takes one
-// round trip. A refusal would cost records with acks=0, and double those that are already in the log.
+// round trip. A refusal would double the records that are already in the log.
 func (r *leadershipRight) holds(origin commitlog.Origin) bool {
 	return origin == commitlog.Client && int64(r.m.now()) < r.holdUntil.Load() && !r.closed.Load()
+}
+
+// await keeps a client's records out of the log while the right is about to return: after a pause, and with a new session
+// if no other broker has the partition. Records that are written and then refused would be doubled.
+func (r *leadershipRight) await(h *hosted, origin commitlog.Origin) {
+	returns := func() bool {
+		if !r.lost(h) {
+			return r.unconfirmed()
+		}
+		state, _ := r.m.config.Metadata.Image().Partition(h.tp)
+		return len(state.Replicas) <= 1
+	}
+	for origin == commitlog.Client && !r.cannotWait && returns() && int64(r.m.now()) < r.awaitUntil.Load() && !r.closed.Load() {
+		background.Sleep(context.Background(), r.m.background, tickInterval/20)
+	}
 }
 
 // afterPause takes an answer that has to wait, and calls it later. Otherwise it returns false.
@@ -149,6 +166,7 @@ func (r *leadershipRight) detectPause() {
 	}
 	hold := 2 * m.config.PauseLimit // see confirmByPeers
 	r.holdUntil.Store(int64(m.now()) + int64(hold))
+	r.awaitUntil.Store(r.holdUntil.Load())
 	pause := r.pauses.Add(1)
 	r.pauseEnd = m.background.Now()
 	r.paused.Add(int64(gap))
@@ -223,6 +241,7 @@ func (r *leadershipRight) pauseConfirmed(pause uint64, reason string) {
 func (m *Manager) SuspendLeadership(reason string) {
 	m.right.mu.Lock()
 	m.right.brokerEpoch = max(m.right.brokerEpoch, m.config.Epoch())
+	m.right.awaitUntil.Store(int64(m.now()) + int64(2*m.config.PauseLimit))
 	m.right.losses.Add(1)
 	m.right.mu.Unlock()
 	m.logger.Warn("leadership suspended", "reason", reason)

@@ -56,10 +56,11 @@ func (m *Manager) Standing() cluster.Standing { return m.standing.status.Load().
 
 // admit returns why a partition takes no append, whatever its role. It takes no lock of the partition.
 func (h *hosted) admit(origin commitlog.Origin) error {
-	switch r := &h.m.right; {
+	r := &h.m.right
+	switch r.await(h, origin); {
 	case h.log.Failed() != nil:
 		return kerr.KafkaStorageError
-	case h.m.StandsAside(h.tp), r.lost(h), r.closed.Load(), r.unconfirmed() && !r.holds(origin):
+	case h.m.StandsAside(h.tp), !r.granted(h):
 		return errNotLeader
 	}
 	return nil

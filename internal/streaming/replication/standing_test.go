@@ -130,23 +130,30 @@ func TestIsolatedBrokerServesOnlyWhereItHearsTheISR(t *testing.T) {
 }
 
 func TestAPauseOnlyDelaysProducers(t *testing.T) {
-	confirmed := make(chan struct{})
-	c := newTestCluster(t, 1, func(config *Config) {
-		config.PauseLimit = time.Minute
-		config.ConfirmSession = func(context.Context) error { <-confirmed; return nil }
-	})
-	c.elect(t0, 1, ids(1))
-	m := c.brokers[1].manager
-	for m.MayLead(t0) {
-		m.right.lastTick.Add(-int64(2 * time.Minute))
-	}
-	unseen, awaited := c.produce(1, t0, AcksNone, "a"), c.produce(1, t0, AcksAll, "b")
-	if len(awaited) > 0 {
-		t.Error("it answers before the ensemble does")
-	}
-	close(confirmed)
-	if err := errors.Join(c.await(unseen).Err, c.await(awaited).Err); err != nil || !slices.Equal(c.values(1, t0), []string{"a", "b"}) {
-		t.Errorf("%v, and the log has %q", err, c.values(1, t0))
+	for _, expires := range []bool{false, true} {
+		var c *testCluster
+		begun := make(chan struct{})
+		c = newTestCluster(t, 1, func(config *Config) {
+			config.PauseLimit = time.Minute
+			config.ConfirmSession = func(context.Context) error {
+				if <-begun; expires {
+					c.brokers[1].manager.SuspendLeadership("test")
+					c.brokers[1].epoch++
+					c.tell(1, t0)
+				}
+				return nil
+			}
+		})
+		c.elect(t0, 1, ids(1))
+		m := c.brokers[1].manager
+		for m.MayLead(t0) {
+			m.right.lastTick.Add(-int64(2 * time.Minute))
+		}
+		close(begun)
+		unseen, awaited := c.produce(1, t0, AcksNone, "a"), c.produce(1, t0, AcksAll, "b")
+		if err := errors.Join(c.await(unseen).Err, c.await(awaited).Err); err != nil || !slices.Equal(c.values(1, t0), []string{"a", "b"}) {
+			t.Errorf("the session expires: %v; %v, and the log has %q", expires, err, c.values(1, t0))
+		}
 	}
 }
 

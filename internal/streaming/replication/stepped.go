@@ -20,7 +20,9 @@ type Stepped struct{ *Manager }
 
 // NewStepped returns a manager that only moves when its methods or its loops are called.
 func NewStepped(config Config, runner background.Runner) *Stepped {
-	return &Stepped{newManager(config, runner)}
+	m := newManager(config, runner)
+	m.right.cannotWait = true
+	return &Stepped{m}
 }
 
 // Sync fsyncs once the durable logs that this broker leads and that have grown.
