@@ -90,6 +90,7 @@ func TestVerdicts(t *testing.T) {
 		{"uplink", with(tally{Lost: 4, KeptAside: 4, Moved: true}), perfect, worse},
 		{"uplink", with(tally{Lost: 2, KeptAside: 2}), perfect, worse},
 		{"uplink", with(tally{Doubled: 9, Pause: time.Second, Moved: true}), perfect, excepted},
+		{"uplink", with(tally{Doubled: 9, Pause: time.Second, SteppedAside: true}), perfect, excepted},
 		{"uplink", with(tally{Pause: 15 * time.Second}), perfect, worse},
 		{"snapshot", with(tally{Doubled: 1, Pause: time.Second}), perfect, worse},
 		{"restart-with-few-rights", with(tally{Doubled: 1, Moved: true}), perfect, worse},

@@ -91,6 +91,8 @@ func (p *play) examine(ctx context.Context) (o *outcome, err error) {
 		for i := range tallies {
 			tallies[i].Pause = l.gaps[i].Longest()
 			_, tallies[i].Moved = p.views.moved.Load(topicPartition{l.topic, i})
+			log, _ := os.ReadFile(p.Brokers[i].LogFile()) // what cannot be read excuses nothing
+			tallies[i].SteppedAside = p.replicas > 1 && bytes.Contains(log, []byte("standing in the cluster changed"))
 			if err := p.compareReplicas(l.topic, i); err != nil {
 				o.Damage = append(o.Damage, err.Error())
 			}

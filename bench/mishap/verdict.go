@@ -23,6 +23,7 @@ type tally struct {
 	KeptAside                int // of the lost records
 	Pause                    time.Duration
 	Moved                    bool // another broker has led it
+	SteppedAside             bool // its first leader has sent its clients away, in favour of other replicas
 }
 
 // worst returns the highest figures of a client's partitions.
@@ -165,7 +166,7 @@ func rateDoubles(s *schedule, c *client, ours, theirs tally) grade {
 	alike, exception := about(theirs.Doubled), 0
 	if !c.idempotent {
 		alike += s.count(ends...) * recordsIn(inFlight)
-		if ours.Moved { // all records of a pause can be in flight
+		if ours.Moved || ours.SteppedAside { // all records of a pause can be in flight
 			exception = (s.count(ends...) + s.count(glitches...)) * recordsIn(ours.Pause)
 		}
 	}
