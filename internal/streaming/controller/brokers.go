@@ -91,7 +91,7 @@ func (m *membership) compare(found map[cluster.BrokerID]cluster.Broker) {
 	slices.Sort(started)
 	start := func() {
 		for _, id := range started {
-			m.addBroker(found[id])
+			m.addBroker(found[id], m.now)
 			m.changeChannel(ChannelChange{Broker: found[id]})
 			m.log(slog.LevelInfo, "broker started", "broker", id, "brokerEpoch", found[id].Epoch)
 		}

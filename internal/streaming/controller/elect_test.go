@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/registry"
@@ -38,7 +39,7 @@ func TestElectionRules(t *testing.T) {
 	} {
 		m := newModel()
 		for _, id := range test.up {
-			m.addBroker(cluster.Broker{ID: id})
+			m.addBroker(cluster.Broker{ID: id}, time.Time{})
 			m.brokers[id].shuttingDown = slices.Contains(test.leaving, id)
 		}
 		p := &partition{topic: &topic{}, known: true, assignment: registry.Assignment{Replicas: ids(1, 2, 3), Removing: ids(1)}}

@@ -91,7 +91,7 @@ func (c *Core) adopt(ids []cluster.BrokerID, names []string, results []registry.
 	found := c.membership.decode(ids, results)
 	for _, id := range ids {
 		if broker, ok := found[id]; ok {
-			c.addBroker(broker)
+			c.addBroker(broker, c.now)
 			c.changeChannel(ChannelChange{Broker: broker})
 			if broker.Epoch == deposed {
 				c.brokers[id].suspected = true

@@ -294,7 +294,7 @@ func TestPartitionMovedSinceTheBackup(t *testing.T) {
 // A replica that has refused a topic is not offline for the next topic of that name.
 func TestOfflineReplicaEndsWithItsTopic(t *testing.T) {
 	m, tp := newModel(), cluster.TopicPartition{Topic: "t"}
-	m.addBroker(cluster.Broker{ID: 1})
+	m.addBroker(cluster.Broker{ID: 1}, time.Time{})
 	m.topics["t"] = &topic{name: "t", partitions: []*partition{{tp: tp}}}
 	m.brokers[1].offline[tp] = struct{}{}
 	m.removeTopic("t")

@@ -487,6 +487,8 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	wait := q.wait
 	if silent || memberMayRun || !furthestInSync || q.epochFloor() > 0 {
 		wait *= longWait
+	} else {
+		wait -= q.waitedBefore(p, candidates)
 	}
 	switch rivals := q.needsUncleanInquiry(p); {
 	case len(q.movedAway(p)) > 0, emptied && q.now.Sub(p.inquiry.since) < q.wait:
@@ -507,6 +509,16 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 		return candidates, ifUnclean
 	}
 	return candidates, ifSurvives
+}
+
+// waitedBefore returns for how long all candidates had been back when the inquiry began. After a power cut of the ensemble,
+// it begins only when the session of the absent leader ends.
+func (q *inquiries) waitedBefore(p *partition, candidates []cluster.BrokerID) time.Duration {
+	waited := q.wait
+	for _, id := range candidates {
+		waited = min(waited, p.inquiry.since.Sub(q.brokers[id].knownSince))
+	}
+	return max(waited, 0)
 }
 
 // movedAway returns the brokers that are no replicas, and have reported a log that goes further than all answers.

@@ -397,6 +397,28 @@ func TestRestartWaitsLongerForAnUnresponsiveMember(t *testing.T) {
 	}
 }
 
+func TestTheSessionOfAnAbsentLeaderCountsTowardsTheWait(t *testing.T) {
+	w := newWorld(t)
+	for _, id := range ids(9, 1, 2) {
+		w.register(id)
+	}
+	w.addTopic("t", ids(2, 1))
+	w.electedCore(9)
+	w.step(judged(journal.Verdict{{Broker: 1, Epoch: w.epochOf(1)}, {Broker: 2, Epoch: w.epochOf(2)}}))
+	w.unregister(1)
+	w.returned(1)
+	w.step(brokersChanged{})
+	w.waitForAnswers(defaultReplicaWait - 2*time.Second)
+	w.unregister(2)
+	w.step(brokersChanged{})
+	w.tellLogEnds(map[cluster.BrokerID]logEnd{1: {offset: 10}}, nil)
+	for _, want := range []cluster.BrokerID{cluster.NoBroker, 1} {
+		if w.waitForAnswers(time.Second + time.Millisecond); w.state("t", 0).Leader != want {
+			t.Fatalf("%+v, want the leader %d", w.state("t", 0), want)
+		}
+	}
+}
+
 func alwaysPreferred() Event { return electLeaders{kmsg.NewPtrElectLeadersRequest()} }
 
 // Answers of an earlier incarnation do not count. A new controller continues to wait for the

@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 	"sort"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/health"
@@ -60,6 +61,7 @@ func (t *topic) assignmentDocument() registry.TopicAssignment {
 // to all registered brokers.
 type broker struct {
 	cluster.Broker
+	knownSince   time.Time
 	shuttingDown bool
 	suspected    bool
 	unresponsive *journal.UnresponsiveBroker
@@ -120,9 +122,10 @@ func (m *model) topicNames() []string {
 	return m.names
 }
 
-func (m *model) addBroker(info cluster.Broker) {
+func (m *model) addBroker(info cluster.Broker, now time.Time) {
 	m.brokers[info.ID] = &broker{
-		Broker: info, unresponsive: m.health.Verdict.Of(info.Epoch), full: m.health.Verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
+		knownSince: now,
+		Broker:     info, unresponsive: m.health.Verdict.Of(info.Epoch), full: m.health.Verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
 	}
 	m.ours[info.ID] = info.Ours
 	m.ids = nil
