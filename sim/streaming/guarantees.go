@@ -80,6 +80,7 @@ func (s *site) live() {
 	for len(s.lasting) > 0 {
 		s.repair(0)
 	}
+	s.desert(s.check.live[s.hasty[0].tp])
 	for _, producer := range s.hasty {
 		producer.checkLosses()
 	}
@@ -200,6 +201,17 @@ func (s *site) breakLinks() {
 	stalled := s.stalledAfter(linkBound)
 	at := slices.IndexFunc(choices, func(promised []*partitionTruth) bool { return !slices.ContainsFunc(promised, stalled) })
 	s.expect(choices[max(at, 0)], stalled, fmt.Sprint("the cuts ", cuts))
+}
+
+// desert cuts a leader off from its followers, and from no other broker.
+func (s *site) desert(p *partitionTruth) {
+	const lasts = 4 * time.Second
+	for _, id := range p.replicas {
+		if leader := p.state().Leader; id != leader {
+			s.cut([][2]node{{node(leader), node(id)}, {node(id), node(leader)}}, lasts)
+		}
+	}
+	s.write(lasts + returnBound/2)
 }
 
 // promised returns the partitions with enough in-sync replicas among some brokers.

@@ -33,7 +33,7 @@ func (b witnessed) Observe() health.Tick {
 		disk.Work = health.DeviceWork(b.deviceWork(disk.Directory))
 	}
 	disk.FullDirectory, disk.Full = b.logs.Full()
-	return health.Tick{Stalled: b.replicas.Stalled, Disk: disk}
+	return health.Tick{Stalled: b.replicas.Stalled, Awaited: b.replicas.Awaited, Disk: disk}
 }
 
 func (b witnessed) Apply(d *health.Decision) {

@@ -101,7 +101,8 @@ func (f *fleet) stepAll(ticks bool) {
 			if n.disk.Directory != "" {
 				n.disk.WriteFor++
 			}
-			tick = &Tick{Disk: n.disk, Stalled: func(id cluster.BrokerID) bool { return f.stalled(n.self, id) }}
+			tick = &Tick{Disk: n.disk, Awaited: func(cluster.BrokerID) bool { return false }}
+			tick.Stalled = func(id cluster.BrokerID) bool { return f.stalled(n.self, id) }
 		}
 		view := f.view
 		if view == nil || n.noEnsemble || n.blind {

@@ -57,6 +57,7 @@ type Local struct {
 type Tick struct {
 	Late    bool                        // this process has not run for a while
 	Stalled func(cluster.BrokerID) bool // reports whether no records arrive from a leader that it follows
+	Awaited func(cluster.BrokerID) bool // reports whether a follower has just stopped fetching
 	Disk    Disk
 }
 

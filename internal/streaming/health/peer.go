@@ -83,7 +83,7 @@ func (m *Monitor) watch(now time.Time, tick *Tick) {
 		alarm = alarm || p.heard && !p.silent && p.nearlyOverdue(m.interval)
 	}
 	for i, p := range m.peers {
-		if p.near || alarm || p.downFor > 0 || !p.open || p.reportedByOther || (m.ticks+i)%longest == 0 {
+		if p.near || alarm || p.downFor > 0 || !p.open || p.reportedByOther || tick.Awaited(p.ID) || (m.ticks+i)%longest == 0 {
 			m.ask(now, p)
 		}
 	}

@@ -13,6 +13,8 @@ type Status struct {
 	Standing cluster.Standing
 	// Supported is set for a doubtful broker that lacks only the ensemble, and hears a majority.
 	Supported bool
+	// Contested is set while the controller may move its leaders because of broken links.
+	Contested bool
 	// Lease is 0 without peers. If it passes before the next Status, this process was paused, and may have been reported.
 	Lease     time.Duration
 	Silent    []cluster.BrokerID
@@ -100,7 +102,7 @@ func (m *Monitor) conclude() {
 	} else if !v.Reported(m.local.Epoch) {
 		m.returning = min(m.returning, ticksPerTimeout)
 	}
-	status := Status{Standing: e.standing(m.returning > 0, controller == nil || controller.Ours)}
+	status := Status{Standing: e.standing(m.returning > 0, controller == nil || controller.Ours), Contested: m.contested()}
 	untold := e.peers > 1 && (m.local.Untold || !v.Links.Hears(m.local.Controller, m.self)) // it could be replaced unawares
 	if untold {
 		status.Standing = max(status.Standing, cluster.Doubtful)
@@ -124,6 +126,14 @@ func (m *Monitor) conclude() {
 		m.note(warning, "standing in the cluster changed", "from", m.standing, "to", status.Standing)
 	}
 	m.standing, m.out.Status = status.Standing, status
+}
+
+// contested reports whether the links to several responsive brokers seem broken, or that to the controller.
+func (m *Monitor) contested() bool {
+	cut := slices.DeleteFunc(slices.Clone(m.peers), func(p *Peer) bool {
+		return m.view.Verdict.Of(p.Epoch) != nil || !p.unheard && m.view.Links.Hears(p.ID, m.self)
+	})
+	return len(cut) > 1 || len(cut) == 1 && len(m.peers) > 1 && cut[0].ID == m.local.Controller
 }
 
 // staysExcluded reports whether the cause of this broker's exclusion lasts. The verdict also ends when too few other

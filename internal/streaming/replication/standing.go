@@ -30,6 +30,9 @@ type standing struct {
 // off loses the records of that time.
 const unconfirmedMax = 25 * time.Millisecond
 
+// contestedWaits is after how many times FollowerSilenceMax the controller has acted on broken links, if it ever does.
+const contestedWaits = 6
+
 // SetStatus is called by one goroutine. It does not wait.
 func (m *Manager) SetStatus(status health.Status) {
 	s, now := &m.standing, int64(m.now())
@@ -90,10 +93,16 @@ func (h *hosted) holdLocked(d doubt) time.Duration {
 	switch {
 	case unconfirmed <= unconfirmedMax+3*status.RoundTrip:
 		return 0
-	case status.Standing != cluster.Trusted:
+	case status.Standing != cluster.Trusted, status.Contested && unconfirmed < contestedWaits*wait:
 		return wait
 	}
 	return max(wait-unconfirmed, 0)
+}
+
+// Awaited reports whether a follower has just stopped fetching. The witness then has to find out why before a hold ends.
+func (m *Manager) Awaited(id cluster.BrokerID) bool {
+	unconfirmed := m.activity.unconfirmedFor(id, m.now())
+	return unconfirmed > unconfirmedMax && unconfirmed < m.config.FollowerSilenceMax
 }
 
 // doubt is the broker's standing when an append has been written.
