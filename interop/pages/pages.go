@@ -2,7 +2,8 @@
 // it. Blocks of the language sh are commands. Comments, which readers do not see, say the rest:
 //
 //	<!-- file: NAME -->       the next block is this file; all files are there before the first command
-//	<!-- on: HOST -->         the next block runs on this machine
+//	<!-- on: MACHINES -->     the next block runs on these machines, at the same time
+//	<!-- until: TEXT -->      the next block is repeated until it prints this, whatever its exit status
 //	<!-- run: COMMANDS -->    what happens between two blocks
 //	<!-- not run: REASON -->  the next block is left out
 package pages
@@ -20,7 +21,7 @@ type Script struct {
 	Skipped []string // the reasons
 }
 
-var comment = regexp.MustCompile(`(?s)^<!-- (file|on|run|not run): (.*?) -->$`)
+var comment = regexp.MustCompile(`(?s)^<!-- (file|on|until|run|not run): (.*?) -->$`)
 
 // Read reads the Markdown text of a page.
 func Read(text string) (*Script, error) {
@@ -68,6 +69,8 @@ func (s *Script) add(language, block, kind, detail string) {
 	case language != "sh":
 	case kind == "on":
 		s.Steps = append(s.Steps, "on "+detail+" <<'END OF BLOCK'\n"+block+"END OF BLOCK")
+	case kind == "until":
+		s.Steps = append(s.Steps, "until_printed '"+detail+"' <<'END OF BLOCK'\n"+block+"END OF BLOCK")
 	default:
 		s.Steps = append(s.Steps, block)
 	}

@@ -26,15 +26,28 @@ func TestPages(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, for namespaces of its own")
 	}
-	for _, page := range []string{"quick-start", "security", "operations"} {
-		t.Run(page, func(t *testing.T) { run(t, page) })
+	for _, page := range []string{"recovery", "quick-start", "security", "operations", "coordinators", "upgrade", "../README"} {
+		t.Run(filepath.Base(page), func(t *testing.T) {
+			t.Parallel()
+			run(t, page)
+		})
 	}
 }
 
-func run(t *testing.T, page string) {
+func read(t *testing.T, page string) *Script {
+	t.Helper()
 	script, err := Read(harness.ReadFile(t, "../../docs/"+page+".md"))
 	if err != nil {
 		t.Fatal(err)
+	}
+	return script
+}
+
+// run runs a page after testdata/PAGE.sh. A page without files of its own gets those of the manual's cluster.
+func run(t *testing.T, page string) {
+	script := read(t, page)
+	if len(script.Files) == 0 {
+		script.Files = read(t, "operations").Files
 	}
 	dir := t.TempDir()
 	for name, text := range script.Files {
@@ -44,11 +57,7 @@ func run(t *testing.T, page string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	steps := []string{". " + here + "/machine.sh"}
-	if _, err := os.Stat(filepath.Join(here, page+".sh")); err == nil {
-		steps = append(steps, ". "+here+"/"+page+".sh")
-	}
-	steps = append(steps, script.Steps...)
+	steps := append([]string{". " + here + "/machine.sh", ". " + here + "/" + filepath.Base(page) + ".sh"}, script.Steps...)
 	network, err := os.Open("/proc/self/ns/net")
 	if err != nil {
 		t.Fatal(err)

@@ -6,3 +6,19 @@ ip link set lo up
 mkdir "$TMPDIR/tools"
 understudy tool link "$TMPDIR/tools" >/dev/null
 export PATH=$TMPDIR/tools:$PATH
+
+# eventually repeats a command until it succeeds, for at most a minute.
+eventually() {
+  local end=$((SECONDS + 60))
+  until "$@" >"$TMPDIR/attempt" 2>&1; do
+    [ $SECONDS -lt $end ] || { echo "never succeeded: $*"; cat "$TMPDIR/attempt"; return 1; }
+    sleep 0.2
+  done
+  cat "$TMPDIR/attempt"
+}
+prints() {
+  eval "$2" >"$TMPDIR/printed" 2>&1 || true
+  cat "$TMPDIR/printed"
+  grep -qF -- "$1" "$TMPDIR/printed"
+}
+until_printed() { eventually prints "$1" "$(cat)"; }

@@ -1,10 +1,6 @@
-# The page begins in the repository's folder. What it writes there is gone in the end.
 files=$PWD
-repository=$(cd "$TESTDATA/../../.." && pwd)
-mkdir $TMPDIR/written $TMPDIR/work $TMPDIR/bin
-mount -t overlay overlay -o "lowerdir=$repository,upperdir=$TMPDIR/written,workdir=$TMPDIR/work" "$repository"
-cd "$repository"
+. "$TESTDATA/README.sh"
 cp -R "$files"/. .
 python3 -m venv $TMPDIR/python
-export GOBIN=$TMPDIR/bin PATH=$TMPDIR/bin:$TMPDIR/python/bin:$PATH
+export PATH=$TMPDIR/python/bin:$PATH
 ln -s "$KAFKA" kafka

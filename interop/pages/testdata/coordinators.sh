@@ -1,0 +1,2 @@
+. "$TESTDATA/cluster.sh"
+start_all
