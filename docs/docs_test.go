@@ -37,20 +37,33 @@ func files(t *testing.T, ending string) map[string]string {
 	return found
 }
 
-// TestLinks checks that relative links lead to a file.
+// TestLinks checks that relative links lead to a file, and to one of its headings if they name one.
 func TestLinks(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([^)\s#]+)[^)\s]*\)`)
-	for path, text := range files(t, ".md") {
+	link := regexp.MustCompile(`\]\(([^)\s#]*)#?([^)\s]*)\)`)
+	pages := files(t, ".md")
+	for path, text := range pages {
 		for _, match := range link.FindAllStringSubmatch(text, -1) {
-			target := match[1]
-			if strings.Contains(target, "://") || strings.HasPrefix(target, "mailto:") {
+			if strings.Contains(match[1], ":") {
 				continue
 			}
-			if _, err := os.Stat(filepath.Join(filepath.Dir(path), target)); err != nil {
-				t.Errorf("%s links to %s, which does not exist", strings.TrimPrefix(path, "../"), target)
+			target, anchor := filepath.Join(filepath.Dir(path), cmp.Or(match[1], filepath.Base(path))), match[2]
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s links to %s, which does not exist", path, target)
+			} else if anchor != "" && !hasAnchor(pages[target], anchor) {
+				t.Errorf("%s links to #%s, for which %s has no heading", path, anchor, target)
 			}
 		}
 	}
+}
+
+func hasAnchor(page, anchor string) bool {
+	punctuation := regexp.MustCompile(`^#+ |[^\w -]`)
+	for line := range strings.Lines(strings.ToLower(page)) {
+		if strings.HasPrefix(line, "#") && strings.ReplaceAll(punctuation.ReplaceAllString(line, ""), " ", "-") == anchor {
+			return true
+		}
+	}
+	return false
 }
 
 // TestLogMessages checks that the program still logs the messages that log-messages.md explains.
@@ -60,9 +73,10 @@ func TestLogMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	var source strings.Builder
+	comment := regexp.MustCompile(`// .*`)
 	for path, text := range files(t, ".go") {
 		if !strings.HasSuffix(path, "_test.go") {
-			source.WriteString(text)
+			source.WriteString(comment.ReplaceAllString(text, ""))
 		}
 	}
 	program := source.String()
