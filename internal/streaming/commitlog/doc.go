@@ -50,4 +50,12 @@
 // writes one entry, and its reader uses the last one. Index files are not preallocated. A snapshot
 // may be in the middle of a segment; it is named by its offset like any other. Segments with messages
 // of formats 0 and 1 are rewritten: see oldformats.go.
+//
+// # Damage
+//
+// No checksum covers a batch's base offset and leader epoch, so the neighbouring batches and the epoch
+// cache check them (integrity.go). Indexes and the epoch checkpoint have no checksums either: where they
+// disagree with the batches, the batches count. A scrubber rereads old segments. Recovery removes a torn
+// end, but keeps damage that is followed by good batches, for a repair. Damaged batches may hide a
+// producer's last sequence number, so until then that producer gets an error that it retries.
 package commitlog

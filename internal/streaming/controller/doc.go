@@ -23,5 +23,22 @@
 // all, the controller uses it again. The other brokers watch the controller in the same way, and
 // one of them takes over (incumbent.go).
 //
+// One transaction deletes /controller, creates it again and raises /controller_epoch. It fails if there
+// has been another election since the dead controller's. Apache's ensemble does not tell whether a process
+// is gone. There, two refused connections count as evidence, if the broker has been reached before.
+//
+// A reassignment ends without the full replicas that it keeps, if that costs no copy (reassign.go).
+// Otherwise the moves off two full brokers would wait for each other.
+//
+// # After a restart or a restore
+//
+// An election after an inquiry (inquiry.go) leaves a gap in the leader epochs (stateWriter.gap), in case
+// no broker has noticed a restore yet. Producer ids follow the clock for the same reason.
+//
+// A broker whose logs know later epochs than the ensemble says so in its registration
+// (cluster.Broker.EpochFloor), and the controller raises all epochs above them. In states that are older
+// than that report, it takes a new session for a restart. A report lasts only as long as its broker's
+// process, and Apache's controllers ignore it.
+//
 // Reference: Kafka 3.9 core/src/main/scala/kafka/controller.
 package controller

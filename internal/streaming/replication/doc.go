@@ -32,4 +32,14 @@
 // leadershipRight describes how the right returns.
 //
 // Errors in results are *kerr.Error values, or wrap one; nil means success.
+//
+// # Differences from Kafka
+//
+// The high watermark does not wait for a follower outside the ISR that has died, or that the controller
+// has refused. Followers retry after 10 ms, not after a second. A replica that is the only one in sync
+// flushes its log and checkpoints its high watermark, so that it knows whether a restart has lost records.
+//
+// A read of damaged batches gets KAFKA_STORAGE_ERROR while there are other replicas, so that clients
+// retry, and CORRUPT_MESSAGE otherwise. A repair takes no single batches from a compacted log that
+// differs, because they could bring back records whose tombstone is gone.
 package replication

@@ -21,4 +21,12 @@
 //
 // Newer producers also get a new epoch when a transaction ends (KIP-890 part 2). The markers already
 // have it. So a late batch of the transaction is refused, and cannot become part of the next one.
+//
+// # After a failover
+//
+// A new coordinator writes a decision again before it sends markers. The record that it has loaded may
+// not be replicated, and if it then died, the next coordinator could decide otherwise.
+//
+// A partition's new leader cannot know which connections a coordinator has given up. So it refuses each
+// producer's first marker once: only a coordinator that still waits for the answer sends it again.
 package lifecycle
