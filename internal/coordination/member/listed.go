@@ -21,7 +21,7 @@ const (
 )
 
 // listedHasData reports whether the server of a server.N line answers clients, and may have data. If the line has no
-// client port, this member's own is the best guess.
+// client port, this member's own is the best guess, and the first one of the usual series 2181, 2182, …
 func (c *Config) listedHasData(ctx context.Context, line string) bool {
 	listed, reason := memberlist.ParseMember(line)
 	if reason != "" {
@@ -41,6 +41,8 @@ func (c *Config) listedHasData(ctx context.Context, line string) bool {
 		return false
 	case c.ClientAddr == "": // this member has no keys of a client
 		return listensElsewhere(ctx, net.JoinHostPort(host, port))
+	case len(port) == 4 && port > "2181" && port < "2190" && showsData(ctx, net.JoinHostPort(host, "2181")):
+		return true
 	}
 	return showsData(ctx, net.JoinHostPort(host, port))
 }

@@ -91,7 +91,7 @@ func (t *Transport) serve(conn net.Conn) error {
 	return t.serveStream(conn, h)
 }
 
-// isProtected reports whether an accepted connection proves as much of its other end as a dialled one does. Only then may
+// isProtected reports whether an accepted connection has the encryption and the login of a dialled one. Only then may
 // this member send data on it.
 func (t *Transport) isProtected(conn net.Conn) bool {
 	return t.encryption.isMutual(conn) && t.login.isMutual()

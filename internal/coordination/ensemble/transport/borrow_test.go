@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -46,5 +47,11 @@ func TestWhichConnectionsAreBorrowed(t *testing.T) {
 		if lent != test.want || transport.lentBy(2) != nil {
 			t.Errorf("%s: borrowed: %v", name, lent)
 		}
+	}
+}
+
+func TestTLSWithoutAClientCertificateIsBorrowed(t *testing.T) {
+	if e := (&encryption{Security: &Security{}}); !e.isMutual(tls.Server(nil, nil)) {
+		t.Error("members with ssl.quorum.clientAuth=none need a connection from each side")
 	}
 }

@@ -71,8 +71,9 @@ func (e *encryption) permits(conn net.Conn, addresses ...string) bool {
 	})
 }
 
-// isMutual reports whether an accepted connection has TLS and a certificate, if this member dials with TLS.
+// isMutual reports whether an accepted connection has TLS, if this member dials with TLS. Whether a member needs a
+// certificate is up to ssl.quorum.clientAuth, as in ZooKeeper.
 func (e *encryption) isMutual(conn net.Conn) bool {
-	secured, ok := conn.(*tls.Conn)
-	return e == nil || e.DialPlain || ok && len(secured.ConnectionState().PeerCertificates) > 0
+	_, secured := conn.(*tls.Conn)
+	return e == nil || e.DialPlain || secured
 }
