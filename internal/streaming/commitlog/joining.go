@@ -13,12 +13,33 @@ import (
 // itself, before a restart, or the folder is left over from a former replica. That one can have keys whose tombstones
 // are gone, or the only copy of some records, so it must not be continued. The empty file replica-joining tells them apart.
 
-// IsLeftover reports whether the log has records that are not from a reassignment in progress.
-func (l *Log) IsLeftover() bool { return !l.joining.exists.Load() && l.EndOffset() > l.StartOffset() }
+// upgradeMs is for how long a copy without that file can be the work of Apache's broker, or of an earlier version.
+const upgradeMs = 3_600_000
+
+// IsLeftover reports whether a log has records that a reassignment in a leader epoch must not continue. While this broker
+// was down, one move may have ended and another begun. So a log from before the start must be younger than any
+// tombstone that it could have missed.
+func (m *Manager) IsLeftover(l *Log, epoch cluster.LeaderEpoch) bool {
+	marked, config := l.joining.exists.Load(), l.location.config.Load()
+	switch {
+	case l.EndOffset() <= l.StartOffset():
+		return false
+	case l.joiningKnown.Load(), marked && !config.Compact:
+		return !marked
+	case marked:
+		info, err := l.location.files.fs.Stat(l.location.filePath(joiningName))
+		return err != nil || m.nowMs()-info.ModTime().UnixMilli() >= config.Compaction.DeleteRetentionMs
+	}
+	segments := l.published.view().segments
+	written, err := segments[len(segments)-1].writtenMs()
+	age := m.nowMs() - written
+	last, _ := l.LastEpoch()
+	return err != nil || age < 0 || age > upgradeMs || config.Compact || l.OnlyCopy() || epoch.FollowsGap(last)
+}
 
 // SetJoining notes whether a reassignment is adding this replica. The calls must not overlap.
 func (l *Log) SetJoining(joining bool) {
-	if l.joining.exists.Load() == joining {
+	if l.joiningKnown.Store(true); l.joining.exists.Load() == joining {
 		return
 	}
 	l.writer.Lock()

@@ -24,10 +24,11 @@ type Log struct {
 	synced    syncer    // how much has been fsynced
 	examiner  examiner  // finds the damage in a suspected segment
 
-	begin   epochBegin
-	removed truncations
-	topicID topicID
-	joining markerFile // see joining.go
+	begin        epochBegin
+	removed      truncations
+	topicID      topicID
+	joining      markerFile  // see joining.go
+	joiningKnown atomic.Bool // this process has called SetJoining
 
 	// moving is held during each step of a move to another log directory. It is taken first.
 	moving sync.Mutex

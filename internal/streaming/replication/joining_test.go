@@ -9,14 +9,17 @@ import (
 
 func TestAMoveContinuesOnlyItsOwnCopy(t *testing.T) {
 	for name, test := range map[string]struct {
-		joining, cancelled, restarted, onlyCopy, wantAside bool
+		joining, cancelled, restarted, onlyCopy, compacted, wantAside bool
 	}{
-		"a replica that has missed its removal": {wantAside: true},
-		"a kept folder":                         {restarted: true, wantAside: true},
-		"the only copy":                         {restarted: true, onlyCopy: true, wantAside: true},
-		"the copy of a cancelled move":          {joining: true, restarted: true, cancelled: true, wantAside: true},
-		"its own copy":                          {joining: true},
-		"its own copy after a restart":          {joining: true, restarted: true},
+		"a replica that has missed its removal":  {wantAside: true},
+		"a kept folder":                          {restarted: true, cancelled: true, wantAside: true},
+		"a compacted one, just after the start":  {restarted: true, compacted: true, wantAside: true},
+		"a copy that may have missed tombstones": {joining: true, restarted: true, compacted: true, wantAside: true},
+		"the copy of an earlier version":         {restarted: true},
+		"the only copy":                          {restarted: true, onlyCopy: true, wantAside: true},
+		"the copy of a cancelled move":           {joining: true, restarted: true, cancelled: true, wantAside: true},
+		"its own copy":                           {joining: true},
+		"its own copy after a restart":           {joining: true, restarted: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTestCluster(t, 2, nil)
@@ -36,6 +39,7 @@ func TestAMoveContinuesOnlyItsOwnCopy(t *testing.T) {
 			}
 			if test.restarted {
 				c.stopCleanly(1)
+				c.topic.Compact, c.topic.Compaction.DeleteRetentionMs = test.compacted, 0
 				c.restart(1)
 			}
 			b := c.brokers[1]

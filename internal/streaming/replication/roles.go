@@ -176,16 +176,10 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 		m.fetchers.rename(next.host, cluster.TopicID{})
 		return nil
 	}
-	if next.host == nil && m.knowsLaterEpoch(tp, id, next.assignment.LeaderEpoch) {
-		return kerr.StaleControllerEpoch
-	}
-	if log := m.config.Logs.Get(tp); log != nil && startsCopy(m.config.Self, &next.assignment) && log.IsLeftover() {
-		if err := m.setAside(tp, current, func() error { return m.config.Logs.SetLeftoverAside(tp, next.assignment.LeaderEpoch) }); err != nil {
-			return err
-		}
-		next.host = nil
-	}
 	if next.host == nil {
+		if m.knowsLaterEpoch(tp, id, next.assignment.LeaderEpoch) {
+			return kerr.StaleControllerEpoch
+		}
 		if next.host, err = w.hostNew(tp, id, createdJustNow(m.config.Self, state)); err != nil {
 			return err
 		}
@@ -194,6 +188,12 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 		if err := next.host.setTopicID(id); err != nil {
 			return err
 		}
+	}
+	if epoch := next.assignment.LeaderEpoch; startsCopy(m.config.Self, &next.assignment) && m.config.Logs.IsLeftover(next.host.log, epoch) {
+		if err := m.setAside(tp, current, func() error { return m.config.Logs.SetLeftoverAside(tp, epoch) }); err != nil {
+			return err
+		}
+		return w.decidePartition(topic, id, state, code)
 	}
 	next.host.setJoining(slices.Contains(next.assignment.Adding, m.config.Self))
 	if decision == partition.BecomeLeader {
