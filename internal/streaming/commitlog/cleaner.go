@@ -165,7 +165,7 @@ func (c *cleaner) due(logs iter.Seq[*Log]) []*cleaning {
 		if l.future.Load() != nil { // the move would have to copy the new segments
 			continue
 		}
-		rollIfFull(l)
+		rollForRoom(l)
 		cleaning, err := planCleaning(l, now.UnixMilli())
 		switch {
 		case err != nil:

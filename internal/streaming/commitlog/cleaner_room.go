@@ -33,10 +33,10 @@ func policyForRoom(l *Log) compaction.Policy {
 	return policy
 }
 
-// rollIfFull gives a large active segment to the cleaner. On a full disk, no append would close it.
-func rollIfFull(l *Log) {
+// rollForRoom gives a large active segment to the cleaner while its copy still fits.
+func rollForRoom(l *Log) {
 	const worthASegment = 256 << 10
-	if l.location.dir().IsFull() && float64(l.published.view().activeSize) > max(worthASegment, urgentRatio*float64(l.Size())) {
+	if isShortOfRoom(l) && float64(l.published.view().activeSize) > max(worthASegment, urgentRatio*float64(l.Size())) {
 		if l.closeActiveSegment() == nil {
 			_ = l.Flush() // the failure is recorded and reported
 		}

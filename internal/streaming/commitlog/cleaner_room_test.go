@@ -65,9 +65,11 @@ func TestATombstoneOutlastsASegmentThatIsPassedOver(t *testing.T) {
 
 // Each segment stays mostly current, so no copy would fit into the reserve.
 func TestCompactionBeginsWhileItsCopiesFit(t *testing.T) {
-	m, _, write := tableOnSmallVolume(t, vfs.NewMem(), 120_000)
-	for i := range 60 {
-		write(fmt.Sprint("row", i%12, "-"), 10, 10) // fails if the disk is full
-		m.Compact()
+	for segmentBytes, rows := range map[int64]int{120_000: 12, 1 << 30: 5} {
+		m, _, write := tableOnSmallVolume(t, vfs.NewMem(), segmentBytes)
+		for i := range 60 {
+			write(fmt.Sprint("row", i%rows, "-"), 10, 10) // fails if the disk is full
+			m.Compact()
+		}
 	}
 }

@@ -71,6 +71,18 @@ func TestRealVolumesFillUp(t *testing.T) {
 	}
 }
 
+func TestRealVolumesShowPlansTheirRoom(t *testing.T) {
+	m, mount := onRealVolume(t, "300M", "mkfs.xfs -q")
+	_, room := vfs.VolumeSize(mount)
+	l := openLog(t, m, DefaultLogConfig())
+	for l.Size() < 70<<20 {
+		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 5, strings.Repeat("x", 120_000)))
+	}
+	if used := room - l.location.dir().Volume().Usable; used > l.Size()*11/10 {
+		t.Errorf("%d bytes seem to take %d", l.Size(), used)
+	}
+}
+
 func TestRealVolumesRunOutOfInodes(t *testing.T) {
 	for _, takenBy := range []string{"segments", "logs", "another program"} {
 		m, mount := onRealVolume(t, "32M", "mkfs.ext4 -q -N 256")

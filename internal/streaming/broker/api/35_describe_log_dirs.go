@@ -103,13 +103,15 @@ func (h *partitionHandlers) describeLogDir(dir string, topics []kmsg.DescribeLog
 		return answer
 	}
 	answer.Topics = topics
-	volume, answered := h.volumes.describe(dir, readVolume)
+	volume, answered := h.volumes.describe(dir, h.readVolume)
 	answer.TotalBytes, answer.UsableBytes = volume.totalBytes, volume.usableBytes
 	if withStrays && answered {
 		h.addStrays(&answer)
 	}
 	if space, known := h.logs.Directories().Space(answer.Dir); known && withSpace {
-		space.Volume = volume.id
+		if space.Volume = volume.id; volume.corrected && !space.Full {
+			space.RoomBytes = max(volume.usableBytes-space.ReserveBytes, 0)
+		}
 		data, _ := json.Marshal(space) // numbers and strings cannot fail
 		answer.UnknownTags.Set(cluster.DiskSpaceTag, data)
 	}

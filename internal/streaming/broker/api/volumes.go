@@ -1,6 +1,7 @@
 package api
 
 import (
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -13,13 +14,20 @@ const volumeWait = time.Second
 
 // volume is the file system of a log directory. Sizes that are unknown are -1.
 type volume struct {
+	corrected               bool // see logdir.Directory.Volume
 	totalBytes, usableBytes int64
 	id                      string
 }
 
-func readVolume(dir string) volume {
+func (h *partitionHandlers) readVolume(dir string) volume {
 	total, usable := vfs.VolumeSize(dir)
-	return volume{total, usable, vfs.VolumeID(dir)}
+	path, _ := filepath.Abs(dir) // without it, no directory is found
+	if d := h.logs.Directories().Find(path); d != nil {
+		if found := d.Volume(); found.Speculates {
+			return volume{totalBytes: total, usableBytes: found.Usable, id: vfs.VolumeID(dir), corrected: true}
+		}
+	}
+	return volume{totalBytes: total, usableBytes: usable, id: vfs.VolumeID(dir)}
 }
 
 // volumes asks file systems that may hang, as NFS does without its server. Requests share one call for each

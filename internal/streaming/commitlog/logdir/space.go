@@ -206,6 +206,15 @@ func (d *Directory) readVolume(reserve int64, written bool) vfs.Volume {
 	return volume
 }
 
+// Volume measures the volume for a plan. Its free bytes always include those that XFS takes back.
+func (d *Directory) Volume() vfs.Volume {
+	volume := vfs.VolumeOf(d.FS, d.Path)
+	if volume.Speculates && d.Speculative != nil {
+		volume.Usable += d.Speculative()
+	}
+	return volume
+}
+
 func inodeReserve(v vfs.Volume) int64 { return min(v.Inodes/reserveShare, inodeReserveMax) }
 
 // ClaimFiles is called before a new segment or log. The directory is full when less than the reserve of inodes is free.
