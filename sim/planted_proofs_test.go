@@ -16,6 +16,12 @@ var (
 		Caught:  anything,
 		Because: "a consumer that begins there reads records again",
 	}, {
+		Name:    "commits are not checked",
+		Edits:   always(inGroup+"classic/offsets.go", "g.checkCommit(now, r); code != nil", "g.checkCommit(now, r); code != nil && !planted(BUG)"),
+		Caught:  append([]string{"stale-commit"}, anything...),
+		Test:    "internal/streaming/group/classic.TestCommits",
+		Because: "members that were replaced move the offsets",
+	}, {
 		Name:    "followers lead",
 		Edits:   when(inReplication+"roles.go", "decision == partition.BecomeLeader", "true"),
 		Caught:  append([]string{"one-leader-per-epoch"}, anything...),
@@ -151,7 +157,7 @@ var streamingProofs = map[string]string{
 	"reassignment-early":       "a reassignment is completed with one new replica in sync",
 	"recovery":                 "checkpoints are replaced without fsync",
 	"session-life":             "a copy of a broker closes the saved session",
-	"stale-commit":             "a commit of another generation is taken",
+	"stale-commit":             "commits are not checked",
 	"stale-generation":         "a sync of another generation is answered",
 	"state-node":               "an election keeps its epoch",
 	"transaction-early":        "offset commit answered before it is replicated",

@@ -41,7 +41,7 @@ var witnessBugs = []mutant.Bug{
 	{
 		Name:    "followers count as witnesses",
 		Edits:   when(inHealth+"view.go", "!r.Follower", "true"),
-		Test:    "internal/streaming/health.TestFollowersAloneShowOnlyBrokenLinks",
+		Test:    "internal/streaming/health.TestReportsOfFollowersAreNoVotes",
 		Because: "three brokers that are cut off report all their leaders, and then no verdict holds",
 	},
 	{

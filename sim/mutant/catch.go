@@ -51,8 +51,8 @@ const (
 )
 
 var (
-	failureLine   = regexp.MustCompile(`(?m)^seed (\d+) commit \S+: ([a-z-]+): (.*)$`)
-	invariantCall = regexp.MustCompile(`\.Fail\("([a-z-]+)"`)
+	failureLine   = regexp.MustCompile(`(?m)^seed (\d+) commit \S+: ([a-z0-9-]+): (.*)$`)
+	invariantCall = regexp.MustCompile(`\.Fail\("([a-z0-9-]+)"`)
 )
 
 // Catch plants the bugs into the module at root, and fails for each one that is not caught. It tries
