@@ -70,6 +70,21 @@ func (r *Request) Tied(stays func(cluster.TopicPartition) bool) bool {
 	return r.conn != nil && r.conn.isTied(stays)
 }
 
+// DrainIfTied ends a tied connection for the client, and reports whether it is one. The requests on their way are still
+// read, because a producer with acks=0 does not repeat them. This request still needs its answer.
+func (r *Request) DrainIfTied(stays func(cluster.TopicPartition) bool) bool {
+	if !r.Tied(stays) {
+		return false
+	}
+	if c := r.conn; !c.draining.Swap(true) {
+		if tcp, ok := socket.Innermost(c.socket).(interface{ CloseWrite() error }); ok {
+			_ = tcp.CloseWrite() // fails if it is closed already
+		}
+		time.AfterFunc(time.Second, c.disconnect) // for a client that never reads
+	}
+	return true
+}
+
 func (c *conn) isTied(stays func(cluster.TopicPartition) bool) bool {
 	tp := c.tied.Load()
 	return tp != nil && stays(*tp)

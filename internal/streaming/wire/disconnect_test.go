@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -58,6 +59,28 @@ func TestAnOrderlyDisconnectionResetsOnlyConnectionsWithoutAResponse(t *testing.
 		server.DisconnectOrderly(nil)
 		if _, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, io.EOF) != answered {
 			t.Errorf("answered: %v; the connection ends with %v", answered, err)
+		}
+	}
+}
+
+func TestADrainedConnectionEndsAfterItsRequests(t *testing.T) {
+	read, stays := make(chan bool, 3), func(cluster.TopicPartition) bool { return true }
+	conn, err := net.Dial("tcp", startServer(t, ServerOptions{}, func(s *Server) {
+		s.Handle(keyMetadata, 0, 12, func(r *Request) {
+			r.Tie(cluster.TopicPartition{}, stays)
+			read <- r.DrainIfTied(stays)
+			r.NoReply()
+		})
+	}))
+	must.NoError(t, err)
+	defer conn.Close()
+	_, _ = conn.Write(bytes.Repeat(encodedRequest(kmsg.NewPtrMetadataRequest()), cap(read)))
+	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("the connection ends with %v", err)
+	}
+	for range cap(read) {
+		if !<-read {
+			t.Error("it is not tied")
 		}
 	}
 }

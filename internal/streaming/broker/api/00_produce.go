@@ -287,7 +287,7 @@ func (p *produce) answerNothing(results []replication.AppendResult) {
 	for i := range results {
 		failed = failed || results[i].Err != nil
 	}
-	if failed {
+	if failed && !p.request.DrainIfTied(p.h.replicas.Irreplaceable) {
 		p.request.CloseConnection()
 		return
 	}
