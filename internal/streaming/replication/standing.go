@@ -30,6 +30,9 @@ type standing struct {
 // off loses the records of that time.
 const unconfirmedMax = 25 * time.Millisecond
 
+// apacheSession is the length of a cut after which Kafka replaces a leader, too.
+const apacheSession = 20 * time.Second
+
 // contestedWaits is after how many times FollowerSilenceMax the controller has acted on broken links, if it ever does.
 const contestedWaits = 6
 
@@ -86,9 +89,14 @@ func (h *hosted) holdLocked(d doubt) time.Duration {
 	}
 	now, unconfirmed := m.now(), time.Duration(math.MaxInt64)
 	for _, id := range h.replica.ISR() {
-		if id != m.config.Self {
-			unconfirmed = min(unconfirmed, m.activity.unconfirmedFor(id, now))
+		if id == m.config.Self {
+			continue
 		}
+		late := m.activity.unconfirmedFor(id, now)
+		if status.Supported && slices.Contains(status.Silent, id) && late > unconfirmedMax && late < apacheSession {
+			return wait // this one may have the ensemble, and be elected
+		}
+		unconfirmed = min(unconfirmed, late)
 	}
 	switch {
 	case unconfirmed <= unconfirmedMax+3*status.RoundTrip:

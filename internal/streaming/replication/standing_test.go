@@ -169,6 +169,7 @@ func TestAcks1WaitsOnlyWhileTheLeaderMayBeCutOff(t *testing.T) {
 		"they are far away":                     {health.Status{Lease: time.Hour, RoundTrip: time.Minute}, time.Second, time.Second, false},
 		"they have failed, not the leader":      {trusted, 20 * time.Minute, 20 * time.Minute, false},
 		"only the links to them are broken":     {health.Status{Lease: time.Hour, Contested: true}, 20 * time.Minute, 20 * time.Minute, true},
+		"it is away together with a follower":   {health.Status{Lease: time.Hour, Standing: cluster.Doubtful, Supported: true, Silent: ids(3)}, 0, time.Second, true},
 		"the ensemble is away, too":             {supported, 20 * time.Minute, 20 * time.Minute, true},
 		"it is away, and one follower confirms": {supported, 0, 20 * time.Minute, false},
 	} {
