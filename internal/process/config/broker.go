@@ -51,6 +51,7 @@ type Broker struct {
 	ZooKeeperACLs                    bool              // only brokers can change the znodes that brokers create
 	HTTPAddress                      string            // "": no HTTP server
 	CruiseControl                    *CruiseControl    // nil: metric.reporters does not name it
+	ServiceAddress                   *ServiceAddress   // nil: all addresses belong to the machine
 	NewClusterID                     string            // "": random
 	InitialUsers                     map[string]string // SCRAM passwords by name, from the variables of a container
 
@@ -171,6 +172,7 @@ func ParseBroker(values map[string]string, strict bool) (*Broker, []Warning, err
 	b := &Broker{Values: s.values}
 	s.identity(b)
 	s.listeners(b)
+	s.serviceAddress(b)
 	s.zookeeper(b)
 	s.topics(b)
 	s.replication(b)
