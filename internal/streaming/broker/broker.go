@@ -28,6 +28,7 @@ import (
 	"understudy/internal/streaming/producerid"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
+	"understudy/internal/streaming/serviceaddress"
 	"understudy/internal/streaming/statemachine/host"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/leaders"
@@ -57,6 +58,7 @@ type Broker struct {
 	controller  *controller.Controller
 	witness     *witness.Witness
 	failedDials *witness.FailedDials
+	addresses   *serviceaddress.Keeper // nil without a service address
 
 	zk           *zkmode.Broker
 	configs      *registry.Changes
@@ -204,6 +206,9 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 		return err
 	}
 	b.newServer()
+	if err := b.takeServiceAddress(ctx); err != nil {
+		return err
+	}
 	if err := m.bind(); err != nil {
 		return err
 	}
@@ -371,6 +376,9 @@ func (b *Broker) startHandlers() {
 // brokers would wait for responses from it.
 func (b *Broker) checkPorts() error {
 	for _, endpoint := range b.config.Listeners {
+		if own := b.config.ServiceAddress; own != nil && own.Listener == endpoint.Listener {
+			continue // the machine does not have that address yet
+		}
 		if err := port.Check("listeners", endpoint.Address()); err != nil {
 			return err
 		}
@@ -527,6 +535,7 @@ func (b *Broker) startController() error {
 	b.witness = b.newWitness()
 	b.session.Follow(registration.Followers{Replicas: b.replicas, Controller: b.controller, Others: func(event zkclient.Event) {
 		b.witness.OnZkEvent(event)
+		b.addresses.OnZkEvent(event)
 		b.configs.OnEvent(event)
 		b.tokenChanges.OnEvent(event)
 		b.authorizer.OnEvent(event)
@@ -607,6 +616,7 @@ func (b *Broker) teardown(ctx context.Context) error {
 		_ = b.server.Close(closing)
 		cancel()
 	}
+	b.addresses.Stop()
 	b.session.Stop()
 	var err error
 	if b.logs != nil {

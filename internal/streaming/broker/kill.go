@@ -15,6 +15,7 @@ func (b *Broker) Kill() {
 	b.stop()
 	b.background.Stop()
 	b.witness.Stop()
+	b.addresses.Stop()
 	b.session.Stop()
 	b.session.Client().Abandon()
 	for _, listener := range b.listeners {

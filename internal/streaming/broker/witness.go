@@ -49,6 +49,7 @@ func (b witnessed) Apply(d *health.Decision) {
 	}
 	steppedAside := b.replicas.Standing() >= cluster.Isolated
 	b.replicas.SetStatus(d.Status)
+	b.moveServiceAddresses(d.Status.Standing)
 	switch standing := d.Status.Standing; { // clients would wait for requests that cannot succeed, until their own timeouts
 	case standing == cluster.Isolated && !steppedAside:
 		b.server.DisconnectOrderly(b.replicas.Irreplaceable)

@@ -94,6 +94,9 @@ func (w *Witness) Stop() {
 	}
 }
 
+// View returns the health of the cluster, as last read.
+func (w *Witness) View() *health.View { return w.view.Load() }
+
 // Verdict returns the unresponsive brokers, as last read.
 func (w *Witness) Verdict() journal.Verdict { return w.view.Load().Verdict }
 

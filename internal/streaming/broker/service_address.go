@@ -1,0 +1,42 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"understudy/internal/platform/metric"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/serviceaddress"
+)
+
+// takeServiceAddress follows the recovery of the logs, during which another broker still refuses the clients.
+func (b *Broker) takeServiceAddress(ctx context.Context) (err error) {
+	own := b.config.ServiceAddress
+	if own == nil {
+		return nil
+	}
+	inside, _ := (&cluster.Broker{Endpoints: b.config.AdvertisedListeners}).Endpoint(b.config.InterBrokerListener)
+	b.addresses, err = serviceaddress.Start(ctx, serviceaddress.Config{
+		Self: b.id, Address: own.Address, InterBroker: inside, Command: own.Command, CommandTimeout: own.CommandTimeout,
+		Store: b.registry, Clients: b.server.ClientsAt, Logger: b.logger,
+	})
+	if err != nil {
+		return fmt.Errorf("understudy.service.address.listener: cannot take %s: %w", own.Address.Addr(), err)
+	}
+	return nil
+}
+
+func (b *Broker) moveServiceAddresses(standing cluster.Standing) {
+	if b.addresses != nil {
+		b.addresses.Follow(serviceaddress.Health{View: b.witness.View(), Epoch: b.Epoch(), InTouch: b.hasEnsemble() && standing != cluster.Isolated})
+	}
+}
+
+func (b *Broker) serviceAddressMetrics() (list []metric.Metric) {
+	for _, a := range b.addresses.Held() {
+		list = append(list, gauge("understudy_service_address_held", 1,
+			metric.Label{Name: "address", Value: a.Address.Addr().String()}, metric.Label{Name: "owner", Value: strconv.Itoa(int(a.Owner))}))
+	}
+	return list
+}
