@@ -24,6 +24,8 @@ type Overview struct {
 	Waves []Wave
 	// Unreachable are the pairs of brokers that cannot connect now.
 	Unreachable []Unreachable
+	// Displaced are the service addresses that are not with their owners.
+	Displaced []Holding
 	// Unresponsive are the registered brokers that do not answer now.
 	Unresponsive Verdict
 	// Evidence is for Explain and ExplainLast. The ensemble does not have it.

@@ -53,5 +53,8 @@ func (o *Overview) appendUnreachable(text string) string {
 			text += o.Unreachable[i].String() + " " + o.Unreachable[i].Remedy() + "\n"
 		}
 	}
+	for _, holding := range o.Displaced {
+		text += holding.String() + "\n"
+	}
 	return text
 }

@@ -149,6 +149,9 @@ func (r *Registry) Overview(ctx context.Context) (*journal.Overview, error) {
 	if o.Unreachable, err = r.Unreachable(ctx); err != nil {
 		return nil, err
 	}
+	if o.Displaced, err = r.DisplacedAddresses(ctx); err != nil {
+		return nil, err
+	}
 	if o.ClusterID, err = r.KnownClusterID(ctx); err != nil {
 		return nil, err
 	}

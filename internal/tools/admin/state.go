@@ -39,6 +39,7 @@ type ClusterState struct {
 	Spaces      []DirSpace
 	Members     []MemberState
 	Unreachable []journal.Unreachable // running brokers that others cannot connect to
+	Displaced   []journal.Holding     // service addresses that are not with their owners
 	Deletions   map[int32][]string    // the topics whose deletion waits for a broker that is down or replaced
 	Hidden      []string              // what the user may not see
 	Sight       Sight                 // whether Topics has all topics
@@ -292,6 +293,9 @@ func (s *ClusterState) readReports(ctx context.Context, brokers *Client, ensembl
 	znodes := registry.New(client, slog.New(slog.DiscardHandler))
 	var connections error
 	s.Unreachable, connections = znodes.Unreachable(ctx)
+	if connections == nil {
+		s.Displaced, connections = znodes.DisplacedAddresses(ctx)
+	}
 	verdict, silences := znodes.Unresponsive(ctx)
 	if silences == nil {
 		s.renewVerdict(verdict)

@@ -36,7 +36,8 @@ func (s *snapshot) headline() *headline {
 	// The notes are about the members that doctor was given.
 	more := slices.DeleteFunc(doctor.CheckEnsemble(s.members), func(f doctor.Finding) bool { return f.Severity == doctor.Note })
 	if past != nil {
-		more = slices.Concat(more, doctor.CheckUnresponsive(past.unresponsive), doctor.CheckConnections(past.unreachable, past.unresponsive), past.brokenLinks)
+		more = slices.Concat(more, doctor.CheckUnresponsive(past.unresponsive), doctor.CheckConnections(past.unreachable, past.unresponsive), past.brokenLinks,
+			doctor.CheckServiceAddresses(past.displaced))
 	}
 	lossy := past.events(s.sees(), topMax, func(e *event) bool { return e.Rule.Lossy() && time.Since(e.At) < journal.Recent })
 	for _, e := range lossy {

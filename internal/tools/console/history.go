@@ -23,6 +23,7 @@ type history struct {
 	recorded     []event // of the waves, newest first
 	unrecorded   []event // after them: elections that only the states of partitions reveal
 	unreachable  []journal.Unreachable
+	displaced    []journal.Holding
 	unresponsive journal.Verdict
 	brokenLinks  doctor.Findings
 	doubt        string // see journal.Account
@@ -98,6 +99,9 @@ func (s *snapshot) readHistory(ctx context.Context, session *zkclient.Client) (h
 		return nil, err
 	}
 	h.brokenLinks = doctor.CheckLinks(brokerIDs(present.Brokers), h.unresponsive, silences)
+	if h.displaced, err = reg.DisplacedAddresses(ctx); err != nil {
+		return nil, err
+	}
 	h.unreachable, err = reg.Unreachable(ctx)
 	return h, err
 }
