@@ -239,7 +239,12 @@ func measureClients(ctx context.Context, r *run, f fault, c cast, short []string
 			fmt.Printf("    %-58s %8s %8s %8s %8s\n", client.name, ms(gap.minimum), ms(gap.median), ms(gap.p99), ms(gap.maximum))
 		}
 	}
-	_, finishErr := t.Load.Finish(context.WithoutCancel(ctx))
+	finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryBound)
+	defer cancel()
+	account, finishErr := t.Load.Finish(finishing)
+	if !account.Clean() {
+		finishErr = errors.Join(finishErr, fmt.Errorf("the account is not clean: %v", account.Examples))
+	}
 	return errors.Join(err, finishErr)
 }
 

@@ -43,6 +43,8 @@ type cast struct {
 	brokers *fleet.Program
 	title   string
 	count   int // rounds of each fault
+	// serviceAddresses gives each broker one. It needs the network of package rig.
+	serviceAddresses bool
 }
 
 // The names of the casts, for --cast.
@@ -65,6 +67,10 @@ var faults = []fault{
 		wanted: notController, silence: frozen(followingMember)},
 	{name: "machine-leading", what: "the same, and they are the controller and the coordinators' leader", target: "median < 1000",
 		wanted: isController, silence: frozen(leadingMember)},
+	{name: "power", what: "a leader and a coordinator freeze and lose their network", target: "median < 500", rigged: true,
+		wanted: notController, silence: unplugged(followingMember)},
+	{name: "power-leading", what: "the same, and they are the controller and the coordinators' leader", target: "median < 1000", rigged: true,
+		wanted: isController, silence: unplugged(leadingMember)},
 	{name: "zone", what: "SIGSTOP of one zone of three, with its brokers and its coordinator", target: "p99 < 1000", zoned: true, round: loseZone},
 	{name: "disk", what: "a leader's disk hangs (60000: it never ended)", target: "median < 1500", rigged: true,
 		wanted: notController, silence: hangingDisk(noMember)},
@@ -89,6 +95,7 @@ func failoverCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&options.only, "only", nil, "the faults to measure: "+strings.Join(names, ", ")+"; all without it")
 	cmd.Flags().BoolVar(&options.clients, "clients", false, "measure what five projects' clients notice (needs java, mvn, python3 and npm)")
 	cmd.Flags().StringSliceVar(&options.short, "short-timeouts", nil, "with --clients: who gets short timeouts in place of the defaults: producer, consumer")
+	cmd.Flags().BoolVar(&options.serviceAddresses, "service-addresses", false, "clients reach our brokers at service addresses, in the faults that need root")
 	cmd.Flags().StringVar(&options.zones.layout, "zones", "abcabcabc", "for the fault zone: a letter for each broker, in the order of their ids")
 	cmd.Flags().BoolVar(&options.zones.noRacks, "no-racks", false, "for the fault zone: do not set broker.rack")
 	cmd.Flags().StringVar(&options.keep, "dir", "", "keep configuration, data and logs here")
@@ -104,18 +111,19 @@ type failoverOptions struct {
 	only, casts, short []string
 	keep               string
 	clients            bool
+	serviceAddresses   bool
 	zones              zones
 }
 
 // theCasts lists the combinations of servers. Those that others are compared with come first.
 func (o *failoverOptions) theCasts(r *run) []cast {
 	ours := fleet.Understudy(r.binary, "debug") // its log has the phases
-	all := []cast{{oursOnOurs, ours, ours, "understudy", o.count}}
+	all := []cast{{oursOnOurs, ours, ours, "understudy", o.count, o.serviceAddresses}}
 	if apache := r.peer(); apache != nil {
-		all = append([]cast{{apacheOnApache, apache, apache, "Apache Kafka on Apache ZooKeeper", o.peerCount}}, all...)
+		all = append([]cast{{apacheOnApache, apache, apache, "Apache Kafka on Apache ZooKeeper", o.peerCount, false}}, all...)
 		all = append(all,
-			cast{oursOnApache, apache, ours, "understudy's brokers on Apache ZooKeeper", o.count},
-			cast{apacheOnOurs, ours, apache, "Apache Kafka on understudy's coordinators", o.peerCount})
+			cast{oursOnApache, apache, ours, "understudy's brokers on Apache ZooKeeper", o.count, o.serviceAddresses},
+			cast{apacheOnOurs, ours, apache, "Apache Kafka on understudy's coordinators", o.peerCount, false})
 	}
 	return slices.DeleteFunc(all, func(c cast) bool { return len(o.casts) > 0 && !slices.Contains(o.casts, c.name) })
 }
@@ -281,6 +289,11 @@ func (c cast) stageIn(ctx context.Context, dir string, rigged bool, z zones) (_ 
 	}
 	if err := z.setRacks(t.Brokers); err != nil {
 		return nil, err
+	}
+	if rigged && c.serviceAddresses {
+		if err := t.Brokers.Each(t.network.GiveServiceAddress); err != nil {
+			return nil, err
+		}
 	}
 	if err := t.Start(ctx); err != nil {
 		return nil, err

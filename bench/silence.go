@@ -43,6 +43,18 @@ func frozen(with memberChoice) silence {
 	}
 }
 
+// unplugged is frozen for a machine whose kernel does not answer either.
+func unplugged(with memberChoice) silence {
+	return func(ctx context.Context, t *testbed, broker *fleet.Node) (begin, end func() error, err error) {
+		leader, err := t.EnsembleLeader()
+		nodes := append(with(t.Members, leader), broker)
+		cut := func(node *fleet.Node) error { return t.network.Cut(ctx, node, rig.Wholly) }
+		restore := func(node *fleet.Node) error { return t.network.Restore(context.WithoutCancel(ctx), node, rig.Wholly) }
+		begin = func() error { return errors.Join(nodes.Pause(), nodes.Each(cut)) }
+		return begin, func() error { return errors.Join(nodes.Each(restore), nodes.Resume()) }, err
+	}
+}
+
 func hangingDisk(with memberChoice) silence {
 	return func(ctx context.Context, t *testbed, broker *fleet.Node) (begin, end func() error, err error) {
 		leader, err := t.EnsembleLeader()

@@ -141,6 +141,15 @@ func (n *Network) inside(choose func(id int) *fleet.Program) func(id int) *fleet
 	}
 }
 
+// GiveServiceAddress adds a listener with a service address to a broker that has not started, and makes it its Addr.
+func (n *Network) GiveServiceAddress(broker *fleet.Node) error {
+	inside := broker.Addr
+	broker.Addr = fmt.Sprintf("%s.%d:9092", n.subnet, 200+broker.ID)
+	listeners := "PLAINTEXT://" + inside + ",CLIENTS://" + broker.Addr
+	return errors.Join(broker.Set("listeners", listeners), broker.Set("advertised.listeners", listeners),
+		broker.Set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CLIENTS:PLAINTEXT"), broker.Set("understudy.service.address.listener", "CLIENTS"))
+}
+
 // Cut drops a server's packets.
 func (n *Network) Cut(ctx context.Context, node *fleet.Node, which Direction) error {
 	return n.each(which, func(hook string) error {
