@@ -79,7 +79,7 @@ func (u *UnresponsiveBroker) String() string {
 const RemedyForFullDisk = "Lower retention.ms or retention.bytes of large topics, delete topics, move replicas, or enlarge the disk. " +
 	"retention.bytes frees only whole segments (segment.bytes), and nothing in compacted topics. " +
 	"Commits of offsets continue only while the reserve lasts. " +
-	"Delete only the files of other programs by hand. No restart is needed."
+	"Delete only the files of other programs by hand. Only offline replicas need a restart."
 
 // RemedyForCutOff follows the advice to start a broker. One that is cut off loses its registration, too.
 const RemedyForCutOff = "A broker that still runs is frozen or cut off from the coordinators: check its machine and network."

@@ -207,7 +207,7 @@ func checkLeaders(s *admin.ClusterState, g *partitionGroups) Findings {
 			return !s.Runs(id)
 		}))
 		remedy := "The last in-sync replicas run (" + back + "), but may lack records. If they have just started, wait. " +
-			"If they run with other disks or log.dirs than before, start them with their own."
+			"If they run with other disks or log.dirs than before, start them with their own. If their disks were full, make room and restart them."
 		if down := brokersOf(g.waiting, func(p *admin.Partition) []int32 { return s.NotRunning(p.Replicas) }); len(down) > 0 {
 			remedy = bringBack(s, down) + ". " + remedy
 		}

@@ -22,7 +22,8 @@ func checkSpace(spaces []admin.DirSpace, verdict journal.Verdict) Findings {
 		}
 		if s.FewInodes {
 			found.add(Warning, disk+" has few free inodes. Without them it is full, whatever bytes are free.",
-				"Delete topics or the files of other programs, lower retention.ms, or raise segment.bytes and segment.ms.")
+				"Delete topics or the files of other programs, lower retention.ms, or raise segment.bytes and segment.ms. "+
+					"If new replicas are offline, restart the broker afterwards.")
 		}
 		switch {
 		case slices.ContainsFunc(verdict, named):
