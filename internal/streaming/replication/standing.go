@@ -76,10 +76,14 @@ func (h *hosted) admit(origin commitlog.Origin) error {
 //
 // If no follower confirms, either they have failed or this broker is cut off. After FollowerSilenceMax the standing tells.
 func (h *hosted) holdLocked(d doubt) time.Duration {
-	m := h.m
-	if !h.replica.EnoughReplicas(h.minISR) { // the high watermark stands still
-		return 0
+	if !h.replica.EnoughReplicas(h.minISR) { // the high watermark stands still, so it ends no hold and settles no doubt
+		return min(h.holdForFollowersLocked(doubt{}), tickInterval)
 	}
+	return h.holdForFollowersLocked(d)
+}
+
+func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
+	m := h.m
 	status, wait := m.standing.status.Load(), m.config.FollowerSilenceMax
 	if d.concerns(h) {
 		return wait

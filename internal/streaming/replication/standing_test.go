@@ -187,3 +187,20 @@ func TestAcks1WaitsOnlyWhileTheLeaderMayBeCutOff(t *testing.T) {
 		}
 	}
 }
+
+func TestAcks1AlsoWaitsBelowMinInsyncReplicas(t *testing.T) {
+	c := newTestCluster(t, 3, func(config *Config) { config.FollowerSilenceMax = 10 * time.Minute })
+	c.topic.MinInsyncReplicas = 3
+	c.elect(t0, 1, ids(1, 2, 3), 1)
+	c.elect(t0, 1, ids(1, 2), 1)
+	m := c.brokers[1].manager
+	m.SetStatus(health.Status{Lease: time.Hour})
+	m.activity.answered(2, m.now()-partition.Instant(time.Second))
+	held := c.produce(1, t0, AcksLeader, "a")
+	if len(held) > 0 {
+		t.Error("it answers, although its follower could be elected")
+	}
+	if c.tell(2, t0); c.await(held).Err != nil {
+		t.Error("it refuses after the follower has confirmed")
+	}
+}
