@@ -63,7 +63,7 @@ type conn struct {
 
 	lastTimer  atomic.Pointer[time.Timer]             // see Request.DisconnectIfLast
 	tied       atomic.Pointer[cluster.TopicPartition] // see Request.Tie
-	draining   atomic.Bool                            // see Request.DrainIfTied
+	draining   atomic.Bool                            // see Request.Drain
 	librdkafka atomic.Bool
 
 	mu struct {

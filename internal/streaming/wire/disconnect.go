@@ -70,11 +70,11 @@ func (r *Request) Tied(stays func(cluster.TopicPartition) bool) bool {
 	return r.conn != nil && r.conn.isTied(stays)
 }
 
-// DrainIfTied ends a tied connection for the client, and reports whether it is one. The requests on their way are still
-// read, because a producer with acks=0 does not repeat them. This request still needs its answer.
-func (r *Request) DrainIfTied(stays func(cluster.TopicPartition) bool) bool {
-	if !r.Tied(stays) {
-		return false
+// Drain is CloseConnection for a producer with acks=0, which repeats nothing. The requests on their way are still read.
+func (r *Request) Drain() {
+	if r.carried != nil {
+		r.CloseConnection()
+		return
 	}
 	if c := r.conn; !c.draining.Swap(true) {
 		if tcp, ok := socket.Innermost(c.socket).(interface{ CloseWrite() error }); ok {
@@ -82,7 +82,7 @@ func (r *Request) DrainIfTied(stays func(cluster.TopicPartition) bool) bool {
 		}
 		time.AfterFunc(time.Second, c.disconnect) // for a client that never reads
 	}
-	return true
+	r.NoReply()
 }
 
 func (c *conn) isTied(stays func(cluster.TopicPartition) bool) bool {

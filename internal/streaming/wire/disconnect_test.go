@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -64,12 +65,11 @@ func TestAnOrderlyDisconnectionResetsOnlyConnectionsWithoutAResponse(t *testing.
 }
 
 func TestADrainedConnectionEndsAfterItsRequests(t *testing.T) {
-	read, stays := make(chan bool, 3), func(cluster.TopicPartition) bool { return true }
+	read := make(chan struct{}, 3)
 	conn, err := net.Dial("tcp", startServer(t, ServerOptions{}, func(s *Server) {
 		s.Handle(keyMetadata, 0, 12, func(r *Request) {
-			r.Tie(cluster.TopicPartition{}, stays)
-			read <- r.DrainIfTied(stays)
-			r.NoReply()
+			r.Drain()
+			read <- struct{}{}
 		})
 	}))
 	must.NoError(t, err)
@@ -79,8 +79,10 @@ func TestADrainedConnectionEndsAfterItsRequests(t *testing.T) {
 		t.Errorf("the connection ends with %v", err)
 	}
 	for range cap(read) {
-		if !<-read {
-			t.Error("it is not tied")
+		select {
+		case <-read:
+		case <-time.After(time.Minute):
+			t.Fatal("a request is dropped")
 		}
 	}
 }

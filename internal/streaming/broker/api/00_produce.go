@@ -287,7 +287,12 @@ func (p *produce) answerNothing(results []replication.AppendResult) {
 	for i := range results {
 		failed = failed || results[i].Err != nil
 	}
-	if failed && !p.request.DrainIfTied(p.h.replicas.Irreplaceable) {
+	// At a broker that has stepped aside, a client connects again, and may name its other partitions later.
+	if replicas := p.h.replicas; failed && (p.request.Tied(replicas.Irreplaceable) || replicas.Standing() != cluster.Trusted) {
+		p.request.Drain()
+		return
+	}
+	if failed {
 		p.request.CloseConnection()
 		return
 	}

@@ -44,7 +44,7 @@ func (h *Handlers) canAnswer(request *wire.Request, standing cluster.Standing) b
 	isolated := standing == cluster.Isolated
 	switch body := request.Body.(type) {
 	case *kmsg.MetadataRequest:
-		return (isolated || request.Tied(h.partitions.replicas.Irreplaceable)) && h.servesSomeOf(body.Topics)
+		return request.Tied(h.partitions.replicas.Irreplaceable) || isolated && h.servesSomeOf(body.Topics)
 	case *kmsg.FindCoordinatorRequest:
 		return isolated && !slices.ContainsFunc(coordinatorKeys(body), func(key string) bool {
 			tp, known := h.cluster.coordinatorPartition(body.CoordinatorType, key)
