@@ -55,7 +55,7 @@ func (b witnessed) Apply(d *health.Decision) {
 		b.server.DisconnectOrderly(b.replicas.Irreplaceable)
 	case standing == cluster.Excluded && (!steppedAside || d.FreeClients):
 		b.server.Disconnect(b.replicas.Irreplaceable)
-	case d.FreeReaders:
+	case d.FreeReaders && b.addresses == nil: // the holder of a service address frees them
 		b.server.DisconnectReaders()
 	}
 	for _, epoch := range d.Useless {
