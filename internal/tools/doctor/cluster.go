@@ -91,6 +91,7 @@ func checkDirectories(s *admin.ClusterState) Findings {
 // ownSettings are those that differ between brokers, as a prefix or a whole name.
 var ownSettings = []string{
 	"broker.", "node.id", "listener", "advertised.", "log.dir", admin.CordonedLogDirs, "understudy.http.address", "control.plane.",
+	"understudy.service.address.command",
 	"ssl.key", "sasl.jaas", "zookeeper.ssl.key",
 }
 
