@@ -190,7 +190,11 @@ func (e *elections) settle(parts []*partition, reason string, done func()) {
 }
 
 func (e *elections) settleAll(reason string, done func()) {
-	e.settle(e.partitionsOn(e.brokerIDs()...), reason, done)
+	mayChange := func(p *partition) bool { // a single replica leads until its broker has stopped
+		leader := e.brokers[p.state.Leader]
+		return !p.known || leader == nil || !leader.shuttingDown || len(p.assignment.Replicas) > 1
+	}
+	e.settle(filterPartitions(e.partitionsOn(e.brokerIDs()...), mayChange), reason, done)
 }
 
 func isExists(err error) bool { return errors.Is(err, registry.ErrNodeExists) }
