@@ -83,7 +83,7 @@ plain = {"id": 2**53 + 1, "note": "für dich", "gone": None, "price": 1.5, "tags
 token = "00000000-0000-0000-0000-00000000002a"
 sent = {**plain, "raw": b"\x00\xff", "at": datetime.datetime.fromtimestamp(1700000000, datetime.timezone.utc),
         "day": datetime.date(1970, 1, 3), "total": decimal.Decimal("2.58"), "token": uuid.UUID(token)}
-shown = {**plain, "raw": "\x00\xff", "at": 1700000000000, "day": 2, "total": "\x01\x02", "token": token}
+shown = {**plain, "raw": "\x00\xff", "at": 1700000000000, "day": 2, "total": 2.58, "token": token}
 write(order, sent, "avro", shown)
 write(avro({"type": "string"}), "text", "avro", "text")
 write(avro({"type": "bytes"}), b"ab", "avro", "ab")
