@@ -338,3 +338,16 @@ func TestASilentPeerCausesOneFlush(t *testing.T) {
 		t.Errorf("%d and %d flushes", f.at(1).flushes, f.at(2).flushes)
 	}
 }
+
+func TestLateAnswersContestALeaderBeforeAnyReport(t *testing.T) {
+	f := newFleet(t, 5)
+	f.cut = pairs("23 32 24 42")
+	for range longest {
+		if f.run(1); f.at(2).status.Contested {
+			break
+		}
+	}
+	if status := f.at(2).status; !status.Contested || len(status.Silent) > 0 || f.at(3).status.Contested {
+		t.Errorf("%+v, and at the other end %+v", status, f.at(3).status)
+	}
+}

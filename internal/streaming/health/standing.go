@@ -128,10 +128,11 @@ func (m *Monitor) conclude() {
 	m.standing, m.out.Status = status.Standing, status
 }
 
-// contested reports whether the links to several responsive brokers seem broken, or that to the controller.
+// contested reports whether the links to several responsive brokers seem broken, or that to the controller. A late
+// answer is enough: on a busy machine, a silence is reported only after seconds.
 func (m *Monitor) contested() bool {
 	cut := slices.DeleteFunc(slices.Clone(m.peers), func(p *Peer) bool {
-		return m.view.Verdict.Of(p.Epoch) != nil || !p.unheard && m.view.Links.Hears(p.ID, m.self)
+		return m.view.Verdict.Of(p.Epoch) != nil || m.hears(p) && p.waited < m.timeout && m.view.Links.Hears(p.ID, m.self)
 	})
 	return len(cut) > 1 || len(cut) == 1 && len(m.peers) > 1 && cut[0].ID == m.local.Controller
 }
