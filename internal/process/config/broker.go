@@ -57,6 +57,7 @@ type Broker struct {
 
 	LogDirs       []string
 	TieredStorage bool // remote.log.storage.system.enable: Apache's broker may have used it
+	Tiering       Tiering
 
 	NumPartitions            int32
 	DefaultReplicationFactor int16
@@ -168,7 +169,13 @@ func LoadBroker(path string, overrides []string, strict bool) (*Broker, []Warnin
 
 // ParseBroker checks the keys of a server.properties.
 func ParseBroker(values map[string]string, strict bool) (*Broker, []Warning, error) {
-	s := newSettings(brokerKeys, values, strict, "Kafka", otherBrokerKey)
+	s := newSettings(brokerKeys, values, strict, "Kafka", func(s *settings, name, value string) bool {
+		if isPluginKey(values, name) {
+			s.values[name] = value // see readPlugin
+			return true
+		}
+		return otherBrokerKey(s, name, value)
+	})
 	b := &Broker{Values: s.values}
 	s.identity(b)
 	s.listeners(b)
@@ -178,6 +185,7 @@ func ParseBroker(values map[string]string, strict bool) (*Broker, []Warning, err
 	s.replication(b)
 	s.network(b)
 	s.logs(b)
+	s.tiering(b, strict)
 	s.groups(b)
 	s.transactions(b)
 	s.reporters(b)

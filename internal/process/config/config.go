@@ -2,7 +2,7 @@
 // topics, and ZooKeeper's for the members of an ensemble (zoo.cfg). Each key appears once, as data: name, type,
 // default, bounds, whether it can change at run time, whether understudy supports it, and a line of
 // text. Parsing, checks, DescribeConfigs and a topic's effective settings all derive from these
-// tables (keys_broker.go, keys_topic.go, keys_zoo.go).
+// tables (keys_*.go).
 //
 // A check reports all problems together (Problems), each with the key, the value, the reason and
 // the remedy. A security setting that is not enforced is a problem: starting without the protection

@@ -29,6 +29,9 @@ type Running struct {
 	CordonedLogDirs       []string // entries of log.dirs, spelled as there
 	Cordoned              bool     // all of them are
 	AutoBalance           AutoBalance
+	RemoteCopyRate        int64 // these three replace the values in Tiering
+	RemoteFetchRate       int64
+	RemoteFetchWait       time.Duration
 }
 
 // AutoBalance says whether and how the controller moves replicas by itself.
@@ -50,6 +53,7 @@ func (b BrokerLayers) Running() Running {
 	perHost, _ := parseAddressLimits(s.str("max.connections.per.ip.overrides")) // checked with its bounds
 	cordoned, _ := s.cordonedLogDirs()
 	_, dirs := s.logDirs()
+	copyRate, fetchRate := s.remoteRates()
 	return Running{
 		UncleanLeaderElection: s.bool("unclean.leader.election.enable"),
 		MaxConnections:        s.int("max.connections"),
@@ -65,6 +69,9 @@ func (b BrokerLayers) Running() Running {
 		DiskReserveBytes:      s.whole("understudy.disk.reserve.bytes"),
 		CordonedLogDirs:       cordoned,
 		Cordoned:              len(cordoned) > 0 && len(cordoned) == len(dirs),
+		RemoteCopyRate:        copyRate,
+		RemoteFetchRate:       fetchRate,
+		RemoteFetchWait:       s.ms("remote.fetch.max.wait.ms"),
 		AutoBalance: AutoBalance{
 			Enabled:        s.bool("understudy.auto.balance.enable"),
 			DeadAfter:      s.ms("understudy.auto.balance.dead.broker.ms"),

@@ -172,7 +172,7 @@ func (s *settings) unknown(name, value string, strict bool) {
 // must not start.
 func protects(name string) bool {
 	for _, family := range []string{
-		"authorizer.", "enforce.auth.", "sasl.", "security.", "sessionRequireClientSASLAuth", "ssl.", "sslQuorum", "super.users", "zookeeper.set.acl", "zookeeper.ssl.",
+		"authorizer.", "encryption.", "enforce.auth.", "sasl.", "security.", "sessionRequireClientSASLAuth", "ssl.", "sslQuorum", "super.users", "zookeeper.set.acl", "zookeeper.ssl.",
 	} {
 		if strings.HasPrefix(name, family) {
 			return true

@@ -67,6 +67,21 @@ override wins over the file. A key that neither program knows is logged as a war
 	row(&page, "`listener.name.NAME.MECHANISM.sasl.jaas.config`", "", "text", "restart", "The [logins](security.md#passwords) by a mechanism.")
 	row(&page, "`listener.name.NAME.MECHANISM.connections.max.reauth.ms`", "connections.max.reauth.ms", "a whole number", "restart", "The same for one mechanism of a listener.")
 	page.WriteString(`
+## Tiered storage
+
+These are the keys of Aiven's plugin and of Apache's classes. A change needs a restart. Their other
+keys, such as those for caches and clients, are accepted without effect.
+
+| key | default | values | meaning |
+| --- | --- | --- | --- |
+`)
+	for _, p := range []plugin{aivenKeys, apacheKeys, metadataKeys} {
+		for _, k := range p.keys.ordered {
+			k.name = pluginPrefix(nil, p.prefixKey) + k.name
+			row(&page, k.code(), k.defaultValue(), k.values(), k.text)
+		}
+	}
+	page.WriteString(`
 ## Accepted without effect
 
 The broker starts and logs a warning with this text.

@@ -109,15 +109,6 @@ func topicProblems(effective, topic map[string]string) Problems {
 		problems.add("min.compaction.lag.ms", effective["min.compaction.lag.ms"], "is above max.compaction.lag.ms",
 			"give at most "+effective["max.compaction.lag.ms"])
 	}
-	if strings.EqualFold(effective["remote.storage.enable"], "true") {
-		problems.add("remote.storage.enable", "true", "there is no tiered storage", "remove it")
-	}
-	if local, all := whole("local.retention.ms"), whole("retention.ms"); local > all && all >= 0 || local == -1 && all != -1 {
-		problems.add("local.retention.ms", effective["local.retention.ms"], "is above retention.ms", "give at most "+effective["retention.ms"])
-	}
-	if local, all := whole("local.retention.bytes"), whole("retention.bytes"); local > all && all >= 0 || local == -1 && all != -1 {
-		problems.add("local.retention.bytes", effective["local.retention.bytes"], "is above retention.bytes", "give at most "+effective["retention.bytes"])
-	}
 	return problems
 }
 

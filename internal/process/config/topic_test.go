@@ -45,7 +45,6 @@ func TestValidateTopic(t *testing.T) {
 		{"retension.ms=1", "retension.ms=1: no such topic key; did you mean retention.ms?"},
 		{"log.retention.ms=1", "log.retention.ms=1: no such topic key; did you mean retention.ms?"},
 		{"max.compaction.lag.ms=5 min.compaction.lag.ms=6", "min.compaction.lag.ms=6: is above max.compaction.lag.ms; give at most 5"},
-		{"remote.storage.enable=true", "remote.storage.enable=true: there is no tiered storage; remove it"},
 		{"leader.replication.throttled.replicas=0:1,1:2", ""},
 		{"leader.replication.throttled.replicas=0-1", "leader.replication.throttled.replicas=0-1: not a list of replicas; give * or partition:broker,partition:broker"},
 	} {

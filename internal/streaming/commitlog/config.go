@@ -78,6 +78,10 @@ type LogConfig struct {
 	RetentionBytes    int64 // retention.bytes; negative: unlimited
 	FileDeleteDelayMs int64 // file.delete.delay.ms
 
+	Tiered              bool  // remote.storage.enable, unless the log is compacted; the next two count only then
+	LocalRetentionMs    int64 // local.retention.ms, with -2 resolved; negative: unlimited
+	LocalRetentionBytes int64 // local.retention.bytes, likewise
+
 	MaxMessageBytes   int32 // max.message.bytes, of a whole batch
 	MinInsyncReplicas int32 // min.insync.replicas; not used here, carried for replication
 
@@ -105,23 +109,25 @@ type LogConfig struct {
 // DefaultLogConfig returns Kafka's defaults.
 func DefaultLogConfig() LogConfig {
 	return LogConfig{
-		SegmentBytes:       1 << 30,
-		SegmentMs:          7 * 24 * 3600 * 1000,
-		SegmentIndexBytes:  10 << 20,
-		IndexIntervalBytes: 4096,
-		Delete:             true,
-		Compaction:         compaction.Policy{MinDirtyRatio: 0.5, MaxLagMs: math.MaxInt64, DeleteRetentionMs: 24 * 3600 * 1000},
-		RetentionMs:        7 * 24 * 3600 * 1000,
-		RetentionBytes:     -1,
-		FileDeleteDelayMs:  60_000,
-		MaxMessageBytes:    1048588,
-		MinInsyncReplicas:  1,
-		TimestampType:      record.CreateTime,
-		TimestampBeforeMs:  math.MaxInt64,
-		TimestampAfterMs:   math.MaxInt64,
-		Downconversion:     true,
-		FlushMessages:      math.MaxInt64,
-		FlushMs:            math.MaxInt64,
+		SegmentBytes:        1 << 30,
+		SegmentMs:           7 * 24 * 3600 * 1000,
+		SegmentIndexBytes:   10 << 20,
+		IndexIntervalBytes:  4096,
+		Delete:              true,
+		Compaction:          compaction.Policy{MinDirtyRatio: 0.5, MaxLagMs: math.MaxInt64, DeleteRetentionMs: 24 * 3600 * 1000},
+		RetentionMs:         7 * 24 * 3600 * 1000,
+		RetentionBytes:      -1,
+		LocalRetentionMs:    7 * 24 * 3600 * 1000,
+		LocalRetentionBytes: -1,
+		FileDeleteDelayMs:   60_000,
+		MaxMessageBytes:     1048588,
+		MinInsyncReplicas:   1,
+		TimestampType:       record.CreateTime,
+		TimestampBeforeMs:   math.MaxInt64,
+		TimestampAfterMs:    math.MaxInt64,
+		Downconversion:      true,
+		FlushMessages:       math.MaxInt64,
+		FlushMs:             math.MaxInt64,
 	}
 }
 

@@ -16,11 +16,20 @@ import (
 // deleteDelayMaxMs is a hundred years. Longer times overflow a time.Duration.
 const deleteDelayMaxMs = 100 * 365 * 24 * 3600 * 1000
 
+// asTotalRetention is the default of local.retention.ms and local.retention.bytes.
+const asTotalRetention = -2
+
 // Of returns the settings that follow from a valid value for each key (config.TopicValues).
 func Of(values map[string]string) commitlog.LogConfig {
 	whole := func(name string) int64 {
 		number, _ := strconv.ParseInt(values[name], 10, 64)
 		return number
+	}
+	local := func(total string) int64 {
+		if limit := whole("local." + total); limit != asTotalRetention {
+			return limit
+		}
+		return whole(total)
 	}
 	is := func(name string) bool { return strings.EqualFold(values[name], "true") }
 	policies := strings.Split(values["cleanup.policy"], ",")
@@ -41,6 +50,8 @@ func Of(values map[string]string) commitlog.LogConfig {
 		},
 		RetentionMs:           whole("retention.ms"),
 		RetentionBytes:        whole("retention.bytes"),
+		LocalRetentionMs:      local("retention.ms"),
+		LocalRetentionBytes:   local("retention.bytes"),
 		FileDeleteDelayMs:     min(whole("file.delete.delay.ms"), deleteDelayMaxMs),
 		MaxMessageBytes:       int32(whole("max.message.bytes")),
 		MinInsyncReplicas:     int32(whole("min.insync.replicas")),
@@ -54,6 +65,7 @@ func Of(values map[string]string) commitlog.LogConfig {
 		FlushMs:               whole("flush.ms"),
 		UncleanLeaderElection: is("unclean.leader.election.enable"),
 	}
+	c.Tiered = is("remote.storage.enable") && !c.Compact // as UnifiedLog.isRemoteLogEnabled
 	if values["message.timestamp.type"] == "LogAppendTime" {
 		c.TimestampType = record.LogAppendTime
 	}

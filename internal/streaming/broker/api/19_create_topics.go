@@ -124,7 +124,7 @@ func (h *topicAdmin) prepareTopic(ctx context.Context, creation *topicCreation, 
 	if err != nil {
 		return err
 	}
-	if err := config.ValidateTopic(overrides); err != nil {
+	if err := h.layers().CheckTopic(overrides); err != nil {
 		return refuseConfig(err)
 	}
 	creation.partitions, creation.factor = int32(len(assignment)), int16(len(assignment[0].Replicas))

@@ -110,7 +110,7 @@ func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, val
 		if err != nil {
 			return nil, err
 		}
-		if err := config.ValidateTopic(next); err != nil {
+		if err := h.layers().CheckTopic(next); err != nil {
 			return nil, refuseConfig(err)
 		}
 		return next, nil

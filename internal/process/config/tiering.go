@@ -1,0 +1,245 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"understudy/internal/platform/objectstore"
+)
+
+// Tiering has the fields of tiering.Config, which explains them.
+type Tiering = struct {
+	Enabled                              bool
+	Archive                              Archive
+	Interval, FetchWait                  time.Duration
+	CopyRate, FetchRate, Memory          int64
+	MetadataPartitions, MetadataReplicas int
+	MetadataRetention                    int64
+}
+
+// Archive has the fields of archive.Config.
+type Archive = struct {
+	Directory                string
+	S3                       objectstore.S3Config
+	ApacheLayout             bool
+	Prefix                   string
+	ChunkBytes               int
+	Compress, SkipCompressed bool
+	EncryptWith              string
+	KeyPairs                 map[string]keyPair
+	CustomFields             []string
+}
+
+type keyPair = struct{ PublicFile, PrivateFile string }
+
+const tieringKey = "remote.log.storage.system.enable"
+
+// TierInto returns the settings of a broker that tiers into a directory, soon enough to watch it.
+func TierInto(dir string) map[string]string {
+	return map[string]string{
+		tieringKey:                              "true",
+		"remote.log.storage.manager.class.name": aivenPlugin,
+		"rsm.config.storage.backend.class":      aivenDirectory,
+		"rsm.config.storage.root":               dir,
+		"remote.log.manager.task.interval.ms":   "1000",
+		"log.retention.check.interval.ms":       "1000",
+	}
+}
+
+// pluginPrefix returns the prefix of a plugin's keys. The values need not have been checked.
+func pluginPrefix(values map[string]string, prefixKey string) string {
+	return cmp.Or(strings.TrimSpace(values[prefixKey]), brokerKeys.byName[prefixKey].fallback)
+}
+
+// isPluginKey reports whether a key belongs to a plugin of tiered storage.
+func isPluginKey(values map[string]string, name string) bool {
+	return strings.HasPrefix(name, pluginPrefix(values, storagePrefixKey)) || strings.HasPrefix(name, pluginPrefix(values, metadataPrefixKey))
+}
+
+func (s *settings) tiering(b *Broker, strict bool) {
+	t := &b.Tiering
+	t.Enabled, t.Memory = s.bool(tieringKey), s.whole("understudy.remote.read.memory.bytes")
+	t.Interval, t.FetchWait = s.ms("remote.log.manager.task.interval.ms"), s.ms("remote.fetch.max.wait.ms")
+	t.CopyRate, t.FetchRate = s.remoteRates()
+	s.readPlugin(metadataKeys, strict, func(own *settings) {
+		const topic = "remote.log.metadata.topic."
+		t.MetadataPartitions, t.MetadataReplicas = own.int(topic+"num.partitions"), own.int(topic+"replication.factor")
+		t.MetadataRetention = own.whole(topic + "retention.ms")
+	})
+	if !t.Enabled {
+		return
+	}
+	s.builtIn("remote.log.metadata.manager.class.name", metadataInTopic)
+	switch s.builtIn("remote.log.storage.manager.class.name", aivenPlugin, apachePlugin) {
+	case aivenPlugin:
+		s.readPlugin(aivenKeys, strict, func(own *settings) { t.Archive = own.aivenArchive() })
+	case apachePlugin:
+		s.readPlugin(apacheKeys, strict, func(own *settings) {
+			t.Archive = Archive{ApacheLayout: true, Directory: own.needed("dir", sharedDirectory)}
+		})
+	}
+	if name, err := checkLocalRetention(Effective(BrokerLayers{Static: s.values}, nil)); err != nil {
+		s.require(false, "log."+name, "exceeds the total retention", "lower it, or give -2")
+	}
+}
+
+const sharedDirectory = "a directory that all brokers share"
+
+// remoteRates returns the bytes per second of uploads and of remote reads, or 0 for no limit.
+func (s *settings) remoteRates() (copyRate, fetchRate int64) {
+	rate := func(name string) int64 {
+		if s.whole(name) == math.MaxInt64 {
+			return 0
+		}
+		return s.whole(name)
+	}
+	copyRate = rate("remote.log.manager.copy.max.bytes.per.second")
+	if limit, _ := strconv.ParseInt(s.values[pluginPrefix(s.values, storagePrefixKey)+uploadRate], 10, 64); limit > 0 {
+		copyRate = min(cmp.Or(copyRate, limit), limit)
+	}
+	return copyRate, rate("remote.log.manager.fetch.max.bytes.per.second")
+}
+
+// readPlugin checks the keys of a plugin, and gives them to read without their prefix. As in Kafka, they
+// cannot be wrong while tiered storage is off.
+func (s *settings) readPlugin(p plugin, strict bool, read func(own *settings)) {
+	prefix := pluginPrefix(s.values, p.prefixKey)
+	own := &settings{table: p.keys, values: map[string]string{}, misspelt: map[string]Problem{}}
+	for _, full := range sortedKeys(s.values) {
+		name, found := strings.CutPrefix(full, prefix)
+		switch k := p.keys.byName[name]; {
+		case !found || IsBrokerKey(full):
+		case k != nil:
+			own.take(k, s.values[full], "the plugin")
+		case strings.HasPrefix(name, keyPairs+"."):
+			own.values[name] = s.values[full]
+		case slices.ContainsFunc(p.tuning, func(family string) bool { return strings.HasPrefix(name, family) }):
+			own.warnings = append(own.warnings, Warning{name, "", "no effect here: it tunes a Java plugin, and tiered storage is built in"})
+		default:
+			own.unknown(name, s.values[full], strict)
+		}
+	}
+	if read(own); !s.bool(tieringKey) {
+		return
+	}
+	for _, problem := range own.problems {
+		s.problems.add(prefix+problem.Key, problem.Value, problem.Reason, problem.Remedy)
+	}
+	for _, warning := range own.warnings {
+		s.warnings = append(s.warnings, Warning{prefix + warning.Key, warning.Value, warning.Message})
+	}
+}
+
+// needed returns a value without a default.
+func (s *settings) needed(name, what string) string {
+	if s.values[name] == "" {
+		s.problems.add(name, "", "is not set, and tiered storage needs it", "give "+what)
+	}
+	return s.values[name]
+}
+
+// builtIn returns the class that a key names, which must be one of the given ones.
+func (s *settings) builtIn(name string, classes ...string) string {
+	if s.str(name) == "" {
+		return s.needed(name, alternatives(classes))
+	}
+	s.require(slices.Contains(classes, s.str(name)), name, "is a Java class for tiered storage whose data understudy cannot read",
+		"run Apache's broker, or, if nothing is tiered yet, give "+alternatives(classes))
+	return s.str(name)
+}
+
+func (s *settings) aivenArchive() Archive {
+	a := Archive{
+		Prefix: s.str("key.prefix"), ChunkBytes: s.int("chunk.size"), CustomFields: s.list("custom.metadata.fields.include"),
+		Compress: s.bool("compression.enabled"), SkipCompressed: s.bool("compression.heuristic.enabled"),
+	}
+	switch s.builtIn("storage.backend.class", aivenS3, aivenDirectory) {
+	case aivenS3:
+		a.S3 = s.bucket()
+	case aivenDirectory:
+		a.Directory = s.needed("storage.root", sharedDirectory)
+		s.require(filepath.IsLocal(a.Prefix+"topic"), "key.prefix", "leads out of storage.root", "give a relative path")
+	}
+	if s.bool("encryption.enabled") {
+		a.EncryptWith, a.KeyPairs = s.str("encryption.key.pair.id"), map[string]keyPair{}
+		s.require(slices.Contains(s.list(keyPairs), a.EncryptWith), "encryption.key.pair.id", "is not in "+keyPairs, "name one of these")
+		s.require(!strings.Contains(a.EncryptWith, ":"), "encryption.key.pair.id", "has a colon, which would make segments unreadable", "rename the pair")
+		for _, id := range s.list(keyPairs) {
+			pair := keyPairs + "." + id
+			a.KeyPairs[id] = keyPair{s.needed(pair+".public.key.file", "a PEM file"), s.needed(pair+".private.key.file", "a PEM file")}
+		}
+	}
+	return a
+}
+
+func (s *settings) bucket() objectstore.S3Config {
+	const s3, aws = "storage.s3.", "storage.aws."
+	c := objectstore.S3Config{
+		Bucket:         s.needed(s3+"bucket.name", "the name of a bucket"),
+		Region:         s.needed(s3+"region", "the region of the bucket, such as us-east-1"),
+		Endpoint:       s.str(s3 + "endpoint.url"),
+		StorageClass:   s.str(s3 + "storage.class"),
+		PartBytes:      s.whole(s3 + "multipart.upload.part.size"),
+		AnyCertificate: !s.bool(aws + "certificate.check.enabled"),
+		KeysFile:       s.str(aws + "credentials.file"),
+		Provider:       amazonProviders[s.str(aws+"credentials.provider.class")],
+	}
+	if _, given := s.text(s3 + "path.style.access.enabled"); given {
+		c.PathStyle = new(s.bool(s3 + "path.style.access.enabled"))
+	}
+	_, hasID := s.values[aws+"access.key.id"]
+	if _, hasSecret := s.values[aws+"secret.access.key"]; hasID || hasSecret {
+		c.Keys = objectstore.Keys{
+			ID:     objectstore.Secret(s.needed(aws+"access.key.id", "both keys or neither")),
+			Secret: objectstore.Secret(s.needed(aws+"secret.access.key", "both keys or neither")),
+			Token:  objectstore.Secret(s.str(aws + "session.token")),
+		}
+	}
+	return c
+}
+
+// CheckTopic checks the settings that an administrator gives a topic. It adds the rules of tiered storage to
+// ValidateTopic, with Kafka's texts (LogConfig.validate). Stored settings need not keep these rules: to skip
+// remote.storage.enable would hide records.
+func (b BrokerLayers) CheckTopic(topic map[string]string) error {
+	values, err := TopicValues(b, topic)
+	is := func(value string) bool { return strings.EqualFold(value, "true") }
+	switch {
+	case err != nil:
+		return err
+	case is(values["remote.log.copy.disable"]) || is(values["remote.log.delete.on.disable"]):
+		return kafkaTextError("It is invalid to set `remote.log.delete.on.disable` or `remote.log.copy.disable` under Zookeeper's mode.")
+	case !is(values["remote.storage.enable"]):
+		return nil
+	case !is(b.Static[tieringKey]):
+		return kafkaTextError("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
+	case slices.Contains(list(values["cleanup.policy"]), "compact"):
+		return kafkaTextError("Remote log storage is unsupported for the compacted topics")
+	}
+	_, err = checkLocalRetention(values)
+	return err
+}
+
+// checkLocalRetention returns the topic key that keeps more on the broker's disks than in both tiers.
+func checkLocalRetention(effective map[string]string) (name string, err error) {
+	for _, totalName := range []string{"retention.bytes", "retention.ms"} {
+		name = "local." + totalName
+		total, _ := strconv.ParseInt(effective[totalName], 10, 64)
+		local, _ := strconv.ParseInt(effective[name], 10, 64)
+		const invalid = "Invalid value %d for configuration %s: Value must not be "
+		switch {
+		case total < 0:
+		case local == -1:
+			return name, kafkaTextError(fmt.Sprintf(invalid+"-1 as %s value is set as %d.", local, name, totalName, total))
+		case local > total:
+			return name, kafkaTextError(fmt.Sprintf(invalid+"more than %s property value: %d", local, name, totalName, total))
+		}
+	}
+	return "", nil
+}
