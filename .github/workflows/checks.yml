@@ -19,6 +19,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
