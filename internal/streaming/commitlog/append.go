@@ -82,7 +82,7 @@ func (l *Log) AppendValidated(valid Validated, options AppendOptions) (AppendInf
 	}
 	next := l.published.end
 	info := AppendInfo{First: next, LogAppendTimeMs: record.NoTimestamp, MaxTimestampMs: valid.maxTimestamp,
-		LogStart: l.published.start, LastLeaderEpoch: options.LeaderEpoch}
+		LogStart: l.published.logStart, LastLeaderEpoch: options.LeaderEpoch}
 	if config.TimestampType == record.LogAppendTime {
 		info.LogAppendTimeMs = options.NowMs
 	}
@@ -120,7 +120,7 @@ func (w *writer) checkProducer(batch record.Batch, config *LogConfig, options Ap
 		if original, ok := w.producers.table.Duplicate(batch); ok {
 			info = AppendInfo{First: original.FirstOffset(), Last: original.LastOffset, Duplicate: true,
 				LogAppendTimeMs: record.NoTimestamp, MaxTimestampMs: original.Timestamp,
-				LogStart: w.published.start, LastLeaderEpoch: w.epochs.forOffset(original.LastOffset)}
+				LogStart: w.published.logStart, LastLeaderEpoch: w.epochs.forOffset(original.LastOffset)}
 			if config.TimestampType == record.LogAppendTime {
 				info.LogAppendTimeMs = original.Timestamp
 			}
@@ -166,7 +166,7 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 	defer l.writer.Unlock()
 	end := l.published.end
 	info := AppendInfo{First: end, Last: end - 1, LogAppendTimeMs: record.NoTimestamp,
-		MaxTimestampMs: maxTimestamp, LogStart: l.published.start, LastLeaderEpoch: cluster.NoLeaderEpoch}
+		MaxTimestampMs: maxTimestamp, LogStart: l.published.logStart, LastLeaderEpoch: cluster.NoLeaderEpoch}
 	if valid == 0 {
 		return info, nil
 	}
@@ -174,7 +174,7 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 		return AppendInfo{}, err
 	}
 	expected := end
-	if first := record.Batch(data); l.published.start == end && first.BaseOffset() < end && first.LastOffset() >= end {
+	if first := record.Batch(data); l.published.logStart == end && first.BaseOffset() < end && first.LastOffset() >= end {
 		if err := l.writer.restart(first.BaseOffset(), end); err != nil {
 			return AppendInfo{}, err
 		}

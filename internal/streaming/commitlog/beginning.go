@@ -69,6 +69,9 @@ func lostBeginning(entries []fs.DirEntry, epochs []epochEntry, start cluster.Off
 func LostBeginning(fsys vfs.FS, folder string, start cluster.Offset) (from, next cluster.Offset) {
 	// The folder is listed first, because a broker that runs deletes the files first. What is unreadable is no trace.
 	entries, _ := fsys.List(folder)
+	if slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return entry.Name() == remoteRecordsName }) {
+		return 0, 0
+	}
 	data, _ := logdir.ReadCheckpoint(fsys, filepath.Join(folder, epochCheckpointName))
 	epochs, _ := decodeEpochs(data)
 	base, first, _ := lostBeginning(entries, epochs, start)
@@ -87,7 +90,7 @@ func (l *loader) addPlaceholderSegment(
 		}
 		lost = has(indexSuffix) && has(timeIndexSuffix) && len(l.checkpointed) > 0 && l.checkpointed[0].start < first
 	}
-	if !lost || len(segments) == 0 || segments[0].base != first {
+	if !lost || l.mayHaveRemote() || len(segments) == 0 || segments[0].base != first {
 		return segments, recoveryPoint, l.recallLostBeginning(segments, start)
 	}
 	var err error

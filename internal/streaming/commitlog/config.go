@@ -40,6 +40,8 @@ type Config struct {
 	// Compact turns compaction on (log.cleaner.enable); SetCleaner configures it.
 	Compact bool
 
+	// Tiered reports whether a topic has remote.storage.enable at the start; nil: the broker has no tiered storage.
+	Tiered func(topic string) bool
 	// OnDirFailure is called once for each directory in which I/O fails. From then on, the logs in
 	// the directory refuse all requests. It runs on the goroutine that got the error, possibly
 	// under a log's lock, so it must not call this package.

@@ -6,9 +6,8 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// segmentContent is what readers need of a segment: fetches, searches by time, and the cleaner. A
-// *segment has its content in the log's directory. A closed segment that is stored elsewhere needs
-// only another implementation to be read. The methods may be called concurrently.
+// segmentContent is what readers need of a segment: fetches, searches by time, and the cleaner.
+// The methods may be called concurrently.
 type segmentContent interface {
 	// length returns the number of valid bytes. For the active segment, readers use view.limit.
 	length() int64

@@ -16,9 +16,7 @@
 // # Reads
 //
 // Log.Read finds the batches, and returns a Slice. The caller reads or sends the bytes later, and
-// closes the Slice. Readers reach a segment's bytes and indexes through segmentContent. So far all
-// segments are local files. If batches ever have to be fetched from elsewhere, Slice should do that:
-// its methods may take time, while Read answers immediately.
+// closes the Slice. Read has only the records from the local start on: see twostarts.go.
 //
 // # Concurrency
 //

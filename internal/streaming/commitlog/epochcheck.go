@@ -13,8 +13,12 @@ import (
 func (c *checker) rebuildEpochs() error { return c.retryAfterScan(c.readEpochs) }
 
 func (c *checker) readEpochs() error {
-	c.epochs.clear()
 	end := c.published.segments[0].base
+	if c.published.logStart < end { // the epochs of remote records stay
+		c.epochs.truncateFromEnd(end)
+	} else {
+		c.epochs.clear()
+	}
 	for _, s := range c.published.segments {
 		to := int64(0)
 		err := walk(s, 0, s.size.Load(), func(header record.Batch, position, size int64, _ io.ReaderAt) error {
@@ -76,7 +80,7 @@ func (c *checker) checkEpochs() error {
 		if err := c.rebuildEpochs(); err != nil {
 			return err
 		}
-		c.epochs.truncateFromStart(start)
+		c.epochs.truncateFromStart(c.published.logStart)
 		return nil
 	}
 	return nil
@@ -128,7 +132,7 @@ func (c *checker) reconcileEpochs(found *segmentScan) error {
 				"partition", c.location.tp.Partition, "offset", b.base, "checkpoint", known, "batch", b.epoch)
 			c.location.metrics.rebuilt(damagedCheckpoint)
 			err := c.rebuildEpochs()
-			c.epochs.truncateFromStart(c.published.start)
+			c.epochs.truncateFromStart(c.published.logStart)
 			c.location.background(taskFiles)
 			return err
 		}

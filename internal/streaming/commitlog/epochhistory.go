@@ -59,11 +59,7 @@ func (h *epochHistory) cut(end cluster.Offset) {
 }
 
 func (h *epochHistory) tail() cluster.LogTail {
-	tail := cluster.LogTail{Committed: h.end}
-	for _, e := range h.epochs {
-		tail.Epochs = append(tail.Epochs, cluster.EpochStart{Epoch: e.epoch, Start: e.start})
-	}
-	return tail
+	return cluster.LogTail{Committed: h.end, Epochs: epochStarts(h.epochs)}
 }
 
 func historyOf(tail cluster.LogTail) epochHistory {
@@ -105,11 +101,11 @@ func (l *Log) History() cluster.LogTail {
 func (l *Log) AdoptHistory(leader cluster.LogTail) {
 	l.writer.Lock()
 	defer l.writer.Unlock()
-	if len(leader.Epochs) == 0 || leader.Committed < l.published.start {
+	if len(leader.Epochs) == 0 || leader.Committed < l.published.logStart {
 		return
 	}
 	history := historyOf(leader)
-	history.cut(l.published.start)
+	history.cut(l.published.logStart)
 	history.dirty = true
 	l.epochs.Lock()
 	l.epochs.history = history
@@ -161,5 +157,5 @@ func (l *loader) loadHistory() {
 		return
 	}
 	l.epochs.history = historyOf(cluster.DecodeLogTail(data[:size]))
-	l.epochs.history.cut(l.published.start)
+	l.epochs.history.cut(l.published.logStart)
 }

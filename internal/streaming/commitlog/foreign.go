@@ -11,7 +11,7 @@ import (
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
-// RemoteMetadataTopic is where Apache's brokers list the segments in tiered storage.
+// RemoteMetadataTopic is where brokers list the segments in tiered storage.
 const RemoteMetadataTopic = "__remote_log_metadata"
 
 // MayBeForeign reports whether a log directory has traces of tiered storage or of a migration to

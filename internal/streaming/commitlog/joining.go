@@ -67,7 +67,7 @@ func (m *Manager) SetLeftoverAside(tp cluster.TopicPartition, epoch cluster.Lead
 			if err := cmp.Or(d.FS.MkdirAll(kept), d.FS.SyncDir(d.Path)); err != nil {
 				return d.Fail(err)
 			}
-			kept = filepath.Join(kept, fmt.Sprintf(truncationFormat, m.nowMs(), l.StartOffset(), l.HighWatermark(), end)+unprovenSuffix)
+			kept = filepath.Join(kept, fmt.Sprintf(truncationFormat, m.nowMs(), l.LocalStartOffset(), l.HighWatermark(), end)+unprovenSuffix)
 		}
 		if err := cmp.Or(d.FS.Rename(l.Path(), kept), d.FS.SyncDir(filepath.Dir(kept)), d.FS.SyncDir(d.Path)); err != nil {
 			return d.Fail(err)

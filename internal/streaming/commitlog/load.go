@@ -25,14 +25,15 @@ type loader struct {
 	epochs    *epochCache
 	checker   *checker
 
-	found        []fs.DirEntry // the folder before anything was changed
-	checkpointed []epochEntry  // as the epoch checkpoint was found
-	reindexed    []*segment    // these got new offset and time indexes, and no replay
-	foundNothing bool          // the folder is empty
+	tiered       func(topic string) bool // Config.Tiered
+	found        []fs.DirEntry           // the folder before anything was changed
+	checkpointed []epochEntry            // as the epoch checkpoint was found
+	reindexed    []*segment              // these got new offset and time indexes, and no replay
+	foundNothing bool                    // the folder is empty
 }
 
-func newLoader(l *Log) *loader {
-	return &loader{log: l, location: l.location, published: l.published, epochs: &l.epochs, checker: l.checker}
+func (m *Manager) newLoader(l *Log) *loader {
+	return &loader{log: l, tiered: m.config.Tiered, location: l.location, published: l.published, epochs: &l.epochs, checker: l.checker}
 }
 
 // create begins a bare log. If the partition's directory has files after all, it loads them.
@@ -97,6 +98,11 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 		return err
 	}
 	l.prepareWriter(clean, recoveryPoint, highWatermark)
+	if l.log.HasRemote() && !l.log.writer.remote.exists.Load() { // from Apache's broker
+		if err := unlessFull(l.log.pinStart()); err != nil {
+			return err
+		}
+	}
 	return l.fitTxnIndexes()
 }
 
@@ -130,6 +136,7 @@ func (l *loader) findFiles() (segments []*segment, cleaned cluster.Offset, err e
 	l.foundNothing = len(entries) == 0
 	l.log.removed.load(entries)
 	l.log.joining.load(entries, joiningName)
+	l.log.writer.remote.load(entries, remoteRecordsName)
 	l.checker.gaps.load(entries, offsetGapsName)
 	l.checker.lowerEpochs.load(entries, lowerEpochsName)
 	if segments, err = l.findSegments(entries); err != nil {
@@ -169,6 +176,9 @@ func (l *loader) publish(segments []*segment, start, end, highWatermark cluster.
 	p := l.published
 	p.segments, p.activeSize, p.end = segments, active.size.Load(), end
 	p.start = max(start, segments[0].base)
+	if p.logStart = p.start; l.mayHaveRemote() {
+		l.findLogStart()
+	}
 	p.setHighWatermarkLocked(min(max(highWatermark, p.start), p.end))
 }
 
@@ -181,7 +191,7 @@ func (l *loader) fitEpochs(known bool) error {
 	}
 	l.loadHistory()
 	l.epochs.truncateFromEnd(l.published.end)
-	l.epochs.truncateFromStart(l.published.start)
+	l.epochs.truncateFromStart(l.published.logStart)
 	return l.checker.checkEpochs()
 }
 

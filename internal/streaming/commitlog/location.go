@@ -170,7 +170,7 @@ func (h *location) syncSegments(segments []*segment, indexes bool) error {
 
 func (h *location) purposeOf(origin Origin) logdir.Purpose {
 	switch {
-	case origin == Coordinator || h.tp.Topic == cluster.OffsetsTopic || h.tp.Topic == cluster.TransactionsTopic:
+	case origin == Coordinator || h.tp.Topic == cluster.OffsetsTopic || h.tp.Topic == cluster.TransactionsTopic || h.tp.Topic == RemoteMetadataTopic:
 		return logdir.ForCoordinators
 	case origin == Replication:
 		return logdir.ForReplicas

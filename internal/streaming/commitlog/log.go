@@ -208,7 +208,7 @@ func (l *Log) LatestEpochUpTo(limit cluster.LeaderEpoch) cluster.LeaderEpoch {
 // committed record that the other has.
 func (l *Log) LastEpoch() (cluster.LeaderEpoch, cluster.Offset) {
 	now := l.published.view()
-	if now.end == now.start {
+	if now.end == now.logStart {
 		return l.epochs.latest(), now.end
 	}
 	return l.epochs.forOffset(now.end - 1), now.end

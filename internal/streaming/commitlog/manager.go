@@ -180,7 +180,7 @@ func (m *Manager) loadAll(d *logdir.Directory) error {
 			recoveryPoint, _ := d.RecoveryPoints.Get(tp)
 			start, _ := d.StartOffsets.Get(tp)
 			highWatermark, _ := d.HighWatermarks.Get(tp)
-			if err := newLoader(l).load(d.CleanShutdown, recoveryPoint, start, highWatermark); err != nil {
+			if err := m.newLoader(l).load(d.CleanShutdown, recoveryPoint, start, highWatermark); err != nil {
 				return fmt.Errorf("cannot load log %s: %w", l.location.path(), err)
 			}
 			return nil
@@ -286,7 +286,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	} else if err != nil {
 		return nil, best.Fail(err)
 	}
-	loader := newLoader(l)
+	loader := m.newLoader(l)
 	if err = loader.create(); err == nil && !best.IsFull() && m.keepers[best].flusher.createsFilesNow() {
 		err = unlessFull(loader.createFiles()) // otherwise their first use creates them
 	}

@@ -26,6 +26,7 @@ const (
 	offsetGapsName        = "offset-gaps"          // ours: see markerFile
 	lowerEpochsName       = "leader-epochs-decrease"
 	joiningName           = "replica-joining" // ours: see joining.go
+	remoteRecordsName     = "remote-records"  // ours: see twostarts.go
 	moveSourceName        = "move-source"     // ours: see future.takeOver
 	moveTargetName        = "move-target"
 	partitionMetadataName = "partition.metadata"

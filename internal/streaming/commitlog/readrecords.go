@@ -38,9 +38,7 @@ func (r Reader) ReadRecords(from cluster.Offset, maxBytes int, upTo cluster.Offs
 			return nil, err
 		}
 		if next = slice.next; next >= upTo {
-			slice = syntheticSlice(record.Bridge(from, next, l.EpochForOffset(next-1)), from, maxBytes, minOne)
-			slice.bridge = true
-			return slice, nil
+			return l.BridgeSlice(from, next, maxBytes, minOne), nil
 		}
 	}
 }

@@ -170,7 +170,7 @@ func (r Repairer) RepairShortened(damage Damage, agreed cluster.Offset, read Cop
 		return err
 	}
 	// The copy's transaction index lacks what began in earlier segments.
-	_, err := r.log.examiner.auditAll(r.log.StartOffset(), old[0].Next)
+	_, err := r.log.examiner.auditAll(r.log.LocalStartOffset(), old[0].Next)
 	return err
 }
 
@@ -243,7 +243,7 @@ func (r Repairer) copyInto(replacement *Replacement, end cluster.Offset, read Co
 	l.writer.Lock()
 	latest := l.checker.latestEpochBefore(end)
 	l.writer.Unlock()
-	for next := max(l.StartOffset(), replacement.old[0].Base); next < end; {
+	for next := max(l.LocalStartOffset(), replacement.old[0].Base); next < end; {
 		data, committed, err := read(next)
 		if err != nil {
 			return err

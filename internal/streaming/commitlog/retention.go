@@ -38,23 +38,24 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 	if count == 0 {
 		return nil
 	}
-	segments := l.published.segments
-	if count == len(segments) {
+	if count == len(l.published.segments) {
 		// The active segment is due too: continue in a new one.
 		if _, err := l.writer.roll(l.published.end, nowMs); errors.Is(err, logdir.ErrFull) && count > 1 {
 			count-- // the others make room
 		} else if err != nil {
 			return err
 		}
-		segments = l.published.segments
 	}
-	dropped, kept := segments[:count], segments[count:]
+	return l.dropFirst(count, max(l.published.logStart, l.published.segments[count].base))
+}
+
+// dropFirst removes the first segments, and sets the log start. The caller holds maintenance and the writer's lock.
+func (l *Log) dropFirst(count int, start cluster.Offset) error {
 	p := l.published
+	dropped, kept := p.segments[:count], p.segments[count:]
 	p.Lock()
 	from := p.start
-	p.segments = kept
-	p.start = max(p.start, kept[0].base)
-	start := p.start
+	p.segments, p.start, p.logStart = kept, max(p.start, kept[0].base), start
 	p.Unlock()
 	l.published.hints.clear()
 	if l.epochs.truncateFromStart(start) {
@@ -64,12 +65,8 @@ func (l *Log) deleteOldOnce(nowMs int64) error {
 		return l.location.fail(err)
 	}
 	l.producers.trimSnapshots(func(offset cluster.Offset) bool { return offset < kept[0].base })
-	if start == kept[0].base {
-		l.location.dir().StartOffsets.Remove(l.location.tp) // the files show the start
-	} else {
-		l.location.dir().StartOffsets.Set(l.location.tp, start)
-	}
-	l.location.dir().Logger.Info("old segments deleted", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "segments", count, "from", from, "to", start)
+	l.writer.noteStart()
+	l.location.dir().Logger.Info("old segments deleted", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "segments", count, "from", from, "to", p.start)
 	return nil
 }
 
@@ -80,6 +77,9 @@ func (set *segmentSet) countOld(config *LogConfig, nowMs int64, truncations uint
 	set.RLock()
 	highWatermark := set.highWatermark
 	set.RUnlock()
+	if config.Tiered || now.logStart < now.start { // retention is up to DropCopied, and to the leader
+		config = &LogConfig{}
+	}
 	return now.countOldBelow(highWatermark, config, nowMs, truncations)
 }
 
@@ -110,13 +110,13 @@ func (v view) countOldBelow(highWatermark cluster.Offset, config *LogConfig, now
 		if size == 0 && i == len(v.segments)-1 || v.endOf(i) > highWatermark {
 			break
 		}
-		old := v.endOf(i) <= v.start
+		old := v.endOf(i) <= v.logStart
 		if !old && excess >= 0 && excess-size >= 0 {
 			old = true
 		}
 		if !old && config.Delete && config.RetentionMs >= 0 {
 			var err error
-			if old, err = s.olderThan(nowMs-config.RetentionMs, size, truncations); err != nil {
+			if old, err = s.expired(config, nowMs, size, truncations); err != nil {
 				return 0, err
 			}
 		}
@@ -127,6 +127,15 @@ func (v view) countOldBelow(highWatermark cluster.Offset, config *LogConfig, now
 		count++
 	}
 	return count, nil
+}
+
+// expired applies retention.ms. A timestamp in the future keeps no segment that is in tiered storage, too.
+func (s *segment) expired(config *LogConfig, nowMs, size int64, truncations uint64) (bool, error) {
+	if stated, err := s.largestTimestamp(); config.Tiered && err == nil && stated > nowMs {
+		written, err := s.writtenMs()
+		return written < nowMs-config.RetentionMs, err
+	}
+	return s.olderThan(nowMs-config.RetentionMs, size, truncations)
 }
 
 // olderThan reports whether the segment's largest timestamp is before a time, or without timestamps,

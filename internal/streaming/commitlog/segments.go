@@ -18,7 +18,8 @@ type segmentSet struct {
 	sync.RWMutex             // for the fields below
 	segments      []*segment // never changed in place; the last is active
 	activeSize    int64
-	start, end    cluster.Offset
+	start, end    cluster.Offset // of the records in the segments
+	logStart      cluster.Offset // start, or less: see twostarts.go
 	highWatermark cluster.Offset
 	unstable      cluster.Offset // first offset of the oldest pending transaction
 	hasUnstable   bool
@@ -29,12 +30,13 @@ type view struct {
 	segments   []*segment
 	activeSize int64
 	start, end cluster.Offset
+	logStart   cluster.Offset
 }
 
 func (set *segmentSet) view() view {
 	set.RLock()
 	defer set.RUnlock()
-	return view{set.segments, set.activeSize, set.start, set.end}
+	return view{set.segments, set.activeSize, set.start, set.end, set.logStart}
 }
 
 func (v view) active() *segment { return v.segments[len(v.segments)-1] }
@@ -67,20 +69,13 @@ func (set *segmentSet) active() *segment {
 }
 
 // StartOffset returns the first offset that may be read.
-func (l *Log) StartOffset() cluster.Offset { return l.published.view().start }
+func (l *Log) StartOffset() cluster.Offset { return l.published.view().logStart }
 
 // EndOffset returns the offset of the next record to be written.
 func (l *Log) EndOffset() cluster.Offset { return l.published.view().end }
 
 // Size returns the number of bytes in the log's segments.
-func (l *Log) Size() int64 {
-	now := l.published.view()
-	size := int64(0)
-	for i := range now.segments {
-		size += now.limit(i)
-	}
-	return size
-}
+func (l *Log) Size() int64 { return l.SizeFrom(0) }
 
 // HighWatermark returns the value of the last SetHighWatermark. After loading, that is the
 // checkpointed one, limited to the log's range.
@@ -97,7 +92,7 @@ func (l *Log) LastStableOffset() cluster.Offset {
 	p.RLock()
 	defer p.RUnlock()
 	if p.hasUnstable {
-		return max(p.start, min(p.unstable, p.highWatermark)) // the transaction may have begun before the start
+		return max(p.logStart, min(p.unstable, p.highWatermark)) // the transaction may have begun before the start
 	}
 	return p.highWatermark
 }

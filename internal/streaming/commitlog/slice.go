@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -19,12 +20,13 @@ type Slice struct {
 	first, next cluster.Offset
 	position    int64
 	size        int
-	file        batchFile   // nil if the slice needs none
-	apart       io.ReaderAt // has the bytes if they are not together in the file, from 0 on
-	bridge      bool        // see ReadRecords
-	segments    []*segment  // the log's, from the one that holds the slice
-	examiner    *examiner   // the log's
-	mayWait     bool        // as its Reader
+	file        batchFile            // nil if the slice needs none
+	apart       io.ReaderAt          // has the bytes if they are not together in the file, from 0 on
+	bridge      bool                 // see ReadRecords
+	segments    []*segment           // the log's, from the one that holds the slice
+	examiner    *examiner            // the log's
+	aborted     []AbortedTransaction // of a LentSlice
+	mayWait     bool                 // as its Reader
 }
 
 func emptySlice(at cluster.Offset) *Slice { return &Slice{first: at, next: at} }
@@ -87,10 +89,13 @@ func (s *Slice) SendTo(conn net.Conn) (n int64, err error) {
 	return s.copyTo(conn)
 }
 
+var copyBuffers = sync.Pool{New: func() any { return new([64 << 10]byte) }}
+
 // copyTo writes the bytes through a buffer of bounded size.
 func (s *Slice) copyTo(out io.Writer) (n int64, err error) {
-	const bufferMax = 64 << 10
-	buffer := make([]byte, min(s.size, bufferMax))
+	pooled := copyBuffers.Get().(*[64 << 10]byte)
+	defer copyBuffers.Put(pooled)
+	buffer := pooled[:]
 	for n < int64(s.size) {
 		chunk := buffer[:min(int64(len(buffer)), int64(s.size)-n)]
 		if got, err := s.ReadAt(chunk, n); got < len(chunk) {
@@ -121,6 +126,9 @@ func (s *Slice) Close() error {
 	if s.file != nil {
 		s.file.release()
 		s.file = nil
+	}
+	if lent, ok := s.apart.(Lent); ok {
+		return lent.Close()
 	}
 	return nil
 }

@@ -44,6 +44,7 @@ func (l *Log) truncateTo(offset cluster.Offset) error {
 	}
 	offset = l.writer.cutBeforeDamage(offset)
 	if offset < l.published.segments[0].base {
+		offset = min(offset, l.published.logStart) // no snapshot has the producers between the two starts
 		return l.writer.restart(offset, offset)
 	}
 	if err := l.writer.truncate(offset); err != nil {
@@ -94,7 +95,7 @@ func (w *writer) truncate(offset cluster.Offset) error {
 	p := w.published
 	p.segments = slices.Clone(p.segments[:keep])
 	p.activeSize, p.end = size, end
-	p.start = min(p.start, end)
+	p.start, p.logStart = min(p.start, end), min(p.logStart, end)
 	w.published.setHighWatermarkLocked(min(p.highWatermark, end))
 	p.Unlock()
 	w.published.hints.clear()
@@ -260,6 +261,25 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	if err := w.lowerRecoveryPoint(min(base, w.published.segments[0].base)); err != nil {
 		return w.location.fail(err)
 	}
+	if err := w.replaceSegments(base, start, start); err != nil {
+		return err
+	}
+	w.recoverFrom(base)
+	w.noteStart()
+	w.epochs.clear()
+	if start == base { // otherwise the log was empty, and keeps its start
+		w.epochs.cutHistory(0)
+	}
+	w.producers.trimSnapshots(func(cluster.Offset) bool { return true })
+	w.producers.table, w.producers.hidden = producers.Table{}, nil
+	w.checker.audited.reset(base)
+	w.location.background(taskFiles)
+	w.location.dir().Logger.Info("log restarted", "topic", w.location.tp.Topic, "partition", w.location.tp.Partition, "at", base, "start", start)
+	return nil
+}
+
+// replaceSegments puts an empty segment in the place of all others.
+func (w *writer) replaceSegments(base, start, logStart cluster.Offset) error {
 	old := w.published.segments
 	// The old files are removed first: one of them may have the name of the new one.
 	if err := w.location.dropSegments(old); err != nil {
@@ -273,7 +293,7 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	p := w.published
 	p.Lock()
 	p.segments, p.activeSize = []*segment{fresh}, 0
-	p.start, p.end = start, start
+	p.logStart, p.start, p.end = logStart, start, start
 	w.published.setHighWatermarkLocked(start)
 	p.hasUnstable = false
 	p.Unlock()
@@ -282,23 +302,12 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	w.truncations++
 	w.dirty, w.inheritedEnd = true, 0
 	w.synced.lower(base)
-	w.recoveryPoint = base
-	w.location.dir().RecoveryPoints.Set(w.location.tp, base)
-	if start == base {
-		w.location.dir().StartOffsets.Remove(w.location.tp) // the files show the start
-	} else {
-		w.location.dir().StartOffsets.Set(w.location.tp, start)
-	}
-	w.epochs.clear()
-	if start == base { // otherwise the log was empty, and keeps its start
-		w.epochs.cutHistory(0)
-	}
-	w.producers.trimSnapshots(func(cluster.Offset) bool { return true })
-	w.producers.table, w.producers.hidden = producers.Table{}, nil
-	w.checker.audited.reset(base)
-	w.location.background(taskFiles)
-	w.location.dir().Logger.Info("log restarted", "topic", w.location.tp.Topic, "partition", w.location.tp.Partition, "at", base, "start", start)
 	return nil
+}
+
+func (w *writer) recoverFrom(offset cluster.Offset) {
+	w.recoveryPoint = offset
+	w.location.dir().RecoveryPoints.Set(w.location.tp, offset)
 }
 
 // AdvanceStart raises the log start offset, for DeleteRecords or a leader's higher one. The next
@@ -315,12 +324,12 @@ func (l *Log) AdvanceStart(offset cluster.Offset) error {
 	if offset > p.end {
 		return fmt.Errorf("commitlog: start of %s cannot move to %d, above the end %d: %w", l.location.tp, offset, p.end, kerr.OffsetOutOfRange)
 	}
-	if offset <= p.start {
+	if offset <= p.logStart {
 		return nil
 	}
 	passesDamage := slices.ContainsFunc(p.damages(), func(d Damage) bool { return d.First < offset })
 	p.Lock()
-	p.start = offset
+	p.start, p.logStart = max(p.start, offset), offset
 	l.published.setHighWatermarkLocked(max(p.highWatermark, offset))
 	p.Unlock()
 	if l.epochs.truncateFromStart(offset) {

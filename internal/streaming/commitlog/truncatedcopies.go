@@ -138,7 +138,7 @@ func parseTruncation(path string) (t Truncation, ok bool) {
 // must not truncate. It also copies records from before the start, but there only a lack of room is an error,
 // unless the disk is full and they are past retention. The caller excludes appends.
 func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch cluster.LeaderEpoch) error {
-	t := Truncation{From: max(from, l.StartOffset()), End: l.EndOffset(), Committed: committed, TimeMs: l.location.nowMs()}
+	t := Truncation{From: max(from, l.LocalStartOffset()), End: l.EndOffset(), Committed: committed, TimeMs: l.location.nowMs()}
 	if t.From >= t.End {
 		return nil
 	}
@@ -189,7 +189,7 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 // BeforeDeletion copies the records from an offset on to a folder that Manager.DeleteReplica keeps. After an error, the
 // caller must not delete the log. The caller excludes appends.
 func (l *Log) BeforeDeletion(from cluster.Offset) error {
-	t := Truncation{From: max(from, l.StartOffset()), End: l.EndOffset(), Committed: l.HighWatermark(), TimeMs: l.location.nowMs()}
+	t := Truncation{From: max(from, l.LocalStartOffset()), End: l.EndOffset(), Committed: l.HighWatermark(), TimeMs: l.location.nowMs()}
 	if t.From >= t.End {
 		return nil
 	}

@@ -215,7 +215,7 @@ func (l *Log) AbortedTransactions(from, upTo cluster.Offset) ([]AbortedTransacti
 // transaction's records and marker from the log, but not from the slice.
 func (s *Slice) AbortedTransactions() ([]AbortedTransaction, error) {
 	if len(s.segments) == 0 {
-		return nil, nil
+		return s.aborted, nil
 	}
 	return s.examiner.abortedIn(s.segments, s.first, s.next, s.mayWait)
 }

@@ -19,7 +19,8 @@ type writer struct {
 	synced    *syncer
 	topicID   *topicID
 
-	flushBytes int64 // appended bytes after which the log is flushed
+	remote     markerFile // see twostarts.go
+	flushBytes int64      // appended bytes after which the log is flushed
 
 	recoveryPoint cluster.Offset // records below it survive a power loss
 	unflushed     int64          // bytes appended since the last flush began

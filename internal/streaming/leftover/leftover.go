@@ -83,7 +83,7 @@ func (s *Sweeper) step(ctx context.Context, image *metadata.Image) (answered boo
 			s.Logger.Debug("cannot compare a replica that has moved away with its leader", "folder", l.Path(), "error", err)
 			continue
 		}
-		confirmed := holdsAll(l.StartOffset(), l.HighWatermark(), l.EndOffset(), shared, p.LeaderEpoch.FollowsGap(l.LatestEpoch()))
+		confirmed := holdsAll(l.LocalStartOffset(), l.HighWatermark(), l.EndOffset(), shared, p.LeaderEpoch.FollowsGap(l.LatestEpoch()))
 		if !confirmed && !l.OnlyCopy() {
 			s.Logger.Warn("a replica that has moved away may have the only copy of acknowledged records", "folder", l.Path())
 		}
@@ -103,7 +103,7 @@ func (s *Sweeper) hasMoved(l *commitlog.Log, p *metadata.Partition, image *metad
 // shared returns the offset below which the leader has had the same records as a log, or NoOffset if that is not known.
 func (s *Sweeper) shared(ctx context.Context, l *commitlog.Log, p *metadata.Partition) (cluster.Offset, error) {
 	end := l.EndOffset()
-	if end == l.StartOffset() {
+	if end == l.LocalStartOffset() {
 		return end, nil
 	}
 	epoch, err := commitlog.Reader{Log: l, MayWait: true}.ReadEpoch(end - 1)

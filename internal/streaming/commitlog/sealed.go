@@ -1,0 +1,156 @@
+package commitlog
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
+	"understudy/internal/streaming/record"
+)
+
+// Sealed is a closed segment with checked batches, and the files that a copy elsewhere needs.
+type Sealed struct {
+	First, Next    cluster.Offset
+	MaxTimestampMs int64
+	Epochs         []cluster.EpochStart // of its records, from the log start on
+	Batches        *io.SectionReader    // valid until Close
+
+	OffsetIndex, TimeIndex, TxnIndex []byte // TxnIndex is nil without aborted transactions
+	Snapshot, EpochCheckpoint        []byte // as of Next
+
+	segment *segment
+	edits   uint64
+	file    batchFile
+}
+
+// Backlog counts the segments from an offset on that Seal would return.
+func (l *Log) Backlog(from cluster.Offset) (segments int, bytes int64) {
+	now, stable := l.published.view(), l.LastStableOffset()
+	for i := now.floor(from); i < len(now.segments)-1 && now.endOf(i) <= stable; i++ {
+		segments, bytes = segments+1, bytes+now.limit(i)
+	}
+	return segments, bytes
+}
+
+// Seal reads and checks the segment that holds an offset. It returns nil if that one is active, or has records that are not
+// committed, or whose transaction is open.
+func (l *Log) Seal(offset cluster.Offset) (sealed *Sealed, err error) {
+	err = l.examiner.retryAfterScan(func() (err error) {
+		now := l.published.view()
+		if i := now.floor(offset); i < len(now.segments)-1 && now.endOf(i) <= l.LastStableOffset() {
+			sealed, err = l.seal(now, i)
+		}
+		return cmp.Or(err, l.Failed())
+	})
+	if err != nil || sealed == nil {
+		return nil, err
+	}
+	if sealed.file, err = sealed.segment.open(); err != nil {
+		return nil, err
+	}
+	sealed.Batches = io.NewSectionReader(sealed.file, 0, sealed.segment.length())
+	return sealed, nil
+}
+
+func (l *Log) seal(now view, i int) (*Sealed, error) {
+	s, next := now.segments[i], now.endOf(i)
+	if damages := s.integrity.damages(); len(damages) > 0 {
+		return nil, fmt.Errorf("%w; if no replica has a copy, delete the records before offset %d", l.location.damageError(damages[0]), next)
+	}
+	if _, err := l.AbortedTransactions(s.base, next); err != nil { // audits the index
+		return nil, err
+	}
+	sealed := &Sealed{First: s.base, Next: next, segment: s, edits: s.edits.Load()}
+	if err := cmp.Or(l.checker.checkEnd(now, i), l.checker.verifyGap(s, batchRange{0, now.limit(i), -1, -1}, next)); err != nil {
+		return nil, err
+	}
+	epochs := epochCache{entries: l.epochs.list()}
+	epochs.truncateFromEnd(next)
+	sealed.EpochCheckpoint = encodeEpochs(epochs.entries)
+	epochs.truncateFromStart(s.base)
+	if sealed.Epochs = epochStarts(epochs.entries); len(sealed.Epochs) == 0 {
+		return nil, fmt.Errorf("commitlog: %s has no leader epochs; delete the records before offset %d", s.log.path(), next)
+	}
+	l.maintenance.Lock()
+	snapshot, err := l.snapshotAt(next)
+	truncations := l.writer.truncations
+	l.maintenance.Unlock()
+	sealed.Snapshot = snapshot
+	return sealed, cmp.Or(err, sealed.readTime(truncations), sealed.readIndexes())
+}
+
+// readTime finds the time from which retention counts. Only headers that this process has seen are believed.
+func (c *Sealed) readTime(truncations uint64) (err error) {
+	s := c.segment
+	if c.MaxTimestampMs, err = s.largestTimestamp(); err == nil && s.inherited {
+		var largest int64
+		largest, err = s.largestOfRecords(s.length(), truncations)
+		c.MaxTimestampMs = max(c.MaxTimestampMs, largest)
+	}
+	if err == nil && c.MaxTimestampMs < 0 {
+		c.MaxTimestampMs, err = s.writtenMs()
+	}
+	return err
+}
+
+func (c *Sealed) readIndexes() error {
+	s := c.segment
+	aborted, err := s.abortedEntries()
+	c.TxnIndex = encodeTxnIndex(aborted)
+	s.index.RLock()
+	defer s.index.RUnlock()
+	offsets, times := &s.index.offsets, &s.index.times
+	c.OffsetIndex, c.TimeIndex = make([]byte, offsets.count()*offsets.width), make([]byte, times.count()*times.width)
+	return cmp.Or(err, offsets.read(s.files, c.OffsetIndex, 0), times.read(s.files, c.TimeIndex, 0))
+}
+
+// Changed reports whether the segment has been truncated or repaired since it was checked.
+func (c *Sealed) Changed() bool { return c.segment.edits.Load() != c.edits }
+
+// Close releases the file.
+func (c *Sealed) Close() { c.file.release() }
+
+// snapshotAt returns the producer snapshot at the base of a segment. If a recovery has removed it, it is made again
+// from an earlier one. The caller holds maintenance.
+func (l *Log) snapshotAt(base cluster.Offset) ([]byte, error) {
+	at, now := l.location, l.published.view()
+	if now.segments[now.floor(base)].base != base {
+		return nil, errSegmentDeleted
+	}
+	var table producers.Table
+	first := 0
+	for i := now.floor(base); i >= 0; i-- {
+		data, err := vfs.ReadFile(at.files.fs, at.filePath(offsetName(now.segments[i].base, snapshotSuffix)))
+		if err != nil || table.Restore(data, at.nowMs()) != nil {
+			continue
+		}
+		if now.segments[i].base == base {
+			return data, nil
+		}
+		first = i
+		break
+	}
+	for _, s := range now.segments[first:now.floor(base)] {
+		err := walk(s, 0, s.length(), func(header record.Batch, position, size int64, file io.ReaderAt) error {
+			marker, err := markerAt(header, position, size, file)
+			if err == nil && header.ProducerID() >= 0 {
+				table.Update(header, marker, at.nowMs())
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	data := table.Snapshot()
+	if err := vfs.WriteFile(at.files.fs, at.filePath(offsetName(base, snapshotSuffix)), data, true); err != nil {
+		return nil, at.failUnlessFull(err)
+	}
+	l.writer.Lock()
+	defer l.writer.Unlock()
+	l.producers.addSnapshot(base)
+	return data, nil
+}

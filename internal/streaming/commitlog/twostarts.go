@@ -1,0 +1,202 @@
+package commitlog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
+)
+
+// A log has two starts if its first records are only in tiered storage. Its segments begin at the local start. Its
+// leader epochs reach back to the log start, because they decide which remote segments belong to this log.
+//
+// Remote records below the log start get deleted, so no accident may raise it to the local start. Before the two
+// part, the log start is checkpointed, and the empty file remote-records tells later processes to believe the checkpoint.
+
+// LocalStartOffset returns the first offset in the log's own files.
+func (l *Log) LocalStartOffset() cluster.Offset { return l.published.view().start }
+
+// HasRemote reports whether some of the log's records are only in tiered storage.
+func (l *Log) HasRemote() bool {
+	now := l.published.view()
+	return now.logStart < now.start
+}
+
+// EverHadRemote reports whether HasRemote is or was true.
+func (l *Log) EverHadRemote() bool { return l.writer.remote.exists.Load() || l.HasRemote() }
+
+// noteStart sets the log start for the next checkpoint, unless the files show it.
+func (w *writer) noteStart() {
+	p, starts := w.published, &w.location.dir().StartOffsets
+	if p.logStart == p.segments[0].base && !w.remote.exists.Load() {
+		starts.Remove(w.location.tp)
+	} else {
+		starts.Set(w.location.tp, p.logStart)
+	}
+}
+
+// pinStart makes the log start and the epochs durable, before the local start leaves them behind. The caller holds
+// maintenance.
+func (l *Log) pinStart() error {
+	at := l.location
+	l.writer.Lock()
+	at.dir().StartOffsets.Set(at.tp, l.published.logStart)
+	l.writer.Unlock()
+	if err := cmp.Or(at.dir().HighWatermarks.Write(false), at.dir().StartOffsets.Write(false)); err != nil {
+		return err
+	}
+	if err := l.writer.remote.create(at.files, at.filePath(remoteRecordsName)); err != nil {
+		return err
+	}
+	l.epochs.markDirty() // its last write may have had no fsync
+	return cmp.Or(l.writeSmallFiles(true), l.writer.syncNames())
+}
+
+// mayHaveRemote reports whether missing first segments are normal for the log.
+func (l *loader) mayHaveRemote() bool {
+	return l.tiered != nil && (l.log.writer.remote.exists.Load() || l.tiered(l.location.tp.Topic))
+}
+
+// findLogStart lowers the log start of a published log that may have remote records. If in doubt it is too low.
+func (l *loader) findLogStart() {
+	start, known := l.location.dir().StartOffsets.Get(l.location.tp)
+	if start > l.published.end { // see reachStart
+		start, known = 0, false
+	}
+	if pinned := known && l.log.writer.remote.exists.Load(); !pinned && len(l.checkpointed) > 0 {
+		start = max(start, l.checkpointed[0].start)
+	}
+	l.published.logStart = min(start, l.published.start)
+}
+
+// DropCopied applies local retention to the segments that end at or below an offset: the caller knows that tiered
+// storage has them. epoch is that of the record before the offset, in case the log has been truncated since.
+// It also closes an active segment that is past local retention, so that it gets copied.
+func (l *Log) DropCopied(below cluster.Offset, epoch cluster.LeaderEpoch) error {
+	return l.examiner.retryAfterScan(func() error { return l.dropCopiedOnce(below, epoch) })
+}
+
+func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) error {
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	config := l.Config()
+	if !config.Tiered || l.Failed() != nil || l.epochs.forOffset(below-1) != epoch {
+		return nil
+	}
+	config.RetentionMs, config.RetentionBytes = config.LocalRetentionMs, config.LocalRetentionBytes
+	now, nowMs := l.published.view(), l.location.nowMs()
+	old, err := now.countOldBelow(l.HighWatermark(), &config, nowMs, l.writer.truncations)
+	if err != nil {
+		return l.location.readError(err)
+	}
+	count := min(old, now.floor(below))
+	if count > 0 {
+		if _, err := l.snapshotAt(now.segments[count].base); err != nil {
+			return err
+		}
+		if err := l.flush(false); err != nil {
+			return err
+		}
+		if err := l.pinStart(); err != nil {
+			return l.location.failUnlessFull(err)
+		}
+	}
+	l.writer.Lock()
+	defer l.writer.Unlock()
+	if count > 0 {
+		err = l.dropFirst(count, l.published.logStart)
+	}
+	if err == nil && old == len(now.segments) && count == old-1 && l.published.end == now.end {
+		_, err = l.writer.roll(now.end, nowMs)
+	}
+	return err
+}
+
+// SizeFrom returns the bytes of the segments that begin at or after an offset.
+func (l *Log) SizeFrom(offset cluster.Offset) (size int64) {
+	now := l.published.view()
+	for i, s := range now.segments {
+		if s.base >= offset {
+			size += now.limit(i)
+		}
+	}
+	return size
+}
+
+// Epochs returns where the leader epochs begin, from the log start on.
+func (l *Log) Epochs() []cluster.EpochStart { return epochStarts(l.epochs.list()) }
+
+func epochStarts(entries []epochEntry) (starts []cluster.EpochStart) {
+	for _, e := range entries {
+		starts = append(starts, cluster.EpochStart{Epoch: e.epoch, Start: e.start})
+	}
+	return starts
+}
+
+// LearnRemoteEpochs adds epochs before the first known one. A lost checkpoint is rebuilt only from the local batches.
+func (l *Log) LearnRemoteEpochs(earlier []cluster.EpochStart) {
+	l.writer.Lock()
+	defer l.writer.Unlock()
+	for _, e := range slices.Backward(earlier) {
+		start := max(e.Start, l.published.logStart)
+		if start < l.published.start && l.epochs.forOffset(start) == cluster.NoLeaderEpoch && l.epochs.learn(e.Epoch, start) {
+			l.location.background(taskFiles)
+		}
+	}
+}
+
+// Beginning is what a follower needs to continue after a remote segment.
+type Beginning struct {
+	next     cluster.Offset
+	epochs   []epochEntry
+	snapshot []byte
+}
+
+// NewBeginning checks the leader epoch checkpoint and the producer snapshot of a remote segment that ends before next.
+func NewBeginning(next cluster.Offset, checkpoint, snapshot []byte) (Beginning, error) {
+	epochs, err := decodeEpochs(checkpoint)
+	if err != nil {
+		return Beginning{}, fmt.Errorf("its leader epochs are damaged: %w", err)
+	}
+	if err := new(producers.Table).Restore(snapshot, 0); err != nil {
+		return Beginning{}, fmt.Errorf("its producer snapshot is damaged: %w", err)
+	}
+	return Beginning{next, slices.DeleteFunc(epochs, func(e epochEntry) bool { return e.start >= next }), snapshot}, nil
+}
+
+// Next returns the first offset that the follower fetches.
+func (b Beginning) Next() cluster.Offset { return b.next }
+
+// StartAfterRemote removes all records, and continues after those in tiered storage, which begin at logStart. A crash
+// on the way leaves an empty log at logStart. The caller excludes appends.
+func (l *Log) StartAfterRemote(logStart cluster.Offset, b Beginning) error {
+	if err := l.TruncateFullyAndStartAt(logStart); err != nil || b.next <= logStart {
+		return err
+	}
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
+	for _, e := range b.epochs {
+		l.epochs.assign(e.epoch, e.start)
+	}
+	l.epochs.truncateFromStart(logStart)
+	at := l.location
+	if err := cmp.Or(vfs.WriteFile(at.files.fs, at.filePath(offsetName(b.next, snapshotSuffix)), b.snapshot, true), l.pinStart()); err != nil {
+		l.epochs.clear()
+		return at.failUnlessFull(err)
+	}
+	w := &l.writer
+	w.Lock()
+	defer w.Unlock()
+	if err := w.replaceSegments(b.next, b.next, logStart); err != nil {
+		return err
+	}
+	l.producers.addSnapshot(b.next)
+	if err := cmp.Or(at.files.fs.SyncDir(at.path()), w.reloadProducers(b.next)); err != nil {
+		return at.fail(err)
+	}
+	w.recoverFrom(b.next)
+	return nil
+}
