@@ -1,0 +1,104 @@
+package tiering
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/tiering/archive"
+	"understudy/internal/streaming/tiering/catalog"
+)
+
+// failedCopiesMax bounds the attempts whose objects the store does not let this process delete. Retention finds the others.
+const failedCopiesMax = 16
+
+// copyNext copies the first local segment with offsets that have no copy. A leader does it.
+func (t *Tier) copyNext(ctx context.Context, p *partition) (more bool, err error) {
+	if !p.log.Config().Tiered || !t.Replicas.Leads(p.log) {
+		return false, nil
+	}
+	// Each attempt stays in __remote_log_metadata for ever, so an outage should not make many.
+	if p.copying.failure.Load() != nil {
+		if err := t.Archive.Check(ctx); err != nil {
+			return false, err
+		}
+	}
+	if t.delete(ctx, p.failedCopies) == nil || len(p.failedCopies) >= failedCopiesMax {
+		p.failedCopies = nil
+	}
+	from, err := t.uncopied(p.log)
+	if err != nil {
+		return false, err
+	}
+	sealed, err := p.log.Seal(from)
+	if sealed == nil {
+		return false, err
+	}
+	defer sealed.Close()
+	if start := max(sealed.First, p.log.StartOffset()); sealed.Epochs[0].Start > start {
+		return false, fmt.Errorf("the leader epoch of offset %d is unknown; delete the records before offset %d", start, sealed.Epochs[0].Start)
+	}
+	err = t.copy(ctx, p, sealed)
+	t.counts.add(p.id.Topic, copyCalls, sealed.Batches.Size(), err)
+	return true, err
+}
+
+func (t *Tier) uncopied(log *commitlog.Log) (from cluster.Offset, err error) {
+	err = t.view(log, func(copies *catalog.Copies, lineage catalog.Lineage) { from = copies.Uncopied(lineage) })
+	return from, err
+}
+
+// copy makes one attempt, under an id of its own: a late request of an earlier one must not overwrite its objects.
+func (t *Tier) copy(ctx context.Context, p *partition, sealed *commitlog.Sealed) (err error) {
+	segment := catalog.Segment{
+		Partition: p.id, ID: t.UUID(), First: int64(sealed.First), Last: int64(sealed.Next) - 1, MaxTimestamp: sealed.MaxTimestampMs,
+		Time: t.Runner.Now().UnixMilli(), Broker: int32(t.Self), Size: int32(sealed.Batches.Size()),
+	}
+	for _, e := range sealed.Epochs {
+		segment.Epochs = append(segment.Epochs, catalog.Epoch{Epoch: int32(e.Epoch), StartOffset: int64(e.Start)})
+	}
+	indexes := archive.Indexes{
+		archive.OffsetIndex: sealed.OffsetIndex, archive.TimeIndex: sealed.TimeIndex,
+		archive.ProducerSnapshot: sealed.Snapshot, archive.LeaderEpochs: sealed.EpochCheckpoint,
+	}
+	if sealed.TxnIndex != nil {
+		indexes[archive.TransactionIndex] = sealed.TxnIndex
+	}
+	if err := t.feed.Record(ctx, catalog.Event{Kind: catalog.Added, Segment: segment, State: catalog.CopyStarted}); err != nil {
+		return err
+	}
+	segment.Custom, err = t.Archive.Put(ctx, segment, &pacedReader{ctx, t, sealed.Batches}, indexes)
+	if err != nil || sealed.Changed() || !t.Replicas.Leads(p.log) {
+		p.failedCopies = append(p.failedCopies, catalog.Copy{Segment: &segment})
+		return err
+	}
+	// From here on the copy stays: the event may be stored despite an error.
+	if err := t.feed.Record(ctx, catalog.Event{Kind: catalog.Updated, Segment: segment, State: catalog.CopyFinished}); err != nil {
+		return err
+	}
+	p.copying.logger.Info("segment copied to tiered storage", "first", segment.First, "last", segment.Last, "bytes", segment.Size, "id", segment.ID)
+	return nil
+}
+
+// pacedReader applies remote.log.manager.copy.max.bytes.per.second.
+type pacedReader struct {
+	ctx  context.Context
+	t    *Tier
+	from io.Reader
+}
+
+func (r *pacedReader) Read(into []byte) (int, error) {
+	rate, runner := r.t.copyRate, r.t.Runner
+	if !rate.Limited() {
+		return r.from.Read(into)
+	}
+	if pause := rate.Excess(runner.Now()); pause > 0 && !background.Sleep(r.ctx, runner, pause) {
+		return 0, r.ctx.Err()
+	}
+	n, err := r.from.Read(into[:min(len(into), 32<<10)])
+	rate.Record(runner.Now(), int64(n))
+	return n, err
+}

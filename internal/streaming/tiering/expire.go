@@ -1,0 +1,78 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/tiering/catalog"
+)
+
+// deletedAtOnce is how many copies a step deletes, before other partitions have their turn.
+const deletedAtOnce = 64
+
+func (t *Tier) retentionOf(log *commitlog.Log) catalog.Retention {
+	r := catalog.Retention{Ms: -1, Bytes: -1, NowMs: t.Runner.Now().UnixMilli(), LocalBytesFrom: log.SizeFrom}
+	if config := log.Config(); config.Delete {
+		r.Ms, r.Bytes = config.RetentionMs, config.RetentionBytes
+	}
+	return r
+}
+
+// expire applies retention.ms and retention.bytes, and deletes the copies below the log start. A leader does it.
+func (t *Tier) expire(ctx context.Context, p *partition) (more bool, err error) {
+	var start cluster.Offset
+	var garbage []catalog.Copy
+	retention := t.retentionOf(p.log)
+	err = t.view(p.log, func(copies *catalog.Copies, lineage catalog.Lineage) {
+		lineage.Start = copies.Start(lineage, retention)
+		start, garbage = lineage.Start, someOf(copies.Garbage(lineage, retention))
+	})
+	if err != nil || len(garbage) == 0 && start <= p.log.StartOffset() || !t.Replicas.Leads(p.log) {
+		return false, err
+	}
+	if err := t.await(ctx, func(done func(error)) { t.Replicas.RaiseStart(p.log, start, done) }); err != nil {
+		return false, fmt.Errorf("not all replicas have moved their log start to %d: %w", start, err)
+	}
+	return len(garbage) == deletedAtOnce, t.delete(ctx, garbage)
+}
+
+func someOf(all iter.Seq[catalog.Copy]) (some []catalog.Copy) {
+	for one := range all {
+		if some = append(some, one); len(some) == deletedAtOnce {
+			break
+		}
+	}
+	return some
+}
+
+// delete removes copies of one partition. It records that first, so that any later leader completes it.
+func (t *Tier) delete(ctx context.Context, copies []catalog.Copy) (err error) {
+	var started, finished []catalog.Event
+	for _, one := range copies {
+		if one.State != catalog.DeletionStarted {
+			started = append(started, catalog.Event{Kind: catalog.Updated, Segment: *one.Segment, State: catalog.DeletionStarted})
+		}
+	}
+	if err := t.feed.Record(ctx, started...); err != nil {
+		return err
+	}
+	for i := range copies {
+		copies[i].State = catalog.DeletionStarted
+	}
+	for _, one := range copies {
+		err = t.Archive.Delete(ctx, *one.Segment)
+		if t.counts.add(one.Partition.Topic, deleteCalls, 0, err); err != nil {
+			break
+		}
+		finished = append(finished, catalog.Event{Kind: catalog.Updated, Segment: *one.Segment, State: catalog.DeletionFinished})
+	}
+	if len(finished) > 0 {
+		first := &finished[0].Segment
+		t.Logger.Info("remote segments deleted", "topic", first.Partition.Topic, "partition", first.Partition.Index, "segments", len(finished), "from", first.First)
+	}
+	return cmp.Or(err, t.feed.Record(ctx, finished...))
+}

@@ -1,0 +1,160 @@
+// Package feed reads and writes __remote_log_metadata, as a client of the partitions' leaders. Every broker follows all
+// of it, so a new leader or replica has nothing to load. It makes no decisions: package catalog does.
+package feed
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/tiering/catalog"
+)
+
+// Topic is the name of the topic.
+const Topic = commitlog.RemoteMetadataTopic
+
+// ErrLoading says that a partition's copies are not known yet.
+var ErrLoading = errors.New(Topic + " has not been read yet")
+
+// Config has what a Feed uses.
+type Config struct {
+	Self     cluster.BrokerID
+	Metadata *metadata.Cache
+	Peers    peers.Network
+	Runner   background.Runner
+	Logger   *slog.Logger
+	OnLoaded func() // a part of the topic has been read to its end for the first time
+}
+
+// Feed has the copies of all tiered partitions. Its methods may be called concurrently.
+type Feed struct {
+	Config
+
+	mu      sync.RWMutex
+	topicID cluster.TopicID
+	shards  []*shard
+	changed chan struct{} // closed and replaced when a shard has advanced
+	reading map[cluster.BrokerID]bool
+	writers map[cluster.BrokerID]peers.Connection
+}
+
+// shard is what one partition of the topic says.
+type shard struct {
+	next      cluster.Offset
+	lastEpoch cluster.LeaderEpoch
+	currentAt time.Time // it has all events from before this time; zero while it loads
+	failure   error     // of the last fetch
+	copies    map[key]*catalog.Copies
+}
+
+type key struct {
+	topic     cluster.TopicID
+	partition int32
+}
+
+func newShard(next cluster.Offset) *shard {
+	return &shard{next: next, lastEpoch: cluster.NoLeaderEpoch, copies: map[key]*catalog.Copies{}}
+}
+
+// New returns a feed that reads until the runner stops.
+func New(config Config) *Feed {
+	f := &Feed{Config: config, changed: make(chan struct{}), reading: map[cluster.BrokerID]bool{}, writers: map[cluster.BrokerID]peers.Connection{}}
+	config.Runner.Go(f.followLeaders)
+	return f
+}
+
+// View calls look with a partition's copies, which it must neither change nor keep. The error is ErrLoading.
+func (f *Feed) View(p catalog.Partition, look func(*catalog.Copies)) error {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	switch s := f.shardLocked(p); {
+	case s == nil:
+		return fmt.Errorf("%w: the topic does not exist", ErrLoading)
+	case !s.currentAt.IsZero():
+		look(cmp.Or(s.copies[key{p.TopicID, p.Index}], &catalog.Copies{}))
+		return nil
+	case s.failure != nil:
+		return fmt.Errorf("%w: %s", ErrLoading, s.failure.Error())
+	}
+	return ErrLoading
+}
+
+func (f *Feed) shardLocked(p catalog.Partition) *shard {
+	if len(f.shards) == 0 {
+		return nil
+	}
+	return f.shards[p.MetadataPartition(len(f.shards))]
+}
+
+// CurrentAt returns the time up to which View has all events of a partition, or the zero time.
+func (f *Feed) CurrentAt(p catalog.Partition) time.Time {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return cmp.Or(f.shardLocked(p), &shard{}).currentAt
+}
+
+// Await waits until View works for a partition.
+func (f *Feed) Await(ctx context.Context, p catalog.Partition) error {
+	return f.await(ctx, p, func(s *shard) bool { return !s.currentAt.IsZero() })
+}
+
+func (f *Feed) await(ctx context.Context, p catalog.Partition, reached func(*shard) bool) error {
+	for {
+		f.mu.RLock()
+		s, changed := f.shardLocked(p), f.changed
+		done := s != nil && reached(s)
+		f.mu.RUnlock()
+		if done {
+			return nil
+		}
+		if !f.Runner.Wait(ctx, time.Time{}, changed) {
+			return ErrLoading
+		}
+	}
+}
+
+// apply takes the batches below the high watermark. It stops at one that it cannot understand: without that event, the
+// catalog could be wrong.
+func (s *shard) apply(data []byte, highWatermark cluster.Offset) error {
+	for batch, err := range record.All(data) {
+		if err != nil || batch.LastOffset() >= highWatermark {
+			return err
+		}
+		if err := s.applyBatch(batch); err != nil {
+			return fmt.Errorf("offset %d: %w", batch.BaseOffset(), err)
+		}
+		s.next, s.lastEpoch = batch.NextOffset(), batch.LeaderEpoch()
+	}
+	return nil
+}
+
+func (s *shard) applyBatch(batch record.Batch) error {
+	if err := batch.Check(); err != nil || batch.Control() {
+		return err
+	}
+	for r, err := range batch.Records(commitlog.DecompressedMax) {
+		if err != nil {
+			return err
+		}
+		event, err := catalog.DecodeEvent(r.Value)
+		if err != nil {
+			return err
+		}
+		k := key{event.Segment.Partition.TopicID, event.Segment.Partition.Index}
+		if s.copies[k] == nil {
+			s.copies[k] = &catalog.Copies{}
+		}
+		s.copies[k].Apply(event)
+	}
+	return nil
+}

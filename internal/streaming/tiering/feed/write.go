@@ -1,0 +1,109 @@
+package feed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/peers"
+	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/tiering/catalog"
+)
+
+// Record stores events of one partition, and returns when View shows them. After an error they may be stored or not.
+//
+// It repeats updates that have failed. It sends a new segment only once: Apache's broker stops reading the topic if a late
+// repetition follows the update that has finished the copy.
+func (f *Feed) Record(ctx context.Context, events ...catalog.Event) error {
+	if len(events) == 0 {
+		return nil
+	}
+	ctx, cancel := f.Runner.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	builder, nowMs, p := record.NewBuilder(record.DefaultOptions()), f.Runner.Now().UnixMilli(), events[0].Segment.Partition
+	for _, event := range events {
+		event.Segment.Broker, event.Segment.Time = int32(f.Self), nowMs
+		builder.Append(nowMs, nil, event.Encode())
+	}
+	batch, err := builder.Build()
+	if err != nil {
+		return err
+	}
+	for retry := retries(); ; {
+		base, err := f.produce(ctx, p, batch)
+		if err == nil {
+			return f.await(ctx, p, func(s *shard) bool { return s.next > base })
+		}
+		if events[0].Kind == catalog.Added || !background.Sleep(ctx, f.Runner, retry.Next()) {
+			return fmt.Errorf("write to %s: %w", Topic, err)
+		}
+	}
+}
+
+func (f *Feed) produce(ctx context.Context, p catalog.Partition, batch record.Batch) (cluster.Offset, error) {
+	f.mu.RLock()
+	index := slices.Index(f.shards, f.shardLocked(p))
+	f.mu.RUnlock()
+	state, found := f.Metadata.Image().Partition(cluster.TopicPartition{Topic: Topic, Partition: int32(index)})
+	if !found || state.Leader < 0 {
+		return 0, kerr.LeaderNotAvailable
+	}
+	connection, err := f.writer(ctx, state.Leader)
+	if err != nil {
+		return 0, err
+	}
+	answer, err := connection.Do(ctx, &kmsg.ProduceRequest{
+		Version: 9, Acks: -1, TimeoutMillis: int32(requestTimeout.Milliseconds() / 2),
+		Topics: []kmsg.ProduceRequestTopic{{Topic: Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: int32(index), Records: slices.Clone(batch)}}}},
+	})
+	if err != nil {
+		f.mu.Lock()
+		maps.DeleteFunc(f.writers, func(_ cluster.BrokerID, other peers.Connection) bool { return other == connection })
+		f.mu.Unlock()
+		connection.Close()
+		return 0, err
+	}
+	topics := answer.(*kmsg.ProduceResponse).Topics
+	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
+		return 0, errors.New("the response is for another partition")
+	}
+	return cluster.Offset(topics[0].Partitions[0].BaseOffset), kerr.ErrorForCode(topics[0].Partitions[0].ErrorCode)
+}
+
+// writer returns the connection for writes to a broker. On the shared one, their fsyncs would delay transactions.
+func (f *Feed) writer(ctx context.Context, id cluster.BrokerID) (peers.Connection, error) {
+	f.mu.RLock()
+	old := f.writers[id]
+	f.mu.RUnlock()
+	if old != nil && old.Err() == nil {
+		return old, nil
+	}
+	fresh, err := f.dial(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if other := f.writers[id]; other != nil && other != old {
+		fresh.Close()
+		return other, nil
+	}
+	f.writers[id] = fresh
+	return fresh, nil
+}
+
+// Close ends the connections, after the runner has stopped.
+func (f *Feed) Close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(f.writers)) {
+		f.writers[id].Close()
+	}
+}

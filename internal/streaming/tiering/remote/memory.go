@@ -1,0 +1,169 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	"math/bits"
+	"slices"
+	"sync"
+	"time"
+
+	"understudy/internal/streaming/background"
+)
+
+const (
+	loadsMax  = 32
+	bufferMin = 64 << 10
+
+	// While other readers wait for memory, a piece stays for graceTime if its reader does not come. After idleTime it
+	// goes in any case, and under that pressure even if a response has it: its client has stopped reading.
+	graceTime = time.Second
+	idleTime  = 30 * time.Second
+)
+
+// budget returns the bytes for buffers. The garbage collector lets the heap grow to twice what is in use.
+func (r *Reader) budget() int { return int(r.Memory / 2) }
+
+// buffer is the memory of one download. Its bytes are nil once another may use them.
+type buffer struct {
+	bytes  *[]byte
+	leases int
+}
+
+// pools has the free buffers, by the logarithm of their size.
+var pools [33]sync.Pool
+
+func (p *piece) bufferSize() int { return 1 << bits.Len(uint(max(p.size(), bufferMin)-1)) }
+
+// startLocked starts a download if there is room. needed says that a reader waits for it.
+func (r *Reader) startLocked(p *piece, needed bool) bool {
+	size := p.bufferSize()
+	if r.loads >= loadsMax {
+		return false
+	}
+	for r.used > 0 && r.used+size > r.budget() {
+		victim := r.victimLocked(needed)
+		if victim == nil {
+			return false
+		}
+		r.releaseLocked(victim)
+	}
+	bytes, pooled := pools[bits.Len(uint(size))].Get().(*[]byte)
+	if !pooled {
+		bytes = new(make([]byte, size))
+	}
+	p.state, p.since, p.buffer = loading, r.Runner.Now(), &buffer{bytes: bytes}
+	r.resident, r.used, r.loads = append(r.resident, p), r.used+size, r.loads+1
+	d := &download{Reader: r, piece: p, cut: p.cut, opened: p.of.opened, into: (*bytes)[:p.size()]}
+	r.Runner.Go(d.run)
+	return true
+}
+
+func (r *Reader) startWaitingLocked() {
+	for r.waiting.Len() > 0 && r.startLocked(*r.waiting.At(0), true) {
+		r.waiting.Pop()
+	}
+	if r.waiting.Len() > 0 {
+		r.starved.Wake()
+	}
+}
+
+// passTurnLocked follows the end of a download.
+func (r *Reader) passTurnLocked() {
+	r.startWaitingLocked()
+	close(r.changed)
+	r.changed = make(chan struct{})
+}
+
+// victimLocked returns the piece whose memory is missed least, or nil.
+func (r *Reader) victimLocked(needed bool) (victim *piece) {
+	now := r.Runner.Now()
+	for _, p := range r.resident {
+		switch idle, free := now.Sub(p.usedAt), p.buffer.leases == 0; {
+		case p.state != loaded:
+		case free && p.consumed:
+			return p
+		case needed && (free && idle > graceTime || idle > idleTime) && (victim == nil || p.usedAt.Before(victim.usedAt)):
+			victim = p
+		}
+	}
+	return victim
+}
+
+func (r *Reader) unconsumedLocked() (bytes int) {
+	for _, p := range r.resident {
+		if !p.consumed {
+			bytes += len(*p.buffer.bytes)
+		}
+	}
+	return bytes
+}
+
+func (r *Reader) releaseLocked(p *piece) {
+	size := len(*p.buffer.bytes)
+	pools[bits.Len(uint(size))].Put(p.buffer.bytes)
+	r.resident, r.used = slices.DeleteFunc(r.resident, func(other *piece) bool { return other == p }), r.used-size
+	p.buffer.bytes = nil
+	p.state, p.buffer, p.content, p.reached = absent, nil, content{}, false
+}
+
+// Used returns the bytes of all pieces in memory, and how many pieces wait for their turn.
+func (r *Reader) Used() (bytes, waiting int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.used, r.waiting.Len()
+}
+
+// tidy forgets what is idle, and gives the memory of absent readers to those that wait.
+func (r *Reader) tidy(ctx context.Context) {
+	for r.Runner.Wait(ctx, r.Runner.Now().Add(idleTime), r.starved.Ready()) && background.Sleep(ctx, r.Runner, graceTime/10) {
+		r.mu.Lock()
+		stale := r.Runner.Now().Add(-idleTime)
+		for _, p := range slices.Clone(r.resident) {
+			if p.state == loaded && p.buffer.leases == 0 && p.usedAt.Before(stale) {
+				r.releaseLocked(p)
+			}
+		}
+		maps.DeleteFunc(r.objects, func(_ objectKey, o *object) bool { return o.usedAt.Before(stale) })
+		r.startWaitingLocked()
+		r.mu.Unlock()
+	}
+}
+
+// lease is a part of a piece that a response sends. It is a commitlog.Lent.
+type lease struct {
+	r              *Reader
+	piece          *piece
+	buffer         *buffer
+	position, size int
+}
+
+var errRevoked = errors.New("the client has not read its remote records in time, and others need their memory")
+
+func (r *Reader) lendLocked(p *piece, position, size int) *lease {
+	p.buffer.leases++
+	return &lease{r, p, p.buffer, position, size}
+}
+
+func (l *lease) ReadAt(into []byte, offset int64) (int, error) {
+	l.r.mu.Lock()
+	defer l.r.mu.Unlock()
+	if l.buffer == nil || l.buffer.bytes == nil {
+		return 0, errRevoked
+	}
+	l.piece.usedAt = l.r.Runner.Now()
+	return bytes.NewReader((*l.buffer.bytes)[l.position:][:l.size]).ReadAt(into, offset)
+}
+
+func (l *lease) Close() error {
+	l.r.mu.Lock()
+	defer l.r.mu.Unlock()
+	if l.buffer != nil {
+		l.buffer.leases--
+		l.buffer = nil
+		l.r.startWaitingLocked()
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+// Package remote reads the records that are only in tiered storage, for consumers and searches.
+//
+// A segment's offset index cuts it into pieces of whole batches. A piece is downloaded and checked once, and all readers share
+// it. A fetch never waits here: it gets what is in memory, and is woken when more has arrived. A reader that has to wait gets
+// more pieces downloaded ahead of it. One budget bounds the memory of all pieces, also while responses are being sent.
+package remote
+
+import (
+	"sync"
+	"time"
+
+	"understudy/internal/platform/queue"
+	"understudy/internal/streaming/background"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/tiering/archive"
+	"understudy/internal/streaming/tiering/catalog"
+)
+
+// Config has what a Reader uses.
+type Config struct {
+	Archive archive.Archive
+	// Find returns the span of a log that begins at an offset. It does not wait.
+	Find   func(*commitlog.Log, cluster.Offset) (catalog.Span, error)
+	Runner background.Runner
+	Memory int64 // in bytes
+	// OnDownload is called without locks after each attempt.
+	OnDownload func(log *commitlog.Log, bytes int, err error)
+}
+
+// Reader has the pieces in use. Its methods may be called concurrently.
+type Reader struct {
+	Config
+	starved queue.Signal // pieces have begun to wait for memory
+
+	mu       sync.Mutex // never held during I/O; Find may be called under it
+	objects  map[objectKey]*object
+	waiting  queue.FIFO[*piece] // readers need them
+	resident []*piece           // these have a buffer
+	used     int                // bytes of those buffers
+	loads    int
+	changed  chan struct{} // closed and replaced after each download
+}
+
+// New returns a reader that works until the runner stops.
+func New(config Config) *Reader {
+	r := &Reader{Config: config, starved: queue.NewSignal(), objects: map[objectKey]*object{}, changed: make(chan struct{})}
+	config.Runner.Go(r.tidy)
+	return r
+}
+
+const (
+	retryPause = 500 * time.Millisecond // after a failed download
+	soonWithin = 250 * time.Millisecond // a download that has run for longer holds back no other partition of a fetch
+	aheadMax   = 31                     // pieces of one reader
+)
+
+// Prepare has the records at the beginning of a span downloaded. soon says that this has just begun.
+func (r *Reader) Prepare(log *commitlog.Log, span catalog.Span) (ready, soon bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.needLocked(log, span)
+	return p.state == loaded, p.state == loading && p.failure == nil && r.Runner.Now().Sub(p.since) < soonWithin
+}
+
+// needLocked returns the piece at the beginning of a span, and has it downloaded.
+func (r *Reader) needLocked(log *commitlog.Log, span catalog.Span) *piece {
+	o := r.objectLocked(log, span.Segment)
+	p := o.pieces[o.indexOf(span.From)]
+	p.usedAt, p.consumed = o.usedAt, false
+	if p.state == absent && (p.failure == nil || o.usedAt.Sub(p.since) >= retryPause) {
+		p.state, p.wanted = queued, span.From
+		r.waiting.Push(p)
+		r.startWaitingLocked()
+	}
+	if !p.reached && o.opened != nil {
+		if p.reached = true; p.state != loaded {
+			p.ahead = min(4*p.ahead+1, aheadMax)
+		}
+		r.readAheadLocked(p)
+	}
+	return p
+}
+
+// readAheadLocked starts the pieces after one that a reader has reached, with memory that no reader waits for.
+func (r *Reader) readAheadLocked(from *piece) {
+	o, at, room := from.of, from.of.indexOf(from.offset), r.budget()/2-r.unconsumedLocked()
+	for left := from.ahead; left > 0; {
+		if at++; at == len(o.pieces) {
+			span, err := r.Find(o.log, o.segment.Next())
+			if err != nil || span.From >= o.log.LocalStartOffset() {
+				return
+			}
+			o = r.objectLocked(o.log, span.Segment)
+			at = o.indexOf(span.From)
+		}
+		p := o.pieces[at]
+		p.ahead, p.reached, p.consumed, p.usedAt = from.ahead, false, false, from.usedAt
+		if left--; o.opened == nil { // it stands for all pieces of its segment
+			left -= int(o.segment.Size) / r.pieceBytes(0)
+		}
+		if p.state == absent && p.failure == nil {
+			if room -= p.bufferSize(); room < 0 || r.waiting.Len() > 0 || !r.startLocked(p, false) {
+				return
+			}
+		}
+	}
+}
+
+// Limits are those of commitlog.Reader.Read.
+type Limits struct {
+	UpTo        cluster.Offset
+	MaxBytes    int
+	MinOne      bool
+	OnlyRecords bool // as commitlog.Reader.ReadRecords
+	Committed   bool // the slice must know its aborted transactions
+}
+
+// Read returns batches from the beginning of a span. The slice is empty while they are not in memory. The error is that of
+// the last download, until another has succeeded.
+func (r *Reader) Read(log *commitlog.Log, span catalog.Span, limits Limits) (*commitlog.Slice, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.needLocked(log, span)
+	if p.state != loaded {
+		return new(commitlog.Slice), p.failure
+	}
+	upTo := min(limits.UpTo, span.Next, p.next)
+	if limits.Committed {
+		if upTo = min(upTo, p.stable); upTo <= span.From { // this replica lacked markers when the piece came
+			r.releaseLocked(p)
+			return new(commitlog.Slice), nil
+		}
+	}
+	found, exists := p.locate(span.From, upTo, limits)
+	if !exists {
+		p.consumed = true
+		return log.BridgeSlice(span.From, upTo, limits.MaxBytes, limits.MinOne), nil
+	}
+	if found.size == 0 {
+		return new(commitlog.Slice), nil
+	}
+	var aborted []commitlog.AbortedTransaction
+	if limits.Committed {
+		aborted = overlapping(p.aborted, found.first, found.next)
+	}
+	p.consumed = found.position+found.size == len(p.data) || found.next >= min(span.Next, log.LocalStartOffset())
+	return commitlog.LentSlice(r.lendLocked(p, found.position, found.size), found.size, found.first, found.next, aborted), nil
+}
