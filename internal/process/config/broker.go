@@ -55,9 +55,8 @@ type Broker struct {
 	NewClusterID                     string            // "": random
 	InitialUsers                     map[string]string // SCRAM passwords by name, from the variables of a container
 
-	LogDirs       []string
-	TieredStorage bool // remote.log.storage.system.enable: Apache's broker may have used it
-	Tiering       Tiering
+	LogDirs []string
+	Tiering Tiering
 
 	NumPartitions            int32
 	DefaultReplicationFactor int16
@@ -443,7 +442,6 @@ func (s *settings) logs(b *Broker) {
 	b.LogPeriods.ProducerExpiration = s.ms("producer.id.expiration.ms")
 	b.LogPeriods.ProducerExpirationCheck = s.ms("producer.id.expiration.check.interval.ms")
 	b.LogScrubBytesPerSecond = s.whole("understudy.log.scrub.bytes.per.second")
-	b.TieredStorage = s.bool("remote.log.storage.system.enable")
 	b.LogCleaner = s.bool("log.cleaner.enable")
 	for _, name := range []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"} {
 		if _, given := s.text(name); given {

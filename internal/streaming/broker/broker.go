@@ -30,6 +30,7 @@ import (
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/serviceaddress"
 	"understudy/internal/streaming/statemachine/host"
+	"understudy/internal/streaming/tiering"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/leaders"
 	"understudy/internal/streaming/wire"
@@ -55,6 +56,7 @@ type Broker struct {
 	registry    *registry.Registry
 	server      *wire.Server
 	replicas    *replication.Manager
+	tier        *tiering.Tier // nil without tiered storage
 	controller  *controller.Controller
 	witness     *witness.Witness
 	failedDials *witness.FailedDials
@@ -169,7 +171,7 @@ func (b *Broker) Start(ctx context.Context) error {
 
 // machine has the steps of a start that use disks and sockets. A server's are the Broker's own methods.
 type machine interface {
-	openLogs() error
+	openLogs(tiered func(topic string) bool) error
 	bind() error
 	startReplication()
 }
@@ -182,10 +184,14 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	if err := b.startAuthenticator(ctx); err != nil {
 		return err
 	}
-	if err := registration.CheckBeforeLogs(ctx, b.sessionConfig(), b.config.FS); err != nil {
+	if err := b.openArchive(); err != nil {
 		return err
 	}
-	if err := m.openLogs(); err != nil {
+	tiered, err := registration.CheckBeforeLogs(ctx, b.sessionConfig(), b.config.FS)
+	if err != nil {
+		return err
+	}
+	if err := m.openLogs(tiered); err != nil {
 		return err
 	}
 	if err := b.joinEnsemble(ctx); err != nil {
@@ -213,6 +219,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 		return err
 	}
 	m.startReplication()
+	b.attachTier()
 	b.startCoordinators()
 	for i, listener := range b.listeners {
 		b.server.Serve(listener, b.config.Listeners[i].Listener)
@@ -258,7 +265,7 @@ func (b *Broker) AwaitBrokers(ctx context.Context, ids []cluster.BrokerID) error
 
 // openLogs locks and recovers the log directories. An earlier process may still own them. So this
 // happens before any step that could depose it.
-func (b *Broker) openLogs() error {
+func (b *Broker) openLogs(tiered func(topic string) bool) error {
 	logs, err := commitlog.Open(commitlog.Config{
 		Dirs:                b.config.LogDirs,
 		FS:                  b.config.FS,
@@ -267,6 +274,7 @@ func (b *Broker) openLogs() error {
 		Periods:             b.config.LogPeriods,
 		ScrubBytesPerSecond: b.config.LogScrubBytesPerSecond,
 		Compact:             b.config.LogCleaner,
+		Tiered:              tiered,
 		OnDirFailure:        b.logDirFailed,
 		Logger:              b.logger,
 	})
@@ -351,10 +359,12 @@ func (b *Broker) startTokens(ctx context.Context) error {
 func (b *Broker) startHandlers() {
 	orphaned := &zkmode.OrphanedLogs{Broker: b.zk, Network: b.outside.Network, Brokers: func() []cluster.Broker { return b.witness.Brokers() }}
 	placer := b.newPlacer()
+	creator := zkmode.NewAutoCreator(b.zk, b.sizes, orphaned, b.witness.Unresponsive, placer.Improve)
+	b.startTier(creator)
 	mode := api.Mode{
 		Store: zkmode.Store{Registry: b.registry}, Tokens: b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
 		Mixed:      zkmode.NewMixedCluster(b.zk),
-		AutoCreate: zkmode.NewAutoCreator(b.zk, b.sizes, orphaned, b.witness.Unresponsive, placer.Improve).Create,
+		AutoCreate: creator.Create,
 		NewTopicID: orphaned.NewTopicID, ImprovePlacement: placer.Improve,
 		ListTopics: (&zkmode.TopicListing{Broker: b.zk, Groups: b.groups}).Begin,
 	}
@@ -367,7 +377,7 @@ func (b *Broker) startHandlers() {
 		Metadata: b.metadata, Logs: b.logs, DirFailed: b.failed.has, Replicas: b.replicas, Fetches: b.fetches, Controller: b.controller, Controls: b.speaksForCluster,
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
-		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode,
+		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status,
 	})
 }
 
@@ -604,6 +614,7 @@ func (b *Broker) teardown(ctx context.Context) error {
 	for _, listener := range b.listeners {
 		_ = listener.Close()
 	}
+	b.tier.Close()
 	b.stopCoordinators()
 	if b.replicas != nil {
 		b.replicas.Close() // answers the waiting requests

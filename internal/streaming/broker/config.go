@@ -11,6 +11,7 @@ import (
 	"understudy/internal/process/config"
 	"understudy/internal/process/faults"
 	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/wire"
 )
 
@@ -35,6 +36,8 @@ type Config struct {
 	// FS is the file system of the log directories; nil: the operating system's.
 	FS     vfs.FS
 	Logger *slog.Logger
+	// Archive has the segments in tiered storage; nil: as the keys say.
+	Archive archive.Archive
 	// Faults are the failures that a test provokes; nil: none.
 	Faults *faults.Broker
 

@@ -31,6 +31,7 @@ func (b *Broker) applyRunning() {
 	b.logs.Directories().SetCordoned(running.CordonedLogDirs)
 	b.replicas.SetNumFetchers(running.NumReplicaFetchers)
 	b.replicas.SetThrottles(running.LeaderThrottle, running.FollowerThrottle)
+	b.tier.SetLimits(running.RemoteCopyRate, running.RemoteFetchRate, running.RemoteFetchWait)
 	b.controller.SetUncleanElection(running.UncleanLeaderElection)
 }
 

@@ -28,6 +28,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
+	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/wire"
 )
 
@@ -55,6 +56,7 @@ type testCluster struct {
 	fs      vfs.FS        // of the log directories; nil: the system's
 	dial    kgo.Opt       // how clients connect; nil: TCP
 
+	archive    archive.Archive
 	authorizer access.Authorizer
 	faults     *faults.List // nil: none
 }
@@ -128,7 +130,7 @@ func (c *testCluster) newBroker(id int) *Broker {
 	maps.Copy(values, c.extra)
 	settings, _, err := config.ParseBroker(values, false)
 	must.NoError(c.t, err)
-	cfg := Config{Broker: settings, FastExpiryGrace: c.grace, FS: c.fs, Authorizer: c.authorizer, Logger: c.logger}
+	cfg := Config{Broker: settings, FastExpiryGrace: c.grace, FS: c.fs, Archive: c.archive, Authorizer: c.authorizer, Logger: c.logger}
 	if c.faults != nil {
 		cfg.Faults = c.faults.Broker(id)
 	}

@@ -32,7 +32,8 @@ func oneIf(yes bool) int64 {
 // Metrics returns the broker's current metrics. It may be called once Start has returned.
 func (b *Broker) Metrics() []metric.Metric {
 	list := slices.Concat(b.handlers.Metrics(), b.server.Metrics(), b.controller.Metrics(), b.logs.Metrics(),
-		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics(), b.serviceAddressMetrics())
+		b.partitionMetrics(), b.isrMetrics(), b.clusterMetrics(), b.groupMetrics(), b.stateMetrics(), b.witnessMetrics(), b.serviceAddressMetrics(),
+		b.tier.Metrics())
 	if b.speaksForCluster() {
 		list = append(list, b.report.read()...)
 	}

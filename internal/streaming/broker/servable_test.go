@@ -37,7 +37,6 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 	for _, test := range []struct {
 		name         string
 		trace        string // a file in the log directory
-		setting      string
 		path, data   string // a znode
 		harmless     string // data with which the broker starts
 		want         string
@@ -45,7 +44,6 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 	}{
 		{name: "the cache of remote indexes", trace: "remote-log-index-cache/x", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
 		{name: "a start before the first segment", trace: "log-start-offset-checkpoint", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
-		{name: "the setting", setting: "remote.log.storage.system.enable", path: topicConfig, data: tiered, harmless: local, want: "tiered"},
 		{name: "a KRaft controller", trace: "__cluster_metadata-0/quorum-state", path: registry.PathController, want: "KRaft",
 			data: `{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}`},
 		{name: "copied metadata", path: registry.PathMigration, want: "KRaft", logsMayBeRun: true,
@@ -63,9 +61,6 @@ func TestStartStopsAtDataThatItCannotServeWhole(t *testing.T) {
 			if test.trace != "" {
 				must.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(logs, test.trace)), 0o700))
 				must.NoError(t, os.WriteFile(filepath.Join(logs, test.trace), []byte("0\n1\nt 0 0\n"), 0o600))
-			}
-			if test.setting != "" {
-				c.extra = map[string]string{test.setting: "true"}
 			}
 			znodes := c.znodes()
 			set := func(data string) {

@@ -16,6 +16,7 @@ import (
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/statemachine/host"
+	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/wire"
 )
 
@@ -24,6 +25,7 @@ type SteppedConfig struct {
 	*config.Broker
 	Surroundings
 	Replication   replication.Config // Self, Epoch, Metadata and Peers are filled in
+	Archive       archive.Archive    // of tiered storage, if that is on
 	Chunk         int                // of controller.Settings
 	ReadTime      time.Duration      // of each read with which a coordinator loads a partition
 	NewProducerID func() int64
@@ -46,7 +48,7 @@ type Stepped struct {
 
 // NewStepped returns a broker with open logs that has not done anything yet.
 func NewStepped(cfg SteppedConfig) *Stepped {
-	b := newBroker(Config{Broker: cfg.Broker, Logger: cfg.Logger, electionChunk: cfg.Chunk}, func(*Broker) Surroundings { return cfg.Surroundings })
+	b := newBroker(Config{Broker: cfg.Broker, Archive: cfg.Archive, Logger: cfg.Logger, electionChunk: cfg.Chunk}, func(*Broker) Surroundings { return cfg.Surroundings })
 	b.logs = cfg.Replication.Logs
 	cfg.Replication.Self, cfg.Replication.Epoch, cfg.Replication.Metadata, cfg.Replication.Peers = b.id, b.Epoch, b.metadata, cfg.Network
 	s := &Stepped{broker: b, config: cfg, Metadata: b.metadata, Replicas: replication.NewStepped(cfg.Replication, cfg.NewRunner())}
@@ -61,7 +63,7 @@ func (s *Stepped) Start(ctx context.Context) error {
 	return err
 }
 
-func (s *Stepped) openLogs() error { return nil } // they are open
+func (s *Stepped) openLogs(func(string) bool) error { return nil } // they are open
 
 func (s *Stepped) bind() error {
 	s.broker.advertised, s.carrier = s.config.AdvertisedListeners, s.broker.server.Carrier(s.broker.runner.Do)

@@ -19,6 +19,7 @@ const DeleteToHighWatermark cluster.Offset = -1
 type DeleteRecordsPart struct {
 	TP     cluster.TopicPartition
 	Before cluster.Offset
+	log    *commitlog.Log // if set, no later topic of that name is meant
 }
 
 // DeleteRecordsResult is the result for the part of the same index. LowWatermark is the smallest
@@ -101,7 +102,7 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 		target = highWatermark
 	}
 	switch config := h.log.Config(); {
-	case !leads:
+	case !leads, asked.log != nil && asked.log != h.log:
 		result.Err = errNotLeader
 	case notLeading != nil:
 		result.Err = notLeading

@@ -3,6 +3,8 @@ package replication
 import (
 	"context"
 
+	"understudy/internal/streaming/commitlog"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -18,7 +20,7 @@ import (
 
 // setDurableLocked applies the topic's configuration. The caller then calls syncSoonLocked.
 func (h *hosted) setDurableLocked(flushMessages int64) {
-	durable := flushMessages == 1
+	durable := flushMessages == 1 || h.tp.Topic == commitlog.RemoteMetadataTopic // its records let local segments go
 	h.durable.Store(durable)
 	h.replica.SetDurable(durable, h.log.SyncedOffset())
 }

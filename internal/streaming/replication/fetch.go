@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -47,6 +48,7 @@ type view struct {
 	lastStableOffset cluster.Offset
 	logStart         cluster.Offset
 	limit            cluster.Offset // the fetch may read records below it
+	remote           bool           // the records are in tiered storage
 	withheld         bool           // not now, because the follower is throttled
 	diverging        *DivergingEpoch
 	leader           LeaderHint
@@ -81,13 +83,20 @@ func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel 
 		views = op.leaveQuiet(views)
 	}
 	parts := op.request.Parts
-	if request.MaxWait <= 0 || len(parts) == 0 && session == nil || m.right.closed.Load() || op.canComplete(parts, views) {
+	remote := m.tier != nil && slices.ContainsFunc(views, func(v view) bool { return v.remote })
+	if remote { // as in Kafka
+		op.request.MaxWait, op.request.MinBytes = m.tier.FetchWait(), max(request.MinBytes, 1)
+	}
+	if op.request.MaxWait <= 0 || len(parts) == 0 && session == nil || m.right.closed.Load() || op.canComplete(parts, views) {
 		op.answer(parts, views)
 		return func() {}
 	}
 	if !op.wait(views) {
 		op.answer(parts, op.look(parts, false, nil))
 		return func() {}
+	}
+	if remote { // a download may have ended before the wait began
+		op.wake()
 	}
 	return op.expire
 }
@@ -159,6 +168,7 @@ func (op *fetchOp) lookAt(part *FetchPart, v *view, first bool, effects *effects
 	default:
 		v.limit = v.highWatermark
 	}
+	v.remote = v.remote && v.limit > part.FetchOffset
 	v.withheld = op.isFollower() && m.throttles.withheldLocked(h, op.request.Replica)
 }
 
@@ -224,6 +234,12 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if part.FetchOffset < v.logStart || part.FetchOffset > h.log.EndOffset() {
 		return kerr.OffsetOutOfRange
 	}
+	if op.m.tier != nil && part.FetchOffset < h.log.LocalStartOffset() {
+		if op.request.Replica != ConsumerReplica {
+			return kerr.OffsetMovedToTieredStorage
+		}
+		v.remote = true
+	}
 	return nil
 }
 
@@ -237,7 +253,7 @@ func (op *fetchOp) canComplete(parts []FetchPart, views []view) bool {
 			return true
 		}
 		part := &parts[i]
-		if v.err != nil || v.limit <= max(part.FetchOffset, part.emptyUpTo) || v.withheld {
+		if v.err != nil || v.limit <= max(part.FetchOffset, part.emptyUpTo) || v.withheld || v.remote {
 			continue
 		}
 		if op.request.MinBytes <= 1 {
@@ -248,7 +264,7 @@ func (op *fetchOp) canComplete(parts []FetchPart, views []view) bool {
 			return true
 		}
 	}
-	return op.request.MinBytes <= 0
+	return op.request.MinBytes <= 0 || op.m.tier != nil && op.remoteIsReady(parts, views)
 }
 
 // findEmpty finds the parts of which compaction has left only batches without records. The consumer
@@ -257,7 +273,7 @@ func (op *fetchOp) canComplete(parts []FetchPart, views []view) bool {
 func (op *fetchOp) findEmpty(views []view) {
 	for i := range views {
 		v, part := &views[i], &op.request.Parts[i]
-		if v.err != nil || v.limit <= part.FetchOffset || !v.host.log.Compacted() {
+		if v.err != nil || v.remote || v.limit <= part.FetchOffset || !v.host.log.Compacted() {
 			continue
 		}
 		if slice, err := op.read(part, v, 1, true, false); err == nil {
@@ -273,7 +289,7 @@ func (op *fetchOp) findEmpty(views []view) {
 // bytes. That may read index files, so only the fetching goroutine does it.
 func (op *fetchOp) findPlaces(views []view) {
 	for i := range views {
-		if part := &op.request.Parts[i]; views[i].err == nil {
+		if part := &op.request.Parts[i]; views[i].err == nil && !views[i].remote {
 			part.place = views[i].host.log.PlaceOf(part.FetchOffset)
 		}
 	}
@@ -292,12 +308,20 @@ func (op *fetchOp) sizeOf(part *FetchPart, v *view) int {
 	return slice.Size()
 }
 
-func (op *fetchOp) read(part *FetchPart, v *view, maxBytes int, minOne, mayWait bool) (*commitlog.Slice, error) {
-	reader := commitlog.Reader{Log: v.host.log, MayWait: mayWait}
-	if op.request.OnlyRecords {
-		return reader.ReadRecords(part.FetchOffset, maxBytes, v.limit, minOne)
+func (op *fetchOp) read(part *FetchPart, v *view, maxBytes int, minOne, mayWait bool) (slice *commitlog.Slice, err error) {
+	log := v.host.log
+	switch reader := (commitlog.Reader{Log: log, MayWait: mayWait}); {
+	case v.remote:
+		return op.m.tier.Read(log, part.FetchOffset, v.limit, maxBytes, minOne, op.request.OnlyRecords, op.request.Isolation == ReadCommitted)
+	case op.request.OnlyRecords:
+		slice, err = reader.ReadRecords(part.FetchOffset, maxBytes, v.limit, minOne)
+	default:
+		slice, err = reader.Read(part.FetchOffset, maxBytes, v.limit, minOne)
 	}
-	return reader.Read(part.FetchOffset, maxBytes, v.limit, minOne)
+	if err != nil && log.StartOffset() <= part.FetchOffset && part.FetchOffset < log.LocalStartOffset() {
+		return new(commitlog.Slice), nil // the local segment has just gone; the next fetch finds the remote one
+	}
+	return slice, err
 }
 
 // answer responds to a fetch that does not wait.

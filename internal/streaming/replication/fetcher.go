@@ -105,19 +105,21 @@ type forgottenPartition struct {
 
 // fetchState is the state of one partition in a fetcher. It is guarded by fetcher.mu.
 type fetchState struct {
-	host      *hosted
-	topicID   cluster.TopicID
-	epoch     cluster.LeaderEpoch
-	next      position
-	sent      position // the last one that the leader's session got
-	session   bool     // the leader's session has the partition
-	listed    bool     // in fetcher.changed
-	removed   bool
-	moved     atomic.Bool // to another fetcher; set under the role lock
-	lagging   bool        // the last answer did not have all committed records
-	retry     background.Retry
-	retryAt   time.Time // zero: ready to be fetched
-	delayedAt int       // index in fetcher.delayed, unless retryAt is zero
+	host       *hosted
+	topicID    cluster.TopicID
+	epoch      cluster.LeaderEpoch
+	next       position
+	sent       position // the last one that the leader's session got
+	session    bool     // the leader's session has the partition
+	listed     bool     // in fetcher.changed
+	removed    bool
+	moved      atomic.Bool // to another fetcher; set under the role lock
+	skipping   atomic.Bool // the task of skipRemote runs
+	skipFailed bool        // its last one has failed; guarded by skipping
+	lagging    bool        // the last answer did not have all committed records
+	retry      background.Retry
+	retryAt    time.Time // zero: ready to be fetched
+	delayedAt  int       // index in fetcher.delayed, unless retryAt is zero
 
 	savedStart cluster.Offset // the log start that is known to be on disk
 	sentStart  cluster.Offset // savedStart as of the last request that named the partition

@@ -74,6 +74,9 @@ func (f *fetcher) find(topic *kmsg.FetchResponseTopic, partition int32) *fetchSt
 
 // processPart appends or truncates. It returns the position of the next fetch.
 func (f *fetcher) processPart(state *fetchState, part *kmsg.FetchResponseTopicPartition) (next position, err error) {
+	if part.ErrorCode == kerr.OffsetMovedToTieredStorage.Code {
+		return f.skipRemote(state)
+	}
 	if err := kerr.ErrorForCode(part.ErrorCode); err != nil {
 		return next, err
 	}
@@ -153,14 +156,14 @@ func (f *fetcher) delayLocked(state *fetchState, pause time.Duration) {
 // resolveOutOfRange finds the offset to continue from when the leader does not have the one
 // fetched.
 func (f *fetcher) resolveOutOfRange(ctx context.Context, state *fetchState) (position, error) {
-	latest, _, err := f.listOffset(ctx, state, timestampLatest)
+	latest, _, err := f.listOffset(ctx, f.client.Do, state, timestampLatest)
 	if err != nil {
 		return position{}, err
 	}
 	if latest < state.host.log.EndOffset() {
 		return state.host.truncateFollower(state, latest, false)
 	}
-	earliest, history, err := f.listOffset(ctx, state, timestampEarliest)
+	earliest, history, err := f.listOffset(ctx, f.client.Do, state, timestampEarliest)
 	if err != nil {
 		return position{}, err
 	}
@@ -176,8 +179,10 @@ func (f *fetcher) resolveOutOfRange(ctx context.Context, state *fetchState) (pos
 	return next, nil
 }
 
-// listOffset asks the leader, on the fetcher's connection. No fetch is in flight then.
-func (f *fetcher) listOffset(ctx context.Context, state *fetchState, timestamp int64) (cluster.Offset, cluster.LogTail, error) {
+// listOffset asks the leader. On the fetcher's connection, no fetch is in flight then.
+func (f *fetcher) listOffset(
+	ctx context.Context, ask func(context.Context, kmsg.Request) (kmsg.Response, error), state *fetchState, timestamp int64,
+) (cluster.Offset, cluster.LogTail, error) {
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.SetVersion(listOffsetsVersion)
 	request.ReplicaID = int32(f.m.config.Self)
@@ -190,7 +195,7 @@ func (f *fetcher) listOffset(ctx context.Context, state *fetchState, timestamp i
 
 	ctx, cancel := f.m.background.WithTimeout(ctx, f.m.config.SocketTimeout)
 	defer cancel()
-	answer, err := f.client.Do(ctx, request)
+	answer, err := ask(ctx, request)
 	if err != nil {
 		return 0, cluster.LogTail{}, err
 	}

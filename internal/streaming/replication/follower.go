@@ -129,6 +129,22 @@ func (h *hosted) truncateDiverging(state *fetchState, part *kmsg.FetchResponseTo
 // truncateFollower truncates a follower's log to an offset. With fully, it deletes all records and
 // starts the log at the offset.
 func (h *hosted) truncateFollower(state *fetchState, to cluster.Offset, fully bool) (position, error) {
+	err := h.changeFollower(state, func(highWatermark cluster.Offset) error {
+		if err := h.log.BeforeTruncation(to, highWatermark, state.epoch); err != nil {
+			return err
+		}
+		h.m.logger.Info("log truncated", "topic", h.tp.Topic, "partition", h.tp.Partition, "leaderEpoch", state.epoch,
+			"from", h.log.EndOffset(), "to", to, "highWatermark", highWatermark, "fully", fully)
+		if fully {
+			return h.log.TruncateFullyAndStartAt(to)
+		}
+		return h.log.TruncateTo(to)
+	})
+	return positionOf(h.log, state.epoch), err
+}
+
+// changeFollower lets a function remove records, unless the role has changed since the fetch.
+func (h *hosted) changeFollower(state *fetchState, change func(highWatermark cluster.Offset) error) error {
 	effects := takeEffects()
 	defer effects.run() // after the locks below
 	h.role.Lock()
@@ -137,26 +153,16 @@ func (h *hosted) truncateFollower(state *fetchState, to cluster.Offset, fully bo
 	err := h.stillFollowedLocked(state)
 	highWatermark := h.replica.HighWatermark()
 	h.mu.Unlock()
-	if err != nil {
-		return state.next, err
-	}
-	if err := h.log.BeforeTruncation(to, highWatermark, state.epoch); err != nil {
-		return state.next, err
-	}
-	h.m.logger.Info("log truncated", "topic", h.tp.Topic, "partition", h.tp.Partition, "leaderEpoch", state.epoch,
-		"from", h.log.EndOffset(), "to", to, "highWatermark", highWatermark, "fully", fully)
-	if fully {
-		err = h.log.TruncateFullyAndStartAt(to)
-	} else {
-		err = h.log.TruncateTo(to)
+	if err == nil {
+		err = change(highWatermark)
 	}
 	if err != nil {
-		return state.next, err
+		return err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.replica.Truncated(h.log.StartOffset(), h.log.EndOffset())
+	h.replica.Truncated(h.log.LocalStartOffset(), h.log.EndOffset())
 	h.highWatermarkMovedLocked(effects)
 	h.wakeAllLocked(effects)
-	return positionOf(h.log, state.epoch), nil
+	return nil
 }

@@ -23,6 +23,7 @@ type Manager struct {
 	background background.Runner
 	started    time.Time
 	wheel      *wheel
+	tier       Tier // nil without tiered storage
 
 	control     controlRequests
 	partitions  hostedPartitions

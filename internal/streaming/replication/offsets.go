@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -106,26 +107,28 @@ func (m *Manager) epochBegin(tp cluster.TopicPartition) ListOffsetsResult {
 	return result
 }
 
+// searchers is how many partitions of a request are searched at a time, if that has to wait.
+const searchers = 16
+
 // ListOffsets calls done with a result for each of parts, possibly on another goroutine. replica is
 // ConsumerReplica, DebugReplica or a follower.
 func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []ListOffsetsPart, done func([]ListOffsetsResult)) {
 	results := make([]ListOffsetsResult, len(parts))
-	m.ReadEach(len(parts), func(i int, mayWait bool) error {
-		results[i] = m.listOffset(replica, isolation, &parts[i], mayWait)
+	until := m.background.Now().Add(tierSearchTimeout)
+	m.ReadEach(len(parts), searchers, func(i int, mayWait bool) error {
+		results[i] = m.listOffset(replica, isolation, &parts[i], mayWait, until)
 		return results[i].Err
 	}, func() { done(results) })
 }
 
 // ReadEach calls read with 0 to count-1, and then done, without making its caller wait for the
 // examination of a log. If read returns commitlog.ErrWouldWait, a task repeats that call with mayWait,
-// and continues. Other errors are ignored. A manager that closes starts no task.
-func (m *Manager) ReadEach(count int, read func(i int, mayWait bool) error, done func()) {
+// and continues, with up to limit calls at a time. Other errors are ignored. A manager that closes starts no task.
+func (m *Manager) ReadEach(count, limit int, read func(i int, mayWait bool) error, done func()) {
 	for i := range count {
 		if errors.Is(read(i, m.right.closed.Load()), commitlog.ErrWouldWait) {
 			m.background.Do(func() {
-				for next := i; next < count; next++ {
-					_ = read(next, true)
-				}
+				m.background.Each(count-i, limit, func(next int) { _ = read(i+next, true) })
 				done()
 			})
 			return
@@ -134,7 +137,7 @@ func (m *Manager) ReadEach(count int, read func(i int, mayWait bool) error, done
 	done()
 }
 
-func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *ListOffsetsPart, mayWait bool) ListOffsetsResult {
+func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *ListOffsetsPart, mayWait bool, until time.Time) ListOffsetsResult {
 	none := ListOffsetsResult{Timestamp: -1, Offset: cluster.NoOffset, LeaderEpoch: cluster.NoLeaderEpoch}
 	failed := func(err error) ListOffsetsResult { none.Err = err; return none }
 	if part.Timestamp == cluster.EpochBeginTimestamp {
@@ -177,20 +180,19 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 		return result
 	case timestampEarliest, timestampEarliestLocal:
 		start := h.log.StartOffset()
+		if part.Timestamp == timestampEarliestLocal {
+			start = h.log.LocalStartOffset()
+		}
 		result := ListOffsetsResult{Timestamp: -1, Offset: start, LeaderEpoch: h.log.EpochForOffset(start)}
 		if replica >= 0 {
 			result.Tail = new(h.log.History())
 		}
 		return result
 	case timestampLatestTiered:
-		return none
+		last, err := h.lastCopied(mayWait, until)
+		return ListOffsetsResult{Err: err, Timestamp: -1, Offset: last, LeaderEpoch: h.log.EpochForOffset(last)}
 	}
-	reader := commitlog.Reader{Log: h.log, MayWait: mayWait}
-	search := func() (commitlog.TimestampOffset, bool, error) { return reader.OffsetForTimestamp(part.Timestamp) }
-	if part.Timestamp == timestampMaximum {
-		search = reader.MaxTimestampOffset
-	}
-	found, ok, err := search()
+	found, ok, err := h.search(part.Timestamp, mayWait, until)
 	switch {
 	case err != nil:
 		return failed(err)

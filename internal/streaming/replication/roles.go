@@ -327,7 +327,7 @@ func (w *roleWork) makeLeader(t *transition) {
 	defer h.mu.Unlock()
 	env := h.environment()
 	wasLeader := h.replica.IsLeader()
-	accepted, _ := h.replica.MakeLeader(&t.assignment, h.log.StartOffset(), end, &env)
+	accepted, _ := h.replica.MakeLeader(&t.assignment, h.log.LocalStartOffset(), end, &env)
 	if !accepted {
 		return
 	}
@@ -421,7 +421,7 @@ func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
 			return followOrder{}, false
 		}
 		h.mu.Lock()
-		h.replica.Truncated(h.log.StartOffset(), h.log.EndOffset())
+		h.replica.Truncated(h.log.LocalStartOffset(), h.log.EndOffset())
 		h.mu.Unlock()
 	}
 	if wasLeader {

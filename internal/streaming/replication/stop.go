@@ -227,6 +227,9 @@ func (m *Manager) deleteLog(tp cluster.TopicPartition, epoch cluster.LeaderEpoch
 	remove := m.config.Logs.DeleteReplica
 	if epoch == cluster.EpochDuringDelete {
 		remove = m.config.Logs.Delete
+		if log := m.config.Logs.Get(tp); log != nil && m.tier != nil {
+			m.tier.TopicDeleted(log)
+		}
 	}
 	if err := remove(tp); err != nil {
 		m.logger.Error("cannot delete a log", "topic", tp.Topic, "partition", tp.Partition, "err", err)

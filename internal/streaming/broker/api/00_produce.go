@@ -168,8 +168,10 @@ func mergeProduced(topics []kmsg.ProduceRequestTopic) []kmsg.ProduceRequestTopic
 // check returns the error for records that are not given to the log, or nil. The checks have the
 // order of KafkaApis.handleProduceRequest.
 func (p *produce) check(image *metadata.Image, tp cluster.TopicPartition, records *produced) error {
-	if err := p.h.may(p.request, access.Write, access.Topic(tp.Topic)); err != nil {
-		return err
+	if fromBroker := tp.Topic == commitlog.RemoteMetadataTopic && p.h.may(p.request, access.ClusterAction, access.Cluster) == nil; !fromBroker {
+		if err := p.h.may(p.request, access.Write, access.Topic(tp.Topic)); err != nil {
+			return err
+		}
 	}
 	if !known(image, tp) {
 		return kerr.UnknownTopicOrPartition

@@ -181,7 +181,7 @@ func (f *fetch) Answer(answer replication.FetchAnswer) {
 		return
 	}
 	adapt := func(i int, mayWait bool) error { return f.adapt(&included[i], mayWait) }
-	f.h.replicas.ReadEach(len(answer.News), adapt, func() { f.reply(answer.SessionID, included) })
+	f.h.replicas.ReadEach(len(answer.News), 1, adapt, func() { f.reply(answer.SessionID, included) })
 }
 
 func (f *fetch) reply(sessionID int32, included []fetched) {

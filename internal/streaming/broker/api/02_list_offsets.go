@@ -15,8 +15,7 @@ import (
 // ListOffsets (key 2), versions 0 to 9: the first and last offset of a partition, or the first one
 // at or after a time. v0 returns a list, here of one entry at most; v2 isolation level; v4 leader
 // epochs; v5 OFFSET_NOT_AVAILABLE; v7 timestamp -3, the record with the largest timestamp; v8 -4,
-// the first offset on the broker's own disks; v9 -5, the last offset in tiered storage, which does
-// not exist here.
+// the first offset on the broker's own disks; v9 -5, the last offset in tiered storage.
 
 func (h *partitionHandlers) listOffsetsAPI() api {
 	return api{key: 2, max: 9, handle: h.handleListOffsets}
@@ -86,11 +85,8 @@ func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []r
 		topic := kmsg.ListOffsetsResponseTopic{Topic: body.Topics[i].Topic}
 		for _, asked := range body.Topics[i].Partitions {
 			result := results[at]
-			switch {
-			case refused[at] != nil:
+			if refused[at] != nil {
 				result = replication.ListOffsetsResult{Err: refused[at]}
-			case asked.Timestamp == latestTieredTimestamp && result.Err == nil:
-				result.Offset, result.Timestamp, result.LeaderEpoch = cluster.NoOffset, -1, cluster.NoLeaderEpoch
 			}
 			at++
 			topic.Partitions = append(topic.Partitions, h.listedOffset(request.Version, asked, result))

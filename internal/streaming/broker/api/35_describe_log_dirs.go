@@ -34,9 +34,10 @@ func (h *partitionHandlers) handleDescribeLogDirs(request *wire.Request) {
 	}
 	_, withSpace := cluster.Tagged(&body.UnknownTags, cluster.DiskSpaceTag)
 	_, withStrays := cluster.Tagged(&body.UnknownTags, cluster.StraysTag)
+	_, withTier := cluster.Tagged(&body.UnknownTags, cluster.TierTag)
 	go func() { // it asks the file system
 		response := respond[*kmsg.DescribeLogDirsResponse](request)
-		replicas := h.describeReplicas(wanted)
+		replicas := h.describeReplicas(wanted, withTier)
 		for _, dir := range h.config.LogDirs {
 			response.Dirs = append(response.Dirs, h.describeLogDir(dir, replicas[filepath.Clean(dir)], withSpace, withStrays))
 		}
@@ -45,7 +46,7 @@ func (h *partitionHandlers) handleDescribeLogDirs(request *wire.Request) {
 }
 
 // describeReplicas describes the wanted logs (nil: all) and their futures by directory, in order of topic and partition.
-func (h *partitionHandlers) describeReplicas(wanted map[cluster.TopicPartition]bool) map[string][]kmsg.DescribeLogDirsResponseDirTopic {
+func (h *partitionHandlers) describeReplicas(wanted map[cluster.TopicPartition]bool, withTier bool) map[string][]kmsg.DescribeLogDirsResponseDirTopic {
 	byDir := map[string][]kmsg.DescribeLogDirsResponseDirTopic{}
 	add := func(dir, topic string, partition kmsg.DescribeLogDirsResponseDirTopicPartition) {
 		topics := byDir[dir]
@@ -61,7 +62,7 @@ func (h *partitionHandlers) describeReplicas(wanted map[cluster.TopicPartition]b
 			continue
 		}
 		dir, future := log.Locate()
-		add(dir, tp.Topic, h.describeReplica(log))
+		add(dir, tp.Topic, h.describeReplica(log, withTier))
 		if future != nil {
 			add(future.Dir, tp.Topic, kmsg.DescribeLogDirsResponseDirTopicPartition{
 				Partition: tp.Partition, Size: future.Size, OffsetLag: max(int64(log.EndOffset()-future.End), 0), IsFuture: true,
@@ -71,7 +72,7 @@ func (h *partitionHandlers) describeReplicas(wanted map[cluster.TopicPartition]b
 	return byDir
 }
 
-func (h *partitionHandlers) describeReplica(log *commitlog.Log) kmsg.DescribeLogDirsResponseDirTopicPartition {
+func (h *partitionHandlers) describeReplica(log *commitlog.Log, withTier bool) kmsg.DescribeLogDirsResponseDirTopicPartition {
 	tp := log.TopicPartition()
 	partition := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 	partition.Partition, partition.Size = tp.Partition, log.Size()
@@ -88,6 +89,12 @@ func (h *partitionHandlers) describeReplica(log *commitlog.Log) kmsg.DescribeLog
 	}
 	if log.OnlyCopy() {
 		partition.UnknownTags.Set(cluster.OnlyCopyTag, nil)
+	}
+	if withTier {
+		if status := h.tierStatus(log); status != nil {
+			encoded, _ := json.Marshal(status) // numbers and strings
+			partition.UnknownTags.Set(cluster.TierTag, encoded)
+		}
 	}
 	return partition
 }

@@ -104,7 +104,7 @@ func (f *fetch) tryEncodePartition(out *fetchBody, p *fetched, leaders *leaderEn
 		out.int64(int64(result.LastStableOffset))
 	}
 	if f.version >= 5 {
-		if result.Err != nil {
+		if result.Err != nil && !errors.Is(result.Err, kerr.OffsetMovedToTieredStorage) { // Apache's follower starts its log there
 			out.int64(int64(cluster.NoOffset))
 		} else {
 			out.int64(int64(result.LogStartOffset))

@@ -36,6 +36,7 @@ type Parts struct {
 	Logs       *commitlog.Manager
 	DirFailed  func(dir string) bool
 	Replicas   *replication.Manager
+	TierStatus func(*commitlog.Log) *cluster.TierStatus
 	Fetches    *replication.FetchSessions
 	Controller *controller.Controller
 	Witness    *witness.Witness
@@ -88,12 +89,13 @@ type (
 	// partitionHandlers serve the partitions that this broker hosts.
 	partitionHandlers struct {
 		*node
-		logs      *commitlog.Manager
-		replicas  *replication.Manager
-		dirFailed func(dir string) bool
-		fetches   *replication.FetchSessions
-		verifier  *leaders.Verifier
-		volumes   volumes
+		logs       *commitlog.Manager
+		replicas   *replication.Manager
+		dirFailed  func(dir string) bool
+		tierStatus func(*commitlog.Log) *cluster.TierStatus
+		fetches    *replication.FetchSessions
+		verifier   *leaders.Verifier
+		volumes    volumes
 	}
 
 	// clusterHandlers tell clients where brokers, leaders and coordinators are.
@@ -181,7 +183,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		node:   n,
 		faults: p.Faults,
 		partitions: &partitionHandlers{
-			node: n, logs: p.Logs, replicas: p.Replicas, dirFailed: p.DirFailed, verifier: p.Verifier, fetches: p.Fetches,
+			node: n, logs: p.Logs, replicas: p.Replicas, dirFailed: p.DirFailed, tierStatus: p.TierStatus, verifier: p.Verifier, fetches: p.Fetches,
 		},
 		groups:  &groupHandlers{node: n, groups: p.Groups, logs: p.Logs},
 		sasl:    &saslHandlers{node: n, authenticator: p.Authenticator},

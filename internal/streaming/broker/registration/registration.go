@@ -85,7 +85,7 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 	if err := k.connect(ctx); err != nil {
 		return err
 	}
-	if err := checkServable(ctx, k.registry, false); err != nil {
+	if err := checkServable(ctx, k.registry, k.config.Tiering.Enabled, false); err != nil {
 		return err
 	}
 	if err := k.registry.EnsurePaths(ctx); err != nil {

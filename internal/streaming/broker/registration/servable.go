@@ -13,20 +13,28 @@ import (
 
 // A broker does not start in a cluster whose data it cannot serve whole:
 //
-//   - Tiered storage. The remote records would be hidden, and loading a log would drop their leader
-//     epochs, without which Apache's broker cannot find them either.
+//   - Tiered topics, if it has no tiered storage. The remote records would be hidden, and loading a log would
+//     drop their leader epochs, without which no broker can find them.
 //   - A migration to KRaft. The controller does not speak to such a broker, and ZooKeeper may lag.
 //
 // The ensemble knows of both, but a broker loads its logs before it connects. So it asks in a session of
 // its own first if its disks or settings have traces of them.
 
-// CheckBeforeLogs returns an error if the logs must not be opened. It writes nothing.
-func CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) error {
+// CheckBeforeLogs returns an error if the logs must not be opened, and otherwise commitlog.Config.Tiered. It writes nothing.
+func CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) (isTiered func(topic string) bool, err error) {
 	traces := func(dir string) bool { return commitlog.MayBeForeign(fs, dir) }
-	if !cfg.TieredStorage && !slices.ContainsFunc(cfg.LogDirs, traces) {
-		return nil
+	if !cfg.Tiering.Enabled && !slices.ContainsFunc(cfg.LogDirs, traces) {
+		return nil, nil
 	}
-	return Ask(ctx, cfg, func(ensemble *registry.Registry) error { return checkServable(ctx, ensemble, true) })
+	err = Ask(ctx, cfg, func(ensemble *registry.Registry) error {
+		if err := checkServable(ctx, ensemble, cfg.Tiering.Enabled, true); err != nil || !cfg.Tiering.Enabled {
+			return err
+		}
+		tiered, err := tieredTopics(ctx, ensemble)
+		isTiered = func(topic string) bool { _, found := slices.BinarySearch(tiered, topic); return found }
+		return err
+	})
+	return isTiered, err
 }
 
 // Ask reads the ensemble in a session of its own, before the broker has joined it.
@@ -42,13 +50,15 @@ func Ask(ctx context.Context, cfg Config, read func(*registry.Registry) error) e
 
 // checkServable asks the ensemble. Without traces, it reads the settings of all topics only if the
 // cluster has the internal topic of tiered storage.
-func checkServable(ctx context.Context, ensemble *registry.Registry, traces bool) error {
+func checkServable(ctx context.Context, ensemble *registry.Registry, hasTier, traces bool) error {
 	switch path, err := ensemble.KRaftZnode(ctx); {
 	case err != nil:
 		return err
 	case path != "":
 		return fmt.Errorf("%s shows that this cluster has moved to KRaft, or is moving: run Apache's broker; "+
 			"after a rollback, stop the KRaft controllers, and delete the znodes %s and %s", path, registry.PathController, registry.PathMigration)
+	case hasTier:
+		return nil
 	}
 	if !traces {
 		found, err := ensemble.TopicAssignments(ctx, []string{commitlog.RemoteMetadataTopic}, false)
@@ -56,20 +66,22 @@ func checkServable(ctx context.Context, ensemble *registry.Registry, traces bool
 			return err
 		}
 	}
-	configs, err := ensemble.EntityConfigs(ctx, "topics")
-	if err != nil {
+	tiered, err := tieredTopics(ctx, ensemble)
+	if len(tiered) == 0 {
 		return err
 	}
-	var tiered []string
+	return fmt.Errorf("topics with remote.storage.enable=true (%d, such as %s) keep records in tiered storage: "+
+		"set remote.log.storage.system.enable=true, and the store's keys as on the other brokers", len(tiered), tiered[0])
+}
+
+// tieredTopics returns their names, sorted.
+func tieredTopics(ctx context.Context, ensemble *registry.Registry) (tiered []string, err error) {
+	configs, err := ensemble.EntityConfigs(ctx, "topics")
 	for topic, config := range configs {
 		if strings.EqualFold(strings.TrimSpace(config["remote.storage.enable"]), "true") {
 			tiered = append(tiered, topic)
 		}
 	}
-	if len(tiered) == 0 {
-		return nil
-	}
 	slices.Sort(tiered)
-	return fmt.Errorf("topics with remote.storage.enable=true (%d, such as %s) keep records in tiered storage, which is not supported: "+
-		"run Apache's broker, or copy these topics into others and delete them", len(tiered), tiered[0])
+	return tiered, err
 }

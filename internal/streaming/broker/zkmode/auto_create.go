@@ -11,6 +11,7 @@ import (
 
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
@@ -148,6 +149,9 @@ func (a *AutoCreator) write(ctx context.Context, topic string, created func(stri
 	case txn.Topic:
 		settings := &a.Config.Transactions
 		partitions, factor, config = settings.TopicPartitions, settings.TopicReplicationFactor, transactionTopicConfig(a.Config)
+	case commitlog.RemoteMetadataTopic:
+		settings := &a.Config.Tiering
+		partitions, factor, config = int32(settings.MetadataPartitions), int16(settings.MetadataReplicas), remoteMetadataConfig(a.Config)
 	}
 	if existing, _, err := (Store{a.Registry}).TopicNames(ctx); err != nil {
 		return err
@@ -208,6 +212,20 @@ func transactionTopicConfig(config *config.Broker) map[string]string {
 		"compression.type":               "uncompressed",
 		"min.insync.replicas":            strconv.Itoa(config.Transactions.TopicMinISR),
 		"segment.bytes":                  strconv.Itoa(config.Transactions.TopicSegmentBytes),
+		"unclean.leader.election.enable": "false",
+	}
+}
+
+// remoteMetadataConfig is what Kafka gives __remote_log_metadata, and what keeps its records from getting lost: without
+// them, the remote segments cannot be found.
+func remoteMetadataConfig(config *config.Broker) map[string]string {
+	return map[string]string{
+		"cleanup.policy":                 "delete",
+		"remote.storage.enable":          "false",
+		"retention.ms":                   strconv.FormatInt(config.Tiering.MetadataRetention, 10),
+		"retention.bytes":                "-1",
+		"flush.messages":                 "1",
+		"min.insync.replicas":            strconv.Itoa((config.Tiering.MetadataReplicas + 1) / 2),
 		"unclean.leader.election.enable": "false",
 	}
 }

@@ -1,0 +1,37 @@
+package broker
+
+import (
+	"understudy/internal/streaming/broker/zkmode"
+	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/tiering"
+	"understudy/internal/streaming/tiering/archive"
+)
+
+// openArchive checks the settings of tiered storage. A store that is down does not keep the broker from starting.
+func (b *Broker) openArchive() (err error) {
+	if b.config.Tiering.Enabled && b.config.Archive == nil {
+		b.config.Archive, err = archive.New(b.config.Tiering.Archive)
+	}
+	return err
+}
+
+// attachTier gives the replicas their tiered storage, if the broker has one.
+func (b *Broker) attachTier() {
+	if !b.config.Tiering.Enabled {
+		return
+	}
+	b.tier = tiering.New(b.config.Tiering, tiering.Broker{
+		Self: b.id, Archive: b.config.Archive, Logs: b.logs, Replicas: b.replicas, Metadata: b.metadata, Peers: b.outside.Network,
+		Runner: b.outside.NewRunner(), UUID: b.outside.UUID, Logger: b.logger,
+	})
+	b.replicas.SetTier(b.tier)
+}
+
+func (b *Broker) startTier(topics *zkmode.AutoCreator) {
+	if b.tier == nil {
+		return
+	}
+	b.tier.Start(func(done func(error)) {
+		topics.Create([]string{commitlog.RemoteMetadataTopic}, nil, func(errs map[string]error) { done(errs[commitlog.RemoteMetadataTopic]) })
+	})
+}
