@@ -35,7 +35,7 @@ func (c *pastCluster) crashAll() {
 func (c *pastCluster) startUpToRegistration(id int) *Broker {
 	c.t.Helper()
 	b := c.newBroker(id)
-	must.NoError(c.t, errors.Join(b.openLogs(), b.joinEnsemble(c.t.Context()), b.teardown(c.t.Context())))
+	must.NoError(c.t, errors.Join(b.openLogs(nil), b.joinEnsemble(c.t.Context()), b.teardown(c.t.Context())))
 	return b
 }
 
@@ -175,7 +175,7 @@ func TestLeftoverFolderIsNoRestore(t *testing.T) {
 	c.shutdown(1)
 	leave := func(tp cluster.TopicPartition, id cluster.TopicID) {
 		b := c.newBroker(1)
-		must.NoError(t, b.openLogs())
+		must.NoError(t, b.openLogs(nil))
 		l, err := b.logs.GetOrCreate(tp, id, commitlog.DefaultLogConfig(), true)
 		if err == nil {
 			err = l.NoteEpochBegin(commitlog.EpochBegin{Epoch: 9}, true)

@@ -59,7 +59,9 @@ func newFixture(t *testing.T, random *rand.Rand, count int, gaps bool, change fu
 	_, err := segments.Put(t.Context(), f.segment, bytes.NewReader(data),
 		archive.Indexes{archive.OffsetIndex: index, archive.TimeIndex: {}, archive.ProducerSnapshot: {}, archive.LeaderEpochs: {}})
 	must.NoError(t, err)
-	logs, err := commitlog.Open(commitlog.Config{Dirs: []string{t.TempDir()}, ClusterID: "c", Stepped: true})
+	logs, err := commitlog.Open(commitlog.Config{Dirs: []string{t.TempDir()}, ClusterID: "c", Stepped: true, Periods: commitlog.Periods{
+		RetentionCheck: 1, Checkpoint: 1, HighWatermark: 1, ProducerExpiration: 1, ProducerExpirationCheck: 1,
+	}})
 	must.NoError(t, err)
 	f.log, err = logs.GetOrCreate(cluster.TopicPartition{Topic: "t"}, cluster.TopicID{1}, commitlog.DefaultLogConfig(), true)
 	must.NoError(t, err)
