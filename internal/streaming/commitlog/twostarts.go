@@ -80,19 +80,25 @@ func (l *Log) DropCopied(below cluster.Offset, epoch cluster.LeaderEpoch) error 
 }
 
 func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) error {
-	l.maintenance.Lock()
-	defer l.maintenance.Unlock()
 	config := l.Config()
-	if !config.Tiered || l.Failed() != nil || l.epochs.forOffset(below-1) != epoch {
+	if !config.Tiered || l.Failed() != nil {
 		return nil
 	}
 	config.RetentionMs, config.RetentionBytes = config.LocalRetentionMs, config.LocalRetentionBytes
-	now, nowMs := l.published.view(), l.location.nowMs()
-	old, err := now.countOldBelow(l.HighWatermark(), &config, nowMs, l.writer.truncations)
-	if err != nil {
-		return l.location.readError(err)
+	l.writer.Lock()
+	now, truncations, nowMs := l.published.view(), l.writer.truncations, l.location.nowMs()
+	l.writer.Unlock()
+	old, err := now.countOldBelow(l.HighWatermark(), &config, nowMs, truncations) // without locks: it may read whole segments
+	if old == 0 {
+		return err
 	}
+	l.maintenance.Lock()
+	defer l.maintenance.Unlock()
 	count := min(old, now.floor(below))
+	if l.writer.truncations != truncations || slices.Index(l.published.view().segments, now.segments[count]) != count ||
+		l.epochs.forOffset(below-1) != epoch || l.Failed() != nil {
+		return nil
+	}
 	if count > 0 {
 		if _, err := l.snapshotAt(now.segments[count].base); err != nil {
 			return err

@@ -19,7 +19,6 @@ const DeleteToHighWatermark cluster.Offset = -1
 type DeleteRecordsPart struct {
 	TP     cluster.TopicPartition
 	Before cluster.Offset
-	log    *commitlog.Log // if set, no later topic of that name is meant
 }
 
 // DeleteRecordsResult is the result for the part of the same index. LowWatermark is the smallest
@@ -33,6 +32,7 @@ type DeleteRecordsResult struct {
 // with a deleteWait in each partition, until the replicas on all live brokers have done the same.
 type deleteOp struct {
 	m       *Manager
+	only    *commitlog.Log // if set, no later topic of its name is meant
 	results []DeleteRecordsResult
 	waits   []deleteWait // by part; host is nil for a part that does not wait
 	done    func([]DeleteRecordsResult)
@@ -67,7 +67,11 @@ type deleteOutcome struct {
 // have done the same, or after the timeout, with REQUEST_TIMED_OUT for the other parts. Each replica
 // saves its start first. Apache's broker does that once a minute, so a kill can bring records back there.
 func (m *Manager) DeleteRecords(parts []DeleteRecordsPart, timeout time.Duration, done func([]DeleteRecordsResult)) {
-	op := &deleteOp{m: m, results: make([]DeleteRecordsResult, len(parts)), waits: make([]deleteWait, len(parts)), done: done}
+	m.deleteRecords(parts, nil, timeout, done)
+}
+
+func (m *Manager) deleteRecords(parts []DeleteRecordsPart, only *commitlog.Log, timeout time.Duration, done func([]DeleteRecordsResult)) {
+	op := &deleteOp{m: m, only: only, results: make([]DeleteRecordsResult, len(parts)), waits: make([]deleteWait, len(parts)), done: done}
 	op.open.Store(1)
 	m.right.detectPause()
 	effects := takeEffects()
@@ -102,7 +106,7 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 		target = highWatermark
 	}
 	switch config := h.log.Config(); {
-	case !leads, asked.log != nil && asked.log != h.log:
+	case !leads, op.only != nil && op.only != h.log:
 		result.Err = errNotLeader
 	case notLeading != nil:
 		result.Err = notLeading

@@ -54,8 +54,8 @@ func (m *Manager) Leads(log *commitlog.Log) bool {
 
 // RaiseStart is DeleteRecords for one log. After a nil error, all live replicas have saved that start.
 func (m *Manager) RaiseStart(log *commitlog.Log, to cluster.Offset, done func(error)) {
-	parts := []DeleteRecordsPart{{TP: log.TopicPartition(), Before: to, log: log}}
-	m.DeleteRecords(parts, m.config.SocketTimeout, func(results []DeleteRecordsResult) { done(results[0].Err) })
+	parts := []DeleteRecordsPart{{TP: log.TopicPartition(), Before: to}}
+	m.deleteRecords(parts, log, m.config.SocketTimeout, func(results []DeleteRecordsResult) { done(results[0].Err) })
 }
 
 // remoteIsReady reports whether a fetch has remote records to return, and no more are about to arrive.
