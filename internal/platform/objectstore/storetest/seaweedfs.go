@@ -43,6 +43,7 @@ func SeaweedFS(t testing.TB) objectstore.S3Config {
 	must.NoError(t, err)
 	for i, server := range servers {
 		args = append(args, fmt.Sprintf("-%s.port=%d", server, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", server, ports[2*i+1]))
+		t.Cleanup(func() { os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", server, ports[2*i+1])) }) // no flag moves it
 	}
 	var output strings.Builder
 	weed := exec.Command("weed", args...)
