@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -43,6 +44,9 @@ type Config struct {
 	Data string
 	// Brokers is the number of brokers, 1 if zero.
 	Brokers int
+	// Tier is a directory for the old segments of topics with remote.storage.enable=true. Start creates
+	// it if it is missing. Without it, only Properties turn tiered storage on.
+	Tier string
 	// Properties are added to every broker's configuration, with Kafka's keys.
 	Properties map[string]string
 	// Faults makes Provoke possible. The brokers are a little slower with it.
@@ -116,6 +120,11 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 func (c *Cluster) start(ctx context.Context) error {
 	if err := c.lockData(); err != nil {
 		return err
+	}
+	if c.config.Tier != "" {
+		if err := os.MkdirAll(c.config.Tier, 0o755); err != nil {
+			return fmt.Errorf("cannot create the directory of tiered storage: %w", err)
+		}
 	}
 	addresses, err := c.addresses()
 	if err != nil {
@@ -271,8 +280,13 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
 	}
-	for key, value := range c.config.Properties {
-		values[key] = value
+	if c.config.Tier != "" {
+		maps.Copy(values, config.TierInto(c.config.Tier))
+	}
+	maps.Copy(values, c.config.Properties)
+	const metadataReplicas = "rlmm.config.remote.log.metadata.topic.replication.factor"
+	if values["remote.log.storage.system.enable"] != "" && values[metadataReplicas] == "" {
+		values[metadataReplicas] = replicas
 	}
 	settings, _, err := config.ParseBroker(values, false)
 	if err != nil {

@@ -39,6 +39,7 @@ func startCommand() *cobra.Command {
 	cmd.Flags().StringVar(&options.Kafka, "kafka", "127.0.0.1:9092", "address of the first broker; brokers 2..N take the next ports; port 0 takes free ones")
 	cmd.Flags().StringVar(&options.ZooKeeper, "zookeeper", "127.0.0.1:2181", "address of the coordinator; port 0 takes a free one")
 	cmd.Flags().StringVar(&options.Data, "data", defaultData, "data directory")
+	cmd.Flags().StringVar(&options.Tier, "tier", "", "directory for the old segments of topics with remote.storage.enable=true")
 	cmd.Flags().IntVar(&options.Brokers, "brokers", 1, "number of brokers")
 	cmd.Flags().BoolVar(&page, "page", true, "serve a page that shows the cluster, on this machine only")
 	cmd.Flags().StringArrayVar(&overrides, "override", nil, "key=value, a setting of all brokers, with Kafka's key; can be repeated")
