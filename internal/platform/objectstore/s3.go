@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net"
 	"net/http"
 	"slices"
@@ -31,7 +32,21 @@ const (
 
 type s3 struct {
 	config S3Config
-	core   *minio.Core
+	core   s3Calls
+}
+
+// s3Calls has the methods of minio.Core that we use. With the client itself in a field of a Store, the linker
+// would keep all its other methods, because the program's templates could call them by reflection.
+type s3Calls struct {
+	PutObject               func(ctx context.Context, bucket, key string, body io.Reader, size int64, md5, sha256 string, o minio.PutObjectOptions) (minio.UploadInfo, error)
+	NewMultipartUpload      func(ctx context.Context, bucket, key string, o minio.PutObjectOptions) (string, error)
+	PutObjectPart           func(ctx context.Context, bucket, key, upload string, number int, body io.Reader, size int64, o minio.PutObjectPartOptions) (minio.ObjectPart, error)
+	CompleteMultipartUpload func(ctx context.Context, bucket, key, upload string, parts []minio.CompletePart, o minio.PutObjectOptions) (minio.UploadInfo, error)
+	AbortMultipartUpload    func(ctx context.Context, bucket, key, upload string) error
+	GetObject               func(ctx context.Context, bucket, key string, o minio.GetObjectOptions) (io.ReadCloser, minio.ObjectInfo, http.Header, error)
+	StatObject              func(ctx context.Context, bucket, key string, o minio.StatObjectOptions) (minio.ObjectInfo, error)
+	ListObjectsIter         func(ctx context.Context, bucket string, o minio.ListObjectsOptions) iter.Seq[minio.ObjectInfo]
+	RemoveObject            func(ctx context.Context, bucket, key string, o minio.RemoveObjectOptions) error
 }
 
 // NewS3 returns a store in a bucket. It uses neither the network nor a file.
@@ -65,7 +80,10 @@ func NewS3(c S3Config) (Store, error) {
 		return nil, fmt.Errorf("the endpoint of S3: %w", err)
 	}
 	core.SetS3EnableDualstack(false) // as in Amazon's clients: private networks often have only the plain names
-	return &s3{c, core}, nil
+	return &s3{c, s3Calls{
+		core.PutObject, core.NewMultipartUpload, core.PutObjectPart, core.CompleteMultipartUpload, core.AbortMultipartUpload,
+		core.GetObject, core.StatObject, core.ListObjectsIter, core.RemoveObject,
+	}}, nil
 }
 
 // Put sends each part with its MD5, the only checksum that all stores check.
