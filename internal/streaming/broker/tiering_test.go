@@ -340,3 +340,21 @@ func TestRemoteRecordsStayWhenTieringIsTurnedOff(t *testing.T) {
 		return len(c.store.Objects()) == 0 && c.log(1, 0).StartOffset() == 40
 	})
 }
+
+func TestGapsOfAFormerCompactionStopNoReader(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, nil)
+	c.set("remote.storage.enable", "false")
+	c.until("the setting", func() bool { return !c.log(1, 0).Config().Tiered })
+	c.produce(0, 0, 20)
+	c.shutdown(1)
+	folder := filepath.Join(c.dir, "1", "log", "t-0")
+	for _, emptied := range []string{"offset-gaps", "00000000000000000000.log", "00000000000000000000.timeindex"} {
+		must.NoError(t, os.WriteFile(filepath.Join(folder, emptied), nil, 0o600))
+	}
+	must.NoError(t, os.Remove(filepath.Join(folder, "00000000000000000005.log")))
+	c.start(1)
+	c.reconnect()
+	c.set("remote.storage.enable", "true")
+	c.awaitLocalStart(0, 20)
+	c.expect(10, 20)
+}

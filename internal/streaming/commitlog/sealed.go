@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"io"
@@ -27,12 +28,12 @@ type Sealed struct {
 }
 
 // Backlog counts the segments from an offset on that Seal would return.
-func (l *Log) Backlog(from cluster.Offset) (segments int, bytes int64) {
+func (l *Log) Backlog(from cluster.Offset) (segments int, size int64) {
 	now, stable := l.published.view(), l.LastStableOffset()
 	for i := now.floor(from); i < len(now.segments)-1 && now.endOf(i) <= stable; i++ {
-		segments, bytes = segments+1, bytes+now.limit(i)
+		segments, size = segments+1, size+now.limit(i)
 	}
-	return segments, bytes
+	return segments, size
 }
 
 // Seal reads and checks the segment that holds an offset. It returns nil if that one is active, or has records that are not
@@ -52,6 +53,10 @@ func (l *Log) Seal(offset cluster.Offset) (sealed *Sealed, err error) {
 		return nil, err
 	}
 	sealed.Batches = io.NewSectionReader(sealed.file, 0, sealed.segment.length())
+	if sealed.Batches.Size() == 0 { // compaction has emptied it, and stores take no empty segment
+		batch := record.Placeholder(sealed.Next-1, l.EpochForOffset(sealed.Next-1))
+		sealed.Batches = io.NewSectionReader(bytes.NewReader(batch), 0, int64(len(batch)))
+	}
 	return sealed, nil
 }
 
