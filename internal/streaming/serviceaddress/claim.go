@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	resetRounds = 3                      // a packet can be lost
+	resetRounds = 7                      // a frozen owner's machine ignores them until the address has expired there
 	resetPause  = 600 * time.Millisecond // Linux answers one unexpected segment of a connection in 500 ms
 	outputMax   = 1000                   // of a command, in an error
 )

@@ -73,12 +73,14 @@ func addressesBeside(ip netip.Addr) ([]netlink.Addr, error) {
 		return nil, fmt.Errorf("list the machine's addresses: %w", err)
 	}
 	for _, a := range addresses {
-		if prefix := prefixOf(a); prefix.Addr() == ip && (!prefix.IsSingleIP() || uint32(a.ValidLft) > uint32(ownLifetime/time.Second)) {
+		if prefixOf(a).Addr() == ip && isMachinesOwn(a) {
 			return nil, errMachinesOwn
 		}
 	}
 	return addresses, nil
 }
+
+func isMachinesOwn(a netlink.Addr) bool { return uint32(a.ValidLft) > uint32(ownLifetime/time.Second) }
 
 func prefixOf(a netlink.Addr) netip.Prefix {
 	prefix, _ := netip.ParsePrefix(a.IPNet.String()) // an invalid one contains nothing
@@ -87,28 +89,47 @@ func prefixOf(a netlink.Addr) netip.Prefix {
 
 func (d device) subnet() netip.Prefix { return d.prefix }
 
+// renew keeps the machine from choosing the address as a source: such a connection could not be reset after the address
+// has moved. So it has no preferred lifetime. For connections to the address itself, that is not enough. It has to be
+// secondary to one of the machine's, which only IPv4 knows. It is never added as a primary one of the subnet, because
+// the kernel would drop the secondary ones with it.
 func (d device) renew(ip netip.Addr, lifetime time.Duration) error {
-	return d.change(ip, lifetime, netlink.AddrReplace)
+	return d.change(ip, func(on netlink.Link, present []netlink.Addr) error {
+		wanted := &netlink.Addr{
+			IPNet: netlink.NewIPNet(ip.AsSlice()), ValidLft: int(lifetime / time.Second), Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE,
+		}
+		for _, a := range present {
+			if ip.Is4() && prefixOf(a).Masked() == d.prefix && a.Flags&unix.IFA_F_SECONDARY == 0 && isMachinesOwn(a) {
+				wanted.Mask, wanted.Scope, wanted.Flags = a.Mask, a.Scope, a.Flags&unix.IFA_F_NOPREFIXROUTE
+			}
+		}
+		return netlink.AddrReplace(on, wanted)
+	})
 }
 
 func (d device) remove(ip netip.Addr) error {
-	if err := d.change(ip, 0, netlink.AddrDel); !errors.Is(err, unix.EADDRNOTAVAIL) { // it has expired
-		return err
-	}
-	return nil
+	return d.change(ip, func(on netlink.Link, present []netlink.Addr) error {
+		for _, a := range present {
+			if prefixOf(a).Addr() != ip {
+				continue
+			}
+			if err := netlink.AddrDel(on, &netlink.Addr{IPNet: a.IPNet}); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) { // it has expired
+				return err
+			}
+		}
+		return nil
+	})
 }
 
-// change uses an address without a subnet and without a preferred lifetime, which the machine does not choose for
-// connections of its own.
-func (d device) change(ip netip.Addr, lifetime time.Duration, do func(netlink.Link, *netlink.Addr) error) error {
-	if _, err := addressesBeside(ip); err != nil {
+// change calls do with the interface and its addresses, unless ip is one of the machine's own.
+func (d device) change(ip netip.Addr, do func(netlink.Link, []netlink.Addr) error) error {
+	addresses, err := addressesBeside(ip)
+	if err != nil {
 		return err
 	}
 	found, err := netlink.LinkByName(d.name)
 	if err == nil {
-		err = do(found, &netlink.Addr{
-			IPNet: netlink.NewIPNet(ip.AsSlice()), ValidLft: int(lifetime / time.Second), Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE,
-		})
+		err = do(found, slices.DeleteFunc(addresses, func(a netlink.Addr) bool { return a.LinkIndex != found.Attrs().Index }))
 	}
 	if err != nil {
 		return fmt.Errorf("change the addresses of %s: %w", d.name, err)
