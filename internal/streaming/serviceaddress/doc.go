@@ -1,7 +1,7 @@
 // Package serviceaddress makes a dead machine look like a killed process to clients. A surviving broker, the stand-in,
 // takes the dead one's address for clients. It does not listen there, so its kernel refuses whatever arrives.
 //
-//	holder.go    who should hold an address: a function of the view of health and the declarations
+//	holder.go    who should hold an address: a function of the view of health, the declarations and the holdings
 //	ensemble.go  one loop declares this broker's address and clients, and gets the leases of a stand-in
 //	machine.go   another one keeps the addresses on the interface; it never waits for the ensemble or a disk
 //	claim.go     a task for each address draws the traffic here, and resets the former connections

@@ -1,6 +1,7 @@
 package serviceaddress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -37,6 +38,7 @@ type ensemble struct {
 	holdings   []journal.Holding // as listed
 	clients    []netip.AddrPort  // as stored
 	clientsDue time.Time
+	vacantAt   map[journal.ServiceAddress]time.Time // since when no stand-in has succeeded
 }
 
 func (e *ensemble) run(ctx context.Context) {
@@ -73,13 +75,13 @@ func (e *ensemble) list(ctx context.Context) error {
 
 // renewLease reads the view again before it acts. After a freeze or a cut, the witness's may lack an owner's return.
 func (e *ensemble) renewLease(ctx context.Context, view *health.View) (err error) {
-	began, declared := time.Now(), *e.declared.Load()
-	standIn, ended := declared.duties(view, e.config.Self)
+	began := time.Now()
+	standIn, ended := e.duties(view, began)
 	if len(standIn)+len(ended) > 0 {
 		if view, err = e.config.Store.PresentHealth(ctx); err != nil {
 			return err
 		}
-		standIn, ended = declared.duties(view, e.config.Self)
+		standIn, ended = e.duties(view, began)
 	}
 	e.lease.Store(&lease{standIn, began.Add(leaseTime)})
 	e.forMachine.Wake()
@@ -87,6 +89,34 @@ func (e *ensemble) renewLease(ctx context.Context, view *health.View) (err error
 		err = errors.Join(err, e.config.Store.ForgetAddress(ctx, a))
 	}
 	return err
+}
+
+// duties returns the addresses for which this broker should stand in, and the declarations that have ended.
+func (e *ensemble) duties(view *health.View, now time.Time) (standIn, ended []journal.ServiceAddress) {
+	turn := leaseTime
+	if len(e.config.Command) > 0 { // a slow command must not compete with the next broker's
+		turn += e.config.CommandTimeout
+	}
+	declared, vacantAt := *e.declared.Load(), map[journal.ServiceAddress]time.Time{}
+	for _, a := range declared {
+		if declared.outdated(view, a) {
+			ended = append(ended, a)
+		}
+		candidates := declared.candidates(view, a)
+		if a.Owner == e.config.Self || !slices.Contains(candidates, e.config.Self) {
+			continue
+		}
+		since := cmp.Or(e.vacantAt[a], now)
+		ids, vacant := takers(a, candidates, e.holdings, int(now.Sub(since)/turn))
+		if vacant {
+			vacantAt[a] = since
+		}
+		if slices.Contains(ids, e.config.Self) {
+			standIn = append(standIn, a)
+		}
+	}
+	e.vacantAt = vacantAt
+	return standIn, ended
 }
 
 // declare stores this broker's address, and then its clients. A replaced broker leaves the list to its stand-in.

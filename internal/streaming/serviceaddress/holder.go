@@ -12,22 +12,27 @@ import (
 // declarations are the service addresses of all brokers, also of those that are down.
 type declarations []journal.ServiceAddress
 
-// holder returns the broker that should have an address, or NoBroker. An owner whose disk hangs keeps it: that broker
-// sends its clients away itself.
+// holder returns the first of the candidates for an address, or NoBroker.
 func (all declarations) holder(view *health.View, a journal.ServiceAddress) cluster.BrokerID {
+	return append(all.candidates(view, a), cluster.NoBroker)[0]
+}
+
+// candidates returns the brokers that may have an address: its owner, or else the stand-ins in their order. An owner
+// whose disk hangs keeps it: that broker sends its clients away itself.
+func (all declarations) candidates(view *health.View, a journal.ServiceAddress) (ids []cluster.BrokerID) {
 	if all.outdated(view, a) {
-		return cluster.NoBroker
+		return nil
 	}
 	if found := view.Verdict.Of(a.Epoch); view.Broker(a.Owner) != nil && (found == nil || found.Cause() != journal.Silent) {
-		return a.Owner
+		return []cluster.BrokerID{a.Owner}
 	}
 	for _, b := range view.Ring(a.Owner) {
 		neighbour := func(its journal.ServiceAddress) bool { return its.Epoch == b.Epoch && its.Subnet == a.Subnet }
 		if view.Verdict.Of(b.Epoch) == nil && slices.ContainsFunc(all, neighbour) {
-			return b.ID
+			ids = append(ids, b.ID)
 		}
 	}
-	return cluster.NoBroker
+	return ids
 }
 
 // outdated reports whether a declaration has ended. Each registration makes its own, so a broker that returns without
@@ -41,16 +46,15 @@ func (all declarations) outdated(view *health.View, a journal.ServiceAddress) bo
 	})
 }
 
-// duties returns the addresses for which a broker should stand in, and the declarations that have ended.
-func (all declarations) duties(view *health.View, self cluster.BrokerID) (standIn, ended []journal.ServiceAddress) {
-	for _, a := range all {
-		if all.outdated(view, a) {
-			ended = append(ended, a)
-		} else if a.Owner != self && all.holder(view, a) == self {
-			standIn = append(standIn, a)
+// takers returns the candidates that should take an address. That is the first one that has succeeded. While there is
+// none, the address is vacant, and one more tries after each turn.
+func takers(a journal.ServiceAddress, candidates []cluster.BrokerID, holdings []journal.Holding, turns int) (ids []cluster.BrokerID, vacant bool) {
+	for _, id := range candidates {
+		if slices.Contains(holdings, journal.Holding{ServiceAddress: a, Holder: id}) {
+			return []cluster.BrokerID{id}, false
 		}
 	}
-	return standIn, ended
+	return candidates[:min(1+turns, len(candidates))], true
 }
 
 // advertiser returns a registered broker that has an address in one of its endpoints, or NoBroker.

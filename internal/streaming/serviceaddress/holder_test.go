@@ -2,6 +2,7 @@ package serviceaddress
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
 	"understudy/internal/streaming/cluster"
@@ -54,6 +55,30 @@ func TestHolder(t *testing.T) {
 	} {
 		if got := c.declared.holder(c.view, two); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestTakers(t *testing.T) {
+	type ids = []cluster.BrokerID
+	for name, c := range map[string]struct {
+		holders ids
+		turns   int
+		want    ids
+	}{
+		"the first tries alone":                    {nil, 0, ids{3}},
+		"the second joins it":                      {nil, 1, ids{3, 1}},
+		"in the end all try":                       {nil, 9, ids{3, 1, 4}},
+		"the second has succeeded":                 {ids{1}, 9, ids{1}},
+		"two have":                                 {ids{1, 3}, 0, ids{3}},
+		"the silent owner's session has not ended": {ids{2}, 0, ids{3}},
+	} {
+		holdings := []journal.Holding{{ServiceAddress: addressOf(4), Holder: 4}}
+		for _, id := range c.holders {
+			holdings = append(holdings, journal.Holding{ServiceAddress: addressOf(2), Holder: id})
+		}
+		if got, _ := takers(addressOf(2), ids{3, 1, 4}, holdings, c.turns); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 )
@@ -23,6 +24,7 @@ type world struct {
 	keeper    *Keeper
 	view      atomic.Pointer[health.View] // nil: the ensemble does not answer
 	portInUse atomic.Bool
+	holdings  atomic.Value // []journal.Holding
 	deeds     sync.Map
 }
 
@@ -39,8 +41,9 @@ func (w *world) PresentHealth(ctx context.Context) (*health.View, error) {
 	return view, ctx.Err()
 }
 
-func (*world) ServiceAddresses(context.Context, bool) ([]journal.ServiceAddress, []journal.Holding, error) {
-	return declarations{addressOf(1), addressOf(2), addressOf(3)}, nil, nil
+func (w *world) ServiceAddresses(context.Context, bool) ([]journal.ServiceAddress, []journal.Holding, error) {
+	holdings, _ := w.holdings.Load().([]journal.Holding)
+	return declarations{addressOf(1), addressOf(2), addressOf(3)}, holdings, nil
 }
 
 func (w *world) ForgetAddress(_ context.Context, a journal.ServiceAddress) error {
@@ -71,6 +74,8 @@ func (w *world) deedsAfter(s stage) (deeds []string) {
 	w.deeds.Clear()
 	w.view.Store(s.ensemble)
 	w.portInUse.Store(s.portInUse)
+	w.holdings.Store(s.holdings)
+	w.keeper.OnZkEvent(zkclient.Event{})
 	w.keeper.Follow(Health{View: s.witness, Epoch: 3, InTouch: !s.cutOff})
 	time.Sleep(2*time.Second + time.Millisecond)
 	synctest.Wait()
@@ -82,6 +87,7 @@ func (w *world) deedsAfter(s stage) (deeds []string) {
 
 type stage struct {
 	witness, ensemble *health.View
+	holdings          []journal.Holding
 	cutOff, portInUse bool
 	does, omits       []string
 }
@@ -91,6 +97,7 @@ func TestKeeper(t *testing.T) {
 	restarted.Brokers[1].Epoch = 9
 	own, other := []string{"renew 3", "announce 3"}, []string{"renew 2", "announce 2", "reset 2"}
 	standIn := stage{witness: down, ensemble: down, does: other, omits: []string{"remove 2", "reset 3"}}
+	second := running(2, 3) // broker 3 is the second candidate for the address of broker 1
 	for name, stages := range map[string][]stage{
 		"the owner returns":             {standIn, {witness: well, ensemble: well, does: []string{"remove 2"}, omits: other}},
 		"a stand-in loses the ensemble": {standIn, {witness: down, does: []string{"remove 2"}}, {witness: down, does: own, omits: other}},
@@ -98,6 +105,10 @@ func TestKeeper(t *testing.T) {
 		"a server would accept clients": {{witness: down, ensemble: down, portInUse: true, omits: other}, standIn},
 		"the key is removed":            {{witness: restarted, ensemble: restarted, does: []string{"forget 2"}, omits: other}},
 		"an owner is cut off":           {{witness: replaced, cutOff: true, does: []string{"renew 3"}, omits: []string{"announce 3", "remove 3"}}},
+		"the first stand-in fails for a time": {
+			{witness: second, ensemble: second, does: []string{"announce 1"}},
+			{witness: second, ensemble: second, holdings: []journal.Holding{{ServiceAddress: addressOf(1), Holder: 2}}, does: []string{"remove 1"}},
+		},
 		"an owner is replaced": {
 			{witness: replaced, ensemble: replaced, does: []string{"remove 3"}, omits: []string{"announce 3"}}, {witness: well, ensemble: well, does: own},
 		},
