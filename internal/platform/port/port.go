@@ -3,6 +3,7 @@
 package port
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,10 +18,15 @@ const Max = 65535
 // Listen listens on an address, host:port. Port 0 chooses a free port. setting is the key or flag
 // that the address comes from; errors name it.
 func Listen(setting, address string) (net.Listener, error) {
+	return ListenWith(net.ListenConfig{}, setting, address)
+}
+
+// ListenWith is Listen with options for the socket.
+func ListenWith(config net.ListenConfig, setting, address string) (net.Listener, error) {
 	if _, _, err := Split(setting, address); err != nil {
 		return nil, err
 	}
-	listener, err := net.Listen("tcp", address)
+	listener, err := config.Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, explain(setting, address, err)
 	}
