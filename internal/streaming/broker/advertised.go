@@ -42,7 +42,9 @@ func advertise(listeners, advertised []cluster.Endpoint, bound []net.Listener) (
 // be sure: they may resolve names that this machine does not know. So the broker runs anyway.
 func (b *Broker) checkAdvertised(ctx context.Context) {
 	for _, endpoint := range b.advertised {
-		if _, err := net.DefaultResolver.LookupHost(ctx, endpoint.Host); err != nil && ctx.Err() == nil {
+		if found, err := net.DefaultResolver.LookupHost(ctx, endpoint.Host); err == nil {
+			b.checkServiceAddress(endpoint, found)
+		} else if ctx.Err() == nil {
 			b.logger.Warn("this machine cannot resolve the advertised name; no client or broker that cannot either will reach this broker: "+
 				"set advertised.listeners, or add the name to DNS or /etc/hosts", "name", endpoint.Host, "listener", endpoint.Listener, "error", err)
 		}

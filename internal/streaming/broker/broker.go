@@ -386,7 +386,7 @@ func (b *Broker) startHandlers() {
 // brokers would wait for responses from it.
 func (b *Broker) checkPorts() error {
 	for _, endpoint := range b.config.Listeners {
-		if own := b.config.ServiceAddress; own != nil && own.Listener == endpoint.Listener {
+		if b.hasServiceAddress(endpoint) {
 			continue // the machine does not have that address yet
 		}
 		if err := port.Check("listeners", endpoint.Address()); err != nil {
@@ -462,7 +462,7 @@ func (b *Broker) newServer() {
 func (b *Broker) bind() error {
 	for _, endpoint := range b.config.Listeners {
 		address := endpoint.Address()
-		listener, err := port.Listen("listeners", address)
+		listener, err := port.ListenWith(b.listenConfig(endpoint), "listeners", address)
 		if err != nil {
 			return err
 		}

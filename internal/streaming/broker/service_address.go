@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 	"fmt"
+	"net"
+	"slices"
 	"strconv"
 
 	"understudy/internal/platform/metric"
@@ -25,6 +27,30 @@ func (b *Broker) takeServiceAddress(ctx context.Context) (err error) {
 		return fmt.Errorf("understudy.service.address.listener: cannot take %s: %w", own.Address.Addr(), err)
 	}
 	return nil
+}
+
+func (b *Broker) hasServiceAddress(endpoint cluster.Endpoint) bool {
+	return b.config.ServiceAddress != nil && b.config.ServiceAddress.Listener == endpoint.Listener
+}
+
+func (b *Broker) listenConfig(endpoint cluster.Endpoint) (config net.ListenConfig) {
+	if b.hasServiceAddress(endpoint) {
+		config.Control = serviceaddress.BindAhead
+	}
+	return config
+}
+
+// checkServiceAddress only warns, because a router may translate the addresses that were found for an endpoint.
+func (b *Broker) checkServiceAddress(advertised cluster.Endpoint, found []string) {
+	if !b.hasServiceAddress(advertised) {
+		return
+	}
+	own := b.config.ServiceAddress.Address
+	isOwn := func(host string) bool { return net.ParseIP(host).Equal(own.Addr().AsSlice()) }
+	if !slices.ContainsFunc(found, isOwn) || advertised.Port != int32(own.Port()) {
+		b.logger.Warn("advertised.listeners does not lead to the service address: correct it, unless the network forwards clients there",
+			"listener", advertised.Listener, "advertised", advertised.Address(), "address", own)
+	}
 }
 
 func (b *Broker) moveServiceAddresses(standing cluster.Standing) {

@@ -70,6 +70,8 @@ type Keeper struct {
 	link   link
 	stop   context.CancelFunc
 	tasks  sync.WaitGroup
+	// contested: the broker's id was registered at the start. This process may be a copy of one that runs.
+	contested bool
 
 	health   atomic.Pointer[Health] // nil until the broker is registered
 	declared atomic.Pointer[declarations]
@@ -86,7 +88,7 @@ type lease struct {
 	until     time.Time
 }
 
-// Start returns when the broker can listen at its address.
+// Start takes the broker's address, unless that has to wait for its registration. So listen there with BindAhead.
 func Start(ctx context.Context, config Config) (*Keeper, error) {
 	ip := config.Address.Addr()
 	if len(config.Command) > 0 {
@@ -128,17 +130,16 @@ func (k *Keeper) takeOwn(ctx context.Context) error {
 	if err := k.checkFree(ctx, view); err != nil {
 		return err
 	}
-	// A registration with this id may be that of a running broker. Its traffic stays until this one is registered.
-	if view.Broker(k.config.Self) == nil {
-		if err := k.command(ctx, "take", ip); err != nil {
-			return err
-		}
-		if err := k.link.renew(ip, ownLifetime); err != nil {
-			return err
-		}
-		return k.link.announce(ip)
+	if k.contested = view.Broker(k.config.Self) != nil; k.contested {
+		return nil
 	}
-	return k.link.renew(ip, ownLifetime)
+	if err := k.command(ctx, "take", ip); err != nil {
+		return err
+	}
+	if err := k.link.renew(ip, ownLifetime); err != nil {
+		return err
+	}
+	return k.link.announce(ip)
 }
 
 // checkFree returns an error if this broker's address is in use, other than by a stand-in.

@@ -122,6 +122,10 @@ func TestKeeper(t *testing.T) {
 			}, w)
 			must.NoError(t, err)
 			defer w.keeper.Stop()
+			time.Sleep(time.Second)
+			for deed := range w.deeds.Range {
+				t.Errorf("%s before the registration, while another process has the id", deed)
+			}
 			for i, s := range slices.Insert(stages, 0, stage{witness: well, ensemble: well, does: own, omits: other}) {
 				deeds := w.deedsAfter(s)
 				for _, deed := range slices.Concat(s.does, s.omits) {

@@ -233,6 +233,13 @@ func withSocket(address netip.AddrPort, do func(fd int) error) error {
 	return do(fd)
 }
 
+// BindAhead is the Control of a net.ListenConfig for an address that the machine does not have yet.
+func BindAhead(_, _ string, socket syscall.RawConn) error {
+	var optionErr error
+	err := socket.Control(func(fd uintptr) { optionErr = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) })
+	return errors.Join(err, optionErr)
+}
+
 func socketAddress(address netip.AddrPort) unix.Sockaddr {
 	if address.Addr().Is4() {
 		return &unix.SockaddrInet4{Addr: address.Addr().As4(), Port: int(address.Port())}

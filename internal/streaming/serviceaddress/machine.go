@@ -87,6 +87,9 @@ func (m *machine) step(ctx context.Context, now time.Time) {
 // the last one that runs.
 func (m *machine) ownGrip(now time.Time) (journal.ServiceAddress, grip) {
 	health := m.health.Load()
+	if health == nil && m.contested {
+		return m.own(cluster.UnknownBrokerEpoch), released
+	}
 	if health == nil || !health.InTouch || now.Sub(m.steppedAt) > pausedAfter {
 		m.ownedAt = now
 		return m.own(cluster.UnknownBrokerEpoch), quiet
