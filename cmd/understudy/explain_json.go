@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net/netip"
 	"time"
 
 	"understudy/internal/streaming/cluster"
@@ -24,13 +25,28 @@ type shownState struct {
 	Replicas  []cluster.BrokerID `json:"replicas"`
 }
 
+// shownHolding is a service address that is not with its owner.
+type shownHolding struct {
+	Address netip.Addr       `json:"address"`
+	Owner   cluster.BrokerID `json:"owner"`
+	Holder  cluster.BrokerID `json:"holder"` // -1: none
+}
+
+func displaced(overview *journal.Overview) (shown []shownHolding) {
+	for _, h := range overview.Displaced {
+		shown = append(shown, shownHolding{h.Address.Addr(), h.Owner, h.Holder})
+	}
+	return shown
+}
+
 type shownHistory struct {
 	Partitions []shownState    `json:"partitions"`
 	Elections  []shownElection `json:"elections"` // oldest first
+	Displaced  []shownHolding  `json:"displacedAddresses,omitempty"`
 }
 
 func elections(overview *journal.Overview, states []journal.State, since time.Time) shownHistory {
-	shown := shownHistory{[]shownState{}, []shownElection{}}
+	shown := shownHistory{[]shownState{}, []shownElection{}, displaced(overview)}
 	for i := range states {
 		s := &states[i]
 		shown.Partitions = append(shown.Partitions, shownState{s.Partition.Topic, s.Partition.Partition, s.Leader, s.ISR, s.Replicas})
@@ -49,7 +65,8 @@ type shownFailover struct {
 	Changes []journal.Change   `json:"changes"`
 	InSync  bool               `json:"inSync"` // all replicas of the cluster, now
 	// Findings are those of doctor that matter after a failover.
-	Findings doctor.Findings `json:"findings,omitempty"`
+	Findings  doctor.Findings `json:"findings,omitempty"`
+	Displaced []shownHolding  `json:"displacedAddresses,omitempty"`
 }
 
 // lastFailover returns nil if the journal has none.
@@ -58,5 +75,5 @@ func lastFailover(overview *journal.Overview, found doctor.Findings) *shownFailo
 	if last == nil {
 		return nil
 	}
-	return &shownFailover{last.Wave.At, last.Victims, last.Changes, overview.InSync(), found}
+	return &shownFailover{last.Wave.At, last.Victims, last.Changes, overview.InSync(), found, displaced(overview)}
 }
