@@ -23,11 +23,15 @@ const key = "understudy.service.address.listener=CLIENTS"
 func TestIPv4(t *testing.T) { onSite(t, ipv4, failAndReturn) }
 func TestIPv6(t *testing.T) { onSite(t, ipv6, failAndReturn) }
 
-func failAndReturn(s *site) {
+func (s *site) startThree() {
 	for id := 1; id <= 3; id++ {
 		s.brokers[id] = s.start(s.broker(id, s.at(100+id, 9092), key))
 		s.until("a broker serves", func() bool { return ask(s.at(100+id, 9092)) == nil })
 	}
+}
+
+func failAndReturn(s *site) {
+	s.startThree()
 	address := s.at(102, 9092)
 	refused := func() bool { return errors.Is(ask(address), syscall.ECONNREFUSED) }
 	returned := func() bool { return ask(address) == nil && !s.has(1, 102) && !s.has(3, 102) }
@@ -41,7 +45,7 @@ func failAndReturn(s *site) {
 		Version: 1, Group: "g", SessionTimeoutMillis: 300_000, RebalanceTimeoutMillis: 300_000, ProtocolType: "p", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "n"}},
 	}
 	fetching, joining := s.pending(address, fetch), s.pending(address, join)
-	s.awaitStored(joining)
+	s.awaitStored(joining.LocalAddr().String())
 
 	s.cut(2)
 	s.signal(2, syscall.SIGSTOP)
@@ -53,6 +57,10 @@ func failAndReturn(s *site) {
 			output, _ := s.try(s.program + " " + tool)
 			return strings.Contains(output, "Broker 3 holds "+s.host(102))
 		})
+	}
+	if shown := s.run("%s explain t -o json --cluster %s", s.program, s.at(254, 2181)); !strings.Contains(strings.Join(strings.Fields(shown), ""),
+		`"displacedAddresses":[{"address":"`+s.host(102)+`","owner":2,"holder":3}]`) {
+		s.Errorf("explain does not name the holder: %s", shown)
 	}
 	s.until("the metric does", func() bool {
 		return strings.Contains(s.metrics(3), `understudy_service_address_held{address="`+s.host(102)+`",owner="2"} 1`)
@@ -71,6 +79,53 @@ func failAndReturn(s *site) {
 	s.signal(3, syscall.SIGSTOP)
 	s.brokers[2] = s.start(s.broker(2, address, key))
 	s.until("a frozen holder has lost it", returned)
+
+	s.signal(2, syscall.SIGKILL)
+	s.until("a killed broker's address is held", func() bool { return s.has(1, 102) })
+	s.start(s.broker(2, s.at(2, 9092)))
+	s.until("a start without the key has freed it", func() bool { return !s.has(1, 102) && !s.has(2, 102) })
+}
+
+func TestClientOnAFrozenBrokersMachine(t *testing.T) {
+	onSite(t, ipv4, func(s *site) {
+		s.startThree()
+		s.start("ip netns exec m2 " + s.file("client", "#!/bin/bash", "exec cat </dev/tcp/10.0.0.102/9092"))
+		connection := func() []string {
+			return strings.Fields(s.run("ip netns exec m2 ss -Htn state established dst 10.0.0.102:9092"))
+		}
+		s.until("the client is connected", func() bool { return len(connection()) > 0 })
+		s.awaitStored(connection()[2])
+		s.signal(2, syscall.SIGSTOP)
+		s.until("it is reset", func() bool { return len(connection()) == 0 })
+	})
+}
+
+// When a machine's address is removed, the kernel drops or promotes the service address.
+func TestMachineGetsItsAddressAgain(t *testing.T) {
+	onSite(t, ipv4, func(s *site) {
+		s.start(s.broker(1, s.at(101, 9092), key))
+		shows := func(text string) bool { return strings.Contains(s.run("ip -n m1 -4 addr"), text) }
+		settled := func() bool {
+			return shows("10.0.0.1/24 scope global eth0") && shows("10.0.0.101/24") && !shows("/32") && ask(s.at(101, 9092)) == nil
+		}
+		s.until("the broker serves", settled)
+		for promote := range 2 {
+			s.run("ip netns exec m1 sysctl net.ipv4.conf.all.promote_secondaries=%[1]d net.ipv4.conf.eth0.promote_secondaries=%[1]d", promote)
+			s.run("ip -n m1 addr del 10.0.0.1/24 dev eth0")
+			s.until("the service address has no subnet", func() bool { return shows("10.0.0.101/32") })
+			s.run("ip -n m1 addr add 10.0.0.1/24 dev eth0; ip -n m1 route replace default via 10.0.0.254")
+			s.until("the machine's address is the primary one", settled)
+		}
+	})
+}
+
+func TestOtherAdvertisedAddressWarns(t *testing.T) {
+	onSite(t, ipv4, func(s *site) {
+		broker := s.broker(1, s.at(101, 9092), key, "advertised.listeners=PLAINTEXT://10.0.0.1:9093,CLIENTS://10.0.0.1:9092")
+		log := s.file("log")
+		s.start(s.file("logging", "#!/bin/sh", "exec "+broker+" 2>"+log))
+		s.until("the broker warns", func() bool { return strings.Contains(s.run("cat %s", log), "does not lead to the service address") })
+	})
 }
 
 func TestWrongSettingsStopTheStart(t *testing.T) {
@@ -97,7 +152,8 @@ func startWrongly(s *site) {
 	fails(s.broker(2, s.at(102, 9092), key, "understudy.service.address.command="+s.file("slow", "#!/bin/sh", "sleep 600"),
 		"understudy.service.address.command.timeout.ms=100"), "killed after 100ms")
 	fails("setpriv --bounding-set -net_raw "+s.broker(2, s.at(102, 9092), key), "CAP_NET_RAW")
-	if !s.has(2, 22) || s.has(2, 102) {
+	fails(s.broker(2, s.at(101, 9092), key)+" --override broker.id=1 --override log.dirs="+s.dir+"/copy", "another broker with broker.id=1")
+	if !s.has(2, 22) || s.has(2, 102) || s.has(2, 101) {
 		s.Errorf("the addresses have changed: %s", s.run("ip -n m2 addr"))
 	}
 }
@@ -105,10 +161,11 @@ func startWrongly(s *site) {
 // The router's table plays a cloud's.
 func TestCommand(t *testing.T) {
 	onSite(t, ipv4, func(s *site) {
-		move := s.file("move", "#!/bin/sh", `echo "$@" >>"$0.log"`, `[ $2 = release ] || ip -n router route replace $3 via $1`)
+		move := s.file("move", "#!/bin/sh", `echo "$@" >>"$0.log"`, `[ ! -e "$0.fails.$1" ] || exit 1`,
+			`[ $2 = release ] || ip -n router route replace $3 via $1`)
 		for id := 1; id <= 3; id++ {
 			address := fmt.Sprintf("10.0.9.%d:9092", id)
-			s.start(s.broker(id, address, key, "understudy.service.address.command="+move+" "+s.host(id)))
+			s.start(s.broker(id, address, key, "understudy.service.address.command="+move+" "+s.host(id), "understudy.service.address.command.timeout.ms=3000"))
 			s.until("a broker serves", func() bool { return ask(address) == nil })
 		}
 		s.cut(2)
@@ -116,6 +173,11 @@ func TestCommand(t *testing.T) {
 		s.heal(2)
 		s.until("the owner is back", func() bool { return ask("10.0.9.2:9092") == nil })
 		s.until("the holder has released it", func() bool { return strings.Contains(s.run("cat %s.log", move), "10.0.0.3 release 10.0.9.2") })
+
+		s.file("move.fails.10.0.0.3")
+		s.cut(2)
+		s.until("the next broker refuses them", func() bool { return errors.Is(ask("10.0.9.2:9092"), syscall.ECONNREFUSED) })
+		s.until("the first has given up", func() bool { return !strings.Contains(s.run("ip -n m3 addr"), "10.0.9.2") })
 	})
 }
 
@@ -176,14 +238,16 @@ func (s *site) pending(address string, request kmsg.Request) (conn net.Conn) {
 	return conn
 }
 
-func (s *site) awaitStored(conn net.Conn) {
+func (s *site) awaitStored(source string) {
+	_, port, err := net.SplitHostPort(source)
+	must.NoError(s, err)
 	client, _, err := zk.Connect([]string{s.at(254, 2181)}, 30*time.Second, zk.WithLogInfo(false))
 	must.NoError(s, err)
 	defer client.Close()
 	s.until("the ensemble knows the connection", func() bool {
 		names, _, _ := client.Children("/understudy/addresses")
 		for _, name := range names {
-			if data, _, _ := client.Get("/understudy/addresses/" + name); strings.Contains(string(data), fmt.Sprint(conn.LocalAddr().(*net.TCPAddr).Port)) {
+			if data, _, _ := client.Get("/understudy/addresses/" + name); strings.Contains(string(data), port) {
 				return true
 			}
 		}
