@@ -62,6 +62,7 @@ type watchedClient struct {
 
 	progress [clientsPartitions]trial.Gap
 	gaps     []time.Duration // of all rounds
+	returns  []time.Duration // the same while the victim returns, and leads again
 }
 
 func (c *watchedClient) tick(partition int32) { c.progress[partition].Success(time.Now()) }
@@ -236,7 +237,8 @@ func measureClients(ctx context.Context, r *run, f fault, c cast, short []string
 	for _, client := range clients {
 		if len(client.gaps) > 0 {
 			gap := summarise(client.gaps)
-			fmt.Printf("    %-58s %8s %8s %8s %8s\n", client.name, ms(gap.minimum), ms(gap.median), ms(gap.p99), ms(gap.maximum))
+			fmt.Printf("    %-58s %8s %8s %8s %8s   at the return: at most %s\n",
+				client.name, ms(gap.minimum), ms(gap.median), ms(gap.p99), ms(gap.maximum), ms(summarise(client.returns).maximum))
 		}
 	}
 	finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryBound)
@@ -282,9 +284,27 @@ func clientsRound(ctx context.Context, t *testbed, f fault, admin *kadm.Client, 
 			err = errors.Join(err, stuck)
 		} else {
 			client.gaps = append(client.gaps, client.progress[partition].Longest())
+			client.progress[partition].Begin()
 		}
 	}
-	return errors.Join(err, end())
+	if err := errors.Join(err, end()); err != nil {
+		return err
+	}
+	return measureReturn(ctx, t, partition, clients)
+}
+
+func measureReturn(ctx context.Context, t *testbed, partition int32, clients []*watchedClient) error {
+	if err := t.Load.Settle(ctx); err != nil {
+		return err
+	}
+	steady := time.Now().Add(clientsSteady)
+	for _, client := range clients {
+		if err := client.await(ctx, partition, steady); err != nil {
+			return err
+		}
+		client.returns = append(client.returns, client.progress[partition].Longest())
+	}
+	return nil
 }
 
 // ledBy returns the partition of the clients' topic that a broker leads.
