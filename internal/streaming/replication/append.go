@@ -85,7 +85,7 @@ func (m *Manager) Append(request AppendRequest, done func([]AppendResult)) {
 			op.refuse(i, m.notHosted(request.Parts[i].TP))
 			continue
 		}
-		if err := h.admit(request.Origin); err != nil {
+		if err := h.admit(request.Origin, request.Acks); err != nil {
 			op.refuse(i, err)
 			continue
 		}

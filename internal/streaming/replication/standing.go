@@ -61,12 +61,14 @@ func (m *Manager) SetStatus(status health.Status) {
 func (m *Manager) Standing() cluster.Standing { return m.standing.status.Load().Standing }
 
 // admit returns why a partition takes no append, whatever its role. It takes no lock of the partition.
-func (h *hosted) admit(origin commitlog.Origin) error {
+func (h *hosted) admit(origin commitlog.Origin, acks int16) error {
 	r := &h.m.right
+	// An isolated broker may stay the leader. A refusal would lose records with acks=0 even then.
+	onlyChance := acks == AcksNone && h.m.Standing() == cluster.Isolated
 	switch r.await(h, origin); {
 	case h.log.Failed() != nil:
 		return kerr.KafkaStorageError
-	case h.m.StandsAside(h.tp), !r.granted(h):
+	case h.m.StandsAside(h.tp) && !onlyChance, !r.granted(h):
 		return errNotLeader
 	}
 	return nil

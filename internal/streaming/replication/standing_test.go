@@ -204,3 +204,14 @@ func TestAcks1AlsoWaitsBelowMinInsyncReplicas(t *testing.T) {
 		t.Error("it refuses after the follower has confirmed")
 	}
 }
+
+func TestAnIsolatedLeaderStoresOnlyWhatNoProducerRepeats(t *testing.T) {
+	c := newTestCluster(t, 3, nil)
+	c.elect(t0, 1, ids(1, 2, 3))
+	c.brokers[1].manager.SetStatus(health.Status{Standing: cluster.Isolated, Silent: ids(2, 3)})
+	c.await(c.produce(1, t0, AcksLeader, "repeated"))
+	c.await(c.produce(1, t0, AcksNone, "sent once"))
+	if got := c.values(1, t0); !slices.Equal(got, []string{"sent once"}) {
+		t.Errorf("the log has %q", got)
+	}
+}

@@ -63,7 +63,9 @@ type conn struct {
 
 	lastTimer  atomic.Pointer[time.Timer]             // see Request.DisconnectIfLast
 	tied       atomic.Pointer[cluster.TopicPartition] // see Request.Tie
-	draining   atomic.Bool                            // see Request.Drain
+	halfClosed atomic.Bool                            // see Request.Drain
+	drainable  atomic.Bool                            // see Request.Drainable
+	seesClose  bool                                   // the client reads even if it expects no answer; owned by the reader
 	librdkafka atomic.Bool
 
 	mu struct {
@@ -500,8 +502,12 @@ func (c *conn) dispatch(request *Request) (err error) {
 			err = errHandlerClosed
 		}
 	}()
-	api.handle(request)
-	request.resume()
+	if c.cannotAnswer(request.Body) {
+		request.NoReply()
+	} else {
+		api.handle(request)
+		request.resume()
+	}
 	request.timing.returned()
 	return nil
 }
@@ -525,7 +531,7 @@ func (c *conn) writeLoop() {
 			}
 			began := time.Now()
 			deadline.renew(c.socket.SetWriteDeadline, c.server.options.MaxIdle)
-			if err := c.write(batch); err != nil {
+			if err := c.write(batch); err != nil && !c.halfClosed.Load() {
 				c.close(err)
 			}
 			written := time.Now()

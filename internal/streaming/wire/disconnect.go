@@ -29,12 +29,15 @@ func (c *conn) noteUse(request kmsg.Request) {
 		if request.ReplicaID < 0 && request.ReplicaState.ID < 0 {
 			use = usedForReading
 		}
+	case *kmsg.ProduceRequest:
+		c.drainable.Store(request.Acks == 0 && c.seesClose)
 	case *kmsg.ApiVersionsRequest:
 		if hasTag(&request.UnknownTags, brokerIDTag) {
 			c.use.Store(usedByBroker)
 		}
 		if request.Version >= 3 {
 			c.librdkafka.Store(isLibrdkafka(request))
+			c.seesClose = c.librdkafka.Load() || request.ClientSoftwareName == "apache-kafka-java"
 		}
 		return
 	case *kmsg.SASLHandshakeRequest, *kmsg.SASLAuthenticateRequest:
@@ -68,21 +71,6 @@ func (r *Request) Tie(tp cluster.TopicPartition, stays func(cluster.TopicPartiti
 // Tied reports whether the client uses a partition that stays at this broker.
 func (r *Request) Tied(stays func(cluster.TopicPartition) bool) bool {
 	return r.conn != nil && r.conn.isTied(stays)
-}
-
-// Drain is CloseConnection for a producer with acks=0, which repeats nothing. The requests on their way are still read.
-func (r *Request) Drain() {
-	if r.carried != nil {
-		r.CloseConnection()
-		return
-	}
-	if c := r.conn; !c.draining.Swap(true) {
-		if tcp, ok := socket.Innermost(c.socket).(interface{ CloseWrite() error }); ok {
-			_ = tcp.CloseWrite() // fails if it is closed already
-		}
-		time.AfterFunc(time.Second, c.disconnect) // for a client that never reads
-	}
-	r.NoReply()
 }
 
 func (c *conn) isTied(stays func(cluster.TopicPartition) bool) bool {
@@ -126,7 +114,11 @@ func (s *Server) eachClient(stays func(cluster.TopicPartition) bool, do func(*co
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.mu.conns {
-		if c.use.Load() != usedByBroker && !c.isTied(stays) {
+		switch {
+		case c.use.Load() == usedByBroker, c.isTied(stays):
+		case c.drainable.Load():
+			s.wait.Go(c.halfClose)
+		default:
 			s.wait.Go(func() { do(c) })
 		}
 	}
@@ -143,10 +135,64 @@ func (c *conn) hasAnswered() bool {
 // ResetConnection is CloseConnection for a client that should try again, or elsewhere. franz-go takes an orderly
 // close before the first response for a missing login, and fails its records.
 func (r *Request) ResetConnection() {
+	if r.Drainable() {
+		r.Drain()
+		return
+	}
 	if r.carried == nil {
 		r.conn.reset()
 	}
 	r.CloseConnection()
+}
+
+// Drain is CloseConnection for a producer with acks=0, which repeats nothing. Only this side of the connection is closed,
+// and the records on their way are still handled.
+func (r *Request) Drain() {
+	if r.carried != nil {
+		r.CloseConnection()
+		return
+	}
+	r.conn.halfClose()
+	r.NoReply()
+}
+
+// Drainable reports whether the client produces with acks=0, and is known to notice Drain immediately. One that does not
+// read, like sarama, continues to send to the wrong broker for drainWait.
+func (r *Request) Drainable() bool { return r.conn != nil && r.conn.drainable.Load() }
+
+// drainWait is how long a client has to close its side.
+const drainWait = time.Second
+
+func (c *conn) halfClose() {
+	if c.halfClosed.Swap(true) {
+		return
+	}
+	if tcp, ok := socket.Innermost(c.socket).(interface{ CloseWrite() error }); ok {
+		_ = tcp.CloseWrite() // fails if it is closed already
+	}
+	time.AfterFunc(drainWait, c.endDrain)
+}
+
+// endDrain waits again while a disk or a quota keeps the reader from the client's last records.
+func (c *conn) endDrain() {
+	if c.drainable.Load() && !c.ended() && (!c.idle() || c.muted.Load() > 0) {
+		time.AfterFunc(drainWait, c.endDrain)
+		return
+	}
+	c.disconnect()
+}
+
+// cannotAnswer reports whether a request must be dropped, because the client repeats it on another connection.
+func (c *conn) cannotAnswer(request kmsg.Request) bool {
+	produce, ok := request.(*kmsg.ProduceRequest)
+	return c.halfClosed.Load() && (!ok || produce.Acks != 0)
+}
+
+// idle reports whether all requests have had their answers.
+func (c *conn) idle() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.mu.queue) == c.mu.head && !c.mu.writing
 }
 
 // DisconnectIfLast closes the connection after a time, if this request is answered, no other has followed, and the
@@ -158,10 +204,7 @@ func (r *Request) DisconnectIfLast(after time.Duration, condition func() bool) {
 	c := r.conn
 	asked := c.asked.Load()
 	timer := time.AfterFunc(after, func() {
-		c.mu.Lock()
-		answered := len(c.mu.queue) == c.mu.head && !c.mu.writing
-		c.mu.Unlock()
-		if answered && condition() && c.asked.Load() == asked {
+		if c.idle() && condition() && c.asked.Load() == asked {
 			c.disconnect()
 		}
 	})

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -64,25 +63,72 @@ func TestAnOrderlyDisconnectionResetsOnlyConnectionsWithoutAResponse(t *testing.
 	}
 }
 
-func TestADrainedConnectionEndsAfterItsRequests(t *testing.T) {
-	read := make(chan struct{}, 3)
-	conn, err := net.Dial("tcp", startServer(t, ServerOptions{}, func(s *Server) {
-		s.Handle(keyMetadata, 0, 12, func(r *Request) {
-			r.Drain()
-			read <- struct{}{}
-		})
-	}))
+// sendAs opens a connection in the name of a library, and returns what sends requests on it.
+func sendAs(t *testing.T, addr, software string) (net.Conn, func(...kmsg.Request)) {
+	t.Helper()
+	conn, err := net.Dial("tcp", addr)
 	must.NoError(t, err)
-	defer conn.Close()
-	_, _ = conn.Write(bytes.Repeat(encodedRequest(kmsg.NewPtrMetadataRequest()), cap(read)))
-	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("the connection ends with %v", err)
+	t.Cleanup(func() { _ = conn.Close() })
+	send := func(requests ...kmsg.Request) {
+		for _, request := range requests {
+			_, _ = conn.Write(encodedRequest(request))
+		}
 	}
-	for range cap(read) {
+	send(&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: software, ClientSoftwareVersion: "1"})
+	readAnswer(t, conn)
+	return conn, send
+}
+
+func TestRecordsWithoutAcksOutlastTheEndOfTheirConnection(t *testing.T) {
+	var server *Server
+	requests := make(chan *Request, 4)
+	addr := startServer(t, ServerOptions{}, func(s *Server) {
+		server = s
+		s.Handle(keyApiVersions, 0, 3, func(r *Request) { r.Reply(r.Body.ResponseKind()) })
+		s.Handle(keyMetadata, 0, 12, func(r *Request) { requests <- r })
+		s.Handle(keyProduce, 0, 9, func(r *Request) { requests <- r })
+	})
+	next := func() *Request {
 		select {
-		case <-read:
+		case r := <-requests:
+			return r
 		case <-time.After(time.Minute):
 			t.Fatal("a request is dropped")
+			return nil
+		}
+	}
+	records := &kmsg.ProduceRequest{Version: 3}
+	for name, end := range map[string]func(*Request){
+		"drain": (*Request).Drain, "reset": (*Request).ResetConnection,
+		"all":     func(r *Request) { server.Disconnect(nil); r.NoReply() },
+		"orderly": func(r *Request) { server.DisconnectOrderly(nil); r.NoReply() },
+	} {
+		conn, send := sendAs(t, addr, "librdkafka")
+		send(kmsg.NewPtrMetadataRequest(), records)
+		question := next()
+		end(next())
+		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Fatalf("%s: the connection ends with %v", name, err)
+		}
+		question.conn.endDrain()
+		question.Reply(question.Body.ResponseKind()) // cannot be written
+		for range 3 {
+			send(kmsg.NewPtrMetadataRequest(), records)
+			r := next()
+			if r.NoReply(); r.Key != keyProduce {
+				t.Errorf("%s: a request is handled that the client repeats", name)
+			}
+		}
+	}
+	for software, want := range map[string]bool{"apache-kafka-java": true, "sarama": false} {
+		_, send := sendAs(t, addr, software)
+		for acks := range int16(2) {
+			send(&kmsg.ProduceRequest{Version: 3, Acks: acks})
+			r := next()
+			if got := r.Drainable(); got != (want && acks == 0) {
+				t.Errorf("%s with acks=%d is drainable: %v", software, acks, got)
+			}
+			r.NoReply()
 		}
 	}
 }

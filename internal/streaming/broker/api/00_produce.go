@@ -284,19 +284,19 @@ func withLogStart(err error) bool {
 	return true
 }
 
+// answerNothing ends the connection of a producer that has to look for another leader. A plain close would drop the
+// records of its other partitions. At a broker that has stepped aside, it connects again, and may name those later.
 func (p *produce) answerNothing(results []replication.AppendResult) {
-	failed := len(p.refused) > 0
+	replicas, stale := p.h.replicas, len(p.refused) > 0
 	for i := range results {
-		failed = failed || results[i].Err != nil
+		stale = stale || results[i].Err != nil || replicas.StandsAside(p.parts[i].TP)
 	}
-	// At a broker that has stepped aside, a client connects again, and may name its other partitions later.
-	if replicas := p.h.replicas; failed && (p.request.Tied(replicas.Irreplaceable) || replicas.Standing() != cluster.Trusted) {
+	switch {
+	case !stale:
+		p.request.NoReply()
+	case p.request.Drainable(), p.request.Tied(replicas.Irreplaceable), replicas.Standing() != cluster.Trusted:
 		p.request.Drain()
-		return
-	}
-	if failed {
+	default:
 		p.request.CloseConnection()
-		return
 	}
-	p.request.NoReply()
 }
