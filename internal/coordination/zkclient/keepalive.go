@@ -13,7 +13,6 @@ const (
 	// A server that is only slow must not drive the client from one to the next. So each move doubles the
 	// silence that the client accepts, until it has not moved for movesForgottenAfter.
 	movesForgottenAfter = 30 * time.Second
-	trialLasts          = time.Second // see shutout.go
 )
 
 // silenceWatch finds a server that has stopped answering, or only answers that it is stalled. It counts its own
@@ -25,9 +24,8 @@ type silenceWatch struct {
 	lastRecv int64 // of link, at the previous tick
 	missed   int   // ticks at which nothing had arrived
 
-	tryTLS  func() *tlsTrial
-	trial   *tlsTrial
-	triedAt int64
+	tryTLS func() *tlsTrial
+	trial  *tlsTrial
 }
 
 // limit returns the silence after which the client moves to another server; 0 if it does not.
@@ -55,9 +53,9 @@ func (w *silenceWatch) tick(l *link) bool {
 	if stalled {
 		leaveAt = pingsPerStall
 	}
-	if w.missed++; w.missed >= leaveAt-1 && (w.trial == nil || time.Duration(monotonic()-w.triedAt) > trialLasts) {
+	if w.missed++; w.missed%leaveAt == leaveAt-1 { // see shutout.go
 		shutOut := w.trial.shutsOut()
-		if w.trial, w.triedAt = w.tryTLS(), monotonic(); shutOut {
+		if w.trial = w.tryTLS(); shutOut {
 			w.trial.failed.Store(true) // until a handshake works
 		}
 	}
