@@ -204,7 +204,7 @@ func (r *Request) DisconnectIfLast(after time.Duration, condition func() bool) {
 	c := r.conn
 	asked := c.asked.Load()
 	timer := time.AfterFunc(after, func() {
-		if c.idle() && condition() && c.asked.Load() == asked {
+		if !c.ended() && c.idle() && condition() && c.asked.Load() == asked {
 			c.disconnect()
 		}
 	})

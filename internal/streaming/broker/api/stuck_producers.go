@@ -20,9 +20,6 @@ const (
 	slowProducerWait = 10 * time.Second
 )
 
-// maxProducerSilence ends the watch over a producer that may be gone. It is the default timeout of a transaction.
-const maxProducerSilence = time.Minute
-
 // maxFreedProducers limits the memory of stuckProducers. A producer that is forgotten connects once more.
 const maxFreedProducers = 10_000
 
@@ -96,11 +93,12 @@ func (s *stuckProducers) added(producerID int64) *addedOffsets {
 	return s.open[producerID]
 }
 
-// checkLater repeats its check, because the failover for which the producer waits may come after the first.
+// checkLater repeats its check until the transaction or the connection ends, because the failover for which the producer
+// waits may come after the first.
 func (s *stuckProducers) checkLater(request idleCloser, added *addedOffsets, silence time.Duration) {
 	s.mu.Lock() // the timer must not replace that of a later transaction
 	defer s.mu.Unlock()
-	if s.open[added.producerID] != added || silence > maxProducerSilence {
+	if s.open[added.producerID] != added {
 		return
 	}
 	request.DisconnectIfLast(stuckProducerWait, func() bool {

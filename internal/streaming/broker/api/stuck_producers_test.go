@@ -93,10 +93,7 @@ func TestProducerIsWatchedUntilItsTransactionEnds(t *testing.T) {
 	}
 
 	addOffsets()
-	expect("without a failover", maxProducerSilence, false)
-	if conn.condition != nil {
-		t.Error("the watch does not end")
-	}
+	expect("without a failover", time.Hour, false)
 	addOffsets()
 	expect("before a late failover", stuckProducerWait, false)
 	state.Leader, state.LeaderEpoch = 2, 1
@@ -104,7 +101,10 @@ func TestProducerIsWatchedUntilItsTransactionEnds(t *testing.T) {
 
 	addOffsets()
 	stuck.end(7, true)
-	expect("after a commit", maxProducerSilence, false)
+	expect("after a commit", time.Hour, false)
+	if conn.condition != nil {
+		t.Error("the watch does not end")
+	}
 	addOffsets()
 	expect("in a pause of the next transaction", 3*stuckProducerWait, false)
 	state.Leader, state.LeaderEpoch = 3, 2
