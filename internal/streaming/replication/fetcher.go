@@ -377,12 +377,12 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 		response, err = got, failed
 		close(answered)
 	})
-	runner := f.m.background
+	runner, silence := f.m.background, f.m.config.FollowerSilenceMax
 	deadline := runner.Now().Add(f.m.config.SocketTimeout + f.m.config.FetchMaxWait)
 	var grace time.Time // when to dial
 	preempting := false
 	defer f.next.discard()
-	for check := runner.Now().Add(stallCheck); ; {
+	for check := runner.Now().Add(silence); ; {
 		runner.Wait(ctx, earlier(earlier(deadline, grace), check), answered, f.wake.Ready())
 		select {
 		case <-answered:
@@ -402,15 +402,15 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case failed != nil:
-			grace = now.Add(stallCheck)
+			grace = now.Add(silence)
 		case !grace.IsZero() && !now.Before(grace):
 			f.dial(ctx, replacementTimeout)
 			grace = time.Time{}
 		case !now.Before(deadline):
 			return nil, fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.m.config.SocketTimeout)
 		case !now.Before(check):
-			f.stall.check(f.client.Received(), f.m.config.FetchMaxWait)
-			check = now.Add(stallCheck)
+			f.stall.check(f.client.Received(), int(f.m.config.FetchMaxWait/silence))
+			check = now.Add(silence)
 		}
 		f.mu.Lock()
 		if len(f.parts) == 0 {

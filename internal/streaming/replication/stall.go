@@ -2,7 +2,6 @@ package replication
 
 import (
 	"sync/atomic"
-	"time"
 
 	"understudy/internal/streaming/cluster"
 )
@@ -10,12 +9,9 @@ import (
 // A leader can answer pings and yet send no records: the network drops large packets, or its disk
 // hangs when it is read. Its followers notice that no byte of a response arrives, and tell their broker's witness.
 
-const (
-	stallCheck = time.Second
-	// stallAfter is how many checks must find no new byte, beyond the time for which a leader may hold a fetch.
-	// Checks are counted, not the time, so that a pause of this process is not held against the leader.
-	stallAfter = 3
-)
+// stallAfter is how many checks, one in each FollowerSilenceMax, must find no new byte. Checks are counted, not the time,
+// so that a pause of this process is not held against the leader.
+const stallAfter = 3
 
 // stall watches the requests of one fetcher. Only the fetcher's loop uses it.
 type stall struct {
@@ -26,12 +22,12 @@ type stall struct {
 }
 
 // check is called while a response is awaited, with the bytes that the connection has received. One that has had none
-// may queue with the clients of a healthy leader.
-func (s *stall) check(received int64, maxWait time.Duration) {
+// may queue with the clients of a healthy leader. held is for how many checks a leader may hold a fetch.
+func (s *stall) check(received int64, held int) {
 	if s.quiet++; received != s.received || received == 0 {
 		s.received, s.quiet = received, 0
 	}
-	if !s.stalled && s.quiet >= stallAfter+int(maxWait/stallCheck) {
+	if !s.stalled && s.quiet >= stallAfter+held {
 		s.stalled = true
 		s.count.Add(1)
 	}

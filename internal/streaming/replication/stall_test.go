@@ -1,9 +1,6 @@
 package replication
 
-import (
-	"testing"
-	"time"
-)
+import "testing"
 
 func TestOnlyAResponseWithoutProgressStalls(t *testing.T) {
 	var m Manager
@@ -12,13 +9,13 @@ func TestOnlyAResponseWithoutProgressStalls(t *testing.T) {
 		s.check(received/2, 0)
 	}
 	for range stallAfter { // a leader that holds the fetch
-		s.check(49, 5*time.Second)
+		s.check(49, 5)
 	}
 	if m.Stalled(2) {
 		t.Fatal("stalled too early")
 	}
 	for range 10 {
-		s.check(49, 5*time.Second)
+		s.check(49, 5)
 	}
 	if !m.Stalled(2) || m.Stalled(3) {
 		t.Errorf("stalled: leader 2 %v, leader 3 %v", m.Stalled(2), m.Stalled(3))
