@@ -6,21 +6,19 @@ import (
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 )
 
 // A broker that the controller cannot reach still serves some partitions, and can be replaced there: because of its links,
 // or by an unclean election. So it reads their states itself. They also show the outcome of its last ISR changes.
 
-// untoldEvery is how often a broker checks whether it is told of elections.
-const untoldEvery = 500 * time.Millisecond
-
 func (b *Broker) followStatesWhileUntold(ctx context.Context) {
 	// The first wait lets a new controller tell this broker, as it usually does.
-	for wasUntold := false; background.Sleep(ctx, b.runner, untoldEvery); wasUntold = b.untold() {
+	for wasUntold := false; background.Sleep(ctx, b.runner, health.Recheck); wasUntold = b.untold() {
 		for wasUntold && b.untold() {
 			began := b.runner.Now()
 			b.followStates(ctx)
-			if !background.Sleep(ctx, b.runner, max(untoldEvery, 9*b.runner.Now().Sub(began))) {
+			if !background.Sleep(ctx, b.runner, max(health.Recheck, 9*b.runner.Now().Sub(began))) {
 				return
 			}
 		}

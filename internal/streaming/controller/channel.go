@@ -28,7 +28,6 @@ import (
 // hasEnded for what else is needed.
 const (
 	refusalsNeeded = 2
-	redialFirst    = 5 * time.Millisecond
 	redialLast     = time.Second
 	// hangUpsOfDeath is how many short connections a dying process can end: the one that it had, and
 	// one that its port still accepted. After more, the channel pauses. The other end may be a proxy
@@ -204,7 +203,7 @@ func (ch *channel) answers(client peers.Connection) bool {
 	return err == nil
 }
 
-func newRedial() background.Retry { return background.Retry{First: redialFirst, Last: redialLast} }
+func newRedial() background.Retry { return background.Retry{First: health.Redial, Last: redialLast} }
 
 // connect dials until it succeeds or the channel is closed. Each time it finds that the broker's
 // process has ended, it reports that.

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 )
 
 // A new process of a broker may lack records that the last one had: the machine has lost power, or the
@@ -313,7 +314,7 @@ func (q *inquiries) ask() {
 		}
 		q.send(id, askLogs(questions[id], latestTimestamp))
 	}
-	q.effects.WakeAfter = inquiryInterval
+	q.effects.WakeAfter = health.Recheck // a wait may have ended by then, or a broker have an answer
 }
 
 // defaultReplicaWait is roughly the time between the starts of brokers that stopped together.
@@ -321,10 +322,6 @@ const defaultReplicaWait = 10 * time.Second
 
 // longWait is a multiple of Settings.ReplicaWait.
 const longWait = 6
-
-// inquiryInterval is how often the controller looks again at partitions that wait for replicas.
-// Their wait may have ended, and brokers may have an answer by now.
-const inquiryInterval = 500 * time.Millisecond
 
 // isAsked reports whether a replica runs, and is understudy's or in the ISR.
 func (q *inquiries) isAsked(p *partition, id cluster.BrokerID) bool {

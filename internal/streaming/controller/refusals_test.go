@@ -18,6 +18,7 @@ import (
 	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
@@ -202,7 +203,7 @@ func TestDeathSoonAfterTheFirstConnection(t *testing.T) {
 		died := time.Now()
 		go ch.run()
 		defer ch.close()
-		if took := (<-reported).Sub(died); took != redialFirst {
+		if took := (<-reported).Sub(died); took != health.Redial {
 			t.Errorf("reported after %v", took)
 		}
 	})

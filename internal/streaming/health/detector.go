@@ -12,8 +12,6 @@ const (
 	outageAfter = 3
 	// A peak loses 1/peakDecay of itself at each tick: half of it in 18 s, with the default timeout.
 	peakDecay = 256
-	// startLimit is the least limit for a broker that has not answered yet. It registers before it serves.
-	startLimit = 5 * time.Second
 )
 
 // detector decides whether one broker is silent. It has no clock. It counts the ticks of its owner, so the
@@ -39,7 +37,7 @@ type detector struct {
 
 func (d *detector) limit() time.Duration {
 	if !d.heard {
-		return max(d.floor, startLimit)
+		return max(d.floor, FirstAnswer)
 	}
 	return min(d.floor+2*d.peak, growthMax*d.floor)
 }

@@ -12,8 +12,20 @@ import (
 // it, and no rack has to be known. A witness pings its near peers at each tick, and the far ones every few seconds.
 // When an answer is late, it pings all, because far ones may be about to become near.
 
-// JVMPause is the least limit for Apache's brokers, which pause to collect garbage.
-const JVMPause = 2 * time.Second
+// The times that all parts of failure handling share.
+const (
+	// JVMPause is how long one of Apache's brokers may pause to collect garbage.
+	JVMPause = 2 * time.Second
+	// ApacheSession is how long its session outlasts it: 18 s by default, and a tick of ZooKeeper.
+	ApacheSession = 20 * time.Second
+	// FirstAnswer is how long a new connection may take until its first answer. A broker registers before it serves,
+	// and TCP can send a lost first packet twice more.
+	FirstAnswer = 5 * time.Second
+	// Redial is the pause between two attempts to connect to a process that may be dying. It closes its sockets one by one.
+	Redial = 2 * time.Millisecond
+	// Recheck is how often a broker looks again at a state whose change no event announces.
+	Recheck = 500 * time.Millisecond
+)
 
 // Peer is one registration of another broker, with one connection and one ping at a time. The exported fields never change.
 type Peer struct {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/wire"
 )
 
@@ -56,9 +56,6 @@ func (a *attempts) abort(address string) (open []*wire.Client) {
 	return open
 }
 
-// TrialTimeout limits the test whether a new connection works. It lets TCP send a lost first packet twice more.
-const TrialTimeout = 5 * time.Second
-
 // Reconnect ends all connections to a broker, and the attempts to make one, so that their owners make new
 // ones. After a cut in the network, TCP waits for up to two minutes before it sends again. The connections stay
 // if no new one can be made, because they may be all that works.
@@ -67,7 +64,7 @@ func (p *Pool) Reconnect(ctx context.Context, endpoint cluster.Endpoint) {
 	if len(open) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, TrialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, health.FirstAnswer)
 	defer cancel()
 	trial, err := p.greet(ctx, endpoint, wire.ClientOptions{})
 	if err != nil {

@@ -30,9 +30,6 @@ type standing struct {
 // off loses the records of that time.
 const unconfirmedMax = 25 * time.Millisecond
 
-// apacheSession is the length of a cut after which Kafka replaces a leader, too.
-const apacheSession = 20 * time.Second
-
 // contestedWaits is after how many times FollowerSilenceMax the controller has acted on broken links, if it ever does.
 const contestedWaits = 6
 
@@ -99,8 +96,8 @@ func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
 			continue
 		}
 		late := m.activity.unconfirmedFor(id, now)
-		if status.Supported && slices.Contains(status.Silent, id) && late > unconfirmedMax && late < apacheSession {
-			return wait // this one may have the ensemble, and be elected
+		if status.Supported && slices.Contains(status.Silent, id) && late > unconfirmedMax && late < health.ApacheSession {
+			return wait // this one may have the ensemble, and be elected sooner than in Kafka
 		}
 		unconfirmed = min(unconfirmed, late)
 	}

@@ -133,7 +133,7 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	if !ok {
 		return nil
 	}
-	trying, cancel := config.Runner.WithTimeout(ctx, peers.TrialTimeout)
+	trying, cancel := config.Runner.WithTimeout(ctx, health.FirstAnswer)
 	defer cancel()
 	connection, err := t.w.connect(trying, endpoint, b.ID)
 	if connection != nil {
@@ -144,7 +144,7 @@ func (t *trials) try(ctx context.Context, b *cluster.Broker) error {
 	if err == nil || closedHere(err) || silent && !refused && !inHandshake(err) {
 		return nil
 	}
-	asking, cancel := config.Runner.WithTimeout(ctx, peers.TrialTimeout)
+	asking, cancel := config.Runner.WithTimeout(ctx, health.FirstAnswer)
 	defer cancel()
 	if presence, _ := config.Registry.Presence(asking, b.ID, b.Epoch); presence == registry.Absent || refused && presence != registry.Present {
 		return nil
@@ -213,7 +213,7 @@ func (t *trials) note(ctx context.Context, v *health.View, b *cluster.Broker, er
 		config.Logger.Warn("a running broker refuses connections from this one: check advertised.listeners of both, and the firewalls between them",
 			"broker", b.ID, "address", f.ToAddress, "ownAddress", f.FromAddress, "error", err)
 	}
-	ctx, cancel := config.Runner.WithTimeout(ctx, peers.TrialTimeout)
+	ctx, cancel := config.Runner.WithTimeout(ctx, health.FirstAnswer)
 	defer cancel()
 	f.storedIn = config.Broker.Local().Epoch
 	if err := config.Registry.ReportUnreachable(ctx, &f.Unreachable); err != nil {
@@ -224,7 +224,7 @@ func (t *trials) note(ctx context.Context, v *health.View, b *cluster.Broker, er
 
 // withdraw reports whether the ensemble is without the report.
 func (t *trials) withdraw(ctx context.Context, f *failure) bool {
-	ctx, cancel := t.w.config.Runner.WithTimeout(ctx, peers.TrialTimeout)
+	ctx, cancel := t.w.config.Runner.WithTimeout(ctx, health.FirstAnswer)
 	defer cancel()
 	return f.storedIn == 0 || t.w.config.Registry.WithdrawUnreachable(ctx, &f.Unreachable) == nil
 }

@@ -41,9 +41,6 @@ type Config struct {
 	Logger      *slog.Logger
 }
 
-// idleInterval is the shortest time between ticks without peers.
-const idleInterval = 500 * time.Millisecond
-
 // Witness runs a health.Monitor. Two loops do the work, so that neither a slow ensemble nor a slow broker holds up the
 // other: watch pings and decides, exchange talks to the ensemble.
 type Witness struct {
@@ -132,7 +129,7 @@ func (w *Witness) watch(ctx context.Context) {
 		wasAlone := alone
 		switch alone = w.step(ctx, now, tick).Lease == 0; {
 		case tick != nil && alone:
-			due = now.Add(max(interval, idleInterval))
+			due = now.Add(max(interval, health.Recheck))
 		case tick != nil, wasAlone && !alone:
 			due = runner.NextTick(now, interval)
 		}

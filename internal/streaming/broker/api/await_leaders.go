@@ -13,6 +13,7 @@ import (
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/metadata"
 )
 
@@ -28,9 +29,8 @@ const (
 	// leaderWaitersMax limits the requests that wait. Further ones are answered immediately.
 	leaderWaitersMax = 1000
 	// A process that is being killed may close its port after its connections. So if a leader
-	// closes a connection, the broker dials up to leaderDials times, with this pause in between.
+	// closes a connection, the broker dials up to leaderDials times.
 	leaderDials = 5
-	leaderPause = 2 * time.Millisecond
 )
 
 // leaderCheck checks whether leaders are alive.
@@ -188,7 +188,7 @@ func (c *leaderCheck) isDead(id cluster.BrokerID) bool {
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			return true
 		}
-		background.Sleep(ctx, c.runner, leaderPause)
+		background.Sleep(ctx, c.runner, health.Redial)
 	}
 	return false
 }

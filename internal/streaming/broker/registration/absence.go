@@ -7,15 +7,13 @@ import (
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/journal"
 )
 
 // A new controller of Apache notices a restart only if the broker is absent when it first lists the brokers. Apache's
 // broker needs seconds to return, but this one could register within milliseconds. It would then lead in its old epoch,
 // or stay in sync, with a log that a power failure has shortened.
-
-// takeoverWait is the least time for which a broker waits for Apache's to take the controller's role.
-const takeoverWait = 3 * time.Second
 
 // awaitAbsenceNoticed returns when no partition relies on this broker's earlier process, or when waiting is of no use.
 func (k *Keeper) awaitAbsenceNoticed(ctx context.Context) error {
@@ -63,7 +61,7 @@ func (k *Keeper) absenceLimit(ctx context.Context) (time.Duration, error) {
 	case slices.ContainsFunc(apaches, func(b cluster.Broker) bool { return b.ID == controller }):
 		return waitForExpiry(k.config.ZooKeeperSessionTimeout), nil
 	}
-	return max(k.config.ZooKeeperSessionTimeout, takeoverWait), nil
+	return k.config.ZooKeeperSessionTimeout + health.JVMPause, nil
 }
 
 // assigned returns this broker's partitions. It leaves out topics that are being deleted, whose states stay as they are.

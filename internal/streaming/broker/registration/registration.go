@@ -16,6 +16,7 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/registry"
 )
 
@@ -156,10 +157,7 @@ func (k *Keeper) Register(ctx context.Context, endpoints []cluster.Endpoint, not
 	return nil
 }
 
-// apacheSessionTimeout is the default of zookeeper.session.timeout.ms in Apache's broker.
-const apacheSessionTimeout = 18 * time.Second
-
 // waitForExpiry returns how long the registration of a killed broker may last. That broker may have been Apache's.
 func waitForExpiry(sessionTimeout time.Duration) time.Duration {
-	return max(2*sessionTimeout, apacheSessionTimeout) + 10*time.Second
+	return max(2*sessionTimeout, health.ApacheSession) + 10*time.Second
 }
