@@ -2,6 +2,8 @@ package metric
 
 import (
 	"os"
+	"runtime"
+	"runtime/metrics"
 	"strconv"
 	"strings"
 	"time"
@@ -14,7 +16,11 @@ var started = time.Now()
 // Process returns the figures of this process, under the names that Prometheus' own libraries use.
 // Systems without /proc have fewer figures.
 func Process() []Metric {
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(heap)
 	list := []Metric{
+		{Name: "go_goroutines", Value: float64(runtime.NumGoroutine())},
+		{Name: "go_gc_heap_live_bytes", Value: float64(heap[0].Value.Uint64())},
 		{Name: "process_start_time_seconds", Value: float64(started.Unix())},
 		{Name: "process_max_fds", Value: float64(descriptors.Limit())},
 	}
