@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,7 +63,7 @@ override wins over the file. A key that neither program knows is logged as a war
 			row(&page, k.code(), k.defaultValue(), k.values(), k.change(), k.text)
 		}
 	}
-	row(&page, "`listener.name.NAME.KEY`", "KEY", "as for KEY", "restart", "KEY for one listener, whose name is in lower case. KEY is any honoured key with `ssl.`, `sasl.oauthbearer.` or "+
+	row(&page, "`listener.name.NAME.KEY`", "KEY", "as for KEY", "running for key and trust stores, else restart", "KEY for one listener, whose name is in lower case. KEY is any honoured key with `ssl.`, `sasl.oauthbearer.` or "+
 		"`sasl.kerberos.` in front, `sasl.enabled.mechanisms` or `max.connection.creation.rate`.")
 	row(&page, "`listener.name.NAME.MECHANISM.sasl.jaas.config`", "", "text", "restart", "The [logins](security.md#passwords) by a mechanism.")
 	row(&page, "`listener.name.NAME.MECHANISM.connections.max.reauth.ms`", "connections.max.reauth.ms", "a whole number", "restart", "The same for one mechanism of a listener.")
@@ -251,6 +252,9 @@ func (k *key) values() string {
 func (k *key) change() string {
 	if k.applied() {
 		return "running"
+	}
+	if slices.Contains(storeKeys, k.name) {
+		return "[running, for a listener](security.md#renew-a-certificate)"
 	}
 	return "restart"
 }
