@@ -183,8 +183,7 @@ const (
 	slowHold  = 4 * time.Second
 	clockHold = 3 * time.Second
 	fullHold  = 3 * time.Second
-	// ahead is a day. back is less than an hour: records that are an hour ahead of a broker's
-	// clock are refused by Kafka's rule (log.message.timestamp.after.max.ms).
+
 	aheadSeconds = 24 * 60 * 60
 	backSeconds  = -50 * 60
 )
@@ -222,6 +221,6 @@ var clockFaults = []*fault{
 	{
 		name: "clock-back", title: "clock 50 minutes back for 3 s", scope: both, needs: clockHook, hold: clockHold,
 		strike: order(orders{ClockSeconds: backSeconds}), repair: order(orders{}),
-		expected: "No effect. From one hour on, a broker refuses records of clients with the right time, because of log.message.timestamp.after.max.ms.",
+		expected: "No effect.",
 	},
 }
