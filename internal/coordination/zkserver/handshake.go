@@ -1,6 +1,7 @@
 package zkserver
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net"
@@ -16,6 +17,9 @@ const (
 	graceMin      = 20 * time.Millisecond
 	// lateHandshake is the wait after which a client may have given up its handshake. Ours waits for a second.
 	lateHandshake = 700 * time.Millisecond
+	// brokerGreeting begins the request with which "understudy doctor" finds out whether a broker listens at an
+	// address. It deserves no warning.
+	brokerGreeting = "\x00\x12"
 )
 
 // handshake is a ConnectRequest whose session is being created or re-attached through the log.
@@ -85,6 +89,9 @@ func (c *conn) meet(frame []byte) (*handshake, error) {
 	d := jute.NewDecoder(frame)
 	h.request.Decode(&d)
 	if err := d.Err(); err != nil {
+		if bytes.HasPrefix(frame, []byte(brokerGreeting)) {
+			return nil, errors.New("a tool looks for a broker")
+		}
 		return nil, fmt.Errorf("%w: handshake: %w", errRefused, err)
 	}
 	c.server.stats.handshakes.Add(1)
