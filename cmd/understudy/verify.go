@@ -38,7 +38,7 @@ func verifyCommand() *cobra.Command {
 		Short: "Check a running cluster with concurrent clients",
 		Long: `Runs concurrent clients against a cluster of understudy's or Apache's servers, records every request and response, and
 checks them. Servers may be killed while it runs. The exit status is 0 if no violation was found, 1 if one was found,
-and 2 if there is no verdict. docs/verify.md explains the rules.`,
+and 2 if there is no verdict. docs/verify.md says what is checked.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := runGroup(cmd, args); err != nil {
 				return couldNotRun(cmd, err)

@@ -10,7 +10,7 @@ import (
 
 // Violation is one finding that breaks a rule.
 type Violation struct {
-	Rule       string   `json:"rule"`       // which rule, in the words of docs/verify.md
+	Rule       string   `json:"rule"`       // one of those in the checker's check.go
 	Where      string   `json:"where"`      // the znode, session or partition
 	What       string   `json:"what"`       // one sentence
 	Operations []string `json:"operations"` // the operations that show it: client, time, request

@@ -9,24 +9,24 @@ import (
 	"understudy/internal/tools/verify"
 )
 
-// The rules; docs/verify.md says what each of them means to an operator.
+// The rules, each with what violates it.
 const (
-	ruleLostWrite        = "lost-write"
-	ruleVanished         = "vanished-read"
-	ruleDuplicate        = "duplicate"
-	ruleInconsistent     = "inconsistent-offset"
-	ruleAckedTwice       = "offset-acknowledged-twice"
-	rulePollSkip         = "poll-skip"
-	ruleNonmonotonicPoll = "nonmonotonic-poll"
-	ruleNonmonotonicSend = "nonmonotonic-send"
-	ruleAborted          = "aborted-read"
-	ruleTorn             = "torn-transaction"
-	ruleUnwritten        = "unwritten-value"
-	ruleDamaged          = "damaged-value"
-	ruleMisplaced        = "wrong-partition"
-	ruleHole             = "offset-hole"
-	ruleUnseen           = "unseen"
-	ruleCommitBack       = "commit-went-back"
+	ruleLostWrite        = "lost-write"                // a record was acknowledged and is not in the partition at the end
+	ruleVanished         = "vanished-read"             // a record without an acknowledgement was read, and is missing at the end
+	ruleDuplicate        = "duplicate"                 // a record is at two offsets
+	ruleInconsistent     = "inconsistent-offset"       // two readers, or a reader and a producer, saw different records at one offset
+	ruleAckedTwice       = "offset-acknowledged-twice" // two records were acknowledged at one offset
+	rulePollSkip         = "poll-skip"                 // a consumer, or a group as a whole, skipped a record
+	ruleNonmonotonicPoll = "nonmonotonic-poll"         // a consumer got the same or a lower offset again without a reason
+	ruleNonmonotonicSend = "nonmonotonic-send"         // records are in another order than they were sent
+	ruleAborted          = "aborted-read"              // a record that the broker had refused, or of an aborted transaction, was read
+	ruleTorn             = "torn-transaction"          // only a part of a transaction is in the partitions
+	ruleUnwritten        = "unwritten-value"           // a record was read that no client sent
+	ruleDamaged          = "damaged-value"             // a record was read with other bytes than were sent
+	ruleMisplaced        = "wrong-partition"           // a record was read from another partition than it was sent to
+	ruleHole             = "offset-hole"               // there is no record at an offset within the log
+	ruleUnseen           = "unseen"                    // a consumer did not reach the end within --settle
+	ruleCommitBack       = "commit-went-back"          // a group's committed offset is lower than one that was acknowledged or read
 )
 
 // observation is a value seen at an offset, and the entry that shows it: a read, or the producer's

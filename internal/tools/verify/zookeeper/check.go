@@ -8,27 +8,27 @@ import (
 	"understudy/internal/tools/verify"
 )
 
-// The rules; docs/verify.md says what each of them means to an operator.
+// The rules, each with what violates it.
 const (
-	ruleProtocol        = "protocol"
-	ruleLinearizable    = "not-linearizable"
-	ruleSessionOrder    = "session-order"
-	ruleZxidBack        = "zxid-went-back"
-	ruleStaleRead       = "stale-read"
-	ruleAppliedTwice    = "applied-twice"
-	ruleUnwritten       = "unwritten-value"
-	ruleSequenceTwice   = "sequence-doubled"
-	ruleSequenceOrder   = "sequence-order"
-	ruleSessionReused   = "session-id-reused"
-	ruleExpiredEarly    = "session-expired-early"
-	ruleEphemeralGone   = "ephemeral-vanished"
-	ruleEphemeralGhost  = "ephemeral-ghost"
-	ruleEphemeralOwner  = "ephemeral-owner"
-	ruleWatchUnset      = "watch-fired-unset"
-	ruleWatchMissed     = "watch-missed"
-	ruleEventLate       = "event-after-newer-state"
-	ruleEventOrder      = "event-order"
-	ruleEventSeenBefore = "event-of-seen-change"
+	ruleProtocol        = "protocol"                // responses were out of turn or unreadable
+	ruleLinearizable    = "not-linearizable"        // no order of an object's writes and synced reads explains all responses
+	ruleSessionOrder    = "session-order"           // writes of one session took effect in another order than they were sent
+	ruleZxidBack        = "zxid-went-back"          // the zxid of a response is below that of an earlier one of the session
+	ruleStaleRead       = "stale-read"              // a session read an older state than before, on any server
+	ruleAppliedTwice    = "applied-twice"           // one write has two zxids
+	ruleUnwritten       = "unwritten-value"         // a value was read that no client wrote, or whose write was refused
+	ruleSequenceTwice   = "sequence-doubled"        // a sequence number was given twice
+	ruleSequenceOrder   = "sequence-order"          // a lower sequence number was given after a higher one
+	ruleSessionReused   = "session-id-reused"       // two clients got the same session id
+	ruleExpiredEarly    = "session-expired-early"   // a session expired well before its timeout
+	ruleEphemeralGone   = "ephemeral-vanished"      // an ephemeral node was missing while its session was alive
+	ruleEphemeralGhost  = "ephemeral-ghost"         // an ephemeral node outlived its session for a reader after a sync
+	ruleEphemeralOwner  = "ephemeral-owner"         // an ephemeral node names another owner
+	ruleWatchUnset      = "watch-fired-unset"       // an event arrived for a watch that was not set, or that had fired
+	ruleWatchMissed     = "watch-missed"            // a watch did not fire before a response that was as new as the change
+	ruleEventLate       = "event-after-newer-state" // an event arrived after a response that was as new
+	ruleEventOrder      = "event-order"             // events arrived in another order than the changes
+	ruleEventSeenBefore = "event-of-seen-change"    // an event reported a change that the read which set the watch had shown
 )
 
 // Check checks a history. The search for a linearization takes at most bound. The report lists
