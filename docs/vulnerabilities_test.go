@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// testsOfVulnerabilities has the test for each vulnerability in security.md.
+// testsOfVulnerabilities has the test for each vulnerability in SECURITY.md.
 var testsOfVulnerabilities = map[string]string{
 	"CVE-2022-34917":  "streaming/wire.TestLogins",
 	"CVE-2023-34455":  "streaming/record.TestSmallBatchesTakeLittleMemory",
@@ -43,13 +43,13 @@ var testsOfVulnerabilities = map[string]string{
 }
 
 func TestEveryVulnerabilityIsTested(t *testing.T) {
-	page, err := os.ReadFile("security.md")
+	page, err := os.ReadFile("../SECURITY.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows := regexp.MustCompile(`(?m)^\| (CVE-\d+-\d+) \|`).FindAllStringSubmatch(string(page), -1)
 	if len(rows) != len(testsOfVulnerabilities) {
-		t.Errorf("security.md has %d vulnerabilities, and testsOfVulnerabilities %d", len(rows), len(testsOfVulnerabilities))
+		t.Errorf("SECURITY.md has %d vulnerabilities, and testsOfVulnerabilities %d", len(rows), len(testsOfVulnerabilities))
 	}
 	for _, row := range rows {
 		if folder, name, _ := strings.Cut(testsOfVulnerabilities[row[1]], "."); !hasTest(t, folder, name) {

@@ -11,7 +11,7 @@ func TestMetricsOfClientsAreNotTaken(t *testing.T) {
 	t.Parallel()
 	for _, api := range newTestCluster(t, 1, nil).brokers[1].server.APIs() {
 		if api.Key == kmsg.PushTelemetry.Int16() {
-			t.Error("PushTelemetry is served: limit what its metrics decompress to, and correct docs/security.md")
+			t.Error("PushTelemetry is served: limit what its metrics decompress to, and correct SECURITY.md")
 		}
 	}
 }
