@@ -13,7 +13,7 @@ producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": name, "
 producer.init_transactions(30)
 consumer.subscribe([source])
 while True:
-    # send_offsets_to_transaction can wait beyond its timeout: see docs/compatibility.md.
+    # send_offsets_to_transaction can wait beyond its timeout: see docs/clients.md.
     faulthandler.dump_traceback_later(30, exit=True)
     messages = consumer.consume(50, 0.1)
     if not messages:
