@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -125,8 +126,14 @@ func TestOldMovesEnd(t *testing.T) {
 			t.Fatalf("logs %v, marks %v", logs, marks)
 		}
 	}
-	consumer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics("half", "twin"))
-	for read := map[string]int{}; read["half"] < 200 || read["twin"] < 200; {
+	readNumbers(t, cluster, "half", "twin")
+}
+
+// readNumbers expects the numbers below 200 in each topic.
+func readNumbers(t *testing.T, cluster *Cluster, topics ...string) {
+	t.Helper()
+	consumer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.ConsumeTopics(topics...))
+	for read := map[string]int{}; slices.ContainsFunc(topics, func(topic string) bool { return read[topic] < 200 }); {
 		fetches := consumer.PollFetches(t.Context())
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
@@ -137,6 +144,24 @@ func TestOldMovesEnd(t *testing.T) {
 			}
 			read[r.Topic]++
 		})
+	}
+}
+
+// TestOldTiersOpen reads a topic whose records are all remote. The objects of a deleted topic are still in the store.
+func TestOldTiersOpen(t *testing.T) {
+	longtest.Slow(t)
+	dir := t.TempDir()
+	unpack(t, "8ee494fd", "start", dir)
+	t.Chdir(dir)
+	readNumbers(t, start(t, Config{Data: "data", Tier: "tier"}), "old")
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) { // no event announces the deletion
+		objects, _ := filepath.Glob("tier/gone-*/0/*")
+		if len(objects) == 0 {
+			break
+		}
+		if time.Since(began) > time.Minute {
+			t.Fatalf("the store still has %v", objects)
+		}
 	}
 }
 
