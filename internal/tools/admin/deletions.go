@@ -37,6 +37,11 @@ func PlanDeletion(ctx context.Context, client *Client, name string) (*Deletion, 
 	if state.Topic(name) == nil {
 		return nil, Refused(kerr.UnknownTopicOrPartition, "there is no topic "+name)
 	}
+	if name == RemoteMetadataTopic {
+		if err := checkNoTiers(ctx, client); err != nil {
+			return nil, err
+		}
+	}
 	d := &Deletion{Topic: *state.Topic(name)}
 	settings, _, _ := brokerSettings(ctx, client, state.Brokers) // not every user may see them
 	if d.waits = len(settings) == 0 || ZooKeeperConnect(settings) != ""; d.waits {

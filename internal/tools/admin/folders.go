@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
@@ -25,13 +26,19 @@ type Folder struct {
 	OnlyCopy  bool   // see cluster.OnlyCopyTag
 
 	Truncations []cluster.Truncation
+	Tier        *cluster.TierStatus // nil without tiered storage, and from Apache's brokers
 }
 
 // readFolders lists the partitions on the disks of all brokers, their strays, and the brokers that do not answer.
 func readFolders(ctx context.Context, client *Client) (folders []Folder, strays []KeptCopy, failed []int32) {
 	request := kmsg.NewPtrDescribeLogDirsRequest()
 	request.UnknownTags.Set(cluster.StraysTag, nil)
-	for _, shard := range client.Requests.RequestSharded(ctx, request) {
+	request.UnknownTags.Set(cluster.TierTag, nil)
+	return decodeFolders(client.Requests.RequestSharded(ctx, request))
+}
+
+func decodeFolders(shards []kgo.ResponseShard) (folders []Folder, strays []KeptCopy, failed []int32) {
+	for _, shard := range shards {
 		response, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
 		if shard.Err != nil || !ok || response.ErrorCode != 0 && response.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
 			failed = append(failed, shard.Meta.NodeID)
@@ -56,6 +63,9 @@ func readFolders(ctx context.Context, client *Client) (folders []Folder, strays 
 						}
 						if tag == cluster.TruncationsTag && json.Unmarshal(value, &f.Truncations) != nil {
 							f.Truncations = nil // another server uses the tag
+						}
+						if tag == cluster.TierTag && json.Unmarshal(value, &f.Tier) != nil {
+							f.Tier = nil
 						}
 					})
 					folders = append(folders, f)

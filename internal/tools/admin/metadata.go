@@ -85,7 +85,7 @@ func ReplacedBrokers(ctx context.Context, requests *kgo.Client) []string {
 }
 
 func topicOf(t *kmsg.MetadataResponseTopic) Topic {
-	topic := Topic{Name: *t.Topic, Internal: t.IsInternal, MinInSync: 1, Partitions: make([]Partition, 0, len(t.Partitions))}
+	topic := Topic{Name: *t.Topic, Internal: t.IsInternal || *t.Topic == RemoteMetadataTopic, MinInSync: 1, Partitions: make([]Partition, 0, len(t.Partitions))}
 	if t.TopicID != [16]byte{} {
 		topic.ID = base64.RawURLEncoding.EncodeToString(t.TopicID[:])
 	}
@@ -114,7 +114,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 	for i := range s.Topics {
 		names[i] = s.Topics[i].Name
 	}
-	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection}, ReplicaLists...)...)
+	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection, topicTiering}, ReplicaLists...)...)
 	if err != nil {
 		s.Unread = append(s.Unread, "the settings and reassignments of topics, which brokers get from the coordinators")
 		return ctx.Err()

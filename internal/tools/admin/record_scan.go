@@ -93,7 +93,7 @@ func (s *scanner) step(ctx context.Context, numbers []int32) error {
 	asking.Wait()
 	for _, f := range fetches {
 		if f.err == nil {
-			if err := s.takeAll(f.answer.(*kmsg.FetchResponse)); err != nil {
+			if err := s.takeAll(ctx, f.answer.(*kmsg.FetchResponse)); err != nil {
 				return err
 			}
 		} else if ctx.Err() == nil {
@@ -127,7 +127,7 @@ func (s *scanner) request(numbers []int32, stable bool) *kmsg.FetchRequest {
 	return request
 }
 
-func (s *scanner) takeAll(response *kmsg.FetchResponse) error {
+func (s *scanner) takeAll(ctx context.Context, response *kmsg.FetchResponse) error {
 	s.throttled = s.throttled || response.ThrottleMillis > 0
 	if err := RefusedCode(response.ErrorCode, nil); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (s *scanner) takeAll(response *kmsg.FetchResponse) error {
 	for i := range response.Topics {
 		for j := range response.Topics[i].Partitions {
 			p := &response.Topics[i].Partitions[j]
-			if err := s.take(p, empty && response.ThrottleMillis == 0); err != nil {
+			if err := s.take(ctx, p, empty && response.ThrottleMillis == 0); err != nil {
 				return err
 			}
 		}
@@ -155,7 +155,7 @@ func (s *scanner) giveUp(partition int32, why error) {
 }
 
 // take visits the fetched records of a partition. hadRoom is set if the broker would have sent any.
-func (s *scanner) take(p *kmsg.FetchResponseTopicPartition, hadRoom bool) error {
+func (s *scanner) take(ctx context.Context, p *kmsg.FetchResponseTopicPartition, hadRoom bool) error {
 	left := s.spans[p.Partition]
 	options := kgo.ProcessFetchPartitionOpts{Offset: left.from, Topic: s.topic.Name, Partition: p.Partition, KeepControlRecords: true}
 	fetched, next := kgo.ProcessFetchPartition(options, p, &inflater{batchMax: consoleBatchBytesMax}, nil)
@@ -200,6 +200,7 @@ func (s *scanner) take(p *kmsg.FetchResponseTopicPartition, hadRoom bool) error 
 	case p.HighWatermark <= left.from:
 		s.giveUp(p.Partition, errors.New("its leader does not serve this offset yet"))
 		return nil
+	case mayBeRemote(ctx, s.client, s.topic.Name, p.Partition, left.from): // fetch again
 	case isStable && p.LastStableOffset >= 0 && p.LastStableOffset < left.end: // read on without read_committed
 		next = p.LastStableOffset
 		s.open = append(s.open, OpenTransaction{Partition: p.Partition, From: next, ProducerID: -1})

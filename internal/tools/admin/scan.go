@@ -113,12 +113,12 @@ func (r *scanning) fetch(ctx context.Context, leader int32, id [16]byte, numbers
 	request := kmsg.NewPtrFetchRequest()
 	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = int32(scanWait.Milliseconds()), 1, scanResponseBytes
 	request.Topics = append(request.Topics, asked)
-	ctx, cancel := context.WithTimeout(ctx, r.MaxWait)
+	bounded, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
-	response, err := request.RequestWith(ctx, r.client.Requests.Broker(int(leader)))
+	response, err := request.RequestWith(bounded, r.client.Requests.Broker(int(leader)))
 	if err == nil {
 		err = RefusedCode(response.ErrorCode, nil)
-	} else if ctx.Err() != nil {
+	} else if bounded.Err() != nil {
 		err = fmt.Errorf("broker %d has not answered for %v", leader, r.MaxWait)
 	}
 	if err != nil {
@@ -130,7 +130,7 @@ func (r *scanning) fetch(ctx context.Context, leader int32, id [16]byte, numbers
 		// A partition also gets no records if those of others have filled the response.
 		empty := !slices.ContainsFunc(topic.Partitions, func(p kmsg.FetchResponseTopicPartition) bool { return len(p.RecordBatches) > 0 })
 		for i := range topic.Partitions {
-			advanced, err := r.take(&topic.Partitions[i], empty)
+			advanced, err := r.take(ctx, &topic.Partitions[i], empty)
 			if err != nil {
 				return false, err
 			}
@@ -143,7 +143,7 @@ func (r *scanning) fetch(ctx context.Context, leader int32, id [16]byte, numbers
 }
 
 // take passes on the records of a partition, and reports whether less is left. empty: the whole response has none.
-func (r *scanning) take(p *kmsg.FetchResponseTopicPartition, empty bool) (bool, error) {
+func (r *scanning) take(ctx context.Context, p *kmsg.FetchResponseTopicPartition, empty bool) (bool, error) {
 	left, open := r.Ranges[p.Partition]
 	if !open {
 		return false, nil
@@ -157,8 +157,8 @@ func (r *scanning) take(p *kmsg.FetchResponseTopicPartition, empty bool) (bool, 
 			}
 		}
 	}
-	if empty && fetched.Err == nil && p.HighWatermark >= left.End { // the cleaner has removed the rest
-		next = left.End
+	if empty && fetched.Err == nil && p.HighWatermark >= left.End && !mayBeRemote(ctx, r.client, r.Topic, p.Partition, left.First) {
+		next = left.End // the cleaner has removed the rest
 	}
 	r.skipTo(p.Partition, max(next, left.First))
 	switch _, open := r.Ranges[p.Partition]; {

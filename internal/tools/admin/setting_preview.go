@@ -93,6 +93,9 @@ func PreviewSettings(
 		if key := prefix + "message.timestamp.type"; view.Before[key] == "LogAppendTime" && view.After[key] != view.Before[key] {
 			lose("The age of new records depends on their producer's time. The brokers may delete those with an old one immediately.")
 		}
+		if strings.EqualFold(view.Before[topicTiering], "true") && !strings.EqualFold(view.After[topicTiering], "true") {
+			lose("New records stay on the disks for their whole retention. Apache's brokers no longer serve those that are only in tiered storage.")
+		}
 		const unclean = "unclean.leader.election.enable"
 		if strings.EqualFold(view.After[unclean], "true") && !strings.EqualFold(view.Before[unclean], "true") {
 			lose("A replica that lacks acknowledged records can become the leader. These records are then lost.")
@@ -103,6 +106,9 @@ func PreviewSettings(
 	}
 	if worst.bytes < math.MaxInt64 {
 		lose(fmt.Sprintf("The brokers delete the oldest records of each partition that is larger than %d bytes.", worst.bytes))
+	}
+	if of.Name == RemoteMetadataTopic && min(worst.ms, worst.bytes) < math.MaxInt64 {
+		lose("Tiered topics lose the remote segments that these records list.")
 	}
 	if of.Kind == "broker" && len(p.Losses) > 0 {
 		keys := slices.DeleteFunc(slices.Clone(retentionKeys), func(key string) bool {

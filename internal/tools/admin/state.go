@@ -54,6 +54,9 @@ type ClusterState struct {
 	Silences         []journal.Silence
 	LossyElections   []journal.Event
 	PartialElections []journal.Event
+
+	Tiers        map[string]TopicTiers        // of the topics that use tiered storage
+	TierSettings map[string]map[string]string // retention and segment.bytes in effect, of these and of RemoteMetadataTopic
 }
 
 // Examine reads all that doctor checks: what ReadCluster reads, the consumers, and the metadata of every broker.
@@ -174,6 +177,7 @@ func readBrokers(ctx context.Context, client *Client, withConsumers bool) (*Clus
 	if err := state.readTopics(ctx, client); err != nil {
 		return nil, err
 	}
+	state.readTiers(ctx, client)
 	return state, nil
 }
 

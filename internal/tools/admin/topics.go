@@ -66,6 +66,17 @@ type Topic struct {
 	Internal bool `json:"-"`
 }
 
+// InternalContent says what the brokers keep in an internal topic. It is empty for others.
+func (t *Topic) InternalContent() string {
+	switch {
+	case t.Name == RemoteMetadataTopic:
+		return "the list of all segments in tiered storage"
+	case t.Internal:
+		return "the state of all groups or transactions"
+	}
+	return ""
+}
+
 // Factor is the number of replicas of the first partition that is described.
 func (t *Topic) Factor() int {
 	for i := range t.Partitions {
@@ -218,7 +229,8 @@ func findTopics(ctx context.Context, client *Client, names []string) ([]kmsg.Met
 	return response.Topics, nil
 }
 
-// ListTopics returns the names of all topics that the user may describe, sorted.
+// ListTopics returns the names of all topics that the user may describe, sorted. As for Apache's tools,
+// RemoteMetadataTopic does not count as internal.
 func ListTopics(ctx context.Context, client *Client, internal bool) ([]string, error) {
 	state, err := ReadMetadata(ctx, client)
 	if err != nil {
@@ -226,7 +238,7 @@ func ListTopics(ctx context.Context, client *Client, internal bool) ([]string, e
 	}
 	var names []string
 	for i := range state.Topics {
-		if topic := &state.Topics[i]; internal || !topic.Internal {
+		if topic := &state.Topics[i]; internal || !topic.Internal || topic.Name == RemoteMetadataTopic {
 			names = append(names, topic.Name)
 		}
 	}
