@@ -14,6 +14,7 @@ import (
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/tools/admin"
 )
 
 // logOutline is which offsets the segments of one partition have.
@@ -82,6 +83,17 @@ func hasFiles(folder string, patterns ...string) bool {
 	})
 }
 
+// findTiering returns a test for the folders that Apache's broker may have tiered. Unlike ours, it does not mark them. But its
+// checkpoint has the start of each tiered log, and that of another only if it is within a segment, and so never 0.
+func findTiering(dir string, starts map[string]int64, clean bool) func(folder string) bool {
+	apache := hasFiles(dir, "remote-log-index-cache") // only in the first log directory
+	used := apache || hasFiles(dir, admin.RemoteMetadataTopic+"-*") || slices.Contains(slices.Collect(maps.Values(starts)), 0)
+	return func(folder string) bool {
+		_, listed := starts[folder]
+		return used && listed || apache && !clean // the checkpoint can be older than the topic
+	}
+}
+
 // checkOutlines finds records whose files are gone or empty. flushed has the recovery points from before the logs were
 // read, and ran is whether a broker used the directory then.
 func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]int64, ran bool, denied unreadable) Findings {
@@ -92,13 +104,19 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 	}
 	cleaned, starts := readCheckpoint(dir, cleanedName), readCheckpoint(dir, startsName)
 	clean := hasFiles(dir, ".kafka_cleanshutdown")
+	tiering := findTiering(dir, starts, clean)
+	var remote []string
 	for _, folder := range slices.Sorted(maps.Keys(logs)) {
 		if denied.within(folder) {
 			continue
 		}
 		log := logs[folder]
 		if _, err := strconv.Atoi(folder[strings.LastIndexByte(folder, '-')+1:]); err == nil { // not -delete, -future or -stray
-			if from, next := commitlog.LostBeginning(vfs.OS(), folder, cluster.Offset(starts[folder])); from < next {
+			switch from, next := commitlog.LostBeginning(vfs.OS(), folder, cluster.Offset(starts[folder])); {
+			case from >= next:
+			case tiering(folder):
+				remote = append(remote, filepath.Base(folder))
+			default:
 				found.add(Critical, fmt.Sprintf("%s lacks the offsets %d to %d: its first segments are missing.", folder, from, next-1),
 					"If other brokers have the partition, move this folder away before you start the broker: it copies the records "+
 						"from them. Otherwise they may delete their copies when it leads.")
@@ -134,6 +152,10 @@ func checkOutlines(dir string, logs map[string]*logOutline, flushed map[string]i
 		}
 		found.add(severity, fmt.Sprintf("%s ends at offset %d, but the broker had flushed it up to %d.%s",
 			folder, log.next, flushed[folder], unless), lostFilesRemedy)
+	}
+	if len(remote) > 0 {
+		found.add(Note, "The first records of these partitions seem to be in tiered storage, and are not checked: "+admin.Some(remote)+".",
+			"Nothing to do if their topics have remote.storage.enable=true. Otherwise their first segments are missing. "+lostFilesRemedy)
 	}
 	kept, _ := filepath.Glob(filepath.Join(escapeGlob(dir), "*-stray", "truncated-*"))
 	for _, path := range kept {

@@ -37,6 +37,10 @@ func CheckKafka4(ctx context.Context, s *admin.ClusterState, client *admin.Clien
 		found.add(Warning, "Old clients and __consumer_offsets are not checked on "+admin.BrokerList(failures[cause])+": "+cause+".",
 			"Check before the first broker is replaced by Apache's, as a user who may describe the cluster.")
 	}
+	if len(s.Tiers) > 0 {
+		found.add(Note, "Apache Kafka needs a plugin for the tiered topics: "+admin.Some(slices.Sorted(maps.Keys(s.Tiers)))+".",
+			"Give its brokers the one that remote.log.storage.manager.class.name names, and set remote.log.metadata.manager.listener.name.")
+	}
 	groups, err := admin.ListGroups(ctx, client)
 	if err != nil {
 		return nil, err
