@@ -58,6 +58,9 @@ func (m *mover) run(ctx context.Context, s *session, from *placement, plan []bal
 	if err := from.checkKeptCopies(ctx, s, plan); err != nil {
 		return err
 	}
+	if err := from.checkTiers(ctx, s, plan); err != nil {
+		return err
+	}
 	saved, err := m.savePlan(s, plan)
 	if err != nil {
 		return err

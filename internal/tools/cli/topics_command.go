@@ -66,6 +66,9 @@ func topicCommand() *cobra.Command {
 			if found, err := admin.FindTopic(ctx, s.Client, args[0]); err == nil && found.IsInternal {
 				return fmt.Errorf("topic %s belongs to the brokers: with more partitions, they would no longer find groups or transactions", args[0])
 			}
+			if args[0] == admin.RemoteMetadataTopic {
+				return fmt.Errorf("topic %s belongs to the brokers: with more partitions, they would no longer find remote segments", args[0])
+			}
 			if err := admin.AddPartitions(ctx, s.Client, args[0], int32(count), nil); err != nil {
 				return aboutTopic(args[0], err)
 			}
@@ -123,7 +126,7 @@ func deleteTopics(ctx context.Context, s *session, names []string, dry bool) err
 			return aboutTopic(name, err)
 		}
 		if deletion.Internal {
-			text += "; the brokers keep the state of all groups or transactions in it"
+			text += "; the brokers keep " + deletion.InternalContent() + " in it"
 		}
 		if len(readers[name]) > 0 {
 			text += "; groups that read it: " + admin.Some(readers[name])
@@ -221,6 +224,7 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 	if err != nil {
 		return err
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !internal && name == admin.RemoteMetadataTopic })
 	topics, err := admin.DescribeTopics(ctx, s.Client, names)
 	if err != nil {
 		return err
@@ -316,6 +320,8 @@ type storedPartition struct {
 	admin.Partition
 	First int64 `json:"first"` // the offset of the first record; -1: unknown, without a leader
 	End   int64 `json:"end"`   // the offset of the next record
+
+	Tiers *admin.Tiers `json:"tiers,omitempty"`
 }
 
 func showTopic(ctx context.Context, s *session, name string) error {
@@ -329,6 +335,11 @@ func showTopic(ctx context.Context, s *session, name string) error {
 		all = append(all, cluster.TopicPartition{Topic: name, Partition: p.Partition})
 	}
 	extents := admin.ReadExtents(ctx, s.Client, all)
+	silent := map[int32]error{}
+	for i, p := range topics[0].Partitions {
+		silent[p.Leader] = cmp.Or(silent[p.Leader], extents[all[i]].Err)
+	}
+	tiers := admin.ReadTiers(ctx, s.Client, admin.WithoutLeaders(topics, silent)...)[name]
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -344,11 +355,18 @@ func showTopic(ctx context.Context, s *session, name string) error {
 		if p.Moves() {
 			s.note("Partition %s moves from %s to %s.", all[i], admin.Join(p.Origin(), ","), admin.Join(p.Target(), ","))
 		}
-		partitions = append(partitions, storedPartition{p, log.First, log.End})
+		partitions = append(partitions, storedPartition{p, log.First, log.End, nil})
 		rows = append(rows, []string{
 			strconv.Itoa(int(p.Partition)), tools.OffsetText(int64(p.Leader)), admin.Join(p.Replicas, ","), admin.Join(p.InSync, ","),
 			tools.OffsetText(log.First), tools.OffsetText(log.End),
 		})
+	}
+	heading := "PARTITION LEADER REPLICAS IN-SYNC FIRST END"
+	if tiers != nil {
+		heading += " " + tiersHeading
+		for i := range tiers {
+			partitions[i].Tiers, rows[i] = &tiers[i], append(rows[i], tiersCells(tiers[i])...)
+		}
 	}
 	s.noteInherited(topics[0])
 	if topics[0].Hidden == "" {
@@ -358,5 +376,5 @@ func showTopic(ctx context.Context, s *session, name string) error {
 	return s.show(struct {
 		admin.Topic
 		Partitions []storedPartition `json:"partitions"`
-	}{topics[0], partitions}, "PARTITION LEADER REPLICAS IN-SYNC FIRST END", rows)
+	}{topics[0], partitions}, heading, rows)
 }

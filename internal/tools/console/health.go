@@ -73,6 +73,14 @@ func (h *health) topicBytes(topic string) int64 {
 	return h.topics[topic]
 }
 
+// tiers returns nil for a topic without tiered storage. h may be nil.
+func (h *health) tiers(topic string) admin.TopicTiers {
+	if h == nil {
+		return nil
+	}
+	return h.Tiers[topic]
+}
+
 // logBytes is like topicBytes for the largest replica of a partition.
 func (h *health) logBytes(topic string, partition int32) int64 {
 	if h != nil {

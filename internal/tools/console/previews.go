@@ -14,12 +14,13 @@ import (
 type deletionPreview struct {
 	Name       string
 	ID         string
-	Internal   bool
+	Internal   string // what the brokers keep in it
 	Partitions int
 	Records    int64
 	Unknown    int   // partitions whose records are not counted
 	Bytes      int64 // -1: not known
 	Groups     []slowGroup
+	Tiers      admin.TopicTiers
 }
 
 func showDeletion(ctx context.Context, r *request) (*page, error) {
@@ -31,9 +32,9 @@ func showDeletion(ctx context.Context, r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := deletionPreview{Name: topic.Name, ID: topic.ID, Internal: topic.Internal, Partitions: len(topic.Partitions), Bytes: r.health.topicBytes(topic.Name)}
+	d := deletionPreview{Name: topic.Name, ID: topic.ID, Internal: topic.InternalContent(), Partitions: len(topic.Partitions), Bytes: r.health.topicBytes(topic.Name)}
 	d.Records, d.Unknown = admin.ReadRanges(ctx, client, *topic).Total(topic.Name)
-	d.Groups = r.recentFlow().readersOf(topic.Name)
+	d.Groups, d.Tiers = r.recentFlow().readersOf(topic.Name), r.health.tiers(topic.Name)
 	return &page{Title: "Delete " + topic.Name, Section: "topics", Live: true, Body: d}, nil
 }
 

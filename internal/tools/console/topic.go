@@ -34,6 +34,7 @@ type topicPage struct {
 	Traffic    traffic
 	Trouble    trouble
 	Bytes      int64 // -1: not known
+	Tiers      admin.TopicTiers
 	Replicas   int
 	Groups     []slowGroup // that read it
 	Records    int64
@@ -70,7 +71,7 @@ func showTopic(ctx context.Context, r *request) (*page, error) {
 	t := topicPage{
 		Name: topic.Name, Internal: topic.Internal, Traffic: flow.topic(topic.Name), Trouble: troubleOf(state, topic),
 		Bytes: health.topicBytes(topic.Name), Replicas: topic.Factor(),
-		Groups: flow.readersOf(topic.Name),
+		Groups: flow.readersOf(topic.Name), Tiers: health.tiers(topic.Name),
 	}
 	// The replicas are shown even if a broker does not answer for the rest.
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)

@@ -13,6 +13,7 @@ type topicRow struct {
 	Trouble    trouble
 	traffic
 	Records, Bytes int64 // -1: not known
+	Tiers          admin.TopicTiers
 }
 
 type topicList struct {
@@ -50,6 +51,7 @@ func showTopics(_ context.Context, r *request) (*page, error) {
 	for _, t := range topics {
 		list.Rows = append(list.Rows, topicRow{
 			t.Name, len(t.Partitions), t.Factor(), r.cluster.troubles[t.Name], flow.topic(t.Name), flow.records(t.Name), health.topicBytes(t.Name),
+			health.tiers(t.Name),
 		})
 	}
 	return &page{Title: "Topics", Section: "topics", Live: true, Body: list}, nil
