@@ -93,6 +93,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} damaged places in its logs, and no copy of them"
           action: "Start the brokers that have the other replicas. The broker's log names the partitions."
+      - alert: TieredStorageFails
+        expr: understudy_remote_failing_replicas > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Tiered storage fails for {{ $value }} replicas on {{ $labels.instance }}"
+          action: "understudy doctor names the cause. The disks fill while segments cannot be copied."
       - alert: CoordinatorWithoutState
         expr: understudy_coordinator_damage_found_total > understudy_coordinator_damage_repaired_total
         for: 5m

@@ -13,6 +13,8 @@ tests:
       - {series: 'leader_uptime{instance="b"}', values: '1x4 stale'}
       - {series: 'understudy_damage_unrepaired{instance="a"}', values: '2x60'}
       - {series: 'understudy_damage_unrepaired{instance="b"}', values: '2x8 0x52'}
+      - {series: 'understudy_remote_failing_replicas{instance="a"}', values: '3x60'}
+      - {series: 'understudy_remote_failing_replicas{instance="b"}', values: '3x8 0x52'}
       - {series: 'understudy_coordinator_damage_found_total{instance="a"}', values: '1x60'}
       - {series: 'understudy_coordinator_damage_repaired_total{instance="a"}', values: '0x60'}
       - {series: 'understudy_coordinator_damage_found_total{instance="b"}', values: '1x60'}
@@ -48,6 +50,13 @@ tests:
             exp_annotations:
               summary: "a has 2 damaged places in its logs, and no copy of them"
               action: "Start the brokers that have the other replicas. The broker's log names the partitions."
+      - eval_time: 6m
+        alertname: TieredStorageFails
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: a}
+            exp_annotations:
+              summary: "Tiered storage fails for 3 replicas on a"
+              action: "understudy doctor names the cause. The disks fill while segments cannot be copied."
       - eval_time: 6m
         alertname: CoordinatorWithoutState
         exp_alerts:
