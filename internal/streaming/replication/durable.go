@@ -6,6 +6,8 @@ import (
 	"understudy/internal/streaming/commitlog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // A topic with flush.messages=1 is durable: an acknowledgement with acks=all means that every
@@ -40,7 +42,7 @@ func (h *hosted) syncSoonLocked() {
 
 // syncOnce fsyncs the records that are in the log now. It reports whether there are more.
 func (h *hosted) syncOnce(ctx context.Context) (more bool) {
-	err := h.log.SyncInTurn(h.log.EndOffset())
+	err := h.watchSync(h.log.SyncInTurn)
 	effects := takeEffects()
 	defer effects.run() // after the lock
 	h.mu.Lock()
@@ -59,7 +61,7 @@ func (h *hosted) syncOnce(ctx context.Context) (more bool) {
 	return h.syncing
 }
 
-// syncFollowed fsyncs the durable logs that have grown since the last fetch, all at the same time.
+// syncFollowed fsyncs the durable logs that have grown since the last fetch, many at the same time.
 // The next request waits for it.
 func (f *fetcher) syncFollowed() {
 	f.mu.Lock()
@@ -70,9 +72,9 @@ func (f *fetcher) syncFollowed() {
 		return
 	}
 	errs := make([]error, len(states))
-	f.m.background.Each(len(states), len(states), func(i int) {
-		log := states[i].host.log
-		errs[i] = log.SyncTo(log.EndOffset())
+	f.m.background.Each(len(states), logdir.ParallelSyncsMax, func(i int) {
+		h := states[i].host
+		errs[i] = h.watchSync(h.log.SyncTo)
 	})
 	f.mu.Lock()
 	defer f.mu.Unlock()

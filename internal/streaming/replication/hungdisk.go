@@ -18,6 +18,7 @@ import (
 type diskWrites struct {
 	directory string
 	logdir.Writes
+	syncs logdir.Writes // see watchSync
 }
 
 // disks are the log directories that have been written to.
@@ -40,13 +41,24 @@ func (d *disks) of(directory string) *diskWrites {
 }
 
 // beginWrite is Writes.Begin for the directory that has the log now.
-func (h *hosted) beginWrite() *atomic.Int32 {
+func (h *hosted) beginWrite() *atomic.Int32 { return h.currentDisk().Begin() }
+
+// watchSync fsyncs a durable log up to its end. Appends to the page cache succeed on a device that hangs, so only this
+// shows it. Many fsyncs wait for each other on a slow disk. So they count as one write, which begins again when any ends.
+func (h *hosted) watchSync(syncTo func(cluster.Offset) error) error {
+	syncs := &h.currentDisk().syncs
+	defer syncs.Begin().Add(-1)
+	defer syncs.NoteProgress()
+	return syncTo(h.log.EndOffset())
+}
+
+func (h *hosted) currentDisk() *diskWrites {
 	disk := h.disk.Load()
 	if directory := h.log.Dir(); disk == nil || disk.directory != directory {
 		disk = h.m.disks.of(directory)
 		h.disk.Store(disk)
 	}
-	return disk.Begin()
+	return disk
 }
 
 // beginRemoval is Writes.Begin for a log that need not be hosted.
@@ -78,7 +90,7 @@ func (m *Manager) LongestWrite() (directory string, calls int) {
 	m.disks.mu.Lock()
 	defer m.disks.mu.Unlock()
 	for _, d := range m.disks.all {
-		if age := d.Tick(); age > 0 && age >= calls {
+		if age := max(d.Tick(), d.syncs.Tick()); age > 0 && age >= calls {
 			directory, calls = d.directory, age
 		}
 	}

@@ -88,3 +88,27 @@ func TestDiskThatHangsWithoutAppendsIsFound(t *testing.T) {
 		})
 	}
 }
+
+func TestAnFsyncThatProducersAwaitIsFound(t *testing.T) {
+	c := newTestCluster(t, 1, nil)
+	c.topic.FlushMessages = 1
+	var frozen atomic.Bool
+	thawed := make(chan struct{})
+	defer close(thawed)
+	c.fs = vfs.WithFaults(vfs.OS(), func(op vfs.Operation, path string) error {
+		if op == vfs.OpSync && strings.HasSuffix(path, ".log") && frozen.Load() {
+			<-thawed
+		}
+		return nil
+	})
+	c.kill(1)
+	c.restart(1)
+	c.elect(t0, 1, ids(1))
+	c.mustProduce(1, t0, "a")
+	frozen.Store(true)
+	c.produce(1, t0, AcksAll, "b")
+	c.eventually("its directory is named", func() bool {
+		directory, calls := c.brokers[1].manager.LongestWrite()
+		return calls >= 3 && directory == c.brokers[1].logs.Get(t0).Dir()
+	})
+}

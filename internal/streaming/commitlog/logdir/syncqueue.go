@@ -23,6 +23,9 @@ type SyncQueue struct {
 	}
 }
 
+// ParallelSyncsMax bounds the logs in one turn. Each fsync takes a thread, and Go ends a process with 10,000 of them.
+const ParallelSyncsMax = 64
+
 const (
 	parallelBytesMax = 32 << 10
 	exclusive        = parallelBytesMax + 1
@@ -31,7 +34,7 @@ const (
 // Begin waits until a log may fsync about that many bytes. The caller passes the result to End.
 func (t *SyncQueue) Begin(bytes int64) int64 {
 	t.mu.Lock()
-	if len(t.mu.waiting) == 0 && (t.mu.running == 0 || t.mu.bytes+bytes <= parallelBytesMax) {
+	if len(t.mu.waiting) == 0 && t.mu.running < ParallelSyncsMax && (t.mu.running == 0 || t.mu.bytes+bytes <= parallelBytesMax) {
 		t.mu.running++
 		t.mu.bytes += bytes
 		t.mu.Unlock()
@@ -53,7 +56,7 @@ func (t *SyncQueue) End(bytes int64) {
 	if t.mu.running > 0 {
 		return
 	}
-	next := (len(t.mu.waiting) + 1) / 2
+	next := min((len(t.mu.waiting)+1)/2, ParallelSyncsMax)
 	for _, turn := range t.mu.waiting[:next] {
 		close(turn)
 	}

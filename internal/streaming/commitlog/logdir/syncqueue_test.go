@@ -64,3 +64,23 @@ func TestTurns(t *testing.T) {
 		}
 	})
 }
+
+func TestTurnsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var turns SyncQueue
+		const logs = 5 * ParallelSyncsMax
+		begun := make(chan int64, logs)
+		for range logs {
+			go func() { begun <- turns.Begin(1) }()
+		}
+		most := 0
+		for range logs {
+			synctest.Wait()
+			most = max(most, len(begun))
+			turns.End(<-begun)
+		}
+		if most != ParallelSyncsMax {
+			t.Errorf("%d fsyncs at the same time", most)
+		}
+	})
+}
