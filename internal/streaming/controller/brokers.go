@@ -232,7 +232,7 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 		return
 	}
 	b.answered = true
-	var failed, served []*partition
+	var failed, served, returned []*partition
 	for _, answered := range event.response.Topics {
 		t := m.byTopicID[answered.TopicID]
 		if t == nil {
@@ -250,17 +250,24 @@ func (m *membership) onLeaderAndISR(event leaderAndISRAnswered) {
 				failed = append(failed, p)
 			case answer.ErrorCode == 0 || answer.ErrorCode == kerr.StaleControllerEpoch.Code: // it had the role already
 				delete(b.offline, p.tp)
-				served = append(served, p)
+				if served = append(served, p); known {
+					returned = append(returned, p)
+				}
 			}
 		}
 	}
-	if len(failed) == 0 {
+	if len(failed)+len(returned) == 0 {
 		m.release(b.ID, served, nothing)
 		return
 	}
-	m.log(slog.LevelWarn, "replicas on a failed log directory, or with the folder of another topic", "broker", event.id, "partitions", len(failed))
-	slices.SortFunc(failed, comparePartitions)
-	m.elections.adjust(failed, "log directory failed", func(map[cluster.BrokerID]int) { m.release(b.ID, served, nothing) })
+	reason := "replica returned"
+	if len(failed) > 0 {
+		reason = "log directory failed"
+		m.log(slog.LevelWarn, "replicas on a failed log directory, or with the folder of another topic", "broker", event.id, "partitions", len(failed))
+	}
+	changed := slices.Concat(failed, returned)
+	slices.SortFunc(changed, comparePartitions)
+	m.elections.adjust(changed, reason, func(map[cluster.BrokerID]int) { m.release(b.ID, served, nothing) })
 }
 
 // readLogDirEvents finds out which replicas are on failed log directories. It sends the brokers
