@@ -276,6 +276,7 @@ func (b *Broker) openLogs(tiered func(topic string) bool) error {
 		Compact:             b.config.LogCleaner,
 		Tiered:              tiered,
 		OnDirFailure:        b.logDirFailed,
+		OnRoom:              b.logDirHasRoom,
 		Logger:              b.logger,
 	})
 	if err != nil {

@@ -80,6 +80,12 @@ func (b *Broker) logDirFailed(dir string, cause error) {
 	}
 }
 
+// logDirHasRoom has the controller send all partitions again, so that the missing replicas are created. Kafka's only
+// way to ask for that is the report of a failure, which names no directory.
+func (b *Broker) logDirHasRoom(dir string) {
+	b.background.Do(func() { b.reportLogDirFailure(dir) })
+}
+
 const reportTimeout = 2 * time.Second
 
 // reportLogDirFailure retries until the ensemble has stored the report, because producers wait for

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"understudy/internal/platform/vfs"
@@ -15,6 +16,7 @@ const (
 	tickInterval               = time.Second
 	recoveryPointWriteInterval = time.Second // at most, after flushes
 	retentionWhenFull          = time.Second // instead of log.retention.check.interval.ms
+	creationRetry              = 5 * time.Second
 )
 
 // A keeper does the background work of one log directory. It has goroutines of its own, so a disk that is slow or
@@ -24,6 +26,8 @@ type keeper struct {
 	dir      *logdir.Directory
 	flusher  *flusher
 	schedule schedule // belongs to the caller of tick
+
+	refusedLog atomic.Bool // for lack of room, since the last call of Config.OnRoom
 }
 
 func newKeeper(m *Manager, d *logdir.Directory) *keeper {
@@ -139,6 +143,9 @@ func (k *keeper) tick() {
 	d, periods, now := k.dir, &k.m.config.Periods, k.m.config.Now()
 	due := func(name string, interval time.Duration) bool { return k.schedule.due(name, now, interval) }
 	d.MeasureSpace()
+	if onRoom := k.m.config.OnRoom; onRoom != nil && !d.IsFull() && due("creation", creationRetry) && k.refusedLog.Swap(false) {
+		onRoom(d.Path)
+	}
 	if due("recovery points", recoveryPointWriteInterval) {
 		_ = d.WriteCheckpoint(&d.RecoveryPoints)
 	}

@@ -46,6 +46,8 @@ type Config struct {
 	// the directory refuse all requests. It runs on the goroutine that got the error, possibly
 	// under a log's lock, so it must not call this package.
 	OnDirFailure func(dir string, err error)
+	// OnRoom is called when a directory has room again after it had none for a new log. It must not block.
+	OnRoom func(dir string)
 
 	// Stepped makes the manager start no goroutines: its owner calls Manager.Background.
 	Stepped bool

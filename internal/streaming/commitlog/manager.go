@@ -37,6 +37,8 @@ type Manager struct {
 		closed bool
 		// preferred has the directories for logs that do not exist yet: see Move.
 		preferred map[cluster.TopicPartition]*logdir.Directory
+		// refusedNew has the new partitions that found no room for a folder. They are still new at the next attempt.
+		refusedNew map[cluster.TopicPartition]bool
 	}
 
 	// mu is never held during disk I/O: a broker whose disk hangs needs it to refuse requests.
@@ -82,6 +84,7 @@ func Open(config Config) (*Manager, error) {
 	}
 	m.expirationMs.Store(config.Periods.ProducerExpiration.Milliseconds())
 	m.mu.logs = make(map[cluster.TopicPartition]*Log)
+	m.changes.refusedNew = make(map[cluster.TopicPartition]bool)
 	m.changes.preferred = make(map[cluster.TopicPartition]*logdir.Directory)
 	if err := m.open(); err != nil {
 		m.dirs.Unlock()
@@ -269,6 +272,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 	if topics.ValidateName(tp.Topic) != nil || tp.Partition < 0 {
 		return nil, fmt.Errorf("commitlog: %s is not a valid partition name: %w", tp, kerr.InvalidTopicException)
 	}
+	isNew = isNew || m.changes.refusedNew[tp]
 	best, err := m.dirs.Choose(tp, isNew, m.changes.preferred[tp])
 	if err != nil {
 		return nil, err
@@ -282,6 +286,8 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 		err = m.config.FS.MkdirAll(l.location.path())
 	}
 	if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) { // only this replica is offline
+		m.changes.refusedNew[tp] = isNew
+		m.keepers[best].refusedLog.Store(true)
 		return nil, fmt.Errorf("commitlog: create %s: %s has no room for a folder: %w", tp, best.Path, kerr.KafkaStorageError)
 	} else if err != nil {
 		return nil, best.Fail(err)
@@ -297,6 +303,7 @@ func (m *Manager) createLocked(tp cluster.TopicPartition, isNew bool) (*Log, err
 		l.writer.startHighWatermark.Store(int64(recreated))
 	}
 	delete(m.changes.preferred, tp)
+	delete(m.changes.refusedNew, tp)
 	best.LogCount.Add(1)
 	return l, nil
 }
@@ -327,6 +334,7 @@ func (m *Manager) SetAside(tp cluster.TopicPartition) error {
 
 func (m *Manager) delete(tp cluster.TopicPartition, vacate func(*Log) error) error {
 	m.changes.Lock()
+	delete(m.changes.refusedNew, tp)
 	m.mu.Lock()
 	l := m.mu.logs[tp]
 	delete(m.mu.logs, tp)
