@@ -37,3 +37,17 @@ func (m *Manager) pauseForDisk(ctx context.Context, pause time.Duration) {
 		background.Sleep(ctx, m.background, min(pause, diskPauseMax))
 	}
 }
+
+// slowPartition leaves a partition out of the fetches for its pause, so that acks=all of the others does not wait.
+// It returns what the whole fetcher has to pause: a time that is too short for a fetch's wait, or too long.
+func (f *fetcher) slowPartition(state *fetchState, pause time.Duration) (rest time.Duration) {
+	if pause < time.Millisecond {
+		return pause
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !state.removed && state.retryAt.IsZero() {
+		f.delayLocked(state, min(pause, diskPauseMax))
+	}
+	return max(pause-diskPauseMax, 0)
+}

@@ -44,7 +44,7 @@ func (f *fetcher) process(ctx context.Context, response *kmsg.FetchResponse) err
 			default:
 				next, err := f.processPart(state, part)
 				f.continueFrom(state, next, part.HighWatermark, err)
-				pause += state.host.log.Backpressure(len(part.RecordBatches))
+				pause += f.slowPartition(state, state.host.log.Backpressure(len(part.RecordBatches)))
 			}
 		}
 	}
