@@ -255,7 +255,10 @@ func (ps *Producers) trimSnapshots(drop func(cluster.Offset) bool) {
 			continue
 		}
 		path := ps.location.filePath(offsetName(offset, snapshotSuffix))
-		if err := ps.location.files.fs.Remove(path); err != nil {
+		// Appends wait for the caller, and a deletion can wait for a busy disk. A rename may lack room.
+		if ps.location.files.fs.Rename(path, path+droppedSuffix) == nil {
+			ps.location.dir().Remover.Schedule(path+droppedSuffix, 0)
+		} else if err := ps.location.files.fs.Remove(path); err != nil {
 			ps.location.dir().Logger.Warn("cannot delete an old producer snapshot", "path", path, "error", err)
 		}
 	}
