@@ -120,6 +120,27 @@ func TestARetirementEndsEven(t *testing.T) {
 	}
 }
 
+// The leaving broker has one large replica. Another can take it only if it passes on small ones.
+func TestARetirementMakesRoomForALargeReplica(t *testing.T) {
+	for name, c := range map[string]struct {
+		large  int64
+		others [][]int32
+		moves  int
+		busy   bool
+	}{
+		"fits":          {gib, [][]int32{{0}, {1}, {2}}, 1, false},
+		"needs room":    {9 * gib, [][]int32{{0}, {1}, {2}}, 7, false},
+		"uneven before": {gib, [][]int32{{0}}, 1, true},
+	} {
+		partitions := append(topicOn("large", 1, c.large, []int32{3}), topicOn("small", 30, gib, c.others...)...)
+		plan, err := Retire(Cluster{Brokers: someBrokers(0, 3, 0), Partitions: partitions})
+		stored, led := busiest(3, apply(partitions, plan.Moves))
+		if err != nil || len(plan.Moves) != c.moves || max(stored, led) > 1.1 != c.busy {
+			t.Errorf("%s: after %d moves, the busiest stores %.2f times the mean, and leads %.2f; %v", name, len(plan.Moves), stored, led, err)
+		}
+	}
+}
+
 // Broker 0 leads a whole topic. Another topic makes up for that in numbers, and in the last case also in bytes.
 func TestATopicsLeadersAreSpread(t *testing.T) {
 	for _, sizes := range [][2]int64{{gib, 0}, {0, 0}, {gib, gib}} {

@@ -93,6 +93,27 @@ func Evacuate(c Cluster) (Plan, error) {
 	return p.plan(), nil
 }
 
+// Retire is Evacuate, unless that leaves brokers busy: one that gets a large replica may have to pass on smaller ones.
+// Then it is Even, if that relieves all of them, and copies at most twice as much.
+func Retire(c Cluster) (Plan, error) {
+	least, err := Evacuate(c)
+	if err != nil || len(least.Busy) == 0 || least.copied() == 0 {
+		return least, err
+	}
+	even, err := Even(c)
+	if len(even.Busy) > 0 || even.copied() > 2*least.copied() {
+		return least, err
+	}
+	return even, err
+}
+
+func (p Plan) copied() (bytes int64) {
+	for _, move := range p.Moves {
+		bytes += move.Bytes
+	}
+	return bytes
+}
+
 func (p *planner) plan() Plan {
 	plan := Plan{Moves: []Move{}, Unplaced: p.unplaced}
 	for i := range p.partitions {

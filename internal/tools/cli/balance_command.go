@@ -174,8 +174,9 @@ func retireCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "retire BROKER…", Short: "Move all replicas off brokers", Args: cobra.MinimumNArgs(1), ValidArgsFunction: t.complete(brokerNames),
 		Long: `Closes the brokers to new replicas, moves all their replicas to the others, and says when they may be stopped. They can be
-down already. No other replica moves. After an interruption, the same command continues. Apache's 3.9 brokers cannot be
-closed: name all that are to leave, also those that are retired already and still run.`,
+down already. Other replicas move only to keep all brokers within 1.1 times their share, and at most double the copies.
+After an interruption, the same command continues. Apache's 3.9 brokers cannot be closed: name all that are to leave,
+also those that are retired already and still run.`,
 		RunE: t.do(move.retire),
 	}
 	t.register(cmd)
@@ -288,14 +289,15 @@ func (p *placement) evacuate(ids []int32, fill int) (plan balance.Plan, moving [
 	retiring := func(id int32) bool { return slices.Contains(ids, id) }
 	c := balance.Cluster{Partitions: slices.Clone(p.partitions), FillPercent: fill}
 	c.Brokers = slices.DeleteFunc(slices.Clone(p.brokers), func(b balance.Broker) bool { return retiring(b.ID) })
+	_, underway := assignments(p.moving)
 	for i, partition := range c.Partitions {
 		if !slices.ContainsFunc(partition.Replicas, retiring) {
-			c.Partitions[i].Fixed = true
+			c.Partitions[i].Fixed = len(partition.Lagging) > 0 || underway[partition.TopicPartition] != nil || p.checkRunning(partition, nil) != nil
 		} else if err := p.checkRunning(partition, ids); err != nil {
 			return plan, nil, err
 		}
 	}
-	if plan, err = balance.Evacuate(c); errors.Is(err, balance.ErrSomeRacks) {
+	if plan, err = balance.Retire(c); errors.Is(err, balance.ErrSomeRacks) {
 		return plan, nil, err
 	} else if err != nil {
 		return plan, nil, fmt.Errorf(`%w; "understudy cluster balance TOPIC --replicas" changes the number of replicas`, err)
