@@ -8,8 +8,7 @@ import (
 
 // A write hangs after a second. Brokers whose disks are only busy would then resign in turns, which costs more than the
 // stalls. So a disk that was slow within the last minute gets nearly the two seconds that are promised, and three if its
-// device shows that it is in use. While the device works hard on other writes, one may wait for a minute, and for a quarter
-// of that the device may finish nothing, as it does to flush its cache.
+// device shows that it is in use. While the device works hard on other writes, one may wait for a minute.
 
 // workingRate is the least number of bytes that a device writes in a second if it works hard. One that fails writes less.
 const workingRate = 4 << 20
@@ -33,23 +32,21 @@ type DeviceWork struct {
 // diskWatch is what a witness knows of its broker's disks.
 type diskWatch struct {
 	longestWrite
-	slowFor       int // ticks for which it counts as slow
-	overloadedFor int // the same as overloaded
+	slowFor int // ticks for which it counts as slow
 }
 
 // longestWrite is the oldest write in progress. Its age is in ticks.
 type longestWrite struct {
 	writeFor int // its age at the last tick
 	usedAt   int // at the last one at which its device was not known to be idle
-	wroteAt  int // at the last one at which the device was busy, and wrote at workingRate
-	workedAt int // the same, or in a pause after it
+	workedAt int // at the last one at which the device was busy, and wrote at workingRate
 	work     DeviceWork
 	hung     bool
 }
 
 // hangs lets a tick pass, and reports whether a write hangs. It then does so until that write ends.
 func (d *diskWatch) hangs(seen *Disk, interval time.Duration) bool {
-	d.slowFor, d.overloadedFor = max(d.slowFor-1, 0), max(d.overloadedFor-1, 0)
+	d.slowFor = max(d.slowFor-1, 0)
 	writeFor := seen.WriteFor
 	ended := writeFor <= d.writeFor
 	slow := func(ticks int) bool { return ticks >= ticksPerTimeout && ticks < longest }
@@ -82,14 +79,7 @@ func (d *diskWatch) noteWork(work DeviceWork, interval time.Duration) {
 	if work != before || before.Bytes == 0 {
 		d.usedAt = d.writeFor
 	}
-	switch {
-	case before.Bytes == 0 || work.Busy-before.Busy < interval/2:
-	case float64(work.Bytes-before.Bytes)/interval.Seconds() >= workingRate:
-		d.wroteAt, d.workedAt = d.writeFor, d.writeFor
-		if d.writeFor >= ticksPerTimeout {
-			d.overloadedFor = minute
-		}
-	case d.overloadedFor > 0 && d.writeFor-d.wroteAt <= minute/4:
+	if before.Bytes > 0 && work.Busy-before.Busy >= interval/2 && float64(work.Bytes-before.Bytes)/interval.Seconds() >= workingRate {
 		d.workedAt = d.writeFor
 	}
 }

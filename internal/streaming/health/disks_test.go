@@ -67,7 +67,7 @@ func TestAWriteMayWaitWhileItsDeviceWorks(t *testing.T) {
 	}
 	var d diskWatch
 	d.stall(2*longest, hard, 1000)
-	if first, later := d.stall(1000, little, 1000), d.stall(1000, little, 1000); first != minute/4+settled/2 || later != settled {
-		t.Errorf("an overloaded device may pause for %d ticks, and a minute later for %d", first, later)
+	if got := d.stall(1000, little, 1000); got != settled {
+		t.Errorf("a device that fails after an overload is reported after %d ticks", got)
 	}
 }
