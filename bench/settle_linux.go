@@ -13,10 +13,6 @@ import (
 // work.
 func settleMachine(bytes int64) error {
 	unix.Sync()
-	return touchMemory(bytes)
-}
-
-func touchMemory(bytes int64) error {
 	const slack = 768 << 20 // clients take some of it
 	memory, err := unix.Mmap(-1, 0, int(bytes+slack), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
@@ -31,3 +27,12 @@ func touchMemory(bytes int64) error {
 
 // syncDisks waits until all data has been written to the disks.
 func syncDisks() { unix.Sync() }
+
+// freeCache takes a file out of the page cache, except for the page that the next append needs.
+func freeCache(file *os.File) error {
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	return unix.Fadvise(int(file.Fd()), 0, max(info.Size()-1, 1), unix.FADV_DONTNEED)
+}

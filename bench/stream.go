@@ -285,7 +285,7 @@ func (f *figures) add(cost, rate float64) {
 	f.costs, f.rates = append(f.costs, cost), append(f.rates, rate)
 }
 
-func (f *figures) rate() float64 { return slices.Sorted(slices.Values(f.rates))[len(f.rates)/2] }
+func (f *figures) rate() float64 { return middle(f.rates) }
 
 // String returns the median cost, with the lowest and the highest, and the median rate.
 func (f *figures) String() string {
