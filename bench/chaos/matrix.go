@@ -233,7 +233,14 @@ func (m *matrix) act(ctx context.Context, s *stage, r *result) error {
 	}
 	var ended error
 	outcome, err := strike(ctx, r.fault.name, partitions, trial.Sudden(func() error {
-		ended = m.episode(ctx, s, r)
+		if r.fault.name != "flood" {
+			ended = m.episode(ctx, s, r)
+			return ended
+		}
+		// The probe counts every answer that takes over 50 ms as none.
+		var patient trial.Outcome
+		patient, ended = s.Load.Strike(ctx, r.fault.name, s.Load.Partitions(), trial.Sudden(func() error { return m.episode(ctx, s, r) }))
+		s.note("a producer that waits for its answers paused for %.2f s", patient.Gap.Seconds())
 		return ended
 	}))
 	r.produce, r.commit, r.write = outcome.Gap, s.commits.Gap.Longest(), s.writers.Gap.Longest()
