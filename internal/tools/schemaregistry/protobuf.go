@@ -112,12 +112,23 @@ func decodeProtobuf(file protoreflect.FileDescriptor, countMaps bool, types *dyn
 	if descriptor == nil {
 		return nil, fmt.Errorf("it has no message with the indexes %v", indexes)
 	}
-	const depthMax = 100 // as in Java
 	message := dynamicpb.NewMessage(descriptor)
-	if err := (proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax, AllowPartial: true}).Unmarshal(data, message); err != nil {
+	if err := unmarshal(data, message, types); err != nil {
 		return nil, err
 	}
 	return protoWriter{types}.message(nil, message), nil
+}
+
+// unmarshal also returns an error where the library panics. Version 1.36.12 does so if an entry of a map repeats
+// its key with another wire type.
+func unmarshal(data []byte, message proto.Message, types *dynamicpb.Types) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("they are malformed: %v", cause)
+		}
+	}()
+	const depthMax = 100 // as in Java
+	return proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax, AllowPartial: true}.Unmarshal(data, message)
 }
 
 func cutIndexes(data []byte) (indexes []int, rest []byte, err error) {
