@@ -391,7 +391,7 @@ var noteBugs = []mutant.Bug{
 var storageBugs = []mutant.Bug{
 	{
 		Name:    "a follower refuses a batch that begins before its start",
-		Edits:   when(inLog+"append.go", "l.published.start == end && first.BaseOffset() < end && first.LastOffset() >= end", "false"),
+		Edits:   when(inLog+"append.go", "l.published.logStart == end && first.BaseOffset() < end && first.LastOffset() >= end", "false"),
 		Caught:  []string{"no-convergence"},
 		Because: "a replica never joins after a deletion within a batch",
 	},
