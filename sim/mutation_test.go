@@ -19,6 +19,7 @@ const (
 	inHost        = "internal/streaming/statemachine/host/"
 	inTxn         = "internal/streaming/txn/"
 	inBroker      = "internal/streaming/broker/"
+	inTiering     = "internal/streaming/tiering/"
 
 	inEnsemble = "internal/coordination/ensemble/"
 	inWal      = "internal/coordination/wal/"
@@ -34,10 +35,12 @@ func TestMutations(t *testing.T) {
 	mutant.Catch(t, "..", "testdata/caught.txt",
 		mutant.List{World: "streaming", Proofs: streamingProofs, Bugs: slices.Concat(streamingBugs, moreStreamingBugs, noteBugs,
 			storageBugs, transactionBugs, consumerBugs, compactionBugs, accidentBugs, witnessBugs, loopBugs, bluntStreamingBugs),
-			Variants: map[string]string{"futile-failover": "machines", "writes-pause": "guarantees", "acks-1-lost": "guarantees"}},
+			Variants: map[string]string{"futile-failover": "machines", "writes-pause": "guarantees", "acks-1-lost": "guarantees",
+				"local-delete-early": "tiering", "retention-early": "tiering", "waits-for-store": "tiering", "tier-backlog": "tiering"}},
 		mutant.List{World: "guarantees", Bugs: guaranteeBugs},
 		mutant.List{World: "machines", Bugs: machineBugs},
 		mutant.List{World: "disks", Bugs: diskBugs},
+		mutant.List{World: "tiering", Bugs: tieringBugs},
 		mutant.List{World: "coordination", Proofs: coordinationProofs, Bugs: slices.Concat(coordinationBugs, moreCoordinationBugs,
 			memberBugs, bluntCoordinationBugs)})
 }

@@ -165,6 +165,11 @@ var streamingProofs = map[string]string{
 	"transaction-offset":       "the offsets of an aborted transaction become visible",
 	"transaction-torn":         "a transaction is complete without its last marker",
 	"waits-for-disk":           "appends wait on a failed disk",
+
+	"local-delete-early": "a copy is finished although the store has refused it",
+	"retention-early":    "a start takes the local start for the log start",
+	"tier-backlog":       "copying ends with its first failure",
+	"waits-for-store":    "a fetch with remote records holds back the local ones",
 }
 
 var coordinationProofs = map[string]string{

@@ -15,6 +15,7 @@ var seeds = map[string]struct{ usual, long int }{
 	"machines":     {usual: 4, long: 60},
 	"disks":        {usual: 4, long: 30},
 	"guarantees":   {usual: 16, long: 120},
+	"tiering":      {usual: 4, long: 30},
 	"coordination": {usual: 30, long: 500},
 }
 
@@ -24,6 +25,7 @@ var does = map[string]map[string]int{
 	"machines":     {"records committed": 100, "acknowledged batches": 50},
 	"disks":        {"records committed": 100, "logs moved": 2, "moments on a full disk": 5},
 	"guarantees":   {"records committed": 100, "mishaps": 1},
+	"tiering":      {"records committed": 100, "local starts moved": 3, "remote reads": 2},
 	"coordination": {"entries": 30, "answers": 50},
 }
 

@@ -117,8 +117,8 @@ type broker struct {
 
 func newBroker(w *world, id cluster.BrokerID) *broker {
 	skew := 3 * time.Minute
-	if w.config.retention > 0 {
-		skew = 100 * time.Millisecond // or offsets would expire immediately
+	if w.config.retention > 0 || w.config.tier.Enabled {
+		skew = 100 * time.Millisecond // or offsets and records would expire immediately
 	}
 	return &broker{
 		w: w, id: id, disk: vfs.NewMem(), aborted: map[uint64]bool{}, powerLost: cluster.UnknownBrokerEpoch, formerEpoch: cluster.UnknownBrokerEpoch, epoch: cluster.UnknownBrokerEpoch,
@@ -275,7 +275,7 @@ func (b *broker) start() {
 	logs, err := commitlog.Open(commitlog.Config{
 		Dirs: w.config.logDirs(), FS: vfs.WithFaults(b.disk, b.script(b.incarnation)), ClusterID: "sim", BrokerID: b.id,
 		RecoveryThreads: 1, FlushBytes: w.config.flushBytes, Stepped: true, Now: b.clock, Logger: b.logger(),
-		Periods: logPeriods(), OnDirFailure: b.dirFailed, Bare: w.config.chunk > 0,
+		Periods: w.config.logPeriods(), Tiered: w.config.tiers, OnDirFailure: b.dirFailed, Bare: w.config.chunk > 0,
 		SyncAfter: time.Duration(w.config.flushBytes%3) * time.Minute, // mostly a slow disk, which loses more with its power
 	})
 	b.opening = false
@@ -296,7 +296,7 @@ func (b *broker) start() {
 	if w.config.disk {
 		b.every(100*time.Millisecond, b.repair)
 	}
-	if w.config.durable {
+	if w.config.durable || w.config.tier.Enabled {
 		b.every(w.Between(time.Millisecond, 60*time.Millisecond), b.rep.Sync)
 	}
 	if b.onStart != nil {

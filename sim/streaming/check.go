@@ -25,6 +25,7 @@ type checker struct {
 	live         map[cluster.TopicPartition]*partitionTruth
 	groups       *groupTruth
 	transactions *transactionTruth
+	copies       []*remoteCopy
 	writer       cluster.ControllerEpoch // of the broker whose write is being applied; 0: it has none
 	// believed are the incarnations of brokers on which the writer based its decision.
 	believed   map[cluster.BrokerID]cluster.BrokerEpoch
@@ -55,6 +56,9 @@ type partitionTruth struct {
 	chains   map[place]uint64 // of the log up to a record
 	mirrors  []*mirror        // by broker, from 1
 
+	dropped   int   // the highest local start of a tiered log
+	mostBytes int64 // that a log has had, with its deleted records
+
 	compacted      bool
 	keepsDeletions bool // its tombstones
 	// outdated: the state is that of a restored backup, or follows from it. No process has been elected since.
@@ -76,6 +80,9 @@ type entry struct {
 	epoch cluster.LeaderEpoch
 	value string
 	chain uint64 // hash of everything up to here
+
+	timeMs int64
+	bytes  int64 // of all batches up to its own
 }
 
 // mirror is a replica's log as last seen.
@@ -206,8 +213,12 @@ func (c *checker) deleted(p *partitionTruth, b *broker, m *mirror) {
 
 // refresh brings the mirror up to the log.
 func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (changed bool) {
-	if p.deleting && p.compacted {
-		return false // the ledger no longer grows, so it does not show what compaction may remove
+	tiered := c.w.config.tiers(p.tp.Topic)
+	if p.deleting && (p.compacted || tiered) {
+		return false // the ledger no longer grows, so it does not show what may be removed
+	}
+	if tiered {
+		c.lookAtStarts(p, b, log)
 	}
 	m := p.mirror(b.id)
 	end := int(log.EndOffset())
@@ -258,6 +269,7 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 				}
 				if int(r.Offset) >= len(m.entries) {
 					c.noteRecord(p, b, m, r.Offset, found.LeaderEpoch(), p.valueOf(found, &r))
+					p.measure(m, found, &r)
 				}
 			}
 		}
@@ -273,14 +285,14 @@ func (c *checker) refresh(p *partitionTruth, b *broker, log *commitlog.Log) (cha
 	return changed
 }
 
-// skipDeleted copies the records below a log's start from the ledger, because only committed
+// skipDeleted copies the records below a log's local start from the ledger, because only committed
 // records are deleted. A replica that has joined since then never had them.
 func (c *checker) skipDeleted(p *partitionTruth, b *broker, log *commitlog.Log, m *mirror) {
-	start := int(log.StartOffset())
+	start := int(log.LocalStartOffset())
 	if start == 0 || len(m.entries) >= start && m.entries[start-1].chain == p.ledger[start-1].chain {
 		return
 	}
-	if start > p.trimmed {
+	if int(log.StartOffset()) > p.trimmed {
 		c.w.Fail("committed-lost", "the log of broker %d %v begins at %d; records were deleted up to %d", b.id, p, start, p.trimmed)
 	}
 	p.takeLedger(m, start)
@@ -349,7 +361,9 @@ func (c *checker) lookInside(p *partitionTruth, b *broker, log *commitlog.Log, m
 	start := int(log.StartOffset())
 	if end := len(m.entries); end > start {
 		at := end - 1 - c.w.look(min(end-start, 200))
-		if got := log.EpochForOffset(cluster.Offset(at)); got != m.entries[at].epoch && !p.replaced(at, at+1) {
+		got := log.EpochForOffset(cluster.Offset(at))
+		unlearned := got == cluster.NoLeaderEpoch && at < int(log.LocalStartOffset()) && c.w.config.disk // see backlog
+		if got != m.entries[at].epoch && !p.replaced(at, at+1) && !unlearned {
 			c.w.Fail("epoch-cache", "broker %d %v: offset %d is of epoch %d; the cache says %d", b.id, p, at, m.entries[at].epoch, got)
 		}
 	}
@@ -435,7 +449,7 @@ func (c *checker) noteRecord(p *partitionTruth, b *broker, m *mirror, offset clu
 		m.last[owner] = serial
 	}
 	m.places[value] = int(offset)
-	m.entries = append(m.entries, entry{epoch, value, chain})
+	m.entries = append(m.entries, entry{epoch: epoch, value: value, chain: chain})
 }
 
 // lookAtRole checks a replica as the leader or follower that it is.
@@ -561,6 +575,8 @@ func (c *checker) noteCommitted(p *partitionTruth, b *broker, m *mirror, hw int)
 			c.groups.committed(p)
 		case txn.Topic, transactional:
 			c.transactions.committed(p)
+		case commitlog.RemoteMetadataTopic:
+			c.copiesRecorded(p, b, common)
 		}
 	}
 }

@@ -41,6 +41,7 @@ type client struct {
 	position cluster.Offset
 	readTo   cluster.LeaderEpoch // of the last record read
 	latest   cluster.Offset
+	rewinds  bool // before its next fetch
 }
 
 // leaders is a client's knowledge of the leader of a partition.

@@ -43,7 +43,7 @@ func (b *broker) ownsRegistration() bool {
 func (b *broker) startCopy(ensemble store) error {
 	logs, err := commitlog.Open(commitlog.Config{
 		Dirs: b.w.config.logDirs(), FS: b.disk.Clone(), BrokerID: b.id, RecoveryThreads: 1,
-		Periods: logPeriods(), Stepped: true, Now: b.clock, Logger: b.logger(),
+		Periods: b.w.config.logPeriods(), Stepped: true, Now: b.clock, Logger: b.logger(),
 	})
 	if err != nil {
 		b.w.Fail("recovery", "a copy of broker %d cannot open its logs: %v", b.id, err)

@@ -106,8 +106,12 @@
 // may be missing. Half of the runs with transactions compact their topic. Its producers share one table,
 // and also delete rows. Records of aborted transactions may be missing, too.
 //
-// Not simulated: retention, compaction of the coordinators' topics, groups that change between the
-// classic and the consumer protocol, and a power loss of all brokers without flush.messages.
+// Tiered storage, in Tiering. The store is slow, hangs, refuses, or reports a failure after a call has taken
+// effect. Records expire by time and by size. Readers begin again at the log start, and search by time.
+//
+// Not simulated: retention in the other worlds, elections that lose committed records,
+// compaction of the coordinators' topics, groups that change between the classic and the consumer protocol,
+// and a power loss of all brokers without flush.messages.
 //
 // A run ends early only in the states that elections.go names.
 //
@@ -169,6 +173,10 @@
 //	waits-for-disk         a request for a partition in a failed log directory is answered immediately
 //	coordinates-without-disk
 //	                       a broker does not coordinate groups whose partition is in such a directory
+//	local-delete-early     a local segment goes only after the store has its records, and a synced event says so
+//	retention-early        no log start passes a record, and no copy of it is deleted, within its retention
+//	waits-for-store        a store that hangs delays no write, election or local fetch, and has no broker reported
+//	tier-backlog           after the last fault, all segments are copied and leave the disks, and unneeded copies go
 //	read, recovery, disk   logs can be opened and read, and are given up only after a fault
 //	identical-state        two machines with the same entries have the same state, also after a snapshot
 //	session-life           no ephemeral znode survives its session, and no process takes the session of one that runs

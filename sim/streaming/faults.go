@@ -57,6 +57,10 @@ var usage = engine.Faults[*world]{
 	{Kind: actConsumer, Do: func(w *world, a engine.Action) { w.consumers[a.Who].replace(a.For, a.Flag) }},
 	// Broker Who moves a log to its other directory; with Flag it is killed during that.
 	{Kind: actRelocate, Do: func(w *world, a engine.Action) { w.broker(a).relocate(a.Flag, a.Rand()) }},
+	// All readers begin again.
+	{Kind: actRewind, Do: func(w *world, _ engine.Action) { w.rewind() }},
+	// A client searches partition Who by time.
+	{Kind: actSearch, Do: func(w *world, a engine.Action) { w.search(w.check.parts[a.Who%w.config.partitions], a.Rand()) }},
 	// Group member Who repeats a request of an earlier generation.
 	{Kind: "late-sync", Every: time.Second, Do: func(w *world, a engine.Action) {
 		if len(w.members) > 0 {
@@ -137,6 +141,8 @@ var faults = engine.Faults[*world]{
 			w.broker(a).hang(a.For)
 		}
 	}},
+	// The object store has the fault Other for a while.
+	{Kind: actStore, Do: func(w *world, a engine.Action) { w.bucket.fault, w.bucket.until = a.Other, w.Now()+a.For }},
 	// Other leaders of partition Who are killed, each soon after it has become the leader.
 	{Kind: actDepose, Do: func(w *world, a engine.Action) { w.depose(w.check.parts[a.Who], a.Other, a.For, a.Rand()) }},
 	// Partition Who is reassigned.

@@ -37,24 +37,13 @@ const outageBound = 40 * time.Second
 
 // outage silences one broker, and checks that the others continue while that lasts.
 func (w *world) outage() {
-	if w.config.silenceTimeout == 0 {
-		return
-	}
-	for _, b := range w.brokers {
-		if b.deadDir != "" { // it would be a second failure, and its repair a third
-			b.repairDir()
-		}
-		b.endWrite() // so would a write that still hangs
-	}
-	unwell := func(b *broker) bool { return !b.listening() || b.failed } // the simulator soon kills one whose disk has failed
-	whole := func() bool { return w.settled() && !w.hasReports() && !slices.ContainsFunc(w.brokers, unwell) }
-	if w.Advance(w.Now()+20*time.Second, whole); !whole() {
+	if w.config.silenceTimeout == 0 || !w.awaitWhole() {
 		return
 	}
 	victim := w.brokers[w.Rand.IntN(len(w.brokers))]
 	if w.Seed%7 == 0 {
 		w.lockout(victim)
-		if w.Advance(w.Now()+20*time.Second, whole); !whole() {
+		if !w.awaitWhole() {
 			return
 		}
 	}
@@ -110,6 +99,20 @@ func (w *world) outage() {
 	victim.resume()
 	victim.endWrite()
 	w.Advance(w.Now()+20*time.Second, w.settled)
+}
+
+// awaitWhole repairs the disks, and reports whether all brokers recover.
+func (w *world) awaitWhole() bool {
+	for _, b := range w.brokers {
+		if b.deadDir != "" { // it would be a second failure, and its repair a third
+			b.repairDir()
+		}
+		b.endWrite() // so would a write that still hangs
+	}
+	unwell := func(b *broker) bool { return !b.listening() || b.failed } // the simulator soon kills one whose disk has failed
+	whole := func() bool { return w.settled() && !w.hasReports() && !slices.ContainsFunc(w.brokers, unwell) }
+	w.Advance(w.Now()+20*time.Second, whole)
+	return whole()
 }
 
 // lockout freezes a broker while no broker can log in to another. It could not return from a failover.

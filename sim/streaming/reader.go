@@ -195,6 +195,9 @@ func (c *client) read() {
 	if c.topicID != c.id { // the topic was created again
 		c.topicID, c.position, c.latest, c.readTo = c.id, 0, -1, cluster.NoLeaderEpoch
 	}
+	if c.rewinds {
+		c.rewinds, c.position, c.readTo = false, 0, cluster.NoLeaderEpoch
+	}
 	position, id := c.position, c.topicID
 	wants := map[cluster.TopicPartition]wanted{c.tp: {id, position, epoch}}
 	c.fetching.fetch(target, wants, []cluster.TopicPartition{c.tp}, func(got map[cluster.TopicPartition]found, err error) {

@@ -159,6 +159,12 @@ func (c *zkClient) send(ctx context.Context, ops []zkclient.Op) ([]zkclient.Resu
 	return results, nil
 }
 
+// Close ends the session in which a broker asks for the tiered topics. The ensemble lets it expire.
+func (c *zkClient) Close() error {
+	c.expired = true
+	return nil
+}
+
 func (c *zkClient) Session() zkclient.Session { return zkclient.Session{ID: c.id} }
 
 // Absences is always 0: a backup of the ensemble is only restored while all brokers are down.

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/streaming/group"
 	consumerprotocol "understudy/internal/streaming/group/consumer"
 	"understudy/internal/streaming/replication"
+	"understudy/internal/streaming/tiering/archive"
 )
 
 const messageMaxBytes = 2000
@@ -31,7 +32,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 			AutoLeaderRebalance: true, LeaderImbalancePerBroker: 10, LeaderImbalanceCheckInterval: w.Between(time.Second, 3*time.Second),
 			DeleteTopics: true, ControllerSocketTimeout: 400 * time.Millisecond, RequestTimeout: 500 * time.Millisecond,
 			SilenceTimeout: w.config.silenceTimeout, ElectionReplicaWait: replicaWait,
-			FetchMaxBytes: 5000, MaxFetchSessions: 8, MessageMaxBytes: messageMaxBytes,
+			FetchMaxBytes: 5000, MaxFetchSessions: 8, MessageMaxBytes: messageMaxBytes, Tiering: w.config.tier.Config,
 
 			GroupMinSessionTimeout: 200 * time.Millisecond, GroupInitialRebalanceDelay: 60 * time.Millisecond, GroupMaxSize: keys.DefaultBroker().GroupMaxSize,
 			GroupMaxSessionTimeout: keys.DefaultBroker().GroupMaxSessionTimeout, OffsetsCommitRequiredAcks: -1,
@@ -55,7 +56,7 @@ func (b *broker) steppedConfig() streaming.SteppedConfig {
 				Abandon: func(cause error) { w.Fail("session-life", "broker %d gives up without a reason: %v", b.id, cause) },
 			},
 		},
-		Replication: b.replicationConfig(), Chunk: w.config.chunk, ReadTime: 12 * time.Millisecond,
+		Replication: b.replicationConfig(), Chunk: w.config.chunk, ReadTime: 12 * time.Millisecond, Archive: archive.Plain(&w.bucket),
 		NewProducerID: func() int64 {
 			w.producerIDs++
 			return w.producerIDs
@@ -90,6 +91,13 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 	if w.config.durable {
 		config.FlushMessages = 1
 	}
+	if topic == commitlog.RemoteMetadataTopic { // a batch has the events of many deletions
+		config.SegmentBytes += 8 << 10
+	}
+	if tier := &w.config.tier; w.config.tiers(topic) {
+		config.Tiered, config.LocalRetentionMs, config.LocalRetentionBytes = true, tier.localMs, tier.localBytes
+		config.RetentionMs, config.RetentionBytes = tier.totalMs, tier.totalBytes
+	}
 	if w.config.compactsTopic(topic) {
 		config.Delete, config.Compact = false, true
 		config.Compaction.MinDirtyRatio, config.Compaction.DeleteRetentionMs = 0.2, 0
@@ -100,4 +108,10 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 	return config
 }
 
-func logPeriods() commitlog.Periods { return keys.DefaultBroker().LogPeriods }
+func (c *config) logPeriods() commitlog.Periods {
+	periods := keys.DefaultBroker().LogPeriods
+	if c.tier.Enabled {
+		periods.RetentionCheck = time.Second
+	}
+	return periods
+}

@@ -448,6 +448,8 @@ func (r *committedReader) read() {
 				w.check.transactions.wasRead(r.tp, from, r.position, next, shown)
 				r.position = next
 			}
+		} else if errors.Is(answer.err, kerr.OffsetOutOfRange) {
+			r.position = max(r.position, cluster.Offset(w.check.live[r.tp].trimmed))
 		}
 		again()
 	})

@@ -7,6 +7,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/registry"
 	"understudy/sim/engine"
@@ -34,6 +35,7 @@ type world struct {
 	consumers        []*consumer   // the latest process of each
 	committedReaders []*committedReader
 	network          *network
+	bucket           bucket
 	check            *checker
 	admin            jute.SessionID
 	reports          map[string]time.Duration        // see noteReports
@@ -88,6 +90,7 @@ type config struct {
 	rejects                     bool          // ... and links between brokers are cut by firewalls that refuse connections
 	compactsTransactions        bool          // the topic of transactions has cleanup.policy=compact
 	keepsDeletions              bool          // ... and a delete.retention.ms that is longer than the run
+	tier                        tierConfig    // see Tiering
 }
 
 func drawConfig(rng *rand.Rand) config {
@@ -175,7 +178,11 @@ func (w *world) live() {
 	w.Advance(w.config.duration, nil)
 	w.heal()
 	w.Advance(w.config.duration+20*time.Second, w.settled)
-	w.outage()
+	if w.config.tier.Enabled {
+		w.finishTiering()
+	} else {
+		w.outage()
+	}
 	w.check.final()
 }
 
@@ -214,6 +221,9 @@ func (w *world) begin() {
 	}
 	w.openAdmin()
 	w.createTopic(topic, w.config.partitions)
+	if w.config.tier.Enabled {
+		w.createTopic(commitlog.RemoteMetadataTopic, w.config.tier.MetadataPartitions)
+	}
 	for _, b := range w.brokers {
 		w.After(w.Between(0, 300*time.Millisecond), b.start)
 	}
