@@ -316,8 +316,9 @@ func (t *transactionTruth) lookAtStable(p *partitionTruth, b *broker, log *commi
 	if p.deleting || b.lostData || t.c.corrupted(b) || p.mirror(b.id).lacksMarker || highWatermark >= len(f.stable) {
 		return
 	}
+	kept := min(max(f.stable[highWatermark], p.trimmed), highWatermark) // a replica may never have had earlier records
 	if got := int(log.LastStableOffset()); got < f.stable[highWatermark] ||
-		got > f.stable[highWatermark] && got > p.openFrom(p.mirror(b.id), f.stable[highWatermark], highWatermark) {
+		got > f.stable[highWatermark] && got > p.openFrom(p.mirror(b.id), kept, highWatermark) {
 		t.c.w.Fail("last-stable-offset", "broker %d %v: the last stable offset is %d with the high watermark %d; it should be %d",
 			b.id, p, got, highWatermark, f.stable[highWatermark])
 	}
