@@ -261,6 +261,9 @@ func (w *writer) restart(base, start cluster.Offset) error {
 	if err := w.lowerRecoveryPoint(min(base, w.published.segments[0].base)); err != nil {
 		return w.location.fail(err)
 	}
+	if err := w.announceStart(start); err != nil {
+		return w.location.fail(err)
+	}
 	if err := w.replaceSegments(base, start, start); err != nil {
 		return err
 	}

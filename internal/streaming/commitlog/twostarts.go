@@ -28,10 +28,26 @@ func (l *Log) HasRemote() bool {
 // EverHadRemote reports whether HasRemote is or was true.
 func (l *Log) EverHadRemote() bool { return l.writer.remote.exists.Load() || l.HasRemote() }
 
+// filesShowStart reports whether a later process takes the first segment for the beginning of the log.
+func (w *writer) filesShowStart() bool {
+	return !w.remote.exists.Load() && !w.location.config.Load().Tiered
+}
+
+// announceStart checkpoints the start of a log that is about to begin anew. Otherwise a later process would take the offsets
+// before it for remote records, of the epochs that the old log had.
+func (w *writer) announceStart(start cluster.Offset) error {
+	if w.filesShowStart() {
+		return nil
+	}
+	starts := &w.location.dir().StartOffsets
+	starts.Set(w.location.tp, start)
+	return unlessFull(starts.Write(false))
+}
+
 // noteStart sets the log start for the next checkpoint, unless the files show it.
 func (w *writer) noteStart() {
 	p, starts := w.published, &w.location.dir().StartOffsets
-	if p.logStart == p.segments[0].base && !w.remote.exists.Load() {
+	if p.logStart == p.segments[0].base && w.filesShowStart() {
 		starts.Remove(w.location.tp)
 	} else {
 		starts.Set(w.location.tp, p.logStart)
