@@ -12,6 +12,7 @@ import (
 
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/topics"
@@ -96,6 +97,10 @@ func (h *topicAdmin) growTopic(
 	if isInternalTopic(asked.Topic) && int(asked.Count) > len(assignment.Partitions) {
 		return refusal.New(kerr.InvalidTopicException, "Cannot add partitions to %s: groups and transactional ids are divided by the "+
 			"number of its partitions, and would lose their committed offsets and open transactions.", asked.Topic)
+	}
+	if asked.Topic == commitlog.RemoteMetadataTopic && int(asked.Count) > len(assignment.Partitions) {
+		return refusal.New(kerr.InvalidTopicException, "Cannot add partitions to %s: its records are divided by the "+
+			"number of its partitions, so the segments in tiered storage could no longer be found.", asked.Topic)
 	}
 	added, err := h.addedPartitions(ctx, asked, &assignment)
 	if err != nil {
