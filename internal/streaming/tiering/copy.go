@@ -71,7 +71,8 @@ func (t *Tier) copy(ctx context.Context, p *partition, sealed *commitlog.Sealed)
 		return err
 	}
 	segment.Custom, err = t.Archive.Put(ctx, segment, &pacedReader{ctx, t, sealed.Batches}, indexes)
-	if err != nil || sealed.Changed() || !t.Replicas.Leads(p.log) {
+	expired := sealed.Next <= p.log.StartOffset() // its deletion may have come before its last objects
+	if err != nil || sealed.Changed() || expired || !t.Replicas.Leads(p.log) {
 		p.failedCopies = append(p.failedCopies, catalog.Copy{Segment: &segment})
 		return err
 	}

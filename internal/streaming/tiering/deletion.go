@@ -96,7 +96,7 @@ func (t *Tier) scheduleDeletions() {
 	for _, d := range all {
 		_, exists := image.TopicName(d.id.TopicID) // a restored ensemble can bring the topic back
 		if image.Complete() && !exists && t.feed.CurrentAt(d.id).Sub(d.since) > deletionDelay {
-			t.storeWork.offer(&d.job)
+			t.deleteWork.offer(&d.job)
 		}
 	}
 }

@@ -67,10 +67,11 @@ type Tier struct {
 	fetchWait           atomic.Int64
 	counts              counts
 
-	// Local retention has workers of its own, so that it makes room while the store hangs.
-	storeWork, diskWork pool
-	loaded              queue.Signal
-	creation            atomic.Pointer[failure] // of __remote_log_metadata
+	// Local retention has workers of its own, so that it makes room while the store hangs. So have deletions, which can
+	// wait long for a follower.
+	storeWork, deleteWork, diskWork pool
+	loaded                          queue.Signal
+	creation                        atomic.Pointer[failure] // of __remote_log_metadata
 
 	mu         sync.Mutex
 	partitions map[*commitlog.Log]*partition
@@ -99,8 +100,9 @@ func New(config Config, b Broker) *Tier {
 	t := &Tier{
 		Broker: b, config: config, loaded: queue.NewSignal(), partitions: map[*commitlog.Log]*partition{},
 		copyRate: quota.NewRate(quotaSamples, time.Second), fetchRate: quota.NewRate(quotaSamples, time.Second),
-		storeWork: pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
-		diskWork:  pool{runner: b.Runner, interval: config.Interval, free: diskWorkers},
+		storeWork:  pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
+		deleteWork: pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
+		diskWork:   pool{runner: b.Runner, interval: config.Interval, free: diskWorkers},
 	}
 	t.counts.values = map[series]int64{}
 	t.SetLimits(config.CopyRate, config.FetchRate, config.FetchWait)
@@ -223,7 +225,7 @@ func (t *Tier) schedule(all []*partition) {
 		t.diskWork.offer(&p.trimming)
 		if t.Replicas.Leads(p.log) {
 			t.storeWork.offer(&p.copying)
-			t.storeWork.offer(&p.expiring)
+			t.deleteWork.offer(&p.expiring)
 		}
 	}
 }
