@@ -23,6 +23,7 @@ func (t *Tier) copyNext(ctx context.Context, p *partition) (more bool, err error
 	// Each attempt stays in __remote_log_metadata for ever, so an outage should not make many.
 	if p.copying.failure.Load() != nil {
 		if err := t.Archive.Check(ctx); err != nil {
+			t.counts.add(p.id.Topic, copyCalls, 0, err)
 			return false, err
 		}
 	}

@@ -115,3 +115,14 @@ func (t *Tier) sweep(ctx context.Context, d *deletion) (more bool, err error) {
 	t.deletions = slices.DeleteFunc(t.deletions, func(other *deletion) bool { return other == d })
 	return false, nil
 }
+
+func (t *Tier) failingDeletions() (count int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, d := range t.deletions {
+		if d.failure.Load() != nil {
+			count++
+		}
+	}
+	return count
+}

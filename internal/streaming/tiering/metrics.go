@@ -54,7 +54,7 @@ func (t *Tier) Metrics() (list []metric.Metric) {
 	if t == nil {
 		return nil
 	}
-	topics, gauges, failing := map[string]bool{"": true}, map[series]int64{}, 0
+	topics, gauges, failing := map[string]bool{"": true}, map[series]int64{}, t.failingDeletions()
 	for _, log := range t.Logs.All() {
 		status, topic := t.Status(log), log.TopicPartition().Topic
 		if status == nil {
