@@ -38,17 +38,25 @@ type Archive = struct {
 
 type keyPair = struct{ PublicFile, PrivateFile string }
 
-const tieringKey = "remote.log.storage.system.enable"
+const (
+	tieringKey = "remote.log.storage.system.enable"
+	pluginKey  = "remote.log.storage.manager.class.name"
+)
+
+// hasTier reports whether a broker's file turns tiered storage on. The first key alone must not stop a start.
+func hasTier(values map[string]string) bool {
+	return strings.EqualFold(strings.TrimSpace(values[tieringKey]), "true") && strings.TrimSpace(values[pluginKey]) != ""
+}
 
 // TierInto returns the settings of a broker that tiers into a directory, soon enough to watch it.
 func TierInto(dir string) map[string]string {
 	return map[string]string{
-		tieringKey:                              "true",
-		"remote.log.storage.manager.class.name": aivenPlugin,
-		"rsm.config.storage.backend.class":      aivenDirectory,
-		"rsm.config.storage.root":               dir,
-		"remote.log.manager.task.interval.ms":   "1000",
-		"log.retention.check.interval.ms":       "1000",
+		tieringKey:                            "true",
+		pluginKey:                             aivenPlugin,
+		"rsm.config.storage.backend.class":    aivenDirectory,
+		"rsm.config.storage.root":             dir,
+		"remote.log.manager.task.interval.ms": "1000",
+		"log.retention.check.interval.ms":     "1000",
 	}
 }
 
@@ -64,7 +72,7 @@ func isPluginKey(values map[string]string, name string) bool {
 
 func (s *settings) tiering(b *Broker, strict bool) {
 	t := &b.Tiering
-	t.Enabled, t.Memory = s.bool(tieringKey), s.whole("understudy.remote.read.memory.bytes")
+	t.Enabled, t.Memory = hasTier(s.values), s.whole("understudy.remote.read.memory.bytes")
 	t.Interval, t.FetchWait = s.ms("remote.log.manager.task.interval.ms"), s.ms("remote.fetch.max.wait.ms")
 	t.CopyRate, t.FetchRate = s.remoteRates()
 	s.readPlugin(metadataKeys, strict, func(own *settings) {
@@ -73,10 +81,13 @@ func (s *settings) tiering(b *Broker, strict bool) {
 		t.MetadataRetention = own.whole(topic + "retention.ms")
 	})
 	if !t.Enabled {
+		if s.bool(tieringKey) {
+			s.warnings = append(s.warnings, Warning{tieringKey, "true", "no effect without " + pluginKey})
+		}
 		return
 	}
 	s.builtIn("remote.log.metadata.manager.class.name", metadataInTopic)
-	switch s.builtIn("remote.log.storage.manager.class.name", aivenPlugin, apachePlugin) {
+	switch s.builtIn(pluginKey, aivenPlugin, apachePlugin) {
 	case aivenPlugin:
 		s.readPlugin(aivenKeys, strict, func(own *settings) { t.Archive = own.aivenArchive() })
 	case apachePlugin:
@@ -125,7 +136,7 @@ func (s *settings) readPlugin(p plugin, strict bool, read func(own *settings)) {
 			own.unknown(name, s.values[full], strict)
 		}
 	}
-	if read(own); !s.bool(tieringKey) {
+	if read(own); !hasTier(s.values) {
 		return
 	}
 	for _, problem := range own.problems {
@@ -217,7 +228,7 @@ func (b BrokerLayers) CheckTopic(topic map[string]string) error {
 		return kafkaTextError("It is invalid to set `remote.log.delete.on.disable` or `remote.log.copy.disable` under Zookeeper's mode.")
 	case !is(values["remote.storage.enable"]):
 		return nil
-	case !is(b.Static[tieringKey]):
+	case !hasTier(b.Static):
 		return kafkaTextError("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
 	case slices.Contains(list(values["cleanup.policy"]), "compact"):
 		return kafkaTextError("Remote log storage is unsupported for the compacted topics")

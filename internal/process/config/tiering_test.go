@@ -72,7 +72,6 @@ func TestKeysOfApachesPluginWithAnotherPrefix(t *testing.T) {
 
 func TestTieredStorageThatCannotWorkStopsTheStart(t *testing.T) {
 	for line, want := range map[string]string{
-		"remote.log.storage.manager.class.name=":                                                  "class.name: is not set",
 		"remote.log.storage.manager.class.name=my.Plugin":                                         "=my.Plugin: is a Java class",
 		"remote.log.storage.manager.class.name=" + apachePlugin:                                   "rsm.config.dir: is not set",
 		"remote.log.metadata.manager.class.name=my.Manager":                                       "=my.Manager: is a Java class",
@@ -118,5 +117,12 @@ func TestRulesForTieredTopics(t *testing.T) {
 	}
 	if c, _ := logConfig(broker, pairsOf(on+"flush.ms=junk")); !c.Tiered || c.LocalRetentionMs != 9 || c.LocalRetentionBytes != 6 {
 		t.Errorf("%+v", c)
+	}
+}
+
+func TestTheKeyWithoutAPluginOnlyWarns(t *testing.T) {
+	b, warnings, err := ParseBroker(pairsOf("zookeeper.connect=localhost "+tieringKey+"=true"), false)
+	if err != nil || b.Tiering.Enabled || !strings.Contains(fmt.Sprint(warnings), pluginKey) {
+		t.Errorf("%v, %v", warnings, err)
 	}
 }
