@@ -46,9 +46,13 @@ func IndexedAborts(index []byte, base cluster.Offset) (aborted []AbortedTransact
 // LocalAborts lists the aborted transactions that overlap [from, upTo), and whose markers are at or after localStart. If the
 // log no longer begins there, the error is OFFSET_OUT_OF_RANGE.
 func (l *Log) LocalAborts(localStart, from, upTo cluster.Offset) ([]AbortedTransaction, error) {
+	_, err := l.examiner.audit(localStart, localStart+1) // up to the markers of the transactions that are open there
 	now := l.published.view()
 	if now.start != localStart {
 		return nil, kerr.OffsetOutOfRange
+	}
+	if err != nil {
+		return nil, err
 	}
 	return abortedTransactions(now.segments, from, upTo)
 }

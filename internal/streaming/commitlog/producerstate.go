@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"slices"
 	"sync"
 
@@ -128,7 +129,10 @@ func (ps *Producers) replay(from, end cluster.Offset) error {
 		return nil
 	}
 	now := view{segments: ps.published.segments, activeSize: ps.published.activeSize, end: end}
-	nowMs := ps.location.nowMs()
+	nowMs, remoteEnd := ps.location.nowMs(), cluster.Offset(math.MinInt64)
+	if ps.published.logStart < ps.published.start {
+		remoteEnd = ps.published.start
+	}
 	for i := now.floor(from); i < len(now.segments); i++ {
 		s := now.segments[i]
 		entry, err := s.lookupOffset(from)
@@ -160,7 +164,7 @@ func (ps *Producers) replay(from, end cluster.Offset) error {
 		})
 		// Also after an error: the producers' state has moved past these transactions.
 		whole := err == nil && !slices.ContainsFunc(ps.published.damages(), func(d Damage) bool { return d.Next > from })
-		err = cmp.Or(s.completeTxnIndex(from, aborted, whole), err)
+		err = cmp.Or(s.completeTxnIndex(remoteEnd, from, aborted, whole), err)
 		if err != nil {
 			return err
 		}

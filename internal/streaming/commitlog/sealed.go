@@ -65,7 +65,7 @@ func (l *Log) seal(now view, i int) (*Sealed, error) {
 	if damages := s.integrity.damages(); len(damages) > 0 {
 		return nil, fmt.Errorf("%w; if no replica has a copy, delete the records before offset %d", l.location.damageError(damages[0]), next)
 	}
-	if _, err := l.AbortedTransactions(s.base, next); err != nil { // audits the index
+	if _, err := l.examiner.auditAll(s.base, next); err != nil {
 		return nil, err
 	}
 	sealed := &Sealed{First: s.base, Next: next, segment: s, edits: s.edits.Load()}

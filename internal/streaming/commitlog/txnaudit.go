@@ -1,13 +1,16 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"slices"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/record"
 )
 
@@ -126,6 +129,9 @@ func (a *txnAudit) run(from, upTo cluster.Offset) (next cluster.Offset, err erro
 // a damage: until its repair, only the index can know how the open transactions have ended.
 func (a *txnAudit) collect(from, upTo cluster.Offset) error {
 	a.evidence, a.runs = newTxnEvidence(from), nil
+	if from == a.now.segments[a.first].base && !a.writer.filesShowStart() {
+		a.recallOpen(from)
+	}
 	for i := a.first; i < len(a.now.segments); i++ {
 		s, limit, end := a.now.segments[i], a.now.limit(i), a.now.endOf(i)
 		damages := s.integrity.damages()
@@ -148,6 +154,23 @@ func (a *txnAudit) collect(from, upTo cluster.Offset) error {
 	}
 	a.settled = a.evidence.to
 	return nil
+}
+
+// recallOpen adds the transactions that a segment's snapshot has as open. In a tiered log, no other audit may see their
+// first batches.
+func (a *txnAudit) recallOpen(base cluster.Offset) {
+	var table producers.Table
+	data, err := vfs.ReadFile(a.location.files.fs, a.location.filePath(offsetName(base, snapshotSuffix)))
+	if err != nil || table.Restore(data, 0) != nil {
+		return
+	}
+	v := a.evidence
+	for _, p := range table.List() {
+		if p.TxnFirstOffset != cluster.NoOffset {
+			v.open[p.ProducerID], v.begun = p.TxnFirstOffset, append(v.begun, begunTransaction{p.ProducerID, p.TxnFirstOffset})
+		}
+	}
+	slices.SortFunc(v.begun, func(a, b begunTransaction) int { return cmp.Compare(a.first, b.first) })
 }
 
 // collectSegment returns errStopped as soon as the evidence suffices for the offsets below upTo.

@@ -142,13 +142,14 @@ func (s *segment) keepTxnIndex() error {
 //
 // Damaged batches may hide the first records of a transaction, or the marker of the one before it. So entries
 // that the broker wrote before the repair can begin at a wrong offset, or cover committed records. If the replay
-// has seen the whole log, its entries replace all others from that offset on.
-func (s *segment) completeTxnIndex(from cluster.Offset, aborted []abortedEntry, whole bool) error {
+// has seen the whole log, its entries replace all others from that offset on. It has not seen the records
+// below remoteEnd.
+func (s *segment) completeTxnIndex(remoteEnd, from cluster.Offset, aborted []abortedEntry, whole bool) error {
 	stored, err := s.readableEntries()
 	if err != nil {
 		return err
 	}
-	entries := slices.DeleteFunc(slices.Clone(stored), func(e abortedEntry) bool { return whole && e.last >= from })
+	entries := slices.DeleteFunc(slices.Clone(stored), func(e abortedEntry) bool { return whole && e.last >= from && e.first >= remoteEnd })
 	for _, entry := range aborted {
 		if at := entriesBelow(entries, entry.last); at == len(entries) || entries[at].last != entry.last {
 			entries = slices.Insert(entries, at, entry)
