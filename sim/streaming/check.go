@@ -358,12 +358,15 @@ func (c *checker) lookInside(p *partitionTruth, b *broker, log *commitlog.Log, m
 	if len(m.entries) < int(log.EndOffset()) || c.corrupted(b) {
 		return // there is damage
 	}
-	start := int(log.StartOffset())
+	// A crash can move a tiered log's start back over deleted records. What damage has taken from the small files cannot be
+	// rebuilt from remote batches, and followers inherit that. backlog checks that the epochs return.
+	start := int(log.LocalStartOffset())
+	if !c.w.damaged {
+		start = min(start, max(int(log.StartOffset()), p.trimmed))
+	}
 	if end := len(m.entries); end > start {
 		at := end - 1 - c.w.look(min(end-start, 200))
-		got := log.EpochForOffset(cluster.Offset(at))
-		unlearned := got == cluster.NoLeaderEpoch && at < int(log.LocalStartOffset()) && c.w.config.disk // see backlog
-		if got != m.entries[at].epoch && !p.replaced(at, at+1) && !unlearned {
+		if got := log.EpochForOffset(cluster.Offset(at)); got != m.entries[at].epoch && !p.replaced(at, at+1) {
 			c.w.Fail("epoch-cache", "broker %d %v: offset %d is of epoch %d; the cache says %d", b.id, p, at, m.entries[at].epoch, got)
 		}
 	}

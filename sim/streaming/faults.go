@@ -107,7 +107,7 @@ var faults = engine.Faults[*world]{
 		if b := w.broker(a); b.up && b.deadDir == "" && w.check.mayBeDamaged(b) && !w.check.mayBeChosen(b) {
 			b.kill(false)
 			b.damage(a.Rand())
-			b.lostData = true
+			b.lostData, w.damaged = true, true
 		}
 	}},
 	// The next fsync of a log at broker Who fails.

@@ -47,6 +47,7 @@ type world struct {
 	configured       int64                           // how often the topics' configuration has changed
 	glances          uint64                          // of the checker
 	unverified       time.Duration                   // until then, questions about transactions can fail
+	damaged          bool                            // some broker's files, at some time
 }
 
 // config has the parameters of a run, which the seed decides.
