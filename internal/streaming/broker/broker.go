@@ -285,7 +285,7 @@ func (b *Broker) openLogs(tiered func(topic string) bool) error {
 	b.logs = logs
 	b.findDevices()
 	b.checkDescriptors(len(logs.All()))
-	return nil
+	return b.checkRemoteRecords()
 }
 
 func (b *Broker) sessionConfig() registration.Config {

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+
 	"understudy/internal/streaming/broker/zkmode"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/tiering"
@@ -15,6 +17,17 @@ func (b *Broker) openArchive() (err error) {
 	return err
 }
 
+// checkRemoteRecords keeps a broker without tiered storage from hiding the remote records of a topic that was tiered once.
+func (b *Broker) checkRemoteRecords() error {
+	for _, log := range b.logs.All() {
+		if log.HasRemote() && !b.config.Tiering.Enabled {
+			return fmt.Errorf("%s has its records before offset %d in tiered storage: keep its keys, or --tier, until they have expired or are deleted",
+				log.Path(), log.LocalStartOffset())
+		}
+	}
+	return nil
+}
+
 // attachTier gives the replicas their tiered storage, if the broker has one.
 func (b *Broker) attachTier() {
 	if !b.config.Tiering.Enabled {
@@ -22,7 +35,7 @@ func (b *Broker) attachTier() {
 	}
 	b.tier = tiering.New(b.config.Tiering, tiering.Broker{
 		Self: b.id, Archive: b.config.Archive, Logs: b.logs, Replicas: b.replicas, Metadata: b.metadata, Peers: b.outside.Network,
-		Runner: b.outside.NewRunner(), UUID: b.outside.UUID, Logger: b.logger,
+		Runner: b.outside.NewRunner(), UUID: b.outside.UUID, Logger: b.logger, RetentionCheck: b.config.LogPeriods.RetentionCheck,
 	})
 	b.replicas.SetTier(b.tier)
 }

@@ -28,6 +28,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/tiering/archive"
 )
 
@@ -329,6 +330,11 @@ func TestRemoteRecordsStayWhenTieringIsTurnedOff(t *testing.T) {
 	c.awaitLocalStart(0, 20)
 	c.set("remote.storage.enable", "false")
 	c.shutdown(1)
+	c.extra["remote.log.storage.system.enable"] = "false"
+	if err := c.tryStart(1); err == nil || !strings.Contains(err.Error(), "before offset 20 in tiered storage") {
+		t.Fatalf("a start without tiered storage: %v", err)
+	}
+	c.extra["remote.log.storage.system.enable"] = "true"
 	c.start(1)
 	c.reconnect()
 	c.produce(0, 20, 40)
@@ -357,4 +363,45 @@ func TestGapsOfAFormerCompactionStopNoReader(t *testing.T) {
 	c.set("remote.storage.enable", "true")
 	c.awaitLocalStart(0, 20)
 	c.expect(10, 20)
+}
+
+func TestLostSettingsDeleteNoRemoteRecord(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, nil)
+	c.produce(0, 0, 20)
+	c.awaitLocalStart(0, 20)
+	c.shutdown(1)
+	for _, topic := range []string{"t", commitlog.RemoteMetadataTopic} {
+		must.NoError(t, c.znodes().Do(t.Context(), zkclient.Delete(registry.TopicConfigPath(topic), registry.AnyVersion)).Err)
+	}
+	c.extra["log.retention.ms"] = "1"
+	c.start(1)
+	c.awaitFailure("has lost its settings")
+	c.brokers[1].logs.RunRetention()
+	c.shutdown(1)
+	c.start(1)
+	c.expect(0, 20)
+}
+
+func TestALongCheckIntervalHoldsRemoteRetentionBack(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, map[string]string{"log.retention.check.interval.ms": "86400000", "log.retention.ms": "1000"})
+	c.produce(0, 0, 20)
+	c.awaitLocalStart(0, 20)
+	before := len(c.store.Objects())
+	_, err := c.admin.DeleteRecords(t.Context(), kadm.Offsets{"t": {0: {Topic: "t", At: 5}}})
+	must.NoError(t, err)
+	c.until("a deletion", func() bool { return len(c.store.Objects()) < before })
+	c.expect(5, 20)
+}
+
+func TestCompactionWaitsForRemoteRecords(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, nil)
+	c.produce(0, 0, 5)
+	c.awaitLocalStart(0, 5)
+	c.set("remote.storage.enable", "false")
+	c.until("the setting", func() bool { return !c.log(1, 0).Config().Tiered })
+	c.produce(0, 5, 20) // without keys, so a cleaner would drop them
+	c.set("cleanup.policy", "compact")
+	c.awaitFailure("compaction waits")
+	c.brokers[1].logs.Compact()
+	c.expect(0, 20)
 }

@@ -159,7 +159,7 @@ func (c *cleaner) due(logs iter.Seq[*Log]) []*cleaning {
 	now := c.m.config.Now()
 	var due []*cleaning
 	for l := range logs {
-		if !l.location.configured.Load() || !l.location.config.Load().Compact || l.Failed() != nil || c.isPostponed(l, now) {
+		if !l.mayCompact() || l.Failed() != nil || c.isPostponed(l, now) {
 			continue
 		}
 		if l.future.Load() != nil { // the move would have to copy the new segments

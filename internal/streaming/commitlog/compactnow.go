@@ -9,7 +9,7 @@ import (
 // dirty. As always, records stay that are not committed or are younger than min.compaction.lag.ms. If ctx ends,
 // the work continues until the manager is closed. It must not be called after Close has begun.
 func (m *Manager) CompactNow(ctx context.Context, l *Log) error {
-	if !m.config.Compact || !l.location.configured.Load() || !l.location.config.Load().Compact {
+	if !m.config.Compact || !l.mayCompact() {
 		return errors.New("compaction is off: see log.cleaner.enable and the topic's cleanup.policy")
 	}
 	done := make(chan error, 1)

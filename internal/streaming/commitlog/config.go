@@ -85,6 +85,7 @@ type LogConfig struct {
 	Tiered              bool  // remote.storage.enable, unless the log is compacted; the next two count only then
 	LocalRetentionMs    int64 // local.retention.ms, with -2 resolved; negative: unlimited
 	LocalRetentionBytes int64 // local.retention.bytes, likewise
+	TierChosen          bool  // the topic sets remote.storage.enable, to either value
 
 	MaxMessageBytes   int32 // max.message.bytes, of a whole batch
 	MinInsyncReplicas int32 // min.insync.replicas; not used here, carried for replication

@@ -28,6 +28,11 @@ func (l *Log) HasRemote() bool {
 // EverHadRemote reports whether HasRemote is or was true.
 func (l *Log) EverHadRemote() bool { return l.writer.remote.exists.Load() || l.HasRemote() }
 
+// mayCompact is false while there are remote records: the cleaner would drop the tombstones of their keys.
+func (l *Log) mayCompact() bool {
+	return l.location.configured.Load() && l.location.config.Load().Compact && !l.HasRemote()
+}
+
 // filesShowStart reports whether a later process takes the first segment for the beginning of the log.
 func (w *writer) filesShowStart() bool {
 	return !w.remote.exists.Load() && !w.location.config.Load().Tiered
@@ -73,7 +78,7 @@ func (l *Log) pinStart() error {
 
 // mayHaveRemote reports whether missing first segments are normal for the log.
 func (l *loader) mayHaveRemote() bool {
-	return l.tiered != nil && (l.log.writer.remote.exists.Load() || l.tiered(l.location.tp.Topic))
+	return l.log.writer.remote.exists.Load() || l.tiered != nil && l.tiered(l.location.tp.Topic)
 }
 
 // findLogStart lowers the log start of a published log that may have remote records. If in doubt it is too low.

@@ -3,8 +3,10 @@ package tiering
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
+	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -14,25 +16,36 @@ import (
 // deletedAtOnce is how many copies a step deletes, before other partitions have their turn.
 const deletedAtOnce = 64
 
-func (t *Tier) retentionOf(log *commitlog.Log) catalog.Retention {
-	r := catalog.Retention{Ms: -1, Bytes: -1, NowMs: t.Runner.Now().UnixMilli(), LocalBytesFrom: log.SizeFrom}
-	if config := log.Config(); config.Delete {
+// usualRetentionCheck is the default of log.retention.check.interval.ms. With a longer one, an operator holds retention back
+// after a start, to correct the settings of a restored ensemble.
+const usualRetentionCheck = 5 * time.Minute
+
+// retentionOf returns no limits, and the reason, if a log with remote records has settings that are not meant for them.
+func (t *Tier) retentionOf(log *commitlog.Log) (catalog.Retention, error) {
+	now := t.Runner.Now()
+	r := catalog.Retention{Ms: -1, Bytes: -1, NowMs: now.UnixMilli(), LocalBytesFrom: log.SizeFrom}
+	switch config := log.Config(); {
+	case log.HasRemote() && !config.Tiered && !config.TierChosen:
+		return r, errors.New("the topic has lost its settings: set its retention, and remote.storage.enable to true or false")
+	case log.HasRemote() && !config.Delete:
+		return r, fmt.Errorf("compaction waits for that: set cleanup.policy=compact,delete, and delete the records before offset %d", log.LocalStartOffset())
+	case config.Delete && now.Sub(t.started) >= t.RetentionCheck-usualRetentionCheck:
 		r.Ms, r.Bytes = config.RetentionMs, config.RetentionBytes
 	}
-	return r
+	return r, nil
 }
 
 // expire applies retention.ms and retention.bytes, and deletes the copies below the log start. A leader does it.
 func (t *Tier) expire(ctx context.Context, p *partition) (more bool, err error) {
 	var start cluster.Offset
 	var garbage []catalog.Copy
-	retention := t.retentionOf(p.log)
+	retention, withheld := t.retentionOf(p.log)
 	err = t.view(p.log, func(copies *catalog.Copies, lineage catalog.Lineage) {
 		lineage.Start = copies.Start(lineage, retention)
 		start, garbage = lineage.Start, someOf(copies.Garbage(lineage, retention))
 	})
 	if err != nil || len(garbage) == 0 && start <= p.log.StartOffset() || !t.Replicas.Leads(p.log) {
-		return false, err
+		return false, cmp.Or(err, withheld)
 	}
 	if err := t.await(ctx, func(done func(error)) { t.Replicas.RaiseStart(p.log, start, done) }); err != nil {
 		return false, fmt.Errorf("not all replicas have moved their log start to %d: %w", start, err)

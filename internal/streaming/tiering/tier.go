@@ -55,12 +55,15 @@ type Broker struct {
 	Runner   background.Runner // Close stops it
 	UUID     func() [16]byte   // nil: from the operating system
 	Logger   *slog.Logger
+
+	RetentionCheck time.Duration // log.retention.check.interval.ms
 }
 
 // Tier is the tiered storage of one broker. It is a replication.Tier.
 type Tier struct {
 	Broker
 	config              Config
+	started             time.Time
 	feed                *feed.Feed
 	reader              *remote.Reader
 	copyRate, fetchRate *quota.Rate
@@ -98,7 +101,7 @@ func New(config Config, b Broker) *Tier {
 		b.UUID = func() (id [16]byte) { _, _ = rand.Read(id[:]); return id } // it never fails
 	}
 	t := &Tier{
-		Broker: b, config: config, loaded: queue.NewSignal(), partitions: map[*commitlog.Log]*partition{},
+		Broker: b, config: config, started: b.Runner.Now(), loaded: queue.NewSignal(), partitions: map[*commitlog.Log]*partition{},
 		copyRate: quota.NewRate(quotaSamples, time.Second), fetchRate: quota.NewRate(quotaSamples, time.Second),
 		storeWork:  pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
 		deleteWork: pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},

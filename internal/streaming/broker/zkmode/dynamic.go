@@ -70,7 +70,17 @@ func (d *DynamicConfig) TopicLog(topic string) (commitlog.LogConfig, error) {
 	if err != nil {
 		d.Logger.Warn("skipping invalid values of a topic's configuration", "topic", topic, "error", err)
 	}
-	return logconfig.Of(values), nil
+	log := logconfig.Of(values)
+	_, log.TierChosen = overrides["remote.storage.enable"]
+	if topic == commitlog.RemoteMetadataTopic { // it may have been created again by hand, and the defaults must not delete it
+		if _, own := overrides["retention.ms"]; !own {
+			log.RetentionMs = -1
+		}
+		if _, own := overrides["retention.bytes"]; !own {
+			log.RetentionBytes = -1
+		}
+	}
+	return log, nil
 }
 
 // TopicDefaults returns the configuration of the logs of a topic without settings of its own.
