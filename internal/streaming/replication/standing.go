@@ -24,6 +24,7 @@ type standing struct {
 	status       atomic.Pointer[health.Status]
 	trustedUntil atomic.Int64  // Manager.now; 0 in doubt
 	doubts       atomic.Uint64 // counts the times that the broker was in doubt
+	reconnectsBy int64         // Manager.now; owned by SetStatus
 }
 
 // unconfirmedMax is for how long, besides some round trips, acks=1 continues without any follower. A leader that is cut
@@ -37,6 +38,11 @@ const contestedWaits = 6
 func (m *Manager) SetStatus(status health.Status) {
 	s, now := &m.standing, int64(m.now())
 	inDoubt := status.Standing != cluster.Trusted && !status.Supported
+	if inDoubt {
+		s.reconnectsBy = now + int64(health.FirstAnswer)
+	}
+	// After a cut, the peers answer before the ensemble does. The session may be about to end, with the clients' backlog.
+	inDoubt = inDoubt || status.Supported && now < s.reconnectsBy
 	if inDoubt || now > s.trustedUntil.Load() {
 		s.doubts.Add(1)
 	}

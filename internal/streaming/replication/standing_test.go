@@ -215,3 +215,16 @@ func TestAnIsolatedLeaderStoresOnlyWhatNoProducerRepeats(t *testing.T) {
 		t.Errorf("the log has %q", got)
 	}
 }
+
+func TestADoubtLastsUntilTheSessionCanHaveReturned(t *testing.T) {
+	m := newTestCluster(t, 1, func(*Config) {}).brokers[1].manager
+	supported := health.Status{Lease: time.Hour, Standing: cluster.Doubtful, Supported: true}
+	m.SetStatus(health.Status{Lease: time.Hour, Standing: cluster.Isolated})
+	if m.SetStatus(supported); !m.doubt().lasts {
+		t.Error("the peers alone have ended the doubt")
+	}
+	m.standing.reconnectsBy -= int64(health.FirstAnswer)
+	if m.SetStatus(supported); m.doubt().lasts {
+		t.Error("the doubt lasts for as long as the ensemble is down")
+	}
+}
