@@ -149,7 +149,7 @@ func (s *segment) completeTxnIndex(remoteEnd, from cluster.Offset, aborted []abo
 	if err != nil {
 		return err
 	}
-	entries := slices.DeleteFunc(slices.Clone(stored), func(e abortedEntry) bool { return whole && e.last >= from && e.first >= remoteEnd })
+	entries := slices.DeleteFunc(slices.Clone(stored), func(e abortedEntry) bool { return whole && e.last >= from && min(e.first, e.lastStable) >= remoteEnd })
 	for _, entry := range aborted {
 		if at := entriesBelow(entries, entry.last); at == len(entries) || entries[at].last != entry.last {
 			entries = slices.Insert(entries, at, entry)
