@@ -66,6 +66,11 @@ func (l *Log) dropFirst(count int, start cluster.Offset) error {
 	}
 	l.producers.trimSnapshots(func(offset cluster.Offset) bool { return offset < kept[0].base })
 	l.writer.noteStart()
+	if hidden := l.producers.hidden; len(hidden) > 0 && hidden[0].Next <= kept[0].base { // no repair will release its readers
+		if err := l.writer.reloadProducers(p.end); err != nil {
+			return l.location.fail(err)
+		}
+	}
 	l.location.dir().Logger.Info("old segments deleted", "topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "segments", count, "from", from, "to", p.start)
 	return nil
 }

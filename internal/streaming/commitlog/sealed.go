@@ -62,8 +62,8 @@ func (l *Log) Seal(offset cluster.Offset) (sealed *Sealed, err error) {
 
 func (l *Log) seal(now view, i int) (*Sealed, error) {
 	s, next := now.segments[i], now.endOf(i)
-	if damages := s.integrity.damages(); len(damages) > 0 {
-		return nil, fmt.Errorf("%w; if no replica has a copy, delete the records before offset %d", l.location.damageError(damages[0]), next)
+	if err := l.awaitsRepair(s, next); err != nil {
+		return nil, err
 	}
 	if _, err := l.examiner.auditAll(s.base, next); err != nil {
 		return nil, err
@@ -85,6 +85,14 @@ func (l *Log) seal(now view, i int) (*Sealed, error) {
 	l.maintenance.Unlock()
 	sealed.Snapshot = snapshot
 	return sealed, cmp.Or(err, sealed.readTime(truncations), sealed.readIndexes())
+}
+
+// awaitsRepair returns an error for a damaged segment, which ends before next.
+func (l *Log) awaitsRepair(s *segment, next cluster.Offset) error {
+	if damages := s.integrity.damages(); len(damages) > 0 {
+		return fmt.Errorf("%w; if no replica has a copy, delete the records before offset %d", l.location.damageError(damages[0]), next)
+	}
+	return nil
 }
 
 // readTime finds the time from which retention counts. Only headers that this process has seen are believed.
@@ -138,7 +146,10 @@ func (l *Log) snapshotAt(base cluster.Offset) ([]byte, error) {
 		first = i
 		break
 	}
-	for _, s := range now.segments[first:now.floor(base)] {
+	for i, s := range now.segments[first:now.floor(base)] {
+		if err := l.awaitsRepair(s, now.endOf(first+i)); err != nil { // the damage may hide a marker
+			return nil, err
+		}
 		err := walk(s, 0, s.length(), func(header record.Batch, position, size int64, file io.ReaderAt) error {
 			marker, err := markerAt(header, position, size, file)
 			if err == nil && header.ProducerID() >= 0 {

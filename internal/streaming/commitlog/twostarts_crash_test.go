@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -30,15 +31,9 @@ func TestRemoteRecordsStayAbortedWithoutTheLocalIndexesOrSnapshots(t *testing.T)
 		want, err := l.LocalAborts(start, start, start)
 		must.NoError(t, err)
 		spanning += len(want)
-		files, err := h.disk.List(l.Path())
-		must.NoError(t, err)
 		for _, suffix := range []string{".txnindex", snapshotSuffix} {
 			disk := h.disk.Clone()
-			for _, file := range files {
-				if strings.HasSuffix(file.Name(), suffix) {
-					must.NoError(t, disk.Remove(l.location.filePath(file.Name())))
-				}
-			}
+			removeBySuffix(t, disk, l.Path(), suffix)
 			if got, err := openTiered(t, disk).LocalAborts(start, start, start); err != nil || !slices.Equal(got, want) {
 				t.Errorf("seed %d without %s: %v, %v; want %v", seed, suffix, got, err, want)
 			}
@@ -64,6 +59,38 @@ func TestATieredLogThatBeginsAnewClaimsNoRemoteRecordsAfterACrash(t *testing.T) 
 	for i, disk := range append(crashes, mem.Clone()) {
 		if l := openTiered(t, disk); l.HasRemote() {
 			t.Errorf("crash %d: the log starts at %d, and its segments at %d", i, l.StartOffset(), l.LocalStartOffset())
+		}
+	}
+}
+
+func TestDamageThatMayHideAMarkerGoesOnlyWithItsRecords(t *testing.T) {
+	h := newHistory(t, rand.New(rand.NewPCG(1, 0)), true)
+	folder := openTiered(t, h.disk.Clone()).Path()
+	removeBySuffix(t, h.disk, folder, snapshotSuffix)
+	first := filepath.Join(folder, offsetName(0, logSuffix))
+	data, err := vfs.ReadFile(h.disk, first)
+	must.NoError(t, err)
+	clear(data[len(data)-100:])
+	must.NoError(t, vfs.WriteFile(h.disk, first, data, true))
+	l := openTiered(t, h.disk)
+	l.SetHighWatermark(h.end)
+	if err := l.DropCopied(h.end/2, l.EpochForOffset(h.end/2-1)); err == nil || l.HasRemote() || l.LastStableOffset() == h.end {
+		t.Fatalf("before a repair: %v, local start %d, last stable offset %d", err, l.LocalStartOffset(), l.LastStableOffset())
+	}
+	must.NoError(t, l.AdvanceStart(h.end/2))
+	must.NoError(t, l.deleteOld(1))
+	if got := l.LastStableOffset(); got != h.end {
+		t.Errorf("without the damaged segment, the last stable offset is %d, want %d", got, h.end)
+	}
+}
+
+func removeBySuffix(t *testing.T, disk vfs.FS, folder, suffix string) {
+	t.Helper()
+	files, err := disk.List(folder)
+	must.NoError(t, err)
+	for _, file := range files {
+		if strings.HasSuffix(file.Name(), suffix) {
+			must.NoError(t, disk.Remove(filepath.Join(folder, file.Name())))
 		}
 	}
 }
