@@ -58,6 +58,27 @@ func (m *Manager) RaiseStart(log *commitlog.Log, to cluster.Offset, done func(er
 	m.deleteRecords(parts, log, m.config.SocketTimeout, func(results []DeleteRecordsResult) { done(results[0].Err) })
 }
 
+// RecordReader is a commitlog.Reader, for consumers.
+type RecordReader interface {
+	ReadRecords(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*commitlog.Slice, error)
+}
+
+// BothTiers extends a reader to the remote records. Its slice is empty while those are being downloaded.
+func (m *Manager) BothTiers(local commitlog.Reader) RecordReader { return bothTiers{local, m.tier} }
+
+type bothTiers struct {
+	local commitlog.Reader
+	tier  Tier
+}
+
+func (b bothTiers) ReadRecords(from cluster.Offset, maxBytes int, upTo cluster.Offset, minOne bool) (*commitlog.Slice, error) {
+	slice, err := b.local.ReadRecords(from, maxBytes, upTo, minOne)
+	if err != nil && b.tier != nil && from < b.local.Log.LocalStartOffset() {
+		return b.tier.Read(b.local.Log, from, upTo, maxBytes, minOne, true, false)
+	}
+	return slice, err
+}
+
 // remoteIsReady reports whether a fetch has remote records to return, and no more are about to arrive.
 func (op *fetchOp) remoteIsReady(parts []FetchPart, views []view) bool {
 	some, more := false, false

@@ -16,6 +16,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/replication"
 )
 
 // downgraded is a slice of a log for a client from before Kafka 0.11. Its batches are converted to
@@ -166,7 +167,7 @@ func (f *fetch) adapt(p *fetched, mayWait bool) error {
 		if f.version >= 2 {
 			magic = 1
 		}
-		if err := p.downgrade(commitlog.Reader{Log: log, MayWait: mayWait}, magic); errors.Is(err, commitlog.ErrWouldWait) {
+		if err := p.downgrade(f.h.replicas.BothTiers(commitlog.Reader{Log: log, MayWait: mayWait}), magic); errors.Is(err, commitlog.ErrWouldWait) {
 			return err
 		} else if err != nil {
 			p.refuse(err)
@@ -179,7 +180,7 @@ func (f *fetch) adapt(p *fetched, mayWait bool) error {
 // continues after them, because the client cannot know where they end: they are control batches, or
 // compaction has removed their records from the fetch offset on. If that read fails, p keeps the last
 // slice, so that the call can be repeated.
-func (p *fetched) downgrade(log commitlog.Reader, magic int8) error {
+func (p *fetched) downgrade(log replication.RecordReader, magic int8) error {
 	for part := &p.partition.Part; ; {
 		source := p.result.Slice
 		p.records = nil
@@ -189,7 +190,9 @@ func (p *fetched) downgrade(log commitlog.Reader, magic int8) error {
 		}
 		next := source.NextOffset()
 		switch {
-		case source.IsBridge(): // the old formats have nothing like it
+		case source.Size() == 0: // the next records are being downloaded
+			return converted.Close()
+		case source.IsBridge() && next >= p.result.HighWatermark: // the old formats have nothing like it
 			return converted.Close()
 		case !converted.empty || next >= p.result.HighWatermark:
 			p.records = converted
