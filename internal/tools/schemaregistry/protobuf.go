@@ -103,7 +103,14 @@ func parseFile(name, text string) (*descriptorpb.FileDescriptorProto, error) {
 	return result.FileDescriptorProto(), nil
 }
 
-func decodeProtobuf(file protoreflect.FileDescriptor, countMaps bool, types *dynamicpb.Types, data []byte) ([]byte, error) {
+func decodeProtobuf(file protoreflect.FileDescriptor, countMaps bool, types *dynamicpb.Types, data []byte) (_ []byte, err error) {
+	// Version 1.36.12 of the library panics if an entry of a map repeats its key with another wire type. Within
+	// an Any, that happens only while the JSON is written.
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("they are malformed: %v", cause)
+		}
+	}()
 	indexes, data, err := cutIndexes(data)
 	if err != nil {
 		return nil, err
@@ -112,23 +119,12 @@ func decodeProtobuf(file protoreflect.FileDescriptor, countMaps bool, types *dyn
 	if descriptor == nil {
 		return nil, fmt.Errorf("it has no message with the indexes %v", indexes)
 	}
+	const depthMax = 100 // as in Java
 	message := dynamicpb.NewMessage(descriptor)
-	if err := unmarshal(data, message, types); err != nil {
+	if err := (proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax, AllowPartial: true}).Unmarshal(data, message); err != nil {
 		return nil, err
 	}
 	return protoWriter{types}.message(nil, message), nil
-}
-
-// unmarshal also returns an error where the library panics. Version 1.36.12 does so if an entry of a map repeats
-// its key with another wire type.
-func unmarshal(data []byte, message proto.Message, types *dynamicpb.Types) (err error) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			err = fmt.Errorf("they are malformed: %v", cause)
-		}
-	}()
-	const depthMax = 100 // as in Java
-	return proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax, AllowPartial: true}.Unmarshal(data, message)
 }
 
 func cutIndexes(data []byte) (indexes []int, rest []byte, err error) {
