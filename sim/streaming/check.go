@@ -184,6 +184,9 @@ func (c *checker) afterStep(b *broker) {
 			continue
 		}
 		if log.Failed() != nil { // it can no longer be read
+			if c.w.config.tier.Enabled {
+				p.takeUnseen(p.mirror(b.id), log)
+			}
 			c.lookAtRole(p, b)
 			continue
 		}

@@ -62,6 +62,17 @@ func (c *checker) copyGoes(one *remoteCopy) {
 	}
 }
 
+// takeUnseen completes the mirror of a failed log from another one. A follower can append to it, fail at the fsync of
+// __remote_log_metadata, and report its new end, all in one step.
+func (p *partitionTruth) takeUnseen(m *mirror, log *commitlog.Log) {
+	end := int(log.EndOffset())
+	for _, other := range p.mirrors {
+		if other != nil && len(m.entries) < end && end <= len(other.entries) && other.entries[end-1].epoch == log.EpochForOffset(cluster.Offset(end-1)) {
+			m.entries = append(m.entries, other.entries[len(m.entries):end]...)
+		}
+	}
+}
+
 // measure notes what retention goes by, for the last record of a mirror.
 func (p *partitionTruth) measure(m *mirror, batch record.Batch, r *record.Record) {
 	e := &m.entries[len(m.entries)-1]
