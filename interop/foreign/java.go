@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Set is a set of jars with everything they need, by Maven coordinates (group:artifact:version).
+// Set is a set of jars with everything they need, by Maven coordinates (group:artifact:version[:classifier]).
 type Set struct {
 	Name string
 	Jars []string
@@ -91,8 +91,9 @@ func Jars(set Set) (string, error) {
 		var pom strings.Builder
 		fmt.Fprintf(&pom, "<project><modelVersion>4.0.0</modelVersion><groupId>interop</groupId><artifactId>%s</artifactId><version>1</version><dependencies>\n", set.Name)
 		for _, jar := range set.Jars {
-			part := strings.Split(jar, ":")
-			fmt.Fprintf(&pom, "<dependency><groupId>%s</groupId><artifactId>%s</artifactId><version>%s</version></dependency>\n", part[0], part[1], part[2])
+			part := strings.Split(jar+":", ":")
+			fmt.Fprintf(&pom, "<dependency><groupId>%s</groupId><artifactId>%s</artifactId><version>%s</version><classifier>%s</classifier></dependency>\n",
+				part[0], part[1], part[2], part[3])
 		}
 		pom.WriteString("</dependencies></project>\n")
 		for name, text := range map[string]string{
