@@ -45,7 +45,12 @@ var compacted = map[string]string{
 // with each client library.
 func TestCompactedLogs(t *testing.T) {
 	longtest.Require(t)
-	servers := harness.StartFleet(t, fleet.Options{Binary: program, Members: 1, Brokers: 1})
+	readCompacted(t, nil, func(*kadm.Client, []string) {})
+}
+
+// readCompacted calls prepare when the broker has the logs, before the clients read them.
+func readCompacted(t *testing.T, properties map[string]string, prepare func(admin *kadm.Client, topics []string)) {
+	servers := harness.StartFleet(t, fleet.Options{Binary: program, Members: 1, Brokers: 1, BrokerProperties: properties})
 	broker := servers.Brokers[0]
 	client := harness.Client(t, kgo.SeedBrokers(broker.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	config := map[string]*string{"cleanup.policy": kadm.StringPtr("compact"), "segment.bytes": kadm.StringPtr("300"), "min.cleanable.dirty.ratio": kadm.StringPtr("1")}
@@ -54,6 +59,7 @@ func TestCompactedLogs(t *testing.T) {
 	harness.Stop(t, broker)
 	want := writeCompacted(t, broker.DataDir())
 	harness.Start(t, broker)
+	prepare(kadm.NewClient(client), topics)
 	check := func(t *testing.T, got string, want []string) {
 		t.Helper()
 		read := strings.Split(strings.TrimSpace(got), "\n")
