@@ -85,26 +85,43 @@ func (r *Reader) needLocked(log *commitlog.Log, span catalog.Span) *piece {
 // readAheadLocked starts the pieces after one that a reader has reached, with memory that no reader waits for.
 func (r *Reader) readAheadLocked(from *piece) {
 	o, at, room := from.of, from.of.indexOf(from.offset), r.budget()/2-r.unconsumedLocked()
+	start := func(p *piece) bool {
+		if p.state != absent || p.failure != nil {
+			return true
+		}
+		room -= p.bufferSize()
+		return room >= 0 && r.waiting.Len() == 0 && r.startLocked(p, false)
+	}
+	if len(o.pieces)-at <= 3*from.ahead { // a segment's first piece takes three calls, so it needs three times the lead
+		if next, _ := r.followingLocked(o); next != nil && next.opened == nil {
+			start(next.pieces[0])
+		}
+	}
 	for left := from.ahead; left > 0; {
 		if at++; at == len(o.pieces) {
-			span, err := r.Find(o.log, o.segment.Next())
-			if err != nil || span.From >= o.log.LocalStartOffset() {
+			if o, at = r.followingLocked(o); o == nil {
 				return
 			}
-			o = r.objectLocked(o.log, span.Segment)
-			at = o.indexOf(span.From)
 		}
 		p := o.pieces[at]
 		p.ahead, p.reached, p.consumed, p.usedAt = from.ahead, false, false, from.usedAt
 		if left--; o.opened == nil { // it stands for all pieces of its segment
 			left -= int(o.segment.Size) / r.pieceBytes(0)
 		}
-		if p.state == absent && p.failure == nil {
-			if room -= p.bufferSize(); room < 0 || r.waiting.Len() > 0 || !r.startLocked(p, false) {
-				return
-			}
+		if !start(p) {
+			return
 		}
 	}
+}
+
+// followingLocked returns the object and the piece at which a reader continues after an object, or nil.
+func (r *Reader) followingLocked(o *object) (next *object, at int) {
+	span, err := r.Find(o.log, o.segment.Next())
+	if err != nil || span.From >= o.log.LocalStartOffset() {
+		return nil, 0
+	}
+	next = r.objectLocked(o.log, span.Segment)
+	return next, next.indexOf(span.From)
 }
 
 // Limits are those of commitlog.Reader.Read.
