@@ -3,6 +3,7 @@ package commitlog
 import (
 	"io"
 	"iter"
+	"net"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -61,6 +62,7 @@ func (l *Log) LocalAborts(localStart, from, upTo cluster.Offset) ([]AbortedTrans
 type Lent interface {
 	io.ReaderAt
 	io.Closer
+	SendTo(net.Conn) (int64, error) // as Slice.SendTo
 }
 
 // LentSlice returns a slice of whole batches that are not in a log's files.

@@ -78,6 +78,9 @@ func (s *Slice) SendTo(conn net.Conn) (n int64, err error) {
 	if s.size == 0 {
 		return 0, nil
 	}
+	if lent, ok := s.apart.(Lent); ok {
+		return lent.SendTo(conn)
+	}
 	if s.size >= sendfileMin && s.apart == nil {
 		if n, handled, err := s.sendfile(conn); handled {
 			if err == nil && n < int64(s.size) {

@@ -161,3 +161,4 @@ type gathered struct {
 
 func (g *gathered) Read(p []byte) (int, error)  { return g.Buffer.Read(p) }
 func (g *gathered) Write(p []byte) (int, error) { return g.Buffer.Write(p) }
+func (g *gathered) Close() error                { return nil }

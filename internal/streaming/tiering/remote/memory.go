@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"math/bits"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -16,6 +17,7 @@ import (
 const (
 	loadsMax  = 32
 	bufferMin = 64 << 10
+	sendStep  = 256 << 10 // a client that has not taken so much is idle
 
 	// While other readers wait for memory, a piece stays for graceTime if its reader does not come. After idleTime it
 	// goes in any case, and under that pressure even if a response has it: its client has stopped reading.
@@ -28,8 +30,9 @@ func (r *Reader) budget() int { return int(r.Memory / 2) }
 
 // buffer is the memory of one download. Its bytes are nil once another may use them.
 type buffer struct {
-	bytes  *[]byte
-	leases int
+	bytes   *[]byte
+	leases  int
+	sending []net.Conn // their writes are using the bytes
 }
 
 // pools has the free buffers, by the logarithm of their size.
@@ -103,7 +106,12 @@ func (r *Reader) unconsumedLocked() (bytes int) {
 
 func (r *Reader) releaseLocked(p *piece) {
 	size := len(*p.buffer.bytes)
-	pools[bits.Len(uint(size))].Put(p.buffer.bytes)
+	for _, conn := range p.buffer.sending { // only this ends a write; the garbage collector then takes the bytes
+		r.Runner.Go(func(context.Context) { conn.Close() })
+	}
+	if len(p.buffer.sending) == 0 {
+		pools[bits.Len(uint(size))].Put(p.buffer.bytes)
+	}
 	r.resident, r.used = slices.DeleteFunc(r.resident, func(other *piece) bool { return other == p }), r.used-size
 	p.buffer.bytes = nil
 	p.state, p.buffer, p.content, p.reached = absent, nil, content{}, false
@@ -155,6 +163,28 @@ func (l *lease) ReadAt(into []byte, offset int64) (int, error) {
 	}
 	l.piece.usedAt = l.r.Runner.Now()
 	return bytes.NewReader((*l.buffer.bytes)[l.position:][:l.size]).ReadAt(into, offset)
+}
+
+// SendTo writes from the buffer itself.
+func (l *lease) SendTo(conn net.Conn) (int64, error) {
+	l.r.mu.Lock()
+	defer l.r.mu.Unlock()
+	b, sent := l.buffer, 0
+	for sent < l.size {
+		if b == nil || b.bytes == nil {
+			return int64(sent), errRevoked
+		}
+		step := (*b.bytes)[l.position+sent:][:min(sendStep, l.size-sent)]
+		l.piece.usedAt, b.sending = l.r.Runner.Now(), append(b.sending, conn)
+		l.r.mu.Unlock()
+		n, err := conn.Write(step)
+		l.r.mu.Lock()
+		b.sending = slices.DeleteFunc(b.sending, func(other net.Conn) bool { return other == conn })
+		if sent += n; err != nil {
+			return int64(sent), err
+		}
+	}
+	return int64(sent), nil
 }
 
 func (l *lease) Close() error {
