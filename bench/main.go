@@ -25,7 +25,7 @@ func main() {
 	root := &cobra.Command{Use: "bench", Short: "Measure understudy", SilenceUsage: true}
 	root.AddCommand(failoverCommand(), startCommand(), toolsCommand(), produceCommand(), consumeCommand(), tailCommand(), diskCommand(),
 		flushCommand(), coordinatorCommand(), partitionsCommand(), transactionsCommand(), compactionCommand(), groupsCommand(), takeoverCommand(),
-		hostileCommand(), floorCommand(), attackCommand(), consoleCommand())
+		hostileCommand(), floorCommand(), attackCommand(), consoleCommand(), tierCommand())
 	if err := root.ExecuteContext(ctx); err != nil {
 		os.Exit(1)
 	}
