@@ -20,7 +20,7 @@ var gauges = [...]struct {
 	{"go_gc_heap_live_bytes", 1 << 20},
 	{"process_resident_memory_bytes", 8 << 20},
 	{"go_goroutines", 40},
-	{"process_open_fds", 15},
+	{"process_open_fds", 30}, // each of the six partitions of offsets has two or three segments of three files
 }
 
 // The warm-up is counted in rounds, because work fills the caches, and a busy machine does less in a minute.
