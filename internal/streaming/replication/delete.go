@@ -32,7 +32,7 @@ type DeleteRecordsResult struct {
 // with a deleteWait in each partition, until the replicas on all live brokers have done the same.
 type deleteOp struct {
 	m       *Manager
-	only    *commitlog.Log // if set, no later topic of its name is meant
+	only    *commitlog.Log // of RaiseStart: no later topic of its name is meant
 	results []DeleteRecordsResult
 	waits   []deleteWait // by part; host is nil for a part that does not wait
 	done    func([]DeleteRecordsResult)
@@ -127,7 +127,7 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 	if result.Err = h.leadershipError(); result.Err != nil { // the role may have ended; no event would end a wait
 		return
 	}
-	result.LowWatermark = h.replica.LowWatermark(h.log.StartOffset(), h.awaitsDeletionLocked)
+	result.LowWatermark = op.lowWatermarkLocked(h)
 	if result.LowWatermark >= target {
 		return
 	}
@@ -136,10 +136,16 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 	h.deletes = append(h.deletes, &op.waits[part])
 }
 
-// awaitsDeletionLocked reports whether a deletion waits for a follower. One that has fallen silent and left the ISR
-// is like a dead one, although its session may live.
-func (h *hosted) awaitsDeletionLocked(id cluster.BrokerID) bool {
-	return h.m.alive(id) && (slices.Contains(h.replica.ISR(), id) || !h.m.silent(id))
+// lowWatermarkLocked returns the lowest start of the replicas that the deletion waits for. One that has fallen silent and left
+// the ISR is like a dead one, although its session may live. Retention waits only for the ISR: a disk can be broken for weeks.
+func (op *deleteOp) lowWatermarkLocked(h *hosted) cluster.Offset {
+	return h.replica.LowWatermark(h.log.StartOffset(), func(id cluster.BrokerID) bool {
+		inSync := slices.Contains(h.replica.ISR(), id)
+		if op.only != nil {
+			return inSync
+		}
+		return h.m.alive(id) && (inSync || !h.m.silent(id))
+	})
 }
 
 // progressDeletesLocked checks the waiting deletions after a follower's fetch or a change of the
@@ -152,8 +158,8 @@ func (h *hosted) progressDeletesLocked(effects *effects) {
 		h.endDeletesLocked(errNotLeader, effects)
 		return
 	}
-	low := h.replica.LowWatermark(h.log.StartOffset(), h.awaitsDeletionLocked)
 	h.deletes = slices.DeleteFunc(h.deletes, func(wait *deleteWait) bool {
+		low := wait.op.lowWatermarkLocked(h)
 		if low < wait.target {
 			return false
 		}

@@ -52,7 +52,7 @@ func (m *Manager) Leads(log *commitlog.Log) bool {
 	return err == nil && h.log == log && h.mayLead() == nil
 }
 
-// RaiseStart is DeleteRecords for one log. After a nil error, all live replicas have saved that start.
+// RaiseStart is DeleteRecords for one log. After a nil error, all in-sync replicas have saved that start.
 func (m *Manager) RaiseStart(log *commitlog.Log, to cluster.Offset, done func(error)) {
 	parts := []DeleteRecordsPart{{TP: log.TopicPartition(), Before: to}}
 	m.deleteRecords(parts, log, m.config.SocketTimeout, func(results []DeleteRecordsResult) { done(results[0].Err) })

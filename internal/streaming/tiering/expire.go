@@ -48,7 +48,7 @@ func (t *Tier) expire(ctx context.Context, p *partition) (more bool, err error) 
 		return false, cmp.Or(err, withheld)
 	}
 	if err := t.await(ctx, func(done func(error)) { t.Replicas.RaiseStart(p.log, start, done) }); err != nil {
-		return false, fmt.Errorf("not all replicas have moved their log start to %d: %w", start, err)
+		return false, fmt.Errorf("not all in-sync replicas have moved their log start to %d: %w", start, err)
 	}
 	return len(garbage) == deletedAtOnce, t.delete(ctx, garbage)
 }
