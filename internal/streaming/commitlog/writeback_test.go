@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/record"
@@ -30,7 +31,7 @@ func (f countingOSFile) OSFile() *os.File { *f.count++; return f.File.OSFile() }
 func TestWritebackBeginsInStepsAndPromisesNothing(t *testing.T) {
 	files := &countingOSFiles{FS: vfs.OS()}
 	config := testConfig(files, t.TempDir())
-	config.Stepped = true
+	config.Stepped, config.SyncAfter = true, time.Hour
 	m := openManager(t, config)
 	l := openLog(t, m, DefaultLogConfig())
 	const perStep = 8
