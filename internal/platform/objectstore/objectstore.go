@@ -58,7 +58,7 @@ func (r *exactReader) Read(p []byte) (n int, _ error) {
 	}
 	n, err := r.body.Read(p)
 	r.read += int64(n)
-	if r.size != UnknownSize && (err == nil && r.read > r.size || err == io.EOF && r.read != r.size) {
+	if r.size != UnknownSize && (err == nil && r.read > r.size || errors.Is(err, io.EOF) && r.read != r.size) {
 		err = fmt.Errorf("the source gave %d bytes instead of %d", r.read, r.size)
 	}
 	r.err = err

@@ -82,7 +82,7 @@ var aivenKeys = plugin{storagePrefixKey, []string{
 	{name: uploadRate, typ: Int, fallback: unset, check: atLeast(1), text: "As `remote.log.manager.copy.max.bytes.per.second`. The lower one counts."},
 })}
 
-var apacheKeys = plugin{storagePrefixKey, []string{"broker.id", "delete.", "transferer."}, index([]key{
+var apacheKeys = plugin{storagePrefixKey, []string{"broker.id", "delete.", "transferer."}, index([]key{ //nolint:misspell // Apache's key
 	{name: "dir", typ: String, text: "The directory of LocalTieredStorage, and its only key. All brokers must share it."},
 })}
 

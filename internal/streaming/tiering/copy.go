@@ -81,7 +81,7 @@ func (t *Tier) copy(ctx context.Context, p *partition, sealed *commitlog.Sealed)
 	if err := t.feed.Record(ctx, catalog.Event{Kind: catalog.Updated, Segment: segment, State: catalog.CopyFinished}); err != nil {
 		return err
 	}
-	p.copying.logger.Info("segment copied to tiered storage", "first", segment.First, "last", segment.Last, "bytes", segment.Size, "id", segment.ID)
+	p.copying.logger.Info("segment copied to tiered storage", "first", segment.First, "last", segment.Last, "bytes", segment.Size, "id", segment.ID.String())
 	return nil
 }
 

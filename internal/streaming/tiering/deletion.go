@@ -80,7 +80,7 @@ func (t *Tier) loadDeletions() {
 
 func (t *Tier) addDeletion(dir *logdir.Directory, id catalog.Partition) *deletion {
 	d := &deletion{id: id, dir: dir, since: t.Runner.Now()}
-	d.init("delete the remote segments of a deleted topic", t.Logger.With("topicID", id.TopicID, "partition", id.Index),
+	d.init("delete the remote segments of a deleted topic", t.Logger.With("topicID", id.TopicID.String(), "partition", id.Index),
 		func(ctx context.Context) (bool, error) { return t.sweep(ctx, d) })
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,7 +6,7 @@
 //  1. A replica deletes a local segment only if the catalog has finished copies of its own lineage for all of its offsets. A copy
 //     is finished when its batches were checked, and the store has confirmed them. The catalog shows only events that all
 //     in-sync replicas of __remote_log_metadata have fsynced.
-//  2. A copy of the log's records is deleted only below the log start, after all live replicas have saved that start. So a
+//  2. A copy of the log's records is deleted only below the log start, after all in-sync replicas have saved that start. So a
 //     leader that has been replaced deletes nothing.
 //  3. The copies of a topic are deleted only after the controller has ordered the deletion of that topic id. A topic that is
 //     merely unknown keeps them.
@@ -56,7 +56,8 @@ type Broker struct {
 	UUID     func() [16]byte   // nil: from the operating system
 	Logger   *slog.Logger
 
-	RetentionCheck time.Duration // log.retention.check.interval.ms
+	RetentionCheck time.Duration               // log.retention.check.interval.ms
+	MetadataSize   func(context.Context) int32 // feed.Config.Size
 }
 
 // Tier is the tiered storage of one broker. It is a replication.Tier.
@@ -109,7 +110,9 @@ func New(config Config, b Broker) *Tier {
 	}
 	t.counts.values = map[series]int64{}
 	t.SetLimits(config.CopyRate, config.FetchRate, config.FetchWait)
-	t.feed = feed.New(feed.Config{Self: b.Self, Metadata: b.Metadata, Peers: b.Peers, Runner: b.Runner, Logger: b.Logger, OnLoaded: t.loaded.Wake})
+	t.feed = feed.New(feed.Config{
+		Size: b.MetadataSize, Self: b.Self, Metadata: b.Metadata, Peers: b.Peers, Runner: b.Runner, Logger: b.Logger, OnLoaded: t.loaded.Wake,
+	})
 	t.reader = remote.New(remote.Config{Archive: b.Archive, Find: t.find, Runner: b.Runner, Memory: config.Memory, OnDownload: t.downloaded})
 	t.loadDeletions()
 	return t

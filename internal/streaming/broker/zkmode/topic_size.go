@@ -178,3 +178,12 @@ func (sizes TopicSizes) Await() {
 		cancel()
 	}
 }
+
+// AwaitSizeOf returns a function that waits for the number of partitions of another topic; see topicSize.partitions.
+func AwaitSizeOf(b *Broker, topic string) func(context.Context) int32 {
+	size := newTopicSize(b, topic, b.Registry.TopicAssignments)
+	return func(ctx context.Context) int32 {
+		size.await(ctx)
+		return size.partitions()
+	}
+}

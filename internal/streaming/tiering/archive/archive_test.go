@@ -123,7 +123,7 @@ func TestCopiesReadAsTheyWereWritten(t *testing.T) {
 			_, err := a.Put(t.Context(), s, iotest.HalfReader(bytes.NewReader(log)), indexes)
 			must.NoError(t, err)
 			if _, got, err := readAll(t.Context(), a, s); err != nil || !reflect.DeepEqual(got, indexes) {
-				t.Fatalf("indexes %q, %v", got, err)
+				t.Fatalf("indexes %v, %v", got, err)
 			}
 			o, err := a.Open(t.Context(), s)
 			must.NoError(t, err)

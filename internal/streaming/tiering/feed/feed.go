@@ -33,6 +33,8 @@ type Config struct {
 	Peers    peers.Network
 	Runner   background.Runner
 	Logger   *slog.Logger
+	// Size returns the number of the topic's partitions. While they are being announced, Metadata has fewer.
+	Size     func(context.Context) int32
 	OnLoaded func() // a part of the topic has been read to its end for the first time
 }
 

@@ -34,7 +34,7 @@ func (f *Feed) followLeaders(ctx context.Context) {
 	for {
 		image := f.Metadata.Image()
 		if topic := image.Topic(Topic); topic != nil && image.Complete() {
-			f.adopt(topic)
+			f.adopt(topic, int(f.Size(ctx)))
 		}
 		if !f.Runner.Wait(ctx, time.Time{}, image.Superseded()) {
 			return
@@ -42,13 +42,13 @@ func (f *Feed) followLeaders(ctx context.Context) {
 	}
 }
 
-func (f *Feed) adopt(topic *metadata.Topic) {
+func (f *Feed) adopt(topic *metadata.Topic, size int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if topic.ID != f.topicID {
 		f.topicID, f.shards = topic.ID, nil
 	}
-	for len(f.shards) < len(topic.Partitions) {
+	for len(f.shards) < size {
 		f.shards = append(f.shards, newShard(0))
 	}
 	for _, p := range topic.Partitions {
