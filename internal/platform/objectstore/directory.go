@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 
+	"understudy/internal/platform/processor"
 	"understudy/internal/platform/vfs"
 )
 
@@ -161,6 +162,7 @@ func (d *directory) ReadAt(ctx context.Context, key string, p []byte, offset int
 			}
 			caller.use(func() { copy(part, buffer[:]) })
 			offset += int64(len(part))
+			processor.Yield()
 		}
 		return nil
 	})

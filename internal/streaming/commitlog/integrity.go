@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -307,6 +308,11 @@ func (c *checker) verifyAround(s *segment, from int64, end cluster.Offset) error
 }
 
 func (c *checker) verifyGap(s *segment, gap batchRange, end cluster.Offset) error {
+	return c.verifyPaced(s, gap, end, func(file io.ReaderAt) io.ReaderAt { return file })
+}
+
+// verifyPaced reads through the result of pace.
+func (c *checker) verifyPaced(s *segment, gap batchRange, end cluster.Offset, pace Pace) error {
 	file, err := c.location.files.acquire(&s.log)
 	if err != nil {
 		return err
@@ -314,7 +320,7 @@ func (c *checker) verifyGap(s *segment, gap batchRange, end cluster.Offset) erro
 	defer c.location.files.release(&s.log)
 	buffer := recoveryBuffers.Get().(*[]byte)
 	defer recoveryBuffers.Put(buffer)
-	reader := &batchReader{file: file, path: s.log.path, limit: gap.to, buffer: *buffer}
+	reader := &batchReader{file: pace(file), path: s.log.path, limit: gap.to, buffer: *buffer}
 	contiguous := !c.gaps.exists.Load()
 	run := batchRange{from: gap.from, first: -1}
 	expected, position := max(gap.first, s.base), gap.from

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 
-	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 )
@@ -182,7 +181,7 @@ func (l *loader) trustTimes(s *segment, bound cluster.Offset) error {
 // batchReader reads and checks whole batches of a segment in sequence, through a buffer of
 // fixed size: it must not allocate by a damaged length.
 type batchReader struct {
-	file   vfs.File
+	file   io.ReaderAt
 	path   func() string
 	limit  int64
 	buffer []byte

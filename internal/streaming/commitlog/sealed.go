@@ -27,6 +27,9 @@ type Sealed struct {
 	file    batchFile
 }
 
+// Pace wraps a file, to slow down its reader.
+type Pace func(io.ReaderAt) io.ReaderAt
+
 // Backlog counts the segments from an offset on that Seal would return.
 func (l *Log) Backlog(from cluster.Offset) (segments int, size int64) {
 	now, stable := l.published.view(), l.LastStableOffset()
@@ -38,11 +41,11 @@ func (l *Log) Backlog(from cluster.Offset) (segments int, size int64) {
 
 // Seal reads and checks the segment that holds an offset. It returns nil if that one is active, or has records that are not
 // committed, or whose transaction is open.
-func (l *Log) Seal(offset cluster.Offset) (sealed *Sealed, err error) {
+func (l *Log) Seal(offset cluster.Offset, pace Pace) (sealed *Sealed, err error) {
 	err = l.examiner.retryAfterScan(func() (err error) {
 		now := l.published.view()
 		if i := now.floor(offset); i < len(now.segments)-1 && now.endOf(i) <= l.LastStableOffset() {
-			sealed, err = l.seal(now, i)
+			sealed, err = l.seal(now, i, pace)
 		}
 		return cmp.Or(err, l.Failed())
 	})
@@ -52,7 +55,7 @@ func (l *Log) Seal(offset cluster.Offset) (sealed *Sealed, err error) {
 	if sealed.file, err = sealed.segment.open(); err != nil {
 		return nil, err
 	}
-	sealed.Batches = io.NewSectionReader(sealed.file, 0, sealed.segment.length())
+	sealed.Batches = io.NewSectionReader(pace(sealed.file), 0, sealed.segment.length())
 	if sealed.Batches.Size() == 0 { // compaction has emptied it, and stores take no empty segment
 		batch := record.Placeholder(sealed.Next-1, l.EpochForOffset(sealed.Next-1))
 		sealed.Batches = io.NewSectionReader(bytes.NewReader(batch), 0, int64(len(batch)))
@@ -60,7 +63,7 @@ func (l *Log) Seal(offset cluster.Offset) (sealed *Sealed, err error) {
 	return sealed, nil
 }
 
-func (l *Log) seal(now view, i int) (*Sealed, error) {
+func (l *Log) seal(now view, i int, pace Pace) (*Sealed, error) {
 	s, next := now.segments[i], now.endOf(i)
 	if err := l.awaitsRepair(s, next); err != nil {
 		return nil, err
@@ -69,7 +72,7 @@ func (l *Log) seal(now view, i int) (*Sealed, error) {
 		return nil, err
 	}
 	sealed := &Sealed{First: s.base, Next: next, segment: s, edits: s.edits.Load()}
-	if err := cmp.Or(l.checker.checkEnd(now, i), l.checker.verifyGap(s, batchRange{0, now.limit(i), -1, -1}, next)); err != nil {
+	if err := cmp.Or(l.checker.checkEnd(now, i), l.checker.verifyPaced(s, batchRange{0, now.limit(i), -1, -1}, next, pace)); err != nil {
 		return nil, err
 	}
 	epochs := epochCache{entries: l.epochs.list()}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
+	"understudy/internal/platform/processor"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -34,7 +36,7 @@ func (t *Tier) copyNext(ctx context.Context, p *partition) (more bool, err error
 	if err != nil {
 		return false, err
 	}
-	sealed, err := p.log.Seal(from)
+	sealed, err := p.log.Seal(from, func(file io.ReaderAt) io.ReaderAt { return &politeReader{ctx: ctx, runner: t.Runner, file: file} })
 	if sealed == nil {
 		return false, err
 	}
@@ -83,6 +85,25 @@ func (t *Tier) copy(ctx context.Context, p *partition, sealed *commitlog.Sealed)
 	}
 	p.copying.logger.Info("segment copied to tiered storage", "first", segment.First, "last", segment.Last, "bytes", segment.Size, "id", segment.ID.String())
 	return nil
+}
+
+// politeReader leaves its processor after each step, at about 400 MB/s. Otherwise requests would wait behind it for
+// milliseconds on a small machine.
+type politeReader struct {
+	ctx    context.Context
+	runner background.Runner
+	file   io.ReaderAt
+	bytes  int // since the last pause
+}
+
+func (r *politeReader) ReadAt(into []byte, position int64) (int, error) {
+	const step = 512 << 10
+	if processor.Yield(); r.bytes >= step {
+		r.bytes = 0
+		background.Sleep(r.ctx, r.runner, time.Millisecond)
+	}
+	r.bytes += len(into)
+	return r.file.ReadAt(into, position)
 }
 
 // pacedReader applies remote.log.manager.copy.max.bytes.per.second.

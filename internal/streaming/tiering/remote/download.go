@@ -61,6 +61,7 @@ func (d *download) open(ctx context.Context) (finishLocked func() error, err err
 	}
 	return func() error {
 		o.opened, o.pieceBytes = opened, pieceBytes
+		o.aheadMax = min(1+int(d.Runner.Now().Sub(first.since).Milliseconds()), aheadMax)
 		o.split(index)
 		d.releaseLocked(first)
 		p := o.pieces[o.indexOf(first.wanted)]

@@ -21,6 +21,8 @@ type object struct {
 	opened     archive.Object // nil until the first download, and so long there is one piece
 	pieces     []*piece       // by position, and by offset
 	pieceBytes int
+	// aheadMax is a piece for each millisecond that the opening took. From a near store, more would only crowd the processors.
+	aheadMax int
 
 	transactions *transactions
 }

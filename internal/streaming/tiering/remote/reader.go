@@ -75,7 +75,7 @@ func (r *Reader) needLocked(log *commitlog.Log, span catalog.Span) *piece {
 	}
 	if !p.reached && o.opened != nil {
 		if p.reached = true; p.state != loaded {
-			p.ahead = min(4*p.ahead+1, aheadMax)
+			p.ahead = min(4*p.ahead+1, o.aheadMax)
 		}
 		r.readAheadLocked(p)
 	}
