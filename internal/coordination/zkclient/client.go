@@ -51,6 +51,8 @@ type Client struct {
 
 	// patience, watches and addresses belong to the goroutine run.
 	patience  time.Duration // added to the timeout of a handshake
+	haste     time.Duration // bounds the next attempts to connect; 0: only ConnectTimeout does
+	lastLink  *link
 	watches   watchSet
 	addresses addressBook
 	absences  atomic.Int64

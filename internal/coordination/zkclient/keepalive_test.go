@@ -217,3 +217,21 @@ func TestASilentServerIsKeptWhileNoOtherTakesTLS(t *testing.T) {
 		}
 	}
 }
+
+func TestASecondSilentServerCostsLittle(t *testing.T) {
+	longtest.Slow(t)
+	relay, limits := startRelay(t, "127.0.0.1:0", startServer(t)), make(chan time.Duration, 1)
+	connect(t, Config{
+		Servers: "a:1,b:1", SessionTimeout: 40 * time.Second, ConnectTimeout: time.Hour, SilenceTimeout: 60 * time.Millisecond, FastExpiryGrace: time.Second,
+		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
+			if deadline, _ := ctx.Deadline(); relay.frozen.Swap(false) {
+				limits <- time.Until(deadline)
+			}
+			return new(net.Dialer).DialContext(ctx, "tcp", relay.Addr().String())
+		},
+	})
+	relay.frozen.Store(true)
+	if limit := <-limits; limit > time.Minute {
+		t.Errorf("the next server may take %v", limit)
+	}
+}

@@ -2,6 +2,7 @@ package zkclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,6 +112,10 @@ func (c *Client) pause(n int) bool {
 // immediately, because the owner cannot coordinate without a session.
 func (c *Client) attach() (*link, error) {
 	c.patience = 0
+	// Other servers may have fallen silent with the last one, as in a zone. So the first round waits only briefly for connections.
+	if last := c.lastLink; last != nil && last.left.Load() && last.alternatives && c.cfg.SilenceTimeout > 0 {
+		c.haste = c.cfg.SilenceTimeout/2 + 4*last.distance
+	}
 	for rounds := 0; ; rounds++ {
 		if !c.pause(rounds) {
 			return nil, c.ctx.Err()
@@ -121,6 +126,7 @@ func (c *Client) attach() (*link, error) {
 			c.servers = append(c.servers[1:], addr)
 			l, err := c.tryServer(addr)
 			if err == nil {
+				c.lastLink, c.haste = l, 0
 				return l, nil
 			}
 			if errors.Is(err, errServerExpired) || c.ctx.Err() != nil {
@@ -138,6 +144,7 @@ func (c *Client) attach() (*link, error) {
 				c.log.Warn("zookeeper server refused the connection; trying the others", "server", addr, "err", err)
 			}
 		}
+		c.haste = 0
 		// A handshake waits for the ensemble's disks, so on slow ones it needs more time. But an ensemble that turns
 		// clients away has no quorum, and its silent servers must not hold the client when that returns.
 		if c.patience = min(2*c.patience+c.cfg.ConnectTimeout, patienceMax); turnedAway || unanswered <= len(c.servers)/2 {
@@ -221,7 +228,7 @@ func (c *Client) seen() jute.Zxid {
 // try connects to one server and makes the handshake.
 func (c *Client) try(to target, alternatives bool, timeout time.Duration) (*link, error) {
 	began := time.Now()
-	dialing, cancel := context.WithTimeout(c.ctx, timeout)
+	dialing, cancel := context.WithTimeout(c.ctx, min(timeout, cmp.Or(c.haste, timeout)))
 	defer cancel()
 	conn, err := c.cfg.dial(dialing, to)
 	if err != nil {
