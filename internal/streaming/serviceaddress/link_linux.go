@@ -98,6 +98,9 @@ func (d device) renew(ip netip.Addr, lifetime time.Duration) error {
 		wanted := &netlink.Addr{
 			IPNet: netlink.NewIPNet(ip.AsSlice()), ValidLft: int(lifetime / time.Second), Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE,
 		}
+		if ip.Is4() { // a single address has no route anyway, and ifconfig would keep the flag for the machine's own
+			wanted.Flags = 0
+		}
 		for _, a := range present {
 			if ip.Is4() && prefixOf(a).Masked() == d.prefix && a.Flags&unix.IFA_F_SECONDARY == 0 && isMachinesOwn(a) {
 				wanted.Mask, wanted.Scope, wanted.Flags = a.Mask, a.Scope, a.Flags&unix.IFA_F_NOPREFIXROUTE
