@@ -236,6 +236,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	}
 	b.server.Enable()
 	b.background.Loop(b.checkAdvertised)
+	b.background.Loop(b.forgetServiceAddress)
 	b.background.Go(b.followStatesWhileUntold)
 	b.startBalancing()
 	return nil

@@ -66,3 +66,17 @@ func (b *Broker) serviceAddressMetrics() (list []metric.Metric) {
 	}
 	return list
 }
+
+// forgetServiceAddress ends the declarations of a broker that has registered without the key. Other brokers do that, too,
+// but only while one of them has it.
+func (b *Broker) forgetServiceAddress(ctx context.Context) {
+	if b.config.ServiceAddress != nil {
+		return
+	}
+	declared, _, _ := b.registry.ServiceAddresses(ctx, false) // after an error, doctor names the znode
+	for _, a := range declared {
+		if a.Owner == b.id {
+			_ = b.registry.ForgetAddress(ctx, a)
+		}
+	}
+}
