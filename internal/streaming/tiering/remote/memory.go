@@ -1,9 +1,8 @@
 package remote
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"math/bits"
 	"net"
@@ -19,8 +18,8 @@ const (
 	bufferMin = 64 << 10
 	sendStep  = 256 << 10 // a client that has not taken so much is idle
 
-	// While other readers wait for memory, a piece stays for graceTime if its reader does not come. After idleTime it
-	// goes in any case, and under that pressure even if a response has it: its client has stopped reading.
+	// While other readers wait for memory, a piece stays for graceTime if its reader does not come, also if a slow response
+	// has to download it again. After idleTime it goes even during a write: that client has stopped reading.
 	graceTime = time.Second
 	idleTime  = 30 * time.Second
 )
@@ -64,6 +63,12 @@ func (r *Reader) startLocked(p *piece, needed bool) bool {
 	return true
 }
 
+func (r *Reader) enqueueLocked(p *piece) {
+	p.state = queued
+	r.waiting.Push(p)
+	r.startWaitingLocked()
+}
+
 func (r *Reader) startWaitingLocked() {
 	for r.waiting.Len() > 0 && r.startLocked(*r.waiting.At(0), true) {
 		r.waiting.Pop()
@@ -88,7 +93,8 @@ func (r *Reader) victimLocked(needed bool) (victim *piece) {
 		case p.state != loaded:
 		case free && p.consumed:
 			return p
-		case needed && (free && idle > graceTime || idle > idleTime) && (victim == nil || p.usedAt.Before(victim.usedAt)):
+		case !needed || idle <= graceTime || len(p.buffer.sending) > 0 && idle <= idleTime:
+		case victim == nil || cmp.Or(p.buffer.leases-victim.buffer.leases, p.usedAt.Compare(victim.usedAt)) < 0:
 			victim = p
 		}
 	}
@@ -138,62 +144,4 @@ func (r *Reader) tidy(ctx context.Context) {
 		r.startWaitingLocked()
 		r.mu.Unlock()
 	}
-}
-
-// lease is a part of a piece that a response sends. It is a commitlog.Lent.
-type lease struct {
-	r              *Reader
-	piece          *piece
-	buffer         *buffer
-	position, size int
-}
-
-var errRevoked = errors.New("the client has not read its remote records in time, and others need their memory")
-
-func (r *Reader) lendLocked(p *piece, position, size int) *lease {
-	p.buffer.leases++
-	return &lease{r, p, p.buffer, position, size}
-}
-
-func (l *lease) ReadAt(into []byte, offset int64) (int, error) {
-	l.r.mu.Lock()
-	defer l.r.mu.Unlock()
-	if l.buffer == nil || l.buffer.bytes == nil {
-		return 0, errRevoked
-	}
-	l.piece.usedAt = l.r.Runner.Now()
-	return bytes.NewReader((*l.buffer.bytes)[l.position:][:l.size]).ReadAt(into, offset)
-}
-
-// SendTo writes from the buffer itself.
-func (l *lease) SendTo(conn net.Conn) (int64, error) {
-	l.r.mu.Lock()
-	defer l.r.mu.Unlock()
-	b, sent := l.buffer, 0
-	for sent < l.size {
-		if b == nil || b.bytes == nil {
-			return int64(sent), errRevoked
-		}
-		step := (*b.bytes)[l.position+sent:][:min(sendStep, l.size-sent)]
-		l.piece.usedAt, b.sending = l.r.Runner.Now(), append(b.sending, conn)
-		l.r.mu.Unlock()
-		n, err := conn.Write(step)
-		l.r.mu.Lock()
-		b.sending = slices.DeleteFunc(b.sending, func(other net.Conn) bool { return other == conn })
-		if sent += n; err != nil {
-			return int64(sent), err
-		}
-	}
-	return int64(sent), nil
-}
-
-func (l *lease) Close() error {
-	l.r.mu.Lock()
-	defer l.r.mu.Unlock()
-	if l.buffer != nil {
-		l.buffer.leases--
-		l.buffer = nil
-		l.r.startWaitingLocked()
-	}
-	return nil
 }

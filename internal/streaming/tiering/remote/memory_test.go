@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog"
 )
 
 func TestAClientThatStopsReadingLosesItsMemory(t *testing.T) {
@@ -39,5 +41,25 @@ func TestAClientThatStopsReadingLosesItsMemory(t *testing.T) {
 	f.mu.Unlock()
 	if <-ended == nil {
 		t.Error("the response has succeeded without its memory")
+	}
+}
+
+func TestSlowResponsesKeepNoReaderWaiting(t *testing.T) {
+	f := newFixture(t, rand.New(rand.NewPCG(1, 0)), 120, false, nil) // more than the memory
+	var unsent []*commitlog.Slice
+	for i := range cluster.Offset(120) {
+		for len(unsent) == int(i) {
+			_, _, err := f.await(t.Context(), f.log, f.span(i))
+			must.NoError(t, err)
+			if slice, _ := f.Read(f.log, f.span(i), Limits{UpTo: i + 1, MinOne: true}); slice.Size() > 0 {
+				unsent = append(unsent, slice)
+			}
+		}
+	}
+	for i, slice := range unsent {
+		if data, err := slice.ReadAll(); err != nil || !bytes.Equal(data, f.batches[i]) {
+			t.Fatalf("response %d is wrong: %v", i, err)
+		}
+		must.NoError(t, slice.Close())
 	}
 }

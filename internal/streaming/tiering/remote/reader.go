@@ -69,9 +69,8 @@ func (r *Reader) needLocked(log *commitlog.Log, span catalog.Span) *piece {
 	p := o.pieces[o.indexOf(span.From)]
 	p.usedAt, p.consumed = o.usedAt, false
 	if p.state == absent && (p.failure == nil || o.usedAt.Sub(p.since) >= retryPause) {
-		p.state, p.wanted = queued, span.From
-		r.waiting.Push(p)
-		r.startWaitingLocked()
+		p.wanted = span.From
+		r.enqueueLocked(p)
 	}
 	if !p.reached && o.opened != nil {
 		if p.reached = true; p.state != loaded {
