@@ -99,7 +99,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Tiered storage fails for {{ $value }} replicas on {{ $labels.instance }}"
-          action: "understudy doctor names the cause. The disks fill while segments cannot be copied."
+          action: "understudy doctor or the log of the broker names the cause. The disks fill while segments cannot be copied."
       - alert: CoordinatorWithoutState
         expr: understudy_coordinator_damage_found_total > understudy_coordinator_damage_repaired_total
         for: 5m

@@ -56,7 +56,7 @@ tests:
           - exp_labels: {severity: ticket, instance: a}
             exp_annotations:
               summary: "Tiered storage fails for 3 replicas on a"
-              action: "understudy doctor names the cause. The disks fill while segments cannot be copied."
+              action: "understudy doctor or the log of the broker names the cause. The disks fill while segments cannot be copied."
       - eval_time: 6m
         alertname: CoordinatorWithoutState
         exp_alerts:

@@ -405,3 +405,13 @@ func TestCompactionWaitsForRemoteRecords(t *testing.T) {
 	c.brokers[1].logs.Compact()
 	c.expect(0, 20)
 }
+
+func TestTruncatedRemoteRecordsAreReported(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, nil)
+	c.produce(0, 0, 20)
+	c.awaitLocalStart(0, 20)
+	must.NoError(t, c.log(1, 0).BeforeTruncation(7, 20, 1))
+	if got := c.log(1, 0).Truncations(); len(got) != 1 || !got[0].Remote || got[0].From != 7 || got[0].End != 20 {
+		t.Errorf("truncations: %+v", got)
+	}
+}

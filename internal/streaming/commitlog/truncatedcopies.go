@@ -33,6 +33,7 @@ type Truncation struct {
 	From, End cluster.Offset // End is exclusive
 	Committed cluster.Offset // the replica knew that the records below it were committed
 	Unproven  bool           // nothing shows that the records were not committed
+	Remote    bool           // they are in tiered storage, so there is no folder
 	TimeMs    int64
 	Path      string // of the folder; "" if there is none
 	Obstacle  string // why the copy cannot be made; the log then still has the records
@@ -137,7 +138,12 @@ func parseTruncation(path string) (t Truncation, ok bool) {
 // them are or may be committed, it copies all of them to a folder, and logs that. After an error, the caller
 // must not truncate. It also copies records from before the start, but there only a lack of room is an error,
 // unless the disk is full and they are past retention. The caller excludes appends.
-func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch cluster.LeaderEpoch) error {
+func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch cluster.LeaderEpoch) (err error) {
+	defer func() {
+		if err == nil {
+			l.noteRemoteLoss(from)
+		}
+	}()
 	t := Truncation{From: max(from, l.LocalStartOffset()), End: l.EndOffset(), Committed: committed, TimeMs: l.location.nowMs()}
 	if t.From >= t.End {
 		return nil

@@ -227,3 +227,13 @@ func (l *Log) StartAfterRemote(logStart cluster.Offset, b Beginning) error {
 	w.recoverFrom(b.next)
 	return nil
 }
+
+// noteRemoteLoss reports the remote records that a truncation is about to cut off from the log.
+func (l *Log) noteRemoteLoss(from cluster.Offset) {
+	now, at := l.published.view(), l.location
+	if from = max(from, now.logStart); from < now.start {
+		l.removed.add(Truncation{From: from, End: now.start, Committed: now.start, Remote: true, TimeMs: at.nowMs()})
+		at.dir().Logger.Error("committed records are truncated; tiered storage keeps them until their retention ends",
+			"topic", at.tp.Topic, "partition", at.tp.Partition, "from", from, "to", now.start)
+	}
+}

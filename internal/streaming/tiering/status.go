@@ -31,6 +31,9 @@ func (t *Tier) noteRead(log *commitlog.Log, err error) {
 	if p == nil {
 		return
 	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("the store has not answered in time: %w", err)
+	}
 	if p.recentReadFailure(now); note(&p.readFailure, err, now) {
 		t.Logger.Error("cannot read from tiered storage", "topic", p.id.Topic, "partition", p.id.Index, "error", err)
 	}

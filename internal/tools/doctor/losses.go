@@ -134,6 +134,11 @@ func checkTruncations(s *admin.ClusterState) Findings {
 						"If the replica moves away, the folder goes into one that ends with -stray. "+
 						dumpRemedy,
 					dumpCommand(path))
+			case t.Remote:
+				lost(fmt.Sprintf("Acknowledged records of %s are lost: broker %d removed %s at %s, because the leader lacks them.",
+					name, f.Broker, offsetsText(t), admin.TimeText(at)),
+					"Tiered storage keeps them until their retention ends, in the objects from before that time whose names begin with "+
+						"these offsets. Download those that end with .log. Without compression and encryption, kafka-dump-log reads them.")
 			case s.At.Sub(at) > journal.Recent:
 			case t.From < t.Committed:
 				lost(fmt.Sprintf("Acknowledged records of %s are or may be lost: broker %d began to lead at %s without %s.",
@@ -240,9 +245,13 @@ func checkFolders(s *admin.ClusterState) Findings {
 		name := fmt.Sprintf("%s-%d", f.Topic, f.Partition)
 		switch assigned := slices.Contains(replicas[name], f.Broker); {
 		case assigned && f.OtherID != "":
+			adopt := "brokers of the topic, delete the file partition.metadata in all its folders"
+			if f.Tier != nil { // the remote segments are listed under the folder's id
+				adopt = "brokers, write the folder's id as topic_id into the znode /brokers/topics/" + f.Topic
+			}
 			found.add(Critical, fmt.Sprintf("Broker %d does not serve %s: the topic has the id %s, but the records in %s have the id %s.", f.Broker, name, ids[f.Topic], f.Path, f.OtherID),
 				"The topic was created again, or ZooKeeper was restored. To serve the folder's records, if no replica has others: stop all "+
-					"brokers of the topic, delete the file partition.metadata in all its folders, start the brokers, and set the offsets of "+
+					adopt+", start the brokers, and set the offsets of "+
 					"its groups again. If the records are of a deleted topic, stop the broker, move the folder away, and start the broker.")
 		case assigned, s.MayHide(f.Topic):
 		case f.OnlyCopy, f.OtherID == "" && f.Size > 0 && (lostByElection(s, &f, s.At) || electedWithout(s, &f)):

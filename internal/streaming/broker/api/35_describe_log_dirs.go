@@ -136,7 +136,7 @@ func (h *partitionHandlers) addStrays(answer *kmsg.DescribeLogDirsResponseDir) {
 func encodeTruncations(log *commitlog.Log) []byte {
 	var all []cluster.Truncation
 	for _, t := range log.Truncations() {
-		one := cluster.Truncation{From: t.From, End: t.End, Committed: t.Committed, TimeMs: t.TimeMs, Path: t.Path, Obstacle: t.Obstacle}
+		one := cluster.Truncation{From: t.From, End: t.End, Committed: t.Committed, TimeMs: t.TimeMs, Path: t.Path, Obstacle: t.Obstacle, Remote: t.Remote}
 		if !t.Permanent() {
 			one.Path, one.DoubtfulPath = "", t.Path
 		}

@@ -19,8 +19,8 @@ type Copies struct {
 	others   []Copy     // begun, or being deleted
 	byID     map[SegmentID]Copy
 
-	longest   int64          // no finished copy has more offsets
-	deletedTo cluster.Offset // the end of the last finished copy whose deletion has begun
+	longest int64    // no finished copy has more offsets
+	deleted *Segment // the last finished copy whose deletion has begun
 }
 
 // Copy is a segment with its state.
@@ -70,7 +70,9 @@ func (c *Copies) remove(one Copy) {
 	at := slices.Index(c.finished, one.Segment) // usually the first, so the earlier ones move
 	copy(c.finished[1:], c.finished[:at])
 	c.finished[0], c.finished = nil, c.finished[1:]
-	c.deletedTo = max(c.deletedTo, one.Next())
+	if c.deleted == nil || one.Last >= c.deleted.Last {
+		c.deleted = one.Segment
+	}
 }
 
 // after returns the index of the first finished copy that begins after an offset.

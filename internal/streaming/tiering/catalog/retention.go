@@ -31,11 +31,7 @@ func (c *Copies) Start(l Lineage, r Retention) cluster.Offset {
 		}
 	}
 	size += r.LocalBytesFrom(uncopied)
-	first := l.LocalStart
-	if len(c.finished) > 0 {
-		first = min(first, cluster.Offset(c.finished[0].First))
-	}
-	start := max(l.Start, min(c.deletedTo, first)) // this replica has missed a deletion
+	start := max(l.Start, c.deletedBelow(l))
 	for _, span := range spans {
 		if span.Whole() {
 			size -= int64(span.Segment.Size)
@@ -46,6 +42,22 @@ func (c *Copies) Start(l Lineage, r Retention) cluster.Offset {
 		start = span.Next
 	}
 	return start
+}
+
+// deletedBelow returns a start that a replica has missed, if an earlier leader has deleted the copies of its records.
+func (c *Copies) deletedBelow(l Lineage) cluster.Offset {
+	if c.deleted == nil {
+		return 0
+	}
+	below := min(c.deleted.Next(), l.LocalStart)
+	if len(c.finished) > 0 {
+		below = min(below, cluster.Offset(c.finished[0].First))
+	}
+	last := c.deleted.Next() - 1
+	if epoch := l.EpochAt(last); epoch != cluster.NoLeaderEpoch && epoch != c.deleted.EpochAt(last) {
+		return 0
+	}
+	return below
 }
 
 // abandonedMs is the age from which a copy that has not finished never will.

@@ -80,4 +80,8 @@ func TestOnlyARecordedDeletionExplainsAMissingBeginning(t *testing.T) {
 	if start := copies.Start(lineage, unlimited); start != 100 {
 		t.Errorf("the log starts at %d, want 100", start)
 	}
+	lineage.Epochs[0].Epoch = 7
+	if start := copies.Start(lineage, unlimited); start != 0 {
+		t.Errorf("the deletion of other records has moved the start to %d", start)
+	}
 }
