@@ -127,7 +127,9 @@ func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) er
 		if err := l.flush(false); err != nil {
 			return err
 		}
-		if err := l.pinStart(); err != nil {
+		// A roll does not fsync its snapshot, and no earlier one will be left.
+		snapshot := l.location.filePath(offsetName(now.segments[count].base, snapshotSuffix))
+		if err := cmp.Or(syncPath(l.location.files.fs, snapshot), l.pinStart()); err != nil {
 			return l.location.failUnlessFull(err)
 		}
 	}

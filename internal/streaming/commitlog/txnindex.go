@@ -187,7 +187,11 @@ func (s *segment) syncTxnIndex() error {
 	if !s.hasTxnIndex.Load() {
 		return nil
 	}
-	file, err := s.files.fs.OpenFile(s.txnIndexPath())
+	return syncPath(s.files.fs, s.txnIndexPath())
+}
+
+func syncPath(fsys vfs.FS, path string) error {
+	file, err := fsys.OpenFile(path)
 	if err != nil {
 		return err
 	}
