@@ -89,10 +89,14 @@ func (t *Tier) awaitView(ctx context.Context, log *commitlog.Log, look func(*cat
 func (t *Tier) Search(ctx context.Context, log *commitlog.Log, timestampMs int64, largest bool) (found commitlog.TimestampOffset, ok bool, err error) {
 	for from := log.StartOffset(); !ok && err == nil; {
 		var span catalog.Span
+		var doubtful bool
 		err = t.awaitView(ctx, log, func(copies *catalog.Copies, lineage catalog.Lineage) {
-			span = copies.ByTime(lineage, from, timestampMs, largest)
+			span, doubtful = copies.ByTime(lineage, from, timestampMs, largest)
 		})
-		if span.Segment == nil {
+		if doubtful { // also while a new leader of the metadata shows only a part of it
+			err = fmt.Errorf("%s lists no copy of some records that a search by time needs", feed.Topic)
+		}
+		if span.Segment == nil || doubtful {
 			break
 		}
 		wanted := timestampMs

@@ -119,15 +119,20 @@ func (c *Copies) LostEpochs(l Lineage) (lost []cluster.EpochStart) {
 }
 
 // ByTime returns the first span between an offset and the local start that may have a record from a time on. With largest, it
-// is the one with the latest time among those. Its Segment is nil if there is none.
-func (c *Copies) ByTime(l Lineage, from cluster.Offset, timestampMs int64, largest bool) (found Span) {
-	for span := range c.Spans(l, max(from, l.Start)) {
-		if span.From >= l.LocalStart || found.Segment != nil && !largest {
+// is the one with the latest time among those. Its Segment is nil if there is none. doubtful says that the record may be in
+// a gap instead, right before that span or the local start.
+func (c *Copies) ByTime(l Lineage, from cluster.Offset, timestampMs int64, largest bool) (found Span, doubtful bool) {
+	next := max(from, l.Start)
+	for span := range c.Spans(l, next) {
+		if span.From >= l.LocalStart {
 			break
 		}
 		if span.Segment.MaxTimestamp >= timestampMs {
-			found, timestampMs = span, span.Segment.MaxTimestamp+1
+			if found, timestampMs = span, span.Segment.MaxTimestamp+1; !largest {
+				return found, span.From > next
+			}
 		}
+		next = span.Next
 	}
-	return found
+	return found, next < l.LocalStart
 }

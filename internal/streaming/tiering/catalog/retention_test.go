@@ -85,3 +85,15 @@ func TestOnlyARecordedDeletionExplainsAMissingBeginning(t *testing.T) {
 		t.Errorf("the deletion of other records has moved the start to %d", start)
 	}
 }
+
+func TestASearchByTimeSkipsNoGap(t *testing.T) {
+	var copies Copies
+	finish(&copies, 100, 200, Epoch{0, 100})
+	finish(&copies, 200, 300, Epoch{0, 200})
+	lineage := Lineage{Epochs: []cluster.EpochStart{{}}, LocalStart: 400, End: 400}
+	for timestampMs, want := range map[int64]bool{50: true, 250: false, 350: true} {
+		if _, doubtful := copies.ByTime(lineage, 0, timestampMs, false); doubtful != want {
+			t.Errorf("time %d is doubtful: %v", timestampMs, doubtful)
+		}
+	}
+}
