@@ -38,7 +38,7 @@ func (w *writer) filesShowStart() bool {
 	return !w.remote.exists.Load() && !w.location.config.Load().Tiered
 }
 
-// announceStart checkpoints the start of a log that is about to begin anew. Otherwise a later process would take the offsets
+// announceStart checkpoints the start of a log before a full truncation. Otherwise a later process would take the offsets
 // before it for remote records, of the epochs that the old log had.
 func (w *writer) announceStart(start cluster.Offset) error {
 	if w.filesShowStart() {

@@ -73,9 +73,9 @@ type Tier struct {
 
 	// Local retention has workers of its own, so that it makes room while the store hangs. So have deletions, which can
 	// wait long for a follower.
-	storeWork, deleteWork, diskWork pool
-	loaded                          queue.Signal
-	creation                        atomic.Pointer[failure] // of __remote_log_metadata
+	copyWork, deleteWork, diskWork pool
+	loaded                         queue.Signal
+	creation                       atomic.Pointer[failure] // of __remote_log_metadata
 
 	mu         sync.Mutex
 	partitions map[*commitlog.Log]*partition
@@ -104,7 +104,7 @@ func New(config Config, b Broker) *Tier {
 	t := &Tier{
 		Broker: b, config: config, started: b.Runner.Now(), loaded: queue.NewSignal(), partitions: map[*commitlog.Log]*partition{},
 		copyRate: quota.NewRate(quotaSamples, time.Second), fetchRate: quota.NewRate(quotaSamples, time.Second),
-		storeWork:  pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
+		copyWork:   pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
 		deleteWork: pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
 		diskWork:   pool{runner: b.Runner, interval: config.Interval, free: diskWorkers},
 	}
@@ -230,7 +230,7 @@ func (t *Tier) schedule(all []*partition) {
 		}
 		t.diskWork.offer(&p.trimming)
 		if t.Replicas.Leads(p.log) {
-			t.storeWork.offer(&p.copying)
+			t.copyWork.offer(&p.copying)
 			t.deleteWork.offer(&p.expiring)
 		}
 	}

@@ -169,7 +169,7 @@ func (f *Feed) take(s *shard, from cluster.Offset, got *kmsg.FetchResponseTopicP
 	return ok
 }
 
-// reload starts a shard anew, because its partition has lost records. Otherwise this broker would delete local segments whose
+// reload resets a shard, because its partition has lost records. Otherwise this broker would delete local segments whose
 // copies no later process can find.
 func (f *Feed) reload(ctx context.Context, connection peers.Connection, s *shard, part *kmsg.FetchRequestTopicPartition) error {
 	const earliest = -2

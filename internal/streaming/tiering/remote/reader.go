@@ -104,7 +104,7 @@ func (r *Reader) readAheadLocked(from *piece) {
 		}
 		p := o.pieces[at]
 		p.ahead, p.reached, p.consumed, p.usedAt = from.ahead, false, false, from.usedAt
-		if left--; o.opened == nil { // it stands for all pieces of its segment
+		if left--; o.opened == nil { // the segment is not split yet, so count all its pieces
 			left -= int(o.segment.Size) / r.pieceBytes(0)
 		}
 		if !start(p) {
