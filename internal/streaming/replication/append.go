@@ -261,10 +261,24 @@ func (op *appendOp) finish() {
 		return
 	}
 	op.m.wheel.remove(&op.entry)
+	op.answerOrHold()
+}
+
+// answerOrHold lets an acknowledgement wait for the confirmation after a pause. A refusal would gain nothing by that.
+func (op *appendOp) answerOrHold() {
 	r := &op.m.right
-	if r.detectPause(); !r.unconfirmed() || !r.afterPause(op.request.Origin, op.answer) {
+	if r.detectPause(); !r.unconfirmed() || !op.storedAny() || !r.afterPause(op.request.Origin, op.answerOrHold) {
 		op.answer()
 	}
+}
+
+func (op *appendOp) storedAny() bool {
+	for i, h := range op.hosts {
+		if op.results[i].Err == nil && h.log.Failed() == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // answer checks the right to lead at this time: a broker that may have been replaced acknowledges nothing, even if the

@@ -22,6 +22,7 @@ func (m *Manager) LogDirFailed(dir string) {
 		h.mu.Unlock()
 	}
 	effects.run()
+	m.right.release()
 	m.logger.Error("partitions offline", "dir", dir, "partitions", len(offline))
 	m.control.Lock() // coordinators learn of role changes in order
 	defer m.control.Unlock()

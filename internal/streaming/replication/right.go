@@ -80,7 +80,7 @@ func (r *leadershipRight) afterPause(origin commitlog.Origin, answer func()) (ta
 	return taken
 }
 
-// release sends the answers that have waited.
+// release calls the answers that have waited. They may wait again.
 func (r *leadershipRight) release() {
 	r.mu.Lock()
 	held := r.held

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
@@ -154,6 +155,25 @@ func TestAPauseOnlyDelaysProducers(t *testing.T) {
 		if err := errors.Join(c.await(unseen).Err, c.await(awaited).Err); err != nil || !slices.Equal(c.values(1, t0), []string{"a", "b"}) {
 			t.Errorf("the session expires: %v; %v, and the log has %q", expires, err, c.values(1, t0))
 		}
+	}
+}
+
+func TestAFailedDiskDoesNotWaitForTheEndOfAPause(t *testing.T) {
+	c := newTestCluster(t, 2, func(config *Config) {
+		config.PauseLimit = time.Hour
+		config.ConfirmSession = func(context.Context) error { return errors.New("not now") }
+	})
+	c.elect(t0, 1, ids(1, 2))
+	c.mustProduce(1, t0, "a")
+	c.kill(2)
+	waiting := c.produce(1, t0, AcksAll, "b")
+	m := c.brokers[1].manager
+	for m.MayLead(t0) {
+		m.right.lastTick.Add(-int64(2 * time.Hour))
+	}
+	m.LogDirFailed(m.config.Logs.Get(t0).Dir())
+	if result := c.await(waiting); !errors.Is(result.Err, kerr.KafkaStorageError) {
+		t.Errorf("the producer is answered %v", result.Err)
 	}
 }
 
