@@ -39,13 +39,14 @@ type Connection struct {
 	Properties map[string]string
 	ZooKeeper  map[string]string // the properties for the connections to its ensemble
 	Profile    string            // the absolute path of the file that has all this, or ""
+	unnamed    bool              // the user has named no cluster
 }
 
 // ConnectionTo returns how to reach a cluster. It is given by addresses, or by a file with client
 // properties, among them bootstrap.servers. A profile is such a file in the user's configuration folder.
 func ConnectionTo(cluster string) (Connection, error) {
 	if cluster == "" {
-		cluster = "127.0.0.1:9092"
+		return Connection{Servers: "127.0.0.1:9092", ZooKeeper: map[string]string{}, unnamed: true}, nil
 	}
 	path := cluster
 	if _, err := os.Stat(path); err != nil {
@@ -72,7 +73,7 @@ func ConnectionTo(cluster string) (Connection, error) {
 	if err != nil {
 		return Connection{}, err
 	}
-	to := Connection{properties["bootstrap.servers"], properties, map[string]string{}, profile}
+	to := Connection{Servers: properties["bootstrap.servers"], Properties: properties, ZooKeeper: map[string]string{}, Profile: profile}
 	delete(properties, "bootstrap.servers")
 	for name, value := range properties {
 		if config.IsZooKeeperClientKey(name) {
@@ -148,6 +149,9 @@ func (c Connection) Connect(warnings io.Writer, more ...kgo.Opt) (*Client, error
 		requests.Close()
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
 			return nil, fmt.Errorf("the broker at %s refuses the login: %w", c.Servers, err)
+		}
+		if c.unnamed {
+			err = fmt.Errorf("%w; name another cluster with --cluster or UNDERSTUDY_CLUSTER", err)
 		}
 		return nil, fmt.Errorf("%w at %s: %w", ErrNoBroker, c.Servers, err)
 	}

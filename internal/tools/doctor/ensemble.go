@@ -63,7 +63,8 @@ func CheckEnsemble(members []admin.MemberState) Findings {
 		found.add(Warning, "Coordinators that do not serve: "+admin.Some(missing)+".", "These run, and their log says what they wait for: "+
 			admin.Some(idle)+". They may be cut off, have a disk that hangs, or have the data of another ensemble. Start any others.")
 	default:
-		found.add(Warning, "Coordinators that do not serve: "+admin.Some(missing)+".", "Start them. Without a majority, no partition can get a new leader.")
+		found.add(Warning, "Coordinators that do not serve: "+admin.Some(missing)+".",
+			"Start them. One with a new disk first needs its folder and its file myid. Without a majority, no partition can get a new leader.")
 	}
 	if len(refusing) > 0 {
 		found.add(Critical, fmt.Sprintf("These coordinators run, but TLS with them fails: %s. The last error is %q.", admin.Some(refusing), reason),
