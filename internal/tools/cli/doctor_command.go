@@ -141,23 +141,16 @@ func PrintFindings(out io.Writer, found doctor.Findings, healthy string) error {
 	return err
 }
 
-// folded counts the findings of one kind in the first of them. Each loss of records stays, with its own remedy.
+// folded counts the findings of one kind in the first of them. A few grave ones stay apart, each with its own remedy.
 func folded(found doctor.Findings) (left doctor.Findings) {
-	stays := func(one doctor.Finding) bool {
-		return one.Severity == doctor.Critical || one.Kind == doctor.RecordsLost || one.Kind == doctor.BrokerDown
-	}
-	more := map[doctor.Finding]int{}
+	const apartMax = 3
 	for _, group := range found.Grouped() {
-		more[group.Finding] = group.More
-	}
-	for _, one := range found {
-		count, first := more[one]
-		if count > 0 && !stays(one) {
-			one.Problem += fmt.Sprintf(" And %d more like this, which doctor -o json lists.", count)
+		grave := group.Severity == doctor.Critical || group.Kind == doctor.RecordsLost || group.Kind == doctor.BrokerDown
+		if group.More >= apartMax || group.More > 0 && !grave {
+			group.Problem += fmt.Sprintf(" And %d more like this, which doctor -o json lists.", group.More)
+			group.Others = nil
 		}
-		if first || stays(one) {
-			left = append(left, one)
-		}
+		left = append(append(left, group.Finding), group.Others...)
 	}
 	return left
 }

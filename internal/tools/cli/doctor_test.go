@@ -2,6 +2,8 @@ package cli
 
 import (
 	"bytes"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,5 +31,18 @@ func TestFindingsOfOneKindAreCounted(t *testing.T) {
 	left := folded(doctor.CheckGroups(&admin.ClusterState{}, readers).Sorted())
 	if len(left) != 2 || !strings.Contains(left[0].Problem, "group z") || !strings.Contains(left[1].Problem, "And 24 more") {
 		t.Errorf("%+v", left)
+	}
+}
+
+func TestManyLossesAreCounted(t *testing.T) {
+	var found doctor.Findings
+	for i := range 30 {
+		found = append(found, doctor.Finding{Severity: doctor.Warning, Kind: doctor.RecordsLost, Problem: fmt.Sprintf("Records of t-%d are lost.", i)})
+	}
+	if left := folded(found); len(left) != 1 || !strings.Contains(left[0].Problem, "And 29 more") {
+		t.Errorf("30 losses: %v", left)
+	}
+	if left := folded(found[:3]); !slices.Equal(left, found[:3]) {
+		t.Errorf("3 losses: %v", left)
 	}
 }

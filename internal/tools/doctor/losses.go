@@ -57,7 +57,7 @@ func checkElections(s *admin.ClusterState) Findings {
 			"it may have the only copy of acknowledged records of %s.", admin.TimeText(a.wave.At), a.broker, admin.Some(missed[a])),
 			"Start it with its own disk, unless it has been in sync since. "+keptRecords).Kind = RecordsLost
 	}
-	return found.limited()
+	return found
 }
 
 // MissedElections returns the partitions whose elections could not ask a broker, which has not returned to them.
@@ -157,7 +157,7 @@ func checkTruncations(s *admin.ClusterState) Findings {
 			}
 		}
 	}
-	found = append(found, checkStrays(s)...).limited()
+	found = append(found, checkStrays(s)...)
 	if len(uncommitted) > 0 {
 		// A replica learns late what is committed, so after a loss it cannot exclude acks=all either.
 		found.add(Note, "Records that a new leader did not have are gone: "+admin.Some(uncommitted)+".",

@@ -187,6 +187,9 @@ func checkLeaders(s *admin.ClusterState, g *partitionGroups) Findings {
 		}
 		p := partitions[at]
 		f.LastResort = fmt.Sprintf("Only if these disks are lost, or have lost records in a power failure: this elects a leader of %v that may lack acknowledged records.", p)
+		if len(partitions) > 1 {
+			f.LastResort += " If that holds for every partition without a leader, give --all-topic-partitions in place of --topic and --partition."
+		}
 		f.LastResortCommand = fmt.Sprintf("%s --election-type unclean --topic %s --partition %d",
 			tool(s, "kafka-leader-election"), shellWord(p.Topic), p.Partition)
 	}
