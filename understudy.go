@@ -288,9 +288,12 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 	if values["remote.log.storage.system.enable"] != "" && values[metadataReplicas] == "" {
 		values[metadataReplicas] = replicas
 	}
-	settings, _, err := config.ParseBroker(values, false)
+	settings, warnings, err := config.ParseBroker(values, false)
 	if err != nil {
 		return broker.Config{}, err
+	}
+	if id == 1 { // all have the same
+		config.Warn(c.config.Logger, warnings)
 	}
 	made := broker.Config{
 		Broker: settings, SessionFile: filepath.Join(dir, "zookeeper-session"),

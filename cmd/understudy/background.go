@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -20,6 +21,9 @@ import (
 
 	"understudy/internal/tools/cli/tools"
 )
+
+// configurationWarning finds the lines of config.Warn, as text or JSON.
+var configurationWarning = regexp.MustCompile(`.*WARN\W+msg\W+configuration\W+key.*\n`)
 
 // startInBackground runs this command line again as a process of its own, and passes its ready line on. That process
 // inherits no terminal and no pipe: a CI system would wait for them to close.
@@ -41,14 +45,19 @@ func startInBackground(ctx context.Context, out io.Writer, data string, timeout 
 	server := exec.Command(program, append(args, "--background=false")...)
 	server.Stderr, server.SysProcAttr = log, detached()
 	line, err := awaitReady(ctx, server, timeout)
+	written, _ := io.ReadAll(io.NewSectionReader(log, earlier, 16<<20)) // without it, an error still names the log
+	for _, warning := range configurationWarning.FindAll(written, -1) {
+		_, _ = os.Stderr.Write(warning) // the log has it, too
+	}
 	if err == nil {
 		_, err = io.WriteString(out, line)
 		return err
 	}
-	written, _ := io.ReadAll(io.NewSectionReader(log, earlier, 16<<20)) // without it, the error still names the log
 	if _, cause, found := strings.Cut("\n"+string(written), "\nunderstudy: "); found {
 		cause, _, _ = strings.Cut(cause, "\n")
 		err = errors.New(cause)
+	} else if _, unwritable := fmt.Fprintln(log, "understudy:", err); unwritable != nil { // so the server could not tell
+		err = unwritable
 	}
 	return fmt.Errorf("the start has failed: %w (its log is %s)", err, log.Name())
 }

@@ -33,6 +33,7 @@ func TestBackgroundStartAndStop(t *testing.T) {
 		{"! " + start + "127.0.0.1:0 --data other --override num.partitions=many", "num.partitions"},
 		{"! " + start + "127.0.0.1:0 --data other --timeout 1ns", "did not serve within"},
 		{"understudy stop --data other", "No cluster runs"},
+		{start + "127.0.0.1:0 --data other --override num.partition=3 2>&1 && understudy stop --data other", "did you mean num.partitions?"},
 		{"! understudy stop --data mistyped", "give the --data"},
 		{"! understudy stop --data understudy-data/broker-1/log", "single broker"},
 		{"understudy stop && understudy stop", "No cluster runs"},
@@ -41,5 +42,13 @@ func TestBackgroundStartAndStop(t *testing.T) {
 		if got := sh.run(step[0] + " 2>&1"); !strings.Contains(got, step[1]) {
 			t.Errorf("%s\ngot %q, want %q", step[0], got, step[1])
 		}
+	}
+}
+
+func TestBackgroundStartWithoutRoomForItsLog(t *testing.T) {
+	longtest.Slow(t)
+	got := newShell(t, "").run("(ulimit -f 0; ! understudy start --background --page=false --zookeeper 127.0.0.1:0 --kafka 127.0.0.1:0 2>&1) | cat")
+	if !strings.Contains(got, "file too large") {
+		t.Errorf("the cause is missing in %q", got)
 	}
 }

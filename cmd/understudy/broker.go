@@ -41,7 +41,7 @@ func runBroker(ctx context.Context, options configured) error {
 	if err != nil {
 		return err
 	}
-	warn(logger, warnings)
+	config.Warn(logger, warnings)
 	if err := checkUnitFolders("log.dirs", settings.LogDirs, logger); err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 
@@ -24,17 +23,6 @@ func (c *configured) register(cmd *cobra.Command, file string) {
 	cmd.Flags().StringVar(&c.file, "config", "", file)
 	cmd.Flags().StringArrayVar(&c.overrides, "override", nil, "key=value, replaces the value in the file; can be repeated")
 	cmd.Flags().BoolVar(&c.strict, "strict", false, "an unknown key is an error")
-}
-
-// warn logs each warning about the configuration.
-func warn(logger *slog.Logger, warnings []config.Warning) {
-	for _, warning := range warnings {
-		details := []any{"key", warning.Key}
-		if warning.Value != "" {
-			details = append(details, "value", warning.Value)
-		}
-		logger.Warn("configuration", append(details, "effect", warning.Message)...)
-	}
 }
 
 // memberToReplace reads the configuration for a command that replaces a coordinator's data. An unknown key in

@@ -63,7 +63,7 @@ func runContainer(ctx context.Context, role string, log logging) error {
 	} else {
 		writeClientFiles(plan.ClientFiles, logger)
 	}
-	warn(logger, plan.Warnings)
+	config.Warn(logger, plan.Warnings)
 	var broker *config.Broker
 	var member *config.Zoo
 	var unused []config.Warning
@@ -75,13 +75,13 @@ func runContainer(ctx context.Context, role string, log logging) error {
 		if broker.ZooKeeperTLS != nil {
 			broker.ZooKeeperTLS.Keys.KeyPEM = plan.EnsembleKey
 		}
-		warn(logger, unused)
+		config.Warn(logger, unused)
 	}
 	if plan.Member != nil {
 		if member, unused, err = config.ParseZoo(plan.Member, false); err != nil {
 			return err
 		}
-		warn(logger, unused)
+		config.Warn(logger, unused)
 	}
 	switch {
 	case member == nil:

@@ -41,7 +41,7 @@ func runCoordinator(ctx context.Context, options configured) error {
 	if err != nil {
 		return err
 	}
-	warn(logger, warnings)
+	config.Warn(logger, warnings)
 	if err := checkUnitFolders("dataDir", []string{settings.DataDir}, logger); err != nil {
 		return err
 	}

@@ -255,7 +255,7 @@ func (s *stage) killLeader(ctx context.Context, kill int) (trial.Outcome, error)
 		name += ", leader and controller"
 		role = " and the controller"
 	}
-	s.say("kill -9 broker %d, the leader of %d partitions%s", victim, len(partitions), role)
+	s.say("kill -9 broker %d, the leader of %d partitions of the topic%s", victim, len(partitions), role)
 	outcome, err := s.Strike(bounded, name, node, partitions, trial.Kill(node))
 	if err != nil {
 		return outcome, err

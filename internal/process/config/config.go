@@ -16,6 +16,7 @@ package config
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 )
@@ -152,6 +153,17 @@ type Warning struct {
 
 func (w Warning) String() string {
 	return Problem{Key: w.Key, Value: w.Value, Reason: w.Message}.String()
+}
+
+// Warn logs the warnings about a configuration.
+func Warn(logger *slog.Logger, warnings []Warning) {
+	for _, warning := range warnings {
+		details := []any{"key", warning.Key}
+		if warning.Value != "" {
+			details = append(details, "value", warning.Value)
+		}
+		logger.Warn("configuration", append(details, "effect", warning.Message)...)
+	}
 }
 
 // IsBrokerKey reports whether Kafka's brokers know a key.
