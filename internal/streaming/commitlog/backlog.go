@@ -12,6 +12,9 @@ const (
 	// syncsTogether is how many logs are fsynced at the same time. They share the commit of the file system's
 	// journal, and the flush of the disk's cache. More would only lengthen the queue that other writes wait in.
 	syncsTogether = 32
+	// takeTime is about how long the fsyncs of a round that run together may last. On ext4, appends wait for a commit of
+	// the journal, and that waits for all of them.
+	takeTime = 50 * time.Millisecond
 
 	// An fsync of so many bytes counts like that of another log.
 	bytesLikeALog = 128 << 10
@@ -42,13 +45,14 @@ type backlog struct {
 	syncing []*unsynced
 	bulk    int64 // of waiting and syncing
 
-	roundLogs int // at the start of the round; 0 if it must not rest
+	roundLogs int // at the start of the round; 0 if it is in a hurry
 	restUntil time.Time
 
-	cost   time.Duration // of a small fsync, when many run together
-	rate   float64       // bytes fsynced per second
-	wakeAt time.Time     // when take has more; zero: never
-	ended  time.Time     // the last fsync
+	cost     time.Duration // of a small fsync, when many run together
+	lastCost time.Duration // the same in the last take
+	rate     float64       // bytes fsynced per second
+	wakeAt   time.Time     // when take has more; zero: never
+	ended    time.Time     // the last fsync
 }
 
 // unsynced is what a log has appended since its last fsync began.
@@ -112,6 +116,14 @@ func (b *backlog) presses(u *unsynced) bool {
 	return u.bulk() > 0 && float64(b.bulk) >= b.bulkLimit()/2
 }
 
+// width returns how many logs of the round are fsynced together.
+func (b *backlog) width() int {
+	if b.roundLogs == 0 || b.lastCost*syncsTogether <= takeTime {
+		return syncsTogether
+	}
+	return max(int(takeTime/b.lastCost), 2)
+}
+
 // take returns the logs to fsync now. The caller calls synced for each, and then measured. If there are none,
 // wakeAt says when to ask again.
 func (b *backlog) take(now time.Time) []*unsynced {
@@ -125,12 +137,12 @@ func (b *backlog) take(now time.Time) []*unsynced {
 	if oldest.inRound {
 		b.wakeAt = b.restUntil
 	}
-	rests := now.Before(b.restUntil)
+	rests, width := now.Before(b.restUntil), b.width()
 	urgent, regular := 0, 0 // neither kind can starve the other
 	b.waiting = slices.DeleteFunc(b.waiting, func(u *unsynced) bool {
 		timed := !u.deadline.IsZero()
 		switch {
-		case u.inRound && !rests && regular < syncsTogether:
+		case u.inRound && !rests && regular < width:
 			regular++
 		case urgent < syncsTogether && (timed && !now.Before(u.deadline) || b.presses(u)):
 			urgent++
@@ -163,7 +175,8 @@ func (b *backlog) measured(taken []*unsynced, began, now time.Time) {
 			logs++
 		}
 	}
-	cost := min(now.Sub(began)/time.Duration(int64(len(taken))+bytes/bytesLikeALog), 2*b.cost+time.Millisecond)
+	b.lastCost = now.Sub(began) / time.Duration(int64(len(taken))+bytes/bytesLikeALog)
+	cost := min(b.lastCost, 2*b.cost+time.Millisecond)
 	b.cost += (cost - b.cost) * time.Duration(logs) / costMemory
 	if logs > 0 && !began.Before(b.restUntil) {
 		share := float64(b.cost) * float64(b.roundLogs) / float64(b.syncAfter) // of the disk's time, without rests

@@ -44,6 +44,9 @@ func (d diskModel) run() (age, pause time.Duration, busy float64) {
 			for _, u := range taken {
 				ends = ends.Add(d.perLog + d.perMiB*time.Duration(u.bytes)>>20)
 			}
+			if together := d.perLog * time.Duration(len(taken)); together > 2*takeTime { // appends wait for the journal
+				pause = max(pause, together)
+			}
 		}
 		if age = max(age, b.age(now)); len(taken) > 0 {
 			busy += 1.0 / 60_000
