@@ -31,6 +31,7 @@ var refusals = map[string]string{
 var others = map[string]string{
 	"an empty `--group` of the consumer":                      `console-consumer .*--group ''`,
 	"a partition that is named twice":                         `consumer-groups .*--topic a:0,0`,
+	"the same value twice":                                    `^kafka-topics .*--topic a --topic a |^kafka-leader-election .*--partition 0 --partition 0$`,
 	"a time without milliseconds":                             `--to-datetime 2020-01-01T00:00:03 `,
 	"an operation with an underscore":                         `--operation describe_configs`,
 	"a list without its closing bracket":                      `=\[compact$`,
