@@ -15,12 +15,12 @@ import (
 // for those.
 const writebackBytes = 4 << 20
 
-// startWriteback leaves out the end of the active segment, which the next append changes.
-func (l *Log) startWriteback() {
+// startWriteback takes whole steps of the active segment. A large step leaves out the end, which the next append changes.
+func (l *Log) startWriteback(step int64) {
 	now, files := l.published.view(), l.location.files
 	if file, _ := files.hold(&now.active().log); file != nil { // a closed file is not worth opening
 		defer files.release(&now.active().log)
-		vfs.StartWriteback(file, now.activeSize-now.activeSize%writebackBytes)
+		vfs.StartWriteback(file, now.activeSize-now.activeSize%step)
 	}
 }
 

@@ -140,12 +140,23 @@ func (f *flusher) syncDue() time.Time {
 		if len(taken) == 0 {
 			return next
 		}
+		f.startWriteback(taken)
 		f.together(len(taken), func(i int) { f.sync(taken[i]) })
 		f.mu.Lock()
 		f.mu.backlog.measured(taken, began, f.m.config.Now())
 		f.mu.Unlock()
 	}
 	return time.Time{}
+}
+
+// startWriteback lets the first fsync find the new blocks of all logs, so the file system writes its own data once.
+func (f *flusher) startWriteback(taken []*unsynced) {
+	defer f.dir.Background.Begin().Add(-1)
+	for _, u := range taken {
+		if u.bulk() == 0 && u.log.location.dir() == f.dir { // the others would wait for a large one
+			u.log.startWriteback(1)
+		}
+	}
 }
 
 func (f *flusher) sync(u *unsynced) {
@@ -206,7 +217,7 @@ func (f *flusher) runTasks() {
 	logs := slices.SortedFunc(maps.Keys(tasks), func(a, b *Log) int { return a.location.tp.Compare(b.location.tp) })
 	for _, l := range logs {
 		if tasks[l]&taskWriteback != 0 {
-			l.startWriteback()
+			l.startWriteback(writebackBytes)
 		}
 	}
 	const files = taskFiles | taskTopicID // first, because they are quick

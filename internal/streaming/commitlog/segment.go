@@ -110,7 +110,10 @@ func (s *segment) createFiles() error {
 		if err != nil {
 			return err
 		}
-		err = file.Truncate(0)
+		info, err := file.Stat()
+		if err == nil && info.Size() > 0 { // after a truncation to 0, ext4 writes the whole file when it is closed
+			err = file.Truncate(0)
+		}
 		s.files.release(f)
 		if err != nil {
 			return fmt.Errorf("create %s: %w", f.path(), err)

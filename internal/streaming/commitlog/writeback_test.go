@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -45,6 +46,30 @@ func TestWritebackBeginsInStepsAndPromisesNothing(t *testing.T) {
 	}
 	if synced := l.SyncedOffset(); synced != 0 {
 		t.Errorf("the log is synced up to %d without an fsync", synced)
+	}
+}
+
+// noTruncation has files that cannot be truncated.
+type noTruncation struct{ vfs.FS }
+
+type untruncatedFile struct{ vfs.File }
+
+func (n noTruncation) OpenFile(path string) (vfs.File, error) {
+	file, err := n.FS.OpenFile(path)
+	return untruncatedFile{file}, err
+}
+
+func (untruncatedFile) Truncate(int64) error { return errors.ErrUnsupported }
+
+func TestNewSegmentsAreNotTruncated(t *testing.T) {
+	config := DefaultLogConfig()
+	config.SegmentBytes = 1000
+	l := openLog(t, openManager(t, testConfig(noTruncation{vfs.OS()}, t.TempDir())), config)
+	for range 2 {
+		mustAppend(t, l, batchOf(t, record.DefaultOptions(), 1, strings.Repeat("x", 600)))
+	}
+	if count := len(l.published.view().segments); count != 2 {
+		t.Errorf("%d segments", count)
 	}
 }
 
