@@ -107,6 +107,12 @@ func coordinateOn(ctx context.Context, options *coordinatorOptions, f *fleet.Fle
 		}
 		for _, operation := range []string{"setData", "getData", "create"} {
 			row := fmt.Sprintf("%s, %d, %d, %s", operation, len(f.Members), count, name)
+			if err := warm(f, func() error {
+				_, err := load.run(ctx, operation, options.during/2, options.inFlight)
+				return err
+			}); err != nil {
+				return err
+			}
 			if err := options.measure(ctx, row, clockOf(f), load, operation); err != nil {
 				return err
 			}
@@ -130,12 +136,9 @@ func echoOnFloor(ctx context.Context, f floor, options *coordinatorOptions) erro
 	return options.measure(ctx, fmt.Sprintf("echo, 1, %d, sockets alone", len(load)), f.used, load, "echo")
 }
 
-// measure warms up, and prints the row of an operation.
+// measure prints the row of an operation.
 func (o *coordinatorOptions) measure(ctx context.Context, row string, used clock, load sessionLoad, operation string) error {
-	done, err := load.run(ctx, operation, o.during/2, o.inFlight)
-	if err != nil {
-		return err
-	}
+	var done int64
 	cpu, wall, err := costBy(used, func() (err error) {
 		done, err = load.run(ctx, operation, o.during, o.inFlight)
 		return err

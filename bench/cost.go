@@ -16,16 +16,22 @@ import (
 // jiffy is the unit of the processor times in /proc/PID/stat (USER_HZ, 100 on every Linux).
 const jiffy = 10 * time.Millisecond
 
-// processorTime is the time that a process has used in user and kernel mode.
+// processorTime is the time that a process has used in user and kernel mode. It leaves out a JVM's compilers, which
+// rest in a server that has run for long.
 func processorTime(pid int) (time.Duration, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err
 	}
+	used, err := timeInStat(text)
+	return used - compileTime(pid), err
+}
+
+func timeInStat(text []byte) (time.Duration, error) {
 	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]) // from the third field on
 	const userField, systemField = 14 - 3, 15 - 3
 	if len(fields) <= systemField {
-		return 0, fmt.Errorf("/proc/%d/stat: %q", pid, text)
+		return 0, fmt.Errorf("a file stat in /proc has no times: %q", text)
 	}
 	user, userErr := strconv.Atoi(string(fields[userField]))
 	system, systemErr := strconv.Atoi(string(fields[systemField]))
@@ -58,18 +64,23 @@ func clockOf(f *fleet.Fleet) clock { return func() (time.Duration, error) { retu
 
 func fleetTime(f *fleet.Fleet) (time.Duration, error) {
 	var total time.Duration
-	for _, node := range f.Nodes() {
-		process := node.Process()
-		if process == nil {
-			continue
-		}
-		used, err := processorTime(process.PID())
+	for _, pid := range processesOf(f) {
+		used, err := processorTime(pid)
 		if err != nil {
 			return 0, err
 		}
 		total += used
 	}
 	return total, nil
+}
+
+func processesOf(f *fleet.Fleet) (pids []int) {
+	for _, node := range f.Nodes() {
+		if process := node.Process(); process != nil {
+			pids = append(pids, process.PID())
+		}
+	}
+	return pids
 }
 
 // startFleet starts servers. After an error, none runs.

@@ -32,7 +32,6 @@ type flushOptions struct {
 
 const (
 	flushReplicas = 3
-	jvmWarmUp     = 20 * time.Second
 	// encodedBytesMax bounds the requests that are encoded beforehand, one for each partition.
 	encodedBytesMax = 64 << 20
 	flushLine       = "%-32s %20s %10s %8s %8s %8s\n"
@@ -113,7 +112,10 @@ func (o *flushOptions) withClusters(ctx context.Context, r *run, programs []*fle
 		if program != r.peer() {
 			err = c.serveMetrics()
 		}
-		if err = errors.Join(err, c.Start(ctx)); err != nil {
+		if err = errors.Join(err, c.Start(ctx)); err == nil {
+			err = warmBrokers(ctx, c.Fleet, o.streamOptions)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 		clusters = append(clusters, c)
@@ -183,9 +185,7 @@ func (o *flushOptions) topicRow(ctx context.Context, c flushCluster, partitions 
 	}
 	row.segments, row.send = filepath.Join(c.dir, "*", "*", s.topic+"-*", "*.log"), sendingBy(ctx, s.admin, s.size)
 	row.write = func(volume int64) (sent, error) { return s.produceEncoded(ctx, volume) }
-	if s.encoded, err = s.encode(); err == nil && c.metrics == "" { // the JVMs compile
-		err = errors.Join(row.atPace(o.pace, jvmWarmUp), row.atFullSpeed(4*o.volume<<20))
-	}
+	s.encoded, err = s.encode()
 	return row, s.admin.Close, err
 }
 

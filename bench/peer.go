@@ -36,7 +36,7 @@ func apache() (*fleet.Program, error) {
 	return &fleet.Program{
 		Name: name, Await: fleet.AwaitServing, Terminated: terminatedJVM,
 		Command: func(role, config string) []string {
-			command := []string{"java"}
+			command := []string{"java", "-XX:-UseDynamicNumberOfCompilerThreads"} // compileTime would miss those that end
 			if role == "coordinator" {
 				command = append(command, zooKeeperFlags...)
 				return append(command, "-Dlogback.configurationFile="+filepath.Join(zooKeeper, "logback.xml"),

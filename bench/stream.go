@@ -104,7 +104,7 @@ func stream(ctx context.Context, r *run, options *streamOptions, what string) er
 		streamPartitions, options.volume, options.repeat)
 	fmt.Printf("encoded: %d connections per leader, %d requests in flight on each, encoded beforehand with one batch of %d bytes before compression;\n",
 		options.producers, options.inFlight, options.batch)
-	fmt.Printf("CPU is user and system time of all brokers and coordinators, without the clients';\n")
+	fmt.Printf("CPU is user and system time of all brokers and coordinators, without the clients' and the JVMs' compilers;\n")
 	fmt.Printf("durability: records in the page cache of every in-sync replica (Kafka's default)")
 	if options.fsync {
 		fmt.Printf("; rows with fsync: fsynced by every in-sync replica (flush.messages=1)")
@@ -186,6 +186,9 @@ func streamOn(ctx context.Context, options *streamOptions, what string, r *run, 
 		}
 		fleets = append(fleets, f)
 		if err := f.Start(ctx); err != nil {
+			return fmt.Errorf("%s: %w", program.Name, err)
+		}
+		if err := warmBrokers(ctx, f, *options); err != nil {
 			return fmt.Errorf("%s: %w", program.Name, err)
 		}
 		if program == options.listed {
@@ -321,7 +324,7 @@ func (s *topicStream) open(ctx context.Context) error {
 			return err
 		}
 	}
-	warm, err := s.produce(ctx, warmUp)
+	first, err := s.produce(ctx, warmUp)
 	if err != nil {
 		return err
 	}
@@ -330,7 +333,7 @@ func (s *topicStream) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.stored = warm.bytes + produced.bytes
+		s.stored = first.bytes + produced.bytes
 		if _, err := s.consume(ctx); err != nil { // warms up
 			return err
 		}

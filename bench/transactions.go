@@ -46,7 +46,10 @@ func (o *transactionsOptions) measure(ctx context.Context, f *fleet.Fleet, name 
 		return err
 	}
 	for _, size := range o.sizes {
-		if _, _, err := transact(ctx, client, size, o.time/5); err != nil { // warm up
+		if err := warm(f, func() error {
+			_, _, err := transact(ctx, client, size, o.time/5)
+			return err
+		}); err != nil {
 			return err
 		}
 		commits, took, err := transact(ctx, client, size, o.time)
