@@ -62,7 +62,7 @@ func TestReassignmentKeepsTheCopyOfLostRecords(t *testing.T) {
 	plan := s.file(`{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[3,1]}]}`)
 	s.expect("kafka-reassign-partitions --execute --reassignment-json-file "+plan, "Successfully")
 	s.await("doctor "+kept[1], "-stray/"+kept[2]+" has records that their partition has lost")
-	s.await("doctor", "-stray/"+kept[2]+". Send again")
+	s.await("doctor", "-stray/"+kept[2]+". Producers may have repeated them")
 	s.expect("broker retire 2", "-stray/"+kept[2]+" on broker 2 may have the only copy")
 }
 
