@@ -68,15 +68,18 @@ func apacheTools(t *testing.T, set foreign.Set) {
 		sameLines(t, []byte(got), want)
 	})
 	t.Run("groups", func(t *testing.T) {
-		listing := tool(t, nil, "kafka-consumer-groups", "--list")
+		groups := func(args ...string) string { // on a busy machine, a JVM needs more than the default of 5 s
+			return tool(t, nil, "kafka-consumer-groups", append(args, "--timeout", "120000")...)
+		}
+		listing := groups("--list")
 		if !strings.Contains(listing, topic+"-group") {
 			t.Errorf("the group is not listed:\n%s", listing)
 		}
-		description := tool(t, nil, "kafka-consumer-groups", "--describe", "--group", topic+"-group")
+		description := groups("--describe", "--group", topic+"-group")
 		if !strings.Contains(description, topic) {
 			t.Errorf("the group's offsets are not described:\n%s", description)
 		}
-		tool(t, nil, "kafka-consumer-groups", "--delete", "--group", topic+"-group")
+		groups("--delete", "--group", topic+"-group")
 	})
 	t.Run("perf", func(t *testing.T) {
 		properties := harness.WriteFile(t, t.TempDir(), "producer.properties", "bootstrap.servers="+bootstrap()+"\nacks=all\n")
@@ -132,12 +135,12 @@ func throttledReassignment(t *testing.T, tool func(t *testing.T, input []byte, n
 		return tool(t, nil, "kafka-configs", "--describe", "--entity-type", "brokers", "--entity-name", "1") +
 			tool(t, nil, "kafka-configs", "--describe", "--entity-type", "topics", "--entity-name", moving)
 	}
-	tool(t, nil, "kafka-reassign-partitions", "--execute", "--throttle", "50000", "--reassignment-json-file", plan)
-	if text := settings(); !strings.Contains(text, "leader.replication.throttled.rate=50000") || !strings.Contains(text, "leader.replication.throttled.replicas=0:1") {
+	tool(t, nil, "kafka-reassign-partitions", "--execute", "--throttle", "5000", "--reassignment-json-file", plan)
+	if text := settings(); !strings.Contains(text, "leader.replication.throttled.rate=5000 ") || !strings.Contains(text, "leader.replication.throttled.replicas=0:1") {
 		t.Errorf("the throttle is not set:\n%s", text)
 	}
 	if text := tool(t, nil, "kafka-reassign-partitions", "--verify", "--reassignment-json-file", plan, "--preserve-throttles"); !strings.Contains(text, "still in progress") {
-		t.Errorf("3 MB were copied at 50 kB/s already:\n%s", text)
+		t.Errorf("3 MB were copied at 5 kB/s already:\n%s", text)
 	}
 	tool(t, nil, "kafka-reassign-partitions", "--execute", "--additional", "--throttle", "100000000", "--reassignment-json-file", plan)
 	for text := ""; !strings.Contains(text, "is completed"); {
