@@ -66,7 +66,7 @@ import (
 //     the missing replica may never return. The wait begins again with each replica that returns.
 //   - It waits longer (longWait) for a replica that is registered and has not answered: a broker
 //     answers only after it has opened its partitions. It also waits longer if the ISR seems outdated,
-//     because a log outside it goes further (see vouchesFor) or a broker knows later epochs than the ensemble. And it
+//     because a log outside it goes further (see seemsCurrent) or a broker knows later epochs than the ensemble. And it
 //     waits longer while fewer than min.insync.replicas have answered: they could not take acks=all anyway.
 //     The unfinished copies of a move do not count.
 //   - If every ISR member that has answered knows that its log lacks committed records (commitlog's
@@ -172,6 +172,15 @@ func (p *partition) vouchesFor(id, furthest cluster.BrokerID) bool {
 	}
 	return p.wholeMember(id) && !end.behind && end.epoch == further.epoch && end.passedOver(further) &&
 		q.effectiveEpoch(end) == q.effectiveEpoch(further)
+}
+
+// seemsCurrent reports whether a replica is in the ISR, and the furthest log knows of no commit that it lacks. That is
+// no proof, so it only decides how long to wait. The proof of passedOver rarely outlasts a restart, which drops an epoch
+// without records.
+func (p *partition) seemsCurrent(id, furthest cluster.BrokerID) bool {
+	end, further := p.inquiry.ends[id], p.inquiry.ends[furthest]
+	return p.vouchesFor(id, furthest) || p.wholeMember(id) && !end.behind && end.epoch == further.epoch &&
+		further.tail.Committed > 0 && further.tail.Committed <= end.offset
 }
 
 // deletedBelow returns an offset that no acknowledged DeleteRecords has exceeded. Every member of the ISR has saved
@@ -480,9 +489,9 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	p.markBehind(candidates)
 	slices.SortStableFunc(candidates, p.inquiry.preferred)
 	candidates = p.withoutUnrepairable(candidates)
-	furthestInSync := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.vouchesFor(id, candidates[0]) })
+	isrCurrent := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.seemsCurrent(id, candidates[0]) })
 	wait := q.wait
-	if silent || memberMayRun || !furthestInSync || q.epochFloor() > 0 {
+	if silent || memberMayRun || !isrCurrent || q.epochFloor() > 0 {
 		wait *= longWait
 	} else {
 		wait -= q.waitedBefore(p, candidates)

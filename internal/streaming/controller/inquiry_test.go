@@ -175,6 +175,8 @@ func TestRestarts(t *testing.T) {
 			ends: ends{1: at(4, 60), 2: at(4, 80)}, leader: none, later: 2, isrThen: ids(2), long: true},
 		{name: "one outside the isr has records that its successor never had", isr: ids(1), back: ids(1, 2),
 			ends: ends{1: knowing(at(3, 60), 60, 3, 0, 4, 60), 2: knowing(at(3, 80), 60, 3, 0)}, leader: none, later: 2, isrThen: ids(2, 1)},
+		{name: "the same, and the restart has dropped the successor's epoch", isr: ids(1), back: ids(1, 2),
+			ends: ends{1: knowing(at(3, 60), 60, 3, 0), 2: knowing(at(3, 80), 60, 3, 0)}, leader: none, later: 2, isrThen: ids(2)},
 		{name: "it knows that some of those are committed", isr: ids(1), back: ids(1, 2),
 			ends: ends{1: knowing(at(3, 60), 60, 3, 0, 4, 60), 2: knowing(at(3, 80), 70, 3, 0)}, leader: none, later: 2, isrThen: ids(2), long: true},
 		{name: "it has records of the epoch that the member began", isr: ids(1), back: ids(1, 2),
