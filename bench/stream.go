@@ -395,6 +395,7 @@ func (s *topicStream) createTopic(ctx context.Context) error {
 		return err
 	}
 	admin := kadm.NewClient(s.admin)
+	admin.SetTimeoutMillis(120_000) // Apache's brokers need long for many partitions
 	configs := map[string]*string{}
 	maps.Copy(configs, s.configs)
 	if s.unsynced != nil {
