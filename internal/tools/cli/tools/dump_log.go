@@ -29,13 +29,13 @@ func dumpLogTool() *Tool {
 			{"files", fileValue, "The files, with commas. A folder means its segments.", ""},
 			{"deep-iteration", noValue, "Print each record, not only the batches.", ""},
 			{"print-data-log", noValue, "Also print keys and values.", ""},
+			{"offsets-decoder", noValue, "Print keys and values as records of __consumer_offsets.", ""},
+			{"transaction-log-decoder", noValue, "Print keys and values as records of __transaction_state.", ""},
 			{"skip-record-metadata", noValue, "Leave out the offsets, times and sizes of records.", ""},
 			{"max-bytes", intValue, "Read only this much of each segment.", ""},
 			{"max-message-size", intValue, "Has no effect: batches of any size are read.", ""},
 			{"json", noValue, `Print only the committed records, as "understudy produce --json" reads them.`, ""},
 			{"verify-index-only", noValue, "", indexes}, {"index-sanity-check", noValue, "", indexes},
-			{"offsets-decoder", noValue, "", "use kafka-consumer-groups --describe, or Apache's tool"},
-			{"transaction-log-decoder", noValue, "", "use kafka-transactions, or Apache's tool"},
 			{"cluster-metadata-decoder", noValue, "", java}, {"remote-log-metadata-decoder", noValue, "", java},
 			{"key-decoder-class", maybeValue, "", java}, {"value-decoder-class", maybeValue, "", java},
 		},
@@ -44,7 +44,7 @@ func dumpLogTool() *Tool {
 }
 
 func runDumpLog(ctx context.Context, terminal Terminal, args *arguments) error {
-	if err := cmp.Or(args.require("files"), args.exclude("json", "max-bytes")); err != nil {
+	if err := cmp.Or(args.require("files"), args.exclude("json", "max-bytes", "offsets-decoder", "transaction-log-decoder")); err != nil {
 		return err
 	}
 	files, err := filesToDump(args.text("files"))
@@ -113,7 +113,7 @@ func dumpSegment(ctx context.Context, out io.Writer, path string, args *argument
 		valid := b.Check() == nil
 		fmt.Fprintf(out, "position: %d %v: %d size: %d magic: %d compresscodec: %v crc: %d isvalid: %t\n",
 			position, b.TimestampType(), b.MaxTimestamp(), len(b), b.Magic(), b.Codec(), b.CRC(), valid)
-		if !valid || !args.has("deep-iteration") && !args.has("print-data-log") {
+		if !valid || !args.has("deep-iteration") && decoderOf(args) == nil {
 			return nil
 		}
 		records, err := recordsOf(b)
@@ -151,12 +151,16 @@ func dumpRecord(out io.Writer, b record.Batch, one *kgo.Record, args *arguments)
 			parts = append(parts, fmt.Sprintf("endTxnMarker: %s coordinatorEpoch: %d", end, marker.CoordinatorEpoch))
 		}
 	}
-	if args.has("print-data-log") && !b.Control() {
-		if one.Key != nil {
-			parts = append(parts, "key: "+javatext.Decode(one.Key))
+	if decode := decoderOf(args); decode != nil && !b.Control() {
+		key, value, err := decode(one)
+		if err != nil {
+			value = fmt.Appendf(nil, "Error at offset %d, skipping. %s", one.Offset, strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
-		if one.Value != nil {
-			parts = append(parts, "payload: "+javatext.Decode(one.Value))
+		if key != nil {
+			parts = append(parts, "key: "+javatext.Decode(key))
+		}
+		if value != nil {
+			parts = append(parts, "payload: "+javatext.Decode(value))
 		}
 	}
 	if len(parts) > 0 {

@@ -1,6 +1,11 @@
 package tools
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+
+	"understudy/internal/streaming/cluster"
+)
 
 // Apache's tools print many lists in the order of a Java HashMap. hashOrder puts items into that
 // order, so that the output can be compared with an earlier one, byte by byte. capacity is the
@@ -16,10 +21,32 @@ func hashOrder[T any](items []T, capacity int, hash func(T) int32) {
 	slices.SortStableFunc(items, func(a, b T) int { return bucket(hash(a), buckets) - bucket(hash(b), buckets) })
 }
 
-func bucket(hash int32, buckets int) int {
-	spread := uint32(hash) ^ uint32(hash)>>16
-	return int(spread & uint32(buckets-1))
+// transactionOrder puts sorted partitions into the order of the Scala HashSet that Apache's tool fills topic by topic.
+// A topic with more than four partitions only makes room for itself. Each bucket is sorted.
+func transactionOrder(partitions []cluster.TopicPartition) {
+	counts := map[string]int{}
+	for _, tp := range partitions {
+		counts[tp.Topic]++
+	}
+	buckets := 16
+	for i, tp := range partitions {
+		count := counts[tp.Topic]
+		for (count+1)*4/3 > buckets {
+			buckets *= 2
+		}
+		if count <= 4 && i+1 >= buckets*3/4 {
+			buckets *= 2
+		}
+	}
+	slices.SortStableFunc(partitions, func(a, b cluster.TopicPartition) int {
+		x, y := hashPartition(a.Topic, a.Partition), hashPartition(b.Topic, b.Partition)
+		return cmp.Or(bucket(x, buckets)-bucket(y, buckets), cmp.Compare(spread(x), spread(y)))
+	})
 }
+
+func spread(hash int32) int32 { return hash ^ int32(uint32(hash)>>16) }
+
+func bucket(hash int32, buckets int) int { return int(spread(hash)) & (buckets - 1) }
 
 // hashText is Java's String.hashCode, for texts in the Basic Multilingual Plane.
 func hashText(text string) int32 {
