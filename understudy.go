@@ -40,7 +40,7 @@ type Config struct {
 	// ZooKeeper is the client address of the ZooKeeper server, "127.0.0.1:0" if empty.
 	ZooKeeper string
 	// Data is the directory for all data. Start creates it if it is missing. A cluster that starts
-	// with the directory of an earlier one has its data.
+	// with the directory of an earlier one has its data. The path must have no comma.
 	Data string
 	// Brokers is the number of brokers, 1 if zero.
 	Brokers int
@@ -118,6 +118,9 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 }
 
 func (c *Cluster) start(ctx context.Context) error {
+	if err := config.CheckFolders(c.config.Data, c.config.Tier, c.config.Properties); err != nil {
+		return err
+	}
 	if err := c.lockData(); err != nil {
 		return err
 	}

@@ -52,3 +52,31 @@ func TestBackgroundStartWithoutRoomForItsLog(t *testing.T) {
 		t.Errorf("the cause is missing in %q", got)
 	}
 }
+
+func TestMisreadPathsAreRefusedBeforeAnyWrite(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t, "")
+	const start = "understudy start --page=false --zookeeper 127.0.0.1:0 --kafka 127.0.0.1:0 "
+	for line, want := range map[string]string{
+		start + "--data a,b":               `"a,b" has a comma`,
+		start + "--data a,b --background":  `"a,b" has a comma`,
+		start + "--data=~/a":               "has ~, which only a shell replaces",
+		start + "--data ' a'":              `" a" begins with a space`,
+		start + "--tier 'a ' --background": `"a " has a space`,
+		"TMPDIR=$HOME/a,b understudy demo": `a,b" has a comma`,
+	} {
+		if got := sh.run("! " + line + " 2>&1 && ls -A"); !strings.Contains(got, want) || !strings.HasSuffix(got, "\nunderstudy\n") || strings.Count(got, "\n") != 2 {
+			t.Errorf("%s\ngot %q, want %q and no new file", line, got, want)
+		}
+	}
+}
+
+func TestStartBelowAFolderWithAComma(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	got := newShell(t, "").run("mkdir a,b && cd a,b && understudy start --background --page=false --zookeeper 127.0.0.1:0 --kafka 127.0.0.1:0 " +
+		"--tier c,d >&2 && understudy stop && ls .. . understudy-data/broker-1/log/meta.properties")
+	if want := "understudy-data/broker-1/log/meta.properties .: c,d understudy-data ..: a,b understudy"; strings.Join(strings.Fields(got), " ") != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"understudy"
+	"understudy/internal/process/config"
 )
 
 const defaultData = "understudy-data"
@@ -30,6 +31,9 @@ func startCommand() *cobra.Command {
 				return err
 			}
 			if background {
+				if err := config.CheckFolders(options.Data, options.Tier, options.Properties); err != nil { // before the log is created
+					return err
+				}
 				return startInBackground(cmd.Context(), cmd.OutOrStdout(), options.Data, timeout)
 			}
 			return withUnitRemedy(runStart(cmd.Context(), options, log, page))

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf16"
 
 	"understudy/internal/platform/port"
 )
@@ -127,7 +128,7 @@ func (f *Fleet) configureEnsemble(ports []int) error {
 			return err
 		}
 		settings := maps.Clone(common)
-		settings["dataDir"] = data
+		settings["dataDir"] = escapePath(data)
 		settings["clientPort"] = fmt.Sprint(ports[3*i])
 		host := hostOf(f.options.MemberHost, id)
 		settings["clientPortAddress"] = host
@@ -159,7 +160,7 @@ func (f *Fleet) configureBrokers(ports []int) error {
 			"listeners":                                listeners,
 			"advertised.listeners":                     listeners,
 			"zookeeper.connect":                        f.ZooKeeperConnect(),
-			"log.dirs":                                 filepath.Join(dir, "data"),
+			"log.dirs":                                 escapePath(filepath.Join(dir, "data")),
 			"offsets.topic.replication.factor":         fmt.Sprint(min(3, f.options.Brokers)),
 			"offsets.topic.num.partitions":             "6",
 			"transaction.state.log.replication.factor": fmt.Sprint(min(3, f.options.Brokers)),
@@ -197,7 +198,7 @@ func (f *Fleet) Clone(node *Node, dir string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	moved := strings.ReplaceAll(string(text), node.dir, dir)
+	moved := strings.ReplaceAll(string(text), escapePath(node.dir), escapePath(dir))
 	own := fmt.Sprintf("server.%d=%s:", node.ID, host)
 	if before, after, found := strings.Cut(moved, own); found { // a member of an ensemble
 		_, rest, _ := strings.Cut(after, "\n")
@@ -235,6 +236,19 @@ func writeProperties(path string, settings map[string]string) error {
 		fmt.Fprintf(&text, "%s=%s\n", key, settings[key])
 	}
 	return os.WriteFile(path, []byte(text.String()), 0o644)
+}
+
+// escapePath returns a path as the value in a properties file, which is in Latin-1 and has escapes.
+func escapePath(path string) string {
+	var text strings.Builder
+	for _, unit := range utf16.Encode([]rune(path)) {
+		if unit < ' ' || unit > '~' || unit == '\\' {
+			fmt.Fprintf(&text, `\u%04x`, unit)
+		} else {
+			text.WriteByte(byte(unit))
+		}
+	}
+	return text.String()
 }
 
 // ZooKeeperConnect lists the members' client addresses.
