@@ -98,12 +98,19 @@ func stopCluster(out io.Writer, data string) error {
 	if _, err := os.Stat(filepath.Join(data, "meta.properties")); err == nil { // a log directory has such a lock, too
 		return fmt.Errorf(`%s belongs to a single broker: give the --data of "understudy start"`, data)
 	}
-	if _, err := os.Stat(data); err != nil {
-		return fmt.Errorf(`%w: give the --data of "understudy start"`, err)
-	}
 	lock := filepath.Join(data, ".lock")
 	id, err := lockHolder(lock)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && id == 0 {
+		if deleted := openDeletedLock(lock); deleted != nil {
+			defer deleted.Close()
+			lock = fmt.Sprint("/proc/self/fd/", deleted.Fd())
+			id, err = lockHolder(lock)
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) || err == nil && id == 0 {
+		if _, err := os.Stat(data); err != nil {
+			return fmt.Errorf(`%w: give the --data of "understudy start"; if that directory is gone, find the process with ps and kill it`, err)
+		}
 		_, err = fmt.Fprintf(out, "No cluster runs in %s.\n", data)
 		return err
 	}
@@ -123,4 +130,40 @@ func stopCluster(out io.Writer, data string) error {
 		}
 	}
 	return fmt.Errorf("process %d has not ended within %v: look at its log, or kill it", id, shutdownBound)
+}
+
+// openDeletedLock returns the lock file that an "understudy start" still holds after its deletion from this path, or nil.
+// Only Linux has /proc/ID/fd. A process that cannot be examined is not a candidate.
+func openDeletedLock(path string) *os.File {
+	path, _ = filepath.Abs(path) // "" matches nothing
+	want := resolved(path) + " (deleted)"
+	mounts, _ := os.Readlink("/proc/self/ns/mnt")
+	descriptors, _ := filepath.Glob("/proc/[0-9]*/fd/*")
+	for _, descriptor := range descriptors {
+		if target, _ := os.Readlink(descriptor); target != want {
+			continue
+		}
+		process := filepath.Dir(filepath.Dir(descriptor))
+		its, _ := os.Readlink(process + "/ns/mnt") // in a container, the same path is another directory
+		line, _ := os.ReadFile(process + "/cmdline")
+		holder, _ := lockHolder(descriptor)
+		if its != mounts || !slices.Contains(strings.Split(string(line), "\x00"), "start") || process != fmt.Sprint("/proc/", holder) {
+			continue
+		}
+		if file, err := os.Open(descriptor); err == nil {
+			return file
+		}
+	}
+	return nil
+}
+
+// resolved follows the symbolic links in the part of a path that exists.
+func resolved(path string) string {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(resolved(parent), filepath.Base(path))
+	}
+	return path
 }
