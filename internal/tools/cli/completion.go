@@ -34,6 +34,23 @@ func (t *target) complete(list func(ctx context.Context, client *admin.Client) (
 	}
 }
 
+// completeFlag makes the shell complete the value of a flag, after a space or an equals sign.
+func (t *target) completeFlag(cmd *cobra.Command, flag string, list func(ctx context.Context, client *admin.Client) ([]string, error)) {
+	complete := t.complete(list)
+	_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return complete(cmd, nil, prefix) // an argument with the same name is another kind of thing
+	}) // the flag exists
+}
+
+func groupNames(ctx context.Context, client *admin.Client) ([]string, error) {
+	groups, err := admin.ListGroups(ctx, client)
+	names := make([]string, len(groups))
+	for i, group := range groups {
+		names[i] = group.Name
+	}
+	return names, err
+}
+
 func topicNames(ctx context.Context, client *admin.Client) ([]string, error) {
 	return admin.ListTopics(ctx, client, true)
 }

@@ -24,6 +24,22 @@ func TestCompletionOffersNoCode(t *testing.T) {
 	}
 }
 
+func TestCompletionOfFlags(t *testing.T) {
+	s := newStage(t, 1)
+	s.topic("orders", 0, []int32{1})
+	var offsets kadm.Offsets
+	offsets.AddOffset("orders", 0, 0, -1)
+	for _, name := range []string{"orders", "or$(id)"} {
+		s.must(s.client.CommitAllOffsets(t.Context(), name, offsets))
+	}
+	for _, separator := range []string{" ", "="} {
+		s.expect("__complete group reset orders --topic"+separator+"or", `^orders :4 `)
+		s.expect("__complete consume orders --group"+separator+"or", `^orders :4 `)
+		s.expect("__complete partition move orders --to"+separator+"1", `^1 :4 `)
+		s.expect("__complete roll --brokers"+separator+"1", `^1 :4 `)
+	}
+}
+
 func TestRollPassesOnlyHosts(t *testing.T) {
 	for host, valid := range map[string]bool{"kafka_1.example": true, "fe80::1%eth0": true, "-oProxyCommand=id": false, "a;id": false} {
 		if err := checkVariables([]string{"BROKER_ID=1", "BROKER_HOST=" + host}); (err == nil) != valid {

@@ -67,6 +67,7 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	flags.BoolVar(&r.toEnd, "to-end", false, "end after the records that there are now")
 	flags.Int32SliceVarP(&r.partitions, "partition", "p", nil, "only these partitions")
 	flags.StringVarP(&r.group, "group", "g", "", "read as a member of this group, and commit its offsets")
+	t.completeFlag(cmd, "group", groupNames)
 	flags.Int64VarP(&r.limit, "number", "n", -1, "end after this many records; default: never")
 	flags.DurationVar(&r.wait, "wait", -1, "end if no record comes for this long, for example 2s; default: never")
 	flags.BoolVarP(&r.verbose, "verbose", "v", false, "also print time, partition, offset and key")

@@ -24,14 +24,7 @@ func groupCommand() *cobra.Command {
 	var t target
 	cmd := &cobra.Command{Use: "group", Short: "List, show, reset and delete consumer groups"}
 	t.register(cmd)
-	complete := t.complete(func(ctx context.Context, client *admin.Client) ([]string, error) {
-		groups, err := admin.ListGroups(ctx, client)
-		names := make([]string, len(groups))
-		for i, group := range groups {
-			names[i] = group.Name
-		}
-		return names, err
-	})
+	complete := t.complete(groupNames)
 	list := &cobra.Command{
 		Use: "list", Short: "List the groups", Args: cobra.NoArgs,
 		RunE: t.do(func(ctx context.Context, s *session, _ []string) error {
@@ -62,6 +55,7 @@ func groupCommand() *cobra.Command {
 		}),
 	}
 	reset.Flags().StringArrayVar(&topics, "topic", nil, "TOPIC or TOPIC:0,1,2; can be repeated; default: everything that the group has read")
+	t.completeFlag(reset, "topic", topicNames)
 	reset.Flags().StringVar(&to, "to", "", "earliest, latest, an offset, a time (2026-12-17T13:00:00Z), or a duration before now (90m)")
 	reset.Flags().BoolVar(&dry, "dry-run", false, "only show the new offsets")
 	remove := &cobra.Command{

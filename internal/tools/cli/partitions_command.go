@@ -33,6 +33,7 @@ partition keeps its number of replicas, and clients can use it all the time.`,
 		}),
 	}
 	moving.Flags().Int32SliceVar(&to, "to", nil, "the ids of the brokers")
+	t.completeFlag(moving, "to", brokerNames)
 	move.register(moving, 0)
 	_ = moving.MarkFlagRequired("to") // it exists
 	wait := &cobra.Command{

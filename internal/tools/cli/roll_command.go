@@ -75,6 +75,7 @@ host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
 	cmd.Flags().StringVar(&command, "run", "", "the command that restarts one server")
 	cmd.Flags().BoolVar(&ensemble, "coordinators", false, "restart the coordinators; --cluster can have their addresses")
 	cmd.Flags().Int32SliceVar(&only, "brokers", nil, "the ids of the brokers; default: all")
+	t.completeFlag(cmd, "brokers", brokerNames)
 	cmd.Flags().BoolVar(&r.downtime, "accept-downtime", false, "also restart servers that no other can replace in the meantime")
 	cmd.Flags().DurationVar(&r.limit, "timeout", 10*time.Minute, "how long to wait before and after each restart")
 	cmd.Flags().DurationVar(&r.settle, "settle", 3*time.Second, "how long all must be in sync before the next restart")
