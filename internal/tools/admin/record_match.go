@@ -5,16 +5,20 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
 )
 
 // sought is a text that a person searches for. It is often copied from a page, which lays JSON out, folds white space,
 // escapes invisible characters, and shows binary data as hexadecimal numbers.
 type sought struct {
 	exact   [][]byte // the data that a page can show as this text
-	folded  [][]byte // in lower case, and without layout
+	folded  [][]byte // without case and layout
 	binary  []byte
 	compact []byte // if the text is an object or array
 	spaced  bool   // the layout matters for whether data contain it
@@ -58,9 +62,18 @@ func compactJSON(data []byte) []byte {
 	return compact.Bytes()
 }
 
-// fold returns data in lower case. White space becomes one space, or none next to the punctuation of JSON.
+// FoldCase returns text in a form that is the same for all its cases: Σ, σ and ς become σ, and ß becomes ss.
+func FoldCase(text []byte) []byte {
+	text = bytes.ToLower(text) // enough for ASCII; and folding alone would keep İ apart from i
+	if slices.ContainsFunc(text, func(b byte) bool { return b >= utf8.RuneSelf }) {
+		return cases.Fold().Bytes(text)
+	}
+	return text
+}
+
+// fold returns data without case. White space becomes one space, or none next to the punctuation of JSON.
 func (s *sought) fold(data []byte) []byte {
-	if data = bytes.ToLower(data); !s.spaced {
+	if data = FoldCase(data); !s.spaced {
 		return data
 	}
 	out, space, joins := make([]byte, 0, len(data)), false, false

@@ -1,12 +1,14 @@
 package console
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
+
+	"understudy/internal/tools/admin"
 )
 
 // pager shows some of many rows.
@@ -63,10 +65,11 @@ func addressWith(query url.Values, name, value string) string {
 // search returns a function that reports whether a name has all words of a query.
 func search(query string) func(name string) bool {
 	const wordsMax = 16
-	words := strings.Fields(strings.ToLower(query))
+	words := bytes.Fields(admin.FoldCase([]byte(query)))
 	words = words[:min(len(words), wordsMax)]
 	return func(name string) bool {
-		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(strings.ToLower(name), word) })
+		folded := admin.FoldCase([]byte(name))
+		return !slices.ContainsFunc(words, func(word []byte) bool { return !bytes.Contains(folded, word) })
 	}
 }
 

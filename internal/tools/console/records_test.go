@@ -163,6 +163,12 @@ func TestSearchForACLsKeepsTheDenials(t *testing.T) {
 	}
 }
 
+func TestSearchForNamesIgnoresCase(t *testing.T) {
+	if !search("ΟΔΟΣ straße")("STRASSE-οδος") || !search("οδος")("ΟΔΟΣ") || search("οδος")("οδοί") {
+		t.Error("the search depends on the case")
+	}
+}
+
 func TestSearchFindsWhatThePageShows(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, 1, nil)
