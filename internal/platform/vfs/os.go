@@ -37,6 +37,7 @@ func (osFS) OpenFile(path string) (File, error) {
 		_ = file.Close()
 		return nil, fmt.Errorf("seek to the end of %s: %w", path, err)
 	}
+	keepAccessTime(file)
 	return osFile{file}, nil
 }
 

@@ -265,9 +265,6 @@ func (w *writer) write(data []byte, last cluster.Offset, maxTimestamp int64, con
 	}
 	p.Unlock()
 
-	if size%writebackBytes < int64(len(data)) {
-		w.location.background(taskWriteback)
-	}
 	w.location.appended(int64(len(data)), last+1-record.Batch(data).BaseOffset())
 	w.unflushed += int64(len(data))
 	if w.unflushed >= w.flushBytes && !w.flushAsked {

@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -23,10 +22,9 @@ const (
 	// restMax is the longest rest within a round, in durations of the fsyncs before it.
 	restMax = 3
 
-	// bulkMin is the least limit for the bulk of a backlog.
-	bulkMin = 128 << 20
-	// rateMemory is about how long the estimate of the disk's rate remembers an fsync.
-	rateMemory = 2 * time.Second
+	// bulkLimit is the burst that the page cache takes at full speed, as it does for Apache's broker. With much more, the
+	// kernel begins its own write-back, which fills the disk's queue.
+	bulkLimit = 256 << 20
 )
 
 // backlog has the logs of a directory with records that are not fsynced, and decides when they are. It uses neither
@@ -34,25 +32,25 @@ const (
 //
 //   - Age: when the oldest record has waited for syncAfter, a round fsyncs all logs. If rounds would take more than
 //     half of the disk's time, they rest between their fsyncs, and the age grows: producers need the disk, too.
-//   - Amount: the bulk is what logs have beyond writebackBytes each. Its limit is what the disk writes in half a second.
-//     At half of that, these logs are fsynced. Above it, writers pause.
+//   - Amount: a log with writebackBytes of new bytes leaves the rounds until it has had its turn to be written back. The
+//     bulk is what logs have beyond that size each. At half of bulkLimit, these logs are fsynced. Above it, writers pause.
+//     Only an fsync lowers the bulk, because on some file systems, such as overlayfs, write-back does nothing.
 //   - Deadlines: flush.ms, flush.messages and a lost replica let a log go before the round.
 type backlog struct {
 	syncAfter time.Duration
 
-	waiting []*unsynced // oldest first
-	byLog   map[*Log]*unsynced
+	waiting []*unsynced        // oldest first
+	bulky   []*unsynced        // the first one is being written back
+	byLog   map[*Log]*unsynced // waiting and bulky
 	syncing []*unsynced
-	bulk    int64 // of waiting and syncing
+	bulk    int64 // of all three lists
 
 	roundLogs int // at the start of the round; 0 if it is in a hurry
 	restUntil time.Time
 
 	cost     time.Duration // of a small fsync, when many run together
 	lastCost time.Duration // the same in the last take
-	rate     float64       // bytes fsynced per second
 	wakeAt   time.Time     // when take has more; zero: never
-	ended    time.Time     // the last fsync
 }
 
 // unsynced is what a log has appended since its last fsync began.
@@ -61,11 +59,15 @@ type unsynced struct {
 	since    time.Time
 	deadline time.Time // zero: none
 	inRound  bool
+	stays    bool // in its list, however much it grows
 	bytes    int64
+	written  int64 // of those, when it was last written back
 	records  cluster.Offset
 }
 
 func (u *unsynced) bulk() int64 { return max(u.bytes-writebackBytes, 0) }
+
+func (u *unsynced) needsWriteback() bool { return u.bytes-u.written > writebackBytes }
 
 // add notes an append. It reports whether take has work earlier than it has said.
 func (b *backlog) add(l *Log, bytes int64, records cluster.Offset, config *LogConfig, now func() time.Time) (wake bool) {
@@ -82,10 +84,38 @@ func (b *backlog) add(l *Log, bytes int64, records cluster.Offset, config *LogCo
 	b.bulk -= u.bulk()
 	u.bytes, u.records = u.bytes+bytes, u.records+records
 	b.bulk += u.bulk()
+	if u.needsWriteback() && !u.stays {
+		b.waiting = slices.DeleteFunc(b.waiting, func(other *unsynced) bool { return other == u })
+		b.bulky, u.stays = append(b.bulky, u), true
+	}
 	if int64(u.records) >= config.FlushMessages {
 		return b.hurry(l)
 	}
-	return wake || b.presses(u)
+	return wake
+}
+
+// nextBulky returns the log to write back, or nil. The caller calls writtenBack afterwards.
+func (b *backlog) nextBulky() *unsynced {
+	if len(b.bulky) == 0 {
+		return nil
+	}
+	return b.bulky[0]
+}
+
+// writtenBack lets the first bulky log wait for its fsync again. It reports the same as add.
+func (b *backlog) writtenBack(now time.Time) (wake bool) {
+	u := b.bulky[0]
+	b.bulky = slices.Delete(b.bulky, 0, 1)
+	// It may have missed its round. Once it is due it stays, or a fast producer would always send it back.
+	if due := u.since.Add(b.syncAfter); b.presses(u) {
+		u.deadline = u.since
+	} else if u.deadline.IsZero() || due.Before(u.deadline) {
+		u.deadline = due
+	}
+	u.written, u.inRound, u.stays = u.bytes, false, !now.Before(u.deadline)
+	at, _ := slices.BinarySearchFunc(b.waiting, u.since, func(other *unsynced, since time.Time) int { return other.since.Compare(since) })
+	b.waiting = slices.Insert(b.waiting, at, u)
+	return b.wakeAt.IsZero() || u.deadline.Before(b.wakeAt)
 }
 
 // hurry makes a log due, and reports whether it has anything to fsync.
@@ -99,6 +129,9 @@ func (b *backlog) hurry(l *Log) bool {
 
 // hurryAll begins a round without rests.
 func (b *backlog) hurryAll() {
+	for _, u := range b.bulky {
+		u.deadline = u.since
+	}
 	b.beginRound()
 	b.roundLogs, b.restUntil = 0, time.Time{}
 }
@@ -110,11 +143,7 @@ func (b *backlog) beginRound() {
 	}
 }
 
-func (b *backlog) bulkLimit() float64 { return max(b.rate/2, bulkMin) }
-
-func (b *backlog) presses(u *unsynced) bool {
-	return u.bulk() > 0 && float64(b.bulk) >= b.bulkLimit()/2
-}
+func (b *backlog) presses(u *unsynced) bool { return u.bulk() > 0 && b.bulk >= bulkLimit/2 }
 
 // width returns how many logs of the round are fsynced together.
 func (b *backlog) width() int {
@@ -160,18 +189,16 @@ func (b *backlog) take(now time.Time) []*unsynced {
 }
 
 // synced notes the end of one log's fsync.
-func (b *backlog) synced(u *unsynced, now time.Time) {
+func (b *backlog) synced(u *unsynced) {
 	b.syncing = slices.DeleteFunc(b.syncing, func(other *unsynced) bool { return other == u })
 	b.bulk -= u.bulk()
-	faded := math.Exp(-max(now.Sub(b.ended), 0).Seconds() / rateMemory.Seconds())
-	b.rate, b.ended = b.rate*faded+float64(u.bytes)/rateMemory.Seconds(), now
 }
 
 // measured notes how long the fsyncs of one take have lasted. A single stall changes the estimate little.
 func (b *backlog) measured(taken []*unsynced, began, now time.Time) {
 	var logs, bytes int64
 	for _, u := range taken {
-		if bytes += u.bytes; u.inRound { // the others are mostly alone, which costs more
+		if bytes += u.bytes - u.written; u.inRound { // the others are mostly alone, which costs more
 			logs++
 		}
 	}
@@ -186,10 +213,8 @@ func (b *backlog) measured(taken []*unsynced, began, now time.Time) {
 
 // age returns for how long the oldest record has not been fsynced.
 func (b *backlog) age(now time.Time) (age time.Duration) {
-	for _, list := range [][]*unsynced{b.waiting, b.syncing} {
-		if len(list) > 0 {
-			age = max(age, now.Sub(list[0].since))
-		}
+	for _, u := range slices.Concat(b.waiting[:min(len(b.waiting), 1)], b.bulky, b.syncing) {
+		age = max(age, now.Sub(u.since))
 	}
 	return age
 }
@@ -198,7 +223,6 @@ func (b *backlog) age(now time.Time) (age time.Duration) {
 // notices a large one. It grows from zero with the bulk, until all writers together are as fast as the disk.
 func (b *backlog) pause(bytes int) time.Duration {
 	const steepness = 4
-	limit := b.bulkLimit()
-	over := max(float64(b.bulk)/limit, 1)
-	return time.Duration(float64(time.Second) * float64(bytes) / limit * steepness * (over*over - 1))
+	over := max(float64(b.bulk)/bulkLimit, 1)
+	return time.Duration(float64(time.Second) * float64(bytes) / bulkLimit * steepness * (over*over - 1))
 }

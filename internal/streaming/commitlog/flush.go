@@ -10,20 +10,6 @@ import (
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
-// writebackBytes is the step in which a segment goes to the disk between two flushes. Otherwise the
-// records of all logs wait in the page cache and leave in bursts. If memory is short, appends wait
-// for those.
-const writebackBytes = 4 << 20
-
-// startWriteback takes whole steps of the active segment. A large step leaves out the end, which the next append changes.
-func (l *Log) startWriteback(step int64) {
-	now, files := l.published.view(), l.location.files
-	if file, _ := files.hold(&now.active().log); file != nil { // a closed file is not worth opening
-		defer files.release(&now.active().log)
-		vfs.StartWriteback(file, now.activeSize-now.activeSize%step)
-	}
-}
-
 // Flush makes everything appended so far durable. It moves the recovery point together with a
 // producer snapshot, and a restart after a crash begins at both.
 func (l *Log) Flush() error {
@@ -239,14 +225,8 @@ func (s *syncer) syncInTurn(turns *logdir.SyncQueue) (end cluster.Offset, trunca
 func (w *writer) syncData() (end cluster.Offset, truncations uint64, err error) {
 	w.Lock()
 	end, truncations = w.published.end, w.truncations
-	var segments []*segment
-	named := w.namesSynced
-	for _, s := range w.published.segments {
-		if !s.dataSynced {
-			segments = append(segments, s)
-			named = named && s.namesSynced
-		}
-	}
+	segments := w.unsyncedSegments()
+	named := w.namesSynced && !slices.ContainsFunc(segments, func(s *segment) bool { return !s.namesSynced })
 	w.Unlock()
 	if err := w.location.syncSegments(segments, false); err != nil {
 		return 0, 0, w.location.fail(err)
@@ -263,6 +243,16 @@ func (w *writer) syncData() (end cluster.Offset, truncations uint64, err error) 
 		s.namesSynced = true
 	}
 	return end, truncations, nil
+}
+
+// unsyncedSegments returns the segments that may have bytes to fsync. The last one is the active one.
+func (w *writer) unsyncedSegments() (segments []*segment) {
+	for _, s := range w.published.segments {
+		if !s.dataSynced {
+			segments = append(segments, s)
+		}
+	}
+	return segments
 }
 
 // raise records that everything below an offset was fsynced, unless the log was truncated since the

@@ -16,14 +16,14 @@ import (
 // A flusher schedules what the logs of one directory write to the disk in the background.
 //
 // Records are fsynced when the backlog says so. That is all that a power loss needs: a recovery rebuilds the rest.
-// Tasks write that rest, which takes several fsyncs for each log. They have a goroutine of their own, so records never
-// wait for them. Logs with flush.messages=1 are not in the backlog: their callers wait in Log.SyncTo.
+// Tasks write that rest, which takes several fsyncs for each log. Tasks and bulk have a goroutine each, so the records of
+// other logs never wait for them. Logs with flush.messages=1 are not in the backlog: their callers wait in Log.SyncTo.
 type flusher struct {
 	m                        *Manager
 	dir                      *logdir.Directory
 	checkpointHighWatermarks func() error
 
-	hasRecords, hasTasks queue.Signal
+	hasRecords, hasBulk, hasTasks queue.Signal
 
 	mu struct { // never held during I/O
 		sync.Mutex
@@ -35,7 +35,8 @@ type flusher struct {
 }
 
 func newFlusher(m *Manager, d *logdir.Directory, checkpoint func() error) *flusher {
-	f := &flusher{m: m, dir: d, checkpointHighWatermarks: checkpoint, hasRecords: queue.NewSignal(), hasTasks: queue.NewSignal()}
+	f := &flusher{m: m, dir: d, checkpointHighWatermarks: checkpoint}
+	f.hasRecords, f.hasBulk, f.hasTasks = queue.NewSignal(), queue.NewSignal(), queue.NewSignal()
 	f.mu.backlog = backlog{syncAfter: m.config.SyncAfter, byLog: make(map[*Log]*unsynced)}
 	f.mu.tasks = make(map[*Log]task)
 	return f
@@ -47,14 +48,20 @@ func (f *flusher) start() {
 		}
 	})
 	f.m.stopped.Go(func() {
+		for f.await(f.hasBulk, time.Time{}) {
+			f.writeBackBulk()
+		}
+	})
+	f.m.stopped.Go(func() {
 		for f.await(f.hasTasks, time.Time{}) {
 			f.runTasks()
 		}
 	})
 }
 
-// step does the work of both goroutines.
+// step does the work of all goroutines.
 func (f *flusher) step() {
+	f.writeBackBulk()
 	f.runTasks()
 	f.syncDue()
 }
@@ -91,6 +98,9 @@ func (f *flusher) appended(l *Log, bytes int64, records cluster.Offset) {
 	defer f.mu.Unlock()
 	if f.mu.backlog.add(l, bytes, records, config, f.m.config.Now) {
 		f.hasRecords.Wake()
+	}
+	if f.mu.backlog.nextBulky() != nil {
+		f.hasBulk.Wake()
 	}
 }
 
@@ -149,13 +159,21 @@ func (f *flusher) syncDue() time.Time {
 	return time.Time{}
 }
 
-// startWriteback lets the first fsync find the new blocks of all logs, so the file system writes its own data once.
-func (f *flusher) startWriteback(taken []*unsynced) {
-	defer f.dir.Background.Begin().Add(-1)
-	for _, u := range taken {
-		if u.bulk() == 0 && u.log.location.dir() == f.dir { // the others would wait for a large one
-			u.log.startWriteback(1)
+// writeBackBulk writes back the logs that have bulk, one after the other.
+func (f *flusher) writeBackBulk() {
+	for !f.m.stopping() {
+		f.mu.Lock()
+		u := f.mu.backlog.nextBulky()
+		f.mu.Unlock()
+		if u == nil {
+			return
 		}
+		f.catchUp(u.log)
+		f.mu.Lock()
+		if f.mu.backlog.writtenBack(f.m.config.Now()) {
+			f.hasRecords.Wake()
+		}
+		f.mu.Unlock()
 	}
 }
 
@@ -167,7 +185,7 @@ func (f *flusher) sync(u *unsynced) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mu.backlog.synced(u, f.m.config.Now())
+	f.mu.backlog.synced(u)
 }
 
 // together runs calls that fsync, syncsTogether at a time.
@@ -215,11 +233,6 @@ func (f *flusher) runTasks() {
 	f.mu.tasks = make(map[*Log]task)
 	f.mu.Unlock()
 	logs := slices.SortedFunc(maps.Keys(tasks), func(a, b *Log) int { return a.location.tp.Compare(b.location.tp) })
-	for _, l := range logs {
-		if tasks[l]&taskWriteback != 0 {
-			l.startWriteback(writebackBytes)
-		}
-	}
 	const files = taskFiles | taskTopicID // first, because they are quick
 	pending := slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool { return tasks[l]&files == 0 })
 	f.together(len(pending), func(i int) { pending[i].writePending(tasks[pending[i]] & files) })
@@ -228,6 +241,7 @@ func (f *flusher) runTasks() {
 			return
 		}
 		if l.Failed() == nil && tasks[l]&(taskFlush|taskCheckpoint) != 0 {
+			f.catchUp(l)
 			writes := l.location.dir().Background.Begin()
 			_ = l.Flush() // the failure is recorded and reported
 			writes.Add(-1)

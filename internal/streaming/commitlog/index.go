@@ -46,6 +46,19 @@ type entryFile struct {
 	width  int
 	onDisk int    // entries in the file
 	tail   []byte // entries after those
+
+	// A copy of the entry before position newestEnd. With it, appends and reads at the end of the log never read the file,
+	// which can take a second on a busy disk.
+	newest    [timeEntrySize]byte
+	newestEnd int
+}
+
+// inMemory returns the position from which entries are read without the file.
+func (e *entryFile) inMemory() int {
+	if e.onDisk > 0 && e.newestEnd == e.onDisk {
+		return e.onDisk - 1
+	}
+	return e.onDisk
 }
 
 func (e *entryFile) count() int { return e.onDisk + len(e.tail)/e.width }
@@ -54,6 +67,10 @@ func (e *entryFile) count() int { return e.onDisk + len(e.tail)/e.width }
 func (e *entryFile) read(files *fileCache, into []byte, i int) error {
 	if i >= e.onDisk {
 		copy(into, e.tail[(i-e.onDisk)*e.width:])
+		return nil
+	}
+	if i == e.inMemory() {
+		copy(into[copy(into, e.newest[:e.width]):], e.tail)
 		return nil
 	}
 	file, err := files.acquire(&e.file)
@@ -83,6 +100,9 @@ var searchBuffers = sync.Pool{New: func() any { return new(searchBuffer) }}
 func (e *entryFile) search(files *fileCache, buffer *searchBuffer, below func(entry []byte) bool) (count int, last []byte, err error) {
 	low, high := 0, e.count()
 	entry := buffer[:e.width]
+	if first := e.inMemory(); first < high && e.read(files, entry, first) == nil && below(entry) {
+		low = first + 1
+	}
 	for high-low > indexBlock && err == nil {
 		middle := int(uint(low+high) >> 1)
 		if err = e.read(files, entry, middle); err == nil && below(entry) {
@@ -132,7 +152,8 @@ func (e *entryFile) flush(files *fileCache) error {
 		return fmt.Errorf("write %s: %w", e.file.path(), err)
 	}
 	e.onDisk += len(e.tail) / e.width
-	e.tail = e.tail[:0]
+	copy(e.newest[:], e.tail[len(e.tail)-e.width:])
+	e.newestEnd, e.tail = e.onDisk, e.tail[:0]
 	return nil
 }
 
@@ -150,7 +171,7 @@ func (e *entryFile) truncate(files *fileCache, count int) error {
 	if err := file.Truncate(int64(count) * int64(e.width)); err != nil {
 		return fmt.Errorf("truncate %s: %w", e.file.path(), err)
 	}
-	e.onDisk, e.tail = count, e.tail[:0]
+	e.onDisk, e.newestEnd, e.tail = count, 0, e.tail[:0]
 	return nil
 }
 

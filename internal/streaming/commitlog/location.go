@@ -142,7 +142,10 @@ func (h *location) dropSegments(dropped []*segment) error {
 // syncSegments fsyncs segments' data and, if asked, their indexes. It skips segments that were
 // deleted in the meantime.
 func (h *location) syncSegments(segments []*segment, indexes bool) error {
-	for _, s := range segments {
+	for i, s := range segments {
+		if _, err := h.writeBack(segments[i : i+1]); err != nil {
+			return err
+		}
 		began := h.now()
 		err := syncCached(h.files, &s.log)
 		h.metrics.synced(h.now().Sub(began))

@@ -67,7 +67,6 @@ const (
 	taskCheckpoint                  // flush, and checkpoint the high watermark
 	taskTopicID                     // write partition.metadata
 	taskNewEpoch                    // taskFiles, if the disk has time for it: see newEpochsPerTick
-	taskWriteback                   // see writebackBytes
 )
 
 // LostTail reports whether the log is known to lack committed records: some of its batches are

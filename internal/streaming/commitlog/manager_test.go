@@ -486,7 +486,7 @@ func TestIdlePartitionsAreCheap(t *testing.T) {
 	}
 	before, goroutines := heap(), runtime.NumGoroutine()
 	m = openManager(t, config)
-	if grown := runtime.NumGoroutine() - goroutines; grown > 4 {
+	if grown := runtime.NumGoroutine() - goroutines; grown > 5 { // those of the directory
 		t.Errorf("%d goroutines more", grown)
 	}
 	perPartition := int64(heap()-before) / partitions

@@ -24,6 +24,8 @@ type segment struct {
 	// lock. For the active segment readers use the size published with the end offset.
 	size atomic.Int64
 
+	writtenBack atomic.Int64 // bytes at its beginning that have left the page cache for the disk; see writeback.go
+
 	// edits counts the changes of its files other than appends. They are made under the log's writer lock.
 	edits atomic.Uint64
 

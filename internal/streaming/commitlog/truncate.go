@@ -196,6 +196,7 @@ func (s *segment) cut(size int64, end cluster.Offset) error {
 		return fmt.Errorf("truncate %s: %w", s.log.path(), err)
 	}
 	s.size.Store(size)
+	s.writtenBack.Store(0)
 	s.integrity.truncate(size)
 	s.dataSynced = false
 	s.hasFirst = s.hasFirst && size > 0
