@@ -213,3 +213,23 @@ func migrate(t *testing.T, seed uint64) (h history) {
 	})
 	return h
 }
+
+// The only member of the consumer protocol restarts, before the classic ones have noticed that it left.
+func TestClassicMembersKeepTheirPartitionsThroughTwoChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &migration{t: t, log: newMemoryLog(), readers: map[int32]string{}}
+		m.takeOver(1)
+		commitFirst(t, m.current())
+		var members sync.WaitGroup
+		end := time.Now().Add(time.Minute)
+		for _, name := range []string{"old 1", "old 2"} {
+			members.Go(func() { m.oldLife(name, end) })
+		}
+		time.Sleep(10500 * time.Millisecond)
+		for _, name := range []string{"a", "z", "b", "y"} { // the assignor sorts them before and after the others
+			m.newLife(name, time.Now().Add(10*time.Second))
+			m.current().Heartbeat("g", &classic.HeartbeatRequest{MemberID: "another"}) // the group becomes a classic one
+		}
+		members.Wait()
+	})
+}

@@ -44,7 +44,7 @@ func Continue(
 		r := &moved[i].Join
 		m := &member{
 			id: r.MemberID, instanceID: r.InstanceID, clientID: r.ClientID, clientHost: r.ClientHost,
-			rebalanceTimeout: r.RebalanceTimeout, sessionTimeout: r.SessionTimeout, protocols: r.Protocols,
+			rebalanceTimeout: r.RebalanceTimeout, sessionTimeout: r.SessionTimeout, protocols: r.Protocols, assignment: moved[i].Assignment,
 		}
 		g.members.add(m)
 		g.extendSession(m, now)

@@ -65,7 +65,9 @@ func (g *Group) BecomeClassic(settings *classic.Settings, now time.Time, out *Ef
 	moved := make([]classic.MovedMember, 0, len(g.members))
 	for _, m := range g.inOrder() {
 		s := &m.subscription
-		moved = append(moved, classic.MovedMember{Join: classic.JoinRequest{
+		// A change back to this protocol may come before the member has joined again, and must not give these away.
+		inUse := g.writeAssignment(m, m.assigned.and(m.revoking))
+		moved = append(moved, classic.MovedMember{Assignment: inUse, Join: classic.JoinRequest{
 			MemberID: m.id, InstanceID: s.InstanceID, ClientID: s.ClientID, ClientHost: s.ClientHost,
 			RebalanceTimeout: m.rebalanceTimeout(), SessionTimeout: m.sessionTimeout(g.settings), Protocols: s.Classic.Protocols,
 		}})
@@ -126,14 +128,14 @@ func (g *Group) readAssignment(data []byte) (p partitions) {
 	return sorted(p)
 }
 
-// writeAssignment returns a member's partitions as the classic protocol has them.
-func (g *Group) writeAssignment(m *member) []byte {
+// writeAssignment returns partitions of a member as the classic protocol has them.
+func (g *Group) writeAssignment(m *member, p partitions) []byte {
 	topics := g.settings.Topics()
 	var assignment kmsg.ConsumerMemberAssignment
 	g.subscribed(m, func(name string) {
 		id, _ := topics.Topic(name)
 		topic := kmsg.ConsumerMemberAssignmentTopic{Topic: name}
-		for _, one := range m.assigned {
+		for _, one := range p {
 			if one.topic == id {
 				topic.Partitions = append(topic.Partitions, one.number)
 			}
@@ -244,7 +246,7 @@ func (g *Group) Sync(now time.Time, r *classic.SyncRequest, out *Effects) {
 	m.rebalance = time.Time{}
 	g.extendSession(m, now)
 	g.finish(r.Token, classic.SyncResult{
-		ProtocolType: classic.ConsumerProtocolType, Protocol: m.subscription.Classic.Protocols[0].Name, Assignment: g.writeAssignment(m),
+		ProtocolType: classic.ConsumerProtocolType, Protocol: m.subscription.Classic.Protocols[0].Name, Assignment: g.writeAssignment(m, m.assigned),
 	}, refuse, out)
 }
 
