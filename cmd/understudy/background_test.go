@@ -54,6 +54,7 @@ func TestBackgroundStartWithoutRoomForItsLog(t *testing.T) {
 }
 
 func TestMisreadPathsAreRefusedBeforeAnyWrite(t *testing.T) {
+	longtest.Slow(t)
 	t.Parallel()
 	sh := newShell(t, "")
 	const start = "understudy start --page=false --zookeeper 127.0.0.1:0 --kafka 127.0.0.1:0 "
