@@ -28,6 +28,9 @@ type detector struct {
 	// reportedByOther is set if another witness has just reported the broker. A high peak then no longer delays this
 	// one's report: it may stem from a fault of this witness's own link, which raises all of its limits.
 	reportedByOther bool
+	// bystander is set while the verdict of nearer witnesses names the broker. This one has begun to ask late, so even
+	// an outage can look like a slow link.
+	bystander bool
 
 	// A new connection needs many round trips until its first answer: for TCP, TLS and the login.
 	connecting bool          // one is being made
@@ -76,7 +79,7 @@ func (d *detector) excuse() { d.waited = 0 }
 func (d *detector) answered(began, now time.Time) {
 	if d.connecting {
 		d.handshake = now.Sub(began)
-	} else if delay := now.Sub(d.since); d.heard && delay < outageAfter*d.limit() {
+	} else if delay := now.Sub(d.since); d.heard && !d.bystander && delay < outageAfter*d.limit() {
 		d.peak, d.delay = max(d.peak, delay), delay
 		d.usual = min(delay, d.usual+delay/16)
 	}

@@ -351,3 +351,21 @@ func TestLateAnswersContestALeaderBeforeAnyReport(t *testing.T) {
 		t.Errorf("%+v, and at the other end %+v", status, f.at(3).status)
 	}
 }
+
+func TestAnOutageDelaysNoReportOfFarWitnesses(t *testing.T) {
+	for phase := range longest { // of the pings to far peers
+		f := newFleet(t, 9)
+		f.run(phase)
+		f.at(3).frozen = true
+		f.expect(settled+1, 3)
+		f.at(3).frozen = false
+		f.expect(longest)
+		for _, n := range f.nodes {
+			for _, p := range n.peers {
+				if p.ID == 3 && p.limit() != floor {
+					t.Fatalf("phase %d: broker %d would wait %v", phase, n.self, p.limit())
+				}
+			}
+		}
+	}
+}

@@ -85,6 +85,7 @@ func (m *Monitor) watch(now time.Time, tick *Tick) {
 		}
 		notStarting := !p.heard && journal.Confirmed(m.view.Reports, p.Epoch)
 		p.stalled, p.unheard, p.near = stalled, p.silent || stalled || notStarting, witnesses < WitnessesMax
+		p.bystander = !p.near && m.view.Verdict.Of(p.Epoch) != nil
 		if p.downFor++; !p.unheard && !p.answer.Isolated {
 			p.downFor = 0
 		}
