@@ -17,7 +17,7 @@ func broken(pairs string) healthChanged {
 	for pair := range strings.FieldsSeq(pairs) {
 		links = append(links, journal.Silence{Witness: cluster.BrokerID(pair[0] - '0'), Broker: cluster.BrokerID(pair[1] - '0')})
 	}
-	return healthChanged{&health.Summary{Links: links}}
+	return healthChanged{&health.Summary{Links: links, Suspect: links}}
 }
 
 func judged(verdict journal.Verdict) healthChanged {
@@ -113,6 +113,18 @@ func TestPreferredLeaderWaitsUntilTheLeaderHearsIt(t *testing.T) {
 		w.step(broken(step.links))
 		if w.step(rebalanceTicked{}); w.state("t", 0).Leader != step.leader {
 			t.Errorf("with the broken links %q: %+v, want leader %d", step.links, w.state("t", 0), step.leader)
+		}
+	}
+}
+
+func TestPreferredLeaderWaitsForALinkThatHasJustBroken(t *testing.T) {
+	for _, links := range []string{"21", "12"} {
+		w := fiveBrokers(t, "t")
+		w.step(broken("21 31"))
+		must.NoError(t, w.askForISR(2, 3, 1))
+		w.step(healthChanged{&health.Summary{Suspect: broken(links).Links}})
+		if w.step(rebalanceTicked{}); w.state("t", 0).Leader != 2 {
+			t.Errorf("with the report %q: %+v, want leader 2", links, w.state("t", 0))
 		}
 	}
 }

@@ -40,6 +40,7 @@ type Monitor struct {
 
 	brokenFor int                         // ticks in a row at which a link was broken
 	links     Links                       // those that have settled
+	recent    []recentLink                // those that had settled in the last ticks
 	told      Summary                     // to the controller
 	namedAt   time.Time                   // since when the verdict has named this broker; zero: it does not
 	silentFor map[cluster.BrokerEpoch]int // ticks for which the verdict has named each broker
@@ -164,6 +165,26 @@ func (m *Monitor) settleLinks() {
 	} else if m.brokenFor%settled == 0 {
 		m.links = m.view.Links
 	}
+	m.recent = slices.DeleteFunc(m.recent, func(r recentLink) bool { return r.until <= m.ticks || !m.links.Hears(r.Witness, r.Broker) })
+	for _, link := range m.links {
+		m.recent = append(m.recent, recentLink{link, m.ticks + longest})
+	}
+}
+
+// recentLink stays suspect until a tick, so that followers can connect again and catch up.
+type recentLink struct {
+	journal.Silence
+	until int
+}
+
+func (m *Monitor) suspectLinks() Links {
+	links := slices.Clone(m.view.Links)
+	for _, r := range m.recent {
+		if links.Hears(r.Witness, r.Broker) {
+			links = append(links, r.Silence)
+		}
+	}
+	return links
 }
 
 // freeClients acts once for each silence that is too long for a false alarm. By then there are new leaders.
@@ -199,7 +220,7 @@ func (m *Monitor) turn() int {
 // tellController holds news back while another broker should take the controller's role. A controller that is deposed just
 // after it has moved leaders cannot write that to the journal, and nothing then proves that no record was lost.
 func (m *Monitor) tellController(now time.Time) {
-	next := Summary{Verdict: m.ownVerdict()}
+	next := Summary{Verdict: m.ownVerdict(), Suspect: m.suspectLinks()}
 	if m.brokenFor > longest+settled || m.view.bestController(m.self) {
 		next.Links = m.links
 	}
@@ -209,7 +230,7 @@ func (m *Monitor) tellController(now time.Time) {
 		m.namedAt = now
 	}
 	same := func(a, b journal.UnresponsiveBroker) bool { return a.Epoch == b.Epoch && a.Replicas == b.Replicas }
-	known := slices.EqualFunc(m.told.Verdict, next.Verdict, same) && slices.EqualFunc(m.told.Links, next.Links, journal.Silence.Same)
+	known := slices.EqualFunc(m.told.Verdict, next.Verdict, same) && m.told.Links.equal(next.Links) && m.told.Suspect.equal(next.Suspect)
 	if !known && !now.Before(m.namedAt.Add(m.timeout)) {
 		m.told, m.out.Summary = next, new(next)
 	}

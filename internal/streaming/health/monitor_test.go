@@ -115,6 +115,23 @@ func TestTheBestLinkedBrokerIsTheController(t *testing.T) {
 	}
 }
 
+func TestALinkIsSuspectFromItsReportUntilFollowersHaveCaughtUp(t *testing.T) {
+	f := newFleet(t, 3)
+	told := &f.at(f.controller).told
+	for i, step := range []struct {
+		cut                    string
+		ticks, broken, suspect int
+	}{
+		{"23", found, 0, 1}, {"", 2, 0, 0}, // it never settles
+		{"23", longest, 1, 1}, {"", settled, 0, 1}, {"", longest, 0, 0},
+	} {
+		f.cut = pairs(step.cut)
+		if f.run(step.ticks); len(told.Links) != step.broken || len(told.Suspect) != step.suspect {
+			t.Errorf("after step %d: %+v", i, told)
+		}
+	}
+}
+
 func TestOnlyABrokerThatConnectsTakesOverForABrokenLink(t *testing.T) {
 	f := newFleet(t, 3)
 	f.cut = pairs("12")

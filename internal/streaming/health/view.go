@@ -23,6 +23,9 @@ type View struct {
 type Summary struct {
 	Verdict journal.Verdict
 	Links   Links
+	// Suspect also has the links that have just broken or returned, beyond which a follower may lack records. They move no
+	// leader, but are a reason to leave one where it is.
+	Suspect Links
 }
 
 // Judge makes a view of the registrations and the reports.
@@ -131,6 +134,8 @@ func (v *View) bestController(id cluster.BrokerID) bool {
 
 // Links are the reports in which one responsive broker does not hear another.
 type Links []journal.Silence
+
+func (l Links) equal(other Links) bool { return slices.EqualFunc(l, other, journal.Silence.Same) }
 
 // Hears reports whether a broker gets answers from another.
 func (l Links) Hears(witness, other cluster.BrokerID) bool {
