@@ -6,7 +6,8 @@ const connection = document.getElementById("connection");
 const live = document.body.hasAttribute("data-live");
 let lastSeen = new Date();
 
-// What identifies a node among its siblings, or "". The property id of a form is its field with that name, if it has one.
+// What identifies a node among its siblings, or "". Each node around a form needs it.
+// The property id of a form is its field with that name, if it has one.
 function keyOf(node) {
   if (node.nodeType !== Node.ELEMENT_NODE) return "";
   return node.getAttribute("id") ?? (node.nodeName === "FORM" ? `form ${node.getAttribute("action")}` : "");

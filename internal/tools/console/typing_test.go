@@ -8,6 +8,12 @@ import (
 	"understudy/internal/checks/longtest"
 )
 
+// partsGoAway puts a part before each one around the field. The next refresh removes them, as it does with the table of a
+// broker that has not answered.
+const partsGoAway = `(() => {
+	for (let part = field.form.parentElement; part.parentElement.closest("main"); part = part.parentElement) part.before(document.createElement(part.nodeName));
+})()`
+
 // TestTypingAcrossRefreshes types into every field of every page that refreshes itself, with a refresh after each key.
 func TestTypingAcrossRefreshes(t *testing.T) {
 	longtest.Require(t)
@@ -28,6 +34,7 @@ func TestTypingAcrossRefreshes(t *testing.T) {
 			for _, key := range "12" {
 				b.press(string(key), string(key), int(key))
 				s.write(&kgo.Record{Topic: "orders"}) // so that the page changes
+				b.eval(partsGoAway)
 				b.eval(`(window.refreshed = false, update().then((failure) => window.refreshed = !failure))`)
 				b.until(`refreshed`)
 			}
