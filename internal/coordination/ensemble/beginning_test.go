@@ -79,6 +79,24 @@ func TestMembersWithoutTheStateDoNotBegin(t *testing.T) {
 	}
 }
 
+// TestImportCountsWhileItsSnapshotIsRead: the others first hear of the member when it has stored its import, which a
+// large tree takes seconds to read again.
+func TestImportCountsWhileItsSnapshotIsRead(t *testing.T) {
+	c := newBeginning(t, map[znode.MemberID]importer{1: importing("x")})
+	heard := c.now.Add(time.Second)
+	c.stalls = 1
+	c.loses = func(from, _ znode.MemberID, label string) bool {
+		return from == 1 && (c.now.Before(heard) || strings.HasPrefix(label, "Msg"))
+	}
+	if c.run(t, func() bool { return c.members[1].Serving() }) {
+		t.Fatal("an ensemble begins without the state")
+	}
+	c.stalls, c.loses = 0, nil
+	if !c.run(t, func() bool { return c.all(hasImport) }) {
+		t.Error("the members do not have the state")
+	}
+}
+
 // TestFoundStates: each member has the data of its old server. The latest epoch counts, then the last
 // transaction; but not if the operator has chosen a state.
 func TestFoundStates(t *testing.T) {

@@ -301,6 +301,8 @@ func (r *recovery) reportTerm(to znode.MemberID, incarnation uint64) {
 	a := termAnswer{term: r.node.BasicStatus().GetTerm(), ensemble: r.log.Ensemble(), state: stateVoter, offer: offer{checksum: r.applier.imported.Load()}}
 	if r.own != nil || r.awaitsState() {
 		a.offer = r.offer
+	} else if a.offer.checksum == 0 && a.ensemble == 0 {
+		a.offer.checksum = r.offer.checksum // the applier has not read the first snapshot yet
 	}
 	switch {
 	case r.active && r.blank:

@@ -27,6 +27,7 @@ type steppedCluster struct {
 	members []*Stepped    // by id, from 1; nil: it does not run
 	disks   []*vfs.Mem
 	hangs   map[znode.MemberID]bool                          // members whose disks do not answer
+	stalls  znode.MemberID                                   // the member that applies nothing
 	config  Config                                           // of all members, without their ids
 	adjust  func(*Config)                                    // changes that of a member that starts
 	loses   func(from, to znode.MemberID, label string) bool // frames; nil: none
@@ -133,8 +134,8 @@ func (c *steppedCluster) run(t *testing.T, until func() bool) bool {
 			}
 			m.Round(step%10 == 0)
 			m.Sessions()
-			hangs := c.hangs[m.config.ID]
-			rests := func() bool { w := m.Work(); w.Log = w.Log && !hangs; return w == Work{} }
+			hangs, stalls := c.hangs[m.config.ID], c.stalls == m.config.ID
+			rests := func() bool { w := m.Work(); w.Log, w.Apply = w.Log && !hangs, w.Apply && !stalls; return w == Work{} }
 			for turns := 0; !rests(); turns++ {
 				if turns > 1000 {
 					t.Fatalf("the member does not come to rest: %+v", m.Work())
@@ -143,7 +144,9 @@ func (c *steppedCluster) run(t *testing.T, until func() bool) bool {
 				if !hangs {
 					m.WriteLog()
 				}
-				m.Apply()
+				if !stalls {
+					m.Apply()
+				}
 				m.Sessions()
 				m.AnnounceServing()
 				m.ContinueAsync(0)
