@@ -79,8 +79,8 @@ func TestMembersWithoutTheStateDoNotBegin(t *testing.T) {
 	}
 }
 
-// TestImportCountsWhileItsSnapshotIsRead: the others first hear of the member when it has stored its import, which a
-// large tree takes seconds to read again.
+// TestImportCountsWhileItsSnapshotIsRead: member 1 has saved its import as a snapshot, but has not applied that yet.
+// Members 2 and 3 get its first answer during that time, and must not elect a leader without the import.
 func TestImportCountsWhileItsSnapshotIsRead(t *testing.T) {
 	c := newBeginning(t, map[znode.MemberID]importer{1: importing("x")})
 	heard := c.now.Add(time.Second)
