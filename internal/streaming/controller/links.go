@@ -54,11 +54,14 @@ func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
 
 // noWorseThanLeader is for elections that nothing forces, and that must not be taken back at once. A replica that the
 // leader does not hear may have a closed port, and too few witnesses. One that does not hear the leader lacks records.
+// A member that the controller cannot tell would not follow the new leader.
 func (m *model) noWorseThanLeader(p *partition) func(cluster.BrokerID) bool {
 	if !m.leaderOnline(p) {
 		return m.eligible(p)
 	}
-	eligible, worst, stays := m.eligible(p), m.handicap(p, p.state.Leader), m.mayMissElection(p)
+	untold := func(id cluster.BrokerID) bool { return !m.health.Suspect.Hears(m.self, id) }
+	eligible, worst := m.eligible(p), m.handicap(p, p.state.Leader)
+	stays := m.mayMissElection(p) || slices.ContainsFunc(p.state.ISR, untold)
 	return func(id cluster.BrokerID) bool {
 		return !stays && eligible(id) && m.handicap(p, id) <= worst && !m.health.Suspect.Cut(p.state.Leader, id)
 	}

@@ -128,3 +128,18 @@ func TestPreferredLeaderWaitsForALinkThatHasJustBroken(t *testing.T) {
 		}
 	}
 }
+
+func TestPreferredLeaderWaitsUntilTheControllerCanTellTheISR(t *testing.T) {
+	w := fiveBrokers(t, "t")
+	w.step(broken("21 31"))
+	must.NoError(t, w.askForISR(2, 3, 1))
+	for _, step := range []struct {
+		links  string
+		leader cluster.BrokerID
+	}{{"53", 2}, {"52", 2}, {"54", 1}} {
+		w.step(broken(step.links))
+		if w.step(rebalanceTicked{}); w.state("t", 0).Leader != step.leader {
+			t.Errorf("with the broken links %q: %+v, want leader %d", step.links, w.state("t", 0), step.leader)
+		}
+	}
+}
