@@ -88,6 +88,18 @@ func TestNoFailoverWithoutNewConnections(t *testing.T) {
 	}
 }
 
+func TestLeadersKnowWhomTheControllerCannotTell(t *testing.T) {
+	f := newFleet(t, 5)
+	f.cut = pairs("12 21 13 31 45 54") // no controller would reach all
+	if f.run(minute); f.controller != 2 || !slices.Equal(f.at(4).status.Untold, []cluster.BrokerID{1}) {
+		t.Errorf("controller %d cannot tell %v, want 2 and [1]", f.controller, f.at(4).status.Untold)
+	}
+	f.cut = pairs("")
+	if f.run(2); len(f.at(4).status.Untold) > 0 {
+		t.Errorf("with whole links, it cannot tell %v", f.at(4).status.Untold)
+	}
+}
+
 func TestTheBestLinkedBrokerIsTheController(t *testing.T) {
 	for _, test := range []struct {
 		brokers     int

@@ -18,7 +18,8 @@ type Status struct {
 	// Lease is 0 without peers. If it passes before the next Status, this process was paused, and may have been reported.
 	Lease     time.Duration
 	Silent    []cluster.BrokerID
-	RoundTrip time.Duration // the usual one to the farthest peer
+	Untold    []cluster.BrokerID // peers that the controller cannot reach
+	RoundTrip time.Duration      // the usual one to the farthest peer
 	// ListedAt is set while the broker has no ensemble, but its peers still list it. They were asked then, or later.
 	ListedAt time.Time
 }
@@ -116,6 +117,9 @@ func (m *Monitor) conclude() {
 	for _, p := range m.peers {
 		if status.Lease, status.RoundTrip = m.timeout, max(status.RoundTrip, p.usual); p.unheard {
 			status.Silent = append(status.Silent, p.ID)
+		}
+		if !m.links.Hears(m.local.Controller, p.ID) {
+			status.Untold = append(status.Untold, p.ID)
 		}
 	}
 	// Peers that have just woken answer sooner, and must not report a broker whose ensemble was frozen with them.

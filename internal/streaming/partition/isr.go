@@ -159,7 +159,7 @@ func (r *Replica) DropSilent(env *Environment) *Change {
 	}
 	keep := slices.DeleteFunc(slices.Clone(r.isr.committed), func(id cluster.BrokerID) bool {
 		follower := r.remote(id)
-		return follower != nil && follower.logEnd < r.logEnd && env.silent(id)
+		return follower != nil && follower.logEnd < r.logEnd && r.silent(follower, env)
 	})
 	if len(keep) == len(r.isr.committed) || len(keep) < max(2, r.effectiveMinISR(env.MinISR)) {
 		return nil

@@ -49,9 +49,16 @@ type Environment struct {
 	Alive func(cluster.BrokerID) bool
 	// Silent reports whether a follower has stopped fetching; nil if none has.
 	Silent func(cluster.BrokerID) bool
+	// Untold reports whether the controller cannot reach a follower; nil if it reaches all.
+	Untold func(cluster.BrokerID) bool
 }
 
-func (e *Environment) silent(id cluster.BrokerID) bool { return e.Silent != nil && e.Silent(id) }
+// silent reports whether no fetch of this partition is to be expected. A follower that cannot learn of the current
+// epoch still fetches other partitions.
+func (r *Replica) silent(follower *remote, env *Environment) bool {
+	return env.Silent != nil && env.Silent(follower.id) ||
+		follower.fetchedIn < r.leaderEpoch && env.Untold != nil && env.Untold(follower.id)
+}
 
 // Assignment is the state of a partition in a LeaderAndIsr.
 type Assignment struct {
@@ -105,7 +112,8 @@ type remote struct {
 
 	lastCaughtUp     Instant
 	lastFetch        Instant
-	lastFetchLeadEnd cluster.Offset // the leader's log end at its last fetch
+	lastFetchLeadEnd cluster.Offset      // the leader's log end at its last fetch
+	fetchedIn        cluster.LeaderEpoch // the leader's epoch at its last fetch
 }
 
 // New returns a replica without a role, with the checkpointed high watermark. Up to proven, the log
@@ -219,12 +227,13 @@ func (r *Replica) resetRemotes(wasLeader bool, now Instant) {
 		}
 		fresh := remote{
 			id: id, epoch: cluster.UnknownBrokerEpoch, logEnd: cluster.NoOffset, logStart: cluster.NoOffset,
-			lastCaughtUp: never, lastFetch: never, lastFetchLeadEnd: cluster.NoOffset,
+			lastCaughtUp: never, lastFetch: never, lastFetchLeadEnd: cluster.NoOffset, fetchedIn: cluster.NoLeaderEpoch,
 		}
 		if i := slices.IndexFunc(old, func(o remote) bool { return o.id == id }); i >= 0 && wasLeader {
 			fresh.epoch = old[i].epoch
 			fresh.logEnd = old[i].logEnd
 			fresh.logStart = old[i].logStart
+			fresh.fetchedIn = old[i].fetchedIn
 			fresh.lastFetchLeadEnd = r.logEnd
 			if slices.Contains(r.isr.committed, id) {
 				fresh.lastFetch = now
@@ -307,7 +316,7 @@ func (r *Replica) advanceHighWatermark(env *Environment) bool {
 			continue
 		}
 		joining := func() bool {
-			return !follower.ineligible && r.caughtUp(follower, env.Now) && env.Alive(follower.id) && !env.silent(follower.id)
+			return !follower.ineligible && r.caughtUp(follower, env.Now) && env.Alive(follower.id) && !r.silent(follower, env)
 		}
 		if slices.Contains(maximal, follower.id) || joining() {
 			candidate = follower.logEnd
@@ -388,7 +397,7 @@ func (r *Replica) FollowerFetched(fetch *FollowerFetch, env *Environment) (moved
 	before := follower.logEnd
 	follower.logEnd = fetch.Offset
 	follower.logStart = fetch.LogStart
-	follower.lastFetch = env.Now
+	follower.lastFetch, follower.fetchedIn = env.Now, r.leaderEpoch
 	follower.lastFetchLeadEnd = max(r.logEnd, follower.lastFetchLeadEnd)
 	follower.epoch = max(follower.epoch, fetch.Epoch)
 

@@ -374,6 +374,30 @@ func TestSilentFollowerLeaves(t *testing.T) {
 	}
 }
 
+func TestFollowerThatCannotLearnOfTheEpochLeaves(t *testing.T) {
+	env := at(2 * second)
+	env.Untold = func(id cluster.BrokerID) bool { return id == 3 }
+	r := leaderOf(t, 10, 1, 2, 3)
+	fetched(r, 3, 10, second)
+	r.Appended(20, env)
+	fetched(r, 2, 20, second)
+	if change := r.DropSilent(env); change != nil {
+		t.Errorf("it has left, although it knows the epoch: %v", change.ISR)
+	}
+	r.MakeLeader(assign(1, 6, 11, 1, 2, 3), 0, 20, env)
+	if change := r.DropSilent(at(2 * second)); change != nil {
+		t.Errorf("it has left, although the controller is about to tell it: %v", change.ISR)
+	}
+	change := r.DropSilent(env)
+	if change == nil || !slices.Equal(change.ISR, []cluster.BrokerID{1, 2}) {
+		t.Fatalf("change %+v", change)
+	}
+	r.ChangeDone(change.Sequence, &cluster.PartitionState{LeaderEpoch: 6, PartitionEpoch: 12, ISR: change.ISR}, nil, env)
+	if r.HighWatermark() != 20 {
+		t.Errorf("high watermark %d after the shrink, want 20", r.HighWatermark())
+	}
+}
+
 func TestSlowButSteadyFollowerStays(t *testing.T) {
 	r := leaderOf(t, 10, 1, 2)
 	now := second

@@ -112,7 +112,7 @@ func (p *hostedPartitions) of(topic string) (hosts []*hosted) {
 }
 
 func (h *hosted) environment() partition.Environment {
-	return partition.Environment{Now: h.m.now(), MinISR: h.minISR, Alive: h.m.aliveFunc, Silent: h.m.silentFunc}
+	return partition.Environment{Now: h.m.now(), MinISR: h.minISR, Alive: h.m.aliveFunc, Silent: h.m.silentFunc, Untold: h.m.untoldFunc}
 }
 
 func (h *hosted) leaderHint() LeaderHint {

@@ -43,8 +43,8 @@ type Manager struct {
 	roleChanges roleChanges
 	leaving     atomic.Bool // see Leave
 
-	// aliveFunc and silentFunc are m.alive and m.silent. Made once, they cost no allocation.
-	aliveFunc, silentFunc func(cluster.BrokerID) bool
+	// These are m.alive, m.silent and m.untold. Made once, they cost no allocation.
+	aliveFunc, silentFunc, untoldFunc func(cluster.BrokerID) bool
 }
 
 // New returns a manager that hosts no partition yet.
@@ -60,7 +60,7 @@ func newManager(config Config, runner background.Runner) *Manager {
 		started:    runner.Now(),
 		throttles:  newThrottles(&config, runner.Now),
 	}
-	m.aliveFunc, m.silentFunc = m.alive, m.silent
+	m.aliveFunc, m.silentFunc, m.untoldFunc = m.alive, m.silent, m.untold
 	m.wheel = newWheel(m.since, runner)
 	m.partitions.byTP, m.partitions.byTopic = map[cluster.TopicPartition]*hosted{}, map[string]map[int32]*hosted{}
 	m.fetchers = fetchers{m: m, byKey: map[fetcherKey]*fetcher{}, perLeader: config.NumFetchers}

@@ -63,6 +63,10 @@ func (m *Manager) SetStatus(status health.Status) {
 // Standing returns that of the last SetStatus.
 func (m *Manager) Standing() cluster.Standing { return m.standing.status.Load().Standing }
 
+func (m *Manager) untold(id cluster.BrokerID) bool {
+	return slices.Contains(m.standing.status.Load().Untold, id)
+}
+
 // admit returns why a partition takes no append, whatever its role. It takes no lock of the partition.
 func (h *hosted) admit(origin commitlog.Origin, acks int16) error {
 	r := &h.m.right
