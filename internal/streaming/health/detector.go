@@ -45,6 +45,10 @@ func (d *detector) limit() time.Duration {
 	return min(d.floor+2*d.peak, growthMax*d.floor)
 }
 
+// outage is the shortest delay that says nothing of the link. The limit counts in whole ticks here, too, so the jitter of
+// a LAN does not turn a freeze of a second into a slow link.
+func (d *detector) outage() time.Duration { return outageAfter * d.limit().Round(Interval(d.floor)) }
+
 // timeout is the wait after which the broker is silent.
 func (d *detector) timeout() time.Duration {
 	if d.reportedByOther {
@@ -79,7 +83,7 @@ func (d *detector) excuse() { d.waited = 0 }
 func (d *detector) answered(began, now time.Time) {
 	if d.connecting {
 		d.handshake = now.Sub(began)
-	} else if delay := now.Sub(d.since); d.heard && !d.bystander && delay < outageAfter*d.limit() {
+	} else if delay := now.Sub(d.since); d.heard && !d.bystander && delay < d.outage() {
 		d.peak, d.delay = max(d.peak, delay), delay
 		d.usual = min(delay, d.usual+delay/16)
 	}

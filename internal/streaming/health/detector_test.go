@@ -64,6 +64,16 @@ func TestLimitFollowsTheLink(t *testing.T) {
 	}
 }
 
+func TestFreezeOfASecondIsNoSlowLink(t *testing.T) {
+	l := newLine()
+	l.step(20 * time.Millisecond)
+	l.asked(l.now) // up to a tick after the freeze has begun
+	l.answered(l.since, l.now.Add(time.Second-interval))
+	if got := l.untilSilent(); got != floor {
+		t.Errorf("silent after %v, want %v", got, floor)
+	}
+}
+
 func TestSlowWitnessDistrustsItself(t *testing.T) {
 	l := newLine()
 	l.asked(l.now)

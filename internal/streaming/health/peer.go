@@ -120,7 +120,7 @@ func (m *Monitor) ask(now time.Time, p *Peer) {
 
 // needsConnection is true after a cut, too. TCP may then wait for minutes before it sends again.
 func (p *Peer) needsConnection(now time.Time) bool {
-	return !p.open || p.silent && now.Sub(p.pingedAt) > outageAfter*p.limit()
+	return !p.open || p.silent && now.Sub(p.pingedAt) > p.outage()
 }
 
 // dial reports whether it has begun an attempt.
