@@ -57,7 +57,12 @@ func smallDisks(t *testing.T) *stage {
 func fill(t *testing.T, node *fleet.Node) (empty func()) {
 	t.Helper()
 	path := filepath.Join(node.DataDir(), "filler")
-	if err := os.WriteFile(path, make([]byte, 48<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if _, err := file.Write(make([]byte, 48<<20)); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
 	return func() {
@@ -140,6 +145,7 @@ func TestFullDisksOfBrokers(t *testing.T) {
 		return nil
 	}))
 	harness.Until(t, "other leaders", func() error {
+		fill(t, s.broker(3)) // a full broker makes room by removing the segments that retention has deleted
 		if led, err := s.Load.LedBy(harness.Limited(t), 3); err != nil || len(led) > 0 {
 			return fmt.Errorf("%v, %w", led, err)
 		}
