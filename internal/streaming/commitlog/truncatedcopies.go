@@ -75,6 +75,11 @@ func (l *Log) AcknowledgedAlone(end cluster.Offset) {
 	l.removed.aloneTo.Store(max(l.removed.aloneTo.Load(), int64(end)))
 }
 
+// acknowledgedAlone reports whether there are such records from an offset on.
+func (l *Log) acknowledgedAlone(from cluster.Offset) bool {
+	return int64(from) < l.removed.aloneTo.Load()
+}
+
 // OnlyCopy reports whether this is a former replica with records that the partition's leader may lack.
 func (l *Log) OnlyCopy() bool { return l.removed.onlyCopy.Load() }
 
@@ -168,7 +173,7 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 		}
 		l.location.dir().Logger.Error("records that may have been committed are truncated; they are kept in a folder",
 			"topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "from", t.From, "logEnd", t.End, "folder", t.Path)
-	} else if inherited := l.writer.predatesStart(t.From); inherited || int64(t.From) < l.removed.aloneTo.Load() {
+	} else if inherited := l.writer.predatesStart(t.From); inherited || l.acknowledgedAlone(t.From) {
 		t.Path = path
 		err := l.examiner.retryAfterScan(func() error { return l.saveBeforeTruncation(&t) })
 		if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) {
@@ -192,11 +197,11 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 	return nil
 }
 
-// BeforeDeletion copies the records from an offset on to a folder that Manager.DeleteReplica keeps. After an error, the
-// caller must not delete the log. The caller excludes appends.
+// BeforeDeletion copies the records from an offset on to a folder that Manager.DeleteReplica keeps, if a producer may
+// count on them. After an error, the caller must not delete the log. The caller excludes appends.
 func (l *Log) BeforeDeletion(from cluster.Offset) error {
 	t := Truncation{From: max(from, l.LocalStartOffset()), End: l.EndOffset(), Committed: l.HighWatermark(), TimeMs: l.location.nowMs()}
-	if t.From >= t.End {
+	if t.From >= t.End || t.From >= t.Committed && !l.writer.predatesStart(t.From) && !l.acknowledgedAlone(t.From) {
 		return nil
 	}
 	t.Path = l.location.filePath(fmt.Sprintf(truncationFormat, t.TimeMs, t.From, t.Committed, t.End))

@@ -93,7 +93,7 @@ func (m *Manager) isOfOtherTopic(topic *kmsg.StopReplicaRequestTopic, number int
 }
 
 // DeleteLeftover deletes a log whose partition does not have this broker as a replica in a leader epoch. The leader has the
-// records below shared. The others may have been acknowledged: a copy of them stays, or else the whole log.
+// records below shared. If the others may have been acknowledged, a copy of them stays, or else the whole log.
 func (m *Manager) DeleteLeftover(l *commitlog.Log, epoch cluster.LeaderEpoch, shared cluster.Offset) error {
 	m.control.Lock()
 	defer m.control.Unlock()

@@ -41,6 +41,30 @@ func TestLeftoverKeepsWhatTheLeaderLacks(t *testing.T) {
 	}
 }
 
+// A move under load has just ended, and the metadata have arrived before the StopReplica.
+func TestLeftoverKeepsNoRecordThatItsProducerRepeats(t *testing.T) {
+	c := newTestCluster(t, 2, nil)
+	tp := cluster.TopicPartition{Topic: "t"}
+	c.elect(tp, 1, []cluster.BrokerID{1, 2})
+	c.mustProduce(1, tp, "shared")
+	c.kill(2)
+	waiting := c.produce(1, tp, AcksAll, "not acknowledged")
+	b := c.brokers[1]
+	l := b.logs.Get(tp)
+	if l.EndOffset() != 2 {
+		t.Fatalf("the log ends at %d, want 2", l.EndOffset())
+	}
+	if err := b.manager.DeleteLeftover(l, 1, 1); err != nil || b.logs.Get(tp) != nil {
+		t.Fatalf("not deleted: %v", err)
+	}
+	if result := c.await(waiting); !errors.Is(result.Err, kerr.NotLeaderForPartition) {
+		t.Errorf("the producer gets %v", result.Err)
+	}
+	if kept, _ := filepath.Glob(filepath.Join(b.dir, "*-stray")); len(kept) > 0 {
+		t.Errorf("kept: %v", kept)
+	}
+}
+
 // The broker was paused while its replica moved away and the topic was created again. Now a move brings the new one.
 func TestAMoveSetsAHostedNamesakeAside(t *testing.T) {
 	c := newTestCluster(t, 2, nil)
