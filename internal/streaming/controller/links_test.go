@@ -102,17 +102,22 @@ func TestPreferredLeaderReturnsWhenItsLinksAreWhole(t *testing.T) {
 	}
 }
 
-func TestPreferredLeaderWaitsUntilTheLeaderHearsIt(t *testing.T) {
-	w := fiveBrokers(t, "t")
-	w.step(broken("21 31"))
-	must.NoError(t, w.askForISR(2, 3, 1))
-	for _, step := range []struct {
+func TestPreferredLeaderWaitsForTheLinksThatItNeeds(t *testing.T) {
+	for name, steps := range map[string][]struct {
 		links  string
 		leader cluster.BrokerID
-	}{{"21", 2}, {"41", 1}} {
-		w.step(broken(step.links))
-		if w.step(rebalanceTicked{}); w.state("t", 0).Leader != step.leader {
-			t.Errorf("with the broken links %q: %+v, want leader %d", step.links, w.state("t", 0), step.leader)
+	}{
+		"until the leader hears it":             {{"21", 2}, {"41", 1}},
+		"until the controller can tell the ISR": {{"53", 2}, {"52", 2}, {"54", 1}},
+	} {
+		w := fiveBrokers(t, "t")
+		w.step(broken("21 31"))
+		must.NoError(t, w.askForISR(2, 3, 1))
+		for _, step := range steps {
+			w.step(broken(step.links))
+			if w.step(rebalanceTicked{}); w.state("t", 0).Leader != step.leader {
+				t.Errorf("%s, with the broken links %q: %+v, want leader %d", name, step.links, w.state("t", 0), step.leader)
+			}
 		}
 	}
 }
@@ -125,21 +130,6 @@ func TestPreferredLeaderWaitsForALinkThatHasJustBroken(t *testing.T) {
 		w.step(healthChanged{&health.Summary{Suspect: broken(links).Links}})
 		if w.step(rebalanceTicked{}); w.state("t", 0).Leader != 2 {
 			t.Errorf("with the report %q: %+v, want leader 2", links, w.state("t", 0))
-		}
-	}
-}
-
-func TestPreferredLeaderWaitsUntilTheControllerCanTellTheISR(t *testing.T) {
-	w := fiveBrokers(t, "t")
-	w.step(broken("21 31"))
-	must.NoError(t, w.askForISR(2, 3, 1))
-	for _, step := range []struct {
-		links  string
-		leader cluster.BrokerID
-	}{{"53", 2}, {"52", 2}, {"54", 1}} {
-		w.step(broken(step.links))
-		if w.step(rebalanceTicked{}); w.state("t", 0).Leader != step.leader {
-			t.Errorf("with the broken links %q: %+v, want leader %d", step.links, w.state("t", 0), step.leader)
 		}
 	}
 }
