@@ -75,8 +75,8 @@ func (l *Log) AcknowledgedAlone(end cluster.Offset) {
 	l.removed.aloneTo.Store(max(l.removed.aloneTo.Load(), int64(end)))
 }
 
-// acknowledgedAlone reports whether there are such records from an offset on.
-func (l *Log) acknowledgedAlone(from cluster.Offset) bool {
+// hasAcknowledgedAlone reports whether records from an offset on were written with acks=1 or 0.
+func (l *Log) hasAcknowledgedAlone(from cluster.Offset) bool {
 	return int64(from) < l.removed.aloneTo.Load()
 }
 
@@ -173,7 +173,7 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 		}
 		l.location.dir().Logger.Error("records that may have been committed are truncated; they are kept in a folder",
 			"topic", l.location.tp.Topic, "partition", l.location.tp.Partition, "from", t.From, "logEnd", t.End, "folder", t.Path)
-	} else if inherited := l.writer.predatesStart(t.From); inherited || l.acknowledgedAlone(t.From) {
+	} else if inherited := l.writer.predatesStart(t.From); inherited || l.hasAcknowledgedAlone(t.From) {
 		t.Path = path
 		err := l.examiner.retryAfterScan(func() error { return l.saveBeforeTruncation(&t) })
 		if errors.Is(err, logdir.ErrFull) || vfs.IsFull(err) {
@@ -201,7 +201,7 @@ func (l *Log) BeforeTruncation(from, committed cluster.Offset, leaderEpoch clust
 // count on them. After an error, the caller must not delete the log. The caller excludes appends.
 func (l *Log) BeforeDeletion(from cluster.Offset) error {
 	t := Truncation{From: max(from, l.LocalStartOffset()), End: l.EndOffset(), Committed: l.HighWatermark(), TimeMs: l.location.nowMs()}
-	if t.From >= t.End || t.From >= t.Committed && !l.writer.predatesStart(t.From) && !l.acknowledgedAlone(t.From) {
+	if t.From >= t.End || t.From >= t.Committed && !l.writer.predatesStart(t.From) && !l.hasAcknowledgedAlone(t.From) {
 		return nil
 	}
 	t.Path = l.location.filePath(fmt.Sprintf(truncationFormat, t.TimeMs, t.From, t.Committed, t.End))
