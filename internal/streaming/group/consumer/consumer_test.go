@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/group/classic"
 	"understudy/internal/streaming/group/offsets"
+	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/statemachine"
 )
@@ -58,6 +60,30 @@ func TestNewsFromTheLogWaitForAWrite(t *testing.T) {
 		before := len(w.log)
 		if got := w.ask(step.request); got.Err != nil || len(w.log) > before != step.writes {
 			t.Errorf("heartbeat %d: %+v after %d records", i, got, len(w.log)-before)
+		}
+	}
+}
+
+// Compaction can end between any two batches, and the tombstones before that point can expire.
+func TestTombstonesOfAMemberShareABatch(t *testing.T) {
+	w := quietWorld(t)
+	members := []string{"a", "b", "c"}
+	for _, id := range members {
+		w.ask(joining(id, "a"))
+	}
+	w.settings.WriteBytes = 1
+	var out Effects
+	w.g.Tick(w.now.Add(w.settings.SessionTimeout), &out)
+	for i := 0; i < len(out.Writes); i++ {
+		out.Writes[i].Complete(w.now, nil, &out)
+	}
+	for i, id := range members {
+		var want []Record
+		for _, kind := range ofMembers {
+			want = append(want, Record{Key: records.EncodeConsumerKey(kind, w.g.id, id)})
+		}
+		if got := out.Writes[i].Records; !reflect.DeepEqual(got, want) {
+			t.Errorf("batch %d has %v, want %v", i, got, want)
 		}
 	}
 }

@@ -124,17 +124,36 @@ func (g *Group) startWrite(out *Effects) {
 	g.journal.loaded = false
 	size := 0
 	headless := g.journal.noted[recordName{kind: records.GroupKey}] // the log would have no group after this part
-	for _, c := range g.takeChanges() {
-		added := len(c.record.Key) + len(c.record.Value)
+	for changes := g.takeChanges(); len(changes) > 0; {
+		unit := firstUnit(changes)
+		added := 0
+		for _, c := range unit {
+			added += len(c.record.Key) + len(c.record.Value)
+		}
 		if len(f.parts) == 0 || size+added > g.settings.WriteBytes && !headless {
 			f.parts, size = append(f.parts, nil), 0
 		}
 		last := len(f.parts) - 1
-		f.parts[last], size = append(f.parts[last], c), size+added
-		headless = headless && c.record.Value == nil
+		f.parts[last], size = append(f.parts[last], unit...), size+added
+		headless, changes = headless && unit[0].record.Value == nil, changes[len(unit):]
 	}
 	g.journal.pendingWrite, g.journal.waiting, g.journal.released = f, nil, nil
 	g.writePart(out)
+}
+
+// firstUnit returns the first change, and those that must be in its batch: the tombstones of one member stay
+// together. Otherwise the earlier ones could expire first, and Kafka 4 would refuse the last.
+func firstUnit(changes []change) []change {
+	count := 1
+	for count < len(changes) && changes[0].deletesMember() && changes[count].deletesMember() &&
+		changes[count].name.name == changes[0].name.name {
+		count++
+	}
+	return changes[:count]
+}
+
+func (c *change) deletesMember() bool {
+	return c.record.Value == nil && slices.Contains(ofMembers, c.name.kind)
 }
 
 // The order in which records are written. Kafka deletes a group only after its members, and a member
@@ -177,7 +196,12 @@ func (g *Group) takeChanges() []change {
 	for i, name := range names {
 		changes[i] = change{name, Record{Key: records.EncodeConsumerKey(name.kind, g.id, name.name), Value: g.content(name)}}
 	}
-	slices.SortStableFunc(changes, func(a, b change) int { return cmp.Compare(g.journal.rank(&a), g.journal.rank(&b)) })
+	slices.SortStableFunc(changes, func(a, b change) int {
+		if a.deletesMember() && b.deletesMember() && a.name.name != b.name.name {
+			return cmp.Compare(a.name.name, b.name.name) // see firstUnit
+		}
+		return cmp.Compare(g.journal.rank(&a), g.journal.rank(&b))
+	})
 	return changes
 }
 
