@@ -82,12 +82,17 @@ func makeBucket(ctx context.Context, c objectstore.S3Config) error {
 		return err
 	}
 	response.Body.Close()
+	// The first write creates a volume. Then a new master holds further writes for 15 s or more. A client
+	// with less patience would repeat its write, and the first attempt could replace a later object.
+	c.Patience = startTimeout
 	store, err := objectstore.NewS3(c)
 	if err != nil {
 		return err
 	}
-	if err := store.Put(ctx, "probe", 1, strings.NewReader("x")); err != nil {
-		return err
+	for range 2 {
+		if err := store.Put(ctx, "probe", 1, strings.NewReader("x")); err != nil {
+			return err
+		}
 	}
 	return store.Delete(ctx, "probe")
 }
