@@ -109,6 +109,7 @@ func TestMachineGetsItsAddressAgain(t *testing.T) {
 			return shows("10.0.0.1/24 scope global eth0") && shows("10.0.0.101/24") && !shows("/32") && ask(s.at(101, 9092)) == nil
 		}
 		s.until("the broker serves", settled)
+		s.until("it has bound its last port to the machine's address", func() bool { return s.run("ip netns exec m1 ss -Htln sport 9091") != "" })
 		for promote := range 2 {
 			s.run("ip netns exec m1 sysctl net.ipv4.conf.all.promote_secondaries=%[1]d net.ipv4.conf.eth0.promote_secondaries=%[1]d", promote)
 			s.run("ip -n m1 addr del 10.0.0.1/24 dev eth0")
