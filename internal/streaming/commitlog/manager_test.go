@@ -486,8 +486,11 @@ func TestIdlePartitionsAreCheap(t *testing.T) {
 	}
 	before, goroutines := heap(), runtime.NumGoroutine()
 	m = openManager(t, config)
-	if grown := runtime.NumGoroutine() - goroutines; grown > 5 { // those of the directory
-		t.Errorf("%d goroutines more", grown)
+	// The directory has five. One that has loaded logs may still be ending, and no event tells when it has.
+	for began := time.Now(); runtime.NumGoroutine() > goroutines+5; time.Sleep(time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatalf("%d goroutines more", runtime.NumGoroutine()-goroutines)
+		}
 	}
 	perPartition := int64(heap()-before) / partitions
 	t.Logf("%d bytes per idle partition", perPartition)
