@@ -12,6 +12,7 @@ built=$(type -P understudy)
 install_program() { install "${1:-$built}" /run/programs/understudy; }
 install_program
 install "$TESTDATA"/programs/* /run/programs
+cp "$TESTDATA/commands.sh" /run # the machines hide a clone below /var
 export PATH=/run/programs:$PATH MACHINE=1 FILES=$PWD UNDERSTUDY_CLUSTER=host1:9092
 
 ip link add bridge type bridge
@@ -32,7 +33,7 @@ on() {
   local commands ids=() i
   commands=$(cat)
   for i; do
-    ssh "host$i" ". '$TESTDATA/commands.sh'; $commands" &
+    ssh "host$i" ". /run/commands.sh; $commands" &
     ids+=($!)
   done
   for i in "${ids[@]}"; do wait "$i"; done
