@@ -29,6 +29,7 @@ var (
 		"transactional.id.expiration.ms":           "300000",
 		"log.cleaner.delete.retention.ms":          "60000",
 
+		"max.incremental.fetch.session.cache.slots":                  "50",
 		"transaction.remove.expired.transaction.cleanup.interval.ms": "30000",
 	}
 )
