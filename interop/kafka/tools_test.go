@@ -129,7 +129,8 @@ func apacheTools(t *testing.T, set foreign.Set) {
 // throttle is removed at the end.
 func throttledReassignment(t *testing.T, tool func(t *testing.T, input []byte, name string, args ...string) string, moving string) {
 	tool(t, nil, "kafka-topics", "--create", "--topic", moving, "--replica-assignment", "1")
-	tool(t, lines(strings.Repeat("x", 1000), 3000), "kafka-console-producer", "--topic", moving)
+	// Even the lowest rate lets one fetch of 1 MiB pass in each window of 11 s. The move must outlast four slow JVMs.
+	tool(t, lines(strings.Repeat("x", 1000), 40_000), "kafka-console-producer", "--topic", moving)
 	plan := harness.WriteFile(t, t.TempDir(), "plan.json", fmt.Sprintf(`{"version":1,"partitions":[{"topic":%q,"partition":0,"replicas":[2,3]}]}`, moving))
 	settings := func() string {
 		return tool(t, nil, "kafka-configs", "--describe", "--entity-type", "brokers", "--entity-name", "1") +
@@ -140,7 +141,7 @@ func throttledReassignment(t *testing.T, tool func(t *testing.T, input []byte, n
 		t.Errorf("the throttle is not set:\n%s", text)
 	}
 	if text := tool(t, nil, "kafka-reassign-partitions", "--verify", "--reassignment-json-file", plan, "--preserve-throttles"); !strings.Contains(text, "still in progress") {
-		t.Errorf("3 MB were copied at 5 kB/s already:\n%s", text)
+		t.Errorf("40 MB were copied at 5 kB/s already:\n%s", text)
 	}
 	tool(t, nil, "kafka-reassign-partitions", "--execute", "--additional", "--throttle", "100000000", "--reassignment-json-file", plan)
 	for text := ""; !strings.Contains(text, "is completed"); {
