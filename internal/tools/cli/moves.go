@@ -235,14 +235,9 @@ func outdated(why error) error {
 // been cordoned since. The move would undo an operator's later change. It returns the replicas to which a cancellation
 // would take the partitions back.
 func (p *placement) checkUnchanged(ctx context.Context, s *session, moves []balance.Move) (origins admin.Assignment, err error) {
-	planned, _ := assignments(moves)
 	absent, _ := s.stopped(ctx, brokersOf(moves))
 	cordons := admin.ReadCordons(ctx, s.Client, slices.DeleteFunc(brokersOf(moves), func(id int32) bool { return !p.Runs(id) || slices.Contains(absent, id) }))
-	running, err := admin.ListMoves(ctx, s.Client)
-	if err != nil {
-		return nil, err
-	}
-	origins, err = admin.CurrentAssignment(ctx, s.Client, planned.Topics())
+	origins, targets, err := readEnds(ctx, s, moves)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, outdated(err)
 	} else if err != nil {
@@ -250,10 +245,7 @@ func (p *placement) checkUnchanged(ctx context.Context, s *session, moves []bala
 	}
 	var changed []string
 	for _, move := range moves {
-		replicas := origins[move.Of()]
-		if other, runs := running[move.Of()]; runs {
-			replicas, origins[move.Of()] = other.Target(), other.Origin()
-		}
+		replicas := targets[move.Of()]
 		if slices.Equal(replicas, move.To) {
 			continue
 		}
@@ -270,6 +262,36 @@ func (p *placement) checkUnchanged(ctx context.Context, s *session, moves []bala
 		return nil, outdated(fmt.Errorf("%s got other replicas", admin.Some(changed)))
 	}
 	return origins, nil
+}
+
+// readEnds returns where the partitions of some moves come from and go to now. Both are the same for one that rests.
+// It waits for a broker that still lists the surplus replicas of a move which the controller has ended.
+func readEnds(ctx context.Context, s *session, moves []balance.Move) (origins, targets admin.Assignment, _ error) {
+	planned, _ := assignments(moves)
+	for began := time.Now(); ; {
+		running, err := admin.ListMoves(ctx, s.Client)
+		if err != nil {
+			return nil, nil, err
+		}
+		if origins, err = admin.CurrentAssignment(ctx, s.Client, planned.Topics()); err != nil {
+			return nil, nil, err
+		}
+		targets = maps.Clone(origins)
+		surplus := false
+		for _, move := range moves {
+			if other, runs := running[move.Of()]; runs {
+				origins[move.Of()], targets[move.Of()] = other.Origin(), other.Target()
+			} else if is := origins[move.Of()]; !slices.Equal(is, move.From) && !slices.Equal(is, move.To) {
+				surplus = surplus || len(is) > min(len(move.From), len(move.To))
+			}
+		}
+		if !surplus || time.Since(began) > learning {
+			return origins, targets, nil
+		}
+		if err := untilNextPoll(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
 }
 
 // brokersOf returns the brokers that take part in some moves, sorted.
@@ -378,9 +400,12 @@ func betweenBrokers(moves []balance.Move) []balance.Move {
 	return slices.DeleteFunc(slices.Clone(moves), func(move balance.Move) bool { return slices.Equal(move.From, move.To) })
 }
 
-// alterMoves starts or cancels moves.
 func alterMoves(ctx context.Context, s *session, target admin.Assignment) error {
-	failed, err := admin.Move(ctx, s.Client, target)
+	return joinRefusals(admin.Move(ctx, s.Client, target))
+}
+
+// joinRefusals makes one error of the results of admin.Move.
+func joinRefusals(failed map[cluster.TopicPartition]error, err error) error {
 	for _, p := range slices.SortedFunc(maps.Keys(failed), cluster.TopicPartition.Compare) {
 		err = errors.Join(err, fmt.Errorf("partition %s: %w", p, failed[p]))
 	}
@@ -494,113 +519,4 @@ func awaitAllMoves(ctx context.Context, s *session) error {
 	origins, target := assignments(now.moving)
 	return errors.Join(s.outlast(ctx, func() error { return awaitReplicas(ctx, s, target, origins) }), checkDirectories(ctx, s, now.moving),
 		endLimits(ctx, s, &admin.Limiter{}, now.moving, func(string) bool { return true }), now.checkUnseenMoves())
-}
-
-// cancelMoves looks again after it has taken moves back. Reading a placement takes a while, and a command or the controller
-// that works through a plan begins more moves meanwhile.
-func cancelMoves(ctx context.Context, s *session, topics []string) error {
-	back := []balance.Move{}
-	for looks := 1; ; looks++ {
-		now, err := readPlacement(ctx, s, topics)
-		if err != nil {
-			return errors.Join(err, showSome(s, back))
-		}
-		_, done := assignments(back)
-		now.moving = slices.DeleteFunc(now.moving, func(move balance.Move) bool { // a broker drops a copy between its disks later
-			return done[move.Of()] != nil && slices.Equal(move.From, move.To)
-		})
-		more, needed, err := now.takeBack(ctx, s)
-		if back = append(back, more...); err == nil && len(more) > 0 && looks == plansMax {
-			err = errors.New("new moves keep beginning: stop the command or the balancer that starts them, and repeat this command")
-		}
-		if err != nil {
-			return errors.Join(err, showSome(s, back))
-		}
-		if len(more) == 0 {
-			return errors.Join(awaitCancelled(ctx, s, back, needed), now.checkUnseenMoves())
-		}
-	}
-}
-
-// showSome shows the moves of a command that has failed, if there are any.
-func showSome(s *session, moves []balance.Move) error {
-	if len(moves) == 0 {
-		return nil
-	}
-	return showMoves(s, moves)
-}
-
-// takeBack cancels the moves that run, except the needed ones, and returns their reversals.
-func (p *placement) takeBack(ctx context.Context, s *session) (back []balance.Move, needed []string, err error) {
-	if needed, err = p.neededMoves(ctx, s); err != nil {
-		return nil, nil, err
-	}
-	cancelled, reordered := admin.Assignment{}, admin.Assignment{}
-	for _, move := range p.moving {
-		if slices.Contains(needed, move.Of().String()) {
-			continue
-		}
-		reverse := balance.Move{Topic: move.Topic, Partition: move.Partition, From: move.To, To: p.restored(&move)}
-		if !slices.Equal(reverse.To, move.From) {
-			reordered[move.Of()] = reverse.To
-		}
-		for i, id := range reverse.To {
-			if stored := p.storage.Replicas[move.Of()][id]; stored.Future != "" {
-				reverse.SetDirectory(i, stored.Directory)
-			}
-		}
-		// A move that was cancelled without a leader has the same origin and target, and further replicas.
-		pending := len(p.Topic(move.Topic).Partitions[move.Partition].Replicas) > len(move.To)
-		if back = append(back, reverse); pending || !slices.Equal(move.From, move.To) {
-			cancelled[move.Of()] = nil
-		}
-	}
-	if err := errors.Join(alterMoves(ctx, s, cancelled), admin.MoveDirectories(ctx, s.Client, back)); err != nil {
-		return back, needed, err
-	}
-	return back, needed, alterMoves(ctx, s, reordered)
-}
-
-func awaitCancelled(ctx context.Context, s *session, back []balance.Move, needed []string) error {
-	if err := showMoves(s, back); err != nil {
-		return err
-	}
-	shown := newProgress(s, back)
-	defer shown.end()
-	err := shown.await(ctx, back)
-	if err != nil {
-		return err
-	}
-	if len(needed) > 0 {
-		err = fmt.Errorf("%s would refuse records without the new replicas, so these moves continue: bring the old replicas in sync "+
-			"first, or use kafka-reassign-partitions --cancel", admin.Some(needed))
-	}
-	topics := partitionsOf(back)
-	return errors.Join(err, endLimits(ctx, s, &admin.Limiter{}, back, func(topic string) bool { return topics[topic] != nil }))
-}
-
-// neededMoves returns the partitions that have min.insync.replicas only with the replicas that their moves add.
-func (p *placement) neededMoves(ctx context.Context, s *session) (names []string, err error) {
-	minInSync := map[string]int{}
-	for _, move := range p.moving {
-		inSync := p.Topic(move.Topic).Partitions[move.Partition].InSync
-		staying := len(slices.DeleteFunc(slices.Clone(inSync), func(id int32) bool { return !slices.Contains(move.From, id) }))
-		if staying == len(inSync) {
-			continue
-		}
-		if _, known := minInSync[move.Topic]; !known {
-			topics, err := admin.DescribeTopics(ctx, s.Client, []string{move.Topic})
-			if err != nil {
-				return nil, err
-			}
-			if topics[0].Hidden != "" {
-				s.note("WARN: topic %s may refuse records without the new replicas. Its min.insync.replicas is not known: %s", move.Topic, topics[0].Hidden)
-			}
-			minInSync[move.Topic] = max(topics[0].MinInSync, 1)
-		}
-		if least := min(minInSync[move.Topic], len(move.From)); staying < least && (staying == 0 || len(inSync) >= least) {
-			names = append(names, move.Of().String())
-		}
-	}
-	return names, nil
 }

@@ -40,6 +40,10 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	if _, err := admin.CurrentAssignment(ctx, s.Client, topics); err != nil { // they must exist
 		return nil, err
 	}
+	earlier, err := admin.ListMoves(ctx, s.Client)
+	if err != nil {
+		return nil, err
+	}
 	state, err := admin.ReadMetadata(ctx, s.Client)
 	if err != nil {
 		return nil, err
@@ -49,6 +53,7 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	if err != nil {
 		return nil, err
 	}
+	addJustEnded(moves, earlier, state)
 	now := &placement{ClusterState: state, moving: []balance.Move{}, cordons: admin.ReadCordons(ctx, s.Client, state.Brokers)}
 	if now.storage, err = admin.ReadStorage(ctx, s.Client, nil); err != nil {
 		s.note("WARN: the sizes of some partitions are unknown, and count as 0: %v", err)
@@ -63,6 +68,18 @@ func readPlacement(ctx context.Context, s *session, topics []string) (*placement
 	}
 	now.fill(topics, moves)
 	return now, ctx.Err()
+}
+
+// addJustEnded adds the earlier moves that the metadata still show. Their old replicas would seem to stay.
+func addJustEnded(moves, earlier map[cluster.TopicPartition]admin.Partition, state *admin.ClusterState) {
+	for _, topic := range state.Topics {
+		for _, partition := range topic.Partitions {
+			of := cluster.TopicPartition{Topic: partition.Topic, Partition: partition.Partition}
+			if move, ran := earlier[of]; ran && moves[of].Replicas == nil && slices.Equal(move.Replicas, partition.Replicas) {
+				moves[of] = move
+			}
+		}
+	}
 }
 
 // fill adds the brokers, and the partitions of some topics, or of all. Other topics count as load, and their moves
