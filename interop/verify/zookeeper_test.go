@@ -7,6 +7,9 @@ import (
 )
 
 // TestZooKeeperUnderKills kills the servers of an ensemble one at a time, the leader included.
+//
+// On a busy machine, Apache's side can be not-linearizable. Its leader treats a sync as a read (its CommitProcessor
+// has no matchSyncs), so the next read can miss a write that a follower has just acknowledged.
 func TestZooKeeperUnderKills(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []kind{apache, ours} {
