@@ -22,6 +22,9 @@ type Summary struct {
 // The error is INVALID_RECORD, and never CORRUPT_MESSAGE, after which producers send the same
 // bytes again.
 func (b Batch) Inspect(limit int) (Summary, error) {
+	if offsets := int64(b.LastOffsetDelta()) + 1; int64(b.Count()) > offsets { // Records refuses the surplus
+		return Summary{}, invalid("batch has %d records and %d offsets", b.Count(), offsets)
+	}
 	in := inspection{base: b.BaseTimestamp(), Summary: Summary{MaxTimestamp: NoTimestamp, MinTimestamp: math.MaxInt64}}
 	if b.Codec() == None {
 		err := in.whole(b.Payload(), b.Count())
