@@ -74,7 +74,7 @@ type entry struct {
 	Session
 	put      time.Duration // when it was put in, in real time
 	seen     time.Duration // last heartbeat
-	extra    time.Duration // added to the timeout until the next one: see SlowLog
+	extra    time.Duration // added to the timeout until the next one: see excuse.go
 	bucket   int64         // the bucket of its deadline
 	fast     time.Duration // length of the running fast clock; 0: none
 	fastEnd  time.Duration // its deadline
@@ -91,6 +91,7 @@ type Clock struct {
 	next     int64                     // the next bucket to examine
 	fast     map[jute.SessionID]*entry // those with a fast clock
 	quorum   bool
+	brokers  brokers
 
 	// The clock's own time is real time minus all pauses: shift is their sum, pauseFrom and
 	// pauseTo bound the last one.
@@ -134,6 +135,7 @@ func (c *Clock) Put(s Session, now time.Duration) {
 	c.Remove(s.ID)
 	e := &entry{Session: s, put: now, seen: c.clockTime(now)}
 	c.sessions[s.ID] = e
+	c.brokers.add(e)
 	c.schedule(e)
 	if s.Lost {
 		c.startFast(e, s.Grace, now)
@@ -149,6 +151,7 @@ func (c *Clock) Remove(id jute.SessionID) {
 	c.unschedule(e)
 	delete(c.fast, id)
 	delete(c.sessions, id)
+	c.brokers.remove(e)
 }
 
 // Touch records a heartbeat at the time seen, which may be in the past. It does not save a session
@@ -164,6 +167,7 @@ func (c *Clock) Touch(id jute.SessionID, seen time.Duration) {
 	}
 	if t := c.clockTime(seen); t > e.seen {
 		e.seen, e.extra = t, 0
+		c.brokers.hear(e)
 		c.schedule(e)
 	}
 }
@@ -253,6 +257,7 @@ func (c *Clock) SetQuorum(has bool, now time.Duration) {
 func (c *Clock) Expired(now time.Duration) []Expiry {
 	c.noticePause(now)
 	t := c.clockTime(now)
+	c.brokers.noticeSilence(t)
 	var out []Expiry
 	decide := func(e *entry, reason Reason) {
 		e.proposed, e.extra = reason, 0
@@ -267,10 +272,10 @@ func (c *Clock) Expired(now time.Duration) []Expiry {
 	}
 	for ; c.next*int64(c.config.Bucket) <= int64(t); c.next++ {
 		for _, e := range c.buckets[c.next] { // any order: sorted below
-			if e.proposed == "" {
-				decide(e, ReasonTimeout)
+			if e.extra = c.brokers.extra(e); e.proposed == "" && e.seen+e.Timeout+e.extra > t {
+				c.schedule(e)
 			} else {
-				decide(e, e.proposed)
+				decide(e, cmp.Or(e.proposed, ReasonTimeout))
 			}
 		}
 	}
@@ -298,21 +303,6 @@ func (c *Clock) noticePause(now time.Duration) {
 
 // Unserved reports that clients may find no member that serves. Their timeouts begin again.
 func (c *Clock) Unserved(now time.Duration) { c.restart(c.clockTime(now)) }
-
-// extraMax bounds what SlowLog adds, so that sessions also end on a disk that is always slow.
-const extraMax = 15 * time.Second
-
-// SlowLog reports that a write of the log takes long. Re-attaches and syncs wait for it, and heartbeats behind them.
-// So the timeouts of sessions with fast expiry begin again: brokers have other ways to find a failure. Other sessions
-// keep ZooKeeper's times.
-func (c *Clock) SlowLog(now time.Duration) {
-	for _, e := range c.sessions { // any order: each is independent
-		if e.Grace > 0 && e.proposed == "" {
-			e.extra = min(max(c.clockTime(now)-e.seen, 0), extraMax)
-			c.schedule(e)
-		}
-	}
-}
 
 // restart gives each session its full timeout and grace from t on, unless its expiry is decided.
 func (c *Clock) restart(t time.Duration) {

@@ -1,0 +1,53 @@
+package session
+
+import "time"
+
+// extraMax bounds an excuse, so that dead brokers also leave if its cause lasts. With their default timeout, they then
+// have Kafka's 18 s.
+const extraMax = 15 * time.Second
+
+// brokers are the sessions with fast expiry. Their timeouts are short, so they do not run while the ensemble itself may be
+// the cause of the silence. Other sessions keep ZooKeeper's times. All times are the clock's own.
+type brokers struct {
+	count        int
+	overdueAt    time.Duration // from then on, all have been silent for half of their timeouts
+	excusedUntil time.Duration
+}
+
+// SlowLog reports that a write of the log takes long. Re-attaches and syncs wait for it, and heartbeats behind them.
+func (c *Clock) SlowLog(now time.Duration) { c.brokers.excusedUntil = c.clockTime(now) }
+
+// noticeSilence excuses brokers that are all silent, as when the ensemble is cut off. An expiry would help nobody, because
+// none could take over. It would only let the first one that returns replace the others, which have been serving.
+func (b *brokers) noticeSilence(t time.Duration) {
+	if b.count > 1 && t > b.overdueAt {
+		b.excusedUntil = t
+	}
+}
+
+// extra returns how much of a session's silence does not count.
+func (b *brokers) extra(e *entry) time.Duration {
+	if e.Grace <= 0 {
+		return 0
+	}
+	return min(max(b.excusedUntil-e.seen, 0), extraMax)
+}
+
+func (b *brokers) add(e *entry) {
+	if e.Grace > 0 {
+		b.count++
+	}
+	b.hear(e)
+}
+
+func (b *brokers) hear(e *entry) {
+	if e.Grace > 0 {
+		b.overdueAt = max(b.overdueAt, e.seen+e.Timeout/2)
+	}
+}
+
+func (b *brokers) remove(e *entry) {
+	if e.Grace > 0 {
+		b.count--
+	}
+}
