@@ -102,7 +102,8 @@ func (c *Client) keepalive() {
 		case silent > session.Timeout*2/3 && !watch.trial.shutsOut(), silent > session.Timeout:
 			l.leave()
 			c.log.Warn("zookeeper server does not answer; reconnecting", "server", c.ServerAddr(), "for", silent)
-		case limit > 0 || time.Duration(now-l.lastSend.Load()) >= min(session.Timeout/4, 10*time.Second):
+		case c.cfg.SilenceTimeout > 0, // also with one server: the time since the last ping shortens the cut that a session outlasts
+			time.Duration(now-l.lastSend.Load()) >= min(session.Timeout/4, 10*time.Second):
 			l.pingDue.Store(true)
 			l.wakeWriter()
 		}

@@ -15,6 +15,7 @@ import (
 
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
+	"understudy/internal/coordination/jute"
 )
 
 // relay is one more address of a server. While it is frozen, it accepts connections and passes nothing on.
@@ -233,5 +234,49 @@ func TestASecondSilentServerCostsLittle(t *testing.T) {
 	relay.frozen.Store(true)
 	if limit := <-limits; limit > time.Minute {
 		t.Errorf("the next server may take %v", limit)
+	}
+}
+
+// The time until the session is doubtful counts from the last reply.
+func TestTheEndOfAConnectionIsNoReply(t *testing.T) {
+	l := &link{in: jute.NewFrameReader(strings.NewReader(""), 1024)}
+	c := connect(t, Config{Servers: startServer(t).addr})
+	if err := c.readLoop(l); err == nil || l.lastRecv.Load() != 0 {
+		t.Errorf("after the error %v, the last reply was at %d", err, l.lastRecv.Load())
+	}
+}
+
+// tappedConn reports each write.
+type tappedConn struct {
+	net.Conn
+	written chan struct{}
+}
+
+func (c tappedConn) Write(data []byte) (int, error) {
+	select {
+	case c.written <- struct{}{}:
+	default:
+	}
+	return c.Conn.Write(data)
+}
+
+func TestAClientThatWatchesSilencePingsItsOnlyServerMoreOften(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	s := startServer(t)
+	writes := func(silence time.Duration) chan struct{} {
+		written := make(chan struct{}, 100)
+		connect(t, Config{Servers: s.addr, SessionTimeout: 3 * time.Second, SilenceTimeout: silence, Dial: func(context.Context, string) (net.Conn, error) {
+			conn, err := s.Pipe()
+			return tappedConn{conn, written}, err
+		}})
+		return written
+	}
+	watching, ordinary := writes(300*time.Millisecond), writes(0)
+	for range 5 {
+		<-ordinary
+	}
+	if len(watching) < 8 {
+		t.Errorf("%d writes, against 5 of an ordinary client", len(watching))
 	}
 }

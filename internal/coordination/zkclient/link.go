@@ -461,7 +461,9 @@ func (c *Client) readLoop(l *link) error {
 			batch, err = c.receive(l, bytes.Clone(frame), batch) // results keep it
 		}
 		if err != nil || !l.in.Buffered() || len(batch) >= 256 {
-			l.lastRecv.Store(monotonic())
+			if err == nil {
+				l.lastRecv.Store(monotonic())
+			}
 			c.mail.Put(batch...)
 			clear(batch)
 			batch = batch[:0]
