@@ -30,6 +30,16 @@ var named = []*schedule{
 		steps:   []step{do(separate, 1500, b2), do(heal, 0, b2), do(settle, 0)},
 	},
 	{
+		name: "ensemble-cut-off", brokers: 2, members: 1, replicas: 2, minInsync: 1, rights: noAuthorizer,
+		clients: []*client{librdkafkaAcks1, librdkafkaAcks0},
+		steps:   []step{do(separate, 8000, z1), do(heal, 0, z1), do(settle, 0)},
+	},
+	{
+		name: "backlog", brokers: 3, members: 1, replicas: 1, minInsync: 1, rights: noAuthorizer,
+		clients: []*client{librdkafkaDefaults},
+		steps:   []step{do(kill, 0, b3), do(cut, 5000, b2), do(heal, 0, b2), do(start, 0, b3), do(settle, 0)},
+	},
+	{
 		name: "late-ensemble", brokers: 1, members: 1, replicas: 1, minInsync: 1, rights: noAuthorizer,
 		clients: []*client{franzDefaults},
 		steps:   []step{do(stop, 0, b1), do(stop, 0, z1), do(start, 8000, b1), do(start, 0, z1), do(settle, 0)},

@@ -65,6 +65,7 @@ type conn struct {
 	tied       atomic.Pointer[cluster.TopicPartition] // see Request.Tie
 	halfClosed atomic.Bool                            // see Request.Drain
 	drainable  atomic.Bool                            // see Request.Drainable
+	spared     atomic.Bool                            // others were disconnected since its last records
 	seesClose  bool                                   // the client reads even if it expects no answer; owned by the reader
 	librdkafka atomic.Bool
 
@@ -263,6 +264,9 @@ func (c *conn) serve() error {
 		}
 		c.noteUse(request.Body)
 		request.last = reader.Buffered() == 0
+		if c.abandoned(request) {
+			return io.EOF
+		}
 		if err := c.dispatch(request); err != nil {
 			return err
 		}

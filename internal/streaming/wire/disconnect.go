@@ -115,7 +115,9 @@ func (s *Server) eachClient(stays func(cluster.TopicPartition) bool, do func(*co
 	defer s.mu.Unlock()
 	for c := range s.mu.conns {
 		switch {
-		case c.use.Load() == usedByBroker, c.isTied(stays):
+		case c.use.Load() == usedByBroker:
+		case c.isTied(stays):
+			c.spared.Store(true)
 		case c.drainable.Load():
 			s.wait.Go(c.halfClose)
 		default:
