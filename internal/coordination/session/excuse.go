@@ -27,7 +27,7 @@ func (b *brokers) noticeSilence(t time.Duration) {
 
 // extra returns how much of a session's silence does not count.
 func (b *brokers) extra(e *entry) time.Duration {
-	if e.Grace <= 0 {
+	if e.Grace <= 0 || e.proposed != "" {
 		return 0
 	}
 	return min(max(b.excusedUntil-e.seen, 0), extraMax)

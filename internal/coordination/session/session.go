@@ -272,7 +272,7 @@ func (c *Clock) Expired(now time.Duration) []Expiry {
 	}
 	for ; c.next*int64(c.config.Bucket) <= int64(t); c.next++ {
 		for _, e := range c.buckets[c.next] { // any order: sorted below
-			if e.extra = c.brokers.extra(e); e.proposed == "" && e.seen+e.Timeout+e.extra > t {
+			if e.extra = c.brokers.extra(e); e.extra > 0 && e.seen+e.Timeout+e.extra > t {
 				c.schedule(e)
 			} else {
 				decide(e, cmp.Or(e.proposed, ReasonTimeout))
