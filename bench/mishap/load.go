@@ -41,9 +41,9 @@ func valueOf(number int) string { return fmt.Sprintf("<%08d>", number) }
 
 func numberOf(value string) (int, error) { return strconv.Atoi(strings.Trim(value, "<>")) }
 
-func (l *load) produce(ctx context.Context, send sender) {
+func (l *load) produce(ctx context.Context, send sender, held *atomic.Bool) {
 	for tick := time.Tick(sendEvery); ctx.Err() == nil; <-tick {
-		if !l.warm.Load() && slices.ContainsFunc(l.fates(), func(f fate) bool { return !f.answered }) {
+		if held.Load() || !l.warm.Load() && slices.ContainsFunc(l.fates(), func(f fate) bool { return !f.answered }) {
 			continue
 		}
 		for partition := range l.gaps {

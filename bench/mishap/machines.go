@@ -26,6 +26,9 @@ type machines struct {
 	supervisors map[*fleet.Node]func() // of the servers that should run; a call ends the supervisor
 	silence     action                 // the latest one
 	exits       atomic.Int32
+	// losingPower holds the clients between the halves of a power cut, which is one instant for a real machine. The kernel of
+	// a paused server would confirm their packets. With nothing to repeat, they would not notice its restart for a minute.
+	losingPower atomic.Bool
 }
 
 func newMachines(ctx context.Context, options fleet.Options, program fleet.Program) (m *machines, err error) {
@@ -160,7 +163,9 @@ func (m *machines) end(ctx context.Context, how action, servers []server) error 
 		nodes.Kill()
 		return err
 	}
+	m.losingPower.Store(true)
 	err = errors.Join(err, m.apply(ctx, cut, servers...))
+	m.losingPower.Store(false)
 	nodes.Kill()
 	return errors.Join(err, eachDisk(ctx, nodes, rig.Disk.LosePower))
 }

@@ -75,7 +75,7 @@ func (p *play) setUp(ctx context.Context, python string) (err error) {
 			return fmt.Errorf("start %s: %w", c.name, err)
 		}
 		p.loads = append(p.loads, l)
-		go l.produce(ctx, send)
+		go l.produce(ctx, send, &p.losingPower)
 	}
 	if err := errors.Join(fleet.Sleep(ctx, warmUp), p.settle(ctx), p.apply(ctx, flush, p.servers()...)); err != nil {
 		return err
