@@ -48,7 +48,7 @@ func run(ctx context.Context) error {
 	flag.StringVar(&c.job.Program, "program", "", "the understudy program; built from this folder without it")
 	flag.StringVar(&c.job.Dir, "dir", "", "keep the logs here; without it, in a temporary folder if a schedule fails")
 	flag.BoolVar(&c.lazy, "lazy", false, "run Apache's side only if ours would be worse than a perfect one")
-	flag.IntVar(&c.parallel, "parallel", 3*runtime.NumCPU(), "how many of our clusters run at the same time")
+	flag.IntVar(&c.parallel, "parallel", 2*runtime.NumCPU(), "how many of our clusters run at the same time")
 	flag.IntVar(&c.parallelApache, "parallel-apache", runtime.NumCPU(), "the same for Apache's")
 	from := flag.Uint64("from", 1, "the first seed")
 	seeds := flag.Uint64("seeds", 0, "how many schedules to generate")
