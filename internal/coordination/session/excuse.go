@@ -6,11 +6,15 @@ import "time"
 // have Kafka's 18 s.
 const extraMax = 15 * time.Second
 
+// A heartbeat is overdue after two thirds of the timeout, when its client gives the connection up. overdueMin allows for
+// its way through another member.
+const overdueMin = time.Second
+
 // brokers are the sessions with fast expiry. Their timeouts are short, so they do not run while the ensemble itself may be
 // the cause of the silence. Other sessions keep ZooKeeper's times. All times are the clock's own.
 type brokers struct {
 	count        int
-	overdueAt    time.Duration // from then on, all have been silent for half of their timeouts
+	overdueAt    time.Duration // from then on, the heartbeats of all are overdue
 	excusedUntil time.Duration
 }
 
@@ -42,7 +46,7 @@ func (b *brokers) add(e *entry) {
 
 func (b *brokers) hear(e *entry) {
 	if e.Grace > 0 {
-		b.overdueAt = max(b.overdueAt, e.seen+e.Timeout/2)
+		b.overdueAt = max(b.overdueAt, e.seen+max(e.Timeout*2/3, overdueMin))
 	}
 }
 

@@ -58,3 +58,22 @@ func TestASilenceOfAllBrokersDoesNotCount(t *testing.T) {
 		})
 	}
 }
+
+func TestLateHeartbeatsExcuseNoOtherBroker(t *testing.T) {
+	const delay = 300 * ms
+	for _, timeout := range []time.Duration{1000 * ms, 3000 * ms} {
+		c := New(testConfig, 0)
+		c.Put(Session{ID: 1, Timeout: timeout, Grace: 100 * ms}, 0)
+		c.Put(Session{ID: 2, Timeout: timeout, Grace: 100 * ms}, 0)
+		var expired []Expiry
+		for now := time.Duration(0); now <= timeout+testConfig.Bucket; now += testConfig.Bucket {
+			expired = append(expired, c.Expired(now)...)
+			if now%(timeout/2) == delay {
+				c.Touch(1, now-delay)
+			}
+		}
+		if len(expired) != 1 || expired[0].Session != 2 {
+			t.Errorf("after the timeout of %v, these have expired: %v", timeout, expired)
+		}
+	}
+}
