@@ -12,17 +12,13 @@ import (
 // and some round trips.
 const backlogWait = 100 * time.Millisecond
 
-// abandoned reports whether a request belongs to a backlog of records whose producer has closed the connection. librdkafka
+// abandoned reports whether a request begins a backlog of records whose producer has closed the connection. librdkafka
 // does that when a silent broker leaves the metadata, and sends them all again. Unlike other clients, it has hundreds in
-// flight, which its kernel still delivers. Without a cut, a single request is handled, as by Kafka.
+// flight, which its kernel still delivers. Without a cut, the producer may just have exited, and repeats nothing.
 func (c *conn) abandoned(request *Request) bool {
-	if produce, ok := request.Body.(*kmsg.ProduceRequest); !ok || produce.Acks == 0 || !c.librdkafka.Load() {
+	if produce, ok := request.Body.(*kmsg.ProduceRequest); !ok || produce.Acks == 0 || !c.librdkafka.Load() || !c.spared.Swap(false) {
 		return false
 	}
-	if c.spared.Swap(false) {
-		time.Sleep(backlogWait)
-	} else if request.last {
-		return false
-	}
+	time.Sleep(backlogWait)
 	return socket.ClosedByPeer(c.socket)
 }

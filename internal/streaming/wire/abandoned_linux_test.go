@@ -20,9 +20,9 @@ func TestTheBacklogOfAProducerThatHasLeftIsDropped(t *testing.T) {
 		cut, leaves   bool
 		sent, handled int
 	}{
-		"backlog":                 {software: "librdkafka", acks: -1, leaves: true, sent: 20},
+		"backlog":                 {software: "librdkafka", acks: -1, cut: true, leaves: true, sent: 20},
 		"one request after a cut": {software: "librdkafka", acks: 1, cut: true, leaves: true, sent: 1},
-		"one request":             {software: "librdkafka", acks: 1, leaves: true, sent: 1, handled: 1},
+		"exit without a cut":      {software: "librdkafka", acks: 1, leaves: true, sent: 20, handled: 20},
 		"producer that stays":     {software: "librdkafka", acks: -1, cut: true, sent: 20, handled: 20},
 		"nothing is sent again":   {software: "librdkafka", cut: true, leaves: true, sent: 20, handled: 20},
 		"another library":         {software: "sarama", acks: 1, cut: true, leaves: true, sent: 5, handled: 5},
