@@ -103,7 +103,13 @@ func localAnswers(t *testing.T, kind *fleet.Program, members int, upgrade bool) 
 
 	connect(follower, newSession, shortTimeout)
 	s.readToEnd(c, &seen)
+	ended := len(seen)
 	connect(follower, 0, longTimeout)
+	// While Apache's server still ends the session, it can close the new connection without an answer.
+	if kind != nil && slices.Equal(seen[ended:], []string{"closed"}) {
+		seen = seen[:ended]
+		connect(follower, 0, longTimeout)
+	}
 	note("returns after its timeout")
 	return answers
 }
