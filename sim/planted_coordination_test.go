@@ -195,7 +195,7 @@ var coordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "timeout half as long",
-		Edits:   expr(inSession+"session.go", "int64(e.seen+e.Timeout+e.extra)", "int64(e.seen+e.Timeout/2)"),
+		Edits:   expr(inSession+"session.go", "int64(e.seen+e.Timeout+c.brokers.extra(e))", "int64(e.seen+e.Timeout/2)"),
 		Caught:  []string{"session-expired-early"},
 		Because: "clients ping in time and are given up",
 	},

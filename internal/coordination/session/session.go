@@ -74,7 +74,6 @@ type entry struct {
 	Session
 	put      time.Duration // when it was put in, in real time
 	seen     time.Duration // last heartbeat
-	extra    time.Duration // added to the timeout until the next one: see excuse.go
 	bucket   int64         // the bucket of its deadline
 	fast     time.Duration // length of the running fast clock; 0: none
 	fastEnd  time.Duration // its deadline
@@ -166,7 +165,7 @@ func (c *Clock) Touch(id jute.SessionID, seen time.Duration) {
 		delete(c.fast, id)
 	}
 	if t := c.clockTime(seen); t > e.seen {
-		e.seen, e.extra = t, 0
+		e.seen = t
 		c.brokers.hear(e)
 		c.schedule(e)
 	}
@@ -260,7 +259,7 @@ func (c *Clock) Expired(now time.Duration) []Expiry {
 	c.brokers.noticeSilence(t)
 	var out []Expiry
 	decide := func(e *entry, reason Reason) {
-		e.proposed, e.extra = reason, 0
+		e.proposed = reason
 		out = append(out, Expiry{e.ID, e.Generation, reason})
 		e.seen = t + c.config.Retry - e.Timeout // its deadline is the next attempt
 		c.schedule(e)
@@ -272,7 +271,7 @@ func (c *Clock) Expired(now time.Duration) []Expiry {
 	}
 	for ; c.next*int64(c.config.Bucket) <= int64(t); c.next++ {
 		for _, e := range c.buckets[c.next] { // any order: sorted below
-			if e.extra = c.brokers.extra(e); e.extra > 0 && e.seen+e.Timeout+e.extra > t {
+			if extra := c.brokers.extra(e); extra > 0 && e.seen+e.Timeout+extra > t {
 				c.schedule(e)
 			} else {
 				decide(e, cmp.Or(e.proposed, ReasonTimeout))
@@ -308,7 +307,7 @@ func (c *Clock) Unserved(now time.Duration) { c.restart(c.clockTime(now)) }
 func (c *Clock) restart(t time.Duration) {
 	for _, e := range c.sessions { // any order: each is independent
 		if e.proposed == "" {
-			e.seen, e.extra, e.fastEnd = t, 0, t+e.fast
+			e.seen, e.fastEnd = t, t+e.fast
 			c.schedule(e)
 		}
 	}
@@ -338,7 +337,7 @@ func (c *Clock) Proposed(id jute.SessionID) Reason {
 
 // schedule puts an entry into the bucket of its deadline: ((seen + timeout + extra) / bucket + 1).
 func (c *Clock) schedule(e *entry) {
-	bucket := int64(e.seen+e.Timeout+e.extra)/int64(c.config.Bucket) + 1
+	bucket := int64(e.seen+e.Timeout+c.brokers.extra(e))/int64(c.config.Bucket) + 1
 	if bucket < c.next {
 		bucket = c.next
 	}
