@@ -21,8 +21,8 @@ type brokers struct {
 // SlowLog reports that a write of the log takes long. Re-attaches and syncs wait for it, and heartbeats behind them.
 func (c *Clock) SlowLog(now time.Duration) { c.brokers.excusedUntil = c.clockTime(now) }
 
-// noticeSilence excuses brokers that are all silent, as when the ensemble is cut off. An expiry would help nobody, because
-// none could take over. It would only let the first one that returns replace the others, which have been serving.
+// noticeSilence extends the brokers' sessions while all their heartbeats are overdue, as when the ensemble is cut off. No
+// broker could take over after an expiry. The first broker to reconnect would replace leaders that are still serving.
 func (b *brokers) noticeSilence(t time.Duration) {
 	if b.count > 1 && t > b.overdueAt {
 		b.excusedUntil = t

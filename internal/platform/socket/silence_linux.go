@@ -33,6 +33,6 @@ func control(conn net.Conn, f func(fd uintptr)) {
 		return
 	}
 	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(f)
+		_ = raw.Control(f) // fails if the connection is closed already
 	}
 }
