@@ -13,7 +13,7 @@ import (
 )
 
 // ApiVersions (key 18), versions 0 to 4: the APIs that this broker serves. v3 the client's name and
-// version (KIP-511); v4 as v3. Package wire responds to newer versions.
+// version (KIP-511); v4 features whose lowest level is 0. Package wire responds to newer versions.
 //
 // Other brokers of understudy also use it to ask whether this one answers, who it is, and whether their user has its right.
 
@@ -61,7 +61,9 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 	}
 	response.FinalizedFeaturesEpoch = epoch
 	if ours {
-		response.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: transactionFeature, MaxVersion: transactionVersion}}
+		if request.Version >= 4 { // Java's clients 2.7 to 3.7 fail at a lowest level of 0 (KAFKA-17011)
+			response.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{Name: transactionFeature, MaxVersion: transactionVersion}}
+		}
 		response.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
 			{Name: transactionFeature, MinVersionLevel: transactionVersion, MaxVersionLevel: transactionVersion},
 		}
