@@ -410,7 +410,7 @@ func (op *fetchOp) readPart(part *FetchPart, v *view, result *FetchResult, maxBy
 		}
 		// Another replica's repairer must not wait for this one, which may be waiting for it.
 		damaged, ok := errors.AsType[*commitlog.DamageError](err)
-		if ok && op.request.Replica == DebugReplica && v.host.log.Repairer().IsLostBeginning(damaged.Damage) {
+		if ok && !op.isFollower() && !op.request.OnlyRecords && v.host.log.Repairer().IsLostBeginning(damaged.Damage) {
 			result.Err = kerr.OffsetOutOfRange
 		}
 		return 0
