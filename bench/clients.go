@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
-	"understudy/interop/foreign"
 )
 
 // With default settings, a client notices a failover mostly by its own pauses between attempts. So

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
 )
 
 // The JVM flags are those of the projects' own start scripts (kafka-run-class.sh, zkServer.sh),

@@ -19,7 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/interop/foreign"
+	"understudy/internal/checks/foreign"
 )
 
 // Clients shape their requests differently, which decides what they cost a broker. At full speed

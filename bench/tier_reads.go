@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/platform/objectstore"
-	"understudy/interop/foreign"
 )
 
 // slowBucket answers the reads of S3 from a directory, late.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"understudy/interop/foreign"
+	"understudy/internal/checks/foreign"
 )
 
 func toolsCommand() *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"understudy/bench/rig"
+	"understudy/internal/checks/foreign"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
 )
 
 const (

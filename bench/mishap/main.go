@@ -23,8 +23,8 @@ import (
 	"syscall"
 
 	"understudy/bench/rig"
+	"understudy/internal/checks/foreign"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
 )
 
 func main() {

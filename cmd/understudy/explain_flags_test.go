@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"understudy"
-	"understudy/interop/harness"
+	"understudy/internal/checks/harness"
 )
 
 // TestExplainFinds names a cluster in each way that other commands know, too.

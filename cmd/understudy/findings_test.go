@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
@@ -31,7 +32,6 @@ import (
 	"understudy/internal/tools/console"
 	"understudy/internal/tools/console/consoletest"
 	"understudy/internal/tools/doctor"
-	"understudy/interop/harness"
 )
 
 // accident is a cluster in which a test provokes a failure. It holds what the console, doctor and explain say against

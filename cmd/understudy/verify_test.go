@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"understudy/interop/harness"
+	"understudy/internal/checks/harness"
 )
 
 // Scripts rely on the difference between the exit statuses 1 and 2.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/interop/pages"
 )
 
@@ -149,6 +149,7 @@ func golang(t *testing.T) *exec.Cmd {
 	program := filepath.Join(t.TempDir(), "module")
 	build := exec.CommandContext(harness.Limited(t), "go", "build", "-o", program, ".")
 	build.Dir = "testdata/golang"
+	build.Env = append(build.Environ(), "GOWORK=off")
 	harness.CombinedOutput(t, build)
 	return exec.CommandContext(harness.Limited(t), program)
 }

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
-	"understudy/interop/harness"
 )
 
 // images are the names by which the programs of this test ask for the image. Testcontainers puts the

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 )
 
 const examples = "../../examples"

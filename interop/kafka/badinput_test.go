@@ -22,11 +22,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/harness"
 )
 
 // closesOn sends bytes to a server and checks that it closes the connection without an answer.

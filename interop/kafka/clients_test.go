@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/interop/harness"
+	"understudy/internal/checks/harness"
 )
 
 // produceLines writes each line as a record, acks=all.

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/process/config"
@@ -22,8 +24,6 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // compacted has the shapes of logs after compaction, by topic. A shape has a letter for each offset:

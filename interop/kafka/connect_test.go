@@ -16,11 +16,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/port/porttest"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // connectWorker is a worker of Kafka Connect in distributed mode, with exactly-once sources. It

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestDelegationTokens makes, uses, renews and ends a token with Apache's tools, and another one

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
-	"understudy/interop/harness"
 )
 
 // show is a cluster under load for one test.

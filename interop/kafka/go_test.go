@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
-	"understudy/interop/harness"
 )
 
 func seeds() []string { return strings.Split(bootstrap(), ",") }

@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // librdkafka remembers a group's coordinator, and would wait for ever for one that has left the metadata.

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/harness"
 )
 
 // program is the understudy binary under test.

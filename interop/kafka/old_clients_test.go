@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // Until Kafka 0.10, clients write and read message formats 0 and 1. In these tests, clients of each

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"understudy"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 )
 
 // librdkafka has several batches in flight when the first is refused. It must not begin a new epoch, in which it would

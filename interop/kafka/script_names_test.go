@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // toolCall is a command line for one of Kafka's tools. In the arguments, which spaces separate, $DIR

@@ -3,7 +3,7 @@ package kafka
 import (
 	"testing"
 
-	"understudy/interop/foreign"
+	"understudy/internal/checks/foreign"
 )
 
 func TestRecordsOfConfluentsSerializers(t *testing.T) {

@@ -21,13 +21,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/bench/rig"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/platform/objectstore/storetest"
 	"understudy/internal/process/config"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 func TestLogsThatWereCompactedBeforeTiering(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 func TestKcat(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestKafkaStreams counts words with exactly_once_v2. The program is killed in the middle, and

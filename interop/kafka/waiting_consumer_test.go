@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"understudy"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // A Java consumer at the end of a topic waits in a fetch session, whose requests name no topic. Each kind of fault must

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/tools/cli/tools"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // complaint matches the output of kafka-dump-log for an inconsistent file.

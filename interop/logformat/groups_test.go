@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/record"
-	"understudy/interop/foreign"
 )
 
 // TestGroupRecords has Kafka 4 read the records of groups of the consumer protocol.

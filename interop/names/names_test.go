@@ -13,12 +13,12 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/javatext"
 	"understudy/internal/security/authentication"
 	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/access"
-	"understudy/interop/foreign"
 )
 
 // question is one input for both sides. ours is "" with an error, as Java's is with an exception.

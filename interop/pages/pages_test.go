@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // program is the understudy binary under test.

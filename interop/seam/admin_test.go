@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
-	"understudy/interop/harness"
 )
 
 func TestAdministrationUnderApacheController(t *testing.T) {

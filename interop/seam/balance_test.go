@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/trial"
-	"understudy/interop/harness"
 )
 
 // TestGrowAndShrink balances and retires under load, with brokers of either kind. A third broker joins, with two

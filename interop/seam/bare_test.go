@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/interop/harness"
+	"understudy/internal/checks/harness"
 )
 
 // Of many new logs, our broker leaves most without files, and after their first record without indexes.

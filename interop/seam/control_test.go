@@ -18,9 +18,9 @@ import (
 	"github.com/go-zookeeper/zk"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/metadata"
-	"understudy/interop/harness"
 )
 
 const (

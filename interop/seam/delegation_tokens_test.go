@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"understudy/interop/harness"
+	"understudy/internal/checks/harness"
 )
 
 // TestDelegationTokens makes a token on each kind of broker, uses and renews it on the other, and

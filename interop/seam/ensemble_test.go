@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"understudy/interop/harness"
+	"understudy/internal/checks/harness"
 )
 
 // TestOurEnsembleContinuesApacheZooKeeper replaces an Apache ZooKeeper ensemble under running

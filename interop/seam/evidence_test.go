@@ -13,11 +13,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
-	"understudy/interop/harness"
 )
 
 // evidence explains the findings of an account: the records at these places in every replica's log,

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
-	"understudy/interop/harness"
 )
 
 // TestExplainWithApacheController: Apache's controllers do not record elections. The explain

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
-	"understudy/interop/harness"
 )
 
 func TestFaultsWithOurEnsembleAndOneApacheBroker(t *testing.T) {

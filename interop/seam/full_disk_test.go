@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
-	"understudy/interop/harness"
 )
 
 // smallDisks starts a cluster under load in which each server has a volume of 48 MiB.

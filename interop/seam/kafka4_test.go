@@ -19,12 +19,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // These tests follow docs/migration.md with three brokers under load. Every record and transaction is accounted for, and

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 )
 
 // TestKerberosBetweenServers makes both kinds of broker log in with tickets, to each other and to

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"understudy/interop/harness"
+	"understudy/internal/checks/harness"
 )
 
 // flood writes records of many sizes as fast as they go, with each codec, so that followers of

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/streaming/record"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/harness"
 )
 
 // oldTopics have message formats from before Kafka 0.11, by their message.format.version. The last one

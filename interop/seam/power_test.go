@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/harness"
 )
 
 // Apache's leader loses power, and with it its records. Its only follower restarts before that session ends.

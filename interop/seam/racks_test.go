@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 )
 
 // rackSelector makes consumers read from a replica in their rack.

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/security/keystore/testkeys"
 	"understudy/internal/tools/cli/tools"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestSecurityBetweenBrokers makes both kinds of broker log in to each other and replicate over

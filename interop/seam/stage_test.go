@@ -16,11 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/interop/gozk"
 )
 
 const (
@@ -126,7 +127,7 @@ func keepLogs(t *testing.T, f *fleet.Fleet) {
 
 func (s *stage) connect(t *testing.T) {
 	t.Helper()
-	s.zk = harness.ZooKeeper(t, 10*time.Second, s.Members.Addrs()...)
+	s.zk = gozk.Connect(t, 10*time.Second, s.Members.Addrs()...)
 	s.admin = kadm.NewClient(harness.Client(t, kgo.SeedBrokers(s.Bootstrap()...), kgo.MetadataMinAge(10*time.Millisecond)))
 }
 

@@ -23,9 +23,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestSecureClusterMovesOver replaces each server of a cluster of Apache's that uses TLS, SCRAM,

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/must"
 	"understudy/internal/tools/trial"
-	"understudy/interop/harness"
 )
 
 // localRetention is the key that limits the local part of a log.

@@ -5,10 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // Our broker is the controller, and has __remote_log_metadata.

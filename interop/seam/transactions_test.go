@@ -3,8 +3,8 @@ package seam
 import (
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/tools/trial"
-	"understudy/interop/harness"
 )
 
 // TestTransactionsAmongBothKinds copies numbers exactly once in clusters of both kinds of broker.

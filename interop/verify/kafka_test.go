@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // brokerProperties suit three Apache brokers on one machine; ours take them, too.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/harness"
 )
 
 // TestLastReplicaComesBackWithLess repeats the outage in which Apache Kafka's ZooKeeper mode loses

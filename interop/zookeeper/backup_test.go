@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/coordination/apache"
 	"understudy/internal/coordination/member"
-	"understudy/interop/harness"
 )
 
 // TestBackupAndRestore has a backup of several pieces. The list of members is not restored.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/tools/cli/tools"
-	"understudy/interop/harness"
 )
 
 // TestOurZKCli compares understudy's zkCli with what Apache's printed for the same commands.

@@ -9,13 +9,13 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/coordination/member"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/process/config"
 	convert "understudy/internal/process/server"
 	"understudy/internal/tools/cli/tools"
-	"understudy/interop/harness"
 )
 
 // superUser is the user:password whom no ACL of a machine restricts.

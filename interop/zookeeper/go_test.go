@@ -11,7 +11,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"understudy/internal/checks/longtest"
-	"understudy/interop/harness"
+	"understudy/interop/gozk"
 )
 
 func must[T any](t *testing.T) func(v T, err error) T {
@@ -27,7 +27,7 @@ func must[T any](t *testing.T) func(v T, err error) T {
 func TestGoZookeeper(t *testing.T) {
 	longtest.Slow(t)
 	addr := server(t)
-	c := harness.ZooKeeper(t, 6*time.Second, addr)
+	c := gozk.Connect(t, 6*time.Second, addr)
 	base := must[string](t)(c.Create("/go-", nil, zk.FlagSequence, zk.WorldACL(zk.PermAll)))
 
 	t.Run("operations", func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestGoZookeeper(t *testing.T) {
 			t.Fatal(err)
 		}
 		must[string](t)(c.Create(base+"/mine", []byte("x"), 0, zk.DigestACL(zk.PermAll, "user", "pass")))
-		stranger := harness.ZooKeeper(t, 6*time.Second, addr)
+		stranger := gozk.Connect(t, 6*time.Second, addr)
 		if _, _, err := stranger.Get(base + "/mine"); !errors.Is(err, zk.ErrNoAuth) {
 			t.Errorf("%v", err)
 		}
@@ -80,7 +80,7 @@ func TestGoZookeeper(t *testing.T) {
 		inside := 0
 		for range 4 {
 			group.Go(func() {
-				c := harness.ZooKeeper(t, 6*time.Second, addr)
+				c := gozk.Connect(t, 6*time.Second, addr)
 				lock := zk.NewLock(c, base+"/lock", zk.WorldACL(zk.PermAll))
 				for range 10 {
 					if err := lock.Lock(); err != nil {
@@ -127,7 +127,7 @@ func goWatches(t *testing.T, addr string, writer *zk.Conn, base string) {
 		conns = append(conns, conn)
 		return conn, err
 	}
-	c, events, err := zk.Connect([]string{addr}, 6*time.Second, harness.Quiet, zk.WithDialer(dial))
+	c, events, err := zk.Connect([]string{addr}, 6*time.Second, gozk.Quiet, zk.WithDialer(dial))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 )
 
 // TestZKCli runs a session of ZooKeeper's command line. Its output must be the same as with

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 )
 
 // TestKerberos makes zkCli log in with a ticket. It must get the same from Apache ZooKeeper, which has

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/coordination/member"
 	"understudy/internal/process/config"
 	convert "understudy/internal/process/server"
-	"understudy/interop/harness"
 )
 
 // server starts a coordinator of one member and returns its client address.

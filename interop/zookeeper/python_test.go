@@ -4,8 +4,8 @@ import (
 	"os/exec"
 	"testing"
 
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 )
 
 func TestKazoo(t *testing.T) {

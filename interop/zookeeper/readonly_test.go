@@ -7,9 +7,9 @@ import (
 	"os/exec"
 	"testing"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestReadOnlyMode lets kazoo read from a member without a quorum, and write when the quorum is back.

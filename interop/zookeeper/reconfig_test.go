@@ -9,11 +9,12 @@ import (
 
 	"github.com/go-zookeeper/zk"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/platform/port"
 	"understudy/internal/platform/port/porttest"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/interop/gozk"
 )
 
 // TestReconfigOfOne needs no second process: the new member only observes.
@@ -90,7 +91,7 @@ func TestReconfigWithNewPorts(t *testing.T) {
 	}
 	all[0].shell("create /kept value", "/kept")
 	for i, m := range all {
-		connected := harness.ZooKeeper(t, 30*time.Second, m.addr)
+		connected := gozk.Connect(t, 30*time.Second, m.addr)
 		read := func() error { _, _, err := connected.Get("/kept"); return err }
 		harness.Until(t, "a read", read)
 

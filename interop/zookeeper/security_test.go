@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/security/keystore/testkeys"
 	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestSecurity connects zkCli, kazoo and Curator with certificates and passwords. zkCli and kazoo

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
-	"understudy/interop/foreign"
 )
 
 // TestLikeJava compares Parse and ParseFile with Kafka and Java on random texts.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
@@ -23,7 +24,6 @@ import (
 	"understudy/internal/streaming/group/records"
 	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/statemachine"
-	"understudy/interop/foreign"
 )
 
 // history is the log of the group "g", batch by batch.

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
 	"understudy/internal/coordination/member"
@@ -25,7 +26,6 @@ import (
 	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/doctor"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
 )
 
 // startMember runs a member in this process, with a zoo.cfg.

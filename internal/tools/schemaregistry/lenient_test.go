@@ -1,14 +1,13 @@
 package schemaregistry
 
 import (
+	"encoding/hex"
 	"fmt"
-	"math"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"github.com/twmb/avro"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/checks/must"
@@ -50,20 +49,23 @@ func TestAvroThatRegistriesAccept(t *testing.T) {
 	}
 }
 
-// TestAvroAgreesWithALibrary lets another implementation write the data and their JSON.
+// TestAvroAgreesWithALibrary reads arrays that github.com/twmb/avro 1.11.0 has written, and expects its JSON.
 func TestAvroAgreesWithALibrary(t *testing.T) {
-	for kind, values := range map[string][]any{
-		`"boolean"`: {true, false}, `"long"`: {math.MinInt64, 0, math.MaxInt64},
-		`"float"`: {float32(0.1), float32(1e30), float32(math.Inf(-1))}, `"double"`: {1.0, 1e-7, 123456789.5, 1e21, math.NaN()},
-		`"string"`: {"", "<ö\"\\\n\t\b\x1b\x7f😀>"}, `"bytes"`: {[]byte("a\"\\\n\x00\x1b\x7f\xfe")},
-		`{"type":"map","values":["null","string"]}`: {map[string]any{}, map[string]any{"[": "{"}, map[string]any{"k": nil}},
+	for _, c := range []struct{ items, data, want string }{
+		{`"boolean"`, "04010000", `[true,false]`},
+		{`"bytes"`, "021061225c0a001b7ffe00", `["a\"\\\n\u0000\u001b\u007f\u00fe"]`},
+		{`"double"`, "0a000000000000f03f48afbc9af2d77a3e00000056346f9d4150efe2d6e41a4b44010000000000f87f00",
+			`[1,1e-07,1.234567895e+08,1e+21,"NaN"]`},
+		{`"float"`, "06cdcccc3dcaf24971000080ff00", `[0.1,1e+30,"-Infinity"]`},
+		{`"long"`, "06ffffffffffffffffff0100feffffffffffffffff0100",
+			`[-9223372036854775808,0,9223372036854775807]`},
+		{`"string"`, "04001e3cc3b6225c0a09081b7ff09f98803e00", "[\"\",\"<ö\\\"\\\\\\n\\t\\b\\u001b\x7f😀>\"]"},
+		{`{"type":"map","values":["null","string"]}`, "060002025b02027b0002026b000000",
+			`[{},{"[":"{"},{"k":null}]`},
 	} {
-		text := `{"type":"array","items":` + kind + `}`
-		data, err := avro.MustParse(text).Encode(values)
+		data, err := hex.DecodeString(c.data)
 		must.NoError(t, err)
-		want, err := avro.MustParse(text).EncodeJSON(values)
-		must.NoError(t, err)
-		expectJSON(t, parseAvro, text, string(data), string(want))
+		expectJSON(t, parseAvro, `{"type":"array","items":`+c.items+`}`, string(data), c.want)
 	}
 }
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/interop/foreign"
+	"understudy/internal/checks/foreign"
 )
 
 // maxWait bounds every wait; nothing is expected to take nearly as long.

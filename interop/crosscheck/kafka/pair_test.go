@@ -14,9 +14,9 @@ import (
 	"github.com/go-zookeeper/zk"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
+	"understudy/interop/gozk"
 )
 
 // side is one of the two clusters that are compared.
@@ -121,7 +121,7 @@ func (s *side) start() error {
 	if err := s.fleet.Members.Start(ctx); err != nil {
 		return err
 	}
-	connection, _, err := zk.Connect(s.fleet.Members.Addrs(), 30*time.Second, harness.Quiet)
+	connection, _, err := zk.Connect(s.fleet.Members.Addrs(), 30*time.Second, gozk.Quiet)
 	if err != nil {
 		return err
 	}

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/foreign"
 	ours "understudy/internal/tools/cli/tools"
-	"understudy/interop/foreign"
 )
 
 // sample is the number of calls without UNDERSTUDY_NIGHTLY.

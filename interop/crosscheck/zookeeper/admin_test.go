@@ -13,11 +13,11 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestSameAdminServer asks a leader and a follower for every command that Apache's server lists. Programs

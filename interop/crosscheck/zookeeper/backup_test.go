@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/tools/admin"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestApacheStartsWithBackup gives Apache's server a backup of ours. Clients must read the same bytes.

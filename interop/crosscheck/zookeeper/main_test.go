@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
 )
 
 var (

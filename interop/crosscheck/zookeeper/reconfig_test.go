@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/port"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestSameReconfig compares the answers of ensembles of two. The voters stay, because Apache's servers

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"testing"
 
+	"understudy/internal/checks/foreign"
+	"understudy/internal/checks/harness"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/foreign"
-	"understudy/interop/harness"
 )
 
 // TestTakeover replaces an ensemble of Apache's servers while a client writes. The commands only print

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/foreign"
 	"understudy/internal/checks/longtest"
 	"understudy/internal/checks/must"
-	"understudy/interop/foreign"
 )
 
 // TestKafka4LoadsGeneratedHistories: any record can be the last one that Kafka 4 finds of a transactional id. It must

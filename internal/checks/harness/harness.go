@@ -6,8 +6,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io"
-	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-zookeeper/zk"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -116,18 +113,6 @@ func Consume(t testing.TB, client *kgo.Client, count int) (records []*kgo.Record
 		records = append(records, fetches.Records()...)
 	}
 	return records
-}
-
-// Quiet keeps the messages of go-zookeeper out of the test's output.
-var Quiet = zk.WithLogger(log.New(io.Discard, "", 0))
-
-// ZooKeeper returns a client of go-zookeeper, which is closed at the end of the test.
-func ZooKeeper(t testing.TB, sessionTimeout time.Duration, servers ...string) *zk.Conn {
-	t.Helper()
-	conn, _, err := zk.Connect(servers, sessionTimeout, Quiet)
-	must(t, err)
-	t.Cleanup(conn.Close)
-	return conn
 }
 
 // WriteFile writes a file, with its directories, and returns its path.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"understudy/interop/harness"
+	"understudy/internal/checks/harness"
 )
 
 //go:embed RunTools.java

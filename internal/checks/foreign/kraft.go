@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/platform/port"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/harness"
 )
 
 // KRaft starts a cluster of Apache Kafka 4, which has no ZooKeeper mode. Each node is broker and

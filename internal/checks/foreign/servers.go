@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/tools/fleet"
-	"understudy/interop/harness"
 )
 
 // Servers log more than the tools, because their logs explain a failed test. The last line of a key counts.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"understudy/internal/checks/harness"
 	"understudy/internal/platform/port/porttest"
-	"understudy/interop/harness"
 )
 
 // Realm is the Kerberos realm EXAMPLE.COM, with a KDC of its own.
