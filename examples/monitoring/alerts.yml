@@ -42,7 +42,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A disk of {{ $labels.instance }} is full"
-          action: "Enlarge the disk, shorten a retention, or move partitions away. understudy doctor names it."
+          action: "Enlarge the disk, shorten a retention (of a tiered topic, only the local one), or move partitions away. understudy doctor names it."
       - alert: DiskFillsUp
         expr: >-
           0 < understudy_log_dir_seconds_until_full < 6 * 3600 or
@@ -51,7 +51,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A disk of {{ $labels.instance }} will be full within six hours"
-          action: "Enlarge the disk, shorten a retention, or move partitions away."
+          action: "Enlarge the disk, shorten a retention (of a tiered topic, only the local one), or move partitions away."
       - alert: BrokerUnresponsive
         expr: max by (cause) (understudy_unresponsive_brokers) > 0
         for: 1m

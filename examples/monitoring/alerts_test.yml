@@ -100,18 +100,18 @@ tests:
           - exp_labels: {severity: page, instance: a, dir: /d}
             exp_annotations:
               summary: "A disk of a is full"
-              action: "Enlarge the disk, shorten a retention, or move partitions away. understudy doctor names it."
+              action: "Enlarge the disk, shorten a retention (of a tiered topic, only the local one), or move partitions away. understudy doctor names it."
           - exp_labels: {severity: page, instance: c}
             exp_annotations:
               summary: "A disk of c is full"
-              action: "Enlarge the disk, shorten a retention, or move partitions away. understudy doctor names it."
+              action: "Enlarge the disk, shorten a retention (of a tiered topic, only the local one), or move partitions away. understudy doctor names it."
       - eval_time: 18m
         alertname: DiskFillsUp
         exp_alerts:
           - exp_labels: {severity: page, instance: b}
             exp_annotations:
               summary: "A disk of b will be full within six hours"
-              action: "Enlarge the disk, shorten a retention, or move partitions away."
+              action: "Enlarge the disk, shorten a retention (of a tiered topic, only the local one), or move partitions away."
       - eval_time: 18m
         alertname: BrokerUnresponsive
         exp_alerts:

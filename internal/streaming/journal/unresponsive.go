@@ -77,9 +77,14 @@ func (u *UnresponsiveBroker) String() string {
 
 // RemedyForFullDisk says how to make room.
 const RemedyForFullDisk = "Lower retention.ms or retention.bytes of large topics, delete topics, move replicas, or enlarge the disk. " +
+	RemedyForTieredDisk + " " +
 	"retention.bytes frees only whole segments (segment.bytes), and nothing in compacted topics. " +
 	"Commits of offsets continue only while the reserve lasts. " +
 	"Delete only the files of other programs by hand. Only offline replicas need a restart."
+
+// RemedyForTieredDisk belongs to each advice to lower a retention.
+const RemedyForTieredDisk = "For tiered topics, make sure that the store works, and lower only local.retention.ms or " +
+	"local.retention.bytes: their total retention gives up all remote records before it frees a byte."
 
 // RemedyForCutOff follows the advice to start a broker. One that is cut off loses its registration, too.
 const RemedyForCutOff = "A broker that still runs is frozen or cut off from the coordinators: check its machine and network."

@@ -107,6 +107,9 @@ func PreviewSettings(
 	if worst.bytes < math.MaxInt64 {
 		lose(fmt.Sprintf("The brokers delete the oldest records of each partition that is larger than %d bytes.", worst.bytes))
 	}
+	if strings.EqualFold(p.Before[topicTiering], "true") && min(worst.ms, worst.bytes) < math.MaxInt64 {
+		lose("That includes the records in tiered storage. To make room on the disks, lower local.retention.ms or local.retention.bytes instead.")
+	}
 	if of.Name == RemoteMetadataTopic && min(worst.ms, worst.bytes) < math.MaxInt64 {
 		lose("Tiered topics lose the remote segments that these records list.")
 	}

@@ -48,7 +48,7 @@ func Diagnose(s *admin.ClusterState) Findings {
 		checkPartitions(s), checkDirectories(s), checkFolders(s), checkAddresses(s), checkOutdated(s), checkBrokers(s), checkTiers(s),
 		checkDeletions(s), checkLimits(s), checkTokens(s), CheckConnections(s.Unreachable, s.Unresponsive), CheckServiceAddresses(s.Displaced),
 		CheckLinks(s.Brokers, s.Unresponsive, s.Silences), CheckTransactions(s, open, s.At, transactionNoteAge), checkGaps(s),
-	).Sorted()
+	).sparingTiers(s).Sorted()
 }
 
 func checkIsolation(s *admin.ClusterState) (found Findings) {
@@ -82,7 +82,7 @@ func checkDirectories(s *admin.ClusterState) Findings {
 		case slices.ContainsFunc(s.Spaces, func(of admin.DirSpace) bool { return of.Full && of.Broker == d.Broker && of.Dir == d.Dir }):
 			// checkSpace or the verdict reports it.
 		case isFull(d.TotalBytes, d.UsableBytes):
-			found.add(Warning, fmt.Sprintf("The disk of broker %d with %s is %d %% full.", d.Broker, d.Dir, 100-d.UsableBytes*100/d.TotalBytes), "Shorten the retention of large topics, move partitions to other brokers, or enlarge the disk.")
+			found.add(Warning, fmt.Sprintf("The disk of broker %d with %s is %d %% full.", d.Broker, d.Dir, 100-d.UsableBytes*100/d.TotalBytes), remedyForFillingDisk)
 		}
 	}
 	return found

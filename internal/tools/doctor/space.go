@@ -12,6 +12,12 @@ import (
 
 const secondsPerDay = 24 * 3600
 
+const (
+	remedyForFillingDisk = "Shorten the retention of large topics, move partitions to other brokers, or enlarge the disk."
+	remedyForFewInodes   = "Delete topics or the files of other programs, lower retention.ms, or raise segment.bytes and segment.ms. " +
+		"If new replicas are offline, restart the broker afterwards."
+)
+
 // checkSpace finds disks that are full, or will be within a week. CheckUnresponsive has those that the verdict names.
 func checkSpace(spaces []admin.DirSpace, verdict journal.Verdict) Findings {
 	var found Findings
@@ -22,8 +28,7 @@ func checkSpace(spaces []admin.DirSpace, verdict journal.Verdict) Findings {
 		}
 		if s.FewInodes {
 			found.add(Warning, disk+" has few free inodes. Without them it is full, whatever bytes are free.",
-				"Delete topics or the files of other programs, lower retention.ms, or raise segment.bytes and segment.ms. "+
-					"If new replicas are offline, restart the broker afterwards.")
+				remedyForFewInodes)
 		}
 		switch {
 		case slices.ContainsFunc(verdict, named):

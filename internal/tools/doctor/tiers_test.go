@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -86,6 +88,20 @@ func TestRemoteBeginningIsNotLost(t *testing.T) {
 		must.NoError(t, err)
 		if got := texts(found); !regexp.MustCompile("^" + test.want + "$").MatchString(got) {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestRemediesForFullDisksSpareTheArchive(t *testing.T) {
+	s := &admin.ClusterState{Tiers: map[string]admin.TopicTiers{"clicks": {}}, Spaces: make([]admin.DirSpace, 3)}
+	s.Spaces[0].Full, s.Spaces[1].FewInodes, s.Spaces[2].SecondsLeft = true, true, new(int64(60))
+	found := slices.DeleteFunc(Diagnose(s), func(f Finding) bool { return !strings.HasPrefix(f.Problem, "The disk") })
+	if len(found) != len(s.Spaces) {
+		t.Fatalf("findings: %+v", found)
+	}
+	for _, f := range found {
+		if !regexp.MustCompile(`^These topics are tiered: clicks\. .* store .* local\.retention`).MatchString(f.Remedy) {
+			t.Errorf("%s %s", f.Problem, f.Remedy)
 		}
 	}
 }
