@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/tiering/catalog"
 	"understudy/internal/tools/fleet"
 )
@@ -24,7 +23,7 @@ import (
 const remoteSegments = 100_000
 
 func (t *tierRun) failOver(ctx context.Context) error {
-	fmt.Printf("%d remote segments; all but the first are only events in %s\n", remoteSegments, commitlog.RemoteMetadataTopic)
+	fmt.Printf("%d remote segments; all but the first are only events in %s\n", remoteSegments, cluster.RemoteMetadataTopic)
 	return t.withOurs(ctx, 3, func(c *tierCluster) error {
 		s, err := c.topic(ctx, 1, 3, 256, 16)
 		if err != nil {
@@ -90,7 +89,7 @@ func (s *topicStream) inventSegments(ctx context.Context) error {
 		}
 		binary.BigEndian.PutUint64(segment.ID[:], uint64(offset))
 		for _, event := range []catalog.Event{{Kind: catalog.Added, Segment: segment}, {Kind: catalog.Updated, Segment: segment, State: catalog.CopyFinished}} {
-			events = append(events, &kgo.Record{Topic: commitlog.RemoteMetadataTopic, Value: event.Encode()})
+			events = append(events, &kgo.Record{Topic: cluster.RemoteMetadataTopic, Value: event.Encode()})
 		}
 		records = append(records, new(kgo.Record))
 	}

@@ -13,7 +13,7 @@ var tieringBugs = []mutant.Bug{
 	},
 	{
 		Name:    "the list of copies is not synced",
-		Edits:   when(inReplication+"durable.go", "h.tp.Topic == commitlog.RemoteMetadataTopic", "false"),
+		Edits:   when(inReplication+"durable.go", "cluster.RulesOf(h.tp.Topic).Fsync", "false"),
 		Caught:  []string{"local-delete-early"},
 		Because: "after a power loss, no broker finds the copies of deleted segments",
 	},

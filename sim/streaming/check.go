@@ -581,7 +581,7 @@ func (c *checker) noteCommitted(p *partitionTruth, b *broker, m *mirror, hw int)
 			c.groups.committed(p)
 		case txn.Topic, transactional:
 			c.transactions.committed(p)
-		case commitlog.RemoteMetadataTopic:
+		case cluster.RemoteMetadataTopic:
 			c.copiesRecorded(p, b, common)
 		}
 	}

@@ -91,7 +91,7 @@ func (w *world) topicConfig(topic string) commitlog.LogConfig {
 	if w.config.durable {
 		config.FlushMessages = 1
 	}
-	if topic == commitlog.RemoteMetadataTopic { // a batch has the events of many deletions
+	if topic == cluster.RemoteMetadataTopic { // a batch has the events of many deletions
 		config.SegmentBytes += 8 << 10
 	}
 	if tier := &w.config.tier; w.config.tiers(topic) {

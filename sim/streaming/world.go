@@ -7,7 +7,6 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/registry"
 	"understudy/sim/engine"
@@ -223,7 +222,7 @@ func (w *world) begin() {
 	w.openAdmin()
 	w.createTopic(topic, w.config.partitions)
 	if w.config.tier.Enabled {
-		w.createTopic(commitlog.RemoteMetadataTopic, w.config.tier.MetadataPartitions)
+		w.createTopic(cluster.RemoteMetadataTopic, w.config.tier.MetadataPartitions)
 	}
 	for _, b := range w.brokers {
 		w.After(w.Between(0, 300*time.Millisecond), b.start)

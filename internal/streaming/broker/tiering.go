@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"understudy/internal/streaming/broker/zkmode"
-	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/tiering"
 	"understudy/internal/streaming/tiering/archive"
 )
@@ -36,7 +36,7 @@ func (b *Broker) attachTier() {
 	b.tier = tiering.New(b.config.Tiering, tiering.Broker{
 		Self: b.id, Archive: b.config.Archive, Logs: b.logs, Replicas: b.replicas, Metadata: b.metadata, Peers: b.outside.Network,
 		Runner: b.outside.NewRunner(), UUID: b.outside.UUID, Logger: b.logger, RetentionCheck: b.config.LogPeriods.RetentionCheck,
-		MetadataSize: zkmode.AwaitSizeOf(b.zk, commitlog.RemoteMetadataTopic),
+		MetadataSize: zkmode.AwaitSizeOf(b.zk, cluster.RemoteMetadataTopic),
 	})
 	b.replicas.SetTier(b.tier)
 }
@@ -46,6 +46,6 @@ func (b *Broker) startTier(topics *zkmode.AutoCreator) {
 		return
 	}
 	b.tier.Start(func(done func(error)) {
-		topics.Create([]string{commitlog.RemoteMetadataTopic}, nil, func(errs map[string]error) { done(errs[commitlog.RemoteMetadataTopic]) })
+		topics.Create([]string{cluster.RemoteMetadataTopic}, nil, func(errs map[string]error) { done(errs[cluster.RemoteMetadataTopic]) })
 	})
 }

@@ -153,7 +153,7 @@ func TestAReplicaThatBeganAtTheLocalStartServesAllRecords(t *testing.T) {
 	c.awaitLocalStart(0, 40)
 	c.start(first)
 	c.await("full ISRs", func(image *metadata.Image) bool {
-		return !slices.ContainsFunc(slices.Concat(image.Topic("t").Partitions, image.Topic(commitlog.RemoteMetadataTopic).Partitions),
+		return !slices.ContainsFunc(slices.Concat(image.Topic("t").Partitions, image.Topic(cluster.RemoteMetadataTopic).Partitions),
 			func(p *metadata.Partition) bool { return len(p.ISR) < 2 })
 	})
 	if producers := c.log(first, 0).Producers().List(); len(producers) != 1 || producers[0].LastSequence != 39 {
@@ -370,7 +370,7 @@ func TestLostSettingsDeleteNoRemoteRecord(t *testing.T) {
 	c.produce(0, 0, 20)
 	c.awaitLocalStart(0, 20)
 	c.shutdown(1)
-	for _, topic := range []string{"t", commitlog.RemoteMetadataTopic} {
+	for _, topic := range []string{"t", cluster.RemoteMetadataTopic} {
 		must.NoError(t, c.znodes().Do(t.Context(), zkclient.Delete(registry.TopicConfigPath(topic), registry.AnyVersion)).Err)
 	}
 	c.extra["log.retention.ms"] = "1"

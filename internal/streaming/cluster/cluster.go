@@ -69,12 +69,6 @@ const (
 // no note. Every replica answers, but only to the debugging replica.
 const EpochBeginTimestamp = -1001
 
-// TransactionsTopic has the state of the transaction coordinators.
-const TransactionsTopic = "__transaction_state"
-
-// OffsetsTopic has the state of the group coordinators.
-const OffsetsTopic = "__consumer_offsets"
-
 // Tagged returns the value of a tagged field that kmsg does not know, and whether the field is there.
 func Tagged(tags interface{ Each(func(uint32, []byte)) }, tag uint32) (value []byte, found bool) {
 	tags.Each(func(other uint32, content []byte) {

@@ -11,9 +11,6 @@ import (
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
-// RemoteMetadataTopic is where brokers list the segments in tiered storage.
-const RemoteMetadataTopic = "__remote_log_metadata"
-
 // MayBeForeign reports whether a log directory has traces of tiered storage or of a migration to
 // KRaft. It changes and locks nothing. Traces are no proof: only the ensemble knows whether the
 // features are in use. Open reports what cannot be read.
@@ -22,7 +19,8 @@ func MayBeForeign(fsys vfs.FS, dir string) bool {
 		fsys = vfs.OS()
 	}
 	entries, _ := fsys.List(dir)
-	if logdir.HasForeignFolders(fsys, dir) || slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return strings.HasPrefix(entry.Name(), RemoteMetadataTopic+"-") }) {
+	listsCopies := func(entry fs.DirEntry) bool { return strings.HasPrefix(entry.Name(), cluster.RemoteMetadataTopic+"-") }
+	if logdir.HasForeignFolders(fsys, dir) || slices.ContainsFunc(entries, listsCopies) {
 		return true
 	}
 	for tp, start := range logdir.ReadStartOffsets(fsys, dir) {

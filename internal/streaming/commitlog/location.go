@@ -173,7 +173,7 @@ func (h *location) syncSegments(segments []*segment, indexes bool) error {
 
 func (h *location) purposeOf(origin Origin) logdir.Purpose {
 	switch {
-	case origin == Coordinator || h.tp.Topic == cluster.OffsetsTopic || h.tp.Topic == cluster.TransactionsTopic || h.tp.Topic == RemoteMetadataTopic:
+	case origin == Coordinator || cluster.RulesOf(h.tp.Topic).UsesReserve:
 		return logdir.ForCoordinators
 	case origin == Replication:
 		return logdir.ForReplicas

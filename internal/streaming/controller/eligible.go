@@ -130,7 +130,7 @@ func (m *model) spared(p *partition, id cluster.BrokerID) bool {
 	rest := filter(p.state.ISR, func(other cluster.BrokerID) bool {
 		return m.online(p.tp)(other) && !full(other) && p.has(other) && !m.bounced(p, other) && !m.suspect(p, other)
 	})
-	if p.tp.Topic == cluster.OffsetsTopic || p.tp.Topic == cluster.TransactionsTopic { // a full disk does not stop their writers
+	if cluster.RulesOf(p.tp.Topic).UsesReserve {
 		return 2*len(rest) >= len(replicas)
 	}
 	return len(rest) > 0

@@ -46,7 +46,7 @@ func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
 		return deserted
 	case reports > 1:
 		return unheard
-	case atAnEnd && p.tp.Topic == cluster.TransactionsTopic:
+	case atAnEnd && cluster.RulesOf(p.tp.Topic).ReachesAll:
 		return partlyCut
 	}
 	return unhindered

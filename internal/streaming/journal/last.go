@@ -164,7 +164,7 @@ func Names(changes []Change) string {
 
 // order sorts Kafka's internal topics last, because users know their own.
 func order(topic string) int {
-	if strings.HasPrefix(topic, "__") {
+	if cluster.RulesOf(topic).Internal() {
 		return 1
 	}
 	return 0

@@ -120,7 +120,7 @@ func (m *Manager) notHosted(tp cluster.TopicPartition) error {
 // end before the batch is in the log. Decompression comes first, so that no election waits for it.
 func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effects) {
 	batches := h.log.Validate(op.request.Parts[part].Records, op.request.Origin, nowMs)
-	noRoom := op.request.Origin == commitlog.Client && h.tp.Topic != commitlog.RemoteMetadataTopic && h.dependsOnFullFollower()
+	noRoom := op.request.Origin == commitlog.Client && h.dependsOnFullFollower()
 	h.role.RLock()
 	defer h.role.RUnlock()
 

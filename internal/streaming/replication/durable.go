@@ -3,10 +3,9 @@ package replication
 import (
 	"context"
 
-	"understudy/internal/streaming/commitlog"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/logdir"
 )
 
@@ -22,7 +21,7 @@ import (
 
 // setDurableLocked applies the topic's configuration. The caller then calls syncSoonLocked.
 func (h *hosted) setDurableLocked(flushMessages int64) {
-	durable := flushMessages == 1 || h.tp.Topic == commitlog.RemoteMetadataTopic // its records let local segments go
+	durable := flushMessages == 1 || cluster.RulesOf(h.tp.Topic).Fsync
 	h.durable.Store(durable)
 	h.replica.SetDurable(durable, h.log.SyncedOffset())
 }

@@ -17,7 +17,7 @@ func (m *Manager) SetFullReplicas(full FullReplicas) { m.full.Store(&full) }
 // requests time out, and it stores every retry.
 func (h *hosted) dependsOnFullFollower() bool {
 	isFull := h.m.full.Load()
-	if isFull == nil || *isFull == nil {
+	if isFull == nil || *isFull == nil || cluster.RulesOf(h.tp.Topic).UsesReserve {
 		return false
 	}
 	h.mu.Lock()

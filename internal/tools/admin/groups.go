@@ -123,7 +123,7 @@ func distinctGroups(groups []ListedGroup) []ListedGroup {
 	return slices.CompactFunc(groups, func(a, b ListedGroup) bool { return a.Name == b.Name })
 }
 
-const offsetsTopic = "__consumer_offsets"
+const offsetsTopic = cluster.OffsetsTopic
 
 // CheckCoordinators returns an error if some groups have no coordinator. No broker lists them.
 func CheckCoordinators(ctx context.Context, client *Client) error {

@@ -85,7 +85,7 @@ func ReplacedBrokers(ctx context.Context, requests *kgo.Client) []string {
 }
 
 func topicOf(t *kmsg.MetadataResponseTopic) Topic {
-	topic := Topic{Name: *t.Topic, Internal: t.IsInternal || *t.Topic == RemoteMetadataTopic, MinInSync: 1, Partitions: make([]Partition, 0, len(t.Partitions))}
+	topic := Topic{Name: *t.Topic, Internal: t.IsInternal || cluster.RulesOf(*t.Topic).Internal(), MinInSync: 1, Partitions: make([]Partition, 0, len(t.Partitions))}
 	if t.TopicID != [16]byte{} {
 		topic.ID = base64.RawURLEncoding.EncodeToString(t.TopicID[:])
 	}

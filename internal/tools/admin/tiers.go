@@ -12,12 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 )
 
 const (
 	// RemoteMetadataTopic lists the segments in tiered storage. Brokers do not mark it as internal.
-	RemoteMetadataTopic = commitlog.RemoteMetadataTopic
+	RemoteMetadataTopic = cluster.RemoteMetadataTopic
 	// TierRemedy gives a broker tiered storage.
 	TierRemedy = "copy the keys remote.log.*, rsm.config.* and rlmm.config.* of the other brokers into its server.properties, and restart it"
 
@@ -27,7 +26,9 @@ const (
 )
 
 // Tiered reports whether a topic is known to copy its segments to tiered storage.
-func (t *Topic) Tiered() bool { return strings.EqualFold(t.Settings[topicTiering], "true") }
+func (t *Topic) Tiered() bool {
+	return strings.EqualFold(t.Settings[topicTiering], "true") && !cluster.RulesOf(t.Name).NeverTiered
+}
 
 // Tiers says where the leader of a partition has its records. -1 is unknown: Apache's brokers tell no remote sizes.
 type Tiers struct {

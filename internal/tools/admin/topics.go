@@ -68,13 +68,10 @@ type Topic struct {
 
 // InternalContent says what the brokers keep in an internal topic. It is empty for others.
 func (t *Topic) InternalContent() string {
-	switch {
-	case t.Name == RemoteMetadataTopic:
-		return "the list of all segments in tiered storage"
-	case t.Internal:
-		return "the state of all groups or transactions"
+	if rules := cluster.RulesOf(t.Name); rules.Internal() || !t.Internal {
+		return rules.Content
 	}
-	return ""
+	return "their own state" // a topic of a later version of Kafka
 }
 
 // Factor is the number of replicas of the first partition that is described.
@@ -230,7 +227,7 @@ func findTopics(ctx context.Context, client *Client, names []string) ([]kmsg.Met
 }
 
 // ListTopics returns the names of all topics that the user may describe, sorted. As for Apache's tools,
-// RemoteMetadataTopic does not count as internal.
+// only the topics of coordinators count as internal.
 func ListTopics(ctx context.Context, client *Client, internal bool) ([]string, error) {
 	state, err := ReadMetadata(ctx, client)
 	if err != nil {
@@ -238,7 +235,7 @@ func ListTopics(ctx context.Context, client *Client, internal bool) ([]string, e
 	}
 	var names []string
 	for i := range state.Topics {
-		if topic := &state.Topics[i]; internal || !topic.Internal || topic.Name == RemoteMetadataTopic {
+		if topic := &state.Topics[i]; internal || !topic.Internal || cluster.RulesOf(topic.Name).Writer == cluster.ByBrokers {
 			names = append(names, topic.Name)
 		}
 	}

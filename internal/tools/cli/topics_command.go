@@ -63,11 +63,10 @@ func topicCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s: give the new number of partitions, up to %d", args[1], math.MaxInt32)
 			}
-			if found, err := admin.FindTopic(ctx, s.Client, args[0]); err == nil && found.IsInternal {
-				return fmt.Errorf("topic %s belongs to the brokers: with more partitions, they would no longer find groups or transactions", args[0])
-			}
-			if args[0] == admin.RemoteMetadataTopic {
-				return fmt.Errorf("topic %s belongs to the brokers: with more partitions, they would no longer find remote segments", args[0])
+			keys := cluster.RulesOf(args[0]).KeyedBy
+			if found, err := admin.FindTopic(ctx, s.Client, args[0]); keys != "" || err == nil && found.IsInternal {
+				return fmt.Errorf("topic %s belongs to the brokers: with more partitions, they would no longer find %s",
+					args[0], cmp.Or(keys, "their records"))
 			}
 			if err := admin.AddPartitions(ctx, s.Client, args[0], int32(count), nil); err != nil {
 				return aboutTopic(args[0], err)
@@ -224,7 +223,7 @@ func showTopics(ctx context.Context, s *session, internal bool) error {
 	if err != nil {
 		return err
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !internal && name == admin.RemoteMetadataTopic })
+	names = slices.DeleteFunc(names, func(name string) bool { return !internal && cluster.RulesOf(name).Internal() })
 	topics, err := admin.DescribeTopics(ctx, s.Client, names)
 	if err != nil {
 		return err

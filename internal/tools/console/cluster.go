@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -190,7 +189,7 @@ func stateOf(o *journal.Overview) *admin.ClusterState {
 	return state
 }
 
-func isInternal(topic string) bool { return strings.HasPrefix(topic, "__") }
+func isInternal(topic string) bool { return kafka.RulesOf(topic).Internal() }
 
 func numbers(ids []kafka.BrokerID) []int32 {
 	list := make([]int32, len(ids))

@@ -168,7 +168,7 @@ func mergeProduced(topics []kmsg.ProduceRequestTopic) []kmsg.ProduceRequestTopic
 // check returns the error for records that are not given to the log, or nil. The checks have the
 // order of KafkaApis.handleProduceRequest.
 func (p *produce) check(image *metadata.Image, tp cluster.TopicPartition, records *produced) error {
-	if fromBroker := tp.Topic == commitlog.RemoteMetadataTopic && p.h.may(p.request, access.ClusterAction, access.Cluster) == nil; !fromBroker {
+	if fromBroker := tp.Topic == cluster.RemoteMetadataTopic && p.h.may(p.request, access.ClusterAction, access.Cluster) == nil; !fromBroker {
 		if err := p.h.may(p.request, access.Write, access.Topic(tp.Topic)); err != nil {
 			return err
 		}
@@ -190,10 +190,8 @@ func (p *produce) check(image *metadata.Image, tp cluster.TopicPartition, record
 	return nil
 }
 
-// isInternalTopic reports whether a topic belongs to the coordinators.
-func isInternalTopic(topic string) bool {
-	return topic == cluster.OffsetsTopic || topic == cluster.TransactionsTopic
-}
+// isInternalTopic reports whether Kafka's protocol calls a topic internal.
+func isInternalTopic(topic string) bool { return cluster.RulesOf(topic).Coordinated() }
 
 // answer sends the response. results has the outcome of each of the parts.
 func (p *produce) answer(results []replication.AppendResult) {

@@ -12,7 +12,6 @@ import (
 
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/topics"
@@ -94,13 +93,9 @@ func (h *topicAdmin) growTopic(
 	if len(assignment.Partitions) == 0 {
 		return refusal.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", asked.Topic)
 	}
-	if isInternalTopic(asked.Topic) && int(asked.Count) > len(assignment.Partitions) {
-		return refusal.New(kerr.InvalidTopicException, "Cannot add partitions to %s: groups and transactional ids are divided by the "+
-			"number of its partitions, and would lose their committed offsets and open transactions.", asked.Topic)
-	}
-	if asked.Topic == commitlog.RemoteMetadataTopic && int(asked.Count) > len(assignment.Partitions) {
+	if keys := cluster.RulesOf(asked.Topic).KeyedBy; keys != "" && int(asked.Count) > len(assignment.Partitions) {
 		return refusal.New(kerr.InvalidTopicException, "Cannot add partitions to %s: its records are divided by the "+
-			"number of its partitions, so the segments in tiered storage could no longer be found.", asked.Topic)
+			"number of its partitions, so %s could no longer be found.", asked.Topic, keys)
 	}
 	added, err := h.addedPartitions(ctx, asked, &assignment)
 	if err != nil {

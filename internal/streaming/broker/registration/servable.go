@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"understudy/internal/platform/vfs"
+	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/registry"
 )
@@ -61,7 +62,7 @@ func checkServable(ctx context.Context, ensemble *registry.Registry, hasTier, tr
 		return nil
 	}
 	if !traces {
-		found, err := ensemble.TopicAssignments(ctx, []string{commitlog.RemoteMetadataTopic}, false)
+		found, err := ensemble.TopicAssignments(ctx, []string{cluster.RemoteMetadataTopic}, false)
 		if err != nil || len(found) == 0 {
 			return err
 		}
@@ -78,7 +79,7 @@ func checkServable(ctx context.Context, ensemble *registry.Registry, hasTier, tr
 func tieredTopics(ctx context.Context, ensemble *registry.Registry) (tiered []string, err error) {
 	configs, err := ensemble.EntityConfigs(ctx, "topics")
 	for topic, config := range configs {
-		if strings.EqualFold(strings.TrimSpace(config["remote.storage.enable"]), "true") {
+		if strings.EqualFold(strings.TrimSpace(config["remote.storage.enable"]), "true") && !cluster.RulesOf(topic).NeverTiered {
 			tiered = append(tiered, topic)
 		}
 	}

@@ -3,6 +3,7 @@ package zkmode
 import (
 	"context"
 	"errors"
+	"maps"
 	"strconv"
 	"sync"
 	"time"
@@ -11,12 +12,9 @@ import (
 
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
-	"understudy/internal/streaming/group"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/topics"
-	"understudy/internal/streaming/txn"
 )
 
 const (
@@ -82,7 +80,7 @@ func (a *AutoCreator) Create(topics []string, created func(topic string), answer
 
 func (a *AutoCreator) createAndWait(topics []string, created func(string)) map[string]error {
 	wait := autoCreateWait
-	if len(topics) == 1 && (topics[0] == group.Topic || topics[0] == txn.Topic) {
+	if len(topics) == 1 && cluster.RulesOf(topics[0]).Coordinated() {
 		wait = internalWait
 	}
 	ctx, cancel := a.Runner.WithTimeout(context.Background(), wait)
@@ -142,17 +140,7 @@ func (a *AutoCreator) createOne(ctx context.Context, topic string, created func(
 
 // write adds the topic to the registry. It succeeds if the topic exists.
 func (a *AutoCreator) write(ctx context.Context, topic string, created func(string)) error {
-	partitions, factor, config := a.Config.NumPartitions, a.Config.DefaultReplicationFactor, map[string]string(nil)
-	switch topic {
-	case group.Topic:
-		partitions, factor, config = a.Config.OffsetsTopicPartitions, a.Config.OffsetsTopicReplicationFactor, offsetsTopicConfig(a.Config)
-	case txn.Topic:
-		settings := &a.Config.Transactions
-		partitions, factor, config = settings.TopicPartitions, settings.TopicReplicationFactor, transactionTopicConfig(a.Config)
-	case commitlog.RemoteMetadataTopic:
-		settings := &a.Config.Tiering
-		partitions, factor, config = int32(settings.MetadataPartitions), int16(settings.MetadataReplicas), remoteMetadataConfig(a.Config)
-	}
+	partitions, factor, config := shapeOf(topic, a.Config)
 	if existing, _, err := (Store{a.Registry}).TopicNames(ctx); err != nil {
 		return err
 	} else if len(topics.Colliding(topic, existing)) > 0 {
@@ -195,37 +183,21 @@ func (a *AutoCreator) write(ctx context.Context, topic string, created func(stri
 	return err
 }
 
-// offsetsTopicConfig is what Kafka gives __consumer_offsets (GroupCoordinator.offsetsTopicConfigs).
-func offsetsTopicConfig(config *config.Broker) map[string]string {
-	return map[string]string{
-		"cleanup.policy":   "compact",
-		"segment.bytes":    strconv.Itoa(int(config.OffsetsTopicSegmentBytes)),
-		"compression.type": "producer",
+// shapeOf completes the rules for a new topic with the broker's keys.
+func shapeOf(topic string, keys *config.Broker) (partitions int32, factor int16, settings map[string]string) {
+	settings = maps.Clone(cluster.RulesOf(topic).Settings)
+	switch topic {
+	case cluster.OffsetsTopic:
+		settings["segment.bytes"] = strconv.Itoa(int(keys.OffsetsTopicSegmentBytes))
+		return keys.OffsetsTopicPartitions, keys.OffsetsTopicReplicationFactor, settings
+	case cluster.TransactionsTopic:
+		settings["segment.bytes"] = strconv.Itoa(keys.Transactions.TopicSegmentBytes)
+		settings["min.insync.replicas"] = strconv.Itoa(keys.Transactions.TopicMinISR)
+		return keys.Transactions.TopicPartitions, keys.Transactions.TopicReplicationFactor, settings
+	case cluster.RemoteMetadataTopic:
+		settings["retention.ms"] = strconv.FormatInt(keys.Tiering.MetadataRetention, 10)
+		settings["min.insync.replicas"] = strconv.Itoa((keys.Tiering.MetadataReplicas + 1) / 2)
+		return int32(keys.Tiering.MetadataPartitions), int16(keys.Tiering.MetadataReplicas), settings
 	}
-}
-
-// transactionTopicConfig is what Kafka gives __transaction_state
-// (TransactionStateManager.transactionTopicConfigs).
-func transactionTopicConfig(config *config.Broker) map[string]string {
-	return map[string]string{
-		"cleanup.policy":                 "compact",
-		"compression.type":               "uncompressed",
-		"min.insync.replicas":            strconv.Itoa(config.Transactions.TopicMinISR),
-		"segment.bytes":                  strconv.Itoa(config.Transactions.TopicSegmentBytes),
-		"unclean.leader.election.enable": "false",
-	}
-}
-
-// remoteMetadataConfig is what Kafka gives __remote_log_metadata, and what keeps its records from getting lost: without
-// them, the remote segments cannot be found.
-func remoteMetadataConfig(config *config.Broker) map[string]string {
-	return map[string]string{
-		"cleanup.policy":                 "delete",
-		"remote.storage.enable":          "false",
-		"retention.ms":                   strconv.FormatInt(config.Tiering.MetadataRetention, 10),
-		"retention.bytes":                "-1",
-		"flush.messages":                 "1",
-		"min.insync.replicas":            strconv.Itoa((config.Tiering.MetadataReplicas + 1) / 2),
-		"unclean.leader.election.enable": "false",
-	}
+	return keys.NumPartitions, keys.DefaultReplicationFactor, settings
 }

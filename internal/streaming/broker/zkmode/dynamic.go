@@ -72,7 +72,9 @@ func (d *DynamicConfig) TopicLog(topic string) (commitlog.LogConfig, error) {
 	}
 	log := logconfig.Of(values)
 	_, log.TierChosen = overrides["remote.storage.enable"]
-	if topic == commitlog.RemoteMetadataTopic { // it may have been created again by hand, and the defaults must not delete it
+	rules := cluster.RulesOf(topic)
+	log.Tiered = log.Tiered && !rules.NeverTiered
+	if rules.OwnRetention {
 		if _, own := overrides["retention.ms"]; !own {
 			log.RetentionMs = -1
 		}

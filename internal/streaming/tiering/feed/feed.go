@@ -21,7 +21,7 @@ import (
 )
 
 // Topic is the name of the topic.
-const Topic = commitlog.RemoteMetadataTopic
+const Topic = cluster.RemoteMetadataTopic
 
 // ErrLoading says that a partition's copies are not known yet.
 var ErrLoading = errors.New(Topic + " has not been read yet")
