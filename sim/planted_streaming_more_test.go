@@ -49,14 +49,14 @@ var moreStreamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "latest is the log's end",
-		Edits:   when(inReplication+"offsets.go", "replica != ConsumerReplica", "true"),
+		Edits:   when(inReplication+"offsets.go", "replica != cluster.ConsumerReplica", "true"),
 		Caught:  anything,
 		Test:    "internal/streaming/replication.TestLatestOffsetOfConsumers",
 		Because: "a consumer that begins there skips or goes back",
 	},
 	{
 		Name:    "a new leader reports its high watermark immediately",
-		Edits:   when(inReplication+"offsets.go", "replica == ConsumerReplica && highWatermark < epochStart", "false"),
+		Edits:   when(inReplication+"offsets.go", "replica == cluster.ConsumerReplica && highWatermark < epochStart", "false"),
 		Caught:  anything,
 		Test:    "internal/streaming/replication.TestLatestOffsetOfConsumers",
 		Because: "it goes back in consumers' eyes (KIP-207)",

@@ -45,3 +45,12 @@ func (r Replicas) Set() func(TopicPartition) bool {
 	}
 	return func(tp TopicPartition) bool { return set[tp] }
 }
+
+// The replica ids in requests that are not from followers.
+const (
+	ConsumerReplica BrokerID = -1
+	// DebugReplica fetches committed records from any replica. ListOffsets tells it the log end.
+	DebugReplica BrokerID = -2
+	// FutureReplica is the id with which Apache's broker copies a log to another directory. Ours never use it.
+	FutureReplica BrokerID = -3
+)

@@ -20,7 +20,6 @@ import (
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/record"
-	"understudy/internal/streaming/replication"
 )
 
 const (
@@ -158,7 +157,7 @@ func (s *Sweeper) compare(ctx context.Context, l *commitlog.Log, p *metadata.Par
 // nextBatch returns where the leader's first batch from an offset on begins, or NoOffset if it has none.
 func (s *Sweeper) nextBatch(ctx context.Context, tp cluster.TopicPartition, p *metadata.Partition, from cluster.Offset) (cluster.Offset, error) {
 	response, err := s.Peers.Ask(ctx, p.Leader, &kmsg.FetchRequest{
-		Version: 11, ReplicaID: int32(replication.DebugReplica), MaxBytes: 1, SessionEpoch: -1,
+		Version: 11, ReplicaID: int32(cluster.DebugReplica), MaxBytes: 1, SessionEpoch: -1,
 		Topics: []kmsg.FetchRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.FetchRequestTopicPartition{{
 			Partition: tp.Partition, CurrentLeaderEpoch: int32(p.LeaderEpoch), FetchOffset: int64(from), LogStartOffset: -1, PartitionMaxBytes: 1,
 		}}}},

@@ -13,12 +13,24 @@ import (
 	"understudy/internal/streaming/record"
 )
 
-// ConsumerReplica and DebugReplica are the replica ids of fetches that are not from followers.
-// The first reads up to the high watermark or the last stable offset, the second to the log end.
+// Caller is who sends a request. The handler decides that once, from the replica id and the sender's permissions.
+//
+//	caller    reads up to                         batches without records  remote records  client quotas
+//	Client    high watermark, last stable offset  no                       yes             yes
+//	Broker    the same                            yes                      yes             no
+//	Follower  log end                             yes                      no              no
+type Caller int8
+
+// The callers.
 const (
-	ConsumerReplica cluster.BrokerID = -1
-	DebugReplica    cluster.BrokerID = -2
+	Client    Caller = iota // a consumer, a producer or a tool
+	Broker                  // works for the cluster, and acknowledges nothing: a repair, the sweeper, tiered storage
+	Follower                // a replica, whose fetches acknowledge records
+	FutureLog               // reads like a follower, but is none: see cluster.FutureReplica
 )
+
+// ReadsCommitted reports whether the caller gets no records above the high watermark.
+func (c Caller) ReadsCommitted() bool { return c == Client || c == Broker }
 
 // Isolation levels of Fetch and ListOffsets.
 const (
@@ -122,9 +134,10 @@ type FetchPart struct {
 	emptyUpTo cluster.Offset  // there are no records from FetchOffset to here; 0: not known
 }
 
-// FetchRequest is a fetch by a consumer or a follower. Parts is kept until done has run.
+// FetchRequest is a fetch. Parts is kept until done has run.
 type FetchRequest struct {
-	Replica      cluster.BrokerID // ConsumerReplica, DebugReplica, or the follower
+	Caller       Caller
+	Replica      cluster.BrokerID // of a Follower
 	ReplicaEpoch cluster.BrokerEpoch
 	// UnverifiedSender: the epoch is not that of the follower's registration, so another program may have
 	// sent the fetch. It gets STALE_BROKER_EPOCH and acknowledges nothing.
@@ -136,9 +149,6 @@ type FetchRequest struct {
 	// LeaderOnly does not read from a replica that follows (Fetch up to version 10, and fetches of
 	// followers).
 	LeaderOnly bool
-	// OnlyRecords leaves out batches without records (commitlog.Log.ReadRecords), for consumers. All
-	// who copy a log need them.
-	OnlyRecords bool
 	// NearRack is the consumer's rack if it may be sent to a replica there, otherwise "". Listener
 	// is the one that it uses.
 	NearRack, Listener string

@@ -104,7 +104,7 @@ func BenchmarkIdleFollowerFetch(b *testing.B) {
 			for n := range b.N {
 				wait.Add(1)
 				c.brokers[1].manager.Fetch(FetchRequest{
-					Replica: 2, ReplicaEpoch: 1, MaxWait: time.Hour, MinBytes: 1, MaxBytes: 1 << 20, LeaderOnly: true, Parts: parts,
+					Caller: Follower, Replica: 2, ReplicaEpoch: 1, MaxWait: time.Hour, MinBytes: 1, MaxBytes: 1 << 20, LeaderOnly: true, Parts: parts,
 				}, func(results []FetchResult) {
 					for i := range results {
 						if results[i].Slice != nil {

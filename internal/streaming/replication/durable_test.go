@@ -97,7 +97,7 @@ func TestDurableLogEndIsOnDisk(t *testing.T) {
 		t.Fatalf("%d records have been fsynced already", synced)
 	}
 	ask := []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: timestampLatest}}
-	got := listOffsets(b.manager, DebugReplica, ReadUncommitted, ask)[0]
+	got := listOffsets(b.manager, cluster.DebugReplica, ReadUncommitted, ask)[0]
 	if synced := log.SyncedOffset(); got.Err != nil || got.Offset != 2 || synced != 2 {
 		t.Errorf("answered %+v with %d records fsynced", got, synced)
 	}

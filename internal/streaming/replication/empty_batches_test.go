@@ -22,7 +22,7 @@ func TestConsumerWaitsAfterEmptyBatches(t *testing.T) {
 	fetch := func(maxWait time.Duration) <-chan FetchResult {
 		answer := make(chan FetchResult, 1)
 		c.brokers[1].manager.Fetch(FetchRequest{
-			Replica: ConsumerReplica, OnlyRecords: true, MaxWait: maxWait, MinBytes: 1, MaxBytes: 1 << 20,
+			Caller: Client, MaxWait: maxWait, MinBytes: 1, MaxBytes: 1 << 20,
 			Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, MaxBytes: 1 << 20}},
 		}, func(results []FetchResult) { answer <- results[0] })
 		return answer

@@ -29,7 +29,7 @@ func TestEpochBeginIsSaved(t *testing.T) {
 		c.eventually("broker 2 has the record", func() bool { return c.describe(2, t0).LogEnd == 3 })
 		c.kill(1)
 		ask := func(id cluster.BrokerID) ListOffsetsResult {
-			return listOffsets(c.brokers[id].manager, DebugReplica, ReadUncommitted,
+			return listOffsets(c.brokers[id].manager, cluster.DebugReplica, ReadUncommitted,
 				[]ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: cluster.EpochBeginTimestamp}})[0]
 		}
 		if got := ask(2); got.Err != nil || got.LeaderEpoch != cluster.NoLeaderEpoch || got.Offset != cluster.NoOffset {
@@ -48,7 +48,7 @@ func TestEpochBeginIsSaved(t *testing.T) {
 			t.Errorf("the next process: %+v, want %+v", got, want)
 		}
 		consumer := []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: cluster.EpochBeginTimestamp}}
-		if got := listOffsets(c.brokers[2].manager, ConsumerReplica, ReadUncommitted, consumer)[0]; !errors.Is(got.Err, kerr.UnsupportedVersion) {
+		if got := listOffsets(c.brokers[2].manager, cluster.ConsumerReplica, ReadUncommitted, consumer)[0]; !errors.Is(got.Err, kerr.UnsupportedVersion) {
 			t.Errorf("a consumer is told %+v", got)
 		}
 		for id := range c.brokers {

@@ -55,7 +55,7 @@ type view struct {
 	nearReader       *cluster.BrokerID // the replica from which the consumer should read; nil: none
 }
 
-func (op *fetchOp) isFollower() bool { return op.request.Replica >= 0 }
+func (op *fetchOp) isFollower() bool { return op.request.Caller == Follower }
 
 // Fetch reads for a consumer or a follower. done runs exactly once, possibly before Fetch returns,
 // and possibly on another goroutine. It owns the results and closes their slices. It must not
@@ -73,7 +73,7 @@ func (m *Manager) Fetch(request FetchRequest, done func([]FetchResult)) (cancel 
 	views := op.look(op.request.Parts, true, effects)
 	// The acknowledgements that this follower's progress releases leave before its own response.
 	effects.run()
-	if request.OnlyRecords {
+	if request.Caller == Client {
 		op.findEmpty(views)
 	}
 	if request.MinBytes > 1 {
@@ -160,7 +160,7 @@ func (op *fetchOp) lookAt(part *FetchPart, v *view, first bool, effects *effects
 	v.highWatermark = h.replica.Readable()
 	v.lastStableOffset = v.highWatermark
 	switch {
-	case op.request.Replica != ConsumerReplica:
+	case !op.request.Caller.ReadsCommitted():
 		v.limit = h.log.EndOffset()
 	case op.request.Isolation == ReadCommitted:
 		v.lastStableOffset = min(h.log.LastStableOffset(), v.highWatermark)
@@ -235,7 +235,7 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 		return kerr.OffsetOutOfRange
 	}
 	if op.m.tier != nil && part.FetchOffset < h.log.LocalStartOffset() {
-		if op.request.Replica != ConsumerReplica {
+		if !op.request.Caller.ReadsCommitted() {
 			return kerr.OffsetMovedToTieredStorage
 		}
 		v.remote = true
@@ -312,8 +312,8 @@ func (op *fetchOp) read(part *FetchPart, v *view, maxBytes int, minOne, mayWait 
 	log := v.host.log
 	switch reader := (commitlog.Reader{Log: log, MayWait: mayWait}); {
 	case v.remote:
-		return op.m.tier.Read(log, part.FetchOffset, v.limit, maxBytes, minOne, op.request.OnlyRecords, op.request.Isolation == ReadCommitted)
-	case op.request.OnlyRecords:
+		return op.m.tier.Read(log, part.FetchOffset, v.limit, maxBytes, minOne, op.request.Caller == Client, op.request.Isolation == ReadCommitted)
+	case op.request.Caller == Client:
 		slice, err = reader.ReadRecords(part.FetchOffset, maxBytes, v.limit, minOne)
 	default:
 		slice, err = reader.Read(part.FetchOffset, maxBytes, v.limit, minOne)
@@ -410,7 +410,7 @@ func (op *fetchOp) readPart(part *FetchPart, v *view, result *FetchResult, maxBy
 		}
 		// Another replica's repairer must not wait for this one, which may be waiting for it.
 		damaged, ok := errors.AsType[*commitlog.DamageError](err)
-		if ok && !op.isFollower() && !op.request.OnlyRecords && v.host.log.Repairer().IsLostBeginning(damaged.Damage) {
+		if ok && op.request.Caller == Broker && v.host.log.Repairer().IsLostBeginning(damaged.Damage) {
 			result.Err = kerr.OffsetOutOfRange
 		}
 		return 0
@@ -421,7 +421,7 @@ func (op *fetchOp) readPart(part *FetchPart, v *view, result *FetchResult, maxBy
 		return 0
 	}
 	result.Slice = slice
-	if op.request.Isolation == ReadCommitted && op.request.Replica == ConsumerReplica {
+	if op.request.Isolation == ReadCommitted && op.request.Caller.ReadsCommitted() {
 		result.Aborted, err = slice.AbortedTransactions()
 		if err != nil {
 			_ = slice.Close()
@@ -473,7 +473,7 @@ func (op *fetchOp) wait(views []view) bool {
 }
 
 func (op *fetchOp) bound() waitBound {
-	if op.request.Replica == ConsumerReplica {
+	if op.request.Caller.ReadsCommitted() {
 		return untilHighWatermark
 	}
 	return untilLogEnd

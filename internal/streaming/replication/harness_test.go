@@ -59,6 +59,7 @@ type testBroker struct {
 	peers    *peers.Pool
 	manager  *Manager
 	server   *wire.Server
+	handlers *wire.Server // without a listener
 	address  *net.TCPAddr
 	sessions *FetchSessions
 	alive    bool
@@ -134,9 +135,10 @@ func (c *testCluster) start(b *testBroker) {
 	}
 	b.manager = New(config)
 	b.sessions = NewFetchSessions(100)
+	b.handlers = RealHandlers(c.t.Context(), b.manager, config, b.sessions, testTopicID)
 	b.server = wire.NewServer(wire.ServerOptions{})
 	b.server.Handle(1, 12, 17, b.handleFetch)
-	b.server.Handle(2, 5, 9, b.handleListOffsets)
+	b.server.Handle(2, 5, 9, b.handle)
 	b.server.Handle(18, 0, 3, b.handleAPIVersions)
 	b.server.Handle(56, 0, 3, c.handleAlterPartition)
 	address := "127.0.0.1:0"
@@ -315,28 +317,6 @@ func (b *testBroker) handleAPIVersions(request *wire.Request) {
 	request.Reply(response)
 }
 
-func (b *testBroker) handleListOffsets(request *wire.Request) {
-	body := request.Body.(*kmsg.ListOffsetsRequest)
-	response := kmsg.NewPtrListOffsetsResponse()
-	for _, topic := range body.Topics {
-		answer := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
-		for _, part := range topic.Partitions {
-			result := listOffsets(b.manager, cluster.BrokerID(body.ReplicaID), 0, []ListOffsetsPart{{
-				TP:                 cluster.TopicPartition{Topic: topic.Topic, Partition: part.Partition},
-				CurrentLeaderEpoch: cluster.LeaderEpoch(part.CurrentLeaderEpoch), Timestamp: part.Timestamp,
-			}})[0]
-			entry := kmsg.NewListOffsetsResponseTopicPartition()
-			entry.Partition, entry.ErrorCode, entry.Offset = part.Partition, refusal.Code(result.Err), int64(result.Offset)
-			if result.Tail != nil {
-				entry.UnknownTags.Set(cluster.LogTailTag, result.Tail.Encode())
-			}
-			answer.Partitions = append(answer.Partitions, entry)
-		}
-		response.Topics = append(response.Topics, answer)
-	}
-	request.Reply(response)
-}
-
 func (b *testBroker) handleFetch(request *wire.Request) {
 	body := request.Body.(*kmsg.FetchRequest)
 	if body.SessionEpoch == 0 {
@@ -347,49 +327,27 @@ func (b *testBroker) handleFetch(request *wire.Request) {
 			b.askedForZero.Add(1)
 		}
 	}
-	response := kmsg.NewPtrFetchResponse()
-	replica := cluster.BrokerID(body.ReplicaState.ID)
-	if body.Version < 15 {
-		replica = cluster.BrokerID(body.ReplicaID)
-	}
-	session, err := b.sessions.open(body.Version, body, replica >= 0, time.Now())
-	if err != nil {
-		response.ErrorCode = refusal.Code(err)
-		request.Reply(response)
-		return
-	}
-	response.SessionID = session.SessionID()
-	fetch := FetchRequest{
-		Replica: replica, ReplicaEpoch: cluster.BrokerEpoch(body.ReplicaState.Epoch),
-		MaxWait: time.Duration(body.MaxWaitMillis) * time.Millisecond, MinBytes: body.MinBytes, MaxBytes: body.MaxBytes, LeaderOnly: replica >= 0,
-	}
-	session.request(&fetch, func(part *FetchPart) error { part.TP.Topic = "t"; return nil })
-	request.OnClose(b.manager.Fetch(fetch, func(results []FetchResult) {
-		topic := kmsg.FetchResponseTopic{Topic: "t", TopicID: testTopicID}
-		for i := range results {
-			result := &results[i]
-			news := session.hasNews(result.Session, result)
-			entry := kmsg.NewFetchResponseTopicPartition()
-			entry.Partition = result.Session.Part.TP.Partition
-			entry.ErrorCode = refusal.Code(result.Err)
-			entry.HighWatermark, entry.LogStartOffset = int64(result.HighWatermark), int64(result.LogStartOffset)
-			if result.Diverging != nil {
-				entry.DivergingEpoch.Epoch, entry.DivergingEpoch.EndOffset = int32(result.Diverging.Epoch), int64(result.Diverging.EndOffset)
-			}
-			if result.Slice != nil {
-				entry.RecordBatches, _ = result.Slice.ReadAll()
-				_ = result.Slice.Close()
-			}
-			if news {
-				topic.Partitions = append(topic.Partitions, entry)
-			}
-		}
-		if len(topic.Partitions) > 0 {
-			response.Topics = append(response.Topics, topic)
-		}
-		request.Reply(response)
-	}))
+	b.handle(request)
 }
+
+// handle passes a request to the broker's real handler.
+func (b *testBroker) handle(request *wire.Request) {
+	carrier := b.handlers.Carrier(func(task func()) { go task() })
+	hangUp, err := carrier.Carry(request.Body, request.ClientID, request.Listener, request.Connection, func(outcome wire.Outcome) {
+		if outcome.Closed {
+			request.CloseConnection()
+		} else {
+			request.Reply(outcome.Response)
+		}
+	})
+	if err != nil {
+		panic(err)
+	}
+	request.OnClose(hangUp)
+}
+
+// RealHandlers is set by handlers_test.go: the tests inside this package cannot import broker/api.
+var RealHandlers func(context.Context, *Manager, Config, *FetchSessions, cluster.TopicID) *wire.Server
 
 var t0 = cluster.TopicPartition{Topic: "t", Partition: 0}
 

@@ -387,7 +387,7 @@ func TestFollowerEndsBeforeItJoins(t *testing.T) {
 	c.elect(t0, 1, ids(1), 1)
 	answered := make(chan struct{})
 	c.brokers[1].manager.Fetch(FetchRequest{
-		Replica: 2, ReplicaEpoch: c.brokers[2].epoch, MaxWait: time.Hour, MinBytes: 1,
+		Caller: Follower, Replica: 2, ReplicaEpoch: c.brokers[2].epoch, MaxWait: time.Hour, MinBytes: 1,
 		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}},
 	}, func([]FetchResult) { close(answered) })
 	done := c.produce(1, t0, AcksAll, "a")
@@ -644,7 +644,7 @@ func TestConsumerFetch(t *testing.T) {
 	fetch := func(offset cluster.Offset, wait time.Duration, minBytes int32) <-chan FetchResult {
 		done := make(chan FetchResult, 1)
 		c.brokers[1].manager.Fetch(FetchRequest{
-			Replica: ConsumerReplica, MaxWait: wait, MinBytes: minBytes, MaxBytes: 1 << 20,
+			Caller: Client, MaxWait: wait, MinBytes: minBytes, MaxBytes: 1 << 20,
 			Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, FetchOffset: offset, MaxBytes: 1 << 20}},
 		}, func(results []FetchResult) { done <- results[0] })
 		return done
@@ -695,7 +695,7 @@ func TestFetchIsCancelled(t *testing.T) {
 	c.elect(t0, 1, ids(1))
 	done := make(chan struct{})
 	cancel := c.brokers[1].manager.Fetch(FetchRequest{
-		Replica: ConsumerReplica, MaxWait: time.Hour, MinBytes: 1,
+		Caller: Client, MaxWait: time.Hour, MinBytes: 1,
 		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}},
 	}, func([]FetchResult) { close(done) })
 	cancel()
@@ -711,7 +711,7 @@ func TestListOffsetsAndEndOffsets(t *testing.T) {
 	c.mustProduce(1, t0, "c")
 	m := c.brokers[1].manager
 	for timestamp, want := range map[int64]cluster.Offset{-1: 3, -2: 0, 0: 0} {
-		got := listOffsets(m, ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, timestamp}})[0]
+		got := listOffsets(m, cluster.ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, timestamp}})[0]
 		if got.Err != nil || got.Offset != want {
 			t.Errorf("timestamp %d: %+v", timestamp, got)
 		}
@@ -735,7 +735,7 @@ func TestStopReplicaDeletes(t *testing.T) {
 	waiting := make(chan FetchResult, 1)
 	m := c.brokers[1].manager
 	m.Fetch(FetchRequest{
-		Replica: ConsumerReplica, MaxWait: time.Hour, MinBytes: 1,
+		Caller: Client, MaxWait: time.Hour, MinBytes: 1,
 		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, FetchOffset: 1}},
 	}, func(results []FetchResult) { waiting <- results[0] })
 	request := stopReplica(c.brokers[1].epoch, t0, -2, true)

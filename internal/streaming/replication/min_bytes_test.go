@@ -25,7 +25,7 @@ func TestWaitingForMinBytesReadsNoFiles(t *testing.T) {
 	c.restart(1)
 	const partitions, appends = 20, 10
 	size := int32(len(batchOf("a")))
-	request := FetchRequest{Replica: ConsumerReplica, MaxWait: time.Hour, MinBytes: (partitions + appends) * size, MaxBytes: 1 << 20}
+	request := FetchRequest{Caller: Client, MaxWait: time.Hour, MinBytes: (partitions + appends) * size, MaxBytes: 1 << 20}
 	for number := range int32(partitions) {
 		tp := cluster.TopicPartition{Topic: "t", Partition: number}
 		c.elect(tp, 1, ids(1))

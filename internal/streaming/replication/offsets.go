@@ -58,7 +58,7 @@ func (m *Manager) usable(tp cluster.TopicPartition) (*hosted, error) {
 // record. The controller uses them to find the furthest log of a partition that has lost its
 // leader. If the log is known to lack committed records, the result also has OFFSET_NOT_AVAILABLE.
 // If it has damaged batches, Timestamp is the offset after the last of them. (Apache's broker also
-// answers DebugReplica for any replica, but with the partition's leader epoch.)
+// answers cluster.DebugReplica for any replica, but with the partition's leader epoch.)
 func (m *Manager) logEnd(tp cluster.TopicPartition) ListOffsetsResult {
 	result := ListOffsetsResult{Timestamp: -1, Offset: cluster.NoOffset, LeaderEpoch: cluster.NoLeaderEpoch}
 	h, err := m.usable(tp)
@@ -111,7 +111,7 @@ func (m *Manager) epochBegin(tp cluster.TopicPartition) ListOffsetsResult {
 const searchers = 16
 
 // ListOffsets calls done with a result for each of parts, possibly on another goroutine. replica is
-// ConsumerReplica, DebugReplica or a follower.
+// cluster.ConsumerReplica, cluster.DebugReplica or a follower.
 func (m *Manager) ListOffsets(replica cluster.BrokerID, isolation int8, parts []ListOffsetsPart, done func([]ListOffsetsResult)) {
 	results := make([]ListOffsetsResult, len(parts))
 	until := m.background.Now().Add(tierSearchTimeout)
@@ -141,13 +141,13 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	none := ListOffsetsResult{Timestamp: -1, Offset: cluster.NoOffset, LeaderEpoch: cluster.NoLeaderEpoch}
 	failed := func(err error) ListOffsetsResult { none.Err = err; return none }
 	if part.Timestamp == cluster.EpochBeginTimestamp {
-		if replica != DebugReplica {
+		if replica != cluster.DebugReplica {
 			return failed(kerr.UnsupportedVersion)
 		}
 		return m.epochBegin(part.TP)
 	}
 	h, err := m.leaderAccess(part.TP, part.CurrentLeaderEpoch)
-	if errors.Is(err, errNotLeader) && replica == DebugReplica && part.Timestamp == timestampLatest {
+	if errors.Is(err, errNotLeader) && replica == cluster.DebugReplica && part.Timestamp == timestampLatest {
 		return m.logEnd(part.TP)
 	}
 	if err != nil {
@@ -159,14 +159,14 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 
 	limit := highWatermark
 	switch {
-	case replica != ConsumerReplica:
+	case replica != cluster.ConsumerReplica:
 		limit = h.log.EndOffset()
 	case isolation == ReadCommitted:
 		limit = min(limit, h.log.LastStableOffset())
 	}
 	// A new leader's high watermark may be lower than the one that its predecessor has shown.
 	// Offsets that depend on it must not decrease for consumers (KIP-207).
-	behind := replica == ConsumerReplica && highWatermark < epochStart
+	behind := replica == cluster.ConsumerReplica && highWatermark < epochStart
 
 	switch part.Timestamp {
 	case timestampLatest:
@@ -174,7 +174,7 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 			return failed(kerr.OffsetNotAvailable)
 		}
 		result := ListOffsetsResult{Timestamp: -1, Offset: limit, LeaderEpoch: epoch}
-		if replica == DebugReplica { // as in logEnd
+		if replica == cluster.DebugReplica { // as in logEnd
 			result.Timestamp = h.damagedUpTo()
 		}
 		return result

@@ -25,7 +25,7 @@ func TestAFollowerOutOfSyncSendsItsReadersBack(t *testing.T) {
 		c.brokers[2].metadata.ApplyUpdateMetadata(update)
 		answered := make(chan error, 1)
 		c.brokers[2].manager.Fetch(FetchRequest{
-			Replica: ConsumerReplica, MaxBytes: 1, NearRack: test.rack,
+			Caller: Client, MaxBytes: 1, NearRack: test.rack,
 			Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LastFetchedEpoch: cluster.NoLeaderEpoch, MaxBytes: 1}},
 		}, func(results []FetchResult) { answered <- results[0].Err })
 		if err := <-answered; !errors.Is(err, test.want) {

@@ -243,7 +243,7 @@ func (r *repairer) dial(ctx context.Context, source cluster.BrokerID) (ask repai
 func repairRequest(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, from cluster.Offset, size int64) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
 	request.SetVersion(repairFetchVersion)
-	request.ReplicaID = int32(DebugReplica) // like a consumer, but also gets batches without records
+	request.ReplicaID = int32(cluster.DebugReplica) // like a consumer, but also gets batches without records
 	request.MaxBytes = 1 << 30
 	request.SessionEpoch = -1
 	part := kmsg.NewFetchRequestTopicPartition()

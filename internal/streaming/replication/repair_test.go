@@ -57,7 +57,7 @@ func (c *testCluster) fetchOnce(id cluster.BrokerID, from cluster.Offset) FetchR
 	c.t.Helper()
 	answered := make(chan FetchResult, 1)
 	c.brokers[id].manager.Fetch(FetchRequest{
-		Replica: ConsumerReplica, MaxBytes: 1 << 20,
+		Caller: Client, MaxBytes: 1 << 20,
 		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LastFetchedEpoch: cluster.NoLeaderEpoch, FetchOffset: from, MaxBytes: 1 << 20}},
 	}, func(results []FetchResult) { answered <- results[0] })
 	return <-answered
@@ -339,7 +339,7 @@ func TestSearchByTimeWaitsForTheRepair(t *testing.T) {
 	c.restart(1)
 	c.elect(t0, 1, []cluster.BrokerID{1})
 	search := func() ListOffsetsResult {
-		return listOffsets(c.brokers[1].manager, ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, 0}})[0]
+		return listOffsets(c.brokers[1].manager, cluster.ConsumerReplica, ReadUncommitted, []ListOffsetsPart{{t0, -1, 0}})[0]
 	}
 	if got := search(); !errors.Is(got.Err, kerr.KafkaStorageError) {
 		t.Fatalf("before the repair: %+v", got)
@@ -354,12 +354,12 @@ func TestReadsLeaveTheExaminationToATask(t *testing.T) {
 	t.Parallel()
 	fetch := func(m *Manager, done func(asExpected bool)) {
 		part := FetchPart{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LastFetchedEpoch: cluster.NoLeaderEpoch, MaxBytes: 1 << 20}
-		m.Fetch(FetchRequest{Replica: ConsumerReplica, MaxBytes: 1 << 20, Parts: []FetchPart{part}},
+		m.Fetch(FetchRequest{Caller: Client, MaxBytes: 1 << 20, Parts: []FetchPart{part}},
 			func(results []FetchResult) { done(errors.Is(results[0].Err, kerr.CorruptMessage)) })
 	}
 	search := func(m *Manager, done func(asExpected bool)) {
 		parts := []ListOffsetsPart{{t0, -1, timestampEarliest}, {t0, -1, 0}, {t0, -1, timestampLatest}}
-		m.ListOffsets(ConsumerReplica, ReadUncommitted, parts, func(results []ListOffsetsResult) {
+		m.ListOffsets(cluster.ConsumerReplica, ReadUncommitted, parts, func(results []ListOffsetsResult) {
 			done(results[0].Offset == 0 && !errors.Is(results[1].Err, commitlog.ErrWouldWait) && results[2].Offset == 20)
 		})
 	}
@@ -399,7 +399,7 @@ func leaderWithDamagedBatch(t *testing.T) (*Manager, FetchRequest) {
 	c.restart(1)
 	c.elect(t0, 1, ids(1))
 	return c.brokers[1].manager, FetchRequest{
-		Replica: 2, ReplicaEpoch: cluster.UnknownBrokerEpoch, MaxBytes: 1 << 20,
+		Caller: Follower, Replica: 2, ReplicaEpoch: cluster.UnknownBrokerEpoch, MaxBytes: 1 << 20,
 		Parts: []FetchPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, LastFetchedEpoch: 99, FetchOffset: 1, MaxBytes: 1 << 20}},
 	}
 }

@@ -19,7 +19,7 @@ func TestLatestOffsetOfConsumers(t *testing.T) {
 	c.await(c.produce(1, t0, AcksLeader, "not replicated"))
 	latest := func() ListOffsetsResult {
 		parts := []ListOffsetsPart{{TP: t0, CurrentLeaderEpoch: cluster.NoLeaderEpoch, Timestamp: timestampLatest}}
-		return listOffsets(c.brokers[1].manager, ConsumerReplica, 0, parts)[0]
+		return listOffsets(c.brokers[1].manager, cluster.ConsumerReplica, 0, parts)[0]
 	}
 	if got := latest(); got.Err != nil || got.Offset != 1 {
 		t.Errorf("%+v", got)

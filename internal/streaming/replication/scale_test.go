@@ -74,7 +74,7 @@ func TestManyEventsWakeAFetchOnce(t *testing.T) {
 	tps := manyOn(c, count)
 	c.tell(1, tps...)
 	m := c.brokers[1].manager
-	request := FetchRequest{Replica: ConsumerReplica, MaxWait: time.Hour, MinBytes: 1}
+	request := FetchRequest{Caller: Client, MaxWait: time.Hour, MinBytes: 1}
 	for _, tp := range tps {
 		request.Parts = append(request.Parts, FetchPart{TP: tp, LastFetchedEpoch: cluster.NoLeaderEpoch})
 	}

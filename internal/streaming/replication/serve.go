@@ -25,7 +25,7 @@ type FetchAnswer struct {
 // Serve carries out a Fetch request. body has its partitions, each once, and its session; request has
 // the rest. cancel ends the wait for records. An error is for the whole request, which then gets no Answer.
 func (t *FetchSessions) Serve(m *Manager, body *kmsg.FetchRequest, request FetchRequest, reader Reader) (cancel func(), err error) {
-	fetch, err := t.open(body.Version, body, request.Replica >= 0 && !request.UnverifiedSender, m.background.Now())
+	fetch, err := t.open(body.Version, body, request.Caller == Follower && !request.UnverifiedSender, m.background.Now())
 	if err != nil {
 		return nil, err
 	}

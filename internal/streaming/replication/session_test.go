@@ -72,7 +72,7 @@ func (s *sessionClient) start(maxWait time.Duration) <-chan []FetchResult {
 }
 
 func (s *sessionClient) send(fetch *sessionFetch, maxWait time.Duration) <-chan []FetchResult {
-	request := FetchRequest{Replica: 2, ReplicaEpoch: 200, MaxWait: maxWait, MinBytes: 1, MaxBytes: 1 << 20, LeaderOnly: true}
+	request := FetchRequest{Caller: Follower, Replica: 2, ReplicaEpoch: 200, MaxWait: maxWait, MinBytes: 1, MaxBytes: 1 << 20, LeaderOnly: true}
 	fetch.request(&request, func(*FetchPart) error { return nil })
 	done := make(chan []FetchResult, 1)
 	s.c.brokers[1].manager.Fetch(request, func(results []FetchResult) {

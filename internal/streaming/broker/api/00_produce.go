@@ -38,12 +38,14 @@ type produce struct {
 	h       *partitionHandlers
 	request *wire.Request
 	body    *kmsg.ProduceRequest
+	caller  replication.Caller
 	parts   []replication.AppendPart
 	refused map[cluster.TopicPartition]error
 }
 
 func (h *partitionHandlers) handleProduce(request *wire.Request) {
 	p := &produce{h: h, request: request, body: request.Body.(*kmsg.ProduceRequest)}
+	p.caller = h.callerOfProduce(request, p.body.Topics)
 	var few [4]produced
 	frames, err := p.cut(few[:0])
 	if err != nil {
@@ -168,7 +170,7 @@ func mergeProduced(topics []kmsg.ProduceRequestTopic) []kmsg.ProduceRequestTopic
 // check returns the error for records that are not given to the log, or nil. The checks have the
 // order of KafkaApis.handleProduceRequest.
 func (p *produce) check(image *metadata.Image, tp cluster.TopicPartition, records *produced) error {
-	if fromBroker := tp.Topic == cluster.RemoteMetadataTopic && p.h.may(p.request, access.ClusterAction, access.Cluster) == nil; !fromBroker {
+	if p.caller == replication.Client {
 		if err := p.h.may(p.request, access.Write, access.Topic(tp.Topic)); err != nil {
 			return err
 		}

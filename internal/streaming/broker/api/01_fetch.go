@@ -28,9 +28,6 @@ func (h *partitionHandlers) fetchAPI() api {
 	return api{key: 1, max: 17, handle: h.handleFetch}
 }
 
-// futureReplica is the replica id with which Apache's broker copies a log to another directory.
-const futureReplica cluster.BrokerID = -3
-
 func (h *partitionHandlers) handleFetch(request *wire.Request) {
 	body := request.Body.(*kmsg.FetchRequest)
 	replica, epoch := cluster.BrokerID(body.ReplicaID), cluster.UnknownBrokerEpoch
@@ -54,23 +51,21 @@ func (h *partitionHandlers) handleFetch(request *wire.Request) {
 // fetch serves a request whose sender is known. unverified is replication.FetchRequest.UnverifiedSender.
 func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerID, epoch cluster.BrokerEpoch, unverified bool) {
 	body := request.Body.(*kmsg.FetchRequest)
-	follower, debug := replica >= 0, replica == replication.DebugReplica
-	if replica < 0 && replica != futureReplica {
-		replica = replication.ConsumerReplica // FetchRequest.isConsumer
-	}
+	caller := h.callerOfFetch(request, replica)
+	follower := caller == replication.Follower
 	body.Topics = mergeFetched(body.Topics)
-	request.Exempt = follower && !unverified
-	f := &fetch{h: h, request: request, replica: replica, version: request.Version, isolation: body.IsolationLevel, image: h.metadata.Image()}
-	f.repairs = debug && h.isFromBroker(request, replication.DebugReplica)
-	if f.follower = follower; follower {
+	f := &fetch{h: h, request: request, caller: caller, version: request.Version, isolation: body.IsolationLevel, image: h.metadata.Image()}
+	if follower {
+		request.Exempt = !unverified
 		request.CountAs("FetchFollower")
 	} else {
 		request.CountAs("FetchConsumer")
 	}
-	if replica != replication.ConsumerReplica {
+	if !caller.ReadsCommitted() {
 		f.isolation = replication.ReadUncommitted // others read to the log end in any case
 	}
 	fetchRequest := replication.FetchRequest{
+		Caller:           caller,
 		Replica:          replica,
 		ReplicaEpoch:     epoch,
 		UnverifiedSender: unverified,
@@ -78,18 +73,17 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 		MinBytes:         body.MinBytes,
 		MaxBytes:         max(min(body.MaxBytes, h.config.FetchMaxBytes), 1), // 0 also returns the first batch
 		Isolation:        body.IsolationLevel,
-		OnlyRecords:      replica == replication.ConsumerReplica && !debug,
-		LeaderOnly:       follower || replica == replication.ConsumerReplica && request.Version <= 10,
+		LeaderOnly:       follower || caller.ReadsCommitted() && request.Version <= 10,
 	}
 	if follower {
 		fetchRequest.MaxBytes = max(body.MaxBytes, 1)
-	} else {
+	} else if caller != replication.Broker {
 		fetchRequest.MaxBytes = max(h.quotas.fetchMax(request, fetchRequest.MaxBytes), 1)
 		fetchRequest.MinBytes = min(body.MinBytes, fetchRequest.MaxBytes)
 	}
 	if h.config.RackAwareReads && request.Version >= 11 {
 		fetchRequest.NearRack, fetchRequest.Listener = body.Rack, request.Listener
-		f.near = body.Rack != "" && replica == replication.ConsumerReplica
+		f.near = body.Rack != "" && caller.ReadsCommitted()
 	}
 	cancel, err := h.fetches.Serve(h.replicas, body, fetchRequest, f)
 	if err != nil {
@@ -112,17 +106,15 @@ func mergeFetched(topics []kmsg.FetchRequestTopic) []kmsg.FetchRequestTopic {
 type fetch struct {
 	h       *partitionHandlers
 	request *wire.Request
-	replica cluster.BrokerID
+	caller  replication.Caller
 	version int16
 
 	isolation int8
-	follower  bool
-	repairs   bool            // a broker reads as a consumer does
 	near      bool            // the client may be sent to other replicas
 	image     *metadata.Image // from the time when the request arrived
 }
 
-// Admit finds the name of a part's topic, and checks that the client may read it. Followers need a
+// Admit finds the name of a part's topic, and checks that the client may read it. Brokers need a
 // permission for the cluster.
 func (f *fetch) Admit(part *replication.FetchPart) error {
 	if f.version >= 13 {
@@ -137,11 +129,11 @@ func (f *fetch) Admit(part *replication.FetchPart) error {
 			return err
 		}
 	}
-	if f.replica == replication.ConsumerReplica && !f.repairs {
+	if f.caller == replication.Client {
 		f.request.Tie(part.TP, f.h.replicas.Irreplaceable)
 		return f.h.may(f.request, access.Read, access.Topic(part.TP.Topic))
 	}
-	if f.h.may(f.request, access.ClusterAction, access.Cluster) != nil {
+	if !f.h.isBroker(f.request) {
 		return kerr.TopicAuthorizationFailed
 	}
 	return nil
@@ -191,7 +183,7 @@ func (f *fetch) reply(sessionID int32, included []fetched) {
 }
 
 func (f *fetch) count(result *replication.FetchResult) {
-	f.h.traffic.fetched(f.topic(result.Session), f.follower, result)
+	f.h.traffic.fetched(f.topic(result.Session), f.caller == replication.Follower, result)
 }
 
 // topic returns the name of a partition's topic, "" if it no longer exists.

@@ -41,10 +41,11 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 			times[cluster.TopicPartition{Topic: body.Topics[i].Topic, Partition: partition.Partition}]++
 		}
 	}
+	caller := h.callerOf(request, cluster.BrokerID(body.ReplicaID) != cluster.ConsumerReplica)
 	for i := range body.Topics {
-		denied := h.may(request, access.Describe, access.Topic(body.Topics[i].Topic))
-		if denied != nil && h.isFromBroker(request, cluster.BrokerID(body.ReplicaID)) {
-			denied = nil
+		var denied error
+		if caller == replication.Client {
+			denied = h.may(request, access.Describe, access.Topic(body.Topics[i].Topic))
 		}
 		for _, partition := range body.Topics[i].Partitions {
 			part := replication.ListOffsetsPart{
@@ -70,11 +71,6 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 	h.replicas.ListOffsets(cluster.BrokerID(body.ReplicaID), body.IsolationLevel, parts, func(results []replication.ListOffsetsResult) {
 		h.answerListOffsets(request, results, refused)
 	})
-}
-
-// isFromBroker reports whether the controller, a follower or a repair asks. Their user need not have rights on topics.
-func (h *partitionHandlers) isFromBroker(request *wire.Request, replica cluster.BrokerID) bool {
-	return replica != replication.ConsumerReplica && h.may(request, access.ClusterAction, access.Cluster) == nil
 }
 
 func (h *partitionHandlers) answerListOffsets(request *wire.Request, results []replication.ListOffsetsResult, refused map[int]error) {

@@ -38,11 +38,13 @@ func (h *partitionHandlers) handleOffsetForLeaderEpoch(request *wire.Request) {
 	results := h.replicas.EndOffsetForLeaderEpoch(parts)
 
 	response := respond[*kmsg.OffsetForLeaderEpochResponse](request)
-	follower := h.may(request, access.ClusterAction, access.Cluster) == nil
+	// Old versions name no sender, so Kafka accepts a broker's right from any caller.
+	privileged := h.isBroker(request)
+	request.Exempt = privileged && body.ReplicaID >= 0
 	for i := range body.Topics {
 		topic := kmsg.OffsetForLeaderEpochResponseTopic{Topic: body.Topics[i].Topic}
 		var denied error
-		if !follower {
+		if !privileged {
 			denied = h.may(request, access.Describe, access.Topic(topic.Topic))
 		}
 		for range body.Topics[i].Partitions {

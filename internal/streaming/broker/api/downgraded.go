@@ -160,7 +160,7 @@ func (f *fetch) adapt(p *fetched, mayWait bool) error {
 	case config.Compression != nil && *config.Compression == record.Zstd:
 		p.refuse(kerr.UnsupportedCompressionType)
 	case f.version >= 4:
-	case !config.Downconversion && !f.follower:
+	case !config.Downconversion && f.caller != replication.Follower:
 		p.refuse(kerr.UnsupportedVersion)
 	case p.records != nil:
 		magic := int8(0)

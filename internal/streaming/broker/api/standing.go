@@ -115,6 +115,5 @@ func (h *clusterHandlers) addTrouble(request *wire.Request, response *kmsg.Metad
 // isPing reports whether a request is from a witness. Others who claim that gain nothing but ApiVersions
 // without a quota, and need the permission of a broker for it.
 func (n *node) isPing(request *wire.Request) bool {
-	return request.ClientID == witness.ClientID && request.Key == kmsg.ApiVersions.Int16() &&
-		n.may(request, access.ClusterAction, access.Cluster) == nil
+	return request.ClientID == witness.ClientID && request.Key == kmsg.ApiVersions.Int16() && n.isBroker(request)
 }
