@@ -75,7 +75,7 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "an empty copy of an empty log doubts itself for ever",
-		Edits:   when(inReplication+"follower.go", "next.offset == 0 && part.HighWatermark == 0", "false"),
+		Edits:   when(inReplication+"follower.go", "next.Offset == 0 && part.HighWatermark == 0", "false"),
 		Test:    "internal/streaming/broker.TestEmptyCopyOfAnEmptyLogLacksNothing",
 		Because: "an empty partition waits for an operator after the next restart",
 	},

@@ -151,7 +151,7 @@ var streamingBugs = []mutant.Bug{
 	{
 		Name: "late fetch answer of an earlier epoch is appended",
 		Edits: when(inReplication+"follower.go",
-			"h.replica.Role() != partition.Follower || h.replica.LeaderEpoch() != state.epoch || state.moved.Load()", "h.replica.Role() != partition.Follower"),
+			"f.replica.Role() != partition.Follower || f.replica.LeaderEpoch() != f.epoch || f.moved", "f.replica.Role() != partition.Follower"),
 		Test:    "internal/streaming/replication.TestLateFetchResponseChangesNoLog",
 		Because: "a second line of defence: the fetcher drops the partition with the role",
 	},
@@ -163,7 +163,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "follower fetches before its fsync",
-		Edits:   when(inReplication+"durable.go", "state.host.durable.Load() && state.host.log.SyncedOffset() < state.next.offset", "false"),
+		Edits:   when("internal/streaming/fetcher/disk.go", "state.replica.Durable()", "false"),
 		Caught:  broken,
 		Test:    "internal/streaming/replication.TestDurableAcknowledgements",
 		Because: "its fetch says that it has what goes with the power",

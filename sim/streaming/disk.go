@@ -1,6 +1,7 @@
 package streaming
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"path"
@@ -13,6 +14,7 @@ import (
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/record"
 )
 
@@ -196,7 +198,7 @@ func (b *broker) repair() {
 		return
 	}
 	b.logs.Scrub()
-	b.rep.Repair(b.askRecords)
+	b.rep.Repair(b.connectRepairer)
 	if damaged := b.logs.Damaged(); len(damaged) > 0 {
 		b.stray = !slices.ContainsFunc(damaged, func(log *commitlog.Log) bool {
 			p := b.w.check.live[log.TopicPartition()]
@@ -222,18 +224,16 @@ func (b *broker) repair() {
 	b.corrupted, b.healed = false, true
 }
 
-// askRecords represents a fetch on a connection of the repairer. It takes no time, but can fail.
-func (b *broker) askRecords(source cluster.BrokerID, request *kmsg.FetchRequest) (answer *kmsg.FetchResponse, err error) {
-	n, other := b.w.network, b.w.brokers[source-1]
-	here, there := node(b.id), node(source)
-	if !other.listening() || other.paused || n.split(here, there) {
-		return nil, errTimeout
-	}
-	err = errTimeout
-	other.serve(request, here, func(response kmsg.Response, failed error) {
-		answer, err = responseOf[*kmsg.FetchResponse](served{response, failed}, nil)
-	})
-	return answer, err
+// connectRepairer is a repair.Connect whose requests take no time, but can fail.
+func (b *broker) connectRepairer(_ context.Context, source cluster.BrokerID) (peers.Asker, func(), error) {
+	other := b.w.brokers[source-1]
+	return func(_ context.Context, request kmsg.Request) (answer kmsg.Response, err error) {
+		err = errTimeout
+		if other.listening() && !other.paused && !b.w.network.split(node(b.id), node(source)) {
+			other.serve(request, node(b.id), func(response kmsg.Response, failed error) { answer, err = response, failed })
+		}
+		return answer, err
+	}, func() {}, nil
 }
 
 // hasBadBatch reports whether a segment on the broker's disk has a batch with a wrong frame or checksum.

@@ -98,6 +98,8 @@ func forbidden(importer, imported string) string {
 		return "the streaming half reaches the coordinator through zkclient alone (jute holds its error codes and Stat)"
 	case strings.HasPrefix(importer, "understudy/internal/") && strings.HasPrefix(imported, "understudy/cmd"):
 		return "cmd wires; nothing depends on it"
+	case (importer == streaming+"fetcher" || importer == streaming+"repair") && imported == streaming+"replication":
+		return "fetcher and repair know a replica only by their own interfaces"
 	case importer == streaming+"broker/api" && slices.Contains(zooKeeperMode, imported):
 		return "handlers reach the cluster's stored metadata through the interfaces of api.Mode"
 	case strings.HasPrefix(importer, "understudy/internal/tools/verify") && imported == "understudy/internal/tools/trial":

@@ -8,12 +8,12 @@ package leftover
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
@@ -109,73 +109,36 @@ func (s *Sweeper) shared(ctx context.Context, l *commitlog.Log, p *metadata.Part
 	if err != nil || epoch == cluster.NoLeaderEpoch {
 		return cluster.NoOffset, nil //nolint:nilerr // asking again does not help
 	}
-	tp := l.TopicPartition()
-	request := &kmsg.OffsetForLeaderEpochRequest{
-		Version: 4, ReplicaID: int32(s.Self),
-		Topics: []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
-			{Partition: tp.Partition, CurrentLeaderEpoch: int32(p.LeaderEpoch), LeaderEpoch: int32(epoch)},
-		}}},
-	}
-	request.UnknownTags.Set(cluster.EpochHistoryTag, nil)
-	response, err := s.Peers.Ask(ctx, p.Leader, request)
-	if err != nil {
-		return cluster.NoOffset, err
-	}
-	for _, topic := range response.(*kmsg.OffsetForLeaderEpochResponse).Topics {
-		for _, answer := range topic.Partitions {
-			if err = kerr.ErrorForCode(answer.ErrorCode); err == nil {
-				return s.compare(ctx, l, p, epoch, answer)
-			}
-		}
-	}
-	return cluster.NoOffset, err
+	leader := peers.Partition{Ask: peers.Shared(s.Peers, p.Leader), TP: l.TopicPartition(), Epoch: p.LeaderEpoch, Replica: s.Self}
+	return compare(ctx, l, leader, epoch)
 }
 
-// compare is shared for the leader's answer about the epoch of a log's last record.
+// compare is shared for a log whose last record has the epoch last.
 //
 // A replica learns epochs from batches. If the leader has copied a compacted log, its epochs end too early, or are
 // missing. It then has no batch at all where the logs seem to differ. After a gap in the epochs that proves nothing:
 // compaction may have removed other records there.
-func (s *Sweeper) compare(ctx context.Context, l *commitlog.Log, p *metadata.Partition, last cluster.LeaderEpoch,
-	answer kmsg.OffsetForLeaderEpochResponseTopicPartition) (cluster.Offset, error) {
-	epoch, agreed := cluster.LeaderEpoch(answer.LeaderEpoch), cluster.Offset(answer.EndOffset)
+func compare(ctx context.Context, l *commitlog.Log, leader peers.Partition, last cluster.LeaderEpoch) (cluster.Offset, error) {
+	epoch, agreed, err := leader.EndOfEpoch(ctx, last, true)
+	if err != nil {
+		return cluster.NoOffset, err
+	}
 	shared := agreed
 	if epoch != last {
 		_, own := l.EndOffsetForEpoch(epoch)
 		shared, agreed = cluster.NoOffset, min(agreed, own)
 	}
-	if agreed < 0 || shared >= l.EndOffset() || p.LeaderEpoch.FollowsGap(last) {
+	if agreed < 0 || shared >= l.EndOffset() || leader.Epoch.FollowsGap(last) {
 		return shared, nil
 	}
-	next, err := s.nextBatch(ctx, l.TopicPartition(), p, agreed)
-	if next > agreed {
-		shared = next
+	batches, _, err := leader.Fetch(ctx, agreed, 1)
+	if len(batches) >= record.HeaderSize && record.Batch(batches).BaseOffset() > agreed {
+		shared = record.Batch(batches).BaseOffset()
+	}
+	if refused, ok := errors.AsType[*kerr.Error](err); ok && !refused.Retriable {
+		err = nil // asking again does not help
 	}
 	return shared, err
-}
-
-// nextBatch returns where the leader's first batch from an offset on begins, or NoOffset if it has none.
-func (s *Sweeper) nextBatch(ctx context.Context, tp cluster.TopicPartition, p *metadata.Partition, from cluster.Offset) (cluster.Offset, error) {
-	response, err := s.Peers.Ask(ctx, p.Leader, &kmsg.FetchRequest{
-		Version: 11, ReplicaID: int32(cluster.DebugReplica), MaxBytes: 1, SessionEpoch: -1,
-		Topics: []kmsg.FetchRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.FetchRequestTopicPartition{{
-			Partition: tp.Partition, CurrentLeaderEpoch: int32(p.LeaderEpoch), FetchOffset: int64(from), LogStartOffset: -1, PartitionMaxBytes: 1,
-		}}}},
-	})
-	if err != nil {
-		return cluster.NoOffset, err
-	}
-	for _, topic := range response.(*kmsg.FetchResponse).Topics {
-		for _, answer := range topic.Partitions {
-			if len(answer.RecordBatches) >= record.HeaderSize {
-				return record.Batch(answer.RecordBatches).BaseOffset(), nil
-			}
-			if refused := kerr.ErrorForCode(answer.ErrorCode); kerr.IsRetriable(refused) {
-				err = refused
-			}
-		}
-	}
-	return cluster.NoOffset, err
 }
 
 // holdsAll reports whether a leader that shares a log's records below an offset has all that the log knows to be committed.

@@ -3,7 +3,7 @@
 // leaders, and asks the controller for ISR changes (AlterPartition).
 //
 // Package partition has the rules of one replica, and is deterministic. This package adds the
-// locks, logs, connections and time.
+// locks, logs and time. Packages fetcher and repair bring the records of other brokers.
 //
 // # Locks
 //

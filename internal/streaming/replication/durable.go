@@ -3,10 +3,7 @@ package replication
 import (
 	"context"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog/logdir"
 )
 
 // A topic with flush.messages=1 is durable: an acknowledgement with acks=all means that every
@@ -58,49 +55,4 @@ func (h *hosted) syncOnce(ctx context.Context) (more bool) {
 	}
 	h.syncing = h.durable.Load() && h.replica.IsLeader() && synced < h.log.EndOffset() && ctx.Err() == nil
 	return h.syncing
-}
-
-// syncFollowed fsyncs the durable logs that have grown since the last fetch, many at the same time.
-// The next request waits for it.
-func (f *fetcher) syncFollowed() {
-	f.mu.Lock()
-	states := f.unsynced
-	f.unsynced = nil
-	f.mu.Unlock()
-	if len(states) == 0 {
-		return
-	}
-	errs := make([]error, len(states))
-	f.m.background.Each(len(states), logdir.ParallelSyncsMax, func(i int) {
-		h := states[i].host
-		errs[i] = h.watchSync(h.log.SyncTo)
-	})
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for i, state := range states {
-		if errs[i] != nil && !state.removed {
-			f.partFailedLocked(state, errs[i]) // delayed; afterwards it is in unsynced again
-		}
-	}
-}
-
-// buildSynced builds the next request when all logs are fsynced. Partitions may be added during an
-// fsync, and then need one, too.
-func (f *fetcher) buildSynced() *kmsg.FetchRequest {
-	for {
-		f.syncFollowed()
-		f.mu.Lock()
-		if len(f.unsynced) == 0 {
-			defer f.mu.Unlock()
-			return f.buildLocked()
-		}
-		f.mu.Unlock()
-	}
-}
-
-// noteUnsyncedLocked has a partition's log fsynced before the next request, if necessary.
-func (f *fetcher) noteUnsyncedLocked(state *fetchState) {
-	if state.host.durable.Load() && state.host.log.SyncedOffset() < state.next.offset {
-		f.unsynced = append(f.unsynced, state)
-	}
 }

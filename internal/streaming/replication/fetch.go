@@ -243,6 +243,17 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	return nil
 }
 
+// agreesDespiteEpochCache reports whether a leader's log agrees with a follower's although the epoch cache does not
+// know the follower's last epoch: it is later than the leader's. See follower.Position. The leader's own batch
+// before the offset then has the same epoch.
+func (op *fetchOp) agreesDespiteEpochCache(h *hosted, part *FetchPart) (agrees, wouldWait bool) {
+	if !op.isFollower() || part.LastFetchedEpoch <= h.log.LatestEpoch() {
+		return false, false
+	}
+	epoch, err := commitlog.Reader{Log: h.log, MayWait: op.inTask.Load()}.ReadEpoch(part.FetchOffset - 1)
+	return err == nil && epoch == part.LastFetchedEpoch, errors.Is(err, commitlog.ErrWouldWait)
+}
+
 // canComplete reports whether the fetch can be answered now: with an error that no LeaderAndIsr
 // will resolve, a divergence, a nearer replica, or enough bytes.
 func (op *fetchOp) canComplete(parts []FetchPart, views []view) bool {

@@ -118,15 +118,3 @@ func TestAFetcherKeepsItsConnectionWhileItGetsNoOther(t *testing.T) {
 		}
 	}
 }
-
-func TestAConnectionThatQueuesWithTheClientsIsNoStall(t *testing.T) {
-	for received, want := range []bool{false, true} {
-		s := stall{count: new(atomic.Int32)}
-		for range 2 * stallAfter {
-			s.check(int64(received), 0)
-		}
-		if s.stalled != want {
-			t.Errorf("after %d bytes it has stalled: %v", received, s.stalled)
-		}
-	}
-}

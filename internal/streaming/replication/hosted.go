@@ -12,6 +12,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/fetcher"
 	"understudy/internal/streaming/partition"
 )
 
@@ -41,8 +42,8 @@ type hosted struct {
 
 	durable atomic.Bool // flush.messages=1; see durable.go
 
-	fetcher    *fetcher // the fetcher for this replica; guarded by fetchers.mu
-	configRead uint64   // the read that its configuration is from; guarded by topicConfigs.mu
+	fetching   fetcher.Handle
+	configRead uint64 // the read that its configuration is from; guarded by topicConfigs.mu
 
 	mu sync.Mutex // guards the fields below; held for microseconds, never during I/O
 
@@ -56,6 +57,11 @@ type hosted struct {
 
 	comparedIn cluster.LeaderEpoch // of the last fetch in which the leader found no divergence
 	ineligible bool                // the controller has refused the last ISR change because of a member
+}
+
+type partitionID struct {
+	topic     cluster.TopicID
+	partition int32
 }
 
 // hostedPartitions are all partitions with a replica on this broker.

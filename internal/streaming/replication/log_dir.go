@@ -15,7 +15,7 @@ func (m *Manager) LogDirFailed(dir string) {
 			continue
 		}
 		offline = append(offline, h)
-		m.fetchers.stop(h)
+		m.fetchers.Stop(&h.fetching)
 		h.mu.Lock()
 		h.releaseAllLocked(kerr.KafkaStorageError, effects)
 		h.wakeAllLocked(effects)

@@ -8,11 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"understudy/internal/platform/queue"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/fetcher"
 	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/partition"
+	"understudy/internal/streaming/repair"
 )
 
 // Manager hosts this broker's replicas. Its parts own their state, and have locks of their own.
@@ -27,18 +28,17 @@ type Manager struct {
 
 	control     controlRequests
 	partitions  hostedPartitions
-	fetchers    fetchers
+	fetchers    *fetcher.Set
 	isrChanges  *alterPartitionChannel
 	configs     topicConfigs
 	right       leadershipRight
 	standing    standing
-	stalls      sync.Map // see stallsOf
 	refused     refusedBatches
 	disks       disks
 	full        atomic.Pointer[FullReplicas]
 	activity    fetchActivities
 	throttles   throttles
-	repairer    repairer
+	repairer    *repair.Repairer
 	unhosted    unhostedFetches
 	roleChanges roleChanges
 	leaving     atomic.Bool // see Leave
@@ -63,18 +63,17 @@ func newManager(config Config, runner background.Runner) *Manager {
 	m.aliveFunc, m.silentFunc, m.untoldFunc = m.alive, m.silent, m.untold
 	m.wheel = newWheel(m.since, runner)
 	m.partitions.byTP, m.partitions.byTopic = map[cluster.TopicPartition]*hosted{}, map[string]map[int32]*hosted{}
-	m.fetchers = fetchers{m: m, byKey: map[fetcherKey]*fetcher{}, perLeader: config.NumFetchers}
+	m.fetchers = m.newFetchers()
 	m.configs.m = m
 	m.right.m = m
 	m.standing.trustedUntil.Store(math.MaxInt64)
 	m.standing.status.Store(&health.Status{})
 	m.right.lastTick.Store(int64(m.now()))
-	m.repairer = repairer{m: m, found: queue.NewSignal()}
-	m.repairer.connect = m.repairer.dial
+	m.repairer = m.newRepairer()
 	m.isrChanges = newAlterPartitionChannel(m)
 	runner.Go(m.wheel.run)
 	runner.Go(m.tick)
-	runner.Loop(m.repairer.run)
+	runner.Loop(m.repairer.Run)
 	runner.Go(m.isrChanges.run)
 	return m
 }
@@ -176,7 +175,6 @@ func (m *Manager) Leave() { m.leaving.Store(true) }
 // Close stops fetching and acknowledging, answers all waiting requests, and waits for the
 // background work. The logs stay open; they have the high watermarks.
 func (m *Manager) Close() {
-	m.fetchers.close()
 	m.right.close()
 	m.background.Stop()
 	effects := takeEffects()

@@ -18,6 +18,7 @@ import (
 	"understudy/internal/checks/must"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/fetcher"
 	"understudy/internal/streaming/health"
 )
 
@@ -228,19 +229,13 @@ func TestLeavingBrokerDoesNotFollow(t *testing.T) {
 	c := newTestCluster(t, 3, nil)
 	c.elect(t0, 3, ids(1, 2, 3))
 	manager := c.brokers[3].manager
-	fetchers := func() int {
-		manager.fetchers.mu.Lock()
-		defer manager.fetchers.mu.Unlock()
-		return len(manager.fetchers.byKey)
-	}
+	fetches := func() bool { return manager.partitions.get(t0).fetching != fetcher.Handle{} }
 	manager.Leave()
-	c.elect(t0, 1, ids(1, 2))
-	if got := fetchers(); got != 0 {
-		t.Errorf("%d fetchers after leadership went to brokers 1 and 2", got)
+	if c.elect(t0, 1, ids(1, 2)); fetches() {
+		t.Error("it fetches after leadership went to brokers 1 and 2")
 	}
-	c.elect(t0, 2, ids(1, 2, 3))
-	if got := fetchers(); got != 1 {
-		t.Errorf("%d fetchers, and acks=all waits for this broker", got)
+	if c.elect(t0, 2, ids(1, 2, 3)); !fetches() {
+		t.Error("it does not fetch, and acks=all waits for this broker")
 	}
 	c.mustProduce(2, t0, "a")
 }
@@ -773,15 +768,6 @@ func TestManyPartitionsAndTopicsOfWork(t *testing.T) {
 			if result.Err != nil {
 				t.Fatalf("partition %d: %v", i, result.Err)
 			}
-		}
-	}
-}
-
-func TestFetcherNumber(t *testing.T) {
-	// abs(31 * "t".hashCode() + partition) % 4, by hand: 31 * 116 = 3596.
-	for partition, want := range map[int32]int{0: 0, 1: 1, 5: 1} {
-		if got := fetcherNumber(cluster.TopicPartition{Topic: "t", Partition: partition}, 4); got != want {
-			t.Errorf("partition %d: %d, want %d", partition, got, want)
 		}
 	}
 }

@@ -225,7 +225,7 @@ func TestRecordsOfAnotherLeaderAreNoCopy(t *testing.T) {
 			if _, err := c.brokers[2].logs.Get(t0).Read(2, 1<<20, 3, true); err == nil {
 				t.Fatal("the damage is not found")
 			}
-			if c.brokers[2].manager.repairer.repairAll(t.Context(), map[commitlog.Damage]bool{}) {
+			if c.brokers[2].manager.repairer.Once(t.Context()) {
 				t.Error("no damage is left")
 			}
 			c.elect(t0, 1, []cluster.BrokerID{1})
@@ -319,7 +319,7 @@ func TestLostFirstSegmentWaitsForAReplicaThatIsDown(t *testing.T) {
 	must.NoError(t, os.Remove(filepath.Join(c.brokers[1].dir, "t-0", fmt.Sprintf("%020d.log", 0))))
 	c.restart(1)
 	c.elect(t0, 1, []cluster.BrokerID{1, 2}, 1)
-	if c.brokers[1].manager.repairer.repairAll(t.Context(), map[commitlog.Damage]bool{}) || c.brokers[1].logs.Get(t0).StartOffset() != 0 {
+	if c.brokers[1].manager.repairer.Once(t.Context()) || c.brokers[1].logs.Get(t0).StartOffset() != 0 {
 		t.Fatal("the records are given up")
 	}
 	c.restart(2)

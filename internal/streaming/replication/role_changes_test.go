@@ -35,9 +35,9 @@ func TestLateFetchResponseChangesNoLog(t *testing.T) {
 	c := newTestCluster(t, 2, nil)
 	c.elect(t0, 1, ids(1, 2))
 	c.mustProduce(1, t0, "a")
-	late := &fetchState{host: c.brokers[2].manager.partitions.get(t0), epoch: c.describe(2, t0).LeaderEpoch}
+	late := &follower{hosted: c.brokers[2].manager.partitions.get(t0), epoch: c.describe(2, t0).LeaderEpoch}
 	c.elect(t0, 1, ids(1, 2))
-	if _, err := late.host.truncateFollower(late, 0, false); !errors.Is(err, errUnfollowed) {
+	if _, err := late.truncate(0, false); !errors.Is(err, errUnfollowed) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/fetcher"
 	"understudy/internal/streaming/partition"
 	"understudy/internal/streaming/refusal"
 )
@@ -173,7 +174,7 @@ func (w *roleWork) decidePartition(topic string, id cluster.TopicID, state *kmsg
 	case partition.AssignTopicID:
 		return next.host.setTopicID(id)
 	case partition.DropTopicID:
-		m.fetchers.rename(next.host, cluster.TopicID{})
+		m.fetchers.Rename(&next.host.fetching, cluster.TopicID{})
 		return nil
 	}
 	if next.host == nil {
@@ -304,13 +305,13 @@ func (h *hosted) setTopicID(id cluster.TopicID) error {
 	h.mu.Lock()
 	h.topicID = id
 	h.mu.Unlock()
-	h.m.fetchers.rename(h, id)
+	h.m.fetchers.Rename(&h.fetching, id)
 	return nil
 }
 
 func (w *roleWork) makeLeaders() {
 	for i := range w.leaders {
-		w.m.fetchers.stop(w.leaders[i].host)
+		w.m.fetchers.Stop(&w.leaders[i].host.fetching)
 	}
 	for i := range w.leaders {
 		w.makeLeader(&w.leaders[i])
@@ -360,7 +361,7 @@ func (w *roleWork) makeLeader(t *transition) {
 // makeFollowers makes replicas follow their new leaders. If the leader is not alive, or there is
 // none, the replica keeps its role, epoch and fetcher, as in Kafka.
 func (w *roleWork) makeFollowers() {
-	var fetches []followOrder
+	var fetches []fetcher.Order
 	for i := range w.followers {
 		t := &w.followers[i]
 		if !w.leaderKnown(t.assignment.Leader) {
@@ -372,7 +373,7 @@ func (w *roleWork) makeFollowers() {
 			fetches = append(fetches, order)
 		}
 	}
-	w.m.fetchers.follow(fetches)
+	w.m.fetchers.Follow(fetches...)
 }
 
 // leaderKnown reports whether the metadata cache or the request itself names the leader as alive. A
@@ -392,10 +393,10 @@ func (w *roleWork) leaderKnown(leader cluster.BrokerID) bool {
 	return false
 }
 
-func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
+func (w *roleWork) makeFollower(t *transition) (fetcher.Order, bool) {
 	m, h := w.m, t.host
 	defer h.beginWrite().Add(-1)
-	m.fetchers.stop(h)
+	m.fetchers.Stop(&h.fetching)
 	h.role.Lock()
 	defer h.role.Unlock()
 	h.mu.Lock()
@@ -408,7 +409,7 @@ func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
 	topicID, highWatermark := h.topicID, h.replica.HighWatermark()
 	h.mu.Unlock()
 	if !accepted {
-		return followOrder{}, false
+		return fetcher.Order{}, false
 	}
 	if len(t.assignment.ISR) < len(t.assignment.Replicas) {
 		h.log.SyncSoon()
@@ -418,7 +419,7 @@ func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
 	if h.log.LatestEpoch() == cluster.NoLeaderEpoch && highWatermark < h.log.EndOffset() {
 		if err := h.log.TruncateTo(highWatermark); err != nil {
 			*t.code = refusal.Code(err)
-			return followOrder{}, false
+			return fetcher.Order{}, false
 		}
 		h.mu.Lock()
 		h.replica.Truncated(h.log.LocalStartOffset(), h.log.EndOffset())
@@ -430,11 +431,12 @@ func (w *roleWork) makeFollower(t *transition) (followOrder, bool) {
 	m.logger.Debug("became follower", "topic", h.tp.Topic, "partition", h.tp.Partition, "leader", t.assignment.Leader,
 		"leaderEpoch", t.assignment.LeaderEpoch, "logEnd", h.log.EndOffset(), "highWatermark", highWatermark)
 	if m.leaving.Load() && !slices.Contains(t.assignment.ISR, m.config.Self) {
-		return followOrder{}, false
+		return fetcher.Order{}, false
 	}
-	return followOrder{
-		host: h, leader: t.assignment.Leader, epoch: t.assignment.LeaderEpoch, topicID: topicID,
-		endpoint: w.endpointOf(t.assignment.Leader),
+	sink := &follower{hosted: h, leader: t.assignment.Leader, epoch: t.assignment.LeaderEpoch}
+	return fetcher.Order{
+		Handle: &h.fetching, Sink: sink, TP: h.tp, TopicID: topicID,
+		Leader: sink.leader, Epoch: sink.epoch, Endpoint: w.endpointOf(sink.leader),
 	}, true
 }
 

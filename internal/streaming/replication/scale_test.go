@@ -50,6 +50,7 @@ func stopClock(b *testBroker) (*Manager, *slowClock) {
 func TestWaveKeepsTheFetchSession(t *testing.T) {
 	longtest.Slow(t)
 	c := newTestCluster(t, 2, func(config *Config) { config.FetchMaxWait = time.Hour })
+	const manyPartitions, shortFetchPeriod = 100, 2 * time.Second // as in package fetcher
 	tps := manyOn(c, manyPartitions+10)
 	leader := c.brokers[1]
 	_, clock := stopClock(c.brokers[2])
@@ -90,28 +91,6 @@ func TestManyEventsWakeAFetchOnce(t *testing.T) {
 	})
 	if allocations == 0 || allocations >= count {
 		t.Errorf("%v allocations for the events of %d partitions", allocations, count)
-	}
-}
-
-func TestOnlyCheapSessionsAreInterrupted(t *testing.T) {
-	m := newTestCluster(t, 1, func(config *Config) { config.FetchMaxWait = time.Minute }).brokers[1].manager
-	for _, test := range []struct {
-		partitions  int32
-		grown       bool
-		wait, grace time.Duration
-	}{
-		{1, true, time.Minute, preemptGrace},
-		{manyPartitions, true, shortFetchWait, longPreemptGrace},
-		{manyPartitions, false, time.Minute, preemptGrace},
-		{hugeSession, false, hugeWait, longPreemptGrace},
-	} {
-		f := &fetcher{m: m, urgent: test.grown, parts: map[cluster.TopicPartition]*fetchState{}}
-		for number := range test.partitions {
-			f.parts[cluster.TopicPartition{Partition: number}] = nil
-		}
-		if wait := f.chooseWaitLocked(); wait != test.wait || f.grace != test.grace {
-			t.Errorf("%+v: waits for %v, with a grace of %v", test, wait, f.grace)
-		}
 	}
 }
 

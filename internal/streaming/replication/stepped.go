@@ -3,11 +3,8 @@ package replication
 import (
 	"context"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"understudy/internal/streaming/background"
-	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/repair"
 )
 
 // Stepped is a manager without goroutines, timers and sockets, for the simulator (sim/), which
@@ -44,9 +41,7 @@ func (s *Stepped) BeginWrite(directory string) (end func()) {
 }
 
 // Repair tries once to repair all damaged logs.
-func (s *Stepped) Repair(fetch func(source cluster.BrokerID, request *kmsg.FetchRequest) (*kmsg.FetchResponse, error)) {
-	s.repairer.connect = func(_ context.Context, source cluster.BrokerID) (repairFetch, func(), error) {
-		return func(request *kmsg.FetchRequest) (*kmsg.FetchResponse, error) { return fetch(source, request) }, func() {}, nil
-	}
-	s.repairer.repairAll(context.Background(), map[commitlog.Damage]bool{})
+func (s *Stepped) Repair(connect repair.Connect) {
+	s.repairer.Connect = connect
+	s.repairer.Once(context.Background())
 }

@@ -148,7 +148,7 @@ func (m *Manager) ResignLeftover(tp cluster.TopicPartition, epoch cluster.Leader
 
 // evict ends a replica whose StopReplica this broker has missed, and then calls remove for its log.
 func (m *Manager) evict(h *hosted, epoch cluster.LeaderEpoch, remove func() error) error {
-	m.fetchers.stop(h)
+	m.fetchers.Stop(&h.fetching)
 	effects := takeEffects()
 	err := m.unhost(h, effects, remove)
 	effects.run()
@@ -184,7 +184,7 @@ func (m *Manager) stopOne(tp cluster.TopicPartition, epoch cluster.LeaderEpoch, 
 		m.logger.Warn("StopReplica refused", "topic", tp.Topic, "partition", tp.Partition, "leaderEpoch", epoch, "known", current, "err", err)
 		return err
 	}
-	m.fetchers.stop(h)
+	m.fetchers.Stop(&h.fetching)
 	if !remove {
 		h.mu.Lock()
 		h.wakeAllLocked(effects)

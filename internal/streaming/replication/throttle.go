@@ -74,9 +74,9 @@ func (t *throttles) fetched(h *hosted, size int) {
 	}
 }
 
-// pause returns how long a follower must not fetch a partition, or 0.
-func (t *throttles) pause(state *fetchState) time.Duration {
-	if !state.lagging || !t.follows(state.host) {
+// pause returns how long a lagging follower must not fetch a partition, or 0.
+func (t *throttles) pause(h *hosted) time.Duration {
+	if !t.follows(h) {
 		return 0
 	}
 	return min(t.follower.Excess(t.now()), throttlePauseMax)

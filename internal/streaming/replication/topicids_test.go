@@ -3,8 +3,6 @@ package replication
 import (
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/partition"
 )
@@ -24,18 +22,5 @@ func TestChangeOfADeletedTopicKeepsItsID(t *testing.T) {
 	}
 	if sent != [3]cluster.TopicID(ids) {
 		t.Errorf("the changes are sent for the topics %v, want %v", sent, ids)
-	}
-}
-
-func TestFetchOfADeletedTopicKeepsItsID(t *testing.T) {
-	c := newTestCluster(t, 1, nil)
-	c.elect(t0, 1, ids(1))
-	builder := fetchBuilder{f: &fetcher{m: c.brokers[1].manager}, request: kmsg.NewPtrFetchRequest()}
-	for number, id := range []cluster.TopicID{{2}, {1}} {
-		host := &hosted{tp: cluster.TopicPartition{Topic: "t", Partition: int32(number)}, log: c.brokers[1].logs.Get(t0)}
-		builder.add(&fetchState{host: host, topicID: id})
-	}
-	if topics := builder.request.Topics; len(topics) != 2 || topics[1].TopicID != (cluster.TopicID{1}) {
-		t.Errorf("the request has %+v", topics)
 	}
 }

@@ -46,7 +46,6 @@ type Feed struct {
 	topicID cluster.TopicID
 	shards  []*shard
 	changed chan struct{} // closed and replaced when a shard has advanced
-	reading map[cluster.BrokerID]bool
 	writers map[cluster.BrokerID]peers.Connection
 }
 
@@ -70,7 +69,7 @@ func newShard(next cluster.Offset) *shard {
 
 // New returns a feed that reads until the runner stops.
 func New(config Config) *Feed {
-	f := &Feed{Config: config, changed: make(chan struct{}), reading: map[cluster.BrokerID]bool{}, writers: map[cluster.BrokerID]peers.Connection{}}
+	f := &Feed{Config: config, changed: make(chan struct{}), writers: map[cluster.BrokerID]peers.Connection{}}
 	config.Runner.Go(f.followLeaders)
 	return f
 }

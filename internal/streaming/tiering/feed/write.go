@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
@@ -36,7 +36,7 @@ func (f *Feed) Record(ctx context.Context, events ...catalog.Event) error {
 	if err != nil {
 		return err
 	}
-	for retry := retries(); ; {
+	for retry := (background.Retry{First: firstRetry, Last: time.Second}); ; {
 		base, err := f.produce(ctx, p, batch)
 		if err == nil {
 			return f.await(ctx, p, func(s *shard) bool { return s.next > base })
@@ -49,9 +49,9 @@ func (f *Feed) Record(ctx context.Context, events ...catalog.Event) error {
 
 func (f *Feed) produce(ctx context.Context, p catalog.Partition, batch record.Batch) (cluster.Offset, error) {
 	f.mu.RLock()
-	index := slices.Index(f.shards, f.shardLocked(p))
+	tp := cluster.TopicPartition{Topic: Topic, Partition: int32(slices.Index(f.shards, f.shardLocked(p)))}
 	f.mu.RUnlock()
-	state, found := f.Metadata.Image().Partition(cluster.TopicPartition{Topic: Topic, Partition: int32(index)})
+	state, found := f.Metadata.Image().Partition(tp)
 	if !found || state.Leader < 0 {
 		return 0, kerr.LeaderNotAvailable
 	}
@@ -59,22 +59,14 @@ func (f *Feed) produce(ctx context.Context, p catalog.Partition, batch record.Ba
 	if err != nil {
 		return 0, err
 	}
-	answer, err := connection.Do(ctx, &kmsg.ProduceRequest{
-		Version: 9, Acks: -1, TimeoutMillis: int32(requestTimeout.Milliseconds() / 2),
-		Topics: []kmsg.ProduceRequestTopic{{Topic: Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: int32(index), Records: slices.Clone(batch)}}}},
-	})
-	if err != nil {
+	base, err := peers.Partition{Ask: connection.Do, TP: tp}.Produce(ctx, slices.Clone(batch), requestTimeout/2)
+	if err != nil && !errors.As(err, new(*kerr.Error)) {
 		f.mu.Lock()
 		maps.DeleteFunc(f.writers, func(_ cluster.BrokerID, other peers.Connection) bool { return other == connection })
 		f.mu.Unlock()
 		connection.Close()
-		return 0, err
 	}
-	topics := answer.(*kmsg.ProduceResponse).Topics
-	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-		return 0, errors.New("the response is for another partition")
-	}
-	return cluster.Offset(topics[0].Partitions[0].BaseOffset), kerr.ErrorForCode(topics[0].Partitions[0].ErrorCode)
+	return base, err
 }
 
 // writer returns the connection for writes to a broker. On the shared one, their fsyncs would delay transactions.
@@ -85,7 +77,7 @@ func (f *Feed) writer(ctx context.Context, id cluster.BrokerID) (peers.Connectio
 	if old != nil && old.Err() == nil {
 		return old, nil
 	}
-	fresh, err := f.dial(ctx, id)
+	fresh, err := peers.DialBroker(ctx, f.Peers, id, f.clientID())
 	if err != nil {
 		return nil, err
 	}

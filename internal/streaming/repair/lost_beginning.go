@@ -1,4 +1,4 @@
-package replication
+package repair
 
 import (
 	"context"
@@ -9,46 +9,40 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/peers"
 )
 
 // giveUpBeginning is for a leader that has lost its first segments. It moves the start to the first offset that another
 // replica has, or after the damage. All of them must answer, because followers delete what is before their leader's start.
-func (r *repairer) giveUpBeginning(ctx context.Context, h *hosted, damage commitlog.Damage, epoch cluster.LeaderEpoch) error {
-	sources := r.sources(h)
-	h.mu.Lock()
-	others, committed := len(h.replica.Replicas())-1, h.replica.Readable()
-	h.mu.Unlock()
-	if committed < damage.Next {
+func (r *Repairer) giveUpBeginning(ctx context.Context, log *commitlog.Log, state State, other peers.Partition, damage commitlog.Damage) error {
+	sources := r.sources(state)
+	if state.Committed < damage.Next {
 		return commitlog.ErrMayDiverge
 	}
-	if len(sources) != others {
+	if len(sources) != len(state.Replicas)-1 {
 		return errors.New("a replica that may have the records is down")
 	}
-	from, first := h.log.StartOffset(), damage.Next
-	for _, source := range sources {
-		ask, hangUp, err := r.connect(ctx, source)
+	from, first := log.StartOffset(), damage.Next
+	for _, id := range sources {
+		err := r.visit(ctx, id, other, func(source peers.Partition) (err error) {
+			first, err = firstOffsetOf(ctx, source, from, first)
+			return err
+		})
 		if err != nil {
 			return err
 		}
-		first, err = firstOffsetOf(func(offset cluster.Offset) error {
-			_, _, err := repairRecords(ask(repairRequest(h.tp, epoch, offset, 1)))
-			return err
-		}, from, first)
-		if hangUp(); err != nil {
-			return err
-		}
 	}
-	return h.log.Repairer().SkipLostBeginning(first)
+	return log.Repairer().SkipLostBeginning(first)
 }
 
 // firstOffsetOf returns the first offset of a replica between from and next, or next. It searches, because Apache's
 // brokers do not name their start in the error of a fetch.
-func firstOffsetOf(fetch func(cluster.Offset) error, from, next cluster.Offset) (first cluster.Offset, failure error) {
+func firstOffsetOf(ctx context.Context, source peers.Partition, from, next cluster.Offset) (first cluster.Offset, failure error) {
 	inRange := func(offset cluster.Offset) bool {
 		if failure != nil {
 			return true
 		}
-		err := fetch(offset)
+		_, _, err := source.Fetch(ctx, offset, 1)
 		if !errors.Is(err, kerr.OffsetOutOfRange) {
 			failure = err
 		}

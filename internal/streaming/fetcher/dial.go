@@ -1,14 +1,12 @@
-package replication
+package fetcher
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/peers"
-	"understudy/internal/streaming/wire"
 )
 
 // A fetcher dials in the background, and keeps the connection that it has until there is a new one. An open
@@ -55,7 +53,7 @@ func (f *fetcher) dial(ctx context.Context, timeout time.Duration) {
 	if busy {
 		return
 	}
-	f.m.background.Do(func() {
+	f.Runner.Do(func() {
 		client, err := f.dialOnce(ctx, timeout)
 		n.mu.Lock()
 		wanted := n.wanted
@@ -76,17 +74,15 @@ func (f *fetcher) dialOnce(ctx context.Context, timeout time.Duration) (peers.Co
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := f.m.background.WithTimeout(ctx, timeout)
+	ctx, cancel := f.Runner.WithTimeout(ctx, timeout)
 	defer cancel()
-	return f.m.config.Peers.Dial(ctx, endpoint, wire.ClientOptions{
-		ClientID:    fmt.Sprintf("broker-%d-fetcher-%d", f.m.config.Self, f.key.number),
-		Broker:      new(int32(f.key.leader)),
-		ReuseBuffer: true, PoisonBuffer: f.m.config.poisonBuffers, // see process
-	})
+	options := f.Options(f.key.number)
+	options.Broker = new(int32(f.key.leader))
+	return f.Network.Dial(ctx, endpoint, options)
 }
 
 func (f *fetcher) leaderEndpoint() (cluster.Endpoint, error) {
-	endpoint, err := f.m.config.Peers.Endpoint(f.key.leader)
+	endpoint, err := f.Network.Endpoint(f.key.leader)
 	if err == nil {
 		return endpoint, nil
 	}
@@ -104,9 +100,9 @@ func (f *fetcher) connect(ctx context.Context) bool {
 		f.fail("leader not known", err)
 		return false
 	}
-	f.dial(ctx, f.m.config.SocketTimeout)
+	f.dial(ctx, f.Timeout)
 	defer f.next.discard()
-	for f.m.background.Wait(ctx, time.Time{}, f.wake.Ready()) && f.anyReady() {
+	for f.Runner.Wait(ctx, time.Time{}, f.wake.Ready()) && f.anyReady() {
 		switch client, err := f.next.take(); {
 		case err != nil:
 			f.fail("leader not reached", err)

@@ -1,4 +1,4 @@
-package replication
+package fetcher
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,12 +17,10 @@ import (
 	"understudy/internal/streaming/peers"
 )
 
-// Versions of a follower's requests at inter.broker.protocol.version 3.9. As in Kafka, brokers do
-// not negotiate them.
+// The versions of Kafka 3.9. The connection may lower them, so a request has the fields of older ones, too.
 const (
 	fetchVersion          = 17
 	fetchVersionWithoutID = 12
-	listOffsetsVersion    = 9
 )
 
 const (
@@ -60,7 +57,8 @@ type fetcherKey struct {
 // with one request at a time. Only its loop communicates with the leader. Partitions are added and
 // removed under mu.
 type fetcher struct {
-	m      *Manager
+	*Config
+	set    *Set
 	key    fetcherKey
 	logger *slog.Logger
 	wake   queue.Signal // partitions were added or removed, or an attempt to connect has ended
@@ -68,16 +66,15 @@ type fetcher struct {
 	mu        sync.Mutex
 	parts     map[cluster.TopicPartition]*fetchState
 	byID      map[partitionID]*fetchState
-	changed   []*fetchState        // partitions that the next request may have to name
-	forgotten []forgottenPartition // removed partitions that the leader's session still has
+	changed   []*fetchState // partitions that the next request may have to name
+	forgotten []*fetchState // removed partitions that the leader's session still has
 	delayed   []*fetchState
 	unsynced  []*fetchState // durable partitions to be fsynced before the next request
 	unsaved   []*fetchState // partitions whose log starts wait for saveStarts
 	saving    bool          // saveStarts runs
 	nameless  int           // number of partitions without a topic id: they require version 12
 	urgent    bool          // a partition is ready that the request in flight does not name
-	// endpoint is the leader's address from LeaderAndIsr. It is used while the metadata cache lacks
-	// the leader.
+	// endpoint is the leader's address from the last order that had one.
 	endpoint cluster.Endpoint
 
 	// Used by the loop alone.
@@ -87,6 +84,7 @@ type fetcher struct {
 	sessionID    int32
 	sessionEpoch int32 // 0: the next request is a full one
 	version      int16
+	asked        time.Time     // when the last request was built
 	grown        time.Time     // when a request last named added partitions
 	grace        time.Duration // of the request in flight: see preemptGrace
 	retry        background.Retry
@@ -98,48 +96,30 @@ type partitionID struct {
 	partition int32
 }
 
-type forgottenPartition struct {
-	tp cluster.TopicPartition
-	id cluster.TopicID
-}
-
 // fetchState is the state of one partition in a fetcher. It is guarded by fetcher.mu.
 type fetchState struct {
-	host       *hosted
-	topicID    cluster.TopicID
-	epoch      cluster.LeaderEpoch
-	next       position
-	sent       position // the last one that the leader's session got
-	session    bool     // the leader's session has the partition
-	listed     bool     // in fetcher.changed
-	removed    bool
-	moved      atomic.Bool // to another fetcher; set under the role lock
-	skipping   atomic.Bool // the task of skipRemote runs
-	skipFailed bool        // its last one has failed; guarded by skipping
-	lagging    bool        // the last answer did not have all committed records
-	retry      background.Retry
-	retryAt    time.Time // zero: ready to be fetched
-	delayedAt  int       // index in fetcher.delayed, unless retryAt is zero
+	Order
+	replica   Replica // the sink, if it is one
+	next      Position
+	sent      Position // the last one that the leader's session got
+	session   bool     // the leader's session has the partition
+	listed    bool     // in fetcher.changed
+	removed   bool
+	lagging   bool // the last answer did not have all committed records
+	retry     background.Retry
+	retryAt   time.Time // zero: ready to be fetched
+	delayedAt int       // index in fetcher.delayed, unless retryAt is zero
 
 	savedStart cluster.Offset // the log start that is known to be on disk
 	sentStart  cluster.Offset // savedStart as of the last request that named the partition
 	unsaved    bool           // in fetcher.unsaved
 }
 
-// position is a follower's state of a partition, as a fetch names it.
-type position struct {
-	offset    cluster.Offset
-	lastEpoch cluster.LeaderEpoch
-	logStart  cluster.Offset
-}
-
-// followOrder is an order to fetch a partition.
-type followOrder struct {
-	host     *hosted
-	leader   cluster.BrokerID
-	epoch    cluster.LeaderEpoch
-	topicID  cluster.TopicID
-	endpoint cluster.Endpoint // the leader's; zero if LeaderAndIsr did not have it
+func (s *fetchState) throttle() time.Duration {
+	if !s.lagging || s.replica == nil {
+		return 0
+	}
+	return s.replica.Throttle()
 }
 
 // fetcherNumber spreads partitions over a leader's fetchers as Kafka does
@@ -152,50 +132,37 @@ func fetcherNumber(tp cluster.TopicPartition, count int) int {
 	return int(max(hash, -hash)) % count
 }
 
-// handOver removes a partition, and returns the order for another fetcher if this one still fetched
-// it. The caller holds the role lock. A response that is being processed has no effect afterwards.
-func (f *fetcher) handOver(h *hosted) (order followOrder, fetching bool) {
+func (f *fetcher) add(order Order, from Position) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	state := f.parts[h.tp]
-	if state == nil {
-		return followOrder{}, false
+	f.removeLocked(order.TP)
+	state := &fetchState{Order: order, next: from, retry: background.Retry{First: f.Backoff, Last: partBackoffMax}}
+	state.replica, _ = order.Sink.(Replica)
+	f.parts[order.TP] = state
+	if order.TopicID.IsZero() {
+		f.nameless++
+	} else {
+		f.byID[partitionID{order.TopicID, order.TP.Partition}] = state
 	}
-	state.moved.Store(true)
-	f.removeLocked(h.tp)
-	f.wake.Wake()
-	return followOrder{host: h, leader: f.key.leader, epoch: state.epoch, topicID: state.topicID, endpoint: f.endpoint}, true
-}
-
-func (f *fetcher) add(order followOrder) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.removeLocked(order.host.tp)
-	state := &fetchState{
-		host: order.host, topicID: order.topicID, epoch: order.epoch,
-		next: positionOf(order.host.log, order.epoch), retry: f.partRetry(),
-	}
-	f.parts[order.host.tp] = state
-	f.nameLocked(state)
 	f.listLocked(state)
 	f.noteUnsyncedLocked(state)
 	f.urgent = true
-	if order.endpoint.Host != "" {
-		f.endpoint = order.endpoint
+	if order.Endpoint.Host != "" {
+		f.endpoint = order.Endpoint
 	}
 	f.wake.Wake()
 }
 
-func (f *fetcher) partRetry() background.Retry {
-	return background.Retry{First: f.m.config.FetchBackoff, Last: partBackoffMax}
-}
-
-func (f *fetcher) nameLocked(state *fetchState) {
-	if state.topicID.IsZero() {
-		f.nameless++
-	} else {
-		f.byID[partitionID{state.topicID, state.host.tp.Partition}] = state
+// orderOf returns the order for a partition and its position, unless the order has ended.
+func (f *fetcher) orderOf(tp cluster.TopicPartition) (order Order, next Position, fetching bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	state, fetching := f.parts[tp]
+	if fetching {
+		order, next = state.Order, state.next
+		order.Endpoint = f.endpoint
 	}
+	return order, next, fetching
 }
 
 func (f *fetcher) listLocked(state *fetchState) {
@@ -219,13 +186,13 @@ func (f *fetcher) removeLocked(tp cluster.TopicPartition) {
 	}
 	state.removed = true
 	delete(f.parts, tp)
-	if state.topicID.IsZero() {
+	if state.TopicID.IsZero() {
 		f.nameless--
 	} else {
-		delete(f.byID, partitionID{state.topicID, tp.Partition})
+		delete(f.byID, partitionID{state.TopicID, tp.Partition})
 	}
 	if state.session {
-		f.forgotten = append(f.forgotten, forgottenPartition{tp, state.topicID})
+		f.forgotten = append(f.forgotten, state)
 	}
 	f.undelayLocked(state)
 }
@@ -239,28 +206,12 @@ func (f *fetcher) undelayLocked(state *fetchState) {
 	f.delayed = slices.Delete(f.delayed, len(f.delayed)-1, len(f.delayed))
 }
 
-func (f *fetcher) rename(tp cluster.TopicPartition, id cluster.TopicID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	old := f.parts[tp]
-	if old == nil || old.topicID == id {
-		return
-	}
-	f.removeLocked(tp)
-	state := &fetchState{host: old.host, topicID: id, epoch: old.epoch, next: old.next, retry: f.partRetry()}
-	f.parts[tp] = state
-	f.nameLocked(state)
-	f.listLocked(state)
-	f.urgent = true
-	f.wake.Wake()
-}
-
 // run sends a request, processes the response, and immediately sends the next request. The offsets
 // in that request acknowledge the new records. So the leader knows after one round trip that they
 // are replicated.
 func (f *fetcher) run(ctx context.Context) {
 	defer f.disconnect()
-	f.stall.count = f.m.stallsOf(f.key.leader)
+	f.stall.count = f.set.stallsOf(f.key.leader)
 	defer f.stall.end()
 	for ctx.Err() == nil {
 		if !f.anyReady() {
@@ -275,18 +226,12 @@ func (f *fetcher) run(ctx context.Context) {
 			continue
 		}
 		response, err := f.exchange(ctx, f.buildSynced())
-		switch {
-		case errors.Is(err, errPreempted):
-		case err != nil:
-			if ctx.Err() == nil {
-				f.fail("fetch failed", err)
-				f.pause(ctx)
-			}
-		default:
-			if err := f.process(ctx, response); err != nil {
-				f.fail("fetch failed", err)
-				f.pause(ctx)
-			}
+		if err == nil {
+			err = f.process(ctx, response)
+		}
+		if err != nil && !errors.Is(err, errPreempted) && ctx.Err() == nil {
+			f.fail("fetch failed", err)
+			f.pause(ctx)
 		}
 	}
 }
@@ -295,14 +240,14 @@ func (f *fetcher) run(ctx context.Context) {
 func (f *fetcher) anyReady() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.undelayDueLocked(f.m.background.Now())
+	f.undelayDueLocked(f.Runner.Now())
 	return len(f.parts) > len(f.delayed)
 }
 
 func (f *fetcher) undelayDueLocked(now time.Time) {
 	kept := f.delayed[:0]
 	for _, state := range f.delayed {
-		if pause := f.m.throttles.pause(state); pause > 0 && !state.retryAt.After(now) {
+		if pause := state.throttle(); pause > 0 && !state.retryAt.After(now) {
 			state.retryAt = now.Add(pause)
 		}
 		if state.retryAt.After(now) {
@@ -341,18 +286,18 @@ func (f *fetcher) idle(ctx context.Context) (ended bool) {
 	empty := len(f.parts) == 0
 	f.mu.Unlock()
 	if empty {
-		until = f.m.background.Now().Add(idleBeforeRetiring)
+		until = f.Runner.Now().Add(idleBeforeRetiring)
 	}
-	if !f.m.background.Wait(ctx, until, f.wake.Ready()) {
+	if !f.Runner.Wait(ctx, until, f.wake.Ready()) {
 		return true
 	}
-	return empty && !f.m.background.Now().Before(until) && f.m.fetchers.retire(f)
+	return empty && !f.Runner.Now().Before(until) && f.set.retire(f)
 }
 
 // pause waits after a failure of the connection, at first for 10 ms. Added or removed partitions do
 // not end it early: they would not reach the leader either.
 func (f *fetcher) pause(ctx context.Context) {
-	f.m.background.Wait(ctx, f.m.background.Now().Add(f.retry.Next()))
+	f.Runner.Wait(ctx, f.Runner.Now().Add(f.retry.Next()))
 }
 
 // fail closes the connection. It logs the first of several failures in a row as a warning.
@@ -377,12 +322,12 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 		response, err = got, failed
 		close(answered)
 	})
-	runner, silence := f.m.background, f.m.config.FollowerSilenceMax
-	deadline := runner.Now().Add(f.m.config.SocketTimeout + f.m.config.FetchMaxWait)
+	runner, interval := f.Runner, f.CheckEvery
+	deadline := runner.Now().Add(f.Timeout + f.MaxWait)
 	var grace time.Time // when to dial
 	preempting := false
 	defer f.next.discard()
-	for check := runner.Now().Add(silence); ; {
+	for check := runner.Now().Add(interval); ; {
 		runner.Wait(ctx, earlier(earlier(deadline, grace), check), answered, f.wake.Ready())
 		select {
 		case <-answered:
@@ -402,15 +347,15 @@ func (f *fetcher) exchange(ctx context.Context, request *kmsg.FetchRequest) (*km
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case failed != nil:
-			grace = now.Add(silence)
+			grace = now.Add(interval)
 		case !grace.IsZero() && !now.Before(grace):
 			f.dial(ctx, replacementTimeout)
 			grace = time.Time{}
 		case !now.Before(deadline):
-			return nil, fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.m.config.SocketTimeout)
+			return nil, fmt.Errorf("broker %d did not answer a fetch within %v", f.key.leader, f.Timeout)
 		case !now.Before(check):
-			f.stall.check(f.client.Received(), int(f.m.config.FetchMaxWait/silence))
-			check = now.Add(silence)
+			f.stall.check(f.client.Received(), int(f.MaxWait/interval))
+			check = now.Add(interval)
 		}
 		f.mu.Lock()
 		if len(f.parts) == 0 {

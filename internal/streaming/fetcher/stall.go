@@ -1,4 +1,4 @@
-package replication
+package fetcher
 
 import (
 	"sync/atomic"
@@ -9,7 +9,7 @@ import (
 // A leader can answer pings and yet send no records: the network drops large packets, or its disk
 // hangs when it is read. Its followers notice that no byte of a response arrives, and tell their broker's witness.
 
-// stallAfter is how many checks, one in each FollowerSilenceMax, must find no new byte. Checks are counted, not the time,
+// stallAfter is how many checks, one in each Config.CheckEvery, must find no new byte. Checks are counted, not the time,
 // so that a pause of this process is not held against the leader.
 const stallAfter = 3
 
@@ -41,14 +41,14 @@ func (s *stall) end() {
 	s.quiet, s.stalled = 0, false
 }
 
-func (m *Manager) stallsOf(leader cluster.BrokerID) *atomic.Int32 {
-	count, found := m.stalls.Load(leader)
+func (s *Set) stallsOf(leader cluster.BrokerID) *atomic.Int32 {
+	count, found := s.stalls.Load(leader)
 	if !found {
-		count, _ = m.stalls.LoadOrStore(leader, new(atomic.Int32))
+		count, _ = s.stalls.LoadOrStore(leader, new(atomic.Int32))
 	}
 	return count.(*atomic.Int32)
 }
 
-// Stalled reports whether this broker follows partitions of a leader from which no records arrive. It takes no
+// Stalled reports whether the set fetches partitions of a leader from which no records arrive. It takes no
 // lock that a write to a disk may hold.
-func (m *Manager) Stalled(leader cluster.BrokerID) bool { return m.stallsOf(leader).Load() > 0 }
+func (s *Set) Stalled(leader cluster.BrokerID) bool { return s.stallsOf(leader).Load() > 0 }

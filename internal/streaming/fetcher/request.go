@@ -1,4 +1,4 @@
-package replication
+package fetcher
 
 import (
 	"maps"
@@ -22,14 +22,17 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 		f.version, f.sessionEpoch = version, 0
 	}
 	request.SetVersion(version)
-	config := &f.m.config
-	request.ReplicaID = int32(config.Self)
-	request.ReplicaState.ID = int32(config.Self)
-	request.ReplicaState.Epoch = int64(config.Epoch())
+	request.ReplicaID, request.ReplicaState.ID = int32(f.ReplicaID), int32(f.ReplicaID)
+	if f.BrokerEpoch != nil {
+		request.ReplicaState.Epoch = int64(f.BrokerEpoch())
+	}
 	request.MaxWaitMillis = int32(f.chooseWaitLocked().Milliseconds())
-	request.MinBytes = config.FetchMinBytes
-	request.MaxBytes = config.FetchResponseMaxBytes
+	request.MinBytes = f.MinBytes
+	request.MaxBytes = f.TotalMaxBytes
 	request.SessionID, request.SessionEpoch = f.sessionID, f.sessionEpoch
+	if f.Sessionless {
+		request.SessionEpoch = -1
+	}
 
 	builder := fetchBuilder{f: f, request: request}
 	if f.sessionEpoch == 0 {
@@ -44,10 +47,10 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 			// A leader first adds partitions and then forgets others (FetchSession.update). It
 			// would permanently forget a partition that this request adds again in a newer leader
 			// epoch.
-			if again := f.parts[forgotten.tp]; again != nil && again.topicID == forgotten.id && again.retryAt.IsZero() {
+			if again := f.parts[forgotten.TP]; again != nil && again.TopicID == forgotten.TopicID && again.retryAt.IsZero() {
 				continue
 			}
-			builder.forget(forgotten.tp, forgotten.id)
+			builder.forget(forgotten.TP, forgotten.TopicID)
 		}
 		for _, state := range f.changed {
 			switch {
@@ -55,7 +58,7 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 			case !state.retryAt.IsZero():
 				if state.session {
 					state.session = false
-					builder.forget(state.host.tp, state.topicID)
+					builder.forget(state.TP, state.TopicID)
 				}
 			case !state.session || state.sent != state.next || state.sentStart != state.savedStart:
 				builder.add(state)
@@ -76,8 +79,8 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 
 // chooseWaitLocked returns how long the leader may hold the next request, and sets its grace.
 func (f *fetcher) chooseWaitLocked() time.Duration {
-	now, wait := f.m.background.Now(), f.m.config.FetchMaxWait
-	if f.urgent {
+	now, wait := f.Runner.Now(), f.MaxWait
+	if f.asked = now; f.urgent {
 		f.grown = now
 	}
 	switch {
@@ -98,50 +101,56 @@ func (f *fetcher) chooseWaitLocked() time.Duration {
 
 // allLocked returns the partitions by topic and number.
 func (f *fetcher) allLocked() []*fetchState {
-	return slices.SortedFunc(maps.Values(f.parts), func(a, b *fetchState) int { return a.host.tp.Compare(b.host.tp) })
+	return slices.SortedFunc(maps.Values(f.parts), func(a, b *fetchState) int { return a.TP.Compare(b.TP) })
+}
+
+// topicKey has the id, because a deleted topic can still be fetched next to its successor.
+type topicKey struct {
+	topic string
+	id    cluster.TopicID
 }
 
 // fetchBuilder groups partitions by topic.
 type fetchBuilder struct {
 	f         *fetcher
 	request   *kmsg.FetchRequest
-	topics    map[partKey]int // index into request.Topics
-	forgotten map[partKey]int // without a partition; index into request.ForgottenTopics
+	topics    map[topicKey]int // index into request.Topics
+	forgotten map[topicKey]int // index into request.ForgottenTopics
 }
 
 func (b *fetchBuilder) add(state *fetchState) {
-	tp := state.host.tp
-	key := partKey{topic: tp.Topic, id: state.topicID}
+	tp := state.TP
+	key := topicKey{topic: tp.Topic, id: state.TopicID}
 	at, found := b.topics[key]
 	if !found {
 		if b.topics == nil {
-			b.topics = map[partKey]int{}
+			b.topics = map[topicKey]int{}
 		}
 		at = len(b.request.Topics)
 		b.topics[key] = at
-		b.request.Topics = append(b.request.Topics, kmsg.FetchRequestTopic{Topic: tp.Topic, TopicID: state.topicID})
+		b.request.Topics = append(b.request.Topics, kmsg.FetchRequestTopic{Topic: tp.Topic, TopicID: state.TopicID})
 	}
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition = tp.Partition
-	part.CurrentLeaderEpoch = int32(state.epoch)
-	part.FetchOffset = int64(state.next.offset)
-	part.LastFetchedEpoch = int32(state.next.lastEpoch)
+	part.CurrentLeaderEpoch = int32(state.Epoch)
+	part.FetchOffset = int64(state.next.Offset)
+	part.LastFetchedEpoch = int32(state.next.LastEpoch)
 	part.LogStartOffset = int64(b.f.acknowledgeStartLocked(state))
-	part.PartitionMaxBytes = b.f.m.config.FetchMaxBytes
+	part.PartitionMaxBytes = b.f.PartitionMaxBytes
 	topic := &b.request.Topics[at]
 	topic.Partitions = append(topic.Partitions, part)
 	state.sent, state.session = state.next, true
 }
 
 func (b *fetchBuilder) forget(tp cluster.TopicPartition, id cluster.TopicID) {
-	key := partKey{topic: tp.Topic, id: id}
+	key := topicKey{topic: tp.Topic, id: id}
 	if at, found := b.forgotten[key]; found {
 		topic := &b.request.ForgottenTopics[at]
 		topic.Partitions = append(topic.Partitions, tp.Partition)
 		return
 	}
 	if b.forgotten == nil {
-		b.forgotten = map[partKey]int{}
+		b.forgotten = map[topicKey]int{}
 	}
 	b.forgotten[key] = len(b.request.ForgottenTopics)
 	topic := kmsg.FetchRequestForgottenTopic{Topic: tp.Topic, TopicID: id, Partitions: []int32{tp.Partition}}
