@@ -42,7 +42,7 @@ type tieredCluster struct {
 	began    time.Time // the timestamp of record 0; each later one has a millisecond more
 }
 
-func newTieredCluster(t *testing.T, brokers int, partitions int32, extra map[string]string) *tieredCluster {
+func newTieredCluster(t *testing.T, brokers int, partitions int32, extra map[string]string, prepare ...func(*testCluster)) *tieredCluster {
 	t.Helper()
 	longtest.Slow(t)
 	t.Parallel()
@@ -60,6 +60,9 @@ func newTieredCluster(t *testing.T, brokers int, partitions int32, extra map[str
 	maps.Copy(settings, extra)
 	c := &tieredCluster{testCluster: newTestCluster(t, 0, settings), t: t, store: &storetest.Memory{}, began: time.Now().Add(-time.Hour).Truncate(time.Second)}
 	c.archive = archive.Plain(c.store)
+	for _, change := range prepare {
+		change(c.testCluster)
+	}
 	for id := 1; id <= brokers; id++ {
 		c.start(id)
 	}
