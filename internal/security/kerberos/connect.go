@@ -3,16 +3,13 @@ package kerberos
 import (
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net"
 	"strings"
 
-	krb5 "github.com/jcmturner/gokrb5/v8/client"
 	"github.com/jcmturner/gokrb5/v8/crypto"
 	"github.com/jcmturner/gokrb5/v8/gssapi"
 	"github.com/jcmturner/gokrb5/v8/iana/chksumtype"
-	"github.com/jcmturner/gokrb5/v8/krberror"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
 )
@@ -23,9 +20,13 @@ func (s *Service) Connect(service, host string) func(answer []byte) ([]byte, err
 	var key types.EncryptionKey
 	steps := []func(answer []byte) ([]byte, error){
 		func([]byte) (message []byte, err error) {
-			ticket, session, err := s.ticket(service, host)
+			name := cmp.Or(s.config.Peer, service)
+			if !strings.Contains(name, "/") {
+				name += "/" + s.nameOf(host)
+			}
+			ticket, session, err := s.ticket(name)
 			if err != nil {
-				return nil, err
+				return nil, fmt.Errorf("get a ticket for %s: %w", name, err)
 			}
 			message, key, err = s.present(ticket, session)
 			return message, err
@@ -43,51 +44,6 @@ func (s *Service) Connect(service, host string) func(answer []byte) ([]byte, err
 		steps = steps[1:]
 		return step(answer)
 	}
-}
-
-// ticket returns a ticket for another server, and the key that belongs to it. The library keeps both
-// until they expire.
-func (s *Service) ticket(service, host string) (messages.Ticket, types.EncryptionKey, error) {
-	tickets, err := s.account()
-	if err != nil {
-		return messages.Ticket{}, types.EncryptionKey{}, err
-	}
-	name := cmp.Or(s.config.Peer, service)
-	if !strings.Contains(name, "/") {
-		name += "/" + s.nameOf(host)
-	}
-	s.mu.RLock()
-	ticket, key, err := tickets.GetServiceTicket(name)
-	s.mu.RUnlock()
-	if err == nil {
-		return ticket, key, nil
-	}
-	var cause krberror.Krberror
-	if !errors.As(err, &cause) || cause.RootCause != krberror.NetworkingError {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.mu.tickets == tickets {
-			tickets.Destroy()
-			s.mu.tickets = nil // the keytab may have changed
-		}
-	}
-	return ticket, key, fmt.Errorf("get a ticket for %s: %w", name, err)
-}
-
-// account returns what gets tickets with this server's key.
-func (s *Service) account() (*krb5.Client, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.tickets == nil {
-		keys, err := s.keys()
-		if err != nil {
-			return nil, err
-		}
-		answerFor(keys, 1, versionsMax) // the library does not say which one the realm's server has used
-		user, realm, _ := strings.Cut(s.config.Principal, "@")
-		s.mu.tickets = krb5.NewWithKeytab(user, realm, keys, s.realms, krb5.DisablePAFXFAST(true)) // Active Directory does not know it
-	}
-	return s.mu.tickets, nil
 }
 
 // nameOf returns the name of a host as it is in its principal.

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	krb5 "github.com/jcmturner/gokrb5/v8/client"
 	"github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/keytab"
 )
@@ -36,7 +35,7 @@ type Service struct {
 	names  sync.Map // full names of hosts, by address or short name
 	mu     struct {
 		sync.RWMutex
-		tickets *krb5.Client // for logins to other servers; nil before the first one
+		account *account // for logins to other servers; nil before the first one
 	}
 }
 

@@ -193,7 +193,7 @@ func TestKeysOfOtherVersions(t *testing.T) {
 		if _, _, err := s.Accept().Next(greeting); (err == nil) != test.valid {
 			t.Errorf("%v: %v", test.passwords, err)
 		}
-		account, err := s.account()
+		account, err := s.keyedClient()
 		must.NoError(t, err)
 		if _, _, err := account.Credentials.Keytab().GetEncryptionKey(account.Credentials.CName(), "R", 300, aes); err != nil {
 			t.Errorf("%v: its own login: %v", test.passwords, err)
