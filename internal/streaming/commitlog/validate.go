@@ -3,7 +3,6 @@ package commitlog
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
@@ -108,7 +107,7 @@ func validateBatch(batch record.Batch, config *LogConfig, origin Origin, nowMs i
 		return nil, err
 	}
 	if !batch.Control() {
-		if err := checkRecords(records, config, nowMs); err != nil {
+		if err := (recordRules{config, nowMs}).check(batch, records); err != nil {
 			return nil, err
 		}
 		if batch, err = rewrite(batch, origin == Client && records.Misnumbered, config); err != nil {
@@ -122,21 +121,6 @@ func validateBatch(batch record.Batch, config *LogConfig, origin Origin, nowMs i
 		batch.SetMaxTimestamp(records.MaxTimestamp)
 	}
 	return batch, nil
-}
-
-// checkRecords applies the topic's rules for timestamps and keys.
-func checkRecords(records record.Summary, config *LogConfig, nowMs int64) error {
-	created := config.TimestampType == record.CreateTime
-	switch {
-	case created && records.MaxTimestamp >= 0 && records.MaxTimestamp-nowMs > config.TimestampAfterMs:
-		return refuse(kerr.InvalidTimestamp, "timestamp %d is %d ms ahead of the broker's clock, more than message.timestamp.after.max.ms",
-			records.MaxTimestamp, records.MaxTimestamp-nowMs)
-	case created && config.TimestampBeforeMs != math.MaxInt64 && records.MinTimestamp < nowMs-config.TimestampBeforeMs:
-		return refuse(kerr.InvalidTimestamp, "timestamp %d is older than message.timestamp.before.max.ms allows", records.MinTimestamp)
-	case config.Compact && records.Keyless:
-		return refuse(kerr.InvalidRecord, "a compacted topic takes no record without a key")
-	}
-	return nil
 }
 
 // rewrite returns the batch with consecutive offsets and the topic's codec: itself, if it has them.

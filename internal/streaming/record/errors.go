@@ -14,8 +14,15 @@ var ErrIncomplete = errors.New("record: batch is incomplete")
 // Error refuses a batch. It has the Kafka error for the response, which errors.Is finds, and the
 // reason.
 type Error struct {
-	Code   *kerr.Error // CorruptMessage, InvalidRecord, UnsupportedForMessageFormat, …
-	Reason string
+	Code    *kerr.Error // CorruptMessage, InvalidRecord, UnsupportedForMessageFormat, …
+	Reason  string
+	Records []Refused // that have caused the error; none if it is about the whole batch
+}
+
+// Refused is a record for which its batch is refused.
+type Refused struct {
+	Index  int32   // in the batch
+	Reason *string // nil: that of the batch
 }
 
 func (e *Error) Error() string { return "record: " + e.Reason + " (" + e.Code.Message + ")" }

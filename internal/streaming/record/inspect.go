@@ -21,11 +21,22 @@ type Summary struct {
 //
 // The error is INVALID_RECORD, and never CORRUPT_MESSAGE, after which producers send the same
 // bytes again.
-func (b Batch) Inspect(limit int) (Summary, error) {
+func (b Batch) Inspect(limit int) (Summary, error) { return b.inspect(limit, nil) }
+
+// A Visitor is called with what a Summary takes from one record.
+type Visitor func(index int32, timestamp int64, keyless bool)
+
+// Visit reads the records as Inspect does. Unlike Records, it accepts any offset deltas.
+func (b Batch) Visit(limit int, visit Visitor) error {
+	_, err := b.inspect(limit, visit)
+	return err
+}
+
+func (b Batch) inspect(limit int, visit Visitor) (Summary, error) {
 	if offsets := int64(b.LastOffsetDelta()) + 1; int64(b.Count()) > offsets { // Records refuses the surplus
 		return Summary{}, invalid("batch has %d records and %d offsets", b.Count(), offsets)
 	}
-	in := inspection{base: b.BaseTimestamp(), Summary: Summary{MaxTimestamp: NoTimestamp, MinTimestamp: math.MaxInt64}}
+	in := inspection{base: b.BaseTimestamp(), visit: visit, Summary: Summary{MaxTimestamp: NoTimestamp, MinTimestamp: math.MaxInt64}}
 	if b.Codec() == None {
 		err := in.whole(b.Payload(), b.Count())
 		return in.Summary, err
@@ -45,7 +56,8 @@ func (b Batch) Inspect(limit int) (Summary, error) {
 
 type inspection struct {
 	Summary
-	base int64 // of the timestamps
+	base  int64   // of the timestamps
+	visit Visitor // may be nil
 }
 
 func (in *inspection) whole(payload []byte, count int32) error {
@@ -101,6 +113,9 @@ func (in *inspection) record(body []byte, index int32) bool {
 			return false
 		}
 		_, at = skipBytes(body, at)
+	}
+	if in.visit != nil {
+		in.visit(index, in.base+timestampDelta, key < 0)
 	}
 	in.Keyless = in.Keyless || key < 0
 	in.Misnumbered = in.Misnumbered || offsetDelta != int(index)

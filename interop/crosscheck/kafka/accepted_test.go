@@ -26,9 +26,6 @@ var accepted = []acceptance{
 	{"Documentation of configuration keys", func(_ *sent, d difference) bool {
 		return strings.HasSuffix(d.place(), ".Documentation") && d.candidate != "null"
 	}},
-	{"Which records of a batch were refused", func(x *sent, d difference) bool {
-		return x.step.key == keyProduce && d.candidate == "null" && (strings.HasSuffix(d.place(), ".ErrorMessage") || strings.HasSuffix(d.place(), ".ErrorRecords"))
-	}},
 	{"What is wrong with a refused batch", func(x *sent, d difference) bool {
 		return x.step.key == keyProduce && d.reference == "null" && strings.HasSuffix(d.place(), ".ErrorMessage")
 	}},

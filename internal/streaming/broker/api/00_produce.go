@@ -251,7 +251,7 @@ func (p *produce) fill(answer *kmsg.ProduceResponseTopicPartition, tp cluster.To
 	if log := p.h.logs.Get(tp); log != nil && p.refused[tp] == nil && withLogStart(result.Err) {
 		answer.LogStartOffset = int64(log.StartOffset())
 	}
-	answer.ErrorMessage = p.message(result.Err)
+	answer.ErrorMessage, answer.ErrorRecords = p.message(result.Err), refusedRecords(result.Err)
 	if p.request.Version >= 10 && hinted(result.Err, nil) {
 		answer.CurrentLeader.LeaderID = int32(result.Leader.Leader)
 		answer.CurrentLeader.LeaderEpoch = int32(result.Leader.Epoch)
@@ -268,6 +268,16 @@ func (p *produce) message(err error) *string {
 		return &wrong.Reason
 	}
 	return nil
+}
+
+// refusedRecords names the records for which a batch was refused (KIP-467).
+func refusedRecords(err error) (named []kmsg.ProduceResponseTopicPartitionErrorRecord) {
+	if wrong, ok := errors.AsType[*record.Error](err); ok {
+		for _, r := range wrong.Records {
+			named = append(named, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: r.Index, ErrorMessage: r.Reason})
+		}
+	}
+	return named
 }
 
 // withLogStart reports whether the response has the log start offset after a failed append. It does
