@@ -15,6 +15,7 @@ const (
 	SourceDynamicDefaultBroker Source = 3
 	SourceStaticBroker         Source = 4
 	SourceDefault              Source = 5
+	SourceBrokerLogger         Source = 6
 )
 
 // Entry is one key of a DescribeConfigs answer.
@@ -131,12 +132,13 @@ func DescribeBroker(broker BrokerLayers) []Entry {
 		k := key{name: name, typ: Password, fallback: unset}
 		_, _, known := listenerKey(name)
 		if known != nil { // kafka-configs refuses every change while a dynamic value is hidden
-			k.typ, k.dynamic, k.support, k.text = known.typ, known.dynamic, known.support, known.text
+			k.typ, k.support, k.text = known.typ, known.support, known.text
 		}
 		entry := k.describe(broker)
 		if known == nil {
 			entry.Type = 0
 		}
+		entry.ReadOnly = true // Apache's broker says so even of a listener's keys that can be changed
 		entries = append(entries, entry)
 	}
 	return entries
@@ -201,6 +203,9 @@ func (k *key) brokerSynonyms() []string {
 		return []string{"log.flush.interval.ms", "log.flush.scheduler.interval.ms"}
 	case "log.retention.ms":
 		return []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"}
+	}
+	if _, _, general := listenerKey(k.name); general != nil {
+		return []string{k.name, general.name}
 	}
 	return []string{k.name}
 }

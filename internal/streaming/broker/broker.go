@@ -23,6 +23,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/loggers"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/producerid"
@@ -46,6 +47,7 @@ type Broker struct {
 	config  Config
 	outside Surroundings
 	logger  *slog.Logger
+	loggers *loggers.Levels
 	runner  background.Runner // the clock, and tasks that end with running
 	running context.Context   // ends when the broker stops
 
@@ -113,9 +115,11 @@ func newBroker(cfg Config, surroundings func(*Broker) Surroundings) *Broker {
 	if cfg.Authorizer == nil {
 		cfg.Authorizer = access.Everybody{}
 	}
+	var levels *loggers.Levels
+	levels, cfg.Logger = loggers.New(cfg.Logger)
 	b := &Broker{
 		id: cfg.ID, config: cfg, metadata: metadata.New(), logger: loggerOf(cfg.Logger, cfg.ID), quotas: api.NewQuotas(cfg.Broker),
-		fetches: replication.NewFetchSessions(cfg.MaxFetchSessions), fatal: make(chan error, 1),
+		fetches: replication.NewFetchSessions(cfg.MaxFetchSessions), fatal: make(chan error, 1), loggers: levels,
 	}
 	b.outside = surroundings(b)
 	b.runner, b.background = b.outside.NewRunner(), b.outside.NewRunner()
@@ -380,6 +384,7 @@ func (b *Broker) startHandlers() {
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
 		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status,
+		Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
 	})
 }
 

@@ -43,6 +43,11 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 		c.reply(response)
 		return
 	}
+	if hasUnknownRecovery(request) {
+		response.ErrorCode = kerr.UnknownServerError.Code // as from Apache's controller
+		c.reply(response)
+		return
+	}
 	requests := map[*partition]*isrRequest{}
 	var parts []*partition
 	for _, r := range c.parse(request, response) {
@@ -91,6 +96,20 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 			c.reassignments.complete(parts, func() { c.relieve(parts) })
 		})
 	})
+}
+
+// hasUnknownRecovery reports whether a request has a leader recovery state that does not exist. Apache's
+// controller could not read a znode with it.
+func hasUnknownRecovery(request *kmsg.AlterPartitionRequest) bool {
+	for _, topic := range request.Topics {
+		for _, part := range topic.Partitions {
+			state := cluster.LeaderRecoveryState(part.LeaderRecoveryState)
+			if state != cluster.Recovered && state != cluster.Recovering {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // relieve adjusts the partitions in which a replica with room or with better links has joined the ISR.

@@ -346,6 +346,9 @@ func TestAlterPartitionChecks(t *testing.T) {
 				r.Topics[0].Partitions[0].LeaderRecoveryState = 1
 			}, want: kerr.InvalidRequest,
 		},
+		{name: "unknown recovery state", change: func(_ *world, r *kmsg.AlterPartitionRequest) {
+			r.Topics[0].Partitions[0].LeaderRecoveryState = 25
+		}, top: kerr.UnknownServerError},
 		{name: "not from the leader", change: func(w *world, r *kmsg.AlterPartitionRequest) {
 			r.BrokerID, r.BrokerEpoch = 1, int64(w.epochOf(1))
 		}, want: kerr.InvalidRequest},

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Resource names what a setting belongs to: a topic, a broker, or all brokers.
+// Resource names what a setting belongs to: a topic, a broker, all brokers, or a broker's log.
 type Resource struct {
-	Kind string // topic or broker
+	Kind string // topic, broker or broker-logger
 	Name string // "" for a broker: the default of all brokers
 }
 
@@ -23,6 +23,8 @@ func (r Resource) own() kmsg.ConfigSource {
 	switch {
 	case r.Kind == "topic":
 		return kmsg.ConfigSourceDynamicTopicConfig
+	case r.Kind == loggersKind:
+		return kmsg.ConfigSourceDynamicBrokerLoggerConfig
 	case r.Name == "":
 		return kmsg.ConfigSourceDynamicDefaultBrokerConfig
 	}
@@ -48,8 +50,11 @@ func DescribeSettings(ctx context.Context, client *Client, of Resource, all bool
 		return nil, err
 	}
 	described, err := askAny(ctx, func(ctx context.Context) (kadm.ResourceConfigs, error) {
-		if of.Kind == "topic" {
+		switch of.Kind {
+		case "topic":
 			return client.DescribeTopicConfigs(ctx, of.Name)
+		case loggersKind:
+			return describeLoggers(ctx, client, of.Name)
 		}
 		return client.DescribeBrokerConfigs(ctx, brokers...)
 	})
@@ -71,6 +76,9 @@ func DescribeSettings(ctx context.Context, client *Client, of Resource, all bool
 func AlterSettings(ctx context.Context, client *Client, of Resource, set map[string]string, deleted []string) error {
 	if _, err := of.brokers(); err != nil {
 		return err
+	}
+	if of.Kind == loggersKind {
+		return Outcome(alterLoggers(ctx, client, of.Name, set, deleted))
 	}
 	return Outcome(alterSettings(ctx, of, set, deleted, client.AlterTopicConfigs, client.AlterBrokerConfigs))
 }

@@ -95,9 +95,10 @@ func (h *partitionHandlers) fetch(request *wire.Request, replica cluster.BrokerI
 	request.OnClose(cancel)
 }
 
-// mergeFetched joins the entries of a topic or a partition that a request names several times.
+// mergeFetched joins the entries of a partition that a request names several times. The order stays: a
+// client puts first the partitions that got nothing in the last response, so that none starves (KIP-74).
 func mergeFetched(topics []kmsg.FetchRequestTopic) []kmsg.FetchRequestTopic {
-	return merged(topics, func(topic *kmsg.FetchRequestTopic) (topicKey, *[]kmsg.FetchRequestTopicPartition) {
+	return merge(topics, true, func(topic *kmsg.FetchRequestTopic) (topicKey, *[]kmsg.FetchRequestTopicPartition) {
 		return topicKey{topic.Topic, topic.TopicID}, &topic.Partitions
 	}, func(partition *kmsg.FetchRequestTopicPartition) int32 { return partition.Partition })
 }

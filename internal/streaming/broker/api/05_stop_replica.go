@@ -1,8 +1,12 @@
 package api
 
 import (
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/wire"
 )
 
@@ -13,7 +17,7 @@ import (
 func (h *controlHandlers) stopReplicaAPI() api {
 	return api{key: 5, max: 4, waits: true, handle: h.handleStopReplica, needs: fromController(func(r *kmsg.StopReplicaRequest) (int64, int32) {
 		return r.BrokerEpoch, r.ControllerEpoch
-	}), exempt: true}
+	}), exempt: true, refuse: refuseStops}
 }
 
 func (h *controlHandlers) handleStopReplica(request *wire.Request) {
@@ -21,4 +25,29 @@ func (h *controlHandlers) handleStopReplica(request *wire.Request) {
 	if !h.tooLate(request, body.BrokerEpoch, body.ControllerEpoch) {
 		request.Reply(h.replicas.StopReplica(body))
 	}
+}
+
+// refuseStops repeats a missing permission for each partition (StopReplicaRequest.getErrorResponse). As
+// at Apache's broker, a stale epoch is an error of the request only.
+func refuseStops(request *wire.Request, err error) {
+	response := respond[*kmsg.StopReplicaResponse](request)
+	response.ErrorCode = refusal.Code(err)
+	if !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		request.Reply(response)
+		return
+	}
+	for _, topic := range request.Body.(*kmsg.StopReplicaRequest).Topics {
+		numbers := topic.Partitions // versions 1 and 2
+		if request.Version == 0 {
+			numbers = append(numbers, topic.Partition)
+		}
+		for _, state := range topic.PartitionStates {
+			numbers = append(numbers, state.Partition)
+		}
+		for _, number := range numbers {
+			refused := kmsg.StopReplicaResponsePartition{Topic: topic.Topic, Partition: number, ErrorCode: response.ErrorCode}
+			response.Partitions = append(response.Partitions, refused)
+		}
+	}
+	request.Reply(response)
 }

@@ -40,6 +40,11 @@ type login struct {
 	began        time.Time
 }
 
+// isLoggingIn reports whether a client has chosen a mechanism, and is not authenticated.
+func isLoggingIn(request *wire.Request) bool {
+	return request.Principal == (access.Principal{}) && *request.State() != nil
+}
+
 // loginInterval is how long a client has to wait before it can authenticate again.
 const loginInterval = time.Second
 
@@ -61,7 +66,7 @@ func (h *saslHandlers) handleHandshake(request *wire.Request) {
 		request.Reply(response)
 		return
 	}
-	if request.Principal == (access.Principal{}) && *request.State() != nil {
+	if isLoggingIn(request) {
 		request.CloseConnection()
 		return
 	}

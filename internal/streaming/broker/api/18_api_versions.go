@@ -37,6 +37,11 @@ func (h *clusterHandlers) handleApiVersions(request *wire.Request) {
 	body := request.Body.(*kmsg.ApiVersionsRequest)
 	response := respond[*kmsg.ApiVersionsResponse](request)
 	response.FinalizedFeaturesEpoch = -1
+	if isLoggingIn(request) {
+		response.ErrorCode = kerr.IllegalSaslState.Code
+		request.Reply(response)
+		return
+	}
 	if request.Version == 0 && h.isPing(request) {
 		request.Reply(h.witness.Pong(response))
 		return

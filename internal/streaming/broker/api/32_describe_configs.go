@@ -18,7 +18,7 @@ import (
 )
 
 // DescribeConfigs (key 32), versions 0 to 4: topics from any broker, a broker's own
-// configuration from that broker, and the cluster-wide dynamic defaults (broker ""). v1
+// configuration and loggers from that broker, and the cluster-wide dynamic defaults (broker ""). v1
 // synonyms and sources, v3 types and documentation.
 
 func (h *configHandlers) describeConfigsAPI() api {
@@ -40,7 +40,9 @@ func (h *configHandlers) handleDescribeConfigs(request *wire.Request) {
 		response := respond[*kmsg.DescribeConfigsResponse](request)
 		var refused error // a resource of an unknown kind fails all of them
 		for i := range body.Resources {
-			if kind := body.Resources[i].ResourceType; kind != kmsg.ConfigResourceTypeTopic && kind != kmsg.ConfigResourceTypeBroker {
+			switch body.Resources[i].ResourceType {
+			case kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger:
+			default:
 				refused = kerr.InvalidRequest
 			}
 		}
@@ -95,6 +97,8 @@ func (h *configHandlers) describeResource(ctx context.Context, asked *kmsg.Descr
 			return nil, refusal.New(kerr.InvalidRequest, "Unexpected broker id, expected %d or empty string, but received %s", h.id, asked.ResourceName)
 		}
 		return h.describeBroker(), nil
+	case kmsg.ConfigResourceTypeBrokerLogger:
+		return h.describeLoggers(asked.ResourceName)
 	}
 	return nil, kerr.InvalidRequest
 }

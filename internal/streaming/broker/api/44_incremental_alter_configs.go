@@ -15,7 +15,8 @@ import (
 )
 
 // IncrementalAlterConfigs (key 44), versions 0 and 1: edits overrides by SET, DELETE, APPEND
-// and SUBTRACT, the last two for lists only. Otherwise as AlterConfigs.
+// and SUBTRACT, the last two for lists only. It also sets the levels of the broker's log. Otherwise
+// as AlterConfigs.
 
 func (h *configHandlers) incrementalAlterConfigsAPI() api {
 	return api{key: 44, max: 1, handle: h.handleIncrementalAlterConfigs}
@@ -31,7 +32,11 @@ func (h *configHandlers) handleIncrementalAlterConfigs(request *wire.Request) {
 			if err == nil {
 				err = h.may(request, access.AlterConfigs, configured(asked.ResourceType, asked.ResourceName))
 			}
-			if err == nil {
+			switch {
+			case err != nil:
+			case asked.ResourceType == kmsg.ConfigResourceTypeBrokerLogger:
+				err = h.alterLoggers(request, asked, body.ValidateOnly)
+			default:
 				err = h.alterResource(request, asked.ResourceType, asked.ResourceName, body.ValidateOnly,
 					func(current map[string]string) (map[string]string, error) { return h.editConfig(asked, current) })
 			}
@@ -100,7 +105,8 @@ func editKey(next map[string]string, effective []config.Entry, entry *kmsg.Incre
 	}
 	at := slices.IndexFunc(effective, func(e config.Entry) bool { return e.Name == entry.Name })
 	if at < 0 || effective[at].Type != config.List {
-		return refusal.New(kerr.InvalidConfig, "Config value append is not allowed for config key: %s", entry.Name)
+		return refusal.New(kerr.InvalidConfig, "Config value %s is not allowed for config key: %s",
+			strings.ToLower(entry.Op.String()), entry.Name)
 	}
 	words := []string{}
 	if value, own := next[entry.Name]; own {

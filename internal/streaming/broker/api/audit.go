@@ -24,7 +24,7 @@ func (n *node) audit(request *wire.Request, err error, action string, what ...an
 		return
 	}
 	who := []any{"action", action, "user", request.Principal.String(), "client", request.Host, "clientId", clipped(request.ClientID)}
-	n.logger.Info("audit", append(who, what...)...)
+	n.auditLog.Info("audit", append(who, what...)...)
 }
 
 // clipped keeps a client's text from making a line of any length.

@@ -14,6 +14,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/loggers"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
 	"understudy/internal/streaming/replication"
@@ -29,6 +30,8 @@ type Parts struct {
 	ClusterID string
 	Config    *config.Broker
 	Logger    *slog.Logger
+	Loggers   *loggers.Levels // of Logger
+	Audit     *slog.Logger    // which Loggers cannot turn off
 	Runner    background.Runner
 	Running   context.Context // ends when the broker stops
 
@@ -68,6 +71,7 @@ type node struct {
 	config   *config.Broker
 	metadata *metadata.Cache
 	logger   *slog.Logger
+	auditLog *slog.Logger
 	runner   background.Runner // the clock, and tasks that end with running
 	running  context.Context
 	traffic  traffic
@@ -116,6 +120,7 @@ type (
 	// configHandlers read and write the configurations of topics and brokers.
 	configHandlers struct {
 		*node
+		loggers       *loggers.Levels
 		outdated      func() bool                   // the metadata
 		authenticator *authentication.Authenticator // nil if all listeners are PLAINTEXT
 	}
@@ -176,7 +181,7 @@ type Handlers struct {
 func Serve(server *wire.Server, p *Parts) *Handlers {
 	n := &node{
 		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running,
-		quotas: p.Quotas, kafka4: p.Kafka4, authorizer: p.Authorizer,
+		quotas: p.Quotas, kafka4: p.Kafka4, authorizer: p.Authorizer, auditLog: p.Audit,
 		store: p.Store, layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
 	}
 	h := &Handlers{
@@ -190,7 +195,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		users:   &userHandlers{node: n, active: p.Controller.Active},
 		tokens:  &tokenHandlers{node: n, tokens: p.Tokens},
 		acls:    &aclHandlers{node: n, acls: p.ACLs},
-		configs: &configHandlers{node: n, outdated: p.Witness.DiskHangs, authenticator: p.Authenticator},
+		configs: &configHandlers{node: n, loggers: p.Loggers, outdated: p.Witness.DiskHangs, authenticator: p.Authenticator},
 		quotas:  &quotaHandlers{node: n},
 		control: &controlHandlers{node: n, replicas: p.Replicas, groups: p.Groups, controller: p.Controller, listTopics: p.ListTopics},
 		topics: &topicAdmin{

@@ -7,6 +7,12 @@ import "slices"
 // one partition, the last one takes the place of the first. Most requests repeat nothing; merged
 // returns them unchanged.
 func merged[T, P any, K comparable](topics []T, parts func(*T) (K, *[]P), number func(*P) int32) []T {
+	return merge(topics, false, parts, number)
+}
+
+// merge is merged. With inOrder, it joins only neighbouring entries of a topic, so that the partitions keep
+// their order.
+func merge[T, P any, K comparable](topics []T, inOrder bool, parts func(*T) (K, *[]P), number func(*P) int32) []T {
 	if isCanonical(topics, parts, number) {
 		return topics
 	}
@@ -14,30 +20,27 @@ func merged[T, P any, K comparable](topics []T, parts func(*T) (K, *[]P), number
 		topic  K
 		number int32
 	}
+	type position struct{ entry, index int }
 	var out []T
-	topicAt, partitionAt := map[K]int{}, map[place]int{}
+	topicAt, partitionAt := map[K]int{}, map[place]position{}
 	for i := range topics {
 		key, partitions := parts(&topics[i])
-		if len(*partitions) == 0 {
-			continue
-		}
-		at, known := topicAt[key]
-		if !known {
-			at = len(out)
-			topicAt[key] = at
-			one := topics[i]
-			_, list := parts(&one)
-			*list = nil
-			out = append(out, one)
-		}
-		_, list := parts(&out[at])
 		for j := range *partitions {
 			partition := place{key, number(&(*partitions)[j])}
-			if index, twice := partitionAt[partition]; twice {
-				(*list)[index] = (*partitions)[j]
+			if first, twice := partitionAt[partition]; twice {
+				_, list := parts(&out[first.entry])
+				(*list)[first.index] = (*partitions)[j]
 				continue
 			}
-			partitionAt[partition] = len(*list)
+			at, known := topicAt[key]
+			if !known || inOrder && at != len(out)-1 {
+				at, out = len(out), append(out, topics[i])
+				topicAt[key] = at
+				_, list := parts(&out[at])
+				*list = nil
+			}
+			_, list := parts(&out[at])
+			partitionAt[partition] = position{at, len(*list)}
 			*list = append(*list, (*partitions)[j])
 		}
 	}

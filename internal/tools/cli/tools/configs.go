@@ -28,7 +28,7 @@ func configsTool() *Tool {
 			{"describe", noValue, "Show settings.", ""},
 			{"alter", noValue, "Change settings.", ""},
 			{"all", noValue, "Show all settings in effect.", ""},
-			{"entity-type", manyValues, "topics, brokers, users, clients or ips; users and clients together for a quota of both.", ""},
+			{"entity-type", manyValues, "topics, brokers, broker-loggers, users, clients or ips; users and clients together for a quota of both.", ""},
 			{"entity-name", manyValues, "The topic, the id of the broker, the user, the client id, or the address.", ""},
 			{"entity-default", noValue, "The default of all brokers, users, clients or addresses.", ""},
 			{"add-config", textValue, "KEY=VALUE,KEY=[VALUE,VALUE]", ""},
@@ -39,7 +39,7 @@ func configsTool() *Tool {
 			{"broker", textValue, "The id of the broker.", ""},
 			{"broker-defaults", noValue, "The default of all brokers.", ""},
 			{"user", textValue, "The user.", ""},
-			{"broker-logger", textValue, "", "start the broker with --log-level"},
+			{"broker-logger", textValue, "The id of the broker, for the levels of its log.", ""},
 			{"client-metrics", textValue, "", "use Apache's kafka-configs"},
 			{"user-defaults", noValue, "The default of all users.", ""},
 			{"client", textValue, "The client id.", ""},
@@ -59,6 +59,7 @@ func configsTool() *Tool {
 var entityOptions = []struct{ option, kind string }{
 	{"topic", "topics"}, {"client", "clients"}, {"user", "users"}, {"broker", "brokers"}, {"ip", "ips"},
 	{"client-defaults", "clients"}, {"user-defaults", "users"}, {"broker-defaults", "brokers"}, {"ip-defaults", "ips"},
+	{"broker-logger", "broker-loggers"},
 }
 
 // entitiesOf returns what the options name. There are two for a quota of a user's client id.
@@ -89,8 +90,8 @@ func entitiesOf(args *arguments) ([]admin.Entity, error) {
 		named++
 	}
 	for _, e := range entities {
-		if !slices.Contains([]string{"topics", "brokers", "users", "clients", "ips"}, e.Kind) {
-			return nil, usageError(fmt.Sprintf("Invalid entity type %s, the entity type must be one of topics, clients, users, brokers, ips", e.Kind))
+		if !slices.Contains([]string{"topics", "brokers", "users", "clients", "ips", "broker-loggers"}, e.Kind) {
+			return nil, usageError(fmt.Sprintf("Invalid entity type %s, the entity type must be one of topics, clients, users, brokers, ips, broker-loggers", e.Kind))
 		}
 	}
 	isQuota := func(i int) bool { return admin.QuotaTypes[entities[i].Kind] != "" }
@@ -102,6 +103,8 @@ func entitiesOf(args *arguments) ([]admin.Entity, error) {
 		return nil, usageError("Only 'users' and 'clients' entity types may be specified together")
 	case entities[0].Kind == "topics" && entities[0].Name != nil && *entities[0].Name == "":
 		return nil, usageError("an entity name must be specified with topics")
+	case entities[0].Kind == "broker-loggers" && (entities[0].Name == nil || *entities[0].Name == ""):
+		return nil, usageError("an entity name must be specified with broker-loggers")
 	}
 	return entities, nil
 }
