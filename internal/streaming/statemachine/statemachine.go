@@ -84,7 +84,17 @@ func (w *Write) Complete(now time.Time, err error, out *Effects) {
 type Effects struct {
 	Replies []Reply
 	Writes  []Write
+	Notes   []Note
 }
+
+// Note is a line for the broker's log. Args are the pairs of slog.
+type Note struct {
+	Message string
+	Args    []any
+}
+
+// Note logs a decision whose cause clients cannot tell from their errors.
+func (e *Effects) Note(message string, args ...any) { e.Notes = append(e.Notes, Note{message, args}) }
 
 // Reply answers a request; a nil token expects no answer.
 func (e *Effects) Reply(to Token, body any) {

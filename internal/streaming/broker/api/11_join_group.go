@@ -37,6 +37,7 @@ func (h *groupHandlers) handleJoinGroup(request *wire.Request) {
 		SessionTimeout:     time.Duration(body.SessionTimeoutMillis) * time.Millisecond,
 		RebalanceTimeout:   time.Duration(body.RebalanceTimeoutMillis) * time.Millisecond,
 		ProtocolType:       body.ProtocolType,
+		Reason:             body.Reason,
 		RequireKnownMember: request.Version >= 4 && body.InstanceID == nil,
 		SkipAssignment:     request.Version >= 9,
 	}

@@ -21,8 +21,8 @@ func (h *groupHandlers) handleLeaveGroup(request *wire.Request) {
 	members := []classic.LeaveRequest{{MemberID: body.MemberID}}
 	if request.Version >= 3 {
 		members = members[:0]
-		for i := range body.Members {
-			members = append(members, classic.LeaveRequest{MemberID: body.Members[i].MemberID, InstanceID: body.Members[i].InstanceID})
+		for _, m := range body.Members {
+			members = append(members, classic.LeaveRequest{MemberID: m.MemberID, InstanceID: m.InstanceID, Reason: m.Reason})
 		}
 	}
 	results, err := h.groups.Leave(body.Group, members)

@@ -20,6 +20,7 @@ type JoinRequest struct {
 	SessionTimeout   time.Duration
 	ProtocolType     string
 	Protocols        []Protocol
+	Reason           *string // the client's, for the log
 	// RequireKnownMember makes a new dynamic member join again with the id that it gets. A client
 	// that does not return then leaves no member behind (KIP-394, version 4).
 	RequireKnownMember bool
@@ -57,6 +58,7 @@ func (g *Group) Join(now time.Time, r *JoinRequest, out *Effects) {
 		refuse(kerr.InvalidSessionTimeout)
 	case !g.hasRoom(r.MemberID):
 		if m := g.members.byID[r.MemberID]; m != nil {
+			g.noteRemoval(m, "group.max.size", out)
 			g.remove(m, now, out) // the group shrinks to its limit
 		}
 		refuse(kerr.GroupMaxSizeReached)
@@ -136,7 +138,7 @@ func (g *Group) admit(memberID string, now time.Time, r *JoinRequest, out *Effec
 	g.update(m, r, out)
 	m.deadline = now.Add(newMemberJoinTimeout)
 	g.schedule(m.deadline)
-	g.maybePrepareRebalance(now, out)
+	g.maybePrepareRebalance(m, withClientReason("new member", r.Reason), now, out)
 }
 
 // update adopts the values of a member's request, which replaces one that still waits.
@@ -149,7 +151,7 @@ func (g *Group) update(m *member, r *JoinRequest, out *Effects) {
 
 func (g *Group) rejoin(m *member, now time.Time, r *JoinRequest, out *Effects) {
 	g.update(m, r, out)
-	g.maybePrepareRebalance(now, out)
+	g.maybePrepareRebalance(m, withClientReason("joined again", r.Reason), now, out)
 }
 
 func (g *Group) joinKnown(now time.Time, r *JoinRequest, out *Effects) {

@@ -93,6 +93,18 @@ func (g *Group) drop(m *member, code *kerr.Error, out *Effects) {
 	g.members.remove(m)
 }
 
+func (g *Group) noteRemoval(m *member, reason string, out *Effects) {
+	out.Note("member removed from group", "group", g.ID(), "member", m.id, "client", m.clientHost, "reason", reason)
+}
+
+// withClientReason adds why a client says that it joins or leaves (KIP-800).
+func withClientReason(reason string, given *string) string {
+	if given == nil || *given == "" {
+		return reason
+	}
+	return reason + ": " + *given
+}
+
 // remove drops a member and continues, or begins, a rebalance without it.
 func (g *Group) remove(m *member, now time.Time, out *Effects) {
 	g.drop(m, kerr.UnknownMemberID, out)
@@ -121,6 +133,7 @@ func (g *Group) expireMembers(now time.Time, out *Effects) {
 			m.deadline = time.Time{}
 			continue
 		}
+		g.noteRemoval(m, "session timeout", out)
 		g.remove(m, now, out)
 	}
 }
@@ -172,6 +185,7 @@ func (g *Group) Heartbeat(now time.Time, r *HeartbeatRequest) *kerr.Error {
 type LeaveRequest struct {
 	MemberID   string
 	InstanceID *string
+	Reason     *string // the client's, for the log
 }
 
 // Leave removes a member.
@@ -194,7 +208,9 @@ func (g *Group) Leave(now time.Time, r *LeaveRequest, out *Effects) *kerr.Error 
 	if code := g.members.check(memberID, r.InstanceID); code != nil {
 		return code
 	}
-	g.remove(g.members.byID[memberID], now, out)
+	m := g.members.byID[memberID]
+	g.noteRemoval(m, withClientReason("left", r.Reason), out)
+	g.remove(m, now, out)
 	return nil
 }
 

@@ -12,9 +12,11 @@ import (
 // whose static members are all absent. They may have no rebalance timeout.
 const minimumRetry = time.Second
 
-func (g *Group) maybePrepareRebalance(now time.Time, out *Effects) {
+// maybePrepareRebalance starts a join phase for a member that has joined, unless one is in progress.
+func (g *Group) maybePrepareRebalance(m *member, reason string, now time.Time, out *Effects) {
 	switch g.state {
 	case Empty, CompletingRebalance, Stable:
+		out.Note("group rebalances", "group", g.ID(), "member", m.id, "client", m.clientHost, "reason", reason)
 		g.prepareRebalance(now, out)
 	}
 }
@@ -67,6 +69,7 @@ func (g *Group) completeJoin(now time.Time, out *Effects) {
 	g.join.initial = false
 	for i := 0; i < len(g.members.all); {
 		if m := g.members.all[i]; m.join == nil && m.instanceID == nil {
+			g.noteRemoval(m, "rebalance timeout before JoinGroup", out)
 			g.drop(m, kerr.UnknownMemberID, out)
 		} else {
 			i++
@@ -203,6 +206,7 @@ func (g *Group) assignmentOf(m *member) SyncResult {
 func (g *Group) syncPhaseOver(now time.Time, out *Effects) {
 	for i := 0; i < len(g.members.all); {
 		if m := g.members.all[i]; g.sync.unsynced[m.id] {
+			g.noteRemoval(m, "rebalance timeout before SyncGroup", out)
 			g.drop(m, kerr.UnknownMemberID, out)
 		} else {
 			i++

@@ -141,6 +141,11 @@ func (g *Group) Tick(now time.Time, out *Effects) {
 	for _, m := range g.inOrder() {
 		if late(m.session) || late(m.rebalance) {
 			expired = append(expired, m)
+			reason := "rebalance timeout"
+			if late(m.session) {
+				reason = "session timeout"
+			}
+			out.Note("member removed from group", "group", g.ID(), "member", m.id, "client", m.subscription.ClientHost, "reason", reason)
 		}
 	}
 	g.fence(expired)

@@ -59,6 +59,7 @@ type effect[M statemachine.Machine] struct {
 	reply statemachine.Reply
 	write *statemachine.Write
 	entry *entry[M] // of the write
+	note  *statemachine.Note
 }
 
 func newShard[M statemachine.Machine](h *Host[M], partition int32, epoch cluster.LeaderEpoch) *shard[M] {
@@ -185,6 +186,9 @@ func (s *shard[M]) queueLocked(e *entry[M], out *statemachine.Effects) {
 		e.writes++
 		s.mu.outbox = append(s.mu.outbox, effect[M]{write: &out.Writes[i], entry: e})
 	}
+	for i := range out.Notes {
+		s.mu.outbox = append(s.mu.outbox, effect[M]{note: &out.Notes[i]})
+	}
 	for i := range out.Replies {
 		s.mu.outbox = append(s.mu.outbox, effect[M]{reply: out.Replies[i]})
 	}
@@ -306,6 +310,10 @@ func (s *shard[M]) send(effects []effect[M]) {
 		}
 	}
 	for _, e := range effects {
+		if e.note != nil {
+			s.log(e.note)
+			continue
+		}
 		if e.write == nil {
 			e.reply.To.(func(any))(e.reply.Body)
 			continue
@@ -317,6 +325,17 @@ func (s *shard[M]) send(effects []effect[M]) {
 		together, size = append(together, e), size+added
 	}
 	flush()
+}
+
+// log writes a note. It cuts long texts, because clients choose them.
+func (s *shard[M]) log(note *statemachine.Note) {
+	const bytesMax = 255
+	for i, arg := range note.Args {
+		if text, ok := arg.(string); ok && len(text) > bytesMax {
+			note.Args[i] = text[:bytesMax] + "…"
+		}
+	}
+	s.host.config.Logger.Info(note.Message, note.Args...)
 }
 
 // combinable reports whether two writes can share a batch. A transaction's cannot.

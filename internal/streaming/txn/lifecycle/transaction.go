@@ -188,7 +188,7 @@ func (t *Transaction) Tick(now time.Time, out *statemachine.Effects) {
 	switch {
 	case t.writing: // the end of the write schedules what follows
 	case t.Status == Ongoing:
-		t.fence(now, out, func(*kerr.Error, *statemachine.Effects) {})
+		t.timeOut(now, nil, out)
 	case t.Status.ended():
 	case t.marked:
 		t.complete(now, out)
@@ -355,15 +355,25 @@ func (t *Transaction) fence(now time.Time, out *statemachine.Effects, done func(
 // TimeOut aborts the open transaction as Tick does after its timeout. The reply is a *kerr.Error, nil
 // when the outcome is decided.
 func (t *Transaction) TimeOut(now time.Time, token statemachine.Token, out *statemachine.Effects) {
-	reply := func(code *kerr.Error, out *statemachine.Effects) { out.Reply(token, code) }
 	switch {
 	case t.writing:
-		reply(kerr.ConcurrentTransactions, out)
+		out.Reply(token, kerr.ConcurrentTransactions)
 	case t.Status != Ongoing:
-		reply(kerr.InvalidTxnState, out)
+		out.Reply(token, kerr.InvalidTxnState)
 	default:
-		t.fence(now, out, reply)
+		t.timeOut(now, token, out)
 	}
+}
+
+// timeOut logs the abort, because the producer is only told that it is fenced, as if a second instance ran.
+func (t *Transaction) timeOut(now time.Time, token statemachine.Token, out *statemachine.Effects) {
+	t.fence(now, out, func(code *kerr.Error, out *statemachine.Effects) {
+		if code == nil {
+			out.Note("transaction timed out: it is aborted, and its producer is fenced",
+				"transactionalId", t.id, "producerId", t.ProducerID, "timeout", t.Timeout)
+		}
+		out.Reply(token, code)
+	})
 }
 
 // Markers is a request to end a transaction in its partitions.
