@@ -158,7 +158,7 @@ func (r *recovery) logWaiting() {
 	for _, id := range r.silentMembers() {
 		what := "does not answer"
 		if r.hasData[id] {
-			what = "answers only at its client port, and may have data"
+			what = "answers, but not as a member, and may have data"
 		} else if r.members.link(id).refuses(r.now) {
 			what = "refuses connections"
 		}

@@ -43,8 +43,8 @@ type Config struct {
 	FirstStart bool
 	// AwaitAll: an empty ensemble begins only when all members have answered. Otherwise a majority begins after InitLimit.
 	AwaitAll bool
-	// HasData, if not nil, asks the server of one of the Lines as a client. One with data prevents an empty ensemble.
-	HasData func(ctx context.Context, line string) bool
+	// HasData, if not nil, asks a listed server that may not be a member yet. One with data prevents an empty ensemble.
+	HasData func(ctx context.Context, listed roster.Peer) bool
 	// Chosen: the operator has chosen the state that this member began with. No other ensemble contests that.
 	Chosen bool
 	// Dir is the data directory; it is created if missing, and locked.

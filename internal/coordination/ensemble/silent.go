@@ -25,7 +25,7 @@ const loneMajorityWaitMax = 20 * time.Second
 // askClientPort asks a listed server for its data, as long as this member is empty.
 func (m *Member) askClientPort(ctx context.Context, p roster.Peer) {
 	for m.pause(recoveryAskInterval) && m.state.Load() == stateEmpty {
-		has := m.config.HasData(ctx, p.Line)
+		has := m.config.HasData(ctx, p)
 		m.events.Put(func(l *loop) {
 			l.recovery.hasData[p.ID] = (has || l.recovery.hasData[p.ID]) && !l.members.connected(p.ID)
 		})

@@ -2,8 +2,13 @@ package member
 
 import (
 	"io"
+	"slices"
+	"strings"
 	"testing"
 
+	"understudy/internal/coordination/ensemble/roster"
+	"understudy/internal/coordination/memberlist"
+	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/port/porttest"
 )
 
@@ -29,10 +34,34 @@ func TestListedServerHasData(t *testing.T) {
 			}
 		}()
 		address := listener.Addr().String()
-		byLine := (&Config{}).listedHasData(t.Context(), address+":1;"+address)
-		byOwnPort := (&Config{ClientAddr: address}).listedHasData(t.Context(), address+":1")
+		line := porttest.Address(t) + ":" + strings.Split(porttest.Address(t), ":")[1]
+		byLine := (&Config{}).listedHasData(t.Context(), roster.Peer{Line: line + ";" + address})
+		byOwnPort := (&Config{ClientAddr: address}).listedHasData(t.Context(), roster.Peer{Line: line})
 		if byLine != test.want || byOwnPort != test.want {
 			t.Errorf("%s: %v at the port of its line, %v at this member's", name, byLine, byOwnPort)
+		}
+	}
+}
+
+// Member 3 looks for server 1.
+func TestClientPortsOfAListedServer(t *testing.T) {
+	for _, test := range []struct {
+		client, own, listed string
+		want                []int
+	}{
+		{":2181", "c:2888:3888", "a:2888:3888", []int{2181}},
+		{":2181", "c:2888:3888", "a:2888:3888;7000", []int{7000}},
+		{":2183", "c:2888:3888", "a:2888:3888", []int{2181, 2183}},
+		{":7003", "c:2888:3888", "a:2888:3888", []int{7001, 7003}},
+		{":25103", "a:25113:25123", "a:25111:25121", []int{25101, 25103}},
+		{":32181", "a:32888:33888", "a:12888:13888", []int{2181, 12181, 32179, 32181}},
+		{":7000", "a:4711:4712", "a:5813:5814", []int{7000}},
+		{"", "c:2888:3888", "a:2888:3888", nil},
+	} {
+		config := Config{ID: 3, ClientAddr: test.client, MemberLines: map[znode.MemberID]string{3: test.own}}
+		listed, _ := memberlist.ParseMember(test.listed)
+		if got := config.clientPortsOf(1, listed); !slices.Equal(got, test.want) {
+			t.Errorf("%+v: got %v", test, got)
 		}
 	}
 }

@@ -27,6 +27,8 @@ import (
 type Config struct {
 	ID      znode.MemberID            // myid; 0 when alone
 	Members map[znode.MemberID]string // raft addresses, this member's included; empty when alone
+	// Single is the server.N line of a server that is alone, and that none can join; nil if there is none.
+	Single *memberlist.Member
 	// Observers are the Members that do not vote.
 	Observers []znode.MemberID
 	// Seats divide the Members into groups; nil does not.
@@ -91,6 +93,7 @@ type Server struct {
 	member  *ensemble.Member
 	server  *zkserver.Server
 	secure  listener
+	notice  listener     // of a single server
 	admin   *http.Server // nil: there is none
 	serving sync.WaitGroup
 
@@ -175,6 +178,9 @@ func (c *Server) start(ctx context.Context, config Config) error {
 	if config.AdminAddr != "" {
 		c.serveAdmin(config)
 	}
+	if config.Single != nil {
+		c.serveNotice(config)
+	}
 	c.serve(c.plain)
 	c.serve(c.secure)
 	move := func() error { return c.moveClientPort(&config) }
@@ -249,6 +255,7 @@ func (c *Server) Stop(ctx context.Context) error {
 	if c.admin != nil {
 		_ = c.admin.Close() // it has nothing to store
 	}
+	c.notice.close()
 	err := errors.Join(c.server.Close(ctx), c.member.Stop(ctx))
 	c.serving.Wait()
 	return err

@@ -48,7 +48,21 @@ func TestRunningSingleServerPreventsANewEnsemble(t *testing.T) {
 	all[0].configure().start()
 	all[0].write()
 	all[1].configure(lines(all...)).start()
-	all[2].configure(lines(all...)).startUntilItLogs("answers only at its client port")
+	all[2].configure(lines(all...)).startUntilItLogs("answers, but not as a member")
+	all[0].configure(lines(all...)).start()
+	all[2].hasData()
+}
+
+func TestSingleServerIsFoundWithoutItsClientPort(t *testing.T) {
+	longtest.Slow(t)
+	all := newMachines(t, 3)
+	for _, m := range all {
+		m.line, _, _ = strings.Cut(m.line, ";")
+	}
+	all[0].configure(all[0].line).start()
+	all[0].write()
+	all[1].configure(lines(all...)).start()
+	all[2].configure(lines(all...)).startUntilItLogs("answers, but not as a member")
 	all[0].configure(lines(all...)).start()
 	all[2].hasData()
 }

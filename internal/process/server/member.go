@@ -68,6 +68,9 @@ func Member(settings *config.Zoo, logger *slog.Logger) member.Config {
 			}
 		}
 	}
+	if line, listed := settings.Members[settings.MyID]; listed && len(settings.Members) == 1 && (settings.Standalone || !settings.Reconfig) {
+		converted.Single = &line
+	}
 	if settings.MemberTLS != nil {
 		converted.MemberSecurity = &transport.Security{
 			TLS: *settings.MemberTLS, DialPlain: settings.MembersDialPlain, AcceptPlain: settings.MembersAreMixed, CheckHost: settings.CheckMemberHosts,

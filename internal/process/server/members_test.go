@@ -38,6 +38,7 @@ type machine struct {
 	dir     string
 	addr    string // for clients
 	line    string
+	second  string // port of the line
 	running *member.Server
 }
 
@@ -45,7 +46,8 @@ func newMachines(t *testing.T, count int) (all []*machine) {
 	t.Parallel()
 	for i := range count {
 		m := &machine{t: t, number: i + 1, dir: t.TempDir(), addr: porttest.Address(t)}
-		m.line = fmt.Sprintf("server.%d=%s:1;%s", m.number, porttest.Address(t), m.addr)
+		_, m.second, _ = strings.Cut(porttest.Address(t), ":")
+		m.line = fmt.Sprintf("server.%d=%s:%s;%s", m.number, porttest.Address(t), m.second, m.addr)
 		m.replaceDisk()
 		t.Cleanup(m.stop)
 		all = append(all, m)
@@ -326,7 +328,7 @@ func TestSingleServerBecomesAnyMember(t *testing.T) {
 		m.awaitMembers(3)
 	}
 	conf, err := zkclient.Config{}.FourLetterWord(t.Context(), all[0].addr, "conf")
-	for _, want := range []string{"\ninitLimit=5\nsyncLimit=50\nelectionAlg=3\nelectionPort=1\nquorumPort=", "\npeerType=0\nmembership: \nserver.1=", "\nversion=0"} {
+	for _, want := range []string{"\ninitLimit=5\nsyncLimit=50\nelectionAlg=3\nelectionPort=" + all[0].second + "\nquorumPort=", "\npeerType=0\nmembership: \nserver.1=", "\nversion=0"} {
 		if !strings.Contains(conf, want) {
 			t.Errorf("conf lacks %q: %s%v", want, conf, err)
 		}
@@ -506,7 +508,7 @@ func TestKeepWithoutAVote(t *testing.T) {
 			all := grown(t)
 			list, last := lines(all[:2]...), all[2]
 			if role == "observer" {
-				list += "\n" + strings.Replace(last.line, ":1;", ":1:observer;", 1)
+				list += "\n" + strings.Replace(last.line, ";", ":observer;", 1)
 			}
 			all[0].reconfig(list)
 			for _, m := range all {
@@ -624,7 +626,7 @@ func TestKeptStateIsChosen(t *testing.T) {
 	for _, m := range all {
 		m.stop()
 	}
-	kept := all[0].configure(reconfigurable, strings.Replace(all[0].line, ":1;", ":2;", 1)) // the note no longer counts
+	kept := all[0].configure(reconfigurable, strings.Replace(all[0].line, ":"+all[0].second+";", ":2;", 1)) // the note no longer counts
 	kept.beginAgain(member.KeepState)
 	kept.start()
 	kept.awaitReady()
