@@ -30,6 +30,9 @@ func guard(plan *Plan, values map[string]string, controllers []controller) error
 		if member != nil && host != "" {
 			member["clientPortAddress"] = host
 		}
+		if alone && host != "" && !net.ParseIP(host).IsUnspecified() { // the member is not at localhost then
+			broker["zookeeper.connect"] = net.JoinHostPort(host, clientPort)
+		}
 		if member != nil && needsLogin(values) {
 			plan.Warnings = append(plan.Warnings, config.Warning{Key: "controller.listener.names", Value: name,
 				Message: "has no login and no TLS, and so neither has port " + clientPort + " of the coordinator: keep both in a private network, or use SSL"})

@@ -98,3 +98,22 @@ func TestJVMOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestBrokerDialsWhereItsMemberListens(t *testing.T) {
+	for _, test := range []struct{ voter, listener, listens, dials string }{
+		{"broker", "broker", "broker", "broker:2181"}, // Confluent's examples
+		{"alias", "broker", "broker", "broker:2181"},
+		{"broker", "10.0.0.1", "10.0.0.1", "10.0.0.1:2181"},
+		{"broker", "[fd00::1]", "fd00::1", "[fd00::1]:2181"},
+		{"broker", "", "", "localhost:2181"},
+		{"broker", "0.0.0.0", "0.0.0.0", "localhost:2181"},
+		{"localhost", "broker", "127.0.0.1", "localhost:2181"},
+	} {
+		plan, err := Read("", variables("KAFKA_NODE_ID=1\nKAFKA_PROCESS_ROLES=broker,controller\nKAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER\n"+
+			"KAFKA_CONTROLLER_QUORUM_VOTERS=1@"+test.voter+":29093\nKAFKA_LISTENERS=PLAINTEXT://:9092,CONTROLLER://"+test.listener+":29093"), filesOf(nil))
+		listens, dials := plan.Member["clientPortAddress"], plan.Broker["zookeeper.connect"]
+		if err != nil || listens != test.listens || dials != test.dials {
+			t.Errorf("%+v: listens at %q, dials %q, %v", test, listens, dials, err)
+		}
+	}
+}
