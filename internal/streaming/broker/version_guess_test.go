@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
@@ -35,6 +36,33 @@ func TestToolsGuessOurVersion(t *testing.T) {
 		}
 		if hide == "true" && len(response.FinalizedFeatures) > 0 {
 			t.Errorf("features %v", response.FinalizedFeatures)
+		}
+	}
+}
+
+// Java's clients 2.7 to 3.7 ask with version 3, and fail at a feature whose lowest level is 0. Producers choose their
+// protocol by the finalized level, which both versions must have.
+func TestFeaturesSuitTheVersionOfTheRequest(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 1, nil)
+	for version, supported := range map[int16]int{3: 0, 4: 1} {
+		versions := kversion.Stable()
+		versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), version)
+		request := &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1"}
+		client := c.client(kgo.MaxVersions(versions))
+		var response *kmsg.ApiVersionsResponse
+		c.until("the broker knows the cluster's features", func() bool {
+			var err error
+			response, err = request.RequestWith(t.Context(), client)
+			must.NoError(t, err)
+			return response.FinalizedFeaturesEpoch >= 0
+		})
+		if response.Version != version || len(response.SupportedFeatures) != supported {
+			t.Errorf("version %d: version %d supports %+v", version, response.Version, response.SupportedFeatures)
+		}
+		if got := response.FinalizedFeatures; len(got) != 1 || got[0].Name != "transaction.version" ||
+			got[0].MinVersionLevel != 2 || got[0].MaxVersionLevel != 2 {
+			t.Errorf("version %d: finalized %+v", version, got)
 		}
 	}
 }
