@@ -49,10 +49,16 @@ func refusesParts(t *testing.T, file []byte) {
 func TestLogWithoutSnapshot(t *testing.T) {
 	empty := t.TempDir()
 	must.NoError(t, os.Mkdir(filepath.Join(empty, versionDir), 0o755))
-	if _, err := Load(vfs.OS(), empty, testdata, false); err == nil || !strings.Contains(err.Error(), "snapshot.trust.empty") {
+	later := t.TempDir() // its log does not begin with the first transaction
+	must.NoError(t, os.CopyFS(later, os.DirFS(testdata)))
+	must.NoError(t, os.Remove(filepath.Join(later, versionDir, "log.1")))
+	if _, err := Load(vfs.OS(), empty, later, true); err == nil || !strings.Contains(err.Error(), "missing") {
+		t.Errorf("with trust: %v", err)
+	}
+	if _, err := Load(vfs.OS(), empty, later, false); err == nil || !strings.Contains(err.Error(), "snapshot.trust.empty") {
 		t.Errorf("without trust: %v", err)
 	}
-	m, err := Load(vfs.OS(), empty, testdata, true)
+	m, err := Load(vfs.OS(), empty, testdata, false)
 	must.NoError(t, err)
 	if want, _, _ := strings.Cut(strings.TrimSpace(tree), "/zookeeper"); !strings.HasPrefix(describe(m), want) {
 		t.Errorf("got\n%s", describe(m))

@@ -77,7 +77,8 @@ func (s *state) checkLog(snapshot jute.Zxid, logs []file) error {
 
 // Load reads the state that the server would start with. It changes no file.
 //
-// ZooKeeper 3.4 wrote no snapshot at its first start. With trustEmpty, a log alone is enough.
+// ZooKeeper 3.4 wrote no snapshot at its first start. A log that begins with transaction 1 has everything. That of an
+// ensemble begins with an epoch, and does not show whether something came before: it is enough only with trustEmpty.
 func Load(fsys vfs.FS, dataDir, dataLogDir string, trustEmpty bool) (*znode.Machine, error) {
 	snapshots, err := list(fsys, dataDir, "snapshot.")
 	if err != nil {
@@ -88,7 +89,7 @@ func Load(fsys vfs.FS, dataDir, dataLogDir string, trustEmpty bool) (*znode.Mach
 		return nil, err
 	}
 	state, err := newestSnapshot(fsys, snapshots)
-	if len(snapshots) == 0 && len(logs) > 0 && trustEmpty {
+	if len(snapshots) == 0 && len(logs) > 0 && (trustEmpty || logs[0].zxid == 1) {
 		state, err = firstState(), nil
 	}
 	if err != nil {

@@ -92,7 +92,11 @@ func TestDamage(t *testing.T) {
 		{"lost log", func(files map[string][]byte) { delete(files, "snapshot.b"); delete(files, "log.1") }, "a file of the log is missing"},
 		{"no log", func(files map[string][]byte) { delete(files, "log.1"); delete(files, "log.c") }, "the log ends at 0x0: files of the log are missing"},
 		{"old log", func(files map[string][]byte) { delete(files, "log.c"); files["log.1"] = files["log.1"][:300] }, "files of the log are missing"},
-		{"no snapshot", func(files map[string][]byte) { delete(files, "snapshot.b"); delete(files, "snapshot.0") }, "no complete snapshot"},
+		{"no snapshot, and not the first log", func(files map[string][]byte) {
+			delete(files, "snapshot.b")
+			delete(files, "snapshot.0")
+			delete(files, "log.1")
+		}, "no complete snapshot"},
 	} {
 		files := map[string][]byte{}
 		for _, name := range []string{"snapshot.0", "log.1", "snapshot.b", "log.c"} {

@@ -60,6 +60,9 @@ func (c *conn) fourLetters(first string) bool {
 	case first == telnetClose:
 	case !c.server.whitelisted(first):
 		fmt.Fprintf(&b, "%s is not executed because it is not in the whitelist.\n", first)
+		if _, logged := c.server.refusedWords.LoadOrStore(first, true); !logged { // ZooKeeper 3.4 needed no whitelist
+			c.server.config.Logger.Info("refused a four-letter word; to allow it, add it to 4lw.commands.whitelist", "word", first)
+		}
 	case !w.withoutQuorum && !c.server.member.Serving() && !c.server.readOnly():
 		b.WriteString(notServing + "\n")
 	case first == "stmk" && !c.readTraceMask():

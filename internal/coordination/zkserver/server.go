@@ -143,16 +143,17 @@ type Server struct {
 	writers writers
 	send    func([]*conn) // writers.add, except in a Stepped
 
-	sessionID  atomic.Int64     // the last new one
-	now        func() time.Time // the wall clock of new session ids
-	random     io.Reader        // of session ids and passwords
-	accepted   atomic.Uint64
-	unfinished atomic.Int64 // requests in the queues of all connections
-	backups    atomic.Int32 // in progress
-	clientAddr atomic.Value // of SetClientAddr
-	traceMask  atomic.Int64 // tools set and read it; it selects nothing in this server's log
-	stats      serverStats
-	local      localTable
+	sessionID    atomic.Int64     // the last new one
+	now          func() time.Time // the wall clock of new session ids
+	random       io.Reader        // of session ids and passwords
+	accepted     atomic.Uint64
+	unfinished   atomic.Int64 // requests in the queues of all connections
+	backups      atomic.Int32 // in progress
+	clientAddr   atomic.Value // of SetClientAddr
+	refusedWords sync.Map     // the four-letter words whose refusal has been logged
+	traceMask    atomic.Int64 // tools set and read it; it selects nothing in this server's log
+	stats        serverStats
+	local        localTable
 
 	mu struct {
 		sync.Mutex

@@ -64,6 +64,7 @@ you interrupt before all have, --undo runs instead of --start. After --start not
 			if err := errors.Join(t.checkMembers(ctx, settings), t.checkData(settings)); err != nil {
 				return err
 			}
+			t.checkWords(ctx, settings)
 			fmt.Fprintf(t.out, "Plan: stop %s, wait until all refuse connections, and start understudy on each.\n", strings.Join(t.members, ", "))
 			if t.stop == "" {
 				fmt.Fprintln(t.out, "Nothing was changed. To do it, add --stop, --start and --undo.")
@@ -108,6 +109,27 @@ func (t *takeover) checkMembers(ctx context.Context, settings *config.Zoo) error
 		}
 	}
 	return nil
+}
+
+// watchingWords are the four-letter words of health checks and monitoring. They change nothing.
+var watchingWords = []string{"conf", "cons", "dump", "envi", "isro", "mntr", "ruok", "stat", "wchs"}
+
+// checkWords warns of words that a server answers now, and a coordinator would not. ZooKeeper 3.4 needs no
+// whitelist, and later versions can have theirs among the options of Java.
+func (t *takeover) checkWords(ctx context.Context, settings *config.Zoo) {
+	listed := settings.FourLetterWhitelist
+	lost := slices.DeleteFunc(slices.Clone(watchingWords), func(word string) bool {
+		if slices.Contains(listed, "*") || slices.Contains(listed, word) || word == "isro" && settings.ReadOnlyMode {
+			return true
+		}
+		answer, err := t.ensemble.FourLetterWord(ctx, t.members[0], word)
+		return err != nil || answer == "" || strings.Contains(answer, "not in the whitelist")
+	})
+	if len(lost) > 0 {
+		fmt.Fprintf(t.progress, "Warning: %s answers %s, and a coordinator with this zoo.cfg does not. "+
+			"If health checks or monitoring ask, first write into each zoo.cfg: 4lw.commands.whitelist=%s\n",
+			t.members[0], strings.Join(lost, ", "), strings.Join(slices.Concat(listed, lost), ","))
+	}
 }
 
 func (t *takeover) checkData(settings *config.Zoo) error {
