@@ -9,6 +9,7 @@ COPY release/understudy-linux-$TARGETARCH /usr/sbin/understudy
 # What the user 1000 writes: data, settings, and the start scripts that Testcontainers changes.
 COPY --chown=1000:0 --chmod=775 confluent/ /etc/confluent/docker/
 COPY --chown=1000:0 --chmod=775 kafka/ /etc/kafka/
+COPY --chown=1000:0 --chmod=775 installation/ /opt/kafka/
 COPY --chown=1000:0 --chmod=775 home/ /home/appuser/
 COPY --chown=1000:0 --chmod=775 empty/ /var/lib/kafka/data/
 COPY --chown=1000:0 --chmod=775 empty/ /var/lib/zookeeper/data/

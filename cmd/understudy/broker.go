@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -46,12 +46,12 @@ func runBroker(ctx context.Context, options configured) error {
 		return err
 	}
 	showStatus("checks its logs, and connects to the ensemble")
-	return serveBroker(ctx, stop, settings, nil, logger)
+	return serveBroker(ctx, stop, settings, nil, logger, io.Discard)
 }
 
 // serveBroker runs a broker until a signal arrives. own is the member in the same process, or
-// nil; the broker ends if it fails.
-func serveBroker(ctx context.Context, stop <-chan os.Signal, settings *config.Broker, own *member.Server, logger *slog.Logger) error {
+// nil; the broker ends if it fails. cues gets the lines of cues.go.
+func serveBroker(ctx context.Context, stop <-chan os.Signal, settings *config.Broker, own *member.Server, logger *slog.Logger, cues io.Writer) error {
 	starting, stop, cancel := interruptible(ctx, stop)
 	defer cancel()
 	running, err := server.StartBroker(starting, settings, logger)
@@ -73,8 +73,8 @@ func serveBroker(ctx context.Context, stop <-chan os.Signal, settings *config.Br
 	}
 	ready("kafka=%s id=%d cluster=%s data=%s", addresses(running.Endpoints()), running.ID(), running.ClusterID(), strings.Join(settings.LogDirs, ","))
 	go keepProgramCached(ctx)
-	// Programs that start Apache's servers, such as Testcontainers, wait for one of these messages.
-	logger.Info(fmt.Sprintf("[KafkaServer id=%d] started. Kafka Server started. Transitioning from RECOVERY to RUNNING.", running.ID()))
+	logger.Info(brokerStarted(running.ID()))
+	defer cueBroker(cues, running.ID()).Stop()
 	return serve(logger, stop, serving)
 }
 

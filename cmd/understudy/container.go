@@ -85,9 +85,9 @@ func runContainer(ctx context.Context, role string, log logging) error {
 	}
 	switch {
 	case member == nil:
-		return serveBroker(ctx, stop, broker, nil, logger)
+		return serveBroker(ctx, stop, broker, nil, logger, os.Stdout)
 	case broker == nil:
-		return serveMember(ctx, stop, member, logger)
+		return serveMember(ctx, stop, member, logger, os.Stdout)
 	}
 	return serveBoth(ctx, stop, broker, member, logger)
 }
@@ -135,7 +135,7 @@ func serveBoth(ctx context.Context, stop <-chan os.Signal, settings *config.Brok
 		}
 		return err
 	}
-	return serveBroker(ctx, stop, settings, own, logger)
+	return serveBroker(ctx, stop, settings, own, logger, os.Stdout)
 }
 
 // dependent is a broker that cannot continue without the member in its process.

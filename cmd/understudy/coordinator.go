@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"os"
 	"time"
@@ -50,11 +51,11 @@ func runCoordinator(ctx context.Context, options configured) error {
 			return err
 		}
 	}
-	return serveMember(ctx, stop, settings, logger)
+	return serveMember(ctx, stop, settings, logger, io.Discard)
 }
 
-// serveMember runs a member until a signal arrives.
-func serveMember(ctx context.Context, stop <-chan os.Signal, settings *config.Zoo, logger *slog.Logger) error {
+// serveMember runs a member until a signal arrives. cues gets the lines of cues.go.
+func serveMember(ctx context.Context, stop <-chan os.Signal, settings *config.Zoo, logger *slog.Logger, cues io.Writer) error {
 	starting, stop, cancel := interruptible(ctx, stop)
 	defer cancel()
 	running, err := member.Start(starting, server.Member(settings, logger))
@@ -78,6 +79,7 @@ func serveMember(ctx context.Context, stop <-chan os.Signal, settings *config.Zo
 		}
 	} else {
 		ready("zookeeper=%s data=%s id=%d", running.Addr(), settings.DataDir, max(settings.MyID, 1))
+		cueMember(cues, running.Addr())
 	}
 	return serve(logger, stop, serving)
 }
