@@ -86,6 +86,23 @@ func (b BrokerLayers) Running() Running {
 	}
 }
 
+const advertisedListeners = "advertised.listeners"
+
+// Advertised returns the advertised listeners that kafka-configs has set for this broker; nil if there are none.
+// It returns an error if they do not fit the listeners of server.properties.
+func (b BrokerLayers) Advertised() ([]cluster.Endpoint, error) {
+	value, given := b.Dynamic[advertisedListeners]
+	if !given {
+		return nil, nil
+	}
+	alone := BrokerLayers{Static: b.Static, Dynamic: map[string]string{advertisedListeners: value}}
+	parsed, _, err := ParseBroker(alone.merged(), false)
+	if err != nil {
+		return nil, err
+	}
+	return parsed.AdvertisedListeners, nil
+}
+
 // merged applies the dynamic layers to the static one. It skips dynamic values that are invalid, or
 // that no part of the broker applies.
 func (b BrokerLayers) merged() map[string]string {
@@ -229,6 +246,9 @@ func (b BrokerLayers) CheckDynamic(next map[string]string, everyBroker bool) err
 	values := after.merged()
 	if values[cordonedLogDirs] == before[cordonedLogDirs] {
 		delete(values, cordonedLogDirs) // it may name a directory that has left log.dirs since
+	}
+	if _, stored := b.Dynamic[advertisedListeners]; stored && values[advertisedListeners] == before[advertisedListeners] {
+		values[advertisedListeners] = b.Static[advertisedListeners] // and this one a listener that has left listeners
 	}
 	if _, _, err := ParseBroker(values, false); err != nil {
 		return err

@@ -8,7 +8,7 @@ package config
 // The text of a supported key says what it does. The text of any other key says what it would have
 // done.
 var brokerKeys = index([]key{
-	{"advertised.listeners", String, unset, nil, fixedPerBroker, supported, "The addresses that clients and other brokers connect to; listeners if unset."},
+	{"advertised.listeners", String, unset, nil, inOneBroker, supported, "The addresses that clients and other brokers connect to; listeners if unset."},
 	{"allow.everyone.if.no.acl.found", Bool, "false", nil, readOnly, supported, "Whether everybody may use resources without an ACL. Needs an authorizer."},
 	{"alter.config.policy.class.name", Class, unset, nil, readOnly, noEffect, "names a Java class that can refuse configuration changes; Java classes are not loaded"},
 	{"alter.config.policy.kraft.compatibility.enable", Bool, "false", nil, readOnly, noEffect, "adapts that Java class to KRaft"},

@@ -86,7 +86,7 @@ type Broker struct {
 	newProducerID func(done func(int64, error))
 
 	listeners  []net.Listener
-	advertised []cluster.Endpoint
+	advertised advertisement
 	fetches    *replication.FetchSessions
 	handlers   *api.Handlers
 	quotas     *api.Quotas
@@ -142,9 +142,6 @@ func (b *Broker) ClusterID() string { return b.session.ClusterID() }
 
 // Epoch returns the broker epoch: the czxid of the current registration.
 func (b *Broker) Epoch() cluster.BrokerEpoch { return b.session.Epoch() }
-
-// Endpoints returns the advertised addresses, with the ports that the broker has bound.
-func (b *Broker) Endpoints() []cluster.Endpoint { return b.advertised }
 
 // ZooKeeper says how the broker connects to its ensemble.
 func (b *Broker) ZooKeeper() zkclient.Config { return b.session.ClientConfig() }
@@ -328,7 +325,7 @@ func (b *Broker) register(ctx context.Context) error {
 	if err := b.announceCordon(ctx, true); err != nil { // first, or the broker could get replicas in between
 		return err
 	}
-	err := b.session.Register(ctx, b.advertised, b.senders.BrokerRegistered)
+	err := b.session.Register(ctx, b.Endpoints(), b.senders.BrokerRegistered)
 	if errors.Is(err, registry.ErrNodeExists) {
 		b.fail(err)
 	}
@@ -370,7 +367,7 @@ func (b *Broker) startHandlers() {
 	mode := api.Mode{
 		Store: zkmode.Store{Registry: b.registry}, Tokens: b.tokens, Senders: b.senders, Sizes: b.sizes, Layers: b.dynamic.Layers,
 		Mixed:      zkmode.NewMixedCluster(b.zk),
-		AutoCreate: creator.Create,
+		AutoCreate: creator.Create, Advertises: b.wouldAdvertise,
 		NewTopicID: orphaned.NewTopicID, ImprovePlacement: placer.Improve,
 		ListTopics: (&zkmode.TopicListing{Broker: b.zk, Groups: b.groups}).Begin,
 	}
@@ -482,7 +479,8 @@ func (b *Broker) bind() error {
 	if err != nil {
 		return err
 	}
-	b.advertised = advertised
+	b.advertised.begin(advertised)
+	b.chooseEndpoints()
 	return nil
 }
 

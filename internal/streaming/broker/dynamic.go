@@ -95,6 +95,7 @@ func (b *Broker) readConfig(kind, entity string) error {
 		}
 		b.applyRunning()
 		b.replicas.UpdateTopicConfigs()
+		return b.readvertise()
 	case "topics":
 		b.logger.Info("topic configuration changed", "topic", entity)
 		b.replicas.UpdateTopicConfig(entity)
@@ -135,6 +136,7 @@ func (b *Broker) readConfig(kind, entity string) error {
 		if b.dynamic.TopicDefaults() != before { // most settings, such as a throttle, are none of them
 			b.replicas.UpdateTopicConfigs()
 		}
+		return b.readvertise()
 	}
 	return nil
 }

@@ -66,7 +66,8 @@ func (s *Stepped) Start(ctx context.Context) error {
 func (s *Stepped) openLogs(func(string) bool) error { return nil } // they are open
 
 func (s *Stepped) bind() error {
-	s.broker.advertised, s.carrier = s.config.AdvertisedListeners, s.broker.server.Carrier(s.broker.runner.Do)
+	s.broker.advertised.begin(s.config.AdvertisedListeners)
+	s.carrier = s.broker.server.Carrier(s.broker.runner.Do)
 	s.config.OnBound()
 	return nil
 }

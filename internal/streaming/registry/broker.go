@@ -136,7 +136,7 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 		return cluster.UnknownBrokerEpoch, err
 	}
 	others = slices.DeleteFunc(others, func(other cluster.Broker) bool { return other.ID == broker.ID })
-	if err := checkEndpoints(broker, others); err != nil {
+	if err := CheckEndpoints(broker, others); err != nil {
 		return cluster.UnknownBrokerEpoch, err
 	}
 	mayCreate := registration.WhileAbsent == nil || !slices.ContainsFunc(others, func(other cluster.Broker) bool { return !other.Ours })
@@ -190,6 +190,28 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 			}
 		}
 	}
+}
+
+// SetEndpoints changes the addresses in the registration that this session owns. The broker epoch stays.
+func (r *Registry) SetEndpoints(ctx context.Context, id cluster.BrokerID, endpoints []cluster.Endpoint) error {
+	path := BrokerPath(id)
+	current := r.do(ctx, zkclient.GetData(path, false))
+	if current.Err != nil {
+		return fmt.Errorf("read %s: %w", path, current.Err)
+	}
+	if current.Stat.EphemeralOwner != r.store.Load().Session().ID {
+		return fmt.Errorf("%s belongs to another session", path)
+	}
+	broker, err := DecodeBroker(id, current.Data)
+	if err != nil {
+		return err
+	}
+	broker.Endpoints = endpoints
+	data := EncodeBroker(&broker, r.Runner.Now().UnixMilli())
+	if err := r.do(ctx, zkclient.SetData(path, data, current.Stat.Version)).Err; err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return nil
 }
 
 // ask returns a channel that is closed when the registered broker has answered. It asks again and
@@ -249,13 +271,13 @@ func (r *Registry) pause(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// checkEndpoints refuses an address that another broker advertises, as Kafka does
+// CheckEndpoints refuses an address that another broker advertises, as Kafka does
 // (KafkaServer.checkAdvertised…).
-func checkEndpoints(broker *cluster.Broker, others []cluster.Broker) error {
+func CheckEndpoints(broker *cluster.Broker, others []cluster.Broker) error {
 	for i := range others {
 		for _, theirs := range others[i].Endpoints {
 			for _, ours := range broker.Endpoints {
-				if ours.Host == theirs.Host && ours.Port == theirs.Port {
+				if others[i].ID != broker.ID && ours.Host == theirs.Host && ours.Port == theirs.Port {
 					return fmt.Errorf("configured end points %s:%d in advertised listeners are already registered by broker %d",
 						ours.Host, ours.Port, others[i].ID)
 				}
@@ -265,7 +287,8 @@ func checkEndpoints(broker *cluster.Broker, others []cluster.Broker) error {
 	return nil
 }
 
-// Brokers returns all registered brokers, sorted by id. watch sets the child watch on /brokers/ids.
+// Brokers returns all registered brokers, sorted by id. watch sets the child watch on /brokers/ids,
+// and a data watch on each registration, whose endpoints can change.
 // It leaves out brokers whose registration ends before it is read, and those with an unreadable
 // one, which it logs.
 func (r *Registry) Brokers(ctx context.Context, watch bool) ([]cluster.Broker, error) {
@@ -276,7 +299,7 @@ func (r *Registry) Brokers(ctx context.Context, watch bool) ([]cluster.Broker, e
 	if listing.Err != nil {
 		return nil, fmt.Errorf("list %s: %w", PathBrokerIDs, listing.Err)
 	}
-	return r.readBrokers(ctx, listing.Children, false)
+	return r.readBrokers(ctx, listing.Children, watch)
 }
 
 func (r *Registry) readBrokers(ctx context.Context, names []string, watch bool) ([]cluster.Broker, error) {

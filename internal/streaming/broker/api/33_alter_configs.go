@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,6 +16,7 @@ import (
 	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/wire"
 )
@@ -129,7 +131,8 @@ func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, val
 		}
 		id = h.id
 	}
-	return h.store.AlterBrokerConfig(ctx, id, validateOnly, func(current map[string]string) (map[string]string, error) {
+	var moved []cluster.Endpoint // nil: the broker keeps its addresses
+	err := h.store.AlterBrokerConfig(ctx, id, validateOnly, func(current map[string]string) (map[string]string, error) {
 		next, err := edit(current)
 		if err != nil {
 			return nil, err
@@ -146,7 +149,30 @@ func (h *configHandlers) alterBrokerConfig(ctx context.Context, name string, val
 		if name == "" {
 			return next, nil
 		}
+		if moved = nil; next["advertised.listeners"] != current["advertised.listeners"] {
+			if moved, err = h.advertises(config.BrokerLayers{Static: layers.Static, Dynamic: next}); err != nil {
+				return nil, refuseDynamic(err)
+			}
+		}
 		return h.checkKeystores(layers, next, named)
+	})
+	if err == nil && moved != nil && !validateOnly {
+		h.awaitEndpoints(ctx, moved)
+	}
+	return err
+}
+
+// endpointsWait bounds awaitEndpoints: there may be no controller.
+const endpointsWait = 3 * time.Second
+
+// awaitEndpoints waits until this broker tells clients its new addresses. Tests start their clients as soon as
+// they have the response, and the old addresses often lead nowhere.
+func (h *configHandlers) awaitEndpoints(ctx context.Context, endpoints []cluster.Endpoint) {
+	ctx, cancel := h.runner.WithTimeout(ctx, endpointsWait)
+	defer cancel()
+	_, _ = h.metadata.WaitFor(ctx, func(image *metadata.Image) bool { // the change is stored in any case
+		self, found := image.Broker(h.id)
+		return found && slices.Equal(self.Endpoints, endpoints)
 	})
 }
 

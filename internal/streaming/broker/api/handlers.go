@@ -121,6 +121,7 @@ type (
 	configHandlers struct {
 		*node
 		loggers       *loggers.Levels
+		advertises    func(config.BrokerLayers) ([]cluster.Endpoint, error)
 		outdated      func() bool                   // the metadata
 		authenticator *authentication.Authenticator // nil if all listeners are PLAINTEXT
 	}
@@ -195,7 +196,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		users:   &userHandlers{node: n, active: p.Controller.Active},
 		tokens:  &tokenHandlers{node: n, tokens: p.Tokens},
 		acls:    &aclHandlers{node: n, acls: p.ACLs},
-		configs: &configHandlers{node: n, loggers: p.Loggers, outdated: p.Witness.DiskHangs, authenticator: p.Authenticator},
+		configs: &configHandlers{node: n, loggers: p.Loggers, outdated: p.Witness.DiskHangs, authenticator: p.Authenticator, advertises: p.Advertises},
 		quotas:  &quotaHandlers{node: n},
 		control: &controlHandlers{node: n, replicas: p.Replicas, groups: p.Groups, controller: p.Controller, listTopics: p.ListTopics},
 		topics: &topicAdmin{

@@ -25,6 +25,8 @@ type Mode struct {
 	Sizes   TopicSizes
 	// Layers returns the sources that the broker's settings have now.
 	Layers func() config.BrokerLayers
+	// Advertises returns the broker's addresses with other settings, or why it cannot have them.
+	Advertises func(config.BrokerLayers) ([]cluster.Endpoint, error)
 	// AutoCreate creates topics with the broker's defaults. It calls answer once, with those that cannot be created.
 	// Before, it calls created, unless that is nil, for each topic that this call has written.
 	AutoCreate func(topics []string, created func(topic string), answer func(errs map[string]error))
