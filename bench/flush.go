@@ -30,8 +30,12 @@ type flushOptions struct {
 	names      map[*fleet.Program]string // of those in before
 }
 
+// diskLoad has producers that send batches of 1 MB.
+var diskLoad = streamOptions{batch: 1_000_000, producers: 2, inFlight: 5}
+
 const (
-	flushReplicas = 3
+	diskRecordBytes = 1024
+	flushReplicas   = 3
 	// encodedBytesMax bounds the requests that are encoded beforehand, one for each partition.
 	encodedBytesMax = 64 << 20
 	flushLine       = "%-32s %20s %10s %8s %8s %8s\n"
@@ -278,4 +282,16 @@ func watchAge(address string) func() string {
 		result <- text
 	}()
 	return func() string { stopped.Store(true); return <-result }
+}
+
+// repeatedly makes a step that lasts for at least some time.
+func repeatedly(during time.Duration, do func() (int64, error)) func() (int64, error) {
+	return func() (total int64, err error) {
+		for began := time.Now(); time.Since(began) < during && err == nil; {
+			var moved int64
+			moved, err = do()
+			total += moved
+		}
+		return total, err
+	}
 }

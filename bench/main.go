@@ -23,9 +23,9 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	root := &cobra.Command{Use: "bench", Short: "Measure understudy", SilenceUsage: true}
-	root.AddCommand(failoverCommand(), startCommand(), toolsCommand(), produceCommand(), consumeCommand(), tailCommand(), diskCommand(),
-		flushCommand(), coordinatorCommand(), partitionsCommand(), transactionsCommand(), compactionCommand(), groupsCommand(), takeoverCommand(),
-		hostileCommand(), floorCommand(), attackCommand(), consoleCommand(), tierCommand())
+	root.AddCommand(failoverCommand(), startCommand(), produceCommand(), consumeCommand(), tailCommand(), flushCommand(),
+		coordinatorCommand(), partitionsCommand(), transactionsCommand(), groupsCommand(), floorCommand(), consoleCommand(),
+		tierCommand())
 	if err := root.ExecuteContext(ctx); err != nil {
 		os.Exit(1)
 	}

@@ -13,13 +13,11 @@ func TestAmountsMustBePositive(t *testing.T) {
 		"produce --pace 0": true, "produce --producers 0": false,
 		"consume": true, "consume --size 100,0": false,
 		"tail --during 0.5s": true, "tail --during 0": false,
-		"disk --during 0": true, "disk --volume -1": false,
-		"start": true, "start --count 0": false,
+		"start": true, "start --count -1": false,
 		"coordinator": true, "coordinator --sessions 0": false,
-		"compaction": true, "compaction --repeat 0": false,
 	} {
 		root := &cobra.Command{SilenceUsage: true}
-		root.AddCommand(produceCommand(), consumeCommand(), tailCommand(), diskCommand(), startCommand(), coordinatorCommand(), compactionCommand())
+		root.AddCommand(produceCommand(), consumeCommand(), tailCommand(), startCommand(), coordinatorCommand())
 		for _, cmd := range root.Commands() {
 			cmd.RunE = func(*cobra.Command, []string) error { return nil }
 		}
@@ -28,11 +26,5 @@ func TestAmountsMustBePositive(t *testing.T) {
 		if err := root.Execute(); (err == nil) != valid {
 			t.Errorf("%s: error %v, want valid = %v", line, err, valid)
 		}
-	}
-}
-
-func TestOrdinaryFolderIsNoCgroup(t *testing.T) {
-	if joinCgroup(t.TempDir(), 1) == nil {
-		t.Error("no error, so the measurement would run without a memory limit")
 	}
 }
