@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"understudy/bench/rig"
 	"understudy/internal/checks/foreign"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
@@ -194,16 +195,12 @@ func measureClients(ctx context.Context, r *run, f fault, c cast, short []string
 	if err != nil {
 		return err
 	}
-	t, err := c.stage(ctx, dir, f.rigged)
+	t, err := c.open(ctx, dir, f, zones{})
 	if err != nil {
 		return err
 	}
-	defer t.close()
-	// The load chooses the victims and waits until everything is in sync.
-	err = t.StartLoad(ctx, trial.LoadConfig{
-		Topic: failoverTopic, Partitions: clientsPartitions, Replicas: 3, MinInsync: 2, Every: clientsEvery,
-	})
-	if err != nil {
+	defer t.Close()
+	if err := t.start(ctx, c, clientsPartitions, clientsEvery); err != nil {
 		return err
 	}
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(t.Bootstrap()...), kgo.MetadataMinAge(clientsEvery))
@@ -225,14 +222,7 @@ func measureClients(ctx context.Context, r *run, f fault, c cast, short []string
 			}
 		})
 	}
-	for range c.count {
-		bounded, cancel := context.WithTimeout(ctx, recoveryBound)
-		err = errors.Join(err, clientsRound(bounded, t, f, admin, clients))
-		cancel()
-		if err != nil {
-			break
-		}
-	}
+	_, err = t.rounds(ctx, c.count, func(ctx context.Context) error { return clientsRound(ctx, t, f, admin, clients) })
 	fmt.Printf("  %s\n", c.title)
 	for _, client := range clients {
 		if len(client.gaps) > 0 {
@@ -241,20 +231,11 @@ func measureClients(ctx context.Context, r *run, f fault, c cast, short []string
 				client.name, ms(gap.minimum), ms(gap.median), ms(gap.p99), ms(gap.maximum), ms(summarise(client.returns).maximum))
 		}
 	}
-	finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryBound)
-	defer cancel()
-	account, finishErr := t.Load.Finish(finishing)
-	if !account.Clean() {
-		finishErr = errors.Join(finishErr, fmt.Errorf("the account is not clean: %v", account.Examples))
-	}
-	return errors.Join(err, finishErr)
+	return err
 }
 
 func clientsRound(ctx context.Context, t *testbed, f fault, admin *kadm.Client, clients []*watchedClient) error {
-	if err := t.Load.Settle(ctx); err != nil {
-		return err
-	}
-	node, _, err := t.victim(ctx, f.wanted)
+	victims, node, err := t.victims(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -269,14 +250,8 @@ func clientsRound(ctx context.Context, t *testbed, f fault, admin *kadm.Client, 
 		}
 		client.progress[partition].Begin()
 	}
-	begin, end := func() error { node.Kill(); return nil }, func() error { return node.Start(ctx) }
-	if f.silence != nil {
-		if begin, end, err = f.silence(ctx, t, node); err != nil {
-			return err
-		}
-	}
 	struck := time.Now()
-	if err := begin(); err != nil {
+	if err := t.Play(ctx, rig.On(f.action, victims...)); err != nil {
 		return err
 	}
 	for _, client := range clients {
@@ -287,7 +262,7 @@ func clientsRound(ctx context.Context, t *testbed, f fault, admin *kadm.Client, 
 			client.progress[partition].Begin()
 		}
 	}
-	if err := errors.Join(err, end()); err != nil {
+	if err := errors.Join(err, t.Play(ctx, rig.On(rig.Repair, victims...))); err != nil {
 		return err
 	}
 	return measureReturn(ctx, t, partition, clients)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -23,18 +22,6 @@ const (
 	failoverEvery      = 5 * time.Millisecond // one record to each partition at this pace
 	recoveryBound      = 3 * time.Minute      // a paused Apache broker is missed for 40 s
 )
-
-// fault is one row of the table.
-type fault struct {
-	name    string
-	what    string
-	target  string // of our brokers on our ensemble
-	round   func(context.Context, *testbed) (trial.Outcome, error)
-	wanted  choice  // the victims; nil: --clients does not measure the fault
-	silence silence // in place of round
-	rigged  bool    // it needs a network and disks of package rig
-	zoned   bool    // it needs the brokers of --zones
-}
 
 // cast is a combination of an ensemble and brokers to be measured.
 type cast struct {
@@ -54,35 +41,6 @@ const (
 	oursOnApache   = "ours-on-apache"
 	apacheOnOurs   = "apache-on-ours"
 )
-
-var faults = []fault{
-	{name: "none", what: "nothing at all, for two seconds (the machine's own noise)", round: watchQuietly},
-	{name: "leader", what: "kill -9 of a partition leader", target: "median < 100, p99 < 300", round: killLeader(notController), wanted: notController},
-	{name: "controller", what: "the same, the victim is the controller, too", target: "median < 40", round: killLeader(isController), wanted: isController},
-	{name: "both", what: "kill -9 of a leader and of the coordinator's leader together", target: "< 1000", round: killBothLeaders},
-	{name: "coordinator", what: "kill -9 of the coordinator's leader alone", target: "unnoticed", round: killEnsembleLeader},
-	{name: "pause", what: "SIGSTOP of a leader (one request in flight, timeout 50 ms)", target: "median < 500",
-		wanted: notController, silence: frozen(noMember)},
-	{name: "machine", what: "SIGSTOP of a leader and of a coordinator, as when their machine dies", target: "median < 500",
-		wanted: notController, silence: frozen(followingMember)},
-	{name: "machine-leading", what: "the same, and they are the controller and the coordinators' leader", target: "median < 1000",
-		wanted: isController, silence: frozen(leadingMember)},
-	{name: "power", what: "a leader and a coordinator freeze and lose their network", target: "median < 500", rigged: true,
-		wanted: notController, silence: unplugged(followingMember)},
-	{name: "power-leading", what: "the same, and they are the controller and the coordinators' leader", target: "median < 1000", rigged: true,
-		wanted: isController, silence: unplugged(leadingMember)},
-	{name: "zone", what: "SIGSTOP of one zone of three, with its brokers and its coordinator", target: "p99 < 1000", zoned: true, round: loseZone},
-	{name: "disk", what: "a leader's disk hangs (60000: it never ended)", target: "median < 1500", rigged: true,
-		wanted: notController, silence: hangingDisk(noMember)},
-	{name: "disk-leading", what: "so does that of the coordinators' leader; the broker is the controller", target: "median < 1500", rigged: true,
-		wanted: isController, silence: hangingDisk(leadingMember)},
-	{name: "port", what: "a leader is cut off from brokers and clients; its session lives", target: "median < 1000", rigged: true,
-		wanted: notController, silence: separated(true)},
-	{name: "peers", what: "a leader is cut off from the other brokers only", target: "median < 1000", rigged: true,
-		wanted: notController, silence: separated(false)},
-	{name: "follower", what: "SIGSTOP of a follower", target: "median < 1200", round: pauseFollower},
-	{name: "shutdown", what: "SIGTERM of a leader (controlled shutdown)", target: "p99 < 50", round: shutdownLeader},
-}
 
 func failoverCommand() *cobra.Command {
 	var options failoverOptions
@@ -173,44 +131,13 @@ func (t *testbed) grantedSession() int {
 	return longest
 }
 
-// testbed is a fleet under load.
+// testbed is the rig of one row.
 type testbed struct {
-	*trial.Cluster
-	probe *trial.Probe // nil unless the fault wants one
+	*rig.Rig
 	// sessionTimeout is the timeout in ms that the ensemble granted to the brokers.
 	sessionTimeout int
-	network        *rig.Network // nil unless the fault is rigged
-	disks          []rig.Disk
 	zones          zones
 	zonesLost      int
-}
-
-// rig gives each server a network namespace, and a disk.
-func (t *testbed) rig(ctx context.Context, options *fleet.Options) (err error) {
-	if t.network, err = rig.OpenNetwork(ctx, 3, 3); err != nil {
-		return err
-	}
-	t.network.Place(options)
-	for _, name := range []string{"broker-1", "broker-2", "broker-3", "coordinator-1", "coordinator-2", "coordinator-3"} {
-		disk, err := rig.MountDisk(ctx, filepath.Join(options.Dir, name, "data"))
-		if err != nil {
-			return err
-		}
-		t.disks = append(t.disks, disk)
-	}
-	return nil
-}
-
-func (t *testbed) close() {
-	for _, disk := range t.disks {
-		disk.Remove()
-	}
-	if t.Cluster != nil {
-		t.KillAll()
-	}
-	if t.network != nil {
-		t.network.Close()
-	}
 }
 
 func (o *failoverOptions) run(ctx context.Context, r *run) error {
@@ -229,16 +156,16 @@ func (o *failoverOptions) run(ctx context.Context, r *run) error {
 	fmt.Printf("%-62s %8s %8s %8s %8s %6s   %-26s %s\n", "longest time without an acknowledgement, per round", "min", "median", "p99", "max", "ratio", "target", "detection/election/propagation (medians)")
 	var failed []error
 	for _, f := range faults {
-		if len(o.only) > 0 && !slices.Contains(o.only, f.name) || o.clients && f.wanted == nil {
+		if len(o.only) > 0 && !slices.Contains(o.only, f.name) || o.clients && !f.forClients() {
 			continue
 		}
 		fmt.Println(f.what)
-		if why := rig.Missing(); f.rigged && why != "" {
+		if why := rig.Missing(); f.action.NeedsMachines() && why != "" {
 			fmt.Println("  not measured:", why)
 			continue
 		}
 		var z zones
-		if f.zoned {
+		if f.brokers == aZone {
 			z = o.zones
 			fmt.Printf("  %d brokers in the zones %s; broker.rack is set: %t\n", len(z.layout), z.layout, !z.noRacks)
 		}
@@ -262,99 +189,82 @@ func (o *failoverOptions) run(ctx context.Context, r *run) error {
 	return errors.Join(failed...)
 }
 
-// stage starts a fresh fleet.
-func (c cast) stage(ctx context.Context, dir string, rigged bool) (*testbed, error) {
-	return c.stageIn(ctx, dir, rigged, zones{})
+// open returns a rig that can play a fault.
+func (c cast) open(ctx context.Context, dir string, f fault, z zones) (*testbed, error) {
+	r, err := rig.Open(ctx, rig.Options{Machines: f.action.NeedsMachines(), Bound: recoveryBound, Options: fleet.Options{
+		Dir: dir, Members: 3, Brokers: max(3, len(z.layout)),
+		StartTimeout: recoveryBound, ManualTimes: c.members.IsUnderstudy(),
+		MemberProgram:    func(int) *fleet.Program { return c.members },
+		BrokerProgram:    func(int) *fleet.Program { return c.brokers },
+		BrokerProperties: map[string]string{"inter.broker.protocol.version": "3.9"},
+	}})
+	return &testbed{Rig: r, zones: z}, err
 }
 
-func (c cast) stageIn(ctx context.Context, dir string, rigged bool, z zones) (_ *testbed, err error) {
-	t := &testbed{zones: z}
-	defer func() {
-		if err != nil {
-			t.close()
-		}
-	}()
-	options := fleet.Options{
-		Dir: dir, Brokers: len(z.layout), StartTimeout: recoveryBound, ManualTimes: c.members.IsUnderstudy(),
-		MemberProgram: func(int) *fleet.Program { return c.members }, BrokerProgram: func(int) *fleet.Program { return c.brokers },
-		BrokerProperties: map[string]string{"inter.broker.protocol.version": "3.9"},
-	}
-	if rigged {
-		if err := t.rig(ctx, &options); err != nil {
-			return nil, err
+// start starts the servers and the load.
+func (t *testbed) start(ctx context.Context, c cast, partitions int32, every time.Duration) error {
+	if t.Network != nil && c.serviceAddresses {
+		if err := t.Brokers.Each(t.Network.GiveServiceAddress); err != nil {
+			return err
 		}
 	}
-	if t.Cluster, err = trial.NewCluster(options); err != nil {
-		return nil, err
-	}
-	if err := z.setRacks(t.Brokers); err != nil {
-		return nil, err
-	}
-	if rigged && c.serviceAddresses {
-		if err := t.Brokers.Each(t.network.GiveServiceAddress); err != nil {
-			return nil, err
-		}
-	}
-	if err := t.Start(ctx); err != nil {
-		return nil, err
+	if err := errors.Join(t.zones.setRacks(t.Brokers), t.Start(ctx)); err != nil {
+		return err
 	}
 	t.sessionTimeout = t.grantedSession()
-	return t, nil
+	if err := t.Play(ctx, rig.On(rig.Settle)); err != nil {
+		return err
+	}
+	if t.zones.layout != "" {
+		every *= 20 // many brokers need the processors, and it is the probe that measures
+		if err := t.spreadTopics(ctx); err != nil {
+			return err
+		}
+	}
+	return t.StartLoad(ctx, trial.LoadConfig{
+		Topic: failoverTopic, Partitions: partitions, Replicas: 3, MinInsync: 2, Every: every,
+	})
 }
 
-// measure runs one fault's rounds on a fresh fleet, prints its row and returns its median.
+// rounds plays rounds until one fails, each with the preferred leaders, and then audits the load.
+func (t *testbed) rounds(ctx context.Context, count int, round func(context.Context) error) (_ trial.Account, err error) {
+	for ; count > 0 && err == nil; count-- {
+		bounded, cancel := context.WithTimeout(ctx, recoveryBound)
+		err = t.Play(bounded, rig.Call("elect", t.Load.Settle), rig.Call("round", round), rig.On(rig.Settle))
+		cancel()
+	}
+	audit := t.Audit(ctx)
+	return audit.Records, errors.Join(err, audit.Err())
+}
+
+// measure runs one fault's rounds on a fresh rig, prints its row and returns its median.
 func measure(ctx context.Context, r *run, f fault, c cast, z zones, original time.Duration) (time.Duration, error) {
 	dir, err := r.folder(f.name)
 	if err != nil {
 		return 0, err
 	}
-	t, err := c.stageIn(ctx, dir, f.rigged, z)
+	t, err := c.open(ctx, dir, f, z)
 	if err != nil {
 		return 0, err
 	}
-	defer t.close()
-	every := failoverEvery
-	if f.zoned {
-		every *= 20 // many brokers need the processors, and it is the probe that measures
-		if err := t.spreadTopics(ctx); err != nil {
+	defer t.Close()
+	if err := t.start(ctx, c, failoverPartitions, failoverEvery); err != nil {
+		return 0, err
+	}
+	if f.probed() {
+		if t.Probe, err = trial.StartProbe(ctx, t.Bootstrap(), probeTopic, failoverPartitions); err != nil {
 			return 0, err
 		}
 	}
-	err = t.StartLoad(ctx, trial.LoadConfig{
-		Topic: failoverTopic, Partitions: failoverPartitions, Replicas: 3, MinInsync: 2, Every: every,
-	})
-	if err != nil {
-		return 0, err
-	}
-	if f.silence != nil {
-		f.round = f.silenceLeader
-	}
 	var outcomes []trial.Outcome
-	for range c.count {
-		bounded, cancel := context.WithTimeout(ctx, recoveryBound)
-		err = t.Load.Settle(bounded)
+	account, err := t.rounds(ctx, c.count, func(ctx context.Context) error {
+		outcome, err := t.strike(ctx, f)
 		if err == nil {
-			var outcome trial.Outcome
-			if outcome, err = f.round(bounded, t); err == nil {
-				outcomes = append(outcomes, outcome)
-			}
+			outcomes = append(outcomes, outcome)
 		}
-		cancel()
-		if err != nil {
-			break
-		}
-	}
-	if t.probe != nil {
-		t.probe.Close()
-	}
-	finishing, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryBound)
-	defer cancel()
-	account, finishErr := t.Load.Finish(finishing)
-	median := printRow(c.title, c.target(f, t), original, outcomes, account)
-	if !account.Clean() {
-		finishErr = errors.Join(finishErr, fmt.Errorf("the account is not clean: %v", account.Examples))
-	}
-	return median, errors.Join(err, finishErr)
+		return err
+	})
+	return printRow(c.title, c.target(f, t), original, outcomes, account), err
 }
 
 func printRow(title, target string, original time.Duration, outcomes []trial.Outcome, account trial.Account) (median time.Duration) {
@@ -385,111 +295,4 @@ func printRow(title, target string, original time.Duration, outcomes []trial.Out
 	fmt.Printf("    %d rounds; %d records acknowledged, %d read, %d lost, %d duplicated, %d out of order\n",
 		len(outcomes), account.Acknowledged, account.Read, account.Lost, account.Doubled, account.Reordered)
 	return gap.median
-}
-
-type choice func(broker, controller int32) bool
-
-func notController(broker, controller int32) bool { return broker != controller }
-func isController(broker, controller int32) bool  { return broker == controller }
-func anyBroker(int32, int32) bool                 { return true }
-
-// victim returns a broker that leads some partitions, and these partitions.
-func (t *testbed) victim(ctx context.Context, wanted choice) (*fleet.Node, []int32, error) {
-	controller, err := t.Load.Controller(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, node := range t.Brokers {
-		if !wanted(int32(node.ID), controller) {
-			continue
-		}
-		partitions, err := t.Load.LedBy(ctx, int32(node.ID))
-		if err != nil {
-			return nil, nil, err
-		}
-		if len(partitions) > 0 {
-			return node, partitions, nil
-		}
-	}
-	return nil, nil, fmt.Errorf("no broker fits: the controller is %d", controller)
-}
-
-func killLeader(wanted choice) func(context.Context, *testbed) (trial.Outcome, error) {
-	return func(ctx context.Context, t *testbed) (trial.Outcome, error) {
-		node, partitions, err := t.victim(ctx, wanted)
-		if err != nil {
-			return trial.Outcome{}, err
-		}
-		outcome, err := t.Strike(ctx, "kill -9", node, partitions, trial.Kill(node))
-		if err != nil {
-			return outcome, err
-		}
-		return outcome, node.Start(ctx)
-	}
-}
-
-func killBothLeaders(ctx context.Context, t *testbed) (trial.Outcome, error) {
-	node, partitions, err := t.victim(ctx, anyBroker)
-	if err != nil {
-		return trial.Outcome{}, err
-	}
-	member, err := t.EnsembleLeader()
-	if err != nil {
-		return trial.Outcome{}, err
-	}
-	outcome, err := t.Strike(ctx, "kill -9 of both", node, partitions, trial.Kill(member, node))
-	if err != nil {
-		return outcome, err
-	}
-	return outcome, errors.Join(member.Start(ctx), node.Start(ctx))
-}
-
-// watched is how long a round lasts if clients should not notice its fault. It is enough for a new
-// leader, and for every session to move.
-const watched = 2 * time.Second
-
-func watchQuietly(ctx context.Context, t *testbed) (trial.Outcome, error) {
-	return t.Load.Strike(ctx, "nothing", t.Load.Partitions(), trial.Sudden(func() error {
-		<-time.After(watched)
-		return nil
-	}))
-}
-
-func killEnsembleLeader(ctx context.Context, t *testbed) (trial.Outcome, error) {
-	member, err := t.EnsembleLeader()
-	if err != nil {
-		return trial.Outcome{}, err
-	}
-	outcome, err := t.Load.Strike(ctx, "kill -9 of the coordinator's leader", t.Load.Partitions(), trial.Sudden(func() error {
-		member.Kill()
-		<-time.After(watched)
-		return nil
-	}))
-	if err != nil {
-		return outcome, err
-	}
-	return outcome, member.Start(ctx)
-}
-
-// pauseFollower measures the partitions that the paused broker follows.
-func pauseFollower(ctx context.Context, t *testbed) (trial.Outcome, error) {
-	node, led, err := t.victim(ctx, notController)
-	if err != nil {
-		return trial.Outcome{}, err
-	}
-	followed := slices.DeleteFunc(t.Load.Partitions(), func(partition int32) bool { return slices.Contains(led, partition) })
-	outcome, err := t.Load.Strike(ctx, "SIGSTOP", followed, trial.Pause(node))
-	return outcome, errors.Join(err, node.Process().Resume())
-}
-
-func shutdownLeader(ctx context.Context, t *testbed) (trial.Outcome, error) {
-	node, partitions, err := t.victim(ctx, anyBroker)
-	if err != nil {
-		return trial.Outcome{}, err
-	}
-	outcome, err := t.Load.Strike(ctx, "SIGTERM", partitions, trial.Sudden(func() error { return node.Stop(ctx) }))
-	if err != nil {
-		return outcome, err
-	}
-	return outcome, node.Start(ctx)
 }

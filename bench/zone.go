@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/internal/tools/fleet"
@@ -54,16 +53,6 @@ func (t *testbed) spreadTopics(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	err = fleet.Poll(ctx, clientsEvery, func() error {
-		known, err := kadm.NewClient(client).BrokerMetadata(ctx)
-		if err == nil && len(known.Brokers) < len(t.Brokers) {
-			return fmt.Errorf("only %d brokers are known", len(known.Brokers))
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
 	replicas := make([][]int32, failoverPartitions)
 	for partition := range replicas {
 		for i := range len(zoneNames) {
@@ -75,13 +64,9 @@ func (t *testbed) spreadTopics(ctx context.Context) error {
 	return errors.Join(trial.CreateTopic(ctx, client, failoverTopic, replicas, configs), trial.CreateTopic(ctx, client, probeTopic, replicas, configs))
 }
 
-// loseZone silences the zones in turn. It measures all partitions, because each loses its leader or a follower.
-func loseZone(ctx context.Context, t *testbed) (trial.Outcome, error) {
-	if err := t.startProbe(ctx); err != nil {
-		return trial.Outcome{}, err
-	}
+// nextZone returns the servers of each zone in turn.
+func (t *testbed) nextZone() fleet.Nodes {
 	zone := t.zonesLost % len(zoneNames)
 	t.zonesLost++
-	nodes := append(t.brokersIn(zone), t.Members[zone])
-	return t.probeSilence(ctx, nil, t.Load.Partitions(), nodes.Pause, nodes.Resume)
+	return append(t.brokersIn(zone), t.Members[zone])
 }

@@ -19,19 +19,14 @@ var errClock = errors.New("the source of time.Now is not the one that this progr
 
 // buildHooked builds the program with the tag chaos and a patched package time. The patched Now
 // adds a number of seconds to the wall clock, but not to the monotonic one. So all code sees the
-// jump, libraries included, and production code needs no hook for it. If the error is errClock, the
-// program was built without the patch.
+// jump, libraries included, and production code needs no hook for it.
 func buildHooked(ctx context.Context, scratch string) (binary string, remove func(), err error) {
-	flags := []string{"-tags", "chaos"}
-	overlay, patchErr := patchClock(ctx, scratch)
-	if patchErr == nil {
-		flags = append(flags, "-overlay", overlay)
-	}
-	binary, _, remove, err = fleet.Build(ctx, flags...)
+	overlay, err := patchClock(ctx, scratch)
 	if err != nil {
 		return "", nil, err
 	}
-	return binary, remove, patchErr
+	binary, _, remove, err = fleet.Build(ctx, "-tags", "chaos", "-overlay", overlay)
+	return binary, remove, err
 }
 
 func patchClock(ctx context.Context, scratch string) (overlay string, err error) {

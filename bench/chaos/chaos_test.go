@@ -1,60 +1,72 @@
 package main
 
 import (
-	"strings"
+	"slices"
 	"testing"
 
+	"understudy/bench/rig"
 	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
 )
 
 // TestSomeCells runs a few cells that need no privileges, to test the harness. The whole matrix is
 // go run ./bench/chaos.
 func TestSomeCells(t *testing.T) {
 	longtest.Require(t)
-	cells, err := choose([]string{"kill", "freeze", "flip-log-down"}, []string{"follower", "group-coordinator", "raft-leader"})
-	if err != nil {
-		t.Fatal(err)
+	cells, err := choose(nil, nil)
+	must.NoError(t, err)
+	wanted := []string{"kill/group-coordinator", "freeze/raft-leader", "flip-log-down/follower"}
+	cells = slices.DeleteFunc(cells, func(c cell) bool { return !slices.Contains(wanted, c.String()) })
+	if len(cells) != len(wanted) {
+		t.Fatalf("the matrix has only %v of %v", cells, wanted)
 	}
-	wanted := map[string]bool{"kill/group-coordinator": true, "freeze/raft-leader": true, "flip-log-down/follower": true, "flip-log-down/raft-leader": true}
-	var some []cell
-	for _, c := range cells {
-		if wanted[c.fault.name+"/"+c.role.name] {
-			some = append(some, c)
-		}
-	}
-	m := &matrix{seed: longtest.Seed(t), keep: t.TempDir()}
-	if _, err := m.run(t.Context(), some); err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range m.results {
-		if len(r.violations) > 0 || r.fault.senseless(r.role) == "" && (r.account.Acknowledged == 0 || r.commits == 0 || r.writes == 0) {
-			t.Errorf("seed %d: %s %v", m.seed, r.line(), r.violations)
-		}
-	}
-	page := m.document()
-	for _, text := range []string{"| `kill`: kill -9", "coordinators have no partition logs"} {
-		if !strings.Contains(page, text) {
-			t.Errorf("the page does not have %q:\n%s", text, page)
-		}
-	}
+	m := &matrix{seed: longtest.Seed(t)}
+	must.NoError(t, m.run(t.Context(), cells))
 }
 
-func TestChoose(t *testing.T) {
+func TestAWeekRunsEachCellOnce(t *testing.T) {
 	all, err := choose(nil, nil)
-	if err != nil || len(all) != len(faults)*len(roles) {
-		t.Errorf("%d cells of %d rows and %d columns: %v", len(all), len(faults), len(roles), err)
-	}
-	names := map[string]bool{}
-	for _, f := range faults {
-		if names[f.name] || f.expected == "" || f.strike == nil {
-			t.Errorf("row %q is there twice, or not whole", f.name)
+	must.NoError(t, err)
+	runs := map[string]int{}
+	for day := 1; day <= week; day++ {
+		for _, c := range ofDay(all, day) {
+			runs[c.String()]++
 		}
-		names[f.name] = true
-		if f.scope != both && f.whyScope == "" {
-			t.Errorf("row %q does not say why some cells make no sense", f.name)
+	}
+	for _, c := range all {
+		if runs[c.String()] != 1 {
+			t.Errorf("%v runs %d times", c, runs[c.String()])
+		}
+		if c.fault.action == "" && c.fault.strike == nil {
+			t.Errorf("%v has no fault", c)
 		}
 	}
 	if _, err := choose([]string{"kill", "nonsense"}, nil); err == nil {
 		t.Error("an unknown row was accepted")
+	}
+}
+
+func TestOnlyTheLossOfEveryCopyIsExcused(t *testing.T) {
+	found := []string{"a finding"}
+	for _, c := range []struct {
+		fault, role string
+		audit       rig.Audit
+		passes      bool
+	}{
+		{"kill", "all", rig.Audit{}, true},
+		{"kill", "all", rig.Audit{LostRecords: found}, false},
+		{"kill", "all", rig.Audit{Exits: found}, false},
+		{"fsync-fails", "all", rig.Audit{Exits: found}, true},
+		{"cut-log", "all", rig.Audit{LostRecords: found}, true},
+		{"cut-log", "all", rig.Audit{LostZnodes: found}, false},
+		{"cut-log", "all", rig.Audit{Damage: found}, false},
+		{"cut-log", "leader", rig.Audit{LostRecords: found}, false},
+	} {
+		cells, err := choose([]string{c.fault}, []string{c.role})
+		must.NoError(t, err)
+		c.audit.Records.Acknowledged, c.audit.Commits, c.audit.Znodes = 1, 1, 1
+		if err := (&stage{cell: cells[0]}).judge(&c.audit); (err == nil) != c.passes {
+			t.Errorf("%v with %+v: the verdict is %v", cells[0], c.audit, err)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"understudy/bench/rig"
 	"understudy/internal/tools/fleet"
 )
 
@@ -28,7 +29,6 @@ type damage struct {
 type fileKind struct {
 	name, title string
 	scope       kind
-	whyScope    string
 	// match selects files by their path below the data directory. partition is the directory of the
 	// partition that is damaged.
 	match func(path, partition string) bool
@@ -45,17 +45,17 @@ const (
 )
 
 var fileKinds = []fileKind{
-	{"log", "log segment", broker, "coordinators have no partition logs", func(path, partition string) bool {
+	{"log", "log segment", broker, func(path, partition string) bool {
 		return filepath.Dir(path) == partition && strings.HasSuffix(path, ".log")
 	}, cold},
-	{"index", "index", broker, "coordinators have no indexes", func(path, partition string) bool {
+	{"index", "index", broker, func(path, partition string) bool {
 		return filepath.Dir(path) == partition && (strings.HasSuffix(path, ".index") || strings.HasSuffix(path, ".timeindex"))
 	}, anyAge},
-	{"checkpoint", "checkpoint", broker, "coordinators have no checkpoints", func(path, partition string) bool {
+	{"checkpoint", "checkpoint", broker, func(path, partition string) bool {
 		return strings.HasSuffix(path, "-checkpoint") && (filepath.Dir(path) == partition || filepath.Dir(path) == ".")
 	}, anyAge},
-	{"wal", "write-ahead log", member, "brokers have no write-ahead log", func(path, _ string) bool { return strings.HasSuffix(path, ".wal") }, anyAge},
-	{"snapshot", "snapshot", both, "", func(path, partition string) bool {
+	{"wal", "write-ahead log", member, func(path, _ string) bool { return strings.HasSuffix(path, ".wal") }, anyAge},
+	{"snapshot", "snapshot", both, func(path, partition string) bool {
 		return strings.HasSuffix(path, ".snapshot") && (filepath.Dir(path) == partition || filepath.Base(filepath.Dir(path)) == "snapshot")
 	}, newest},
 }
@@ -174,7 +174,7 @@ func lead(ctx context.Context, s *stage) error {
 }
 
 func (s *stage) takeLead(ctx context.Context) {
-	if len(s.victims) > 1 || isMember(s.victims[0]) {
+	if len(s.victims) > 1 || rig.ServerOf(s.victims[0]).Member {
 		return
 	}
 	bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -257,14 +257,16 @@ func damageFaults() (rows []*fault) {
 		case "snapshot":
 			warmUp = 3 * time.Second
 		}
-		row := func(name, title string, strike func(context.Context, *stage) error) *fault {
+		row := func(name, title string) *fault {
 			rows = append(rows, &fault{
-				name: name, title: title, scope: k.scope, whyScope: k.whyScope, members: members,
-				hold: damageHold, strike: strike, repair: start, after: lead, mayRefuse: true, damages: &k, warmUp: warmUp, expected: damageExpected(k),
+				name: name, title: title, scope: k.scope, members: members, warmUp: warmUp,
+				prepare: func(ctx context.Context, s *stage) error { return s.awaitFiles(ctx, k) },
+				action:  rig.Kill, hold: damageHold, after: lead, mayRefuse: true,
 			})
 			return rows[len(rows)-1]
 		}
-		row("flip-"+k.name, "bit flip in the "+k.title+" of a running server, then kill -9 and restart", func(ctx context.Context, s *stage) error {
+		running := row("flip-"+k.name, "bit flip in the "+k.title+" of a running server, then kill -9")
+		running.before = func(ctx context.Context, s *stage) error {
 			if err := s.harm(k, flip); err != nil {
 				return err
 			}
@@ -273,14 +275,12 @@ func damageFaults() (rows []*fault) {
 				s.awaitFound(ctx)
 			}
 			s.readDamaged(ctx)
-			return errors.Join(fleet.Sleep(ctx, damageHold), kill(ctx, s))
-		})
-		row("flip-"+k.name+"-down", "bit flip in the "+k.title+" of a killed server", func(ctx context.Context, s *stage) error {
-			return errors.Join(kill(ctx, s), s.harm(k, flip))
-		})
-		cut := row("cut-"+k.name, "truncation of the "+k.title+" of a killed server", func(ctx context.Context, s *stage) error {
-			return errors.Join(kill(ctx, s), s.harm(k, truncate))
-		})
+			return fleet.Sleep(ctx, damageHold)
+		}
+		down := row("flip-"+k.name+"-down", "bit flip in the "+k.title+" of a killed server")
+		down.strike = func(_ context.Context, s *stage) error { return s.harm(k, flip) }
+		cut := row("cut-"+k.name, "truncation of the "+k.title+" of a killed server")
+		cut.strike = func(_ context.Context, s *stage) error { return s.harm(k, truncate) }
 		switch k.name {
 		case "log":
 			cut.losesRecords = "Every replica was truncated, so no copy is left of the records after the last cut"
@@ -298,22 +298,6 @@ const (
 	checkpointed = 6 * time.Second
 )
 
-func damageExpected(k fileKind) string {
-	switch k.name {
-	case "log":
-		return "The checksum of the batch shows it when the batch is read or the log is recovered. The broker logs file and offset and copies the batch from another replica. No reader gets wrong bytes."
-	case "index":
-		return "Indexes are derived from the log. A wrong entry costs time, or the broker finds it and rebuilds the index. No reader gets wrong bytes."
-	case "checkpoint":
-		return "Checkpoints are derived, too, and Kafka's format has no checksum. The broker rebuilds an unreadable one, or refuses it by name. A readable one with wrong values must not lose or change a record."
-	case "wal":
-		return "A checksum shows it at the start, and the member logs file and offset. One member copies the state of the others; if all are damaged, they refuse to start. " +
-			"A truncated log looks like one with a torn end: one member copies the rest from the others; if all are truncated, entries that no majority has are lost."
-	default:
-		return "Coordinators: as the write-ahead log. Brokers, whose snapshots hold the state of producers, use an older one or rebuild the state from the log, and still recognise a producer's retries."
-	}
-}
-
 // reason is the message of a server that refused to start.
 func (s *stage) reason(node *fleet.Node) string {
 	for _, d := range s.damaged {
@@ -330,21 +314,15 @@ const removeIt = "remove it to start without it"
 // remedy does what an operator does with a server that refuses to start because of damaged files,
 // while the others work. It follows the message: it removes the file, or gives the server an empty
 // directory, which the others fill.
-func (s *stage) remedy(ctx context.Context, node *fleet.Node) error {
-	if strings.Contains(s.reason(node), removeIt) {
-		for _, d := range s.damaged {
-			if d.node == node {
-				if err := os.Remove(d.path); err != nil {
-					return err
-				}
-			}
+func (s *stage) remedy(node *fleet.Node) error {
+	for _, d := range s.damaged {
+		if d.node == node && strings.Contains(s.reason(node), removeIt) {
+			s.note("%s: the damaged file was removed, as it asks", node.Name)
+			return os.Remove(d.path)
 		}
-		return node.Start(ctx)
 	}
-	if err := emptyDisk(node); err != nil {
-		return err
-	}
-	return node.Start(ctx)
+	s.note("%s was given an empty directory", node.Name)
+	return emptyDisk(node)
 }
 
 // emptyDisk removes everything from a server's data directory that an operator would not write into

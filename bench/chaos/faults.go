@@ -2,106 +2,59 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"understudy/bench/rig"
-	"understudy/internal/tools/fleet"
 )
 
-// fault is a row of the table.
+// fault is a row of the matrix. stage.schedule turns it into steps of the rig.
 type fault struct {
 	name, title string
-	expected    string // for the legend
-	scope       kind   // the servers that it can strike; both: any
-	whyScope    string // why the fault makes no sense for the roles of the other half
-	notAlone    string // why it makes no sense for one server; "" if it does
-	notTogether string // why it makes no sense for all servers together; "" if it does
-	needs       need
-	warmUp      time.Duration // before the strike, if longer than the constant warmUp
-	hold        time.Duration // between strike and repair
-	lasts       bool          // the hold begins only when all clients get answers again
-	slowLinks   bool          // the prober gives up before any answer comes, so the ordinary producer is measured
-	// brokers and members are added to the servers' configuration.
-	brokers, members map[string]string
-	// before runs when the cluster has been under load for a while. The matrix waits until it has
-	// settled again.
-	before         func(context.Context, *stage) error
-	strike, repair func(context.Context, *stage) error
-	// after runs when the cluster has settled. The matrix then waits until it has settled again.
-	after func(context.Context, *stage) error
+	scope       kind // the servers that it can strike
+	// A fault of all servers can leave none to continue, and some faults concern all by their nature.
+	onlyAlone, onlyTogether bool
+	wholeMachine            bool // it strikes the broker and the coordinator with the victim's id
+	needs                   need
+	brokers, members        map[string]string // are added to the servers' configuration
+	warmUp                  time.Duration     // before the fault, if longer than the constant warmUp
+
+	// The parts of the schedule, in their order. Each may be missing.
+	prepare part // before the victims are chosen
+	before  part
+	action  rig.Action
+	strike  part
+	lasts   bool // the hold begins only when all clients get answers again
+	hold    time.Duration
+	repair  part // then the rig heals and starts the victims, and the cluster settles
+	after   part
+
 	// losesRecords and losesZnodes say why acknowledged data may be lost when all servers are
 	// struck together: records and committed offsets, or znodes.
 	losesRecords, losesZnodes string
 	mayEnd                    bool // servers may exit by themselves, and are then started again
 	mayRefuse                 bool // servers may refuse to start; the matrix then does what they ask for
-	// damages is the kind of file that the fault damages, or nil.
-	damages *fileKind
 }
 
-// need is a requirement of a fault, in addition to processes and signals.
+// part is a step that the rig has no action for.
+type part func(context.Context, *stage) error
+
+// need is a requirement of a fault, in addition to those of its action.
 type need int
 
 const (
-	namespaces   need = 1 << iota // root, ip and tc
-	smallDisk                     // root, to mount a file system of its own
-	ownDisk                       // the same, for one that can hang
-	hook                          // the program built with the tag chaos
-	unsyncedHook                  // the same, but data that is not synced does not reach the files
-	clockHook                     // the same, with a clock that can be put forward and back
+	machines need = iota + 1 // of the rig
+	hook                     // the program built with the tag chaos, and a clock that can jump
 )
 
-// senseless returns why a cell makes no sense, "" if it does.
-func (f *fault) senseless(r *role) string {
-	switch {
-	case r.kind == both:
-		return f.notTogether
-	case f.scope != both && r.kind != f.scope:
-		return f.whyScope
+func (f *fault) needsMachines() bool { return f.needs == machines || f.action.NeedsMachines() }
+
+// strikes reports whether the fault makes sense for a role.
+func (f *fault) strikes(r *role) bool {
+	if r.kind == both {
+		return !f.onlyAlone
 	}
-	return f.notAlone
-}
-
-func kill(_ context.Context, s *stage) error {
-	s.victims.Kill()
-	return nil
-}
-
-// start starts the victims. If a victim refuses to start, that is a result, not an error of the
-// matrix.
-func start(ctx context.Context, s *stage) error {
-	return s.victims.Each(func(node *fleet.Node) error {
-		if err := node.Start(ctx); err != nil {
-			return &refusal{node, err}
-		}
-		return nil
-	})
-}
-
-// refusal is a server that does not start.
-type refusal struct {
-	node *fleet.Node
-	err  error
-}
-
-func (r *refusal) Error() string { return fmt.Sprintf("%s refuses to start: %v", r.node.Name, r.err) }
-
-func (r *refusal) Unwrap() error { return r.err }
-
-func pause(_ context.Context, s *stage) error  { return s.victims.Pause() }
-func resume(_ context.Context, s *stage) error { return s.victims.Resume() }
-
-func cut(which rig.Direction) func(context.Context, *stage) error {
-	return func(ctx context.Context, s *stage) error {
-		return s.victims.Each(func(node *fleet.Node) error { return s.network.Cut(ctx, node, which) })
-	}
-}
-
-func restore(which rig.Direction) func(context.Context, *stage) error {
-	return func(ctx context.Context, s *stage) error {
-		return s.victims.Each(func(node *fleet.Node) error { return s.network.Restore(ctx, node, which) })
-	}
+	return !f.onlyTogether && (f.scope == both || f.scope == r.kind)
 }
 
 const (
@@ -109,24 +62,34 @@ const (
 	// cutHold is longer than the session timeout of 3 s that brokers ask for, so that the victim
 	// is replaced before it returns.
 	cutHold = 4500 * time.Millisecond
+	// silentHold begins when the others have continued. It is longer than a session.
+	silentHold = 8 * time.Second
 )
 
-var faults = slices.Concat(processFaults, networkFaults, silences, strains, clockFaults, diskFaults, damageFaults(), accidents)
+// flushEach makes a broker sync each record before it acknowledges it.
+var flushEach = map[string]string{"log.flush.interval.messages": "1"}
 
-var processFaults = []*fault{
+var faults = slices.Concat(machineFaults, strains, hookedFaults, damageFaults(), accidents)
+
+// machineFaults are actions of the rig.
+var machineFaults = []*fault{
+	{name: "kill", title: "kill -9", action: rig.Kill, hold: killHold},
+	{name: "cut-out", title: "the victim receives but cannot send", action: rig.CutOut, hold: cutHold},
+	{name: "cut-in", title: "the victim sends but cannot receive", action: rig.CutIn, hold: cutHold},
+	{name: "disk-full", title: "a disk is full", action: rig.Fill, hold: 3 * time.Second, mayEnd: true},
 	{
-		name: "kill", title: "kill -9, restart after 1.5 s", scope: both, hold: killHold, strike: kill, repair: start,
-		expected: "Closed sockets show it, and the server is replaced at once.",
+		name: "power-flushed", title: "power loss, with log.flush.interval.messages=1",
+		brokers: flushEach, action: rig.PowerOff, hold: killHold,
 	},
+	lasting(fault{name: "plug", title: "a machine loses power", action: rig.PowerOff, wholeMachine: true}),
+	lasting(fault{name: "freeze", title: "a server is frozen", action: rig.Freeze}),
+	lasting(fault{name: "disk-hangs", title: "a disk hangs", action: rig.Hang}),
+	lasting(fault{name: "port", title: "cut off from brokers and clients", scope: broker, action: rig.CutPort}),
+	lasting(fault{name: "peers", title: "cut off from the other brokers", scope: broker, action: rig.CutPeers}),
 }
 
-var networkFaults = []*fault{
-	{
-		name: "cut-out", title: "one-way cut for 4.5 s: the victim receives but cannot send", scope: both, needs: namespaces, hold: cutHold, strike: cut(rig.Outbound), repair: restore(rig.Outbound),
-		expected: "Requests reach the victim, but its responses are lost. A repeated request must not be executed twice.",
-	},
-	{
-		name: "cut-in", title: "one-way cut for 4.5 s: the victim sends but cannot receive", scope: both, needs: namespaces, hold: cutHold, strike: cut(rig.Inbound), repair: restore(rig.Inbound),
-		expected: "The victim must not keep its role only because others receive its messages.",
-	},
+// lasting returns a fault that does not heal before every client works again.
+func lasting(f fault) *fault {
+	f.onlyAlone, f.lasts, f.hold = true, true, silentHold
+	return &f
 }

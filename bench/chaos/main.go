@@ -1,8 +1,9 @@
 // Command chaos is the fault matrix. It strikes real servers of a cluster under load with faults,
 // each in every role that a server can have, and reports what the clients noticed:
 //
-//	go run ./bench/chaos                                    everything; writes docs/internals/reliability.md
-//	go run ./bench/chaos -faults kill,clone -roles leader   some cells; writes nothing
+//	go run ./bench/chaos                                    everything
+//	go run ./bench/chaos -day 3                             a seventh of it
+//	go run ./bench/chaos -faults kill,clone -roles leader   some cells
 //	go run ./bench/chaos -faults flood -hold 10m            lets a fault last longer
 //	go run ./bench/chaos -cells                             lists the cells
 //
@@ -49,36 +50,26 @@ func run(ctx context.Context) error {
 	seed := flag.Uint64("seed", uint64(time.Now().UnixNano()), "decides which file is damaged and where; the timing still differs")
 	list := flag.Bool("cells", false, "list the cells and run nothing")
 	keep := flag.String("dir", "", "keep configuration, data and logs here")
-	doc := flag.String("doc", "", "write the table into this file; a run of everything writes docs/internals/reliability.md without it")
+	day := flag.Int("day", 0, "run only the seventh of the cells that belongs to a day of the week, 1 to 7")
 	hold := flag.Duration("hold", 0, "how long each fault lasts, in place of its usual time")
 	flag.Parse()
 	cells, err := choose(split(*only), split(*onlyRoles))
 	if err != nil {
 		return err
 	}
+	if *day < 0 || *day > week {
+		return errors.New("-day must be from 1 to 7")
+	} else if *day > 0 {
+		cells = ofDay(cells, *day)
+	}
 	if *list {
 		for _, c := range cells {
-			fmt.Printf("%-24s %-18s %s\n", c.fault.name, c.role.name, c.fault.senseless(c.role))
+			fmt.Printf("%-24s %-18s %s\n", c.fault.name, c.role.name, c.fault.title)
 		}
 		return nil
 	}
-	if *doc == "" && *only == "" && *onlyRoles == "" {
-		*doc = "docs/internals/reliability.md"
-	}
 	m := &matrix{seed: *seed, keep: *keep, hold: *hold}
-	failed, err := m.run(ctx, cells)
-	if err != nil {
-		return err
-	}
-	if *doc != "" {
-		if err := os.WriteFile(*doc, []byte(m.document()), 0o644); err != nil {
-			return err
-		}
-	}
-	if failed > 0 {
-		return fmt.Errorf("%d of %d cells have a violation", failed, len(cells))
-	}
-	return nil
+	return m.run(ctx, cells)
 }
 
 func split(names string) []string {
@@ -94,11 +85,26 @@ type cell struct {
 	role  *role
 }
 
-// choose returns the cells of the named rows and columns, in the table's order.
+func (c cell) String() string { return c.fault.name + "/" + c.role.name }
+
+const week = 7
+
+// ofDay returns every seventh cell, so that the days 1 to 7 have each cell once.
+func ofDay(cells []cell, day int) (some []cell) {
+	for i := day - 1; i < len(cells); i += week {
+		some = append(some, cells[i])
+	}
+	return some
+}
+
+// choose returns the cells of the named rows and columns, in the order of the matrix.
 func choose(faultNames, roleNames []string) ([]cell, error) {
 	var cells []cell
 	for _, f := range faults {
 		for _, r := range roles {
+			if !f.strikes(r) {
+				continue
+			}
 			if (faultNames == nil || slices.Contains(faultNames, f.name)) && (roleNames == nil || slices.Contains(roleNames, r.name)) {
 				cells = append(cells, cell{f, r})
 			}
@@ -107,7 +113,7 @@ func choose(faultNames, roleNames []string) ([]cell, error) {
 	var unknown []error
 	for _, name := range slices.Concat(faultNames, roleNames) {
 		if !slices.ContainsFunc(cells, func(c cell) bool { return c.fault.name == name || c.role.name == name }) {
-			unknown = append(unknown, fmt.Errorf("there is no fault or role %q; -cells lists them", name))
+			unknown = append(unknown, fmt.Errorf("no chosen cell has the fault or role %q; -cells lists them", name))
 		}
 	}
 	return cells, errors.Join(unknown...)

@@ -8,10 +8,10 @@ import (
 	"understudy/internal/tools/fleet"
 )
 
-// role is a column of the table: the role of the victim when the fault strikes.
+// role is a column of the matrix: the role of the victim when the fault strikes.
 type role struct {
-	name, title string
-	kind        kind
+	name string
+	kind kind
 	// find returns the servers that have the role now and how that was seen.
 	find func(context.Context, *stage) ([]*fleet.Node, string, error)
 }
@@ -20,19 +20,19 @@ type role struct {
 type kind int
 
 const (
-	broker kind = iota
+	both kind = iota // as a role: all servers together that the fault can strike
+	broker
 	member
-	both // all servers together that the fault can strike
 )
 
 var roles = []*role{
-	{"leader", "partition leader", broker, findLeader},
-	{"follower", "follower", broker, findFollower},
-	{"controller", "controller", broker, findController},
-	{"raft-leader", "raft leader", member, findRaft("leader")},
-	{"raft-follower", "raft follower", member, findRaft("follower")},
-	{"group-coordinator", "group coordinator", broker, findGroupCoordinator},
-	{"all", "all at once", both, nil}, // the fault's scope decides which
+	{"leader", broker, findLeader},
+	{"follower", broker, findFollower},
+	{"controller", broker, findController},
+	{"raft-leader", member, findRaft("leader")},
+	{"raft-follower", member, findRaft("follower")},
+	{"group-coordinator", broker, findGroupCoordinator},
+	{"all", both, nil}, // the fault's scope decides which
 }
 
 // stage.cast gives the roles to different brokers, but they can move. So each function asks the
@@ -77,7 +77,7 @@ func findController(ctx context.Context, s *stage) ([]*fleet.Node, string, error
 }
 
 func findGroupCoordinator(ctx context.Context, s *stage) ([]*fleet.Node, string, error) {
-	id, err := s.GroupCoordinator(ctx, s.commits.Group)
+	id, err := s.GroupCoordinator(ctx, s.Commits.Group)
 	if err != nil {
 		return nil, "", err
 	}

@@ -13,7 +13,6 @@ import (
 
 const (
 	strainHold = 30 * time.Second
-	everywhere = "it concerns all servers"
 	busyLoops  = 30
 	floodTopic = "flood"
 )
@@ -21,27 +20,24 @@ const (
 // strains are kinds of load. The witnesses must not mistake them for failures.
 var strains = []*fault{
 	{
-		name: "flood", title: "a producer writes at full speed", scope: both, notAlone: everywhere, hold: strainHold,
+		name: "flood", title: "a producer writes at full speed", onlyTogether: true, hold: strainHold,
 		brokers: map[string]string{"log.retention.check.interval.ms": "1000", "log.initial.task.delay.ms": "0"},
-		before:  createFloodTopic, strike: strain(flood), repair: endStrain(0),
-		expected: "No leader moves.",
+		prepare: createFloodTopic, strike: strain(flood), repair: endStrain(0),
 	},
 	{
-		name: "distance", title: "links with 50 ms of delay and 1 % loss", scope: both, notAlone: everywhere, needs: namespaces, hold: strainHold,
+		name: "distance", title: "links with 50 ms of delay and 1 % loss", onlyTogether: true, needs: machines, hold: strainHold,
 		strike: strain(func(ctx context.Context, s *stage) (func(), error) {
-			return s.network.Distance(ctx, s.Nodes(), 50*time.Millisecond, 0.01)
+			return s.Network.Distance(ctx, s.Nodes(), 50*time.Millisecond, 0.01)
 		}),
-		repair: endStrain(0), slowLinks: true,
-		expected: "No leader moves.",
+		repair: endStrain(0),
 	},
 	{
-		name: "busy", title: "30 busy loops next to the servers", scope: both, notAlone: everywhere, hold: strainHold,
+		name: "busy", title: "30 busy loops next to the servers", onlyTogether: true, hold: strainHold,
 		strike: strain(spin), repair: endStrain(6),
-		expected: "A false alarm loses nothing, and starts no storm: no partition gets more than 6 new leader epochs.",
 	},
 }
 
-func strain(begin func(context.Context, *stage) (end func(), err error)) func(context.Context, *stage) error {
+func strain(begin func(context.Context, *stage) (end func(), err error)) part {
 	return func(ctx context.Context, s *stage) (err error) {
 		if s.epochs, err = s.leaderEpochs(ctx); err != nil {
 			return err
@@ -52,7 +48,7 @@ func strain(begin func(context.Context, *stage) (end func(), err error)) func(co
 }
 
 // endStrain fails if the leader epoch of a partition has risen by more than the limit.
-func endStrain(limit int32) func(context.Context, *stage) error {
+func endStrain(limit int32) part {
 	return func(ctx context.Context, s *stage) error {
 		s.endStrain()
 		s.endStrain = nil

@@ -104,10 +104,10 @@ func (j job) play(ctx context.Context) (_ *outcome, err error) {
 	if j.Program == "" {
 		program = foreign.ApacheFrom(j.Kafka, j.ZooKeeper, filepath.Join(j.Kafka, "log4j.properties"))
 	}
-	if p.machines, err = newMachines(ctx, p.schedule.options(memory), *program); err != nil {
+	if p.Rig, err = rig.Open(ctx, p.options(memory, *program)); err != nil {
 		return nil, err
 	}
-	defer p.thaw()
+	defer p.Close()
 	for _, node := range p.Nodes() {
 		kept := filepath.Join(j.Dir, filepath.Base(node.Dir())+".log")
 		if err := errors.Join(os.WriteFile(kept, nil, 0o644), os.Symlink(kept, node.LogFile())); err != nil {

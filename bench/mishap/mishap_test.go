@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"understudy/bench/rig"
 )
 
 func TestSchedulesRepeatAndCanBePlayed(t *testing.T) {
@@ -15,27 +17,27 @@ func TestSchedulesRepeatAndCanBePlayed(t *testing.T) {
 		if again, err := find(s.name); err != nil || again.String() != s.String() {
 			t.Fatalf("%s is %v, and then %v: %v", s.name, s, again, err)
 		}
-		var down, silent []server
+		var down, silent []rig.Server
 		for _, each := range s.steps {
-			running := without(each.servers, down...)
-			valid := len(each.servers) > 0 && len(without(each.servers, s.servers()...)) == 0
-			switch each.action {
-			case settle:
+			running := without(each.Servers, down...)
+			valid := len(each.Servers) > 0 && len(without(each.Servers, s.servers()...)) == 0
+			switch each.Action {
+			case rig.Settle:
 				valid = s.survives(down...) && len(without(silent, down...)) == 0
-			case start:
+			case rig.Start:
 				valid = valid && len(running) == 0
-			case stop, kill, powerOff:
-				valid = valid && len(running) == len(each.servers)
-			case heal:
-				valid, silent = slices.Equal(silent, each.servers), nil
+			case rig.Stop, rig.Kill, rig.PowerOff:
+				valid = valid && len(running) == len(each.Servers)
+			case rig.Heal:
+				valid, silent = slices.Equal(silent, each.Servers), nil
 			}
-			if each.action == powerOff || slices.Contains(glitches, each.action) {
-				valid, silent = valid && silent == nil, each.servers
+			if each.Action == rig.PowerOff || slices.Contains(glitches, each.Action) {
+				valid, silent = valid && silent == nil, each.Servers
 			}
 			if !valid {
 				t.Fatalf("%s: %q is impossible in %v", s.name, each, s)
 			}
-			down = each.downAfter(down)
+			down = downAfter(each, down)
 		}
 	}
 }
@@ -43,13 +45,13 @@ func TestSchedulesRepeatAndCanBePlayed(t *testing.T) {
 func TestNecessaryPause(t *testing.T) {
 	for _, c := range []struct {
 		seconds float64
-		steps   []step
+		steps   []rig.Step
 	}{
-		{0, []step{do(kill, 4000, b1), do(start, 0, b1)}},
-		{0, []step{do(kill, 4000, z1), do(start, 0, z1)}},
-		{4, []step{do(kill, 4000, b1, z1), do(start, 0, b1, z1)}},
-		{5, []step{do(stop, 1000, b1), do(stop, 2000, b2), do(start, 3000, b1), do(start, 0, b2)}},
-		{6, []step{do(cut, 3000, b1), do(heal, 0, b1), do(settle, 0), do(freeze, 5000, b2), do(heal, 0, b2)}},
+		{0, []rig.Step{do(rig.Kill, 4000, b1), do(rig.Start, 0, b1)}},
+		{0, []rig.Step{do(rig.Kill, 4000, z1), do(rig.Start, 0, z1)}},
+		{4, []rig.Step{do(rig.Kill, 4000, b1, z1), do(rig.Start, 0, b1, z1)}},
+		{5, []rig.Step{do(rig.Stop, 1000, b1), do(rig.Stop, 2000, b2), do(rig.Start, 3000, b1), do(rig.Start, 0, b2)}},
+		{6, []rig.Step{do(rig.Cut, 3000, b1), do(rig.Heal, 0, b1), do(rig.Settle, 0), do(rig.Freeze, 5000, b2), do(rig.Heal, 0, b2)}},
 	} {
 		s := &schedule{brokers: 3, members: 1, replicas: 3, minInsync: 2, steps: c.steps}
 		if got := s.necessaryPause(); got.Seconds() != c.seconds {
@@ -58,13 +60,63 @@ func TestNecessaryPause(t *testing.T) {
 	}
 }
 
-func TestAccount(t *testing.T) {
-	records := slices.Repeat([]fate{{answered: true, acknowledged: true}}, 10)
-	records[7], records[9] = fate{answered: true}, fate{}
-	got := account(records, [][]int{{0, 4, 2, 4, 6, 8}, {1}}, []byte("x"+valueOf(3)+valueOf(7)))
-	want := []tally{{Acknowledged: 5, Doubled: 1, Reordered: 1}, {Acknowledged: 3, Refused: 1, Lost: 2, KeptAside: 1}}
-	if !slices.Equal(got, want) {
-		t.Errorf("got %+v, want %+v", got, want)
+func atSecond(seconds float64) time.Time { return time.UnixMilli(int64(seconds * 1000)) }
+
+func TestTally(t *testing.T) {
+	l := newLoad("topic", 2)
+	for second := range 5 {
+		l.sendRound(atSecond(float64(second)), func(_ int32, value string) {
+			if value != valueOf(1, 4) {
+				l.answered(value, value != valueOf(1, 3))
+			}
+		})
+	}
+	for partition, c := range []struct {
+		stored []int
+		want   tally
+	}{
+		{[]int{0, 2, 1, 2, 3, 4}, tally{Acknowledged: 5, Doubled: 1, Reordered: 1}},
+		{[]int{0, 9}, tally{Acknowledged: 3, Refused: 1, Lost: 2, Corrupted: 1, KeptAside: 1, Isolated: 1}},
+	} {
+		for offset, number := range c.stored {
+			l.ledgers[partition].Read(number, []byte(valueOf(partition, number)), int32(partition), int64(offset))
+		}
+		aside := []byte("x" + valueOf(1, 1) + valueOf(1, 3) + valueOf(0, 2))
+		if got := l.tally(partition, aside, []span{{atSecond(1.5), atSecond(9)}}); got != c.want {
+			t.Errorf("partition %d: got %+v, want %+v", partition, got, c.want)
+		}
+	}
+}
+
+// Each fault lasts from second 10 to 12. Broker 1 is the first leader.
+func TestOnlyAnIsolatedLeaderExcusesALoss(t *testing.T) {
+	tp := topicPartition{"topic", 0}
+	movedBefore, replaced := []term{{b2, 1, atSecond(5)}}, []term{{b2, 1, atSecond(11)}}
+	from := atSecond(10).Add(-inFlight)
+	untilHealed, untilRetry := []span{{from, atSecond(12).Add(inFlight)}}, []span{{from, atSecond(14).Add(inFlight)}}
+	for _, c := range []struct {
+		fault rig.Step
+		terms []term
+		want  []span
+	}{
+		{do(rig.Cut, 0, b1), nil, untilRetry},
+		{do(rig.Cut, 0, b1), movedBefore, nil},
+		{do(rig.Cut, 0, b2), nil, nil},
+		{do(rig.Cut, 0, b2), movedBefore, untilRetry},
+		{do(rig.Separate, 0, b1, z1), nil, untilRetry},
+		{do(rig.Separate, 0, b1), replaced, untilHealed},
+		{do(rig.Separate, 0, b2, b3), nil, untilRetry},
+		{do(rig.Separate, 0, b1, b2), nil, nil},
+		{do(rig.Separate, 0, z1), nil, nil},
+		{do(rig.Hang, 0, b1), nil, nil},
+		{do(rig.Freeze, 0, b1), replaced, untilHealed},
+		{do(rig.Stop, 0, b1), replaced, nil},
+	} {
+		history := []rig.Event{{Step: c.fault, Began: atSecond(10)}, {Step: rig.On(rig.Heal), Done: atSecond(12)}}
+		l := &leaders{terms: map[topicPartition][]term{tp: c.terms}}
+		if got := (&schedule{brokers: 3}).isolations(history, l, tp); !slices.Equal(got, c.want) {
+			t.Errorf("%v with the leaders %v: got %v, want %v", c.fault, c.terms, got, c.want)
+		}
 	}
 }
 
@@ -72,6 +124,7 @@ func TestVerdicts(t *testing.T) {
 	with := func(t tally) *outcome {
 		return &outcome{Clients: map[string][]tally{librdkafkaDefaults.name: {t}, librdkafkaAcks1.name: {t}, franzDefaults.name: {t}}}
 	}
+	acks0 := func(t tally) *outcome { return &outcome{Clients: map[string][]tally{librdkafkaAcks0.name: {t}}} }
 	perfect, broken, stuck := with(tally{}), &outcome{Error: "no disk"}, &outcome{Stuck: "no leader"}
 	for i, c := range []struct {
 		schedule     string
@@ -92,6 +145,9 @@ func TestVerdicts(t *testing.T) {
 		{"uplink", with(tally{Doubled: 9, Pause: time.Second, Moved: true}), perfect, excepted},
 		{"uplink", with(tally{Doubled: 9, Pause: time.Second, SteppedAside: true}), perfect, excepted},
 		{"uplink", with(tally{Pause: 15 * time.Second}), perfect, worse},
+		{"uplink", acks0(tally{Lost: 30, Isolated: 30}), perfect, excepted},
+		{"uplink", acks0(tally{Lost: 31, Isolated: 30, Moved: true}), perfect, worse},
+		{"uplink", with(tally{Lost: 30, Isolated: 30, Moved: true}), perfect, worse},
 		{"snapshot", with(tally{Doubled: 1, Pause: time.Second}), perfect, worse},
 		{"restart-with-few-rights", with(tally{Doubled: 1, Moved: true}), perfect, worse},
 		{"restart-with-few-rights", with(tally{Lost: 1, Moved: true}), perfect, worse},

@@ -4,23 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"maps"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/bench/rig"
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
 )
 
 const (
-	warmUp     = 4 * time.Second // in which the brokers get to know each other
+	warmUp     = 4 * time.Second  // in which the brokers get to know each other
+	killAfter  = 30 * time.Second // as in Kubernetes
 	znodeEvery = 200 * time.Millisecond
 )
 
 // options returns the configuration, which is the same for both programs.
-func (s *schedule) options(dir string) fleet.Options {
+func (s *schedule) options(dir string, program fleet.Program) rig.Options {
+	program.Await = func(context.Context, string, string) error { return nil } // it may need a later step to get ready
+	choose := func(int) *fleet.Program { return &program }
 	options := fleet.Options{
-		Dir: dir, Members: s.members, Brokers: s.brokers,
+		Dir: dir, Members: s.members, Brokers: s.brokers, MemberProgram: choose, BrokerProgram: choose,
 		MemberProperties: map[string]string{"tickTime": "2000", "minSessionTimeout": "4000", "maxSessionTimeout": "40000"}, // zoo_sample.cfg
 		BrokerProperties: map[string]string{
 			"min.insync.replicas":            fmt.Sprint(s.minInsync),
@@ -42,22 +49,19 @@ func (s *schedule) options(dir string) fleet.Options {
 	if s.rights == superUser {
 		options.BrokerProperties["super.users"] += ";User:kafka"
 	}
-	return options
+	return rig.Options{Options: options, Machines: true, Bound: returnBound, KillAfter: killAfter, Log: log.Println}
 }
 
 // setUp starts the servers and the clients, which run until the context ends.
 func (p *play) setUp(ctx context.Context, python string) (err error) {
-	if p.views, err = watch(ctx, p.Brokers); err != nil {
-		return err
-	}
-	if err := p.boot(ctx, numbered(member, p.members)...); err != nil {
+	if err := p.boot(ctx, numbered(rig.Member, p.members)...); err != nil {
 		return err
 	}
 	if err := p.grant(ctx); err != nil {
 		return err
 	}
-	brokers := numbered(broker, p.brokers)
-	for _, some := range [][]server{brokers[:1], brokers[1:]} { // the first one becomes the controller
+	brokers := numbered(rig.Broker, p.brokers)
+	for _, some := range [][]rig.Server{brokers[:1], brokers[1:]} { // the first one becomes the controller
 		if err := p.boot(ctx, some...); err != nil {
 			return err
 		}
@@ -65,19 +69,20 @@ func (p *play) setUp(ctx context.Context, python string) (err error) {
 	if err := p.createTopics(ctx); err != nil {
 		return err
 	}
-	if p.znodes, err = trial.StartWriters(ctx, p.Members, znodeEvery); err != nil {
+	if p.Writers, err = trial.StartWriters(ctx, p.Members, znodeEvery); err != nil {
 		return err
 	}
 	for _, c := range p.clients {
-		l := &load{topic: c.name, gaps: make([]trial.Gap, p.brokers)}
+		l := newLoad(c.name, p.brokers)
 		send, err := c.open(target{python, p.Bootstrap(), l.topic, l.answered})
 		if err != nil {
 			return fmt.Errorf("start %s: %w", c.name, err)
 		}
-		p.loads = append(p.loads, l)
-		go l.produce(ctx, send, &p.losingPower)
+		p.loads, p.Clients = append(p.loads, l), append(p.Clients, l)
+		go l.produce(ctx, send, &p.LosingPower)
 	}
-	if err := errors.Join(fleet.Sleep(ctx, warmUp), p.settle(ctx), p.apply(ctx, flush, p.servers()...)); err != nil {
+	p.leaders = watchLeaders(ctx, p.Brokers)
+	if err := p.Play(ctx, rig.Step{Wait: warmUp}, rig.On(rig.Settle), rig.On(rig.Flush, p.Nodes()...)); err != nil {
 		return err
 	}
 	return p.awaitCalm(ctx)
@@ -96,7 +101,7 @@ func (p *play) awaitCalm(ctx context.Context) error {
 	}
 	err := fleet.Poll(ctx, lookEvery, func() (err error) {
 		for _, l := range p.loads {
-			err = errors.Join(err, l.behind(time.Now().Add(-lookEvery)))
+			err = errors.Join(err, l.Behind(time.Now().Add(-lookEvery)))
 		}
 		return err
 	})
@@ -106,7 +111,7 @@ func (p *play) awaitCalm(ctx context.Context) error {
 	for _, l := range p.loads {
 		for partition := range l.gaps {
 			l.gaps[partition].Begin()
-			if _, moved := p.views.moved.Load(topicPartition{l.topic, partition}); moved {
+			if p.leaders.moved(topicPartition{l.topic, partition}) {
 				return errors.New("a leader has moved before the mishap; is the machine overloaded?")
 			}
 		}
@@ -114,11 +119,8 @@ func (p *play) awaitCalm(ctx context.Context) error {
 	return nil
 }
 
-func (p *play) boot(ctx context.Context, servers ...server) error {
-	if err := p.apply(ctx, start, servers...); err != nil {
-		return err
-	}
-	return p.settle(ctx)
+func (p *play) boot(ctx context.Context, servers ...rig.Server) error {
+	return p.Play(ctx, do(rig.Start, 0, servers...), rig.On(rig.Settle))
 }
 
 // grant stores the access control list that the brokers need from their start.
@@ -142,15 +144,20 @@ func (p *play) grant(ctx context.Context) error {
 	return err
 }
 
-func (p *play) createTopics(ctx context.Context) (err error) {
+func (p *play) createTopics(ctx context.Context) error {
+	admin, err := kgo.NewClient(kgo.SeedBrokers(p.Brokers[0].Addr))
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
 	replicas := make([][]int32, p.brokers)
 	for i := range replicas {
 		for _, replica := range p.assignment(i) {
-			replicas[i] = append(replicas[i], int32(replica.id))
+			replicas[i] = append(replicas[i], int32(replica.ID))
 		}
 	}
 	for _, c := range p.clients {
-		err = errors.Join(err, trial.CreateTopic(ctx, p.views.brokers[p.Brokers[0]], c.name, replicas, nil))
+		err = errors.Join(err, trial.CreateTopic(ctx, admin.SeedBrokers()[0], c.name, replicas, nil))
 	}
 	return err
 }

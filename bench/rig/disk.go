@@ -2,8 +2,10 @@ package rig
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 )
 
@@ -59,3 +61,27 @@ func (d Disk) Remove() {
 	_ = Command(context.Background(), "umount -l "+string(d))
 	_ = os.Remove(d.image())
 }
+
+func mountSmallDisk(ctx context.Context, dir string) (Disk, error) {
+	return Disk(dir), Command(ctx, "mount --mkdir -t tmpfs -o size=64m tmpfs "+dir)
+}
+
+func (d Disk) filler() string { return filepath.Join(string(d), "filler") }
+
+func (d Disk) fill(context.Context) error {
+	file, err := os.Create(d.filler())
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	for chunk := make([]byte, 1<<20); len(chunk) > 0; {
+		if _, err := file.Write(chunk); errors.Is(err, syscall.ENOSPC) {
+			chunk = chunk[:len(chunk)/2]
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d Disk) free(context.Context) error { return os.Remove(d.filler()) }

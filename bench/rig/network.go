@@ -1,5 +1,3 @@
-// Package rig gives the servers of a fleet what machines have: a network whose cables can be cut, and disks
-// that can hang or lose power. It needs Linux and root.
 package rig
 
 import (
@@ -26,16 +24,13 @@ type Network struct {
 	spaces []string
 }
 
-// Direction of a cut, as seen by the server.
-type Direction int
-
+// The hooks for filters at the host's end of a cable. There, the server's packets are incoming.
 const (
-	Inbound  Direction = 1 << iota // it receives nothing
-	Outbound                       // it sends nothing
-	Wholly   = Inbound | Outbound
+	toServer   = "egress"
+	fromServer = "ingress"
 )
 
-// Missing returns why this process cannot use this package, or "" if it can.
+// Missing returns why this process cannot build machines, or "" if it can.
 func Missing() string {
 	if os.Geteuid() != 0 {
 		return "it needs root"
@@ -48,9 +43,9 @@ func Missing() string {
 	return ""
 }
 
-// Command runs a program. No word of the line has a space.
-func Command(ctx context.Context, line string) error {
-	words := strings.Fields(line)
+// Command runs a program. No word of the line has a space, but the further arguments may.
+func Command(ctx context.Context, line string, arguments ...string) error {
+	words := append(strings.Fields(line), arguments...)
 	output, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s: %w: %s", line, err, strings.TrimSpace(string(output)))
@@ -67,20 +62,20 @@ func commands(ctx context.Context, lines ...string) error {
 	return nil
 }
 
-// OpenNetwork builds the bridge. Names and addresses come from the process id, so that two runs do
+// openNetwork builds the bridge. Names and addresses come from the process id, so that two runs do
 // not meet.
-func OpenNetwork(ctx context.Context, members, brokers int) (*Network, error) {
+func openNetwork(ctx context.Context, members, brokers int) (*Network, error) {
 	pid := os.Getpid()
 	n := &Network{bridge: fmt.Sprintf("uschaos%x", pid), subnet: fmt.Sprintf("10.%d.%d", 128+pid>>8&0x7f, pid&0xff), ports: map[string]string{}}
 	err := commands(ctx, "ip link add "+n.bridge+" type bridge", "ip addr add "+n.clientHost()+"/24 dev "+n.bridge, "ip link set "+n.bridge+" up")
 	if err != nil {
-		n.Close()
+		n.close()
 		return nil, err
 	}
 	for role, count := range map[string]int{"coordinator": members, "broker": brokers} {
 		for id := 1; id <= count; id++ {
 			if err := n.attach(ctx, role, id); err != nil {
-				n.Close()
+				n.close()
 				return nil, err
 			}
 		}
@@ -123,8 +118,8 @@ func (n *Network) attach(ctx context.Context, role string, id int) error {
 	)
 }
 
-// Place changes the options of a fleet, whose programs are set, so that each server runs in its namespace.
-func (n *Network) Place(options *fleet.Options) {
+// house changes the options of a fleet, whose programs are set, so that each server runs in its namespace.
+func (n *Network) house(options *fleet.Options) {
 	options.MemberHost = func(id int) string { return n.host("coordinator", id) }
 	options.BrokerHost = func(id int) string { return n.host("broker", id) }
 	options.MemberProgram, options.BrokerProgram = n.inside(options.MemberProgram), n.inside(options.BrokerProgram)
@@ -150,31 +145,32 @@ func (n *Network) GiveServiceAddress(broker *fleet.Node) error {
 		broker.Set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CLIENTS:PLAINTEXT"), broker.Set("understudy.service.address.listener", "CLIENTS"))
 }
 
-// Cut drops a server's packets.
-func (n *Network) Cut(ctx context.Context, node *fleet.Node, which Direction) error {
-	return n.each(which, func(hook string) error {
-		return n.filter(ctx, "add", node, hook, " bpf direct-action bytecode", "1,6 0 0 2") // return TC_ACT_SHOT
-	})
+// cut drops a server's packets at some hooks.
+func (n *Network) cut(hooks ...string) (begin, cure change) {
+	filter := func(verb string, program ...string) change {
+		return func(ctx context.Context, node *fleet.Node) (err error) {
+			for _, hook := range hooks {
+				err = errors.Join(err, Command(ctx, "tc filter "+verb+" dev "+n.ports[node.Name]+" "+hook, program...))
+			}
+			return err
+		}
+	}
+	return filter("add", "bpf", "direct-action", "bytecode", "1,6 0 0 2"), filter("del") // return TC_ACT_SHOT
 }
 
-// Restore undoes Cut.
-func (n *Network) Restore(ctx context.Context, node *fleet.Node, which Direction) error {
-	return n.each(which, func(hook string) error { return n.filter(ctx, "del", node, hook, "") })
-}
-
-// Separate drops the packets between a server and some others, and with clients those of this process, too.
+// separate drops the packets between a server and some others, and with clients those of this process, too.
 // Each side sends them to an unused MAC address.
-func (n *Network) Separate(ctx context.Context, node *fleet.Node, others fleet.Nodes, clients bool) error {
-	return n.neighbours(ctx, "replace %s lladdr 02:00:00:00:00:01", node, others, clients)
+func (n *Network) separate(others fleet.Nodes, clients bool) (begin, cure change) {
+	edit := func(format string) change {
+		return func(ctx context.Context, node *fleet.Node) error {
+			return n.neighbours(ctx, format, node, others, clients)
+		}
+	}
+	return edit("replace %s lladdr 02:00:00:00:00:01"), edit("del %s")
 }
 
-// Join undoes Separate.
-func (n *Network) Join(ctx context.Context, node *fleet.Node, others fleet.Nodes, clients bool) error {
-	return n.neighbours(ctx, "del %s", node, others, clients)
-}
-
-func (n *Network) neighbours(ctx context.Context, change string, node *fleet.Node, others fleet.Nodes, clients bool) error {
-	line := func(host, device string) string { return "neigh " + fmt.Sprintf(change, host) + " dev " + device }
+func (n *Network) neighbours(ctx context.Context, format string, node *fleet.Node, others fleet.Nodes, clients bool) error {
+	line := func(host, device string) string { return "neigh " + fmt.Sprintf(format, host) + " dev " + device }
 	space, host := n.place(node)
 	var own, theirs []string
 	for _, other := range others {
@@ -193,30 +189,8 @@ func (n *Network) neighbours(ctx context.Context, change string, node *fleet.Nod
 	return commands(ctx, theirs...)
 }
 
-// each calls do with the hooks at the host's end of the cable. There, the server's packets are
-// incoming.
-func (n *Network) each(which Direction, do func(hook string) error) error {
-	var errs []error
-	if which&Inbound != 0 {
-		errs = append(errs, do("egress"))
-	}
-	if which&Outbound != 0 {
-		errs = append(errs, do("ingress"))
-	}
-	return errors.Join(errs...)
-}
-
-func (n *Network) filter(ctx context.Context, verb string, node *fleet.Node, hook, rest string, last ...string) error {
-	words := strings.Fields("filter " + verb + " dev " + n.ports[node.Name] + " " + hook + rest)
-	output, err := exec.CommandContext(ctx, "tc", append(words, last...)...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("tc %s the filter of %s at %s: %w: %s", verb, node.Name, hook, err, strings.TrimSpace(string(output)))
-	}
-	return nil
-}
-
-// Close removes everything.
-func (n *Network) Close() {
+// close removes everything.
+func (n *Network) close() {
 	ctx := context.Background()
 	for _, port := range n.ports {
 		_ = Command(ctx, "ip link del "+port) // it may not exist; with its namespace, it would only go later

@@ -2,13 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"math/rand/v2"
 	"slices"
 	"time"
 
+	"understudy/bench/rig"
 	"understudy/internal/platform/port"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
@@ -39,19 +39,21 @@ const longestFault = 5 * time.Second // some faults outlast a broker's session
 // cluster is the servers under a steady load. A restart would hide a leak, so two servers of each kind
 // are survivors: they are only paused, which also moves the leading roles between them.
 type cluster struct {
-	*trial.Cluster
+	*rig.Rig
 	survivors []*survivor
 	mortals   fleet.Nodes
 }
 
-func newCluster(program, dir string) (*cluster, error) {
-	servers, err := trial.NewCluster(fleet.Options{
-		Binary: program, Dir: dir, StartTimeout: stepBound, MemberProperties: memberSettings, BrokerProperties: brokerSettings,
-	})
+func newCluster(ctx context.Context, binary, dir string) (*cluster, error) {
+	program := func(int) *fleet.Program { return fleet.Understudy(binary, "") }
+	servers, err := rig.Open(ctx, rig.Options{Bound: stepBound, Log: log.Println, Options: fleet.Options{
+		Dir: dir, Members: 3, Brokers: 3, MemberProgram: program, BrokerProgram: program,
+		StartTimeout: stepBound, MemberProperties: memberSettings, BrokerProperties: brokerSettings,
+	}})
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{Cluster: servers, mortals: fleet.Nodes{servers.Members[2], servers.Brokers[2]}}
+	c := &cluster{Rig: servers, mortals: fleet.Nodes{servers.Members[2], servers.Brokers[2]}}
 	for _, node := range slices.Concat(c.Members[:2], c.Brokers[:2]) {
 		ports, err := port.Spare(1)
 		if err != nil {
@@ -73,28 +75,19 @@ func (c *cluster) start(ctx context.Context) error {
 	return c.StartLoad(ctx, trial.LoadConfig{Topic: "steady", Partitions: 3, Replicas: 3, MinInsync: 2, Every: 250 * time.Millisecond})
 }
 
-// strike causes a random fault, and ends it.
-func (c *cluster) strike(ctx context.Context) error {
-	length := rand.N(longestFault).Round(time.Millisecond)
-	mortal := c.mortals[rand.N(len(c.mortals))]
-	switch rand.N(4) {
-	case 0:
-		log.Println("kill", mortal.Name, "for", length)
-		mortal.Kill()
-		return errors.Join(fleet.Sleep(ctx, length), mortal.Start(ctx))
-	case 1:
-		log.Println("stop", mortal.Name, "for", length)
-		return errors.Join(mortal.Stop(ctx), fleet.Sleep(ctx, length), mortal.Start(ctx))
-	default:
-		node := c.Nodes()[rand.N(len(c.Nodes()))]
-		log.Println("pause", node.Name, "for", length)
-		return errors.Join(node.Process().Pause(), fleet.Sleep(ctx, length), node.Process().Resume())
+// randomFault returns the schedule of a fault and its end.
+func (c *cluster) randomFault() []rig.Step {
+	action, victims := rig.Freeze, c.Nodes()
+	if rand.N(2) == 0 {
+		action, victims = []rig.Action{rig.Kill, rig.Stop}[rand.N(2)], c.mortals
 	}
+	victim, length := victims[rand.N(len(victims))], rand.N(longestFault).Round(time.Millisecond)
+	return []rig.Step{rig.On(action, victim).For(length), rig.On(rig.Repair, victim)}
 }
 
 // measure waits until the cluster is whole, and takes a sample of each survivor.
 func (c *cluster) measure(ctx context.Context) error {
-	if err := retry(ctx, func() error { return c.Unsettled(ctx) }); err != nil {
+	if err := c.Play(ctx, rig.On(rig.Settle)); err != nil {
 		return err
 	}
 	for _, s := range c.survivors {
@@ -102,24 +95,6 @@ func (c *cluster) measure(ctx context.Context) error {
 			return fmt.Errorf("metrics of %s: %w", s.name, err)
 		}
 	}
-	return nil
-}
-
-// checkRecords ends the steady load. It checks the records that its consumer saw, and those that the logs
-// have now.
-func (c *cluster) checkRecords(ctx context.Context) error {
-	seen, err := c.Load.Finish(ctx)
-	if err != nil {
-		return err
-	}
-	c.Load.Ledger().Forget()
-	if _, err := c.Load.ReadBack(ctx); err != nil {
-		return err
-	}
-	if stored := c.Load.Ledger().Account(); !seen.Clean() || !stored.Clean() {
-		return fmt.Errorf("the consumer saw %+v, and the logs have %+v", seen, stored)
-	}
-	fmt.Println(seen.Acknowledged, "records were acknowledged; each was read once, in order")
 	return nil
 }
 

@@ -83,6 +83,10 @@ func (s *survivor) levels(gauge int) (levels [3]float64) {
 func judge(w io.Writer, survivors []*survivor) error {
 	var grown []error
 	for _, s := range survivors {
+		if len(s.samples) < fewestRounds {
+			fmt.Fprintf(w, "%s: NOT JUDGED, %d rounds are too few to show a leak\n", s.name, len(s.samples))
+			continue
+		}
 		fmt.Fprintf(w, "%s, in the thirds of %d rounds after the warm-up:\n", s.name, len(s.samples)-warmUpRounds)
 		for i, gauge := range gauges {
 			levels := s.levels(i)

@@ -31,16 +31,17 @@ const (
 func main() {
 	program := flag.String("program", "./understudy", "the program to test")
 	length := flag.Duration("for", time.Hour, "how long to run, at least")
+	rounds := flag.Int("rounds", fewestRounds, "how many rounds to run, at least; fewer than the default show no leaks")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, *program, *length)
+	err := run(ctx, *program, *length, *rounds)
 	stop()
 	if err != nil {
 		log.Fatal("soak: ", err)
 	}
 }
 
-func run(ctx context.Context, program string, length time.Duration) error {
+func run(ctx context.Context, program string, length time.Duration, rounds int) error {
 	program, err := filepath.Abs(program)
 	if err != nil {
 		return err
@@ -50,24 +51,26 @@ func run(ctx context.Context, program string, length time.Duration) error {
 		return err
 	}
 	log.Println("data and logs are in", dir, "and stay there after a failure")
-	c, err := newCluster(program, dir)
+	c, err := newCluster(ctx, program, dir)
 	if err != nil {
 		return err
 	}
-	defer c.KillAll()
+	defer c.Close()
 	if err := bounded(ctx, c.start); err != nil {
 		return err
 	}
-	for number, end := 0, time.Now().Add(length); time.Now().Before(end) || number < fewestRounds; number++ {
+	for number, end := 0, time.Now().Add(length); time.Now().Before(end) || number < rounds; number++ {
 		next := time.Now().Add(roundEvery)
 		err := bounded(ctx, func(ctx context.Context) error { return c.round(ctx, number) })
 		if err := errors.Join(err, fleet.Sleep(ctx, time.Until(next)), bounded(ctx, c.measure)); err != nil {
 			return fmt.Errorf("round %d: %w", number, err)
 		}
 	}
-	if err := errors.Join(judge(os.Stdout, c.survivors), bounded(ctx, c.checkRecords), bounded(ctx, c.Stop)); err != nil {
+	audit := c.Audit(ctx)
+	if err := errors.Join(judge(os.Stdout, c.survivors), audit.Err(), c.Stop(ctx)); err != nil {
 		return err
 	}
+	fmt.Println(audit.Records.Acknowledged, "records were acknowledged; each was read once, in order")
 	return os.RemoveAll(dir)
 }
 

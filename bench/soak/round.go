@@ -45,7 +45,7 @@ func (c *cluster) round(ctx context.Context, number int) error {
 		return err
 	}
 	var faultErr error
-	err = copier.Run(ctx, func() { faultErr = c.strike(ctx) })
+	err = copier.Run(ctx, func() { faultErr = c.Play(ctx, c.randomFault()...) })
 	if err := errors.Join(err, faultErr); err != nil {
 		return err
 	}

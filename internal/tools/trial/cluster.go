@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
-	"understudy/internal/tools/fleet"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/tools/fleet"
 )
 
 // Cluster is a fleet under load. The caller starts and kills the servers, and starts the load when
@@ -40,35 +41,59 @@ func (c *Cluster) Strike(ctx context.Context, name string, broker *fleet.Node, p
 	return outcome, err
 }
 
-// Unsettled returns why the cluster is not whole, or nil. In a whole cluster, every member of the
-// ensemble serves, every broker is registered, and all replicas of all topics are in sync.
-func (c *Cluster) Unsettled(ctx context.Context) error {
-	for _, node := range c.Members {
+// Unsettled returns why the cluster is not whole, or nil. In a whole cluster, every member of the ensemble serves,
+// the brokers know each other and a controller, and all replicas are in sync. The absent servers have no role in it.
+func (c *Cluster) Unsettled(ctx context.Context, absent ...*fleet.Node) error {
+	isAbsent := func(node *fleet.Node) bool { return slices.Contains(absent, node) }
+	for _, node := range slices.DeleteFunc(slices.Clone(c.Members), isAbsent) {
 		text, err := fleet.FourLetterWord(node.Addr, "srvr")
 		if err != nil || !strings.Contains(text, "Mode: ") {
 			return errors.Join(fmt.Errorf("%s does not serve", node.Name), err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	for _, node := range c.Brokers { // one that was cut off still knows the cluster as it was
-		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.Load.producer.Broker(node.ID))
+	present := func(ids ...int32) (count int) {
+		for _, id := range ids {
+			if node, _ := c.Broker(id); id >= 0 && !isAbsent(node) {
+				count++
+			}
+		}
+		return count
+	}
+	brokers := slices.DeleteFunc(slices.Clone(c.Brokers), isAbsent)
+	for _, node := range brokers { // one that was cut off still knows the cluster as it was
+		view, err := View(ctx, node)
 		if err != nil {
-			c.Load.producer.ForceMetadataRefresh()
-			return fmt.Errorf("no metadata from %s: %w", node.Name, err)
+			return err
 		}
-		if len(metadata.Brokers) != len(c.Brokers) {
-			return fmt.Errorf("%s knows %d brokers", node.Name, len(metadata.Brokers))
+		if len(view.Brokers) != len(brokers) || present(view.ControllerID) == 0 {
+			return fmt.Errorf("%s knows %d brokers, and the controller %d", node.Name, len(view.Brokers), view.ControllerID)
 		}
-		for _, topic := range metadata.Topics {
+		for _, topic := range view.Topics {
 			for _, p := range topic.Partitions {
-				if p.ErrorCode != 0 || p.Leader < 0 || len(p.ISR) != len(p.Replicas) {
-					return fmt.Errorf("%s-%d has leader %d, in sync %v of %v, error %d", *topic.Topic, p.Partition, p.Leader, p.ISR, p.Replicas, p.ErrorCode)
+				if p.ErrorCode != 0 || present(p.Leader) == 0 || present(p.ISR...) != present(p.Replicas...) {
+					return fmt.Errorf("%s-%d has leader %d, in sync %v of %v, error %d",
+						*topic.Topic, p.Partition, p.Leader, p.ISR, p.Replicas, p.ErrorCode)
 				}
 			}
 		}
 	}
 	return nil
+}
+
+// View asks one broker what it knows of the cluster. It uses a new connection, which no earlier fault holds up.
+func View(ctx context.Context, broker *fleet.Node) (*kmsg.MetadataResponse, error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr), kgo.DisableClientMetrics())
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	view, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client.SeedBrokers()[0])
+	if err != nil {
+		return nil, fmt.Errorf("no metadata from %s: %w", broker.Name, err)
+	}
+	return view, nil
 }
 
 // GroupCoordinator asks which broker coordinates a group. It uses a new client, which has nothing

@@ -87,6 +87,9 @@ func (l *Ledger) Send(value []byte) int {
 	return len(l.records) - 1
 }
 
+// UnknownOffset is for producers whose acknowledgements promise no place, such as those with acks=0.
+const UnknownOffset = -2 // a broker's -1 is an answer, and is checked
+
 // Acknowledge notes that a record was acknowledged.
 func (l *Ledger) Acknowledge(number int, partition int32, offset int64) {
 	l.mu.Lock()
@@ -143,16 +146,18 @@ func (l *Ledger) Forget() {
 }
 
 // Outstanding counts acknowledged records that were not read yet.
-func (l *Ledger) Outstanding() int {
+func (l *Ledger) Outstanding() int { return len(l.Unread()) }
+
+// Unread returns the numbers of the acknowledged records that were not read yet.
+func (l *Ledger) Unread() (numbers []int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	missing := 0
-	for i := range l.records {
-		if l.records[i].acked && !l.records[i].read {
-			missing++
+	for number := range l.records {
+		if l.records[number].acked && !l.records[number].read {
+			numbers = append(numbers, number)
 		}
 	}
-	return missing
+	return numbers
 }
 
 // Account summarizes the ledger.
@@ -178,6 +183,7 @@ func (l *Ledger) Account() Account {
 			account.Lost++
 			example("record %d was acknowledged at %v and never read", number, record.ackedAt)
 			account.point(record.ackedAt)
+		case record.ackedAt.Offset == UnknownOffset:
 		case record.acked && l.sightsOf[record.ackedAt.Partition][record.ackedAt.Offset] != number:
 			account.Corrupted++
 			example("record %d was acknowledged at %v and read at %v", number, record.ackedAt, record.readAt)

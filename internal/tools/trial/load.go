@@ -61,6 +61,7 @@ type Load struct {
 	gaps         []Gap // by partition
 	stopProducer context.CancelFunc
 	stopConsumer context.CancelFunc
+	abandon      context.CancelFunc // ends the requests of the consumer, which would try to leave its group
 	producing    sync.WaitGroup
 	consuming    sync.WaitGroup
 	failed       atomic.Pointer[error]
@@ -135,7 +136,10 @@ func (l *Load) connect() error {
 	if err != nil {
 		return err
 	}
+	var wanted context.Context
+	wanted, l.abandon = context.WithCancel(context.Background())
 	l.consumer, err = kgo.NewClient(append(slices.Clip(common),
+		kgo.WithContext(wanted),
 		kgo.ClientID("trial-consumer"),
 		kgo.ConsumerGroup(l.config.Group),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -268,6 +272,14 @@ func (l *Load) Finish(ctx context.Context) (Account, error) {
 	}
 	l.endConsumer()
 	return l.ledger.Account(), errors.Join(l.Err(), flushed)
+}
+
+// Abandon ends the load without an account, and does not wait for the cluster.
+func (l *Load) Abandon() {
+	l.stopProducer()
+	l.endConsumer()
+	l.abandon()
+	l.closeClients()
 }
 
 func (l *Load) endConsumer() {
