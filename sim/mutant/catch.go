@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -25,6 +26,13 @@ type Bug struct {
 	Caught  []string // the invariants that may find it; nil: the simulator does not try
 	Test    string   // a test that fails with it: its folder in the module, a dot, and its name
 	Because string   // why it is a bug
+}
+
+// concerns reports whether a folder has the bug, its test, or a part of the simulator.
+func (b Bug) concerns(folder string) bool {
+	folder = path.Clean(folder)
+	return strings.HasPrefix(folder+"/", "sim/") || strings.HasPrefix(b.Test, folder+".") ||
+		slices.ContainsFunc(b.Edits, func(e Edit) bool { return path.Dir(e.File) == folder })
 }
 
 // List is the planted bugs of one simulated world.
@@ -46,6 +54,8 @@ const (
 	fromVariable = "SIM_MUTATION_FROM"
 	// writeVariable has the file of seeds updated.
 	writeVariable = "SIM_MUTATION_WRITE"
+	// foldersVariable lists the packages that have changed. If it is set, only the bugs that they concern are hunted.
+	foldersVariable = "SIM_MUTATION_FOLDERS"
 	// runTimeout is several times what a thousand seeds take on one processor.
 	runTimeout = 20 * time.Minute
 )
@@ -80,7 +90,14 @@ func Catch(t *testing.T, root, seen string, lists ...List) {
 	if os.Getenv(writeVariable) != "" {
 		t.Cleanup(func() { c.writeSeeds(t, seen, hunts) }) // after the last bug
 	}
-	for _, h := range hunts {
+	chosen := slices.Clone(hunts)
+	if folders, limited := os.LookupEnv(foldersVariable); limited {
+		chosen = slices.DeleteFunc(chosen, func(h hunt) bool {
+			return !slices.ContainsFunc(strings.Fields(folders), c.bugs[h.bug].concerns)
+		})
+	}
+	t.Logf("%d of %d hunts", len(chosen), len(hunts))
+	for _, h := range chosen {
 		t.Run(strings.ReplaceAll(h.name, " ", "-"), func(t *testing.T) {
 			t.Parallel()
 			c.pursue(t, h)
@@ -106,6 +123,7 @@ type catcher struct {
 	root, dir, overlay string
 	bugs               []Bug // of all lists
 	from, seeds        uint64
+	tried              sync.Map // the tests that have run without a bug
 
 	mu       sync.Mutex
 	programs map[string]func() (path string, err error) // by folder
@@ -210,7 +228,9 @@ func (c *catcher) program(t *testing.T, folder string, verb ...string) string {
 	if c.programs[folder] == nil {
 		path := filepath.Join(c.dir, strconv.Itoa(len(c.programs))+".exe")
 		c.programs[folder] = sync.OnceValues(func() (string, error) {
-			command := exec.Command("go", append(verb, "-overlay", c.overlay, "-o", path, "./"+folder)...)
+			flags := []string{"-ldflags=-s -w", "-buildvcs=false", "-overlay", c.overlay, "-o", path, "./" + folder}
+			words := yielding(slices.Concat([]string{"go"}, verb, flags)...)
+			command := exec.Command(words[0], words[1:]...)
 			command.Dir = c.root
 			if out, err := command.CombinedOutput(); err != nil {
 				return "", fmt.Errorf("the mutants do not compile: %w\n%s", err, out)
@@ -227,14 +247,22 @@ func (c *catcher) program(t *testing.T, folder string, verb ...string) string {
 	return path
 }
 
-// run runs a program with a bug; -1 is none. failed reports its exit status.
-func (c *catcher) run(t *testing.T, bug int, folder, program string, args ...string) (out string, failed bool) {
+// yielding gives a command that only computes a low priority, so that it delays no test that has timeouts.
+func yielding(words ...string) []string {
+	if nice, err := exec.LookPath("nice"); err == nil {
+		return append([]string{nice}, words...)
+	}
+	return words
+}
+
+// run runs a program with the bug of a name; "" is none. failed reports its exit status.
+func (c *catcher) run(t *testing.T, bug, folder string, words ...string) (out string, failed bool) {
 	t.Helper()
 	bounded, cancel := context.WithTimeout(t.Context(), runTimeout)
 	defer cancel()
-	command := exec.CommandContext(bounded, program, args...)
+	command := exec.CommandContext(bounded, words[0], words[1:]...)
 	command.Dir = filepath.Join(c.root, folder)
-	command.Env = append(os.Environ(), variable+"="+strconv.Itoa(bug), "UNDERSTUDY_TEST=slow", "GOGC=400") // there is memory, and little time
+	command.Env = append(os.Environ(), variable+"="+bug, "UNDERSTUDY_TEST=slow", "GOGC=400") // there is memory, and little time
 	text, err := command.CombinedOutput()
 	if bounded.Err() != nil {
 		t.Fatalf("no result in %v", runTimeout)
@@ -250,11 +278,13 @@ func (c *catcher) test(t *testing.T, h hunt) {
 	bug := &c.bugs[h.bug]
 	folder, name, _ := strings.Cut(bug.Test, ".")
 	program := c.program(t, folder, "test", "-c", "-vet=off")
-	args := []string{"-test.run", "^" + name + "$", "-test.failfast", "-test.timeout", "2m"}
-	if out, failed := c.run(t, -1, folder, program, args...); failed {
-		t.Fatalf("%s fails without the bug:\n%s", bug.Test, out)
+	words := []string{program, "-test.run", "^" + name + "$", "-test.failfast", "-test.timeout", "2m"}
+	if _, tried := c.tried.LoadOrStore(bug.Test, true); !tried {
+		if out, failed := c.run(t, "", folder, words...); failed {
+			t.Fatalf("%s fails without the bug:\n%s", bug.Test, out)
+		}
 	}
-	if out, failed := c.run(t, h.bug, folder, program, args...); !failed {
+	if out, failed := c.run(t, bug.Name, folder, words...); !failed {
 		t.Fatalf("%s passes with the bug (%s):\n%s", bug.Test, bug.Because, out)
 	}
 	t.Logf("caught by %s", bug.Test)
@@ -275,8 +305,9 @@ func (c *catcher) search(t *testing.T, h hunt, from, count uint64) (found catch,
 // simulate runs seeds with a bug until one fails.
 func (c *catcher) simulate(t *testing.T, h hunt, from, count uint64) (found catch, ok bool) {
 	t.Helper()
-	out, failed := c.run(t, h.bug, "sim", c.program(t, "sim", "build"), "-world", h.world, "-only", h.only, "-workers", "1",
+	words := yielding(c.program(t, "sim", "build"), "-world", h.world, "-only", h.only, "-workers", "1",
 		"-from", strconv.FormatUint(from, 10), "-seeds", strconv.FormatUint(count, 10))
+	out, failed := c.run(t, c.bugs[h.bug].Name, "sim", words...)
 	line := failureLine.FindStringSubmatch(out)
 	if line == nil {
 		if failed && !strings.Contains(out, "too many early ends") {

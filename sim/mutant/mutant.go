@@ -36,7 +36,7 @@ const (
 	Always                // always replaced; planted(BUG) or plantedOr(BUG, is, else) in the new text select the bug
 )
 
-// variable selects the bug: its number in the list.
+// variable selects the bug by its name. With numbers, a new bug would change, and recompile, every package.
 const variable = "SIM_MUTATION"
 
 // site is a text, with its replacements for different bugs.
@@ -47,7 +47,7 @@ type site struct {
 }
 
 type place struct {
-	bug int
+	bug string
 	new string
 }
 
@@ -56,7 +56,7 @@ type place struct {
 func plant(t *testing.T, root string, bugs []Bug) (overlay string) {
 	t.Helper()
 	sites := map[string][]*site{}
-	for i, bug := range bugs {
+	for _, bug := range bugs {
 		for _, e := range bug.Edits {
 			at := slices.IndexFunc(sites[e.File], func(s *site) bool { return s.Old == e.Old })
 			if at < 0 {
@@ -67,7 +67,7 @@ func plant(t *testing.T, root string, bugs []Bug) (overlay string) {
 			if s.Kind != e.Kind || s.Kind == Always && len(s.places) > 0 {
 				t.Fatalf("%s: %q is edited in two ways", bug.Name, e.Old)
 			}
-			s.places = append(s.places, place{i, e.New})
+			s.places = append(s.places, place{bug.Name, e.New})
 		}
 	}
 	texts := map[string]string{}
@@ -76,7 +76,7 @@ func plant(t *testing.T, root string, bugs []Bug) (overlay string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		texts[file] = mutated(t, file, string(source), edits, bugs)
+		texts[file] = mutated(t, file, string(source), edits)
 		texts[path.Join(path.Dir(file), "planted.go")] = support(packageOf(string(source)))
 	}
 	if t.Failed() {
@@ -86,12 +86,12 @@ func plant(t *testing.T, root string, bugs []Bug) (overlay string) {
 }
 
 // mutated applies all edits to a file's text.
-func mutated(t *testing.T, file, text string, sites []*site, bugs []Bug) string {
+func mutated(t *testing.T, file, text string, sites []*site) string {
 	t.Helper()
 	for _, s := range sites {
 		if n := strings.Count(text, s.Old); n != 1 {
 			t.Errorf("%s has the text %d times, which the mutation %q replaces: bring the mutation up to date\n%s",
-				file, n, bugs[s.places[0].bug].Name, s.Old)
+				file, n, s.places[0].bug, s.Old)
 		}
 		s.at = strings.Index(text, s.Old)
 	}
@@ -114,7 +114,7 @@ func mutated(t *testing.T, file, text string, sites []*site, bugs []Bug) string 
 func (s *site) render() string {
 	out := s.Old
 	for _, p := range s.places {
-		bug := strconv.Quote(strconv.Itoa(p.bug))
+		bug := strconv.Quote(p.bug)
 		is := "planted(" + bug + ")"
 		switch s.Kind {
 		case Condition:
