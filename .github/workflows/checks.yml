@@ -27,7 +27,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [tests, seeds, fuzz, vulnerabilities, systems, release, kubernetes]
+        part: [tests, race, planted, matrix, console, seeds, fuzz, vulnerabilities, systems, release, kubernetes]
     steps:
       - uses: actions/checkout@v4
         with:
