@@ -2,7 +2,6 @@ package commitlog
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 
@@ -11,7 +10,6 @@ import (
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog/producers"
-	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
 )
 
@@ -149,12 +147,7 @@ func (l *Log) AppendFollower(data []byte) (AppendInfo, error) {
 	if err := l.Failed(); err != nil {
 		return AppendInfo{}, err
 	}
-	valid, maxTimestamp, err := validateReplicated(data)
-	if errors.Is(err, kerr.UnsupportedForMessageFormat) { // the leader is Apache's, and has old segments
-		if data, _, err = messageset.Modernize(nil, data, max(oldMessagesEpoch, l.epochs.latest()), DecompressedMax); err == nil {
-			valid, maxTimestamp, err = validateReplicated(data)
-		}
-	}
+	data, valid, maxTimestamp, err := validateFetched(l, data)
 	if err != nil {
 		return AppendInfo{}, fmt.Errorf("commitlog: append to %s as follower: %w", l.location.tp, err)
 	}

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"math"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/messageset"
 	"understudy/internal/streaming/record"
@@ -24,6 +26,25 @@ import (
 // oldMessagesEpoch is the leader epoch of batches that were old messages, unless a batch before them
 // has a later one. Their real one is unknown. Apache's followers do not accept batches without any.
 const oldMessagesEpoch cluster.LeaderEpoch = 0
+
+// validateFetched is validateReplicated for a leader whose log may have had old messages. It returns what to append.
+func validateFetched(l *Log, fetched []byte) (data []byte, valid int, maxTimestamp int64, err error) {
+	valid, maxTimestamp, err = validateReplicated(fetched)
+	switch first, end := record.Batch(fetched), l.EndOffset(); {
+	case errors.Is(err, kerr.UnsupportedForMessageFormat): // the leader is Apache's, and has old segments
+		data, _, err = messageset.Modernize(nil, fetched, max(oldMessagesEpoch, l.epochs.latest()), DecompressedMax)
+	case err == nil && valid > 0 && first.BaseOffset() < end && l.StartOffset() < end && first.LeaderEpoch() == l.epochs.latest():
+		// Each replica joins old messages by itself, so a shorter log ends within a batch of a longer one. Nothing else
+		// gives two replicas different batches of one epoch.
+		data, err = messageset.TrimFirst(fetched, end, DecompressedMax)
+	default:
+		return fetched, valid, maxTimestamp, err
+	}
+	if err == nil {
+		valid, maxTimestamp, err = validateReplicated(data)
+	}
+	return data, valid, maxTimestamp, err
+}
 
 // convertOldFormats rewrites the segments that have old messages. start is the log's start offset.
 func (l *loader) convertOldFormats(segments []*segment, start cluster.Offset) error {

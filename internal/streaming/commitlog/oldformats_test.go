@@ -149,3 +149,21 @@ func TestFollowerOfOldSegments(t *testing.T) {
 		t.Fatalf("%+v, %v", info, err)
 	}
 }
+
+// The leader has joined nine old messages into one batch, and the follower had only three of them.
+func TestFollowerEndsWithinJoinedMessages(t *testing.T) {
+	l := openLog(t, openManager(t, testConfig(vfs.NewMem(), testDir)), DefaultLogConfig())
+	_, err := l.AppendFollower(oldMessages(t, 1, record.None, 0))
+	must.NoError(t, err)
+	messages := slices.Concat(oldMessages(t, 1, record.None, 0), oldMessages(t, 1, record.None, 3), oldMessages(t, 1, record.None, 6))
+	for _, epoch := range []cluster.LeaderEpoch{5, oldMessagesEpoch} {
+		joined, _, err := messageset.Modernize(nil, messages, epoch, DecompressedMax)
+		must.NoError(t, err)
+		if _, err := l.AppendFollower(joined); (err == nil) != (epoch == oldMessagesEpoch) {
+			t.Fatalf("a batch of epoch %d: %v", epoch, err)
+		}
+	}
+	if got := strings.Join(readValues(t, l, 0, 9, 100), " "); got != "0=a 1=b 2=c 3=a 4=b 5=c 6=a 7=b 8=c" {
+		t.Error(got)
+	}
+}

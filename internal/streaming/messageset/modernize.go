@@ -107,3 +107,32 @@ func (m *message) unpack(limit int, builder *record.Builder) error {
 	}
 	return nil
 }
+
+// TrimFirst returns batches without the records of the first one that are below an offset. It returns them as they are
+// unless that batch has the offset in its middle, and is of the kind that Modernize joins.
+func TrimFirst(batches []byte, from cluster.Offset, limit int) ([]byte, error) {
+	first, rest, err := record.Next(batches)
+	if err != nil || first.BaseOffset() >= from || first.LastOffset() < from || first.Codec() != record.None || first.ProducerID() >= 0 {
+		return batches, err
+	}
+	options := record.DefaultOptions()
+	options.LeaderEpoch, options.TimestampType = first.LeaderEpoch(), first.TimestampType()
+	builder := record.NewBuilder(options)
+	for r, err := range first.Records(limit) {
+		if err != nil {
+			return nil, err
+		}
+		if r.Offset >= from {
+			builder.AppendAt(int32(r.Offset-from), r.TimestampMs, r.Key, r.Value)
+		}
+	}
+	if builder.Count() == 0 { // compaction has removed them
+		return rest, nil
+	}
+	trimmed, err := builder.Build()
+	if err != nil {
+		return nil, err
+	}
+	trimmed.SetBaseOffset(from)
+	return append(trimmed, rest...), nil
+}
