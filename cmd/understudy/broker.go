@@ -42,7 +42,7 @@ func runBroker(ctx context.Context, options configured) error {
 		return err
 	}
 	config.Warn(logger, warnings)
-	if err := checkUnitFolders("log.dirs", settings.LogDirs, logger); err != nil {
+	if err := checkFolders("log.dirs", settings.LogDirs, logger); err != nil {
 		return err
 	}
 	showStatus("checks its logs, and connects to the ensemble")

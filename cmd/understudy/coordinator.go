@@ -43,11 +43,11 @@ func runCoordinator(ctx context.Context, options configured) error {
 		return err
 	}
 	config.Warn(logger, warnings)
-	if err := checkUnitFolders("dataDir", []string{settings.DataDir}, logger); err != nil {
+	if err := checkFolders("dataDir", []string{settings.DataDir}, logger); err != nil {
 		return err
 	}
 	if settings.DataLogDir != "" && settings.DataLogDir != settings.DataDir {
-		if err := checkUnitFolders("dataLogDir", []string{settings.DataLogDir}, logger); err != nil {
+		if err := checkFolders("dataLogDir", []string{settings.DataLogDir}, logger); err != nil {
 			return err
 		}
 	}

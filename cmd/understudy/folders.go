@@ -11,9 +11,12 @@ import (
 	"syscall"
 )
 
-// checkUnitFolders protects the data of a server that systemd runs. Kafka's default log.dirs and the dataDir
+// checkFolders protects the data of a server, above all if systemd runs it. Kafka's default log.dirs and the dataDir
 // of ZooKeeper's sample file are in /tmp.
-func checkUnitFolders(key string, folders []string, logger *slog.Logger) error {
+func checkFolders(key string, folders []string, logger *slog.Logger) error {
+	for _, folder := range folders {
+		warnOfOtherOwner(key, folder, logger)
+	}
 	if !isUnit() {
 		return nil
 	}

@@ -76,7 +76,7 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 	if options.Brokers < 1 {
 		return fmt.Errorf("--brokers %d: give 1 or more", options.Brokers)
 	}
-	if err := checkUnitFolders("--data", []string{options.Data}, logger); err != nil {
+	if err := checkFolders("--data", []string{options.Data}, logger); err != nil {
 		return err
 	}
 	starting, stop, cancel := interruptible(ctx, stop)
