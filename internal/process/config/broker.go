@@ -13,6 +13,7 @@ import (
 	"understudy/internal/security/kerberos"
 	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/interbroker"
 )
 
 // Broker is a checked server.properties as plain values. All values are within their bounds and
@@ -117,7 +118,9 @@ type Broker struct {
 	OffsetsRetentionCheckInterval time.Duration
 	OffsetsCommitTimeout          time.Duration
 	OffsetsCommitRequiredAcks     int16
-	InterBrokerProtocol           string // "3.9-IV0"
+	InterBrokerProtocol           interbroker.Version // 0 if the file has none
+	MessageFormat                 interbroker.Version // likewise
+	DefaultQuotas                 map[string]string   // of client ids, by the quota's key
 }
 
 // LogPeriods has the fields of commitlog.Periods, which explains them.
@@ -177,6 +180,7 @@ func ParseBroker(values map[string]string, strict bool) (*Broker, []Warning, err
 	})
 	b := &Broker{Values: s.values}
 	s.identity(b)
+	s.kafka2(b)
 	s.listeners(b)
 	s.serviceAddress(b)
 	s.zookeeper(b)
@@ -199,8 +203,8 @@ const connectionRate = "max.connection.creation.rate"
 
 // otherBrokerKey handles the keys of a single listener, listener.name.NAME.KEY, and those of plugins.
 func otherBrokerKey(s *settings, name, value string) bool {
-	if name == aclEnsemble {
-		s.values[name] = value // see authorization
+	if name == aclEnsemble || kafka2Keys[name] != "" {
+		s.values[name] = value // see authorization and kafka2
 		return true
 	}
 	rest, found := strings.CutPrefix(name, "listener.name.")
@@ -261,11 +265,12 @@ func (s *settings) identity(b *Broker) {
 		s.problems.add("broker.id", s.str("broker.id"), "is above reserved.broker.max.id, where generated numbers begin",
 			"give at most "+s.str("reserved.broker.max.id")+", or raise reserved.broker.max.id, or set broker.id.generation.enable=false")
 	}
-	b.InterBrokerProtocol = s.str("inter.broker.protocol.version")
-	if !strings.HasPrefix(b.InterBrokerProtocol, "3.9") {
-		s.warnings = append(s.warnings, Warning{"inter.broker.protocol.version", b.InterBrokerProtocol, "only 3.9 is spoken between brokers: it is taken as 3.9"})
+	b.InterBrokerProtocol = interbroker.Parse(s.values[interbroker.ProtocolKey])
+	b.MessageFormat = interbroker.Parse(s.values[interbroker.BrokerFormatKey])
+	if b.InterBrokerProtocol.Before(interbroker.OldestPeer) {
+		s.warnings = append(s.warnings, Warning{interbroker.ProtocolKey, s.values[interbroker.ProtocolKey],
+			"is before 2.8, so understudy starts only when all of Apache's brokers with it have stopped, and there is no way back to it"})
 	}
-	b.InterBrokerProtocol = "3.9-IV0"
 	b.HideKafka4 = s.bool("understudy.hide.kafka4")
 }
 

@@ -225,7 +225,7 @@ func TestWarnings(t *testing.T) {
 	must.NoError(t, err)
 	want := map[string]string{
 		"num.partition":                    "no such key; did you mean num.partitions?",
-		"advertised.host.name":             "Kafka ignores it since 3.0; set advertised.listeners",
+		"advertised.host.name":             "a key of Kafka 2, which Kafka 3 ignores; here it means advertised.listeners=PLAINTEXT://h:9092",
 		"super.users":                      "has no effect without access control lists; to use them, set authorizer.class.name=kafka.security.authorizer.AclAuthorizer",
 		"confluent.support.metrics.enable": "no such key",
 		"num.io.threads":                   "known to Kafka, no effect here: it sizes a pool of threads; goroutines need none",
@@ -241,7 +241,6 @@ func TestWarnings(t *testing.T) {
 	if len(want) > 0 {
 		t.Errorf("no warning for %v", want)
 	}
-	delete(values, "advertised.host.name")
 	_, _, err = ParseBroker(values, true)
 	if got := textOf(err); got != "confluent.support.metrics.enable: no such key; correct or remove it, or start without --strict" {
 		t.Error(got)

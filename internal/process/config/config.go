@@ -168,3 +168,15 @@ func Warn(logger *slog.Logger, warnings []Warning) {
 
 // IsBrokerKey reports whether Kafka's brokers know a key.
 func IsBrokerKey(name string) bool { return brokerKeys.byName[name] != nil }
+
+// UnsupportedClass reports whether a broker's setting names a Java class whose work understudy does not do, and
+// whether that stops the start.
+func UnsupportedClass(name, value string) (unsupported, stops bool) {
+	k := brokerKeys.byName[name]
+	if k == nil || k.typ != Class && k.check != authorizers || k.isDefault(value) {
+		return false, false
+	}
+	s := &settings{values: map[string]string{}}
+	s.take(k, value, "Kafka")
+	return len(s.problems)+len(s.warnings) > 0, len(s.problems) > 0
+}

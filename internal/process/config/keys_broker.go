@@ -96,7 +96,7 @@ var brokerKeys = index([]key{
 	{"group.share.session.timeout.ms", Int, "45000", atLeast(1), readOnly, noEffect, "tunes share groups, which a ZooKeeper-mode broker does not serve"},
 	{"initial.broker.registration.timeout.ms", Int, "60000", nil, readOnly, noEffect, "limits the registration of a KRaft broker; this is ZooKeeper mode"},
 	{"inter.broker.listener.name", String, unset, nil, readOnly, supported, "The listener that brokers use among themselves; else security.inter.broker.protocol chooses it."},
-	{"inter.broker.protocol.version", String, "3.9-IV0", aVersion, readOnly, supported, "The protocol spoken between brokers: 3.9."},
+	{"inter.broker.protocol.version", String, "3.9-IV0", aVersion, readOnly, supported, "The version of Apache Kafka to which doctor checks the way back. Brokers agree on their protocol without it."},
 	{"java.security.auth.login.config", String, unset, nil, readOnly, supported, "The JAAS file with the sections KafkaServer, for logins to this broker, and Client, for its login to ZooKeeper. Kafka reads it as a JVM property only."},
 	{"java.security.krb5.conf", String, "/etc/krb5.conf", nil, readOnly, supported, "The file with the realms of Kerberos and their servers. Kafka reads it as a JVM property only."},
 	{"java.security.krb5.kdc", String, unset, nil, readOnly, supported, "The hosts of the default realm's servers, between colons. Kafka reads it as a JVM property only."},

@@ -140,21 +140,12 @@ func (s *settings) refuseSecurity(name, value, text string) {
 		"remove it to run without this protection")
 }
 
-// removedKeys are keys of older versions of Kafka that decided who can connect, with those that took
-// their place.
-var removedKeys = map[string]string{
-	"host.name": "listeners", "port": "listeners",
-	"advertised.host.name": "advertised.listeners", "advertised.port": "advertised.listeners",
-}
-
 // unknown reports a key that is in no table. Its value can be a secret, so it is left out.
 func (s *settings) unknown(name, value string, strict bool) {
 	s.values[name] = value // a plugin's key: kept for DescribeConfigs
 	message := "no such key"
 	near := nearest(name, s.table.names)
-	if instead := removedKeys[name]; instead != "" {
-		message = "Kafka ignores it since 3.0; set " + instead
-	} else if near != "" {
+	if near != "" {
 		message += "; did you mean " + near + "?"
 	}
 	switch {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"understudy/internal/streaming/interbroker"
 )
 
 // bounds limits a value beyond its type.
@@ -48,11 +50,8 @@ var (
 		return "no gzip level"
 	}}
 	aVersion = &bounds{hint: "give a Kafka version such as 3.9", custom: func(text string) string {
-		parts := strings.Split(strings.TrimSuffix(strings.SplitN(text, "-IV", 2)[0], "."), ".")
-		for _, part := range parts {
-			if _, err := strconv.ParseUint(part, 10, 8); err != nil || len(parts) < 2 {
-				return "no version of Kafka"
-			}
+		if interbroker.Parse(text) == 0 {
+			return "no version of Kafka"
 		}
 		return ""
 	}}

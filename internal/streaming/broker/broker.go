@@ -93,6 +93,7 @@ type Broker struct {
 	peers      *peers.Pool
 	report     *clusterReport
 	kafka4     upgrade.Notes
+	oldReaders upgrade.OldReaders
 	// authenticator is nil if all listeners are PLAINTEXT.
 	authenticator *authentication.Authenticator
 
@@ -188,7 +189,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	if err := b.openArchive(); err != nil {
 		return err
 	}
-	tiered, err := registration.CheckBeforeLogs(ctx, b.sessionConfig(), b.config.FS)
+	tiered, err := b.session.CheckBeforeLogs(ctx, b.sessionConfig(), b.config.FS)
 	if err != nil {
 		return err
 	}
@@ -381,7 +382,7 @@ func (b *Broker) startHandlers() {
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
 		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status,
-		Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
+		WayBack: b.wayBack, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
 	})
 }
 
@@ -423,9 +424,9 @@ func (b *Broker) startAuthenticator(ctx context.Context) (err error) {
 	return nil
 }
 
-func (b *Broker) startPeers() {
-	b.failedDials = witness.NewFailedDials()
-	config := peers.Config{Self: b.id, Listener: b.config.InterBrokerListener, Metadata: b.metadata, ConnectOwn: b.server.ConnectOwn}
+// peersConfig says how this broker connects and logs in to others. It follows startAuthenticator.
+func (b *Broker) peersConfig() peers.Config {
+	config := peers.Config{Self: b.id, Listener: b.config.InterBrokerListener, Metadata: b.metadata}
 	if b.config.SilenceTimeout > 0 { // a cut that the session outlasts must not cost connections: there may be no new ones
 		config.DeadAfter = min(max(b.config.ZooKeeperSessionTimeout, 20*b.config.SilenceTimeout, 4*time.Second), time.Hour)
 	}
@@ -438,7 +439,13 @@ func (b *Broker) startPeers() {
 	if b.config.Faults != nil {
 		config.Dial = b.config.Faults.Dial(config.Dial)
 	}
-	config.Ensemble, config.OnFailure = ensembleForPeers{b}, b.failedDials.Add
+	return config
+}
+
+func (b *Broker) startPeers() {
+	b.failedDials = witness.NewFailedDials()
+	config := b.peersConfig()
+	config.ConnectOwn, config.Ensemble, config.OnFailure = b.server.ConnectOwn, ensembleForPeers{b}, b.failedDials.Add
 	b.peers = peers.New(config)
 	b.outside.Network, b.outside.Ping = b.peers, b.peers.Answers
 	b.outside.Reconnect = func(endpoint cluster.Endpoint) {

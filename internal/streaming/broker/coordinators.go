@@ -19,10 +19,12 @@ import (
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/producerid"
 	"understudy/internal/streaming/record"
+	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
 	"understudy/internal/streaming/statemachine/host"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/leaders"
+	"understudy/internal/streaming/wire"
 )
 
 // regexRefresh is how often a group searches again for the topics that its members may know of, in case
@@ -109,6 +111,10 @@ func (b *Broker) allocateProducerIDs(ctx context.Context) (producerid.Block, err
 	defer cancel()
 	request := &kmsg.AllocateProducerIDsRequest{BrokerID: int32(b.id), BrokerEpoch: int64(b.Epoch())}
 	answer, err := b.peers.AskController(ctx, request)
+	if errors.Is(err, wire.ErrNotServed) { // the controller runs Kafka 2.8
+		start, err := b.registry.TakeProducerIDs(ctx, b.id)
+		return producerid.Block{Start: start, Count: registry.ProducerIDBlockSize}, err
+	}
 	if err != nil {
 		return producerid.Block{}, err
 	}

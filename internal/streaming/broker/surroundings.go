@@ -7,6 +7,7 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/broker/registration"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/peers"
 )
 
@@ -33,6 +34,9 @@ func (b *Broker) serverSurroundings() Surroundings {
 		CloseSession: zkclient.CloseSession,
 		Runs: func(ctx context.Context, other *cluster.Broker) bool {
 			return b.peers.Identify(ctx, other) == peers.Expected
+		},
+		Describe: func(ctx context.Context, others []cluster.Broker) ([]interbroker.Peer, []error) {
+			return peers.New(b.peersConfig()).Describe(ctx, others)
 		},
 		Abandon: b.abandon,
 	}}

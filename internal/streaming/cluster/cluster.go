@@ -163,6 +163,8 @@ type Broker struct {
 	Rack      string // "" if none
 	// Ours is set if the broker runs understudy. Only a registration says so.
 	Ours bool
+	// Ancient is set if the format of the registration shows a protocol before Kafka 2.7.
+	Ancient bool
 	// FirstEpoch is the epoch of the first registration of the broker's process, if this is a later one:
 	// the session had expired. Otherwise it is 0.
 	FirstEpoch BrokerEpoch

@@ -76,6 +76,9 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 		if o.err == nil || errors.Is(o.err, kerr.InvalidUpdateVersion) { // to try again, the leader needs the newer state
 			answerState(answer, &o.p.state)
 		}
+		if !sender.Ours && request.Version < alterPartitionRefusals {
+			answerOldLeader(response, answer, o)
+		}
 		if errors.Is(o.err, errUnassigned) {
 			cancelled[o.p] = r.unassigned()
 		}
@@ -205,7 +208,7 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 		stale := r.epochs != nil && r.epochs[i] != cluster.UnknownBrokerEpoch && c.registered(id) && r.epochs[i] != c.brokers[id].Epoch
 		joinsFull := c.spared(r.p, id) && !slices.Contains(cached.ISR, id)
 		if stale || joinsFull || !c.live(id) && !c.keepsLeading(r.p, id) || c.joinsFromFailedDirectory(r.p, id) {
-			if version < 2 {
+			if version < alterPartitionRefusals {
 				return kerr.OperationNotAttempted
 			}
 			return kerr.IneligibleReplica

@@ -90,3 +90,19 @@ func (q *inquiries) awaitsMember(p *partition) bool {
 		return waited < longWait*q.wait && (!q.live(id) || !p.inquiry.knows(q.brokers[id]))
 	})
 }
+
+// alterPartitionRefusals is the first version of AlterPartition whose senders expect a member to be refused (KIP-841).
+const alterPartitionRefusals = 2
+
+// answerOldLeader replaces the errors that Apache's leaders do not know before 3.3. Their change would stay pending,
+// and acks=all would wait for the refused member, until the next leader epoch (Partition.handleAlterIsrResponse). But
+// they adopt the ISR of any successful answer, and repeat a request that has failed as a whole.
+func answerOldLeader(response *kmsg.AlterPartitionResponse, answer *kmsg.AlterPartitionResponseTopicPartition, o outcome) {
+	switch answer.ErrorCode {
+	case kerr.OperationNotAttempted.Code:
+		answer.ErrorCode = 0
+		answerState(answer, &o.p.state)
+	case kerr.NotController.Code, kerr.UnknownServerError.Code:
+		response.ErrorCode = answer.ErrorCode
+	}
+}

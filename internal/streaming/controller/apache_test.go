@@ -159,3 +159,21 @@ func TestApachesBrokerThatMayNotAnswerLeadsAsInKafka(t *testing.T) {
 	}}})
 	wantState(t, w, 3, 6, 3)
 }
+
+// Kafka 2.8 would keep a refused change pending. It gets the unchanged ISR as a success.
+func TestApachesOldLeaderLearnsOfARefusal(t *testing.T) {
+	w := mixedWorld(t, 3, 2, 1)
+	w.confirmRoles(2)
+	w.fill(1)
+	state := w.state("t", 0)
+	event := alterRequest(w, 3, state.LeaderEpoch, state.PartitionEpoch)
+	event.request.Version, event.request.Topics[0].Topic, event.request.Topics[0].Partitions[0].NewISR = 0, "t", []int32{3, 2, 1}
+	answer := w.step(event)[0].(*kmsg.AlterPartitionResponse).Topics[0].Partitions[0]
+	if answer.ErrorCode != 0 || !slices.Equal(answer.ISR, []int32{3, 2}) || answer.PartitionEpoch != int32(state.PartitionEpoch) {
+		t.Errorf("%+v, for the state %+v", answer, state)
+	}
+	event.request.Topics[0].Partitions[0].LeaderEpoch++
+	if code := w.step(event)[0].(*kmsg.AlterPartitionResponse).ErrorCode; code != kerr.NotController.Code {
+		t.Errorf("a leader that knows a later controller gets %v", kerr.ErrorForCode(code))
+	}
+}

@@ -11,8 +11,7 @@ import (
 	"understudy/internal/streaming/metadata"
 )
 
-// The versions of inter.broker.protocol.version 3.9. As in Kafka, the controller does not ask
-// brokers which versions they serve.
+// The versions of Kafka 3.9. The connection to an older broker lowers them.
 const (
 	leaderAndISRVersion   = 7
 	updateMetadataVersion = 8

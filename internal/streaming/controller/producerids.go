@@ -52,16 +52,10 @@ func (p *producerIDs) allocate(broker cluster.BrokerID, attempt int, done func(i
 			p.executeIgnoring([]registry.Op{{Kind: registry.OpCreate, Path: registry.PathProducerIDBlock}}, func() { p.allocate(broker, attempt+1, done) })
 			return
 		}
-		start, err := registry.NextProducerID(results[0].Data)
+		start, write, err := registry.NextProducerIDBlock(broker, &results[0], p.now)
 		if err != nil {
 			done(0, err)
 			return
-		}
-		// The ensemble may have been restored or replaced, and nothing need show that yet. A producer with the id of an earlier
-		// one would have its records taken for repetitions. So the ids keep up with the clock, by a block each millisecond.
-		start = max(start, p.now.UnixMilli()*registry.ProducerIDBlockSize)
-		write := registry.Op{
-			Kind: registry.OpSet, Path: registry.PathProducerIDBlock, Data: registry.EncodeProducerIDBlock(broker, start), Version: results[0].Version,
 		}
 		p.execute([]registry.Op{write}, func(results []registry.OpResult) {
 			if results[0].Err != nil {

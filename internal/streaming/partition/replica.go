@@ -400,6 +400,9 @@ func (r *Replica) FollowerFetched(fetch *FollowerFetch, env *Environment) (moved
 	follower.lastFetch, follower.fetchedIn = env.Now, r.leaderEpoch
 	follower.lastFetchLeadEnd = max(r.logEnd, follower.lastFetchLeadEnd)
 	follower.epoch = max(follower.epoch, fetch.Epoch)
+	if fetch.Epoch == cluster.UnknownBrokerEpoch { // an older Kafka has taken its place; the controller would refuse the old epoch
+		follower.epoch = fetch.Epoch
+	}
 
 	change = r.maybeExpand(follower, env)
 	// A proposed member counts in the maximal ISR; it has reached the high watermark, so the high

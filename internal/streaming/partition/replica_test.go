@@ -648,3 +648,13 @@ func TestHighWatermarkWaitsForTheNote(t *testing.T) {
 		})
 	}
 }
+
+// Apache's broker before 3.5 has replaced ours, and sends no epoch.
+func TestFollowerWithoutEpochJoins(t *testing.T) {
+	r := leaderOf(t, 10, 1, 2)
+	r.FollowerFetched(&FollowerFetch{Replica: 3, Epoch: 70, Offset: 0}, at(second))
+	_, change := r.FollowerFetched(&FollowerFetch{Replica: 3, Epoch: cluster.UnknownBrokerEpoch, Offset: 10}, at(second))
+	if !slices.Equal(change.Epochs, []cluster.BrokerEpoch{-1, -1, -1}) {
+		t.Errorf("epochs %v", change.Epochs)
+	}
+}

@@ -1,6 +1,6 @@
 // Package peers connects a broker to the other brokers of its cluster. No other package dials a
 // broker: which listener brokers use among themselves, and how such a connection is made, is
-// decided in Pool.Connect alone. A broker reaches itself in memory.
+// decided in Pool.open alone. A broker reaches itself in memory.
 //
 // # Shared connections
 //
@@ -15,7 +15,7 @@
 //
 // # Connections with one user
 //
-// Connect makes a connection that belongs to the caller, who closes it. These need one:
+// Dial makes a connection that belongs to the caller, who closes it. These need one:
 //
 //   - A fetcher. Its requests wait at the leader for new records, and it interrupts one by replacing
 //     the connection.
@@ -192,6 +192,9 @@ func (p *Pool) ask(ctx context.Context, by sharedBy, request kmsg.Request) (kmsg
 	if err != nil {
 		return nil, err
 	}
+	if _, batched := request.(*kmsg.AddPartitionsToTxnRequest); batched && version < request.GetVersion() {
+		return nil, wire.ErrNotServed // the versions before those of brokers have other fields
+	}
 	request.SetVersion(version)
 	response, err := client.Do(ctx, request)
 	if errors.Is(err, context.DeadlineExceeded) {
@@ -234,7 +237,7 @@ func (p *Pool) shared(ctx context.Context, by sharedBy) (*wire.Client, error) {
 
 // greet connects to a broker and learns which versions it serves.
 func (p *Pool) greet(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
-	client, err := p.Connect(ctx, endpoint, options)
+	client, err := p.open(ctx, endpoint, options)
 	if err != nil {
 		return nil, err
 	}
@@ -242,7 +245,7 @@ func (p *Pool) greet(ctx context.Context, endpoint cluster.Endpoint, options wir
 		client.Close()
 		return nil, err
 	}
-	return client, nil
+	return client.Client, nil
 }
 
 // usable reports whether the connection is alive or being made.
@@ -281,35 +284,44 @@ func (p *Pool) Endpoint(id cluster.BrokerID) (cluster.Endpoint, error) {
 	return endpoint, nil
 }
 
-// Connect makes a connection that the caller owns. The package comment lists when that is
+// Dial makes a connection that the caller owns. The package comment lists when that is
 // necessary. ctx limits only the dialling. The options' DialContext is ignored. An endpoint from
 // LeaderAndIsr has no listener name and no protocol: it belongs to the pool's listener.
-func (p *Pool) Connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
+//
+// If the options name the broker, and that runs an older Apache Kafka, a response can have a lower version than its
+// request. So a request must have the fields of all versions since interbroker.OldestPeer.
+func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (Connection, error) {
+	client, err := p.open(ctx, endpoint, options)
+	if err != nil {
+		return nil, err // not a Connection that holds nil
+	}
+	return client, nil
+}
+
+func (p *Pool) open(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*adapted, error) {
 	options.ClientID = cmp.Or(options.ClientID, p.clientID())
 	if p.config.ConnectOwn != nil && options.Broker != nil && *options.Broker == int32(p.config.Self) {
 		conn, err := p.config.ConnectOwn(p.config.Listener)
 		if err != nil {
 			return nil, err
 		}
-		return wire.NewClient(conn, options), nil
+		return unadapted(wire.NewClient(conn, options)), nil
 	}
+	failed := func() { p.config.OnFailure(endpoint) }
 	client, err := p.connect(ctx, endpoint, options)
-	if err != nil {
-		p.config.OnFailure(endpoint)
+	switch {
+	case err != nil:
+		failed()
+		return nil, err
+	case options.Broker == nil:
+		return unadapted(client), nil
 	}
-	return client, err
+	connection := &adapted{Client: client}
+	client.Expect(*options.Broker, failed, connection.greet)
+	return connection, nil
 }
 
 func (p *Pool) clientID() string { return strconv.Itoa(int(p.config.Self)) }
-
-// Dial is Connect for users of a Network.
-func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (Connection, error) {
-	client, err := p.Connect(ctx, endpoint, options)
-	if err != nil {
-		return nil, err // not a Connection that holds nil
-	}
-	return client, nil
-}
 
 func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (*wire.Client, error) {
 	options.DialContext = p.dial
@@ -323,9 +335,6 @@ func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, options w
 				client.Close()
 				return nil, err
 			}
-		}
-		if options.Broker != nil {
-			client.Expect(*options.Broker, func() { p.config.OnFailure(endpoint) })
 		}
 		return client, nil
 	})

@@ -228,7 +228,7 @@ func TestReconnectKeepsWhatItCannotReplace(t *testing.T) {
 	s := newStage(t)
 	endpoint, err := s.pool.Endpoint(2)
 	must.NoError(t, err)
-	client, err := s.pool.Connect(t.Context(), endpoint, wire.ClientOptions{})
+	client, err := s.pool.open(t.Context(), endpoint, wire.ClientOptions{})
 	must.NoError(t, err)
 	defer client.Close()
 	s.pool.config.Login = func(context.Context, string, *wire.Client) error { return kerr.SaslAuthenticationFailed }

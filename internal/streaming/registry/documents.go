@@ -58,6 +58,9 @@ func decodeClusterID(data []byte) (string, error) {
 
 // --- /brokers/ids/N ---
 
+// brokerVersion is that of registrations since inter.broker.protocol.version 2.7.
+const brokerVersion = 5
+
 type brokerDocument struct {
 	Features    struct{}          `json:"features"`
 	ProtocolMap map[string]string `json:"listener_security_protocol_map"`
@@ -97,7 +100,7 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 		Endpoints:   []string{},
 		JMXPort:     -1,
 		Port:        -1,
-		Version:     5,
+		Version:     brokerVersion,
 		Timestamp:   strconv.FormatInt(nowMs, 10),
 	}
 	for _, endpoint := range broker.Endpoints {
@@ -160,7 +163,7 @@ func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return broker, malformed(what, data, err)
 	}
-	broker.Rack, broker.Ours = doc.Rack, doc.UncleanStop != nil
+	broker.Rack, broker.Ours, broker.Ancient = doc.Rack, doc.UncleanStop != nil, doc.Version < brokerVersion
 	broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords = doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords
 	if err := parseTopicIDs(&broker.OrphanedTopics, doc.OrphanedTopics); err != nil {
 		return broker, malformed(what, data, err)

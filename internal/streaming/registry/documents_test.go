@@ -47,7 +47,7 @@ func TestDocumentsAreKafkas(t *testing.T) {
 		}),
 			`{"version":3,"owner":"User%3Aalice","tokenRequester":"User%3ACN%3Dbob","renewers":["User%3ACN%3Dbob"],"issueTimestamp":1,"maxTimestamp":3,"expiryTimestamp":2,"tokenId":"pI6p"}`},
 		{"delegation token without renewers", encodeToken(&access.Token{Owner: alice, Requester: alice}),
-			`{"version":3,"owner":"User%3Aalice","tokenRequester":"User%3Aalice","renewers":[],"issueTimestamp":0,"maxTimestamp":0,"expiryTimestamp":0,"tokenId":""}`},
+			`{"version":1,"owner":"User%3Aalice","renewers":[],"issueTimestamp":0,"maxTimestamp":0,"expiryTimestamp":0,"tokenId":""}`},
 		{"broker", EncodeBroker(&broker, 1700000000000), `{"features":{},"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT","INTERNAL":"SASL_SSL"},` +
 			`"endpoints":["INTERNAL://[::1]:9093","PLAINTEXT://h1:9092"],"jmx_port":-1,"port":9092,"host":"h1","version":5,"timestamp":"1700000000000","rack":"r1"}`},
 		{"broker without a plaintext listener", EncodeBroker(&cluster.Broker{Endpoints: broker.Endpoints[:1]}, 5),

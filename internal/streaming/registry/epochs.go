@@ -9,17 +9,18 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// LatestBrokerEpoch returns the epoch of a broker's registration, or UnknownBrokerEpoch if it has
-// none.
-func (r *Registry) LatestBrokerEpoch(ctx context.Context, id cluster.BrokerID) (cluster.BrokerEpoch, error) {
+// LatestBroker returns a broker's registration. Its epoch is UnknownBrokerEpoch if there is none.
+func (r *Registry) LatestBroker(ctx context.Context, id cluster.BrokerID) (cluster.Broker, error) {
 	result := r.latest(ctx, BrokerPath(id))
 	switch {
 	case errors.Is(result.Err, ErrNoNode):
-		return cluster.UnknownBrokerEpoch, nil
+		return cluster.Broker{ID: id, Epoch: cluster.UnknownBrokerEpoch}, nil
 	case result.Err != nil:
-		return cluster.UnknownBrokerEpoch, fmt.Errorf("read %s: %w", BrokerPath(id), result.Err)
+		return cluster.Broker{}, fmt.Errorf("read %s: %w", BrokerPath(id), result.Err)
 	}
-	return cluster.BrokerEpoch(result.Stat.Czxid), nil
+	broker, _ := DecodeBroker(id, result.Data) // the epoch of an unreadable one counts, too
+	broker.Epoch = cluster.BrokerEpoch(result.Stat.Czxid)
+	return broker, nil
 }
 
 // LatestControllerEpoch returns the epoch of the latest election of a controller, or 0 if there was

@@ -22,7 +22,7 @@ const (
 type tokenDocument struct {
 	Version   int      `json:"version"`
 	Owner     string   `json:"owner"`
-	Requester string   `json:"tokenRequester"` // since version 3
+	Requester string   `json:"tokenRequester,omitempty"` // since version 3
 	Renewers  []string `json:"renewers"`
 	IssueMs   int64    `json:"issueTimestamp"`
 	MaxMs     int64    `json:"maxTimestamp"`
@@ -33,8 +33,11 @@ type tokenDocument struct {
 func encodeToken(t *access.Token) []byte {
 	text := func(p access.Principal) string { name := p.String(); return EntityNode(&name) }
 	document := tokenDocument{
-		Version: 3, Owner: text(t.Owner), Requester: text(t.Requester), Renewers: []string{},
+		Version: 1, Owner: text(t.Owner), Renewers: []string{},
 		IssueMs: t.IssueMs, MaxMs: t.MaxMs, ExpiryMs: t.ExpiryMs, ID: t.ID,
+	}
+	if t.Requester != t.Owner { // interbroker.TokenOfOtherOwner
+		document.Version, document.Requester = 3, text(t.Requester)
 	}
 	for _, renewer := range t.Renewers {
 		document.Renewers = append(document.Renewers, text(renewer))

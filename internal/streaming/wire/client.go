@@ -25,6 +25,9 @@ var ErrClientClosed = errors.New("connection closed by us")
 // ErrTooManyInFlight refuses a request because too many on this connection have no response yet.
 var ErrTooManyInFlight = errors.New("too many requests in flight on one connection")
 
+// ErrNotServed means that the broker is too old for a request.
+var ErrNotServed = errors.New("the request is not served")
+
 const (
 	defaultMaxInFlight      = 4096
 	defaultMaxResponseBytes = 512 << 20
@@ -158,12 +161,17 @@ func NewClient(conn net.Conn, options ClientOptions) *Client {
 // Do sends a request in its version, and waits for the response. If ctx ends first, the connection
 // stays open, and the response is dropped when it arrives.
 func (c *Client) Do(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	return c.Await(ctx, request, c.Start)
+}
+
+// Await is Do with a function that leads to Start.
+func (c *Client) Await(ctx context.Context, request kmsg.Request, start func(kmsg.Request, func(kmsg.Response, error))) (kmsg.Response, error) {
 	type outcome struct {
 		response kmsg.Response
 		err      error
 	}
 	answered := make(chan outcome, 1)
-	c.Start(request, func(response kmsg.Response, err error) { answered <- outcome{response, err} })
+	start(request, func(response kmsg.Response, err error) { answered <- outcome{response, err} })
 	select {
 	case o := <-answered:
 		if login, ok := o.response.(*kmsg.SASLAuthenticateResponse); ok && login.SessionLifetimeMillis > 0 {
@@ -253,7 +261,7 @@ func (c *Client) NegotiateMax(ctx context.Context, key, limit int16) (int16, err
 	}
 	served, ok := table[key]
 	if !ok || served.Min > limit {
-		return 0, fmt.Errorf("%s serves no version of %s up to %d", c.conn.RemoteAddr(), kmsg.NameForKey(key), limit)
+		return 0, fmt.Errorf("%w: %s has no version of %s up to %d", ErrNotServed, c.conn.RemoteAddr(), kmsg.NameForKey(key), limit)
 	}
 	return min(limit, served.Max), nil
 }

@@ -144,7 +144,7 @@ func TestBrokersKeepTheirConnections(t *testing.T) {
 		must.NoError(t, err)
 		t.Cleanup(c.Close)
 		if asBroker {
-			c.Expect(1, func() {})
+			c.Expect(1, func() {}, func(*kmsg.ApiVersionsResponse) {})
 		}
 		_, err = c.Versions(t.Context())
 		must.NoError(t, err)

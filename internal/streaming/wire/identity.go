@@ -16,21 +16,44 @@ import (
 // the broker, as an int32. Apache's brokers ignore it.
 const brokerIDTag = 10011
 
-// Expect ends the connection if another broker than this one answers, and then calls wrong, which must not block. It
-// does not wait: later requests are sent at once, and fail before their responses are delivered.
-func (c *Client) Expect(broker int32, wrong func()) {
-	request := versionsRequest()
-	request.UnknownTags.Set(brokerIDTag, nil)
-	c.Start(request, func(response kmsg.Response, err error) {
+// Expect ends the connection if another broker than this one answers, and then calls wrong. It does not wait: later
+// requests are sent at once, and fail before their responses are delivered. In the end it calls done, with the answer
+// if that is from Apache's broker. Neither function may block.
+func (c *Client) Expect(broker int32, wrong func(), done func(apaches *kmsg.ApiVersionsResponse)) {
+	c.Start(IDRequest(), func(response kmsg.Response, err error) {
 		if err != nil {
+			c.fail(err)
+			done(nil)
 			return
 		}
-		value, _ := cluster.Tagged(&response.(*kmsg.ApiVersionsResponse).UnknownTags, brokerIDTag)
-		if len(value) == 4 && int32(binary.BigEndian.Uint32(value)) != broker {
-			c.fail(fmt.Errorf("broker %d answers at %s, not broker %d", int32(binary.BigEndian.Uint32(value)), c.conn.RemoteAddr(), broker))
+		answer := response.(*kmsg.ApiVersionsResponse)
+		id, ours := ToldID(answer)
+		if !ours {
+			done(answer)
+			return
+		}
+		if id != broker {
+			c.fail(fmt.Errorf("broker %d answers at %s, not broker %d", id, c.conn.RemoteAddr(), broker))
 			wrong()
 		}
+		done(nil)
 	})
+}
+
+// IDRequest returns a request that a broker of understudy answers with its id, and any other with its versions.
+func IDRequest() *kmsg.ApiVersionsRequest {
+	request := versionsRequest()
+	request.UnknownTags.Set(brokerIDTag, nil)
+	return request
+}
+
+// ToldID returns the id in the answer to IDRequest.
+func ToldID(answer *kmsg.ApiVersionsResponse) (broker int32, told bool) {
+	value, _ := cluster.Tagged(&answer.UnknownTags, brokerIDTag)
+	if len(value) != 4 {
+		return 0, false
+	}
+	return int32(binary.BigEndian.Uint32(value)), true
 }
 
 // TellID completes the response if the request is from Expect, and reports whether it is.

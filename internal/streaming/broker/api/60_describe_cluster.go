@@ -8,12 +8,14 @@ import (
 
 	"understudy/internal/streaming/access"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/wire"
 )
 
 // DescribeCluster (key 60), versions 0 and 1: the live brokers and the controller. v1 asks for a
-// type of endpoints; in ZooKeeper mode there are only those of brokers. cluster.Kafka4Tag is our own.
+// type of endpoints; in ZooKeeper mode there are only those of brokers. cluster.Kafka4Tag and
+// interbroker.WayBackTag are our own.
 
 func (h *clusterHandlers) describeClusterAPI() api {
 	return api{key: 60, max: 1, handle: h.handleDescribeCluster}
@@ -39,6 +41,14 @@ func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
 	}
 	if h.witness.DiskHangs() {
 		h.borrowImage(request, []kmsg.MetadataRequestTopic{}, func(image *metadata.Image) { h.replyCluster(request, response, image) })
+		return
+	}
+	if _, asked := cluster.Tagged(&body.UnknownTags, interbroker.WayBackTag); asked && h.may(request, access.Describe, access.Cluster) == nil {
+		request.Hold(func() {
+			report, _ := json.Marshal(h.wayBack()) // it has only numbers and strings
+			response.UnknownTags.Set(interbroker.WayBackTag, report)
+			h.replyCluster(request, response, h.metadata.Image())
+		})
 		return
 	}
 	h.replyCluster(request, response, h.metadata.Image())

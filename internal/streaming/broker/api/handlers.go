@@ -14,6 +14,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/loggers"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
@@ -60,7 +61,8 @@ type Parts struct {
 	Authorizer    access.Authorizer
 	Quotas        *Quotas
 	Kafka4        *upgrade.Notes
-	Faults        *faults.Broker // nil: none
+	WayBack       func() *interbroker.WayBack // it may wait
+	Faults        *faults.Broker              // nil: none
 
 	Mode
 }
@@ -77,6 +79,7 @@ type node struct {
 	traffic  traffic
 	quotas   *Quotas
 	kafka4   *upgrade.Notes
+	wayBack  func() *interbroker.WayBack
 
 	authorizer access.Authorizer
 	store      Store
@@ -182,7 +185,7 @@ type Handlers struct {
 func Serve(server *wire.Server, p *Parts) *Handlers {
 	n := &node{
 		id: p.ID, config: p.Config, metadata: p.Metadata, logger: p.Logger, runner: p.Runner, running: p.Running,
-		quotas: p.Quotas, kafka4: p.Kafka4, authorizer: p.Authorizer, auditLog: p.Audit,
+		quotas: p.Quotas, kafka4: p.Kafka4, wayBack: p.WayBack, authorizer: p.Authorizer, auditLog: p.Audit,
 		store: p.Store, layers: p.Layers, autoCreate: p.AutoCreate, senders: p.Senders, mixed: p.Mixed, sizes: p.Sizes,
 	}
 	h := &Handlers{

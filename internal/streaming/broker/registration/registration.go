@@ -17,6 +17,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/health"
+	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/registry"
 )
 
@@ -43,6 +44,8 @@ type Surroundings struct {
 	Sessions     SavedSessions // nil: Config.SessionFiles
 	// Runs is registry.Registration.Runs.
 	Runs func(context.Context, *cluster.Broker) bool
+	// Describe is peers.Pool.Describe; nil if there are no brokers of Apache Kafka.
+	Describe func(context.Context, []cluster.Broker) ([]interbroker.Peer, []error)
 	// Abandon ends the process, because the ensemble has forgotten changes. It does not wait.
 	Abandon func(cause error)
 }
@@ -89,6 +92,9 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 	if err := checkServable(ctx, k.registry, k.config.Tiering.Enabled, false); err != nil {
 		return err
 	}
+	if err := k.checkPeers(ctx, k.registry); err != nil {
+		return err
+	}
 	if err := k.registry.EnsurePaths(ctx); err != nil {
 		return err
 	}
@@ -117,6 +123,11 @@ func (k *Keeper) Join(ctx context.Context, logs *commitlog.Manager) error {
 	k.closePrevious(ctx)
 	if err := k.registry.MarkOurs(ctx, k.id); err != nil {
 		return err
+	}
+	if k.peerRelease != 0 {
+		if err := k.registry.SetOrigin(ctx, k.peerRelease); err != nil {
+			return err
+		}
 	}
 	return k.compareWithEnsemble(ctx, unbound)
 }

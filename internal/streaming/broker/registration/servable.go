@@ -9,6 +9,7 @@ import (
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/registry"
 )
 
@@ -17,18 +18,24 @@ import (
 //   - Tiered topics, if it has no tiered storage. The remote records would be hidden, and loading a log would
 //     drop their leader epochs, without which no broker can find them.
 //   - A migration to KRaft. The controller does not speak to such a broker, and ZooKeeper may lag.
+//   - Brokers of Apache Kafka that are too old to work with it (apache_peers.go).
 //
-// The ensemble knows of both, but a broker loads its logs before it connects. So it asks in a session of
+// The ensemble knows of these, but a broker loads its logs before it connects. So it asks in a session of
 // its own first if its disks or settings have traces of them.
 
 // CheckBeforeLogs returns an error if the logs must not be opened, and otherwise commitlog.Config.Tiered. It writes nothing.
-func CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) (isTiered func(topic string) bool, err error) {
-	traces := func(dir string) bool { return commitlog.MayBeForeign(fs, dir) }
-	if !cfg.Tiering.Enabled && !slices.ContainsFunc(cfg.LogDirs, traces) {
+// cfg is for that session.
+func (k *Keeper) CheckBeforeLogs(ctx context.Context, cfg Config, fs vfs.FS) (isTiered func(topic string) bool, err error) {
+	k.apacheDirs = slices.ContainsFunc(cfg.LogDirs, func(dir string) bool { return logdir.MadeByApache(fs, dir) })
+	traces := cfg.Tiering.Enabled || slices.ContainsFunc(cfg.LogDirs, func(dir string) bool { return commitlog.MayBeForeign(fs, dir) })
+	if !traces && !k.apacheDirs {
 		return nil, nil
 	}
 	err = Ask(ctx, cfg, func(ensemble *registry.Registry) error {
-		if err := checkServable(ctx, ensemble, cfg.Tiering.Enabled, true); err != nil || !cfg.Tiering.Enabled {
+		if err := k.checkPeers(ctx, ensemble); err != nil {
+			return err
+		}
+		if err := checkServable(ctx, ensemble, cfg.Tiering.Enabled, traces); err != nil || !cfg.Tiering.Enabled {
 			return err
 		}
 		tiered, err := tieredTopics(ctx, ensemble)
@@ -76,13 +83,19 @@ func checkServable(ctx context.Context, ensemble *registry.Registry, hasTier, tr
 }
 
 // tieredTopics returns their names, sorted.
-func tieredTopics(ctx context.Context, ensemble *registry.Registry) (tiered []string, err error) {
+func tieredTopics(ctx context.Context, ensemble *registry.Registry) ([]string, error) {
+	topics, err := topicsWith(ctx, ensemble, "remote.storage.enable", func(value string) bool { return strings.EqualFold(value, "true") })
+	return slices.DeleteFunc(topics, func(topic string) bool { return cluster.RulesOf(topic).NeverTiered }), err
+}
+
+// topicsWith returns the sorted names of the topics whose own value of a setting matches.
+func topicsWith(ctx context.Context, ensemble *registry.Registry, key string, matches func(string) bool) (topics []string, err error) {
 	configs, err := ensemble.EntityConfigs(ctx, "topics")
 	for topic, config := range configs {
-		if strings.EqualFold(strings.TrimSpace(config["remote.storage.enable"]), "true") && !cluster.RulesOf(topic).NeverTiered {
-			tiered = append(tiered, topic)
+		if matches(strings.TrimSpace(config[key])) {
+			topics = append(topics, topic)
 		}
 	}
-	slices.Sort(tiered)
-	return tiered, err
+	slices.Sort(topics)
+	return topics, err
 }

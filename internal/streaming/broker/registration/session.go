@@ -18,6 +18,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
+	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
 )
@@ -41,6 +42,11 @@ type Keeper struct {
 	orphanedTopics []cluster.TopicID
 	lacksRecords   bool
 	unassignedLogs []cluster.UnassignedLog
+
+	// The start sets these.
+	apacheDirs   bool // Apache's broker has made a log directory
+	peersChecked bool
+	peerRelease  interbroker.Version // the oldest among Apache's running brokers
 
 	registry *registry.Registry
 	endpoint *keystore.Endpoint // nil: connections to the ensemble have no TLS

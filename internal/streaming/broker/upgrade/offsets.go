@@ -1,8 +1,10 @@
 package upgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"time"
 
@@ -109,26 +111,40 @@ func (c *offsetsCheck) check(ctx context.Context, r *checkedReplica) {
 // follow reads the committed records that are new, up to the first refusal. It returns false if a read has failed:
 // the log reports and repairs damage itself, and the next call tries again.
 func (r *checkedReplica) follow(ctx context.Context) bool {
+	if r.refused != nil {
+		return true
+	}
+	var err error
+	r.next, err = readCommitted(ctx, r.log, r.next, func(batch record.Batch) error {
+		r.refused = r.loader.Batch(batch)
+		return r.refused
+	})
+	return err == nil || r.refused != nil
+}
+
+// readCommitted visits the committed batches from an offset on, until there is an error. It returns where to continue.
+func readCommitted(ctx context.Context, log *commitlog.Log, from cluster.Offset, visit func(record.Batch) error) (cluster.Offset, error) {
 	var buffer []byte
-	for end := r.log.HighWatermark(); r.refused == nil && max(r.next, r.log.StartOffset()) < end; {
-		slice, err := r.log.Read(max(r.next, r.log.StartOffset()), offsetsCheckBytes, end, true)
+	for end := log.HighWatermark(); max(from, log.StartOffset()) < end; {
+		slice, err := log.Read(max(from, log.StartOffset()), offsetsCheckBytes, end, true)
 		if err != nil {
-			return false
+			return from, err
 		}
 		buffer, err = slice.AppendTo(buffer[:0])
 		next := slice.NextOffset()
-		if errors.Join(err, slice.Close(), ctx.Err()) != nil || next <= r.next {
-			return false
+		if err := errors.Join(err, slice.Close(), ctx.Err()); err != nil || next <= from {
+			return from, cmp.Or(err, io.ErrNoProgress)
 		}
-		r.next = next
 		for batch, err := range record.All(buffer) {
-			if r.refused = err; err == nil {
-				r.refused = r.loader.Batch(batch)
+			if err == nil {
+				err = visit(batch)
 			}
-			if r.refused != nil {
-				break
+			if err != nil {
+				return from, err
 			}
+			from = batch.NextOffset()
 		}
+		from = next
 	}
-	return true
+	return from, nil
 }

@@ -1,5 +1,6 @@
 // Package upgrade finds out what would keep a cluster from moving to Apache Kafka 4: old clients, and records of
-// groups that Kafka 4 cannot load. It removes these records by compaction.
+// groups that Kafka 4 cannot load. It removes these records by compaction. It also finds the records that an older Kafka
+// cannot load.
 package upgrade
 
 import (

@@ -10,11 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 )
 
-// MixedCluster reports whether the cluster has brokers of Apache Kafka 3.9. While it has, two protocols of
+// MixedCluster reports whether the cluster has brokers of Apache Kafka. While it has, two protocols of
 // Kafka 4 are off:
 //
 //   - The consumer protocol. In ZooKeeper mode, Apache's brokers ignore its records, and refuse its
@@ -158,7 +159,12 @@ func (m *MixedCluster) readRegistrations() {
 			m.mu.ours[id] = true
 		}
 	}
+	known := m.mu.newest
 	for i := range brokers {
+		if brokers[i].Ancient && brokers[i].RegisteredMs > known {
+			m.Logger.Error("a broker of Apache Kafka has joined whose protocol is too old; stop it, and start understudy in its place",
+				"broker", int32(brokers[i].ID), "oldest", interbroker.OldestPeer.String())
+		}
 		m.mu.ours[brokers[i].ID] = brokers[i].Ours
 		m.mu.brokers = append(m.mu.brokers, brokers[i].ID)
 		m.mu.newest = max(m.mu.newest, brokers[i].RegisteredMs)

@@ -25,6 +25,9 @@ type Quotas struct {
 
 var clientKinds = []string{registry.Users, registry.Clients, registry.Addresses}
 
+// anyClient is the znode with the quotas of client ids that have none of their own.
+var anyClient = registry.EntityNode(nil)
+
 // entityAt returns the entity of a znode below /config, or nil if there is none of this name.
 func entityAt(kind, node string) quota.Names {
 	names := strings.Split(node, "/")
@@ -47,6 +50,9 @@ func (q *Quotas) LoadAll(ctx context.Context) error {
 		configs, err := q.Registry.EntityConfigs(ctx, kind)
 		if err != nil {
 			return fmt.Errorf("read the quotas of clients: %w", err)
+		}
+		if _, exists := configs[anyClient]; kind == registry.Clients && !exists {
+			q.apply(ctx, kind, anyClient, nil)
 		}
 		for node := range q.limited[kind] {
 			if _, exists := configs[node]; !exists {
@@ -90,6 +96,9 @@ func (q *Quotas) apply(ctx context.Context, kind, node string, settings map[stri
 	}
 	limit := func(key string, units float64) int64 {
 		value, found := settings[key]
+		if !found && kind == registry.Clients && node == anyClient {
+			value, found = q.Config.DefaultQuotas[key]
+		}
 		if !found {
 			return quota.Unlimited
 		}

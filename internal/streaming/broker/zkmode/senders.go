@@ -20,26 +20,43 @@ import (
 // broker believes the epochs that it knows. It looks up all others in the ensemble. That takes a
 // round trip once for each registration and each controller, not when leaders change.
 //
+// Apache's followers send no epoch before inter.broker.protocol.version 3.5. So a fetch without one is believed while
+// the broker's registration is Apache's.
+//
 // This stops mistakes and simple attacks. Only access control lists stop clients that can read the
 // ensemble.
 type SenderCheck struct {
 	*Broker
 
 	mu         sync.RWMutex
-	brokers    map[cluster.BrokerID]cluster.BrokerEpoch // of the last known registrations
-	controller cluster.ControllerEpoch                  // the newest known
+	brokers    map[cluster.BrokerID]sender // the last known registrations
+	controller cluster.ControllerEpoch     // the newest known
+}
+
+type sender struct {
+	epoch cluster.BrokerEpoch // UnknownBrokerEpoch: it is not registered
+	ours  bool
+}
+
+func (s sender) sends(epoch cluster.BrokerEpoch) bool {
+	return s.epoch != cluster.UnknownBrokerEpoch && (epoch == s.epoch || epoch == cluster.UnknownBrokerEpoch && !s.ours)
 }
 
 // NewSenderCheck returns a check that knows no epochs yet.
 func NewSenderCheck(b *Broker) *SenderCheck {
-	return &SenderCheck{Broker: b, brokers: map[cluster.BrokerID]cluster.BrokerEpoch{}}
+	return &SenderCheck{Broker: b, brokers: map[cluster.BrokerID]sender{}}
 }
 
-// BrokerRegistered notes the epoch of a registration.
+// BrokerRegistered notes the epoch of this broker's registration.
 func (s *SenderCheck) BrokerRegistered(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
+	s.note(&cluster.Broker{ID: id, Epoch: epoch, Ours: true})
+}
+
+func (s *SenderCheck) note(registration *cluster.Broker) sender {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.brokers[id] = epoch
+	s.brokers[registration.ID] = sender{registration.Epoch, registration.Ours}
+	return s.brokers[registration.ID]
 }
 
 // ControllerElected notes the epoch of a controller.
@@ -54,7 +71,7 @@ func (s *SenderCheck) Knows(id cluster.BrokerID, epoch cluster.BrokerEpoch) bool
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	known, found := s.brokers[id]
-	return found && epoch == known && epoch != cluster.UnknownBrokerEpoch
+	return found && known.sends(epoch)
 }
 
 // IsBroker returns nil if this is the epoch of a broker's latest registration.
@@ -62,17 +79,13 @@ func (s *SenderCheck) IsBroker(id cluster.BrokerID, epoch cluster.BrokerEpoch) e
 	if s.Knows(id, epoch) {
 		return nil
 	}
-	if epoch == cluster.UnknownBrokerEpoch { // from other programs, and from Kafka's old protocols
-		return kerr.StaleBrokerEpoch
-	}
 	ctx, cancel := s.Runner.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
-	latest, err := s.Registry.LatestBrokerEpoch(ctx, id)
+	latest, err := s.Registry.LatestBroker(ctx, id)
 	if err != nil {
 		return fmt.Errorf("%w: %w", refusal.ErrUnverifiedSender, err)
 	}
-	s.BrokerRegistered(id, latest)
-	if epoch != latest {
+	if !s.note(&latest).sends(epoch) {
 		return kerr.StaleBrokerEpoch
 	}
 	return nil
@@ -87,7 +100,7 @@ func (s *SenderCheck) learn() {
 	defer cancel()
 	brokers, _ := s.Registry.Brokers(ctx, false) // if it fails, IsBroker reads them one by one
 	for n := range brokers {
-		s.BrokerRegistered(brokers[n].ID, brokers[n].Epoch)
+		s.note(&brokers[n])
 	}
 }
 

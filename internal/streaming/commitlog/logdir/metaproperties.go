@@ -2,9 +2,11 @@ package logdir
 
 import (
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 
+	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 )
 
@@ -16,6 +18,16 @@ type metaProperties struct {
 
 func (p metaProperties) encode() []byte {
 	return fmt.Appendf(nil, "#\nversion=0\nbroker.id=%d\ncluster.id=%s\n", p.brokerID, p.clusterID)
+}
+
+// MadeByApache reports whether Apache's broker has written the meta.properties of a directory: Java adds the date, as
+// a second comment. It changes and locks nothing.
+func MadeByApache(fsys vfs.FS, dir string) bool {
+	if fsys == nil {
+		fsys = vfs.OS()
+	}
+	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, metaPropertiesName)) // Open reports what cannot be read
+	return strings.Contains(string(data), "\n#")
 }
 
 func decodeMetaProperties(data []byte) (metaProperties, error) {

@@ -15,6 +15,7 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/lifecycle"
+	"understudy/internal/streaming/wire"
 )
 
 // Verifier asks coordinators whether partitions belong to a transaction.
@@ -105,12 +106,14 @@ func (v *Verifier) ask(coordinator cluster.BrokerID, id string, p lifecycle.Prod
 	request.Transactions = append(request.Transactions, asked)
 	request.SetVersion(BatchedAddPartitions)
 	answer, err := v.Network.Ask(ctx, coordinator, request)
-	if err != nil {
-		return nil, err
-	}
 	errs := make([]*kerr.Error, len(partitions))
-	if request.GetVersion() < BatchedAddPartitions {
-		return errs, nil // an old broker does not know; like Kafka, accept the batch
+	switch old := errors.Is(err, wire.ErrNotServed); {
+	case old && add: // no marker would ever end the transaction in these partitions
+		return slices.Repeat([]*kerr.Error{kerr.InvalidTxnState}, len(partitions)), nil
+	case old: // a coordinator before Kafka 3.6 cannot be asked; like Kafka, accept the batch
+		return errs, nil
+	case err != nil:
+		return nil, err
 	}
 	response := answer.(*kmsg.AddPartitionsToTxnResponse)
 	if err := kerr.ErrorForCode(response.ErrorCode); err != nil {
