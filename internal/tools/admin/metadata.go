@@ -21,6 +21,7 @@ import (
 
 	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/journal"
 )
 
@@ -114,7 +115,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 	for i := range s.Topics {
 		names[i] = s.Topics[i].Name
 	}
-	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection, topicTiering}, ReplicaLists...)...)
+	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection, topicTiering, interbroker.TopicFormatKey}, ReplicaLists...)...)
 	if err != nil {
 		s.Unread = append(s.Unread, "the settings and reassignments of topics, which brokers get from the coordinators")
 		return ctx.Err()

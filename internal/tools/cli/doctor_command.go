@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -84,7 +85,8 @@ func (t *target) examine(cmd *cobra.Command) (found doctor.Findings, healthy str
 	if err != nil {
 		return nil, "", err
 	}
-	found = append(doctor.CheckLeaderless(cmd.Context(), state, s.to), doctor.Diagnose(state)...).Sorted()
+	found = slices.Concat(doctor.CheckLeaderless(cmd.Context(), state, s.to), doctor.Diagnose(state),
+		doctor.CheckMigration(state, state.ReadPrograms(cmd.Context(), s.Client))).Sorted()
 	return found, fmt.Sprintf("Nothing is wrong. Brokers: %d, topics: %d, partitions: %d, coordinators: %d.",
 		len(state.Brokers), len(state.Topics), state.PartitionCount(), len(state.Members)), nil
 }

@@ -78,7 +78,7 @@ func checkDirectories(s *admin.ClusterState) Findings {
 	for _, d := range s.Directories {
 		switch {
 		case d.Err != nil:
-			found.add(Critical, fmt.Sprintf("Broker %d cannot use its log directory %s: %v.", d.Broker, d.Dir, d.Err), "Check the disk and the log of the broker. After the repair, restart the broker.")
+			found.add(Critical, fmt.Sprintf("Broker %d cannot use its log directory %s: %v.", d.Broker, d.Dir, d.Err), "Check the disk and the log of the broker. After the repair, restart the broker.").reason = d.Err.Error()
 		case slices.ContainsFunc(s.Spaces, func(of admin.DirSpace) bool { return of.Full && of.Broker == d.Broker && of.Dir == d.Dir }):
 			// checkSpace or the verdict reports it.
 		case isFull(d.TotalBytes, d.UsableBytes):
@@ -120,7 +120,7 @@ func checkBrokers(s *admin.ClusterState) Findings {
 		for _, value := range slices.Sorted(maps.Keys(values)) {
 			texts = append(texts, fmt.Sprintf("%s (%s)", cmp.Or(value, "nothing"), admin.BrokerList(values[value])))
 		}
-		found.add(Note, "Brokers have different values of "+name+": "+strings.Join(texts, ", ")+".", "Write the same into each server.properties, and restart one broker at a time.")
+		found.add(Note, "Brokers have different values of "+name+": "+strings.Join(texts, ", ")+".", "Write the same into each server.properties, and restart one broker at a time.").reason = name
 	}
 	return found
 }

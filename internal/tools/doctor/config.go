@@ -48,14 +48,14 @@ func DiagnoseFile(path string) (Findings, error) {
 		for _, problem := range problems {
 			remedy := problem.Remedy
 			problem.Remedy = ""
-			found.add(Critical, "The server refuses to start: "+problem.String()+".", sentence(cmp.Or(remedy, "correct the value")))
+			found.add(Critical, "The server refuses to start: "+problem.String()+".", sentence(cmp.Or(remedy, "correct the value"))).reason = problem.Reason
 		}
 	} else if err != nil {
 		return nil, err
 	}
 	found = append(found, advice...)
 	for _, w := range warnings {
-		found.add(Note, w.String()+".", "Remove the line, or check what you wanted with it.")
+		found.add(Note, w.String()+".", "Remove the line, or check what you wanted with it.").reason = w.Message
 	}
 	return found.Sorted(), nil
 }

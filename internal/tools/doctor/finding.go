@@ -49,6 +49,7 @@ type Finding struct {
 	LastResortCommand string      `json:"lastResortCommand,omitempty"`
 	Kind              FindingKind `json:"-"`
 	Topic             string      `json:"-"` // if a broker has lost records of one
+	reason            string      // keeps findings with the same remedy apart: see Grouped
 }
 
 // Findings is a list of findings.

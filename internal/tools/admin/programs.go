@@ -1,0 +1,61 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/interbroker"
+	"understudy/internal/streaming/wire"
+)
+
+// Programs says which program each broker runs, of those that answer.
+type Programs struct {
+	Ours   map[int32]*interbroker.WayBack // nil if the broker has not given it to this user
+	Apache map[int32]interbroker.Peer     // in ZooKeeper mode
+	Others []int32                        // such as Apache's in KRaft mode
+}
+
+// ReadPrograms asks the brokers of a cluster.
+func (s *ClusterState) ReadPrograms(ctx context.Context, client *Client) Programs {
+	programs := Programs{Ours: map[int32]*interbroker.WayBack{}, Apache: map[int32]interbroker.Peer{}}
+	answering := slices.DeleteFunc(slices.Clone(s.Brokers), func(id int32) bool { return s.Unanswered[id] != nil })
+	for _, shard := range askBrokers(ctx, client, answering, func() kmsg.Request { return wire.IDRequest() }) {
+		if shard.Err != nil {
+			continue
+		}
+		id, versions := shard.Meta.NodeID, shard.Resp.(*kmsg.ApiVersionsResponse)
+		switch _, ours := wire.ToldID(versions); {
+		case ours:
+			programs.Ours[id] = nil
+		case interbroker.InZooKeeperMode(versions):
+			settings := map[string]string{}
+			for name, setting := range s.Settings[id] {
+				settings[name] = setting.MaybeValue()
+			}
+			programs.Apache[id] = interbroker.PeerOf(versions, settings)
+		default:
+			programs.Others = append(programs.Others, id)
+		}
+	}
+	for _, shard := range askBrokers(ctx, client, slices.Collect(maps.Keys(programs.Ours)), wayBackRequest) {
+		if shard.Err != nil {
+			continue
+		}
+		value, _ := cluster.Tagged(&shard.Resp.(*kmsg.DescribeClusterResponse).UnknownTags, interbroker.WayBackTag)
+		if report := new(interbroker.WayBack); json.Unmarshal(value, report) == nil {
+			programs.Ours[shard.Meta.NodeID] = report
+		}
+	}
+	return programs
+}
+
+func wayBackRequest() kmsg.Request {
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.UnknownTags.Set(interbroker.WayBackTag, nil)
+	return request
+}

@@ -1,0 +1,132 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/interbroker"
+	"understudy/internal/tools/admin"
+)
+
+// CheckMigration says how understudy can replace Apache's brokers, and what keeps those from returning.
+func CheckMigration(s *admin.ClusterState, programs admin.Programs) Findings {
+	return slices.Concat(checkWayIn(s, programs), checkClasses(s, programs), checkWayBack(s, programs))
+}
+
+func checkWayIn(s *admin.ClusterState, programs admin.Programs) (found Findings) {
+	ids := slices.Sorted(maps.Keys(programs.Apache))
+	migrating := slices.ContainsFunc(ids, func(id int32) bool {
+		setting := s.Settings[id]["zookeeper.metadata.migration.enable"]
+		return setting.MaybeValue() == "true"
+	})
+	if len(programs.Others) > 0 || migrating {
+		found.add(Note, "This cluster is not in ZooKeeper mode, or is leaving it, so understudy cannot replace its brokers.",
+			"To move to understudy, copy the topics to a new cluster.")
+		return found
+	}
+	var oldTopics []string
+	for _, topic := range s.Topics {
+		if interbroker.IsOldFormat(interbroker.Parse(topic.Settings[interbroker.TopicFormatKey])) {
+			oldTopics = append(oldTopics, topic.Name)
+		}
+	}
+	oldest, condition := interbroker.Newest, ""
+	for _, id := range ids {
+		peer := programs.Apache[id]
+		switch obstacle := peer.Obstacle(oldTopics); {
+		case obstacle == nil:
+			if oldest = min(oldest, peer.Release); peer.Protocol == 0 {
+				condition = fmt.Sprintf(", if %s is %s or later; that setting could not be read", interbroker.ProtocolKey, interbroker.OldestPeer)
+			}
+			continue
+		case len(programs.Ours) > 0:
+			found.add(Critical, fmt.Sprintf("Broker %d %s, so it cannot work with the brokers of understudy.", id, obstacle.Cause), sentence(obstacle.Way))
+		default:
+			found.add(Note, fmt.Sprintf("Broker %d %s, so understudy cannot replace one broker at a time.", id, obstacle.Cause),
+				fmt.Sprintf("To migrate from Kafka %s or later, %s.", interbroker.OldestSource, obstacle.Way))
+		}
+		return found
+	}
+	if len(ids) > 0 {
+		found.add(Note, fmt.Sprintf("Apache Kafka %s runs on %s. understudy can replace one broker at a time, and give it back%s.",
+			oldest, admin.BrokerList(ids), condition), "To migrate, first run doctor with each server.properties, and wait until all replicas are in sync.")
+	}
+	return found
+}
+
+// checkClasses finds the Java plugins of Apache's brokers.
+func checkClasses(s *admin.ClusterState, programs admin.Programs) (found Findings) {
+	effects := map[string]string{}
+	for id := range programs.Apache {
+		for name, setting := range s.Settings[id] {
+			switch unsupported, stops := config.UnsupportedClass(name, setting.MaybeValue()); {
+			case stops:
+				effects[name+"="+setting.MaybeValue()] = "would not start with it"
+			case unsupported:
+				effects[name+"="+setting.MaybeValue()] = "would ignore it"
+			}
+		}
+	}
+	for _, line := range slices.Sorted(maps.Keys(effects)) {
+		found.add(Note, "The brokers have "+line+". understudy loads no Java class, and "+effects[line]+".",
+			"To migrate, first do without that plugin.").reason = line
+	}
+	return found
+}
+
+// newFormats describes each format, and says how a cluster gets rid of it.
+var newFormats = map[interbroker.Format]struct{ what, remedy string }{
+	interbroker.TokenOfOtherOwner: {"delegation tokens that one user has requested for another", "expire these tokens"},
+	interbroker.ConsumerGroup: {
+		"the records of groups with group.protocol=consumer",
+		"restart their members with group.protocol=classic, and wait until compaction has removed the records",
+	},
+	interbroker.TransactionEpochs: {
+		"the records of Kafka 4's transactions (transaction.version 2)",
+		"set understudy.hide.kafka4=true on all brokers, restart the transactional producers, and wait until compaction has removed the records",
+	},
+	interbroker.TieredTopic: {"topics in tiered storage", "copy their records to topics without it"},
+	interbroker.StrayFolder: {"folders that were set aside", "move them out of the log directory while the broker is stopped"},
+}
+
+func checkWayBack(s *admin.ClusterState, programs admin.Programs) (found Findings) {
+	origin, places := interbroker.Newest, map[interbroker.Format][]string{interbroker.TieredTopic: slices.Collect(maps.Keys(s.Tiers))}
+	var unchecked []string
+	for _, id := range slices.Sorted(maps.Keys(programs.Ours)) {
+		report := programs.Ours[id]
+		if report == nil || report.Origin == 0 {
+			pinned := s.Settings[id][interbroker.ProtocolKey]
+			report = &interbroker.WayBack{Origin: cmp.Or(interbroker.Parse(pinned.MaybeValue()), origin), Unchecked: []string{"anything"}}
+		}
+		origin = min(origin, max(report.Origin, interbroker.OldestPeer))
+		for format, where := range report.Unreadable {
+			places[format] = append(places[format], where...)
+		}
+		for _, where := range report.Unchecked {
+			unchecked = append(unchecked, fmt.Sprintf("%s on broker %d", where, id))
+		}
+	}
+	for _, format := range slices.Sorted(maps.Keys(newFormats)) {
+		since, text := format.Since(), newFormats[format]
+		if len(places[format]) == 0 || origin >= since {
+			continue
+		}
+		severity := Note
+		for _, peer := range programs.Apache {
+			if peer.Release < since {
+				severity = Warning
+			}
+		}
+		found.add(severity, fmt.Sprintf("The way back to Apache Kafka %s is closed. Before %s, Kafka cannot read %s: %s.",
+			origin, since, text.what, admin.Some(slices.Compact(slices.Sorted(slices.Values(places[format]))))),
+			fmt.Sprintf("To return to %s, %s. If you would return to %s or later, write that into %s.", origin, text.remedy, since, interbroker.ProtocolKey))
+	}
+	if len(unchecked) > 0 && origin < interbroker.Newest {
+		found.add(Note, fmt.Sprintf("It is not known yet whether Apache Kafka %s could read %s.", origin, admin.Some(unchecked)),
+			"Before you return to it, run doctor again, as a user who may describe the cluster.").Kind = Incomplete
+	}
+	return found
+}

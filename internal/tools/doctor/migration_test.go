@@ -1,0 +1,59 @@
+package doctor
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"understudy/internal/checks/must"
+	"understudy/internal/streaming/interbroker"
+	"understudy/internal/tools/admin"
+)
+
+func TestMigration(t *testing.T) {
+	type peers = map[int32]interbroker.Peer
+	ours := func(origin interbroker.Version) map[int32]*interbroker.WayBack {
+		return map[int32]*interbroker.WayBack{3: {Origin: origin, Unreadable: map[interbroker.Format][]string{interbroker.ConsumerGroup: {"__consumer_offsets-7"}}}}
+	}
+	state := &admin.ClusterState{Settings: map[int32]map[string]kadm.Config{
+		1: {"authorizer.class.name": {Value: new("kafka.security.auth.SimpleAclAuthorizer")}, "principal.builder.class": {}},
+		2: {"authorizer.class.name": {Value: new("org.example.Authorizer")}},
+	}}
+	for _, test := range []struct {
+		programs admin.Programs
+		want     []string
+	}{
+		{admin.Programs{Apache: peers{1: {Release: 306, Protocol: 208}}}, []string{"can replace one broker at a time, and give it back."}},
+		{admin.Programs{Apache: peers{1: {Release: 306}}}, []string{"could not be read"}},
+		{admin.Programs{Apache: peers{1: {Release: 306, Protocol: 204}}}, []string{"raise that key to 3.6"}},
+		{admin.Programs{Apache: peers{2: {Ancient: true}}}, []string{interbroker.StopAll, "would not start with it"}},
+		{admin.Programs{Apache: peers{1: {Ancient: true}}, Ours: ours(309)}, []string{"critical Broker 1"}},
+		{admin.Programs{Others: []int32{1}}, []string{"not in ZooKeeper mode"}},
+		{admin.Programs{Ours: ours(303)}, []string{"note The way back to Apache Kafka 3.3 is closed"}},
+		{admin.Programs{Ours: ours(305)}, nil},
+	} {
+		found := CheckMigration(state, test.programs)
+		if len(found) != len(test.want) {
+			t.Fatalf("%v, want %q", found, test.want)
+		}
+		for i, one := range found {
+			if !strings.Contains(fmt.Sprintln(one.Severity, one.Problem, one.Remedy), test.want[i]) {
+				t.Errorf("%v, want %q", one, test.want[i])
+			}
+		}
+	}
+}
+
+func TestDifferentReasonsAreNotFolded(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "server.properties")
+	must.NoError(t, os.WriteFile(path, []byte("zookeeper.connect=127.0.0.1:1\ninter.broker.protocol.version=2.4\nlog.message.format.version=2.4\n"), 0o644))
+	found, err := DiagnoseFile(path)
+	must.NoError(t, err)
+	if groups := found.Grouped(); len(groups) != len(found) || !strings.Contains(fmt.Sprint(groups), interbroker.ProtocolKey) {
+		t.Errorf("%+v", groups)
+	}
+}
