@@ -2,6 +2,8 @@ package seam
 
 import (
 	"testing"
+
+	"understudy/internal/tools/fleet"
 )
 
 // TestRollingReplacement replaces each of Apache's brokers by one of ours under load, and back
@@ -13,11 +15,7 @@ func TestRollingReplacement(t *testing.T) {
 	s.begin(t, 1)
 	for _, to := range []kind{ours, apache} {
 		for _, node := range s.Brokers {
-			s.shutDown(t, node)
-			s.kinds[node.ID] = to
-			node.Use(s.program(to))
-			s.restart(t, node)
-			s.settle(t)
+			s.replace(t, node, to)
 		}
 		// When the last broker of a kind stops, a broker of the other kind becomes the controller.
 		s.expectController(t, to)
@@ -26,4 +24,14 @@ func TestRollingReplacement(t *testing.T) {
 	s.finish(t)
 	s.sameLogs(t)
 	s.deleteTopic(t)
+}
+
+// replace stops a broker, and starts one of another kind on its files.
+func (s *stage) replace(t *testing.T, node *fleet.Node, to kind) {
+	t.Helper()
+	s.shutDown(t, node)
+	s.kinds[node.ID] = to
+	node.Use(s.program(to))
+	s.restart(t, node)
+	s.settle(t)
 }

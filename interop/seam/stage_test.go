@@ -39,6 +39,7 @@ const (
 
 // cast chooses the servers of a test. Broker i+1 is of kind brokers[i].
 type cast struct {
+	release    string // of Apache Kafka, whose files then name no protocol; "": 3.9
 	ensemble   kind
 	members    int // 0 = 3
 	brokers    []kind
@@ -79,6 +80,10 @@ func setUp(t *testing.T, cast cast) *stage {
 		"transaction.state.log.min.isr":            "1",
 		"transaction.state.log.num.partitions":     "3",
 		"log.cleaner.dedupe.buffer.size":           "4194304", // a reconfigured broker has it twice, and Kafka's 128 MiB would exceed our heap
+	}
+	if cast.release != "" {
+		s.originals = foreign.ApacheRelease(t, cast.release)
+		delete(properties, "inter.broker.protocol.version")
 	}
 	maps.Copy(properties, cast.properties)
 	var err error
@@ -317,9 +322,14 @@ func (s *stage) sameDescription(t *testing.T) {
 	})
 }
 
-// deleteTopic deletes the topic and waits until no trace of it is left, in the ensemble or
-// in any broker's directory.
 func (s *stage) deleteTopic(t *testing.T) {
+	t.Helper()
+	s.deleteTopicNamed(t, topic)
+}
+
+// deleteTopicNamed deletes a topic and waits until no trace of it is left, in the ensemble or
+// in any broker's directory.
+func (s *stage) deleteTopicNamed(t *testing.T, topic string) {
 	t.Helper()
 	if deleted, err := s.admin.DeleteTopics(harness.Limited(t), topic); err != nil || deleted.Error() != nil {
 		t.Fatal(err, deleted.Error())

@@ -37,7 +37,7 @@ func ApacheFrom(kafka, zookeeper, logging string) *fleet.Program {
 		Command: func(role, config string) []string {
 			command := append([]string(nil), common...)
 			if role == "coordinator" {
-				return append(command, "-Xmx128m", "-Dzookeeper.admin.enableServer=false",
+				return append(command, "-Xmx128m", "-Dzookeeper.admin.enableServer=false", "-Dzookeeper.jmx.log4j.disable=true",
 					"-Dznode.container.checkIntervalMs=3600000", // never: it would change trees that are compared
 					"-cp", filepath.Join(zookeeper, "libs", "*"), "org.apache.zookeeper.server.quorum.QuorumPeerMain", config)
 			}
