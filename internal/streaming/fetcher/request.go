@@ -18,7 +18,12 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 	if f.nameless > 0 {
 		version = fetchVersionWithoutID
 	}
-	if version != f.version {
+	// The session of a leader before Kafka 3.1 knows topics by name. It cannot exchange one for its successor.
+	succeeded := slices.ContainsFunc(f.forgotten, func(old *fetchState) bool {
+		again := f.parts[old.TP]
+		return again != nil && again.TopicID != old.TopicID
+	})
+	if version != f.version || succeeded {
 		f.version, f.sessionEpoch = version, 0
 	}
 	request.SetVersion(version)
@@ -47,7 +52,7 @@ func (f *fetcher) buildLocked() *kmsg.FetchRequest {
 			// A leader first adds partitions and then forgets others (FetchSession.update). It
 			// would permanently forget a partition that this request adds again in a newer leader
 			// epoch.
-			if again := f.parts[forgotten.TP]; again != nil && again.TopicID == forgotten.TopicID && again.retryAt.IsZero() {
+			if again := f.parts[forgotten.TP]; again != nil && again.retryAt.IsZero() {
 				continue
 			}
 			builder.forget(forgotten.TP, forgotten.TopicID)
