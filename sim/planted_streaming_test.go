@@ -113,7 +113,7 @@ var streamingBugs = []mutant.Bug{
 	// Roles, fetching, the right to lead, fsync.
 	{
 		Name:    "truncation by high watermark instead of epoch",
-		Edits:   when(inReplication+"roles.go", "h.log.LatestEpoch() == cluster.NoLeaderEpoch", "true"),
+		Edits:   when(inReplication+"roles.go", "h.log.EndsWithoutEpoch()", "true"),
 		Caught:  broken,
 		Because: "a follower's high watermark lags, so it truncates committed records (KIP-101)",
 	},

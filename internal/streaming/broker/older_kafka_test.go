@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,6 +21,9 @@ import (
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/interbroker"
+	"understudy/internal/streaming/messageset"
+	"understudy/internal/streaming/metadata"
+	"understudy/internal/streaming/record"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/wire"
 )
@@ -142,4 +146,42 @@ func TestWayBack(t *testing.T) {
 	work("old", kgo.MaxVersions(kversion.V2_8_0()))
 	must.NoError(t, os.Mkdir(filepath.Join(c.dir, "1", "log", "t-1.0-stray"), 0o755))
 	work("new", kgo.ServerSideBalancer(), interbroker.ConsumerGroup, interbroker.StrayFolder, interbroker.TransactionEpochs)
+}
+
+// Without leader epochs, only the high watermark shows which old messages a former leader shares with its successor.
+func TestDivergingOldMessages(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t, 2, nil)
+	c.createTopic("t", 1, 2, nil)
+	c.shutdown(2)
+	c.shutdown(1)
+	for id, values := range map[string]string{"1": "abcde", "2": "abX"} {
+		builder := record.NewBuilder(record.DefaultOptions())
+		for _, value := range []byte(values) {
+			builder.Append(time.Now().UnixMilli(), nil, []byte{value})
+		}
+		batch, err := builder.Build()
+		must.NoError(t, err)
+		messages, err := messageset.Downgrade(nil, batch, 1, 0, 1<<20)
+		must.NoError(t, err)
+		dir := filepath.Join(c.dir, id, "log")
+		must.NoError(t, os.RemoveAll(filepath.Join(dir, "t-0")))
+		must.NoError(t, os.Mkdir(filepath.Join(dir, "t-0"), 0o755))
+		must.NoError(t, os.WriteFile(filepath.Join(dir, "t-0", "00000000000000000000.log"), messages, 0o644))
+		must.NoError(t, os.WriteFile(filepath.Join(dir, "replication-offset-checkpoint"), []byte("0\n1\nt 0 2\n"), 0o644))
+	}
+	c.start(1)
+	c.start(2)
+	c.await("both in sync", func(image *metadata.Image) bool {
+		p, _ := image.Partition(cluster.TopicPartition{Topic: "t"})
+		return p.Leader >= 0 && len(p.ISR) == 2
+	})
+	c.shutdown(1)
+	var read []byte
+	for _, r := range consume(t, c.client(kgo.ConsumeTopics("t")), 5) {
+		read = append(read, r.Value...)
+	}
+	if string(read) != "abcde" {
+		t.Errorf("broker 2 has %s", read)
+	}
 }

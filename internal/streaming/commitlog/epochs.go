@@ -27,6 +27,8 @@ type epochCache struct {
 	entries []epochEntry
 	dirty   bool // entries differ from the checkpoint file
 	history epochHistory
+	// invented is set if the loader has found old messages, and no epoch. It does not change later.
+	invented bool
 }
 
 // assign notes that an epoch starts at an offset. It removes entries that contradict this.

@@ -27,6 +27,12 @@ import (
 // has a later one. Their real one is unknown. Apache's followers do not accept batches without any.
 const oldMessagesEpoch cluster.LeaderEpoch = 0
 
+// EndsWithoutEpoch reports whether leader epochs cannot show where this log diverges from another. Two replicas can
+// have different old messages at one offset, and both have given them oldMessagesEpoch.
+func (l *Log) EndsWithoutEpoch() bool {
+	return l.LatestEpoch() == cluster.NoLeaderEpoch || l.epochs.invented && l.writer.predatesStart(l.EndOffset()-1)
+}
+
 // validateFetched is validateReplicated for a leader whose log may have had old messages. It returns what to append.
 func validateFetched(l *Log, fetched []byte) (data []byte, valid int, maxTimestamp int64, err error) {
 	valid, maxTimestamp, err = validateReplicated(fetched)
@@ -64,7 +70,7 @@ func (l *loader) convertOldFormats(segments []*segment, start cluster.Offset) er
 		}
 		old, err := l.holdsMessages(s, max(start, segments[0].base) < end)
 		if err == nil && old {
-			found = true
+			found, l.epochs.invented = true, len(known) == 0
 			err = l.convertSegment(s)
 		}
 		if err != nil {

@@ -416,8 +416,12 @@ func (w *roleWork) makeFollower(t *transition) (fetcher.Order, bool) {
 	}
 	// Usually the leader compares epochs, and answers with the offset to truncate to. A log without epochs
 	// keeps the records that are known to be committed.
-	if h.log.LatestEpoch() == cluster.NoLeaderEpoch && highWatermark < h.log.EndOffset() {
-		if err := h.log.TruncateTo(highWatermark); err != nil {
+	if h.log.EndsWithoutEpoch() && highWatermark < h.log.EndOffset() {
+		err := h.log.BeforeTruncation(highWatermark, highWatermark, t.assignment.LeaderEpoch)
+		if err == nil {
+			err = h.log.TruncateTo(highWatermark)
+		}
+		if err != nil {
 			*t.code = refusal.Code(err)
 			return fetcher.Order{}, false
 		}
