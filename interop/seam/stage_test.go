@@ -122,7 +122,7 @@ func keepLogs(t *testing.T, f *fleet.Fleet) {
 	keep := os.Getenv("UNDERSTUDY_SEAM_KEEP")
 	for _, node := range f.Nodes() {
 		if text, err := os.ReadFile(node.LogFile()); err == nil && keep != "" {
-			name := fmt.Sprintf("%s-%s-%d.log", t.Name(), node.Name[:1], node.ID)
+			name := fmt.Sprintf("%s-%s-%d.log", strings.ReplaceAll(t.Name(), "/", "-"), node.Name[:1], node.ID)
 			if err := os.WriteFile(filepath.Join(keep, name), text, 0o644); err != nil {
 				t.Log(err)
 			}
