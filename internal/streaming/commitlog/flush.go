@@ -79,16 +79,13 @@ func (l *Log) planFlush(closing bool) (flushPlan, error) {
 	if plan.nothing {
 		return plan, nil
 	}
-	last := len(l.published.segments) - 1
-	for i, s := range l.published.segments {
-		if s.dataSynced {
-			continue
-		}
-		if err := s.flushIndexes(closing || i < last); err != nil {
+	active := l.published.segments[len(l.published.segments)-1]
+	plan.segments = w.unsyncedSegments()
+	for _, s := range plan.segments {
+		if err := s.flushIndexes(closing || s != active); err != nil {
 			return plan, err
 		}
-		plan.segments = append(plan.segments, s)
-		if i < last {
+		if s != active {
 			plan.inactive = append(plan.inactive, s)
 		}
 	}

@@ -33,8 +33,13 @@ func (m *Manager) IsLeftover(l *Log, epoch cluster.LeaderEpoch) bool {
 	segments := l.published.view().segments
 	written, err := segments[len(segments)-1].writtenMs()
 	age := m.nowMs() - written
+	return err != nil || age < 0 || age > upgradeMs || config.Compact || leaderMayLack(l, epoch)
+}
+
+// leaderMayLack reports whether a former replica may have records that the leader of an epoch has not.
+func leaderMayLack(l *Log, epoch cluster.LeaderEpoch) bool {
 	last, _ := l.LastEpoch()
-	return err != nil || age < 0 || age > upgradeMs || config.Compact || l.OnlyCopy() || epoch.FollowsGap(last)
+	return l.OnlyCopy() || epoch.FollowsGap(last)
 }
 
 // SetJoining notes whether a reassignment is adding this replica. The calls must not overlap.
@@ -63,7 +68,7 @@ func (m *Manager) SetLeftoverAside(tp cluster.TopicPartition, epoch cluster.Lead
 			return d.Fail(err)
 		}
 		kept := filepath.Join(d.Path, logdir.UniqueName(tp, logdir.StraySuffix))
-		if last, end := l.LastEpoch(); l.OnlyCopy() || epoch.FollowsGap(last) {
+		if _, end := l.LastEpoch(); leaderMayLack(l, epoch) {
 			if err := cmp.Or(d.FS.MkdirAll(kept), d.FS.SyncDir(d.Path)); err != nil {
 				return d.Fail(err)
 			}

@@ -20,14 +20,15 @@ type volume struct {
 }
 
 func (h *partitionHandlers) readVolume(dir string) volume {
-	total, usable := vfs.VolumeSize(dir)
 	path, _ := filepath.Abs(dir) // without it, no directory is found
+	found := vfs.Volume{Total: -1}
 	if d := h.logs.Directories().Find(path); d != nil {
-		if found := d.Volume(); found.Speculates {
-			return volume{totalBytes: total, usableBytes: found.Usable, id: vfs.VolumeID(dir), corrected: true}
-		}
+		found = d.Volume()
 	}
-	return volume{totalBytes: total, usableBytes: usable, id: vfs.VolumeID(dir)}
+	if found.Total < 0 { // a file system in memory has no size
+		found.Total, found.Usable = vfs.VolumeSize(dir)
+	}
+	return volume{totalBytes: found.Total, usableBytes: found.Usable, id: vfs.VolumeID(dir), corrected: found.Speculates}
 }
 
 // volumes asks file systems that may hang, as NFS does without its server. Requests share one call for each
