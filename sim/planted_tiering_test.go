@@ -12,6 +12,12 @@ var tieringBugs = []mutant.Bug{
 		Because: "local segments go while the store lacks their records",
 	},
 	{
+		Name:    "full followers stop the list of copies",
+		Edits:   when(inReplication+"fulldisk.go", "cluster.RulesOf(h.tp.Topic).UsesReserve", "false"),
+		Caught:  []string{"tier-backlog"},
+		Because: "after a long outage of the store, the disks stay full",
+	},
+	{
 		Name:    "the list of copies is not synced",
 		Edits:   when(inReplication+"durable.go", "cluster.RulesOf(h.tp.Topic).Fsync", "false"),
 		Caught:  []string{"local-delete-early"},

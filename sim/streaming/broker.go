@@ -85,7 +85,7 @@ type broker struct {
 	rep     *replication.Stepped
 	groups  *group.Coordinator
 	// producing are the produce requests without a response yet, except those that may wait for a
-	// transaction coordinator, for the controller's first announcement, or behind another request.
+	// transaction coordinator, for the controller's first announcement, for the right to lead, or behind another request.
 	producing   []*kmsg.ProduceRequest
 	closedDir   string // the failed directory whose partitions the broker has closed, and when
 	closedDirAt time.Duration
@@ -348,7 +348,9 @@ func (b *broker) serveOn(connection uint64, request kmsg.Request, clientID strin
 		return
 	}
 	handledAtOnce := b.meta.Image().Complete() && !b.serving.Holds(clientID, connection)
-	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.TransactionID == nil && handledAtOnce {
+	if produce, ok := request.(*kmsg.ProduceRequest); ok && b.rep.AppendsWait() {
+		b.w.Counts["appends that waited for the right to lead"]++
+	} else if ok && produce.TransactionID == nil && handledAtOnce {
 		b.producing = append(b.producing, produce)
 	}
 	b.serving.Serve(request, clientID, connection, func(response kmsg.Response, err error) {

@@ -1016,15 +1016,11 @@ func (c *checker) checkShown(p *partitionTruth, r shownRecord) {
 
 // settled: nothing is left to do after the faults are over.
 func (w *world) settled() bool {
+	if !w.allProduced() {
+		return false
+	}
 	for _, client := range w.clients {
-		p := w.check.live[client.tp]
-		if p == nil {
-			continue
-		}
-		if client.producer && !client.stuck && len(client.window) > 0 {
-			return false
-		}
-		if !client.producer && int(client.position) < len(p.ledger) {
+		if p := w.check.live[client.tp]; p != nil && !client.producer && int(client.position) < len(p.ledger) {
 			return false
 		}
 	}

@@ -116,6 +116,39 @@ func (b *broker) fill(d time.Duration, rng *rand.Rand) {
 	})
 }
 
+// keepFull fills all volumes of some brokers until the caller ends that. Faults that end by themselves hide a cluster
+// that only waits for their end.
+func (w *world) keepFull(brokers ...*broker) (end func()) {
+	fill := func(leave int64, until time.Duration) {
+		for _, b := range brokers {
+			w.Trace("disk", "broker %d: %d bytes of each volume are left", b.id, leave)
+			b.filledUntil = until
+			for _, dir := range w.config.logDirs() {
+				b.disk.Fill(dir, leave)
+			}
+		}
+	}
+	fill(reserveBytes*3/4, time.Hour)
+	w.Advance(w.Now()+2*time.Second, nil) // the brokers notice
+	w.Counts["lasting full disks"]++
+	return func() { fill(-1, w.Now()) }
+}
+
+// outlastFullDisk checks that producers continue while one broker stays full.
+func (w *world) outlastFullDisk() {
+	if !w.config.smallDisks || w.config.silenceTimeout == 0 || !w.awaitWhole() {
+		return
+	}
+	victim := w.brokers[w.Rand.IntN(len(w.brokers))]
+	end := w.keepFull(victim)
+	w.offerToAll()
+	if w.Advance(w.Now()+10*time.Second, w.allProduced); !w.allProduced() {
+		w.Fail("writes-pause", "producers wait for broker %d, whose disks stay full", victim.id)
+	}
+	end()
+	w.awaitWhole()
+}
+
 // mayCountAsFull reports whether a controller may act on a report that fill has caused. The broker needs a second to notice
 // that there is room. Its report, and then the controller's write, can each be late by as long as a session lasts.
 func (b *broker) mayCountAsFull() bool {

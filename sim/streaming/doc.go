@@ -79,6 +79,8 @@
 //     gives up the log directory and exits. No data is lost.
 //   - In the world Disks, another program fills a volume, or one of each broker. The broker must not
 //     give the directory up. Logs move between the directories, and brokers are killed during that.
+//     At the end, one broker stays full until producers have continued. In Tiering, all stay full until
+//     their segments are in the store.
 //   - One of two log directories fails, until an operator repairs the disk and restarts the
 //     broker. That happens soon, or only if a partition cannot do without it after the last fault.
 //     The rest of the broker keeps working.

@@ -180,9 +180,7 @@ func (w *world) hangStore() {
 	w.Trace("outage", "of the store")
 	w.bucket.fault, w.bucket.until = storeHangs, time.Hour
 	write := func(bound time.Duration) {
-		for producer := range w.config.producers() {
-			w.clients[w.producerAt(producer)].offer(4, w.Rand)
-		}
+		w.offerToAll()
 		if w.Advance(w.Now()+bound, w.settled); !w.settled() {
 			w.Fail("waits-for-store", "while the store hangs, new records are not replicated and read within %v", bound)
 		}
@@ -199,8 +197,24 @@ func (w *world) hangStore() {
 	victim.kill(false)
 	write(10 * time.Second)
 	w.fetchFromBothTiers(victim, p)
+	if w.config.smallDisks {
+		w.drainFullDisks()
+	}
 	w.bucket.until = 0
 	w.Counts["outages"]++
+}
+
+// drainFullDisks lets the store return when all disks are full. They stay so until the backlog is gone.
+func (w *world) drainFullDisks() {
+	end := w.keepFull(w.brokers...)
+	defer end()
+	w.bucket.until = 0
+	for over := w.Now() + 40*time.Second; !w.settled() || w.check.backlog() != ""; w.Advance(w.Now()+300*time.Millisecond, nil) {
+		if w.Now() > over {
+			w.Fail("tier-backlog", "the store has returned, but brokers with full disks do not free them")
+			return
+		}
+	}
 }
 
 // fetchFromBothTiers asks for the beginning of a tiered partition together with local records.

@@ -3,6 +3,7 @@ package streaming
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"understudy/internal/coordination/jute"
@@ -182,6 +183,7 @@ func (w *world) live() {
 		w.finishTiering()
 	} else {
 		w.outage()
+		w.outlastFullDisk()
 	}
 	w.check.final()
 }
@@ -262,6 +264,20 @@ func (c *config) producers() int { return (clientsEach - 1) * c.partitions }
 // producerAt is the place of a producer among the clients.
 func (w *world) producerAt(producer int) int {
 	return producer/(clientsEach-1)*clientsEach + producer%(clientsEach-1)
+}
+
+// offerToAll gives each producer some records.
+func (w *world) offerToAll() {
+	for producer := range w.config.producers() {
+		w.clients[w.producerAt(producer)].offer(4, w.Rand)
+	}
+}
+
+// allProduced reports whether no producer waits for an acknowledgement.
+func (w *world) allProduced() bool {
+	return !slices.ContainsFunc(w.clients, func(c *client) bool {
+		return w.check.live[c.tp] != nil && c.producer && !c.stuck && len(c.window) > 0
+	})
 }
 
 // addClients adds two producers and a reader.

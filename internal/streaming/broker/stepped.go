@@ -69,6 +69,7 @@ func (s *Stepped) bind() error {
 	s.broker.advertised.begin(s.config.AdvertisedListeners)
 	s.carrier = s.broker.server.Carrier(s.broker.runner.Do)
 	s.config.OnBound()
+	s.carrier.Waits = func(r *wire.Request) bool { return r.Key == kmsg.Produce.Int16() && s.Replicas.AppendsWait() }
 	return nil
 }
 

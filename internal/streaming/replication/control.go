@@ -94,6 +94,7 @@ func (w *roleWork) carryOutLocked() *kmsg.LeaderAndISRResponse {
 	w.makeFollowers()
 	w.effects.run()
 	m.unhosted.wake()
+	m.right.wakeAwaiting()
 	m.saveEpochBegins(w.pendingBegins)
 	w.retryUnread()
 	if announced := w.announced; m.configs.announced.Load() != announced { // maybe of a topic not hosted yet

@@ -29,10 +29,9 @@ type leadershipRight struct {
 
 	pauses, pausesOver atomic.Uint64
 	paused             atomic.Int64 // the sum of all pauses
-	holdUntil          atomic.Int64 // Manager.now; see holds
+	holdUntil          atomic.Int64 // Manager.now; see afterPause
 	losses             atomic.Uint64
 	awaitUntil         atomic.Int64 // Manager.now; see await
-	cannotWait         bool         // in the simulator
 	lastTick           atomic.Int64 // when the ticker last ran (Manager.now)
 	closed             atomic.Bool  // shut down: nothing is acknowledged
 
@@ -40,6 +39,7 @@ type leadershipRight struct {
 	brokerEpoch cluster.BrokerEpoch // the highest known at the last loss
 	pauseEnd    time.Time           // of the last pause
 	held        []func()            // see afterPause
+	awaiting    chan struct{}       // see await; nil: no append waits
 }
 
 // granted reports whether h has the right, without checking the clock.
@@ -49,32 +49,52 @@ func (r *leadershipRight) granted(h *hosted) bool {
 
 func (r *leadershipRight) unconfirmed() bool { return r.pauses.Load() > r.pausesOver.Load() }
 
-// holds reports whether the answer to an append may still wait for the confirmation after a pause. That usually takes one
-// round trip. A refusal would double the records that are already in the log.
-func (r *leadershipRight) holds(origin commitlog.Origin) bool {
-	return origin == commitlog.Client && int64(r.m.now()) < r.holdUntil.Load() && !r.closed.Load()
+func (r *leadershipRight) before(deadline *atomic.Int64) bool {
+	return int64(r.m.now()) < deadline.Load() && !r.closed.Load()
 }
 
-// await keeps a client's records out of the log while the right is about to return: after a pause, and with a new session
-// if no other broker has the partition. Records that are written and then refused would be doubled.
+// returning reports whether h is about to get the right back: after a pause, and with a new session if no other broker
+// has the partition.
+func (r *leadershipRight) returning(h *hosted) bool {
+	if !r.lost(h) {
+		return r.unconfirmed() && r.before(&r.awaitUntil)
+	}
+	state, _ := r.m.config.Metadata.Image().Partition(h.tp)
+	return len(state.Replicas) <= 1 && r.before(&r.awaitUntil)
+}
+
+// await keeps a client's records out of the log while the right is returning. Records that are written and then refused
+// would be doubled.
 func (r *leadershipRight) await(h *hosted, origin commitlog.Origin) {
-	returns := func() bool {
-		if !r.lost(h) {
-			return r.unconfirmed()
+	for origin == commitlog.Client && r.returning(h) {
+		r.mu.Lock()
+		if r.awaiting == nil {
+			r.awaiting = make(chan struct{})
 		}
-		state, _ := r.m.config.Metadata.Image().Partition(h.tp)
-		return len(state.Replicas) <= 1
-	}
-	for origin == commitlog.Client && !r.cannotWait && returns() && int64(r.m.now()) < r.awaitUntil.Load() && !r.closed.Load() {
-		background.Sleep(context.Background(), r.m.background, tickInterval/20)
+		woken := r.awaiting
+		r.mu.Unlock()
+		if runner := r.m.background; r.returning(h) { // again, because an earlier change has not closed this channel
+			left := time.Duration(r.awaitUntil.Load() - int64(r.m.now()))
+			runner.Wait(context.Background(), runner.Now().Add(left), woken)
+		}
 	}
 }
 
-// afterPause takes an answer that has to wait, and calls it later. Otherwise it returns false.
+func (r *leadershipRight) wakeAwaiting() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.awaiting != nil {
+		close(r.awaiting)
+		r.awaiting = nil
+	}
+}
+
+// afterPause takes an answer that waits for the confirmation after a pause, and calls it later. That usually takes one
+// round trip. A refusal would double the records that are already in the log.
 func (r *leadershipRight) afterPause(origin commitlog.Origin, answer func()) (taken bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if taken = r.unconfirmed() && r.holds(origin); taken {
+	if taken = origin == commitlog.Client && r.unconfirmed() && r.before(&r.holdUntil); taken {
 		r.held = append(r.held, answer)
 	}
 	return taken
@@ -82,6 +102,7 @@ func (r *leadershipRight) afterPause(origin commitlog.Origin, answer func()) (ta
 
 // release calls the answers that have waited. They may wait again.
 func (r *leadershipRight) release() {
+	r.wakeAwaiting()
 	r.mu.Lock()
 	held := r.held
 	r.held = nil
@@ -266,6 +287,7 @@ func (m *Manager) Overtaken(tp cluster.TopicPartition, epoch cluster.LeaderEpoch
 		return false
 	}
 	h.overtakenIn.Store(int32(epoch))
+	m.right.wakeAwaiting()
 	failWaitingOf([]*hosted{h})
 	return true
 }

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"slices"
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/repair"
@@ -17,9 +18,13 @@ type Stepped struct{ *Manager }
 
 // NewStepped returns a manager that only moves when its methods or its loops are called.
 func NewStepped(config Config, runner background.Runner) *Stepped {
-	m := newManager(config, runner)
-	m.right.cannotWait = true
-	return &Stepped{m}
+	return &Stepped{newManager(config, runner)}
+}
+
+// AppendsWait reports whether a client's append may wait for the right to lead, which only a coroutine can do.
+func (s *Stepped) AppendsWait() bool {
+	s.right.detectPause()
+	return slices.ContainsFunc(s.partitions.all(), s.right.returning)
 }
 
 // Sync fsyncs once the durable logs that this broker leads and that have grown.

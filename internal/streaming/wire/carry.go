@@ -19,6 +19,9 @@ type Outcome struct {
 
 // Carrier brings requests to a server without sockets, for the simulator. One thread uses it.
 type Carrier struct {
+	// Waits reports whether a request's handler may wait without a call of Hold. It may be nil.
+	Waits func(*Request) bool
+
 	server *Server
 	spawn  func(task func())
 	held   map[line][]*Request // the requests that wait after one that holds its connection
@@ -32,7 +35,7 @@ type line struct {
 
 // Carrier returns a carrier. spawn begins a task that may wait.
 func (s *Server) Carrier(spawn func(task func())) *Carrier {
-	return &Carrier{s, spawn, map[line][]*Request{}}
+	return &Carrier{server: s, spawn: spawn, held: map[line][]*Request{}}
 }
 
 // Holds reports whether a connection's next request would wait behind an earlier one.
@@ -48,7 +51,9 @@ func (c *Carrier) handle(r *Request) {
 		c.held[on] = append(waiting, r)
 		return
 	}
-	if c.server.apis[r.Key].handle(r); r.rest == nil {
+	if handle := c.server.apis[r.Key].handle; c.Waits != nil && c.Waits(r) {
+		r.Hold(func() { handle(r) })
+	} else if handle(r); r.rest == nil {
 		return
 	}
 	c.held[on] = nil
