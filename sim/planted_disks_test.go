@@ -22,6 +22,7 @@ var diskBugs = []mutant.Bug{
 		Name:    "a move leaves two logs after a crash",
 		Edits:   when(inLog+"duplicates.go", "!m.isLeftOver(d, tp, mark)", "true"),
 		Caught:  []string{"recovery"},
+		Test:    "internal/streaming/commitlog.TestMoveSurvivesACrashAtEveryStep",
 		Because: "a broker that was killed during the switch does not start",
 	},
 	{

@@ -16,6 +16,12 @@ var (
 		Caught:  anything,
 		Because: "a consumer that begins there reads records again",
 	}, {
+		Name: "a group is stored with a later generation than its members have",
+		Edits: always(inGroup+"classic/group.go", "g.protocolType, Generation: g.generation,",
+			"g.protocolType, Generation: plantedOr(BUG, g.generation+1, g.generation),"),
+		Caught:  append([]string{"stale-commit"}, anything...),
+		Because: "the next coordinator refuses their commits",
+	}, {
 		Name:    "commits are not checked",
 		Edits:   always(inGroup+"classic/offsets.go", "g.checkCommit(now, r); code != nil", "g.checkCommit(now, r); code != nil && !planted(BUG)"),
 		Caught:  append([]string{"stale-commit"}, anything...),
@@ -157,7 +163,7 @@ var streamingProofs = map[string]string{
 	"reassignment-early":       "a reassignment is completed with one new replica in sync",
 	"recovery":                 "checkpoints are replaced without fsync",
 	"session-life":             "a copy of a broker closes the saved session",
-	"stale-commit":             "commits are not checked",
+	"stale-commit":             "a group is stored with a later generation than its members have",
 	"stale-generation":         "a sync of another generation is answered",
 	"state-node":               "an election keeps its epoch",
 	"transaction-early":        "offset commit answered before it is replicated",
