@@ -194,10 +194,19 @@ func (d *directory) Size(ctx context.Context, key string) (size int64, err error
 	return size, err
 }
 
-func (d *directory) List(ctx context.Context, prefix string) (keys []string, err error) {
+func (d *directory) List(ctx context.Context, prefix string) ([]string, error) {
+	return d.list(ctx, prefix, true)
+}
+
+func (d *directory) Folders(ctx context.Context, prefix string) ([]string, error) {
+	keys, err := d.list(ctx, prefix, false)
+	return FoldersOf(keys, prefix), err
+}
+
+func (d *directory) list(ctx context.Context, prefix string, recursive bool) (keys []string, err error) {
 	folder := path.Dir(prefix)
 	err = d.call(ctx, "list", folder, func(_ string, caller *loan) error {
-		found, err := d.appendKeys(nil, folder, prefix)
+		found, err := d.appendKeys(nil, folder, prefix, recursive)
 		caller.use(func() { keys = found })
 		return cmp.Or(err, d.checkRoot())
 	})
@@ -205,7 +214,7 @@ func (d *directory) List(ctx context.Context, prefix string) (keys []string, err
 	return keys, err
 }
 
-func (d *directory) appendKeys(keys []string, folder, prefix string) ([]string, error) {
+func (d *directory) appendKeys(keys []string, folder, prefix string, recursive bool) ([]string, error) {
 	entries, err := d.fs.List(filepath.Join(d.root, folder))
 	if err != nil {
 		return keys, ifAbsent(err, nil)
@@ -213,8 +222,10 @@ func (d *directory) appendKeys(keys []string, folder, prefix string) ([]string, 
 	for _, entry := range entries {
 		switch key := path.Join(folder, entry.Name()); {
 		case !strings.HasPrefix(key, prefix):
+		case entry.IsDir() && !recursive:
+			keys = append(keys, key+"/")
 		case entry.IsDir():
-			if keys, err = d.appendKeys(keys, key, prefix); err != nil {
+			if keys, err = d.appendKeys(keys, key, prefix, true); err != nil {
 				return nil, err
 			}
 		case !strings.HasSuffix(key, partialSuffix):

@@ -1,4 +1,4 @@
-// Package objectstore keeps objects that are written once, in a directory or in a bucket of S3. It knows
+// Package objectstore keeps objects that are written as a whole, in a directory or in a bucket of S3. It knows
 // nothing of their contents, and has no cache.
 package objectstore
 
@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"sync"
 )
 
@@ -25,6 +27,8 @@ type Store interface {
 	Size(ctx context.Context, key string) (int64, error)
 	// List returns the keys that begin with prefix, in ascending order.
 	List(ctx context.Context, prefix string) ([]string, error)
+	// Folders returns the beginnings of those keys up to the first slash after prefix, each once, in ascending order.
+	Folders(ctx context.Context, prefix string) ([]string, error)
 	// Delete also succeeds if there is no such object.
 	Delete(ctx context.Context, key string) error
 }
@@ -41,6 +45,16 @@ var (
 	// reading an object that does not exist.
 	ErrDenied = errors.New("access is denied")
 )
+
+// FoldersOf turns the result of List into that of Folders.
+func FoldersOf(keys []string, prefix string) (folders []string) {
+	for _, key := range keys {
+		if name, _, found := strings.Cut(strings.TrimPrefix(key, prefix), "/"); found {
+			folders = append(folders, prefix+name+"/")
+		}
+	}
+	return slices.Compact(folders)
+}
 
 // Exactly returns a reader that fails unless body has the size, which may be UnknownSize. It repeats
 // its first error, because io.ReadFull and others drop one that comes with the last bytes.

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 const (
@@ -27,7 +26,7 @@ const (
 	idleConnections  = 64
 	attempts         = 3 // of a request; the caller outlasts longer outages
 	abortTimeout     = 5 * time.Second
-	keysFileLifetime = 10 * time.Second
+	completionFactor = 40 // times the patience: a store can be silent for minutes while it joins the parts of an upload
 )
 
 type s3 struct {
@@ -51,23 +50,27 @@ type s3Calls struct {
 
 // NewS3 returns a store in a bucket. It uses neither the network nor a file.
 func NewS3(c S3Config) (Store, error) {
-	amazon := "https://s3.amazonaws.com" // the client adds the region
+	return newS3(c, &http.Transport{
+		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{InsecureSkipVerify: c.AnyCertificate},
+		MaxIdleConnsPerHost: idleConnections, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: defaultPatience, DisableCompression: true,
+	})
+}
+
+func newS3(c S3Config, transport http.RoundTripper) (Store, error) {
+	amazon := "https://s3." + c.Region + ".amazonaws.com"
 	if strings.HasPrefix(c.Region, "cn-") {
-		amazon = "https://s3." + c.Region + ".amazonaws.com.cn"
+		amazon += ".cn"
 	}
 	endpoint, err := ParseEndpoint(cmp.Or(c.Endpoint, amazon))
 	if err != nil {
 		return nil, err
 	}
 	c.PartBytes = cmp.Or(c.PartBytes, defaultPartBytes)
-	transport := &http.Transport{
-		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{InsecureSkipVerify: c.AnyCertificate},
-		MaxIdleConnsPerHost: idleConnections, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: defaultPatience, DisableCompression: true,
-	}
 	options := &minio.Options{
 		Creds: c.credentials(), Secure: endpoint.Scheme == "https", Region: c.Region, MaxRetries: attempts,
 		Transport: watchdog{transport, cmp.Or(c.Patience, defaultPatience)},
 	}
+	options.Transport = ownRegion{options.Transport, endpoint, c.Region, options.Creds}
 	switch {
 	case c.PathStyle == nil:
 	case *c.PathStyle || net.ParseIP(endpoint.Hostname()) != nil:
@@ -208,9 +211,18 @@ func (s *s3) Size(ctx context.Context, key string) (_ int64, err error) {
 	return info.Size, err
 }
 
-func (s *s3) List(ctx context.Context, prefix string) (keys []string, err error) {
+func (s *s3) List(ctx context.Context, prefix string) ([]string, error) {
+	return s.list(ctx, prefix, true)
+}
+
+func (s *s3) Folders(ctx context.Context, prefix string) ([]string, error) {
+	keys, err := s.list(ctx, prefix, false)
+	return FoldersOf(keys, prefix), err
+}
+
+func (s *s3) list(ctx context.Context, prefix string, recursive bool) (keys []string, err error) {
 	defer s.explain(&err, "list", prefix)
-	for object := range s.core.ListObjectsIter(ctx, s.config.Bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
+	for object := range s.core.ListObjectsIter(ctx, s.config.Bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: recursive}) {
 		if object.Err != nil {
 			return nil, object.Err
 		}
@@ -254,6 +266,8 @@ func (s *s3) cause(err error) error {
 		return ErrNotFound
 	case "NoSuchBucket":
 		return errors.New("the bucket does not exist; create it, or correct its name")
+	case "InvalidObjectState":
+		return errors.New("its storage class cannot be read directly; restore it, and let no rule archive objects")
 	case "AccessDenied":
 		return fmt.Errorf("%w; check the permissions of the keys", ErrDenied)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken":
@@ -262,53 +276,4 @@ func (s *s3) cause(err error) error {
 		return fmt.Errorf("the bucket is not in region %s, but in %s (%s)", s.config.Region, cmp.Or(answer.Region, "another"), answer.Code)
 	}
 	return fmt.Errorf("the server answers %s (HTTP %d)", answer.Code, answer.StatusCode)
-}
-
-func (c S3Config) credentials() *credentials.Credentials {
-	switch {
-	case c.Keys != Keys{}:
-		return credentials.New(&credentials.Static{Value: c.Keys.value()})
-	case c.KeysFile != "":
-		return credentials.New(&keysFile{path: c.KeysFile})
-	case c.Provider == Anonymous:
-		return credentials.NewStaticV4("", "", "")
-	}
-	providers := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{Region: c.Region}}
-	if c.Provider != AnyProvider {
-		providers = providers[c.Provider-Environment:][:1]
-	}
-	return credentials.New(&keysChain{credentials.Chain{Providers: providers}})
-}
-
-func (k Keys) value() credentials.Value {
-	return credentials.Value{AccessKeyID: string(k.ID), SecretAccessKey: string(k.Secret), SessionToken: string(k.Token), SignerType: credentials.SignatureV4}
-}
-
-// keysChain fails where the client's own chain would continue without keys.
-type keysChain struct{ credentials.Chain }
-
-func (c *keysChain) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	value, err := c.Chain.RetrieveWithCredContext(cc)
-	if err == nil && value.AccessKeyID == "" {
-		err = errors.New("no keys are configured, and no variable, profile or role has given any")
-	}
-	return value, err
-}
-
-// keysFile provides the keys of S3Config.KeysFile.
-type keysFile struct {
-	credentials.Expiry
-	path string
-}
-
-func (f *keysFile) Retrieve() (credentials.Value, error) {
-	keys, err := readKeys(f.path)
-	if err == nil {
-		f.SetExpiration(time.Now().Add(keysFileLifetime), 0)
-	}
-	return keys.value(), err
-}
-
-func (f *keysFile) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
-	return f.Retrieve()
 }

@@ -17,6 +17,9 @@ type watchdog struct {
 }
 
 func (w watchdog) RoundTrip(request *http.Request) (*http.Response, error) {
+	if request.Method == http.MethodPost && request.URL.Query().Has("uploadId") {
+		w.patience *= completionFactor
+	}
 	ctx, cancel := context.WithCancelCause(request.Context())
 	timer := time.AfterFunc(w.patience, func() { cancel(fmt.Errorf("no progress for %v", w.patience)) })
 	stop := func() {

@@ -149,6 +149,12 @@ func (m *Memory) List(ctx context.Context, prefix string) (keys []string, err er
 	return keys, err
 }
 
+// Folders implements objectstore.Store.
+func (m *Memory) Folders(ctx context.Context, prefix string) ([]string, error) {
+	keys, err := m.List(ctx, prefix)
+	return objectstore.FoldersOf(keys, prefix), err
+}
+
 // Delete implements objectstore.Store.
 func (m *Memory) Delete(ctx context.Context, key string) error {
 	return m.call(ctx, Delete, key, func([]byte) error {
