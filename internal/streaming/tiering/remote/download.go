@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -20,6 +21,7 @@ type download struct {
 	cut    cut
 	opened archive.Object
 	into   []byte
+	own    int // so many bytes of into are the piece; the rest is the head of the next one
 }
 
 func (d *download) run(ctx context.Context) {
@@ -53,14 +55,14 @@ func (d *download) open(ctx context.Context) (finishLocked func() error, err err
 		return nil, err
 	}
 	var index []byte
-	pieceBytes := d.pieceBytes(opened.ChunkSize())
-	if int(o.segment.Size) > pieceBytes {
+	pieceBytes, stride := d.pieceBytes(opened.ChunkSize()), d.strideOf(opened.ChunkSize())
+	if int(o.segment.Size) > cmp.Or(stride, pieceBytes) {
 		if index, err = opened.Index(ctx, archive.OffsetIndex); err != nil {
 			return nil, err
 		}
 	}
 	return func() error {
-		o.opened, o.pieceBytes = opened, pieceBytes
+		o.opened, o.pieceBytes, o.stride = opened, max(pieceBytes, 2*stride), stride
 		o.aheadMax = min(1+int(d.Runner.Now().Sub(first.since).Milliseconds()), aheadMax)
 		o.split(index)
 		d.releaseLocked(first)
@@ -74,11 +76,11 @@ func (d *download) open(ctx context.Context) (finishLocked func() error, err err
 func (d *download) read(ctx context.Context) (finishLocked func() error, err error) {
 	o := d.piece.of
 	if len(d.into) > 0 {
-		if err := d.opened.ReadAt(ctx, d.into, d.cut.position); err != nil {
+		if err := d.fill(ctx); err != nil {
 			return nil, err
 		}
 	}
-	found := check(o.segment, d.cut, d.into)
+	found := check(o.segment, d.cut, d.into[:d.own])
 	got := content{data: d.into[:found.size], next: found.next, stable: math.MaxInt64}
 	if found.transactional {
 		got.stable = o.log.LastStableOffset()
@@ -97,6 +99,9 @@ func (d *download) adoptLocked(found checked, got content) error {
 	case found.size > 0 || len(d.into) == 0:
 		p.state, p.content, p.usedAt = loaded, got, d.Runner.Now()
 		o.addCut(p, cut{p.position + int64(found.size), got.next, true})
+		if at := slices.Index(o.pieces, p) + 1; o.stride > 0 && at < len(o.pieces) && o.pieces[at].state != loaded {
+			d.keepHeadLocked(o.pieces[at], d.into[found.size:])
+		}
 		return nil
 	case found.damage == nil && found.needs <= d.budget():
 		p.atLeast = found.needs

@@ -22,6 +22,11 @@ const (
 	// has to download it again. After idleTime it goes even during a write: that client has stopped reading.
 	graceTime = time.Second
 	idleTime  = 30 * time.Second
+
+	// A reader that returns for a piece of whole chunks after its eviction was slow, and not gone. For a while, the others then
+	// wait longer for their turn. Otherwise each fetch would download its piece again.
+	patientGrace = 10 * time.Second
+	patientFor   = 5 * time.Minute
 )
 
 // budget returns the bytes for buffers. The garbage collector lets the heap grow to twice what is in use.
@@ -34,10 +39,23 @@ type buffer struct {
 	sending []net.Conn // their writes are using the bytes
 }
 
-// pools has the free buffers, by the logarithm of their size.
-var pools [33]sync.Pool
+// pools has the free buffers, by the logarithm of their size, and by its next three bits.
+var pools [33][8]sync.Pool
 
-func (p *piece) bufferSize() int { return 1 << bits.Len(uint(max(p.size(), bufferMin)-1)) }
+func poolOf(size int) *sync.Pool {
+	length := bits.Len(uint(size))
+	return &pools[length][size>>(length-4)&7]
+}
+
+// bufferSize rounds up to a power of two. A chunk and a head are just above one, so their steps are finer.
+func (p *piece) bufferSize() int {
+	size := max(p.downloadSize(), bufferMin)
+	step := 1 << bits.Len(uint(size-1))
+	if p.of.stride > 0 {
+		step /= 16
+	}
+	return (size + step - 1) / step * step
+}
 
 // startLocked starts a download if there is room. needed says that a reader waits for it.
 func (r *Reader) startLocked(p *piece, needed bool) bool {
@@ -50,15 +68,16 @@ func (r *Reader) startLocked(p *piece, needed bool) bool {
 		if victim == nil {
 			return false
 		}
+		victim.evicted = !victim.consumed && victim.of.stride > 0
 		r.releaseLocked(victim)
 	}
-	bytes, pooled := pools[bits.Len(uint(size))].Get().(*[]byte)
+	bytes, pooled := poolOf(size).Get().(*[]byte)
 	if !pooled {
 		bytes = new(make([]byte, size))
 	}
-	p.state, p.since, p.buffer = loading, r.Runner.Now(), &buffer{bytes: bytes}
+	p.state, p.since, p.buffer, p.evicted = loading, r.Runner.Now(), &buffer{bytes: bytes}, false
 	r.resident, r.used, r.loads = append(r.resident, p), r.used+size, r.loads+1
-	d := &download{Reader: r, piece: p, cut: p.cut, opened: p.of.opened, into: (*bytes)[:p.size()]}
+	d := &download{Reader: r, piece: p, cut: p.cut, opened: p.of.opened, into: (*bytes)[:p.downloadSize()], own: p.size()}
 	r.Runner.Go(d.run)
 	return true
 }
@@ -94,6 +113,7 @@ func (r *Reader) victimLocked(needed bool) (victim *piece) {
 		case free && p.consumed:
 			return p
 		case !needed || idle <= graceTime || len(p.buffer.sending) > 0 && idle <= idleTime:
+		case free && p.of.stride > 0 && idle <= patientGrace && now.Before(r.patientUntil):
 		case victim == nil || cmp.Or(p.buffer.leases-victim.buffer.leases, p.usedAt.Compare(victim.usedAt)) < 0:
 			victim = p
 		}
@@ -116,7 +136,7 @@ func (r *Reader) releaseLocked(p *piece) {
 		r.Runner.Go(func(context.Context) { conn.Close() })
 	}
 	if len(p.buffer.sending) == 0 {
-		pools[bits.Len(uint(size))].Put(p.buffer.bytes)
+		poolOf(size).Put(p.buffer.bytes)
 	}
 	r.resident, r.used = slices.DeleteFunc(r.resident, func(other *piece) bool { return other == p }), r.used-size
 	p.buffer.bytes = nil
@@ -139,6 +159,9 @@ func (r *Reader) tidy(ctx context.Context) {
 			if p.state == loaded && p.buffer.leases == 0 && p.usedAt.Before(stale) {
 				r.releaseLocked(p)
 			}
+		}
+		for len(r.heads) > 0 && r.heads[0].of.usedAt.Before(stale) {
+			r.dropHeadLocked(r.heads[0])
 		}
 		maps.DeleteFunc(r.objects, func(_ objectKey, o *object) bool { return o.usedAt.Before(stale) })
 		r.startWaitingLocked()

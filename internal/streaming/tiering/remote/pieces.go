@@ -21,6 +21,7 @@ type object struct {
 	opened     archive.Object // nil until the first download, and so long there is one piece
 	pieces     []*piece       // by position, and by offset
 	pieceBytes int
+	stride     int // see strideOf
 	// aheadMax is a piece for each millisecond that the opening took. From a near store, more would only crowd the processors.
 	aheadMax int
 
@@ -61,6 +62,8 @@ type piece struct {
 	since   time.Time // its last download began or failed
 	failure error
 	buffer  *buffer
+	head    []byte // see keepHeadLocked
+	evicted bool   // before its reader had got its end
 	content
 
 	usedAt   time.Time
@@ -105,7 +108,12 @@ const peekBytes = 8
 func (o *object) split(index []byte) {
 	size, before := int64(o.segment.Size), cut{}
 	consider := func(position int64) {
-		if last := o.pieces[len(o.pieces)-1]; position-last.position+peekBytes > int64(o.pieceBytes) && before.position > last.position {
+		last := o.pieces[len(o.pieces)-1]
+		full := position-last.position+peekBytes > int64(o.pieceBytes)
+		if o.stride > 0 {
+			full = o.border(position+peekBytes) > o.border(before.position+peekBytes)
+		}
+		if full && before.position > last.position {
 			o.pieces = append(o.pieces, &piece{of: o, cut: before})
 		}
 	}
@@ -130,7 +138,10 @@ func (o *object) addCut(p *piece, c cut) {
 	}
 }
 
-// size returns how many bytes to download.
+// downloadSize returns how many bytes to download.
+func (p *piece) downloadSize() int { return int(p.of.border(p.position+int64(p.size())) - p.position) }
+
+// size returns how many of them to check.
 func (p *piece) size() int {
 	o, size := p.of, p.of.pieceBytes
 	if at := slices.Index(o.pieces, p) + 1; at > 0 && at < len(o.pieces) {

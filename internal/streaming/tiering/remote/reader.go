@@ -33,13 +33,16 @@ type Reader struct {
 	Config
 	starved queue.Signal // pieces have begun to wait for memory
 
-	mu       sync.Mutex // never held during I/O; Find may be called under it
-	objects  map[objectKey]*object
-	waiting  queue.FIFO[*piece] // readers need them
-	resident []*piece           // these have a buffer
-	used     int                // bytes of those buffers
-	loads    int
-	changed  chan struct{} // closed and replaced after each download
+	mu           sync.Mutex // never held during I/O; Find may be called under it
+	objects      map[objectKey]*object
+	waiting      queue.FIFO[*piece] // readers need them
+	resident     []*piece           // these have a buffer
+	used         int                // bytes of those buffers
+	loads        int
+	heads        []*piece // these have one, oldest first
+	headBytes    int
+	patientUntil time.Time     // see patientGrace
+	changed      chan struct{} // closed and replaced after each download
 }
 
 // New returns a reader that works until the runner stops.
@@ -69,7 +72,9 @@ func (r *Reader) needLocked(log *commitlog.Log, span catalog.Span) *piece {
 	p := o.pieces[o.indexOf(span.From)]
 	p.usedAt, p.consumed = o.usedAt, false
 	if p.state == absent && (p.failure == nil || o.usedAt.Sub(p.since) >= retryPause) {
-		p.wanted = span.From
+		if p.wanted = span.From; p.evicted {
+			r.patientUntil = o.usedAt.Add(patientFor)
+		}
 		r.enqueueLocked(p)
 	}
 	if !p.reached && o.opened != nil {
