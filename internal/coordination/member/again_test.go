@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/coordination/jute"
+	"understudy/internal/coordination/zkclient"
 )
 
 // TestBeginAgain: a server begins a new ensemble with its own state, wherever its log is.
@@ -64,4 +66,34 @@ func TestCopyOnTheWrongMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, dir, "own", "")
+}
+
+// Clients learn that their ensemble is a copy, and can tell a copy of that from it.
+func TestACopyIsMarked(t *testing.T) {
+	dir := t.TempDir()
+	mark := func() string {
+		c, err := Start(t.Context(), Config{DataDir: dir, Logger: slog.New(slog.DiscardHandler)})
+		must.NoError(t, err)
+		defer stop(t, c)
+		must.NoError(t, c.AwaitServing(t.Context()))
+		client, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: "memory", Dial: c.Dial})
+		must.NoError(t, err)
+		defer client.Close()
+		return string(client.Do(t.Context(), zkclient.GetData(jute.CopyMarkPath, false)).Data)
+	}
+	expect(t, dir, "own", "", "/own")
+	last := mark()
+	if last != "" {
+		t.Errorf("the original has the mark %q", last)
+	}
+	for range 2 {
+		_, err := BeginAgain(dir, KeepState)
+		must.NoError(t, err)
+		next := mark()
+		must.NoError(t, os.Remove(filepath.Join(dir, beginningFile))) // the start compares the import itself
+		if !strings.HasPrefix(next, jute.CopyMarkPrefix) || next == last || mark() != next {
+			t.Errorf("the mark %q follows %q", next, last)
+		}
+		last = next
+	}
 }

@@ -26,6 +26,8 @@ const (
 	// of another dataDir, of a member or of Apache ZooKeeper. One member needs it; the others copy
 	// the state. Without it, members continue with the files that Apache ZooKeeper has left in dataDir.
 	importFolder = "import"
+	// backupFile, which is empty, is in importFolder if Restore has filled that.
+	backupFile = "understudy-backup"
 	// beginningFile has the sources that were in the dataDir when the server began, by their place.
 	beginningFile = "understudy-beginning.json"
 	// copyFrom is in beginningFile if the server must not begin without the state of another member.
@@ -57,7 +59,25 @@ func (c *Config) firstState() (*znode.Machine, error) {
 	if len(sources) == 0 {
 		return nil, nil
 	}
-	return sources[0].load()
+	machine, err := sources[0].load()
+	if err == nil && chosen && c.importsCopy() {
+		machine.MarkCopied()
+	}
+	return machine, err
+}
+
+// importsCopy reports whether the folder import has a clone or a backup, and not the files of a migration.
+func (c *Config) importsCopy() bool {
+	fsys, folder := cmp.Or(c.FS, vfs.OS()), filepath.Join(c.DataDir, importFolder)
+	_, err := fsys.Stat(filepath.Join(folder, backupFile))
+	return err == nil || wal.IsDirectory(fsys, folder)
+}
+
+// beganWith reports whether an ensemble began with a state, as it is or marked as a copy. It changes the state.
+func beganWith(id uint64, machine *znode.Machine) bool {
+	unmarked := machine.Checksum()
+	machine.MarkCopied()
+	return ensemble.BeganWith(id, unmarked) || ensemble.BeganWith(id, machine.Checksum())
 }
 
 // found reports whether firstState was found and not chosen: the members of an ensemble of Apache
@@ -88,7 +108,7 @@ func (c *Config) checkSources(id uint64) error {
 			continue // from before this file: the member's own version-2 was not imported
 		}
 		machine, err := s.load()
-		if err == nil && ensemble.BeganWith(id, machine.Checksum()) {
+		if err == nil && beganWith(id, machine) {
 			continue
 		}
 		return fmt.Errorf("%s has this server's own data, and %s has other data, up to %s. To continue with the server's own data, move %s away. "+

@@ -56,6 +56,9 @@ func Restore(dataDir string, backup *apache.Backup) (aside string, err error) {
 			return "", err
 		}
 	}
+	if err := writeSynced(filepath.Join(unfinished, backupFile), nil); err != nil {
+		return "", err
+	}
 	if err := retireImport(dataDir, aside); err != nil {
 		return "", err
 	}

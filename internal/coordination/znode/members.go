@@ -35,6 +35,14 @@ func (m *Machine) ForgetMembers() {
 	}
 }
 
+// MarkCopied notes that the state is a clone or a backup, whose original may still run. Clients that own something
+// outside the ensemble must know that. The mark is the data of /zookeeper, and changes with each further copy.
+func (m *Machine) MarkCopied() {
+	id := m.tree.lookup(systemPath)
+	n := m.tree.node(id)
+	m.replaceData(id, &n, fmt.Appendf(nil, "%s%016x", jute.CopyMarkPrefix, m.Checksum()))
+}
+
 func (m *Machine) replaceData(id nodeID, n *node, data []byte) {
 	m.tree.size += int64(len(data) - len(n.data))
 	n.data = data
