@@ -94,6 +94,9 @@ func (l *loader) load(clean bool, recoveryPoint, start, highWatermark cluster.Of
 		return err
 	}
 	l.loadTopicID()
+	if err := l.useSpareSnapshot(); err != nil {
+		return err
+	}
 	if err := l.log.producers.load(end); err != nil {
 		return err
 	}

@@ -88,6 +88,20 @@ func (set *segmentSet) countOld(config *LogConfig, nowMs int64, truncations uint
 	return now.countOldBelow(highWatermark, config, nowMs, truncations)
 }
 
+// RetainedFrom returns where the total retention would let a log start if it had only its local segments.
+func RetainedFrom(l *Log) (cluster.Offset, error) {
+	config := l.Config()
+	config.Tiered = false // a timestamp in the future keeps the only copy
+	l.writer.Lock()
+	now, truncations := l.published.view(), l.writer.truncations
+	l.writer.Unlock()
+	count, err := now.countOldBelow(l.HighWatermark(), &config, l.location.nowMs(), truncations)
+	if count == 0 {
+		return now.logStart, err
+	}
+	return now.endOf(count - 1), nil
+}
+
 // pastRetention reports whether retention would delete all records if they were committed.
 func (l *Log) pastRetention(nowMs int64) bool {
 	if !l.location.configured.Load() {

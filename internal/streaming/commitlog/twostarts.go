@@ -7,6 +7,7 @@ import (
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/logdir"
 	"understudy/internal/streaming/commitlog/producers"
 )
 
@@ -38,20 +39,29 @@ func (w *writer) filesShowStart() bool {
 	return !w.remote.exists.Load() && !w.location.config.Load().Tiered
 }
 
+// starts returns the checkpoint with the log start. That decides about the only copy of remote records, so it gets a checksum.
+func (w *writer) starts() *logdir.OffsetCheckpoint {
+	starts := &w.location.dir().StartOffsets
+	if !w.filesShowStart() {
+		starts.Protect()
+	}
+	return starts
+}
+
 // announceStart checkpoints the start of a log before a full truncation. Otherwise a later process would take the offsets
 // before it for remote records, of the epochs that the old log had.
 func (w *writer) announceStart(start cluster.Offset) error {
 	if w.filesShowStart() {
 		return nil
 	}
-	starts := &w.location.dir().StartOffsets
+	starts := w.starts()
 	starts.Set(w.location.tp, start)
 	return unlessFull(starts.Write(false))
 }
 
 // noteStart sets the log start for the next checkpoint, unless the files show it.
 func (w *writer) noteStart() {
-	p, starts := w.published, &w.location.dir().StartOffsets
+	p, starts := w.published, w.starts()
 	if p.logStart == p.segments[0].base && w.filesShowStart() {
 		starts.Remove(w.location.tp)
 	} else {
@@ -64,6 +74,7 @@ func (w *writer) noteStart() {
 func (l *Log) pinStart() error {
 	at := l.location
 	l.writer.Lock()
+	at.dir().StartOffsets.Protect()
 	at.dir().StartOffsets.Set(at.tp, l.published.logStart)
 	l.writer.Unlock()
 	if err := cmp.Or(at.dir().HighWatermarks.Write(false), at.dir().StartOffsets.Write(false)); err != nil {
@@ -83,6 +94,7 @@ func (l *loader) mayHaveRemote() bool {
 
 // findLogStart lowers the log start of a published log that may have remote records. If in doubt it is too low.
 func (l *loader) findLogStart() {
+	l.location.dir().StartOffsets.Protect()
 	start, known := l.location.dir().StartOffsets.Get(l.location.tp)
 	if start > l.published.end { // see reachStart
 		start, known = 0, false
@@ -121,9 +133,11 @@ func (l *Log) dropCopiedOnce(below cluster.Offset, epoch cluster.LeaderEpoch) er
 		return nil
 	}
 	if count > 0 {
-		if _, err := l.snapshotAt(now.segments[count].base); err != nil {
+		state, err := l.snapshotAt(now.segments[count].base)
+		if err != nil {
 			return err
 		}
+		l.location.keepSpareSnapshot(now.segments[count].base, state)
 		if err := l.flush(false); err != nil {
 			return err
 		}
@@ -182,6 +196,7 @@ type Beginning struct {
 	next     cluster.Offset
 	epochs   []epochEntry
 	snapshot []byte
+	open     []producers.State
 }
 
 // NewBeginning checks the leader epoch checkpoint and the producer snapshot of a remote segment that ends before next.
@@ -190,14 +205,19 @@ func NewBeginning(next cluster.Offset, checkpoint, snapshot []byte) (Beginning, 
 	if err != nil {
 		return Beginning{}, fmt.Errorf("its leader epochs are damaged: %w", err)
 	}
-	if err := new(producers.Table).Restore(snapshot, 0); err != nil {
+	var table producers.Table
+	if err := table.Restore(snapshot, 0); err != nil {
 		return Beginning{}, fmt.Errorf("its producer snapshot is damaged: %w", err)
 	}
-	return Beginning{next, slices.DeleteFunc(epochs, func(e epochEntry) bool { return e.start >= next }), snapshot}, nil
+	epochs = slices.DeleteFunc(epochs, func(e epochEntry) bool { return e.start >= next })
+	return Beginning{next, epochs, snapshot, inTransaction(table.List())}, nil
 }
 
 // Next returns the first offset that the follower fetches.
 func (b Beginning) Next() cluster.Offset { return b.next }
+
+// OpenTransactions counts the transactions whose markers come after the segment.
+func (b Beginning) OpenTransactions() int { return len(b.open) }
 
 // StartAfterRemote removes all records, and continues after those in tiered storage, which begin at logStart. A crash
 // on the way leaves an empty log at logStart. The caller excludes appends.
@@ -216,6 +236,7 @@ func (l *Log) StartAfterRemote(logStart cluster.Offset, b Beginning) error {
 		l.epochs.clear()
 		return at.failUnlessFull(err)
 	}
+	at.keepSpareSnapshot(b.next, b.snapshot)
 	w := &l.writer
 	w.Lock()
 	defer w.Unlock()

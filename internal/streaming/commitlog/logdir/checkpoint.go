@@ -118,6 +118,9 @@ func readOffsets(fsys vfs.FS, path string) (offsetsByPartition, error) {
 		return nil, err
 	}
 	offsets, err := decodeOffsets(data)
+	if err == nil {
+		err = offsets.verify()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
@@ -141,6 +144,7 @@ type OffsetCheckpoint struct {
 	offsets offsetsByPartition
 	written offsetsByPartition // the content of the file on disk
 	dirty   bool
+	summed  bool // see Protect
 }
 
 func (c *OffsetCheckpoint) Get(tp cluster.TopicPartition) (cluster.Offset, bool) {
@@ -169,6 +173,9 @@ func (c *OffsetCheckpoint) Remove(tp cluster.TopicPartition) {
 
 // CopyFrom gives a partition the offset that it has in another checkpoint, or none.
 func (c *OffsetCheckpoint) CopyFrom(tp cluster.TopicPartition, from *OffsetCheckpoint) {
+	if from.protected() {
+		c.Protect()
+	}
 	if offset, ok := from.Get(tp); ok {
 		c.Set(tp, offset)
 	} else {
@@ -194,7 +201,11 @@ func (c *OffsetCheckpoint) Write(always bool) error {
 		c.mu.Unlock()
 		return nil
 	}
-	data, content := encodeOffsets(c.offsets), maps.Clone(c.offsets)
+	content := maps.Clone(c.offsets)
+	if c.summed {
+		content[checksumEntry] = content.checksum()
+	}
+	data := encodeOffsets(content)
 	c.dirty = false
 	c.mu.Unlock()
 	defer c.writes.Begin().Add(-1)
