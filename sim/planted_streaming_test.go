@@ -157,7 +157,7 @@ var streamingBugs = []mutant.Bug{
 	},
 	{
 		Name:    "no epoch noted by a new leader",
-		Edits:   call(inReplication+"roles.go", "error", "h.log.AssignEpoch(t.assignment.LeaderEpoch, end)", "nil"),
+		Edits:   call(inReplication+"roles.go", "error", "h.log.AssignEpoch(epoch, end)", "nil"),
 		Caught:  []string{"epoch-cache"},
 		Because: "without the start of an epoch that has no record, a later leader cannot find where logs diverge",
 	},

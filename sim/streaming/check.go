@@ -497,7 +497,7 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 	}
 	// This includes an epoch without a record: without its start, a later leader could not find
 	// where logs diverge.
-	if log := p.logOf(b); log != nil && log.Failed() == nil && !c.corrupted(b) && log.LatestEpoch() != d.LeaderEpoch {
+	if log := p.logOf(b); log != nil && log.Failed() == nil && !c.corrupted(b) && log.LatestEpoch() != d.LeaderEpoch && !b.heldEmpty(log) {
 		c.w.Fail("epoch-cache", "leader %d of %v in epoch %d has noted %d as its latest", b.id, p, d.LeaderEpoch, log.LatestEpoch())
 	}
 	if int(d.PartitionEpoch) >= len(p.states) || d.PartitionEpoch < 0 {

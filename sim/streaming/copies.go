@@ -176,3 +176,9 @@ func (c *checker) backlog() string {
 	}
 	return ""
 }
+
+// heldEmpty reports whether a leader without local records has yet to find out where its epoch begins.
+func (b *broker) heldEmpty(log *commitlog.Log) bool {
+	_, held := b.rep.Held(log)
+	return held && log.LocalStartOffset() == log.EndOffset()
+}

@@ -26,6 +26,7 @@ func LocalTierFrom(storageTests, dir string) map[string]string {
 		"remote.log.manager.task.interval.ms":       "200",
 		"log.retention.check.interval.ms":           "200",
 		"log.initial.task.delay.ms":                 "200",
+		"understudy.remote.delete.delay.ms":         "0",
 		"rsm.config.dir":                            dir,
 
 		"rlmm.config.remote.log.metadata.topic.num.partitions":     "3",

@@ -336,6 +336,7 @@ var brokerKeys = index([]key{
 	{"understudy.hide.kafka4", Bool, "false", nil, readOnly, supported, "Whether ApiVersions lists exactly the APIs of Kafka 3.9, for tools that compare the whole list. Set it on all brokers."},
 	{"understudy.http.address", String, unset, nil, readOnly, supported, "Where the broker serves metrics and the console, for example 127.0.0.1:9091. At other than loopback addresses, the console asks for a login."},
 	{"understudy.log.scrub.bytes.per.second", Long, "1048576", atLeast(0), readOnly, supported, "How fast old segments are reread in the background to find damage early; 0: not at all."},
+	{"understudy.remote.delete.delay.ms", Long, "86400000", atLeast(0), readOnly, supported, "How long deleted records stay in tiered storage, so that they can be restored."},
 	{"understudy.remote.read.memory.bytes", Long, "268435456", atLeast(1 << 20), readOnly, supported, "The memory for all reads from tiered storage."},
 	{"understudy.service.address.command", String, unset, nil, readOnly, supported, "A program that moves a service address in a cloud. It gets two more arguments: take or release, and the address."},
 	{"understudy.service.address.command.timeout.ms", Int, "10000", atLeast(1), readOnly, supported, "How long that program may run."},

@@ -17,7 +17,7 @@ import (
 type Tiering = struct {
 	Enabled                              bool
 	Archive                              Archive
-	Interval, FetchWait                  time.Duration
+	Interval, FetchWait, DeleteDelay     time.Duration
 	CopyRate, FetchRate, Memory          int64
 	MetadataPartitions, MetadataReplicas int
 	MetadataRetention                    int64
@@ -57,6 +57,7 @@ func TierInto(dir string) map[string]string {
 		"rsm.config.storage.root":             dir,
 		"remote.log.manager.task.interval.ms": "1000",
 		"log.retention.check.interval.ms":     "1000",
+		"understudy.remote.delete.delay.ms":   "0",
 	}
 }
 
@@ -74,6 +75,7 @@ func (s *settings) tiering(b *Broker, strict bool) {
 	t := &b.Tiering
 	t.Enabled, t.Memory = hasTier(s.values), s.whole("understudy.remote.read.memory.bytes")
 	t.Interval, t.FetchWait = s.ms("remote.log.manager.task.interval.ms"), s.ms("remote.fetch.max.wait.ms")
+	t.DeleteDelay = s.ms("understudy.remote.delete.delay.ms")
 	t.CopyRate, t.FetchRate = s.remoteRates()
 	s.readPlugin(metadataKeys, strict, func(own *settings) {
 		const topic = "remote.log.metadata.topic."

@@ -38,7 +38,7 @@ func TestKeysOfAivensPlugin(t *testing.T) {
 		rsm.config.upload.rate.limit.bytes.per.second=2000000 rlmm.config.remote.log.metadata.topic.replication.factor=2`), true)
 	must.NoError(t, err)
 	want := Tiering{
-		Enabled: true, Interval: 30 * time.Second, FetchWait: 500 * time.Millisecond, CopyRate: 2000000, Memory: 256 << 20,
+		Enabled: true, DeleteDelay: 24 * time.Hour, Interval: 30 * time.Second, FetchWait: 500 * time.Millisecond, CopyRate: 2000000, Memory: 256 << 20,
 		MetadataPartitions: 50, MetadataReplicas: 2, MetadataRetention: -1,
 		Archive: Archive{
 			Prefix: "p/", ChunkBytes: 100, Compress: true, CustomFields: []string{"REMOTE_SIZE"}, EncryptWith: "k", KeyPairs: map[string]keyPair{"k": {"/public", "/private"}},

@@ -381,7 +381,7 @@ func (b *Broker) startHandlers() {
 		Metadata: b.metadata, Logs: b.logs, DirFailed: b.failed.has, Replicas: b.replicas, Fetches: b.fetches, Controller: b.controller, Controls: b.speaksForCluster,
 		Witness: b.witness, Network: b.outside.Network, Ping: b.outside.Ping, Groups: b.groups, Transactions: b.transactions, Markers: b.txnLeaders,
 		Verifier: b.verifier, NewProducerID: b.newProducerID, Authenticator: b.authenticator, Authorizer: b.config.Authorizer,
-		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status,
+		Quotas: b.quotas, Kafka4: &b.kafka4, Faults: b.config.Faults, Mode: mode, TierStatus: b.tier.Status, TierTask: b.tier.Perform,
 		WayBack: b.wayBack, Loggers: b.loggers, Audit: loggerOf(b.loggers.Unchanged(), b.id),
 	})
 }

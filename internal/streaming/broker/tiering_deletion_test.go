@@ -42,5 +42,5 @@ func TestADeletionThatOvertakesCopiesLeavesNoObjects(t *testing.T) {
 	must.NoError(t, err)
 	c.until("their deletion", func() bool { return deleted.Load() >= partitions })
 	close(repaired)
-	c.until("an empty store", func() bool { return ended.Load() >= partitions && len(c.store.Objects()) == 0 })
+	c.until("an empty store", func() bool { return ended.Load() >= partitions && len(c.segmentObjects()) == 0 })
 }

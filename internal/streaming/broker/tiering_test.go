@@ -30,6 +30,7 @@ import (
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/tiering/archive"
+	"understudy/internal/streaming/tiering/catalog"
 )
 
 // tieredCluster has a store in memory, and a topic "t" whose records leave the disks at once.
@@ -51,6 +52,7 @@ func newTieredCluster(t *testing.T, brokers int, partitions int32, extra map[str
 		"remote.log.storage.manager.class.name": "org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
 		"rsm.config.dir":                        t.TempDir(),
 		"remote.log.manager.task.interval.ms":   "20",
+		"understudy.remote.delete.delay.ms":     "0",
 
 		"rlmm.config.remote.log.metadata.topic.num.partitions":     "2",
 		"rlmm.config.remote.log.metadata.topic.replication.factor": strconv.Itoa(brokers),
@@ -140,6 +142,25 @@ func (c *tieredCluster) fetch(offsets ...int64) []kmsg.FetchResponseTopicPartiti
 	return response.(*kmsg.FetchResponse).Topics[0].Partitions
 }
 
+// segmentObjects returns the keys of all objects but the markers, by partition and offset.
+func (c *tieredCluster) segmentObjects() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.store.Objects())), isMarker)
+}
+
+func isMarker(key string) bool { return strings.HasPrefix(key, "understudy/") }
+
+// unaudited hides the background's reads from a test that watches those of a client.
+type unaudited struct{ archive.Archive }
+
+func (unaudited) Verify(context.Context, catalog.Segment) error { return nil }
+
+func (c *tieredCluster) restartWithoutAudits() {
+	c.shutdown(1)
+	c.archive = unaudited{c.archive}
+	c.start(1)
+	c.reconnect()
+}
+
 func (c *tieredCluster) refuse(cause string) {
 	c.store.SetHook(func(context.Context, storetest.Op, string) storetest.Fault {
 		return storetest.Fault{Err: errors.New(cause)}
@@ -198,7 +219,7 @@ func TestOffsetsOfBothTiers(t *testing.T) {
 	}
 	c.expect(12, 30)
 	c.set("retention.ms", "1000")
-	c.until("an empty store", func() bool { return len(c.store.Objects()) == 0 })
+	c.until("an empty store", func() bool { return len(c.segmentObjects()) == 0 })
 	if start := c.log(1, 0).StartOffset(); start != 30 {
 		t.Errorf("the log starts at %d, want 30", start)
 	}
@@ -223,11 +244,12 @@ func TestOneFetchServesAllRemotePartitions(t *testing.T) {
 
 func TestAStoreThatHangsDelaysNothingLocal(t *testing.T) {
 	c := newTieredCluster(t, 1, 2, map[string]string{"remote.fetch.max.wait.ms": "600000"})
+	c.restartWithoutAudits()
 	c.produce(0, 0, 10)
 	c.awaitLocalStart(0, 10)
 	searching, repaired := queue.NewSignal(), make(chan struct{})
-	c.store.SetHook(func(ctx context.Context, op storetest.Op, _ string) storetest.Fault {
-		if op == storetest.Get {
+	c.store.SetHook(func(ctx context.Context, op storetest.Op, key string) storetest.Fault {
+		if op == storetest.Get && !isMarker(key) {
 			searching.Wake()
 		}
 		select {
@@ -298,6 +320,7 @@ func TestRemoteTransactions(t *testing.T) {
 		must.NoError(t, c.producer.EndTransaction(t.Context(), from < 100))
 	}
 	c.awaitLocalStart(0, 65)
+	c.restartWithoutAudits()
 	c.store.SetHook(func(_ context.Context, _ storetest.Op, key string) storetest.Fault {
 		if first, _ := strconv.Atoi(path.Base(key)[:20]); first > 55 {
 			t.Errorf("the first records have needed %s", key)
@@ -346,7 +369,7 @@ func TestRemoteRecordsStayWhenTieringIsTurnedOff(t *testing.T) {
 	c.set("retention.ms", "1000")
 	c.until("retention in both tiers", func() bool {
 		c.brokers[1].logs.RunRetention()
-		return len(c.store.Objects()) == 0 && c.log(1, 0).StartOffset() == 40
+		return len(c.segmentObjects()) == 0 && c.log(1, 0).StartOffset() == 40
 	})
 }
 

@@ -27,6 +27,7 @@ func without(list, removed []BrokerID) []BrokerID {
 type TopicAssignment struct {
 	ID         TopicID // zero if the topic is from before topic ids (protocol 2.8)
 	Partitions map[int32]Assignment
+	FirstEpoch LeaderEpoch // of new partitions, at least; see RestoredTopic
 }
 
 // NewTopic is a topic to be created.

@@ -9,7 +9,8 @@ type TierStatus struct {
 	LogStart   Offset `json:"log_start"`
 	LocalStart Offset `json:"local_start"`
 	Leads      bool   `json:"leads,omitempty"`
-	Off        bool   `json:"off,omitempty"` // the broker lacks remote.log.storage.system.enable
+	Off        bool   `json:"off,omitempty"`      // the broker lacks remote.log.storage.system.enable
+	Resuming   bool   `json:"resuming,omitempty"` // it is elected, and looks for its last copy before it leads
 
 	Remote  *RemoteSize `json:"remote,omitempty"`
 	Unknown string      `json:"unknown,omitempty"` // why Remote is nil
@@ -30,6 +31,14 @@ type RemoteSize struct {
 	DeleteLagBytes    int64 `json:"delete_lag_bytes"`
 	DeleteLagSegments int   `json:"delete_lag_segments"`
 }
+
+// These values of TierFailure.To have remedies of their own.
+const (
+	TierToRead   = "read"
+	TierToAudit  = "find its copies"
+	TierToOwn    = "own its copies"
+	TierToResume = "continue after its last copy"
+)
 
 // TierFailure is work that keeps failing.
 type TierFailure struct {

@@ -154,6 +154,7 @@ func (w *stateWriter) varyingGap() cluster.LeaderEpoch {
 // is away may have the new partition already, under the same topic id, with other records in epoch 0.
 func (w *stateWriter) firstEpoch(t *topic) cluster.LeaderEpoch {
 	first := w.deletedEpochs.Next(t.name) // not 0 if a deleted topic of this name has had a gap
+	first = max(first, t.firstEpoch)
 	for _, p := range t.partitions {
 		if epoch := p.state.LeaderEpoch; p.known && epoch.Plausible() && (epoch.FollowsGap(0) || p.state.Leader < 0) {
 			first = max(first, epoch+w.varyingGap())

@@ -32,6 +32,7 @@ type topic struct {
 	id         cluster.TopicID
 	partitions []*partition // ordered by number
 	deletion   *deletion
+	firstEpoch cluster.LeaderEpoch // see cluster.RestoredTopic
 }
 
 func (t *topic) partition(number int32) *partition {
@@ -137,7 +138,7 @@ func (m *model) removeBroker(id cluster.BrokerID) {
 }
 
 func (m *model) addTopic(name string, document registry.TopicAssignment) *topic {
-	t := &topic{name: name, id: document.ID}
+	t := &topic{name: name, id: document.ID, firstEpoch: document.FirstEpoch}
 	for number, assignment := range document.Partitions {
 		t.partitions = append(t.partitions, &partition{
 			tp: cluster.TopicPartition{Topic: name, Partition: number}, topic: t, assignment: assignment,

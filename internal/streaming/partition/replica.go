@@ -194,6 +194,15 @@ func (r *Replica) MakeLeader(assignment *Assignment, logStart, logEnd cluster.Of
 	return true, r.advanceHighWatermark(env)
 }
 
+// ContinueAt is for a leader that has served nothing yet, and whose log now continues after records in tiered storage.
+// Those are committed.
+func (r *Replica) ContinueAt(localStart, logEnd cluster.Offset, env *Environment) {
+	r.ledFrom, r.epochStartOffset, r.logEnd = localStart, localStart, logEnd
+	r.clampHighWatermark(localStart, logEnd)
+	r.resetRemotes(false, env.Now)
+	r.advanceHighWatermark(env)
+}
+
 // MakeFollower makes this replica follow the assignment's leader. It does not accept an older
 // partition epoch. The next TakeReleased releases the waiting appends.
 func (r *Replica) MakeFollower(assignment *Assignment) (accepted bool) {

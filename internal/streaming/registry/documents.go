@@ -276,11 +276,13 @@ type topicDocument struct {
 	TopicID    string     `json:"topic_id,omitempty"`
 	Adding     replicaMap `json:"adding_replicas"`
 	Version    int32      `json:"version"`
+
+	FirstEpoch cluster.LeaderEpoch `json:"first_leader_epoch,omitempty"` // ours
 }
 
 // EncodeTopic returns a topic's document, in version 3.
 func EncodeTopic(topic *TopicAssignment) []byte {
-	doc := topicDocument{Removing: replicaMap{}, Partitions: replicaMap{}, Adding: replicaMap{}, Version: 3}
+	doc := topicDocument{Removing: replicaMap{}, Partitions: replicaMap{}, Adding: replicaMap{}, Version: 3, FirstEpoch: topic.FirstEpoch}
 	if !topic.ID.IsZero() {
 		doc.TopicID = topic.ID.String()
 	}
@@ -303,7 +305,7 @@ func DecodeTopic(topic string, data []byte) (TopicAssignment, error) {
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return TopicAssignment{}, malformed(TopicPath(topic), data, err)
 	}
-	out := TopicAssignment{Partitions: make(map[int32]Assignment, len(doc.Partitions))}
+	out := TopicAssignment{Partitions: make(map[int32]Assignment, len(doc.Partitions)), FirstEpoch: doc.FirstEpoch}
 	if doc.TopicID != "" {
 		id, err := cluster.ParseTopicID(doc.TopicID)
 		if err != nil {

@@ -128,7 +128,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	err := h.usableLocked()
 	switch {
 	case err != nil:
-	case !h.replica.IsLeader():
+	case !h.replica.IsLeader(), h.held.Load():
 		err = errNotLeader
 	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR):
 		err = kerr.NotEnoughReplicas

@@ -191,6 +191,9 @@ func (op *fetchOp) admitLocked(part *FetchPart, v *view) error {
 	if !op.isFollower() && h.replica.IsLeader() && op.m.right.lost(h) {
 		return errNotLeader
 	}
+	if h.held.Load() {
+		return errNotLeader
+	}
 	if op.leavesReaderBehindLocked(h) {
 		return errNotLeader
 	}

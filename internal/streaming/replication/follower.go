@@ -187,6 +187,9 @@ func (f *follower) appendFetched(part fetcher.Fetched) (fetcher.Position, error)
 	if next.Offset == 0 && part.HighWatermark == 0 {
 		f.log.LeaderIsEmpty()
 	}
+	if m.tier != nil && part.LogStartOffset >= 0 && f.log.Config().Tiered {
+		next.LogStart = f.compareStarts(cluster.Offset(part.LogStartOffset))
+	}
 	if leaderStart := cluster.Offset(part.LogStartOffset); leaderStart > next.LogStart && leaderStart <= next.Offset {
 		if err := f.log.AdvanceStart(leaderStart); err != nil {
 			m.logger.Warn("cannot advance the log start offset", "topic", f.tp.Topic, "partition", f.tp.Partition, "logStart", leaderStart, "err", err)

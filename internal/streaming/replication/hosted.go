@@ -40,7 +40,9 @@ type hosted struct {
 	// confirmedDoubt is the last doubt (standing.doubts) after which the followers have taken an append.
 	confirmedDoubt atomic.Uint64
 
-	durable atomic.Bool // flush.messages=1; see durable.go
+	durable    atomic.Bool // flush.messages=1; see durable.go
+	held       atomic.Bool // it is elected, and serves nothing yet; see tier_restore.go
+	lowerStart atomic.Pointer[lowerStart]
 
 	fetching   fetcher.Handle
 	configRead uint64 // the read that its configuration is from; guarded by topicConfigs.mu

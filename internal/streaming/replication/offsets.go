@@ -40,6 +40,9 @@ func (m *Manager) leaderAccess(tp cluster.TopicPartition, epoch cluster.LeaderEp
 	if !h.replica.IsLeader() || m.right.lost(h) {
 		return nil, errNotLeader
 	}
+	if h.held.Load() {
+		return nil, errNotLeader
+	}
 	return h, nil
 }
 

@@ -324,6 +324,7 @@ func (w *roleWork) makeLeader(t *transition) {
 	h.role.Lock()
 	defer h.role.Unlock()
 	end := h.log.EndOffset()
+	holds := m.tier != nil && m.tier.Holds(h.log, t.assignment.LeaderEpoch)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	env := h.environment()
@@ -332,13 +333,10 @@ func (w *roleWork) makeLeader(t *transition) {
 	if !accepted {
 		return
 	}
-	if !wasLeader && len(t.assignment.Replicas) == 1 && t.assignment.LeaderEpoch > 0 && h.log.NoteLostTail() { // no controller has asked
-		m.logger.Warn("leading with a log that may lack committed records; the partition has no other replica",
-			"topic", h.tp.Topic, "partition", h.tp.Partition, "logEnd", end, "folder", h.log.Path())
-	}
-	// Epochs without a record belong into the cache, too: later leaders need them to find where
-	// logs diverge.
-	if err := h.log.AssignEpoch(t.assignment.LeaderEpoch, end); err != nil {
+	serving := wasLeader && !h.held.Load()
+	if h.held.Store(holds && !serving); h.held.Load() {
+		m.tier.Wake()
+	} else if err := h.beginEpochLocked(serving, end); err != nil {
 		*t.code = refusal.Code(err)
 		return
 	}
@@ -356,6 +354,18 @@ func (w *roleWork) makeLeader(t *transition) {
 	w.notify(h, t.assignment.LeaderEpoch, true)
 	m.logger.Debug("became leader", "topic", h.tp.Topic, "partition", h.tp.Partition, "leaderEpoch", t.assignment.LeaderEpoch,
 		"partitionEpoch", t.assignment.PartitionEpoch, "isr", t.assignment.ISR, "logEnd", end, "wasLeader", wasLeader)
+}
+
+// beginEpochLocked notes the leader's epoch in its log.
+func (h *hosted) beginEpochLocked(wasLeader bool, end cluster.Offset) error {
+	epoch := h.replica.LeaderEpoch()
+	if !wasLeader && len(h.replica.Replicas()) == 1 && epoch > 0 && h.log.NoteLostTail() { // no controller has asked
+		h.m.logger.Warn("leading with a log that may lack committed records; the partition has no other replica",
+			"topic", h.tp.Topic, "partition", h.tp.Partition, "logEnd", end, "folder", h.log.Path())
+	}
+	// Epochs without a record belong into the cache, too: later leaders need them to find where
+	// logs diverge.
+	return h.log.AssignEpoch(epoch, end)
 }
 
 // makeFollowers makes replicas follow their new leaders. If the leader is not alive, or there is
@@ -403,6 +413,7 @@ func (w *roleWork) makeFollower(t *transition) (fetcher.Order, bool) {
 	wasLeader := h.replica.IsLeader()
 	accepted := h.replica.MakeFollower(&t.assignment)
 	if accepted {
+		h.held.Store(false)
 		h.takeReleasedLocked(w.effects)
 		h.wakeAllLocked(w.effects)
 	}

@@ -25,6 +25,9 @@ type Tier interface {
 	// leader's log, and returns NoOffset if that log lacks it.
 	Beginning(ctx context.Context, log *commitlog.Log, localStart cluster.Offset,
 		endOf func(cluster.LeaderEpoch) (cluster.Offset, error)) (commitlog.Beginning, error)
+	// Holds reports whether a new leader must wait for Manager.Release. Wake is called when it does.
+	Holds(log *commitlog.Log, epoch cluster.LeaderEpoch) bool
+	Wake()
 	// TopicDeleted is called before the log of a deleted topic is removed.
 	TopicDeleted(log *commitlog.Log)
 }

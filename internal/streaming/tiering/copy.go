@@ -17,23 +17,39 @@ import (
 // failedCopiesMax bounds the attempts whose objects the store does not let this process delete. Retention finds the others.
 const failedCopiesMax = 16
 
+// announcedMax is how many attempts in a row are recorded before their upload, so that a crash leaves no unknown objects.
+// Each stays in __remote_log_metadata for ever, so further ones are recorded only when their upload has succeeded.
+const announcedMax = 2
+
+// attempts are the copies that this process will never finish.
+type attempts struct {
+	failures     int               // since the last finished copy
+	failedCopies []catalog.Copy    // the catalog lists them
+	unrecorded   []catalog.Segment // it does not
+}
+
+func (t *Tier) discardAttempts(ctx context.Context, p *partition) {
+	if t.delete(ctx, p.failedCopies) == nil || len(p.failedCopies) >= failedCopiesMax {
+		p.failedCopies = nil
+	}
+	for len(p.unrecorded) > 0 && (t.Archive.Delete(ctx, p.unrecorded[0]) == nil || len(p.unrecorded) >= failedCopiesMax) {
+		p.unrecorded = p.unrecorded[1:]
+	}
+}
+
 // copyNext copies the first local segment with offsets that have no copy. A leader does it.
 func (t *Tier) copyNext(ctx context.Context, p *partition) (more bool, err error) {
 	if !p.log.Config().Tiered || !t.Replicas.Leads(p.log) {
 		return false, nil
 	}
-	// Each attempt stays in __remote_log_metadata for ever, so an outage should not make many.
-	if p.copying.failure.Load() != nil {
-		if err := t.Archive.Check(ctx); err != nil {
-			t.counts.add(p.id.Topic, copyCalls, 0, err)
-			return false, err
-		}
-	}
-	if t.delete(ctx, p.failedCopies) == nil || len(p.failedCopies) >= failedCopiesMax {
-		p.failedCopies = nil
-	}
+	t.discardAttempts(ctx, p)
 	from, err := t.uncopied(p.log)
-	if err != nil {
+	if waiting, _ := p.log.Backlog(from); err != nil || waiting == 0 {
+		return false, err
+	}
+	// After a failure, the small marker shows whether the store takes objects, before a whole segment is read.
+	if err := t.checkMarker(ctx, p, p.copying.failure.Load() != nil); err != nil {
+		t.counts.add(p.id.Topic, copyCalls, 0, err)
 		return false, err
 	}
 	sealed, err := p.log.Seal(from, func(file io.ReaderAt) io.ReaderAt { return &politeReader{ctx: ctx, runner: t.Runner, file: file} })
@@ -54,14 +70,11 @@ func (t *Tier) uncopied(log *commitlog.Log) (from cluster.Offset, err error) {
 	return from, err
 }
 
-// copy makes one attempt, under an id of its own: a late request of an earlier one must not overwrite its objects.
-func (t *Tier) copy(ctx context.Context, p *partition, sealed *commitlog.Sealed) (err error) {
+// newCopy describes one attempt, under an id of its own: a late request of an earlier one must not overwrite its objects.
+func (t *Tier) newCopy(p *partition, sealed *commitlog.Sealed) (catalog.Segment, archive.Indexes) {
 	segment := catalog.Segment{
 		Partition: p.id, ID: t.UUID(), First: int64(sealed.First), Last: int64(sealed.Next) - 1, MaxTimestamp: sealed.MaxTimestampMs,
-		Time: t.Runner.Now().UnixMilli(), Broker: int32(t.Self), Size: int32(sealed.Batches.Size()),
-	}
-	for _, e := range sealed.Epochs {
-		segment.Epochs = append(segment.Epochs, catalog.Epoch{Epoch: int32(e.Epoch), StartOffset: int64(e.Start)})
+		Time: t.Runner.Now().UnixMilli(), Broker: int32(t.Self), Size: int32(sealed.Batches.Size()), Epochs: catalog.EpochsOf(sealed.Epochs),
 	}
 	indexes := archive.Indexes{
 		archive.OffsetIndex: sealed.OffsetIndex, archive.TimeIndex: sealed.TimeIndex,
@@ -70,15 +83,33 @@ func (t *Tier) copy(ctx context.Context, p *partition, sealed *commitlog.Sealed)
 	if sealed.TxnIndex != nil {
 		indexes[archive.TransactionIndex] = sealed.TxnIndex
 	}
-	if err := t.feed.Record(ctx, catalog.Event{Kind: catalog.Added, Segment: segment, State: catalog.CopyStarted}); err != nil {
+	return segment, indexes
+}
+
+func (t *Tier) copy(ctx context.Context, p *partition, sealed *commitlog.Sealed) (err error) {
+	segment, indexes := t.newCopy(p, sealed)
+	added, announced := catalog.Event{Kind: catalog.Added, Segment: segment, State: catalog.CopyStarted}, p.failures < announcedMax
+	if announced {
+		if err := t.feed.Record(ctx, added); err != nil {
+			return err
+		}
+	}
+	p.failures++
+	segment.Custom, err = t.Archive.Put(ctx, segment, &pacedReader{ctx, t, sealed.Batches}, indexes)
+	if !announced && err == nil {
+		err = t.feed.Record(ctx, added)
+	}
+	if !announced && err != nil {
+		p.unrecorded = append(p.unrecorded, segment)
+		t.discardAttempts(ctx, p)
 		return err
 	}
-	segment.Custom, err = t.Archive.Put(ctx, segment, &pacedReader{ctx, t, sealed.Batches}, indexes)
 	expired := sealed.Next <= p.log.StartOffset() // its deletion may have come before its last objects
 	if err != nil || sealed.Changed() || expired || !t.Replicas.Leads(p.log) {
 		p.failedCopies = append(p.failedCopies, catalog.Copy{Segment: &segment})
 		return err
 	}
+	p.failures = 0
 	// From here on the copy stays: the event may be stored despite an error.
 	if err := t.feed.Record(ctx, catalog.Event{Kind: catalog.Updated, Segment: segment, State: catalog.CopyFinished}); err != nil {
 		return err

@@ -1,24 +1,29 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/commitlog/logdir"
+	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/tiering/catalog"
 	"understudy/internal/streaming/tiering/feed"
 )
 
 // Every replica of a deleted topic deletes its copies, because the partition may have no leader. Until that is done, an empty
-// file in the log directory reminds later processes. Its name ends with the topic's id and the partition.
+// file in the log directory reminds later processes. Its name ends with the topic's id and the partition. The time of the
+// deletion is in the partition's marker, where a restore removes it.
 const deletionPrefix = "remote-deletion."
 
 // deletionDelay lets the last leader's attempt end before the copies are listed.
@@ -30,6 +35,7 @@ type deletion struct {
 	id    catalog.Partition // without the topic's name
 	dir   *logdir.Directory
 	since time.Time
+	dueMs atomic.Int64 // until then, the deletion can be undone
 }
 
 func (d *deletion) path() string {
@@ -61,7 +67,7 @@ func (t *Tier) mayHaveCopies(log *commitlog.Log) (some bool) {
 		return false
 	}
 	err := t.feed.View(idOf(log), func(copies *catalog.Copies) { some = len(someOf(copies.All)) > 0 })
-	return some || err != nil || log.Config().Tiered
+	return some || err != nil || log.Config().Tiered || log.EverHadRemote()
 }
 
 func (t *Tier) loadDeletions() {
@@ -84,18 +90,26 @@ func (t *Tier) addDeletion(dir *logdir.Directory, id catalog.Partition) *deletio
 		func(ctx context.Context) (bool, error) { return t.sweep(ctx, d) })
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.deletions = append(t.deletions, d)
+	earlier := func(other *deletion) bool { return other.path() == d.path() } // the topic was restored in between
+	t.deletions = append(slices.DeleteFunc(t.deletions, earlier), d)
 	return d
 }
 
-func (t *Tier) scheduleDeletions() {
+// dueDeletions returns those whose topic is known to be gone. A restore, also of the ensemble, can bring it back.
+func (t *Tier) dueDeletions() []*deletion {
 	t.mu.Lock()
 	all := slices.Clone(t.deletions)
 	t.mu.Unlock()
 	image := t.Metadata.Image()
-	for _, d := range all {
-		_, exists := image.TopicName(d.id.TopicID) // a restored ensemble can bring the topic back
-		if image.Complete() && !exists && t.feed.CurrentAt(d.id).Sub(d.since) > deletionDelay {
+	return slices.DeleteFunc(all, func(d *deletion) bool {
+		_, exists := image.TopicName(d.id.TopicID)
+		return exists || !image.Complete()
+	})
+}
+
+func (t *Tier) scheduleDeletions() {
+	for _, d := range t.dueDeletions() {
+		if t.Runner.Now().UnixMilli() >= d.dueMs.Load() && t.feed.CurrentAt(d.id).Sub(d.since) > deletionDelay {
 			t.deleteWork.offer(&d.job)
 		}
 	}
@@ -106,14 +120,43 @@ func (t *Tier) sweep(ctx context.Context, d *deletion) (more bool, err error) {
 	if err := t.feed.View(d.id, func(copies *catalog.Copies) { left = someOf(copies.All) }); err != nil {
 		return false, err
 	}
-	if len(left) > 0 {
+	marker, err := t.ownMarker(ctx, d.id)
+	switch unclaimed := errors.Is(err, errUnclaimed); {
+	case unclaimed && len(left) > 0, !slices.Contains(t.dueDeletions(), d):
+		return false, nil
+	case unclaimed:
+	case err != nil:
+		return false, err
+	case (len(left) > 0 || marker.Names != nil) && t.undoable(cmp.Or(marker.DeletedMs, t.Runner.Now().UnixMilli())):
+		return false, t.postpone(ctx, d, marker)
+	case len(left) > 0:
 		return true, t.delete(ctx, left)
+	default:
+		if err := t.Archive.Markers().Delete(ctx, d.id); err != nil {
+			return false, err
+		}
 	}
 	_ = d.dir.FS.Remove(d.path()) // otherwise the next process finds nothing left, too
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.deletions = slices.DeleteFunc(t.deletions, func(other *deletion) bool { return other == d })
 	return false, nil
+}
+
+// undoable reports whether the objects of what was deleted at a time must still stay.
+func (t *Tier) undoable(deletedMs int64) bool {
+	return catalog.Retention{NowMs: t.Runner.Now().UnixMilli(), UndoMs: t.config.DeleteDelay.Milliseconds()}.Undoable(deletedMs)
+}
+
+func (t *Tier) postpone(ctx context.Context, d *deletion, marker archive.Marker) error {
+	if marker.DeletedMs == 0 {
+		marker.DeletedMs = t.Runner.Now().UnixMilli()
+		if err := t.Archive.Markers().Write(ctx, d.id, marker); err != nil {
+			return err
+		}
+	}
+	d.dueMs.Store(marker.DeletedMs + t.config.DeleteDelay.Milliseconds())
+	return nil
 }
 
 func (t *Tier) failingDeletions() (count int) {

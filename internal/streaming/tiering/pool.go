@@ -48,6 +48,20 @@ func (j *job) init(what string, logger *slog.Logger, step func(context.Context) 
 	j.retry = background.Retry{First: 500 * time.Millisecond, Last: 10 * time.Second}
 }
 
+// turn is a lock that may be held during a wait, which the simulator does not allow for a mutex.
+type turn struct{ taken atomic.Bool }
+
+func (t *turn) take(ctx context.Context, runner background.Runner) error {
+	for !t.taken.CompareAndSwap(false, true) {
+		if !background.Sleep(ctx, runner, 10*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (t *turn) end() { t.taken.Store(false) }
+
 // pool runs the steps of jobs in turn, a limited number at a time.
 type pool struct {
 	runner   background.Runner

@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"understudy/internal/platform/objectstore"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/tiering/catalog"
 	"understudy/internal/streaming/tiering/feed"
+	"understudy/internal/streaming/tiering/inventory"
 	"understudy/internal/streaming/tiering/remote"
 )
 
@@ -132,37 +132,18 @@ func (t *Tier) Beginning(
 	failed := fmt.Errorf("%s lists no copy that reaches the leader's local start, %d", feed.Topic, localStart)
 	reached := localStart // the leader's records up to here have copies
 	for _, s := range candidates {
-		end, err := endOf(s.EpochAt(s.Next() - 1))
+		end, err := endOf(s.LastEpoch())
 		if err != nil {
 			return beginning, err
 		}
 		if end < s.Next() || cluster.Offset(s.First) > reached {
 			continue
 		}
-		beginning, failed = t.beginningAfter(ctx, s)
-		if reached = max(reached, s.Next()); !errors.Is(failed, archive.ErrDamaged) && !errors.Is(failed, objectstore.ErrNotFound) {
+		beginning, failed = inventory.BeginningAfter(ctx, t.Archive, s)
+		if reached = max(reached, s.Next()); !archive.Unusable(failed) {
 			break
 		}
 	}
 	t.noteRead(log, failed)
 	return beginning, failed
-}
-
-func (t *Tier) beginningAfter(ctx context.Context, s *catalog.Segment) (commitlog.Beginning, error) {
-	var epochs, snapshot []byte
-	object, err := t.Archive.Open(ctx, *s)
-	if err == nil {
-		epochs, err = object.Index(ctx, archive.LeaderEpochs)
-	}
-	if err == nil {
-		snapshot, err = object.Index(ctx, archive.ProducerSnapshot)
-	}
-	if err != nil {
-		return commitlog.Beginning{}, err
-	}
-	beginning, err := commitlog.NewBeginning(s.Next(), epochs, snapshot)
-	if err != nil {
-		err = fmt.Errorf("%w: remote segment %d (%s): %w", archive.ErrDamaged, s.First, s.ID, err)
-	}
-	return beginning, err
 }

@@ -51,12 +51,16 @@ func (t *Tier) noteCreation(err error) {
 	if errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, context.Canceled) {
 		return
 	}
-	if errors.Is(err, kerr.InvalidReplicationFactor) {
-		err = fmt.Errorf("%w: start more brokers, or lower rlmm.config.remote.log.metadata.topic.replication.factor", err)
-	}
-	if note(&t.creation, err, t.Runner.Now()) {
+	if err = explainCreation(err); note(&t.creation, err, t.Runner.Now()) {
 		t.Logger.Warn("tiered storage fails; trying again", "to", "create "+feed.Topic, "error", err)
 	}
+}
+
+func explainCreation(err error) error {
+	if errors.Is(err, kerr.InvalidReplicationFactor) {
+		return fmt.Errorf("%w: start more brokers, or lower rlmm.config.remote.log.metadata.topic.replication.factor", err)
+	}
+	return err
 }
 
 // Status describes a replica, or returns nil if it has nothing to do with tiered storage. A nil Tier is that of a broker without it.
@@ -70,11 +74,14 @@ func (t *Tier) Status(log *commitlog.Log) *cluster.TierStatus {
 	}
 	now := t.Runner.Now()
 	report := func(what string, f *failure) {
-		if f != nil {
+		if f != nil && errors.Is(f.err, errUnclaimed) {
+			what = cluster.TierToOwn
+		}
+		if f != nil && (what != cluster.TierToOwn || status.Leads) {
 			status.Failures = append(status.Failures, cluster.TierFailure{To: what, Cause: f.err.Error(), ForMs: now.Sub(f.first).Milliseconds()})
 		}
 	}
-	if err := t.view(log, func(copies *catalog.Copies, lineage catalog.Lineage) { status.Remote = measure(log, copies, lineage) }); err != nil {
+	if err := t.view(log, func(copies *catalog.Copies, lineage catalog.Lineage) { status.Remote = t.measure(log, copies, lineage) }); err != nil {
 		status.Unknown = err.Error()
 	}
 	report("create "+feed.Topic, t.creation.Load())
@@ -82,9 +89,15 @@ func (t *Tier) Status(log *commitlog.Log) *cluster.TierStatus {
 	if p == nil {
 		return status
 	}
-	report("read", p.recentReadFailure(now))
+	status.Leads = t.Replicas.Leads(log)
+	report(cluster.TierToRead, p.recentReadFailure(now))
 	report(p.trimming.what, p.trimming.failure.Load())
-	if status.Leads = t.Replicas.Leads(log); status.Leads {
+	report(p.marking.what, p.marking.failure.Load())
+	if _, status.Resuming = t.Replicas.Held(log); status.Resuming {
+		report(p.resuming.what, p.resuming.failure.Load())
+	}
+	if status.Leads {
+		report(p.auditing.what, p.auditing.failure.Load())
 		report(p.copying.what, p.copying.failure.Load())
 		report(p.expiring.what, p.expiring.failure.Load())
 		if since := p.copying.busy.Load(); since > 0 {
@@ -94,7 +107,7 @@ func (t *Tier) Status(log *commitlog.Log) *cluster.TierStatus {
 	return status
 }
 
-func measure(log *commitlog.Log, copies *catalog.Copies, lineage catalog.Lineage) *cluster.RemoteSize {
+func (t *Tier) measure(log *commitlog.Log, copies *catalog.Copies, lineage catalog.Lineage) *cluster.RemoteSize {
 	size := &cluster.RemoteSize{Uncopied: copies.Uncopied(lineage)}
 	next := lineage.Start
 	reach := func(offset cluster.Offset) {
@@ -108,7 +121,7 @@ func measure(log *commitlog.Log, copies *catalog.Copies, lineage catalog.Lineage
 	}
 	reach(lineage.LocalStart)
 	for one := range copies.All {
-		if one.Next() <= lineage.Start || one.State == catalog.DeletionStarted {
+		if (one.Next() <= lineage.Start || one.State == catalog.DeletionStarted) && !t.undoable(one.HiddenMs) {
 			size.DeleteLagSegments, size.DeleteLagBytes = size.DeleteLagSegments+1, size.DeleteLagBytes+int64(one.Size)
 		}
 	}

@@ -1,5 +1,6 @@
 // Package tiering moves closed segments to an object store, and serves them from there (KIP-405). It has the loops. Package
-// catalog decides, feed keeps it current, archive lays out the objects, and remote reads them.
+// catalog decides, feed keeps it current, archive lays out the objects, remote reads them, and inventory finds them
+// for a restore.
 //
 // # What holds
 //
@@ -11,6 +12,8 @@
 //  3. The copies of a topic are deleted only after the controller has ordered the deletion of that topic id. A topic that is
 //     merely unknown keeps them.
 //  4. Only the tasks of this package and of remote wait for the store. They hold no lock then, and do not count as a disk's work.
+//  5. Nothing is copied, trimmed or removed before the store has shown that the partition's copies are this cluster's (owner.go).
+//  6. The objects of a finished copy stay for Config.DeleteDelay after its deletion, so that restore.go can undo that.
 package tiering
 
 import (
@@ -42,19 +45,31 @@ type Replicas interface {
 	Leads(*commitlog.Log) bool
 	RaiseStart(log *commitlog.Log, to cluster.Offset, done func(error))
 	WakeReaders(cluster.TopicPartition)
+	Held(*commitlog.Log) (cluster.LeaderEpoch, bool)
+	Release(log *commitlog.Log, epoch cluster.LeaderEpoch, prepare func() error) error
+	LowerStart(log *commitlog.Log, to cluster.Offset) error
+	FollowLowerStart(log *commitlog.Log, hasCopy func(cluster.Offset) bool) error
+}
+
+// Ensemble is a registry.Registry.
+type Ensemble interface {
+	CopiedAt(ctx context.Context, nowMs int64) (int64, error)
+	TopicConfig(ctx context.Context, topic string) (map[string]string, error)
 }
 
 // Broker has the parts of a broker that a Tier uses.
 type Broker struct {
-	Self     cluster.BrokerID
-	Archive  archive.Archive
-	Logs     *commitlog.Manager
-	Replicas Replicas
-	Metadata *metadata.Cache
-	Peers    peers.Network
-	Runner   background.Runner // Close stops it
-	UUID     func() [16]byte   // nil: from the operating system
-	Logger   *slog.Logger
+	Self      cluster.BrokerID
+	ClusterID string
+	Ensemble  Ensemble
+	Archive   archive.Archive
+	Logs      *commitlog.Manager
+	Replicas  Replicas
+	Metadata  *metadata.Cache
+	Peers     peers.Network
+	Runner    background.Runner // Close stops it
+	UUID      func() [16]byte   // nil: from the operating system
+	Logger    *slog.Logger
 
 	RetentionCheck time.Duration               // log.retention.check.interval.ms
 	MetadataSize   func(context.Context) int32 // feed.Config.Size
@@ -73,9 +88,13 @@ type Tier struct {
 
 	// Local retention has workers of its own, so that it makes room while the store hangs. So have deletions, which can
 	// wait long for a follower.
-	copyWork, deleteWork, diskWork pool
-	loaded                         queue.Signal
-	creation                       atomic.Pointer[failure] // of __remote_log_metadata
+	copyWork, deleteWork, diskWork  pool
+	markWork, auditWork, resumeWork pool
+	tasks                           tasks
+	identity                        atomic.Pointer[identity]
+	createTopic                     func(done func(error))
+	loaded                          queue.Signal
+	creation                        atomic.Pointer[failure] // of __remote_log_metadata
 
 	mu         sync.Mutex
 	partitions map[*commitlog.Log]*partition
@@ -89,8 +108,15 @@ type partition struct {
 	running context.Context // ends when the log is gone
 	stop    context.CancelFunc
 
-	copying, expiring, trimming job
-	failedCopies                []catalog.Copy // this process will never finish them; they belong to copying
+	since time.Time // this process has known the log
+
+	copying, expiring, trimming, marking, auditing, resuming job
+
+	attempts // belong to copying
+	ownership
+	audited  cluster.Offset // where auditing continues
+	starting turn           // to move the log start, and to delete or revive copies
+	whole    atomic.Bool    // the log is known not to end before its copies
 
 	readFailure atomic.Pointer[failure]
 }
@@ -107,11 +133,15 @@ func New(config Config, b Broker) *Tier {
 		copyWork:   pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
 		deleteWork: pool{runner: b.Runner, interval: config.Interval, free: storeWorkers},
 		diskWork:   pool{runner: b.Runner, interval: config.Interval, free: diskWorkers},
+		markWork:   pool{runner: b.Runner, free: storeWorkers},
+		auditWork:  pool{runner: b.Runner, interval: config.Interval, free: 1},
+		resumeWork: pool{runner: b.Runner, free: storeWorkers},
 	}
-	t.counts.values = map[series]int64{}
+	t.counts.values, t.tasks.byTicket = map[series]int64{}, map[string]*task{}
 	t.SetLimits(config.CopyRate, config.FetchRate, config.FetchWait)
 	t.feed = feed.New(feed.Config{
 		Size: b.MetadataSize, Self: b.Self, Metadata: b.Metadata, Peers: b.Peers, Runner: b.Runner, Logger: b.Logger, OnLoaded: t.loaded.Wake,
+		Hosts: t.hosts, Cache: catalogFiles{b.Logs},
 	})
 	t.reader = remote.New(remote.Config{Archive: b.Archive, Find: t.find, Runner: b.Runner, Memory: config.Memory, OnDownload: t.downloaded})
 	t.loadDeletions()
@@ -129,14 +159,18 @@ func (t *Tier) SetLimits(copyRate, fetchRate int64, fetchWait time.Duration) {
 
 // Start begins the background work. createTopic creates __remote_log_metadata, when the first partition needs it.
 func (t *Tier) Start(createTopic func(done func(error))) {
+	t.createTopic = createTopic
 	t.Runner.Go(func(ctx context.Context) {
 		if err := t.Archive.Check(ctx); err != nil && ctx.Err() == nil {
 			t.Logger.Warn("tiered storage fails; trying again", "to", "reach the store", "error", err)
 		}
 	})
 	t.Runner.Go(func(ctx context.Context) {
-		for t.Runner.Wait(ctx, t.Runner.NextTick(t.Runner.Now(), min(t.config.Interval, time.Second)), t.loaded.Ready()) {
+		for tick := time.Second; t.Runner.Wait(ctx, t.Runner.NextTick(t.Runner.Now(), min(t.config.Interval, tick)), t.loaded.Ready()); {
 			all := t.discover(ctx)
+			if tick = time.Second; t.scheduleResumes(all) {
+				tick /= 20
+			}
 			var err error
 			if image := t.Metadata.Image(); len(all) > 0 && image.Complete() && image.Topic(feed.Topic) == nil {
 				err = t.await(ctx, createTopic)
@@ -196,7 +230,9 @@ func (t *Tier) discover(ctx context.Context) (all []*partition) {
 	gone := maps.Clone(t.partitions)
 	for _, log := range logs {
 		p := t.partitions[log]
-		if p == nil && !log.Config().Tiered && !log.EverHadRemote() || log.Failed() != nil || !t.Replicas.Hosted(log.TopicPartition()) || log.TopicID().IsZero() {
+		_, held := t.Replicas.Held(log)
+		concerned := p != nil || held || log.Config().Tiered || log.EverHadRemote()
+		if !concerned || log.Failed() != nil || !t.Replicas.Hosted(log.TopicPartition()) || log.TopicID().IsZero() {
 			continue
 		}
 		if p == nil {
@@ -214,12 +250,17 @@ func (t *Tier) discover(ctx context.Context) (all []*partition) {
 }
 
 func (t *Tier) newPartition(ctx context.Context, log *commitlog.Log) *partition {
-	p := &partition{log: log, id: idOf(log)}
+	p := &partition{log: log, id: idOf(log), since: t.Runner.Now(), audited: cluster.NoOffset}
 	p.running, p.stop = context.WithCancel(ctx)
 	logger := t.Logger.With("topic", p.id.Topic, "partition", p.id.Index)
 	p.copying.init("copy a segment", logger, func(context.Context) (bool, error) { return t.copyNext(p.running, p) })
 	p.expiring.init("delete remote segments", logger, func(context.Context) (bool, error) { return t.expire(p.running, p) })
 	p.trimming.init("delete local segments", logger, func(context.Context) (bool, error) { return false, t.trim(p) })
+	p.marking.init("use the store", logger, func(context.Context) (bool, error) {
+		return false, cmp.Or(t.followLowerStart(p), t.keepMarker(p.running, p))
+	})
+	p.auditing.init(cluster.TierToAudit, logger, func(context.Context) (bool, error) { return false, t.audit(p.running, p) })
+	p.resuming.init(cluster.TierToResume, logger, func(context.Context) (bool, error) { return false, t.resume(p.running, p) })
 	return p
 }
 
@@ -228,10 +269,12 @@ func (t *Tier) schedule(all []*partition) {
 		if t.feed.View(p.id, func(*catalog.Copies) {}) != nil {
 			continue
 		}
+		t.markWork.offer(&p.marking)
 		t.diskWork.offer(&p.trimming)
 		if t.Replicas.Leads(p.log) {
 			t.copyWork.offer(&p.copying)
 			t.deleteWork.offer(&p.expiring)
+			t.auditWork.offer(&p.auditing)
 		}
 	}
 }
@@ -242,7 +285,7 @@ func (t *Tier) trim(p *partition) error {
 	var below cluster.Offset
 	var epoch cluster.LeaderEpoch
 	err := t.view(p.log, func(copies *catalog.Copies, lineage catalog.Lineage) {
-		lost, below = copies.LostEpochs(lineage), copies.Uncopied(lineage)
+		lost, below = copies.LostEpochs(lineage), min(copies.Uncopied(lineage), max(cluster.Offset(p.trusted.Load()), lineage.LocalStart))
 		epoch = lineage.EpochAt(below - 1)
 	})
 	if err != nil {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -106,6 +107,7 @@ type TopicSpec struct {
 	Factor     int16
 	Assignment [][]int32 // the replicas of each partition; it replaces partitions and factor
 	Settings   map[string]string
+	Restored   *cluster.RestoredTopic
 }
 
 func CreateTopic(ctx context.Context, client *Client, spec TopicSpec) error {
@@ -124,6 +126,10 @@ func CreateTopic(ctx context.Context, client *Client, spec TopicSpec) error {
 	}
 	for name, value := range spec.Settings {
 		created.Configs = append(created.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+	}
+	if spec.Restored != nil {
+		text, _ := json.Marshal(spec.Restored) // it has only numbers
+		created.UnknownTags.Set(cluster.RestoredTopicTag, text)
 	}
 	request.Topics = append(request.Topics, created)
 	return changeOnce(ctx, client, request, kerr.TopicAlreadyExists, func(response *kmsg.CreateTopicsResponse) error {

@@ -81,14 +81,9 @@ func (r tieredReplicas) checkFailures() (found Findings) {
 		}
 	}
 	for _, to := range slices.Sorted(maps.Keys(failing)) {
-		severity, remedy := Warning, "The brokers keep trying, and keep the segments until then, so watch the free space."
-		if to == "read" {
-			severity, remedy = Critical, "Restore objects that are missing or damaged. Consumers and new replicas stop at these records until then. "+
-				"This finding ends a minute after the last failed read."
-		}
+		severity, remedy := remedyForTier(to)
 		found.add(severity, fmt.Sprintf("Tiered storage has failed to %s for %s: %v. The cause: %s.",
-			to, roughly(time.Duration(longest[to].ForMs)*time.Millisecond), failing[to], longest[to].Cause),
-			"Remove the cause; a change of rsm.config.* needs a restart. "+remedy)
+			to, roughly(time.Duration(longest[to].ForMs)*time.Millisecond), failing[to], longest[to].Cause), remedy)
 	}
 	return found
 }
@@ -102,7 +97,7 @@ func (r tieredReplicas) checkGaps() (found Findings) {
 	first, gap := gaps[0], gaps[0].Tier.Remote.Gap
 	one := found.add(Critical, fmt.Sprintf("Partitions with records that are in neither tier, at which consumers stop: %v. The first lacks the offsets %d to %d.",
 		gaps, gap[0], gap[1]-1),
-		"If "+admin.RemoteMetadataTopic+" has lost records, bring them back: the store may still have the segments. "+
+		"If "+admin.RemoteMetadataTopic+" has lost records, "+`"understudy tier restore `+first.Topic+`" finds the segments that the store still has. `+
 			`Until then, "understudy group reset" moves a group past the gap.`)
 	one.Kind, one.Topic = RecordsLost, first.Topic
 	one.LastResort = fmt.Sprintf(`To give up all records before the end of the gap, run "understudy tool kafka-delete-records" with this file: `+
@@ -122,6 +117,10 @@ func (r tieredReplicas) checkWaiting() (found Findings) {
 	if len(stalled) > 0 {
 		found.add(Warning, fmt.Sprintf("Partitions whose backlog for tiered storage has not moved for %s or more: %v.", roughly(stalledCopy), stalled),
 			"Check the store, the network to it, and remote.log.manager.copy.max.bytes.per.second. The disks keep the segments until then.")
+	}
+	if resuming := r.where(func(t *cluster.TierStatus) bool { return t.Resuming }); len(resuming) > 0 {
+		found.add(Warning, fmt.Sprintf("Empty partitions that serve no client until they have looked for their copies: %v.", resuming),
+			"After a start or a restore, wait. Otherwise check the store, and that "+admin.RemoteMetadataTopic+" has leaders.")
 	}
 	if loading := r.where(func(t *cluster.TierStatus) bool { return t.Unknown != "" }); len(loading) > 0 {
 		severity := Note

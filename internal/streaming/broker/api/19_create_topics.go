@@ -91,6 +91,9 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 		if creation.err = h.mayCreate(request, creation.asked.Topic); creation.err == nil {
 			creation.err = h.prepareTopic(ctx, creation, takenNames{all, marked}, cordoned)
 		}
+		if creation.err == nil {
+			creation.err = h.continueStoredTopic(request, creation)
+		}
 		if creation.err == nil && !body.ValidateOnly {
 			creation.err = quota.spend(int(creation.partitions))
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 // DescribeCluster (key 60), versions 0 and 1: the live brokers and the controller. v1 asks for a
-// type of endpoints; in ZooKeeper mode there are only those of brokers. cluster.Kafka4Tag and
-// interbroker.WayBackTag are our own.
+// type of endpoints; in ZooKeeper mode there are only those of brokers. cluster.Kafka4Tag,
+// cluster.TierTaskTag and interbroker.WayBackTag are our own.
 
 func (h *clusterHandlers) describeClusterAPI() api {
 	return api{key: 60, max: 1, handle: h.handleDescribeCluster}
@@ -37,6 +37,10 @@ func (h *clusterHandlers) handleDescribeCluster(request *wire.Request) {
 			response.ErrorMessage = kmsg.StringPtr("The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER")
 		}
 		request.Reply(response)
+		return
+	}
+	if task, asked := cluster.Tagged(&body.UnknownTags, cluster.TierTaskTag); asked {
+		h.handleTierTask(request, response, task)
 		return
 	}
 	if h.witness.DiskHangs() {

@@ -41,6 +41,7 @@ type Parts struct {
 	DirFailed  func(dir string) bool
 	Replicas   *replication.Manager
 	TierStatus func(*commitlog.Log) *cluster.TierStatus
+	TierTask   func(cluster.TierTask) cluster.TierResult
 	Fetches    *replication.FetchSessions
 	Controller *controller.Controller
 	Witness    *witness.Witness
@@ -108,6 +109,7 @@ type (
 	// clusterHandlers tell clients where brokers, leaders and coordinators are.
 	clusterHandlers struct {
 		*node
+		tierTask     func(cluster.TierTask) cluster.TierResult
 		clusterID    string
 		leaders      *leaderCheck
 		witness      *witness.Witness
@@ -212,7 +214,7 @@ func Serve(server *wire.Server, p *Parts) *Handlers {
 		},
 		cluster: &clusterHandlers{
 			node: n, clusterID: p.ClusterID, leaders: newLeaderCheck(n, p.Ping), witness: p.Witness, network: p.Network,
-			groups: p.Groups, transactions: p.Transactions, logs: p.Logs, standing: p.Replicas.Standing,
+			groups: p.Groups, transactions: p.Transactions, logs: p.Logs, standing: p.Replicas.Standing, tierTask: p.TierTask,
 		},
 	}
 	h.cluster.served = h.apis()

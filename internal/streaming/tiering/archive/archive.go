@@ -47,6 +47,11 @@ type Archive interface {
 	Delete(ctx context.Context, s catalog.Segment) error
 	// Check returns an error unless the store is reachable, accepts the keys, and has the bucket. It writes nothing.
 	Check(ctx context.Context) error
+	// Verify returns an error unless all objects of a copy can be read to their ends. It downloads only a few bytes.
+	Verify(ctx context.Context, s catalog.Segment) error
+	// Markers says whose the copies are.
+	Markers() Markers
+	Inventory
 }
 
 // Object is the copy of a segment. It is safe for concurrent use, and needs no closing.
@@ -159,10 +164,15 @@ func deleteAll(ctx context.Context, store objectstore.Store, name string, suffix
 // probe asks for an object that does not exist. S3 checks the keys and the bucket before the permissions.
 func probe(ctx context.Context, store objectstore.Store, prefix string) error {
 	_, err := store.Get(ctx, prefix+"understudy-probe", 0)
-	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrDenied) {
+	if MayBeAbsent(err) {
 		return nil
 	}
 	return err
+}
+
+// Unusable reports whether an error is that of one missing or damaged copy, and not of the store.
+func Unusable(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, objectstore.ErrNotFound)
 }
 
 func damaged(key string, cause error) error {

@@ -20,7 +20,7 @@ type manifest struct {
 	Indexes     map[string]*span `json:"segmentIndexes"` // by indexNames; an absent one is null
 	Compression bool             `json:"compression"`
 	Encryption  *wrappedKey      `json:"encryption,omitempty"`
-	Segment     json.RawMessage  `json:"remoteLogSegmentMetadata"` // for people: no broker reads it
+	Segment     json.RawMessage  `json:"remoteLogSegmentMetadata"` // for a restore
 }
 
 var indexNames = [indexCount]string{"offset", "timestamp", "producerSnapshot", "leaderEpoch", "transaction"}

@@ -19,14 +19,17 @@ type Copies struct {
 	others   []Copy     // begun, or being deleted
 	byID     map[SegmentID]Copy
 
-	longest int64    // no finished copy has more offsets
-	deleted *Segment // the last finished copy whose deletion has begun
+	longest  int64    // no finished copy has more offsets
+	deleted  *Segment // the last finished copy whose deletion has begun
+	imported bool     // see Imported
 }
 
 // Copy is a segment with its state.
 type Copy struct {
 	*Segment
 	State State
+	// HiddenMs is when the deletion of a finished copy began, otherwise 0. Its objects stay for a while after that.
+	HiddenMs int64
 }
 
 // Apply takes the next event. A state never goes back, so events that come twice or late change nothing.
@@ -34,14 +37,19 @@ func (c *Copies) Apply(event Event) {
 	old, known := c.byID[event.Segment.ID]
 	switch {
 	case event.Kind == Added && !known:
-		c.add(Copy{&event.Segment, event.State})
+		c.add(Copy{Segment: new(event.Segment), State: event.State})
+		c.imported = c.imported || event.Segment.Broker == ByRestore
 	case event.Kind == Updated && known && event.State > old.State:
 		c.remove(old)
 		segment := *old.Segment
 		if event.Segment.Custom != nil {
 			segment.Custom = event.Segment.Custom
 		}
-		c.add(Copy{&segment, event.State})
+		next := Copy{Segment: &segment, State: event.State}
+		if old.State == CopyFinished {
+			next.HiddenMs = event.Segment.Time
+		}
+		c.add(next)
 	}
 }
 
@@ -64,16 +72,24 @@ func (c *Copies) add(one Copy) {
 func (c *Copies) remove(one Copy) {
 	delete(c.byID, one.ID)
 	if one.State != CopyFinished {
-		c.others = slices.DeleteFunc(c.others, func(other Copy) bool { return other.ID == one.ID })
+		c.others = without(c.others, one)
 		return
 	}
-	at := slices.Index(c.finished, one.Segment) // usually the first, so the earlier ones move
-	copy(c.finished[1:], c.finished[:at])
-	c.finished[0], c.finished = nil, c.finished[1:]
+	c.finished = without(c.finished, one.Segment)
 	if c.deleted == nil || one.Last >= c.deleted.Last {
 		c.deleted = one.Segment
 	}
 }
+
+// without removes an element. That is usually the first, so the earlier ones move.
+func without[T comparable](list []T, one T) []T {
+	copy(list[1:], list[:slices.Index(list, one)])
+	clear(list[:1])
+	return list[1:]
+}
+
+// Finished returns the finished copies of all lineages, by their first offsets. The slice is valid until the next Apply.
+func (c *Copies) Finished() []*Segment { return c.finished }
 
 // after returns the index of the first finished copy that begins after an offset.
 func (c *Copies) after(offset cluster.Offset) int {
@@ -101,7 +117,7 @@ func (c *Copies) All(yield func(Copy) bool) {
 		}
 	}
 	for _, s := range c.finished {
-		if !yield(Copy{s, CopyFinished}) {
+		if !yield(Copy{Segment: s, State: CopyFinished}) {
 			return
 		}
 	}
@@ -121,4 +137,20 @@ func (c *Copies) Holding(offset cluster.Offset) iter.Seq[*Segment] {
 // Reaching returns the finished copies that end at or after an offset, of whichever lineage.
 func (c *Copies) Reaching(offset cluster.Offset) []*Segment {
 	return append(slices.Collect(c.Holding(offset-1)), c.finished[c.after(offset-1):]...)
+}
+
+// Summary returns few events from which Apply makes the same copies. They are not for the topic: they skip states.
+func (c *Copies) Summary() (events []Event) {
+	if c.deleted != nil {
+		events = append(events, Event{Added, *c.deleted, CopyFinished}, Event{Updated, *c.deleted, DeletionFinished})
+	}
+	for one := range c.All {
+		if one.HiddenMs == 0 {
+			events = append(events, Event{Added, *one.Segment, one.State})
+			continue
+		}
+		hidden := Segment{Partition: one.Partition, ID: one.ID, Time: one.HiddenMs}
+		events = append(events, Event{Added, *one.Segment, CopyFinished}, Event{Updated, hidden, one.State})
+	}
+	return events
 }

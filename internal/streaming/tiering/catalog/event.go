@@ -54,6 +54,14 @@ type Epoch struct {
 	StartOffset int64
 }
 
+// EpochsOf converts the epochs of a log.
+func EpochsOf(starts []cluster.EpochStart) (epochs []Epoch) {
+	for _, e := range starts {
+		epochs = append(epochs, Epoch{int32(e.Epoch), int64(e.Start)})
+	}
+	return epochs
+}
+
 // Segment describes the copy of a segment.
 type Segment struct {
 	Partition    Partition
@@ -170,6 +178,15 @@ func DecodeEvent(value []byte) (Event, error) {
 		return Event{}, fmt.Errorf("remote segment %s is impossible: offsets %d to %d, %d bytes, %d leader epochs", s.ID, s.First, s.Last, s.Size, len(s.Epochs))
 	}
 	return e, nil
+}
+
+// PartitionIn returns the partition of an encoded event, without its name. It is much faster than DecodeEvent.
+func PartitionIn(value []byte) (p Partition, ok bool) {
+	r := kbin.Reader{Src: value}
+	frame, kind, version := r.Uvarint(), r.Uvarint(), r.Uvarint()
+	r.CompactBytes()
+	p.TopicID, p.Index = r.Uuid(), r.Int32()
+	return p, r.Ok() && frame == frameVersion && kind <= uint32(PartitionDeleted) && version == eventVersion
 }
 
 func skipTags(r *kbin.Reader) {

@@ -10,11 +10,17 @@ import (
 type Retention struct {
 	Ms, Bytes int64
 	NowMs     int64
+	UndoMs    int64 // how long the objects of a hidden copy stay
 	// LocalBytesFrom returns the size of the local segments that begin at or after an offset.
 	LocalBytesFrom func(cluster.Offset) int64
 }
 
 func (r Retention) expired(s *Segment) bool { return r.Ms >= 0 && s.MaxTimestamp < r.NowMs-r.Ms }
+
+// Undoable reports whether a deletion at a time, which is 0 for none, must leave the objects in place.
+func (r Retention) Undoable(timeMs int64) bool {
+	return r.UndoMs > 0 && timeMs != 0 && r.NowMs-timeMs < r.UndoMs
+}
 
 // Start returns where retention lets the log start. A segment that overlaps the one before it does not count towards
 // retention.bytes, because the size of its new part is unknown. So the log may keep more, but never less.
@@ -74,7 +80,7 @@ func (c *Copies) Garbage(l Lineage, r Retention) iter.Seq[Copy] {
 			} else if !garbage && one.State == CopyFinished && r.expired(one.Segment) {
 				garbage = l.EpochAt(l.Start) != cluster.NoLeaderEpoch && l.shared(one.Segment) <= max(cluster.Offset(one.First), l.Start)
 			}
-			if garbage && !yield(one) {
+			if garbage && !r.Undoable(one.HiddenMs) && !yield(one) {
 				return
 			}
 		}

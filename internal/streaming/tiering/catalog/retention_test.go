@@ -55,7 +55,7 @@ func TestCopiesOfLostRecords(t *testing.T) {
 	if got := copies.Uncopied(lineage); got != 60 {
 		t.Errorf("copies reach offset %d, want 60", got)
 	}
-	for nowMs, want := range map[int64][]Copy{1150: nil, 1250: {{&lost, CopyFinished}}} {
+	for nowMs, want := range map[int64][]Copy{1150: nil, 1250: {{Segment: &lost, State: CopyFinished}}} {
 		if got := slices.Collect(copies.Garbage(lineage, Retention{Ms: 1000, NowMs: nowMs})); !reflect.DeepEqual(got, want) {
 			t.Errorf("garbage at time %d: %v, want %v", nowMs, got, want)
 		}

@@ -1,5 +1,5 @@
 // Package feed reads and writes __remote_log_metadata, as a client of the partitions' leaders. Every broker follows all
-// of it, so a new leader or replica has nothing to load. It makes no decisions: package catalog does.
+// of it, and keeps what concerns its replicas, so a new leader has nothing to load. It makes no decisions: package catalog does.
 package feed
 
 import (
@@ -35,12 +35,15 @@ type Config struct {
 	Logger   *slog.Logger
 	// Size returns the number of the topic's partitions. While they are being announced, Metadata has fewer.
 	Size     func(context.Context) int32
-	OnLoaded func() // a part of the topic has been read to its end for the first time
+	OnLoaded func()                                            // a part of the topic has been read to its end for the first time
+	Hosts    func(topic cluster.TopicID, partition int32) bool // whether this broker is a replica
+	Cache    Cache
 }
 
-// Feed has the copies of all tiered partitions. Its methods may be called concurrently.
+// Feed has the copies of tiered partitions. Its methods may be called concurrently.
 type Feed struct {
 	Config
+	interest interest
 
 	mu      sync.RWMutex
 	topicID cluster.TopicID
@@ -56,6 +59,11 @@ type shard struct {
 	currentAt time.Time // it has all events from before this time; zero while it loads
 	failure   error     // of the last fetch
 	copies    map[key]*catalog.Copies
+
+	dropped  map[key]bool   // the partitions whose events it skips; see interest.go
+	unpruned int            // events that it has kept since it last dropped some
+	earlier  *shard         // answers while this one reads the topic again
+	saved    cluster.Offset // next, as of its last snapshot
 }
 
 type key struct {
@@ -63,14 +71,18 @@ type key struct {
 	partition int32
 }
 
+func keyOf(p catalog.Partition) key { return key{p.TopicID, p.Index} }
+
 func newShard(next cluster.Offset) *shard {
-	return &shard{next: next, lastEpoch: cluster.NoLeaderEpoch, copies: map[key]*catalog.Copies{}}
+	return &shard{next: next, lastEpoch: cluster.NoLeaderEpoch, copies: map[key]*catalog.Copies{}, dropped: map[key]bool{}}
 }
 
 // New returns a feed that reads until the runner stops.
 func New(config Config) *Feed {
 	f := &Feed{Config: config, changed: make(chan struct{}), writers: map[cluster.BrokerID]peers.Connection{}}
+	f.interest.asked, f.interest.missed = map[key]time.Time{}, map[*shard]bool{}
 	config.Runner.Go(f.followLeaders)
+	config.Runner.Go(f.keepSnapshots)
 	return f
 }
 
@@ -78,11 +90,11 @@ func New(config Config) *Feed {
 func (f *Feed) View(p catalog.Partition, look func(*catalog.Copies)) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	switch s := f.shardLocked(p); {
+	switch s := f.answeringLocked(p); {
 	case s == nil:
 		return fmt.Errorf("%w: the topic does not exist", ErrLoading)
-	case !s.currentAt.IsZero():
-		look(cmp.Or(s.copies[key{p.TopicID, p.Index}], &catalog.Copies{}))
+	case s.knows(keyOf(p)):
+		look(cmp.Or(s.copies[keyOf(p)], &catalog.Copies{}))
 		return nil
 	case s.failure != nil:
 		return fmt.Errorf("%w: %s", ErrLoading, s.failure.Error())
@@ -101,19 +113,22 @@ func (f *Feed) shardLocked(p catalog.Partition) *shard {
 func (f *Feed) CurrentAt(p catalog.Partition) time.Time {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return cmp.Or(f.shardLocked(p), &shard{}).currentAt
+	if s := f.answeringLocked(p); s.knows(keyOf(p)) {
+		return s.currentAt
+	}
+	return time.Time{}
 }
 
 // Await waits until View works for a partition.
 func (f *Feed) Await(ctx context.Context, p catalog.Partition) error {
-	return f.await(ctx, p, func(s *shard) bool { return !s.currentAt.IsZero() })
+	return f.await(ctx, p, func(*shard) bool { return true })
 }
 
 func (f *Feed) await(ctx context.Context, p catalog.Partition, reached func(*shard) bool) error {
 	for {
 		f.mu.RLock()
-		s, changed := f.shardLocked(p), f.changed
-		done := s != nil && reached(s)
+		s, changed := f.answeringLocked(p), f.changed
+		done := s.knows(keyOf(p)) && reached(s)
 		f.mu.RUnlock()
 		if done {
 			return nil
@@ -147,15 +162,26 @@ func (s *shard) applyBatch(batch record.Batch) error {
 		if err != nil {
 			return err
 		}
-		event, err := catalog.DecodeEvent(r.Value)
-		if err != nil {
+		if err := s.applyEvent(r.Value); err != nil {
 			return err
 		}
-		k := key{event.Segment.Partition.TopicID, event.Segment.Partition.Index}
-		if s.copies[k] == nil {
-			s.copies[k] = &catalog.Copies{}
-		}
-		s.copies[k].Apply(event)
 	}
+	return nil
+}
+
+func (s *shard) applyEvent(value []byte) error {
+	if p, ok := catalog.PartitionIn(value); ok && s.dropped[keyOf(p)] {
+		return nil
+	}
+	event, err := catalog.DecodeEvent(value)
+	if err != nil {
+		return err
+	}
+	k := keyOf(event.Segment.Partition)
+	if s.copies[k] == nil {
+		s.copies[k] = &catalog.Copies{}
+	}
+	s.copies[k].Apply(event)
+	s.unpruned++
 	return nil
 }

@@ -69,15 +69,17 @@ func (f *Feed) followLeaders(ctx context.Context) {
 
 // adopt returns the shards of a topic, which are new ones if it has been created again.
 func (f *Feed) adopt(id cluster.TopicID, size int) []*shard {
+	shards := f.shards // only this loop changes them
+	if id != f.topicID {
+		shards = nil
+	}
+	for len(shards) < size {
+		shards = append(shards, decodeSnapshot(id, f.Cache.Load(len(shards))))
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if id != f.topicID {
-		f.topicID, f.shards = id, nil
-	}
-	for len(f.shards) < size {
-		f.shards = append(f.shards, newShard(0))
-	}
-	return f.shards
+	f.topicID, f.shards = id, shards
+	return shards
 }
 
 // sink is the fetcher.Sink of a shard. It ignores the answer to a fetch from another position than the shard's: the
@@ -104,8 +106,9 @@ func (s sink) Take(got fetcher.Fetched) (fetcher.Position, error) {
 	loading, highWatermark := s.currentAt.IsZero(), cluster.Offset(got.HighWatermark)
 	if s.failure = kerr.ErrorForCode(got.ErrorCode); s.failure == nil && s.next == got.From.Offset {
 		if s.failure = s.apply(got.RecordBatches, highWatermark); s.next >= highWatermark {
-			s.currentAt = got.Asked
+			s.currentAt, s.earlier = got.Asked, nil
 		}
+		f.fitLocked(s.shard)
 		close(f.changed)
 		f.changed = make(chan struct{})
 	}
@@ -138,6 +141,7 @@ func (s sink) reload(from fetcher.Position, start cluster.Offset) {
 	}
 	if s.lastEpoch != cluster.NoLeaderEpoch {
 		s.feed.Logger.Error("the list of remote segments has lost records; reading it again", "topic", Topic, "partition", s.partition)
+		s.earlier = nil
 	}
-	*s.shard = *newShard(start)
+	s.restart(start, s.earlier)
 }

@@ -29,19 +29,22 @@ func (f *Feed) Record(ctx context.Context, events ...catalog.Event) error {
 	defer cancel()
 	builder, nowMs, p := record.NewBuilder(record.DefaultOptions()), f.Runner.Now().UnixMilli(), events[0].Segment.Partition
 	for _, event := range events {
-		event.Segment.Broker, event.Segment.Time = int32(f.Self), nowMs
+		if event.Segment.Time = nowMs; event.Segment.Broker != catalog.ByRestore {
+			event.Segment.Broker = int32(f.Self)
+		}
 		builder.Append(nowMs, nil, event.Encode())
 	}
 	batch, err := builder.Build()
 	if err != nil {
 		return err
 	}
+	adds := slices.ContainsFunc(events, func(e catalog.Event) bool { return e.Kind == catalog.Added })
 	for retry := (background.Retry{First: firstRetry, Last: time.Second}); ; {
 		base, err := f.produce(ctx, p, batch)
 		if err == nil {
 			return f.await(ctx, p, func(s *shard) bool { return s.next > base })
 		}
-		if events[0].Kind == catalog.Added || !background.Sleep(ctx, f.Runner, retry.Next()) {
+		if adds || !background.Sleep(ctx, f.Runner, retry.Next()) {
 			return fmt.Errorf("write to %s: %w", Topic, err)
 		}
 	}
@@ -93,6 +96,7 @@ func (f *Feed) writer(ctx context.Context, id cluster.BrokerID) (peers.Connectio
 
 // Close ends the connections, after the runner has stopped.
 func (f *Feed) Close() {
+	f.saveSnapshots()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(f.writers)) {
