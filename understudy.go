@@ -282,6 +282,7 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 		"transaction.state.log.replication.factor": replicas,
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
+		"zookeeper.session.timeout.ms":             "3000", // a test that pauses one of two brokers waits for it
 	}
 	if c.config.Tier != "" {
 		maps.Copy(values, config.TierInto(c.config.Tier))

@@ -2,15 +2,15 @@ package session
 
 import "time"
 
-// extraMax bounds an excuse, so that dead brokers also leave if its cause lasts. With their default timeout, they then
-// have Kafka's 18 s.
-const extraMax = 15 * time.Second
+// excusedMax bounds a timeout with its excuse, so that dead brokers also leave if the cause lasts. It is the default
+// timeout of brokers, so only shorter sessions are excused.
+const excusedMax = 18 * time.Second
 
 // A heartbeat is overdue after two thirds of the timeout, when its client gives the connection up. overdueMin allows for
 // its way through another member.
 const overdueMin = time.Second
 
-// brokers are the sessions with fast expiry. Their timeouts are short, so they do not run while the ensemble itself may be
+// brokers are the sessions with fast expiry. Their timeouts can be short, so they do not run while the ensemble itself may be
 // the cause of the silence. Other sessions keep ZooKeeper's times. All times are the clock's own.
 type brokers struct {
 	count        int
@@ -34,7 +34,7 @@ func (b *brokers) extra(e *entry) time.Duration {
 	if e.Grace <= 0 || e.proposed != "" {
 		return 0
 	}
-	return min(max(b.excusedUntil-e.seen, 0), extraMax)
+	return max(min(b.excusedUntil-e.seen, excusedMax-e.Timeout), 0)
 }
 
 func (b *brokers) add(e *entry) {

@@ -280,7 +280,7 @@ func (s *settings) zookeeper(b *Broker) {
 		s.problems.add("zookeeper.connect", b.ZooKeeperConnect, reason, "write host:port, or host:port,host:port/chroot")
 	}
 	b.ZooKeeperSessionTimeout = s.ms("zookeeper.session.timeout.ms")
-	s.require(b.ZooKeeperSessionTimeout > 0, "zookeeper.session.timeout.ms", "must be positive", "give milliseconds, for example 3000")
+	s.require(b.ZooKeeperSessionTimeout > 0, "zookeeper.session.timeout.ms", "must be positive", "give milliseconds, for example 18000")
 	b.ZooKeeperRequestMaxBytes = s.int("understudy.zookeeper.request.max.bytes")
 	s.zookeeperSecurity(b)
 	s.authorization(b)

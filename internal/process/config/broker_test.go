@@ -37,7 +37,7 @@ func TestDefaultsAreKafkas(t *testing.T) {
 		{"log dirs", b.LogDirs, []string{"/tmp/kafka-logs"}},
 		{"inter-broker listener", b.InterBrokerListener, "PLAINTEXT"},
 		{"lag", b.Replication.ReplicaLagTimeMax, 30 * time.Second},
-		{"session (ours, not Kafka's 18 s)", b.ZooKeeperSessionTimeout, 3 * time.Second},
+		{"session", b.ZooKeeperSessionTimeout, 18 * time.Second},
 		{"connection timeout outlasts Kafka's 18 s", b.ZooKeeperConnectionTimeout, 30 * time.Second},
 		{"offsets partitions", b.OffsetsTopicPartitions, int32(50)},
 		{"offsets retention", b.OffsetsRetention, 7 * 24 * time.Hour},

@@ -355,7 +355,7 @@ var brokerKeys = index([]key{
 	{"zookeeper.sasl.client.username", String, "zookeeper", nil, readOnly, supported, "The first part of ZooKeeper's principals. Kafka reads it as a JVM property only."},
 	{"zookeeper.sasl.clientconfig", String, "Client", nil, readOnly, supported, "The section of the JAAS file for the login to ZooKeeper. Kafka reads it as a JVM property only."},
 	{"zookeeper.server.principal", String, unset, nil, readOnly, supported, "The whole principal of ZooKeeper's servers, if all have the same. Kafka reads it as a JVM property only."},
-	{"zookeeper.session.timeout.ms", Int, "3000", nil, readOnly, supported, "How long a broker that sends nothing still counts as alive."},
+	{"zookeeper.session.timeout.ms", Int, "18000", nil, readOnly, supported, "How long a broker that sends nothing still counts as alive."},
 	{"zookeeper.set.acl", Bool, "false", nil, readOnly, supported, "Whether only brokers can change the znodes that brokers create."},
 	{"zookeeper.ssl.cipher.suites", List, unset, nil, readOnly, supported, "The cipher suites of TLS 1.2 to ZooKeeper; all secure ones if unset."},
 	{"zookeeper.ssl.client.enable", Bool, "false", nil, readOnly, supported, "Whether the broker connects to ZooKeeper with TLS."},

@@ -44,11 +44,11 @@ func brokerPage() string {
 
 ` + generated + `    understudy broker --config server.properties --override log.retention.hours=24
 
-The keys are those of Apache Kafka 3.9 in ZooKeeper mode, with the same defaults. There are three
-exceptions: the default of ` + "`zookeeper.session.timeout.ms`" + ` is 3 s instead of 18 s, the consumer
-protocol of groups is on, as in Kafka 4, and keys that begin with ` + "`understudy.`" + ` are our own. An
-override wins over the file. A key that neither program knows is logged as a warning; with
-` + "`--strict`" + ` it stops the start. The keys of [topics](configuration-topic.md) have a page of their own.
+The keys are those of Apache Kafka 3.9 in ZooKeeper mode, with the same defaults. There are two
+exceptions: the consumer protocol of groups is on, as in Kafka 4, and keys that begin with
+` + "`understudy.`" + ` are our own. An override wins over the file. A key that neither program knows is
+logged as a warning; with ` + "`--strict`" + ` it stops the start. The keys of
+[topics](configuration-topic.md) have a page of their own.
 
 ## Honoured
 

@@ -49,9 +49,6 @@ var accepted = []acceptance{
 	{"Topics that were deleted while a fetch session holds them", func(x *sent, d difference) bool {
 		return d.place() == "Fetch.Topics.Partitions.ErrorCode" && (d.reference == "3" || d.reference == "103") && d.candidate == "100"
 	}},
-	{"The default of zookeeper.session.timeout.ms", func(_ *sent, d difference) bool {
-		return strings.HasPrefix(d.place(), "DescribeConfigs.") && d.reference == `"18000"` && d.candidate == `"3000"`
-	}},
 	{"The default of group.coordinator.rebalance.protocols", func(_ *sent, d difference) bool {
 		return strings.HasPrefix(d.place(), "DescribeConfigs.") && d.reference == `"classic"` && d.candidate == `"classic,consumer"`
 	}},

@@ -47,7 +47,6 @@ var properties = map[string]string{
 	"group.max.size":                            "4",
 	"group.coordinator.rebalance.protocols":     "classic", // the default of Apache's brokers
 	"max.incremental.fetch.session.cache.slots": "200",
-	"zookeeper.session.timeout.ms":              "18000", // ours is 3 s by default: docs/compatibility.md
 	"zookeeper.connection.timeout.ms":           "18000",
 	"auto.leader.rebalance.enable":              "false", // it would run at a different time on each side
 	"log.retention.ms":                          "-1",    // produced records have fixed times
