@@ -331,7 +331,8 @@ func (p *Pool) connect(ctx context.Context, endpoint cluster.Endpoint, options w
 			return nil, err
 		}
 		if p.config.Login != nil {
-			if err := p.config.Login(ctx, endpoint.Host, client); err != nil {
+			login := func(ctx context.Context) error { return p.config.Login(ctx, endpoint.Host, client) }
+			if err := client.LogIn(ctx, login); err != nil {
 				client.Close()
 				return nil, err
 			}

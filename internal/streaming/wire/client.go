@@ -7,11 +7,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -95,7 +93,6 @@ type Client struct {
 	closed           chan struct{} // closed when the connection has ended
 	wake             queue.Signal  // there are frames to write
 	received         atomic.Int64  // bytes
-	session          atomic.Pointer[Session]
 
 	mu struct {
 		sync.Mutex
@@ -104,6 +101,7 @@ type Client struct {
 		out           []byte    // frames to write, in order
 		pending       []pending // requests without a response, in order, from head on
 		head          int
+		renewal       renewal
 		err           error // why the connection ended; set before closed is closed
 	}
 	versions struct {
@@ -111,12 +109,6 @@ type Client struct {
 		table map[int16]VersionRange
 	}
 }
-
-// Session is the time for which a login holds. After it, the broker answers a request by closing the connection.
-type Session struct{ Began, Ends time.Time }
-
-// Session returns nil unless the broker has limited the login (KIP-368).
-func (c *Client) Session() *Session { return c.session.Load() }
 
 // VersionRange is the range of versions that a broker serves for one API key.
 type VersionRange struct{ Min, Max int16 }
@@ -174,11 +166,7 @@ func (c *Client) Await(ctx context.Context, request kmsg.Request, start func(kms
 	start(request, func(response kmsg.Response, err error) { answered <- outcome{response, err} })
 	select {
 	case o := <-answered:
-		if login, ok := o.response.(*kmsg.SASLAuthenticateResponse); ok && login.SessionLifetimeMillis > 0 {
-			const longest = int64(math.MaxInt64 / time.Millisecond)
-			now := time.Now()
-			c.session.Store(&Session{now, now.Add(time.Duration(min(login.SessionLifetimeMillis, longest)) * time.Millisecond)})
-		}
+		c.noteSession(o.response)
 		return o.response, o.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("waiting for %s to answer %s: %w", c.conn.RemoteAddr(), kmsg.NameForKey(request.Key()), context.Cause(ctx))
@@ -198,7 +186,7 @@ func (c *Client) Start(request kmsg.Request, done func(kmsg.Response, error)) {
 
 	c.mu.Lock()
 	err := c.mu.err
-	if err == nil && len(c.mu.pending)-c.mu.head >= c.maxInFlight {
+	if err == nil && len(c.mu.pending)-c.mu.head+len(c.mu.renewal.pending) >= c.maxInFlight {
 		err = ErrTooManyInFlight
 	}
 	if err != nil {
@@ -208,6 +196,10 @@ func (c *Client) Start(request kmsg.Request, done func(kmsg.Response, error)) {
 	}
 	c.mu.correlationID++
 	entry.correlationID = c.mu.correlationID
+	if c.holdLocked(request, entry) {
+		c.mu.Unlock()
+		return
+	}
 	c.mu.out = appendRequest(c.mu.out, request, entry.correlationID, c.mu.clientID)
 	if entry.response != nil {
 		if c.mu.head > 0 && len(c.mu.pending) == cap(c.mu.pending) {
@@ -287,6 +279,7 @@ func (c *Client) fail(err error) {
 		return
 	}
 	c.mu.err = err
+	c.releaseLocked()
 	c.mu.out = nil
 	close(c.closed)
 	_ = c.conn.Close()
