@@ -116,15 +116,18 @@ func TestRefusedStopReplicaNamesItsPartitions(t *testing.T) {
 	c, permissions := newTestCluster(t, 0, nil), &nobody{}
 	c.authorizer = permissions
 	c.start(1)
-	permissions.begin(true)
 	defer permissions.begin(false)
-	for version := range int16(5) {
-		request := &kmsg.StopReplicaRequest{Version: version, Topics: []kmsg.StopReplicaRequestTopic{{
+	for round := range int16(10) { // without the permission, and from a controller that there never was
+		version, denied, want := round/2, round%2 == 0, kerr.StaleControllerEpoch
+		if permissions.begin(denied); denied {
+			want = kerr.ClusterAuthorizationFailed
+		}
+		request := &kmsg.StopReplicaRequest{Version: version, ControllerEpoch: 99, Topics: []kmsg.StopReplicaRequestTopic{{
 			Topic: "t", Partition: 7, Partitions: []int32{7},
 			PartitionStates: []kmsg.StopReplicaRequestTopicPartitionState{{Partition: 7}},
 		}}}
 		named := answerTo[*kmsg.StopReplicaResponse](t, c.connect(c.seeds()[0], ""), request).Partitions
-		if len(named) != 1 || named[0].Partition != 7 || named[0].ErrorCode != kerr.ClusterAuthorizationFailed.Code {
+		if len(named) != 1 || named[0].Partition != 7 || named[0].ErrorCode != want.Code {
 			t.Errorf("version %d: %+v", version, named)
 		}
 	}

@@ -70,7 +70,7 @@ func (r *requestedElections) onRequest(request *kmsg.ElectLeadersRequest) {
 func (r *requestedElections) check(p *partition, unclean bool) error {
 	switch {
 	case p == nil:
-		return kerr.UnknownTopicOrPartition
+		return refusal.New(kerr.UnknownTopicOrPartition, "The partition does not exist.")
 	case p.topic.deletion != nil:
 		return kerr.InvalidTopicException
 	case unclean && p.known && r.leaderOnline(p):

@@ -27,12 +27,12 @@ func (h *controlHandlers) handleStopReplica(request *wire.Request) {
 	}
 }
 
-// refuseStops repeats a missing permission for each partition (StopReplicaRequest.getErrorResponse). As
-// at Apache's broker, a stale epoch is an error of the request only.
+// refuseStops repeats the error for each partition (StopReplicaRequest.getErrorResponse). As
+// at Apache's broker, a stale broker epoch is an error of the request only.
 func refuseStops(request *wire.Request, err error) {
 	response := respond[*kmsg.StopReplicaResponse](request)
 	response.ErrorCode = refusal.Code(err)
-	if !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+	if errors.Is(err, kerr.StaleBrokerEpoch) {
 		request.Reply(response)
 		return
 	}

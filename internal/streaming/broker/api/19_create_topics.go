@@ -128,7 +128,7 @@ func (h *topicAdmin) prepareTopic(ctx context.Context, creation *topicCreation, 
 		return err
 	}
 	if err := h.layers().CheckTopic(overrides); err != nil {
-		return refuseConfig(err)
+		return refuseConfig(err, "")
 	}
 	creation.partitions, creation.factor = int32(len(assignment)), int16(len(assignment[0].Replicas))
 	id, err := h.newID(ctx, asked.Topic, creation.partitions)
@@ -290,11 +290,12 @@ func (h *topicAdmin) createdConfigs(overrides map[string]string) []kmsg.CreateTo
 }
 
 // refuseConfig is the refusal of invalid overrides, in Kafka's words where tools look for them.
-func refuseConfig(err error) error {
+// prefix precedes what is wrong with a value.
+func refuseConfig(err error, prefix string) error {
 	if problems, ok := errors.AsType[config.Problems](err); ok && len(problems) > 0 && strings.HasPrefix(problems[0].Reason, "no such topic key") {
 		return refusal.New(kerr.InvalidConfig, "Unknown topic config name: %s", problems[0].Key)
 	}
-	return refusal.New(kerr.InvalidConfig, "%s", strings.TrimPrefix(err.Error(), "configuration: "))
+	return refusal.New(kerr.InvalidConfig, "%s%s", prefix, strings.TrimPrefix(err.Error(), "configuration: "))
 }
 
 // partitionsAsked counts the partitions that a request would create.

@@ -113,7 +113,7 @@ func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, val
 			return nil, err
 		}
 		if err := h.layers().CheckTopic(next); err != nil {
-			return nil, refuseConfig(err)
+			return nil, refuseConfig(err, "Invalid config value for resource "+topic+": ")
 		}
 		return next, nil
 	})
