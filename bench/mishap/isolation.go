@@ -7,15 +7,15 @@ import (
 	"understudy/bench/rig"
 )
 
-// span is a time in which the leader of a partition was isolated. A producer with acks=0 may lose the records that
-// it sends to the partition then, and no others.
+// span is a time in which a producer with acks=0 cannot reach a working leader of a partition. It may lose the
+// records that it sends to the partition then, and no others.
 type span struct{ from, until time.Time }
 
 func (s span) contains(instant time.Time) bool {
 	return instant.After(s.from) && instant.Before(s.until)
 }
 
-// isolations returns the spans of a partition. They include the records in flight at both ends.
+// isolations returns when the leader of a partition was isolated, with the records in flight at both ends.
 func (s *schedule) isolations(history []rig.Event, l *leaders, tp topicPartition) (spans []span) {
 	for i, fault := range history {
 		healed := slices.IndexFunc(history[i:], func(e rig.Event) bool { return e.Action == rig.Heal })

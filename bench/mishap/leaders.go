@@ -64,11 +64,7 @@ func (l *leaders) note(view *kmsg.MetadataResponse) {
 }
 
 // moved reports whether another broker than the first replica has led a partition.
-func (l *leaders) moved(tp topicPartition) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.ContainsFunc(l.terms[tp], func(t term) bool { return t.leader != tp.firstLeader() })
-}
+func (l *leaders) moved(tp topicPartition) bool { return len(l.changes(tp)) > 0 }
 
 // at returns the leader of a partition at an instant.
 func (l *leaders) at(tp topicPartition, instant time.Time) rig.Server {
@@ -80,4 +76,21 @@ func (l *leaders) at(tp topicPartition, instant time.Time) rig.Server {
 		}
 	}
 	return tp.firstLeader()
+}
+
+// changeMargin covers how late a new leader is seen here, and how long a client needs to find it.
+const changeMargin = 2 * lookEvery
+
+// changes returns when a partition has got another leader. No answer tells a producer with acks=0 of that, so it
+// loses records until it reaches the new one: exception 1 of docs/guarantees.md.
+func (l *leaders) changes(tp topicPartition) (spans []span) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	leader := tp.firstLeader()
+	for _, t := range l.terms[tp] {
+		if t.leader != leader {
+			leader, spans = t.leader, append(spans, span{t.seen.Add(-changeMargin), t.seen.Add(changeMargin)})
+		}
+	}
+	return spans
 }

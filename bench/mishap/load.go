@@ -142,7 +142,7 @@ func (l *load) readBack(ctx context.Context, brokers fleet.Nodes) error {
 }
 
 // tally sums up the ledger of a partition. aside has the bytes that brokers kept when they truncated.
-func (l *load) tally(partition int, aside []byte, isolations []span) tally {
+func (l *load) tally(partition int, aside []byte, leaderless []span) tally {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	account := l.ledgers[partition].Account()
@@ -156,8 +156,8 @@ func (l *load) tally(partition int, aside []byte, isolations []span) tally {
 		if bytes.Contains(aside, []byte(value)) {
 			t.KeptAside++
 		}
-		if slices.ContainsFunc(isolations, func(s span) bool { return s.contains(sent) }) {
-			t.Isolated++
+		if slices.ContainsFunc(leaderless, func(s span) bool { return s.contains(sent) }) {
+			t.Leaderless++
 		}
 	}
 	return t

@@ -76,7 +76,7 @@ func TestTally(t *testing.T) {
 		want   tally
 	}{
 		{[]int{0, 2, 1, 2, 3, 4}, tally{Acknowledged: 5, Doubled: 1, Reordered: 1}},
-		{[]int{0, 9}, tally{Acknowledged: 3, Refused: 1, Lost: 2, Corrupted: 1, KeptAside: 1, Isolated: 1}},
+		{[]int{0, 9}, tally{Acknowledged: 3, Refused: 1, Lost: 2, Corrupted: 1, KeptAside: 1, Leaderless: 1}},
 	} {
 		for offset, number := range c.stored {
 			l.ledgers[partition].Read(number, []byte(valueOf(partition, number)), int32(partition), int64(offset))
@@ -89,7 +89,7 @@ func TestTally(t *testing.T) {
 }
 
 // Each fault lasts from second 10 to 12. Broker 1 is the first leader.
-func TestOnlyAnIsolatedLeaderExcusesALoss(t *testing.T) {
+func TestIsolations(t *testing.T) {
 	tp := topicPartition{"topic", 0}
 	movedBefore, replaced := []term{{b2, 1, atSecond(5)}}, []term{{b2, 1, atSecond(11)}}
 	from := atSecond(10).Add(-inFlight)
@@ -120,6 +120,16 @@ func TestOnlyAnIsolatedLeaderExcusesALoss(t *testing.T) {
 	}
 }
 
+func TestANewEpochAloneIsNoChangeOfTheLeader(t *testing.T) {
+	tp := topicPartition{"topic", 0}
+	terms := []term{{b1, 1, atSecond(1)}, {b2, 2, atSecond(5)}, {b2, 3, atSecond(7)}, {b1, 4, atSecond(9)}}
+	l := &leaders{terms: map[topicPartition][]term{tp: terms}}
+	want := []span{{atSecond(4.5), atSecond(5.5)}, {atSecond(8.5), atSecond(9.5)}}
+	if got := l.changes(tp); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestVerdicts(t *testing.T) {
 	with := func(t tally) *outcome {
 		return &outcome{Clients: map[string][]tally{librdkafkaDefaults.name: {t}, librdkafkaAcks1.name: {t}, franzDefaults.name: {t}}}
@@ -145,9 +155,9 @@ func TestVerdicts(t *testing.T) {
 		{"uplink", with(tally{Doubled: 9, Pause: time.Second, Moved: true}), perfect, excepted},
 		{"uplink", with(tally{Doubled: 9, Pause: time.Second, SteppedAside: true}), perfect, excepted},
 		{"uplink", with(tally{Pause: 15 * time.Second}), perfect, worse},
-		{"uplink", acks0(tally{Lost: 30, Isolated: 30}), perfect, excepted},
-		{"uplink", acks0(tally{Lost: 31, Isolated: 30, Moved: true}), perfect, worse},
-		{"uplink", with(tally{Lost: 30, Isolated: 30, Moved: true}), perfect, worse},
+		{"uplink", acks0(tally{Lost: 30, Leaderless: 30}), perfect, excepted},
+		{"uplink", acks0(tally{Lost: 31, Leaderless: 30, Moved: true}), perfect, worse},
+		{"uplink", with(tally{Lost: 30, Leaderless: 30, Moved: true}), perfect, worse},
 		{"snapshot", with(tally{Doubled: 1, Pause: time.Second}), perfect, worse},
 		{"restart-with-few-rights", with(tally{Doubled: 1, Moved: true}), perfect, worse},
 		{"restart-with-few-rights", with(tally{Lost: 1, Moved: true}), perfect, worse},

@@ -52,7 +52,7 @@ func (p *play) examine(l *load, o *outcome) {
 	aside := p.keptAside(l.topic)
 	for i := range p.brokers {
 		tp := topicPartition{l.topic, i}
-		t := l.tally(i, aside, p.isolations(p.History, p.leaders, tp))
+		t := l.tally(i, aside, append(p.isolations(p.History, p.leaders, tp), p.leaders.changes(tp)...))
 		t.Pause, t.Moved = l.gaps[i].Longest(), p.leaders.moved(tp)
 		said, _ := os.ReadFile(p.Brokers[i].LogFile()) // what cannot be read excuses nothing
 		t.SteppedAside = p.replicas > 1 && bytes.Contains(said, []byte("standing in the cluster changed"))

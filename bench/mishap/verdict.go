@@ -22,7 +22,7 @@ type tally struct {
 	Lost, Doubled, Reordered int
 	Corrupted                int
 	KeptAside                int // of the lost records
-	Isolated                 int // of the lost records: they were sent to a broker during its isolation
+	Leaderless               int // of the lost records: they were sent while the leader was isolated, or changed
 	Pause                    time.Duration
 	Moved                    bool // another broker has led it
 	SteppedAside             bool // its first leader has sent its clients away, in favour of other replicas
@@ -124,8 +124,8 @@ func (v *verdict) compare(s *schedule, ours, apache *outcome) {
 		theirs := apache.worst(c) // chance decides which partition suffers
 		for partition, t := range ours.Clients[c.name] {
 			where := fmt.Sprintf("%s, partition %d (leader moved: %t)", c.name, partition, t.Moved)
-			v.note(rateLoss(s, c, t, theirs), "%s: %d lost, %d of them kept aside, %d sent to an isolated broker",
-				where, t.Lost, t.KeptAside, t.Isolated)
+			v.note(rateLoss(s, c, t, theirs), "%s: %d lost, %d of them kept aside, %d sent without a working leader",
+				where, t.Lost, t.KeptAside, t.Leaderless)
 			v.note(rateDoubles(s, c, t, theirs), "%s: %d doubled", where, t.Doubled)
 			v.note(ratePause(s, c, t, theirs), "%s: pause %.1f s, necessary %v", where, t.Pause.Seconds(), s.necessaryPause())
 			if c.idempotent && t.Reordered > 0 && !slices.ContainsFunc(apache.Clients[c.name], func(t tally) bool { return t.Reordered > 0 }) {
@@ -159,7 +159,7 @@ func rateLoss(s *schedule, c *client, ours, theirs tally) grade {
 		exception = min(ours.KeptAside, s.count(glitches...)*recordsIn(cutLoss))
 	}
 	if c.acks == 0 {
-		exception = ours.Isolated
+		exception = ours.Leaderless
 	}
 	return rate(ours.Lost, 0, alike, exception)
 }

@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -105,7 +106,7 @@ func (s Step) For(wait time.Duration) Step {
 }
 
 func (s Step) String() string {
-	text := string(s.Action)
+	text := cmp.Or(string(s.Action), "wait")
 	for _, each := range s.Servers {
 		text += " " + each.String()
 	}
