@@ -4,10 +4,7 @@ package vfs
 
 import (
 	"encoding/json"
-	"fmt"
-	"math/rand"
 	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -15,17 +12,9 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// Environment variables of a program built with the tag chaos. Only the fault matrix
-// (bench/chaos) builds such a program.
-const (
-	// ordersVariable names a file with Orders, which is read repeatedly.
-	ordersVariable = "UNDERSTUDY_CHAOS"
-	// unsyncedVariable names a directory whose files lose unsynced data when the process is killed,
-	// as in a power failure (see WithUnsyncedInMemory).
-	unsyncedVariable = "UNDERSTUDY_CHAOS_UNSYNCED"
-	// seedVariable is the random seed that decides which unsynced writes reach the disk anyway.
-	seedVariable = "UNDERSTUDY_CHAOS_SEED"
-)
+// ordersVariable names a file with Orders, which is read repeatedly. Only the fault matrix (bench/chaos) builds a
+// program with the tag chaos.
+const ordersVariable = "UNDERSTUDY_CHAOS"
 
 // Orders are the faults of the disk and the clock to simulate.
 type Orders struct {
@@ -55,15 +44,6 @@ var (
 )
 
 func hook(fsys FS) FS {
-	if root := os.Getenv(unsyncedVariable); root != "" {
-		seed, _ := strconv.ParseInt(os.Getenv(seedVariable), 10, 64) // 0 if it is unset
-		kept, err := WithUnsyncedInMemory(fsys, root, rand.New(rand.NewSource(seed)))
-		if err != nil {
-			fmt.Fprintf(os.Stderr, "%s=%s: %v\n", unsyncedVariable, root, err)
-			os.Exit(1)
-		}
-		fsys = kept
-	}
 	path := os.Getenv(ordersVariable)
 	if path == "" {
 		return fsys
