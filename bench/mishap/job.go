@@ -58,9 +58,8 @@ func (j job) spawn(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, jobBound)
 	defer cancel()
 	child := exec.CommandContext(ctx, "unshare", "--net", "--pid", "--mount-proc", "--kill-child", self)
-	// The JVMs of different jobs have the same process ids, by which they would name files. They start
-	// sooner if they do not verify their classes.
-	child.Env = append(os.Environ(), jobVariable+"="+string(text), "JAVA_TOOL_OPTIONS=-XX:-UsePerfData -Xverify:none")
+	// The JVMs of different jobs have the same process ids, by which they would name files.
+	child.Env = append(os.Environ(), jobVariable+"="+string(text), "JAVA_TOOL_OPTIONS=-XX:-UsePerfData")
 	input, err := child.StdinPipe()
 	if err != nil {
 		return nil, err

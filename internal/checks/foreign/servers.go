@@ -29,6 +29,7 @@ func Apache(t testing.TB) *fleet.Program {
 func ApacheFrom(kafka, zookeeper, logging string) *fleet.Program {
 	common := []string{
 		"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xms64m",
+		"-Xverify:none", // tests start hundreds of JVMs, which would verify the same released classes
 		"-Dlog4j.configuration=file:" + logging,
 		"-Dlogback.configurationFile=" + filepath.Join(zookeeper, "logback.xml"),
 	}
