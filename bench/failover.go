@@ -234,6 +234,9 @@ func (t *testbed) rounds(ctx context.Context, count int, round func(context.Cont
 		cancel()
 	}
 	audit := t.Audit(ctx)
+	if ctx.Err() != nil { // an interrupted audit takes the unread records for lost
+		return trial.Account{}, ctx.Err()
+	}
 	return audit.Records, errors.Join(err, audit.Err())
 }
 
@@ -264,6 +267,9 @@ func measure(ctx context.Context, r *run, f fault, c cast, z zones, original tim
 		}
 		return err
 	})
+	if ctx.Err() != nil {
+		return 0, err
+	}
 	return printRow(c.title, c.target(f, t), original, outcomes, account), err
 }
 
