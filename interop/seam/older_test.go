@@ -48,6 +48,10 @@ func TestOlderClusterThereAndBack(t *testing.T) {
 			s.begin(t, 1)
 			finishApplication := s.startApplication(t, jars)
 			s.expectDoctor(t, "Apache Kafka "+release[:3]+" runs on brokers 1, 2, 3. understudy can replace one broker at a time")
+			output, _ := exec.CommandContext(harness.Limited(t), program, "tool", "kafka-get-offsets", "--bootstrap-server", s.broker(1).Addr, "--time", "-5").CombinedOutput()
+			if !strings.Contains(string(output), "does not support --time -5") {
+				t.Errorf("a question that only 3.9 understands: %s", output)
+			}
 
 			for _, to := range []kind{ours, apache} {
 				nodes, controller := slices.Clone(s.Brokers), s.controller(t)-1

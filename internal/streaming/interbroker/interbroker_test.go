@@ -32,8 +32,8 @@ func TestReleasesAreRecognized(t *testing.T) {
 		for _, key := range requests {
 			request := key.Request()
 			request.SetVersion(request.MaxVersion())
-			if got := want.Limit(request); want != 0 && got != served(&answer, key) {
-				t.Errorf("%s gets %s %d, and serves %d", want, key.Name(), got, served(&answer, key))
+			if got := want.Limit(request); want != 0 && got != Served(&answer, key) {
+				t.Errorf("%s gets %s %d, and serves %d", want, key.Name(), got, Served(&answer, key))
 			}
 		}
 	}

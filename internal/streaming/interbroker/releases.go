@@ -55,7 +55,7 @@ var releases = []release{
 func ReleaseOf(answer *kmsg.ApiVersionsResponse) (newest Version) {
 	for _, r := range releases {
 		for i, key := range requests {
-			if served(answer, key) < r.serves[i] {
+			if Served(answer, key) < r.serves[i] {
 				return newest
 			}
 		}
@@ -66,10 +66,11 @@ func ReleaseOf(answer *kmsg.ApiVersionsResponse) (newest Version) {
 
 // InZooKeeperMode reports whether a broker takes the requests of that mode's controller.
 func InZooKeeperMode(answer *kmsg.ApiVersionsResponse) bool {
-	return served(answer, kmsg.LeaderAndISR) != none
+	return Served(answer, kmsg.LeaderAndISR) != none
 }
 
-func served(answer *kmsg.ApiVersionsResponse, key kmsg.Key) int16 {
+// Served returns the newest version of a request in an answer to ApiVersions, or -1.
+func Served(answer *kmsg.ApiVersionsResponse, key kmsg.Key) int16 {
 	for i := range answer.ApiKeys {
 		if answer.ApiKeys[i].ApiKey == key.Int16() {
 			return answer.ApiKeys[i].MaxVersion

@@ -38,6 +38,9 @@ type ACLList struct {
 }
 
 func AddACLs(ctx context.Context, client *Client, list ACLList) error {
+	if err := requirePattern(ctx, client, list); err != nil {
+		return err
+	}
 	request := kmsg.NewPtrCreateACLsRequest()
 	for _, e := range list.Entries {
 		creation := kmsg.NewCreateACLsRequestCreation()
@@ -56,8 +59,19 @@ func AddACLs(ctx context.Context, client *Client, list ACLList) error {
 	return errors.Join(errs...)
 }
 
+// requirePattern refuses a prefix that Kafka 1.1 would take for a whole name.
+func requirePattern(ctx context.Context, client *Client, list ACLList) error {
+	if list.Resources.Pattern != kmsg.ACLResourcePatternTypePrefixed {
+		return nil
+	}
+	return client.Require(ctx, kmsg.CreateACLs, 1, "ACLs for prefixes")
+}
+
 // RemoveACLs removes entries from the lists that a filter names. Without entries, it removes all.
 func RemoveACLs(ctx context.Context, client *Client, list ACLList) error {
+	if err := requirePattern(ctx, client, list); err != nil {
+		return err
+	}
 	request := kmsg.NewPtrDeleteACLsRequest()
 	filter := kmsg.NewDeleteACLsRequestFilter()
 	filter.ResourceType, filter.ResourceName, filter.ResourcePatternType = list.Resources.Kind, &list.Resources.Name, list.Resources.Pattern

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -58,4 +59,19 @@ func wayBackRequest() kmsg.Request {
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.UnknownTags.Set(interbroker.WayBackTag, nil)
 	return request
+}
+
+// Require returns an error if a broker is too old for the version of a request that has a feature. The client library
+// would send an older version without it, and so ask for something else.
+func (c *Client) Require(ctx context.Context, key kmsg.Key, version int16, feature string) error {
+	known, err := c.BrokerMetadata(ctx)
+	if err != nil {
+		return err
+	}
+	for _, shard := range askBrokers(ctx, c, known.Brokers.NodeIDs(), func() kmsg.Request { return kmsg.NewPtrApiVersionsRequest() }) {
+		if shard.Err == nil && interbroker.Served(shard.Resp.(*kmsg.ApiVersionsResponse), key) < version {
+			return fmt.Errorf("broker %d runs a version of Kafka that does not support %s", shard.Meta.NodeID, feature)
+		}
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"math"
 	"regexp"
 	"slices"
@@ -38,6 +39,9 @@ func offsetsTool() *Tool {
 // offsetTimes are the times that a ListOffsets request has for places in the log.
 var offsetTimes = map[string]int64{"latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4, "latest-tiered": -5}
 
+// laterTimes has the version of ListOffsets that has added each of those. An older broker takes them for timestamps.
+var laterTimes = map[int64]int16{-3: 7, -4: 8, -5: 9}
+
 func runOffsets(ctx context.Context, terminal Terminal, args *arguments) error {
 	if !args.has("bootstrap-server") && args.has("broker-list") {
 		args.given = append(args.given, given{"bootstrap-server", args.text("broker-list")})
@@ -68,6 +72,11 @@ func runOffsets(ctx context.Context, terminal Terminal, args *arguments) error {
 		return err
 	}
 	defer client.Close()
+	if version, later := laterTimes[at]; later {
+		if err := client.Require(ctx, kmsg.ListOffsets, version, "--time "+text); err != nil {
+			return err
+		}
+	}
 	topics, err := client.ListTopicsWithInternal(ctx)
 	if err != nil {
 		return err

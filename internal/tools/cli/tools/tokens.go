@@ -12,6 +12,7 @@ import (
 	"understudy/internal/tools/admin"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/access"
 )
@@ -74,6 +75,9 @@ func createToken(ctx context.Context, terminal Terminal, args *arguments, client
 	wanted := kadm.CreateDelegationToken{Renewers: renewers, MaxLifetime: period(args, "max-life-time-period")}
 	if len(owners) > 0 {
 		wanted.Owner = &owners[0]
+		if err := client.Require(ctx, kmsg.CreateDelegationToken, 3, "--owner-principal"); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintf(terminal.Out, "Calling create token operation with renewers :%s , max-life-time-period :%d\n", listed(renewers), args.number("max-life-time-period", 0))
 	token, err := client.CreateDelegationToken(ctx, wanted)
