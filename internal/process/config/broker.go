@@ -269,7 +269,7 @@ func (s *settings) identity(b *Broker) {
 	b.MessageFormat = interbroker.Parse(s.values[interbroker.BrokerFormatKey])
 	if b.InterBrokerProtocol.Before(interbroker.OldestPeer) {
 		s.warnings = append(s.warnings, Warning{interbroker.ProtocolKey, s.values[interbroker.ProtocolKey],
-			"is before 2.8, so understudy starts only when all of Apache's brokers with it have stopped, and there is no way back to it"})
+			"is before 2.8, so understudy starts only when all of Apache's brokers with it have stopped, and it must be raised before one of them returns"})
 	}
 	b.HideKafka4 = s.bool("understudy.hide.kafka4")
 }

@@ -20,6 +20,9 @@ var kafka2Keys = map[string]string{
 
 const producerQuota, consumerQuota = "quota.producer.default", "quota.consumer.default"
 
+// SuccessorOf returns what has taken the place of a key that Kafka 3.0 has removed, or "".
+func SuccessorOf(name string) string { return kafka2Keys[name] }
+
 // kafka2 translates those keys, unless the file's protocol shows that Kafka 3 has ignored them.
 func (s *settings) kafka2(b *Broker) {
 	effects := map[string]string{}

@@ -18,7 +18,8 @@ func TestKeysOfKafka2(t *testing.T) {
 		"port=6667 inter.broker.protocol.version=3.3":            ":9092 :9092 map[]",
 		"port=tcp://10.0.0.1:9092":                               ":9092 :9092 map[]",
 		"quota.producer.default=1000":                            ":9092 :9092 map[producer_byte_rate:1000]",
-		"port=66670":                                             "port=66670: not a whole number",
+		"port=1 principal.builder.class=org.apache.kafka.common.security.auth.DefaultPrincipalBuilder": ":1 :1 map[]",
+		"port=66670": "port=66670: not a whole number",
 	} {
 		b, warnings, err := ParseBroker(minimal(strings.Fields(lines)...), true)
 		got := fmt.Sprint(err)

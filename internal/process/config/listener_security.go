@@ -86,6 +86,7 @@ var builtInClasses = map[string]map[string]string{
 	},
 	"sasl.login.class":         {"DefaultLogin": "", "KerberosLogin": "", "OAuthBearerRefreshingLogin": ""},
 	"ssl.engine.factory.class": {"DefaultSslEngineFactory": ""},
+	"principal.builder.class":  {"DefaultPrincipalBuilder": ""}, // the default's name before Kafka 1.0
 }
 
 // isBuiltIn reports whether a key names such a class. The mechanism is "" for a key without one.

@@ -40,7 +40,7 @@ func DiagnoseFile(path string) (Findings, error) {
 	} else {
 		var broker *config.Broker
 		if broker, warnings, err = config.LoadBroker(path, nil, false); err == nil {
-			advice = append(adviseBroker(broker), adviseTokens(broker)...)
+			advice = slices.Concat(adviseBroker(broker), adviseTokens(broker), adviseWayBack(broker))
 		}
 	}
 	var problems config.Problems
@@ -55,7 +55,11 @@ func DiagnoseFile(path string) (Findings, error) {
 	}
 	found = append(found, advice...)
 	for _, w := range warnings {
-		found.add(Note, w.String()+".", "Remove the line, or check what you wanted with it.").reason = w.Message
+		remedy := "Remove the line, or check what you wanted with it."
+		if successor := config.SuccessorOf(w.Key); successor != "" {
+			remedy = "Set " + successor + " in its place."
+		}
+		found.add(Note, w.String()+".", remedy).reason = w.Message
 	}
 	return found.Sorted(), nil
 }

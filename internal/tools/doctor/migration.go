@@ -51,7 +51,7 @@ func checkWayIn(s *admin.ClusterState, programs admin.Programs) (found Findings)
 		return found
 	}
 	if len(ids) > 0 {
-		found.add(Note, fmt.Sprintf("Apache Kafka %s runs on %s. understudy can replace one broker at a time, and give it back%s.",
+		found.add(Note, fmt.Sprintf("Apache Kafka %s runs on %s. understudy can replace one broker at a time%s.",
 			oldest, admin.BrokerList(ids), condition), "To migrate, first run doctor with each server.properties, and wait until all replicas are in sync.")
 	}
 	return found
@@ -77,16 +77,28 @@ func checkClasses(s *admin.ClusterState, programs admin.Programs) (found Finding
 	return found
 }
 
+// adviseWayBack checks a file that pins an older protocol.
+func adviseWayBack(broker *config.Broker) (found Findings) {
+	if pinned := broker.InterBrokerProtocol; pinned >= interbroker.OldestPeer && pinned < interbroker.TransactionEpochs.Since() && !broker.HideKafka4 {
+		found.add(Note, fmt.Sprintf("%s=%s turns no feature off. Once all brokers run understudy, new clients use Kafka 4's transactions, "+
+			"whose records Apache Kafka %[2]s cannot read.", interbroker.ProtocolKey, pinned), "To keep the way back open, set understudy.hide.kafka4=true.")
+	}
+	return found
+}
+
+const awaitCompaction = "and keep them working until compaction has removed the records; " +
+	"that takes the topic's segment.ms and delete.retention.ms, a week and a day unless you lower them"
+
 // newFormats describes each format, and says how a cluster gets rid of it.
 var newFormats = map[interbroker.Format]struct{ what, remedy string }{
-	interbroker.TokenOfOtherOwner: {"delegation tokens that one user has requested for another", "expire these tokens"},
+	interbroker.TokenOfOtherOwner: {"delegation tokens that one user has requested for another", "let their owners expire them"},
 	interbroker.ConsumerGroup: {
 		"the records of groups with group.protocol=consumer",
-		"restart their members with group.protocol=classic, and wait until compaction has removed the records",
+		"restart their members with group.protocol=classic, " + awaitCompaction,
 	},
 	interbroker.TransactionEpochs: {
 		"the records of Kafka 4's transactions (transaction.version 2)",
-		"set understudy.hide.kafka4=true on all brokers, restart the transactional producers, and wait until compaction has removed the records",
+		"set understudy.hide.kafka4=true on all brokers, restart the transactional producers, " + awaitCompaction,
 	},
 	interbroker.TieredTopic: {"topics in tiered storage", "copy their records to topics without it"},
 	interbroker.StrayFolder: {"folders that were set aside", "move them out of the log directory while the broker is stopped"},
@@ -122,7 +134,7 @@ func checkWayBack(s *admin.ClusterState, programs admin.Programs) (found Finding
 		}
 		found.add(severity, fmt.Sprintf("The way back to Apache Kafka %s is closed. Before %s, Kafka cannot read %s: %s.",
 			origin, since, text.what, admin.Some(slices.Compact(slices.Sorted(slices.Values(places[format]))))),
-			fmt.Sprintf("To return to %s, %s. If you would return to %s or later, write that into %s.", origin, text.remedy, since, interbroker.ProtocolKey))
+			fmt.Sprintf("Return to %s or later instead. For %s, first %s.", since, origin, text.remedy))
 	}
 	if len(unchecked) > 0 && origin < interbroker.Newest {
 		found.add(Note, fmt.Sprintf("It is not known yet whether Apache Kafka %s could read %s.", origin, admin.Some(unchecked)),

@@ -27,7 +27,7 @@ func TestMigration(t *testing.T) {
 		programs admin.Programs
 		want     []string
 	}{
-		{admin.Programs{Apache: peers{1: {Release: 306, Protocol: 208}}}, []string{"can replace one broker at a time, and give it back."}},
+		{admin.Programs{Apache: peers{1: {Release: 306, Protocol: 208}}}, []string{"can replace one broker at a time."}},
 		{admin.Programs{Apache: peers{1: {Release: 306}}}, []string{"could not be read"}},
 		{admin.Programs{Apache: peers{1: {Release: 306, Protocol: 204}}}, []string{"raise that key to 3.6"}},
 		{admin.Programs{Apache: peers{2: {Ancient: true}}}, []string{interbroker.StopAll, "would not start with it"}},
@@ -50,10 +50,13 @@ func TestMigration(t *testing.T) {
 
 func TestDifferentReasonsAreNotFolded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.properties")
-	must.NoError(t, os.WriteFile(path, []byte("zookeeper.connect=127.0.0.1:1\ninter.broker.protocol.version=2.4\nlog.message.format.version=2.4\n"), 0o644))
-	found, err := DiagnoseFile(path)
-	must.NoError(t, err)
-	if groups := found.Grouped(); len(groups) != len(found) || !strings.Contains(fmt.Sprint(groups), interbroker.ProtocolKey) {
-		t.Errorf("%+v", groups)
+	for _, version := range []string{"2.4", "2.8"} {
+		text := "zookeeper.connect=127.0.0.1:1\ninter.broker.protocol.version=" + version + "\nlog.message.format.version=" + version
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o644))
+		found, err := DiagnoseFile(path)
+		must.NoError(t, err)
+		if groups := found.Grouped(); len(groups) != len(found) || !strings.Contains(fmt.Sprint(groups), interbroker.ProtocolKey+"="+version) {
+			t.Errorf("%+v", groups)
+		}
 	}
 }
