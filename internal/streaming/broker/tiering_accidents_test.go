@@ -254,6 +254,9 @@ func TestASingleReplicaContinuesAfterItsLastCopy(t *testing.T) {
 			c.whileStopped(func(string) { c.store.SetHook(nil) })
 			c.produce(0, 5, 20)
 			c.expect(0, 20)
+			if known := c.log(1, 0).Producers().List(); len(known) != 2 { // the aborted one, and the new one
+				t.Errorf("the log expects outdated sequences: %+v", known)
+			}
 			c.until("further copies", func() bool { return c.log(1, 0).LocalStartOffset() > 6 })
 		})
 	}
@@ -310,4 +313,26 @@ func TestObjectsGoAfterTheDelay(t *testing.T) {
 	_, err := c.admin.DeleteTopic(t.Context(), "t")
 	must.NoError(t, err)
 	c.until("an empty store", func() bool { return len(c.store.Objects()) == 0 })
+}
+
+func TestALeaderThatHasMissedAnUndoRepeatsIt(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, withUndo)
+	c.fill(0, 20)
+	c.deleteBefore(17)
+	checkpoint := filepath.Join(c.log(1, 0).Dir(), "log-start-offset-checkpoint")
+	before, err := os.ReadFile(checkpoint)
+	must.NoError(t, err)
+	c.undelete()
+	c.whileStopped(func(string) { must.NoError(t, os.WriteFile(checkpoint, before, 0o600)) })
+	c.until("the start of the undo", func() bool { return c.log(1, 0).StartOffset() == 0 })
+	c.expect(0, 20)
+}
+
+func TestTheDeletionOfATopicThatIsBackEnds(t *testing.T) {
+	c := newTieredCluster(t, 1, 1, nil)
+	c.fill(0, 5)
+	note := filepath.Join(c.log(1, 0).Dir(), fmt.Sprintf("remote-deletion.%s.0", c.log(1, 0).TopicID()))
+	c.whileStopped(func(string) { must.NoError(t, os.WriteFile(note, nil, 0o600)) })
+	c.until("the end of the note", func() bool { _, err := os.Stat(note); return err != nil })
+	c.expect(0, 5)
 }

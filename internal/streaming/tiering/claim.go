@@ -27,6 +27,9 @@ func (t *Tier) claim(ctx context.Context, task *cluster.TierTask) (claims []clus
 			return err
 		}
 		one := cluster.TierClaimed{Topic: cmp.Or(id.Topic, id.TopicID.String()), Partition: id.Index, Deleted: id.Topic == ""}
+		if one.Deleted && marker.DeletedMs == 0 && marker.Owner.Cluster != self.Cluster && len(task.Names) == 0 {
+			return nil // it is alive for its owner, and may only be forgotten here
+		}
 		if err != nil {
 			if one.From = "no known owner"; marker.Owner != self && marker.Owner != (archive.Owner{}) {
 				one.From = marker.Owner.String()

@@ -32,10 +32,11 @@ const deletionDelay = 2 * time.Second
 // deletion is the work for one partition.
 type deletion struct {
 	job
-	id    catalog.Partition // without the topic's name
-	dir   *logdir.Directory
-	since time.Time
-	dueMs atomic.Int64 // until then, the deletion can be undone
+	id         catalog.Partition // without the topic's name
+	dir        *logdir.Directory
+	since      time.Time
+	staleImage bool         // the metadata have not shown the deletion yet
+	dueMs      atomic.Int64 // until then, the deletion can be undone
 }
 
 func (d *deletion) path() string {
@@ -86,6 +87,7 @@ func (t *Tier) loadDeletions() {
 
 func (t *Tier) addDeletion(dir *logdir.Directory, id catalog.Partition) *deletion {
 	d := &deletion{id: id, dir: dir, since: t.Runner.Now()}
+	_, d.staleImage = t.Metadata.Image().TopicName(id.TopicID)
 	d.init("delete the remote segments of a deleted topic", t.Logger.With("topicID", id.TopicID.String(), "partition", id.Index),
 		func(ctx context.Context) (bool, error) { return t.sweep(ctx, d) })
 	t.mu.Lock()
@@ -107,7 +109,25 @@ func (t *Tier) dueDeletions() []*deletion {
 	})
 }
 
+// disarm ends the deletions of topics that are back. Otherwise a lost ensemble would make them due again.
+func (t *Tier) disarm() {
+	t.mu.Lock()
+	all := slices.Clone(t.deletions)
+	t.mu.Unlock()
+	image := t.Metadata.Image()
+	for _, d := range all {
+		name, _ := image.TopicName(d.id.TopicID)
+		p, exists := image.Partition(cluster.TopicPartition{Topic: name, Partition: d.id.Index})
+		if !exists {
+			d.staleImage = false
+		} else if !d.staleImage && p.Leader >= 0 {
+			t.endDeletion(d)
+		}
+	}
+}
+
 func (t *Tier) scheduleDeletions() {
+	t.disarm()
 	for _, d := range t.dueDeletions() {
 		if t.Runner.Now().UnixMilli() >= d.dueMs.Load() && t.feed.CurrentAt(d.id).Sub(d.since) > deletionDelay {
 			t.deleteWork.offer(&d.job)
@@ -136,11 +156,15 @@ func (t *Tier) sweep(ctx context.Context, d *deletion) (more bool, err error) {
 			return false, err
 		}
 	}
-	_ = d.dir.FS.Remove(d.path()) // otherwise the next process finds nothing left, too
+	t.endDeletion(d)
+	return false, nil
+}
+
+func (t *Tier) endDeletion(d *deletion) {
+	_ = d.dir.FS.Remove(d.path()) // otherwise the next process does it
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.deletions = slices.DeleteFunc(t.deletions, func(other *deletion) bool { return other == d })
-	return false, nil
 }
 
 // undoable reports whether the objects of what was deleted at a time must still stay.

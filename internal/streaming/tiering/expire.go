@@ -46,12 +46,19 @@ func (t *Tier) expire(ctx context.Context, p *partition) (more bool, err error) 
 		return false, err
 	}
 	var start cluster.Offset
+	var missed bool // the catalog shows a deletion above the log start
 	var garbage []catalog.Copy
 	retention, withheld := t.retentionOf(p.log)
 	err = t.view(p.log, func(copies *catalog.Copies, lineage catalog.Lineage) {
+		missed = copies.DeletedBelow(lineage) > lineage.Start
 		lineage.Start = copies.Start(lineage, retention)
 		start, garbage = lineage.Start, someOf(copies.Garbage(lineage, retention))
 	})
+	if missed {
+		if undo, err := t.readUndo(ctx, p); err != nil || undo.TimeMs != 0 && undo.To == p.log.StartOffset() {
+			return false, err
+		}
+	}
 	if limited := retention.Ms >= 0 || retention.Bytes >= 0; err == nil && limited && t.cannotCopy(p) {
 		start, err = passUncopied(p.log, start)
 	}
@@ -60,6 +67,9 @@ func (t *Tier) expire(ctx context.Context, p *partition) (more bool, err error) 
 	}
 	if err := t.await(ctx, func(done func(error)) { t.Replicas.RaiseStart(p.log, start, done) }); err != nil {
 		return false, fmt.Errorf("not all in-sync replicas have moved their log start to %d: %w", start, err)
+	}
+	if repeated, err := t.repeatUndo(ctx, p, garbage); repeated || err != nil {
+		return false, err
 	}
 	if err := t.hide(ctx, garbage); err != nil {
 		return false, err

@@ -30,9 +30,10 @@ var errUnclaimed = errors.New("the copies have not been handed over to this clus
 
 // ownership is what a replica knows of its marker.
 type ownership struct {
-	trusted atomic.Int64 // the copies below this offset were finished when the store was last found to be ours
-	noted   atomic.Pointer[markedState]
-	writing turn
+	trusted    atomic.Int64 // the copies below this offset were finished when the store was last found to be ours
+	noted      atomic.Pointer[markedState]
+	writing    turn
+	undoSeenMs atomic.Int64 // see undo.go
 }
 
 // markedState is what a marker was made from. While it stays the same, neither the store nor the ensemble is asked.
@@ -163,6 +164,7 @@ func (t *Tier) updateMarker(ctx context.Context, p *partition, old archive.Marke
 	if next.DeletedMs, next.LogStart = 0, state.start; state.partitions > 0 {
 		next.Topic.Partitions, next.Topic.Replicas = int32(state.partitions), int16(state.replicas)
 	}
+	next.Undo = p.keptUndo(old.Undo, state.start)
 	next.Names = append(slices.DeleteFunc(slices.Clone(old.Names), func(name string) bool { return name == p.id.Topic }), p.id.Topic)
 	if settings := t.settingsOf(ctx, p.id.Topic, &state.config); settings != nil {
 		next.Topic.Settings = settings

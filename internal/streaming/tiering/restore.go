@@ -13,6 +13,7 @@ import (
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/tiering/catalog"
 	"understudy/internal/streaming/tiering/feed"
 	"understudy/internal/streaming/tiering/inventory"
@@ -120,7 +121,7 @@ func (t *Tier) revivePartition(ctx context.Context, task *task, id catalog.Parti
 	name, _ := t.Metadata.Image().TopicName(id.TopicID)
 	p := t.partitionOf(t.Logs.Get(cluster.TopicPartition{Topic: name, Partition: id.Index}))
 	if p == nil || p.id.TopicID != id.TopicID || !p.log.Config().Tiered || !t.Replicas.Leads(p.log) {
-		return outcome, fmt.Errorf("broker %d does not lead it with remote.storage.enable=true", t.Self)
+		return outcome, fmt.Errorf("set remote.storage.enable=true; if it is set, broker %d does not lead yet, so try again", t.Self)
 	}
 	if err := p.starting.take(ctx, t.Runner); err != nil {
 		return outcome, err
@@ -132,14 +133,21 @@ func (t *Tier) revivePartition(ctx context.Context, task *task, id catalog.Parti
 	}
 	lineage := lineageOf(p.log)
 	lineage.Epochs, lineage.LocalStart = commitlog.Restorer{Log: p.log}.Reach()
+	stored := slices.Clone(found.Copies)
 	// A later copy may be in the making, also by another cluster.
 	found.Copies = slices.DeleteFunc(found.Copies, func(s *catalog.Segment) bool { return s.First >= int64(p.log.LocalStartOffset()) })
 	chain, outcome := found.Plan(lineage, task.Undelete)
 	if len(chain.Spans) == 0 || chain.Start > lineage.Start {
 		outcome.Start = lineage.Start
 	}
-	outcome.Segments, outcome.Bytes = 0, outcome.Bytes+p.log.Size()
+	outcome.Segments, outcome.Diverged, outcome.Bytes = 0, 0, outcome.Bytes+p.log.Size()
 	err = t.feed.View(id, func(copies *catalog.Copies) {
+		for _, s := range stored {
+			inLog := s.Next() <= lineage.End && lineage.EpochAt(s.Next()-1) == s.LastEpoch()
+			if !inLog && !copies.Lists(s.ID) && s.Next() > lineage.Start {
+				outcome.Diverged++
+			}
+		}
 		for _, span := range chain.Spans {
 			if span.From < lineage.Start || copies.Revival(*span.Segment) != nil {
 				outcome.Segments++
@@ -159,8 +167,10 @@ func (t *Tier) revivePartition(ctx context.Context, task *task, id catalog.Parti
 		return outcome, err
 	}
 	err = t.Replicas.LowerStart(p.log, outcome.Start)
-	p.log.LearnRemoteEpochs(chain.Epochs)
-	return outcome, err
+	if p.log.LearnRemoteEpochs(chain.Epochs); err != nil || outcome.Start == lineage.Start {
+		return outcome, err
+	}
+	return outcome, t.noteUndo(ctx, p, archive.Undo{From: lineage.Start, To: outcome.Start, TimeMs: t.Runner.Now().UnixMilli()})
 }
 
 // awaitRetention waits until the topic's settings would keep the restored records.
@@ -202,12 +212,4 @@ func (t *Tier) fillGaps(ctx context.Context, p *partition, chain catalog.Chain) 
 		}
 	}
 	return nil
-}
-
-// followLowerStart lowers a replica's start to that of its leader, once the catalog has a copy of the records there.
-func (t *Tier) followLowerStart(p *partition) error {
-	return t.Replicas.FollowLowerStart(p.log, func(start cluster.Offset) (found bool) {
-		err := t.feed.View(p.id, func(copies *catalog.Copies) { found = len(slices.Collect(copies.Holding(start))) > 0 })
-		return err == nil && found && p.log.Config().Tiered
-	})
 }

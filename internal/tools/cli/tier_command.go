@@ -35,15 +35,23 @@ The records stay where they are in the store. The command can be repeated.`,
 	restore.Flags().StringVar(&r.as, "as", "", "another name for the topic")
 	restore.Flags().Int16Var(&r.replicas, "replicas", 0, "the replicas of each partition; by default as before, as far as there are brokers")
 
-	var dry bool
+	var dry, force bool
 	claim := &cobra.Command{
 		Use: "claim [TOPIC…]", Short: "Hand the copies of topics over to this cluster; without a topic, all",
 		Long: `After a restore, and in a clone, the brokers read the copies of their topics, but add and delete none. This command
 makes the cluster their owner, and stops the former one. Never run it in a clone whose original is still in use.`,
 		ValidArgsFunction: t.complete(topicNames),
-		RunE:              t.do(func(ctx context.Context, s *session, topics []string) error { return claimStored(ctx, s, topics, dry) }),
+		RunE: t.do(func(ctx context.Context, s *session, topics []string) error {
+			if !force {
+				if err := checkUpToDate(ctx, s, topics); err != nil {
+					return fmt.Errorf("nothing was handed over: %w; --force claims without this check", err)
+				}
+			}
+			return claimStored(ctx, s, topics, dry)
+		}),
 	}
 	claim.Flags().BoolVar(&dry, "dry-run", false, "only show what would change its owner")
+	claim.Flags().BoolVar(&force, "force", false, "also claim if the store has later records than this cluster, and give those up")
 	cmd.AddCommand(list, restore, claim)
 	return cmd
 }
@@ -113,6 +121,28 @@ func listStored(ctx context.Context, s *session, words []string) error {
 		rows = append(rows, []string{t.Name(), t.ID, fmt.Sprint(t.Partitions), fmt.Sprint(t.Segments), storedState(state, &t), owner})
 	}
 	return s.show(append([]cluster.StoredTopic{}, topics...), "TOPIC ID PARTITIONS SEGMENTS STATE OWNER", rows)
+}
+
+// checkUpToDate returns an error if the copies of this cluster would replace records that the former owner has copied since.
+func checkUpToDate(ctx context.Context, s *session, words []string) error {
+	state, stored, err := storedTopics(ctx, s, nil)
+	for _, t := range stored {
+		live := topicWithID(state, t.ID)
+		if t.Ours || t.Segments == 0 || live == nil || len(words) > 0 && !slices.Contains(words, live.Name) {
+			continue
+		}
+		r, err := new(restoreOptions).choose(s, state, stored, t.ID)
+		if err == nil {
+			r.Partitions, err = r.revive(ctx, true)
+		}
+		if err == nil && slices.ContainsFunc(r.Partitions, func(p cluster.RestoredPartition) bool { return p.Diverged > 0 }) {
+			err = errors.New(laterCopies)
+		}
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", live.Name, err)
+		}
+	}
+	return err
 }
 
 func claimStored(ctx context.Context, s *session, words []string, dry bool) error {

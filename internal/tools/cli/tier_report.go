@@ -10,6 +10,10 @@ import (
 	"understudy/internal/tools/admin"
 )
 
+// laterCopies is for a topic whose original has continued after a restore or a backup.
+const laterCopies = "the store has later records than this cluster. To get them in place of its own new ones, " +
+	"delete the topic here, and restore it again before you claim it"
+
 // showPlan prints what a restore brings back, and what it cannot.
 func (r *restoration) showPlan() {
 	if r.s.json {
@@ -32,6 +36,9 @@ func (r *restoration) showPlan() {
 	if len(settings) > 0 {
 		r.s.say("Settings: %s", strings.Join(settings, " "))
 	}
+	if r.Created && r.Replicas < r.stored.Replicas {
+		r.s.say("It had %d replicas.", r.stored.Replicas)
+	}
 	if r.Created && r.stored.Settings == nil {
 		r.s.say("The store has neither the topic's settings nor its number of partitions. Check both before producers start.")
 	}
@@ -39,13 +46,13 @@ func (r *restoration) showPlan() {
 		r.s.say("Not in the store: the records from END on, the offsets of groups, and ACLs.")
 	}
 	for _, p := range r.Partitions {
-		for _, loss := range lossesOf(&p) {
+		for _, loss := range r.lossesOf(&p) {
 			r.s.say("Partition %d: %s.", p.Partition, loss)
 		}
 	}
 }
 
-func lossesOf(p *cluster.RestoredPartition) (losses []string) {
+func (r *restoration) lossesOf(p *cluster.RestoredPartition) (losses []string) {
 	for _, gap := range p.Gaps {
 		losses = append(losses, fmt.Sprintf("the offsets %d to %d have no copy, and do not come back", gap[0], gap[1]-1))
 	}
@@ -58,7 +65,11 @@ func lossesOf(p *cluster.RestoredPartition) (losses []string) {
 		}
 	}
 	count(int64(p.Undecided), "transactions that count as aborted, because their ends have no copy")
-	count(int64(p.Diverged), "segments that are left out, because a later leader has replaced their records")
+	if r.Created {
+		count(int64(p.Diverged), "segments that are left out, because a later leader has replaced their records")
+	} else if p.Diverged > 0 {
+		losses = append(losses, laterCopies)
+	}
 	count(p.Deleted, "deleted offsets that --undelete brings back")
 	return losses
 }

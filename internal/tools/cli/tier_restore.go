@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/topics"
 	"understudy/internal/tools/admin"
@@ -101,7 +103,10 @@ func (o *restoreOptions) choose(s *session, state *admin.ClusterState, stored []
 		return nil, fmt.Errorf("the store has several topics %s; give one of these ids instead: %s", word, strings.Join(choices, ", "))
 	}
 	live := topicWithID(state, r.stored.ID)
-	r.Topic, r.ID, r.Created = cmp.Or(o.as, r.stored.Name()), r.stored.ID, live == nil
+	if word == r.stored.ID {
+		word = r.stored.Name()
+	}
+	r.Topic, r.ID, r.Created = cmp.Or(o.as, word), r.stored.ID, live == nil
 	switch {
 	case live != nil && o.as != "" && o.as != live.Name:
 		return nil, fmt.Errorf("topic %s uses these copies, and two topics cannot share them; leave out --as", live.Name)
@@ -141,7 +146,9 @@ func (r *restoration) create(ctx context.Context, brokers []int32) error {
 		restored.FirstEpoch = max(restored.FirstEpoch, max(p.LastEpoch, 0)+cluster.EpochReserve)
 	}
 	spec := admin.TopicSpec{Name: r.Topic, Partitions: r.stored.Partitions, Factor: r.Replicas, Settings: r.Settings, Restored: restored}
-	if err := admin.CreateTopic(ctx, r.s.Client, spec); err != nil {
+	if err := admin.CreateTopic(ctx, r.s.Client, spec); errors.Is(err, kerr.TopicAlreadyExists) {
+		return fmt.Errorf("the name is taken, or its deletion waits for a broker that is down: %w", err)
+	} else if err != nil {
 		return err
 	}
 	if err := r.awaitOffsets(ctx, !r.undelete); err != nil || !r.undelete {

@@ -119,4 +119,12 @@ func TestRestoreKeepsDeletedRecordsDeleted(t *testing.T) {
 	s.expectRecords("t", 15)
 	s.expect("tier restore t --undelete", "ok$")
 	s.expectRecords("t", 20)
+
+	first.expect("produce t --cluster "+first.Kafka()[0], "ok$")
+	s.await("tier restore t", "the store has later records")
+	s.expect("tier claim", "error: .* the store has later records")
+	s.expect("topic delete t", "ok$")
+	s.await("tier restore t", "Restored topic t")
+	s.expect("tier claim", "ok$")
+	s.expect("topic show t", " 21 21 21 ")
 }

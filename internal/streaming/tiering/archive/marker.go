@@ -36,6 +36,14 @@ type Marker struct {
 	Names     []string           `json:"names"`                // see cluster.StoredTopic
 	Topic     cluster.TopicShape `json:"topic"`
 	LogStart  cluster.Offset     `json:"log_start"`
+	Undo      Undo               `json:"undo,omitzero"`
+}
+
+// Undo says that the last move of the log start was backwards.
+type Undo struct {
+	From   cluster.Offset `json:"from"`
+	To     cluster.Offset `json:"to"`
+	TimeMs int64          `json:"time_ms"`
 }
 
 // markerObject is the stored form.

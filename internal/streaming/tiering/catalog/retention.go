@@ -37,7 +37,7 @@ func (c *Copies) Start(l Lineage, r Retention) cluster.Offset {
 		}
 	}
 	size += r.LocalBytesFrom(uncopied)
-	start := max(l.Start, c.deletedBelow(l))
+	start := max(l.Start, c.DeletedBelow(l))
 	for _, span := range spans {
 		if span.Whole() {
 			size -= int64(span.Segment.Size)
@@ -50,8 +50,8 @@ func (c *Copies) Start(l Lineage, r Retention) cluster.Offset {
 	return start
 }
 
-// deletedBelow returns a start that a replica has missed, if an earlier leader has deleted the copies of its records.
-func (c *Copies) deletedBelow(l Lineage) cluster.Offset {
+// DeletedBelow returns a start that a replica has missed, if an earlier leader has deleted the copies of its records.
+func (c *Copies) DeletedBelow(l Lineage) cluster.Offset {
 	if c.deleted == nil {
 		return 0
 	}

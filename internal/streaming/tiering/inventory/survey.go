@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/tiering/catalog"
 )
@@ -75,7 +77,7 @@ func (r *Reader) Survey(ctx context.Context, p catalog.Partition, names []string
 func (r *Reader) End(ctx context.Context, s *Survey) (last *catalog.Segment, after commitlog.Beginning, err error) {
 	for tries := 0; len(s.Copies) > 0 && tries < unusableMax; tries++ { // more than a few mean a wrong store or key
 		last = slices.MaxFunc(s.Copies, catalog.Further)
-		if after, err = BeginningAfter(ctx, r.Archive, last); !archive.Unusable(err) {
+		if after, err = beginningAfter(ctx, r.Archive, last, withoutSequences); !archive.Unusable(err) {
 			break
 		}
 		s.leaveOut(last, err)
@@ -114,6 +116,21 @@ func (s *Survey) Plan(l catalog.Lineage, undelete bool) (catalog.Chain, cluster.
 
 // BeginningAfter downloads what a log needs to continue after a copy.
 func BeginningAfter(ctx context.Context, store archive.Archive, s *catalog.Segment) (commitlog.Beginning, error) {
+	return beginningAfter(ctx, store, s, slices.Clip)
+}
+
+// withoutSequences leaves only the open transactions in a snapshot. A running producer is ahead of the last copy, and
+// librdkafka takes a gap in its sequence for fatal.
+func withoutSequences(snapshot []byte) []byte {
+	var table producers.Table
+	if table.Restore(snapshot, 0) != nil {
+		return snapshot // NewBeginning reports it
+	}
+	table.Expire(math.MaxInt64/2, 1)
+	return table.Snapshot()
+}
+
+func beginningAfter(ctx context.Context, store archive.Archive, s *catalog.Segment, edit func([]byte) []byte) (commitlog.Beginning, error) {
 	var epochs, snapshot []byte
 	object, err := store.Open(ctx, *s)
 	if err == nil {
@@ -125,7 +142,7 @@ func BeginningAfter(ctx context.Context, store archive.Archive, s *catalog.Segme
 	if err != nil {
 		return commitlog.Beginning{}, err
 	}
-	beginning, err := commitlog.NewBeginning(s.Next(), epochs, snapshot)
+	beginning, err := commitlog.NewBeginning(s.Next(), epochs, edit(snapshot))
 	if err != nil {
 		err = fmt.Errorf("%w: remote segment %d (%s): %w", archive.ErrDamaged, s.First, s.ID, err)
 	}
