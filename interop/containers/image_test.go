@@ -31,8 +31,10 @@ func TestImage(t *testing.T) {
 			}
 		})
 	}
+	t.Run("steps of Testcontainers for Rust", func(t *testing.T) { testRust(t, e) })
 	t.Run("docs", func(t *testing.T) { testPage(t, e) }) // before the cluster of compose takes its port
 	t.Run("compose", func(t *testing.T) { testCompose(t, e) })
+	t.Run("compose for KRaft", func(t *testing.T) { testKRaft(t, e) })
 	t.Run("Bitnami's variables", func(t *testing.T) { testBitnami(t, e) })
 	t.Run("commands of manifests", func(t *testing.T) { testCommands(t, e) })
 }
@@ -164,6 +166,14 @@ func node(t *testing.T) *exec.Cmd {
 	command := exec.CommandContext(harness.Limited(t), "node", "testdata/modules.js")
 	command.Env = []string{"NODE_PATH=" + filepath.Join(packages, "node_modules")}
 	return command
+}
+
+// testKRaft reaches the broker at the container's name, and at the published port.
+func testKRaft(t *testing.T, e *engine) {
+	c := &launched{t: t, e: e, id: "kraft_broker_1", address: "localhost:9192"}
+	c.run("podman-compose", "--project-name", "kraft", "-f", "testdata/kraft.yaml", "up", "-d")
+	c.run("podman", "exec", c.id, "cub", "kafka-ready", "-b", "broker:29092", "1", "120")
+	c.writeAndRead()
 }
 
 // testCompose starts the cluster of examples/compose.yaml, and restarts all of it.

@@ -61,6 +61,7 @@ func (e *engine) build(t *testing.T, dir string) {
 	e.run(t, "sh", "-ec", `
 		mkdir -p "$0/base/bin" "$0/base/tmp" && chmod 1777 "$0/base/tmp" && cp "$(command -v busybox)" "$0/base/bin/busybox"
 		for applet in $(busybox --list | grep -vx busybox); do ln -s busybox "$0/base/bin/$applet"; done
+		mkdir -p "$0/base/usr/bin" && ln -s /bin/busybox "$0/base/usr/bin/env"
 		install -D /bin/bash "$0/base/usr/local/bin/bash"
 		for library in $(ldd /bin/bash | grep -o '/[^ ]*'); do install -D "$library" "$0/base$library"; done
 		podman manifest create base
