@@ -23,7 +23,7 @@ import (
 	"understudy/internal/platform/port/porttest"
 )
 
-// connectWorker is a worker of Kafka Connect in distributed mode, with exactly-once sources. It
+// connectWorker is a worker of Kafka Connect in distributed mode, with exactly-once sources from 3.3 on. It
 // keeps its state in compacted topics.
 type connectWorker struct {
 	url     string
@@ -31,7 +31,7 @@ type connectWorker struct {
 	log     string
 }
 
-func startConnect(t *testing.T, name string) *connectWorker {
+func startConnect(t *testing.T, jars foreign.Set, name string) *connectWorker {
 	t.Helper()
 	address := porttest.Address(t)
 	dir := t.TempDir()
@@ -41,7 +41,7 @@ func startConnect(t *testing.T, name string) *connectWorker {
 		"bootstrap.servers": bootstrap(), "group.id": name, "listeners": w.url, "exactly.once.source.support": "enabled",
 		"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.storage.StringConverter",
 		"config.storage.topic": name + "-config", "offset.storage.topic": name + "-offsets", "status.storage.topic": name + "-status",
-		"offset.storage.partitions": "1", "status.storage.partitions": "1",
+		"offset.flush.interval.ms": "1000", "offset.storage.partitions": "1", "status.storage.partitions": "1",
 		"session.timeout.ms": "6000", "heartbeat.interval.ms": "1000", "scheduled.rebalance.max.delay.ms": "0",
 	} {
 		fmt.Fprintf(&properties, "%s=%s\n", key, value)
@@ -50,7 +50,7 @@ func startConnect(t *testing.T, name string) *connectWorker {
 	log, err := os.Create(w.log)
 	must.NoError(t, err)
 	defer log.Close()
-	w.process = foreign.Java(context.Background(), t, foreign.Connect, "org.apache.kafka.connect.cli.ConnectDistributed", file)
+	w.process = foreign.Java(context.Background(), t, jars, "org.apache.kafka.connect.cli.ConnectDistributed", file)
 	w.process.Stdout, w.process.Stderr = log, log
 	if err := w.process.Start(); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestConnectExactlyOnce(t *testing.T) {
 	source, err := os.Create(filepath.Join(t.TempDir(), "source"))
 	must.NoError(t, err)
 	defer source.Close()
-	worker := startConnect(t, topic)
+	worker := startConnect(t, foreign.Connect, topic)
 	worker.create(ctx, t, "file", map[string]string{
 		"connector.class": "org.apache.kafka.connect.file.FileStreamSourceConnector", "tasks.max": "1", "file": source.Name(), "topic": topic,
 		"exactly.once.support": "required", "topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "3",
@@ -116,7 +116,7 @@ func TestConnectExactlyOnce(t *testing.T) {
 		}
 		if written == killed {
 			worker.kill()
-			startConnect(t, topic) // it takes over the connector
+			startConnect(t, foreign.Connect, topic) // it takes over the connector
 		}
 		for bytes.Count(got, []byte("\n")) < chunk*(written+1) {
 			fetches := client.PollFetches(ctx)
@@ -128,5 +128,29 @@ func TestConnectExactlyOnce(t *testing.T) {
 	}
 	if !bytes.Equal(got, want) {
 		t.Errorf("the topic differs from the file:\n%s", harness.Clip(string(got)))
+	}
+}
+
+// TestOlderConnect copies a file through a topic into another file.
+func TestOlderConnect(t *testing.T) {
+	longtest.RequireNightly(t)
+	for _, version := range []string{"2.8.2"} {
+		t.Run(version, func(t *testing.T) {
+			topic, dir, want := topicName(t), t.TempDir(), string(lines("line", 1000))
+			source, sink := harness.WriteFile(t, dir, "source", want), harness.WriteFile(t, dir, "sink", "")
+			worker := startConnect(t, foreign.Connect.At(version), topic)
+			worker.create(harness.Limited(t), t, topic+"-source", map[string]string{
+				"connector.class": "org.apache.kafka.connect.file.FileStreamSourceConnector", "file": source, "topic": topic,
+			})
+			worker.create(harness.Limited(t), t, topic+"-sink", map[string]string{
+				"connector.class": "org.apache.kafka.connect.file.FileStreamSinkConnector", "file": sink, "topics": topic,
+			})
+			harness.Until(t, "the copy", func() error {
+				if got := harness.ReadFile(t, sink); got != want {
+					return fmt.Errorf("it has %d bytes of %d", len(got), len(want))
+				}
+				return nil
+			})
+		})
 	}
 }
