@@ -16,13 +16,21 @@ import (
 	"understudy/internal/checks/longtest"
 )
 
-// TestKafkaStreams counts words with exactly_once_v2. The program is killed in the middle, and
+// TestKafkaStreams counts words exactly once. The program is killed in the middle, and
 // continues without its local state: it reads its counts back from their changelog. No word may be
 // counted twice or forgotten.
 func TestKafkaStreams(t *testing.T) {
 	longtest.RequireNightly(t)
 	classes := foreign.CompileJava(t, foreign.Streams, "testdata/CountWords.java")
 	t.Setenv("CLASSPATH", classes)
+	for version, guarantee := range map[string]string{
+		"2.8.2": "exactly_once_beta", "3.9.2": "exactly_once_v2",
+	} {
+		t.Run(version, func(t *testing.T) { countWords(t, foreign.Streams.At(version), guarantee) })
+	}
+}
+
+func countWords(t *testing.T, streams foreign.Set, guarantee string) {
 	ctx, topic := harness.Limited(t), topicName(t)
 	client := harness.Client(t, kgo.SeedBrokers(seeds()...), kgo.DefaultProduceTopic(topic),
 		kgo.ConsumeTopics(topic+"-counts"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -35,7 +43,8 @@ func TestKafkaStreams(t *testing.T) {
 	harness.Produce(t, client, records...)
 
 	count := func() *exec.Cmd {
-		command := foreign.Java(ctx, t, foreign.Streams, "CountWords", bootstrap(), topic, topic+"-counts", t.TempDir())
+		command := foreign.Java(ctx, t, streams, "CountWords", bootstrap(), topic, topic+"-counts", t.TempDir(), guarantee)
+		command.Stderr = t.Output()
 		if err := command.Start(); err != nil {
 			t.Fatal(err)
 		}

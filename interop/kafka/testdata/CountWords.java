@@ -3,18 +3,17 @@ import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
-import org.apache.kafka.streams.kstream.Grouped;
 import org.apache.kafka.streams.kstream.Produced;
 
-/** Counts words with exactly_once_v2 until it is killed. Its counts are in a store with a compacted changelog. */
+/** Counts words exactly once until it is killed. Its counts are in a store with a compacted changelog. */
 public class CountWords {
     public static void main(String[] args) {
-        String bootstrap = args[0], input = args[1], output = args[2], state = args[3];
+        String bootstrap = args[0], input = args[1], output = args[2], state = args[3], guarantee = args[4];
         Properties config = new Properties();
         config.put(StreamsConfig.APPLICATION_ID_CONFIG, input + "-counter");
         config.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap);
         config.put(StreamsConfig.STATE_DIR_CONFIG, state);
-        config.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
+        config.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, guarantee);
         config.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         config.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         config.put(StreamsConfig.consumerPrefix("auto.offset.reset"), "earliest");
@@ -23,15 +22,14 @@ public class CountWords {
 
         StreamsBuilder builder = new StreamsBuilder();
         builder.<String, String>stream(input)
-            .groupBy((key, word) -> word, Grouped.with(Serdes.String(), Serdes.String()))
+            .groupBy((key, word) -> word)
             .count()
             .toStream()
             .to(output, Produced.with(Serdes.String(), Serdes.Long()));
         KafkaStreams streams = new KafkaStreams(builder.build(), config);
-        streams.setUncaughtExceptionHandler(e -> {
+        streams.setUncaughtExceptionHandler((thread, e) -> {
             e.printStackTrace();
             Runtime.getRuntime().halt(1);
-            return null;
         });
         streams.start();
     }
