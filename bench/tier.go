@@ -32,6 +32,7 @@ func tierCommand() *cobra.Command {
 	rows := map[string]func(context.Context) error{
 		"bucket": t.readBucket, "directory": t.readDirectory, "producer": t.disturbProducer,
 		"failover": t.failOver, "replica": t.addReplica, "unused": t.compareUnused,
+		"catalog": t.startWithLargeCatalog, "replay": t.replaySlowly, "denied": t.denyUploads, "restore": t.restoreMany,
 	}
 	names := slices.Sorted(maps.Keys(rows))
 	cmd := benchmark("tier", "Measure tiered storage", &t.runOptions, func(ctx context.Context, r *run) error {
