@@ -15,6 +15,9 @@ import (
 // quickJIT turns the optimising compiler off, which costs these tests more than it saves.
 const quickJIT = "-XX:TieredStopAtLevel=1"
 
+// mockitoAgent is loaded at the start. Mockito would attach it by process id, which all lanes share.
+const mockitoAgent = "byte-buddy-agent-1.14.11.jar"
+
 // A lane runs one job after the other, in one JVM for as long as that lives.
 type lane struct {
 	options
@@ -30,7 +33,7 @@ func (l *lane) work(ctx context.Context, queue <-chan job) error {
 	defer l.stop()
 	for j := range queue {
 		for range attemptsMax {
-			j.Only, j.Skip = l.only, l.results.settled(j.Class)
+			j.Skip = l.results.settled(j.Class)
 			if err := l.complete(ctx, &j); err != nil {
 				return fmt.Errorf("%s: %w; see jvm.log in %s", j.Class, err, l.results.dir)
 			}
@@ -94,6 +97,7 @@ func (l *lane) start(ctx context.Context) error {
 		"-Djava.io.tmpdir=" + data, "-Dlog4j.defaultInitOverride=true",
 		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
 		"-Dstandin.program=" + l.program, "-Dstandin.keys=" + filepath.Join(l.dir, "keys"),
+		"-javaagent:" + filepath.Join(l.dir, "libs", mockitoAgent),
 		"-cp", classPath(l.dir), "standin.Runner",
 	}
 	if os.Getuid() != 0 {

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -42,7 +43,7 @@ func main() {
 	flag.StringVar(&o.program, "program", "", "the path of understudy")
 	flag.BoolVar(&o.apache, "apache", false, "use Apache's servers instead, to see whether a failure is ours")
 	flag.StringVar(&o.dir, "dir", "bin/apache-tests", "the folder for jars, results and the logs of failures")
-	flag.StringVar(&o.only, "only", "", "run only the tests whose CLASS#METHOD matches this regular expression")
+	flag.StringVar(&o.only, "only", "", "run only these tests: CLASS or CLASS#METHOD, as regular expressions")
 	flag.IntVar(&o.lanes, "lanes", 3, "how many tests run at a time")
 	flag.BoolVar(&o.resume, "continue", false, "keep the last run's results, and repeat only unexplained failures")
 	flag.Parse()
@@ -74,7 +75,7 @@ func run(ctx context.Context, o options) error {
 	if err := o.resolve(); err != nil {
 		return err
 	}
-	plan, err := parsePlan(planText)
+	plan, err := parsePlan(planText, o.only)
 	if err != nil {
 		return err
 	}
@@ -122,15 +123,23 @@ type job struct {
 	Skip    []string `json:"skip"`
 }
 
-func parsePlan(text string) (plan []job, err error) {
+// parsePlan returns the jobs that the flag -only selects.
+func parsePlan(text, only string) (plan []job, err error) {
+	onlyClasses, onlyMethods, _ := strings.Cut(only, "#")
+	classes, err := regexp.Compile(onlyClasses)
+	if err != nil {
+		return nil, fmt.Errorf("-only: %w", err)
+	}
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
 		switch {
 		case len(words) == 0 || words[0] == "#":
 		case len(words) < 2 || len(words) > 3 || words[0] != "zk" && words[0] != "kraft":
 			return nil, fmt.Errorf("plan.txt: %q is not MODE CLASS [METHODS]", line)
-		default:
-			plan = append(plan, job{Class: words[1], KRaft: words[0] == "kraft", Methods: strings.Join(words[2:], "")})
+		case classes.MatchString(words[1]):
+			plan = append(plan, job{
+				Class: words[1], KRaft: words[0] == "kraft", Methods: strings.Join(words[2:], ""), Only: onlyMethods,
+			})
 		}
 	}
 	return plan, nil

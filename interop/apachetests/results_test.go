@@ -11,7 +11,7 @@ import (
 const oneRule = "differs: other words\n  A#text :: :10 \n"
 
 func TestFilesAreWellFormed(t *testing.T) {
-	_, err := parsePlan(planText)
+	_, err := parsePlan(planText, "")
 	must.NoError(t, err)
 	_, err = parseExpected(expectedText)
 	must.NoError(t, err)

@@ -9,6 +9,7 @@ import javassist.CannotCompileException;
 import javassist.ClassPool;
 import javassist.CtClass;
 import javassist.CtConstructor;
+import javassist.CtField;
 import javassist.CtMethod;
 import javassist.Modifier;
 import javassist.NotFoundException;
@@ -29,6 +30,7 @@ public final class Patch {
   public static void main(String[] args) throws Exception {
     replaceServers();
     runKraftTestsInZooKeeperMode();
+    cacheSaltedPasswords();
 
     hook("org.junit.jupiter.api.AssertionFailureBuilder", "buildAndThrow");
     hook("kafka.utils.TestUtils$", "verifyNoUnexpectedThreads|meterCountOpt|metersCount");
@@ -93,6 +95,18 @@ public final class Patch {
     for (CtConstructor constructor : edit("kafka.server.KafkaConfig").getDeclaredConstructors()) {
       constructor.instrument(filterLists);
     }
+  }
+
+  /** Java's client derives SCRAM's key again for each login, which makes tests miss timeouts. */
+  private static void cacheSaltedPasswords() throws NotFoundException, CannotCompileException {
+    CtClass scram = edit("org.apache.kafka.common.security.scram.internals.ScramFormatter");
+    scram.addField(CtField.make("static java.util.Map cache = new java.util.Hashtable();", scram));
+    String key =
+        "mac.getAlgorithm() + java.util.Arrays.toString($1) + java.util.Arrays.toString($2) + $3";
+    CtMethod derive = scram.getDeclaredMethod("hi");
+    derive.insertAfter("cache.put(" + key + ", $_);");
+    derive.insertBefore(
+        "{ Object hit = cache.get(" + key + "); if (hit != null) return ($r) hit; }");
   }
 
   private static CtClass edit(String className) throws NotFoundException {

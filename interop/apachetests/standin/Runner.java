@@ -103,7 +103,7 @@ public final class Runner
     if (!fitsMode(method, variant)
         || job.skip().contains(name)
         || !method.getName().contains(job.methods())
-        || !Pattern.compile(job.only()).matcher(name).find()) {
+        || !Pattern.compile(job.only()).matcher(method.getName()).find()) {
       return ConditionEvaluationResult.disabled("not in the job");
     }
     Attempt.current = new Attempt(name);
