@@ -17,7 +17,7 @@ import (
 func (h *controlHandlers) stopReplicaAPI() api {
 	return api{key: 5, max: 4, waits: true, handle: h.handleStopReplica, needs: fromController(func(r *kmsg.StopReplicaRequest) (int64, int32) {
 		return r.BrokerEpoch, r.ControllerEpoch
-	}), exempt: true, refuse: refuseStops}
+	}), exempt: true, refuse: h.refuseStops}
 }
 
 func (h *controlHandlers) handleStopReplica(request *wire.Request) {
@@ -27,16 +27,18 @@ func (h *controlHandlers) handleStopReplica(request *wire.Request) {
 	}
 }
 
-// refuseStops repeats the error for each partition (StopReplicaRequest.getErrorResponse). As
-// at Apache's broker, a stale broker epoch is an error of the request only.
-func refuseStops(request *wire.Request, err error) {
+// refuseStops repeats the error for each partition (StopReplicaRequest.getErrorResponse). Like Apache's
+// broker, it names none if the request is merely late.
+func (h *controlHandlers) refuseStops(request *wire.Request, err error) {
+	body := request.Body.(*kmsg.StopReplicaRequest)
 	response := respond[*kmsg.StopReplicaResponse](request)
 	response.ErrorCode = refusal.Code(err)
-	if errors.Is(err, kerr.StaleBrokerEpoch) {
+	late := body.ControllerEpoch <= int32(h.metadata.Image().ControllerEpoch()) || errors.Is(err, kerr.StaleBrokerEpoch)
+	if late && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		request.Reply(response)
 		return
 	}
-	for _, topic := range request.Body.(*kmsg.StopReplicaRequest).Topics {
+	for _, topic := range body.Topics {
 		numbers := topic.Partitions // versions 1 and 2
 		if request.Version == 0 {
 			numbers = append(numbers, topic.Partition)
