@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/security/authentication"
 	"understudy/internal/security/kerberos"
 	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/interbroker"
 )
 
 // Broker is a checked server.properties as plain values. All values are within their bounds and
@@ -118,9 +118,9 @@ type Broker struct {
 	OffsetsRetentionCheckInterval time.Duration
 	OffsetsCommitTimeout          time.Duration
 	OffsetsCommitRequiredAcks     int16
-	InterBrokerProtocol           interbroker.Version // 0 if the file has none
-	MessageFormat                 interbroker.Version // likewise
-	DefaultQuotas                 map[string]string   // of client ids, by the quota's key
+	InterBrokerProtocol           kafkaversion.Version // 0 if the file has none
+	MessageFormat                 kafkaversion.Version // likewise
+	DefaultQuotas                 map[string]string    // of client ids, by the quota's key
 }
 
 // LogPeriods has the fields of commitlog.Periods, which explains them.
@@ -265,10 +265,10 @@ func (s *settings) identity(b *Broker) {
 		s.problems.add("broker.id", s.str("broker.id"), "is above reserved.broker.max.id, where generated numbers begin",
 			"give at most "+s.str("reserved.broker.max.id")+", or raise reserved.broker.max.id, or set broker.id.generation.enable=false")
 	}
-	b.InterBrokerProtocol = interbroker.Parse(s.values[interbroker.ProtocolKey])
-	b.MessageFormat = interbroker.Parse(s.values[interbroker.BrokerFormatKey])
-	if b.InterBrokerProtocol.Before(interbroker.OldestPeer) {
-		s.warnings = append(s.warnings, Warning{interbroker.ProtocolKey, s.values[interbroker.ProtocolKey],
+	b.InterBrokerProtocol = kafkaversion.Parse(s.values[kafkaversion.ProtocolKey])
+	b.MessageFormat = kafkaversion.Parse(s.values[kafkaversion.BrokerFormatKey])
+	if b.InterBrokerProtocol.Before(kafkaversion.OldestPeer) {
+		s.warnings = append(s.warnings, Warning{kafkaversion.ProtocolKey, s.values[kafkaversion.ProtocolKey],
 			"is before 2.8, so understudy starts only when all of Apache's brokers with it have stopped, and it must be raised before one of them returns"})
 	}
 	b.HideKafka4 = s.bool("understudy.hide.kafka4")

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"understudy/internal/streaming/interbroker"
+	"understudy/internal/platform/kafkaversion"
 )
 
 // kafka2Keys are keys that Kafka 3.0 has removed, with what has taken their place. They keep the meaning that they had
@@ -26,7 +26,7 @@ func SuccessorOf(name string) string { return kafka2Keys[name] }
 // kafka2 translates those keys, unless the file's protocol shows that Kafka 3 has ignored them.
 func (s *settings) kafka2(b *Broker) {
 	effects := map[string]string{}
-	if b.InterBrokerProtocol < interbroker.Kafka3 {
+	if b.InterBrokerProtocol < kafkaversion.Kafka3 {
 		s.kafka2Listeners(effects)
 		b.DefaultQuotas = map[string]string{}
 		for _, quota := range [][2]string{{producerQuota, "producer_byte_rate"}, {consumerQuota, "consumer_byte_rate"}} {

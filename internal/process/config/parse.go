@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"understudy/internal/streaming/interbroker"
+	"understudy/internal/platform/kafkaversion"
 )
 
 // bounds limits a value beyond its type.
@@ -50,7 +50,7 @@ var (
 		return "no gzip level"
 	}}
 	aVersion = &bounds{hint: "give a Kafka version such as 3.9", custom: func(text string) string {
-		if interbroker.Parse(text) == 0 {
+		if kafkaversion.Parse(text) == 0 {
 			return "no version of Kafka"
 		}
 		return ""

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/platform/port/porttest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/interbroker"
@@ -70,7 +71,7 @@ func (c *testCluster) registerOlderBroker(release *kversion.Versions, settings m
 func TestNextToKafka28(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, nil)
-	seen := c.registerOlderBroker(kversion.V2_8_0(), map[string]string{interbroker.ProtocolKey: "2.8-IV1"})
+	seen := c.registerOlderBroker(kversion.V2_8_0(), map[string]string{kafkaversion.ProtocolKey: "2.8-IV1"})
 	c.until("UpdateMetadata in 2.8's version", func() bool { version, _ := seen.Load(kmsg.UpdateMetadata); return version == int16(7) })
 	b := c.start(2)
 	if origin := c.brokers[1].wayBack().Origin; origin.String() != "2.8" {
@@ -100,9 +101,9 @@ func TestRefusedNextToOlderKafka(t *testing.T) {
 		topic    map[string]*string
 	}{
 		"before 2.8":             {release: kversion.V2_7_0()},
-		"raise that key to 3.3":  {release: kversion.V3_3_0(), settings: map[string]string{interbroker.ProtocolKey: "2.7"}},
-		"remove that key":        {release: kversion.V2_8_0(), settings: map[string]string{interbroker.ProtocolKey: "2.8", interbroker.BrokerFormatKey: "0.10.2"}},
-		"(1, such as telemetry)": {release: kversion.V2_8_0(), topic: map[string]*string{interbroker.TopicFormatKey: new("0.10.0")}},
+		"raise that key to 3.3":  {release: kversion.V3_3_0(), settings: map[string]string{kafkaversion.ProtocolKey: "2.7"}},
+		"remove that key":        {release: kversion.V2_8_0(), settings: map[string]string{kafkaversion.ProtocolKey: "2.8", kafkaversion.BrokerFormatKey: "0.10.2"}},
+		"(1, such as telemetry)": {release: kversion.V2_8_0(), topic: map[string]*string{kafkaversion.TopicFormatKey: new("0.10.0")}},
 	} {
 		c := newTestCluster(t, 1, map[string]string{"controlled.shutdown.enable": "false"})
 		c.createTopic("telemetry", 1, 1, peer.topic)
@@ -125,7 +126,7 @@ func TestRefusedNextToOlderKafka(t *testing.T) {
 func TestWayBack(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, map[string]string{
-		interbroker.ProtocolKey: "2.8", "transaction.state.log.num.partitions": "1",
+		kafkaversion.ProtocolKey: "2.8", "transaction.state.log.num.partitions": "1",
 		"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
 	})
 	c.createTopic("t", 1, 1, nil)

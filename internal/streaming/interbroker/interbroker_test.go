@@ -5,19 +5,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
-)
 
-func TestParse(t *testing.T) {
-	for text, want := range map[string]Version{"2.8": 208, "2.8.1": 208, " 3.3-IV3 ": 303, "0.10.2-IV0": 10, "0.11.0.3": 11, "3": 0, "": 0, "2.x": 0} {
-		if got := Parse(text); got != want {
-			t.Errorf("%q is %d, want %d", text, got, want)
-		}
-	}
-}
+	"understudy/internal/platform/kafkaversion"
+)
 
 // franz-go has its own record of what each release serves.
 func TestReleasesAreRecognized(t *testing.T) {
-	for want, release := range map[Version]*kversion.Versions{
+	for want, release := range map[kafkaversion.Version]*kversion.Versions{
 		0: kversion.V2_7_0(), 208: kversion.V2_8_0(), 300: kversion.V3_0_0(), 301: kversion.V3_1_0(), 302: kversion.V3_2_0(),
 		303: kversion.V3_3_0(), 304: kversion.V3_4_0(), 305: kversion.V3_5_0(), 306: kversion.V3_6_0(), 307: kversion.V3_7_0(),
 		308: kversion.V3_8_0(), 309: kversion.V3_9_0(),
@@ -32,7 +26,7 @@ func TestReleasesAreRecognized(t *testing.T) {
 		for _, key := range requests {
 			request := key.Request()
 			request.SetVersion(request.MaxVersion())
-			if got := want.Limit(request); want != 0 && got != Served(&answer, key) {
+			if got := Limit(want, request); want != 0 && got != Served(&answer, key) {
 				t.Errorf("%s gets %s %d, and serves %d", want, key.Name(), got, Served(&answer, key))
 			}
 		}

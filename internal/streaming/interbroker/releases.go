@@ -1,13 +1,20 @@
+// Package interbroker knows the releases of Apache Kafka next to which a broker can run: which requests their brokers
+// serve, which stored formats they read, and how their clusters move to understudy. It has no state.
+//
+// Brokers of understudy always speak 3.9 among themselves. inter.broker.protocol.version cannot choose the versions of
+// requests, because most files lack it: it then is that of the program. So each connection asks the other side.
 package interbroker
 
 import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"understudy/internal/platform/kafkaversion"
 )
 
 // Format is something that a cluster can store, and that not every release reads. Brokers write it only for a feature
-// that needs it. All other znodes, records and files have the formats of OldestPeer.
+// that needs it. All other znodes, records and files have the formats of kafkaversion.OldestPeer.
 type Format string
 
 // The values are part of WayBack's JSON.
@@ -31,7 +38,7 @@ type versions [len(requests)]int16
 const none = -1
 
 type release struct {
-	version Version
+	version kafkaversion.Version
 	serves  versions // the newest version of each request
 	reads   []Format // those that the release before it does not
 }
@@ -51,8 +58,8 @@ var releases = []release{
 }
 
 // ReleaseOf returns the newest release whose requests a broker serves, by its answer to ApiVersions. It returns 0 for
-// a broker before OldestPeer, and for one that is not in ZooKeeper mode.
-func ReleaseOf(answer *kmsg.ApiVersionsResponse) (newest Version) {
+// a broker before kafkaversion.OldestPeer, and for one that is not in ZooKeeper mode.
+func ReleaseOf(answer *kmsg.ApiVersionsResponse) (newest kafkaversion.Version) {
 	for _, r := range releases {
 		for i, key := range requests {
 			if Served(answer, key) < r.serves[i] {
@@ -79,8 +86,8 @@ func Served(answer *kmsg.ApiVersionsResponse, key kmsg.Key) int16 {
 	return none
 }
 
-// Limit returns the version in which a broker of this release gets a request that has 3.9's.
-func (v Version) Limit(request kmsg.Request) int16 {
+// Limit returns the version in which a broker of a release gets a request that has 3.9's.
+func Limit(v kafkaversion.Version, request kmsg.Request) int16 {
 	column := slices.Index(requests[:], kmsg.Key(request.Key()))
 	row := slices.IndexFunc(releases, func(r release) bool { return r.version == v })
 	if column < 0 || row < 0 {
@@ -90,11 +97,11 @@ func (v Version) Limit(request kmsg.Request) int16 {
 }
 
 // Since returns the first release that reads the format.
-func (f Format) Since() Version {
+func (f Format) Since() kafkaversion.Version {
 	for _, r := range releases {
 		if slices.Contains(r.reads, f) {
 			return r.version
 		}
 	}
-	return Newest
+	return kafkaversion.Newest
 }

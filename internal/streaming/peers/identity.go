@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/wire"
@@ -76,7 +77,7 @@ func (p *Pool) describe(ctx context.Context, broker *cluster.Broker) (interbroke
 	if err != nil {
 		return interbroker.Peer{}, err
 	}
-	settings, err := settingsOf(ctx, client, broker.ID, interbroker.ProtocolKey, interbroker.BrokerFormatKey)
+	settings, err := settingsOf(ctx, client, broker.ID, kafkaversion.ProtocolKey, kafkaversion.BrokerFormatKey)
 	return interbroker.PeerOf(versions.(*kmsg.ApiVersionsResponse), settings), err
 }
 

@@ -8,12 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/wire"
 )
 
 // errAncient fails the requests to a broker that would misread them.
-var errAncient = fmt.Errorf("the broker runs Apache Kafka before %s: %s", interbroker.OldestPeer, interbroker.StopAll)
+var errAncient = fmt.Errorf("the broker runs Apache Kafka before %s: %s", kafkaversion.OldestPeer, interbroker.StopAll)
 
 // adapted is a connection that lowers requests to the versions of the other broker's release. The answer to
 // wire.Client.Expect shows that release. Dial does not wait for it, because its callers tell a broker that cannot be
@@ -23,20 +24,20 @@ type adapted struct {
 
 	mu      sync.Mutex
 	greeted bool
-	release interbroker.Version // does not change once greeted is set; 0: ancient
-	held    []func()            // in the order of the calls of Start
+	release kafkaversion.Version // does not change once greeted is set; 0: ancient
+	held    []func()             // in the order of the calls of Start
 }
 
 // unadapted returns a connection that sends requests as they are.
 func unadapted(client *wire.Client) *adapted {
-	return &adapted{Client: client, greeted: true, release: interbroker.Newest}
+	return &adapted{Client: client, greeted: true, release: kafkaversion.Newest}
 }
 
 // greet takes the result of Expect, and sends the requests that have waited for it.
 func (a *adapted) greet(apaches *kmsg.ApiVersionsResponse) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.release = interbroker.Newest
+	a.release = kafkaversion.Newest
 	if apaches != nil && interbroker.InZooKeeperMode(apaches) {
 		a.release = interbroker.ReleaseOf(apaches)
 	}
@@ -72,12 +73,12 @@ func (a *adapted) Do(ctx context.Context, request kmsg.Request) (kmsg.Response, 
 
 func (a *adapted) send(request kmsg.Request, done func(kmsg.Response, error)) {
 	switch a.release {
-	case interbroker.Newest:
+	case kafkaversion.Newest:
 		a.Client.Start(request, done)
 	case 0:
 		done(nil, errAncient)
 	default:
-		a.Client.Start(inVersion(request, a.release.Limit(request)), done)
+		a.Client.Start(inVersion(request, interbroker.Limit(a.release, request)), done)
 	}
 }
 

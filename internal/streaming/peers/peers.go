@@ -289,7 +289,7 @@ func (p *Pool) Endpoint(id cluster.BrokerID) (cluster.Endpoint, error) {
 // LeaderAndIsr has no listener name and no protocol: it belongs to the pool's listener.
 //
 // If the options name the broker, and that runs an older Apache Kafka, a response can have a lower version than its
-// request. So a request must have the fields of all versions since interbroker.OldestPeer.
+// request. So a request must have the fields of all versions since kafkaversion.OldestPeer.
 func (p *Pool) Dial(ctx context.Context, endpoint cluster.Endpoint, options wire.ClientOptions) (Connection, error) {
 	client, err := p.open(ctx, endpoint, options)
 	if err != nil {

@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/security/keystore"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/journal"
 )
 
@@ -115,7 +115,7 @@ func (s *ClusterState) readTopics(ctx context.Context, client *Client) error {
 	for i := range s.Topics {
 		names[i] = s.Topics[i].Name
 	}
-	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection, topicTiering, interbroker.TopicFormatKey}, ReplicaLists...)...)
+	configs, err := glanceAtSettings(ctx, client, names, append([]string{minInSync, uncleanElection, topicTiering, kafkaversion.TopicFormatKey}, ReplicaLists...)...)
 	if err != nil {
 		s.Unread = append(s.Unread, "the settings and reassignments of topics, which brokers get from the coordinators")
 		return ctx.Err()

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/process/config"
 	"understudy/internal/streaming/interbroker"
 	"understudy/internal/tools/admin"
@@ -29,24 +30,24 @@ func checkWayIn(s *admin.ClusterState, programs admin.Programs) (found Findings)
 	}
 	var oldTopics []string
 	for _, topic := range s.Topics {
-		if interbroker.IsOldFormat(interbroker.Parse(topic.Settings[interbroker.TopicFormatKey])) {
+		if interbroker.IsOldFormat(kafkaversion.Parse(topic.Settings[kafkaversion.TopicFormatKey])) {
 			oldTopics = append(oldTopics, topic.Name)
 		}
 	}
-	oldest, condition := interbroker.Newest, ""
+	oldest, condition := kafkaversion.Newest, ""
 	for _, id := range ids {
 		peer := programs.Apache[id]
 		switch obstacle := peer.Obstacle(oldTopics); {
 		case obstacle == nil:
 			if oldest = min(oldest, peer.Release); peer.Protocol == 0 {
-				condition = fmt.Sprintf(", if %s is %s or later; that setting could not be read", interbroker.ProtocolKey, interbroker.OldestPeer)
+				condition = fmt.Sprintf(", if %s is %s or later; that setting could not be read", kafkaversion.ProtocolKey, kafkaversion.OldestPeer)
 			}
 			continue
 		case len(programs.Ours) > 0:
 			found.add(Critical, fmt.Sprintf("Broker %d %s, so it cannot work with the brokers of understudy.", id, obstacle.Cause), sentence(obstacle.Way))
 		default:
 			found.add(Note, fmt.Sprintf("Broker %d %s, so understudy cannot replace one broker at a time.", id, obstacle.Cause),
-				fmt.Sprintf("To migrate from Kafka %s or later, %s.", interbroker.OldestSource, obstacle.Way))
+				fmt.Sprintf("To migrate from Kafka %s or later, %s.", kafkaversion.OldestSource, obstacle.Way))
 		}
 		return found
 	}
@@ -79,9 +80,9 @@ func checkClasses(s *admin.ClusterState, programs admin.Programs) (found Finding
 
 // adviseWayBack checks a file that pins an older protocol.
 func adviseWayBack(broker *config.Broker) (found Findings) {
-	if pinned := broker.InterBrokerProtocol; pinned >= interbroker.OldestPeer && pinned < interbroker.TransactionEpochs.Since() && !broker.HideKafka4 {
+	if pinned := broker.InterBrokerProtocol; pinned >= kafkaversion.OldestPeer && pinned < interbroker.TransactionEpochs.Since() && !broker.HideKafka4 {
 		found.add(Note, fmt.Sprintf("%s=%s turns no feature off. Once all brokers run understudy, new clients use Kafka 4's transactions, "+
-			"whose records Apache Kafka %[2]s cannot read.", interbroker.ProtocolKey, pinned), "To keep the way back open, set understudy.hide.kafka4=true.")
+			"whose records Apache Kafka %[2]s cannot read.", kafkaversion.ProtocolKey, pinned), "To keep the way back open, set understudy.hide.kafka4=true.")
 	}
 	return found
 }
@@ -105,15 +106,15 @@ var newFormats = map[interbroker.Format]struct{ what, remedy string }{
 }
 
 func checkWayBack(s *admin.ClusterState, programs admin.Programs) (found Findings) {
-	origin, places := interbroker.Newest, map[interbroker.Format][]string{interbroker.TieredTopic: slices.Collect(maps.Keys(s.Tiers))}
+	origin, places := kafkaversion.Newest, map[interbroker.Format][]string{interbroker.TieredTopic: slices.Collect(maps.Keys(s.Tiers))}
 	var unchecked []string
 	for _, id := range slices.Sorted(maps.Keys(programs.Ours)) {
 		report := programs.Ours[id]
 		if report == nil || report.Origin == 0 {
-			pinned := s.Settings[id][interbroker.ProtocolKey]
-			report = &interbroker.WayBack{Origin: cmp.Or(interbroker.Parse(pinned.MaybeValue()), origin), Unchecked: []string{"anything"}}
+			pinned := s.Settings[id][kafkaversion.ProtocolKey]
+			report = &interbroker.WayBack{Origin: cmp.Or(kafkaversion.Parse(pinned.MaybeValue()), origin), Unchecked: []string{"anything"}}
 		}
-		origin = min(origin, max(report.Origin, interbroker.OldestPeer))
+		origin = min(origin, max(report.Origin, kafkaversion.OldestPeer))
 		for format, where := range report.Unreadable {
 			places[format] = append(places[format], where...)
 		}
@@ -136,7 +137,7 @@ func checkWayBack(s *admin.ClusterState, programs admin.Programs) (found Finding
 			origin, since, text.what, admin.Some(slices.Compact(slices.Sorted(slices.Values(places[format]))))),
 			fmt.Sprintf("Return to %s or later instead. For %s, first %s.", since, origin, text.remedy))
 	}
-	if len(unchecked) > 0 && origin < interbroker.Newest {
+	if len(unchecked) > 0 && origin < kafkaversion.Newest {
 		found.add(Note, fmt.Sprintf("It is not known yet whether Apache Kafka %s could read %s.", origin, admin.Some(unchecked)),
 			"Before you return to it, run doctor again, as a user who may describe the cluster.").Kind = Incomplete
 	}

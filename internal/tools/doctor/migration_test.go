@@ -10,13 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"understudy/internal/checks/must"
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/streaming/interbroker"
 	"understudy/internal/tools/admin"
 )
 
 func TestMigration(t *testing.T) {
 	type peers = map[int32]interbroker.Peer
-	ours := func(origin interbroker.Version) map[int32]*interbroker.WayBack {
+	ours := func(origin kafkaversion.Version) map[int32]*interbroker.WayBack {
 		return map[int32]*interbroker.WayBack{3: {Origin: origin, Unreadable: map[interbroker.Format][]string{interbroker.ConsumerGroup: {"__consumer_offsets-7"}}}}
 	}
 	state := &admin.ClusterState{Settings: map[int32]map[string]kadm.Config{
@@ -55,7 +56,7 @@ func TestDifferentReasonsAreNotFolded(t *testing.T) {
 		must.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 		found, err := DiagnoseFile(path)
 		must.NoError(t, err)
-		if groups := found.Grouped(); len(groups) != len(found) || !strings.Contains(fmt.Sprint(groups), interbroker.ProtocolKey+"="+version) {
+		if groups := found.Grouped(); len(groups) != len(found) || !strings.Contains(fmt.Sprint(groups), kafkaversion.ProtocolKey+"="+version) {
 			t.Errorf("%+v", groups)
 		}
 	}

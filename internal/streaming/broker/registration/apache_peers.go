@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/interbroker"
@@ -49,14 +50,14 @@ func (k *Keeper) findObstacle(ctx context.Context, ensemble *registry.Registry) 
 	for i := range peers {
 		peers[i].Ancient = peers[i].Ancient || brokers[i].Ancient
 		// If this user may not see the settings, those of this file count, unless the registration contradicts them.
-		if peers[i].Protocol == 0 && brokers[i].Ancient == k.config.InterBrokerProtocol.Before(interbroker.Features) {
+		if peers[i].Protocol == 0 && brokers[i].Ancient == k.config.InterBrokerProtocol.Before(kafkaversion.Features) {
 			peers[i].Protocol, peers[i].MessageFormat = k.config.InterBrokerProtocol, k.config.MessageFormat
 		}
 	}
 	var oldTopics []string
 	if slices.ContainsFunc(peers, interbroker.Peer.ObeysMessageFormat) {
-		oldTopics, err = topicsWith(ctx, ensemble, interbroker.TopicFormatKey, func(value string) bool {
-			return interbroker.IsOldFormat(interbroker.Parse(value))
+		oldTopics, err = topicsWith(ctx, ensemble, kafkaversion.TopicFormatKey, func(value string) bool {
+			return interbroker.IsOldFormat(kafkaversion.Parse(value))
 		})
 		if err != nil {
 			return false, err
@@ -78,13 +79,13 @@ func (k *Keeper) findObstacle(ctx context.Context, ensemble *registry.Registry) 
 
 // Origin returns the version of Apache Kafka to which the cluster may have to return: the one in this broker's file, or
 // the last one that has run next to understudy. If only the log directories show that there was one, it may be any.
-func (k *Keeper) Origin(ctx context.Context) (interbroker.Version, error) {
+func (k *Keeper) Origin(ctx context.Context) (kafkaversion.Version, error) {
 	if pinned := k.config.InterBrokerProtocol; pinned != 0 {
 		return pinned, nil
 	}
 	seen, err := k.registry.Origin(ctx)
 	if k.apacheDirs {
-		return cmp.Or(seen, interbroker.OldestPeer), err
+		return cmp.Or(seen, kafkaversion.OldestPeer), err
 	}
-	return cmp.Or(seen, interbroker.Newest), err
+	return cmp.Or(seen, kafkaversion.Newest), err
 }

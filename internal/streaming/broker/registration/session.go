@@ -11,6 +11,7 @@ import (
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/platform/queue"
 	"understudy/internal/security/kerberos"
 	"understudy/internal/security/keystore"
@@ -18,7 +19,6 @@ import (
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
-	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/registry"
 	"understudy/internal/streaming/replication"
 )
@@ -46,7 +46,7 @@ type Keeper struct {
 	// The start sets these.
 	apacheDirs   bool // Apache's broker has made a log directory
 	peersChecked bool
-	peerRelease  interbroker.Version // the oldest among Apache's running brokers
+	peerRelease  kafkaversion.Version // the oldest among Apache's running brokers
 
 	registry *registry.Registry
 	endpoint *keystore.Endpoint // nil: connections to the ensemble have no TLS

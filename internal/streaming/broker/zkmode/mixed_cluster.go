@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"understudy/internal/platform/kafkaversion"
 	"understudy/internal/streaming/cluster"
-	"understudy/internal/streaming/interbroker"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/refusal"
 )
@@ -163,7 +163,7 @@ func (m *MixedCluster) readRegistrations() {
 	for i := range brokers {
 		if brokers[i].Ancient && brokers[i].RegisteredMs > known {
 			m.Logger.Error("a broker of Apache Kafka has joined whose protocol is too old; stop it, and start understudy in its place",
-				"broker", int32(brokers[i].ID), "oldest", interbroker.OldestPeer.String())
+				"broker", int32(brokers[i].ID), "oldest", kafkaversion.OldestPeer.String())
 		}
 		m.mu.ours[brokers[i].ID] = brokers[i].Ours
 		m.mu.brokers = append(m.mu.brokers, brokers[i].ID)

@@ -1,9 +1,5 @@
-// Package interbroker knows the releases of Apache Kafka next to which a broker can run: which requests their brokers
-// serve, which stored formats they read, and how their clusters move to understudy. It has no state.
-//
-// Brokers of understudy always speak 3.9 among themselves. inter.broker.protocol.version cannot choose the versions of
-// requests, because most files lack it: it then is that of the program. So each connection asks the other side.
-package interbroker
+// Package kafkaversion reads and compares the versions of Apache Kafka, as its settings spell them.
+package kafkaversion
 
 import (
 	"fmt"
@@ -26,8 +22,8 @@ const (
 	OldestSource Version = 101
 	// Kafka3 has removed several keys, and writes no old message format.
 	Kafka3 Version = 300
-	// batches is the first version with message format 2.
-	batches Version = 11
+	// Batches is the first version with message format 2.
+	Batches Version = 11
 )
 
 // The keys whose values are versions.
