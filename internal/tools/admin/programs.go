@@ -68,7 +68,10 @@ func (c *Client) Require(ctx context.Context, key kmsg.Key, version int16, featu
 	if err != nil {
 		return err
 	}
-	for _, shard := range askBrokers(ctx, c, known.Brokers.NodeIDs(), func() kmsg.Request { return kmsg.NewPtrApiVersionsRequest() }) {
+	versions := func() kmsg.Request {
+		return &kmsg.ApiVersionsRequest{ClientSoftwareName: "understudy", ClientSoftwareVersion: "1"} // without them, no list comes
+	}
+	for _, shard := range askBrokers(ctx, c, known.Brokers.NodeIDs(), versions) {
 		if shard.Err == nil && interbroker.Served(shard.Resp.(*kmsg.ApiVersionsResponse), key) < version {
 			return fmt.Errorf("broker %d runs a version of Kafka that does not support %s", shard.Meta.NodeID, feature)
 		}
