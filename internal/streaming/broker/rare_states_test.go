@@ -22,10 +22,10 @@ func TestInternalTopicsGetNoMorePartitions(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, nil)
 	admin := kadm.NewClient(c.client())
-	for _, topic := range []string{"__consumer_offsets", "__transaction_state"} {
+	for topic, loss := range map[string]string{"__consumer_offsets": "offsets", "__transaction_state": "open transactions"} {
 		c.createTopic(topic, 3, 1, nil)
 		grown, err := admin.UpdatePartitions(t.Context(), 5, topic)
-		if err != nil || !errors.Is(grown[topic].Err, kerr.InvalidTopicException) || !strings.Contains(grown[topic].ErrMessage, "offsets") {
+		if err != nil || !errors.Is(grown[topic].Err, kerr.InvalidTopicException) || !strings.Contains(grown[topic].ErrMessage, loss) {
 			t.Errorf("%s: %+v, %v", topic, grown[topic], err)
 		}
 	}
