@@ -207,7 +207,8 @@ func TestAncientClusterMovesWithOneStop(t *testing.T) {
 					t.Errorf("%s has other records than %q", topic, want)
 				}
 			}
-			if stored, err := s.admin.FetchOffsets(harness.Limited(t), "app"); err != nil || stored["messages"][0].At != 1 {
+			admin := kadm.NewClient(harness.Client(t, kgo.SeedBrokers(second.Addr))) // the stage's remembers the stopped coordinator
+			if stored, err := admin.FetchOffsets(harness.Limited(t), "app"); err != nil || stored["messages"][0].At != 1 {
 				t.Errorf("the group's offsets: %v, %v", stored, err)
 			}
 		})
