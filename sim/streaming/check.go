@@ -953,8 +953,7 @@ func (c *checker) acknowledged(client *client, b *batch, by cluster.BrokerID, id
 		}
 		if at >= len(p.ledger) || at < 0 {
 			c.w.Fail("ack-uncommitted", "%s was acknowledged by broker %d at %d; %d records are committed", value, by, at, len(p.ledger))
-		}
-		if p.ledger[at].value != value {
+		} else if p.ledger[at].value != value {
 			c.w.Fail("ack-uncommitted", "%s was acknowledged by broker %d at %d, where %s is committed", value, by, at, p.ledger[at].value)
 		}
 	}

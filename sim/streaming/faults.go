@@ -123,8 +123,8 @@ var faults = engine.Faults[*world]{
 			w.Trace("disk", "of broker %d is full for %v", b.id, a.For)
 		}
 	}},
-	// The disk of one of broker Who's log directories fails; with Flag it is not repaired soon.
-	{Kind: actDir, Do: func(w *world, a engine.Action) { w.broker(a).failDir(a.Flag, a.Rand()) }},
+	// The disk of a log directory fails; with Flag it is not repaired soon.
+	{Kind: actDir, Do: func(w *world, a engine.Action) { w.failDir(a) }},
 	// Another program fills a volume of broker Who for a while; with Flag, one of each broker.
 	{Kind: actFill, Do: func(w *world, a engine.Action) {
 		for _, b := range w.brokers {

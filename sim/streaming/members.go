@@ -691,6 +691,7 @@ type keeper struct {
 	links       links
 	coordinator cluster.BrokerID
 	count       int
+	committed   *partitionTruth // of the disposable topic: where it has committed last
 }
 
 func newKeeper(w *world) *keeper {
@@ -715,6 +716,18 @@ func (k *keeper) act() {
 		})
 		return
 	}
+	fetch := func(tp cluster.TopicPartition) {
+		fetchOffsets(&k.links, k.coordinator, plainGroup, []cluster.TopicPartition{tp},
+			func(_ map[cluster.TopicPartition]cluster.Offset, err error) { again(err) })
+	}
+	// As a consumer does, it reads its offset in a topic that was created again before it commits there.
+	if old := k.committed; old != nil {
+		if p := w.check.live[old.tp]; p != nil && p.id != old.id {
+			k.committed = nil
+			fetch(old.tp)
+			return
+		}
+	}
 	tp := tpOf(w.Rand.IntN(w.config.partitions))
 	if w.config.topics && w.OneIn(3) {
 		tp = disposableAt(w.Rand.IntN(1 + w.Rand.IntN(disposablePartitions)))
@@ -723,9 +736,11 @@ func (k *keeper) act() {
 	case 0:
 		k.delete(tp, again)
 	case 1, 2, 3:
-		fetchOffsets(&k.links, k.coordinator, plainGroup, []cluster.TopicPartition{tp},
-			func(_ map[cluster.TopicPartition]cluster.Offset, err error) { again(err) })
+		fetch(tp)
 	default:
+		if p := w.check.live[tp]; p != nil && tp.Topic == disposable {
+			k.committed = p
+		}
 		k.count++
 		w.commits++
 		c := &offsetCommit{key: offsetKey{plainGroup, tp}, id: w.commits, generation: -1, offset: cluster.Offset(k.count)}

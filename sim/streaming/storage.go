@@ -63,14 +63,27 @@ func (c *config) drawStorageActions(rng *rand.Rand) (all []engine.Action) {
 // logDirs are the log directories of every broker.
 func (c *config) logDirs() []string { return []string{"/logs", "/more"}[:c.dirs] }
 
+// failDir chooses the log directory that fails: one of broker Who or, half of the time, the one in which a
+// coordinator keeps the members' group. Chance alone hardly ever hits that one.
+func (w *world) failDir(a engine.Action) {
+	if a.Seed%2 == 0 && len(w.members) > 0 && w.members[0].coordinator > 0 {
+		b, home := w.brokers[w.members[0].coordinator-1], w.check.groups.home(memberGroup)
+		if b.logs != nil && home != nil && home.logOf(b) != nil {
+			b.failDir(home.logOf(b).Dir(), a.Flag)
+			return
+		}
+	}
+	dirs := w.config.logDirs()
+	w.broker(a).failDir(dirs[a.Rand().IntN(len(dirs))], a.Flag)
+}
+
 // failDir makes the disk of a log directory fail. Nothing in it can be read or written until an
 // operator repairs it and restarts the broker.
-func (b *broker) failDir(forLong bool, rng *rand.Rand) {
+func (b *broker) failDir(dir string, forLong bool) {
 	if !b.up || b.deadDir != "" || b.failed || b.corrupted {
 		return
 	}
-	dirs := b.w.config.logDirs()
-	b.deadDir = dirs[rng.IntN(len(dirs))]
+	b.deadDir = dir
 	b.w.Trace("disk", "broker %d: %s is dead", b.id, b.deadDir)
 	if !forLong {
 		b.w.After(b.w.Between(200*time.Millisecond, 4*time.Second), b.repairDir)

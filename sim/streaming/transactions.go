@@ -304,7 +304,8 @@ func (t *transactionTruth) offsetAnswered(b *broker, id string, offset, least in
 	if offset < least {
 		t.c.w.Fail("transaction-offset", "coordinator %d says offset %d for %s; transaction %d is committed", b.id, offset, id, least)
 	}
-	if offset >= 0 && (t.all[offset].fate == aborted || t.all[offset].told == aborted || !t.stored(t.all[offset], committed)) {
+	if offset >= len(t.all) ||
+		offset >= 0 && (t.all[offset].fate == aborted || t.all[offset].told == aborted || !t.stored(t.all[offset], committed)) {
 		t.c.w.Fail("transaction-offset", "coordinator %d says offset %d for %s; that transaction is not committed", b.id, offset, id)
 	}
 }
