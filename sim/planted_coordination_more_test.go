@@ -146,6 +146,7 @@ var moreCoordinationBugs = []mutant.Bug{
 		Name:    "a leader that was paused blames the clients",
 		Edits:   when(inSession+"session.go", "late > c.config.Lateness", "false"),
 		Caught:  append([]string{"session-expired-early"}, anyStateBug...),
+		Test:    "internal/coordination/session.TestPauseBeforeTheFirstLook",
 		Because: "it heard no client during the pause",
 	},
 	{
@@ -290,12 +291,14 @@ var moreCoordinationBugs = []mutant.Bug{
 		Name:    "a member with a slow clock keeps its incarnation",
 		Edits:   when(inEnsemble+"forward.go", "known <= f.incarnation", "true"),
 		Caught:  anyStateBug,
+		Test:    "internal/coordination/ensemble.TestRaisedIncarnationsDiffer",
 		Because: "its requests are skipped as those of an earlier process",
 	},
 	{
 		Name:    "a larger incarnation is just the next one",
 		Edits:   expr(inEnsemble+"forward.go", "1 + started%(1<<40)", "1"),
 		Caught:  anyStateBug,
+		Test:    "internal/coordination/ensemble.TestRaisedIncarnationsDiffer",
 		Because: "an earlier process may have taken it",
 	},
 	{

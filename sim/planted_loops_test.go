@@ -18,6 +18,7 @@ var loopBugs = []mutant.Bug{
 		Edits: always(inController+"channel.go", "			return err\n		}\n		if controlError(",
 			"			if planted(BUG) { ch.dropHead() }\n			return err\n		}\n		if controlError("),
 		Caught:  anything,
+		Test:    "internal/streaming/controller.TestAnUnansweredRequestIsRepeatedBeforeTheNext",
 		Because: "the broker never learns its role",
 	},
 	{

@@ -54,19 +54,21 @@ var (
 		Name: "a commit is stored too far ahead",
 		Edits: always(inGroup+"offsets/commit.go", "Offset: commit.Offset, LeaderEpoch",
 			"Offset: plantedOr(BUG, commit.Offset+5, commit.Offset), LeaderEpoch"),
-		Caught:  append([]string{"poll-skip"}, anything...),
+		Caught:  append([]string{"poll-skip", "transaction-offset"}, anything...),
 		Because: "the next member skips records",
 	}, {
 		Name: "offsets outlive their topic",
 		Edits: slices.Concat(when(inGroup+"deleted_topics.go", "len(removed) > 0", "false"),
 			when(inGroup+"deleted_topics.go", "present != offset.TopicID", "false")),
 		Caught:  []string{"offset-outlives-topic"},
+		Test:    "internal/streaming/group.TestOffsetsBelongToATopicID",
 		Because: "a group skips the first records of a topic that was created again",
 	}, {
 		Name: "a coordinator ignores the failure of its disk",
 		Edits: slices.Concat(call(inHost+"host.go", "bool", "!h.config.Log.MayLead(s.tp)", "false"),
 			stmt(inReplication+"log_dir.go", "change(h.tp.Partition, epoch, false)", "_ = epoch")),
 		Caught:  append([]string{"coordinates-without-disk"}, anything...),
+		Test:    "internal/streaming/replication.TestCoordinatorOnAFailedDiskResigns",
 		Because: "members stay with a coordinator that has been replaced",
 	}}
 	bluntCoordinationBugs = []mutant.Bug{{

@@ -148,6 +148,7 @@ var moreStreamingBugs = []mutant.Bug{
 		Edits: stmt(inController+"change.go", "				conflicts = append(conflicts, p)\n",
 			"				each(outcome{p: p, err: kerr.InvalidUpdateVersion})\n"),
 		Caught:  anything,
+		Test:    "internal/streaming/controller.TestLostReplies",
 		Because: "the repetition finds a newer version, which is the controller's own: it never gets on from there",
 	},
 	{
@@ -155,6 +156,7 @@ var moreStreamingBugs = []mutant.Bug{
 		Edits: stmt(inController+"reassign.go",
 			"	for _, id := range p.assignment.Target() {\n		if !slices.Contains(p.state.ISR, id) {\n			return false\n		}\n	}\n	return p.known\n", "	return p.known && slices.ContainsFunc(p.assignment.Target(), func(id cluster.BrokerID) bool { return slices.Contains(p.state.ISR, id) })\n"),
 		Caught:  anything,
+		Test:    "internal/streaming/controller.TestReassignment",
 		Because: "the others count as assigned and old ones are deleted",
 	},
 	{
@@ -207,6 +209,7 @@ var moreStreamingBugs = []mutant.Bug{
 		Name:    "an assignment counts in a later generation",
 		Edits:   when(inGroup+"classic/rebalance.go", "g.state != CompletingRebalance || g.generation != generation", "g.state != CompletingRebalance"),
 		Caught:  anything,
+		Test:    "internal/streaming/group/classic.TestAnAssignmentCountsOnlyInItsGeneration",
 		Because: "members get partitions of a generation that is over",
 	},
 	{

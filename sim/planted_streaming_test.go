@@ -31,6 +31,7 @@ var streamingBugs = []mutant.Bug{
 		Edits: when(inPartition+"replica.go", "slices.Contains(maximal, follower.id) || joining()",
 			"slices.Contains(maximal, follower.id) && env.Alive(follower.id) || joining()"),
 		Caught:  broken,
+		Test:    "internal/streaming/partition.TestHighWatermarkWaitsForMembersThatSeemDead",
 		Because: "a member of the ISR may be elected, alive or not as this broker sees it",
 	},
 	{
@@ -49,6 +50,7 @@ var streamingBugs = []mutant.Bug{
 		Name:    "high watermark ignores a follower that is about to join",
 		Edits:   when(inPartition+"isr.go", "s.pending == expand", "false"),
 		Caught:  broken,
+		Test:    "internal/streaming/partition.TestHighWatermarkWaitsForMembersThatSeemDead",
 		Because: "the controller may count on the new member before the leader knows",
 	},
 	{
@@ -242,6 +244,7 @@ var streamingBugs = []mutant.Bug{
 		Edits: append(when(inController+"alter.go", "r.expected < cached.PartitionEpoch", "false"),
 			when(inController+"alter.go", "r.next.LeaderEpoch < cached.LeaderEpoch", "false")...),
 		Caught:  append([]string{"state-node", "isr-by-controller", "no-convergence"}, broken...),
+		Test:    "internal/streaming/controller.TestAlterPartitionChecks",
 		Because: "a late request restores a former member of the ISR, or an old leader",
 	},
 	{
@@ -332,6 +335,7 @@ var streamingBugs = []mutant.Bug{
 		Name:    "heartbeats do not count",
 		Edits:   stmt(inGroup+"classic/member.go", "	g.extendSession(g.members.byID[r.MemberID], now)\n", ""),
 		Caught:  []string{"member-expelled", "no-convergence"},
+		Test:    "internal/streaming/group/classic.TestSessionExpiry",
 		Because: "members that are alive are expelled",
 	},
 	{

@@ -18,6 +18,21 @@ func TestSnapshotDropsTheRequestsThatItIncludes(t *testing.T) {
 	}
 }
 
+// Two processes of a member with a slow clock find the same incarnation in the tree.
+func TestRaisedIncarnationsDiffer(t *testing.T) {
+	const known = 100
+	raised := func(started uint64) uint64 {
+		f := newForwarder(1, started)
+		if !f.raiseIncarnation(known, started) || f.incarnation <= known {
+			t.Fatalf("incarnation %d is not above %d", f.incarnation, known)
+		}
+		return f.incarnation
+	}
+	if first := raised(5); raised(6) == first {
+		t.Errorf("both have the incarnation %d", first)
+	}
+}
+
 // withPendingRequest returns a follower whose only request has not reached the leader.
 func withPendingRequest(t *testing.T) (m *Stepped, batch znode.Batch) {
 	c := newSteppedCluster(t)

@@ -214,6 +214,7 @@ type deniesTwice struct {
 	peers.Network
 	peers.Connection
 	got []int32 // the controller epochs of the requests
+	err error   // if set, the two requests fail with it instead
 }
 
 func (d *deniesTwice) Dial(context.Context, cluster.Endpoint, wire.ClientOptions) (peers.Connection, error) {
@@ -223,6 +224,9 @@ func (d *deniesTwice) Dial(context.Context, cluster.Endpoint, wire.ClientOptions
 func (d *deniesTwice) Do(_ context.Context, request kmsg.Request) (kmsg.Response, error) {
 	response := kmsg.NewPtrUpdateMetadataResponse()
 	if d.got = append(d.got, request.(*kmsg.UpdateMetadataRequest).ControllerEpoch); len(d.got) <= 2 {
+		if d.err != nil {
+			return nil, d.err
+		}
 		response.ErrorCode = kerr.ClusterAuthorizationFailed.Code
 	}
 	return response, nil
@@ -249,6 +253,22 @@ func TestADeniedRequestIsRepeatedBeforeTheNext(t *testing.T) {
 		}
 		if ch.awaitAnswers(t.Context()); !slices.Equal(broker.got, []int32{1, 1, 1, 2}) || unconnected() {
 			t.Errorf("the broker got %v, and is unconnected: %v", broker.got, unconnected())
+		}
+	})
+}
+
+func TestAnUnansweredRequestIsRepeatedBeforeTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broker := &deniesTwice{err: context.DeadlineExceeded}
+		ch := newChannel(channelConfig{
+			runner: background.New(), logger: slog.New(slog.DiscardHandler), peers: broker,
+			absences: &absences{byID: map[cluster.BrokerID]*absence{}}, post: func(Event) {},
+		})
+		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 1})
+		ch.send(&kmsg.UpdateMetadataRequest{ControllerEpoch: 2})
+		time.AfterFunc(time.Minute, ch.close)
+		if ch.run(); !slices.Equal(broker.got, []int32{1, 1, 1, 2}) {
+			t.Errorf("the broker got %v", broker.got)
 		}
 	})
 }

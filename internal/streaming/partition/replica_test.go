@@ -210,6 +210,21 @@ func TestHighWatermarkWaitsForAReplicaAboutToJoin(t *testing.T) {
 	}
 }
 
+// The controller may elect any member of the ISR, and may already have added a proposed one.
+func TestHighWatermarkWaitsForMembersThatSeemDead(t *testing.T) {
+	for member, isr := range map[string][]cluster.BrokerID{"committed": {1, 2, 3}, "proposed": {1, 2}} {
+		r := leaderOf(t, 10, isr...)
+		fetched(r, 2, 10, second)
+		fetched(r, 3, 10, second)
+		r.Appended(12, at(second))
+		dead := &Environment{Now: second, MinISR: 1, Alive: func(id cluster.BrokerID) bool { return id != 3 }}
+		r.FollowerFetched(&FollowerFetch{Replica: 2, Epoch: cluster.UnknownBrokerEpoch, Offset: 12}, dead)
+		if r.HighWatermark() != 10 {
+			t.Errorf("high watermark %d, while a %s member has 10 records", r.HighWatermark(), member)
+		}
+	}
+}
+
 func TestExpandAndItsOutcomes(t *testing.T) {
 	for _, test := range []struct {
 		name    string

@@ -278,6 +278,25 @@ func TestRebalanceWhileTheAssignmentIsWritten(t *testing.T) {
 	b.expectState(PreparingRebalance)
 }
 
+func TestAnAssignmentCountsOnlyInItsGeneration(t *testing.T) {
+	b := newBench(t, testSettings())
+	b.join(request("a", ""))
+	b.hold = true
+	b.sync("a-sync", "id-a", map[string][]byte{"id-a": {1}})
+	b.join(request("b", ""))
+	b.join(request("a2", "id-a"))
+	b.sync("b-sync", "id-b", nil)
+	b.complete(nil) // of the previous generation
+	if answer, answered := b.answers["b-sync"]; answered {
+		t.Fatalf("b got %+v before the leader's assignment", answer)
+	}
+	b.sync("a2-sync", "id-a", map[string][]byte{"id-b": {2}})
+	b.complete(nil)
+	if r := b.answers["b-sync"].(SyncResult); r.Err != nil || !reflect.DeepEqual(r.Assignment, []byte{2}) {
+		t.Fatalf("b's assignment is %+v", r)
+	}
+}
+
 func TestFailedWriteOfTheAssignment(t *testing.T) {
 	for _, c := range []struct {
 		err  error
