@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"understudy/internal/process/config"
 	"understudy/internal/tools/admin"
 )
 
@@ -78,6 +79,9 @@ type settingObstacle struct{ key, remedy string }
 
 func obstacleOf(key string, value *string) (o settingObstacle, found bool) {
 	o = settingObstacle{key, removedSettings[key]}
+	if successor := config.SuccessorOf(key); successor != "" {
+		o.remedy = "Set " + successor + " instead, before Apache's 3.9 replaces a broker."
+	}
 	if check := narrowedSettings[key]; check != nil && value != nil {
 		o.remedy = check(*value)
 	}
@@ -128,7 +132,7 @@ func (u settingUsers) findings() (found Findings) {
 	slices.SortFunc(all, func(a, b settingObstacle) int { return strings.Compare(a.key+a.remedy, b.key+b.remedy) })
 	for _, o := range slices.Compact(all) {
 		severity, problem := Warning, "Kafka 4 has no setting "+o.key
-		if removedSettings[o.key] == "" {
+		if narrowedSettings[o.key] != nil {
 			severity, problem = Critical, "Kafka 4 does not start with the value of "+o.key
 		}
 		if brokers := u.brokers[o]; len(brokers) > 0 {

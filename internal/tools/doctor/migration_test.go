@@ -61,3 +61,11 @@ func TestDifferentReasonsAreNotFolded(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysOfKafka2StandInTheWayOfKafka4(t *testing.T) {
+	state := &admin.ClusterState{Settings: map[int32]map[string]kadm.Config{1: {"host.name": {Sensitive: true}}}}
+	found := settingUsers{brokers: brokersWithObstacles(state)}.findings()
+	if len(found) != 1 || found[0].Severity != Warning || !strings.HasPrefix(found[0].Remedy, "Set listeners") {
+		t.Errorf("%+v", found)
+	}
+}
