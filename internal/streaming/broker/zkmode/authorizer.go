@@ -3,8 +3,11 @@ package zkmode
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/coordination/zkclient"
 	"understudy/internal/platform/queue"
@@ -89,7 +92,12 @@ func clientOf(origin *access.Origin) acl.Client {
 
 // Allows implements access.Authorizer.
 func (a *Authorizer) Allows(client *access.Origin, operation access.Operation, resource access.Resource) bool {
-	return client.Own || a.table.Load().Allows(clientOf(client), operation, resource)
+	allowed := client.Own || a.table.Load().Allows(clientOf(client), operation, resource)
+	if !allowed && a.Logger.Enabled(a.Running, slog.LevelDebug) { // not higher: a list of topics asks for each of them
+		a.Logger.Debug("operation denied", "principal", client.Principal.String(), "host", client.Host,
+			"operation", kmsg.ACLOperation(operation).String(), "kind", kmsg.ACLResourceType(resource.Kind).String(), "name", resource.Name)
+	}
+	return allowed
 }
 
 // AllowsAny implements access.Authorizer.
