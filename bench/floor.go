@@ -7,12 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,7 +34,6 @@ const (
 	floorPublish = 2 // the same, after sending it to all subscribers
 	floorFollow  = 3 // subscribe and answer
 	floorNothing = 4 // what a subscriber sends to ask for more
-	floorSend    = 5 // send the files by sendfile, a part of each in turn, and close the connection
 )
 
 func floorCommand() *cobra.Command {
@@ -87,10 +84,6 @@ func (s *floorServer) serve(conn net.Conn) {
 		if frame, err = readAnswer(reader, frame); err != nil || frame[0] == floorNothing {
 			continue
 		}
-		if frame[0] == floorSend {
-			s.send(conn)
-			return
-		}
 		if frame[0] == floorAppend {
 			binary.BigEndian.PutUint32(acknowledgement[4:], crc32.Checksum(frame, table))
 			if _, err = s.files[i%len(s.files)].Write(frame); err == nil {
@@ -103,28 +96,6 @@ func (s *floorServer) serve(conn net.Conn) {
 			s.publishOrFollow(conn, echo)
 		}
 		_, err = conn.Write(echo)
-	}
-}
-
-// floorPartBytes is how much a consumer gets of a partition at a time, by default.
-const floorPartBytes = 1 << 20
-
-// send ends early after an error. The client notices that, because it counts the bytes.
-func (s *floorServer) send(conn net.Conn) {
-	var files []*os.File
-	for _, written := range s.files {
-		file, err := os.Open(written.Name())
-		if err != nil {
-			return
-		}
-		defer file.Close()
-		files = append(files, file)
-	}
-	for len(files) > 0 {
-		files = slices.DeleteFunc(files, func(file *os.File) bool {
-			_, err := io.CopyN(conn, file, floorPartBytes)
-			return err != nil
-		})
 	}
 }
 
@@ -179,24 +150,6 @@ func (f floor) subscribe(count int) (publisher *rawSession, subscribers []*rawSe
 		return nil, nil, err
 	}
 	return all[0], all[1:], eachBusily(count, func(i int) error { return all[1+i].do(floorFrame(floorFollow, 0)) })
-}
-
-// download reads the floor's files, which must have at least so many bytes.
-func (f floor) download(to io.Writer, least int64) error {
-	conn, err := net.Dial("tcp", f.Field("floor"))
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if _, err := conn.Write(floorFrame(floorSend, 0)); err != nil {
-		return err
-	}
-	// The wrappers hide the methods by which the bytes would bypass the buffer.
-	got, err := io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{conn}, make([]byte, floorPartBytes))
-	if err == nil && got < least {
-		err = fmt.Errorf("the floor has sent %d of %d bytes", got, least)
-	}
-	return err
 }
 
 // floorFrame returns a frame that also is a reply of ZooKeeper without an error.
