@@ -44,7 +44,7 @@ makes the cluster their owner, and stops the former one. Never run it in a clone
 		RunE: t.do(func(ctx context.Context, s *session, topics []string) error {
 			if !force {
 				if err := checkUpToDate(ctx, s, topics); err != nil {
-					return fmt.Errorf("nothing was handed over: %w; --force claims without this check", err)
+					return fmt.Errorf("nothing was handed over: %w; name the other topics to claim only those; --force claims without this check", err)
 				}
 			}
 			return claimStored(ctx, s, topics, dry)
