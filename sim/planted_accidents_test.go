@@ -29,7 +29,7 @@ var accidentBugs = []mutant.Bug{
 	},
 	{
 		Name:    "a restarted member of the ISR is trusted",
-		Edits:   when(inController+"eligible.go", "b.FirstEpoch == 0 || p.state.Predates(b.FirstEpoch)", "false"),
+		Edits:   when(inController+"eligible.go", "b.FirstEpoch == 0 || state.Predates(b.FirstEpoch)", "false"),
 		Caught:  broken,
 		Test:    "internal/streaming/controller.TestRestarts",
 		Because: "its log may be short, or the ISR that of a backup",
@@ -40,6 +40,18 @@ var accidentBugs = []mutant.Bug{
 			"return next.Leader < 0 && !planted(BUG) || continues"),
 		Test:    "internal/streaming/controller.TestNewSessionIsNoRestart",
 		Because: "a restarted broker passes for the old process after its second session",
+	},
+	{
+		Name:    "a leader commits while a replica outside the ISR is eligible",
+		Edits:   when(inPartition+"replica.go", "r.eligible.Any()", "false"),
+		Test:    "internal/streaming/partition.TestNothingIsCommittedWhileAReplicaIsEligible",
+		Because: "after a change of min.insync.replicas, that replica is elected without the records",
+	},
+	{
+		Name:    "an eligible replica need not show its records",
+		Edits:   when(inController+"outside_isr.go", "q.ends[id].offset >= list.MinEnd", "true"),
+		Test:    "internal/streaming/controller.TestEligibleReplicaLeads",
+		Because: "it may have lost power, and Kafka would wait for the leader",
 	},
 	{
 		Name:    "missing replicas are not waited for",

@@ -487,7 +487,8 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: the high watermark goes from %d to %d with the ISR %v; %d must be in it",
 			b.id, p, d.LeaderEpoch, m.hw, d.HighWatermark, d.ISR, least)
 	}
-	if leadsTooFew && p.data && len(m.entries) > m.ledEnd && !c.corrupted(b) {
+	awaits := int(d.PartitionEpoch) < len(p.states) && p.states[max(d.PartitionEpoch, 0)].Eligible.Silent // as in Kafka's ISR
+	if leadsTooFew && !awaits && p.data && len(m.entries) > m.ledEnd && !c.corrupted(b) {
 		c.w.Fail("below-min-isr", "leader %d of %v, epoch %d: takes records at %d with the ISR %v; %d must be in it",
 			b.id, p, d.LeaderEpoch, m.ledEnd, d.ISR, least)
 	}
@@ -514,7 +515,7 @@ func (c *checker) lookAtRole(p *partitionTruth, b *broker) {
 	if b.corrupted && len(m.entries) < int(d.HighWatermark) {
 		return // part of its log cannot be read until it is repaired
 	}
-	for _, id := range state.ISR {
+	for _, id := range slices.Concat(state.ISR, p.eligibleWithoutRestart(c.w)) {
 		other := p.mirror(id)
 		if c.w.brokers[id-1].lostData || c.w.brokers[id-1].corrupted || d.HighWatermark == 0 {
 			continue

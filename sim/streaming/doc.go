@@ -123,7 +123,8 @@
 //	log-matching           logs with the same epoch at an offset are the same up to it
 //	committed-lost         every member of the ISR has all committed records: those below a leader's high
 //	                       watermark
-//	hw-beyond-isr          a leader's high watermark is not above the log end of a member of the ISR
+//	hw-beyond-isr          a leader's high watermark is not above the log end of a member of the ISR, or of an
+//	                       eligible replica that has kept running
 //	hw-beyond-log          a follower's high watermark is not above its own log end
 //	hw-goes-back           a leader's high watermark does not move back
 //	below-min-isr          ... nor forward while the ISR is smaller than min.insync.replicas

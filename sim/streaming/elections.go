@@ -65,6 +65,15 @@ func (c *checker) checkISR(p *partitionTruth, before, state *cluster.PartitionSt
 	}
 }
 
+// eligibleWithoutRestart returns the replicas outside the ISR that the controller would elect without a wait.
+func (p *partitionTruth) eligibleWithoutRestart(w *world) []cluster.BrokerID {
+	list := p.state().Eligible
+	return slices.DeleteFunc(slices.Clone(list.Replicas), func(id cluster.BrokerID) bool {
+		b := w.brokers[id-1]
+		return !b.registered || b.epoch > list.AsOf || b.offline(p.tp) || !slices.Contains(p.replicas, id)
+	})
+}
+
 // onlyDamagedRecords reports whether a broker has records of a partition that cannot be read, and the others
 // have none. They cannot tell whether they never had any or have lost them, so the damaged log leads.
 func (c *checker) onlyDamagedRecords(p *partitionTruth, b *broker) bool {

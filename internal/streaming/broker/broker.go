@@ -533,6 +533,7 @@ func (b *Broker) controllerConfig() controller.Config {
 			WaitForAll:              b.config.ElectionWaitsForAll,
 			SocketTimeout:           b.config.ControllerSocketTimeout,
 			RequestTimeout:          b.config.RequestTimeout,
+			SessionTimeout:          b.config.ZooKeeperSessionTimeout,
 		},
 		Logger:   b.logger,
 		OnChange: func(_ bool, epoch cluster.ControllerEpoch) { b.senders.ControllerElected(epoch) },

@@ -99,17 +99,7 @@ func (b *Broker) readConfig(kind, entity string) error {
 	case "topics":
 		b.logger.Info("topic configuration changed", "topic", entity)
 		b.replicas.UpdateTopicConfig(entity)
-		if !b.controller.Active() {
-			return nil
-		}
-		effective, err := b.dynamic.TopicLog(entity)
-		if errors.Is(err, registry.ErrMalformed) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		b.controller.TopicConfigChanged(entity, effective.UncleanLeaderElection)
+		b.controller.TopicConfigChanged(entity)
 	case registry.Users, registry.Clients, registry.Addresses:
 		b.logger.Info("configuration of clients changed", "kind", kind, "entity", entity)
 		if kind == registry.Users {

@@ -102,6 +102,56 @@ func TestMissingFolderEmptiesNoReplica(t *testing.T) {
 	c.check("without the folder", c.reader("t"))
 }
 
+// Three brokers fail one after the other, and the last does not return. It cannot have committed anything alone.
+func TestSurvivorsLeadWithoutTheLastInSyncReplica(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newPastCluster(t, 3)
+	c.extra["understudy.election.replica.wait.ms"] = "100"
+	c.createTopic("t", 1, 3, map[string]*string{"min.insync.replicas": new("2")})
+	c.awaitISR("t", 3)
+	for id := 3; id >= 2; id-- {
+		c.write("t", 3)
+		c.crash(id)
+		c.awaitISR("t", id-1)
+	}
+	c.crashAll()
+	c.startEnsemble("127.0.0.1:0")
+	c.start(2)
+	c.start(3)
+	c.awaitISR("t", 2)
+	c.write("t", 1)
+	c.check("without broker 1", c.reader("t"))
+}
+
+// The operator lets the last replica commit alone. Broker 2 must stop being eligible first.
+func TestLowerMinimumEndsEligibility(t *testing.T) {
+	longtest.Slow(t)
+	t.Parallel()
+	c := newPastCluster(t, 2)
+	c.createTopic("t", 1, 2, map[string]*string{"min.insync.replicas": new("2")})
+	c.awaitISR("t", 2)
+	c.write("t", 3)
+	eligible := func() []cluster.BrokerID {
+		tp := cluster.TopicPartition{Topic: "t"}
+		node := c.brokers[1].registry.Execute(t.Context(), nil, []registry.Op{{Kind: registry.OpGet, Path: registry.StatePath(tp)}})[0]
+		state, err := registry.DecodePartitionState(tp, node.Data, node.Version)
+		must.NoError(t, errors.Join(node.Err, err))
+		return state.Eligible.Replicas
+	}
+	c.crash(2)
+	c.awaitISR("t", 1)
+	if got := eligible(); len(got) != 1 {
+		t.Fatalf("eligible: %v", got)
+	}
+	_, err := kadm.NewClient(c.client()).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("1")}}, "t")
+	must.NoError(t, err)
+	c.write("t", 1)
+	if got := eligible(); len(got) > 0 {
+		t.Errorf("%v are eligible, and lack a committed record", got)
+	}
+}
+
 // Broker 1 has committed records alone, and returns with an empty disk. A second start does not hide that.
 func TestOperatorDecidesAfterALostDisk(t *testing.T) {
 	longtest.Slow(t)

@@ -163,6 +163,8 @@ type Broker struct {
 	Rack      string // "" if none
 	// Ours is set if the broker runs understudy. Only a registration says so.
 	Ours bool
+	// IgnoresEligible is set for a version of understudy that does not know PartitionState.Eligible.
+	IgnoresEligible bool
 	// Ancient is set if the format of the registration shows a protocol before Kafka 2.7.
 	Ancient bool
 	// FirstEpoch is the epoch of the first registration of the broker's process, if this is a later one:
@@ -255,7 +257,8 @@ type PartitionState struct {
 	// AsOf is the newest broker registration that the controller knew of when it decided on this
 	// state. Newer registrations may have been made before the state was written. 0 means unknown,
 	// as in the states that Apache's controllers write.
-	AsOf BrokerEpoch
+	AsOf     BrokerEpoch
+	Eligible Eligible
 }
 
 // Predates reports whether the state was decided before the controller knew of a registration.

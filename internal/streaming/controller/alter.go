@@ -30,6 +30,7 @@ type isrRequest struct {
 	number   int32
 	next     cluster.PartitionState
 	expected cluster.PartitionEpoch
+	eligible *cluster.Eligible     // the list that the leader wants, if it says so
 	epochs   []cluster.BrokerEpoch // of the members in next.ISR; nil if the request's version has none
 }
 
@@ -65,6 +66,7 @@ func (c *isrChanges) onRequest(request *kmsg.AlterPartitionRequest) {
 		if errors.Is(err, errUnchanged) {
 			return p.state, false, nil
 		}
+		r.next.Eligible = r.nextEligible()
 		return r.next, err == nil, err
 	}
 	c.states.change(parts, decide, func(o outcome) {
@@ -149,6 +151,9 @@ func (c *isrChanges) parse(request *kmsg.AlterPartitionRequest, response *kmsg.A
 				Leader: cluster.BrokerID(request.BrokerID), LeaderEpoch: cluster.LeaderEpoch(part.LeaderEpoch),
 				Recovery: cluster.LeaderRecoveryState(part.LeaderRecoveryState),
 			}
+			if wanted, found := cluster.EligibleIn(&part.UnknownTags); found {
+				r.eligible = &wanted
+			}
 			for _, id := range part.NewISR {
 				r.next.ISR = append(r.next.ISR, cluster.BrokerID(id))
 			}
@@ -162,6 +167,19 @@ func (c *isrChanges) parse(request *kmsg.AlterPartitionRequest, response *kmsg.A
 		response.Topics = append(response.Topics, answered)
 	}
 	return out
+}
+
+// nextEligible returns the present list of eligible replicas with the leader's change.
+func (r *isrRequest) nextEligible() cluster.Eligible {
+	list := r.p.state.Eligible
+	switch {
+	case r.eligible == nil:
+	case r.eligible.Any():
+		list.MinEnd = r.eligible.MinEnd
+	default:
+		list = cluster.Eligible{}
+	}
+	return list
 }
 
 // errUnchanged means that the state is already as requested: the leader has repeated its request.
@@ -229,6 +247,7 @@ func answerState(answer *kmsg.AlterPartitionResponseTopicPartition, state *clust
 	answer.ISR = cluster.Int32s(state.ISR)
 	answer.LeaderRecoveryState = int8(state.Recovery)
 	answer.PartitionEpoch = int32(state.PartitionEpoch)
+	state.Eligible.Tell(&answer.UnknownTags)
 }
 
 // readNotifications reads the states that leaders with a protocol before 2.7 have written

@@ -34,6 +34,7 @@ type Settings struct {
 	Chunk          int
 	SocketTimeout  time.Duration // controller.socket.timeout.ms, for each attempt to connect
 	RequestTimeout time.Duration // request.timeout.ms, for each request to a broker
+	SessionTimeout time.Duration // zookeeper.session.timeout.ms: how long an unclean election waits for a failed broker
 }
 
 // Config of a Controller.

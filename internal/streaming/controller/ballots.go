@@ -88,7 +88,7 @@ func (e *electionRecords) ruleOf(p *partition, next *cluster.PartitionState) jou
 	case next.Leader < 0:
 		return journal.NoRule
 	case p.inquiry != nil && e.onlySuspects(p):
-		if e.incomplete(p, next.Leader, p.state.ISR) {
+		if e.incomplete(p, next.Leader, &p.state) {
 			return journal.Incomplete
 		}
 		if len(e.unheard(p, p.state.ISR)) > 0 {
@@ -112,7 +112,7 @@ func (e *electionRecords) standing(p *partition, id cluster.BrokerID) journal.St
 		return journal.Unresponsive
 	case e.logFailed(id, p.tp):
 		return journal.NoDisk
-	case e.suspect(p, id):
+	case e.suspect(p, id), p.inquiry != nil && slices.Contains(p.state.Eligible.Replicas, id):
 		return journal.Suspect
 	case e.spared(p, id):
 		return journal.NoRoom

@@ -22,6 +22,8 @@ type membership struct {
 	reassignments *reassignments
 	inquiries     *inquiries
 	deletions     *deletions
+
+	sessionTimeout time.Duration // Settings.SessionTimeout
 }
 
 // readAll lists the registered brokers, and reacts to changes. Reading them also renews the
@@ -76,6 +78,7 @@ func (m *membership) compare(found map[cluster.BrokerID]cluster.Broker) {
 			continue
 		}
 		lost = append(lost, id)
+		m.linger(b)
 		if b.live() {
 			m.logLost(b, "session")
 			reported = append(reported, id)
@@ -307,6 +310,7 @@ func (m *membership) electAway(ids, reported []cluster.BrokerID, reason string, 
 }
 
 func (m *membership) logLost(b *broker, evidence string) {
+	b.lostAt = m.now
 	m.log(slog.LevelInfo, "broker lost", "broker", b.ID, "brokerEpoch", b.Epoch, "evidence", evidence,
 		"at", m.now.UTC().Format(time.RFC3339Nano))
 }

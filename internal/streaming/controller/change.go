@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -21,7 +22,8 @@ type stateWriter struct {
 	shared
 	epoch   cluster.ControllerEpoch
 	records electionRecords
-	chunk   int // Settings.Chunk
+	chunk   int        // Settings.Chunk
+	minISR  func() int // Settings.MinISR
 }
 
 // decision computes a partition's next state from the cached one. write is false if there is
@@ -93,6 +95,7 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 		if w.keepsAsOf(p, &next) {
 			next.AsOf = p.state.AsOf
 		}
+		next.Eligible = w.stillEligible(p, &next, cmp.Or(p.topic.minISR, w.minISR()))
 		wanted[p] = next
 		writing = append(writing, p)
 		ops = append(ops, registry.Op{
@@ -224,5 +227,6 @@ func noLeader(p *partition, code *kerr.Error) error {
 // znode's version.
 func sameState(a, b *cluster.PartitionState) bool {
 	return a.Leader == b.Leader && a.LeaderEpoch == b.LeaderEpoch && a.Recovery == b.Recovery &&
-		a.ControllerEpoch == b.ControllerEpoch && slices.Equal(a.ISR, b.ISR)
+		a.ControllerEpoch == b.ControllerEpoch && slices.Equal(a.ISR, b.ISR) &&
+		slices.Equal(a.Eligible.Replicas, b.Eligible.Replicas) && a.Eligible.MinEnd == b.Eligible.MinEnd
 }

@@ -65,8 +65,8 @@ func NewCore(config CoreConfig) *Core {
 	s.self, s.health = config.Self, config.Health
 	s.outbox = &outbox{model: s.model, engine: s.engine, epoch: config.Epoch, listener: config.Listener}
 	c := &Core{shared: s}
-	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk}
-	c.elections = &elections{shared: s, states: c.states, uncleanDefault: settings.UncleanLeaderElection, minISR: settings.MinISR}
+	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk, minISR: settings.MinISR}
+	c.elections = &elections{shared: s, states: c.states, uncleanDefault: settings.UncleanLeaderElection}
 	c.reassignments = &reassignments{shared: s, states: c.states}
 	c.inquiries = &inquiries{
 		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments,
@@ -81,7 +81,7 @@ func NewCore(config CoreConfig) *Core {
 	}
 	c.membership = &membership{
 		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments,
-		inquiries: c.inquiries, deletions: c.deletions,
+		inquiries: c.inquiries, deletions: c.deletions, sessionTimeout: settings.SessionTimeout,
 	}
 	c.isrChanges = &isrChanges{shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments}
 	c.producerIDs = &producerIDs{shared: s}
@@ -160,10 +160,8 @@ func (c *Core) handle(event Event) {
 		c.requested.readPreferred(nothing)
 	case reassignAsked:
 		c.reassignments.onPlanChanged()
-	case uncleanEnabled:
-		if t := c.topics[event.topic]; t != nil {
-			c.elections.settle(t.partitions, "unclean election enabled", nothing)
-		}
+	case topicConfigured:
+		c.elections.onConfigured(event.topic)
 	case uncleanDefault:
 		c.elections.uncleanDefault = event.enabled
 		if event.enabled {
@@ -178,7 +176,7 @@ func (c *Core) handle(event Event) {
 	case healthChanged:
 		c.membership.onHealth(*event.Summary)
 	case inquiryTicked:
-		c.inquiries.onTick()
+		c.membership.onTick(c.inquiries.onTick)
 	case logEndsAnswered:
 		c.inquiries.onLogEnds(event)
 	case epochBeginsAnswered:

@@ -89,7 +89,7 @@ func (m *model) withoutMember(p *partition, why intent, others []cluster.BrokerI
 	case m.needsInquiry(p): // the partition has no leader until that is over
 	case mayServe && !m.restarted(p, m.brokers[p.state.Leader]): // it is suspected, silent or stopping, and may be alive
 		return p.state, false
-	case !mayServe && why == unclean && len(established) > 0:
+	case !mayServe && why == unclean && len(established) > 0 && !m.kafkaWouldWait(p):
 		return ledUncleanlyBy(p.state, established[0]), true
 	}
 	return ledBy(p.state, cluster.NoBroker), p.state.Leader >= 0

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"slices"
@@ -20,8 +21,7 @@ const (
 type elections struct {
 	shared
 	states         *stateWriter
-	uncleanDefault bool       // unclean.leader.election.enable of this broker
-	minISR         func() int // Settings.MinISR
+	uncleanDefault bool // unclean.leader.election.enable of this broker
 }
 
 // adjust adapts partitions to which brokers are live. New partitions get their first leader,
@@ -207,6 +207,31 @@ type topicRules struct {
 	changed int64
 }
 
+// onConfigured follows a change of a topic's configuration.
+func (e *elections) onConfigured(name string) {
+	t := e.topics[name]
+	if t == nil {
+		return
+	}
+	e.readRules([]*topic{t}, func(rules map[*topic]topicRules) {
+		if rules[t].unclean {
+			e.settle(t.partitions, "unclean election enabled", nothing)
+		}
+	})
+}
+
+// learnRules reads the settings that a failover needs, so that it does not have to. It passes over unknown names.
+func (e *elections) learnRules(names []string, then func()) {
+	var topics []*topic
+	for _, name := range names {
+		if t := e.topics[name]; t != nil {
+			topics = append(topics, t)
+		}
+	}
+	e.readRules(topics, func(map[*topic]topicRules) { then() })
+}
+
+// readRules also refreshes topic.minISR.
 func (e *elections) readRules(topics []*topic, then func(map[*topic]topicRules)) {
 	ops := make([]registry.Op, len(topics))
 	for i, t := range topics {
@@ -215,14 +240,13 @@ func (e *elections) readRules(topics []*topic, then func(map[*topic]topicRules))
 	e.execute(ops, func(results []registry.OpResult) {
 		all := map[*topic]topicRules{}
 		for i, t := range topics {
-			rules := topicRules{unclean: e.uncleanDefault, minISR: e.minISR()}
+			rules := topicRules{unclean: e.uncleanDefault, minISR: e.states.minISR()}
 			config, _ := registry.DecodeConfig(ops[i].Path, results[i].Data) // the brokers report an unreadable one
 			if value, ok := config[uncleanKey]; ok {
 				rules.unclean = strings.EqualFold(strings.TrimSpace(value), "true")
 			}
-			if value, err := strconv.Atoi(strings.TrimSpace(config[minISRKey])); err == nil {
-				rules.minISR = value
-			}
+			t.minISR, _ = strconv.Atoi(strings.TrimSpace(config[minISRKey]))
+			rules.minISR = cmp.Or(t.minISR, rules.minISR)
 			if results[i].Version > 0 {
 				rules.changed = results[i].Mzxid
 			}

@@ -100,8 +100,10 @@ func (m *model) hasUnassignedLog(p *partition) bool {
 }
 
 // restarted reports whether a broker's process is newer than a partition's state. A new session is no restart.
-func (m *model) restarted(p *partition, b *broker) bool {
-	return p.state.Predates(b.Epoch) && (b.FirstEpoch == 0 || p.state.Predates(b.FirstEpoch))
+func (m *model) restarted(p *partition, b *broker) bool { return startedAfter(&p.state, b) }
+
+func startedAfter(state *cluster.PartitionState, b *broker) bool {
+	return state.Predates(b.Epoch) && (b.FirstEpoch == 0 || state.Predates(b.FirstEpoch))
 }
 
 // eligible returns a function that reports whether a replica can be elected: it is online, not
@@ -136,15 +138,14 @@ func (m *model) spared(p *partition, id cluster.BrokerID) bool {
 	return len(rest) > 0
 }
 
-// onlySuspects reports whether a partition has lost its leader, and the only ISR members that are
-// online are suspect.
+// onlySuspects reports whether a partition has lost its leader, and the only members that are online
+// are suspect or outside the ISR.
 func (m *model) onlySuspects(p *partition) bool {
 	if !p.known || p.topic.deletion != nil || p.state.Leader >= 0 && !m.certainlyGone(p, p.state.Leader) && !m.suspect(p, p.state.Leader) {
 		return false
 	}
-	online, eligible := m.online(p.tp), m.eligible(p)
-	return slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return online(id) }) &&
-		!slices.ContainsFunc(p.state.ISR, eligible)
+	return (slices.ContainsFunc(p.state.ISR, m.online(p.tp)) || m.hasEligibleOnline(p)) &&
+		!slices.ContainsFunc(p.state.ISR, m.eligible(p))
 }
 
 // needsUncleanInquiry reports whether a partition has lost its leader and its whole ISR, and an unclean election has a
@@ -154,7 +155,7 @@ func (m *model) needsUncleanInquiry(p *partition) bool {
 		return false
 	}
 	online := filter(p.assignment.Replicas, m.online(p.tp))
-	return len(online) > 1 && !slices.ContainsFunc(p.state.ISR, m.online(p.tp)) &&
+	return len(online) > 1 && !slices.ContainsFunc(p.state.ISR, m.online(p.tp)) && !m.hasEligibleOnline(p) &&
 		!slices.ContainsFunc(online, func(id cluster.BrokerID) bool { return !m.canBeAsked(p, id) })
 }
 

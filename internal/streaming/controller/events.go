@@ -25,7 +25,7 @@ type (
 	isrsChanged     struct{} // leaders with a protocol before 2.7 have changed ISRs themselves
 	reassignAsked   struct{}
 	preferredAsked  struct{}
-	uncleanEnabled  struct{ topic string } // the topic allows unclean election now
+	topicConfigured struct{ topic string } // its configuration has changed
 	uncleanDefault  struct{ enabled bool } // unclean.leader.election.enable of this broker has changed
 	rebalanceTicked struct{}               // it is time to look for misplaced leaders
 	inquiryTicked   struct{}               // the time in Effects.WakeAfter has passed
@@ -90,7 +90,7 @@ func (logDirsFailed) event()        {}
 func (isrsChanged) event()          {}
 func (reassignAsked) event()        {}
 func (preferredAsked) event()       {}
-func (uncleanEnabled) event()       {}
+func (topicConfigured) event()      {}
 func (uncleanDefault) event()       {}
 func (rebalanceTicked) event()      {}
 func (brokerRefused) event()        {}

@@ -42,6 +42,7 @@ func (c *Core) failover(deposed cluster.BrokerEpoch) {
 		t.readStates,
 		func(next func()) { c.topicNodes.addIDs(t.topicNodeNames, next) },
 		func(next func()) { c.deletions.mark(t.deleted, next) },
+		func(next func()) { c.elections.learnRules(t.topicNodeNames, next) },
 		t.electAndAnnounce,
 		c.reassignments.read,
 		func(next func()) { c.reassignments.resume(nil, next) },

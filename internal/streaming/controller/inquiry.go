@@ -61,7 +61,8 @@ import (
 //
 // # Missing replicas, and lost records
 //
-//   - Only an unclean election takes place before a member of the ISR has answered.
+//   - Only an unclean election takes place before a member has answered: a replica in the ISR, or one that has stayed
+//     eligible (outside_isr.go). A member whose process has kept running ends the wait for absent replicas.
 //   - The controller waits for missing replicas for Settings.ReplicaWait. Most restarts lose nothing, and
 //     the missing replica may never return. The wait begins again with each replica that returns.
 //   - It waits longer (longWait) for a replica that is registered and has not answered: a broker
@@ -80,8 +81,7 @@ import (
 // While the whole ISR is away, the other replicas are asked too, so that an unclean election takes the
 // furthest log among them.
 //
-// The idea is from KIP-966. Its eligible leader replicas have no place in Kafka's znodes. apache.go
-// has the rule for Apache's brokers, which can only say how long their logs are.
+// The idea is from KIP-966. apache.go has the rule for Apache's brokers, which can only say how long their logs are.
 
 // inquiries asks where logs end if only suspects could lead a partition, and elects the furthest
 // log.
@@ -106,19 +106,21 @@ type inquiry struct {
 	logged bool                                     // logStuck has logged why there is no leader
 	// complete is set if, according to the last assessment, the furthest log has all committed records.
 	complete bool
+	// certain is set if a member has answered that has kept running.
+	certain bool
 }
 
-// incomplete reports whether the elected log lacks committed records, or may lack some. isr is that before the election.
+// incomplete reports whether the elected log lacks committed records, or may lack some. before is the state until the election.
 //
 // An older copy of a disk looks whole. But if the leader knows more to be committed than any member has, all members
 // have lost records, and what they committed without the leader is gone. After a restore, the ISR is just outdated.
-func (m *model) incomplete(p *partition, leader cluster.BrokerID, isr []cluster.BrokerID) bool {
+func (m *model) incomplete(p *partition, leader cluster.BrokerID, before *cluster.PartitionState) bool {
 	elected := p.inquiry.ends[leader]
 	kept := func(id cluster.BrokerID) bool {
 		end, answered := p.inquiry.ends[id]
 		return answered && end.offset >= elected.tail.Committed
 	}
-	allMembersLost := m.epochFloor() == 0 && !m.isApaches(leader) && !slices.ContainsFunc(isr, kept)
+	allMembersLost := m.epochFloor() == 0 && !m.isApaches(leader) && !slices.ContainsFunc(p.inquiry.members(before), kept)
 	return !p.inquiry.complete || elected.lost || allMembersLost
 }
 
@@ -163,18 +165,18 @@ func (e logEnd) passedOver(other logEnd) bool {
 		slices.ContainsFunc(e.tail.Epochs, func(led cluster.EpochStart) bool { return led.Epoch > other.epoch && led.Start <= e.offset })
 }
 
-// vouchesFor reports whether a replica is in the ISR, and its log is the furthest one, or that without an uncommitted rest.
+// vouchesFor reports whether a replica is a member, and its log is the furthest one, or that without an uncommitted rest.
 func (p *partition) vouchesFor(id, furthest cluster.BrokerID) bool {
 	q := p.inquiry
 	end, further := q.ends[id], q.ends[furthest]
 	if q.equal(id, furthest) {
-		return slices.Contains(p.state.ISR, id)
+		return p.member(id)
 	}
 	return p.wholeMember(id) && !end.behind && end.epoch == further.epoch && end.passedOver(further) &&
 		q.effectiveEpoch(end) == q.effectiveEpoch(further)
 }
 
-// seemsCurrent reports whether a replica is in the ISR, and the furthest log knows of no commit that it lacks. That is
+// seemsCurrent reports whether a replica is a member, and the furthest log knows of no commit that it lacks. That is
 // no proof, so it only decides how long to wait. The proof of passedOver rarely outlasts a restart, which drops an epoch
 // without records.
 func (p *partition) seemsCurrent(id, furthest cluster.BrokerID) bool {
@@ -191,7 +193,7 @@ func (p *partition) deletedBelow(answered []cluster.BrokerID) cluster.Offset {
 	for _, id := range answered {
 		end := p.inquiry.ends[id]
 		highest = max(highest, end.start)
-		if p.wholeMember(id) {
+		if p.wholeMember(id) && slices.Contains(p.state.ISR, id) {
 			members = append(members, end.start)
 		}
 	}
@@ -201,9 +203,9 @@ func (p *partition) deletedBelow(answered []cluster.BrokerID) cluster.Offset {
 	return slices.Min(members)
 }
 
-// wholeMember reports whether a replica that has answered is in the ISR, and knows of no loss.
+// wholeMember reports whether a replica that has answered is a member, and knows of no loss.
 func (p *partition) wholeMember(id cluster.BrokerID) bool {
-	return slices.Contains(p.state.ISR, id) && !p.inquiry.ends[id].lost
+	return p.member(id) && !p.inquiry.ends[id].lost
 }
 
 // markBehind sets logEnd.behind and logEnd.undeleted for the replicas that have answered.
@@ -213,7 +215,7 @@ func (p *partition) markBehind(answered []cluster.BrokerID) {
 		end := p.inquiry.ends[id]
 		end.undeleted = end.start < deleted
 		end.behind = slices.ContainsFunc(answered, func(member cluster.BrokerID) bool {
-			return slices.Contains(p.state.ISR, member) && p.inquiry.ends[member].contradicts(end, slices.Contains(p.state.ISR, id))
+			return p.member(member) && p.inquiry.ends[member].contradicts(end, p.member(id))
 		})
 		// A log whose records are all deleted has no last epoch, so this one would seem to go further.
 		// A later epoch than the state's shows that the ISR is outdated.
@@ -479,7 +481,7 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 			absent, silent = true, true
 		default:
 			candidates = append(candidates, id)
-			whole = whole || member && !p.inquiry.ends[id].lost
+			whole = whole || p.wholeMember(id)
 			emptied = emptied || member && p.inquiry.ends[id].lostFolder()
 		}
 	}
@@ -489,6 +491,12 @@ func (q *inquiries) assess(p *partition) (candidates []cluster.BrokerID, v verdi
 	p.markBehind(candidates)
 	slices.SortStableFunc(candidates, p.inquiry.preferred)
 	candidates = p.withoutUnrepairable(candidates)
+	if p.inquiry.certain = slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return q.intact(p, id) }); p.inquiry.certain {
+		if candidates = filter(candidates, p.member); q.expectsAnswer(p) { // the last leader may have more, with acks=1
+			return candidates, waitOn
+		}
+		return candidates, elect
+	}
 	isrCurrent := slices.ContainsFunc(candidates, func(id cluster.BrokerID) bool { return p.seemsCurrent(id, candidates[0]) })
 	wait := q.wait
 	if silent || memberMayRun || !isrCurrent || q.epochFloor() > 0 {
@@ -587,8 +595,7 @@ func (p *partition) withoutUnrepairable(candidates []cluster.BrokerID) []cluster
 			return other != id && p.inquiry.ends[other].offset >= damagedTo
 		})
 	}
-	whole := func(id cluster.BrokerID) bool { return slices.Contains(p.state.ISR, id) && !p.inquiry.ends[id].lost }
-	if left := filter(candidates, repairable); slices.ContainsFunc(left, whole) {
+	if left := filter(candidates, repairable); slices.ContainsFunc(left, p.wholeMember) {
 		return left
 	}
 	return candidates
@@ -651,7 +658,7 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 	survives := v == ifSurvives && p.survives(rules)
 	// min.insync.replicas proves nothing. The other copies may not have been flushed, or a cancelled move has deleted them.
 	p.inquiry.complete = survives && p.survives(topicRules{minISR: 1})
-	if survives || rules.unclean && slices.ContainsFunc(candidates, p.established) {
+	if survives || rules.unclean && slices.ContainsFunc(candidates, p.established) && !q.kafkaWouldWait(p) {
 		return true
 	}
 	if v == ifSurvives {
@@ -668,12 +675,12 @@ func (q *inquiries) mayElect(p *partition, v verdict, rules topicRules) bool {
 	return false
 }
 
-// lostOnlyPower reports whether a power failure explains what the members of the ISR lack. One of them still has its
+// lostOnlyPower reports whether a power failure explains what the members lack. One of them still has its
 // folder. Or several have answered and no replica has one, as in a partition's first seconds.
 func (q *inquiries) lostOnlyPower(p *partition) bool {
 	hasFolder := func(id cluster.BrokerID) bool { return !p.inquiry.lacksAnswer(id) && !p.inquiry.ends[id].lostFolder() }
 	answered := len(p.state.ISR) - len(filter(p.state.ISR, p.inquiry.lacksAnswer))
-	return slices.ContainsFunc(p.state.ISR, hasFolder) ||
+	return slices.ContainsFunc(p.inquiry.members(&p.state), hasFolder) ||
 		answered > 1 && !slices.ContainsFunc(p.assignment.Replicas, hasFolder) && !q.mayBeElsewhere(p)
 }
 
@@ -741,7 +748,7 @@ func (q *inquiries) logStuck(p *partition) {
 		return
 	}
 	p.inquiry.logged = true
-	if slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return !p.inquiry.lacksAnswer(id) && p.wholeMember(id) }) {
+	if slices.ContainsFunc(p.assignment.Replicas, func(id cluster.BrokerID) bool { return !p.inquiry.lacksAnswer(id) && p.wholeMember(id) }) {
 		q.log(slog.LevelWarn, "no leader: understudy.election.wait.for.all is set; start the absent in-sync replicas",
 			"topic", p.tp.Topic, "partition", p.tp.Partition, "absent", filter(p.state.ISR, p.inquiry.lacksAnswer))
 		return
@@ -769,6 +776,9 @@ func (q *inquiries) logMoved(p *partition) {
 // the others have lost unflushed records, which they cannot know, no answer shows that. After a restore, every
 // replica may have been a member.
 func (m *model) unheard(p *partition, isr []cluster.BrokerID) []cluster.BrokerID {
+	if p.inquiry.certain {
+		return nil
+	}
 	return filter(p.assignment.Replicas, func(id cluster.BrokerID) bool {
 		end, answered := p.inquiry.ends[id]
 		if slices.Contains(isr, id) {
@@ -789,7 +799,7 @@ func (q *inquiries) logFurthest(o outcome) {
 	if len(unheard) > 0 {
 		level, message = slog.LevelWarn, "elected the furthest log without an in-sync replica; after a power failure, committed records may be lost"
 	}
-	if q.incomplete(p, p.state.Leader, o.before.ISR) {
+	if q.incomplete(p, p.state.Leader, &o.before) {
 		level, message = slog.LevelError, "elected the furthest log, though committed records may be missing from it"
 	}
 	q.log(level, message, "topic", p.tp.Topic, "partition", p.tp.Partition, "leader", p.state.Leader,

@@ -175,6 +175,7 @@ func (o *outbox) leaderAndISRRequest(to cluster.BrokerID, set map[*partition]boo
 			IsNew:               set[p],
 			LeaderRecoveryState: int8(p.state.Recovery),
 		})
+		p.state.Eligible.Tell(&current.PartitionStates[len(current.PartitionStates)-1].UnknownTags)
 		leaders[p.state.Leader] = struct{}{}
 	}
 	for _, id := range o.brokerIDs() {

@@ -13,6 +13,7 @@ import (
 	"understudy/internal/checks/longtest"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
+	"understudy/internal/streaming/registry"
 )
 
 var powerSeeds = flag.Int("power.seeds", 400, "how many seeds TestOnePowerFailureLosesNothing runs for each kind of cluster")
@@ -22,7 +23,7 @@ var powerSeeds = flag.Int("power.seeds", 400, "how many seeds TestOnePowerFailur
 // controller waits. Then every leader has all committed records, whichever brokers are Apache's.
 func TestOnePowerFailureLosesNothing(t *testing.T) {
 	longtest.Slow(t)
-	for _, kinds := range []string{"uu", "ua", "au", "aa", "uuu", "uua", "aua", "aaa"} { // understudy's or Apache's, by replica
+	for _, kinds := range []string{"uu", "ua", "au", "aa", "uuu", "uua", "aua", "aaa", "uu/2", "uuu/2"} {
 		t.Run(kinds, func(t *testing.T) {
 			var shortest *site
 			for seed := range *powerSeeds {
@@ -73,8 +74,11 @@ const (
 	powerless
 )
 
+// kinds has a letter for each replica, understudy's or Apache's, and may end with min.insync.replicas.
 func newSite(t *testing.T, kinds string) *site {
+	kinds, minISR, _ := strings.Cut(kinds, "/")
 	s := &site{world: newWorld(t), committed: 100}
+	s.create(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{minISRKey: minISR}))
 	var replicas []cluster.BrokerID
 	for i, kind := range kinds {
 		m := &machine{id: cluster.BrokerID(i + 1), ours: kind == 'u', end: s.committed}
@@ -298,7 +302,9 @@ func (s *site) write(leader *machine) bool {
 	if leader.leads != state.LeaderEpoch || s.deposed || slices.ContainsFunc(state.ISR, halted) {
 		return false
 	}
-	s.committed += 10
+	if !state.Eligible.Any() {
+		s.committed += 10
+	}
 	var isr []cluster.BrokerID
 	for _, m := range s.machines {
 		if m.process == running {

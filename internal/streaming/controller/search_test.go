@@ -21,7 +21,7 @@ var searchDepth = flag.Int("search.depth", 5, "the longest story of TestEverySho
 // States that differ only in the values of epochs and offsets count as one.
 func TestEveryShortStory(t *testing.T) {
 	longtest.Slow(t)
-	for _, kinds := range []string{"uu", "ua", "uuu"} {
+	for _, kinds := range []string{"uu", "ua", "uuu", "uu/2"} {
 		t.Run(kinds, func(t *testing.T) { search(t, kinds) })
 	}
 }
@@ -38,7 +38,7 @@ func search(t *testing.T, kinds string) {
 				from.play(move)
 			}
 			s := from.clone()
-			for move := range byte(len(happenings) * len(kinds)) {
+			for move := range byte(len(happenings) * len(root.machines)) {
 				if !s.play(move) {
 					continue
 				}
@@ -90,8 +90,12 @@ func (s *site) fault() string {
 	s.step(inquiryTicked{})
 	s.answerAll()
 	runs := func(id cluster.BrokerID) bool { return id >= 0 && s.machines[id-1].process == running }
-	if slices.ContainsFunc(p.state.ISR, runs) && !runs(p.state.Leader) {
-		return "a member of the ISR runs, and the partition waits without a limit"
+	members := p.state.ISR
+	if p.state.Eligible.MinEnd == 0 {
+		members = slices.Concat(members, p.state.Eligible.Replicas)
+	}
+	if slices.ContainsFunc(members, runs) && !runs(p.state.Leader) {
+		return "a member runs, and the partition waits without a limit"
 	}
 	return ""
 }
@@ -119,6 +123,7 @@ func (s *site) clone() *site {
 	}
 	old := s.core.topics["t"]
 	topic := w.core.addTopic("t", old.assignmentDocument())
+	topic.minISR = old.minISR
 	p := topic.partitions[0]
 	*p = *old.partitions[0]
 	if p.topic = topic; p.inquiry != nil {
@@ -131,8 +136,8 @@ func (s *site) clone() *site {
 
 func (s *site) key() string {
 	p := s.core.topics["t"].partitions[0]
-	key := fmt.Append(nil, s.deposed, s.struck, s.core.self, p.state.Leader, p.state.ISR)
-	epochs, ends := []int64{-1, 0, int64(p.state.AsOf), int64(s.epochOf(spareBroker))}, []int64{int64(s.committed)}
+	key := fmt.Append(nil, s.deposed, s.struck, s.core.self, p.state.Leader, p.state.ISR, p.state.Eligible.Replicas, p.state.Eligible.MinEnd)
+	epochs, ends := []int64{-1, 0, int64(p.state.AsOf), int64(p.state.Eligible.AsOf), int64(s.epochOf(spareBroker))}, []int64{int64(s.committed)}
 	for _, m := range s.machines {
 		epoch := s.epochOf(m.id)
 		epochs, ends = append(epochs, int64(epoch), int64(m.first)), append(ends, int64(m.end))

@@ -183,13 +183,8 @@ func (c *Controller) SetUncleanElection(enabled bool) {
 	}
 }
 
-// TopicConfigChanged notifies the controller that a topic's configuration has changed, and whether
-// it allows unclean election. It does not block.
-func (c *Controller) TopicConfigChanged(topic string, uncleanElection bool) {
-	if uncleanElection {
-		c.inbox.pushOnce(uncleanEnabled{topic})
-	}
-}
+// TopicConfigChanged notifies the controller that a topic's configuration has changed. It does not block.
+func (c *Controller) TopicConfigChanged(topic string) { c.inbox.pushOnce(topicConfigured{topic}) }
 
 func (c *Controller) submit(event Event, reply func(kmsg.Response), refuse kmsg.Response) {
 	if !c.active.Load() || !c.inbox.push(item{event: event, reply: reply, refuse: refuse}) {

@@ -33,6 +33,7 @@ type topic struct {
 	partitions []*partition // ordered by number
 	deletion   *deletion
 	firstEpoch cluster.LeaderEpoch // see cluster.RestoredTopic
+	minISR     int                 // its own min.insync.replicas, as last read; 0: none
 }
 
 func (t *topic) partition(number int32) *partition {
@@ -63,6 +64,7 @@ func (t *topic) assignmentDocument() registry.TopicAssignment {
 type broker struct {
 	cluster.Broker
 	knownSince   time.Time
+	lostAt       time.Time // when it stopped being live
 	shuttingDown bool
 	suspected    bool
 	unresponsive *journal.UnresponsiveBroker
@@ -87,6 +89,8 @@ type model struct {
 	// ours has the brokers whose last registration that this controller has seen was understudy's.
 	ours   map[cluster.BrokerID]bool
 	health health.Summary
+	// lingering has the times at which the sessions of some unregistered brokers would have ended: see linger.
+	lingering map[cluster.BrokerID]time.Time
 
 	deletedEpochs registry.DeletedEpochs
 }
@@ -98,6 +102,7 @@ func newModel() *model {
 		byTopicID:  map[cluster.TopicID]*topic{},
 		unreadable: map[string]bool{},
 		ours:       map[cluster.BrokerID]bool{},
+		lingering:  map[cluster.BrokerID]time.Time{},
 	}
 }
 
@@ -129,6 +134,7 @@ func (m *model) addBroker(info cluster.Broker, now time.Time) {
 		Broker:     info, unresponsive: m.health.Verdict.Of(info.Epoch), full: m.health.Verdict.Full(info.Epoch).Set(), offline: map[cluster.TopicPartition]struct{}{},
 	}
 	m.ours[info.ID] = info.Ours
+	delete(m.lingering, info.ID)
 	m.ids = nil
 }
 

@@ -42,7 +42,8 @@ func (n *topicNodes) readAll(then func()) {
 			n.addIDs(names, func() {
 				n.elections.adjust(fresh, "topic created", func(map[cluster.BrokerID]int) {
 					n.inquiries.ask()
-					then()
+					n.flush()
+					n.elections.learnRules(names, then)
 				})
 			})
 		})

@@ -27,6 +27,7 @@ type world struct {
 	core       *Core
 	fence      registry.Fence
 	now        time.Time
+	session    time.Duration // Settings.SessionTimeout
 	ids        uint64
 	known      cluster.TopicID // of every topic, according to the brokers; zero: none
 	sends      []Send
@@ -75,7 +76,7 @@ func (w *world) startCore(self cluster.BrokerID, event elected) {
 func (w *world) newCore(self cluster.BrokerID) *Core {
 	return NewCore(CoreConfig{
 		Self: self, Epoch: w.fence.Epoch, Listener: "PLAINTEXT", Health: health.Summary{Verdict: w.newVerdict},
-		Settings: Settings{LeaderImbalancePercent: 10, DeleteTopics: true},
+		Settings: Settings{LeaderImbalancePercent: 10, DeleteTopics: true, SessionTimeout: w.session},
 		TopicID: func(string) cluster.TopicID {
 			if !w.known.IsZero() {
 				return w.known

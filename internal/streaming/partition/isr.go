@@ -42,6 +42,7 @@ const (
 	expand
 	shrink
 	shrinkSilent // a shrink by DropSilent
+	review       // the ISR stays: see ReviewEligible
 )
 
 func (s *isrState) maximal() []cluster.BrokerID {
@@ -73,9 +74,10 @@ type Change struct {
 	ISR            []cluster.BrokerID
 	Epochs         []cluster.BrokerEpoch // per member; UnknownBrokerEpoch for this broker, and if not known
 	Recovery       cluster.LeaderRecoveryState
-	Expands        bool // it adds a member; otherwise it removes some, or withdraws
-	Withdraws      bool // it changes only the partition epoch
-	Silent         bool // the removed members no longer fetch
+	Expands        bool              // it adds a member; otherwise it removes some, or withdraws
+	Withdraws      bool              // it leaves the ISR as it is
+	Silent         bool              // the removed members no longer fetch
+	Eligible       *cluster.Eligible // the list that the leader wants; nil: the controller decides
 }
 
 func (r *Replica) propose(kind pendingKind, isr []cluster.BrokerID) *Change {
@@ -92,6 +94,9 @@ func (r *Replica) currentChange() *Change {
 	}
 	if r.isr.withdrawn {
 		change.ISR, change.Expands, change.Withdraws = slices.Clone(r.isr.committed), false, true
+	}
+	if r.isr.pending == review {
+		change.Eligible, change.Withdraws = r.eligible.wanted, true
 	}
 	for _, id := range change.ISR {
 		epoch := cluster.UnknownBrokerEpoch
@@ -144,7 +149,7 @@ func (r *Replica) MaybeShrink(env *Environment) *Change {
 		}
 	}
 	if len(keep) == len(r.isr.committed) {
-		return nil
+		return r.ReviewEligible(env)
 	}
 	return r.propose(shrink, keep)
 }
@@ -187,11 +192,14 @@ func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState,
 			return false, nil
 		}
 		r.isr.commit(committed.ISR)
+		if committed.PartitionEpoch > r.partitionEpoch { // Apache's controller agrees without a write, and the list stays
+			r.eligible.adopt(committed.Eligible, env.Now)
+		}
 		r.partitionEpoch = committed.PartitionEpoch
 		for i := range r.remotes {
 			r.remotes[i].ineligible = r.remotes[i].ineligible && !slices.Contains(r.isr.committed, r.remotes[i].id)
 		}
-		return r.advanceHighWatermark(env), nil
+		return r.advanceHighWatermark(env), r.ReviewEligible(env)
 	}
 	switch reactionTo(err) {
 	case revertChange:

@@ -94,6 +94,7 @@ type Replica struct {
 	durable          bool           // the high watermark does not pass synced
 	synced           cluster.Offset // how far this broker has fsynced its log, if durable
 	isr              isrState
+	eligible         eligibleState
 	remotes          []remote // the other assigned replicas, in assignment order
 	waiting          ackQueue
 }
@@ -181,13 +182,14 @@ func (r *Replica) MakeLeader(assignment *Assignment, logStart, logEnd cluster.Of
 	r.recovery = cluster.Recovered
 	r.logEnd = logEnd
 	if !wasLeader {
-		r.ledSince, r.ledFrom = assignment.LeaderEpoch, logEnd
+		r.ledSince, r.ledFrom, r.eligible = assignment.LeaderEpoch, logEnd, eligibleState{}
 		r.clampHighWatermark(logStart, logEnd)
 		r.epochBeginSaved = r.highWatermark == logEnd || len(r.replicas) == 1
 	}
 	if newEpoch || !wasLeader {
 		r.epochStartOffset = logEnd
 	}
+	r.eligible.adopt(assignment.Eligible, env.Now)
 	r.resetRemotes(wasLeader, env.Now)
 	r.role = Leader
 	r.proven = math.MaxInt64
@@ -314,6 +316,9 @@ func (r *Replica) advanceHighWatermark(env *Environment) bool {
 	if r.role != Leader || len(r.isr.committed) < r.effectiveMinISR(env.MinISR) {
 		return false
 	}
+	if r.eligible.Any() {
+		return false
+	}
 	candidate := r.logEnd
 	if r.durable {
 		candidate = min(candidate, r.synced)
@@ -413,7 +418,9 @@ func (r *Replica) FollowerFetched(fetch *FollowerFetch, env *Environment) (moved
 		follower.epoch = fetch.Epoch
 	}
 
-	change = r.maybeExpand(follower, env)
+	if change = r.maybeExpand(follower, env); change == nil {
+		change = r.ReviewEligible(env)
+	}
 	// A proposed member counts in the maximal ISR; it has reached the high watermark, so the high
 	// watermark does not move back. While the high watermark is below the log end, the follower
 	// that held it back may have died since then, and no other event would show that.

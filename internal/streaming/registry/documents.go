@@ -79,6 +79,7 @@ type brokerExtension struct {
 	// UncleanStop marks a broker of understudy, whatever its value. It is written as true, so that the
 	// controllers of earlier versions compare the logs after every restart, too.
 	UncleanStop    *bool               `json:"unclean_stop,omitempty"`
+	KnowsEligible  bool                `json:"knows_eligible,omitempty"`
 	FirstEpoch     cluster.BrokerEpoch `json:"first_broker_epoch,omitempty"`
 	EpochFloor     cluster.LeaderEpoch `json:"forgotten_leader_epochs,omitempty"`
 	OrphanedTopics []string            `json:"forgotten_topic_ids,omitempty"`
@@ -119,7 +120,7 @@ func EncodeBroker(broker *cluster.Broker, nowMs int64) []byte {
 		doc.UnassignedLogs = append(doc.UnassignedLogs, unassignedLog{l.Topic.String(), l.Partition, l.Epoch, l.End})
 	}
 	if broker.Ours {
-		doc.UncleanStop = &broker.Ours
+		doc.UncleanStop, doc.KnowsEligible = &broker.Ours, !broker.IgnoresEligible
 	}
 	return mustMarshal(doc)
 }
@@ -164,6 +165,7 @@ func DecodeBroker(id cluster.BrokerID, data []byte) (cluster.Broker, error) {
 		return broker, malformed(what, data, err)
 	}
 	broker.Rack, broker.Ours, broker.Ancient = doc.Rack, doc.UncleanStop != nil, doc.Version < brokerVersion
+	broker.IgnoresEligible = broker.Ours && !doc.KnowsEligible
 	broker.FirstEpoch, broker.EpochFloor, broker.LacksRecords = doc.FirstEpoch, doc.EpochFloor, doc.LacksRecords
 	if err := parseTopicIDs(&broker.OrphanedTopics, doc.OrphanedTopics); err != nil {
 		return broker, malformed(what, data, err)
@@ -343,6 +345,9 @@ func EncodePartitionState(state *cluster.PartitionState) []byte {
 		out = append(out, `,"as_of_broker_epoch":`...)
 		out = strconv.AppendInt(out, int64(state.AsOf), 10)
 	}
+	if state.Eligible.Any() { // ours, too
+		out = append(append(out, `,"eligible":`...), mustMarshal(eligibleDocument(state.Eligible))...)
+	}
 	out = append(out, `,"isr":[`...)
 	for i, id := range state.ISR {
 		if i > 0 {
@@ -351,6 +356,13 @@ func EncodePartitionState(state *cluster.PartitionState) []byte {
 		out = strconv.AppendInt(out, int64(id), 10)
 	}
 	return append(out, "]}"...)
+}
+
+type eligibleDocument struct {
+	Replicas []cluster.BrokerID  `json:"replicas"`
+	AsOf     cluster.BrokerEpoch `json:"as_of_broker_epoch"`
+	MinEnd   cluster.Offset      `json:"min_end_offset"`
+	Silent   bool                `json:"silent,omitempty"`
 }
 
 // DecodePartitionState decodes the state of a partition. version is the znode's data version.
@@ -362,6 +374,7 @@ func DecodePartitionState(tp cluster.TopicPartition, data []byte, version int32)
 		ISR             []cluster.BrokerID `json:"isr"`
 		Recovery        int8               `json:"leader_recovery_state"`
 		AsOf            int64              `json:"as_of_broker_epoch"`
+		Eligible        eligibleDocument   `json:"eligible"`
 	}
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return cluster.PartitionState{}, malformed(StatePath(tp), data, err)
@@ -380,6 +393,7 @@ func DecodePartitionState(tp cluster.TopicPartition, data []byte, version int32)
 		ControllerEpoch: cluster.ControllerEpoch(*doc.ControllerEpoch),
 		PartitionEpoch:  cluster.PartitionEpoch(version),
 		AsOf:            cluster.BrokerEpoch(max(doc.AsOf, 0)),
+		Eligible:        cluster.Eligible(doc.Eligible),
 	}, nil
 }
 

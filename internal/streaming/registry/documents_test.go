@@ -62,6 +62,10 @@ func TestDocumentsAreKafkas(t *testing.T) {
 		{"state, as of a registration",
 			EncodePartitionState(&cluster.PartitionState{Leader: 1, LeaderEpoch: 5, ControllerEpoch: 17, ISR: ids(3, 1), AsOf: 4711}),
 			`{"version":1,"leader":1,"leader_epoch":5,"controller_epoch":17,"as_of_broker_epoch":4711,"isr":[3,1]}`},
+		{"state with eligible replicas",
+			EncodePartitionState(&cluster.PartitionState{Leader: 1, ISR: ids(1), Eligible: cluster.Eligible{Replicas: ids(2), AsOf: 4711, MinEnd: 80}}),
+			`{"version":1,"leader":1,"leader_epoch":0,"controller_epoch":0,"isr":[1],` +
+				`"eligible":{"replicas":[2],"as_of_broker_epoch":4711,"min_end_offset":80}}`},
 		{"state, recovering", EncodePartitionState(&cluster.PartitionState{Leader: -1, ISR: ids(3), Recovery: cluster.Recovering}),
 			`{"version":1,"leader":-1,"leader_epoch":0,"controller_epoch":0,"isr":[3],"leader_recovery_state":1}`},
 		{"empty configuration", EncodeConfig(nil), `{"version":1,"config":{}}`},

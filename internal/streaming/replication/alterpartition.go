@@ -161,6 +161,9 @@ func (c *alterPartitionChannel) build(items []*isrChange) *kmsg.AlterPartitionRe
 		part.LeaderEpoch = int32(item.LeaderEpoch)
 		part.PartitionEpoch = int32(item.PartitionEpoch)
 		part.LeaderRecoveryState = int8(item.Recovery)
+		if item.Eligible != nil {
+			part.UnknownTags.Set(cluster.EligibleTag, item.Eligible.Encode())
+		}
 		for i, id := range item.ISR {
 			part.NewISR = append(part.NewISR, int32(id))
 			member := kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(id), BrokerEpoch: int64(item.Epochs[i])}
@@ -198,10 +201,11 @@ func (c *alterPartitionChannel) deliver(items []*isrChange, response *kmsg.Alter
 			if part.ErrorCode == 0 {
 				c.count(item.Change)
 			}
+			eligible, _ := cluster.EligibleIn(&part.UnknownTags)
 			item.host.changeDone(item.Change, &cluster.PartitionState{
 				Leader: cluster.BrokerID(part.LeaderID), LeaderEpoch: cluster.LeaderEpoch(part.LeaderEpoch),
 				ISR: cluster.BrokerIDs(part.ISR), Recovery: cluster.LeaderRecoveryState(part.LeaderRecoveryState),
-				PartitionEpoch: cluster.PartitionEpoch(part.PartitionEpoch),
+				PartitionEpoch: cluster.PartitionEpoch(part.PartitionEpoch), Eligible: eligible,
 			}, kerr.ErrorForCode(part.ErrorCode), effects)
 		}
 	}

@@ -130,7 +130,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	case err != nil:
 	case !h.replica.IsLeader(), h.held.Load():
 		err = errNotLeader
-	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR):
+	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR) && !h.replica.AwaitsEligible(h.minISR, h.m.now()):
 		err = kerr.NotEnoughReplicas
 	}
 	epoch, repairable := h.replica.LeaderEpoch(), len(h.replica.Replicas()) > 1
@@ -179,6 +179,7 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	token, hold := appendToken{op: op, part: part}, time.Duration(0)
 	if op.request.Acks != AcksAll {
 		h.log.AcknowledgedAlone(info.Last + 1)
+		effects.submit(h, h.replica.AcknowledgedAlone(info.Last+1, &env))
 	}
 	if op.request.Acks == AcksLeader {
 		token.doubt = op.m.doubt()

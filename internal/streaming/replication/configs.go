@@ -76,6 +76,7 @@ func (c *topicConfigs) update(topic string, hosts []*hosted, retry background.Re
 		h.setDurableLocked(config.FlushMessages)
 		h.syncSoonLocked()
 		env := h.environment()
+		effects.submit(h, h.replica.ReviewEligible(&env))
 		if h.replica.Reconsider(&env) {
 			h.highWatermarkMovedLocked(effects)
 		}

@@ -209,7 +209,7 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	if err != nil {
 		h.m.logger.Log(context.Background(), level, "isr change refused", "topic", h.tp.Topic, "partition", h.tp.Partition,
 			"leaderEpoch", change.LeaderEpoch, "isr", change.ISR, "again", again != nil, "err", err)
-	} else {
+	} else if change.Eligible == nil {
 		h.m.logger.Info("isr changed", "topic", h.tp.Topic, "partition", h.tp.Partition,
 			"leaderEpoch", change.LeaderEpoch, "isr", committed.ISR, "partitionEpoch", committed.PartitionEpoch)
 	}

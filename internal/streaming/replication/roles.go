@@ -255,10 +255,11 @@ func createdJustNow(self cluster.BrokerID, state *kmsg.LeaderAndISRRequestTopicP
 }
 
 func assignmentOf(state *kmsg.LeaderAndISRRequestTopicPartition) partition.Assignment {
+	eligible, _ := cluster.EligibleIn(&state.UnknownTags)
 	return partition.Assignment{
 		PartitionState: cluster.PartitionState{
 			Leader: cluster.BrokerID(state.Leader), LeaderEpoch: cluster.LeaderEpoch(state.LeaderEpoch), ISR: cluster.BrokerIDs(state.ISR),
-			Recovery:        cluster.LeaderRecoveryState(state.LeaderRecoveryState),
+			Recovery: cluster.LeaderRecoveryState(state.LeaderRecoveryState), Eligible: eligible,
 			ControllerEpoch: cluster.ControllerEpoch(state.ControllerEpoch), PartitionEpoch: cluster.PartitionEpoch(state.ZKVersion),
 		},
 		Replicas: cluster.BrokerIDs(state.Replicas), Adding: cluster.BrokerIDs(state.AddingReplicas),
@@ -345,6 +346,7 @@ func (w *roleWork) makeLeader(t *transition) {
 			m.activity.expect(id, m.now()+partition.Instant(m.config.FollowerSilenceMax))
 		}
 	}
+	w.effects.submit(h, h.replica.ReviewEligible(&env))
 	h.replica.Synced(h.log.SyncedOffset(), &env)
 	h.syncSoonLocked()
 	w.pendingBegins = h.appendPendingBeginLocked(w.pendingBegins)

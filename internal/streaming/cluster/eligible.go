@@ -1,0 +1,55 @@
+package cluster
+
+import "encoding/binary"
+
+// Eligible has the replicas that have left the ISR of a partition, and have every committed record even so: nothing is
+// committed while the list is not empty (KIP-966, eligible leader replicas). controller/outside_isr.go has the rules.
+type Eligible struct {
+	Replicas []BrokerID
+	// AsOf is the PartitionState.AsOf of the last state in which all of them were in sync.
+	AsOf BrokerEpoch
+	// MinEnd is how far the log of one has to go. It is 0 for as long as Kafka would have kept them in the ISR, and
+	// NoOffset if that time is over and the leader has not named an offset yet.
+	MinEnd Offset
+	// Silent is set if all of them have left only for their silence. Producers then wait for them, as in Kafka.
+	Silent bool
+}
+
+// Any reports whether there is such a replica.
+func (e Eligible) Any() bool { return len(e.Replicas) > 0 }
+
+// EligibleTag is a tagged field of a partition in LeaderAndIsr and in the answer to AlterPartition: MinEnd in 64 bits,
+// Silent in 8, and the replicas in 32 each. In an AlterPartition request it has the leader's MinEnd, or ends the list.
+const EligibleTag = 10031
+
+// Encode returns the value of EligibleTag.
+func (e Eligible) Encode() []byte {
+	data := append(binary.BigEndian.AppendUint64(nil, uint64(e.MinEnd)), 0)
+	if e.Silent {
+		data[8] = 1
+	}
+	for _, id := range e.Replicas {
+		data = binary.BigEndian.AppendUint32(data, uint32(id))
+	}
+	return data
+}
+
+// Tell adds EligibleTag to the tagged fields of a message to a leader, unless the list is empty.
+func (e Eligible) Tell(tags interface{ Set(uint32, []byte) }) {
+	if e.Any() {
+		tags.Set(EligibleTag, e.Encode())
+	}
+}
+
+// EligibleIn returns the value of EligibleTag among tagged fields.
+func EligibleIn(tags interface{ Each(func(uint32, []byte)) }) (e Eligible, found bool) {
+	data, _ := Tagged(tags, EligibleTag)
+	if len(data) < 9 {
+		return e, false
+	}
+	e.MinEnd, e.Silent = Offset(binary.BigEndian.Uint64(data)), data[8] == 1
+	for data = data[9:]; len(data) >= 4; data = data[4:] {
+		e.Replicas = append(e.Replicas, BrokerID(binary.BigEndian.Uint32(data)))
+	}
+	return e, true
+}

@@ -1,0 +1,127 @@
+package controller
+
+import (
+	"slices"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
+)
+
+// A failed broker stops leading and leaves the ISRs within a second. Kafka waits for the end of its session. Until then,
+// the broker keeps the other rights that it would have in Kafka:
+//
+//   - If the ISR has become too small to commit, the replicas that have left it stay eligible (cluster.Eligible). To an
+//     inquiry they are members like those of the ISR, and only an inquiry elects them.
+//   - If they are only silent, producers wait for them, and are not refused.
+//   - No unclean election passes it over.
+//
+// This controller's min.insync.replicas only decides whether there is a list. The leader commits nothing while there is
+// one, so a setting that is outdated or differs between brokers loses no record (partition/eligible.go).
+
+// stillEligible returns the list for the next state of a partition. next has the present list, or the leader's version.
+func (m *model) stillEligible(p *partition, next *cluster.PartitionState, minISR int) cluster.Eligible {
+	if next.Leader >= 0 && (len(next.ISR) >= min(minISR, len(p.assignment.Replicas)) || !m.continuesISR(p, next)) {
+		return cluster.Eligible{}
+	}
+	outside := func(id cluster.BrokerID) bool { // a move that adds a replica again has deleted its log before
+		return p.has(id) && !slices.Contains(next.ISR, id) && !slices.Contains(p.assignment.Adding, id)
+	}
+	list, leaving := next.Eligible, filter(p.state.ISR, outside)
+	if !list.Any() {
+		list.AsOf, list.Silent = p.state.AsOf, true
+	}
+	if list.Replicas = append(filter(list.Replicas, outside), leaving...); !list.Any() {
+		return cluster.Eligible{}
+	}
+	lagged := next.LeaderEpoch == p.state.LeaderEpoch // the leader has asked for the change
+	if slices.ContainsFunc(leaving, func(id cluster.BrokerID) bool { return lagged || m.kafkaDropsAtOnce(p, id) }) {
+		list.MinEnd = cluster.NoOffset
+	}
+	died := func(id cluster.BrokerID) bool { return !m.registered(id) || m.brokers[id].suspected }
+	list.Silent = list.Silent && list.MinEnd == 0 && !slices.ContainsFunc(leaving, died)
+	return list
+}
+
+// continuesISR reports whether the next leader has been in sync all the time, and will respect a list. Apache's
+// controller would not tell it of one.
+func (m *model) continuesISR(p *partition, next *cluster.PartitionState) bool {
+	for _, ours := range m.ours {
+		if !ours {
+			return false
+		}
+	}
+	leader := m.brokers[next.Leader]
+	return leader != nil && !leader.IgnoresEligible && slices.Contains(p.state.ISR, next.Leader) && !m.suspect(p, next.Leader)
+}
+
+func (m *model) kafkaDropsAtOnce(p *partition, id cluster.BrokerID) bool {
+	return m.registered(id) && m.brokers[id].shuttingDown || m.logFailed(id, p.tp)
+}
+
+// members returns the replicas that should have every committed record, according to a state and the answers so far.
+func (q *inquiry) members(state *cluster.PartitionState) []cluster.BrokerID {
+	list := state.Eligible
+	return slices.Concat(state.ISR, filter(list.Replicas, func(id cluster.BrokerID) bool {
+		return list.MinEnd != cluster.NoOffset && q.ends[id].offset >= list.MinEnd
+	}))
+}
+
+// member reports whether a replica is one of those, for a partition with an inquiry.
+func (p *partition) member(id cluster.BrokerID) bool {
+	return slices.Contains(p.inquiry.members(&p.state), id)
+}
+
+// intact reports whether a member that has answered has kept running since it was in sync. Then it has every committed
+// record, and no absent replica has to be awaited.
+func (m *model) intact(p *partition, id cluster.BrokerID) bool {
+	inSync := p.state
+	if !slices.Contains(inSync.ISR, id) {
+		inSync.AsOf = inSync.Eligible.AsOf
+	}
+	return p.wholeMember(id) && inSync.AsOf > 0 && !startedAfter(&inSync, m.brokers[id]) && m.epochFloor() == 0
+}
+
+// hasEligibleOnline reports whether an eligible replica outside the ISR can be asked.
+func (m *model) hasEligibleOnline(p *partition) bool {
+	list := p.state.Eligible
+	return list.MinEnd != cluster.NoOffset && slices.ContainsFunc(list.Replicas, func(id cluster.BrokerID) bool { return m.canBeAsked(p, id) })
+}
+
+// kafkaWouldWait reports whether Kafka would still take a replica for alive and in sync that cannot lead here. Then it
+// would hold no unclean election.
+func (m *model) kafkaWouldWait(p *partition) bool {
+	counts := func(id cluster.BrokerID) bool {
+		_, lingers := m.lingering[id]
+		return lingers || m.registered(id) && !m.live(id) && !m.kafkaDropsAtOnce(p, id)
+	}
+	return slices.ContainsFunc(p.state.ISR, counts) ||
+		p.state.Eligible.MinEnd == 0 && slices.ContainsFunc(p.state.Eligible.Replicas, counts)
+}
+
+// linger notes a failed broker whose registration has ended before its session would have. The next process of a broker
+// ends it, a moment before it registers with all its records.
+func (m *membership) linger(b *broker) {
+	if until := b.lostAt.Add(m.sessionTimeout); !b.live() && !b.shuttingDown && m.now.Before(until) {
+		m.lingering[b.ID] = until
+		m.effects.WakeAfter = health.Recheck
+	}
+}
+
+// onTick holds the unclean elections that have waited for such brokers.
+func (m *membership) onTick(then func()) {
+	var over []cluster.BrokerID
+	for id, until := range m.lingering {
+		if m.now.Before(until) {
+			m.effects.WakeAfter = health.Recheck
+			continue
+		}
+		delete(m.lingering, id)
+		over = append(over, id)
+	}
+	if len(over) == 0 {
+		then()
+		return
+	}
+	leaderless := filterPartitions(m.partitionsOn(over...), func(p *partition) bool { return p.state.Leader < 0 })
+	m.elections.settle(leaderless, "broker lost", then)
+}
