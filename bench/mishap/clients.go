@@ -1,13 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	_ "embed"
-	"fmt"
-	"os"
-	"os/exec"
-	"strings"
+	"log"
+	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -16,54 +13,93 @@ import (
 
 // client is a producer with its library's defaults, apart from what its name says.
 type client struct {
-	name       string // also of its topic
-	acks       int
-	idempotent bool
+	name      string // also of its topic
+	acks      int
+	semantics semantics
 	// backoff returns how much later than necessary it may try again after an outage.
 	backoff func(outage time.Duration) time.Duration
-	// open starts the producer, which lives as long as this process.
-	open func(target) (sender, error)
+	// open starts the producer, which lives at least as long as the context.
+	open func(context.Context, target) (sender, error)
 }
 
 const acksAll = -1
 
+// semantics says how a producer repeats a request. Each value promises more than the one before.
+type semantics int
+
+const (
+	impatient semantics = iota // it gives a record up within a second
+	patient
+	idempotent
+	transactional
+)
+
 // target is where a producer writes. It calls answered once for each record.
 type target struct {
-	python    string
-	bootstrap []string
-	topic     string
-	answered  func(value string, acknowledged bool)
+	access
+	topic      string
+	partitions int
+	answered   func(value string, acknowledged bool)
+
+	transactionalID    string
+	transactionTimeout time.Duration
 }
 
-type sender func(partition int32, value string)
+// record is what a producer sends. A header has as many bytes as padding says.
+type record struct {
+	partition  int32
+	key, value string
+	padding    int
+}
+
+type sender func(record)
 
 var (
-	franzDefaults  = &client{"franz-go", acksAll, true, always(5 * time.Second), openFranz} // MetadataMinAge
-	saramaDefaults = &client{"sarama", 1, false, always(10 * time.Second), openSarama}      // its circuit breaker
+	franzDefaults     = &client{"franz-go", acksAll, idempotent, always(5 * time.Second), openFranz} // MetadataMinAge
+	franzTransactions = &client{"franz-go-transactions", acksAll, transactional, always(5 * time.Second), openFranzTransactions}
+	saramaDefaults    = &client{"sarama", 1, impatient, always(10 * time.Second), openSarama} // its circuit breaker
 
-	librdkafkaDefaults   = &client{"librdkafka", acksAll, false, doubling, openLibrdkafka()}
-	librdkafkaIdempotent = &client{"librdkafka-idempotent", acksAll, true, doubling, openLibrdkafka("enable.idempotence=true")}
-	librdkafkaAcks1      = &client{"librdkafka-acks1", 1, false, doubling, openLibrdkafka("acks=1")}
-	librdkafkaAcks0      = &client{"librdkafka-acks0", 0, false, doubling, openLibrdkafka("acks=0")}
+	librdkafkaDefaults   = &client{"librdkafka", acksAll, patient, doubling, openLibrdkafka()}
+	librdkafkaIdempotent = &client{"librdkafka-idempotent", acksAll, idempotent, doubling, openLibrdkafka("enable.idempotence=true")}
+	librdkafkaAcks1      = &client{"librdkafka-acks1", 1, patient, doubling, openLibrdkafka("acks=1")}
+	librdkafkaAcks0      = &client{"librdkafka-acks0", 0, patient, doubling, openLibrdkafka("acks=0")}
+
+	javaDefaults     = &client{"java", acksAll, idempotent, doubling, openJava("producer")}
+	javaAcks1        = &client{"java-acks1", 1, patient, doubling, openJava("producer", "acks=1")}
+	javaTransactions = &client{"java-transactions", acksAll, transactional, doubling, openJavaTransactions}
 )
 
 func always(d time.Duration) func(time.Duration) time.Duration {
 	return func(time.Duration) time.Duration { return d }
 }
 
-// doubling is librdkafka's backoff, up to reconnect.backoff.max.ms. It looks for leaders once a second.
+// doubling is the backoff of librdkafka up to reconnect.backoff.max.ms, and of Java's attempts to connect up to
+// socket.connection.setup.timeout.ms. Both look for leaders once a second.
 func doubling(outage time.Duration) time.Duration { return min(outage, 10*time.Second) + time.Second }
 
-func openFranz(t target) (sender, error) {
-	producer, err := kgo.NewClient(kgo.SeedBrokers(t.bootstrap...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	return func(partition int32, value string) {
-		record := &kgo.Record{Topic: t.topic, Partition: partition, Value: []byte(value)}
-		producer.Produce(context.Background(), record, func(_ *kgo.Record, err error) { t.answered(value, err == nil) })
+// noise is padding that compression does not remove.
+var noise = sync.OnceValue(func() []byte {
+	letters := make([]byte, burstPadding)
+	for i := range letters {
+		letters[i] = byte('a' + rand.IntN(26))
+	}
+	return letters
+})
+
+func (r record) forFranz(topic string) *kgo.Record {
+	headers := []kgo.RecordHeader{{Key: "padding", Value: noise()[:r.padding]}}
+	return &kgo.Record{Topic: topic, Partition: r.partition, Key: []byte(r.key), Value: []byte(r.value), Headers: headers}
+}
+
+func openFranz(ctx context.Context, t target) (sender, error) {
+	producer, err := t.franz(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	return func(r record) {
+		producer.Produce(ctx, r.forFranz(t.topic), func(_ *kgo.Record, err error) { t.answered(r.value, err == nil) })
 	}, err
 }
 
-func openSarama(t target) (sender, error) {
-	config := sarama.NewConfig()
+func openSarama(_ context.Context, t target) (sender, error) {
+	config := t.sarama()
 	config.Producer.Partitioner, config.Producer.Return.Successes = sarama.NewManualPartitioner, true
 	producer, err := sarama.NewAsyncProducer(t.bootstrap, config)
 	if err != nil {
@@ -76,38 +112,16 @@ func openSarama(t target) (sender, error) {
 				t.answered(message.Metadata.(string), true)
 			case failure := <-producer.Errors():
 				if value, ours := failure.Msg.Metadata.(string); ours {
+					log.Println(t.topic, "refused", value, failure.Err)
 					t.answered(value, false)
 				}
 			}
 		}
 	}()
-	return func(partition int32, value string) {
-		producer.Input() <- &sarama.ProducerMessage{Topic: t.topic, Partition: partition, Value: sarama.StringEncoder(value), Metadata: value}
+	return func(r record) {
+		producer.Input() <- &sarama.ProducerMessage{
+			Topic: t.topic, Partition: r.partition, Key: sarama.StringEncoder(r.key), Value: sarama.StringEncoder(r.value), Metadata: r.value,
+			Headers: []sarama.RecordHeader{{Key: []byte("padding"), Value: noise()[:r.padding]}},
+		}
 	}, nil
-}
-
-//go:embed librdkafka.py
-var librdkafkaScript string
-
-func openLibrdkafka(settings ...string) func(target) (sender, error) {
-	return func(t target) (sender, error) {
-		arguments := []string{"-c", librdkafkaScript, t.topic, "bootstrap.servers=" + strings.Join(t.bootstrap, ",")}
-		script := exec.Command(t.python, append(arguments, settings...)...)
-		script.Stderr = os.Stderr
-		input, err := script.StdinPipe()
-		if err != nil {
-			return nil, err
-		}
-		output, err := script.StdoutPipe()
-		if err != nil {
-			return nil, err
-		}
-		go func() {
-			for lines := bufio.NewScanner(output); lines.Scan(); {
-				value, delivered, _ := strings.Cut(lines.Text(), " ")
-				t.answered(value, delivered == "True")
-			}
-		}()
-		return func(partition int32, value string) { fmt.Fprintln(input, partition, value) }, script.Start()
-	}
 }

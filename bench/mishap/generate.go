@@ -17,9 +17,9 @@ type generator struct {
 	gone   []rig.Server // stopped before the mishap, permanently
 }
 
-// generate returns the schedule of a seed. It has one mishap, because Apache's long pause in one would hide
-// ours in another.
-func generate(seed uint64) *schedule {
+// generateMishap returns a plain cluster with one mishap, because Apache's long pause in one would hide ours in
+// another.
+func generateMishap(seed uint64) *schedule {
 	g := &generator{schedule: &schedule{name: fmt.Sprint(seed)}, random: rand.New(rand.NewPCG(seed, 0))}
 	g.brokers, g.members = pick(g, 1, 2, 3, 3, 3, 3, 4, 5), pick(g, 1, 3)
 	g.replicas = min(g.brokers, pick(g, 1, 2, 3, 3, 3))

@@ -25,11 +25,11 @@ const (
 // job is a play in a child process with namespaces of its own. It reaches no network but its own, and the
 // kernel removes its servers, clients, cables and disks when it ends.
 type job struct {
-	Schedule         string
-	Dir              string // for the logs
-	Python           string
-	Program          string // ours; "" for Apache's
-	Kafka, ZooKeeper string // the folders of Apache's jars
+	runtimes
+	Schedule  string
+	Dir       string // for the logs
+	Program   string // ours; "" for Apache's
+	ZooKeeper string // the folder of Apache's jars
 }
 
 func (j job) run(ctx context.Context) *outcome {
@@ -81,15 +81,17 @@ func serveJob(ctx context.Context, text string) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		cancel()
 	}()
-	o, err := j.play(ctx)
+	stalls := rig.WatchStalls(ctx)
+	o, err := j.play(ctx, stalls)
 	if err != nil {
 		o = &outcome{Error: err.Error()}
 	}
+	o.Stalled = stalls.Since(time.Time{})
 	return json.NewEncoder(os.Stdout).Encode(o)
 }
 
-func (j job) play(ctx context.Context) (_ *outcome, err error) {
-	p := &play{}
+func (j job) play(ctx context.Context, stalls *rig.Stalls) (_ *outcome, err error) {
+	p := &play{ours: j.Program != "", access: access{runtimes: j.runtimes}, stalls: stalls}
 	if p.schedule, err = find(j.Schedule); err != nil {
 		return nil, err
 	}
@@ -114,7 +116,7 @@ func (j job) play(ctx context.Context) (_ *outcome, err error) {
 		}
 	}
 	log.Println("set up")
-	if err := p.setUp(ctx, j.Python); err != nil {
+	if err := p.setUp(ctx, memory); err != nil {
 		return nil, fmt.Errorf("set up: %w", err)
 	}
 	return p.run(ctx)

@@ -81,8 +81,7 @@ func (l *leaders) at(tp topicPartition, instant time.Time) rig.Server {
 // changeMargin covers how late a new leader is seen here, and how long a client needs to find it.
 const changeMargin = 2 * lookEvery
 
-// changes returns when a partition has got another leader. No answer tells a producer with acks=0 of that, so it
-// loses records until it reaches the new one: exception 1 of docs/guarantees.md.
+// changes returns when a partition has got another leader.
 func (l *leaders) changes(tp topicPartition) (spans []span) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

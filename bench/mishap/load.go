@@ -1,11 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"log"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,30 +15,53 @@ import (
 	"understudy/internal/tools/trial"
 )
 
-// sendEvery is the time between two records of a client to a partition. Cold JVMs fall behind a faster pace.
-const sendEvery = 40 * time.Millisecond
+const (
+	// sendEvery is the time between two records of a client to a partition. Cold JVMs fall behind a faster pace.
+	sendEvery = 40 * time.Millisecond
+	// In a burst, a partition gets 5 MB/s.
+	burstLength  = 3 * time.Second
+	burstPadding = 200_000
+)
 
 // load is a running client. In each round it sends a record to each partition, with the number of the round.
 type load struct {
-	topic   string
-	ledgers []*trial.Ledger // by partition
-	gaps    []trial.Gap     // by partition
+	topic     string
+	compacted bool
+	ledgers   []*trial.Ledger // by partition
+	gaps      []trial.Gap     // by partition
+	readings  *readings       // nil without a group
 	// Until warm is set, a round waits for the one before. A cold JVM would need long to work off a queue.
 	warm atomic.Bool
 
-	mu      sync.Mutex
-	rounds  []round
-	refused []int // by partition
-	closed  bool  // the ledgers take no more answers, because they are being compared with the logs
+	producer struct { // locked during a round, and before mu
+		sync.Mutex
+		send       sender
+		end        func()
+		burstUntil []time.Time // by partition
+	}
+
+	mu     sync.Mutex
+	rounds []round
+	closed bool // the ledgers take no more answers, because they are being compared with the logs
+	judged int  // how many rounds were sent before that
 }
 
 type round struct {
-	sent       time.Time
-	unanswered int
+	sent  time.Time
+	fates []fate // by partition
+}
+
+// fate is what has become of a record. Without an answer in time, it is neither acknowledged nor refused.
+type fate struct {
+	answered              time.Time
+	acknowledged, refused bool
+	stored                int  // how many copies were read back
+	exposed               bool // its aborted twin was read back
 }
 
 func newLoad(topic string, partitions int) *load {
-	l := &load{topic: topic, gaps: make([]trial.Gap, partitions), refused: make([]int, partitions)}
+	l := &load{topic: topic, gaps: make([]trial.Gap, partitions)}
+	l.producer.burstUntil, l.producer.end = make([]time.Time, partitions), func() {}
 	for range partitions {
 		l.ledgers = append(l.ledgers, trial.NewLedger())
 	}
@@ -59,37 +81,89 @@ func parseValue(value string) (partition, number int) {
 	return partition, number
 }
 
-func (l *load) produce(ctx context.Context, send sender, held *atomic.Bool) {
-	for tick := time.Tick(sendEvery); ctx.Err() == nil; <-tick {
-		if !held.Load() && (l.warm.Load() || !l.waitsSince(time.Now())) {
-			l.sendRound(time.Now(), send)
+// overwritten reports whether later records have the key of a round, so that compaction may remove it.
+func (l *load) overwritten(number int) bool { return l.compacted && number%4 == 3 }
+
+// connect starts a producer. It ends the one before, whose open records get no answer.
+func (l *load) connect(ctx context.Context, c *client, t target) (err error) {
+	l.producer.Lock()
+	defer l.producer.Unlock()
+	l.abandon()
+	l.producer.end()
+	ctx, l.producer.end = context.WithCancel(ctx)
+	l.producer.send, err = c.open(ctx, t)
+	return err
+}
+
+func (l *load) abandon() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.rounds {
+		for i := range r.fates {
+			if r.fates[i].answered.IsZero() {
+				r.fates[i].answered = time.Now()
+			}
 		}
 	}
 }
 
-func (l *load) sendRound(now time.Time, send sender) {
-	l.mu.Lock()
-	number := len(l.rounds)
-	l.rounds = append(l.rounds, round{now, len(l.ledgers)})
-	l.mu.Unlock()
-	for partition, ledger := range l.ledgers {
-		value := valueOf(partition, number)
-		ledger.Send([]byte(value))
-		send(int32(partition), value)
+func (l *load) burst(partition int) {
+	l.producer.Lock()
+	defer l.producer.Unlock()
+	l.producer.burstUntil[partition] = time.Now().Add(burstLength)
+}
+
+func (l *load) produce(ctx context.Context, held *atomic.Bool) {
+	for tick := time.Tick(sendEvery); ctx.Err() == nil; <-tick {
+		if !held.Load() && (l.warm.Load() || !l.waitsSince(time.Now())) {
+			l.sendRound(time.Now())
+		}
 	}
 }
 
+func (l *load) sendRound(now time.Time) {
+	l.producer.Lock()
+	defer l.producer.Unlock()
+	l.mu.Lock()
+	number := len(l.rounds)
+	l.rounds = append(l.rounds, round{now, make([]fate, len(l.ledgers))})
+	l.mu.Unlock()
+	for partition, ledger := range l.ledgers {
+		r := record{partition: int32(partition), key: fmt.Sprint(number), value: valueOf(partition, number)}
+		if l.overwritten(number) {
+			r.key = "shared"
+		}
+		if now.Before(l.producer.burstUntil[partition]) {
+			r.padding = burstPadding
+		}
+		ledger.Send([]byte(r.value))
+		l.producer.send(r)
+	}
+}
+
+func (l *load) sent(number int) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.rounds[number].sent
+}
+
 func (l *load) answered(value string, acknowledged bool) {
+	l.answeredAt(time.Now(), value, acknowledged)
+}
+
+func (l *load) answeredAt(now time.Time, value string, acknowledged bool) {
 	partition, number := parseValue(value)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rounds[number].unanswered--
-	if !acknowledged {
-		l.refused[partition]++
+	f := &l.rounds[number].fates[partition]
+	if !f.answered.IsZero() { // it was abandoned
 		return
 	}
-	l.gaps[partition].Success(l.rounds[number].sent)
-	if !l.closed {
+	f.answered, f.acknowledged, f.refused = now, acknowledged && !l.closed, !acknowledged
+	if acknowledged {
+		l.gaps[partition].Success(l.rounds[number].sent)
+	}
+	if f.acknowledged {
 		l.ledgers[partition].Acknowledge(number, int32(partition), trial.UnknownOffset)
 	}
 }
@@ -98,7 +172,9 @@ func (l *load) answered(value string, acknowledged bool) {
 func (l *load) waitsSince(instant time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.ContainsFunc(l.rounds, func(r round) bool { return r.unanswered > 0 && r.sent.Before(instant) })
+	return slices.ContainsFunc(l.rounds, func(r round) bool {
+		return r.sent.Before(instant) && slices.ContainsFunc(r.fates, func(f fate) bool { return f.answered.IsZero() })
+	})
 }
 
 // Behind returns nil if all records from before an instant are answered, and each partition has taken a later one.
@@ -114,16 +190,21 @@ func (l *load) Behind(instant time.Time) error {
 	return nil
 }
 
-// readBack reads each partition into its ledger, up to a record that is sent after this call. The client still
+// close ends the rounds that are judged.
+func (l *load) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed, l.judged = true, len(l.rounds)
+}
+
+// readBack reads the committed records of each partition, up to one that is sent after this call. The client still
 // writes, so such a record comes, also with acks=0.
 func (l *load) readBack(ctx context.Context, brokers fleet.Nodes) error {
 	ctx, cancel := context.WithTimeout(ctx, returnBound)
 	defer cancel()
-	l.mu.Lock()
-	end := len(l.rounds)
-	l.closed = true
-	l.mu.Unlock()
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(brokers.Addrs()...), kgo.ConsumeTopics(l.topic), kgo.MetadataMinAge(lookEvery))
+	l.close()
+	consumer, err := kgo.NewClient(kgo.SeedBrokers(brokers.Addrs()...), kgo.ConsumeTopics(l.topic), kgo.MetadataMinAge(lookEvery),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(lookEvery))
 	if err != nil {
 		return err
 	}
@@ -132,33 +213,28 @@ func (l *load) readBack(ctx context.Context, brokers fleet.Nodes) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s-%d cannot be read to its end", l.topic, slices.Index(complete, false))
 		}
-		for _, record := range consumer.PollFetches(ctx).Records() {
-			_, number := parseValue(string(record.Value))
-			l.ledgers[record.Partition].Read(number, record.Value, record.Partition, record.Offset)
-			complete[record.Partition] = complete[record.Partition] || number >= end
+		for _, r := range consumer.PollFetches(ctx).Records() {
+			if l.read(int(r.Partition), r.Offset, string(r.Value)) >= l.judged {
+				complete[r.Partition] = true
+			}
 		}
 	}
 	return nil
 }
 
-// tally sums up the ledger of a partition. aside has the bytes that brokers kept when they truncated.
-func (l *load) tally(partition int, aside []byte, leaderless []span) tally {
+// read notes a record that was read back, and returns its round.
+func (l *load) read(partition int, offset int64, value string) int {
+	value, aborted := strings.CutPrefix(value, abortedPrefix)
+	_, number := parseValue(value)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	account := l.ledgers[partition].Account()
-	t := tally{
-		Acknowledged: account.Acknowledged, Refused: l.refused[partition],
-		Lost: account.Lost, Doubled: account.Doubled, Reordered: account.Reordered, Corrupted: account.Corrupted,
+	known := number >= 0 && number < len(l.rounds)
+	if known && aborted {
+		l.rounds[number].fates[partition].exposed = true
+		return -1
+	} else if known {
+		l.rounds[number].fates[partition].stored++
 	}
-	for _, number := range l.ledgers[partition].Unread() {
-		value, sent := valueOf(partition, number), l.rounds[number].sent
-		log.Printf("%s has lost %s, sent at %s", l.topic, value, sent.Format("15:04:05.000"))
-		if bytes.Contains(aside, []byte(value)) {
-			t.KeptAside++
-		}
-		if slices.ContainsFunc(leaderless, func(s span) bool { return s.contains(sent) }) {
-			t.Leaderless++
-		}
-	}
-	return t
+	l.ledgers[partition].Read(number, []byte(value), int32(partition), offset)
+	return number
 }

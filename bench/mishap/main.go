@@ -1,13 +1,14 @@
 // Command mishap plays the same ordinary mishaps on a cluster of understudy and on one of Apache's
-// servers, with the same files and clients. It compares whether they return by themselves, what they lose
-// and double, and how long writes pause:
+// servers, with the same files and clients. It holds ours to the limits of docs/guarantees.md. It also compares
+// whether both return by themselves, what they lose, double and refuse, and how long writes pause:
 //
 //	go run ./bench/mishap                              the named schedules
 //	go run ./bench/mishap -from 1 -seeds 100 -lazy     generated ones
 //	go run ./bench/mishap -program FILE uplink 17      some, by name or seed
 //
-// A seed determines the schedule, but not the timing. The exit status is 1 if understudy is worse,
-// and otherwise 2 if a schedule has no verdict. It needs Linux, root, Java, Maven and Python.
+// A seed determines the schedule, but not the timing. The exit status is 1 if understudy breaks a
+// guarantee or is worse, and otherwise 2 if a schedule has no verdict.
+// It needs Linux, root, Java, Maven and Python.
 package main
 
 import (
@@ -76,7 +77,7 @@ func run(ctx context.Context) error {
 		defer remove()
 	}
 	temporary := c.job.Dir == ""
-	if err := c.job.prepare(); err != nil {
+	if err := c.job.prepare(ctx); err != nil {
 		return err
 	}
 	if err := c.run(ctx, schedules); err != nil {
@@ -89,7 +90,7 @@ func run(ctx context.Context) error {
 }
 
 // prepare installs what jobs need, and makes the paths absolute.
-func (j *job) prepare() error {
+func (j *job) prepare(ctx context.Context) error {
 	var errs [7]error
 	if j.Dir == "" {
 		j.Dir, errs[0] = os.MkdirTemp("", "understudy-mishap-")
@@ -100,7 +101,11 @@ func (j *job) prepare() error {
 	j.Python, errs[4] = foreign.PythonWith("confluent-kafka==2.16.1")
 	j.Kafka, errs[5] = foreign.Jars(foreign.Kafka39)
 	j.ZooKeeper, errs[6] = foreign.Jars(foreign.ZooKeeper39)
-	return errors.Join(errs[:]...)
+	if err := errors.Join(errs[:]...); err != nil {
+		return err
+	}
+	j.Classes = filepath.Join(j.Dir, "classes")
+	return j.compile(ctx)
 }
 
 func choose(names []string, from, seeds uint64) (schedules []*schedule, err error) {
@@ -121,13 +126,13 @@ func choose(names []string, from, seeds uint64) (schedules []*schedule, err erro
 }
 
 func find(name string) (*schedule, error) {
-	if seed, err := strconv.ParseUint(name, 10, 64); err == nil {
-		return generate(seed), nil
-	}
 	for _, s := range named {
 		if s.name == name {
 			return s, nil
 		}
+	}
+	if seed, err := strconv.ParseUint(name, 10, 64); err == nil {
+		return generate(seed), nil
 	}
 	return nil, fmt.Errorf("%q is no seed and no schedule; -list prints the names", name)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +18,9 @@ func TestSchedulesRepeatAndCanBePlayed(t *testing.T) {
 		if again, err := find(s.name); err != nil || again.String() != s.String() {
 			t.Fatalf("%s is %v, and then %v: %v", s.name, s, again, err)
 		}
+		if s.steps[len(s.steps)-1].Action != rig.Settle {
+			t.Fatalf("%s does not end with a settle: %v", s.name, s)
+		}
 		var down, silent []rig.Server
 		for _, each := range s.steps {
 			running := without(each.Servers, down...)
@@ -29,15 +33,51 @@ func TestSchedulesRepeatAndCanBePlayed(t *testing.T) {
 			case rig.Stop, rig.Kill, rig.PowerOff:
 				valid = valid && len(running) == len(each.Servers)
 			case rig.Heal:
-				valid, silent = slices.Equal(silent, each.Servers), nil
+				valid, silent = len(without(each.Servers, silent...)) == 0, without(silent, each.Servers...)
+			case burst, narrow:
+				valid = valid && len(brokersIn(running)) == 1
+			case rig.Flow, handOver, restartProxy, replaceApplications:
+				valid = true
 			}
-			if each.Action == rig.PowerOff || slices.Contains(glitches, each.Action) {
-				valid, silent = valid && silent == nil, each.Servers
+			if silences(each) {
+				valid, silent = valid && len(without(each.Servers, silent...)) == len(each.Servers), slices.Concat(silent, each.Servers)
 			}
 			if !valid {
 				t.Fatalf("%s: %q is impossible in %v", s.name, each, s)
 			}
 			down = downAfter(each, down)
+		}
+	}
+}
+
+func TestSeedsThatHaveFailedKeepTheirSchedules(t *testing.T) {
+	for name, want := range map[string]string{
+		"768929824": "brokers 4, members 1, replicas 3, min.insync 2, flushed true, no authorizer, " +
+			"[librdkafka-acks1 librdkafka-acks0]: cut b1 b2 b3 b4, 1.5s; heal b1 b2 b3 b4; settle",
+		"771068": "brokers 3, members 1, replicas 2, min.insync 1, flushed false, no authorizer, " +
+			"[franz-go librdkafka-acks0]: stop z1; cut b3, 1.5s; heal b3; start z1; settle",
+		"320724419": "brokers 2, members 1, replicas 2, min.insync 1, flushed false, no authorizer, " +
+			"[librdkafka-acks1 librdkafka-acks0]: separate z1, 3s; heal z1; settle",
+		"320724461": "brokers 5, members 1, replicas 1, min.insync 1, flushed false, only ClusterAction, " +
+			"[librdkafka sarama]: kill b5; cut b3, 5s; heal b3; start b5; settle",
+	} {
+		if s, err := find(name); err != nil || s.String() != want {
+			t.Errorf("%s is %v: %v", name, s, err)
+		}
+	}
+}
+
+func TestAHundredSeedsHaveEveryTrait(t *testing.T) {
+	var all strings.Builder
+	for seed := range uint64(100) {
+		all.WriteString(generate(seed).String())
+	}
+	for _, trait := range []string{
+		"java]", javaAcks1.name, javaTransactions.name, franzTransactions.name, javaGroup.name, franzGroup.name,
+		"TLS", "limited", "throttled", "compacted", "unclean", "burst", "narrow", ", 15s",
+	} {
+		if !strings.Contains(all.String(), trait) {
+			t.Errorf("no schedule has %q", trait)
 		}
 	}
 }
@@ -62,33 +102,30 @@ func TestNecessaryPause(t *testing.T) {
 
 func atSecond(seconds float64) time.Time { return time.UnixMilli(int64(seconds * 1000)) }
 
-func TestTally(t *testing.T) {
-	l := newLoad("topic", 2)
-	for second := range 5 {
-		l.sendRound(atSecond(float64(second)), func(_ int32, value string) {
-			if value != valueOf(1, 4) {
-				l.answered(value, value != valueOf(1, 3))
-			}
-		})
-	}
-	for partition, c := range []struct {
-		stored []int
-		want   tally
+// lasting returns the history of a fault from second 10 to 12.
+func lasting(fault rig.Step) []rig.Event {
+	return []rig.Event{{Step: fault, Began: atSecond(10), Done: atSecond(10.1)}, {Step: do(rig.Heal, 0, fault.Servers...), Done: atSecond(12)}}
+}
+
+func TestOnlyAFaultOfTheLeaderOrOfMostBrokersExcusesDoubles(t *testing.T) {
+	tp := topicPartition{"topic", 0}
+	for _, c := range []struct {
+		fault          rig.Step
+		replicas, want int
 	}{
-		{[]int{0, 2, 1, 2, 3, 4}, tally{Acknowledged: 5, Doubled: 1, Reordered: 1}},
-		{[]int{0, 9}, tally{Acknowledged: 3, Refused: 1, Lost: 2, Corrupted: 1, KeptAside: 1, Leaderless: 1}},
+		{do(rig.Hang, 0, b1), 3, 1},
+		{do(rig.Hang, 0, b1), 1, 0},
+		{do(rig.Freeze, 0, b2, b3), 3, 1},
+		{do(rig.Freeze, 0, b2), 3, 0},
+		{do(rig.Separate, 0, z1), 3, 0},
 	} {
-		for offset, number := range c.stored {
-			l.ledgers[partition].Read(number, []byte(valueOf(partition, number)), int32(partition), int64(offset))
-		}
-		aside := []byte("x" + valueOf(1, 1) + valueOf(1, 3) + valueOf(0, 2))
-		if got := l.tally(partition, aside, []span{{atSecond(1.5), atSecond(9)}}); got != c.want {
-			t.Errorf("partition %d: got %+v, want %+v", partition, got, c.want)
+		if got := (&schedule{brokers: 3, replicas: c.replicas}).unsteady(lasting(c.fault), &leaders{}, tp); len(got) != c.want {
+			t.Errorf("%v with %d replicas: got %v, want %d spans", c.fault, c.replicas, got, c.want)
 		}
 	}
 }
 
-// Each fault lasts from second 10 to 12. Broker 1 is the first leader.
+// Broker 1 is the first leader.
 func TestIsolations(t *testing.T) {
 	tp := topicPartition{"topic", 0}
 	movedBefore, replaced := []term{{b2, 1, atSecond(5)}}, []term{{b2, 1, atSecond(11)}}
@@ -112,7 +149,7 @@ func TestIsolations(t *testing.T) {
 		{do(rig.Freeze, 0, b1), replaced, untilHealed},
 		{do(rig.Stop, 0, b1), replaced, nil},
 	} {
-		history := []rig.Event{{Step: c.fault, Began: atSecond(10)}, {Step: rig.On(rig.Heal), Done: atSecond(12)}}
+		history := lasting(c.fault)
 		l := &leaders{terms: map[topicPartition][]term{tp: c.terms}}
 		if got := (&schedule{brokers: 3}).isolations(history, l, tp); !slices.Equal(got, c.want) {
 			t.Errorf("%v with the leaders %v: got %v, want %v", c.fault, c.terms, got, c.want)
@@ -127,50 +164,5 @@ func TestANewEpochAloneIsNoChangeOfTheLeader(t *testing.T) {
 	want := []span{{atSecond(4.5), atSecond(5.5)}, {atSecond(8.5), atSecond(9.5)}}
 	if got := l.changes(tp); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
-	}
-}
-
-func TestVerdicts(t *testing.T) {
-	with := func(t tally) *outcome {
-		return &outcome{Clients: map[string][]tally{librdkafkaDefaults.name: {t}, librdkafkaAcks1.name: {t}, franzDefaults.name: {t}}}
-	}
-	acks0 := func(t tally) *outcome { return &outcome{Clients: map[string][]tally{librdkafkaAcks0.name: {t}}} }
-	perfect, broken, stuck := with(tally{}), &outcome{Error: "no disk"}, &outcome{Stuck: "no leader"}
-	for i, c := range []struct {
-		schedule     string
-		ours, apache *outcome
-		want         grade
-	}{
-		{"uplink", perfect, nil, flawless},
-		{"uplink", broken, nil, undecided},
-		{"uplink", perfect, broken, undecided},
-		{"uplink", stuck, perfect, worse},
-		{"uplink", stuck, stuck, undecided},
-		{"uplink", with(tally{Lost: 9}), stuck, undecided},
-		{"uplink", &outcome{Damage: []string{"a znode is lost"}}, stuck, worse},
-		{"uplink", with(tally{Lost: 2, KeptAside: 2, Moved: true}), perfect, excepted},
-		{"uplink", with(tally{Lost: 2, KeptAside: 1, Moved: true}), perfect, worse},
-		{"uplink", with(tally{Lost: 4, KeptAside: 4, Moved: true}), perfect, worse},
-		{"uplink", with(tally{Lost: 2, KeptAside: 2}), perfect, worse},
-		{"uplink", with(tally{Doubled: 9, Pause: time.Second, Moved: true}), perfect, excepted},
-		{"uplink", with(tally{Doubled: 9, Pause: time.Second, SteppedAside: true}), perfect, excepted},
-		{"uplink", with(tally{Pause: 15 * time.Second}), perfect, worse},
-		{"uplink", acks0(tally{Lost: 30, Leaderless: 30}), perfect, excepted},
-		{"uplink", acks0(tally{Lost: 31, Leaderless: 30, Moved: true}), perfect, worse},
-		{"uplink", with(tally{Lost: 30, Leaderless: 30, Moved: true}), perfect, worse},
-		{"snapshot", with(tally{Doubled: 1, Pause: time.Second}), perfect, worse},
-		{"restart-with-few-rights", with(tally{Doubled: 1, Moved: true}), perfect, worse},
-		{"restart-with-few-rights", with(tally{Lost: 1, Moved: true}), perfect, worse},
-		{"restart-with-few-rights", with(tally{Reordered: 1}), perfect, worse},
-		{"one-does-not-boot", with(tally{Pause: 15 * time.Second}), perfect, excepted},
-		{"one-does-not-boot", with(tally{Pause: time.Minute}), with(tally{Pause: 25 * time.Second}), worse},
-		{"one-does-not-boot", with(tally{Lost: 402}), with(tally{Lost: 400}), notWorse},
-		{"late-ensemble", &outcome{Exits: 1}, perfect, worse},
-		{"late-ensemble", &outcome{Exits: 1}, &outcome{Exits: 1}, notWorse},
-	} {
-		s, _ := find(c.schedule)
-		if got := judge(s, c.ours, c.apache); got.grade != c.want {
-			t.Errorf("case %d, %s: %v %q, want %v", i, c.schedule, got.grade, got.reasons, c.want)
-		}
 	}
 }

@@ -18,7 +18,14 @@ type schedule struct {
 	flushed             bool // log.flush.interval.messages=1
 	rights              rights
 	clients             []*client
+	group               *group     // or nil
 	steps               []rig.Step // the last one is settle
+
+	secured   bool // clients and brokers use TLS, and log in
+	limited   bool // brokers have little processor time and memory
+	throttled bool // clients and replication
+	compacted bool
+	unclean   bool // unclean.leader.election.enable
 }
 
 // rights are the permissions of the brokers' user.
@@ -46,6 +53,31 @@ var (
 	glitches = []rig.Action{rig.Freeze, rig.Hang, rig.Cut, rig.Separate}
 )
 
+// These actions are this command's own: see play.bind.
+const (
+	burst               rig.Action = "burst"                // to the partition that a broker leads at first; it outlasts its step
+	narrow              rig.Action = "narrow"               // a broker's links to its followers, until the end
+	handOver            rig.Action = "hand-over"            // each partition to another leader
+	restartProxy        rig.Action = "restart-proxy"        // between the brokers and member 1
+	replaceApplications rig.Action = "replace-applications" // transactional producers die, and others take over
+)
+
+func brokersIn(servers []rig.Server) []rig.Server {
+	return slices.DeleteFunc(slices.Clone(servers), func(s rig.Server) bool { return s.Member })
+}
+
+// strikesBroker reports whether a step does one of the actions to a broker.
+func strikesBroker(step rig.Step, actions ...rig.Action) bool {
+	return slices.Contains(actions, step.Action) && len(brokersIn(step.Servers)) > 0
+}
+
+// silences reports whether a step is a fault that closes no connection.
+func silences(step rig.Step) bool {
+	return step.Action == rig.PowerOff || slices.Contains(glitches, step.Action)
+}
+
+func cuts(step rig.Step) bool { return step.Action == rig.Cut || step.Action == rig.Separate }
+
 func do(a rig.Action, waitMs int, servers ...rig.Server) rig.Step {
 	return rig.Step{Action: a, Servers: servers, Wait: time.Duration(waitMs) * time.Millisecond}
 }
@@ -58,8 +90,20 @@ func (s *schedule) String() string {
 	for _, each := range s.steps {
 		steps = append(steps, each.String())
 	}
-	return fmt.Sprintf("brokers %d, members %d, replicas %d, min.insync %d, flushed %t, %s, %v: %s",
-		s.brokers, s.members, s.replicas, s.minInsync, s.flushed, s.rights, clients, strings.Join(steps, "; "))
+	if s.group != nil {
+		clients = append(clients, s.group.name)
+	}
+	var traits []string
+	for trait, has := range map[string]bool{
+		"TLS, ": s.secured, "limited, ": s.limited, "throttled, ": s.throttled, "compacted, ": s.compacted, "unclean, ": s.unclean,
+	} {
+		if has {
+			traits = append(traits, trait)
+		}
+	}
+	slices.Sort(traits)
+	return fmt.Sprintf("brokers %d, members %d, replicas %d, min.insync %d, flushed %t, %s, %s%v: %s",
+		s.brokers, s.members, s.replicas, s.minInsync, s.flushed, s.rights, strings.Join(traits, ""), clients, strings.Join(steps, "; "))
 }
 
 func (s *schedule) servers() []rig.Server {
@@ -74,10 +118,21 @@ func (s *schedule) assignment(partition int) (replicas []rig.Server) {
 	return replicas
 }
 
+// replicaIDs returns the assignment of each partition.
+func (s *schedule) replicaIDs() [][]int32 {
+	ids := make([][]int32, s.brokers)
+	for i := range ids {
+		for _, replica := range s.assignment(i) {
+			ids[i] = append(ids[i], int32(replica.ID))
+		}
+	}
+	return ids
+}
+
 // count returns how many steps do one of the actions to a broker.
 func (s *schedule) count(actions ...rig.Action) (steps int) {
 	for _, each := range s.steps {
-		if slices.Contains(actions, each.Action) && slices.ContainsFunc(each.Servers, rig.Server.IsBroker) {
+		if strikesBroker(each, actions...) {
 			steps++
 		}
 	}
@@ -117,13 +172,12 @@ func (s *schedule) necessaryPause() (longest time.Duration) {
 	held := false
 	for _, each := range s.steps {
 		down = downAfter(each, down)
-		silent := slices.ContainsFunc(each.Servers, rig.Server.IsBroker) &&
-			(each.Action == rig.PowerOff || slices.Contains(glitches, each.Action))
+		silent := silences(each) && len(brokersIn(each.Servers)) > 0
 		held = held || silent || slices.ContainsFunc(down, rig.Server.IsBroker) && !s.survives(down...)
 		switch {
 		case each.Action == rig.Settle:
 			pause, held = 0, false
-		case silent && each.Action != rig.Freeze && each.Action != rig.Hang:
+		case silent && each.Action != rig.Freeze && each.Action != rig.Hang, each.Action == replaceApplications:
 			pause += 2 * each.Wait // TCP doubles its pauses while packets are lost
 		case held:
 			pause += each.Wait
@@ -133,22 +187,30 @@ func (s *schedule) necessaryPause() (longest time.Duration) {
 	return longest
 }
 
-// allReplicasDown reports whether a partition has no running replica at some time.
-func (s *schedule) allReplicasDown() bool {
+// ever reports whether the servers that are down after some step meet a condition.
+func (s *schedule) ever(condition func(down []rig.Server) bool) bool {
 	var down []rig.Server
-	for _, each := range s.steps {
-		if down = downAfter(each, down); s.fewest(down) == 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.steps, func(step rig.Step) bool {
+		down = downAfter(step, down)
+		return condition(down)
+	})
 }
 
-// leavesAbsent reports whether a broker is down at the end.
-func (s *schedule) leavesAbsent() bool {
+// allReplicasDown reports whether a partition has no running replica at some time.
+func (s *schedule) allReplicasDown() bool {
+	return s.ever(func(down []rig.Server) bool { return s.fewest(down) == 0 })
+}
+
+// unavailable reports whether so many servers end that any cluster must refuse writes for a time.
+func (s *schedule) unavailable() bool {
+	return s.ever(func(down []rig.Server) bool { return len(brokersIn(down)) > 0 && !s.survives(down...) })
+}
+
+// absent returns the brokers that are down at the end.
+func (s *schedule) absent() []rig.Server {
 	var down []rig.Server
 	for _, each := range s.steps {
 		down = downAfter(each, down)
 	}
-	return slices.ContainsFunc(down, rig.Server.IsBroker)
+	return brokersIn(down)
 }

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
-	"maps"
+	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"understudy/bench/rig"
@@ -17,43 +17,17 @@ import (
 )
 
 const (
-	warmUp     = 4 * time.Second  // in which the brokers get to know each other
-	killAfter  = 30 * time.Second // as in Kubernetes
-	znodeEvery = 200 * time.Millisecond
+	warmUp       = 4 * time.Second // in which the brokers get to know each other
+	znodeEvery   = 200 * time.Millisecond
+	probeTopic   = "probe"
+	probeTimeout = 100 * time.Millisecond
 )
 
-// options returns the configuration, which is the same for both programs.
-func (s *schedule) options(dir string, program fleet.Program) rig.Options {
-	program.Await = func(context.Context, string, string) error { return nil } // it may need a later step to get ready
-	choose := func(int) *fleet.Program { return &program }
-	options := fleet.Options{
-		Dir: dir, Members: s.members, Brokers: s.brokers, MemberProgram: choose, BrokerProgram: choose,
-		MemberProperties: map[string]string{"tickTime": "2000", "minSessionTimeout": "4000", "maxSessionTimeout": "40000"}, // zoo_sample.cfg
-		BrokerProperties: map[string]string{
-			"min.insync.replicas":            fmt.Sprint(s.minInsync),
-			"log.cleaner.dedupe.buffer.size": "2097152", // Apache's broker allocates it at each start
-		},
-	}
-	if s.flushed {
-		options.BrokerProperties["log.flush.interval.messages"] = "1"
-	}
-	if s.rights != noAuthorizer {
-		options.SecondListener = "SASL_PLAINTEXT"
-		maps.Copy(options.BrokerProperties, map[string]string{
-			"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "super.users": "User:ANONYMOUS",
-			"inter.broker.listener.name": "SASL_PLAINTEXT", "sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",
-			"listener.name.sasl_plaintext.plain.sasl.jaas.config": "org.apache.kafka.common.security.plain.PlainLoginModule required " +
-				`username="kafka" password="secret" user_kafka="secret";`,
-		})
-	}
-	if s.rights == superUser {
-		options.BrokerProperties["super.users"] += ";User:kafka"
-	}
-	return rig.Options{Options: options, Machines: true, Bound: returnBound, KillAfter: killAfter, Log: log.Println}
-}
-
 // setUp starts the servers and the clients, which run until the context ends.
-func (p *play) setUp(ctx context.Context, python string) (err error) {
+func (p *play) setUp(ctx context.Context, dir string) (err error) {
+	if err := p.wire(ctx, dir); err != nil {
+		return err
+	}
 	if err := p.boot(ctx, numbered(rig.Member, p.members)...); err != nil {
 		return err
 	}
@@ -66,26 +40,81 @@ func (p *play) setUp(ctx context.Context, python string) (err error) {
 			return err
 		}
 	}
-	if err := p.createTopics(ctx); err != nil {
+	if err := p.administer(ctx); err != nil {
 		return err
 	}
 	if p.Writers, err = trial.StartWriters(ctx, p.Members, znodeEvery); err != nil {
 		return err
 	}
-	for _, c := range p.clients {
-		l := newLoad(c.name, p.brokers)
-		send, err := c.open(target{python, p.Bootstrap(), l.topic, l.answered})
-		if err != nil {
-			return fmt.Errorf("start %s: %w", c.name, err)
+	if p.probed() {
+		pace := trial.Pace{Pause: sendEvery, Timeout: probeTimeout}
+		if p.probe, err = trial.StartPacedProbe(ctx, p.Bootstrap(), probeTopic, int32(p.brokers), pace); err != nil {
+			return err
 		}
-		p.loads, p.Clients = append(p.loads, l), append(p.Clients, l)
-		go l.produce(ctx, send, &p.LosingPower)
+	}
+	if err := p.startClients(ctx); err != nil {
+		return err
 	}
 	p.leaders = watchLeaders(ctx, p.Brokers)
 	if err := p.Play(ctx, rig.Step{Wait: warmUp}, rig.On(rig.Settle), rig.On(rig.Flush, p.Nodes()...)); err != nil {
 		return err
 	}
 	return p.awaitCalm(ctx)
+}
+
+// probed reports whether the page's times are measured. They are not promised for Apache's servers.
+func (p *play) probed() bool { return p.ours && p.hasPromisedTimes() }
+
+// wire prepares the ways to the servers.
+func (p *play) wire(ctx context.Context, dir string) (err error) {
+	if slices.ContainsFunc(p.steps, func(s rig.Step) bool { return s.Action == restartProxy }) {
+		if p.proxy, err = p.Network.StartProxy(ctx, p.Members[0]); err != nil {
+			return err
+		}
+		err = p.Brokers.Each(func(node *fleet.Node) error { return node.Set("zookeeper.connect", p.proxy.Addr) })
+	}
+	if p.access.bootstrap = p.Bootstrap(); err != nil || !p.secured {
+		return err
+	}
+	return p.access.secure(dir, p.Brokers)
+}
+
+func (p *play) startClients(ctx context.Context) error {
+	var topics []string
+	p.copies = map[topicPartition]*copies{}
+	for i, c := range p.clients {
+		l := newLoad(c.name, p.brokers)
+		l.compacted = p.compacted
+		p.loads, p.Clients, topics = append(p.loads, l), append(p.Clients, l), append(topics, l.topic)
+		if err := p.connect(ctx, i); err != nil {
+			return fmt.Errorf("start %s: %w", c.name, err)
+		}
+		go l.produce(ctx, &p.LosingPower)
+		for partition := range p.brokers {
+			if tp := (topicPartition{l.topic, partition}); p.ours && c.acks == 1 && p.replicas > 2 && p.count(glitches...) > 0 {
+				p.copies[tp] = watchCopies(ctx, tp, p.NodesOf(p.assignment(partition)))
+			}
+		}
+	}
+	if p.group == nil {
+		return nil
+	}
+	for _, l := range p.loads {
+		l.readings = newReadings(l)
+		p.Clients = append(p.Clients, l.readings)
+	}
+	return p.group.open(ctx, p.access, topics, func(d delivery) { p.loads[slices.Index(topics, d.topic)].readings.note(d) })
+}
+
+// connect starts the producer of a client. Each one has a new transactional id, so it ends no transaction of the
+// one before. Readers wait for the timeout of that, which is short where the schedule makes it necessary.
+func (p *play) connect(ctx context.Context, client int) error {
+	l := p.loads[client]
+	t := target{p.access, l.topic, p.brokers, l.answered, fmt.Sprint(l.topic, "-", len(p.History)), time.Minute}
+	if slices.ContainsFunc(p.steps, func(s rig.Step) bool { return s.Action == replaceApplications }) {
+		t.transactionTimeout = 10 * time.Second
+	}
+	return l.connect(ctx, p.clients[client], t)
 }
 
 // awaitCalm begins the measurement when the cluster keeps up with its clients. An overloaded cluster of
@@ -111,6 +140,9 @@ func (p *play) awaitCalm(ctx context.Context) error {
 	for _, l := range p.loads {
 		for partition := range l.gaps {
 			l.gaps[partition].Begin()
+			if l.readings != nil {
+				l.readings.partitions[partition].begin()
+			}
 			if p.leaders.moved(topicPartition{l.topic, partition}) {
 				return errors.New("a leader has moved before the mishap; is the machine overloaded?")
 			}
@@ -123,12 +155,16 @@ func (p *play) boot(ctx context.Context, servers ...rig.Server) error {
 	return p.Play(ctx, do(rig.Start, 0, servers...), rig.On(rig.Settle))
 }
 
+func (p *play) ensemble(ctx context.Context) (*zkclient.Client, error) {
+	return zkclient.Connect(ctx, zkclient.Config{Servers: p.ZooKeeperConnect(), SessionTimeout: 10 * time.Second})
+}
+
 // grant stores the access control list that the brokers need from their start.
 func (p *play) grant(ctx context.Context) error {
 	if p.rights != clusterAction {
 		return nil
 	}
-	client, err := zkclient.Connect(ctx, zkclient.Config{Servers: p.ZooKeeperConnect(), SessionTimeout: 10 * time.Second})
+	client, err := p.ensemble(ctx)
 	if err != nil {
 		return err
 	}
@@ -144,20 +180,42 @@ func (p *play) grant(ctx context.Context) error {
 	return err
 }
 
-func (p *play) createTopics(ctx context.Context) error {
+// administer creates the topics and the throttles.
+func (p *play) administer(ctx context.Context) error {
 	admin, err := kgo.NewClient(kgo.SeedBrokers(p.Brokers[0].Addr))
 	if err != nil {
 		return err
 	}
 	defer admin.Close()
-	replicas := make([][]int32, p.brokers)
-	for i := range replicas {
-		for _, replica := range p.assignment(i) {
-			replicas[i] = append(replicas[i], int32(replica.ID))
-		}
-	}
 	for _, c := range p.clients {
-		err = errors.Join(err, trial.CreateTopic(ctx, admin.SeedBrokers()[0], c.name, replicas, nil))
+		err = errors.Join(err, trial.CreateTopic(ctx, admin.SeedBrokers()[0], c.name, p.replicaIDs(), p.topicSettings()))
+	}
+	if p.probed() {
+		err = errors.Join(err, trial.CreateTopic(ctx, admin.SeedBrokers()[0], probeTopic, p.replicaIDs(), nil))
+	}
+	if p.throttled {
+		err = errors.Join(err, p.throttle(ctx, kadm.NewClient(admin)))
+	}
+	return err
+}
+
+// throttle limits each client, and the replicas that catch up.
+func (p *play) throttle(ctx context.Context, admin *kadm.Client) error {
+	quotas, err := admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "client-id"}},
+		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: throttleRate}, {Key: "consumer_byte_rate", Value: throttleRate}},
+	}})
+	for _, quota := range quotas {
+		err = errors.Join(err, quota.Err)
+	}
+	rate := kadm.StringPtr(fmt.Sprint(throttleRate))
+	rates := []kadm.AlterConfig{{Name: "leader.replication.throttled.rate", Value: rate}, {Name: "follower.replication.throttled.rate", Value: rate}}
+	for _, node := range p.Brokers {
+		answers, failure := admin.AlterBrokerConfigs(ctx, rates, int32(node.ID))
+		err = errors.Join(err, failure)
+		for _, answer := range answers {
+			err = errors.Join(err, answer.Err)
+		}
 	}
 	return err
 }

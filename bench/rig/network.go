@@ -127,12 +127,7 @@ func (n *Network) house(options *fleet.Options) {
 
 func (n *Network) inside(choose func(id int) *fleet.Program) func(id int) *fleet.Program {
 	return func(id int) *fleet.Program {
-		program := *choose(id)
-		command := program.Command
-		program.Command = func(role, config string) []string {
-			return append([]string{"ip", "netns", "exec", n.space(role, id)}, command(role, config)...)
-		}
-		return &program
+		return Prefixed(choose(id), func(role string) []string { return []string{"ip", "netns", "exec", n.space(role, id)} })
 	}
 }
 
@@ -187,6 +182,25 @@ func (n *Network) neighbours(ctx context.Context, format string, node *fleet.Nod
 		return fmt.Errorf("change the neighbours of %s: %w: %s", node.Name, err, output)
 	}
 	return commands(ctx, theirs...)
+}
+
+// Narrow permanently limits the large packets from a server to each of the others. Small ones do not wait behind
+// them, so that a test of lagging followers is no test of late pings.
+func (n *Network) Narrow(ctx context.Context, node *fleet.Node, others fleet.Nodes, megabits int) error {
+	space, _ := n.place(node)
+	add := func(kind, format string, args ...any) string {
+		return "tc -n " + space + " " + kind + " add dev eth0 " + fmt.Sprintf(format, args...)
+	}
+	lines := []string{
+		add("qdisc", "root handle 1: htb"),
+		add("filter", "parent 1: protocol ip prio 1 u32 match u16 0 0xfc00 at 2 flowid 1:"), // shorter than 1,024 bytes
+	}
+	for i, other := range without(others, fleet.Nodes{node}) {
+		_, host := n.place(other)
+		lines = append(lines, add("class", "parent 1: classid 1:%d htb rate %dmbit quantum 60000", i+1, megabits),
+			add("filter", "parent 1: protocol ip prio 2 u32 match ip dst %s flowid 1:%d", host, i+1))
+	}
+	return commands(ctx, lines...)
 }
 
 // close removes everything.

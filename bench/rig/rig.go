@@ -24,6 +24,8 @@ type Options struct {
 	Machines bool
 	// SmallDisks gives each server a disk that Fill can fill.
 	SmallDisks bool
+	// Processors limits each broker's processor time, as a container does. 0 means no limit.
+	Processors float64
 	// Bound limits each wait for the cluster.
 	Bound time.Duration
 	// KillAfter is the time from SIGTERM to SIGKILL. If it is 0, Stop fails unless the servers end cleanly.
@@ -52,6 +54,7 @@ type Rig struct {
 
 	options     Options
 	disks       []Disk
+	cgroups     []cgroup
 	supervisors map[*fleet.Node]func() // of the servers that should run; a call ends the supervisor
 	cures       map[*fleet.Node][]change
 	exits       struct {
@@ -85,6 +88,11 @@ func (r *Rig) build(ctx context.Context, options Options) (err error) {
 			return err
 		}
 		r.Network.house(&options.Options)
+	}
+	if options.Processors > 0 {
+		if err := r.limitProcessors(&options.Options); err != nil {
+			return err
+		}
 	}
 	if options.SmallDisks {
 		err = r.mountDisks(ctx, mountSmallDisk)
@@ -131,6 +139,9 @@ func (r *Rig) Close() {
 	if r.Cluster != nil {
 		r.abandonClients()
 		r.kill(r.Nodes())
+	}
+	for _, group := range r.cgroups {
+		group.remove()
 	}
 	if r.Network != nil {
 		r.Network.close()

@@ -28,6 +28,7 @@ type Probe struct {
 	brokers direct
 	admin   *kgo.Client // for requests that may take longer
 	gaps    []Gap       // by partition
+	pace    Pace
 	stop    context.CancelFunc
 	done    sync.WaitGroup
 }
@@ -35,7 +36,15 @@ type Probe struct {
 // StartProbe starts a probe. If the topic is missing, it creates the topic with a replica of each
 // partition on every broker.
 func StartProbe(ctx context.Context, bootstrap []string, topic string, partitions int32) (*Probe, error) {
-	brokers, err := newDirect(bootstrap, "trial-probe", probeTimeout)
+	return StartPacedProbe(ctx, bootstrap, topic, partitions, Pace{retryEvery, probeTimeout})
+}
+
+// Pace is a probe's pause after a success, and its wait for an answer. A slower probe is cheaper, and less exact.
+type Pace struct{ Pause, Timeout time.Duration }
+
+// StartPacedProbe is StartProbe with another pace.
+func StartPacedProbe(ctx context.Context, bootstrap []string, topic string, partitions int32, pace Pace) (*Probe, error) {
+	brokers, err := newDirect(bootstrap, "trial-probe", pace.Timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +53,7 @@ func StartProbe(ctx context.Context, bootstrap []string, topic string, partition
 		brokers.client.Close()
 		return nil, err
 	}
-	p := &Probe{topic: topic, brokers: brokers, admin: patient, gaps: make([]Gap, partitions)}
+	p := &Probe{topic: topic, brokers: brokers, admin: patient, gaps: make([]Gap, partitions), pace: pace}
 	created, err := kadm.NewClient(patient).CreateTopic(ctx, partitions, int16(len(bootstrap)), map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}, topic)
 	if err == nil {
 		err = created.Err
@@ -85,9 +94,10 @@ func (p *Probe) Close() {
 func (p *Probe) run(ctx context.Context, partition int32) {
 	leader, ask := p.brokers.ids[0], int(partition)
 	for ctx.Err() == nil {
-		sent := time.Now()
+		sent, pause := time.Now(), retryEvery
 		if err := p.produce(ctx, leader, partition); err == nil {
 			p.gaps[partition].Success(sent)
+			pause = p.pace.Pause
 		} else {
 			if ask++; p.brokers.inTurn(ask) == leader {
 				ask++
@@ -96,13 +106,13 @@ func (p *Probe) run(ctx context.Context, partition int32) {
 				leader = known
 			}
 		}
-		_ = fleet.Sleep(ctx, retryEvery) // the loop checks the context
+		_ = fleet.Sleep(ctx, pause) // the loop checks the context
 	}
 }
 
 func (p *Probe) produce(ctx context.Context, leader, partition int32) error {
 	request := kmsg.NewPtrProduceRequest()
-	request.Acks, request.TimeoutMillis = -1, int32(probeTimeout.Milliseconds())
+	request.Acks, request.TimeoutMillis = -1, int32(p.pace.Timeout.Milliseconds())
 	part := kmsg.NewProduceRequestTopicPartition()
 	part.Partition, part.Records = partition, record.Single(time.Now().UnixMilli(), []byte("probe"))
 	topic := kmsg.NewProduceRequestTopic()
@@ -171,6 +181,9 @@ func awaitLedBy(ctx context.Context, admin *kadm.Client, topic string, broker in
 func (p *Probe) Strike(ctx context.Context, name string, partitions []int32, fault Fault) (Outcome, error) {
 	return strike(ctx, p.gaps, name, partitions, fault)
 }
+
+// Gap returns the times without an acknowledgement of a partition.
+func (p *Probe) Gap(partition int) *Gap { return &p.gaps[partition] }
 
 // Acknowledges reports whether each partition has acknowledged a record that was sent after a time.
 func (p *Probe) Acknowledges(since time.Time) bool {
