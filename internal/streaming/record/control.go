@@ -30,9 +30,12 @@ const (
 	controlReadLimit = 1 << 20 // a control record has a few bytes
 )
 
-// Marker returns the marker in a control batch. ok is false for types other than Abort and Commit.
-// Logs in ZooKeeper mode do not have such types, but later versions may write them.
+// Marker returns the marker in a control batch. ok is false for other batches, whatever their keys are, and for types
+// other than Abort and Commit. Logs in ZooKeeper mode do not have such types, but later versions may write them.
 func (b Batch) Marker() (marker Marker, ok bool, err error) {
+	if !b.Control() {
+		return Marker{}, false, nil
+	}
 	for record, err := range b.Records(controlReadLimit) {
 		if err != nil {
 			return Marker{}, false, err

@@ -70,9 +70,13 @@ func runDumpLog(ctx context.Context, terminal Terminal, args *arguments) error {
 	return nil
 }
 
-// filesToDump replaces each folder by its segments.
+// filesToDump replaces each folder by its segments. A single path may have commas.
 func filesToDump(list string) (files []string, err error) {
-	for path := range strings.SplitSeq(strings.TrimRight(list, ","), ",") {
+	paths := strings.Split(strings.TrimRight(list, ","), ",")
+	if _, err := os.Stat(list); err == nil {
+		paths = []string{list}
+	}
+	for _, path := range paths {
 		if info, err := os.Stat(path); err != nil {
 			return nil, err
 		} else if !info.IsDir() {

@@ -54,6 +54,25 @@ func TestDumpOfKeptRecords(t *testing.T) {
 	}
 }
 
+func TestOnlyControlBatchesHaveMarkers(t *testing.T) {
+	var segment []byte
+	for i, key := range []string{"\x00\x00\x00\x00\x00\x00\x04\xd2", "\x00\x00\x00\x00\x07\x06abc", "\x00\x00\x00\x01"} {
+		builder := record.NewBuilder(record.DefaultOptions())
+		builder.Append(5, []byte(key), []byte("as long as a marker"))
+		built, err := builder.Build()
+		must.NoError(t, err)
+		built.SetBaseOffset(cluster.Offset(i))
+		segment = append(segment, built...)
+	}
+	path := filepath.Join(t.TempDir(), "with,comma.log")
+	must.NoError(t, os.WriteFile(path, segment, 0o600))
+	var out strings.Builder
+	dumpLogTool().Run(t.Context(), []string{"--print-data-log", "--files", path}, Terminal{Out: &out, Err: &out})
+	if strings.Contains(out.String(), "endTxnMarker") || strings.Count(out.String(), "| offset") != 3 {
+		t.Error(out.String())
+	}
+}
+
 func TestRecordsReturnFromJSON(t *testing.T) {
 	for _, want := range []*kgo.Record{
 		{Partition: 3, Key: []byte{0xff}},
@@ -67,7 +86,7 @@ func TestRecordsReturnFromJSON(t *testing.T) {
 			t.Errorf("%s: %+v, %v", line, got, err)
 		}
 	}
-	for _, line := range []string{"", "null", `{"key":"k"}`, `{"value":{}}`, `{"value":null,"valueEncoding":"avro"}`, `{"value":"","time":"now"}`} {
+	for _, line := range []string{"", "null", `{"key":"k"}`, `{"value":{}}`, `{"value":null,"valueEncoding":"avro"}`, `{"value":"","time":"now"}`, "{\"value\":\"\xff\"}"} {
 		if _, err := parseRecord(line); err == nil {
 			t.Errorf("%q is taken for a record", line)
 		}

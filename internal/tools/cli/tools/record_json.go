@@ -84,6 +84,9 @@ func showRecord(record *kgo.Record, key, value *schemaregistry.Decoded) *shownRe
 
 // parseRecord is the inverse of showRecord. Without a partition in the line, that of the record is -1.
 func parseRecord(line string) (*kgo.Record, error) {
+	if !utf8.ValidString(line) { // package json would replace the bytes
+		return nil, errors.New(`it is not UTF-8: write other bytes in base64, with "valueEncoding":"base64"`)
+	}
 	const absent = false // no value is a boolean; null would be a tombstone
 	shown := shownRecord{Partition: -1, shownPair: shownPair{Value: absent}}
 	if err := json.Unmarshal([]byte(line), &shown); err != nil {
