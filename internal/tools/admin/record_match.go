@@ -20,8 +20,9 @@ type sought struct {
 	exact   [][]byte // the data that a page can show as this text
 	folded  [][]byte // without case and layout
 	binary  []byte
-	compact []byte // if the text is an object or array
-	spaced  bool   // the layout matters for whether data contain it
+	compact []byte   // if the text is an object or array
+	number  *float64 // if the text is one
+	spaced  bool     // the layout matters for whether data contain it
 }
 
 const jsonPunctuation = `{}[]:,"`
@@ -49,6 +50,9 @@ func newSought(text string) *sought {
 	if regexp.MustCompile(`^ *[[:xdigit:]]{2}( +[[:xdigit:]]{2})+ *$`).MatchString(text) {
 		s.binary, _ = hex.DecodeString(strings.ReplaceAll(text, " ", "")) // the pattern has checked it
 		s.exact = append(s.exact, s.binary)
+	}
+	if number, err := strconv.ParseFloat(text, 64); err == nil && json.Valid([]byte(text)) {
+		s.number = &number
 	}
 	return s
 }
@@ -105,13 +109,32 @@ func (s *sought) is(data []byte) bool {
 
 // isIn reports whether data contain the text, also if JSON has escaped some of its characters.
 func (s *sought) isIn(data []byte) bool {
-	if found := s.isInText(data) || s.binary != nil && bytes.Contains(data, s.binary); found || bytes.IndexByte(data, '\\') < 0 {
+	found := s.isInText(data) || s.binary != nil && bytes.Contains(data, s.binary) || s.isAmongNumbers(data)
+	if found || bytes.IndexByte(data, '\\') < 0 {
 		return found
 	}
 	tokens := json.NewDecoder(bytes.NewReader(data))
+	tokens.UseNumber() // otherwise a number beyond float64 ends the search
 	for token, err := tokens.Token(); err == nil; token, err = tokens.Token() {
 		if text, ok := token.(string); ok && s.isInText([]byte(text)) {
 			return true
+		}
+	}
+	return false
+}
+
+// isAmongNumbers reports whether JSON has the number in another notation, such as Java's 1.25E7 for 12500000. It does
+// not compare two integers: as floats, large ones would equal their neighbours.
+func (s *sought) isAmongNumbers(data []byte) bool {
+	if s.number == nil {
+		return false
+	}
+	isFloat := func(number []byte) bool { return bytes.ContainsAny(number, ".eE") }
+	for word := range bytes.FieldsFuncSeq(data, func(r rune) bool { return r <= ' ' || strings.ContainsRune("{}[]:,", r) }) {
+		if strings.IndexByte("-0123456789", word[0]) >= 0 && (isFloat(word) || isFloat(s.exact[0])) {
+			if number, err := strconv.ParseFloat(string(word), 64); err == nil && number == *s.number {
+				return true
+			}
 		}
 	}
 	return false

@@ -12,3 +12,15 @@ func TestSearchIgnoresCase(t *testing.T) {
 		t.Error("another letter matches")
 	}
 }
+
+func TestSearchFindsNumbersInAnyNotation(t *testing.T) {
+	const data = `{"a":1.25E7, "b":[1e+21,-300], "c":9007199254740993, "d":"7e2"}`
+	for text, want := range map[string]bool{
+		"12500000": true, "1.25e+07": true, "1000000000000000000000": true, "-300.00": true,
+		"12500001": false, "9007199254740992": false, "700": false,
+	} {
+		if newSought(text).isIn([]byte(data)) != want {
+			t.Errorf("%s: want %t", text, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package schemaregistry
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -11,7 +12,8 @@ import (
 // types, and so refuse schemas that registries accept and data that serializers write.
 type avroType struct {
 	kind    string
-	names   []string    // of fields or symbols
+	name    string      // the full name of a named type
+	names   []string    // of fields, symbols or branches
 	parts   []*avroType // fields, branches, or the one type of items or values
 	size    int64       // of a fixed
 	logical string
@@ -41,7 +43,11 @@ func parseAvro(sources []source) (*schema, error) {
 func (named avroNames) parse(tree any, namespace string) (*avroType, error) {
 	switch tree := tree.(type) {
 	case []any:
-		return named.withParts(&avroType{kind: "union"}, namespace, tree...)
+		union, err := named.withParts(&avroType{kind: "union"}, namespace, tree...)
+		if err == nil {
+			union.names = branchNames(union.parts)
+		}
+		return union, err
 	case map[string]any:
 		return named.parseObject(tree, namespace)
 	case string:
@@ -77,7 +83,7 @@ func (named avroNames) parseObject(object map[string]any, namespace string) (*av
 		namespace = own
 	}
 	name := fullName(namespace, fmt.Sprint(object["name"]))
-	named[name] = t
+	named[name], t.name = t, strings.TrimPrefix(name, ".")
 	if symbols, _ := object["symbols"].([]any); t.kind == "enum" {
 		for _, symbol := range symbols {
 			t.names = append(t.names, fmt.Sprint(symbol))
@@ -102,6 +108,38 @@ func (named avroNames) withParts(t *avroType, namespace string, trees ...any) (*
 		t.parts = append(t.parts, part)
 	}
 	return t, nil
+}
+
+// branchNames returns the names that Avro's JSON gives the branches of a union. It returns nil if the form of each value
+// shows its branch, as in ["null", "string"].
+func branchNames(branches []*avroType) (names []string) {
+	forms := map[string]bool{}
+	for _, branch := range branches {
+		forms[branch.form()] = true
+		names = append(names, cmp.Or(branch.name, branch.kind))
+	}
+	if len(forms) == len(branches) {
+		return nil
+	}
+	return names
+}
+
+// form returns the type that the values have in JSON.
+func (t *avroType) form() string {
+	switch t.kind {
+	case "record", "error", "map":
+		return "object"
+	case "int", "long", "float", "double":
+		return "number"
+	case "bytes", "fixed":
+		if strings.HasSuffix(t.logical, "decimal") {
+			return "number"
+		}
+		return "string"
+	case "enum":
+		return "string"
+	}
+	return t.kind
 }
 
 // fullName returns a name with a dot, also without a namespace.

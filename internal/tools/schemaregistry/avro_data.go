@@ -41,13 +41,17 @@ func (r *avroReader) value(t *avroType, depth int) {
 	case "null":
 		r.out = append(r.out, "null"...)
 	case "boolean":
-		r.out = strconv.AppendBool(r.out, r.littleEndian(1) == 1)
+		value := r.littleEndian(1)
+		if value > 1 {
+			r.fail(fmt.Errorf("they have %d for a boolean", value))
+		}
+		r.out = strconv.AppendBool(r.out, value == 1)
 	case "int", "long":
 		r.out = strconv.AppendInt(r.out, r.long(), 10)
 	case "float":
-		r.out = appendAvroFloat(r.out, float64(math.Float32frombits(uint32(r.littleEndian(4)))), 32)
+		r.out = appendFloat(r.out, math.Float32frombits(uint32(r.littleEndian(4))))
 	case "double":
-		r.out = appendAvroFloat(r.out, math.Float64frombits(r.littleEndian(8)), 64)
+		r.out = appendFloat(r.out, math.Float64frombits(r.littleEndian(8)))
 	case "string":
 		r.out = appendString(r.out, string(r.take(r.long())))
 	case "bytes":
@@ -59,9 +63,7 @@ func (r *avroReader) value(t *avroType, depth int) {
 			r.out = appendString(r.out, t.names[i])
 		}
 	case "union":
-		if i := r.index(len(t.parts)); r.err == nil {
-			r.value(t.parts[i], depth+1)
-		}
+		r.union(t, depth)
 	case "array":
 		r.blocks("[]", func() { r.value(t.parts[0], depth+1) })
 	case "map":
@@ -75,6 +77,18 @@ func (r *avroReader) value(t *avroType, depth int) {
 			r.out = appendName(appendComma(r.out), t.names[i])
 			r.value(t.parts[i], depth+1)
 		}
+		r.out = append(r.out, '}')
+	}
+}
+
+func (r *avroReader) union(t *avroType, depth int) {
+	switch i := r.index(len(t.parts)); {
+	case r.err != nil:
+	case t.names == nil || t.parts[i].kind == "null":
+		r.value(t.parts[i], depth+1)
+	default:
+		r.out = appendName(append(r.out, '{'), t.names[i])
+		r.value(t.parts[i], depth+1)
 		r.out = append(r.out, '}')
 	}
 }
@@ -151,11 +165,4 @@ func (t *avroType) appendBytes(out, data []byte) []byte {
 		}
 	}
 	return append(out, '"')
-}
-
-func appendAvroFloat(out []byte, value float64, bits int) []byte {
-	if math.IsNaN(value) || math.IsInf(value, 0) {
-		return appendFloat(out, value)
-	}
-	return strconv.AppendFloat(out, value, 'g', -1, bits)
 }

@@ -124,6 +124,8 @@ var records = []struct{ name, value, header, want string }{
 	{"an unknown field", "0000000002004801", "", `Protobuf {"up":false,"@unknown":"SAE="}`},
 	{"an unknown message", "00000000020208", "", "no fit"},
 	{"no indexes", "0000000002", "", "no fit"},
+	{"no indexes, as KafkaJS writes", "00000000020801", "", `Protobuf {"up":true}`},
+	{"no indexes, and another message", "00000000021001", "", "no fit"},
 	{"no JSON", "00000000087b", "", "no fit"},
 	{"a circle of references", "000000000900", "", "schema 9: it cannot be read"},
 	{"a missing import", "000000000b00", "", "schema 11: it cannot be read"},

@@ -49,13 +49,30 @@ func TestAvroThatRegistriesAccept(t *testing.T) {
 	}
 }
 
-// TestAvroAgreesWithALibrary reads arrays that github.com/twmb/avro 1.11.0 has written, and expects its JSON.
+func TestAvroNamesBranchesThatLookAlike(t *testing.T) {
+	const events = `["null",{"type":"record","name":"Paid","fields":[]},{"type":"record","name":"b.Cancelled","fields":[]},"int"]`
+	for _, c := range [][3]string{
+		{events, "\x00", `null`},
+		{events, "\x02", `{"a.Paid":{}}`},
+		{events, "\x04", `{"b.Cancelled":{}}`},
+		{events, "\x06\x02", `{"int":1}`},
+		{`["R",{"type":"map","values":"int"}]`, "\x02\x00", `{"map":{}}`},
+		{`["string",{"type":"enum","name":"E","namespace":"","symbols":["A"]}]`, "\x02\x00", `{"E":"A"}`},
+		{`["string","bytes"]`, "\x02\x02a", `{"bytes":"a"}`},
+		{`["long",{"type":"int","logicalType":"date"}]`, "\x02\x02", `{"int":1}`},
+		{`["null","string","long","R"]`, "\x04\x02", `1`},
+	} {
+		expectJSON(t, parseAvro, avroField(c[0]), c[1], `{"f":`+c[2]+`}`)
+	}
+}
+
+// TestAvroAgreesWithALibrary reads arrays that github.com/twmb/avro 1.11.0 has written, and expects the values of its JSON.
 func TestAvroAgreesWithALibrary(t *testing.T) {
 	for _, c := range []struct{ items, data, want string }{
 		{`"boolean"`, "04010000", `[true,false]`},
 		{`"bytes"`, "021061225c0a001b7ffe00", `["a\"\\\n\u0000\u001b\u007f\u00fe"]`},
 		{`"double"`, "0a000000000000f03f48afbc9af2d77a3e00000056346f9d4150efe2d6e41a4b44010000000000f87f00",
-			`[1,1e-07,1.234567895e+08,1e+21,"NaN"]`},
+			`[1,1e-7,123456789.5,1e+21,"NaN"]`},
 		{`"float"`, "06cdcccc3dcaf24971000080ff00", `[0.1,1e+30,"-Infinity"]`},
 		{`"long"`, "06ffffffffffffffffff0100feffffffffffffffff0100",
 			`[-9223372036854775808,0,9223372036854775807]`},

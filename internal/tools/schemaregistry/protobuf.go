@@ -111,20 +111,33 @@ func decodeProtobuf(file protoreflect.FileDescriptor, countMaps bool, types *dyn
 			err = fmt.Errorf("they are malformed: %v", cause)
 		}
 	}()
-	indexes, data, err := cutIndexes(data)
+	indexes, rest, err := cutIndexes(data)
+	var descriptor protoreflect.MessageDescriptor
+	if err == nil {
+		if descriptor = cmp.Or(messageAt(file, indexes, countMaps), messageAt(file, indexes, true)); descriptor == nil {
+			err = fmt.Errorf("it has no message with the indexes %v", indexes)
+		}
+	}
+	if err != nil {
+		// The serializer of KafkaJS writes the first message without indexes. That is a guess, so every field must fit.
+		if first := messageAt(file, []int{0}, false); first != nil && len(data) > 0 {
+			if message, misfit := unmarshal(first, types, data); misfit == nil && len(message.GetUnknown()) == 0 {
+				return protoWriter{types}.message(nil, message), nil
+			}
+		}
+		return nil, err
+	}
+	message, err := unmarshal(descriptor, types, rest)
 	if err != nil {
 		return nil, err
 	}
-	descriptor := cmp.Or(messageAt(file, indexes, countMaps), messageAt(file, indexes, true))
-	if descriptor == nil {
-		return nil, fmt.Errorf("it has no message with the indexes %v", indexes)
-	}
+	return protoWriter{types}.message(nil, message), nil
+}
+
+func unmarshal(descriptor protoreflect.MessageDescriptor, types *dynamicpb.Types, data []byte) (*dynamicpb.Message, error) {
 	const depthMax = 100 // as in Java
 	message := dynamicpb.NewMessage(descriptor)
-	if err := (proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax, AllowPartial: true}).Unmarshal(data, message); err != nil {
-		return nil, err
-	}
-	return protoWriter{types}.message(nil, message), nil
+	return message, proto.UnmarshalOptions{Resolver: types, RecursionLimit: depthMax, AllowPartial: true}.Unmarshal(data, message)
 }
 
 func cutIndexes(data []byte) (indexes []int, rest []byte, err error) {
