@@ -22,6 +22,21 @@ type Listed struct {
 // OffsetsAt asks the leaders of partitions for the offset at a time, or at a place that ListOffsets has a negative
 // time for. Each partition has its own result; kadm would fail as a whole if one has no leader.
 func OffsetsAt(ctx context.Context, client *Client, partitions []cluster.TopicPartition, at int64) map[cluster.TopicPartition]Listed {
+	return offsetsAt(ctx, client, partitions, at, client.isolation()) // the end that this client can read
+}
+
+// HighWatermarksOf returns the ends of partitions with their open transactions, also if the client reads no such records.
+func HighWatermarksOf(ctx context.Context, client *Client, partitions []cluster.TopicPartition) map[cluster.TopicPartition]Listed {
+	return offsetsAt(ctx, client, partitions, HighWatermarks.timestamp, HighWatermarks.isolation)
+}
+
+// isolation returns the isolation level of a client, as requests have it.
+func (c *Client) isolation() int8 {
+	level, _ := c.Requests.OptValue(kgo.FetchIsolationLevel).(int8)
+	return level
+}
+
+func offsetsAt(ctx context.Context, client *Client, partitions []cluster.TopicPartition, at int64, isolation int8) map[cluster.TopicPartition]Listed {
 	listed := map[cluster.TopicPartition]Listed{}
 	byTopic := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
 	for _, p := range partitions {
@@ -36,7 +51,7 @@ func OffsetsAt(ctx context.Context, client *Client, partitions []cluster.TopicPa
 		return listed
 	}
 	request := kmsg.NewPtrListOffsetsRequest()
-	request.IsolationLevel, _ = client.Requests.OptValue(kgo.FetchIsolationLevel).(int8) // the end that this client can read
+	request.IsolationLevel = isolation
 	for topic, asked := range byTopic {
 		request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic, Partitions: asked})
 	}

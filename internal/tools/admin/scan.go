@@ -16,7 +16,7 @@ import (
 	"understudy/internal/streaming/cluster"
 )
 
-// Scan reads all records in ranges of offsets.
+// Scan reads all records in ranges of offsets, with the isolation level of its client.
 //
 // It fetches by itself, because a consumer cannot tell a broker that stalls from a compacted log whose last offsets
 // have no records: it waits in both cases.
@@ -112,7 +112,7 @@ func (r *scanning) fetch(ctx context.Context, leader int32, id [16]byte, numbers
 	}
 	request := kmsg.NewPtrFetchRequest()
 	request.MaxWaitMillis, request.MinBytes, request.MaxBytes = int32(scanWait.Milliseconds()), 1, scanResponseBytes
-	request.Topics = append(request.Topics, asked)
+	request.IsolationLevel, request.Topics = r.client.isolation(), append(request.Topics, asked)
 	bounded, cancel := context.WithTimeout(ctx, r.MaxWait)
 	defer cancel()
 	response, err := request.RequestWith(bounded, r.client.Requests.Broker(int(leader)))
@@ -149,6 +149,10 @@ func (r *scanning) take(ctx context.Context, p *kmsg.FetchResponseTopicPartition
 		return false, nil
 	}
 	options := kgo.ProcessFetchPartitionOpts{Offset: left.First, Topic: r.Topic, Partition: p.Partition}
+	readable := p.HighWatermark
+	if r.client.isolation() != 0 {
+		options.IsolationLevel, readable = kgo.ReadCommitted(), p.LastStableOffset
+	}
 	fetched, next := kgo.ProcessFetchPartition(options, p, &inflater{batchMax: commandBatchBytesMax}, nil)
 	for _, record := range fetched.Records {
 		if record.Offset < left.End {
@@ -157,7 +161,7 @@ func (r *scanning) take(ctx context.Context, p *kmsg.FetchResponseTopicPartition
 			}
 		}
 	}
-	if empty && fetched.Err == nil && p.HighWatermark >= left.End && !mayBeRemote(ctx, r.client, r.Topic, p.Partition, left.First) {
+	if empty && fetched.Err == nil && readable >= left.End && !mayBeRemote(ctx, r.client, r.Topic, p.Partition, left.First) {
 		next = left.End // the cleaner has removed the rest
 	}
 	r.skipTo(p.Partition, max(next, left.First))

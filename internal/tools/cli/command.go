@@ -28,7 +28,11 @@ func Commands() []*cobra.Command {
 }
 
 // target has the flags that all these commands have: the cluster, and the form of the output.
-type target struct{ cluster, format string }
+type target struct {
+	cluster, format string
+	// take removes the client properties that only this command understands, and returns their options. It may be nil.
+	take func(properties map[string]string) ([]kgo.Opt, error)
+}
 
 // clusterVariable names the environment variable with the default of --cluster.
 const clusterVariable = "UNDERSTUDY_CLUSTER"
@@ -76,6 +80,13 @@ func (t *target) connect(cmd *cobra.Command, options ...kgo.Opt) (*session, erro
 	to, err := admin.ConnectionTo(t.cluster)
 	if err != nil {
 		return nil, err
+	}
+	if t.take != nil {
+		own, err := t.take(to.Properties)
+		if err != nil {
+			return nil, err
+		}
+		options = append(own, options...)
 	}
 	client, err := to.Connect(cmd.ErrOrStderr(), options...)
 	if err != nil {

@@ -30,6 +30,8 @@ type reading struct {
 	wait                time.Duration
 	toEnd               bool
 	verbose, headers    bool
+	committed           bool
+	levelChosen         bool // the flag or the client properties say whether to read only committed records
 }
 
 func consumeCommand() *cobra.Command {
@@ -40,12 +42,16 @@ func consumeCommand() *cobra.Command {
 		Long: `Prints the values of a topic's records, and waits for more. --last and --to-end end by themselves, and fail if they
 have not read everything.
 
+Like Kafka's consumer, it prints the records of aborted and open transactions, too. --committed leaves them out.
+
 --format prints other parts of each record:
     %t topic, %p partition, %o offset, %d time in milliseconds, %k key, %v value, %h{%k=%v } headers, \t a tab
 Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 		Example: `  understudy consume orders --last 10 -v
-  understudy consume orders --from 15m --to-end --partition 0 --format '%o %k: %v'`,
+  understudy consume orders --from 15m --to-end --partition 0 --format '%o %k: %v'
+  understudy consume orders --committed --to-end -o json | understudy produce copy --json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			r.levelChosen, t.take = cmd.Flags().Changed("committed"), r.takeIsolationLevel
 			return t.with(cmd, nil, func(ctx context.Context, s *session) error {
 				ctx, stop := tools.UntilStopped(ctx)
 				defer stop()
@@ -65,6 +71,7 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	flags.StringVar(&r.from, "from", "earliest", "earliest, latest, an offset, a time (2026-12-17T13:00:00Z), or a duration before now (90m); a group continues where it was")
 	flags.Int64Var(&r.last, "last", 0, "print the last records, this many, and end")
 	flags.BoolVar(&r.toEnd, "to-end", false, "end after the records that there are now")
+	flags.BoolVar(&r.committed, "committed", false, "leave out aborted transactions, and wait or end at an open one; default: isolation.level of the client properties")
 	flags.Int32SliceVarP(&r.partitions, "partition", "p", nil, "only these partitions")
 	flags.StringVarP(&r.group, "group", "g", "", "read as a member of this group, and commit its offsets")
 	t.completeFlag(cmd, "group", groupNames)
@@ -86,6 +93,27 @@ Numbers and texts take a form: %v{hex}, %v{base64}, %d{strftime[%F %T]}.`,
 	return cmd
 }
 
+// takeIsolationLevel applies isolation.level, unless the flag is given.
+func (r *reading) takeIsolationLevel(properties map[string]string) ([]kgo.Opt, error) {
+	level := properties["isolation.level"]
+	delete(properties, "isolation.level")
+	switch level = strings.ToLower(level); {
+	case level == "", r.levelChosen:
+	case level == "read_committed", level == "read_uncommitted":
+		r.committed, r.levelChosen = level == "read_committed", true
+	default:
+		return nil, fmt.Errorf("isolation.level=%s: use read_committed or read_uncommitted", level)
+	}
+	return []kgo.Opt{r.isolation()}, nil
+}
+
+func (r *reading) isolation() kgo.Opt {
+	if r.committed {
+		return kgo.FetchIsolationLevel(kgo.ReadCommitted())
+	}
+	return kgo.FetchIsolationLevel(kgo.ReadUncommitted())
+}
+
 // joinWait outlasts the session of a member that has died, which is 45 s by default.
 const joinWait = time.Minute
 
@@ -96,6 +124,10 @@ func (r *reading) run(ctx context.Context, s *session, topic string) (err error)
 		return err
 	}
 	defer func() {
+		if printer.Transactional && s.json && !r.levelChosen { // "produce --json" would commit them
+			s.note("WARN: %s has transactions, and records of aborted or open ones are printed like all others. "+
+				"To copy the topic, add --committed.", topic)
+		}
 		if err == nil && printer.Undecoded > 0 {
 			err = fmt.Errorf("keys or values that were printed without being decoded: %d", printer.Undecoded)
 		}
@@ -120,7 +152,7 @@ func (r *reading) run(ctx context.Context, s *session, topic string) (err error)
 		}
 	}
 	if r.last > 0 || r.toEnd {
-		return r.printExisting(ctx, s.Client, printer, found.TopicID, partitions, from)
+		return r.printExisting(ctx, s, printer, found.TopicID, partitions, from)
 	}
 	start := map[string]kgo.Offset{
 		"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(), "offset": kgo.NewOffset().At(from.Number), "time": kgo.NewOffset().AfterMilli(max(from.Number, 0)),
@@ -154,7 +186,7 @@ func (r *reading) run(ctx context.Context, s *session, topic string) (err error)
 			}
 		}
 	}
-	consumer, err := s.to.Connect(io.Discard, append(options, kgo.KeepControlRecords())...)
+	consumer, err := s.to.Connect(io.Discard, append(options, kgo.KeepControlRecords(), r.isolation())...)
 	if err != nil {
 		return err
 	}

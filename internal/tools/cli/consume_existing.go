@@ -76,10 +76,19 @@ func (b *backlog) check(ctx context.Context, client *admin.Client) error {
 // printExisting prints records that exist when it begins, for --last and --to-end. If some partitions cannot be
 // read, it prints the records of the others, and fails.
 func (r *reading) printExisting(
-	ctx context.Context, client *admin.Client, printer *tools.RecordPrinter, id [16]byte, partitions []cluster.TopicPartition,
-	from admin.Position,
+	ctx context.Context, s *session, printer *tools.RecordPrinter, id [16]byte, partitions []cluster.TopicPartition, from admin.Position,
 ) error {
+	client := s.Client
+	var written map[cluster.TopicPartition]admin.Listed
+	if r.committed { // before the stable offsets, so that a new record does not look like an open transaction
+		written = admin.HighWatermarksOf(ctx, client, partitions)
+	}
 	existing, err := readBacklog(ctx, client, id, partitions, from)
+	for _, p := range partitions {
+		if stable, known := existing.scan.Ranges[p.Partition]; known && stable.End < written[p].Offset {
+			s.note("WARN: partition %s: an open transaction holds back the offsets %d to %d", p, stable.End, written[p].Offset-1)
+		}
+	}
 	existing.scan.MaxWait = cmp.Or(max(r.wait, 0), admin.RequestTimeout)
 	switch {
 	case err != nil:

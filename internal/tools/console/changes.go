@@ -14,6 +14,7 @@ import (
 
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/tools/admin"
+	"understudy/internal/tools/cli/tools"
 )
 
 // formMax limits the forms that browsers send. The largest has a record.
@@ -188,18 +189,55 @@ func alterTopic(ctx context.Context, r *request, client *admin.Client) (string, 
 // produce has a client of its own. A shared one would keep a record that it cannot deliver, and send it long after the
 // page has reported the failure.
 func produce(ctx context.Context, r *request, _ *admin.Client) (string, error) {
-	client, err := r.viewer.quick.dialer.connect(ctx, kgo.AllowIdempotentProduceCancellation())
+	envelope, err := r.envelope(ctx)
+	if err != nil {
+		return "", err
+	}
+	options := []kgo.Opt{kgo.AllowIdempotentProduceCancellation()}
+	if envelope.Partition != nil {
+		options = append(options, tools.NamedPartitions())
+	}
+	client, err := r.viewer.quick.dialer.connect(ctx, options...)
 	if err != nil {
 		return "", err
 	}
 	defer client.Close()
 	topic := r.PathValue("topic")
-	record := &kgo.Record{Topic: topic, Value: []byte(strings.ReplaceAll(r.PostFormValue("value"), "\r\n", "\n"))} // browsers add the \r
-	if key := r.PostFormValue("key"); key != "" {
-		record.Key = []byte(key)
-	}
+	record := &kgo.Record{Topic: topic, Value: []byte(r.lines("value"))}
+	envelope.Apply(record)
 	err = admin.Outcome(client.Requests.ProduceSync(ctx, record).FirstErr())
 	return topicURL(topic) + "/records?done=produced", err
+}
+
+// lines returns a text area of a form, without the \r that browsers add.
+func (r *request) lines(field string) string {
+	return strings.ReplaceAll(r.PostFormValue(field), "\r\n", "\n")
+}
+
+// envelope reads the key, headers and partition of a record from a form.
+func (r *request) envelope(ctx context.Context) (e tools.Envelope, err error) {
+	if key := r.PostFormValue("key"); key != "" {
+		e.Key = []byte(key)
+	}
+	for line := range strings.SplitSeq(r.lines("headers"), "\n") {
+		if strings.TrimSpace(line) != "" && e.AddHeader(line) != nil {
+			return e, badRequest("The header %q is not NAME=VALUE.", line)
+		}
+	}
+	text := r.PostFormValue("partition")
+	if text == "" {
+		return e, nil
+	}
+	_, topic, err := r.topic(ctx)
+	if err != nil {
+		return e, err
+	}
+	number, err := strconv.ParseUint(text, 10, 31)
+	if err != nil || int(number) >= len(topic.Partitions) {
+		return e, badRequest("Topic %s has no partition %s.", topic.Name, text)
+	}
+	e.Partition = new(int32(number))
+	return e, nil
 }
 
 func electLeaders(ctx context.Context, r *request, client *admin.Client) (string, error) {

@@ -115,6 +115,7 @@ type RecordPrinter struct {
 	Layout                                   *kgo.RecordFormatter   // replaces the fields; nil: none
 	Registry                                 *schemaregistry.Client // decodes keys and values; nil: none
 	Undecoded                                int                    // how many keys and values were printed as they are stored, although they name a schema
+	Transactional                            bool                   // it has printed a record of a transaction
 	warnings                                 io.Writer
 }
 
@@ -173,6 +174,7 @@ func (p *RecordPrinter) Print(ctx context.Context, record *kgo.Record) error {
 	if err != nil {
 		return fmt.Errorf("partition %s-%d, offset %d: %w", record.Topic, record.Partition, record.Offset, err)
 	}
+	p.Transactional = p.Transactional || record.Attrs.IsTransactional()
 	plain := *record
 	if key != nil {
 		plain.Key = key.JSON

@@ -128,7 +128,7 @@ func producerOptions(args *arguments, properties map[string]string) ([]kgo.Opt, 
 // ProduceLines writes a record for each line. It continues after a record that the cluster refused,
 // and fails at the end. Without an error, it returns the number of records.
 func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, client *kgo.Client, wait bool) (int, error) {
-	failed := 0
+	sent, failed := 0, 0
 	var ended atomic.Int64
 	var printing sync.Mutex
 	done := func(record *kgo.Record, err error) {
@@ -162,6 +162,10 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 			if err != nil {
 				return err
 			}
+			if record == nil {
+				continue
+			}
+			sent++
 			client.Produce(ctx, record, done)
 			if wait {
 				if err := client.Flush(ctx); err != nil {
@@ -180,7 +184,7 @@ func ProduceLines(ctx context.Context, terminal Terminal, reader *LineReader, cl
 	if stopped == nil && failed > 0 {
 		return 0, ExitStatus(1)
 	}
-	return reader.lines, stopped
+	return sent, stopped
 }
 
 const (
@@ -219,6 +223,7 @@ func sizeText(data []byte) string {
 // LineReader makes a record of a line: HEADERS, KEY and VALUE with separators between them.
 type LineReader struct {
 	AsJSON               bool // each line is an object, as RecordPrinter writes it
+	Common               Envelope
 	topic                string
 	withKey, withHeaders bool
 	lenient              bool // a line without a separator is a value
@@ -261,18 +266,27 @@ func NewLineReader(topic string, format map[string]string) (*LineReader, error) 
 	return r, nil
 }
 
-// record returns the record of the next line.
-func (r *LineReader) record(line string) (*kgo.Record, error) {
-	r.lines++
-	if r.AsJSON {
-		record, err := parseRecord(line)
-		if err != nil {
+// record returns the record of the next line, or nil for a blank line between objects of JSON.
+func (r *LineReader) record(line string) (record *kgo.Record, err error) {
+	switch r.lines++; {
+	case !r.AsJSON:
+		if record, err = r.split(line); err != nil {
+			return nil, err
+		}
+	case strings.TrimSpace(line) == "":
+		return nil, nil
+	default:
+		if record, err = parseRecord(line); err != nil {
 			return nil, fmt.Errorf("line %d, and those after it, were not sent: %w", r.lines, err)
 		}
-		record.Topic = r.topic
-		return record, nil
 	}
-	record := &kgo.Record{Topic: r.topic}
+	record.Topic = r.topic
+	r.Common.Apply(record)
+	return record, nil
+}
+
+func (r *LineReader) split(line string) (*kgo.Record, error) {
+	record := &kgo.Record{}
 	rest := line
 	if r.withHeaders {
 		headers, after, found := strings.Cut(rest, r.headersEnd)
