@@ -36,7 +36,7 @@ func rollCommand() *cobra.Command {
 each, it waits until the broker has registered again, all its replicas are in sync, and it answers at its address for clients.
 It stops at the first error.
 
-The command restarts one broker. It finds its id in $BROKER_ID and its host in $BROKER_HOST:
+The command restarts one broker. It finds its id in $BROKER_ID and its host in $BROKER_HOST, which is never a service address:
     understudy roll --run 'ssh "$BROKER_HOST" systemctl restart understudy-broker'
 
 With --coordinators, it restarts the coordinators, the leader last. Each must be in sync before the next. The command finds its
@@ -63,7 +63,11 @@ host in $COORDINATOR_HOST and its port for clients in $COORDINATOR_PORT:
 			defer func() { _ = znodes.Close() }() // otherwise the session ends by its timeout
 			r.registry = znodes
 			r.restart = func(ctx context.Context, broker kadm.BrokerDetail) error {
-				return run(ctx, "BROKER_ID="+strconv.Itoa(int(broker.NodeID)), "BROKER_HOST="+broker.Host)
+				host, err := machineOf(ctx, r.znodes(), broker)
+				if err != nil {
+					return err
+				}
+				return run(ctx, "BROKER_ID="+strconv.Itoa(int(broker.NodeID)), "BROKER_HOST="+host)
 			}
 			return t.with(cmd, nil, func(ctx context.Context, s *session) error {
 				r.session = s
