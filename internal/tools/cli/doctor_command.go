@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"understudy/internal/process/config"
 	"understudy/internal/tools/admin"
 	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/doctor"
@@ -71,7 +73,7 @@ func (t *target) examine(cmd *cobra.Command) (found doctor.Findings, healthy str
 	}
 	if err == nil {
 		// Client properties name a cluster. Other files configure a server.
-		if properties, err := admin.ReadProperties(t.cluster); err != nil || properties["bootstrap.servers"] == "" {
+		if properties, err := admin.ReadProperties(t.cluster); err != nil || !isProfile(properties) {
 			found, err := doctor.DiagnoseFile(t.cluster)
 			return found, healthy, err
 		}
@@ -89,6 +91,15 @@ func (t *target) examine(cmd *cobra.Command) (found doctor.Findings, healthy str
 		doctor.CheckMigration(state, state.ReadPrograms(cmd.Context(), s.Client))).Sorted()
 	return found, fmt.Sprintf("Nothing is wrong. Brokers: %d, topics: %d, partitions: %d, coordinators: %d.",
 		len(state.Brokers), len(state.Topics), state.PartitionCount(), len(state.Members)), nil
+}
+
+// isProfile reports whether properties are a client's: they name brokers, or only say how to reach an ensemble.
+func isProfile(properties map[string]string) bool {
+	names := slices.Collect(maps.Keys(properties))
+	ofEnsemble := properties["zookeeper.connect"] != "" &&
+		!slices.ContainsFunc(names, func(name string) bool { return !config.IsZooKeeperClientKey(name) }) &&
+		slices.ContainsFunc(names, func(name string) bool { return !config.IsBrokerKey(name) })
+	return properties["bootstrap.servers"] != "" || ofEnsemble
 }
 
 // examineEnsemble checks an ensemble. If the target is no ensemble, it returns the error of the attempt
