@@ -8,6 +8,7 @@
 package understudy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -40,9 +42,10 @@ type Config struct {
 	// ZooKeeper is the client address of the ZooKeeper server, "127.0.0.1:0" if empty.
 	ZooKeeper string
 	// Data is the directory for all data. Start creates it if it is missing. A cluster that starts
-	// with the directory of an earlier one has its data. The path must have no comma.
+	// with the directory of an earlier one has its data. Start returns an error if another
+	// value of Brokers, Tier or log.dirs would put records out of reach.
 	Data string
-	// Brokers is the number of brokers, 1 if zero.
+	// Brokers is the number of brokers. If it is zero, a new directory gets 1, and a used one keeps its own.
 	Brokers int
 	// Tier is a directory for the old segments of topics with remote.storage.enable=true. Start creates
 	// it if it is missing. Without it, only Properties turn tiered storage on.
@@ -100,7 +103,9 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 	if config.Brokers < 0 {
 		return nil, fmt.Errorf("understudy: %d brokers requested: give 1 or more", config.Brokers)
 	}
-	config.Brokers = max(config.Brokers, 1)
+	if config.Brokers == 0 {
+		config.Brokers = max(storedBrokers(config.Data), 1)
+	}
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -118,17 +123,13 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 }
 
 func (c *Cluster) start(ctx context.Context) error {
-	if err := config.CheckFolders(c.config.Data, c.config.Tier, c.config.Properties); err != nil {
+	if err := cmp.Or(config.CheckSystem(runtime.GOOS), config.CheckFolders(c.config.Data, c.config.Tier)); err != nil {
 		return err
 	}
 	if err := c.lockData(); err != nil {
 		return err
 	}
-	if c.config.Tier != "" {
-		if err := os.MkdirAll(c.config.Tier, 0o755); err != nil {
-			return fmt.Errorf("cannot create the directory of tiered storage: %w", err)
-		}
-	}
+	_, missing := os.Stat(filepath.Join(c.config.Data, memberDirName))
 	addresses, err := c.addresses()
 	if err != nil {
 		return err
@@ -136,8 +137,27 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.startMember(ctx, c.config.ZooKeeper); err != nil {
 		return err
 	}
+	settings, warnings, err := c.brokerSettings(1, addresses[0])
+	if err != nil {
+		return err
+	}
+	config.Warn(c.config.Logger, warnings) // all brokers have the same
+	flags := c.flagsOf(settings)
+	if missing == nil {
+		if err := c.checkStored(ctx, flags); err != nil {
+			return err
+		}
+	}
+	if c.config.Tier != "" {
+		if err := os.MkdirAll(c.config.Tier, 0o755); err != nil {
+			return fmt.Errorf("cannot create the directory of tiered storage: %w", err)
+		}
+	}
 	if err := c.startBrokers(ctx, addresses); err != nil {
 		return err
+	}
+	if err := flags.store(c.config.Data); err != nil {
+		c.config.Logger.Warn("the next start cannot compare its flags with these", "error", err)
 	}
 	for _, one := range c.brokers {
 		c.watchBroker(one)
@@ -267,23 +287,24 @@ func (c *Cluster) awaitMetadata(ctx context.Context) error {
 	return nil
 }
 
-func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
-	dir := filepath.Join(c.config.Data, fmt.Sprintf("broker-%d", id))
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return broker.Config{}, err
-	}
+func brokerDir(data string, id int) string { return filepath.Join(data, fmt.Sprintf("broker-%d", id)) }
+
+func logDir(data string, id int) string { return filepath.Join(brokerDir(data, id), "log") }
+
+func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.Warning, error) {
 	replicas := fmt.Sprint(min(internalReplicas, c.config.Brokers))
 	values := map[string]string{
 		"broker.id":                        strconv.Itoa(id),
 		"listeners":                        "PLAINTEXT://" + addr,
 		"zookeeper.connect":                c.ZooKeeper(),
-		"log.dirs":                         filepath.Join(dir, "log"),
 		"offsets.topic.replication.factor": replicas,
 		"transaction.state.log.replication.factor": replicas,
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
 		"zookeeper.session.timeout.ms":             "3000", // a test that pauses one of two brokers waits for it
 	}
+	key, dir := config.LogInto(logDir(c.config.Data, id))
+	values[key] = dir
 	if c.config.Tier != "" {
 		maps.Copy(values, config.TierInto(c.config.Tier))
 	}
@@ -292,12 +313,17 @@ func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
 	if values["remote.log.storage.system.enable"] != "" && values[metadataReplicas] == "" {
 		values[metadataReplicas] = replicas
 	}
-	settings, warnings, err := config.ParseBroker(values, false)
+	return config.ParseBroker(values, false)
+}
+
+func (c *Cluster) brokerConfig(id int, addr string) (broker.Config, error) {
+	settings, _, err := c.brokerSettings(id, addr)
 	if err != nil {
 		return broker.Config{}, err
 	}
-	if id == 1 { // all have the same
-		config.Warn(c.config.Logger, warnings)
+	dir := brokerDir(c.config.Data, id)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return broker.Config{}, err
 	}
 	made := broker.Config{
 		Broker: settings, SessionFile: filepath.Join(dir, "zookeeper-session"),

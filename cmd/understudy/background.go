@@ -26,7 +26,7 @@ import (
 var configurationWarning = regexp.MustCompile(`.*WARN\W+msg\W+configuration\W+key.*\n`)
 
 // startInBackground runs this command line again as a process of its own, and passes its ready line on. That process
-// inherits no terminal and no pipe: a CI system would wait for them to close.
+// inherits no terminal, pipe or other descriptor: a CI system would wait for them to close.
 func startInBackground(ctx context.Context, out io.Writer, data string, timeout time.Duration) error {
 	program, err := os.Executable()
 	if err = errors.Join(err, os.MkdirAll(data, 0o755)); err != nil {
@@ -44,6 +44,7 @@ func startInBackground(ctx context.Context, out io.Writer, data string, timeout 
 	args := slices.DeleteFunc(slices.Clone(os.Args[1:]), func(arg string) bool { return arg == "--" })
 	server := exec.Command(program, append(args, "--background=false")...)
 	server.Stderr, server.SysProcAttr = log, detached()
+	keepDescriptorsFromChildren()
 	line, err := awaitReady(ctx, server, timeout)
 	written, _ := io.ReadAll(io.NewSectionReader(log, earlier, 16<<20)) // without it, an error still names the log
 	for _, warning := range configurationWarning.FindAll(written, -1) {

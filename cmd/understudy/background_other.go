@@ -7,8 +7,10 @@ import (
 	"syscall"
 )
 
-// checkSystem refuses the commands that need these.
+// config.CheckSystem refuses the commands that need these.
 
 func detached() *syscall.SysProcAttr { return nil }
+
+func keepDescriptorsFromChildren() {}
 
 func lockHolder(string) (int, error) { return 0, errors.ErrUnsupported }

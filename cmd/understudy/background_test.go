@@ -32,6 +32,7 @@ func TestBackgroundStartAndStop(t *testing.T) {
 		{"! " + start + broker + " --data other", broker},
 		{"! " + start + "127.0.0.1:0 --data other --override num.partitions=many", "num.partitions"},
 		{"! " + start + "127.0.0.1:0 --data other --timeout 1ns", "did not serve within"},
+		{"{ " + start + "127.0.0.1:0 --data other >/dev/null; } 7>&1 | cat; understudy stop --data other; echo closed", "closed"},
 		{"understudy stop --data other", "No cluster runs"},
 		{start + "127.0.0.1:0 --data other --override num.partition=3 2>&1 && understudy stop --data other", "did you mean num.partitions?"},
 		{"! understudy stop --data mistyped", "give the --data"},
@@ -59,12 +60,9 @@ func TestMisreadPathsAreRefusedBeforeAnyWrite(t *testing.T) {
 	sh := newShell(t, "")
 	const start = "understudy start --page=false --zookeeper 127.0.0.1:0 --kafka 127.0.0.1:0 "
 	for line, want := range map[string]string{
-		start + "--data a,b":               `"a,b" has a comma`,
-		start + "--data a,b --background":  `"a,b" has a comma`,
-		start + "--data=~/a":               "has ~, which only a shell replaces",
-		start + "--data ' a'":              `" a" begins with a space`,
-		start + "--tier 'a ' --background": `"a " has a space`,
-		"TMPDIR=$HOME/a,b understudy demo": `a,b" has a comma`,
+		start + "--data=~/a":              "begins with ~, which only a shell replaces",
+		start + "--data=~/a --background": "begins with ~, which only a shell replaces",
+		start + "--tier=~/a":              "begins with ~, which only a shell replaces",
 	} {
 		if got := sh.run("! " + line + " 2>&1 && ls -A"); !strings.Contains(got, want) || !strings.HasSuffix(got, "\nunderstudy\n") || strings.Count(got, "\n") != 2 {
 			t.Errorf("%s\ngot %q, want %q and no new file", line, got, want)

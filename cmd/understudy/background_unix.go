@@ -5,10 +5,30 @@ package main
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"syscall"
 )
 
 func detached() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+
+// keepDescriptorsFromChildren marks the descriptors that this process has inherited, such as the lock of flock(1). Go
+// marks only those that it opens itself.
+func keepDescriptorsFromChildren() {
+	for _, folder := range []string{"/proc/self/fd", "/dev/fd"} {
+		listing, err := os.Open(folder)
+		if err != nil {
+			continue
+		}
+		names, _ := listing.Readdirnames(0) // macOS cannot stat all of them
+		_ = listing.Close()
+		for _, name := range names {
+			if descriptor, _ := strconv.Atoi(name); descriptor > syscall.Stderr {
+				syscall.CloseOnExec(descriptor)
+			}
+		}
+		return
+	}
+}
 
 // lockHolder returns the id of the process that has locked a file, or 0.
 func lockHolder(path string) (int, error) {

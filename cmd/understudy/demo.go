@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"understudy/internal/coordination/zkclient"
-	"understudy/internal/process/config"
 	"understudy/internal/tools/cli/tools"
 	"understudy/internal/tools/fleet"
 	"understudy/internal/tools/trial"
@@ -86,9 +85,6 @@ func demo(ctx context.Context, options demoOptions) error {
 	binary, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("find this program's own file: %w", err)
-	}
-	if err := config.CheckFolders(os.TempDir(), "", nil); err != nil {
-		return fmt.Errorf("TMPDIR: %w", err)
 	}
 	dir, err := os.MkdirTemp("", "understudy-demo-")
 	if err != nil {

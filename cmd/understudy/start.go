@@ -30,8 +30,13 @@ func startCommand() *cobra.Command {
 			if options.Properties, err = properties(overrides); err != nil {
 				return err
 			}
+			if !cmd.Flags().Changed("brokers") {
+				options.Brokers = 0
+			} else if options.Brokers < 1 {
+				return fmt.Errorf("--brokers %d: give 1 or more", options.Brokers)
+			}
 			if background {
-				if err := config.CheckFolders(options.Data, options.Tier, options.Properties); err != nil { // before the log is created
+				if err := config.CheckFolders(options.Data, options.Tier); err != nil { // before the log is created
 					return err
 				}
 				return startInBackground(cmd.Context(), cmd.OutOrStdout(), options.Data, timeout)
@@ -44,7 +49,7 @@ func startCommand() *cobra.Command {
 	cmd.Flags().StringVar(&options.ZooKeeper, "zookeeper", "127.0.0.1:2181", "address of the coordinator; port 0 takes a free one")
 	cmd.Flags().StringVar(&options.Data, "data", defaultData, "data directory")
 	cmd.Flags().StringVar(&options.Tier, "tier", "", "directory for the old segments of topics with remote.storage.enable=true")
-	cmd.Flags().IntVar(&options.Brokers, "brokers", 1, "number of brokers")
+	cmd.Flags().IntVar(&options.Brokers, "brokers", 1, "number of brokers; without the flag, a used data directory keeps its own")
 	cmd.Flags().BoolVar(&page, "page", true, "serve a page that shows the cluster, on this machine only")
 	cmd.Flags().StringArrayVar(&overrides, "override", nil, "key=value, a setting of all brokers, with Kafka's key; can be repeated")
 	cmd.Flags().BoolVar(&options.Faults, "faults", false, "let programs on this machine kill brokers and provoke other failures, for tests; see docs/faults.md")
@@ -73,9 +78,6 @@ func runStart(ctx context.Context, options understudy.Config, log logging, page 
 		return err
 	}
 	options.Logger = logger
-	if options.Brokers < 1 {
-		return fmt.Errorf("--brokers %d: give 1 or more", options.Brokers)
-	}
 	if err := checkFolders("--data", []string{options.Data}, logger); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"understudy/internal/checks/longtest"
+	"understudy/internal/process/config"
 )
 
 // unitData is the variable that makes the test a server, and names its folder.
@@ -75,7 +76,7 @@ func runUnit(t *testing.T, stop os.Signal) {
 }
 
 func TestNoServersOnWindows(t *testing.T) {
-	if err := checkSystem("windows"); err == nil || !strings.Contains(err.Error(), "WSL") {
+	if err := config.CheckSystem("windows"); err == nil || !strings.Contains(err.Error(), "WSL") {
 		t.Errorf("Windows: %v", err)
 	}
 	for _, cmd := range command().Commands() {

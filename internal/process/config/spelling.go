@@ -13,7 +13,7 @@ import (
 // value as it is: they make a folder whose name has quotes, for example, and start without the old data.
 
 // freeTexts are keys whose values can have any character.
-var freeTexts = []string{"broker.rack", "sasl.kerberos.principal.to.local.rules", "security.auth_to_local", "ssl.principal.mapping.rules"}
+var freeTexts = []string{"broker.rack", "sasl.kerberos.principal.to.local.rules", "security.auth_to_local", "ssl.principal.mapping.rules", oneLogDir}
 
 var (
 	trailingComment = regexp.MustCompile(`\s#.*$`)

@@ -48,13 +48,16 @@ func hasTier(values map[string]string) bool {
 	return strings.EqualFold(strings.TrimSpace(values[tieringKey]), "true") && strings.TrimSpace(values[pluginKey]) != ""
 }
 
+// TierRoot is the key of the directory that TierInto names.
+const TierRoot = "rsm.config.storage.root"
+
 // TierInto returns the settings of a broker that tiers into a directory, soon enough to watch it.
 func TierInto(dir string) map[string]string {
 	return map[string]string{
 		tieringKey:                            "true",
 		pluginKey:                             aivenPlugin,
 		"rsm.config.storage.backend.class":    aivenDirectory,
-		"rsm.config.storage.root":             dir,
+		TierRoot:                              untrimmable(dir),
 		"remote.log.manager.task.interval.ms": "1000",
 		"log.retention.check.interval.ms":     "1000",
 		"understudy.remote.delete.delay.ms":   "0",
@@ -221,22 +224,44 @@ func (s *settings) bucket() objectstore.S3Config {
 // ValidateTopic, with Kafka's texts (LogConfig.validate). Stored settings need not keep these rules: to skip
 // remote.storage.enable would hide records.
 func (b BrokerLayers) CheckTopic(topic map[string]string) error {
-	values, err := TopicValues(b, topic)
-	is := func(value string) bool { return strings.EqualFold(value, "true") }
-	switch {
-	case err != nil:
+	return b.CheckTopicChange(nil, topic)
+}
+
+// CheckTopicChange is like CheckTopic, but passes over a rule that the stored settings break already in the same way.
+// Earlier versions have accepted such settings, and they must not block every other change.
+func (b BrokerLayers) CheckTopicChange(stored, next map[string]string) error {
+	values, err := TopicValues(b, next)
+	if err != nil {
 		return err
-	case is(values["remote.log.copy.disable"]) || is(values["remote.log.delete.on.disable"]):
-		return kafkaTextError("It is invalid to set `remote.log.delete.on.disable` or `remote.log.copy.disable` under Zookeeper's mode.")
-	case !is(values["remote.storage.enable"]):
-		return nil
-	case !hasTier(b.Static):
-		return kafkaTextError("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
-	case slices.Contains(list(values["cleanup.policy"]), "compact"):
-		return kafkaTextError("Remote log storage is unsupported for the compacted topics")
 	}
-	_, err = checkLocalRetention(values)
-	return err
+	before := b.brokenTierRules(Effective(b, stored))
+	for _, broken := range b.brokenTierRules(values) {
+		if stored == nil || !slices.Contains(before, broken) {
+			return kafkaTextError(broken)
+		}
+	}
+	return nil
+}
+
+// brokenTierRules returns a text for each rule that the values of a topic break.
+func (b BrokerLayers) brokenTierRules(values map[string]string) (broken []string) {
+	is := func(name string) bool { return strings.EqualFold(values[name], "true") }
+	if is("remote.log.copy.disable") || is("remote.log.delete.on.disable") {
+		broken = append(broken, "It is invalid to set `remote.log.delete.on.disable` or `remote.log.copy.disable` under Zookeeper's mode.")
+	}
+	if !is("remote.storage.enable") {
+		return broken
+	}
+	if !hasTier(b.Static) {
+		broken = append(broken, "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
+	}
+	if slices.Contains(list(values["cleanup.policy"]), "compact") {
+		broken = append(broken, "Remote log storage is unsupported for the compacted topics")
+	}
+	if _, err := checkLocalRetention(values); err != nil {
+		broken = append(broken, err.Error())
+	}
+	return broken
 }
 
 // checkLocalRetention returns the topic key that keeps more on the broker's disks than in both tiers.

@@ -37,7 +37,7 @@ func zooTLSKeys(prefix, others string) []key {
 		{"keyStore.type", String, "", stores, readOnly, supported, "The format of the key store."},
 		{"ocsp", Bool, "false", nil, readOnly, security, "refuses revoked certificates"},
 		{"protocol", String, "", contexts, readOnly, supported, "The version of TLS for " + others + ", if enabledProtocols is not set."},
-		{"trustStore.location", String, "", nil, readOnly, supported, "The file with the authorities that sign the certificates of " + others + "."},
+		{"trustStore.location", String, "", nil, readOnly, supported, "The file with the CAs that sign the certificates of " + others + "."},
 		{"trustStore.password", Password, "", nil, readOnly, supported, "The password of that file."},
 		{"trustStore.passwordPath", String, "", nil, readOnly, supported, "A file that contains the password of the trust store."},
 		{"trustStore.type", String, "", stores, readOnly, supported, "The format of the trust store."},

@@ -48,3 +48,15 @@ func Colliding(name string, existing []string) []string {
 	}
 	return out
 }
+
+// CheckCase returns an error if an existing topic differs from a name only in case, and the disk would give both the
+// same folders. It asks about the disk only then.
+func CheckCase(name string, existing []string, diskIgnoresCase func() bool) error {
+	for _, other := range existing {
+		if other != name && strings.EqualFold(other, name) && diskIgnoresCase() {
+			return refusal.New(kerr.InvalidTopicException, "Topic '%s' collides with the existing topic '%s', because the disk of "+
+				"the log directory ignores case. Choose another name, or a disk that is case-sensitive.", name, other)
+		}
+	}
+	return nil
+}

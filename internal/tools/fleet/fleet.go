@@ -16,6 +16,7 @@ import (
 	"unicode/utf16"
 
 	"understudy/internal/platform/port"
+	"understudy/internal/process/config"
 )
 
 // Options describes a fleet. By default, it has three members and three brokers.
@@ -160,7 +161,6 @@ func (f *Fleet) configureBrokers(ports []int) error {
 			"listeners":                                listeners,
 			"advertised.listeners":                     listeners,
 			"zookeeper.connect":                        f.ZooKeeperConnect(),
-			"log.dirs":                                 escapePath(filepath.Join(dir, "data")),
 			"offsets.topic.replication.factor":         fmt.Sprint(min(3, f.options.Brokers)),
 			"offsets.topic.num.partitions":             "6",
 			"transaction.state.log.replication.factor": fmt.Sprint(min(3, f.options.Brokers)),
@@ -168,6 +168,8 @@ func (f *Fleet) configureBrokers(ports []int) error {
 			"transaction.state.log.num.partitions":     "6",
 			"group.initial.rebalance.delay.ms":         "0",
 		}
+		key, data := config.LogInto(filepath.Join(dir, "data"))
+		settings[key] = escapePath(data)
 		maps.Copy(settings, f.options.BrokerProperties)
 		file := filepath.Join(dir, "server.properties")
 		if err := writeProperties(file, settings); err != nil {

@@ -79,7 +79,7 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 		return creations
 	}
 	quota := h.quotas.mutationsOf(request, 6)
-	seen := map[string]int{}
+	seen, taken := map[string]int{}, takenNames{all: all, marked: marked}
 	for _, creation := range creations {
 		seen[creation.asked.Topic]++
 	}
@@ -89,13 +89,16 @@ func (h *topicAdmin) createTopics(ctx context.Context, request *wire.Request, bo
 			continue
 		}
 		if creation.err = h.mayCreate(request, creation.asked.Topic); creation.err == nil {
-			creation.err = h.prepareTopic(ctx, creation, takenNames{all, marked}, cordoned)
+			creation.err = h.prepareTopic(ctx, creation, taken, cordoned)
 		}
 		if creation.err == nil {
 			creation.err = h.continueStoredTopic(request, creation)
 		}
 		if creation.err == nil && !body.ValidateOnly {
 			creation.err = quota.spend(int(creation.partitions))
+		}
+		if creation.err == nil {
+			taken.accepted = append(taken.accepted, creation.asked.Topic)
 		}
 	}
 	if !body.ValidateOnly {

@@ -108,11 +108,12 @@ func (h *configHandlers) alterTopicConfig(ctx context.Context, topic string, val
 		return refusal.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", topic)
 	}
 	return h.store.AlterTopicConfig(ctx, topic, validateOnly, func(current map[string]string) (map[string]string, error) {
+		stored := maps.Clone(current)
 		next, err := edit(current)
 		if err != nil {
 			return nil, err
 		}
-		if err := h.layers().CheckTopic(next); err != nil {
+		if err := h.layers().CheckTopicChange(stored, next); err != nil {
 			return nil, refuseConfig(err, "Invalid config value for resource "+topic+": ")
 		}
 		return next, nil

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -36,8 +37,9 @@ type topicAdmin struct {
 
 // takenNames are the names of topics that are not free.
 type takenNames struct {
-	all    []string // sorted; the topics that have a znode, and the marked ones
-	marked []string // for deletion
+	all      []string // sorted; the topics that have a znode, and the marked ones
+	marked   []string // for deletion
+	accepted []string // earlier in the same request
 }
 
 func (h *topicAdmin) checkTopicName(name string, existing takenNames) error {
@@ -56,7 +58,7 @@ func (h *topicAdmin) checkTopicName(name string, existing takenNames) error {
 	if colliding := topics.Colliding(name, existing.all); len(colliding) > 0 {
 		return refusal.New(kerr.InvalidTopicException, "Topic '%s' collides with existing topics: %s", name, strings.Join(colliding, ", "))
 	}
-	return nil
+	return cmp.Or(topics.CheckCase(name, existing.all, h.config.DiskIgnoresCase), topics.CheckCase(name, existing.accepted, h.config.DiskIgnoresCase))
 }
 
 func checkPartitionCount(asked int64) error {

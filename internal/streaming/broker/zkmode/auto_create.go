@@ -145,6 +145,9 @@ func (a *AutoCreator) write(ctx context.Context, topic string, created func(stri
 		return err
 	} else if len(topics.Colliding(topic, existing)) > 0 {
 		return kerr.InvalidTopicException
+	} else if err := topics.CheckCase(topic, existing, a.Config.DiskIgnoresCase); err != nil {
+		a.Logger.Warn("a topic was not created on demand", "topic", topic, "error", err) // Metadata has no room for the cause
+		return kerr.InvalidTopicException
 	}
 	cordoned, err := a.Registry.Cordoned(ctx)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"understudy/internal/coordination/apache"
 	"understudy/internal/coordination/jute"
@@ -32,7 +33,10 @@ func shellBacksUp(ctx context.Context, s *shell, _ map[string]string, words []st
 	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
-	if err := errors.Join(os.Rename(file.Name(), name), vfs.OS().SyncDir(filepath.Dir(name))); err != nil {
+	if err = os.Rename(file.Name(), name); err == nil && runtime.GOOS != "windows" { // which cannot sync a directory
+		err = vfs.OS().SyncDir(filepath.Dir(name))
+	}
+	if err != nil {
 		return err
 	}
 	fmt.Fprintf(s.terminal.Out, "Saved all znodes in %s (%d bytes; Apache ZooKeeper reads it as snapshot.%x)\n", name, size, int64(last))

@@ -1,0 +1,194 @@
+package understudy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"understudy/internal/coordination/zkclient"
+	"understudy/internal/process/config"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/registry"
+)
+
+// A data directory depends on the configuration that has filled it. This file compares the two before a broker starts. A
+// difference that puts records out of reach is an error, and any other gets a warning.
+
+// flagsFile is in the data directory. Without it, Start only checks less.
+const flagsFile = "last-start.json"
+
+// flags is the part of a configuration that the files of the servers do not show. Paths are absolute.
+type flags struct {
+	Tier       string   `json:"tier,omitempty"`
+	LogDirs    []string `json:"logDirs,omitempty"`    // unless they are in the data directory
+	Properties []string `json:"properties,omitempty"` // only the keys: values can be passwords
+}
+
+func (c *Cluster) flagsOf(settings *config.Broker) flags {
+	absolute := func(path string) string {
+		whole, _ := filepath.Abs(path) // "" without a working directory
+		return cmp.Or(whole, path)
+	}
+	f := flags{Properties: slices.Sorted(maps.Keys(c.config.Properties))}
+	if root := settings.Values[config.TierRoot]; root != "" {
+		f.Tier = absolute(root)
+	}
+	for _, dir := range settings.LogDirs {
+		f.LogDirs = append(f.LogDirs, absolute(dir))
+	}
+	if slices.Equal(f.LogDirs, []string{absolute(logDir(c.config.Data, 1))}) {
+		f.LogDirs = nil // the directory can be moved
+	}
+	return f
+}
+
+func (f flags) store(data string) error {
+	text, err := json.Marshal(f)
+	path := filepath.Join(data, flagsFile)
+	if before, missing := os.ReadFile(path); err != nil || bytes.Equal(before, text) || missing != nil && string(text) == "{}" {
+		return err
+	}
+	return os.WriteFile(path, text, 0o644)
+}
+
+// storedBrokers returns how many brokers have run in a data directory.
+func storedBrokers(data string) (count int) {
+	for isLogDir(logDir(data, count+1)) {
+		count++
+	}
+	return count
+}
+
+func isLogDir(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "meta.properties"))
+	return err == nil
+}
+
+// checkStored compares a used data directory with the present flags. The member must serve.
+func (c *Cluster) checkStored(ctx context.Context, now flags) error {
+	var last flags
+	if text, err := os.ReadFile(filepath.Join(c.config.Data, flagsFile)); err == nil && json.Unmarshal(text, &last) != nil {
+		last = flags{} // a crash has torn it
+	}
+	if err := c.checkLogDirs(last.LogDirs, now.LogDirs); err != nil {
+		return err
+	}
+	for _, key := range last.Properties {
+		if !slices.Contains(now.Properties, key) {
+			c.warn(key, "the last start of this data directory has set it, and this one does not")
+		}
+	}
+	last.Tier = cmp.Or(last.Tier, now.Tier)
+	fewer, otherTier := c.config.Brokers < storedBrokers(c.config.Data), last.Tier != now.Tier || now.Tier != "" && !exists(now.Tier)
+	if !fewer && !otherTier {
+		return nil
+	}
+	session, err := zkclient.Connect(ctx, zkclient.Config{Servers: c.ZooKeeper(), Dial: c.member.Load().Dial})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = session.Close() }() // otherwise it expires
+	znodes := registry.New(session, c.config.Logger)
+	settings, err := znodes.EntityConfigs(ctx, "topics")
+	if err == nil && fewer {
+		err = c.checkBrokers(ctx, znodes, settings)
+	}
+	if err == nil && otherTier {
+		err = c.checkTier(last.Tier, now.Tier, settings)
+	}
+	return err
+}
+
+func (c *Cluster) warn(key, format string, values ...any) {
+	config.Warn(c.config.Logger, []config.Warning{{Key: key, Message: fmt.Sprintf(format, values...)}})
+}
+
+func (c *Cluster) checkLogDirs(last, now []string) error {
+	own := []string{logDir(c.config.Data, 1)}
+	if now == nil {
+		now = own
+	}
+	if last == nil && isLogDir(own[0]) {
+		last = own
+	} else if last == nil {
+		last = strings.Split(own[0], ",") // where early versions have put the logs
+	}
+	left := slices.DeleteFunc(slices.Clone(last), func(dir string) bool {
+		return !isLogDir(dir) || slices.ContainsFunc(now, func(other string) bool { return isSameFile(dir, other) })
+	})
+	switch {
+	case len(left) == 0:
+	case slices.ContainsFunc(now, isLogDir):
+		c.warn("log.dirs", "the partitions in %s are left out", strings.Join(left, ", "))
+	default:
+		return fmt.Errorf("the data directory %s has its records in %s, and log.dirs is now %s: name the former, move them, "+
+			"or use a new data directory", c.config.Data, strings.Join(left, ","), strings.Join(now, ","))
+	}
+	return nil
+}
+
+// checkBrokers returns an error if the brokers that start have too few replicas of a partition to take writes.
+func (c *Cluster) checkBrokers(ctx context.Context, znodes *registry.Registry, settings map[string]map[string]string) error {
+	names, err := znodes.Topics(ctx, false)
+	if err != nil {
+		return err
+	}
+	topics, err := znodes.TopicAssignments(ctx, names, false)
+	if err != nil {
+		return err
+	}
+	stored, lacking := storedBrokers(c.config.Data), false
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(topics))) { // those of users first
+		needed, _ := strconv.Atoi(cmp.Or(settings[name]["min.insync.replicas"], c.config.Properties["min.insync.replicas"])) // or 0
+		for _, p := range topics[name].Partitions {
+			present := slices.DeleteFunc(slices.Clone(p.Replicas), func(id cluster.BrokerID) bool { return int(id) > c.config.Brokers })
+			if len(present) < min(max(needed, 1), len(p.Replicas)) {
+				return fmt.Errorf("the data directory %s has %d brokers, and topic %s does not work with %d: give --brokers %d, "+
+					"or use a new data directory", c.config.Data, stored, name, c.config.Brokers, stored)
+			}
+			lacking = lacking || len(present) < len(p.Replicas)
+		}
+	}
+	if lacking {
+		c.warn("--brokers", "the data directory has %d brokers, and partitions lack the replicas of those that do not start", stored)
+	}
+	return nil
+}
+
+// checkTier returns an error if tiered topics would not find their copies.
+func (c *Cluster) checkTier(last, now string, settings map[string]map[string]string) error {
+	tiered := slices.DeleteFunc(slices.Sorted(maps.Keys(settings)), func(topic string) bool {
+		return !strings.EqualFold(strings.TrimSpace(settings[topic]["remote.storage.enable"]), "true")
+	})
+	stored, unreadable := os.ReadDir(last)
+	found, _ := os.ReadDir(now) // none if it is missing
+	switch {
+	case len(tiered) == 0:
+	case last == now:
+		c.warn("--tier", "%s does not exist, so topics such as %s lack their old records", now, tiered[0])
+	case now == "", unreadable != nil && len(found) == 0,
+		slices.ContainsFunc(stored, func(entry os.DirEntry) bool { return !exists(filepath.Join(now, entry.Name())) }):
+		return fmt.Errorf("topic %s keeps records in tiered storage, which was in %s: give that as --tier, or the place to which "+
+			"you have moved it; to continue with another store, delete %s", tiered[0], last, filepath.Join(c.config.Data, flagsFile))
+	}
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+func isSameFile(a, b string) bool {
+	first, err1 := os.Stat(a)
+	second, err2 := os.Stat(b)
+	return err1 == nil && err2 == nil && os.SameFile(first, second)
+}

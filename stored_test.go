@@ -1,0 +1,154 @@
+package understudy
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"understudy/internal/checks/longtest"
+	"understudy/internal/checks/must"
+	"understudy/internal/coordination/zkclient"
+)
+
+func adminOf(t *testing.T, cluster *Cluster) *kadm.Client {
+	return kadm.NewClient(client(t, kgo.SeedBrokers(cluster.Kafka()...)))
+}
+
+// fill starts a cluster, creates the topic t with two partitions, and stops.
+func fill(t *testing.T, config Config, replicas int16, settings map[string]*string) {
+	t.Helper()
+	cluster := start(t, config)
+	_, err := adminOf(t, cluster).CreateTopic(t.Context(), 2, replicas, settings, "t")
+	must.NoError(t, err)
+	stop(t, cluster)
+}
+
+// expectStart starts and stops a cluster. Its error, or "ready" and its warnings, must contain a text.
+func expectStart(t *testing.T, config Config, want string) {
+	t.Helper()
+	var log strings.Builder
+	config.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	cluster, err := Start(t.Context(), config)
+	got := "ready"
+	if err != nil {
+		got = "refused: " + err.Error()
+	} else {
+		stop(t, cluster)
+	}
+	for line := range strings.Lines(log.String()) {
+		if _, warning, found := strings.Cut(line, "msg=configuration"); found {
+			got += warning
+		}
+	}
+	if !strings.Contains(got+".", want) {
+		t.Errorf("%+v\ngot %s\nwant %s", config, got, want)
+	}
+}
+
+func TestDirectoryRemembersItsBrokers(t *testing.T) {
+	longtest.Slow(t)
+	spread, replicated, strict := t.TempDir(), t.TempDir(), t.TempDir()
+	fill(t, Config{Data: spread, Brokers: 2}, 1, nil)
+	expectStart(t, Config{Data: spread, Brokers: 1}, "topic t does not work with 1: give --brokers 2")
+	if found := start(t, Config{Data: spread}).Kafka(); len(found) != 2 {
+		t.Errorf("without a number: %v", found)
+	}
+	fill(t, Config{Data: replicated, Brokers: 2}, 2, nil)
+	expectStart(t, Config{Data: replicated, Brokers: 1}, "ready key=--brokers")
+	expectStart(t, Config{Data: replicated, Brokers: 3}, "ready.")
+	fill(t, Config{Data: strict, Brokers: 2}, 2, map[string]*string{"min.insync.replicas": new("2")})
+	expectStart(t, Config{Data: strict, Brokers: 1}, "give --brokers 2")
+}
+
+func TestDirectoryRemembersItsTier(t *testing.T) {
+	longtest.Slow(t)
+	t.Chdir(t.TempDir())
+	fill(t, Config{Data: "data", Tier: "old"}, 1, map[string]*string{"remote.storage.enable": new("true")})
+	must.NoError(t, os.Mkdir("old/copies", 0o755))
+	expectStart(t, Config{Data: "data"}, "old: give that as --tier")
+	expectStart(t, Config{Data: "data", Tier: "new"}, "old: give that as --tier")
+	must.NoError(t, os.Rename("old", "new"))
+	expectStart(t, Config{Data: "data", Tier: "third"}, "old: give that as --tier")
+	expectStart(t, Config{Data: "data", Tier: "new"}, "ready.")
+	must.NoError(t, os.RemoveAll("new"))
+	expectStart(t, Config{Data: "data", Tier: "new"}, "ready key=--tier")
+}
+
+func TestDirectoryRemembersItsProperties(t *testing.T) {
+	longtest.Slow(t)
+	t.Chdir(t.TempDir())
+	fill(t, Config{Data: "own", Properties: map[string]string{"log.retention.ms": "-1"}}, 1, nil)
+	expectStart(t, Config{Data: "own", Properties: map[string]string{"log.dirs": "other"}}, "refused: the data directory own has its records in")
+	must.NoError(t, os.Rename("own", "moved"))
+	expectStart(t, Config{Data: "moved"}, "ready key=log.retention.ms")
+	fill(t, Config{Data: "apart", Properties: map[string]string{"log.dirs": "a,b"}}, 1, nil)
+	expectStart(t, Config{Data: "apart"}, "refused: the data directory apart has its records in")
+	expectStart(t, Config{Data: "apart", Properties: map[string]string{"log.dirs": "a"}}, "b are left out")
+}
+
+// t.TempDir has the name of the test, with its commas.
+func TestDataMayHaveAnyName(t *testing.T) {
+	longtest.Slow(t)
+	for _, name := range []string{"acks=all,_gzip", " a #1, \"b\" "} {
+		t.Chdir(t.TempDir())
+		fill(t, Config{Data: name, Tier: name}, 1, nil)
+		expectStart(t, Config{Data: name, Tier: name}, "ready.")
+		if entries, err := os.ReadDir("."); len(entries) != 1 || !isLogDir(filepath.Join(name, "broker-1", "log")) {
+			t.Errorf("%q: %v, %v", name, entries, err)
+		}
+	}
+}
+
+// Earlier versions have stored such settings.
+func TestRefusedSettingBlocksNoOtherChange(t *testing.T) {
+	longtest.Slow(t)
+	cluster := start(t, Config{Data: t.TempDir()})
+	admin := adminOf(t, cluster)
+	_, err := admin.CreateTopic(t.Context(), 1, 1, nil, "t")
+	must.NoError(t, err)
+	session, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: cluster.ZooKeeper()})
+	must.NoError(t, err)
+	defer session.Close()
+	const stored = `{"version":1,"config":{"remote.log.copy.disable":"true"}}`
+	must.NoError(t, session.Do(t.Context(), zkclient.SetData("/config/topics/t", []byte(stored), -1)).Err)
+	for _, c := range []struct {
+		name, value string
+		want        error
+	}{
+		{"retention.ms", "5", nil}, {"remote.storage.enable", "true", kerr.InvalidConfig},
+		{"remote.log.copy.disable", "false", nil}, {"remote.log.copy.disable", "true", kerr.InvalidConfig},
+	} {
+		answers, err := admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: c.name, Value: &c.value}}, "t")
+		if err != nil || !errors.Is(answers[0].Err, c.want) {
+			t.Errorf("%s=%s: %v, %v", c.name, c.value, answers, err)
+		}
+	}
+}
+
+func TestNamesOnADiskThatIgnoresCase(t *testing.T) {
+	longtest.Slow(t)
+	data := t.TempDir()
+	cluster := start(t, Config{Data: data})
+	// The broker finds this file on such a disk.
+	if upper := filepath.Join(logDir(data, 1), "META.PROPERTIES"); !exists(upper) {
+		both, err := adminOf(t, cluster).CreateTopics(t.Context(), 1, 1, nil, "a", "A")
+		must.NoError(t, errors.Join(err, both.Error(), os.WriteFile(upper, nil, 0o600)))
+	}
+	for _, names := range [][]string{{"orders", "ORDERS"}, {"Orders"}} {
+		answers, err := adminOf(t, cluster).CreateTopics(t.Context(), 1, 1, nil, names...)
+		if last := answers[names[len(names)-1]]; err != nil || !strings.Contains(last.ErrMessage, "ignores case") {
+			t.Errorf("%v: %+v, %v", names, answers, err)
+		}
+	}
+	producer := client(t, kgo.SeedBrokers(cluster.Kafka()...), kgo.AllowAutoTopicCreation())
+	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "Orders"}).FirstErr(); !errors.Is(err, kerr.InvalidTopicException) {
+		t.Errorf("on demand: %v", err)
+	}
+}
