@@ -34,6 +34,17 @@ func TestPages(t *testing.T) {
 	}
 }
 
+// TestPagesWithEverything runs the procedures on a cluster with all features that could get in their way.
+func TestPagesWithEverything(t *testing.T) {
+	longtest.RequireNightly(t)
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, for namespaces of its own")
+	}
+	for _, page := range []string{"upgrade", "coordinators", "recovery"} {
+		t.Run(page, func(t *testing.T) { run(t, page, "EVERYTHING=1") })
+	}
+}
+
 func read(t *testing.T, page string) *Script {
 	t.Helper()
 	script, err := Read(harness.ReadFile(t, "../../docs/"+page+".md"))
@@ -44,7 +55,7 @@ func read(t *testing.T, page string) *Script {
 }
 
 // run runs a page after testdata/PAGE.sh. A page without files of its own gets those of the manual's cluster.
-func run(t *testing.T, page string) {
+func run(t *testing.T, page string, variables ...string) {
 	script := read(t, page)
 	if len(script.Files) == 0 {
 		script.Files = read(t, "operations").Files
@@ -68,6 +79,7 @@ func run(t *testing.T, page string) {
 	command := exec.CommandContext(ctx, "unshare", "--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", strings.Join(steps, "\n"))
 	command.Dir, command.ExtraFiles = dir, []*os.File{network}
 	command.Env = append(os.Environ(), "PATH="+filepath.Dir(program)+":"+os.Getenv("PATH"), "TESTDATA="+here, "TMPDIR="+t.TempDir())
+	command.Env = append(command.Env, variables...)
 	if page == "quick-start" {
 		libraries, err := foreign.Jars(foreign.Kafka39)
 		if err != nil {

@@ -68,13 +68,23 @@ lists_none() {
 has() { diff <(understudy consume "$1" --to-end | sort) <(printf '%s\n' "${@:2}" | sort); }
 
 # write_orders adds a record to each partition of orders, and check_orders finds all of them.
-orders=0
+orders=0 writer=$built
 write_orders() {
   [ $orders != 0 ] || kafka-topics --bootstrap-server host1:9092 --create --topic orders --replica-assignment 1:2:3,2:3:1,3:1:2
+  [ $orders != 0 ] || set_up_ledger
+  write_ledger
   local partition
   for partition in 0 1 2; do
     orders=$((orders + 1))
-    "$built" produce orders --json <<<"{\"partition\": $partition, \"value\": \"$orders\"}"
+    "$writer" produce orders --json <<<"{\"partition\": $partition, \"value\": \"$orders\"}"
   done
 }
-check_orders() { has orders $(seq $orders); }
+check_orders() { has orders $(seq $orders) && check_ledger; }
+
+# These have work only on the cluster of everything.sh.
+set_up_ledger() { :; }
+write_ledger() { :; }
+check_ledger() { :; }
+create_internal_topics() { :; }
+create_other_topics() { :; }
+[ -z "${EVERYTHING:-}" ] || . "$TESTDATA/everything.sh"
