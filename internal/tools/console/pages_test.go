@@ -109,7 +109,7 @@ func TestChanges(t *testing.T) {
 	r.Posts("/topics/plays/records", "partition", "99").Is(http.StatusBadRequest, "no partition 99")
 	r.Posts("/topics/plays/records", "headers", "act:III").Is(http.StatusBadRequest, "NAME=VALUE")
 	s.commit("critics", "plays", 1)
-	r.Posts("/group", "id", "critics", "topic", "plays", "to", "earliest").Is(http.StatusOK, "1 record behind")
+	r.Posts("/group", "id", "critics", "topic", "plays", "to", "earliest").Is(http.StatusOK, "2 records behind")
 	r.Posts("/group", "id", "critics", "topic", "plays", "plan", "0:0:1", "topicId", "earlier").Is(http.StatusConflict, "created again")
 	r.Posts("/topics/plays/delete", "name", "operas").Is(http.StatusBadRequest, "write its name")
 
