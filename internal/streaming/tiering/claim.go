@@ -27,7 +27,8 @@ func (t *Tier) claim(ctx context.Context, task *cluster.TierTask) (claims []clus
 			return err
 		}
 		one := cluster.TierClaimed{Topic: cmp.Or(id.Topic, id.TopicID.String()), Partition: id.Index, Deleted: id.Topic == ""}
-		if one.Deleted && marker.DeletedMs == 0 && marker.Owner.Cluster != self.Cluster && len(task.Names) == 0 {
+		foreign := marker.Owner.Cluster != self.Cluster || err != nil && marker.Names == nil && t.imported(id)
+		if one.Deleted && marker.DeletedMs == 0 && foreign && len(task.Names) == 0 {
 			return nil // it is alive for its owner, and may only be forgotten here
 		}
 		if err != nil {
@@ -53,6 +54,12 @@ func (t *Tier) claim(ctx context.Context, task *cluster.TierTask) (claims []clus
 		}
 	}
 	return claims, err
+}
+
+// imported reports whether a restore has found a partition's copies. Without a marker, they may be any cluster's.
+func (t *Tier) imported(id catalog.Partition) (imported bool) {
+	err := t.feed.View(id, func(copies *catalog.Copies) { imported = copies.Imported() })
+	return imported || err != nil
 }
 
 func (t *Tier) takeOver(ctx context.Context, p *partition, marker archive.Marker) error {

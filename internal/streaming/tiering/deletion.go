@@ -54,7 +54,7 @@ func (t *Tier) TopicDeleted(log *commitlog.Log) {
 	}
 	for dir := range t.Logs.Directories().Usable {
 		if dir.Path == log.Dir() {
-			d := t.addDeletion(dir, id)
+			d := t.addDeletion(dir, catalog.Partition{TopicID: id.TopicID, Index: id.Index})
 			if err := vfs.WriteFile(dir.FS, d.path(), nil, false); err != nil {
 				d.logger.Warn("a restart would leave the remote segments of a deleted topic", "error", err)
 			}

@@ -25,8 +25,11 @@ import (
 // Apache's brokers and earlier versions write none. An original cluster adopts such a partition if it finds the copies that its
 // catalog lists. That also stops a broker with a wrong prefix, or with an empty mount point.
 
-// errUnclaimed ends when an operator hands the copies over.
-var errUnclaimed = errors.New("the copies have not been handed over to this cluster")
+var (
+	// errUnclaimed ends when an operator hands the copies over.
+	errUnclaimed = errors.New("the copies have not been handed over to this cluster")
+	errInherited = fmt.Errorf("%w: it has them from a restore or as a clone", errUnclaimed)
+)
 
 // ownership is what a replica knows of its marker.
 type ownership struct {
@@ -107,9 +110,37 @@ func (t *Tier) mayAdopt(ctx context.Context, id catalog.Partition, self archive.
 		return fmt.Errorf("%w: the store shows neither the partition's marker nor its copies; check the bucket, key.prefix, "+
 			`the permissions and the mount, or continue without these copies with "understudy tier claim"`, err)
 	case err == nil && inherited:
-		return fmt.Errorf("%w: it has them from a restore or as a clone", errUnclaimed)
+		return errInherited
+	case err == nil && len(samples) == 0:
+		return t.mayBegin(ctx, id, self)
 	}
 	return err
+}
+
+// mayBegin is for a partition without marker and copies. In a clone or a restored topic, it goes with the first partition.
+// Otherwise a rehearsal would take it from the original, and leave its own records for the next restore.
+func (t *Tier) mayBegin(ctx context.Context, id catalog.Partition, self archive.Owner) error {
+	restored, err := t.wasRestored(ctx, id)
+	if err != nil || !restored && self.CopiedMs == 0 {
+		return err
+	}
+	first, err := t.newInventory().Marker(ctx, catalog.Partition{TopicID: id.TopicID})
+	if err == nil && first.Owner != self && (restored || first.Owner != archive.Owner{}) {
+		return errInherited
+	}
+	return err
+}
+
+// wasRestored reports whether a restore has created a partition's topic. The leader epoch rules that out for most.
+func (t *Tier) wasRestored(ctx context.Context, id catalog.Partition) (bool, error) {
+	p, found := t.Metadata.Image().Partition(cluster.TopicPartition{Topic: id.Topic, Partition: id.Index})
+	if id.Topic == "" || found && !p.LeaderEpoch.FollowsGap(0) {
+		return false, nil
+	}
+	ctx, cancel := t.Runner.WithTimeout(ctx, ensembleTimeout)
+	defer cancel()
+	topics, err := t.Ensemble.TopicAssignments(ctx, []string{id.Topic}, false)
+	return topics[id.Topic].FirstEpoch > 0, err
 }
 
 func (t *Tier) markedStateOf(p *partition) *markedState {

@@ -55,6 +55,7 @@ type Replicas interface {
 type Ensemble interface {
 	CopiedAt(ctx context.Context, nowMs int64) (int64, error)
 	TopicConfig(ctx context.Context, topic string) (map[string]string, error)
+	TopicAssignments(ctx context.Context, topics []string, watch bool) (map[string]cluster.TopicAssignment, error)
 }
 
 // Broker has the parts of a broker that a Tier uses.

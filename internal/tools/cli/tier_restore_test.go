@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -127,4 +128,40 @@ func TestRestoreKeepsDeletedRecordsDeleted(t *testing.T) {
 	s.await("tier restore t", "Restored topic t")
 	s.expect("tier claim", "ok$")
 	s.expect("topic show t", " 21 21 21 ")
+}
+
+func TestARehearsalTakesNothingFromTheOriginal(t *testing.T) {
+	// An earlier version has written no markers, and here no copy of the first partition.
+	for name, absent := range map[string][]string{"with markers": nil, "without": {"understudy", "t-*/0"}} {
+		t.Run(name, func(t *testing.T) {
+			store := t.TempDir()
+			find := func(pattern string) []string {
+				paths, _ := filepath.Glob(filepath.Join(store, pattern)) // the patterns are valid
+				return paths
+			}
+			first := newStageOn(t, store, 1, nil)
+			id := first.remoteTopic(1)
+			first.must(first.KillBroker(1))
+			for _, pattern := range absent {
+				first.must(os.RemoveAll(find(pattern)[0]))
+			}
+			markers := find("understudy/*")
+
+			s := newStageOn(t, store, 1, nil)
+			s.expect("tier restore t", "ok$")
+			s.expect("kafka-topics --alter --topic t --partitions 3", "ok$")
+			s.await("doctor", "failed to own its copies .* t-0, t-1, t-2")
+			s.expect("topic delete t", "ok$")
+			s.await("tier claim --dry-run "+id, "deleted here.*ok$")
+			s.expect("tier claim", "Nothing has to be handed over")
+			if now := find("understudy/*"); !slices.Equal(now, markers) {
+				t.Errorf("the markers were %v, and are %v", markers, now)
+			}
+
+			s.await("tier restore t", "Restored topic t")
+			s.expect("tier claim", "owns these copies now")
+			s.expect("kafka-topics --alter --topic t --partitions 3", "ok$")
+			s.await("tier list", " 3 . in use this cluster")
+		})
+	}
 }
