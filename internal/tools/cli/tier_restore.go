@@ -71,6 +71,10 @@ func (o *restoreOptions) restoreAll(ctx context.Context, s *session, words []str
 		if slices.ContainsFunc(all, func(other *restoration) bool { return other.Topic == r.Topic }) {
 			return fmt.Errorf("topic %s is named twice", r.Topic)
 		}
+		// The result is awaited in the topic's offsets.
+		if _, err := admin.DescribeTopics(ctx, s.Client, []string{r.Topic}); errors.Is(err, kerr.TopicAuthorizationFailed) {
+			return fmt.Errorf("topic %s: a restore needs the right to describe it: %w", r.Topic, err)
+		}
 		all = append(all, r)
 	}
 	for _, r := range all {

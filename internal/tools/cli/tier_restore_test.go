@@ -165,3 +165,18 @@ func TestARehearsalTakesNothingFromTheOriginal(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoreSaysWhichRightItLacks(t *testing.T) {
+	s := newStageOn(t, t.TempDir(), 1, map[string]string{
+		"authorizer.class.name": "kafka.security.authorizer.AclAuthorizer", "allow.everyone.if.no.acl.found": "true",
+	})
+	s.remoteTopic(1)
+	s.expect("topic delete t", "ok$")
+	s.await("tier list", "deleted")
+	const allow = "kafka-acls --add --allow-principal User:ANONYMOUS --topic t --operation "
+	s.expect(allow+"Create --operation AlterConfigs", "ok$")
+	s.await("kafka-acls --list", "ALTER_CONFIGS")
+	s.expect("tier restore t", "^error: topic t: a restore needs the right to describe it")
+	s.expect(allow+"Describe", "ok$")
+	s.await("tier restore t", "Restored topic t")
+}
