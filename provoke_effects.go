@@ -116,7 +116,28 @@ func (c *Cluster) provokePause(_ context.Context, fault *Fault) (string, error) 
 	if !c.faults.brokers[fault.Broker].Pause() {
 		return "", fmt.Errorf("broker %d is paused already", fault.Broker)
 	}
+	if !c.isStopping() && c.config.Properties["zookeeper.session.timeout.ms"] == "" {
+		one, resumed := c.brokers[fault.Broker-1], c.faults.brokers[fault.Broker].Resumed()
+		c.watching.Go(func() { c.expireUnlessWitnessed(one, resumed) })
+	}
 	return "paused " + name, nil
+}
+
+// unwitnessedPause spares a test with two brokers the wait for a whole session.
+const unwitnessedPause = 3 * time.Second
+
+// expireUnlessWitnessed ends the session of a broker that stays paused, if just one other runs. That one cannot replace it.
+func (c *Cluster) expireUnlessWitnessed(paused *broker.Broker, resumed <-chan struct{}) {
+	select {
+	case <-resumed:
+	case <-c.stop:
+	case <-time.After(unwitnessedPause):
+		ctx, cancel := context.WithTimeout(context.Background(), unwitnessedPause)
+		defer cancel()
+		if len(c.running()) == 1 {
+			_ = c.endSession(ctx, paused.Session().ID) // otherwise its timeout ends it
+		}
+	}
 }
 
 func (c *Cluster) provokeResume(_ context.Context, fault *Fault) (string, error) {
@@ -217,19 +238,20 @@ func (c *Cluster) provokeSessionEnd(ctx context.Context, fault *Fault) (string, 
 			return "", fmt.Errorf("broker %d does not run", fault.Broker)
 		}
 	}
+	return fmt.Sprintf("expired the session 0x%x of %s", uint64(id), name), c.endSession(ctx, id)
+}
+
+func (c *Cluster) endSession(ctx context.Context, id jute.SessionID) error {
 	if err := c.needEnsemble(); err != nil {
-		return "", err
+		return err
 	}
 	member := c.member.Load()
 	password, found := member.Password(id)
 	if !found {
-		return "", fmt.Errorf("there is no session 0x%x", uint64(id))
+		return fmt.Errorf("there is no session 0x%x", uint64(id))
 	}
 	// A client that closes the session of another one leaves it in the same state as an expiry.
-	if err := zkclient.CloseSession(ctx, zkclient.Config{Servers: member.Addr(), Dial: member.Dial}, zkclient.Session{ID: id, Password: password}); err != nil {
-		return "", err
-	}
-	return fmt.Sprintf("expired the session 0x%x of %s", uint64(id), name), nil
+	return zkclient.CloseSession(ctx, zkclient.Config{Servers: member.Addr(), Dial: member.Dial}, zkclient.Session{ID: id, Password: password})
 }
 
 func (c *Cluster) provokeOutage(ctx context.Context, _ *Fault) (string, error) {

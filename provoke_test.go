@@ -81,6 +81,21 @@ func TestProvokedFailuresOfLeaders(t *testing.T) {
 	}
 }
 
+// The brokers have Kafka's sessions. The fault itself ends that of one of two.
+func TestPauseOfOneOfTwo(t *testing.T) {
+	longtest.Slow(t)
+	cluster := start(t, Config{Data: t.TempDir(), Brokers: 2, Faults: true})
+	session := cluster.brokers[1].Session()
+	if session.Timeout != 18*time.Second {
+		t.Errorf("the session lasts for %v", session.Timeout)
+	}
+	provoke(t, cluster, Fault{Kind: Pause, Broker: 2})
+	cluster.expireUnlessWitnessed(cluster.brokers[1], nil)
+	if _, lives := cluster.member.Load().Password(session.ID); lives {
+		t.Error("the session lives")
+	}
+}
+
 // A paused leader keeps its connections and accepts new ones, but answers nothing. When it resumes,
 // it must not lead any more.
 func TestPausedLeader(t *testing.T) {

@@ -80,8 +80,7 @@ type Cluster struct {
 }
 
 const (
-	// tickTime is short, so that the member accepts a session timeout of 3 s and soon notices
-	// that the session of a paused broker has ended.
+	// tickTime is short, so that sessions end soon after their timeout.
 	tickTime          = 500 * time.Millisecond
 	minSessionTimeout = time.Second
 	maxSessionTimeout = time.Minute
@@ -301,7 +300,6 @@ func (c *Cluster) brokerSettings(id int, addr string) (*config.Broker, []config.
 		"transaction.state.log.replication.factor": replicas,
 		"transaction.state.log.min.isr":            fmt.Sprint(min(2, c.config.Brokers)),
 		"group.initial.rebalance.delay.ms":         "0",
-		"zookeeper.session.timeout.ms":             "3000", // a test that pauses one of two brokers waits for it
 	}
 	key, dir := config.LogInto(logDir(c.config.Data, id))
 	values[key] = dir

@@ -156,13 +156,6 @@ var moreCoordinationBugs = []mutant.Bug{
 		Because: "the election timeout passes in the meantime, and the next leader does the same",
 	},
 	{
-		Name:    "a touch does not disprove that its member died",
-		Edits:   when(inSession+"session.go", "e.fast > 0 && !e.Lost && seen > e.died", "false"),
-		Caught:  []string{"session-expired-early"},
-		Test:    "internal/coordination/session.TestClock",
-		Because: "a second process with the member's number ends the sessions of the first",
-	},
-	{
 		Name:    "a new leader counts from its own start",
 		Edits:   expr(inSession+"session.go", "&entry{Session: s, put: now, seen: c.clockTime(now)}", "&entry{Session: s, put: now}"),
 		Caught:  append([]string{"session-expired-early"}, anyStateBug...),
@@ -231,18 +224,6 @@ var moreCoordinationBugs = []mutant.Bug{
 		Edits:   when(inZnode+"machine.go", "b.Incarnation < o.incarnation", "false"),
 		Test:    "internal/coordination/znode.TestForwardedRequestsAreAppliedOnce",
 		Because: "they come after those of the present one",
-	},
-	{
-		Name:    "grace runs on while a client re-attaches",
-		Edits:   stmt(inSession+"session.go", "		e.pending++\n", ""),
-		Test:    "internal/coordination/session.TestClock",
-		Because: "it returned in time",
-	},
-	{
-		Name:    "grace runs without a quorum",
-		Edits:   stmt(inSession+"session.go", "	c.quorum = has\n", "	c.quorum = true\n"),
-		Test:    "internal/coordination/session.TestClock",
-		Because: "no client could re-attach",
 	},
 	{
 		Name:    "a received snapshot of another history is joined to the log",

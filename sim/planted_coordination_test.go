@@ -195,15 +195,15 @@ var coordinationBugs = []mutant.Bug{
 	},
 	{
 		Name:    "timeout half as long",
-		Edits:   expr(inSession+"session.go", "int64(e.seen+e.Timeout+c.brokers.extra(e))", "int64(e.seen+e.Timeout/2)"),
+		Edits:   expr(inSession+"session.go", "int64(e.seen+e.Timeout)", "int64(e.seen+e.Timeout/2)"),
 		Caught:  []string{"session-expired-early"},
 		Because: "clients ping in time and are given up",
 	},
 	{
-		Name:    "grace not waited for",
-		Edits:   stmt(inSession+"session.go", "	e.fastEnd = c.clockTime(now) + length\n", "	e.fastEnd = c.clockTime(now)\n"),
+		Name:    "a lost connection ends a session",
+		Edits:   stmt(inSession+"session.go", "		e.Lost = true\n", "		e.Lost, e.Timeout = true, 0\n		c.schedule(e)\n"),
 		Caught:  []string{"session-expired-early"},
-		Because: "a client that reconnects immediately finds its session expired",
+		Because: "a proxy that restarts ends the sessions of all brokers",
 	},
 	{
 		Name:    "no session ever expires",

@@ -8,7 +8,7 @@ import "understudy/sim/mutant"
 var loopBugs = []mutant.Bug{
 	{
 		Name:    "a refused connection proves a death",
-		Edits:   when(inController+"channel.go", "refusals >= refusalsNeeded && ch.hasEnded()", "refusals >= refusalsNeeded"),
+		Edits:   when(inController+"channel.go", "refusals >= refusalsNeeded && ch.hasEnded(presence)", "refusals >= refusalsNeeded"),
 		Caught:  []string{"live-controller"},
 		Test:    "internal/streaming/controller.TestRunningBrokersCannotReachEachOther",
 		Because: "a firewall deposes controllers that run",

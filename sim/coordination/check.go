@@ -103,13 +103,10 @@ type sessionTruth struct {
 	live       bool
 	generation uint64
 	owner      znode.MemberID
-	asked      uint64 // the incarnation of its owner that asked for it, 0: not known
 	timeout    time.Duration
-	grace      time.Duration
 	attachedAt time.Duration
-	lostAt     time.Duration // of its connection, with fast expiry; 0: it is not
-	connection int           // of the last write applied
-	place      int           // how many of that connection's writes were applied
+	connection int // of the last write applied
+	place      int // how many of that connection's writes were applied
 }
 
 type change struct {
@@ -268,9 +265,6 @@ func (c *checker) apply(m *member, entry *pb.Entry) *canonical {
 		}
 		k.results = append(k.results, copyApplied(req, r))
 		c.applied(m, index, req, r)
-		if s := c.sessions[req.Session]; s != nil && attaches(req) && s.generation == r.Generation {
-			s.asked = batch.Incarnation
-		}
 	})
 	if after := c.machine.LastZxid(); after>>32 != epoch || after < before {
 		c.w.Fail("zxid-epoch", "entry %d of term %d takes the last zxid from %x to %x", index, term, uint64(before), uint64(after))
@@ -281,10 +275,6 @@ func (c *checker) apply(m *member, entry *pb.Entry) *canonical {
 		c.model.compare(c.machine)
 	}
 	return k
-}
-
-func attaches(req *znode.Request) bool {
-	return req.Kind == znode.KindCreateSession || req.Kind == znode.KindReattach
 }
 
 // majorityHas looks at the disks as a power loss would leave them.
@@ -335,15 +325,11 @@ func (c *checker) applied(m *member, index uint64, req *znode.Request, r *znode.
 			c.w.Fail("ended-session-acts", "session %x is attached after its end, at entry %d", uint64(req.Session), index)
 		}
 		s.live, s.generation, s.owner = true, r.Generation, r.Owner
-		s.timeout, s.grace = time.Duration(r.TimeoutMs)*time.Millisecond, time.Duration(r.GraceMs)*time.Millisecond
-		s.attachedAt, s.lostAt = c.w.Now(), 0
+		s.timeout, s.attachedAt = time.Duration(r.TimeoutMs)*time.Millisecond, c.w.Now()
 	case znode.KindConnectionLost:
 		if !r.Skipped && r.Code == jute.OK && (s == nil || !s.live || s.generation != req.Generation) {
 			c.w.Fail("connection-lost-stale", "generation %d of session %x lost its connection, and that counts for %+v",
 				req.Generation, uint64(req.Session), s)
-		}
-		if !r.Skipped && s != nil {
-			s.lostAt = c.w.Now()
 		}
 	case znode.KindOp, znode.KindCloseSession:
 		c.write(index, s, req, r)
@@ -416,35 +402,14 @@ func (c *checker) expiredInTime(s *sessionTruth, req *znode.Request, term uint64
 	if s == nil || req.Generation != s.generation {
 		c.w.Fail("session-expired-early", "generation %d of session %x ends, and it is at %+v", req.Generation, uint64(req.Session), s)
 	}
-	const fastest = 300 * time.Millisecond // for sessions of a member that died
 	had := c.w.Now() - max(c.leadsSince[term], s.attachedAt)
 	if leader := c.leaders[term]; leader != nil { // a paused leader heard no client
 		had -= leader.slept(c.w.Now()-had, c.w.config.tick+300*time.Millisecond)
 	}
-	least := s.timeout
-	switch {
-	case s.grace > 0 && s.lostAt > 0:
-		least = min(least, s.grace, fastest)
-		if had < s.timeout*95/100 && !c.ownerDied(s) && c.w.Now()-s.lostAt < s.grace*95/100 {
-			c.w.Fail("session-expired-early", "session %x ends %v after the loss of its connection (timeout %v, grace %v)",
-				uint64(req.Session), c.w.Now()-s.lostAt, s.timeout, s.grace)
-		}
-	case s.grace > 0 && c.ownerDied(s):
-		least = min(least, fastest)
+	if had < s.timeout*95/100 {
+		c.w.Fail("session-expired-early", "session %x ends %v after its leader of term %d began, or after its attachment (timeout %v)",
+			uint64(req.Session), had, term, s.timeout)
 	}
-	if had < least*95/100 {
-		c.w.Fail("session-expired-early", "session %x ends %v after its leader of term %d began, or after its attachment (timeout %v, grace %v)",
-			uint64(req.Session), had, term, s.timeout, s.grace)
-	}
-}
-
-// ownerDied reports whether the member that a session is attached to has died since, or may seem to
-// have. An attachment can be applied long after the process that asked for it has died, because it
-// waited in a leader's log for a quorum.
-func (c *checker) ownerDied(s *sessionTruth) bool {
-	owner := c.w.members[s.owner-1]
-	return !owner.up || owner.stepped.Incarnation() != s.asked ||
-		max(owner.diedAt, owner.falselyDeadAt)+c.w.config.slowMax+time.Second >= s.attachedAt
 }
 
 // expired checks the end of a session that its client did not ask for.
@@ -460,9 +425,6 @@ func (c *checker) expired(s *sessionTruth, req *znode.Request) {
 		return
 	}
 	since := max(k.attachedAt, k.disturbedAt, k.m.disturbedAt, leader.disturbedAt, c.leaderChangedAt, client.c.muteTo)
-	if client.grace > 0 && client.timeout/3+w.config.tick/2 > 200*time.Millisecond {
-		since = max(since, k.m.falselyDeadAt) // its pings are too far apart to prove in time that its member is alive
-	}
 	if w.config.slowMax > 20*time.Millisecond || w.config.dropOneIn > 0 {
 		if !w.Calm {
 			return // single frames that are late or lost are disturbance enough

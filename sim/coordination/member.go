@@ -71,10 +71,8 @@ type member struct {
 	joined      bool // an ensemble that has begun
 	late        bool // it had begun without this member, which then recovers like one that lost its disk
 
-	diedAt        time.Duration
-	falselyDeadAt time.Duration // when others last took it for dead while it was up
-	finished      bool          // Close ended a round of the log writer
-	acked         ackedState
+	finished bool // Close ended a round of the log writer
+	acked    ackedState
 
 	oldest   uint64 // the request that waited when everything had been well for long, 0: none
 	oldestOf int    // in which life
@@ -223,7 +221,7 @@ func (m *member) die(power bool, why string) {
 		// A round that failed, or that was finished by Close, may have replaced entries, too.
 		m.acked.inRound = m.stepped.Work().Writing || m.stepped.Failure() != nil || m.finished
 	}
-	m.up, m.paused, m.leads, m.diedAt = false, false, false, m.w.Now()
+	m.up, m.paused, m.leads = false, false, false
 	m.life++
 	m.release()
 	m.disk.after(power)

@@ -125,11 +125,6 @@ func (n *network) connect(from, to *member) {
 	s := &stream{from: from, to: to, fromLife: from.life, toLife: to.life, last: w.Now()}
 	n.streams[key] = s
 	w.Trace("stream", "%s to %s: number %d", from.name, to.name, number)
-	for _, m := range []*member{from, to} {
-		if m.falselyDeadAt > 0 { // its own incarnation is news again to those that met the impostor
-			m.falselyDeadAt = w.Now()
-		}
-	}
 	incarnation := from.stepped.Incarnation()
 	to.step("stream in", func() { to.stepped.PeerStreamUp(from.id, incarnation) })
 	if back := n.streams[pair{to.index, from.index}]; back == nil || back.broken {
@@ -153,7 +148,6 @@ func (n *network) impersonate(m *member) {
 	if !m.up {
 		return
 	}
-	m.falselyDeadAt = n.w.Now()
 	for _, other := range n.w.members {
 		if other != m && other.up && !other.paused {
 			other.step("impostor", func() {

@@ -96,7 +96,7 @@
 // Clocks. The wall clock of a broker is off by up to minutes, and up to 5 % fast or slow.
 //
 // Sessions. A session expires if the ensemble has not heard from the broker for the timeout,
-// soon after a kill (fast expiry), and sometimes without a reason.
+// soon after most kills, when the controller asks for it, and sometimes without a reason.
 //
 // Administrators. In some runs they delete records, up to the middle of a batch, and add replicas
 // afterwards. In some they change the configuration of topics, also while a broker reads it to take

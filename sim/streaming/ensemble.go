@@ -36,7 +36,7 @@ type zkSession struct {
 	broker    *broker
 	heard     time.Duration
 	timeout   time.Duration
-	expiresAt time.Duration // fast expiry at this time; 0: none
+	expiresAt time.Duration // it ends at this time, which keeps runs short; 0: at its timeout
 	events    []zkclient.Event
 	delivered int // how many of events have been handed to the broker
 	sending   bool
@@ -224,6 +224,12 @@ func (s store) carryOut(op zkclient.Op) zkclient.Result {
 			}
 		}
 		return result
+	}
+	if op.Code == jute.OpDelete && op.Version == jute.VersionOfLostOwner && s.c.w.config.presence {
+		stat, _ := s.c.machine.Exists(op.Path)
+		if owner := s.c.sessions[stat.EphemeralOwner]; owner != nil && !owner.connected() {
+			s.c.expire(owner, "ended by a broker")
+		}
 	}
 	result := s.c.apply(znode.Request{Kind: znode.KindOp, Session: s.id, Generation: 1, Op: op.Code, Body: body, Auth: openAuth})
 	reply := op.DecodeReply(result.Code, slices.Clone(result.Reply))

@@ -9,7 +9,6 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"understudy/internal/coordination/session"
 	"understudy/internal/coordination/wal"
 	"understudy/internal/coordination/znode"
 	"understudy/internal/platform/metric"
@@ -176,7 +175,6 @@ func (a *applier) applyBatch(term uint64, b *znode.Batch) {
 		if b.Origin != 0 && (b.FirstSequence > next || sequence < next) {
 			// Skipped: the batch came too early, or this request was applied before.
 			gap = gap || b.FirstSequence > next
-			m.sessions.skipped(req)
 			return
 		}
 		if e, ok := m.sessions.applied(req, r); ok {
@@ -331,5 +329,5 @@ func (a *applier) maybeSnapshot() {
 // expiredSession is a session that this leader decided to end, and whose end is applied.
 type expiredSession struct {
 	id     sessionID
-	reason session.Reason
+	reason string
 }

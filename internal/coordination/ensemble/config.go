@@ -201,7 +201,8 @@ const (
 	requestBytesMax      = transport.FrameBytesMax - 64<<10 // leaves room for the frame's other content
 	reportIntervalMax    = 250 * time.Millisecond
 	expiryBucketMax      = 100 * time.Millisecond
-	memberDeathGrace     = 300 * time.Millisecond
+	// pauseMin is the shortest pause of a leader after which clients may have given up on it.
+	pauseMin = 700 * time.Millisecond
 )
 
 // syncTimeout is how long a member may be silent, or behind, before it no longer counts:

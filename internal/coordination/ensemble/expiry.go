@@ -161,9 +161,8 @@ func (s *sessions) touched(touches []touch) {
 	}
 }
 
-// lead starts the clock. Every session gets its full timeout, and if its connection is lost or its
-// member is dead, its full grace. This happens under the tree's read lock, so that no later change
-// of a session is missed.
+// lead starts the clock. Every session gets its full timeout. This happens under the tree's read
+// lock, so that no later change of a session is missed.
 func (s *sessions) lead(term uint64, dead []znode.MemberID) {
 	s.leadershipChanges.Put(func() {
 		s.m.applier.treeMu.RLock()
@@ -175,18 +174,17 @@ func (s *sessions) lead(term uint64, dead []znode.MemberID) {
 		}
 		now := s.now()
 		clock := session.New(session.Config{
-			Bucket:      min(s.m.config.TickTime, expiryBucketMax),
-			MemberGrace: memberDeathGrace,
-			Lateness:    200 * time.Millisecond,
-			LongPause:   pauseMin,
-			Retry:       time.Second,
+			Bucket:    min(s.m.config.TickTime, expiryBucketMax),
+			Lateness:  200 * time.Millisecond,
+			LongPause: pauseMin,
+			Retry:     time.Second,
 		}, now)
 		s.m.applier.machine.Sessions(func(info znode.SessionInfo) bool {
 			clock.Put(clockSession(info.ID, info.Generation, info.TimeoutMs, info.GraceMs, info.Owner, info.ConnectionLost), now)
 			return true
 		})
 		for _, member := range dead {
-			s.disconnected(term, clock.MemberLost(member, now, now))
+			s.disconnected(term, clock.HeldBy(member, now))
 		}
 		s.mu.clock, s.mu.term = clock, term
 	})
@@ -200,9 +198,8 @@ func (s *sessions) resign() {
 
 func clockSession(id sessionID, generation uint64, timeoutMs, graceMs int32, owner znode.MemberID, lost bool) session.Session {
 	return session.Session{
-		ID: id, Generation: generation, Owner: owner, Lost: lost,
+		ID: id, Generation: generation, Owner: owner, Lost: lost, FastExpiry: graceMs > 0,
 		Timeout: time.Duration(timeoutMs) * time.Millisecond,
-		Grace:   time.Duration(graceMs) * time.Millisecond,
 	}
 }
 
@@ -216,11 +213,6 @@ func (s *sessions) onClock(f func(c *session.Clock, now time.Duration)) {
 	}
 }
 
-func (s *sessions) setQuorum(has bool) {
-	s.onClock(func(c *session.Clock, now time.Duration) { c.SetQuorum(has, now) })
-	s.leadershipChanges.Wake()
-}
-
 func (s *sessions) memberLost(member znode.MemberID, at time.Time) {
 	// Through the queue, so that a new leader has its clock by then. The member may have returned
 	// in the meantime, so the time of the evidence counts.
@@ -229,7 +221,7 @@ func (s *sessions) memberLost(member znode.MemberID, at time.Time) {
 		died = at.Sub(s.start)
 	}
 	s.leadershipChanges.Put(func() {
-		s.onClock(func(c *session.Clock, now time.Duration) { s.disconnected(s.mu.term, c.MemberLost(member, died, now)) })
+		s.onClock(func(c *session.Clock, _ time.Duration) { s.disconnected(s.mu.term, c.HeldBy(member, died)) })
 	})
 }
 
@@ -243,24 +235,8 @@ func (s *sessions) disconnected(term uint64, lost []session.Session) {
 	s.decide(term, requests)
 }
 
-// proposed suspends the fast clocks of the sessions whose re-attach this leader has just proposed.
-func (s *sessions) proposed(requests []znode.Request) {
-	for i := range requests {
-		if requests[i].Kind == znode.KindReattach {
-			s.onClock(func(c *session.Clock, _ time.Duration) { c.ReattachBegins(requests[i].Session) })
-		}
-	}
-}
-
-// skipped notes a request that the apply loop skipped.
-func (s *sessions) skipped(req *znode.Request) {
-	if req.Kind == znode.KindReattach {
-		s.onClock(func(c *session.Clock, now time.Duration) { c.ReattachEnds(req.Session, now) })
-	}
-}
-
 // applied updates the clock after a request was applied, under the tree's write lock. It returns
-// the session if this leader decided to end it.
+// the session if it has expired, and this member leads.
 func (s *sessions) applied(req *znode.Request, r *znode.Result) (e expiredSession, ok bool) {
 	if req.Kind == znode.KindOp || req.Kind == znode.KindDeleteContainer {
 		return e, false
@@ -268,20 +244,16 @@ func (s *sessions) applied(req *znode.Request, r *znode.Result) (e expiredSessio
 	s.onClock(func(c *session.Clock, now time.Duration) {
 		switch {
 		case r.ClosedSession:
-			e.id, e.reason = req.Session, c.Proposed(req.Session)
-			if e.reason == "" {
-				e.reason = session.ReasonTimeout // an earlier leader decided it
+			if e.id, e.reason = req.Session, "timeout"; c.Lost(req.Session) {
+				e.reason = "connection-lost"
 			}
 			ok = req.Kind == znode.KindExpire
 			c.Remove(req.Session)
-		case req.Kind == znode.KindReattach && (r.Code != jute.OK || r.SessionMoved || r.Skipped):
-			c.ReattachEnds(req.Session, now)
 		case r.Code != jute.OK || r.SessionMoved || r.Skipped:
 		case req.Kind == znode.KindCreateSession || req.Kind == znode.KindReattach:
 			c.Put(clockSession(r.Session, r.Generation, r.TimeoutMs, r.GraceMs, r.Owner, false), now)
 		case req.Kind == znode.KindConnectionLost:
-			c.ConnectionLost(req.Session, req.Generation, now)
-			s.leadershipChanges.Wake()
+			c.ConnectionLost(req.Session)
 		}
 	})
 	return e, ok

@@ -70,76 +70,18 @@ func TestHeartbeatsWaitForTheLeader(t *testing.T) {
 	}
 }
 
-func TestLostConnectionExpiresFast(t *testing.T) {
-	longtest.Slow(t)
-	c := newCluster(t, 3)
-	m := c.follower()
-	lost := m.session(t, 1, longTimeout, 100*time.Millisecond)
-	ordinary := m.session(t, 2, longTimeout, 0)
-	back := m.session(t, 3, longTimeout, 100*time.Millisecond)
-	m.ConnectionLost(2, ordinary)
-	m.ConnectionLost(3, back)
-	again := await(t, m.submit(znode.Request{
-		Kind: znode.KindReattach, Session: 3, Password: testPassword, Owner: m.config.ID,
-		TimeoutMs: int32(longTimeout.Milliseconds()), GraceMs: 100,
-	}))
-	if again.Code != jute.OK || again.Generation == back {
-		t.Fatalf("re-attach: %+v", again)
-	}
-	m.ConnectionLost(3, back) // the old connection, noticed late
-	m.ConnectionLost(1, lost)
-	m.untilEnded(t, 1)
-	if !m.alive(2) || !m.alive(3) {
-		t.Errorf("alive: without fast expiry %v, re-attached %v", m.alive(2), m.alive(3))
-	}
-}
-
-// TestLossSurvivesTheLeader: the loss of a connection is part of the replicated state, so the next
-// leader knows of it.
-func TestLossSurvivesTheLeader(t *testing.T) {
-	longtest.Slow(t)
-	t.Parallel()
-	c := newCluster(t, 3)
-	leader := c.leader()
-	m := c.follower()
-	lost := m.session(t, 1, longTimeout, 800*time.Millisecond)
-	o := await(t, m.submit(znode.Request{Kind: znode.KindConnectionLost, Session: 1, Generation: lost}))
-	if o.dropped || o.Skipped {
-		t.Fatalf("loss not noted: %+v", o)
-	}
-	c.kill(leader.config.ID)
-	m.untilEnded(t, 1)
-}
-
-// TestDeadMembersSessions kills a follower or the leader. Its sessions with fast expiry end, unless
-// they re-attach to another member. Other sessions keep their timeout.
-func TestDeadMembersSessions(t *testing.T) {
-	longtest.Slow(t)
-	t.Parallel()
-	for _, who := range []string{"follower", "leader"} {
-		t.Run(who, func(t *testing.T) {
-			c := newCluster(t, 3)
-			victim := c.leader()
-			if who == "follower" {
-				victim = c.follower()
-			}
-			victim.session(t, 1, longTimeout, 100*time.Millisecond)
-			victim.session(t, 2, longTimeout, 0)
-			victim.session(t, 3, longTimeout, 100*time.Millisecond)
-			c.kill(victim.config.ID)
-			m := c.leader()
-			again := await(t, m.submit(znode.Request{
-				Kind: znode.KindReattach, Session: 3, Password: testPassword, Owner: m.config.ID,
-				TimeoutMs: int32(longTimeout.Milliseconds()), GraceMs: 100,
-			}))
-			if again.Code != jute.OK {
-				t.Fatalf("re-attach elsewhere: %v", again.Code)
-			}
-			m.untilEnded(t, 1)
-			if !m.alive(2) || !m.alive(3) {
-				t.Errorf("alive: without fast expiry %v, re-attached %v", m.alive(2), m.alive(3))
-			}
-		})
+// A lost connection does not shorten a session, whatever grace an older member has stored.
+func TestSessionsOutlastTheirConnections(t *testing.T) {
+	c := newSteppedCluster(t)
+	leader := c.awaitLeader(t)
+	const timeout = 3 * time.Second
+	began := c.now
+	leader.Submit(znode.Request{
+		Kind: znode.KindCreateSession, Session: 1, Password: testPassword, TimeoutMs: int32(timeout.Milliseconds()), GraceMs: 100, Owner: leader.config.ID,
+	}, nil)
+	leader.ConnectionLost(1, 1)
+	if !c.run(t, func() bool { return hasSession(leader, 1) }) || !c.run(t, func() bool { return !hasSession(leader, 1) }) || c.now.Sub(began) < timeout {
+		t.Errorf("the session lasts for %v", c.now.Sub(began))
 	}
 }
 
@@ -161,7 +103,7 @@ func TestDeadMembersConnectionsAreLost(t *testing.T) {
 }
 
 // TestMemberDiesBeforeItsSessionIsApplied: a member opens a session and dies, and the leader learns
-// of the death before it has applied the session. The session ends without waiting for its timeout.
+// of the death before it has applied the session. The connection counts as lost nevertheless.
 func TestMemberDiesBeforeItsSessionIsApplied(t *testing.T) {
 	longtest.Slow(t)
 	c := newCluster(t, 3)
@@ -178,7 +120,7 @@ func TestMemberDiesBeforeItsSessionIsApplied(t *testing.T) {
 			<-handled
 		}
 	})
-	leader.untilEnded(t, 1)
+	leader.until(t, "the loss is known", func() bool { return leader.disconnected[1] })
 }
 
 func TestEmptyContainerIsReaped(t *testing.T) {

@@ -39,7 +39,7 @@ type loop struct {
 	elections metric.Distribution // times without a leader
 	ledSince  time.Time           // if this member leads
 
-	hearsQuorum bool                    // the last value given to the sessions' clock
+	hearsQuorum bool                    // see checkQuorum
 	unreachable map[znode.MemberID]bool // members to which a message was dropped in this round
 	beforeTick  func()                  // Stepped's, else nil
 }
@@ -58,7 +58,7 @@ func newLoop(m *Member, node *raft.RawNode) *loop {
 	l := &loop{consensus: c, m: m, hearsQuorum: true, unreachable: make(map[znode.MemberID]bool)}
 	l.election = &election{consensus: c, logger: m.logger, mayLead: l.mayLead, storing: func() bool { return m.writer.waiting.Load() > 0 }, replay: node.BasicStatus().GetCommit()}
 	l.proposer = &proposer{
-		consensus: c, logger: m.logger, sessions: m.sessions, carrier: m.carrier, wall: m.config.wall,
+		consensus: c, logger: m.logger, carrier: m.carrier, wall: m.config.wall,
 		proposed: make(map[znode.MemberID]proposedUpTo),
 	}
 	l.cursor = &cursor{
@@ -121,7 +121,6 @@ func (l *loop) begin() {
 // handles everything else that has come since the last round, so that one Ready serves it all.
 func (l *loop) round(ticked bool, first *inbound) {
 	l.now = l.m.config.now()
-	l.m.pauses.running(l.now.Sub(l.m.started))
 	if ticked {
 		l.tick()
 	}
@@ -227,15 +226,11 @@ func (l *loop) tick() {
 	l.changes.tick()
 }
 
-// checkQuorum tells the sessions' clock whether this leader hears from a majority.
+// checkQuorum notes whether this leader hears from a majority.
 func (l *loop) checkQuorum() {
-	hears := l.leads() && l.members.majority(func(id znode.MemberID) bool {
+	l.hearsQuorum = l.leads() && l.members.majority(func(id znode.MemberID) bool {
 		return l.now.Sub(l.members.link(id).heard) < silentMember
 	})
-	if hears != l.hearsQuorum {
-		l.hearsQuorum = hears
-		l.m.sessions.setQuorum(hears)
-	}
 }
 
 // protectSessions gives the sessions of a member that has just fallen silent time to move to another one.
@@ -246,8 +241,6 @@ func (l *loop) protectSessions() {
 	}
 	if l.disk.hung() && !l.serving.on {
 		l.m.sessions.onClock((*session.Clock).Unserved)
-	} else if l.disk.ticks >= electionTicks {
-		l.m.sessions.onClock((*session.Clock).SlowLog)
 	}
 	for _, id := range l.members.others() {
 		if silence := l.now.Sub(l.members.link(id).heard); silence >= silentMember && silence < 2*silentMember {

@@ -61,7 +61,6 @@ type Member struct {
 	view     atomic.Pointer[raftView] // from it
 	state    atomic.Value             // of type state, from it
 	ledAt    atomic.Int64             // from it: the time from started to the last evidence of a leader
-	pauses   pauses                   // from it
 	// entryVersion is membership.entryVersion, from it.
 	entryVersion atomic.Int32
 	listChanged  atomic.Pointer[chan struct{}] // it closes the channel with the next roster

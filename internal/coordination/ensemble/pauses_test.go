@@ -16,17 +16,11 @@ func TestFrozenEnsemble(t *testing.T) {
 		Kind: znode.KindCreateSession, Session: 1, Password: testPassword, TimeoutMs: int32(timeout.Milliseconds()), Owner: leader.config.ID,
 	}, nil)
 	frozenAt := c.now.Add(timeout * 2 / 3)
-	if c.run(t, func() bool { return c.now.After(frozenAt) }); leader.WasPaused() || !hasSession(leader, 1) {
-		t.Fatalf("before the pause, it was paused: %v", leader.WasPaused())
+	if c.run(t, func() bool { return c.now.After(frozenAt) }); !hasSession(leader, 1) {
+		t.Fatal("the session has ended before the pause")
 	}
 	c.now = c.now.Add(time.Minute)
 	wokeAt := c.now
-	if !c.all((*Stepped).WasPaused) {
-		t.Error("the pause is unknown until the raft loop runs")
-	}
-	if !c.run(t, func() bool { return !leader.WasPaused() }) || c.now.Sub(wokeAt) < pauseAftermath {
-		t.Errorf("the pause counts for %v", c.now.Sub(wokeAt))
-	}
 	if !c.run(t, func() bool { return !hasSession(leader, 1) }) || c.now.Sub(wokeAt) < timeout {
 		t.Errorf("the session lasts for %v after the pause", c.now.Sub(wokeAt))
 	}

@@ -14,10 +14,9 @@ import (
 // members forward, and the decisions of the leader itself.
 type proposer struct {
 	*consensus
-	logger   *slog.Logger
-	sessions *sessions
-	carrier  carrier
-	wall     func(now time.Time) time.Time
+	logger  *slog.Logger
+	carrier carrier
+	wall    func(now time.Time) time.Time
 
 	proposed map[znode.MemberID]proposedUpTo // in this term, by origin
 	namedIn  uint64                          // the term in which this leader proposed the ensemble's id
@@ -40,7 +39,6 @@ func (p *proposer) propose(encoded []byte, requests []znode.Request) bool {
 	if err := p.node.Propose(encoded); err != nil {
 		return false
 	}
-	p.sessions.proposed(requests)
 	p.count += uint64(len(requests))
 	p.sizes.Add(len(encoded))
 	return true

@@ -160,8 +160,8 @@ func TestEnsembleGetsOneID(t *testing.T) {
 }
 
 // A leader that was disconnected from a member learns late that the member has restarted. The
-// sessions that were attached since then must not expire.
-func TestOldDeathDoesNotEndNewSessions(t *testing.T) {
+// sessions that were attached since then have their connections.
+func TestOldDeathDoesNotDisconnectNewSessions(t *testing.T) {
 	c := newSteppedCluster(t)
 	leader := c.awaitLeader(t)
 	restarted := leader.config.ID%3 + 1
@@ -171,8 +171,15 @@ func TestOldDeathDoesNotEndNewSessions(t *testing.T) {
 	leader.Submit(znode.Request{Kind: znode.KindCreateSession, Session: 1, Password: make([]byte, 16), TimeoutMs: 60_000, GraceMs: 100, Owner: restarted}, nil)
 	c.run(t, func() bool { return hasSession(leader, 1) })
 	leader.PeerStreamUp(restarted, c.members[restarted-1].Incarnation()+1)
-	if c.run(t, func() bool { return !hasSession(leader, 1) }) {
-		t.Error("the session ended with a process that it was never attached to")
+	disconnected := func() (lost bool) {
+		leader.View(func(m *znode.Machine) {
+			info, _ := m.Session(1)
+			lost = info.ConnectionLost
+		})
+		return lost
+	}
+	if c.run(t, disconnected) {
+		t.Error("the session lost its connection with a process that it was never attached to")
 	}
 }
 

@@ -7,6 +7,9 @@ import "encoding/binary"
 // because the C client and ClickHouse check the length of the response.
 //
 //	int magic "USFE" | byte version | int graceMs
+//
+// The tail asks for fast expiry: other clients can learn that the session has lost its connection, and end it (owner.go).
+// The grace is how long the session lasts without a connection otherwise. Only older programs make it less than the timeout.
 const (
 	fastExpiryMagic   = 0x55534645
 	fastExpiryVersion = 1

@@ -10,6 +10,11 @@ const (
 	OwnerDisconnected                   // the connection is lost, and the session has not returned yet
 )
 
+// VersionOfLostOwner is the version with which a session with fast expiry deletes a node to end the session of its owner.
+// Our servers do that if the state is OwnerDisconnected, and the answer is then NoNode. Otherwise, and from other servers,
+// it is BadVersion.
+const VersionOfLostOwner int32 = -fastExpiryMagic
+
 // AppendOwnerState encodes the byte that our servers add to the reply to exists. ZooKeeper has none,
 // so only the connection of a session with fast expiry gets it, and only about another such session:
 // the servers do not learn how the connections of others end.

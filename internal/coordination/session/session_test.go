@@ -11,18 +11,18 @@ import (
 
 const ms = time.Millisecond
 
-var testConfig = Config{Bucket: 100 * ms, MemberGrace: 300 * ms, Lateness: 200 * ms, Retry: time.Second}
+var testConfig = Config{Bucket: 100 * ms, Lateness: 200 * ms, Retry: time.Second}
 
 // runTo calls Expired until now, as the ensemble does. It returns when each session expired.
-func runTo(c *Clock, from, to time.Duration) (when map[jute.SessionID]time.Duration, reasons map[jute.SessionID]Reason) {
-	when, reasons = map[jute.SessionID]time.Duration{}, map[jute.SessionID]Reason{}
+func runTo(c *Clock, from, to time.Duration) map[jute.SessionID]time.Duration {
+	when := map[jute.SessionID]time.Duration{}
 	for now := from; ; {
 		for _, e := range c.Expired(now) {
-			when[e.Session], reasons[e.Session] = now, e.Reason
+			when[e.Session] = now
 			c.Remove(e.Session)
 		}
 		if now >= to {
-			return when, reasons
+			return when
 		}
 		now = min(to, now+max(c.Next(now), ms))
 	}
@@ -30,90 +30,38 @@ func runTo(c *Clock, from, to time.Duration) (when map[jute.SessionID]time.Durat
 
 func TestClock(t *testing.T) {
 	ordinary := Session{ID: 1, Generation: 1, Timeout: 4000 * ms, Owner: 1}
-	fast := Session{ID: 1, Generation: 1, Timeout: 4000 * ms, Grace: 500 * ms, Owner: 1}
-	brief := fast
-	brief.Grace = 100 * ms
+	fast := Session{ID: 1, Generation: 1, Timeout: 4000 * ms, FastExpiry: true, Owner: 1}
 	lost := fast
 	lost.Lost = true
 	tests := []struct {
 		name   string
 		script func(c *Clock)
-		// the session must expire between these, for this reason; 0 = not within 10 s
+		// the session must expire between these; 0 = not within 10 s
 		earliest, latest time.Duration
-		reason           Reason
 	}{
-		{"silent", func(c *Clock) { c.Put(ordinary, 0) }, 4000 * ms, 4100 * ms, ReasonTimeout},
+		{"silent", func(c *Clock) { c.Put(ordinary, 0) }, 4000 * ms, 4100 * ms},
 		{"touched", func(c *Clock) {
 			c.Put(ordinary, 0)
 			runTo(c, 0, 3000*ms)
 			c.Touch(1, 2500*ms)
 			c.Touch(1, 1000*ms) // an older report changes nothing
-		}, 6500 * ms, 6600 * ms, ReasonTimeout},
-		{"slow log", func(c *Clock) { c.Put(fast, 0); runTo(c, 0, 3000*ms); c.SlowLog(3000 * ms) }, 7000 * ms, 7100 * ms, ReasonTimeout},
-		{"slow log, ordinary", func(c *Clock) { c.Put(ordinary, 0); runTo(c, 0, 3000*ms); c.SlowLog(3000 * ms) }, 4000 * ms, 4100 * ms, ReasonTimeout},
-		{"slow log, connection lost", func(c *Clock) { c.Put(lost, 0); c.SlowLog(100 * ms) }, 500 * ms, 502 * ms, ReasonConnectionLost},
-		{"no grace asked for", func(c *Clock) { c.Put(ordinary, 0); c.ConnectionLost(1, 1, 0); c.MemberLost(1, 0, 0) }, 4000 * ms, 4100 * ms, ReasonTimeout},
-		{"connection lost", func(c *Clock) { c.Put(fast, 0); c.ConnectionLost(1, 1, 100*ms) }, 600 * ms, 602 * ms, ReasonConnectionLost},
-		{"older connection lost", func(c *Clock) { c.Put(fast, 0); c.ConnectionLost(1, 0, 100*ms) }, 4000 * ms, 4100 * ms, ReasonTimeout},
-		{"lost before this leader", func(c *Clock) { c.Put(lost, 0) }, 500 * ms, 502 * ms, ReasonConnectionLost},
-		{"member lost", func(c *Clock) { c.Put(brief, 0); c.MemberLost(1, 100*ms, 100*ms) }, 400 * ms, 402 * ms, ReasonConnectionLost},
-		{"member lost, longer grace", func(c *Clock) { c.Put(fast, 0); c.MemberLost(1, 100*ms, 100*ms) }, 600 * ms, 602 * ms, ReasonConnectionLost},
-		{"member lost, touched before", func(c *Clock) {
-			c.Put(brief, 0)
-			c.MemberLost(1, 100*ms, 100*ms)
-			c.Touch(1, 100*ms) // reported late
-		}, 400 * ms, 402 * ms, ReasonConnectionLost},
-		{"member lost, touched since", func(c *Clock) {
-			c.Put(brief, 0)
-			c.MemberLost(1, 100*ms, 100*ms)
-			c.Touch(1, 150*ms)
-		}, 4100 * ms, 4300 * ms, ReasonTimeout},
-		{"member lost, touched, lost again", func(c *Clock) {
-			c.Put(brief, 0)
-			c.MemberLost(1, 100*ms, 100*ms)
-			c.Touch(1, 150*ms)
-			c.MemberLost(1, 200*ms, 200*ms)
-		}, 500 * ms, 502 * ms, ReasonConnectionLost},
-		{"member lost, and its connections", func(c *Clock) {
-			c.Put(brief, 0)
-			c.MemberLost(1, 100*ms, 100*ms)
-			c.ConnectionLost(1, 1, 150*ms) // applied a little later
-		}, 450 * ms, 452 * ms, ReasonConnectionLost},
-		{"another member lost", func(c *Clock) { c.Put(fast, 0); c.MemberLost(2, 100*ms, 100*ms) }, 4000 * ms, 4100 * ms, ReasonTimeout},
-		{"connected to the member's next life", func(c *Clock) { c.Put(fast, 50*ms); c.MemberLost(1, 40*ms, 100*ms) }, 4000 * ms, 4200 * ms, ReasonTimeout},
-		{"a touch does not save a lost one", func(c *Clock) { c.Put(lost, 0); c.Touch(1, 400*ms) }, 500 * ms, 502 * ms, ReasonConnectionLost},
-		{"re-attached", func(c *Clock) {
-			c.Put(lost, 0)
-			runTo(c, 0, 400*ms)
-			again := fast
-			again.Generation = 2
-			c.Put(again, 400*ms)
-			c.ConnectionLost(1, 1, 450*ms) // of the generation before
-		}, 4400 * ms, 4500 * ms, ReasonTimeout},
-		{"re-attach under way, then failed", func(c *Clock) {
-			c.Put(lost, 0)
-			c.ReattachBegins(1)
-			runTo(c, 0, 1000*ms)
-			c.ReattachEnds(1, 1000*ms)
-		}, 1500 * ms, 1502 * ms, ReasonConnectionLost},
-		{"no quorum for a while", func(c *Clock) {
-			c.Put(lost, 0)
-			c.SetQuorum(false, 100*ms)
-			runTo(c, 0, 2000*ms)
-			c.SetQuorum(true, 2000*ms)
-		}, 2500 * ms, 2502 * ms, ReasonConnectionLost},
+		}, 6500 * ms, 6600 * ms},
+		{"connection lost", func(c *Clock) { c.Put(fast, 0); c.ConnectionLost(1) }, 4000 * ms, 4100 * ms},
+		{"lost before this leader", func(c *Clock) { c.Put(lost, 0) }, 4000 * ms, 4100 * ms},
+		{"member silent", func(c *Clock) { c.Put(fast, 0); c.MemberSilent(1, 100*ms) }, 4100 * ms, 4200 * ms},
+		{"member silent, connection lost before", func(c *Clock) { c.Put(lost, 0); c.MemberSilent(1, 200*ms) }, 4000 * ms, 4100 * ms},
 		{"paused", func(c *Clock) {
 			c.Put(ordinary, 0)
 			runTo(c, 0, 1000*ms)
 			c.Expired(9000 * ms) // 7.9 s late
 			c.Touch(1, 0)
-		}, 0, 0, ""},
+		}, 0, 0},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			c := New(testConfig, 0)
 			test.script(c)
-			when, reasons := runTo(c, c.lastRun, 10*time.Second)
+			when := runTo(c, c.lastRun, 10*time.Second)
 			at, gone := when[1]
 			if test.latest == 0 {
 				if gone {
@@ -121,10 +69,22 @@ func TestClock(t *testing.T) {
 				}
 				return
 			}
-			if !gone || at < test.earliest || at > test.latest || reasons[1] != test.reason {
-				t.Errorf("expired %v at %v for %q, want %v to %v for %q", gone, at, reasons[1], test.earliest, test.latest, test.reason)
+			if !gone || at < test.earliest || at > test.latest {
+				t.Errorf("expired %v at %v, want %v to %v", gone, at, test.earliest, test.latest)
 			}
 		})
+	}
+}
+
+func TestSessionsOfADeadMember(t *testing.T) {
+	c := New(testConfig, 0)
+	for id, s := range []Session{{Owner: 1, FastExpiry: true}, {Owner: 1}, {Owner: 2, FastExpiry: true}, {Owner: 1, FastExpiry: true, Lost: true}} {
+		s.ID = jute.SessionID(1 + id)
+		c.Put(s, 0)
+	}
+	c.Put(Session{ID: 5, Owner: 1, FastExpiry: true}, 50*ms) // at its next process
+	if held := c.HeldBy(1, 40*ms); len(held) != 1 || held[0].ID != 1 {
+		t.Errorf("the member held %+v", held)
 	}
 }
 
@@ -136,7 +96,7 @@ func TestTouchDuringPause(t *testing.T) {
 	runTo(c, 0, time.Second)
 	c.Expired(20 * time.Second)
 	c.Touch(1, 15*time.Second) // within the pause: as if seen at its beginning, 1 s
-	when, _ := runTo(c, 20*time.Second, 40*time.Second)
+	when := runTo(c, 20*time.Second, 40*time.Second)
 	if at := when[1]; at < 23900*ms || at > 24200*ms {
 		t.Errorf("expired at %v", at)
 	}
@@ -150,7 +110,7 @@ func TestPauseBeforeTheFirstLook(t *testing.T) {
 	if over := c.Expired(20 * time.Second); len(over) > 0 {
 		t.Fatalf("expired after a pause: %+v", over)
 	}
-	when, _ := runTo(c, 20*time.Second, 40*time.Second)
+	when := runTo(c, 20*time.Second, 40*time.Second)
 	if at := when[1]; at < 23800*ms || at > 24300*ms {
 		t.Errorf("expired at %v", at)
 	}
@@ -162,7 +122,7 @@ func TestExpiryIsDecidedAgain(t *testing.T) {
 	var at []time.Duration
 	for now := time.Duration(0); now < 4*time.Second; now += 50 * ms {
 		for _, e := range c.Expired(now) {
-			if e != (Expiry{Session: 1, Generation: 7, Reason: ReasonTimeout}) {
+			if e != (Expiry{Session: 1, Generation: 7}) {
 				t.Errorf("%+v", e)
 			}
 			at = append(at, now)
@@ -182,7 +142,7 @@ func TestUptime(t *testing.T) {
 	now := 200 * 365 * 24 * time.Hour
 	c := New(testConfig, now)
 	c.Put(Session{ID: 1, Generation: 1, Timeout: time.Second}, now)
-	when, _ := runTo(c, now, now+2*time.Second)
+	when := runTo(c, now, now+2*time.Second)
 	if after := when[1] - now; after < 1000*ms || after > 1100*ms {
 		t.Errorf("expired after %v", after)
 	}
@@ -257,21 +217,10 @@ func TestLongPause(t *testing.T) {
 	c.Put(Session{ID: 2, Generation: 1, Timeout: 3 * time.Second}, 0)
 	runTo(c, 0, 2*time.Second)
 	c.Touch(2, 20*time.Second) // it is handled before the clock has noticed the pause
-	when, _ := runTo(c, 20*time.Second, 60*time.Second)
+	when := runTo(c, 20*time.Second, 60*time.Second)
 	for id := range jute.SessionID(2) {
 		if at := when[id+1]; at < 23000*ms || at > 23200*ms {
 			t.Errorf("session %d expired at %v", id+1, at)
 		}
-	}
-}
-
-func TestASessionEndsAlthoughTheLogStaysSlow(t *testing.T) {
-	c, now := New(testConfig, 0), time.Duration(0)
-	c.Put(Session{ID: 1, Timeout: 3000 * ms, Grace: 100 * ms}, now)
-	for ; len(c.Expired(now)) == 0 && now < time.Minute; now += 100 * ms {
-		c.SlowLog(now)
-	}
-	if now != 18100*ms {
-		t.Errorf("it ends after %v", now)
 	}
 }

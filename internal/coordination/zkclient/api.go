@@ -77,7 +77,8 @@ type Session struct {
 	ID       jute.SessionID
 	Password []byte
 	Timeout  time.Duration // as negotiated
-	Grace    time.Duration // of fast expiry, as negotiated; 0 if the server does not support it
+	// FastExpiry is set if the client has asked for it, and the server supports it.
+	FastExpiry bool
 }
 
 // Config of a client.
@@ -94,9 +95,9 @@ type Config struct {
 	ConnectTimeout time.Duration
 	// MaxInFlight bounds the requests sent and not yet answered. Default 1000.
 	MaxInFlight int
-	// FastExpiryGrace requests fast expiry with this grace, unless it is 0. Apache's servers ignore
-	// it: then Session().Grace is 0.
-	FastExpiryGrace time.Duration
+	// FastExpiry lets other clients learn that this session has lost its connection, and end it then: see
+	// jute.OwnerState. Apache's servers ignore it.
+	FastExpiry bool
 	// SilenceTimeout is the shortest silence of a server after which the session moves to another one. 0, or
 	// without another server: two thirds of the session's timeout.
 	SilenceTimeout time.Duration

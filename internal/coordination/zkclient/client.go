@@ -71,7 +71,7 @@ type Client struct {
 		lastZxid jute.Zxid     // the highest in a reply; a server with an older state must refuse the client
 		changed  chan struct{} // closed and replaced at each change of state
 		doubt    *time.Timer   // runs while disconnected; when it ends, the session is doubtful
-		proof    time.Time     // when prove asked last
+		proof    time.Time     // prove does not ask before
 		refused  error         // why the last attempt to connect failed
 	}
 }
@@ -166,7 +166,7 @@ func newClient(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Session returns the present session. Its id and password never change. Its timeout and grace may
+// Session returns the present session. Its id and password never change. Its timeout may
 // change with each server that the client attaches to.
 func (c *Client) Session() Session {
 	c.mu.Lock()

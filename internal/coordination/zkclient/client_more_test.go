@@ -63,9 +63,9 @@ func TestChroot(t *testing.T) {
 func TestInMemoryConnection(t *testing.T) {
 	s := startServer(t)
 	dial := func(context.Context, string) (net.Conn, error) { return s.Pipe() }
-	c := connect(t, root(t, Config{Servers: "memory", Dial: dial, FastExpiryGrace: 100 * time.Millisecond}))
-	if c.Session().Grace != 100*time.Millisecond {
-		t.Errorf("grace %v", c.Session().Grace)
+	c := connect(t, root(t, Config{Servers: "memory", Dial: dial, FastExpiry: true}))
+	if !c.Session().FastExpiry {
+		t.Error("no fast expiry")
 	}
 	ops := []Op{Create("/big", make([]byte, 700_000), Persistent)} // larger than what the pipe holds
 	for range 10 {
@@ -81,34 +81,43 @@ func TestInMemoryConnection(t *testing.T) {
 	}
 }
 
-// A killed process is noticed when its socket closes, not when its session's timer runs out.
+// Another client with fast expiry and the right to delete its znode can end a session that has lost its connection.
 func TestFastExpiry(t *testing.T) {
-	longtest.Slow(t)
 	s := startServer(t)
-	events := make(chan Event, 1)
-	watcher := connect(t, Config{Servers: s.addr, SessionTimeout: 30 * time.Second, OnEvent: func(e Event) { events <- e }})
-	victim := connect(t, Config{Servers: s.addr, SessionTimeout: 30 * time.Second, FastExpiryGrace: 100 * time.Millisecond})
-	mustDo(t, victim, CreateEphemeral("/victim", nil))
-	mustDo(t, watcher, Exists("/victim", true))
-	killed := time.Now()
-	victim.Abandon()
-	select {
-	case e := <-events:
-		if e.Type != NodeDeleted {
-			t.Errorf("%+v", e)
+	config := Config{Servers: s.addr, SessionTimeout: 30 * time.Second}
+	ordinary := connect(t, config)
+	config.FastExpiry = true
+	victim, watcher := connect(t, config), connect(t, config)
+	guarded := Create("/guarded", nil, Persistent)
+	guarded.ACL = []jute.ACL{{Perms: jute.PermCreate | jute.PermRead, ID: jute.ID{Scheme: "world", ID: "anyone"}}}
+	for _, op := range []Op{guarded, CreateEphemeral("/guarded/victim", nil), CreateEphemeral("/victim", nil)} {
+		mustDo(t, victim, op)
+	}
+	end := func(by *Client, path string, want jute.Code) {
+		t.Helper()
+		if err := by.Do(t.Context(), Delete(path, jute.VersionOfLostOwner)).Err; !errors.Is(err, want) {
+			t.Fatalf("%s: %v, want %v", path, err, want)
 		}
-		t.Logf("noticed after %v", time.Since(killed))
-	case <-time.After(20 * time.Second):
-		t.Fatal("not noticed before the ordinary timeout")
+	}
+	end(watcher, "/victim", jute.BadVersion)
+	victim.Abandon()
+	for mustDo(t, watcher, Exists("/victim", false)).Owner != jute.OwnerDisconnected {
+		mustDo(t, watcher, Sync("/"))
+	}
+	end(watcher, "/guarded/victim", jute.NoAuth)
+	end(ordinary, "/victim", jute.BadVersion)
+	end(watcher, "/victim", jute.NoNode)
+	if err := watcher.Do(t.Context(), Exists("/guarded/victim", false)).Err; !errors.Is(err, jute.NoNode) {
+		t.Errorf("the session's other znode: %v", err)
 	}
 }
 
-// A client that reconnects within the grace keeps its session.
+// A client that reconnects keeps its session.
 func TestFastExpiryIsCalledOffByAReattach(t *testing.T) {
 	longtest.Slow(t)
 	s := startServer(t)
 	var p proxy
-	c := connect(t, Config{Servers: s.addr, SessionTimeout: 30 * time.Second, FastExpiryGrace: 500 * time.Millisecond, Dial: p.dial})
+	c := connect(t, Config{Servers: s.addr, SessionTimeout: 30 * time.Second, FastExpiry: true, Dial: p.dial})
 	id := c.Session().ID
 	mustDo(t, c, CreateEphemeral("/mine", nil))
 	for range 5 {
@@ -124,20 +133,19 @@ func TestFastExpiryIsCalledOffByAReattach(t *testing.T) {
 	}
 }
 
-// A client that is disconnected for longer than its grace becomes doubtful, keeps trying, and
+// A client that is disconnected for longer than its timeout becomes doubtful, keeps trying, and
 // learns whether its session has expired.
 func TestDoubtfulThenConnectedOrExpired(t *testing.T) {
 	longtest.Slow(t)
 	s := startServer(t)
 	for _, test := range []struct {
-		name  string
-		grace time.Duration
-		end   State
-	}{{"without fast expiry", 0, Connected}, {"with fast expiry", 50 * time.Millisecond, Expired}} {
+		name string
+		end  State
+	}{{"kept", Connected}, {"expired", Expired}} {
 		t.Run(test.name, func(t *testing.T) {
 			var p proxy
 			states := make(chan State, 100)
-			c := connect(t, Config{Servers: s.addr, SessionTimeout: time.Second, FastExpiryGrace: test.grace,
+			c := connect(t, Config{Servers: s.addr, SessionTimeout: time.Second,
 				Dial: p.dial, OnState: func(s State) { states <- s }})
 			other := connect(t, Config{Servers: s.addr})
 			await := func(want ...State) {
@@ -150,7 +158,7 @@ func TestDoubtfulThenConnectedOrExpired(t *testing.T) {
 			}
 			await(Connected)
 			p.off.Store(true)
-			if test.grace == 0 {
+			if test.end == Connected {
 				// A second client holds the session in the meantime, so that it does not expire.
 				session := c.Session()
 				p.cut()
@@ -159,7 +167,7 @@ func TestDoubtfulThenConnectedOrExpired(t *testing.T) {
 				p.cut()
 			}
 			await(Disconnected, Doubtful)
-			if test.grace > 0 { // the server decides when the session expires
+			if test.end == Expired { // the server decides when the session expires
 				for {
 					if r := other.Do(context.Background(), Sync("/")); r.Err != nil {
 						t.Fatal(r.Err)

@@ -104,7 +104,7 @@ func root(t testing.TB, cfg Config) Config {
 }
 
 func TestOperations(t *testing.T) {
-	cfg := root(t, Config{Servers: liveServers(t), SessionTimeout: 6 * time.Second, FastExpiryGrace: 100 * time.Millisecond})
+	cfg := root(t, Config{Servers: liveServers(t), SessionTimeout: 6 * time.Second, FastExpiry: true})
 	c := connect(t, cfg)
 	ctx := context.Background()
 

@@ -27,6 +27,6 @@
 //
 // Only the ensemble decides that a session has expired. Then the state is Expired, the client is
 // finished, and its owner makes a new one. A client without a connection cannot know. When it has
-// had none for Session.Grace, or for Session.Timeout without fast expiry, the state is Doubtful.
+// had none for Session.Timeout, the state is Doubtful.
 // The owner must then act as if the session had expired, until Connected or Expired follows.
 package zkclient

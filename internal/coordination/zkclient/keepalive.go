@@ -36,7 +36,7 @@ func (w *silenceWatch) limit(cfg *Config, l *link, session Session) time.Duratio
 	if time.Duration(monotonic()-w.movedAt) > movesForgottenAfter {
 		w.moves = 0
 	}
-	if session.Grace == 0 { // Apache's server answers a ping only after the writes before it
+	if !session.FastExpiry { // Apache's server answers a ping only after the writes before it
 		return max(cfg.SilenceTimeout, session.Timeout/3)
 	}
 	distance := l.distance.Truncate(cfg.SilenceTimeout / 30) // none in a LAN, so that the pings keep the process's beat
@@ -111,7 +111,7 @@ func (c *Client) keepalive() {
 }
 
 // leave ends the use of a connection, which stays open until the session is attached elsewhere. If the
-// server is only slow, a closed connection would start the grace of fast expiry.
+// server is only slow, a closed connection would tell other clients that this one may have died.
 func (l *link) leave() {
 	l.left.Store(true)
 	if l.conn.SetDeadline(time.Unix(1, 0)) != nil {

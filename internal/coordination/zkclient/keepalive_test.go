@@ -70,8 +70,7 @@ func TestSessionLeavesASilentServer(t *testing.T) {
 	for _, name := range []string{"two servers", "one name with two addresses"} {
 		t.Run(name, func(t *testing.T) {
 			s := startServer(t)
-			// The shortest grace: the session would end if the client closed the connection that it leaves.
-			config := Config{SessionTimeout: 40 * time.Second, SilenceTimeout: 60 * time.Millisecond, FastExpiryGrace: 20 * time.Millisecond}
+			config := Config{SessionTimeout: 40 * time.Second, SilenceTimeout: 60 * time.Millisecond, FastExpiry: true}
 			first := startRelay(t, "127.0.0.1:0", s)
 			_, port, _ := net.SplitHostPort(first.Addr().String())
 			var second *relay
@@ -119,7 +118,7 @@ func TestSessionLeavesASilentServer(t *testing.T) {
 // A client without another server has nothing to gain by leaving.
 func TestSessionLeavesAStalledServerIfThereIsAnother(t *testing.T) {
 	s := startServer(t)
-	config := Config{Servers: s.addr, SessionTimeout: 40 * time.Second, SilenceTimeout: 60 * time.Millisecond, FastExpiryGrace: time.Second}
+	config := Config{Servers: s.addr, SessionTimeout: 40 * time.Second, SilenceTimeout: 60 * time.Millisecond, FastExpiry: true}
 	var left atomic.Bool
 	config.OnState = func(state State) { left.CompareAndSwap(false, state == Disconnected) }
 	connect(t, config)
@@ -151,7 +150,7 @@ func TestEveryServerGetsAShareOfTheCallersTime(t *testing.T) {
 }
 
 func TestSlowServersAreLeftLessAndLessOften(t *testing.T) {
-	config, session := &Config{SilenceTimeout: 300 * time.Millisecond}, Session{Timeout: 6 * time.Second, Grace: time.Second}
+	config, session := &Config{SilenceTimeout: 300 * time.Millisecond}, Session{Timeout: 6 * time.Second, FastExpiry: true}
 	watch := silenceWatch{tryTLS: new(Client).tryTLS}
 	for _, want := range []int64{300, 600, 1200, 2400, 3000, 3000} {
 		l := &link{alternatives: true}
@@ -177,7 +176,7 @@ func TestLongerTimeoutIsReported(t *testing.T) {
 	for asked, want := range map[time.Duration]bool{900 * time.Millisecond: true, 30 * time.Second: false} {
 		var log strings.Builder
 		c, err := Connect(t.Context(), Config{
-			Servers: s.addr, SessionTimeout: asked, FastExpiryGrace: time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil)),
+			Servers: s.addr, SessionTimeout: asked, FastExpiry: true, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 		})
 		must.NoError(t, err)
 		c.Abandon()
@@ -223,7 +222,7 @@ func TestASecondSilentServerCostsLittle(t *testing.T) {
 	longtest.Slow(t)
 	relay, limits := startRelay(t, "127.0.0.1:0", startServer(t)), make(chan time.Duration, 1)
 	connect(t, Config{
-		Servers: "a:1,b:1", SessionTimeout: 40 * time.Second, ConnectTimeout: time.Hour, SilenceTimeout: 60 * time.Millisecond, FastExpiryGrace: time.Second,
+		Servers: "a:1,b:1", SessionTimeout: 40 * time.Second, ConnectTimeout: time.Hour, SilenceTimeout: 60 * time.Millisecond, FastExpiry: true,
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 			if deadline, _ := ctx.Deadline(); relay.frozen.Swap(false) {
 				limits <- time.Until(deadline)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -173,8 +174,12 @@ func (c *Client) tryServer(server string) (*link, error) {
 	return nil, err
 }
 
-// proofInterval is the least time between two attempts to prove that the session is lost.
-const proofInterval = time.Second
+const (
+	// proofInterval is the least time between two attempts to prove that the session is lost.
+	proofInterval = time.Second
+	// proofAfter is how long a session with fast expiry only tries to re-attach. Others do so for their timeout.
+	proofAfter = 100 * time.Millisecond
+)
 
 // prove finds out whether the ensemble has lost the session, although no server says so. That happens if
 // its data were replaced by older data: then the client has seen changes that the servers do not know,
@@ -183,16 +188,16 @@ const proofInterval = time.Second
 // the link is returned. Both results are nil if nothing is proven.
 func (c *Client) prove() (*link, error) {
 	c.mu.Lock()
-	due := c.mu.state == Doubtful && time.Since(c.mu.proof) >= proofInterval
+	due := (c.mu.state == Doubtful || c.mu.session.FastExpiry && c.mu.state == Disconnected) && time.Now().After(c.mu.proof)
 	if due {
-		c.mu.proof = time.Now()
+		c.mu.proof = time.Now().Add(proofInterval)
 	}
 	c.mu.Unlock()
 	if !due {
 		return nil, nil
 	}
 	probe := c.cfg
-	probe.Resume, probe.OnEvent, probe.OnState, probe.FastExpiryGrace = nil, nil, nil, 0
+	probe.Resume, probe.OnEvent, probe.OnState, probe.FastExpiry = nil, nil, nil, false
 	ctx, cancel := context.WithTimeout(c.ctx, c.cfg.ConnectTimeout)
 	defer cancel()
 	other, err := Connect(ctx, probe)
@@ -273,9 +278,8 @@ func (c *Client) handshake(l *link, to target) error {
 	if request.Password == nil {
 		request.Password = make([]byte, 16)
 	}
-	if c.cfg.FastExpiryGrace > 0 {
-		request.HasFastExpiry = true
-		request.GraceMs = int32(c.cfg.FastExpiryGrace.Milliseconds())
+	if c.cfg.FastExpiry {
+		request.HasFastExpiry, request.GraceMs = true, math.MaxInt32 // servers lower it to the timeout
 	}
 	if _, err := conn.Write(frame(nil, request.Append)); err != nil {
 		return err
@@ -297,12 +301,10 @@ func (c *Client) handshake(l *link, to target) error {
 		return errServerExpired
 	}
 	session = Session{
-		ID:       response.SessionID,
-		Password: append([]byte(nil), response.Password...),
-		Timeout:  time.Duration(response.TimeoutMs) * time.Millisecond,
-	}
-	if request.HasFastExpiry && response.HasFastExpiry {
-		session.Grace = time.Duration(response.GraceMs) * time.Millisecond
+		ID:         response.SessionID,
+		Password:   append([]byte(nil), response.Password...),
+		Timeout:    time.Duration(response.TimeoutMs) * time.Millisecond,
+		FastExpiry: request.HasFastExpiry && response.HasFastExpiry,
 	}
 	if c.cfg.User != "" {
 		if err := c.logIn(conn, in, addr); err != nil {
@@ -325,7 +327,7 @@ func (c *Client) attached(l *link, session Session, to target) error {
 	if c.mu.doubt != nil {
 		c.mu.doubt.Stop()
 	}
-	if c.cfg.FastExpiryGrace > 0 && session.Timeout > c.cfg.SessionTimeout && session.Timeout != c.mu.session.Timeout {
+	if c.cfg.FastExpiry && session.Timeout > c.cfg.SessionTimeout && session.Timeout != c.mu.session.Timeout {
 		// An owner that asks for fast expiry relies on the end of its session.
 		c.log.Warn("zookeeper grants a longer session timeout than requested; lower minSessionTimeout in zoo.cfg",
 			"requested", c.cfg.SessionTimeout, "granted", session.Timeout)
@@ -337,7 +339,7 @@ func (c *Client) attached(l *link, session Session, to target) error {
 	default:
 	}
 	c.log.Info("zookeeper session attached", "session", sessionText(session.ID), "server", to.server,
-		"timeout", session.Timeout, "grace", session.Grace)
+		"timeout", session.Timeout, "fastExpiry", session.FastExpiry)
 	return nil
 }
 
@@ -351,7 +353,7 @@ func (c *Client) serve(l *link) error {
 			l.conn.Close() // ends the reader, too
 		}
 	})
-	l.pingDue.Store(c.cfg.FastExpiryGrace > 0) // the server begins no fast expiry before a request
+	l.pingDue.Store(c.cfg.FastExpiry) // older servers report no loss of a connection without a request
 	l.wakeWriter()
 	err := c.readLoop(l)
 	if !l.left.Load() {
@@ -373,12 +375,8 @@ func (c *Client) lost(l *link, cause error) bool {
 	}
 	session := c.mu.session
 	c.log.Info("zookeeper connection lost", "session", sessionText(session.ID), "server", c.mu.target.server, "err", cause)
-	// The timeout counts from the last reply. The grace of fast expiry counts from the end of the
-	// connection, which the server can notice now.
-	left := session.Timeout - time.Duration(monotonic()-l.lastRecv.Load())
-	if session.Grace > 0 && !l.left.Load() {
-		left = min(left, session.Grace)
-	}
+	left := session.Timeout - time.Duration(monotonic()-l.lastRecv.Load()) // it counts from the last reply
+	c.mu.proof = time.Now().Add(proofAfter)
 	c.mu.doubt = time.AfterFunc(max(left, 0), c.doubt)
 	c.setStateLocked(Disconnected)
 	c.failLocked(&l.pending, ErrConnectionLoss)

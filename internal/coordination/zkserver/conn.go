@@ -81,7 +81,6 @@ type conn struct {
 		timeoutMs  int32
 		graceMs    int32
 		ended      bool      // the session is over
-		unused     bool      // the client may have given up the handshake, and no request shows that it has not
 		auth       []jute.ID // replaced as a whole, never changed
 
 		stats connStats
@@ -177,10 +176,8 @@ var errLeaderless = errors.New("no leader for longer than the session's timeout"
 // errLast ends the reader if the connection closes once its output is written.
 var errLast = errors.New("last reply given")
 
-// ended closes the connection after an error of the reader or the writer. The clock of fast expiry
-// starts only if the client ended the connection, never if the server did. Nor does it start if the
-// server has let the client wait, or if the client was looking for a server and has not used this one:
-// a client that lives closes such a connection, too.
+// ended closes the connection after an error of the reader or the writer. For fast expiry, it counts as
+// lost only if the client ended it, never if the server did.
 func (c *conn) ended(err error) {
 	if errors.Is(err, errLast) {
 		c.flush() // the goroutine that writes the last reply closes the connection
@@ -189,7 +186,7 @@ func (c *conn) ended(err error) {
 	c.mu.Lock()
 	session, generation := c.mu.session, c.mu.generation
 	byPeer := !c.mu.closed && !c.mu.last && isPeerEnd(err)
-	fast := byPeer && c.mu.graceMs > 0 && session != 0 && !c.mu.ended && !c.mu.unused && !c.server.member.WasPaused()
+	fast := byPeer && c.mu.graceMs > 0 && session != 0 && !c.mu.ended
 	c.mu.Unlock()
 	if errors.Is(err, errRefused) || errors.Is(err, jute.ErrFrameLength) {
 		c.server.warn("zookeeper client refused", "client", c.remote, "session", sessionText(session), "err", err)
@@ -253,7 +250,6 @@ func (c *conn) admit(bytes int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.stats.requested(bytes)
-	c.mu.unused = false
 	if len(c.mu.out) > outputSoftBytes && !c.mu.writing {
 		c.mu.Unlock()
 		c.flush()

@@ -33,7 +33,6 @@ type fakeMember struct {
 	touched   map[jute.SessionID]int
 
 	leaderless atomic.Bool
-	paused     atomic.Bool
 	upgrading  atomic.Bool // another member cannot apply entries with options
 }
 
@@ -129,8 +128,6 @@ func (m *fakeMember) Serving() bool {
 }
 
 func (m *fakeMember) LeaderlessFor(time.Duration) bool { return false }
-
-func (m *fakeMember) WasPaused() bool { return m.paused.Load() }
 
 func (m *fakeMember) LacksRoom() bool { return m.full.Load() }
 

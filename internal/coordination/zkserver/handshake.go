@@ -14,9 +14,6 @@ import (
 
 const (
 	passwordBytes = 16
-	graceMin      = 20 * time.Millisecond
-	// lateHandshake is the wait after which a client may have given up its handshake. Ours waits for a second.
-	lateHandshake = 700 * time.Millisecond
 	// brokerGreeting begins the request with which "understudy doctor" finds out whether a broker listens at an
 	// address. It deserves no warning.
 	brokerGreeting = "\x00\x12"
@@ -53,9 +50,6 @@ func (c *conn) greet() error {
 	if err := c.waitZxid(h.request.LastZxidSeen); err != nil {
 		return err
 	}
-	if c.mayBeAbandoned(h, time.Since(c.opened)) && c.peerHasEnded() {
-		return errAbandoned
-	}
 	_ = c.net.SetReadDeadline(time.Time{})
 	if c.server.beginsLocal(&h.request) {
 		return c.attachLocal(h)
@@ -63,25 +57,7 @@ func (c *conn) greet() error {
 	return c.attach(h)
 }
 
-var (
-	errNoQuorum  = errors.New("no quorum")
-	errAbandoned = errors.New("handshake: the client has given up")
-)
-
-// mayBeAbandoned reports whether a session with fast expiry may have moved on since it sent a handshake. To attach
-// it then would end the connection that the client uses.
-func (c *conn) mayBeAbandoned(h *handshake, waited time.Duration) bool {
-	return h.request.SessionID != 0 && h.request.HasFastExpiry && (waited >= lateHandshake || c.server.member.WasPaused())
-}
-
-// peerHasEnded reports whether the end of the connection has arrived. It changes the read deadline.
-func (c *conn) peerHasEnded() bool {
-	if c.net.SetReadDeadline(time.Now().Add(20*time.Millisecond)) != nil {
-		return false
-	}
-	_, err := c.in.Peek(1)
-	return isPeerEnd(err)
-}
+var errNoQuorum = errors.New("no quorum")
 
 // meet decodes the handshake.
 func (c *conn) meet(frame []byte) (*handshake, error) {
@@ -167,7 +143,7 @@ func (c *conn) attach(h *handshake) error {
 	for {
 		select {
 		case <-c.ready:
-			return c.attachEnds(time.Since(c.opened))
+			return c.attachEnds()
 		case <-c.done:
 			return net.ErrClosed
 		case now := <-look.C:
@@ -203,8 +179,7 @@ func (c *conn) attachBegins(h *handshake) (timeout time.Duration, err error) {
 		TimeoutMs: int32(timeout.Milliseconds()), Owner: c.server.self,
 	}
 	if request.HasFastExpiry && request.GraceMs > 0 {
-		grace := time.Duration(request.GraceMs) * time.Millisecond
-		entry.GraceMs = int32(min(max(grace, graceMin), timeout).Milliseconds())
+		entry.GraceMs = entry.TimeoutMs // older members end a session this long after the loss of its connection
 	}
 	if request.SessionID == 0 {
 		if err := c.server.checkSessionCount(); err != nil {
@@ -218,7 +193,7 @@ func (c *conn) attachBegins(h *handshake) (timeout time.Duration, err error) {
 		old.close("session re-attached by another connection")
 	}
 	c.mu.Lock()
-	c.mu.handshake, c.mu.unused = h, request.SessionID != 0
+	c.mu.handshake = h
 	c.mu.Unlock()
 	if local := c.server.local.get(request.SessionID); local != nil {
 		local.submitting.Lock()
@@ -239,10 +214,9 @@ func (s *Server) checkSessionCount() error {
 }
 
 // attachEnds is called when the result is there. It ends the reader if the session was refused.
-func (c *conn) attachEnds(waited time.Duration) error {
+func (c *conn) attachEnds() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.unused = c.mu.unused || waited >= lateHandshake
 	if c.mu.last {
 		return errLast
 	}

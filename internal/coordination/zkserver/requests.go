@@ -41,6 +41,7 @@ func (c *conn) dispatch() error {
 			return c.writeLocal()
 		}
 		if r.code == jute.OK {
+			c.maybeEndOwner()
 			return c.submit(znode.KindOp, c.mu.session)
 		}
 		c.server.warn("zookeeper write refused: it exceeds a limit", "client", c.remote, "op", r.op, "err", r.code)
@@ -83,6 +84,25 @@ func (c *conn) refusesForRoom() bool {
 	}
 	c.server.warn("zookeeper write refused: the coordinators' disks are full", "client", c.remote, "op", r.op)
 	return true
+}
+
+// maybeEndOwner performs the first half of a delete with jute.VersionOfLostOwner. The expiry is an entry of its own, which
+// older members apply, too. It does nothing if the owner has returned before it.
+func (c *conn) maybeEndOwner() {
+	r := &c.current
+	if r.op != jute.OpDelete || c.mu.graceMs == 0 {
+		return
+	}
+	var request jute.PathVersionRequest
+	d := jute.NewDecoder(r.body)
+	if request.Decode(&d); d.Err() != nil || request.Version != jute.VersionOfLostOwner {
+		return
+	}
+	var expiry znode.Request
+	var lost bool
+	if c.server.member.View(func(m *znode.Machine) { expiry, lost = m.ExpiryOfLostOwner(request.Path, r.auth) }); lost {
+		c.server.member.Submit(expiry, nil)
+	}
 }
 
 // closeSession ends the session and the reader. A global session that its client closes without a quorum

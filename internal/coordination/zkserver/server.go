@@ -39,7 +39,6 @@ type Member interface {
 	Serving() bool
 	HasLeader() bool
 	LeaderlessFor(timeout time.Duration) bool
-	WasPaused() bool
 	LacksRoom() bool
 	Stalled() bool
 	CanApply(entryVersion int) bool

@@ -37,7 +37,7 @@ func TestHandshakeReplyHasTheReadOnlyByteOnlyIfAsked(t *testing.T) {
 			if r.handshakeBytes != test.bytes || r.session.ProtocolVersion != 0 || len(r.session.Password) != 16 || r.session.SessionID == 0 {
 				t.Errorf("%d bytes, expected %d: %+v", r.handshakeBytes, test.bytes, r.session)
 			}
-			if test.request.HasFastExpiry && r.session.GraceMs != 100 {
+			if test.request.HasFastExpiry && r.session.GraceMs != r.session.TimeoutMs {
 				t.Errorf("grace %d", r.session.GraceMs)
 			}
 		})

@@ -39,7 +39,6 @@ type SteppedConn struct {
 	frames    [][]byte                       // frames that were read with one call, and not handled yet
 	peerEnd   error                          // how the client ended the connection after them
 	handshake *handshake
-	met, now  time.Time // of the handshake, and of the present Read
 	since     time.Time
 	maxWait   time.Duration // how long the present wait may take; 0: forever
 	waitsFor  waitsFor
@@ -84,7 +83,6 @@ func (sc *SteppedConn) Session() jute.SessionID {
 // Read does the work of the reader, until that must wait for input, for the ensemble or for time to
 // pass.
 func (sc *SteppedConn) Read(now time.Time) {
-	sc.now = now
 	for !sc.over {
 		if sc.Closed() {
 			sc.end(net.ErrClosed)
@@ -141,7 +139,7 @@ func (sc *SteppedConn) meet() (waits bool, err error) {
 	if sc.handshake, err = sc.c.meet(frame); err != nil {
 		return false, err
 	}
-	sc.reading, sc.waitsFor, sc.met = sc.serving, forServing, sc.now
+	sc.reading, sc.waitsFor = sc.serving, forServing
 	return false, nil
 }
 
@@ -162,9 +160,6 @@ func (sc *SteppedConn) caughtUp() (waits bool, err error) {
 	if _, yes := sc.c.caughtUp(sc.handshake.request.LastZxidSeen); !yes {
 		return true, nil
 	}
-	if sc.c.mayBeAbandoned(sc.handshake, sc.now.Sub(sc.met)) && sc.peerEnd != nil {
-		return false, errAbandoned
-	}
 	timeout, err := sc.c.attachBegins(sc.handshake)
 	if err != nil {
 		return false, err
@@ -183,7 +178,7 @@ func (sc *SteppedConn) attaching() (waits bool, err error) {
 	default:
 		return true, nil
 	}
-	if err := sc.c.attachEnds(sc.now.Sub(sc.met)); err != nil {
+	if err := sc.c.attachEnds(); err != nil {
 		return false, err
 	}
 	sc.reading, sc.waitsFor = sc.request, forInput

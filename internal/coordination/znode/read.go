@@ -278,6 +278,18 @@ func (m *Machine) OwnerState(path string) jute.OwnerState {
 	return jute.OwnerConnected
 }
 
+// ExpiryOfLostOwner returns the request that ends the session of an ephemeral node. ok is false unless that session
+// has lost its connection, and auth may delete the node.
+func (m *Machine) ExpiryOfLostOwner(path string, auth []jute.ID) (expiry Request, ok bool) {
+	if m.OwnerState(path) != jute.OwnerDisconnected {
+		return expiry, false
+	}
+	parent, _, _ := splitPath(path)
+	acl := m.acls.list(m.tree.node(m.tree.lookup(parent)).acl)
+	owner := m.sessions.get(m.tree.node(m.tree.lookup(path)).owner)
+	return Request{Kind: KindExpire, Session: owner.id, Generation: owner.generation}, Permitted(acl, jute.PermDelete, auth)
+}
+
 // GetData returns a copy of a node's data (nil is null) and its Stat. It checks no ACL.
 func (m *Machine) GetData(path string) ([]byte, jute.Stat, bool) {
 	id := m.tree.lookup(path)

@@ -44,6 +44,13 @@ func (n *Network) Resume() bool {
 	return true
 }
 
+// Resumed returns a channel that is closed when the present pause ends; nil without one.
+func (n *Network) Resumed() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.resumed
+}
+
 // Paused reports whether the broker is paused.
 func (n *Network) Paused() bool {
 	n.mu.Lock()

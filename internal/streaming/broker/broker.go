@@ -294,7 +294,7 @@ func (b *Broker) openLogs(tiered func(topic string) bool) error {
 func (b *Broker) sessionConfig() registration.Config {
 	return registration.Config{
 		Broker: b.config.Broker, Surroundings: b.outside.Surroundings, Runner: b.outside.NewRunner(),
-		SessionFiles: b.config.sessionFiles(), FastExpiryGrace: b.config.fastExpiryGrace(), DialZooKeeper: b.config.DialZooKeeper,
+		SessionFiles: b.config.sessionFiles(), FastExpiry: !b.config.noFastExpiry, DialZooKeeper: b.config.DialZooKeeper,
 		LoggerOf: func(id cluster.BrokerID) *slog.Logger { return loggerOf(b.config.Logger, id) },
 		OnExpired: func() {
 			if b.replicas != nil {

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
-	"time"
 
 	"understudy/internal/platform/vfs"
 	"understudy/internal/process/config"
@@ -14,10 +13,6 @@ import (
 	"understudy/internal/streaming/tiering/archive"
 	"understudy/internal/streaming/wire"
 )
-
-// defaultFastExpiryGrace is how long the broker's session outlives its last connection, if the
-// ensemble supports that.
-const defaultFastExpiryGrace = 100 * time.Millisecond
 
 // Config has Kafka's keys as plain fields, checked and with their defaults (config.Broker), and
 // settings that have no key.
@@ -28,9 +23,6 @@ type Config struct {
 	// 0600). The default is a file next to the first log directory. If that cannot be written, it
 	// is in the log directory: Apache's broker ignores unknown files there.
 	SessionFile string
-	// FastExpiryGrace is the grace that the broker requests from the ensemble; 0: the default;
-	// negative: no fast expiry.
-	FastExpiryGrace time.Duration
 	// DialZooKeeper opens connections to an ensemble that is part of this process; nil: TCP.
 	DialZooKeeper func(ctx context.Context, addr string) (net.Conn, error)
 	// FS is the file system of the log directories; nil: the operating system's.
@@ -44,17 +36,8 @@ type Config struct {
 	Authenticator wire.Authenticator // nil: all clients are anonymous
 	Authorizer    access.Authorizer  // nil: all clients may do everything
 
-	electionChunk int // controller.Settings.Chunk, which the simulator sets
-}
-
-func (c *Config) fastExpiryGrace() time.Duration {
-	switch {
-	case c.FastExpiryGrace < 0:
-		return 0
-	case c.FastExpiryGrace == 0:
-		return defaultFastExpiryGrace
-	}
-	return c.FastExpiryGrace
+	electionChunk int  // controller.Settings.Chunk, which the simulator sets
+	noFastExpiry  bool // tests set it: as with Apache's ensemble
 }
 
 // sessionFiles returns the possible session files, the preferred one first.

@@ -62,7 +62,7 @@ func TestCopyOfASilentBroker(t *testing.T) {
 	longtest.Slow(t)
 	t.Parallel()
 	c := newTestCluster(t, 0, map[string]string{"zookeeper.session.timeout.ms": "30000"})
-	c.grace = -1
+	c.untold = true
 	epoch := c.start(1).Epoch()
 	c.crash(1)
 	clone := copied(t, c)

@@ -51,10 +51,10 @@ type testCluster struct {
 	brokers map[int]*Broker
 	extra   map[string]string
 	logger  *slog.Logger
-	grace   time.Duration // asked of the ensemble, as Config.FastExpiryGrace
-	dirs    []string      // log directories, below the broker's own; default log
-	fs      vfs.FS        // of the log directories; nil: the system's
-	dial    kgo.Opt       // how clients connect; nil: TCP
+	untold  bool     // as with Apache's ensemble: no fast expiry
+	dirs    []string // log directories, below the broker's own; default log
+	fs      vfs.FS   // of the log directories; nil: the system's
+	dial    kgo.Opt  // how clients connect; nil: TCP
 
 	archive    archive.Archive
 	authorizer access.Authorizer
@@ -130,7 +130,7 @@ func (c *testCluster) newBroker(id int) *Broker {
 	maps.Copy(values, c.extra)
 	settings, _, err := config.ParseBroker(values, false)
 	must.NoError(c.t, err)
-	cfg := Config{Broker: settings, FastExpiryGrace: c.grace, FS: c.fs, Archive: c.archive, Authorizer: c.authorizer, Logger: c.logger}
+	cfg := Config{Broker: settings, noFastExpiry: c.untold, FS: c.fs, Archive: c.archive, Authorizer: c.authorizer, Logger: c.logger}
 	if c.faults != nil {
 		cfg.Faults = c.faults.Broker(id)
 	}

@@ -66,7 +66,7 @@ func TestSessionExpiry(t *testing.T) {
 func TestRestartClosesTheOldSession(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 0, map[string]string{"zookeeper.session.timeout.ms": "30000"})
-	c.grace = -1 // as with an Apache ensemble
+	c.untold = true
 	c.start(1)
 	c.awaitAlive(1)
 	c.createTopic("back", 1, 1, nil)

@@ -210,6 +210,7 @@ func newRedial() background.Retry { return background.Retry{First: health.Redial
 func (ch *channel) connect() peers.Connection {
 	ch.works.Store(false)
 	refusals, redial := 0, newRedial()
+	var absentSince time.Time
 	for ch.ctx.Err() == nil {
 		ctx, cancel := ch.runner.WithTimeout(ch.ctx, ch.settings.SocketTimeout)
 		client, err := ch.peers.Dial(ctx, ch.endpoint, wire.ClientOptions{Broker: new(int32(ch.broker))})
@@ -223,9 +224,21 @@ func (ch *channel) connect() peers.Connection {
 		} else {
 			refusals = 0
 		}
-		if refusals >= refusalsNeeded && ch.hasEnded() {
+		presence := registry.Present
+		if refusals >= refusalsNeeded {
+			presence = ch.askEnsemble()
+		}
+		if refusals >= refusalsNeeded && ch.hasEnded(presence) {
 			ch.confirmed = false
 			ch.post(brokerRefused{ch.broker, ch.brokerEpoch})
+		}
+		switch now := ch.runner.Now(); {
+		case presence != registry.Absent:
+			absentSince = time.Time{}
+		case absentSince.IsZero():
+			absentSince = now
+		case now.Sub(absentSince) >= registry.DeathGrace:
+			ch.post(brokerDied{ch.broker, ch.brokerEpoch})
 		}
 		background.Sleep(ch.ctx, ch.runner, redial.Next())
 	}
@@ -239,16 +252,18 @@ func (ch *channel) connect() peers.Connection {
 //
 // Apache's ensembles and brokers do not tell. Then refusals count if this channel has reached
 // the broker before. Apache's broker registers before it opens its port.
-func (ch *channel) hasEnded() bool {
+func (ch *channel) hasEnded(presence registry.Presence) bool {
+	return presence == registry.Absent || presence == registry.PresenceUntold && ch.reached
+}
+
+// askEnsemble takes the broker for present if there is no answer.
+func (ch *channel) askEnsemble() registry.Presence {
 	presence, err := ch.presence(ch.ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		ch.logger.Debug("cannot tell whether a broker runs", "broker", ch.broker, "error", err)
-		return false
-	case presence == registry.Present:
-		return false
+		return registry.Present
 	}
-	return presence == registry.Absent || ch.reached
+	return presence
 }
 
 // serve sends queued requests until the connection ends.

@@ -171,6 +171,8 @@ func (c *Core) handle(event Event) {
 		c.requested.rebalance()
 	case brokerRefused:
 		c.membership.onRefused(event.id, event.epoch)
+	case brokerDied:
+		c.membership.onDied(event.id, event.epoch)
 	case brokerAnswered:
 		c.membership.onAnswered(event.id, event.epoch)
 	case healthChanged:

@@ -20,7 +20,8 @@ type Effects struct {
 	Logs     []LogLine
 	Channels []ChannelChange
 	Sends    []Send
-	Replies  []kmsg.Response // to the request of the Step; only one Effects after a Step has it
+	Replies  []kmsg.Response    // to the request of the Step; only one Effects after a Step has it
+	Dead     []cluster.BrokerID // their sessions are to end
 	Ops      []registry.Op
 	Resign   error
 	// WakeAfter, if positive, asks for the event InquiryTicked after this time.

@@ -35,6 +35,9 @@ type (
 		id    cluster.BrokerID
 		epoch cluster.BrokerEpoch
 	}
+	// brokerDied follows brokerRefused when the broker has also lacked its connection to the ensemble for
+	// registry.DeathGrace. It repeats, too.
+	brokerDied brokerRefused
 	// brokerAnswered: the incarnation has answered a request, for the first time or for the first
 	// time after brokerRefused.
 	brokerAnswered struct {
@@ -94,6 +97,7 @@ func (topicConfigured) event()      {}
 func (uncleanDefault) event()       {}
 func (rebalanceTicked) event()      {}
 func (brokerRefused) event()        {}
+func (brokerDied) event()           {}
 func (brokerAnswered) event()       {}
 func (inquiryTicked) event()        {}
 func (logEndsAnswered) event()      {}

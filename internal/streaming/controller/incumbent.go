@@ -21,7 +21,10 @@ type incumbent struct {
 }
 
 // incumbentRefused: the controller that was elected with this fence refuses connections.
-type incumbentRefused struct{ fence registry.Fence }
+type incumbentRefused struct {
+	fence registry.Fence
+	died  bool // see brokerDied
+}
 
 func (incumbentRefused) event() {}
 
@@ -40,7 +43,10 @@ func (c *Controller) observe(ctx context.Context, id cluster.BrokerID) {
 	c.stopObserving()
 	c.observed.Store(int32(fence.Epoch))
 	c.logger.Info("controller known", "controller", id, "controllerEpoch", fence.Epoch)
-	channel := c.openChannel(&broker, func(Event) { c.inbox.pushOnce(incumbentRefused{fence}) })
+	channel := c.openChannel(&broker, func(event Event) {
+		_, died := event.(brokerDied)
+		c.inbox.pushOnce(incumbentRefused{fence, died})
+	})
 	if channel != nil {
 		c.incumbent = &incumbent{broker, fence, channel}
 	}
@@ -70,6 +76,9 @@ const (
 // depose replaces a controller whose process has died. If this fails or comes too soon after the last
 // time, the channel reports the death again.
 func (c *Controller) depose(event incumbentRefused) {
+	if event.died && c.incumbent != nil && c.incumbent.fence == event.fence {
+		c.takeoverAt = c.runner.Now() // without its ensemble, it cannot take the role back
+	}
 	if c.mayDepose() && c.incumbent.fence == event.fence {
 		c.takeOverFrom("controller refuses connections: taking over", c.incumbent.broker.Epoch)
 	}

@@ -83,7 +83,7 @@ func (l *links) refuse(from cluster.BrokerID, to string) {
 // neither the controller nor the leader is replaced.
 func TestRunningBrokersCannotReachEachOther(t *testing.T) {
 	longtest.Slow(t)
-	s := newStageWithGrace(t, 3, time.Second)
+	s := newStageThatIsTold(t, 3, true)
 	controller := s.awaitController(0)
 	other := s.brokers[1+controller.id%3]
 	third := s.brokers[1+other.id%3]
@@ -93,7 +93,7 @@ func TestRunningBrokersCannotReachEachOther(t *testing.T) {
 	s.links.refuse(controller.id, addresses[1])
 	s.links.refuse(other.id, addresses[0])
 
-	const enough = 10 // the pauses between them grow to more than the grace
+	const enough = 10 // the pauses between them grow to more than registry.DeathGrace
 	for deadline := time.After(awaitLimit); ; {
 		s.links.Lock()
 		refusals := min(s.links.refusals[link{controller.id, addresses[1]}], s.links.refusals[link{other.id, addresses[0]}])

@@ -354,6 +354,9 @@ func (c *Controller) perform(effects Effects, request *item) {
 		for _, response := range effects.Replies {
 			request.answer(response)
 		}
+		for _, id := range effects.Dead {
+			c.runner.Do(func() { c.endSession(ctx, id) })
+		}
 		if effects.Resign != nil {
 			c.triggerControllerMove(effects.Resign)
 			return
@@ -369,6 +372,12 @@ func (c *Controller) perform(effects Effects, request *item) {
 	}
 	if _, ticked := request.event.(rebalanceTicked); ticked && c.core != nil {
 		c.remind(rebalanceTicked{}, c.config.Settings.LeaderImbalanceInterval)
+	}
+}
+
+func (c *Controller) endSession(ctx context.Context, id cluster.BrokerID) {
+	if err := c.config.Registry.EndLostSession(ctx, id); err != nil { // the channel reports the death again
+		c.logger.Debug("cannot end the session of a dead broker", "broker", id, "error", err)
 	}
 }
 

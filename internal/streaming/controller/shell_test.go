@@ -37,7 +37,7 @@ type stage struct {
 	servers  string
 	received chan received
 	brokers  map[cluster.BrokerID]*scriptedBroker
-	grace    time.Duration // of fast expiry; 0: the ensemble does not tell whether a process runs
+	told     bool // the ensemble tells whether a process runs
 	links    links
 }
 
@@ -48,10 +48,10 @@ type received struct {
 
 // newStage uses the ensemble in UNDERSTUDY_TEST_ZOOKEEPER, for example Apache's. Without that it
 // starts one in this process.
-func newStage(t testing.TB, brokers int) *stage { return newStageWithGrace(t, brokers, 0) }
+func newStage(t testing.TB, brokers int) *stage { return newStageThatIsTold(t, brokers, false) }
 
-func newStageWithGrace(t testing.TB, brokers int, grace time.Duration) *stage {
-	s := &stage{t: t, grace: grace, received: make(chan received, 10_000), brokers: map[cluster.BrokerID]*scriptedBroker{}}
+func newStageThatIsTold(t testing.TB, brokers int, told bool) *stage {
+	s := &stage{t: t, told: told, received: make(chan received, 10_000), brokers: map[cluster.BrokerID]*scriptedBroker{}}
 	if servers := os.Getenv("UNDERSTUDY_TEST_ZOOKEEPER"); servers != "" {
 		s.servers = servers + "/" + t.Name() + strconv.FormatInt(time.Now().UnixNano(), 36)
 	} else {
@@ -96,7 +96,7 @@ func (s *stage) start(id cluster.BrokerID) *scriptedBroker {
 		s.t.Fatal(err)
 	}
 	b.serve(listener)
-	config := zkclient.Config{Servers: s.servers, SessionTimeout: 40 * time.Second, FastExpiryGrace: s.grace, OnEvent: func(event zkclient.Event) {
+	config := zkclient.Config{Servers: s.servers, SessionTimeout: 40 * time.Second, FastExpiry: s.told, OnEvent: func(event zkclient.Event) {
 		if controller := b.follower.Load(); controller != nil {
 			controller.OnZkEvent(event)
 		}
@@ -176,7 +176,7 @@ func (b *scriptedBroker) silence() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // do not wait for requests in progress
 	_ = b.server.Close(ctx)
-	if b.s.grace > 0 {
+	if b.s.told {
 		b.client.Abandon()
 	}
 }
@@ -340,12 +340,12 @@ func TestShellActsOnRefusedConnections(t *testing.T) {
 // The controller's process dies, but its session lasts for another 40 seconds. The ensemble tells
 // that the process is gone, or it does not, as Apache's.
 func TestShellDeposesADeadController(t *testing.T) {
-	t.Run("untold", func(t *testing.T) { testDeadController(t, 0) })
-	t.Run("told", func(t *testing.T) { testDeadController(t, 40*time.Second) })
+	t.Run("untold", func(t *testing.T) { testDeadController(t, false) })
+	t.Run("told", func(t *testing.T) { testDeadController(t, true) })
 }
 
-func testDeadController(t *testing.T, grace time.Duration) {
-	s := newStageWithGrace(t, 3, grace)
+func testDeadController(t *testing.T, told bool) {
+	s := newStageThatIsTold(t, 3, told)
 	controller := s.awaitController(0)
 	heir := s.brokers[1+controller.id%3]
 	s.createTopic("t", ids(controller.id, heir.id))
@@ -358,7 +358,7 @@ func testDeadController(t *testing.T, grace time.Duration) {
 		t.Errorf("epoch %d", next.controller.Epoch())
 	}
 	s.awaitLeader(heir.id, heir.id, "t", int32(heir.id))
-	if grace > 0 {
+	if told {
 		return // the old controller has lost its ensemble, too
 	}
 	// In this test the old controller is alive. It sees that it was replaced, and follows the new

@@ -143,6 +143,7 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 	path := BrokerPath(broker.ID)
 	data := EncodeBroker(broker, registration.NowMs)
 	deadline := r.Runner.Now().Add(registration.WaitForExpiry)
+	var askedAt time.Time
 	asking, stop := context.WithCancel(ctx)
 	defer stop()
 	var other <-chan struct{} // closed when another broker with this id has answered; nil: not asked yet
@@ -181,15 +182,28 @@ func (r *Registry) RegisterBroker(ctx context.Context, registration Registration
 			return cluster.UnknownBrokerEpoch, takenError(broker, &current)
 		default:
 			if other == nil {
-				other = r.ask(asking, &registration, &current)
+				other, askedAt = r.ask(asking, &registration, &current), r.Runner.Now()
 				r.logger.Info("waiting until the old registration of this broker expires", "broker", broker.ID,
 					"session", fmt.Sprintf("0x%x", uint64(owner)), "atMost", registration.WaitForExpiry)
 			}
-			if err := r.pause(ctx, 50*time.Millisecond); err != nil {
+			if err := r.awaitOrEnd(ctx, broker.ID, &current, askedAt); err != nil {
 				return cluster.UnknownBrokerEpoch, fmt.Errorf("register broker %d: %w", broker.ID, err)
 			}
 		}
 	}
+}
+
+// awaitOrEnd pauses for a registration with this broker's id that has not answered since askedAt. If it has no connection
+// to the ensemble either, its process has died, and its session is ended.
+func (r *Registry) awaitOrEnd(ctx context.Context, id cluster.BrokerID, current *zkclient.Result, askedAt time.Time) error {
+	if r.Runner.Now().Sub(askedAt) >= DeathGrace {
+		if presence, _ := r.Presence(ctx, id, cluster.BrokerEpoch(current.Stat.Czxid)); presence == Absent {
+			if err := r.EndLostSession(ctx, id); err != nil {
+				return err
+			}
+		}
+	}
+	return r.pause(ctx, DeathGrace/2)
 }
 
 // SetEndpoints changes the addresses in the registration that this session owns. The broker epoch stays.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"understudy/internal/coordination/jute"
 	"understudy/internal/coordination/zkclient"
@@ -39,6 +40,20 @@ func (r *Registry) Presence(ctx context.Context, id cluster.BrokerID, epoch clus
 		return Present, nil
 	}
 	return PresenceUntold, nil
+}
+
+// DeathGrace is how long the evidence of a broker's death must last before its session is ended. A broker that
+// runs connects again in less time.
+const DeathGrace = 100 * time.Millisecond
+
+// EndLostSession ends the session of a registered broker if it has lost its connection. That alone proves no death,
+// so the caller needs other evidence, too. Apache's ensembles do nothing.
+func (r *Registry) EndLostSession(ctx context.Context, id cluster.BrokerID) error {
+	err := r.do(ctx, zkclient.Delete(BrokerPath(id), jute.VersionOfLostOwner)).Err
+	if err != nil && !errors.Is(err, ErrNoNode) && !errors.Is(err, ErrBadVersion) {
+		return fmt.Errorf("end the session of broker %d: %w", id, err)
+	}
+	return nil
 }
 
 // PathUnreachable is the parent of the reports of brokers that cannot connect to another one.

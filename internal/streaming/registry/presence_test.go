@@ -12,15 +12,15 @@ import (
 // What the ensemble tells of a broker's process does not depend on who asks.
 func TestPresence(t *testing.T) {
 	servers := ensemble(t)
-	open := func(grace time.Duration) (*zkclient.Client, *Registry) {
+	open := func(fast bool) (*zkclient.Client, *Registry) {
 		t.Helper()
-		client, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: servers, SessionTimeout: 40 * time.Second, FastExpiryGrace: grace})
+		client, err := zkclient.Connect(t.Context(), zkclient.Config{Servers: servers, SessionTimeout: 40 * time.Second, FastExpiry: fast})
 		must.NoError(t, err)
 		t.Cleanup(func() { _ = client.Close() })
 		return client, New(client, nil)
 	}
-	observer, ours := open(time.Second)
-	if observer.Session().Grace == 0 {
+	observer, ours := open(true)
+	if !observer.Session().FastExpiry {
 		t.Skip("Apache's coordinators do not tell")
 	}
 	must.NoError(t, ours.EnsurePaths(t.Context()))
@@ -42,14 +42,19 @@ func TestPresence(t *testing.T) {
 			}
 		}
 	}
-	client, theirs := open(40 * time.Second)
+	client, theirs := open(true)
 	epoch := register(2, theirs)
 	expect(2, epoch, Present)
 	expect(2, epoch-1, Absent) // an earlier process
 	client.Abandon()
-	expect(2, epoch, Absent) // long before the session ends
+	expect(2, epoch, Absent)   // long before the session ends
+	_, successor := open(true) // as with a new disk, which lacks the saved session
+	epoch, err := successor.RegisterBroker(t.Context(), Registration{Broker: testBroker(2), WaitForExpiry: 20 * time.Second})
+	must.NoError(t, err)
+	must.NoError(t, ours.EndLostSession(t.Context(), 2))
+	expect(2, epoch, Present)
 
-	_, apache := open(0)
+	_, apache := open(false)
 	expect(3, register(3, apache), PresenceUntold)
 	expect(4, 1, Absent)
 }

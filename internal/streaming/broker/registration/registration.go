@@ -25,11 +25,11 @@ import (
 type Config struct {
 	*config.Broker
 	Surroundings
-	SessionFiles    []string                                                 // for a server's Sessions; the preferred one first
-	FastExpiryGrace time.Duration                                            // 0: no fast expiry
-	DialZooKeeper   func(ctx context.Context, addr string) (net.Conn, error) // to an ensemble in this process; nil: TCP
-	Runner          background.Runner                                        // the Keeper stops it
-	LoggerOf        func(cluster.BrokerID) *slog.Logger
+	SessionFiles  []string                                                 // for a server's Sessions; the preferred one first
+	FastExpiry    bool                                                     // see zkclient.Config
+	DialZooKeeper func(ctx context.Context, addr string) (net.Conn, error) // to an ensemble in this process; nil: TCP
+	Runner        background.Runner                                        // the Keeper stops it
+	LoggerOf      func(cluster.BrokerID) *slog.Logger
 	// OnExpired is called when a session has expired, before a new one begins.
 	OnExpired func()
 }

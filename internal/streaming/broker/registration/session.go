@@ -73,15 +73,15 @@ type Followers struct {
 // ClientConfig says how the broker connects to its ensemble.
 func (k *Keeper) ClientConfig() zkclient.Config {
 	config := zkclient.Config{
-		Servers:         k.config.ZooKeeperConnect,
-		SessionTimeout:  k.config.ZooKeeperSessionTimeout,
-		FastExpiryGrace: k.config.FastExpiryGrace,
-		SilenceTimeout:  k.config.SilenceTimeout,
-		Dial:            k.config.DialZooKeeper,
-		User:            k.config.ZooKeeperUser,
-		Password:        k.config.ZooKeeperPassword,
-		Kerberos:        k.kerberos,
-		Logger:          k.logger,
+		Servers:        k.config.ZooKeeperConnect,
+		SessionTimeout: k.config.ZooKeeperSessionTimeout,
+		FastExpiry:     k.config.FastExpiry,
+		SilenceTimeout: k.config.SilenceTimeout,
+		Dial:           k.config.DialZooKeeper,
+		User:           k.config.ZooKeeperUser,
+		Password:       k.config.ZooKeeperPassword,
+		Kerberos:       k.kerberos,
+		Logger:         k.logger,
 	}
 	if k.endpoint != nil {
 		config.Dial, config.Secure = nil, k.endpoint.Secure
