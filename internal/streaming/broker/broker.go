@@ -240,6 +240,7 @@ func (b *Broker) start(ctx context.Context, m machine) error {
 	b.background.Loop(b.checkAdvertised)
 	b.background.Loop(b.forgetServiceAddress)
 	b.background.Go(b.followStatesWhileUntold)
+	b.background.Go(b.newOrphans().Run)
 	b.startBalancing()
 	return nil
 }

@@ -173,6 +173,12 @@ func (b *Broker) startTransactions() {
 	b.verifier = &leaders.Verifier{Broker: self, Transactions: b.transactions}
 }
 
+func (b *Broker) newOrphans() *leaders.Orphans {
+	return &leaders.Orphans{
+		Markers: b.txnLeaders, Logs: b.logs, Transactions: b.transactions, Partitions: b.sizes.Of(txn.Topic), States: b.registry.PresentStates,
+	}
+}
+
 func (b *Broker) transactionConfig() txn.Config {
 	settings := &b.config.Transactions
 	return txn.Config{

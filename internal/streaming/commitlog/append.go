@@ -32,7 +32,7 @@ type AppendOptions struct {
 	// Otherwise the log would not recognise a retry of that batch, and would treat the next one as
 	// out of sequence.
 	Repairable bool
-	// Guard is for a client's transactional batches.
+	// Guard is for a client's transactional batches, and for markers that no coordinator has sent.
 	Guard producers.Guard
 	// Connection is for markers: see producers.Append.
 	Connection uint64

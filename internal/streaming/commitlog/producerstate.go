@@ -72,6 +72,16 @@ func (ps *Producers) EndVerification(producerID int64, guard producers.Guard) {
 	ps.table.EndVerification(producerID, guard)
 }
 
+// Watch is producers.Table.Watch. It returns nothing while a damage may hide a transaction's marker.
+func (ps *Producers) Watch() []producers.Watched {
+	ps.writing.Lock()
+	defer ps.writing.Unlock()
+	if len(ps.hidden) > 0 {
+		return nil
+	}
+	return ps.table.Watch(ps.location.nowMs())
+}
+
 // mayLack reports whether a damage may hide a producer's latest batch. If refused is an error for a
 // batch's sequence, the damage may also hide an earlier copy of that batch.
 func (ps *Producers) mayLack(id int64, refused error) (Damage, bool) {

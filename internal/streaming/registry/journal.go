@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"understudy/internal/coordination/zkclient"
 	"understudy/internal/streaming/cluster"
 	"understudy/internal/streaming/journal"
 )
@@ -104,6 +105,14 @@ func (r *Registry) States(ctx context.Context, partitions []cluster.TopicPartiti
 		})
 	}
 	return states, nil
+}
+
+// PresentStates is States with a result that is no older than the call.
+func (r *Registry) PresentStates(ctx context.Context, partitions []cluster.TopicPartition) ([]journal.State, error) {
+	if err := r.do(ctx, zkclient.Sync(PathTopics)).Err; err != nil {
+		return nil, fmt.Errorf("sync %s: %w", PathTopics, err)
+	}
+	return r.States(ctx, partitions)
 }
 
 // Overview reads the state of the cluster and the journal. The reads are not atomic: the result may

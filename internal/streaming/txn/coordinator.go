@@ -213,7 +213,8 @@ type image struct {
 
 type loadedID struct {
 	lifecycle.Metadata
-	outdated bool // a later record may be lost
+	outdated bool                     // a later record may be lost
+	before   []cluster.TopicPartition // the partitions in the record before
 }
 
 // Replay applies the next record.
@@ -229,18 +230,18 @@ func (i *image) Replay(_ record.Batch, r *record.Record) error {
 	metadata, err := lifecycle.DecodeValue(r.Value)
 	if err != nil {
 		if known, found := i.ids[id]; found {
-			i.ids[id] = loadedID{known.Metadata, true}
+			i.ids[id] = loadedID{Metadata: known.Metadata, outdated: true}
 		}
 		return fmt.Errorf("transactional id %s: %w", id, err)
 	}
-	i.ids[id] = loadedID{metadata, false}
+	i.ids[id] = loadedID{Metadata: metadata, before: i.ids[id].Partitions}
 	return nil
 }
 
 // Lost marks all ids: each may have had a record there.
 func (i *image) Lost() {
 	for id, known := range i.ids {
-		i.ids[id] = loadedID{known.Metadata, true}
+		i.ids[id] = loadedID{Metadata: known.Metadata, outdated: true}
 	}
 }
 
@@ -255,6 +256,7 @@ func (i *image) Machines(now time.Time) iter.Seq[*lifecycle.Transaction] {
 	return func(yield func(*lifecycle.Transaction) bool) {
 		for _, id := range slices.Sorted(maps.Keys(i.ids)) {
 			restored := lifecycle.Restore(id, i.settings, i.ids[id].Metadata, now)
+			restored.EndedIn(i.ids[id].before)
 			if i.ids[id].outdated {
 				restored.Distrust()
 			}

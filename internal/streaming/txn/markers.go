@@ -13,6 +13,7 @@ import (
 
 	"understudy/internal/streaming/background"
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/commitlog/producers"
 	"understudy/internal/streaming/statemachine"
 	"understudy/internal/streaming/txn/lifecycle"
 )
@@ -23,6 +24,7 @@ type Marker struct {
 	Commit           bool
 	CoordinatorEpoch cluster.LeaderEpoch
 	Partitions       []cluster.TopicPartition
+	Guard            producers.Guard // if the leader itself has decided
 }
 
 // Leaders finds the leaders of partitions, and sends markers to them.
@@ -222,7 +224,7 @@ func (w *MarkerWriter) send(leader cluster.BrokerID, endings []*ending, done fun
 		epoch, code := e.transaction.epoch()
 		switch code {
 		case nil:
-			markers = append(markers, Marker{e.transaction.Producer, e.transaction.Commit, epoch, e.partitions})
+			markers = append(markers, Marker{Producer: e.transaction.Producer, Commit: e.transaction.Commit, CoordinatorEpoch: epoch, Partitions: e.partitions})
 		case kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress: // it is not decided yet which coordinator writes them
 			w.retry(e.transaction, e.partitions)
 		}

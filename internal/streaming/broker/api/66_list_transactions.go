@@ -1,11 +1,15 @@
 package api
 
 import (
+	"encoding/json"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"understudy/internal/streaming/access"
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/refusal"
 	"understudy/internal/streaming/txn"
 	"understudy/internal/streaming/txn/lifecycle"
 	"understudy/internal/streaming/wire"
@@ -21,6 +25,11 @@ func (h *transactionHandlers) listTransactionsAPI() api {
 func (h *transactionHandlers) handleListTransactions(request *wire.Request) {
 	body := request.Body.(*kmsg.ListTransactionsRequest)
 	response := respond[*kmsg.ListTransactionsResponse](request)
+	if question, asked := cluster.Tagged(&body.UnknownTags, txn.ClaimsTag); asked {
+		response.ErrorCode = refusal.Code(h.addClaims(request, question, response))
+		request.Reply(response)
+		return
+	}
 	for _, state := range body.StateFilters {
 		if !lifecycle.IsStatus(state) && !slices.Contains(response.UnknownStateFilters, state) {
 			response.UnknownStateFilters = append(response.UnknownStateFilters, state)
@@ -42,6 +51,20 @@ func (h *transactionHandlers) handleListTransactions(request *wire.Request) {
 		})
 	}
 	request.Reply(response)
+}
+
+// addClaims answers another broker's txn.ClaimsTag.
+func (h *transactionHandlers) addClaims(request *wire.Request, question []byte, response *kmsg.ListTransactionsResponse) error {
+	if err := h.may(request, access.ClusterAction, access.Cluster); err != nil {
+		return err
+	}
+	var open []txn.Open
+	if json.Unmarshal(question, &open) != nil {
+		return kerr.InvalidRequest
+	}
+	answer, err := json.Marshal(h.transactions.Claims(h.runner.Now(), open))
+	response.UnknownTags.Set(txn.ClaimsTag, answer)
+	return err
 }
 
 func matchesFilters(body *kmsg.ListTransactionsRequest, t *txn.Listed, nowMs int64) bool {

@@ -29,10 +29,11 @@ const (
 	firstGuard
 )
 
-// verification is about a producer whose transaction has no batch in the log yet.
+// verification is about a producer whose transaction has no batch in the log yet, or is watched.
 type verification struct {
-	guard  Guard
-	seenMs int64
+	guard   Guard
+	watched cluster.Offset // the first offset of that transaction
+	seenMs  int64
 }
 
 // HasTransaction reports whether a producer has a transaction open in this log.
@@ -47,17 +48,42 @@ func (t *Table) BeginVerification(producerID int64, epoch int16, nowMs int64) (g
 	if t.HasTransaction(producerID, epoch) {
 		return GuardOpen, false
 	}
+	return t.verification(producerID, nowMs).guard, true
+}
+
+func (t *Table) verification(producerID int64, nowMs int64) *verification {
 	v := t.verifications[producerID]
 	if v == nil {
 		if t.verifications == nil {
 			t.verifications = map[int64]*verification{}
 		}
 		t.lastGuard = max(t.lastGuard+1, firstGuard)
-		v = &verification{guard: t.lastGuard}
+		v = &verification{guard: t.lastGuard, watched: cluster.NoOffset}
 		t.verifications[producerID] = v
 	}
 	v.seenMs = nowMs
-	return v.guard, true
+	return v
+}
+
+// Watched is an open transaction. Its guard admits a marker until the log gets another batch of the producer.
+type Watched struct {
+	ProducerID       int64
+	Epoch            int16
+	CoordinatorEpoch int32 // of the producer's last marker, or -1
+	First            cluster.Offset
+	Guard            Guard
+}
+
+// Watch returns the open transactions, the oldest first. One that has not changed since the last call is equal.
+func (t *Table) Watch(nowMs int64) (open []Watched) {
+	for _, x := range t.transactions {
+		if p := t.producers[x.producerID]; p != nil && p.txnFirst == x.first {
+			v := t.verification(p.id, nowMs)
+			v.watched = x.first
+			open = append(open, Watched{p.id, p.epoch, p.coordinatorEpoch, x.first, v.guard})
+		}
+	}
+	return open
 }
 
 // EndVerification forgets a guard that was not used.
@@ -67,17 +93,20 @@ func (t *Table) EndVerification(producerID int64, guard Guard) {
 	}
 }
 
-// checkGuard refuses a batch that would begin a transaction without a valid guard.
+// checkGuard refuses a batch that would begin a transaction without a valid guard, and a marker whose
+// transaction has changed since Watch.
 func (t *Table) checkGuard(batch record.Batch, guard Guard) error {
-	if guard == Unguarded || !batch.Transactional() || batch.Control() {
+	if guard == Unguarded || !batch.Transactional() {
 		return nil
 	}
 	id := batch.ProducerID()
-	if known := t.producers[id]; known != nil && known.txnFirst != cluster.NoOffset {
+	known, v := t.producers[id], t.verifications[id]
+	open, valid := known != nil && known.txnFirst != cluster.NoOffset, guard >= firstGuard && v != nil && v.guard == guard
+	switch {
+	case !batch.Control() && (open || valid), open && valid && v.watched == known.txnFirst:
 		return nil
-	}
-	if v := t.verifications[id]; guard >= firstGuard && v != nil && v.guard == guard {
-		return nil
+	case batch.Control():
+		return fmt.Errorf("the transaction of producer %d has changed: %w", id, kerr.InvalidTxnState)
 	}
 	return fmt.Errorf("the transaction of producer %d has ended: %w", id, kerr.InvalidTxnState)
 }

@@ -288,6 +288,26 @@ func (h *Host[M]) View(read func(m M)) (code *kerr.Error) {
 	return code
 }
 
+// ViewLoaded is View for the partitions that are loaded, and returns their leader epochs. Until a partition has a
+// later epoch, its machines reflect all its committed records.
+func (h *Host[M]) ViewLoaded(read func(m M)) map[int32]cluster.LeaderEpoch {
+	epochs := map[int32]cluster.LeaderEpoch{}
+	for _, s := range h.allShards() {
+		h.mu.RLock()
+		epoch := s.latest
+		h.mu.RUnlock()
+		s.mu.Lock()
+		if s.mu.phase == active {
+			epochs[s.tp.Partition] = epoch
+			for _, e := range s.mu.entries {
+				read(e.machine)
+			}
+		}
+		s.mu.Unlock()
+	}
+	return epochs
+}
+
 // answering returns the shard that answers clients for a machine. It returns an error if there is
 // none, or if another broker may have newer machines.
 func (h *Host[M]) answering(id string) (*shard[M], *kerr.Error) {

@@ -111,7 +111,7 @@ func (l *Markers) Append(markers []txn.Marker, connection uint64, done func(errs
 		}
 		for _, tp := range m.Partitions {
 			marker := record.Marker{Type: kind, CoordinatorEpoch: int32(m.CoordinatorEpoch)}
-			parts = append(parts, replication.AppendPart{TP: tp, Records: record.BuildMarker(marker, m.Producer.ID, m.Producer.Epoch, 0, now)})
+			parts = append(parts, replication.AppendPart{TP: tp, Records: record.BuildMarker(marker, m.Producer.ID, m.Producer.Epoch, 0, now), Guard: m.Guard})
 		}
 	}
 	l.Replicas.Append(replication.AppendRequest{

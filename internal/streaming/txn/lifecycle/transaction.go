@@ -107,6 +107,9 @@ type Transaction struct {
 	decisions int // counts the requests for markers by this process
 	wake      time.Time
 	held      *held
+
+	loadedAt time.Time                // see Claim
+	endedIn  []cluster.TopicPartition // the partitions of the last complete transaction, if they are known
 }
 
 // New returns the state of an id that no producer has used yet.
@@ -122,7 +125,7 @@ func unused(p Producer, timeout time.Duration) Metadata {
 // Restore returns the state of an id from its last record.
 func Restore(id string, settings *Settings, metadata Metadata, now time.Time) *Transaction {
 	t := New(id, settings, now)
-	t.Metadata, t.restored = metadata, true
+	t.Metadata, t.restored, t.loadedAt = metadata, true, now
 	t.StartMs = min(t.StartMs, now.UnixMilli()) // the clock of the coordinator before may be ahead
 	if metadata.PreviousID != NoProducer {
 		t.previous = Producer{ID: metadata.PreviousID, Epoch: lastEpoch}
@@ -412,7 +415,7 @@ func (t *Transaction) MarkersWritten(now time.Time, m *Markers, out *statemachin
 
 func (t *Transaction) complete(now time.Time, out *statemachine.Effects) {
 	next := t.Metadata
-	next.Partitions = nil
+	next.Partitions, t.endedIn = nil, t.Partitions
 	next.Status = CompleteAbort
 	if t.Status == PrepareCommit {
 		next.Status = CompleteCommit
