@@ -97,4 +97,22 @@ var loopBugs = []mutant.Bug{
 		Test:    "internal/streaming/group.TestAPartitionLoadsAfterManyElections",
 		Because: "after a few elections no partition is loaded",
 	},
+	{
+		Name:    "a session ends early although an unclean election can follow",
+		Edits:   when(inController+"brokers.go", "rules[t].unclean", "false"),
+		Test:    "internal/streaming/controller.TestADeadBrokerKeepsItsSessionWhereElectionsMayBeUnclean",
+		Because: "a proxy that restarts costs acknowledged records",
+	},
+	{
+		Name:    "a replaced coordinator disclaims a transaction",
+		Edits:   when(inTxn+"leaders/orphans.go", "epoch != state.LeaderEpoch", "epoch < 0"),
+		Test:    "internal/streaming/broker.TestNoTransactionIsAbortedWithoutProof",
+		Because: "its successor may commit it",
+	},
+	{
+		Name:    "an orphan is aborted although its producer has written since",
+		Edits:   expr(inTxn+"leaders/orphans.go", "w.Guard", "producers.Unguarded"),
+		Test:    "internal/streaming/broker.TestNoTransactionIsAbortedWithoutProof",
+		Because: "the records belong to a transaction that can commit",
+	},
 }

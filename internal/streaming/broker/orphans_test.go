@@ -39,6 +39,9 @@ func newOrphanage(t *testing.T) *orphanage {
 	_, _, err := o.client(kgo.TransactionalID("tx")).ProducerID(t.Context()) // creates the coordinators' topic
 	must.NoError(t, err)
 	o.await("all coordinators", func(image *metadata.Image) bool { return image.AllLed(cluster.TransactionsTopic) })
+	for _, b := range o.brokers {
+		o.until("loaded coordinators", func() bool { return b.transactions.PartitionOf("tx") >= 0 && !b.transactions.Loading() })
+	}
 	o.createT()
 	return o
 }
