@@ -100,7 +100,7 @@ var loopBugs = []mutant.Bug{
 	{
 		Name:    "a session ends early although an unclean election can follow",
 		Edits:   when(inController+"brokers.go", "rules[t].unclean", "false"),
-		Test:    "internal/streaming/controller.TestADeadBrokerKeepsItsSessionWhereElectionsMayBeUnclean",
+		Test:    "internal/streaming/controller.TestADeadBrokerKeepsItsSessionWhereAnElectionCostsRecords",
 		Because: "a proxy that restarts costs acknowledged records",
 	},
 	{

@@ -155,13 +155,16 @@ func (m *membership) onRefused(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
 }
 
 // onDied ends a broker's session before its timeout, so that clients and other brokers stop using it. The evidence
-// is no proof: a proxy that carries all its connections may be restarting. That costs the broker a new registration, but an
-// unclean election would cost records. So the replica of a topic that allows them keeps its session for as long as in Kafka.
+// is no proof: a proxy that carries all its connections may be restarting. That costs the broker a new registration, but the
+// election of a replica outside the ISR would cost records. Where one could follow, the session lasts as long as in Kafka.
 func (m *membership) onDied(id cluster.BrokerID, epoch cluster.BrokerEpoch) {
 	if b := m.brokers[id]; b == nil || b.Epoch != epoch {
 		return
 	}
 	replicated := filterPartitions(m.partitionsOn(id), func(p *partition) bool { return len(p.assignment.Replicas) > 1 })
+	if slices.ContainsFunc(replicated, func(p *partition) bool { return p.state.Leader == id && p.state.Eligible.Any() }) {
+		return
+	}
 	topics := topicsOf(replicated)
 	m.elections.readRules(topics, func(rules map[*topic]topicRules) {
 		if !slices.ContainsFunc(topics, func(t *topic) bool { return rules[t].unclean }) {

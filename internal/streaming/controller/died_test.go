@@ -8,7 +8,7 @@ import (
 	"understudy/internal/streaming/registry"
 )
 
-func TestADeadBrokerKeepsItsSessionWhereElectionsMayBeUnclean(t *testing.T) {
+func TestADeadBrokerKeepsItsSessionWhereAnElectionCostsRecords(t *testing.T) {
 	w, _ := threeOf(t, (*world).returned)
 	expect := func(epoch cluster.BrokerEpoch, want ...cluster.BrokerID) {
 		t.Helper()
@@ -22,6 +22,10 @@ func TestADeadBrokerKeepsItsSessionWhereElectionsMayBeUnclean(t *testing.T) {
 	}
 	expect(w.epochOf(2) - 1)
 	expect(w.epochOf(2), 2)
+	state := &w.core.membership.partitionsOn(2)[0].state
+	state.Eligible.Replicas = ids(3) // it would lack what the leader has acknowledged with acks=1
+	expect(w.epochOf(2))
+	state.Eligible.Replicas = nil
 	w.create(registry.TopicConfigPath("t"), registry.EncodeConfig(map[string]string{uncleanKey: "true"}))
 	expect(w.epochOf(2))
 }
