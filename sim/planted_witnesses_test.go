@@ -121,9 +121,21 @@ var guaranteeBugs = []mutant.Bug{
 	},
 	{
 		Name:    "acks=1 does not wait for a confirmation",
-		Edits:   when(inReplication+"standing.go", "unconfirmed <= unconfirmedMax+3*status.RoundTrip", "true"),
+		Edits:   when(inReplication+"standing.go", "unconfirmed > limit", "false"),
+		Test:    "internal/streaming/replication.TestAcks1WaitsOnlyWhileTheLeaderMayBeCutOff",
+		Because: "a cut costs a record of each partition until the witnesses notice it",
+	},
+	{
+		Name:    "a leader that is ahead is replaced early",
+		Edits:   when(inController+"apache.go", "p.isAhead()", "false"),
 		Caught:  []string{"acks-1-lost"},
-		Because: "a cut costs all records until the witnesses notice it",
+		Because: "a short freeze costs all that its followers lack",
+	},
+	{
+		Name:    "a leader hands over without a drain",
+		Edits:   when(inController+"handover.go", "len(drain.leaders) == 0", "true"),
+		Caught:  []string{"acks-1-lost", "duplicate"},
+		Because: "the next leader lacks records with acks=1",
 	},
 	{
 		Name:    "records with acks=1 are truncated without a copy",

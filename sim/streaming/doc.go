@@ -136,6 +136,7 @@
 //	writes-pause           a partition with enough in-sync replicas in a healthy majority takes writes within the
 //	                       times of docs/guarantees.md
 //	acks-1-lost            a replaced leader loses only moments of what it acknowledged alone, and keeps a copy
+//	acks-1-paced           a saturated link to the followers delays acks=1 only for a moment, and refuses nothing
 //	futile-failover        a short pause is not reported while no broker can log in to another
 //	state-node             a partition state has its leader in the ISR, the ISR within the assignment, and
 //	                       an epoch that is not older than the one before

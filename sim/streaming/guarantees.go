@@ -84,6 +84,9 @@ func (s *site) live() {
 	for _, producer := range s.hasty {
 		producer.checkLosses()
 	}
+	if s.OneIn(2) {
+		s.outrun(s.hasty[0])
+	}
 }
 
 // write lets time pass in which the first producer of each partition works.

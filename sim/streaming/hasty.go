@@ -24,7 +24,8 @@ type hastyProducer struct {
 	tp     cluster.TopicPartition
 	links  links
 	leader cluster.BrokerID
-	acked  []hastyRecord
+
+	acked, refused []hastyRecord
 }
 
 type hastyRecord struct {
@@ -63,7 +64,7 @@ func (h *hastyProducer) send() {
 	}}
 	ask(&h.links, h.leader, 30*time.Second, request, func(response *kmsg.ProduceResponse, err error) {
 		if err != nil || response.Topics[0].Partitions[0].ErrorCode != 0 {
-			h.leader = cluster.NoBroker
+			h.leader, h.refused = cluster.NoBroker, append(h.refused, sent)
 			return
 		}
 		sent.offset = cluster.Offset(response.Topics[0].Partitions[0].BaseOffset)

@@ -51,6 +51,8 @@ type network struct {
 	w     *world
 	cut   map[[2]node]bool
 	conns uint64
+	// saturated has the leaders and followers between which records crawl.
+	saturated map[[2]node]bool
 	// locked fails the logins of brokers on new connections.
 	locked bool
 	// closedPort is a broker that no other node can call. Its own calls work.

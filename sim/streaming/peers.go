@@ -154,6 +154,9 @@ func (c *connection) Start(request kmsg.Request, done func(kmsg.Response, error)
 		}
 		c.n.w.inProcess(c.to, 0, func() {
 			c.to.serveBroker(carried, c.clientID, c.id, func(response kmsg.Response, err error) {
+				if c.crawls(response) {
+					c.last[c.client] = max(c.last[c.client], c.n.w.Now()+crawlDelay)
+				}
 				if !c.to.dying {
 					c.carry(c.server, c.client, func() { c.n.w.inProcess(c.from, 0, func() { c.answered(mine, response, err) }) })
 				}

@@ -23,6 +23,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/controller"
 	"understudy/internal/streaming/group"
+	"understudy/internal/streaming/health"
 	"understudy/internal/streaming/loggers"
 	"understudy/internal/streaming/metadata"
 	"understudy/internal/streaming/peers"
@@ -507,6 +508,9 @@ func (b *Broker) startReplication() {
 		ConfirmSession: b.session.Confirm,
 		Settings:       replication.Settings(b.config.Replication),
 		Logger:         b.logger,
+
+		FollowerSilenceMax: max(time.Second, 10*health.Interval(b.config.SilenceTimeout)),
+		WaitForSilent:      b.config.SilenceTimeout == 0,
 	})
 	b.failed.beginHosting()
 	b.producerIDs = producerid.New(b.allocateProducerIDs, b.logger)

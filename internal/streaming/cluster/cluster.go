@@ -259,6 +259,8 @@ type PartitionState struct {
 	// as in the states that Apache's controllers write.
 	AsOf     BrokerEpoch
 	Eligible Eligible
+	// AheadOf has the followers that lag behind the leader's records with acks=1, by the leader's word.
+	AheadOf []BrokerID
 }
 
 // Predates reports whether the state was decided before the controller knew of a registration.

@@ -117,10 +117,13 @@ func hasUnknownRecovery(request *kmsg.AlterPartitionRequest) bool {
 	return false
 }
 
-// relieve adjusts the partitions in which a replica with room or with better links has joined the ISR.
+// relieve adjusts the partitions in which a replica with room or with better links has joined the ISR, or whose
+// unresponsive leader is no longer ahead.
 func (c *isrChanges) relieve(parts []*partition) {
 	parts = filterPartitions(parts, func(p *partition) bool {
-		return c.hasBetterLinkedMember(p) || slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return c.spared(p, id) })
+		leader := c.brokers[p.state.Leader]
+		return leader != nil && leader.unresponsive != nil && len(p.state.ISR) > 1 && !c.leaderOnline(p) ||
+			c.hasBetterLinkedMember(p) || slices.ContainsFunc(p.state.ISR, func(id cluster.BrokerID) bool { return c.spared(p, id) })
 	})
 	if len(parts) > 0 {
 		c.elections.adjust(parts, "a better replica is in sync", func(map[cluster.BrokerID]int) { c.reassignments.complete(parts, nothing) })
@@ -153,6 +156,9 @@ func (c *isrChanges) parse(request *kmsg.AlterPartitionRequest, response *kmsg.A
 			}
 			if wanted, found := cluster.EligibleIn(&part.UnknownTags); found {
 				r.eligible = &wanted
+			}
+			if value, _ := cluster.Tagged(&part.UnknownTags, cluster.AheadTag); r.p != nil {
+				r.next.AheadOf = cluster.DecodeAheadOf(value, r.p.assignment.Replicas)
 			}
 			for _, id := range part.NewISR {
 				r.next.ISR = append(r.next.ISR, cluster.BrokerID(id))
@@ -208,7 +214,8 @@ func (c *isrChanges) check(r *isrRequest, version int16) error {
 		return kerr.NotController // this controller may be the one that was replaced
 	case r.next.LeaderEpoch < cached.LeaderEpoch:
 		return kerr.FencedLeaderEpoch
-	case r.next.Leader == cached.Leader && slices.Equal(r.next.ISR, cached.ISR) && r.next.Recovery == cached.Recovery:
+	case r.next.Leader == cached.Leader && slices.Equal(r.next.ISR, cached.ISR) && r.next.Recovery == cached.Recovery &&
+		slices.Equal(r.next.AheadOf, cached.AheadOf):
 		if r.expected == cached.PartitionEpoch {
 			return nil // the leader withdraws a request that may still arrive: the write fences it
 		}

@@ -20,7 +20,7 @@ import (
 // keepsLeading reports whether a replica leads, is only unresponsive, and must not be replaced for that.
 func (m *model) keepsLeading(p *partition, id cluster.BrokerID) bool {
 	b := m.brokers[id]
-	return id == p.state.Leader && b != nil && b.unresponsive != nil && b.unresponsive.KeepsLeaders &&
+	return id == p.state.Leader && b != nil && b.unresponsive != nil && (b.unresponsive.KeepsLeaders || p.isAhead()) &&
 		!b.shuttingDown && !b.suspected && !m.logFailed(id, p.tp) && !m.bounced(p, id)
 }
 

@@ -209,13 +209,21 @@ func (m *membership) onControlledShutdown(request *kmsg.ControlledShutdownReques
 		}
 		m.reply(response)
 	}
-	m.release(id, m.partitionsOn(id), func() { // it has all its records, and the members that were held may not
-		if !b.shuttingDown {
-			b.shuttingDown = true
-			m.logLost(b, "shutdown")
+	led := filterPartitions(m.partitionsOn(id), func(p *partition) bool { return p.state.Leader == id })
+	m.afterDrain(led, usual, &Drain{limit: stoppingDrainMax, replies: true, then: func() {
+		if m.brokers[id] != b {
+			response.ErrorCode = kerr.StaleBrokerEpoch.Code
+			m.reply(response)
+			return
 		}
-		m.shutDown(id, answer)
-	})
+		m.release(id, m.partitionsOn(id), func() { // it has all its records, and the members that were held may not
+			if !b.shuttingDown {
+				b.shuttingDown = true
+				m.logLost(b, "shutdown")
+			}
+			m.shutDown(id, answer)
+		})
+	}})
 }
 
 // shutDown first moves the leaders away from a broker. Then it removes the broker from the ISRs of

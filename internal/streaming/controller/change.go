@@ -96,6 +96,9 @@ func (w *stateWriter) changeChunk(parts []*partition, tried attempt, decide deci
 			next.AsOf = p.state.AsOf
 		}
 		next.Eligible = w.stillEligible(p, &next, cmp.Or(p.topic.minISR, w.minISR()))
+		if next.Leader != p.state.Leader || w.bounced(p, next.Leader) {
+			next.AheadOf = nil
+		}
 		wanted[p] = next
 		writing = append(writing, p)
 		ops = append(ops, registry.Op{
@@ -227,6 +230,6 @@ func noLeader(p *partition, code *kerr.Error) error {
 // znode's version.
 func sameState(a, b *cluster.PartitionState) bool {
 	return a.Leader == b.Leader && a.LeaderEpoch == b.LeaderEpoch && a.Recovery == b.Recovery &&
-		a.ControllerEpoch == b.ControllerEpoch && slices.Equal(a.ISR, b.ISR) &&
+		a.ControllerEpoch == b.ControllerEpoch && slices.Equal(a.ISR, b.ISR) && slices.Equal(a.AheadOf, b.AheadOf) &&
 		slices.Equal(a.Eligible.Replicas, b.Eligible.Replicas) && a.Eligible.MinEnd == b.Eligible.MinEnd
 }

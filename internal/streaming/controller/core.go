@@ -67,7 +67,7 @@ func NewCore(config CoreConfig) *Core {
 	c := &Core{shared: s}
 	c.states = &stateWriter{shared: s, epoch: config.Epoch, records: electionRecords{model: s.model}, chunk: settings.Chunk, minISR: settings.MinISR}
 	c.elections = &elections{shared: s, states: c.states, uncleanDefault: settings.UncleanLeaderElection}
-	c.reassignments = &reassignments{shared: s, states: c.states}
+	c.reassignments = &reassignments{shared: s, states: c.states, draining: map[*partition]bool{}}
 	c.inquiries = &inquiries{
 		shared: s, states: c.states, elections: c.elections, reassignments: c.reassignments,
 		wait: settings.ReplicaWait, waitForAll: settings.WaitForAll,
@@ -187,6 +187,8 @@ func (c *Core) handle(event Event) {
 		c.membership.onLeaderAndISR(event)
 	case stopReplicaAnswered:
 		c.deletions.onAnswer(event)
+	case *Drain:
+		event.then()
 	case alterPartition:
 		c.isrChanges.onRequest(event.request)
 	case controlledShutdown:

@@ -61,8 +61,8 @@ func (m *model) choose(p *partition, why intent) (next cluster.PartitionState, d
 }
 
 // best returns the candidate in the ISR that should lead, or NoBroker. Members that have kept their registration come
-// first, then those with better links, then the leader, and then those that are linked with it: they have the records
-// that it has acknowledged with acks=1. Among equals, the order of the candidates decides.
+// first, then those with better links, then the leader, and then those that are linked with it and do not lag: they
+// have the records that it has acknowledged with acks=1. Among equals, the order of the candidates decides.
 func (m *model) best(p *partition, candidates []cluster.BrokerID) cluster.BrokerID {
 	members := filter(candidates, func(id cluster.BrokerID) bool { return slices.Contains(p.state.ISR, id) })
 	if len(members) == 0 {
@@ -70,9 +70,10 @@ func (m *model) best(p *partition, candidates []cluster.BrokerID) cluster.Broker
 	}
 	replaces := func(id cluster.BrokerID) bool { return id != p.state.Leader || m.bounced(p, id) }
 	cutOff := func(id cluster.BrokerID) bool { return m.health.Links.Cut(id, p.state.Leader) }
+	lags := func(id cluster.BrokerID) bool { return slices.Contains(p.state.AheadOf, id) }
 	return slices.MinFunc(members, func(a, b cluster.BrokerID) int {
 		return cmp.Or(falseFirst(m.bounced(p, a), m.bounced(p, b)), cmp.Compare(m.handicap(p, a), m.handicap(p, b)),
-			falseFirst(replaces(a), replaces(b)), falseFirst(cutOff(a), cutOff(b)))
+			falseFirst(replaces(a), replaces(b)), falseFirst(cutOff(a), cutOff(b)), falseFirst(lags(a), lags(b)))
 	})
 }
 

@@ -26,7 +26,7 @@ const (
 
 func (m *model) handicap(p *partition, id cluster.BrokerID) handicap {
 	links, leads := m.health.Links, id == p.state.Leader
-	if len(links) == 0 || leads && m.isApaches(id) && !links.Hears(m.self, id) { // see apache.go
+	if len(links) == 0 || leads && p.isAhead() || leads && m.isApaches(id) && !links.Hears(m.self, id) { // see apache.go
 		return unhindered
 	}
 	reports, replicas, atAnEnd := 0, 0, false

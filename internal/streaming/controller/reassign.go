@@ -30,6 +30,8 @@ type reassignments struct {
 	zkMoves map[cluster.TopicPartition][]cluster.BrokerID
 	// zkWritten is what this controller has last written to that znode.
 	zkWritten []byte
+	// draining has the moves that end when their leaders have drained.
+	draining map[*partition]bool
 }
 
 // reassigned returns the assignment during a move from the current one to target.
@@ -225,8 +227,31 @@ func (r *reassignments) keepAssigned(p *partition) cluster.PartitionState {
 // errMoveWaits means that a partition's state has changed, so that its reassignment may not end after all.
 var errMoveWaits = errors.New("the in-sync replicas have changed")
 
-// complete ends the reassignments that may end.
+// complete ends the reassignments that may end. Those that remove the leader end in a later step.
 func (r *reassignments) complete(parts []*partition, done func()) {
+	var now, later []*partition
+	for _, p := range parts {
+		switch {
+		case !r.mayEnd(p):
+		case !r.mustDrain(p, moved):
+			now = append(now, p)
+		case !r.draining[p]:
+			later, r.draining[p] = append(later, p), true
+		}
+	}
+	if len(later) > 0 {
+		r.afterDrain(later, moved, &Drain{limit: drainMax, then: func() {
+			for _, p := range later {
+				delete(r.draining, p)
+			}
+			r.end(r.existing(later), nothing)
+		}})
+	}
+	r.end(now, done)
+}
+
+// end is complete without a drain.
+func (r *reassignments) end(parts []*partition, done func()) {
 	ready := filterPartitions(parts, r.mayEnd)
 	finish := func(p *partition) (cluster.PartitionState, bool, error) {
 		if !r.mayEnd(p) { // the state was read again after a conflict

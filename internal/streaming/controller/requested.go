@@ -57,14 +57,33 @@ func (r *requestedElections) onRequest(request *kmsg.ElectLeadersRequest) {
 			consider(cluster.TopicPartition{Topic: t.Topic, Partition: number})
 		}
 	}
-	r.elect(parts, unclean, func(o outcome) { codes[o.p.tp] = o.err }, func() {
+	each := func(o outcome) { codes[o.p.tp] = o.err }
+	answer := func() {
 		for _, tp := range order {
 			if err := codes[tp]; !everything || !errors.Is(err, kerr.ElectionNotNeeded) {
 				addElectionResult(response, tp, err)
 			}
 		}
 		r.reply(response)
-	})
+	}
+	if unclean {
+		r.elect(parts, true, each, answer)
+	} else {
+		r.electPreferred(parts, true, each, answer)
+	}
+}
+
+// electPreferred may call each and done in a later step. replies says that done answers a request.
+func (r *requestedElections) electPreferred(parts []*partition, replies bool, each func(outcome), done func()) {
+	r.afterDrain(parts, preferred, &Drain{limit: drainMax, replies: replies, then: func() {
+		r.elect(filterPartitions(parts, func(p *partition) bool {
+			err := r.check(r.partition(p.tp), false)
+			if err != nil {
+				each(outcome{p: p, err: err})
+			}
+			return err == nil && r.partition(p.tp) == p
+		}), false, each, done)
+	}})
 }
 
 func (r *requestedElections) check(p *partition, unclean bool) error {
@@ -142,12 +161,19 @@ func (r *requestedElections) readPreferred(then func()) {
 				parts = append(parts, p)
 			}
 		}
-		r.elect(parts, false, func(outcome) {}, func() {
+		postponed, rest := slices.ContainsFunc(parts, func(p *partition) bool { return r.mustDrain(p, preferred) }), then
+		if postponed { // a new controller's work must not wait for a drain
+			rest = nothing
+		}
+		r.electPreferred(parts, false, func(outcome) {}, func() {
 			r.executeIgnoring([]registry.Op{
 				{Kind: registry.OpDelete, Path: registry.PathPreferredElection, Version: registry.AnyVersion},
 				{Kind: registry.OpExists, Path: registry.PathPreferredElection, Watch: true},
-			}, then)
+			}, rest)
 		})
+		if postponed {
+			then()
+		}
 	})
 }
 
@@ -181,5 +207,5 @@ func (r *requestedElections) rebalance() {
 		return
 	}
 	r.log(slog.LevelInfo, "giving leadership back to preferred replicas", "partitions", len(parts))
-	r.elect(parts, false, func(outcome) {}, nothing)
+	r.electPreferred(parts, false, func(outcome) {}, nothing)
 }

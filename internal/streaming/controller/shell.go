@@ -361,6 +361,9 @@ func (c *Controller) perform(effects Effects, request *item) {
 			c.triggerControllerMove(effects.Resign)
 			return
 		}
+		for _, drain := range effects.Drains {
+			c.startDrain(drain, request)
+		}
 		if effects.WakeAfter > 0 {
 			c.remind(inquiryTicked{}, effects.WakeAfter)
 		}

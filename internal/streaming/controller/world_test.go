@@ -93,8 +93,10 @@ func (w *world) step(event Event) []kmsg.Response { return w.stepCore(w.core, w.
 func (w *world) stepCore(core *Core, fence registry.Fence, event Event) []kmsg.Response {
 	w.t.Helper()
 	var replies []kmsg.Response
+	var drains []*Drain
 	effects := core.Step(event, w.now)
 	for {
+		drains = append(drains, effects.Drains...)
 		for _, line := range effects.Logs {
 			w.logs = append(w.logs, fmt.Sprint(line.Message, " ", line.Args))
 		}
@@ -109,6 +111,9 @@ func (w *world) stepCore(core *Core, fence registry.Fence, event Event) []kmsg.R
 			return replies
 		}
 		if len(effects.Ops) == 0 {
+			for _, drain := range drains { // leaders are ready immediately
+				replies = append(replies, w.stepCore(core, fence, drain)...)
+			}
 			return replies
 		}
 		if before := w.before; before != nil {

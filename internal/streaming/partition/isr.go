@@ -33,6 +33,11 @@ type isrState struct {
 	refused   bool   // the controller refused the change; MaybeShrink repeats it
 	inDoubt   bool   // an attempt had no clear answer
 	withdrawn bool   // the leader asks for the committed set, but the proposed one still counts
+
+	// Each change also says which followers lag (see lead).
+	proposedAheadOf []cluster.BrokerID
+	aheadOf         []cluster.BrokerID // the controller has committed these, and no later change can have taken one back
+	mayBeAhead      bool               // it may have committed any, also in an earlier leadership
 }
 
 type pendingKind uint8
@@ -43,6 +48,7 @@ const (
 	shrink
 	shrinkSilent // a shrink by DropSilent
 	review       // the ISR stays: see ReviewEligible
+	restate      // the committed set, by Weigh
 )
 
 func (s *isrState) maximal() []cluster.BrokerID {
@@ -54,11 +60,14 @@ func (s *isrState) maximal() []cluster.BrokerID {
 
 // commit adopts the ISR that the controller has, and drops the pending change.
 func (s *isrState) commit(isr []cluster.BrokerID) {
-	s.committed = slices.Clone(isr)
+	s.committed, s.aheadOf = slices.Clone(isr), nil
 	s.revert()
 }
 
 func (s *isrState) revert() {
+	if s.inDoubt {
+		s.aheadOf = nil
+	}
 	s.pending = noChange
 	s.proposed = nil
 	s.refused, s.inDoubt, s.withdrawn = false, false, false
@@ -78,12 +87,16 @@ type Change struct {
 	Withdraws      bool              // it leaves the ISR as it is
 	Silent         bool              // the removed members no longer fetch
 	Eligible       *cluster.Eligible // the list that the leader wants; nil: the controller decides
+	Restates       bool              // it changes only AheadOf
+	AheadOf        []cluster.BrokerID
 }
 
 func (r *Replica) propose(kind pendingKind, isr []cluster.BrokerID) *Change {
 	r.isr.pending = kind
 	r.isr.proposed = isr
 	r.isr.sequence++
+	r.isr.proposedAheadOf, r.isr.mayBeAhead = r.lead.aheadOf, r.isr.mayBeAhead || len(r.lead.aheadOf) > 0
+	r.isr.aheadOf = slices.DeleteFunc(slices.Clone(r.isr.aheadOf), func(id cluster.BrokerID) bool { return !slices.Contains(r.lead.aheadOf, id) })
 	return r.currentChange()
 }
 
@@ -91,6 +104,7 @@ func (r *Replica) currentChange() *Change {
 	change := &Change{
 		Sequence: r.isr.sequence, LeaderEpoch: r.leaderEpoch, PartitionEpoch: r.partitionEpoch,
 		ISR: slices.Clone(r.isr.proposed), Recovery: r.recovery, Expands: r.isr.pending == expand, Silent: r.isr.pending == shrinkSilent,
+		AheadOf: r.isr.proposedAheadOf, Restates: r.isr.pending == restate,
 	}
 	if r.isr.withdrawn {
 		change.ISR, change.Expands, change.Withdraws = slices.Clone(r.isr.committed), false, true
@@ -194,6 +208,9 @@ func (r *Replica) ChangeDone(sequence uint64, committed *cluster.PartitionState,
 		r.isr.commit(committed.ISR)
 		if committed.PartitionEpoch > r.partitionEpoch { // Apache's controller agrees without a write, and the list stays
 			r.eligible.adopt(committed.Eligible, env.Now)
+		}
+		if err == nil {
+			r.isr.aheadOf, r.isr.mayBeAhead = r.isr.proposedAheadOf, len(r.isr.proposedAheadOf) > 0
 		}
 		r.partitionEpoch = committed.PartitionEpoch
 		for i := range r.remotes {

@@ -20,6 +20,9 @@ import (
 // Instant is a reading of the caller's monotonic clock in nanoseconds.
 type Instant int64
 
+// Add returns a later instant.
+func (i Instant) Add(d time.Duration) Instant { return i + Instant(d) }
+
 // never is the time of an event that has not happened.
 const never Instant = math.MinInt64
 
@@ -97,6 +100,7 @@ type Replica struct {
 	eligible         eligibleState
 	remotes          []remote // the other assigned replicas, in assignment order
 	waiting          ackQueue
+	lead             lead
 }
 
 // remote is a leader's knowledge of one follower.
@@ -110,6 +114,9 @@ type remote struct {
 	// shutting down. The high watermark does not wait for it to join. Cleared when it has joined.
 	ineligible bool
 	refusedAt  Instant // the last time, if ineligible
+
+	// caughtUpBefore is lastCaughtUp of earlier epochs, in this incarnation of the follower. See InSyncForKafka.
+	caughtUpBefore Instant
 
 	lastCaughtUp     Instant
 	lastFetch        Instant
@@ -176,6 +183,7 @@ func (r *Replica) MakeLeader(assignment *Assignment, logStart, logEnd cluster.Of
 	// have truncated their logs: then the knowledge about them is obsolete. (Kafka keeps it.)
 	wasLeader := r.role == Leader && assignment.LeaderEpoch <= r.leaderEpoch+1
 	newEpoch := assignment.LeaderEpoch > r.leaderEpoch
+	predecessor := r.leader
 	r.adopt(assignment)
 	r.isr.commit(assignment.ISR)
 	// As in Kafka, every leader counts as recovered. Its next AlterPartition tells the controller.
@@ -191,6 +199,9 @@ func (r *Replica) MakeLeader(assignment *Assignment, logStart, logEnd cluster.Of
 	}
 	r.eligible.adopt(assignment.Eligible, env.Now)
 	r.resetRemotes(wasLeader, env.Now)
+	if follower := r.remote(predecessor); follower != nil {
+		follower.caughtUpBefore = env.Now
+	}
 	r.role = Leader
 	r.proven = math.MaxInt64
 	return true, r.advanceHighWatermark(env)
@@ -213,7 +224,7 @@ func (r *Replica) MakeFollower(assignment *Assignment) (accepted bool) {
 	}
 	r.adopt(assignment)
 	r.isr.commit(nil)
-	r.remotes = nil
+	r.remotes, r.lead = nil, lead{}
 	r.role = Follower
 	return true
 }
@@ -238,13 +249,14 @@ func (r *Replica) resetRemotes(wasLeader bool, now Instant) {
 		}
 		fresh := remote{
 			id: id, epoch: cluster.UnknownBrokerEpoch, logEnd: cluster.NoOffset, logStart: cluster.NoOffset,
-			lastCaughtUp: never, lastFetch: never, lastFetchLeadEnd: cluster.NoOffset, fetchedIn: cluster.NoLeaderEpoch,
+			caughtUpBefore: never, lastCaughtUp: never, lastFetch: never, lastFetchLeadEnd: cluster.NoOffset, fetchedIn: cluster.NoLeaderEpoch,
 		}
 		if i := slices.IndexFunc(old, func(o remote) bool { return o.id == id }); i >= 0 && wasLeader {
 			fresh.epoch = old[i].epoch
 			fresh.logEnd = old[i].logEnd
 			fresh.logStart = old[i].logStart
 			fresh.fetchedIn = old[i].fetchedIn
+			fresh.caughtUpBefore = max(old[i].caughtUpBefore, old[i].lastCaughtUp)
 			fresh.lastFetchLeadEnd = r.logEnd
 			if slices.Contains(r.isr.committed, id) {
 				fresh.lastFetch = now
@@ -379,6 +391,13 @@ func (r *Replica) caughtUp(follower *remote, now Instant) bool {
 		follower.lastCaughtUp != never && now-follower.lastCaughtUp <= Instant(r.settings.LagTimeMax)
 }
 
+// InSyncForKafka reports whether a follower is in the ISR, or has left it sooner than the lag time requires.
+func (r *Replica) InSyncForKafka(id cluster.BrokerID, now Instant) bool {
+	follower := r.remote(id)
+	return slices.Contains(r.isr.committed, id) ||
+		follower != nil && max(follower.caughtUpBefore, follower.lastCaughtUp) >= now.Add(-r.settings.LagTimeMax)
+}
+
 // FollowerFetch is one fetch of a follower. Its offset is the end of the follower's log.
 type FollowerFetch struct {
 	Replica  cluster.BrokerID
@@ -413,6 +432,9 @@ func (r *Replica) FollowerFetched(fetch *FollowerFetch, env *Environment) (moved
 	follower.logStart = fetch.LogStart
 	follower.lastFetch, follower.fetchedIn = env.Now, r.leaderEpoch
 	follower.lastFetchLeadEnd = max(r.logEnd, follower.lastFetchLeadEnd)
+	if follower.epoch != cluster.UnknownBrokerEpoch && fetch.Epoch > follower.epoch {
+		follower.caughtUpBefore = never
+	}
 	follower.epoch = max(follower.epoch, fetch.Epoch)
 	if fetch.Epoch == cluster.UnknownBrokerEpoch { // an older Kafka has taken its place; the controller would refuse the old epoch
 		follower.epoch = fetch.Epoch

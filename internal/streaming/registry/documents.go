@@ -348,6 +348,9 @@ func EncodePartitionState(state *cluster.PartitionState) []byte {
 	if state.Eligible.Any() { // ours, too
 		out = append(append(out, `,"eligible":`...), mustMarshal(eligibleDocument(state.Eligible))...)
 	}
+	if len(state.AheadOf) > 0 {
+		out = append(append(out, `,"ahead_of":`...), mustMarshal(state.AheadOf)...)
+	}
 	out = append(out, `,"isr":[`...)
 	for i, id := range state.ISR {
 		if i > 0 {
@@ -375,6 +378,7 @@ func DecodePartitionState(tp cluster.TopicPartition, data []byte, version int32)
 		Recovery        int8               `json:"leader_recovery_state"`
 		AsOf            int64              `json:"as_of_broker_epoch"`
 		Eligible        eligibleDocument   `json:"eligible"`
+		AheadOf         []cluster.BrokerID `json:"ahead_of"`
 	}
 	if err := json.Unmarshal(data, &doc); err != nil {
 		return cluster.PartitionState{}, malformed(StatePath(tp), data, err)
@@ -394,6 +398,7 @@ func DecodePartitionState(tp cluster.TopicPartition, data []byte, version int32)
 		PartitionEpoch:  cluster.PartitionEpoch(version),
 		AsOf:            cluster.BrokerEpoch(max(doc.AsOf, 0)),
 		Eligible:        cluster.Eligible(doc.Eligible),
+		AheadOf:         doc.AheadOf,
 	}, nil
 }
 

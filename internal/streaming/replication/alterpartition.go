@@ -164,6 +164,9 @@ func (c *alterPartitionChannel) build(items []*isrChange) *kmsg.AlterPartitionRe
 		if item.Eligible != nil {
 			part.UnknownTags.Set(cluster.EligibleTag, item.Eligible.Encode())
 		}
+		if len(item.AheadOf) > 0 {
+			part.UnknownTags.Set(cluster.AheadTag, cluster.EncodeAheadOf(item.AheadOf))
+		}
 		for i, id := range item.ISR {
 			part.NewISR = append(part.NewISR, int32(id))
 			member := kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(id), BrokerEpoch: int64(item.Epochs[i])}
@@ -222,11 +225,15 @@ func (m *Manager) SettleChange(tp cluster.TopicPartition, stored *cluster.Partit
 	if item == nil || stored.LeaderEpoch != item.LeaderEpoch || stored.PartitionEpoch <= item.PartitionEpoch {
 		return
 	}
+	var err error
+	if !slices.Equal(item.AheadOf, stored.AheadOf) { // the state is that of another change
+		err = kerr.InvalidUpdateVersion
+	}
 	c.forget(item)
 	m.background.Do(func() {
 		effects := takeEffects()
 		defer effects.run()
-		item.host.changeDone(item.Change, stored, nil, effects)
+		item.host.changeDone(item.Change, stored, err, effects)
 	})
 }
 
@@ -234,7 +241,7 @@ func (c *alterPartitionChannel) count(change *partition.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case change.Withdraws:
+	case change.Withdraws, change.Restates:
 	case change.Expands:
 		c.committed.Expanded++
 	case change.Silent:

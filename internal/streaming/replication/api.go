@@ -58,8 +58,9 @@ type Config struct {
 
 	Settings
 	// FollowerSilenceMax is the time without a fetch after which a follower leaves the ISR, if
-	// others stay in it; 1 s.
+	// others stay in it; 1 s. With WaitForSilent, it stays for as long as in Kafka.
 	FollowerSilenceMax time.Duration
+	WaitForSilent      bool
 	FetchBackoff       time.Duration // first delay after a failed fetch, 10 ms; it doubles
 	// PauseLimit is the shortest gap in the manager's ticker that counts as a pause of the process;
 	// background.PauseLimit. Keep it well below the session timeout.

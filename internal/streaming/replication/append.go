@@ -124,11 +124,12 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	h.role.RLock()
 	defer h.role.RUnlock()
 
+	alone := op.request.Acks == AcksLeader && op.request.Origin == commitlog.Client
 	h.mu.Lock()
 	err := h.usableLocked()
 	switch {
 	case err != nil:
-	case !h.replica.IsLeader(), h.held.Load():
+	case !h.replica.IsLeader(), h.held.Load(), alone && h.replica.Draining(op.m.now()):
 		err = errNotLeader
 	case noRoom, op.request.Acks == AcksAll && !h.replica.EnoughReplicas(h.minISR) && !h.replica.AwaitsEligible(h.minISR, h.m.now()):
 		err = kerr.NotEnoughReplicas
@@ -180,6 +181,9 @@ func (op *appendOp) appendPart(part int, h *hosted, nowMs int64, effects *effect
 	if op.request.Acks != AcksAll {
 		h.log.AcknowledgedAlone(info.Last + 1)
 		effects.submit(h, h.replica.AcknowledgedAlone(info.Last+1, &env))
+	}
+	if alone {
+		h.replica.AppendedAlone(info.Last+1, env.Now)
 	}
 	if op.request.Acks == AcksLeader {
 		token.doubt = op.m.doubt()

@@ -137,14 +137,15 @@ func (op *deleteOp) deletePart(part int, asked *DeleteRecordsPart, effects *effe
 }
 
 // lowWatermarkLocked returns the lowest start of the replicas that the deletion waits for. One that has fallen silent and left
-// the ISR is like a dead one, although its session may live. Retention waits only for the ISR: a disk can be broken for weeks.
+// the ISR is like a dead one, although its session may live. Not so if the ISR is too small: then it may still be elected,
+// with the deleted records. Retention waits only for the ISR: a disk can be broken for weeks.
 func (op *deleteOp) lowWatermarkLocked(h *hosted) cluster.Offset {
 	return h.replica.LowWatermark(h.log.StartOffset(), func(id cluster.BrokerID) bool {
 		inSync := slices.Contains(h.replica.ISR(), id)
 		if op.only != nil {
 			return inSync
 		}
-		return h.m.alive(id) && (inSync || !h.m.silent(id))
+		return h.m.alive(id) && (inSync || !h.m.silent(id) || !h.replica.EnoughReplicas(h.minISR))
 	})
 }
 

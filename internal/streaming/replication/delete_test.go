@@ -121,6 +121,20 @@ func TestDeleteRecordsDoesNotWaitForAFollowerThatHasBeenReplaced(t *testing.T) {
 	}
 }
 
+// Its election would bring the records back.
+func TestDeleteRecordsWaitsForASilentFollowerThatHasAllCommittedRecords(t *testing.T) {
+	c := newTestCluster(t, 2, func(config *Config) { config.FollowerSilenceMax = time.Nanosecond })
+	c.topic.MinInsyncReplicas = 2
+	c.elect(t0, 1, ids(1, 2))
+	c.mustProduce(1, t0, "a")
+	c.kill(2) // and metadata still has it
+	c.elect(t0, 1, ids(1))
+	c.eventually("a silence", func() bool { return c.brokers[1].manager.silent(2) })
+	if got := c.awaitDeleted(c.deleteRecords(1, time.Millisecond, DeleteRecordsPart{t0, 1})); !errors.Is(got.Err, kerr.RequestTimedOut) {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestDeleteRecordsEndsWithTheLeadership(t *testing.T) {
 	for name, test := range map[string]struct {
 		end  func(c *testCluster)

@@ -201,6 +201,7 @@ func (f *follower) appendFetched(part fetcher.Fetched) (fetcher.Position, error)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.comparedIn = f.epoch
+	f.noteLevelLocked(int64(next.Offset) >= part.HighWatermark, m.now())
 	if f.replica.FollowerHighWatermark(cluster.Offset(part.HighWatermark), next.LogStart, next.Offset) {
 		f.highWatermarkMovedLocked(effects)
 	}

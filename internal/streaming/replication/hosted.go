@@ -42,7 +42,10 @@ type hosted struct {
 
 	durable    atomic.Bool // flush.messages=1; see durable.go
 	held       atomic.Bool // it is elected, and serves nothing yet; see tier_restore.go
+	ahead      atomic.Bool // partition.Replica.Ahead
 	lowerStart atomic.Pointer[lowerStart]
+
+	unthrottledUntil atomic.Int64 // Manager.now; see noteLevelLocked
 
 	fetching   fetcher.Handle
 	configRead uint64 // the read that its configuration is from; guarded by topicConfigs.mu
@@ -52,6 +55,7 @@ type hosted struct {
 	replica *partition.Replica
 	minISR  int
 	syncing bool // the background work of syncSoonLocked is in progress
+	weighed bool // it is in Manager.weighed
 	topicID cluster.TopicID
 	waiters waitList
 	deletes []*deleteWait // deletions that wait for followers; see delete.go
@@ -197,6 +201,7 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	if moved {
 		h.highWatermarkMovedLocked(effects)
 	}
+	h.ahead.Store(h.replica.Ahead())
 	h.flushIfExposedLocked()
 	effects.submit(h, again)
 	h.waiters.wakeSessions(effects)
@@ -206,10 +211,13 @@ func (h *hosted) changeDone(change *partition.Change, committed *cluster.Partiti
 	}
 	h.ineligible = ineligible
 	h.mu.Unlock()
-	if err != nil {
+	switch {
+	case err != nil:
 		h.m.logger.Log(context.Background(), level, "isr change refused", "topic", h.tp.Topic, "partition", h.tp.Partition,
 			"leaderEpoch", change.LeaderEpoch, "isr", change.ISR, "again", again != nil, "err", err)
-	} else if change.Eligible == nil {
+	case change.Restates:
+		h.m.logger.Info("followers that lag behind acks=1 changed", "topic", h.tp.Topic, "partition", h.tp.Partition, "lagging", change.AheadOf)
+	case change.Eligible == nil:
 		h.m.logger.Info("isr changed", "topic", h.tp.Topic, "partition", h.tp.Partition,
 			"leaderEpoch", change.LeaderEpoch, "isr", committed.ISR, "partitionEpoch", committed.PartitionEpoch)
 	}

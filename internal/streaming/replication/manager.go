@@ -37,6 +37,7 @@ type Manager struct {
 	disks       disks
 	full        atomic.Pointer[FullReplicas]
 	activity    fetchActivities
+	weighed     weighed
 	throttles   throttles
 	repairer    *repair.Repairer
 	unhosted    unhostedFetches
@@ -96,7 +97,7 @@ func (m *Manager) now() partition.Instant { return partition.Instant(m.since() +
 func (m *Manager) since() time.Duration { return m.background.Now().Sub(m.started) }
 
 func (m *Manager) silent(id cluster.BrokerID) bool {
-	return m.activity.silent(id, m.now(), m.config.FollowerSilenceMax)
+	return !m.config.WaitForSilent && m.activity.silent(id, m.now(), m.config.FollowerSilenceMax)
 }
 
 func (m *Manager) alive(id cluster.BrokerID) bool { return m.config.Metadata.Image().Alive(id) }

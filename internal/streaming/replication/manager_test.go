@@ -20,6 +20,7 @@ import (
 	"understudy/internal/streaming/commitlog"
 	"understudy/internal/streaming/fetcher"
 	"understudy/internal/streaming/health"
+	"understudy/internal/streaming/partition"
 )
 
 func ids(ids ...cluster.BrokerID) []cluster.BrokerID { return ids }
@@ -353,6 +354,20 @@ func TestSilentFollowerLeavesTheISR(t *testing.T) {
 	}
 	if got, want := c.brokers[1].manager.ISRChanges(), (ISRChanges{Silent: 1}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
+	}
+}
+
+func TestSilentFollowerStaysIfSilencesAreIgnored(t *testing.T) {
+	c := newTestCluster(t, 3, func(config *Config) { config.FollowerSilenceMax, config.WaitForSilent = time.Nanosecond, true })
+	c.elect(t0, 1, ids(1, 2, 3), 1, 2)
+	c.produce(1, t0, AcksAll, "a")
+	m := c.brokers[1].manager
+	m.shrinkISRs((*partition.Replica).DropSilent)
+	h := m.partitions.get(t0)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.replica.ChangePending() || len(h.replica.ISR()) != 3 {
+		t.Errorf("the follower leaves the ISR %v", h.replica.ISR())
 	}
 }
 

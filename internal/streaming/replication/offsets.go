@@ -156,6 +156,9 @@ func (m *Manager) listOffset(replica cluster.BrokerID, isolation int8, part *Lis
 	if err != nil {
 		return failed(err)
 	}
+	if part.Timestamp == cluster.DrainTimestamp {
+		return failed(h.drain())
+	}
 	h.mu.Lock()
 	epoch, highWatermark, epochStart := h.replica.LeaderEpoch(), h.replica.HighWatermark(), h.replica.EpochStartOffset()
 	h.mu.Unlock()

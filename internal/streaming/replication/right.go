@@ -347,11 +347,12 @@ func (m *Manager) tickOnce(state *tickState) {
 	// A follower has to be silent at two ticks: its last fetch may only be read now.
 	silent, recently := m.activity.anySilent(now, m.config.FollowerSilenceMax)
 	silent = silent || len(m.standing.status.Load().Untold) > 0
-	if silent && state.silent && time.Duration(now-state.lastDrop) >= m.dropPause(recently) {
+	if silent && state.silent && !m.config.WaitForSilent && time.Duration(now-state.lastDrop) >= m.dropPause(recently) {
 		m.shrinkISRs((*partition.Replica).DropSilent)
 		state.lastDrop = m.now()
 	}
 	state.silent = silent
+	m.weighLeads()
 	if time.Duration(now-state.lastISRCheck) >= m.config.ReplicaLagTimeMax/2 {
 		state.lastISRCheck = now
 		m.shrinkISRs((*partition.Replica).MaybeShrink)

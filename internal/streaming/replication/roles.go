@@ -334,6 +334,10 @@ func (w *roleWork) makeLeader(t *transition) {
 	if !accepted {
 		return
 	}
+	if h.ahead.Store(false); h.replica.Weighing() {
+		h.weighLocked()
+	}
+	h.noteLevelLocked(true, env.Now)
 	serving := wasLeader && !h.held.Load()
 	if h.held.Store(holds && !serving); h.held.Load() {
 		m.tier.Wake()
@@ -416,6 +420,7 @@ func (w *roleWork) makeFollower(t *transition) (fetcher.Order, bool) {
 	accepted := h.replica.MakeFollower(&t.assignment)
 	if accepted {
 		h.held.Store(false)
+		h.ahead.Store(false)
 		h.takeReleasedLocked(w.effects)
 		h.wakeAllLocked(w.effects)
 	}

@@ -31,6 +31,10 @@ type standing struct {
 // off loses the records of that time.
 const unconfirmedMax = 25 * time.Millisecond
 
+func confirmationLimit(status *health.Status) time.Duration {
+	return unconfirmedMax + 3*status.RoundTrip
+}
+
 // contestedWaits is after how many times FollowerSilenceMax the controller has acted on broken links, if it ever does.
 const contestedWaits = 6
 
@@ -84,6 +88,7 @@ func (h *hosted) admit(origin commitlog.Origin, acks int16) error {
 // holdLocked returns how long an append with acks=1 waits for the followers before it asks again; 0: not at all.
 //
 // If no follower confirms, either they have failed or this broker is cut off. After FollowerSilenceMax the standing tells.
+// If they confirm too slowly, the hold lasts until the controller knows that (ahead.go). Without an ensemble, no leader moves.
 func (h *hosted) holdLocked(d doubt) time.Duration {
 	if !h.replica.EnoughReplicas(h.minISR) { // the high watermark stands still, so it ends no hold and settles no doubt
 		return min(h.holdForFollowersLocked(doubt{}), tickInterval)
@@ -94,13 +99,18 @@ func (h *hosted) holdLocked(d doubt) time.Duration {
 func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
 	m := h.m
 	status, wait := m.standing.status.Load(), m.config.FollowerSilenceMax
+	now, limit := m.now(), confirmationLimit(status)
+	overdue := h.replica.Age(now, limit)
+	if overdue && status.Lease > 0 {
+		h.weighLocked()
+	}
 	if d.concerns(h) {
 		return wait
 	}
 	if status.Lease == 0 || len(h.replica.ISR()) < 2 {
 		return 0
 	}
-	now, unconfirmed := m.now(), time.Duration(math.MaxInt64)
+	unconfirmed, fetching := time.Duration(math.MaxInt64), false
 	for _, id := range h.replica.ISR() {
 		if id == m.config.Self {
 			continue
@@ -109,15 +119,19 @@ func (h *hosted) holdForFollowersLocked(d doubt) time.Duration {
 		if status.Supported && slices.Contains(status.Silent, id) && late > unconfirmedMax && late < health.ApacheSession {
 			return wait // this one may have the ensemble, and be elected sooner than in Kafka
 		}
-		unconfirmed = min(unconfirmed, late)
+		unconfirmed, fetching = min(unconfirmed, late), fetching || !m.silent(id)
 	}
-	switch {
-	case unconfirmed <= unconfirmedMax+3*status.RoundTrip:
-		return 0
-	case status.Standing != cluster.Trusted, status.Contested && unconfirmed < contestedWaits*wait:
+	switch alone := unconfirmed > limit; {
+	case alone && status.Standing != cluster.Trusted:
 		return wait
+	case h.replica.Ahead():
+		return 0
+	case alone && (unconfirmed < wait || status.Contested && unconfirmed < contestedWaits*wait):
+		return tickInterval
+	case overdue && fetching && !status.Supported && h.replica.Outruns():
+		return unconfirmedMax
 	}
-	return max(wait-unconfirmed, 0)
+	return 0
 }
 
 // Awaited reports whether a follower has just stopped fetching. The witness then has to find out why before a hold ends.
@@ -161,10 +175,15 @@ func (m *Manager) StandsAside(tp cluster.TopicPartition) bool {
 	return !known || !m.withinReach(&state)
 }
 
-// Irreplaceable reports whether this broker leads a partition that no other replica could lead. It takes no lock.
+// Irreplaceable reports whether this broker leads a partition that the controller leaves with it: no other replica could
+// lead, or this one is ahead. It takes no lock of the partition.
 func (m *Manager) Irreplaceable(tp cluster.TopicPartition) bool {
 	state, known := m.config.Metadata.Image().Partition(tp)
-	return known && state.Leader == m.config.Self && len(state.ISR) <= 1
+	if !known || state.Leader != m.config.Self {
+		return false
+	}
+	h := m.partitions.get(tp)
+	return len(state.ISR) <= 1 || h != nil && h.ahead.Load()
 }
 
 // mayBeReplaced reports whether a broker that this one does not hear could lead a partition. The standing does not

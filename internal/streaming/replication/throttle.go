@@ -1,10 +1,11 @@
 package replication
 
 import (
-	"slices"
+	"math"
 	"time"
 
 	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/partition"
 	"understudy/internal/streaming/quota"
 )
 
@@ -16,6 +17,9 @@ const throttlePauseMax = 100 * time.Millisecond
 // replicas that the topic's settings name, as long as these are out of sync, such as new replicas.
 // While its rate is exceeded, a leader sends them no records, and a follower does not fetch them.
 // Other partitions of the same fetch do not wait.
+//
+// A replica that has left the ISR after a short silence is not throttled for the lag time. Kafka would have kept it, and
+// next to a move it might not catch up for hours.
 //
 // The rates also count the named replicas that are in sync, as Kafka's do.
 type throttles struct {
@@ -57,7 +61,7 @@ func (t *throttles) follows(h *hosted) bool {
 
 // withheldLocked reports whether a leader sends a follower no records for now.
 func (t *throttles) withheldLocked(h *hosted, follower cluster.BrokerID) bool {
-	return t.leads(h) && !slices.Contains(h.replica.ISR(), follower) && t.leader.Excess(t.now()) > 0
+	return t.leads(h) && !h.replica.InSyncForKafka(follower, h.m.now()) && t.leader.Excess(t.now()) > 0
 }
 
 // sent counts the bytes that a leader sends to a follower.
@@ -74,9 +78,18 @@ func (t *throttles) fetched(h *hosted, size int) {
 	}
 }
 
+// noteLevelLocked is called with whether a replica has all committed records.
+func (h *hosted) noteLevelLocked(level bool, now partition.Instant) {
+	if level {
+		h.unthrottledUntil.Store(math.MaxInt64)
+	} else {
+		h.unthrottledUntil.CompareAndSwap(math.MaxInt64, int64(now.Add(h.m.config.ReplicaLagTimeMax)))
+	}
+}
+
 // pause returns how long a lagging follower must not fetch a partition, or 0.
 func (t *throttles) pause(h *hosted) time.Duration {
-	if !t.follows(h) {
+	if !t.follows(h) || int64(h.m.now()) < h.unthrottledUntil.Load() {
 		return 0
 	}
 	return min(t.follower.Excess(t.now()), throttlePauseMax)

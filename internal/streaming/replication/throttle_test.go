@@ -25,7 +25,7 @@ func TestThrottle(t *testing.T) {
 				config.ThrottleSample = time.Hour // the rate counts all bytes of the test
 			})
 			c.topic.ThrottledLeaders, c.topic.ThrottledFollowers = quota.ParseReplicas("0:1"), quota.ParseReplicas("0:2")
-			c.elect(moving, 1, ids(1, 2), 1)
+			c.states[moving], c.replicas[moving] = &cluster.PartitionState{}, ids(1, 2)
 			c.elect(settled, 1, ids(1, 2))
 			c.elect(moving, 1, ids(1), 1)
 			for range 20 {
@@ -48,4 +48,22 @@ func TestThrottle(t *testing.T) {
 			c.eventually("the replica in sync", func() bool { return len(c.describe(1, moving).ISR) == 2 })
 		})
 	}
+}
+
+func TestAReplicaThatLeftTheISREarlyIsNotThrottled(t *testing.T) {
+	c := newTestCluster(t, 2, func(config *Config) {
+		config.FetchMaxBytes, config.ThrottleSample, config.ReplicaLagTimeMax = 2000, time.Hour, time.Hour
+	})
+	c.topic.ThrottledLeaders, c.topic.ThrottledFollowers = quota.ParseReplicas("*"), quota.ParseReplicas("*")
+	for _, b := range c.brokers {
+		b.manager.SetThrottles(1, 1)
+	}
+	c.elect(t0, 1, ids(1, 2))
+	c.mustProduce(1, t0, "in sync")
+	c.elect(t0, 1, ids(1), 1) // and the follower's fetches are fenced
+	for range 20 {
+		c.mustProduce(1, t0, strings.Repeat("x", 1000))
+	}
+	c.tell(2, t0)
+	c.eventually("the replica in sync", func() bool { return len(c.describe(1, t0).ISR) == 2 })
 }

@@ -29,7 +29,9 @@ const (
 )
 
 // timestampVersions has the first version that supports each special timestamp.
-var timestampVersions = map[int64]int16{latestTimestamp: 0, -2: 0, maxTimestamp: 7, cluster.EpochBeginTimestamp: 7, earliestLocal: 8, latestTieredTimestamp: 9}
+var timestampVersions = map[int64]int16{
+	latestTimestamp: 0, -2: 0, maxTimestamp: 7, earliestLocal: 8, latestTieredTimestamp: 9, cluster.EpochBeginTimestamp: 7, cluster.DrainTimestamp: 7,
+}
 
 func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 	body := request.Body.(*kmsg.ListOffsetsRequest)
@@ -57,13 +59,17 @@ func (h *partitionHandlers) handleListOffsets(request *wire.Request) {
 				part.CurrentLeaderEpoch = cluster.NoLeaderEpoch
 			}
 			since, known := timestampVersions[partition.Timestamp]
+			drains := partition.Timestamp == cluster.DrainTimestamp
 			switch {
 			case denied != nil:
 				refused[len(parts)] = denied
 			case times[part.TP] > 1 && request.Version > 0:
 				refused[len(parts)] = kerr.InvalidRequest
-			case partition.Timestamp < 0 && (!known || request.Version < since):
+			case partition.Timestamp < 0 && (!known || request.Version < since), drains && caller != replication.Broker:
 				refused[len(parts)] = kerr.UnsupportedVersion
+			}
+			if drains && refused[len(parts)] != nil { // refused parts are looked up, too
+				part.Timestamp = latestTimestamp
 			}
 			parts = append(parts, part)
 		}

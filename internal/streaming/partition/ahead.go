@@ -1,0 +1,126 @@
+package partition
+
+import (
+	"slices"
+	"time"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// lead is what a leader knows of its records with acks=1. Their producers do not repeat them, so an election loses those
+// that the next leader lacks. Kafka sits out a short silence, and therefore loses none then. Here:
+//
+//   - While no follower has records of some age, the leader outruns them. The caller then delays acknowledgements.
+//   - If a follower's lag lasts, the leader has the partition's state say so, and the controller prefers other followers.
+//     If all lag, it replaces the leader no sooner than Kafka's would, and acknowledgements need no delay.
+//   - Before a planned election, the leader drains: it takes no such records until the followers have all.
+type lead struct {
+	end    cluster.Offset // after the last of the records
+	due    cluster.Offset // after the last one that a follower should have by now
+	recent []leadMark     // the later ones
+
+	scales      []scale            // of the followers that have lagged recently
+	aheadOf     []cluster.BrokerID // those whose scales are tipped
+	drainsUntil Instant
+}
+
+// scale counts the calls of Weigh at which a follower has lagged.
+type scale struct {
+	id           cluster.BrokerID
+	weight, calm int
+	tipped       bool
+}
+
+// leadMark has the end of the records that were appended within leadMarkEvery from an instant.
+type leadMark struct {
+	at  Instant
+	end cluster.Offset
+}
+
+const (
+	leadMarkEvery = Instant(5 * time.Millisecond)
+	// A scale tips after aheadAfter calls with a lag. It forgets one of them in calmCalls calls without a lag, so short
+	// delays cost producers at most that share of their time.
+	aheadAfter = 5
+	calmCalls  = 10
+)
+
+// AppendedAlone notes the end of records with acks=1. The caller then calls Age.
+func (r *Replica) AppendedAlone(end cluster.Offset, now Instant) {
+	l := &r.lead
+	if len(l.recent) == 0 || now-l.recent[len(l.recent)-1].at >= leadMarkEvery {
+		l.recent = append(l.recent, leadMark{at: now})
+	}
+	l.end = max(l.end, end)
+	l.recent[len(l.recent)-1].end = l.end
+}
+
+// Age lets the records become due that are older than limit. It reports whether some of those are not committed.
+func (r *Replica) Age(now Instant, limit time.Duration) (overdue bool) {
+	l, old := &r.lead, 0
+	for ; old < len(l.recent) && now-l.recent[old].at > Instant(limit); old++ {
+		l.due = l.recent[old].end
+	}
+	l.recent = slices.Delete(l.recent, 0, old)
+	return r.highWatermark < l.due && len(r.replicas) > 1
+}
+
+func (r *Replica) lags(id cluster.BrokerID) bool {
+	return max(r.highWatermark, r.FollowerEnd(id)) < r.lead.due
+}
+
+// Outruns reports whether all followers in the ISR lack records that are due.
+func (r *Replica) Outruns() bool {
+	return !slices.ContainsFunc(r.isr.committed, func(id cluster.BrokerID) bool { return id != r.settings.Self && !r.lags(id) })
+}
+
+// Ahead reports whether the partition's state is known to say that this leader is ahead of its whole ISR.
+func (r *Replica) Ahead() bool {
+	return cluster.AheadOfAll(r.settings.Self, r.isr.maximal(), r.isr.aheadOf)
+}
+
+// Weighing reports whether Weigh has to be called although no record is overdue.
+func (r *Replica) Weighing() bool {
+	return r.role == Leader && (len(r.lead.scales) > 0 || r.isr.mayBeAhead)
+}
+
+// Weigh is called at regular intervals, after Age. It returns the change that tells the controller which followers lag, or
+// nil. It adds followers only if mayAdd is set, and removes one after calmCalls calls in a row at which it did not lag.
+func (r *Replica) Weigh(mayAdd bool) *Change {
+	l, before := &r.lead, r.lead.scales
+	l.scales, l.aheadOf = nil, nil
+	for i := range r.remotes {
+		s := scale{id: r.remotes[i].id}
+		if at := slices.IndexFunc(before, func(old scale) bool { return old.id == s.id }); at >= 0 {
+			s = before[at]
+		}
+		if r.lags(s.id) {
+			s.weight, s.calm = min(s.weight+calmCalls, aheadAfter*calmCalls), 0
+		} else {
+			s.weight, s.calm = s.weight-1, s.calm+1
+		}
+		if s.tipped = s.tipped && s.calm < calmCalls || mayAdd && s.weight == aheadAfter*calmCalls; s.tipped {
+			l.aheadOf = append(l.aheadOf, s.id)
+		}
+		if s.weight > 0 {
+			l.scales = append(l.scales, s)
+		}
+	}
+	told := slices.Equal(l.aheadOf, r.isr.aheadOf) && r.isr.mayBeAhead == (len(l.aheadOf) > 0)
+	if r.role != Leader || r.isr.pending != noChange || told {
+		return nil
+	}
+	return r.propose(restate, slices.Clone(r.isr.committed))
+}
+
+// Drain has a leader take no records with acks=1 until an instant, or until it follows. It reports whether the whole ISR
+// has those that it took, and their producers are answered. The caller excludes appends.
+func (r *Replica) Drain(until Instant) (drained bool) {
+	r.lead.drainsUntil = until
+	lacks := func(id cluster.BrokerID) bool { return id != r.settings.Self && r.FollowerEnd(id) < r.lead.end }
+	unanswered := r.waiting.len() > 0 && r.waiting.entries[r.waiting.first].required <= r.lead.end
+	return r.highWatermark >= r.lead.end || !unanswered && !slices.ContainsFunc(r.isr.maximal(), lacks)
+}
+
+// Draining reports whether the time of the last Drain lasts.
+func (r *Replica) Draining(now Instant) bool { return now < r.lead.drainsUntil }

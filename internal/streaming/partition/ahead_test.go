@@ -1,0 +1,117 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/cluster"
+)
+
+// outrunning returns a leader with ten records with acks=1 that are due, and on no follower.
+func outrunning(t *testing.T) *Replica {
+	r := leaderOf(t, 0, 1, 2, 3)
+	r.Appended(10, at(second))
+	r.AppendedAlone(10, second)
+	if r.Age(second, time.Millisecond) || !r.Age(2*second, time.Millisecond) || !r.Outruns() {
+		t.Fatal("the records are not due after the limit, or before it")
+	}
+	return r
+}
+
+// weighed calls Weigh until there is a change.
+func weighed(t *testing.T, r *Replica, calls int, want ...cluster.BrokerID) *Change {
+	t.Helper()
+	for call := 1; call <= calls; call++ {
+		if change := r.Weigh(true); change != nil {
+			if call != calls || !slices.Equal(change.AheadOf, want) || !slices.Equal(change.ISR, r.ISR()) {
+				t.Fatalf("call %d of %d: %+v, want ahead of %v", call, calls, change, want)
+			}
+			return change
+		}
+	}
+	t.Fatalf("no change after %d calls", calls)
+	return nil
+}
+
+func settle(r *Replica, change *Change, err error) {
+	r.ChangeDone(change.Sequence, &cluster.PartitionState{
+		Leader: 1, LeaderEpoch: change.LeaderEpoch, PartitionEpoch: change.PartitionEpoch + 1, ISR: change.ISR,
+	}, err, at(2*second))
+}
+
+func TestALeaderIsAheadOnlyWhileTheControllerKnowsIt(t *testing.T) {
+	r := outrunning(t)
+	settle(r, weighed(t, r, aheadAfter, 2, 3), kerr.InvalidUpdateVersion)
+	change := weighed(t, r, 1, 2, 3)
+	if r.Ahead() {
+		t.Error("it is ahead before the controller has agreed")
+	}
+	if settle(r, change, nil); !r.Ahead() || r.Weigh(true) != nil {
+		t.Error("the controller's answer does not count")
+	}
+	fetched(r, 3, 10, 2*second)
+	if change = weighed(t, r, calmCalls, 2); r.Ahead() || r.Outruns() {
+		t.Error("it is ahead although a follower has caught up, and may be elected")
+	}
+	settle(r, change, nil)
+	fetched(r, 2, 10, 2*second)
+	settle(r, weighed(t, r, calmCalls), nil)
+	for range aheadAfter * calmCalls {
+		r.Weigh(true)
+	}
+	if r.Weighing() {
+		t.Error("the weighing never ends")
+	}
+}
+
+func TestALeaderTakesBackALeadThatHadNoAnswer(t *testing.T) {
+	r := outrunning(t)
+	weighed(t, r, aheadAfter, 2, 3)
+	r.MakeFollower(assign(2, 6, 12, 1, 2, 3))
+	if r.MakeLeader(assign(1, 7, 13, 1, 2, 3), 0, 10, at(2*second)); !r.Weighing() {
+		t.Fatal("the request is forgotten")
+	}
+	weighed(t, r, 1)
+}
+
+func TestALeaderThatIsCutOffDoesNotAskToBeKept(t *testing.T) {
+	r := outrunning(t)
+	for range 2 * aheadAfter {
+		if change := r.Weigh(false); change != nil {
+			t.Fatalf("%+v", change)
+		}
+	}
+}
+
+func TestDrainWaitsForTheWholeISR(t *testing.T) {
+	r := outrunning(t)
+	for _, id := range []cluster.BrokerID{2, 3} {
+		if r.Drain(3 * second) {
+			t.Fatalf("drained without broker %d", id)
+		}
+		fetched(r, id, 10, 2*second)
+	}
+	r.Appended(20, at(2*second)) // with acks=all
+	if !r.Drain(3*second) || !r.Draining(2*second) || r.Draining(3*second) {
+		t.Error("not drained, or not for the time of the lease")
+	}
+	if r.MakeFollower(assign(2, 6, 12, 1, 2, 3)); r.Draining(2 * second) {
+		t.Error("the next leadership would begin with a drain")
+	}
+}
+
+func TestAFollowerThatLeftEarlyIsInSyncForKafka(t *testing.T) {
+	r := leaderOf(t, 0, 1, 2, 3)
+	r.FollowerFetched(&FollowerFetch{Replica: 3, Epoch: 7}, at(second))
+	r.MakeLeader(assign(1, 6, 11, 1), 0, 0, at(2*second))
+	r.Appended(10, at(2*second))
+	if !r.InSyncForKafka(2, 31*second) || r.InSyncForKafka(2, 32*second) {
+		t.Error("not for the lag time")
+	}
+	if r.FollowerFetched(&FollowerFetch{Replica: 3, Epoch: 8}, at(3*second)); r.InSyncForKafka(3, 3*second) {
+		t.Error("also after a restart")
+	}
+}

@@ -1,0 +1,69 @@
+package replication
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"understudy/internal/streaming/cluster"
+	"understudy/internal/streaming/health"
+)
+
+// This file has the clock of partition/ahead.go, which protects records with acks=1 that followers lack.
+
+// weighed has the partitions whose followers lag, or have recently. The ticker visits only those.
+type weighed struct {
+	mu    sync.Mutex
+	hosts []*hosted
+}
+
+func (h *hosted) weighLocked() {
+	if w := &h.m.weighed; !h.weighed {
+		h.weighed = true
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.hosts = append(w.hosts, h)
+	}
+}
+
+// weighLeads is called at each tick.
+func (m *Manager) weighLeads() {
+	m.weighed.mu.Lock()
+	hosts := m.weighed.hosts
+	m.weighed.hosts = nil
+	m.weighed.mu.Unlock()
+	status, effects := m.standing.status.Load(), takeEffects()
+	for _, h := range hosts {
+		h.mu.Lock()
+		h.replica.Age(m.now(), confirmationLimit(status))
+		effects.submit(h, h.replica.Weigh(h.mayStayLocked(status)))
+		h.ahead.Store(h.replica.Ahead())
+		if h.weighed = false; h.replica.Weighing() && !h.stopped {
+			h.weighLocked()
+		}
+		h.mu.Unlock()
+	}
+	effects.run()
+}
+
+// mayStayLocked reports whether a leader may ask to be kept. One that is cut off from its followers has to be replaced.
+func (h *hosted) mayStayLocked(status *health.Status) bool {
+	m := h.m
+	confirms := func(id cluster.BrokerID) bool {
+		return id != m.config.Self && m.activity.unconfirmedFor(id, m.now()) < 2*tickInterval
+	}
+	return status.Standing == cluster.Trusted && !status.Contested || slices.ContainsFunc(h.replica.ISR(), confirms)
+}
+
+// drain answers cluster.DrainTimestamp.
+func (h *hosted) drain() error {
+	h.role.Lock() // no append is in progress below
+	defer h.role.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.replica.IsLeader() && !h.replica.Drain(h.m.now().Add(cluster.DrainLease)) {
+		return kerr.OffsetNotAvailable
+	}
+	return nil
+}
