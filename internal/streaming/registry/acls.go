@@ -123,12 +123,15 @@ func decodeACLEntry(text []byte) acl.Entry {
 	return entry
 }
 
-// EnsureACLPaths creates the parent znodes of ACLs, if they are missing.
+// EnsureACLPaths creates the parent znodes of ACLs, if they are missing. Those for users come with their first list:
+// Kafka 1.1's broker and kafka-acls fail at a kind that they do not know.
 func (r *Registry) EnsureACLPaths(ctx context.Context) error {
 	paths := []string{"/kafka-acl", "/kafka-acl-extended", "/kafka-acl-extended/prefixed", pathACLChanges, pathExtendedACLChanges}
 	for _, root := range aclRoots {
-		for _, kind := range aclKinds {
-			paths = append(paths, root+"/"+kind)
+		for kind, name := range aclKinds {
+			if kind != access.UserKind {
+				paths = append(paths, root+"/"+name)
+			}
 		}
 	}
 	return r.ensure(ctx, paths)
@@ -214,7 +217,7 @@ func (r *Registry) ChangeACL(ctx context.Context, pattern acl.Pattern, change fu
 }
 
 // tryACL makes one attempt. done is false if another broker has written the entries in the
-// meantime.
+// meantime, or if the parent znode was missing.
 func (r *Registry) tryACL(ctx context.Context, path string, change func([]acl.Entry) []acl.Entry) (done bool, err error) {
 	read := r.Execute(ctx, nil, []Op{{Kind: OpGet, Path: path}})[0]
 	exists := !errors.Is(read.Err, ErrNoNode)
@@ -250,6 +253,9 @@ func (r *Registry) tryACL(ctx context.Context, path string, change func([]acl.En
 		}
 		op.Kind = OpSet
 		written = r.Execute(ctx, nil, []Op{op})[0]
+	}
+	if op.Kind == OpCreate && errors.Is(written.Err, ErrNoNode) {
+		return false, r.ensure(ctx, []string{path[:strings.LastIndexByte(path, '/')]})
 	}
 	if errors.Is(written.Err, ErrBadVersion) || errors.Is(written.Err, ErrNodeExists) || errors.Is(written.Err, ErrNoNode) {
 		return false, nil

@@ -29,6 +29,24 @@ func add(entry acl.Entry) func([]acl.Entry) []acl.Entry {
 	return func(entries []acl.Entry) []acl.Entry { return append(entries, entry) }
 }
 
+func TestUsersGetTheirZnodeWithTheFirstList(t *testing.T) {
+	r, client := aclRegistry(t, new(strings.Builder))
+	for patternType, root := range aclRoots {
+		kinds := client.Do(t.Context(), zkclient.Children(root, false)).Children
+		if slices.Sort(kinds); !slices.Equal(kinds, []string{"Cluster", "DelegationToken", "Group", "Topic", "TransactionalId"}) {
+			t.Errorf("%s has other kinds than Kafka 1.1: %v", root, kinds)
+		}
+		want := acl.Binding{
+			Pattern: acl.Pattern{Type: patternType, Kind: access.UserKind, Name: "User:bob"},
+			Entry:   acl.Entry{Principal: "User:alice", Host: acl.Wildcard, Operation: access.CreateTokens},
+		}
+		must.NoError(t, r.ChangeACL(t.Context(), want.Pattern, add(want.Entry)))
+		if bindings, err := r.ACLs(t.Context()); err != nil || !slices.Contains(bindings, want) {
+			t.Errorf("%v, %v", bindings, err)
+		}
+	}
+}
+
 // An entry that this release cannot read costs only that entry. It allows nothing, denies whatever
 // it may deny, and stays in the znode when other entries change.
 func TestUnreadableACLs(t *testing.T) {
